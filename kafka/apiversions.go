@@ -21,8 +21,9 @@ func answerApiVersions(_ context.Context, c *call, out *output) error {
 	k := c.frame.c.k
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = c.version
-	resp.ApiKeys = k.advertised()
+	resp.ApiKeys = k.keysWithoutTransactions
 	if k.transacts() {
+		resp.ApiKeys = k.keys
 		final := kmsg.NewApiVersionsResponseFinalizedFeature()
 		final.Name, final.MinVersionLevel, final.MaxVersionLevel = transactionName, transactionLevel, transactionLevel
 		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{final}
@@ -60,10 +61,10 @@ func (k *Listener) judgeClient(req *kmsg.ApiVersionsRequest) int16 {
 	return codeNone
 }
 
-func (k *Listener) advertised() []kmsg.ApiVersionsResponseApiKey {
+func (k *Listener) advertised(transacts bool) []kmsg.ApiVersionsResponseApiKey {
 	list := make([]kmsg.ApiVersionsResponseApiKey, 0, len(k.apis))
 	for i := range k.apis {
-		if k.apis[i].transactional && !k.transacts() {
+		if k.apis[i].transactional && !transacts {
 			continue
 		}
 		a := kmsg.NewApiVersionsResponseApiKey()

@@ -32,6 +32,10 @@ type conn struct {
 	in, out transfer
 	client  *client // nil: there is no Security
 
+	last time.Time // when a request was read
+	// busy: it came within Limits.Rest of the one before. Only then are the writer and
+	// the buffer kept for the next one.
+	busy    atomic.Bool
 	writing atomic.Bool // there is a writer
 	writers sync.WaitGroup
 	failed  bool // an answer was not written
@@ -139,6 +143,8 @@ func (c *conn) read() error {
 		if err != nil {
 			return err
 		}
+		c.busy.Store(call.received.Sub(c.last) < c.k.limits.Rest)
+		c.last = call.received
 		select {
 		case c.queue <- call:
 			if c.writing.CompareAndSwap(false, true) {
@@ -183,14 +189,7 @@ func (c *conn) giveBuffer() {
 // await waits until a request begins, and sets the time for it to go on.
 func (c *conn) await() error {
 	if c.r.Buffered() == 0 {
-		if err := c.readWithin(min(c.k.limits.Rest, c.k.limits.Idle)); err != nil {
-			return err
-		}
-		_, err := c.r.Peek(1)
-		if isTimeout(err) {
-			err = c.rest()
-		}
-		if err != nil {
+		if err := c.awaitByte(); err != nil {
 			return c.gone(err)
 		}
 	}
@@ -200,9 +199,19 @@ func (c *conn) await() error {
 	return c.readWithin(c.k.limits.Idle)
 }
 
-// rest waits for a request to begin without a buffer, for what is left of Idle.
-func (c *conn) rest() error {
-	if err := c.readWithin(c.k.limits.Idle - c.k.limits.Rest); err != nil {
+// awaitByte waits for at most Idle, and for most of it without a buffer.
+func (c *conn) awaitByte() error {
+	left := c.k.limits.Idle
+	if c.busy.Load() {
+		if err := c.readWithin(min(c.k.limits.Rest, left)); err != nil {
+			return err
+		}
+		if _, err := c.r.Peek(1); !isTimeout(err) {
+			return err
+		}
+		left -= c.k.limits.Rest
+	}
+	if err := c.readWithin(left); err != nil {
 		return err
 	}
 	c.giveBuffer()
@@ -234,23 +243,41 @@ func (c *conn) next() (*call, error) {
 
 // write answers the queued calls in order, until none comes for some time.
 func (c *conn) write() {
-	rest := time.NewTimer(c.k.limits.Rest)
-	defer rest.Stop()
+	var rest *time.Timer
 	for {
+		var rested <-chan time.Time // nil: there is a call
+		switch {
+		case len(c.queue) > 0:
+		case !c.busy.Load():
+			if c.resign() {
+				return
+			}
+			continue
+		case rest == nil:
+			rest = time.NewTimer(c.k.limits.Rest)
+			rested = rest.C
+		default:
+			rest.Reset(c.k.limits.Rest)
+			rested = rest.C
+		}
 		select {
 		case call, ok := <-c.queue:
 			if !ok {
 				return
 			}
 			c.reply(call)
-		case <-rest.C:
-			c.writing.Store(false)
-			if len(c.queue) == 0 || !c.writing.CompareAndSwap(false, true) {
-				return // the reader starts another one
+		case <-rested:
+			if c.resign() {
+				return
 			}
 		}
-		rest.Reset(c.k.limits.Rest)
 	}
+}
+
+// resign tells whether the writer may end: the reader starts another one.
+func (c *conn) resign() bool {
+	c.writing.Store(false)
+	return len(c.queue) == 0 || !c.writing.CompareAndSwap(false, true)
 }
 
 // reply answers a call. After a failure the rest is dropped.

@@ -27,14 +27,21 @@ func footprint() (bytes, goroutines int) {
 // A connection without a request costs a goroutine and some kilobytes, this test's own
 // end included. It can be used again.
 func TestIdleConnectionsAreCheap(t *testing.T) {
+	t.Run("at once behind a single request", func(t *testing.T) { idleConnectionsAreCheap(t, 1, time.Minute) })
+	t.Run("soon behind several", func(t *testing.T) { idleConnectionsAreCheap(t, 2, 50*time.Millisecond) })
+}
+
+func idleConnectionsAreCheap(t *testing.T, requests int, rest time.Duration) {
 	const conns, perConn = 2000, 16 << 10
-	b := start(t, kafka.Limits{Rest: 50 * time.Millisecond})
+	b := start(t, kafka.Limits{Rest: rest})
 	b.raw(t).ask(kmsg.NewPtrApiVersionsRequest())
 	bytes, goroutines := footprint()
 	all := make([]*raw, conns)
 	for i := range all {
 		all[i] = b.raw(t)
-		all[i].ask(kmsg.NewPtrApiVersionsRequest())
+		for range requests {
+			all[i].ask(kmsg.NewPtrApiVersionsRequest())
+		}
 	}
 	defer func() {
 		for _, r := range all {

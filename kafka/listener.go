@@ -122,6 +122,8 @@ type Listener struct {
 	buffers      sync.Pool // of *output
 	readers      sync.Pool // of *bufio.Reader
 
+	keys, keysWithoutTransactions []kmsg.ApiVersionsResponseApiKey // of apis: every connection asks
+
 	mu       sync.Mutex
 	sockets  []net.Listener
 	conns    map[*conn]struct{}
@@ -148,6 +150,7 @@ func New(o Options) *Listener {
 		metrics:  newMetrics(o.Registry), room: newRoom(lim.InFlightBytes),
 		sessions: newSessions(lim.FetchSessions), conns: map[*conn]struct{}{},
 	}
+	k.keys, k.keysWithoutTransactions = k.advertised(true), k.advertised(false)
 	k.buffers.New = func() any { return new(output) }
 	k.readers.New = func() any { return bufio.NewReaderSize(nil, readBuffer) }
 	k.unwatch = func() {}
