@@ -283,7 +283,11 @@ func (p kafkaPlan) txnProduce(ctx context.Context) (r kafkaResult, err error) {
 				})
 			}
 		}
-		switch err := client.EndTransaction(ctx, kgo.TryCommit); { // it sends what is left first
+		// EndTransaction does not flush, and a batch that came behind the commit would be fenced.
+		if err := client.Flush(ctx); err != nil {
+			return r, err
+		}
+		switch err := client.EndTransaction(ctx, kgo.TryCommit); {
 		case errors.Is(err, kerr.InvalidTxnState): // as in eachClient
 			next, err := p.transactional(0)
 			if err != nil {
