@@ -293,6 +293,11 @@ func overdrawn(kind string, wait time.Duration) error {
 	return &Error{Code: CodeQuotaExceeded, Detail: "the quota " + kind + " is used up for now", RetryAfter: wait}
 }
 
+// RefuseFraming answers a request whose end is in doubt.
+func RefuseFraming(w http.ResponseWriter, r *http.Request, why error) {
+	writeProblem(w, r, badRequest(CodeBadRequest, "it is unclear where this request ends: %v", why))
+}
+
 // RefusePlaintext answers a request that came without TLS where that is needed.
 func RefusePlaintext(w http.ResponseWriter, r *http.Request) {
 	detail := "this node is reached by https:// only; clients trust it by the ca.crt beside its secret file"

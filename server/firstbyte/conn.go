@@ -25,7 +25,6 @@ type Conn struct {
 	// Under the listener's lock, until fine is set.
 	place   *list.Element // among strangers; nil: he is none any more
 	crowded bool          // it had to go for another one
-	outer   net.Conn      // itself, or the TLS around it
 	fine    func() bool   // would it be accepted now?
 	end     *time.Timer
 }

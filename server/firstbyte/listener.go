@@ -226,7 +226,7 @@ func (l *Listener) open(c *Conn) (net.Conn, error) {
 	case kind == encrypted:
 		return l.shake(c)
 	}
-	l.settle(c, c, func() bool { return l.o.Plain == nil || l.o.Plain(c.from) })
+	l.settle(c, func() bool { return l.o.Plain == nil || l.o.Plain(c.from) })
 	if c.Retired() {
 		return nil, errPlain
 	}
@@ -265,15 +265,15 @@ func (l *Listener) shake(c *Conn) (net.Conn, error) {
 		return nil, err
 	}
 	state := secured.ConnectionState()
-	l.settle(c, secured, func() bool { return verify == nil || verify(state) == nil })
+	l.settle(c, func() bool { return verify == nil || verify(state) == nil })
 	return secured, c.SetDeadline(time.Time{})
 }
 
 // settle says how a connection is judged, and judges it: what it was let in by may
 // have changed meanwhile.
-func (l *Listener) settle(c *Conn, outer net.Conn, fine func() bool) {
+func (l *Listener) settle(c *Conn, fine func() bool) {
 	l.mu.Lock()
-	c.outer, c.fine = outer, fine
+	c.fine = fine
 	l.mu.Unlock()
 	l.review(c)
 }
@@ -301,7 +301,7 @@ func (l *Listener) review(c *Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if _, open := l.conns[c]; open {
-		c.end = time.AfterFunc(l.o.grace, func() { _ = c.outer.Close() })
+		c.end = time.AfterFunc(l.o.grace, func() { _ = c.Close() }) // not its TLS: only who serves it may write
 	}
 }
 

@@ -3,12 +3,15 @@ package http1
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"sync"
@@ -19,6 +22,33 @@ import (
 // Clients that do all kinds of things at once get the answers to what they sent, and
 // leave no descriptor behind.
 func TestBusyClients(t *testing.T) {
+	t.Run("plaintext", func(t *testing.T) { busyClients(t, nil) })
+	t.Run("TLS", func(t *testing.T) {
+		s := httptest.NewTLSServer(nil) // for its certificate
+		s.Close()
+		config := &tls.Config{Certificates: s.TLS.Certificates, RootCAs: x509.NewCertPool(), ServerName: "example.com"}
+		config.RootCAs.AddCert(s.Certificate())
+		busyClients(t, config)
+	})
+}
+
+// shaken has connections behind their handshake, if it has a config.
+type shaken struct {
+	net.Listener
+	config *tls.Config
+}
+
+func (s shaken) Accept() (net.Conn, error) {
+	c, err := s.Listener.Accept()
+	if err != nil || s.config == nil {
+		return c, err
+	}
+	secured := tls.Server(c, s.config)
+	_ = secured.Handshake() // net/http gets the error again
+	return secured, nil
+}
+
+func busyClients(t *testing.T, config *tls.Config) {
 	before := descriptors(t)
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -26,8 +56,8 @@ func TestBusyClients(t *testing.T) {
 	}
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		text, err := io.ReadAll(r.Body)
-		if err != nil {
-			t.Error(err)
+		if err != nil || (r.TLS != nil) != (config != nil) {
+			t.Errorf("TLS %v: %v", r.TLS != nil, err)
 		}
 		switch r.URL.Path {
 		case "/mine/awaits", "/mine/awaits/long":
@@ -40,13 +70,14 @@ func TestBusyClients(t *testing.T) {
 		}
 		_, _ = fmt.Fprintf(w, "%s %s", r.URL.Path, text)
 	})
-	lane := New(held{inner}, Options{
+	lane := New(shaken{held{inner}, config}, Options{
 		Handler: handler, Mine: func(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/mine") }, Context: t.Context(),
 		Staging: new(sync.Mutex), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		FirstTimeout: time.Minute, IdleTimeout: time.Minute, AnswerTimeout: time.Minute,
 	})
 	lane.often = 1
 	server := &http.Server{Handler: handler}
+	Configure(server, refuse)
 	served := make(chan error)
 	go func() { served <- server.Serve(lane) }()
 
@@ -55,7 +86,7 @@ func TestBusyClients(t *testing.T) {
 		clients.Go(func() {
 			random := rand.New(rand.NewPCG(seed, 0))
 			for range 10 {
-				if err := visit(lane.Addr().String(), random); err != nil {
+				if err := visit(lane.Addr().String(), config, random); err != nil {
 					t.Errorf("client %d: %v", seed, err)
 				}
 			}
@@ -75,10 +106,13 @@ func TestBusyClients(t *testing.T) {
 }
 
 // visit is one connection with some requests.
-func visit(address string, random *rand.Rand) error {
+func visit(address string, config *tls.Config, random *rand.Rand) error {
 	c, err := net.Dial("tcp", address)
 	if err != nil {
 		return err
+	}
+	if config != nil {
+		c = tls.Client(c, config)
 	}
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
@@ -98,6 +132,8 @@ func visit(address string, random *rand.Rand) error {
 		at := len(text)
 		if random.IntN(4) == 0 {
 			at = random.IntN(at)
+		} else if second := strings.LastIndex(text, "POST"); random.IntN(2) == 0 {
+			at = second
 		}
 		for _, part := range []string{text[:at], text[at:]} {
 			if _, err := io.WriteString(c, part); err != nil {

@@ -3,6 +3,7 @@ package http1
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -30,13 +31,20 @@ const (
 // conn is a connection while it is ours.
 type conn struct {
 	net.Conn
-	l        *Listener
+	l *Listener
+	// socket is within TLS and other wrappers. Others than who serves the connection close
+	// only that: to close TLS is to write.
+	socket   net.Conn
 	buf      []byte // read, and not served yet
 	head     head
 	answer   answer
 	body     body
 	remote   string
-	served   int // requests
+	tls      *tls.ConnectionState // nil: plaintext
+	served   int                  // requests
+	posted   bool                 // the last one was a POST
+	returned time.Time            // from net/http; zero: it has not been there
+	begun    bool                 // the rest of a request is waited for
 	handling bool
 	state    atomic.Int32
 
@@ -78,13 +86,26 @@ func (b *body) Close() error {
 }
 
 func newConn(l *Listener, of net.Conn) *conn {
-	return &conn{Conn: of, l: l, often: l.often, cancel: func() {}}
+	c := &conn{Conn: of, socket: of, l: l, often: l.often, cancel: func() {}}
+	if secured, ok := of.(*tls.Conn); ok {
+		c.tls = new(secured.ConnectionState())
+	}
+	for {
+		wrapper, ok := c.socket.(interface{ NetConn() net.Conn })
+		if !ok {
+			return c
+		}
+		c.socket = wrapper.NetConn()
+	}
 }
 
 // prepare makes what only requests need that are ours: many connections have none.
 func (c *conn) prepare() {
 	c.remote, c.answer.header = c.RemoteAddr().String(), make(http.Header)
 	c.ctx, c.cancel = context.WithCancel(c.l.Context)
+	if c.l.ConnContext != nil {
+		c.ctx = c.l.ConnContext(c.ctx, c.Conn)
+	}
 	c.watch.done = make(chan struct{}, 1)
 	c.watch.timer = time.AfterFunc(time.Hour, c.lookForEnd)
 	c.watch.timer.Stop()
@@ -127,9 +148,9 @@ func (c *conn) endWatch() {
 	}
 }
 
-// begin waits for the first request from now on.
-func (c *conn) begin() {
-	c.until = time.Now().Add(c.l.FirstTimeout)
+// readWithin bounds all reads from now on.
+func (c *conn) readWithin(d time.Duration) {
+	c.until = time.Now().Add(d)
 	_ = c.SetReadDeadline(c.until) // it fails on a closed connection, like the read after it
 }
 
@@ -157,7 +178,7 @@ func (c *conn) talk() (left net.Conn, moves bool) {
 			more = c.next()
 		default:
 			switch err := c.rest(size); {
-			case err == io.EOF && c.served > 0 && len(c.buf) < leastRequest:
+			case err == io.EOF && (c.served > 0 || !c.returned.IsZero()) && len(c.buf) < leastRequest:
 				more = false
 			case err != nil:
 				return c.leave(), false
@@ -182,7 +203,6 @@ func (c *conn) alone() {
 	c.loop, c.moved, c.recent = nil, true, 0
 	c.often = min(4*c.often, mostOften)
 	_ = c.SetReadDeadline(c.until)
-	_ = c.SetWriteDeadline(time.Now().Add(c.l.AnswerTimeout))
 	if c.handling {
 		c.startWatch()
 	}
@@ -199,13 +219,13 @@ func (c *conn) next() bool {
 	}
 	n, err := c.Read(c.buf[:cap(c.buf)])
 	c.buf = c.buf[:n]
-	return c.state.CompareAndSwap(idle, busy) && err == nil
+	return c.state.CompareAndSwap(idle, busy) && (err == nil || n > 0) // TLS tells of its end with the last bytes
 }
 
 // retire closes the connection if it is idle. Else it sees by itself that all do.
 func (c *conn) retire() {
 	if c.state.CompareAndSwap(idle, retired) {
-		_ = c.Close()
+		_ = c.socket.Close()
 	}
 }
 
@@ -221,8 +241,10 @@ func (c *conn) rest(size int) error {
 	if room := min(max(size, 2*len(c.buf)), most); cap(c.buf) < room {
 		c.buf = append(make([]byte, 0, room), c.buf...)
 	}
-	c.until = time.Now().Add(restTime)
-	_ = c.SetReadDeadline(c.until)
+	if !c.begun { // once, or a byte now and then would keep it from net/http's timeouts
+		c.begun = true
+		c.readWithin(restTime)
+	}
 	n, err := c.Read(c.buf[len(c.buf):cap(c.buf)])
 	c.buf = c.buf[:len(c.buf)+n]
 	return err
@@ -236,11 +258,15 @@ func (c *conn) leave() net.Conn {
 		return nil
 	}
 	rest := c.buf
-	if c.served > 0 && c.head.request.Method == http.MethodPost {
+	if c.posted {
 		first := rest[:min(len(rest), 4)] // line ends that old clients send behind a form; net/http would pass over them
 		rest = rest[len(first)-len(bytes.TrimLeft(first, "\r\n")):]
 	}
-	return &resumed{Conn: c.Conn, rest: bytes.Clone(rest)}
+	h := &handed{Conn: c.Conn, l: c.l, rest: bytes.Clone(rest), once: time.Since(c.returned) >= seldom}
+	if c.tls != nil {
+		return handedTLS{h, c.tls}
+	}
+	return h
 }
 
 // giveBuffer is called once nothing more is read here.
@@ -258,16 +284,15 @@ func (c *conn) serve(text []byte) (more bool) {
 	}
 	now := time.Now()
 	if left := c.until.Sub(now); left < c.l.IdleTimeout-slack || left > c.l.IdleTimeout { // for the next request to come
-		c.until = now.Add(c.l.IdleTimeout)
-		_ = c.SetWriteDeadline(now.Add(c.l.AnswerTimeout))
-		_ = c.SetReadDeadline(c.until)
+		c.readWithin(c.l.IdleTimeout)
 	}
 	ctx := c.ctx
 	if c.loop != nil {
 		ctx = &c.loop.ctx
 	}
 	r := c.head.request.WithContext(ctx)
-	r.RemoteAddr = c.remote
+	r.RemoteAddr, r.TLS = c.remote, c.tls
+	c.begun, c.posted = false, r.Method == http.MethodPost
 	if len(text) > 0 {
 		c.body.rest = text
 		r.Body = &c.body
@@ -314,10 +339,18 @@ func (c *conn) send() error {
 	if len(c.answer.out) == 0 {
 		return nil
 	}
+	if c.loop == nil {
+		c.boundWrite()
+	}
 	_, err := c.Write(c.answer.out)
 	c.answer.out = c.answer.out[:0]
+	if c.tls != nil {
+		_ = c.SetWriteDeadline(time.Time{}) // a read writes, too, when the client renews its keys
+	}
 	return err
 }
+
+func (c *conn) boundWrite() { _ = c.SetWriteDeadline(time.Now().Add(c.l.AnswerTimeout)) }
 
 // end sends the last answer, and lets the client read it: a connection that is closed
 // before all that came was read is cut.
@@ -329,28 +362,4 @@ func (c *conn) end() {
 	}
 	_ = c.SetReadDeadline(time.Now().Add(lingerTime))
 	_, _ = io.CopyN(io.Discard, c.Conn, 1<<20) // until it ends, one way or another
-}
-
-// resumed is a connection whose first bytes have been read.
-type resumed struct {
-	net.Conn
-	rest []byte
-}
-
-func (r *resumed) Read(p []byte) (int, error) {
-	if len(r.rest) == 0 {
-		r.rest = nil
-		return r.Conn.Read(p)
-	}
-	n := copy(p, r.rest)
-	r.rest = r.rest[n:]
-	return n, nil
-}
-
-// CloseWrite tells the client that nothing more comes.
-func (r *resumed) CloseWrite() error {
-	if half, ok := r.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return errors.ErrUnsupported
 }

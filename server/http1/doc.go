@@ -2,9 +2,9 @@
 // HTTP/1.1 that are whole in what has been read, plainly written, and of a kind that
 // the caller names. They get the same handler, with the same http.Request.
 //
-// Whatever else a connection brings is not judged here: from that request on the
-// connection is net/http's, with what was read of it. So this package refuses nothing,
-// and has no errors or protocols of its own.
+// At any other request the connection is handed to net/http, with what was read of it,
+// and may come back between two requests; see handed. The only ones that this package
+// refuses are those whose end net/http would guess; see framing.
 //
 // What it saves: net/http parses each head anew, watches the connection from another
 // goroutine while a handler works, sets several deadlines a request, and makes a

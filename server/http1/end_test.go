@@ -63,6 +63,7 @@ func newStage(t *testing.T, loop bool, first, idle, answer time.Duration) *stage
 	}
 	s.l.watchAfter = time.Nanosecond
 	s.http = &http.Server{Handler: handler}
+	Configure(s.http, refuse)
 	go func() { s.done <- s.http.Serve(s.l) }()
 	t.Cleanup(func() {
 		_ = s.http.Close()
@@ -321,7 +322,8 @@ func nextRequestIsKept(t *testing.T, loop bool) {
 	}
 }
 
-// Who sends without end keeps no other connection of its loop waiting.
+// Who sends without end keeps no other connection of its loop waiting, nor a thousand
+// that send little.
 func TestFloodStarvesNobody(t *testing.T) {
 	s := newStage(t, true, time.Minute, time.Minute, time.Minute)
 	flood, other := s.looped(), s.looped()
@@ -337,5 +339,15 @@ func TestFloodStarvesNobody(t *testing.T) {
 	for range 200 {
 		s.send(other, strings.Replace(post, "/mine", "/quick", 1))
 		s.read(other, "quick")
+	}
+	slow := make([]net.Conn, 1000)
+	for i := range slow {
+		slow[i] = s.dial(strings.Replace(post, "/mine", "/quick", 1))
+	}
+	for range 3 {
+		for _, c := range slow {
+			s.read(c, "quick")
+			s.send(c, strings.Replace(post, "/mine", "/quick", 1))
+		}
 	}
 }

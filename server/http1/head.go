@@ -38,6 +38,9 @@ func (h *head) read(b []byte, mine func(*http.Request) bool) (body []byte, size 
 	n := h.same(b)
 	if n == 0 {
 		at := bytes.Index(b, emptyLine)
+		if at < 0 && bytes.Count(b, []byte("\n")) > bytes.Count(b, []byte("\r\n")) {
+			return nil, 0, foreign // with bare line feeds it may be whole
+		}
 		if at < 0 {
 			return nil, 0, partial
 		}

@@ -14,13 +14,15 @@ import (
 	"time"
 )
 
-// Options make a Listener. All are required.
+// Options make a Listener. All but ConnContext are required.
 type Options struct {
 	// Handler answers the requests that are Mine. It answers at once, without flushing or
 	// taking the connection over, and keeps nothing of a request.
 	Handler http.Handler
 	Mine    func(*http.Request) bool // by method and URL: it has no headers yet
 	Context context.Context          // of the requests
+	// ConnContext is as that of an http.Server.
+	ConnContext func(context.Context, net.Conn) context.Context
 	// Staging is held while the requests of several connections are handled as far as
 	// they get: what they write is worth one sync.
 	Staging sync.Locker
@@ -30,7 +32,8 @@ type Options struct {
 	FirstTimeout, IdleTimeout, AnswerTimeout time.Duration
 }
 
-// Holder is a connection that stands before the one that it holds.
+// Holder is a connection that stands before the one that it holds. It is found within
+// wrappers by their NetConn. Once it is closed, it closes what it is given to hold.
 type Holder interface {
 	net.Conn
 	Held() net.Conn
@@ -44,8 +47,8 @@ const (
 	mostOften = 1 << 16
 )
 
-// Listener stands before an http.Server. The connections that it accepts are those with
-// a request that isn't served here.
+// Listener stands before an http.Server; see Configure. The connections that it accepts
+// are those with a request that isn't served here.
 type Listener struct {
 	net.Listener
 	Options
@@ -116,14 +119,24 @@ func (l *Listener) Close() error { return l.close() }
 func (l *Listener) accept() {
 	for {
 		c, err := l.Listener.Accept()
-		if _, secured := c.(*tls.Conn); err != nil || secured {
+		if err != nil || !mayBeHTTP1(c) {
 			if !l.pass(accepted{c, err}) || errors.Is(err, net.ErrClosed) {
 				return
 			}
 			continue
 		}
-		l.start(c)
+		l.start(newConn(l, c), l.FirstTimeout)
 	}
+}
+
+// mayBeHTTP1 is false for TLS that has agreed on HTTP/2, or on nothing yet.
+func mayBeHTTP1(c net.Conn) bool {
+	secured, ok := c.(*tls.Conn)
+	if !ok {
+		return true
+	}
+	state := secured.ConnectionState()
+	return state.HandshakeComplete && state.NegotiatedProtocol != "h2"
 }
 
 // pass gives a connection, or what went wrong, to who accepts.
@@ -139,18 +152,18 @@ func (l *Listener) pass(a accepted) bool {
 	}
 }
 
-func (l *Listener) start(of net.Conn) {
-	c := newConn(l, of)
+// start serves a connection whose next request has to begin within some time.
+func (l *Listener) start(c *conn, within time.Duration) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	if l.closing.Load() {
-		c.cancel()
-		_ = of.Close()
+		l.mu.Unlock()
+		_ = c.Close()
 		return
 	}
+	defer l.mu.Unlock()
 	l.conns[c] = struct{}{}
 	l.work.Go(func() {
-		c.begin()
+		c.readWithin(within)
 		left, moves := c.talk()
 		l.attend(c, left, moves)
 	})
@@ -214,6 +227,6 @@ func (l *Listener) cut() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for c := range l.conns {
-		_ = c.Close()
+		_ = c.socket.Close()
 	}
 }

@@ -69,7 +69,8 @@ type loopConn struct {
 	conn     *conn
 	holder   Holder
 	ctx      loopContext
-	fd       int // guarded by the listener's mu, and written by who serves the connection
+	mu       sync.Mutex // guards fd against Close; it is written by who serves the connection
+	fd       int
 
 	next  func() (struct{}, bool)
 	yield func(struct{}) bool
@@ -108,7 +109,7 @@ func newLoop(l *Listener) *loop {
 
 // adopt serves c from now on; false: it can't.
 func (x *loop) adopt(c *conn) bool {
-	holder, ok := c.Conn.(Holder)
+	holder, ok := c.socket.(Holder)
 	if !ok {
 		return false
 	}
@@ -133,8 +134,8 @@ func (x *loop) adopt(c *conn) bool {
 	})
 	if _, more := lc.next(); !more {
 		lc.end()
-	} else if x.add(lc) != nil {
-		lc.goOn()
+	} else if lc.waits != forInput || x.add(lc) != nil { // TLS may have read a request ahead
+		x.l.work.Go(lc.goOn)
 	}
 	return true
 }
@@ -445,17 +446,28 @@ func (c *loopConn) Write(p []byte) (int, error) {
 	}
 	n = max(n, 0)
 	c.leave()
-	m, err := c.conn.Write(p[n:])
+	c.conn.boundWrite()
+	m, err := c.holder.Write(p[n:])
 	return n + m, err
 }
 
 // Close ends the connection for both sides. Its descriptor stays until the talk has
 // ended.
 func (c *loopConn) Close() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if c.fd < 0 {
 		return nil
 	}
 	return unix.Shutdown(c.fd, unix.SHUT_RDWR)
+}
+
+// takeFD leaves the descriptor to the caller.
+func (c *loopConn) takeFD() (fd int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	fd, c.fd = c.fd, -1
+	return fd
 }
 
 // Deadlines are set when it leaves: silence has it leave soon.
@@ -475,10 +487,9 @@ func (c *loopConn) goOn() {
 func (c *loopConn) restore() {
 	l := c.loop.l
 	l.mu.Lock()
-	file := os.NewFile(uintptr(c.fd), "")
+	file := os.NewFile(uintptr(c.takeFD()), "")
 	again, err := net.FileConn(file)
 	_ = file.Close()
-	c.fd = -1
 	if err == nil {
 		c.holder.Hold(again)
 	}
@@ -489,10 +500,6 @@ func (c *loopConn) restore() {
 
 // end is for a connection that has ended here.
 func (c *loopConn) end() {
-	l := c.loop.l
-	l.mu.Lock()
-	_ = unix.Close(c.fd)
-	c.fd = -1
-	l.mu.Unlock()
-	l.attend(c.conn, nil, false)
+	_ = unix.Close(c.takeFD())
+	c.loop.l.attend(c.conn, nil, false)
 }

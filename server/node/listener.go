@@ -102,12 +102,14 @@ func bindWebs(name string, list []config.Listener, conns *connCounter, s *secure
 // serve begins to answer: reason tells why the node is not ready yet.
 func (w *webServer) serve(reason func() error) {
 	w.starting = api.NewStarting(reason)
-	w.server.Handler = http.HandlerFunc(w.answer)
+	handler, connContext := http.HandlerFunc(w.answer), w.server.ConnContext
+	w.server.Handler = handler
+	http1.Configure(w.server, api.RefuseFraming)
 	w.done = make(chan error, len(w.entrances))
 	for _, e := range w.entrances {
 		lane := http1.New(e.front, http1.Options{
-			Handler: w.server.Handler, Mine: api.WritesRecord, Context: server.WithVia(context.Background(), e.via),
-			Staging: w.staging, Logger: w.log,
+			Handler: handler, Mine: api.WritesRecord, Context: server.WithVia(context.Background(), e.via),
+			ConnContext: connContext, Staging: w.staging, Logger: w.log,
 			FirstTimeout: headerTimeout, IdleTimeout: idleTimeout, AnswerTimeout: middleware.AnswerTimeout,
 		})
 		e.front, w.lanes = lane, append(w.lanes, lane)
@@ -245,14 +247,21 @@ func (l *limitedListener) Close() error {
 type countedConn struct {
 	net.Conn
 	counter *connCounter
-	once    sync.Once
+	mu      sync.Mutex // anybody may close it while Conn is exchanged
+	closed  bool
 }
 
 // Held is the connection inside.
 func (c *countedConn) Held() net.Conn { return c.Conn }
 
 // Hold exchanges it.
-func (c *countedConn) Hold(inner net.Conn) { c.Conn = inner }
+func (c *countedConn) Hold(inner net.Conn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.Conn = inner; c.closed {
+		_ = inner.Close()
+	}
+}
 
 // WriteParts writes as the connection inside does, all parts in one system
 // call: a net.Buffers does not see that it may.
@@ -268,9 +277,12 @@ func (c *countedConn) CloseWrite() error {
 }
 
 func (c *countedConn) Close() error {
-	c.once.Do(func() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.closed = true
 		c.counter.open.Add(-1)
 		<-c.counter.slots
-	})
+	}
 	return c.Conn.Close()
 }

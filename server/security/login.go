@@ -16,6 +16,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/http1"
 )
 
 // HTTP proves who sends a request with an Authorization header, empty if there
@@ -78,6 +79,7 @@ func (s *Service) Password(ctx context.Context, name, password string, from neti
 	credentials, who := s.find(a, name, from)
 	proved, known := credentials.Quick(password)
 	if !known {
+		http1.Leave(ctx) // others must not wait for a derivation
 		var err error
 		id := s.proof(name, password, credentials)
 		proved, err = s.logins.prove(ctx, id, guess{name, from}, func() bool { return credentials.Prove(password) })

@@ -1,0 +1,152 @@
+package http1
+
+import (
+	"bytes"
+	"errors"
+	"strconv"
+)
+
+// What leaves in doubt where a request ends (RFC 9112, 11.2). A proxy that decides
+// otherwise than this server would let one client's bytes begin another's request.
+var (
+	errBareLF      = errors.New("a line of the head ends with LF alone: end each with CR LF")
+	errFolded      = errors.New("a header goes on in a line that begins with a space or a tab: write it in one line")
+	errBothLengths = errors.New("it has both Content-Length and Transfer-Encoding: send one of them")
+	errOldChunked  = errors.New("HTTP/1.0 has no Transfer-Encoding: send HTTP/1.1, or Content-Length")
+	errLost        = errors.New("what came before it on this connection has no clear end: send it on a new one")
+)
+
+// mostLine is more than net/http takes by default for a whole head.
+const mostLine = 2 << 20
+
+// framing follows the requests in what net/http reads, to find those that it would
+// take by a guess: it shows handlers nothing of that. What it refuses itself (different
+// lengths, spaces before a colon, other encodings, broken chunks) is left to it.
+type framing struct {
+	heads int64 // that were whole and clear
+	doubt error // of the request behind those; nothing is followed from there on
+
+	at   place
+	line []byte // the beginning of one that came in pieces
+	skip uint64 // bytes of a body or a chunk, before at
+	head framedHead
+}
+
+// place is what the next line is.
+type place int
+
+const (
+	atRequest place = iota
+	atHeader
+	atChunk
+	atChunkEnd
+	atTrailer
+	atEmptyLine // as atRequest, behind an empty line
+)
+
+// framedHead is what a head has said so far.
+type framedHead struct {
+	length                              uint64
+	sized, chunked, old, bareLF, folded bool
+}
+
+// behind tells whether just so many requests have come, and no byte more.
+func (f *framing) behind(requests int64) bool {
+	return f.doubt == nil && f.heads == requests && f.at == atRequest && f.skip == 0 && len(f.line) == 0
+}
+
+// follow takes the next bytes of the connection.
+func (f *framing) follow(b []byte) {
+	for f.doubt == nil {
+		n := min(f.skip, uint64(len(b)))
+		f.skip, b = f.skip-n, b[n:]
+		end := bytes.IndexByte(b, '\n')
+		if end < 0 {
+			if f.line = append(f.line, b...); len(f.line) > mostLine {
+				f.doubt = errLost
+			}
+			return
+		}
+		line := b[:end]
+		if len(f.line) > 0 {
+			line, f.line = append(f.line, line...), nil
+		}
+		f.doubt, b = f.take(bytes.CutSuffix(line, []byte("\r"))), b[end+1:]
+	}
+}
+
+// take takes a line without its end.
+func (f *framing) take(line []byte, crlf bool) error {
+	switch f.at {
+	case atRequest, atEmptyLine:
+		switch line = bytes.TrimLeft(line, "\r"); string(line) {
+		case "":
+			f.at = atEmptyLine
+		case "PRI * HTTP/2.0": // no request of HTTP/1 follows
+			return errLost
+		default:
+			f.at, f.head = atHeader, framedHead{bareLF: !crlf, old: bytes.HasSuffix(line, []byte(" HTTP/1.0"))}
+		}
+	case atHeader:
+		f.head.bareLF = f.head.bareLF || !crlf
+		if len(line) == 0 {
+			return f.endHead()
+		}
+		f.head.add(line)
+	case atChunk:
+		digits, _, _ := bytes.Cut(line, []byte(";"))
+		size, err := strconv.ParseUint(string(bytes.TrimRight(digits, " \t")), 16, 64)
+		if err != nil || !crlf {
+			return errLost
+		}
+		if f.at, f.skip = atChunkEnd, size; size == 0 {
+			f.at = atTrailer
+		}
+	case atChunkEnd:
+		if len(line) > 0 || !crlf {
+			return errLost
+		}
+		f.at = atChunk
+	case atTrailer:
+		if !crlf || isFolded(line) {
+			return errLost
+		}
+		if len(line) == 0 {
+			f.at = atRequest
+		}
+	}
+	return nil
+}
+
+func isFolded(line []byte) bool { return len(line) > 0 && (line[0] == ' ' || line[0] == '\t') }
+
+func (h *framedHead) add(line []byte) {
+	switch name, value, _ := bytes.Cut(line, []byte(":")); {
+	case isFolded(line):
+		h.folded = true
+	case bytes.EqualFold(name, []byte("Transfer-Encoding")):
+		h.chunked = true
+	case bytes.EqualFold(name, []byte("Content-Length")):
+		h.sized = true
+		h.length, _ = strconv.ParseUint(string(bytes.TrimSpace(value)), 10, 63) // net/http refuses what is no number
+	}
+}
+
+func (f *framing) endHead() error {
+	switch h := f.head; {
+	case h.folded:
+		return errFolded
+	case h.chunked && h.sized:
+		return errBothLengths
+	case h.chunked && h.old:
+		return errOldChunked
+	case h.bareLF: // last, since it may be pardoned
+		return errBareLF
+	case h.chunked:
+		f.at = atChunk
+	default:
+		f.at, f.skip = atRequest, h.length
+	}
+	f.heads++
+	return nil
+}

@@ -1,0 +1,128 @@
+package http1
+
+import (
+	"bufio"
+	"bytes"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+func refuse(w http.ResponseWriter, _ *http.Request, why error) {
+	http.Error(w, why.Error(), http.StatusBadRequest)
+}
+
+const (
+	other   = "GET /other HTTP/1.1\r\nHost: a\r\n\r\n"
+	chunked = "POST /other HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
+)
+
+// A request whose end is in doubt is refused wherever it stands and however it is cut.
+// What came before it is served, and nothing behind it.
+func TestAmbiguousFraming(t *testing.T) {
+	const begin = "POST /mine HTTP/1.1\r\nHost: a\r\n"
+	ours := make(pipes)
+	server(t, ours, true)
+	for _, tc := range []struct {
+		name, text string
+		served     int
+		says       string // the refusal; empty: there is none
+	}{
+		{"two lengths", begin + "Content-Length: 2\r\nContent-Length: 3\r\n\r\nhi!", 0, "Bad Request"},
+		{"a list of lengths", begin + "Content-Length: 2, 3\r\n\r\nhi!", 0, "Bad Request"},
+		{"space before the colon", begin + "Content-Length : 2\r\n\r\nhi", 0, "invalid header name"},
+		{"a length, and chunked", begin + "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 0, errBothLengths.Error()},
+		{"chunked, and a length", begin + "transfer-encoding: chunked\r\nCONTENT-LENGTH:0\r\n\r\n0\r\n\r\n", 0, errBothLengths.Error()},
+		{"chunked HTTP/1.0", "POST /mine HTTP/1.0\r\nConnection: keep-alive\r\nTransfer-Encoding: chunked\r\n\r\n", 0, errOldChunked.Error()},
+		{"folded", begin + "X: 1\r\n Content-Length: 2\r\n\r\n", 0, errFolded.Error()},
+		{"a folded length", begin + "Content-Length:\r\n\t2\r\n\r\nhi", 0, errFolded.Error()},
+		{"LF in the first line", "POST /mine HTTP/1.1\nHost: a\r\n\r\n", 0, errBareLF.Error()},
+		{"LF in a header", begin + "X: 1\nContent-Length: 2\r\n\r\nhi", 0, errBareLF.Error()},
+		{"LF at the end", begin + "\n", 0, errBareLF.Error()},
+		{"LF in a trailer", chunked + "0\r\nX: 1\nY: 2\r\n\r\n", 1, errLost.Error()},
+		{"net/http's own", "OPTIONS * HTTP/1.1\nHost: a\n\n" + other, 1, errLost.Error()},
+		{"a probe", "GET /livez HTTP/1.1\nHost: a\n\n", 1, ""},
+		{"a probe with a body", "GET /livez HTTP/1.1\nHost: a\nContent-Length: 1\n\nx", 0, errBareLF.Error()},
+		{"a folded probe", "GET /livez HTTP/1.1\nHost: a\nX: 1\n 2\n\n", 0, errFolded.Error()},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			for _, before := range [][]string{
+				nil, {post}, {other, post + "\r\n"}, {"OPTIONS * HTTP/1.1\r\nHost: a\r\n\r\n"},
+				{chunked + "3;a=b\r\n\n \n\r\n0\r\nX: 1\r\n\r\n"},
+			} {
+				text := strings.Join(before, "") + tc.text
+				for at := range len(text) {
+					client, served := net.Pipe()
+					ours <- served
+					got := exchange(t, client, text[:at], text[at:]+post+last)
+					_, refusal, refused := strings.Cut(got, " 400 ")
+					if strings.Count(got, " 200 OK\r\n") != len(before)+tc.served || refused != (tc.says != "") || !strings.Contains(refusal, tc.says) {
+						t.Fatalf("%q, cut at %d:\n%s", text, at, got)
+					}
+				}
+			}
+		})
+	}
+}
+
+// The body of a refused request is not waited for without end.
+func TestRefusedRequestEnds(t *testing.T) {
+	ours := make(pipes)
+	server(t, ours, true)
+	client, served := net.Pipe()
+	ours <- served
+	if got := exchange(t, client, "POST /mine HTTP/1.1\nHost: a\nContent-Length: 5\n\n"); !strings.Contains(got, errBareLF.Error()) {
+		t.Error(got)
+	}
+}
+
+// Nobody waits for CR LF behind a head that may be whole without.
+func TestBareLineFeedsAreHandedOn(t *testing.T) {
+	for text, want := range map[string]verdict{"GET / HTTP/1.0\n\n": foreign, "GET / HTTP/1.0\r\n\n": foreign, "GET / HTTP/1.0\r\n\r": partial} {
+		if _, _, got := new(head).read([]byte(text), nil); got != want {
+			t.Errorf("%q: %v, want %v", text, got, want)
+		}
+	}
+}
+
+// Unless it has a doubt, framing finds each request's end where net/http does, and none
+// before.
+func FuzzFraming(f *testing.F) {
+	for _, tc := range requests {
+		if len(tc.text) < 2000 {
+			f.Add([]byte(tc.text))
+		}
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		var ours framing
+		source := bytes.NewReader(text)
+		theirs := bufio.NewReader(source)
+		for n, at := int64(1), 0; ; n++ {
+			r, err := http.ReadRequest(theirs)
+			if err != nil {
+				return
+			}
+			if _, err := io.Copy(io.Discard, r.Body); err != nil {
+				return
+			}
+			for name := range r.Header {
+				if strings.Contains(name, " ") {
+					return // a server refuses it
+				}
+			}
+			if r.ProtoMajor != 1 {
+				return // that, too
+			}
+			for end := len(text) - source.Len() - theirs.Buffered(); at < end; at++ {
+				if ours.follow(text[at : at+1]); ours.doubt != nil {
+					return
+				}
+				if ours.behind(n) != (at == end-1) {
+					t.Fatalf("%q: request %d ends at %d; at %d: %+v", text, n, end, at+1, ours)
+				}
+			}
+		}
+	})
+}
