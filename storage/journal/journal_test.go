@@ -561,3 +561,36 @@ func FuzzRecover(f *testing.F) {
 		_ = j.Close()
 	})
 }
+
+// unsynced is a file that notes the most bytes that waited for a sync.
+type unsynced struct {
+	vfs.File
+	now, most int
+}
+
+func (u *unsynced) WriteAt(b []byte, at int64) (int, error) {
+	u.now += len(b)
+	u.most = max(u.most, u.now)
+	return u.File.WriteAt(b, at)
+}
+
+func (u *unsynced) Sync() error {
+	u.now = 0
+	return u.File.Sync()
+}
+
+// A spare's zeros never stand before a cycle's sync all at once.
+func TestZerosAreSyncedInPieces(t *testing.T) {
+	inner, err := vfs.NewMem().Create("spare")
+	if err != nil {
+		t.Fatal(err)
+	}
+	u := &unsynced{File: inner}
+	f := file{f: u, bytes: 3<<20 + PageBytes}
+	if err := f.zero(func() bool { return false }); err != nil {
+		t.Fatal(err)
+	}
+	if size, err := u.Size(); err != nil || size != f.bytes || u.now > 0 || u.most > 1<<20 {
+		t.Errorf("%d bytes, %d not synced, %d at once: %v", size, u.now, u.most, err)
+	}
+}
