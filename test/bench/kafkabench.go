@@ -229,12 +229,19 @@ func (b *bench) throughput(ctx context.Context, phase string, s *kafkaServer, c 
 			}
 			most = r.Total
 			row := kafkaRow{phase: phase, what: c.String() + ": " + action, unit: "records/s"}
-			if action == "produce" {
+			cost := kafkaRow{phase: phase, what: "… server's CPU per GB", unit: "s", less: true, of: row.what}
+			switch {
+			case action == "produce":
 				row.goals = [2]float64{1, 3}
+			case c.size == largeValue:
+				row.goals[0], cost.goals[0] = 1.2, 0.7
 			}
+			gigabytes := float64(r.Total) * float64(c.size) / 1e9
 			b.measured(row, s, r.rate())
-			row = kafkaRow{phase: phase, what: "… server's CPU per GB", unit: "s", less: true, of: row.what}
-			b.measured(row, s, (s.cpu()-cpu)/(float64(r.Total)*float64(c.size)/1e9))
+			b.measured(cost, s, (s.cpu()-cpu)/gigabytes)
+			if s.name == chronikName && len(s.nodes) == 1 { // what no server can save
+				b.measured(kafkaRow{phase: phase, what: "… client's CPU per GB", unit: "s", of: row.what}, s, r.CPU/gigabytes)
+			}
 		}
 		return nil
 	})
@@ -286,7 +293,7 @@ func (b *bench) producerPerf(ctx context.Context, phase string, s *kafkaServer) 
 			return fmt.Errorf("no steady state in %s", text)
 		}
 		rate, err := strconv.ParseFloat(string(found[1]), 64)
-		row := kafkaRow{phase: phase, what: "kafka-producer-perf-test, 100 B, 1 partition", unit: "records/s"}
+		row := kafkaRow{phase: phase, what: "kafka-producer-perf-test, 100 B, 1 partition", unit: "records/s", goals: [2]float64{1.3}}
 		b.measured(row, s, rate)
 		return err
 	})

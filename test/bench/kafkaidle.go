@@ -58,15 +58,17 @@ func (b *bench) idleServer(ctx context.Context, name, directory string) (err err
 	for _, kind := range []struct {
 		action, what string
 		n            int
-	}{{"connections", "2,000 connections", idleConns}, {"members", "1,000 members in 100 groups", idleMembers}} {
+		goal         float64 // KB each
+	}{{"connections", "2,000 connections", idleConns, 8}, {"members", "1,000 members in 100 groups", idleMembers, 0}} {
 		before := s.resident()
 		plan := kafkaPlan{topic: "idle", action: kind.action, clients: kind.n, pids: s.pids(), duration: 2 * b.length}
 		r, err := b.generate(ctx, s, plan)
 		if err != nil {
 			return err
 		}
-		row := kafkaRow{phase: "idle clients, 1 node", what: kind.what + ": memory each", unit: "KB", scale: 1e-3, less: true}
+		row := kafkaRow{phase: "idle clients, 1 node", what: kind.what + ": memory each", unit: "KB", scale: 1e-3, less: true, own: kind.goal}
 		b.measured(row, s, (r.Resident-before)/float64(kind.n))
+		row.own = 0
 		row.what, row.unit, row.scale, row.of = "… resident memory", "MB", 1e-6, row.what
 		b.measured(row, s, r.Resident)
 		row.what, row.unit, row.scale = "… CPU, of one core", "%", 100

@@ -33,6 +33,8 @@ func goals() []goal {
 			0.8, false, batchRecords * largeValue * mb, "MB/s", batchRecords * largeValue},
 		{"W2", "… from 16 connections", "W2 chronik 1 KB 16 /s", "disk 1024K bytes/s",
 			0.8, false, batchRecords * largeValue * mb, "MB/s", batchRecords * largeValue},
+		{"W2", "… from 4, over the disk with 200 KiB a sync", "W2 chronik 1 KB /s", "disk 200K bytes/s",
+			0, false, batchRecords * largeValue * mb, "MB/s", batchRecords * largeValue},
 		{"W2", "… records over NATS sync always, asynchronous", "W2 chronik 1 KB /s", "W2 nats always /s", 0, false,
 			batchRecords, "records/s", batchRecords},
 		{"W2", "… records over NATS default, asynchronous", "W2 chronik 1 KB /s", "W2 nats default /s", 0, false,

@@ -31,7 +31,7 @@ func (b *bench) round(ctx context.Context, s servers) error {
 }
 
 func (b *bench) disk(context.Context, servers) error {
-	for _, size := range []int{4 << 10, 64 << 10, 1 << 20} {
+	for _, size := range []int{4 << 10, 64 << 10, 2 * batchRecords * largeValue, 1 << 20} {
 		d, err := measureDisk(b.dir, size, b.length/3)
 		if err != nil {
 			return err
