@@ -14,7 +14,7 @@
 //
 // # Connections
 //
-// A connection has two goroutines. The reader takes frames, bounded before
+// A busy connection has two goroutines. The reader takes frames, bounded before
 // they are allocated, and dispatches produce requests in their order without
 // waiting for the disk. The writer executes the other requests and sends the
 // answers, strictly in the order of the requests. Requests in flight are
