@@ -70,9 +70,12 @@ type Cluster struct {
 	ctx        context.Context // ends with Close
 	stop       context.CancelFunc
 	wg         sync.WaitGroup
-	resting    atomic.Bool
 	local      atomic.Pointer[Local]
 	followers  replication.Sessions
+
+	heart    sync.Mutex
+	resting  bool
+	answered chan struct{} // closed when the last heartbeat to another node is; nil: none was sent
 
 	mu       sync.Mutex
 	callers  map[callKey]*peer.Caller

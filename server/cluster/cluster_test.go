@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -120,6 +121,36 @@ func TestRemovedNodesAreForgotten(t *testing.T) {
 	c.Follow(id, 2, blank{})
 	ask()
 	has("it is back", 1, 1)
+}
+
+// ledBy2 is metadata whose controller is node 2.
+type ledBy2 struct{ *registry }
+
+func (ledBy2) Status() raft.Status { return raft.Status{Leader: 2} }
+
+// farIsland takes a heartbeat's period to find that it reaches nobody.
+type farIsland struct{ island }
+
+func (farIsland) Dial(context.Context, string, wire.Class, wire.Identity) (*wire.Conn, error) {
+	time.Sleep(beatEvery)
+	return nil, errNoRoute
+}
+
+// Behind Rest no heartbeat is on its way, and none is sent.
+func TestRestWaitsForTheLastHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		md := &registry{image: meta.NewImage()}
+		md.must(t, &meta.RegisterBroker{ID: 2, Incarnation: meta.ID{2}, Directory: meta.ID{2}, Peer: "p"})
+		c := New(Options{Node: 1, Endpoint: farIsland{}, Metadata: ledBy2{md}, Logger: slog.New(slog.DiscardHandler)})
+		defer c.Close()
+		for _, want := range []time.Duration{beatEvery, 0} {
+			from := time.Now()
+			c.tell(t.Context(), controller.Heartbeat{Broker: 1, Epoch: 1, Healthy: true})
+			if c.Rest(); time.Since(from) != want {
+				t.Errorf("waited for %v, want %v", time.Since(from), want)
+			}
+		}
+	})
 }
 
 // Heartbeats of older releases are shorter, those of newer ones longer.

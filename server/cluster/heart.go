@@ -16,6 +16,9 @@ import (
 // beatEvery is DESIGN's: six heartbeats in a session.
 const beatEvery = 250 * time.Millisecond
 
+// restTime leaves a node that stops most of its time to hand over.
+const restTime = time.Second
+
 // methodBeat is the only call of its class.
 const methodBeat peer.Method = 1
 
@@ -24,7 +27,7 @@ func (c *Cluster) beat(ctx context.Context) {
 	t := time.NewTicker(beatEvery)
 	defer t.Stop()
 	for {
-		if epoch := c.o.Epoch(); epoch != 0 && !c.resting.Load() {
+		if epoch := c.o.Epoch(); epoch != 0 {
 			c.tell(ctx, controller.Heartbeat{
 				Broker: meta.NodeID(c.o.Node), Epoch: epoch, Healthy: c.o.Healthy(), Reads: meta.CommandVersion(),
 				Full: c.o.Full(),
@@ -39,13 +42,29 @@ func (c *Cluster) beat(ctx context.Context) {
 }
 
 // Rest ends the heartbeats: the node is about to stop, and wants to be taken
-// for dead.
-func (c *Cluster) Rest() { c.resting.Store(true) }
+// for dead. It waits a little for the last one: behind the fencing, that would undo it.
+func (c *Cluster) Rest() {
+	c.heart.Lock()
+	c.resting = true
+	answered := c.answered
+	c.heart.Unlock()
+	if answered != nil {
+		select {
+		case <-answered:
+		case <-time.After(restTime):
+		}
+	}
+}
 
 // tell sends one heartbeat, without waiting: a controller that does not answer
 // must not delay the next one, which may go to another.
 func (c *Cluster) tell(ctx context.Context, h controller.Heartbeat) {
 	to := c.o.Metadata.Status().Leader
+	c.heart.Lock()
+	defer c.heart.Unlock()
+	if c.resting {
+		return
+	}
 	switch to {
 	case 0:
 	case h.Broker:
@@ -53,7 +72,9 @@ func (c *Cluster) tell(ctx context.Context, h controller.Heartbeat) {
 	default:
 		ctx, cancel := context.WithTimeout(ctx, beatEvery)
 		defer cancel()
-		c.caller(to, wire.ClassHeartbeat).Go(ctx, methodBeat, encodeBeat(h), func([]byte, error) {})
+		answered := make(chan struct{})
+		c.answered = answered
+		c.caller(to, wire.ClassHeartbeat).Go(ctx, methodBeat, encodeBeat(h), func([]byte, error) { close(answered) })
 	}
 }
 

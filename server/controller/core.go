@@ -91,6 +91,17 @@ type session struct {
 	full  bool  // Heartbeat.Full
 	// filled is when that was last so, or may have been.
 	filled int64
+	// fenced: it is known to be, and beat tells of the time since.
+	fenced bool
+}
+
+// see takes what the metadata says of the broker. One that was fenced has to be heard
+// from anew before it counts as alive: one that leaves in good order fences itself.
+func (s *session) see(b *meta.Broker) {
+	if b.Fenced && !s.fenced {
+		s.beat = false
+	}
+	s.fenced = b.Fenced
 }
 
 // NewCore makes the mind of a node that doesn't lead.
@@ -108,7 +119,7 @@ func (c *Core) Lead(now int64, img *meta.Image) {
 	clear(c.seen)
 	clear(c.refused)
 	for _, b := range img.Brokers() {
-		c.seen[b.ID] = session{epoch: b.Epoch, last: now, heard: now, filled: now}
+		c.seen[b.ID] = session{epoch: b.Epoch, last: now, heard: now, filled: now, fenced: b.Fenced}
 	}
 }
 
@@ -176,8 +187,7 @@ func (c *Core) HasRefused(id meta.NodeID, epoch uint64) bool {
 }
 
 // Changed takes events of the metadata: they decide whether there is anything
-// to care for. A broker that was fenced has to be heard from anew before it
-// counts as alive: one that leaves in good order fences itself.
+// to care for.
 func (c *Core) Changed(events []meta.Event) {
 	if !c.leading { // Lead looks at everything
 		return
@@ -192,8 +202,8 @@ func (c *Core) Changed(events []meta.Event) {
 			c.todo.add(e.TopicID)
 		case meta.BrokerChanged:
 			c.todo.addAll()
-			if s, ok := c.seen[e.New.ID]; ok && e.New.Fenced && !e.Old.Fenced {
-				s.beat = false
+			if s, ok := c.seen[e.New.ID]; ok {
+				s.see(&e.New)
 				c.seen[e.New.ID] = s
 			}
 		}
@@ -278,8 +288,9 @@ func (c *Core) liveness(now int64, img *meta.Image, b *meta.Broker, mayFence boo
 	if !ok || s.epoch < b.Epoch {
 		// It registered since: its session begins now.
 		s = session{epoch: b.Epoch, last: now, heard: now}
-		c.seen[b.ID] = s
 	}
+	s.see(b) // the image may be ahead of its events
+	c.seen[b.ID] = s
 	silent := now-s.last > c.rules.SessionMs
 	dead := silent || c.HasRefused(b.ID, b.Epoch)
 	switch {

@@ -125,6 +125,25 @@ func TestLeavingBrokerStaysFenced(t *testing.T) {
 	w.want(w.settle(), "unfence 2")
 }
 
+// Nor do they while the image shows what no event has told yet.
+func TestLeavingBrokerStaysFencedBeforeTheEvent(t *testing.T) {
+	w := newWorld(t, 3)
+	w.core.Lead(w.now, w.img)
+	for range 2 {
+		w.heard(1, 2, 3)
+		w.index++
+		_, _, events, err := w.img.Apply(w.index, meta.Encode(meta.Request{TimeMs: w.now}, &meta.FenceBroker{ID: 2}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.want(w.settle())
+		w.core.Changed(events)
+		w.want(w.settle())
+		w.heard(2)
+		w.want(w.settle(), "unfence 2")
+	}
+}
+
 func TestSilenceFencesAndHeartbeatUnfences(t *testing.T) {
 	w := newWorld(t, 3)
 	topic := w.topic(1, true, 2, 1, 3)
