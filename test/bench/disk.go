@@ -51,6 +51,37 @@ func measureDisk(dir string, size int, howLong time.Duration) (diskResult, error
 	return diskResult{perSecond: rate, bytes: rate * float64(size), p50: took[len(took)/2]}, nil
 }
 
+// measureTurns is the median time to overwrite and sync what a turn of W1 writes, with a
+// turn's work between two. A disk that falls asleep meanwhile takes several times as long
+// as for syncs in a row.
+func measureTurns(dir string) (time.Duration, error) {
+	const turns, size, work = 500, 8 << 10, time.Millisecond
+	f, err := os.Create(filepath.Join(dir, "disk"))
+	if err != nil {
+		return 0, err
+	}
+	defer os.Remove(f.Name())
+	defer f.Close()
+	_, err = f.Write(make([]byte, turns*size))
+	if err = errors.Join(err, f.Sync()); err != nil {
+		return 0, err
+	}
+	block, took := slices.Repeat([]byte{7}, size), make([]time.Duration, turns)
+	for i := range took {
+		from := time.Now()
+		for end := from.Add(work); from.Before(end); {
+			from = time.Now()
+		}
+		_, err := f.WriteAt(block, int64(i)*size)
+		if err = errors.Join(err, unix.Fdatasync(int(f.Fd()))); err != nil {
+			return 0, err
+		}
+		took[i] = time.Since(from)
+	}
+	slices.Sort(took)
+	return took[turns/2], nil
+}
+
 // measureAtOnce is the p99 of records that are due at a rate, where all that a program
 // does is to append a block to each of some files at once and sync them: one round for
 // whatever is due when the last one has ended.

@@ -41,7 +41,9 @@ func (b *bench) disk(context.Context, servers) error {
 		b.add(name+" bytes/s", d.bytes)
 		b.add(name+" syncs/s", d.perSecond)
 	}
-	return nil
+	turn, err := measureTurns(b.dir)
+	b.add("disk 8K after 1 ms of work p50", float64(turn))
+	return err
 }
 
 // load runs the HTTP generator against p and notes rate, latency and CPU.
