@@ -99,7 +99,7 @@ type file struct {
 
 // zero writes the file full of zeros, durably, so that its blocks exist. It syncs
 // piece by piece: the sync of a cycle waits for all that is before it on the disk.
-func (f *file) zero(stop func() bool) error {
+func (f *file) zero(noSync bool, stop func() bool) error {
 	if err := f.f.Preallocate(f.bytes); err != nil {
 		return err
 	}
@@ -110,6 +110,9 @@ func (f *file) zero(stop func() bool) error {
 		}
 		if _, err := f.f.WriteAt(chunk[:min(int64(len(chunk)), f.bytes-at)], at); err != nil {
 			return err
+		}
+		if noSync {
+			continue
 		}
 		if err := vfs.SyncFailed(f.name, f.f.Sync()); err != nil {
 			return err

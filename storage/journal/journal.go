@@ -188,7 +188,7 @@ func (j *Journal) create(bytes int64, stop func() bool) (*file, error) {
 	}
 	f := &file{name: name, f: h, bytes: bytes}
 	if stop != nil {
-		err = f.zero(stop)
+		err = f.zero(j.opts.NoSync, stop)
 	} else if err = h.Preallocate(bytes); err == nil {
 		err = h.Truncate(bytes)
 	}
