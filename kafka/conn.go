@@ -241,36 +241,25 @@ func (c *conn) next() (*call, error) {
 	return call, nil
 }
 
-// write answers the queued calls in order, until none comes for some time.
+// write answers the queued calls in order, until no other is to be expected.
 func (c *conn) write() {
-	var rest *time.Timer
+	rest := time.NewTimer(c.k.limits.Rest)
+	defer rest.Stop()
 	for {
-		var rested <-chan time.Time // nil: there is a call
-		switch {
-		case len(c.queue) > 0:
-		case !c.busy.Load():
-			if c.resign() {
-				return
-			}
-			continue
-		case rest == nil:
-			rest = time.NewTimer(c.k.limits.Rest)
-			rested = rest.C
-		default:
-			rest.Reset(c.k.limits.Rest)
-			rested = rest.C
-		}
 		select {
 		case call, ok := <-c.queue:
 			if !ok {
 				return
 			}
-			c.reply(call)
-		case <-rested:
+			if c.reply(call); !c.busy.Load() && c.resign() {
+				return
+			}
+		case <-rest.C:
 			if c.resign() {
 				return
 			}
 		}
+		rest.Reset(c.k.limits.Rest)
 	}
 }
 

@@ -67,8 +67,8 @@ type Limits struct {
 	FetchBytes int
 	// Idle closes connections that send nothing. Default 10 minutes.
 	Idle time.Duration
-	// Rest is after how long without a request a connection gives back what it needs
-	// only for one. Default 1 s.
+	// Rest is after how long without a request a busy connection gives back what it
+	// needs only for one; others do so at once. Default 1 s.
 	Rest time.Duration
 	// Transfer is how long a frame may take once it began to come or go,
 	// beside a second for each MiB. Default 30 s.
