@@ -15,6 +15,8 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
 	"golang.org/x/oauth2"
+
+	"github.com/chroniklog/chronik/server/http1"
 )
 
 const (
@@ -65,6 +67,7 @@ func (k keys) VerifySignature(ctx context.Context, jwt string) ([]byte, error) {
 	if asking == nil {
 		return nil, errNoKey
 	}
+	http1.Leave(ctx) // others must not wait for the provider
 	select {
 	case <-asking:
 	case <-ctx.Done():
