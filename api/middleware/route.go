@@ -125,13 +125,13 @@ func (rt *Route) admit(resp *Response, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	// This replaces the server's deadline, for this request. A stream's is its
+	// handler's, line by line. It is the machine's clock that counts, whatever Now says.
+	var deadline time.Time
 	if !stream {
-		// A stream's deadline is its handler's, line by line. The server
-		// resets the deadline for the connection's next request. It is the
-		// machine's clock that counts, whatever Now says.
-		_ = http.NewResponseController(resp.ResponseWriter).
-			SetReadDeadline(time.Now().Add(c.cfg.BodyTimeout)) // fails on writers without one: tests
+		deadline = time.Now().Add(c.cfg.BodyTimeout)
 	}
+	_ = http.NewResponseController(resp.ResponseWriter).SetReadDeadline(deadline) // fails on writers without one: tests
 	if coding == identity && r.ContentLength > 0 {
 		return nil
 	}

@@ -44,7 +44,7 @@ func Configure(s *http.Server, refuse func(w http.ResponseWriter, r *http.Reques
 			if why := h.judge(r); why != nil {
 				w.Header().Set("Connection", "close")
 				if !pardoned(r, why) {
-					_ = h.SetReadDeadline(time.Now().Add(lingerTime)) // net/http would wait for the body
+					_ = h.SetReadDeadline(time.Now().Add(lingerTime)) // its end may never come
 					refuse(w, r, why)
 					return
 				}

@@ -2,13 +2,14 @@ package node
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -112,15 +113,51 @@ func TestRotationEndsBusyConnections(t *testing.T) {
 	}
 }
 
-// Who is turned away does not keep the connection by holding the body back.
-func TestTurnedAwayWithoutBody(t *testing.T) {
+// A body that nobody reads, and that never comes, does not keep its connection. Requests
+// without one may wait for longer.
+func TestWithheldBodyEnds(t *testing.T) {
 	t.Parallel()
-	w, s, _ := listenSecured(t, func(netip.Addr) bool { return false }, tellWay)
-	c := talkTo(t, w, s, false)
-	if _, text := c.ask("PUT /v1/security HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n"); !strings.Contains(text, "tls_required") {
-		t.Error(text)
+	w, err := bindWeb("test", "127.0.0.1:0", newOpsConnCounter(), nil, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
 	}
-	if _, err := c.answers.ReadByte(); !errors.Is(err, io.EOF) {
-		t.Errorf("it does not end: %v", err)
+	w.server.ReadTimeout /= 600
+	w.serve(func() error { return errOpening })
+	defer w.close()
+	polling, over := make(chan context.Context), make(chan struct{})
+	w.starting.Ready(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/poll" {
+			polling <- r.Context()
+			<-over
+		}
+	}))
+	defer close(over)
+	if _, err := io.WriteString(talkTo(t, w, nil, false), "GET /poll HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
+		t.Fatal(err)
+	}
+	poll := <-polling
+	for _, line := range []string{"GET /livez", "POST /nothing", "OPTIONS *"} {
+		c := talkTo(t, w, nil, false)
+		c.ask(line + " HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n")
+		if _, err := c.answers.ReadByte(); !errors.Is(err, io.EOF) {
+			t.Errorf("%s does not end: %v", line, err)
+		}
+	}
+	if poll.Err() != nil {
+		t.Error("a long poll has ended, too")
+	}
+}
+
+// A connection that is closed while it enters or leaves a loop stays closed.
+func TestHoldAfterClose(t *testing.T) {
+	counter := newOpsConnCounter()
+	counter.slots <- struct{}{}
+	before, _ := net.Pipe()
+	after, _ := net.Pipe()
+	c := &countedConn{Conn: before, counter: counter}
+	_ = c.Close()
+	c.Hold(after)
+	if err := after.SetDeadline(time.Time{}); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("it is open: %v", err)
 	}
 }

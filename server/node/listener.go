@@ -28,6 +28,7 @@ import (
 // route, and a live stream extends its answer's with every piece it writes.
 const (
 	headerTimeout  = 10 * time.Second
+	unreadTimeout  = time.Minute // of a body that no route takes: net/http waits for it, to skip it
 	idleTimeout    = 2 * time.Minute
 	maxHeaderBytes = 64 << 10
 	maxStreams     = 1000 // HTTP/2 requests at once on one connection
@@ -85,7 +86,7 @@ func bindWebs(name string, list []config.Listener, conns *connCounter, s *secure
 		server: &http.Server{
 			BaseContext:       requestsOf(entrances),
 			ReadHeaderTimeout: headerTimeout, WriteTimeout: middleware.AnswerTimeout, IdleTimeout: idleTimeout,
-			MaxHeaderBytes: maxHeaderBytes, Protocols: protocols,
+			ReadTimeout: unreadTimeout, MaxHeaderBytes: maxHeaderBytes, Protocols: protocols,
 			HTTP2: &http.HTTP2Config{
 				MaxConcurrentStreams: maxStreams, SendPingTimeout: pingAfter, PingTimeout: pingTimeout,
 			},

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
-	"time"
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/server/firstbyte"
@@ -35,7 +34,6 @@ func turnAway(w http.ResponseWriter, r *http.Request, plain func(netip.Addr) boo
 	if plain(from.Addr().Unmap()) {
 		return false
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(time.Second)) // net/http would wait for the body
 	if page := r.Method == http.MethodGet && strings.Contains(r.Header.Get("Accept"), "text/html"); page && r.Host != "" {
 		w.Header().Set("Cache-Control", "no-store")
 		http.Redirect(w, r, "https://"+r.Host+r.URL.RequestURI(), http.StatusTemporaryRedirect)
