@@ -9,13 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pb33f/libopenapi"
-	validator "github.com/pb33f/libopenapi-validator"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/oidc/oidctest"
+	"github.com/chroniklog/chronik/test/apispec"
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
@@ -76,13 +75,9 @@ func TestReleasedExamplesWork(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc, err := libopenapi.NewDocument(text)
+	v, err := apispec.Load(text)
 	if err != nil {
 		t.Fatal(err)
-	}
-	v, errs := validator.NewValidator(doc)
-	if len(errs) > 0 {
-		t.Fatal(errs)
 	}
 	n := servertest.Start(t, servertest.Unchecked())
 	n.Client.Transport = &asReleased{n.Client.Transport, t, v}
@@ -93,7 +88,7 @@ func TestReleasedExamplesWork(t *testing.T) {
 type asReleased struct {
 	http.RoundTripper
 	t *testing.T
-	v validator.Validator
+	v *apispec.Spec
 }
 
 func (a *asReleased) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -110,8 +105,8 @@ func (a *asReleased) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.HasPrefix(resp.Header.Get("Content-Type"), "application/json") {
 		judged := *resp
 		judged.Body = io.NopCloser(bytes.NewReader(body))
-		if ok, errs := a.v.ValidateHttpResponse(r, &judged); !ok {
-			a.t.Errorf("%s %s: %d is not as it was released: %v: %s", r.Method, r.URL, resp.StatusCode, errs, body)
+		if err := a.v.ValidateResponse(r, &judged); err != nil {
+			a.t.Errorf("%s %s: %d is not as it was released: %v: %s", r.Method, r.URL, resp.StatusCode, err, body)
 		}
 	}
 	return resp, nil
@@ -266,13 +261,9 @@ func try(t *testing.T, n *servertest.Node, route, mediaType, body string) {
 
 // The examples of answers are answers that the description allows.
 func TestAnswerExamplesAreValid(t *testing.T) {
-	doc, err := libopenapi.NewDocument(gen.Spec)
+	v, err := apispec.Load(gen.Spec)
 	if err != nil {
 		t.Fatal(err)
-	}
-	v, errs := validator.NewValidator(doc)
-	if len(errs) > 0 {
-		t.Fatal(errs)
 	}
 	count := 0
 	for path, methods := range operations(t, "../openapi.yaml") {
@@ -293,7 +284,7 @@ func TestAnswerExamplesAreValid(t *testing.T) {
 	}
 }
 
-func checkExample(t *testing.T, v validator.Validator, answer string, example any) {
+func checkExample(t *testing.T, v *apispec.Spec, answer string, example any) {
 	t.Helper()
 	parts := strings.Fields(answer)
 	method, path, status := parts[0], parts[1], parts[2]
@@ -310,7 +301,7 @@ func checkExample(t *testing.T, v validator.Validator, answer string, example an
 		StatusCode: code, Header: http.Header{"Content-Type": {"application/json"}}, Request: req,
 		Body: io.NopCloser(bytes.NewReader(body)),
 	}
-	if ok, errs := v.ValidateHttpResponse(req, resp); !ok {
-		t.Errorf("%s: the example is wrong: %v", answer, errs)
+	if err := v.ValidateResponse(req, resp); err != nil {
+		t.Errorf("%s: the example is wrong: %v", answer, err)
 	}
 }

@@ -16,11 +16,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pb33f/libopenapi"
-	validator "github.com/pb33f/libopenapi-validator"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/test/apispec"
 )
 
 // fakeBroker is a topic administration in memory; the data plane is not for
@@ -214,20 +213,12 @@ func testDeps(t testing.TB, b Broker) Deps {
 }
 
 // contractSpec loads openapi.yaml once for the package's tests.
-var contractSpec = sync.OnceValues(func() (validator.Validator, error) {
+var contractSpec = sync.OnceValues(func() (*apispec.Spec, error) {
 	text, err := os.ReadFile("../openapi.yaml")
 	if err != nil {
 		return nil, err
 	}
-	doc, err := libopenapi.NewDocument(text)
-	if err != nil {
-		return nil, err
-	}
-	v, errs := validator.NewValidator(doc)
-	if len(errs) > 0 {
-		return nil, fmt.Errorf("openapi.yaml: %v", errs)
-	}
-	return v, nil
+	return apispec.Load(text)
 })
 
 // exchange is one request and its answer.
@@ -258,8 +249,8 @@ func (e exchange) do(t *testing.T, h http.Handler) *httptest.ResponseRecorder {
 		t.Fatal(err)
 	}
 	if !e.bad {
-		if ok, errs := v.ValidateHttpRequestSync(build()); !ok {
-			t.Errorf("%s %s: the request breaks openapi.yaml: %v", e.method, e.path, errs)
+		if err := v.ValidateRequest(build()); err != nil {
+			t.Errorf("%s %s: the request breaks openapi.yaml: %v", e.method, e.path, err)
 		}
 	}
 	resp := w.Result()
@@ -267,11 +258,8 @@ func (e exchange) do(t *testing.T, h http.Handler) *httptest.ResponseRecorder {
 	if w.Code == http.StatusMethodNotAllowed || e.method == http.MethodHead {
 		return w // not an operation; a HEAD answer has no body
 	}
-	if ok, errs := v.ValidateHttpResponse(build(), resp); !ok && !unrouted(w) {
-		for _, e := range errs {
-			t.Errorf("%s: %s", e.Message, e.Reason)
-		}
-		t.Errorf("%s %s: the answer %d breaks openapi.yaml: %s", e.method, e.path, w.Code, w.Body)
+	if err := v.ValidateResponse(build(), resp); err != nil && !unrouted(w) {
+		t.Errorf("%s %s: the answer %d breaks openapi.yaml: %v: %s", e.method, e.path, w.Code, err, w.Body)
 	}
 	return w
 }

@@ -12,11 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/pb33f/libopenapi"
-	validator "github.com/pb33f/libopenapi-validator"
-	"github.com/pb33f/libopenapi-validator/config"
-	oaerrors "github.com/pb33f/libopenapi-validator/errors"
-	"go.yaml.in/yaml/v3"
+	"github.com/chroniklog/chronik/test/apispec"
 )
 
 // maxValidated bounds the bodies that are held in memory to be validated;
@@ -25,7 +21,7 @@ const maxValidated = 32 << 20
 
 // validators judge the two directions. Answers may have no member that
 // openapi.yaml does not name: generated clients would not see it.
-type validators struct{ requests, answers validator.Validator }
+type validators struct{ requests, answers *apispec.Spec }
 
 // spec is openapi.yaml, loaded once per process: it is some thousand lines.
 var spec = sync.OnceValues(loadSpec)
@@ -39,48 +35,14 @@ func loadSpec() (*validators, error) {
 	if err != nil {
 		return nil, err
 	}
-	whole, err := closed(raw)
+	var v validators
+	if v.requests, err = apispec.Load(raw); err == nil {
+		v.answers, err = apispec.LoadClosed(raw)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	var v validators
-	for text, into := range map[*[]byte]*validator.Validator{&raw: &v.requests, &whole: &v.answers} {
-		doc, err := libopenapi.NewDocument(*text)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
-		}
-		var errs []error
-		if *into, errs = validator.NewValidator(doc, config.WithFormatAssertions()); len(errs) > 0 {
-			return nil, fmt.Errorf("%s: %v", name, errs)
-		}
-	}
 	return &v, nil
-}
-
-// closed is the description whose objects have no members but those that it names.
-func closed(raw []byte) ([]byte, error) {
-	var doc map[string]any
-	if err := yaml.Unmarshal(raw, &doc); err != nil {
-		return nil, err
-	}
-	var walk func(any)
-	walk = func(v any) {
-		switch v := v.(type) {
-		case map[string]any:
-			if _, more := v["additionalProperties"]; !more && v["properties"] != nil {
-				v["additionalProperties"] = false
-			}
-			for _, part := range v {
-				walk(part)
-			}
-		case []any:
-			for _, part := range v {
-				walk(part)
-			}
-		}
-	}
-	walk(doc)
-	return yaml.Marshal(doc)
 }
 
 // findUp looks for name in the working directory and those above it.
@@ -133,8 +95,8 @@ func (c *contract) RoundTrip(req *http.Request) (*http.Response, error) {
 		return resp, err
 	}
 	if req.Context().Value(deliberatelyBad{}) == nil {
-		if ok, errs := c.spec.requests.ValidateHttpRequestSync(seen); !ok {
-			c.report("request", req, resp, errs)
+		if err := c.spec.requests.ValidateRequest(seen); err != nil {
+			c.report("request", req, resp, err)
 		}
 	}
 	return c.checkResponse(seen, resp)
@@ -190,21 +152,14 @@ func (c *contract) checkResponse(seen *http.Request, resp *http.Response) (*http
 		resp.Body = io.NopCloser(bytes.NewReader(body))
 		judged.Body = io.NopCloser(bytes.NewReader(body))
 	}
-	if ok, errs := c.spec.answers.ValidateHttpResponse(seen, &judged); !ok {
-		c.report("response", seen, resp, errs)
+	if err := c.spec.answers.ValidateResponse(seen, &judged); err != nil {
+		c.report("response", seen, resp, err)
 	}
 	return resp, nil
 }
 
-func (c *contract) report(what string, req *http.Request, resp *http.Response, errs []*oaerrors.ValidationError) {
-	var b strings.Builder
-	for _, e := range errs {
-		fmt.Fprintf(&b, "\n\t%s: %s", e.Message, e.Reason)
-		for _, s := range e.SchemaValidationErrors {
-			fmt.Fprintf(&b, "\n\t\t%s (%s)", s.Reason, s.FieldPath)
-		}
-	}
-	c.t.Errorf("%s %s %s → %d breaks openapi.yaml:%s", what, req.Method, req.URL, resp.StatusCode, b.String())
+func (c *contract) report(what string, req *http.Request, resp *http.Response, err error) {
+	c.t.Errorf("%s %s %s → %d breaks openapi.yaml: %v", what, req.Method, req.URL, resp.StatusCode, err)
 }
 
 // streamed tells whether a response is a live stream.

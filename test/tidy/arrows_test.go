@@ -41,7 +41,7 @@ var arrows = []arrow{
 	{"server/node", []string{"server/...", "api/...", "kafka/...", "web", "raft/...", "storage/..."}},
 	{"test/tracedemo", []string{"test/loopback"}},
 	{"test/realrun", []string{"server/client", "storage/record", "test/loopback"}},
-	{"test/servertest", []string{"test/loopback", "test/proof", "server/...", "api/...", "storage/..."}},
+	{"test/servertest", []string{"test/apispec", "test/loopback", "test/proof", "server/...", "api/...", "storage/..."}},
 	{"test/...", []string{"test/loopback", "server/...", "api/...", "kafka/...", "raft/...", "storage/..."}},
 
 	// Paths of earlier releases.
