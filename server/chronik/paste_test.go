@@ -75,7 +75,7 @@ func TestPastedCommands(t *testing.T) {
 	if got := ask("alice:x" + password); !strings.Contains(got, "invalid_credentials") {
 		t.Errorf("with another password: %s", got)
 	}
-	kcat(t, made.err, password)
+	t.Run("kcat", func(t *testing.T) { kcat(t, made.err, password) })
 	if strings.Contains(log.String(), password) {
 		t.Error("the password is in the node's log")
 	}
@@ -103,8 +103,7 @@ func kcat(t *testing.T, shown, password string) {
 	t.Helper()
 	kcat, err := exec.LookPath("kcat")
 	if err != nil {
-		t.Log("no kcat: the settings for librdkafka are not tried")
-		return
+		t.Skip("kcat is not installed")
 	}
 	_, block, _ := strings.Cut(shown, "kcat -F:\n")
 	settings := strings.ReplaceAll(block, "    ", "")

@@ -59,7 +59,7 @@ func TestQuestionsEndWhatIsPasted(t *testing.T) {
 // Whoever pastes docs/SECURITY.md gets what it promises.
 func TestSecurityPage(t *testing.T) {
 	if testing.Short() {
-		t.Skip("builds the binary")
+		t.Skip("starts processes")
 	}
 	for _, tool := range []string{"bash", "curl"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -68,9 +68,7 @@ func TestSecurityPage(t *testing.T) {
 	}
 	needSameTime(t)
 	bin := t.TempDir()
-	if out, err := exec.Command("go", "build", "-o", filepath.Join(bin, "chronik"), ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	installCommand(t, bin)
 	page := securityPage(t)
 	t.Run("one node", func(t *testing.T) {
 		t.Parallel()
@@ -148,7 +146,7 @@ func threeNodes(t *testing.T, m *machines, page blocksOf) {
 			t.Errorf("others can read %s: %v, %v", file, info, err)
 		}
 	}
-	kcatReads(t, m, page("Settings for clients", "ini")[0])
+	t.Run("kcat", func(t *testing.T) { kcatReads(t, m, page("Settings for clients", "ini")[0]) })
 	anotherSecret(t, m, page("Replace the secret file", "sh"))
 }
 
@@ -156,8 +154,7 @@ func threeNodes(t *testing.T, m *machines, page blocksOf) {
 func kcatReads(t *testing.T, m *machines, settings string) {
 	t.Helper()
 	if _, err := exec.LookPath("kcat"); err != nil {
-		t.Log("no kcat: the settings for librdkafka are not tried")
-		return
+		t.Skip("kcat is not installed")
 	}
 	password, err := os.ReadFile(filepath.Join(m.dir(1), "billing.password"))
 	if err != nil {
