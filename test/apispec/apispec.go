@@ -64,6 +64,11 @@ func tighten(node any, closed bool) {
 		if closed && node["properties"] != nil && node["additionalProperties"] == nil {
 			node["additionalProperties"] = false
 		}
+		if node["properties"] != nil && node["propertyNames"] == nil {
+			// Always true. Without a keyword of JSON Schema 2020 the validator applies
+			// the rules of OpenAPI 3.0, where a schema without a type rejects null.
+			node["propertyNames"] = map[string]any{"type": "string"}
+		}
 		if format, _ := node["format"].(string); formatPatterns[format] != "" && node["pattern"] == nil {
 			node["pattern"] = formatPatterns[format]
 		}
