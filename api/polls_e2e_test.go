@@ -82,6 +82,7 @@ func TestPollsEmbedDocuments(t *testing.T) {
 // Case 22: who asks for much waits for it, and gets what there is when the time is up.
 func TestPagesWaitForBytes(t *testing.T) {
 	n := servertest.Start(t)
+	n.Client.Timeout = 30 * time.Second // shorter than the requested wait: only an event gives a response
 	for name, what := range map[string]string{
 		"partition": "GET /v1/topics/partition/partitions/0/records?", "topic": "GET /v1/topics/topic/records?",
 		"topics": "GET /v1/records?topics=topics", "search": "GET /v1/topics/search/records?where=true", "poll": "",
@@ -99,7 +100,7 @@ func TestPagesWaitForBytes(t *testing.T) {
 				call(t, n, "POST /v1/groups/g/poll", []byte(body), asJSON).want(http.StatusOK).decode(&pg)
 				member = `,"member":"` + pg.Member + `"`
 			} else {
-				call(t, n, what+"&min_bytes=3000&wait="+wait.String(), nil).want(http.StatusOK).decode(&pg)
+				call(t, n, what+fmt.Sprintf("&min_bytes=3000&wait=%dms", wait.Milliseconds()), nil).want(http.StatusOK).decode(&pg)
 			}
 			return values(pg.Records)
 		}
@@ -108,12 +109,12 @@ func TestPagesWaitForBytes(t *testing.T) {
 			t.Errorf("%s: %q after %s", name, got, time.Since(began))
 		}
 		answer := make(chan []string, 1)
-		go func() { answer <- read(30 * time.Second) }()
+		go func() { answer <- read(time.Minute) }()
 		for range 3 {
 			produce(t, n, name, strings.Repeat("x", 1000))
 		}
-		if got := <-answer; len(got) != 4 || time.Since(began) > 20*time.Second {
-			t.Errorf("%s: %d records after %s", name, len(got), time.Since(began))
+		if got := <-answer; len(got) != 4 {
+			t.Errorf("%s: %d records", name, len(got))
 		}
 	}
 	for query, says := range map[string]string{

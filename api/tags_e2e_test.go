@@ -68,11 +68,11 @@ func TestHeadWhereverGet(t *testing.T) {
 		}
 	}
 	// Live streams would have no end.
+	n.Client.Timeout = 30 * time.Second
 	for _, query := range []string{"format=sse", "format=ndjson&follow=true&from=latest", "format=ndjson&wait=60&from=latest"} {
-		began := time.Now()
 		a := call(t, n, "HEAD /v1/topics/greetings/records?"+query, nil).want(http.StatusOK)
-		if took := time.Since(began); took > 10*time.Second || a.Header.Get("Content-Type") == "" {
-			t.Errorf("%s: %v after %s", query, a.Header, took)
+		if a.Header.Get("Content-Type") == "" {
+			t.Errorf("%s: %v", query, a.Header)
 		}
 	}
 }

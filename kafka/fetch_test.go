@@ -122,15 +122,14 @@ func TestLongPoll(t *testing.T) {
 		r := b.raw(t)
 		from := b.end(t, "t", 0)
 		req := fetchFrom("t", 0, from)
-		req.MaxWaitMillis, req.MinBytes = 15_000, minBytes
-		began := time.Now()
+		req.MaxWaitMillis, req.MinBytes = waitForever, minBytes
 		id := r.send(req)
 		for range 10 {
 			producer.put("t", 0, strings.Repeat("y", 40))
 		}
 		p := r.receive(req, id).(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		if len(p.RecordBatches) < int(minBytes) || time.Since(began) > 10*time.Second {
-			t.Errorf("%d bytes after %v, want %d", len(p.RecordBatches), time.Since(began), minBytes)
+		if len(p.RecordBatches) < int(minBytes) {
+			t.Errorf("%d bytes, want %d", len(p.RecordBatches), minBytes)
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/test/proof"
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -56,11 +57,7 @@ func startWith(t *testing.T, set func(*kafka.Options), opts ...servertest.Option
 	o := kafka.Options{
 		Broker: b.Broker, Logs: b.Broker.LedLogs(), Groups: b.groups, Transactions: b.Node.Node().ServedTransactions(),
 	}
-	for ctx := within(t, 10*time.Second); !o.Transactions.Ready(); time.Sleep(time.Millisecond) {
-		if ctx.Err() != nil {
-			t.Fatal("the node does not come to serve transactions")
-		}
-	}
+	wait.Until(t, "the node serves transactions", o.Transactions.Ready)
 	set(&o)
 	if s, ok := o.Security.(unproved); ok {
 		o.Security = s.Security

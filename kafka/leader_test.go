@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -81,10 +80,9 @@ func TestLeaderHints(t *testing.T) {
 			t.Errorf("Produce %d: %+v %+v", v, p.CurrentLeader, resp.Brokers)
 		}
 	}
-	began := time.Now()
 	for v := int16(4); v <= 18; v++ {
 		req := fetchFrom("t", 0, 0)
-		req.Version, req.MaxWaitMillis, req.Topics[0].TopicID = v, 10_000, topicElsewhere.ID
+		req.Version, req.MaxWaitMillis, req.Topics[0].TopicID = v, waitForever, topicElsewhere.ID
 		resp := r.ask(req).(*kmsg.FetchResponse)
 		p := resp.Topics[0].Partitions[0]
 		wantCode(t, p.ErrorCode, kerr.NotLeaderForPartition)
@@ -94,8 +92,5 @@ func TestLeaderHints(t *testing.T) {
 		if v >= 16 && (len(resp.Brokers) != 1 || resp.Brokers[0].Host != "two.example") {
 			t.Errorf("Fetch %d: %+v", v, resp.Brokers)
 		}
-	}
-	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("errors were held back for %v", took)
 	}
 }

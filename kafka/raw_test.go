@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"math"
 	"net"
 	"testing"
 	"time"
@@ -14,6 +15,10 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/storage/record"
 )
+
+// waitForever is a MaxWaitMillis past the deadline of a raw connection: a fetch with it
+// gets its response only because of an event.
+const waitForever = math.MaxInt32
 
 // raw is a connection that sends what a client library would not.
 type raw struct {

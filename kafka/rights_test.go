@@ -458,16 +458,12 @@ func TestRightsAreTakenAway(t *testing.T) {
 	next.Version, next.SessionID, next.SessionEpoch, next.MaxBytes, next.MinBytes = req.Version, session, 1, 1<<20, 1
 	foreign := b.as(t, "bob").ask(next).(*kmsg.FetchResponse)
 	wantCode(t, foreign.ErrorCode, kerr.FetchSessionIDNotFound)
-	next.MaxWaitMillis = 15_000
+	next.MaxWaitMillis = waitForever
 	g.grant(read) // so that the fetch is judged, and then waits
 	var id int32
 	g.judged(t, func() { id = r.send(next) })
-	began := time.Now()
 	g.grant()
 	refusedBy(r.receive(next, id))
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("the fetch was told after %v", took)
-	}
 	next.SessionEpoch, next.MaxWaitMillis = 2, 0
 	refusedBy(r.ask(next))
 	g.grant(read)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/raft/wire"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // testCluster is nodes over TCP on loopback.
@@ -207,7 +208,7 @@ func (c *testCluster) any() *testNode {
 func (c *testCluster) leader() NodeID {
 	c.t.Helper()
 	var leader NodeID
-	eventually(c.t, func() bool {
+	wait.Until(c.t, "a leader", func() bool {
 		leader = c.any().Status().Leader
 		for _, n := range c.nodes {
 			if n.Status().Leader != leader {
@@ -219,21 +220,10 @@ func (c *testCluster) leader() NodeID {
 	return leader
 }
 
-// eventually polls a condition that other goroutines bring about.
-func eventually(t testing.TB, cond func() bool) {
-	t.Helper()
-	for begin := time.Now(); time.Since(begin) < 15*time.Second; time.Sleep(5 * time.Millisecond) {
-		if cond() {
-			return
-		}
-	}
-	t.Fatal("condition did not come about")
-}
-
 // converged waits until all running nodes have equal images.
 func (c *testCluster) converged() {
 	c.t.Helper()
-	eventually(c.t, func() bool {
+	wait.Until(c.t, "the nodes converge", func() bool {
 		var first *meta.Image
 		for _, n := range c.nodes {
 			equal := true

@@ -16,6 +16,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // damage flips a byte in the middle of the log's tables or memtable.
@@ -102,7 +103,7 @@ func TestCorruptMember(t *testing.T) {
 
 	n := c.mustStart(3, nil, "")
 	waitReady(t, n.Node)
-	eventually(t, func() bool {
+	wait.Until(t, "three voters", func() bool {
 		s := n.Status()
 		return slices.Equal(sorted(s.Voters), []NodeID{1, 2, 3}) && len(s.Learners) == 0
 	})
@@ -246,7 +247,7 @@ func TestProposalsAreBounded(t *testing.T) {
 	for range maxProposals + 100 {
 		begin()
 	}
-	eventually(t, func() bool { return busy.Load() >= 100 })
+	wait.Until(t, "100 proposals rejected as busy", func() bool { return busy.Load() >= 100 })
 	stall.Remove()
 	group.Wait()
 	cancel()
@@ -290,7 +291,7 @@ func TestMemberDiesMidProposals(t *testing.T) {
 			})
 		}
 	}
-	eventually(t, func() bool {
+	wait.Until(t, "progress of the proposals", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return len(created) > 60

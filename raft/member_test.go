@@ -14,6 +14,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func TestJoinAsLearnerThenVoter(t *testing.T) {
@@ -39,7 +40,7 @@ func TestJoinAsLearnerThenVoter(t *testing.T) {
 
 	c.mustStart(3, nil, c.addrs[2]) // through a member that isn't the controller
 	// As long as the change is under way the old voter can't be missed.
-	eventually(t, func() bool {
+	wait.Until(t, "three voters on every node", func() bool {
 		for _, n := range c.nodes {
 			if s := n.Status(); s.Changing || !slices.Equal(sorted(s.Voters), []NodeID{1, 2, 3}) {
 				return false
@@ -75,7 +76,7 @@ func TestRemoveAndTransfer(t *testing.T) {
 	}
 	removed := c.nodes[next]
 	delete(c.nodes, next)
-	eventually(t, func() bool {
+	wait.Until(t, "another leader", func() bool {
 		s := c.any().Status()
 		return !slices.Contains(s.Voters, next) && s.Leader != 0 && s.Leader != next
 	})
@@ -117,7 +118,7 @@ func TestEmptiedNodeReplacesItself(t *testing.T) {
 	if n.Status().RaftID == old {
 		t.Fatal("the emptied node took its old raft id")
 	}
-	eventually(t, func() bool {
+	wait.Until(t, "the node is replaced", func() bool {
 		s := c.nodes[1].Status()
 		replaced := false
 		c.nodes[1].View(func(m *meta.Image) { _, ok := m.Member(old); replaced = !ok })
@@ -248,7 +249,7 @@ func TestShrinkAndGrow(t *testing.T) {
 		if err := c.any().RemoveNode(t.Context(), gone); err != nil {
 			t.Fatalf("remove %d: %v", gone, err)
 		}
-		eventually(t, func() bool { return voters(1) })
+		wait.Until(t, "one voter", func() bool { return voters(1) })
 		propose(t, c.any().Node, register(NodeID(left)))
 		if err := os.RemoveAll(c.nodeDir(gone)); err != nil {
 			t.Fatal(err)
@@ -260,7 +261,7 @@ func TestShrinkAndGrow(t *testing.T) {
 			c.mustStart(id, nil, c.addrs[last])
 		}
 	}
-	eventually(t, func() bool { return voters(3) })
+	wait.Until(t, "three voters", func() bool { return voters(3) })
 	c.converged()
 }
 
@@ -348,7 +349,7 @@ func TestRemovalThroughAKill(t *testing.T) {
 	}
 	c.mustStart(lead, maps.Clone(c.addrs), "")
 	c.mustStart(gone, maps.Clone(c.addrs), "")
-	eventually(t, func() bool {
+	wait.Until(t, "the same members on every node", func() bool {
 		for id, n := range c.nodes {
 			s := n.Status()
 			if id != gone && (s.Changing || len(s.Voters) != 3 || len(s.Learners) != 1 || slices.Contains(s.Voters, gone)) {

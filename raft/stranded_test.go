@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // founded is a cluster of three by --peers, whose nodes know the same.
@@ -43,7 +44,7 @@ func TestMembersThatMoved(t *testing.T) {
 		for _, id := range up {
 			waitReady(t, c.nodes[id].Node)
 		}
-		eventually(t, func() bool {
+		wait.Until(t, "the new addresses in the metadata", func() bool {
 			all := true
 			c.nodes[1].View(func(m *meta.Image) {
 				for _, member := range m.Members() {
@@ -88,7 +89,7 @@ func TestLostMajorityIsSaid(t *testing.T) {
 	says := func(text string) {
 		t.Helper()
 		for _, n := range c.nodes {
-			eventually(t, func() bool {
+			wait.Until(t, "the node reports that it is stranded", func() bool {
 				err := n.Waiting()
 				return errors.Is(err, ErrStranded) && strings.Contains(err.Error(), text)
 			})

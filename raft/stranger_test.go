@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // refused waits until a node gives up.
@@ -74,7 +75,7 @@ func TestNodeIDTaken(t *testing.T) {
 
 	// The controller is a new one when the copy comes: it has yet to hear from
 	// whom there is.
-	eventually(t, func() bool {
+	wait.Until(t, "node 2 leads", func() bool {
 		_ = c.nodes[1].TransferController(t.Context(), 2)
 		return c.leader() == 2
 	})
@@ -134,7 +135,7 @@ func TestDirectoryOfAnotherCluster(t *testing.T) {
 	other := c.startAs(11, 1, nil, "")
 	waitReady(t, other.Node)
 	named(t, other.Node, "theirs")
-	eventually(t, func() bool {
+	wait.Until(t, "every node knows its cluster", func() bool {
 		known := 0
 		for _, n := range c.nodes {
 			if n.ep.Identity().Cluster != "" {
@@ -177,7 +178,7 @@ func TestOlderDirectory(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	propose(t, c.nodes[1].Node, register(1))
-	eventually(t, func() bool {
+	wait.Until(t, "node 1 leads", func() bool {
 		_ = c.nodes[1].TransferController(t.Context(), 1)
 		return c.leader() == 1
 	})
@@ -197,7 +198,7 @@ func TestOlderDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := c.mustStart(2, peers, "")
-	eventually(t, func() bool { return n.fatal.Load() != nil })
+	wait.Until(t, "the node stops", func() bool { return n.fatal.Load() != nil })
 	err := *n.fatal.Swap(nil)
 	wantText(t, err, ErrCorrupt, "older copy", "--join")
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // altering is metadata whose answers to changes of ISRs a test decides.
@@ -104,7 +105,7 @@ func ledAlone(t *testing.T, b *Broker, id TopicID, replicas ...NodeID) {
 		command(t, b, &meta.FenceBroker{ID: n})
 		command(t, b, &meta.UnfenceBroker{ID: n})
 	}
-	eventually(t, "node 1 leads alone", func() bool {
+	wait.Until(t, "node 1 leads alone", func() bool {
 		e := b.dir.id(id)
 		return e != nil && slices.Equal(e.parts[0].state.Load().ISR, []NodeID{1})
 	})
@@ -141,15 +142,6 @@ func fetches(t *testing.T, b *Broker, id TopicID, node NodeID, end int64) {
 	}
 }
 
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); !cond(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("never: ", what)
-		}
-	}
-}
-
 // The request to take a replica into the ISR goes unanswered, and later ones
 // reach nobody. The first may be applied all the same, and that replica be
 // elected: nothing is acknowledged without it.
@@ -173,12 +165,12 @@ func TestUnansweredChangeOfISRCounts(t *testing.T) {
 				return fmt.Errorf("propose: %w", raft.ErrNoController)
 			})
 			fetches(t, b, id, 2, 0)
-			eventually(t, "the third attempt", func() bool { return m.count() >= 3 })
+			wait.Until(t, "the third attempt", func() bool { return m.count() >= 3 })
 			p, err := b.BeginRecord(t.Context(), "t7", 0, plain("precious"))
 			if err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "it is synced here", func() bool {
+			wait.Until(t, "it is synced here", func() bool {
 				log, ok := b.store.Log(plog.ID{Topic: id})
 				return ok && log.FlushedOffset() == 1
 			})
@@ -224,7 +216,7 @@ func TestNextChangeOfISRIsAskedFor(t *testing.T) {
 		return apply()
 	})
 	fetches(t, b, id, 2, 0)
-	eventually(t, "node 2 is in sync", func() bool {
+	wait.Until(t, "node 2 is in sync", func() bool {
 		return slices.Equal(b.dir.id(id).parts[0].state.Load().ISR, []NodeID{1, 2})
 	})
 	fetches(t, b, other, 2, 0)
@@ -232,7 +224,7 @@ func TestNextChangeOfISRIsAskedFor(t *testing.T) {
 	fetches(t, b, id, 3, 0)
 	time.Sleep(2 * proposalPause) // the old one's repetition is due, too
 	close(release)
-	eventually(t, "node 3 is in sync", func() bool { return slices.Equal(decided(b, id, 0).ISR, []NodeID{1, 2, 3}) })
+	wait.Until(t, "node 3 is in sync", func() bool { return slices.Equal(decided(b, id, 0).ISR, []NodeID{1, 2, 3}) })
 }
 
 // A replica finds its log corrupt, leaves the ISR, and copies the log anew. Its
@@ -252,12 +244,12 @@ func TestReplicaThatLeftIsNotTakenBackUnheard(t *testing.T) {
 			command(t, b, &meta.CreateTopic{
 				ID: id, Name: "t", Assignments: [][]NodeID{{1, 2}}, Configs: map[string]string{"min.insync.replicas": "1"},
 			})
-			eventually(t, "node 1 leads", func() bool { e := b.dir.id(id); return e != nil && len(e.led) == 1 })
+			wait.Until(t, "node 1 leads", func() bool { e := b.dir.id(id); return e != nil && len(e.led) == 1 })
 			p, err := b.BeginRecord(t.Context(), "t", 0, plain("precious"))
 			if err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "it is synced here", func() bool {
+			wait.Until(t, "it is synced here", func() bool {
 				log, ok := b.store.Log(plog.ID{Topic: id})
 				return ok && log.FlushedOffset() == 1
 			})
@@ -267,14 +259,14 @@ func TestReplicaThatLeftIsNotTakenBackUnheard(t *testing.T) {
 			}
 			command(t, b, &meta.LeaveISR{TopicID: id, Broker: 2})
 			r := b.dir.id(id).parts[0].replica.Load()
-			eventually(t, "the leader knows", func() bool { return slices.Equal(r.ISR(), []NodeID{1}) })
+			wait.Until(t, "the leader knows", func() bool { return slices.Equal(r.ISR(), []NodeID{1}) })
 			r.Tick()
 			if asked := r.PendingISR() != nil; asked != c.back {
 				t.Fatalf("the leader asks for it: %v", asked)
 			}
 			if !c.back {
 				fetches(t, b, id, 2, 1)
-				eventually(t, "it is back", func() bool { return len(decided(b, id, 0).ISR) == 2 })
+				wait.Until(t, "it is back", func() bool { return len(decided(b, id, 0).ISR) == 2 })
 			}
 		})
 	}

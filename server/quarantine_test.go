@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // lonely are peers that are not there.
@@ -70,19 +71,11 @@ func TestReplacingACorruptReplicaIsRepeated(t *testing.T) {
 	command(t, b, &meta.RegisterBroker{ID: 2, Incarnation: meta.ID{2}, Directory: meta.ID{2}, Peer: "peer:2"})
 	id := meta.ID{7}
 	command(t, b, &meta.CreateTopic{ID: id, Name: "t", Assignments: [][]NodeID{{2, 1}}})
-	within := func(what string, cond func() bool) {
-		t.Helper()
-		for deadline := time.Now().Add(10 * time.Second); !cond(); time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatal("never: ", what)
-			}
-		}
-	}
-	within("the replica follows", func() bool { return peers.follows.Load() == 1 })
+	wait.Until(t, "the replica follows", func() bool { return peers.follows.Load() == 1 })
 	log, _ := store.Log(plog.ID{Topic: id})
 	before := log.Incarnation()
 	b.Corrupt(plog.ID{Topic: id}, plog.ErrCorrupt)
-	within("it follows again, in another log", func() bool {
+	wait.Until(t, "it follows again, in another log", func() bool {
 		log, ok := store.Log(plog.ID{Topic: id})
 		return ok && log.Incarnation() > before && peers.follows.Load() == 2
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/replication"
 	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // A replica that was moved to another node while this one was away is removed
@@ -72,7 +73,7 @@ func TestDeletedTopicsAreNotFollowed(t *testing.T) {
 		if _, err := b.propose(b.ctx, &meta.DeleteTopic{ID: id}); err != nil {
 			t.Error(err)
 		}
-		eventually(t, "the replica is closed", func() bool {
+		wait.Until(t, "the replica is closed", func() bool {
 			e.parts[0].mu.Lock()
 			defer e.parts[0].mu.Unlock()
 			_, there := b.store.Log(logID(id, 0))

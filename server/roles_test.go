@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/replication"
 	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // copying are peers that note what is copied.
@@ -47,7 +48,7 @@ const moved = 1
 func followsNode2(t *testing.T, b *Broker, peers *copying, id TopicID) (epoch int32) {
 	t.Helper()
 	command(t, b, &meta.CreateTopic{ID: id, Name: "t", Assignments: [][]NodeID{{2, 3, 4}, {2, 1, 3}}})
-	eventually(t, "the replica follows", func() bool { return peers.follows.Load() == 1 })
+	wait.Until(t, "the replica follows", func() bool { return peers.follows.Load() == 1 })
 	return decided(b, id, moved).LeaderEpoch
 }
 
@@ -90,14 +91,14 @@ func TestReplicaThatIsAssignedAgainIsKept(t *testing.T) {
 			}
 			ended := peers.ended.Load()
 			late[0]()
-			eventually(t, "node 1 sees that it has no replica", func() bool { return peers.ended.Load() > ended })
+			wait.Until(t, "node 1 sees that it has no replica", func() bool { return peers.ended.Load() > ended })
 			if !c.kept {
-				eventually(t, "the log goes", func() bool { _, ok := b.store.Log(plog.ID{Topic: id, Partition: moved}); return !ok })
+				wait.Until(t, "the log goes", func() bool { _, ok := b.store.Log(plog.ID{Topic: id, Partition: moved}); return !ok })
 			}
 			for _, f := range late[1:] {
 				f()
 			}
-			eventually(t, "it follows again", func() bool { return peers.follows.Load() == 2 })
+			wait.Until(t, "it follows again", func() bool { return peers.follows.Load() == 2 })
 			if now, _ := b.store.Log(plog.ID{Topic: id, Partition: moved}); (now == log) != c.kept {
 				t.Fatalf("the log was kept: %v, want %v", now == log, c.kept)
 			}
@@ -131,7 +132,7 @@ func TestReplicaComesBackAlive(t *testing.T) {
 	})
 	defer cancel()
 	assign(t, b, id, 2, 3)
-	eventually(t, "it follows again", func() bool { return peers.follows.Load() == 2 })
+	wait.Until(t, "it follows again", func() bool { return peers.follows.Load() == 2 })
 	if err := peers.alive(t, epoch); err != nil {
 		t.Fatal("what it follows with is dead: ", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/peer/peertest"
 	"github.com/chroniklog/chronik/server/replication"
 	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // follower is another node, of which only what Trimmed does is real.
@@ -91,7 +92,7 @@ func TestTrimWaitsForInSyncReplicasOnly(t *testing.T) {
 		t.Fatal("acknowledged though a replica has the records")
 	}
 	command(t, b, &meta.FenceBroker{ID: 2})
-	eventually(t, "node 1 is in sync alone", func() bool { return len(b.dir.id(id).parts[0].state.Load().ISR) == 1 })
+	wait.Until(t, "node 1 is in sync alone", func() bool { return len(b.dir.id(id).parts[0].state.Load().ISR) == 1 })
 	if start, err := b.Trim(t.Context(), "t", 0, 2); err != nil || start != 2 {
 		t.Fatalf("%d, %v", start, err)
 	}
@@ -112,14 +113,14 @@ func ledWith2(t *testing.T, b *Broker) TopicID {
 	t.Helper()
 	id := TopicID{7}
 	command(t, b, &meta.CreateTopic{ID: id, Name: "t", Assignments: [][]NodeID{{1, 2}}})
-	eventually(t, "the topic is there", func() bool { return b.dir.id(id) != nil })
+	wait.Until(t, "the topic is there", func() bool { return b.dir.id(id) != nil })
 	for i := range 3 {
 		done := make(chan error, 1)
 		go func() {
 			_, err := appendOne(t, b, "t", 0, plain("x"))
 			done <- err
 		}()
-		eventually(t, "the record is acknowledged", func() bool {
+		wait.Until(t, "the record is acknowledged", func() bool {
 			if led, ok := b.Local().Led(plog.ID{Topic: id}); ok && led != nil {
 				fetches(t, b, id, 2, min(int64(i+1), led.(interface{ Offsets() partition.Offsets }).Offsets().LogEnd))
 			}

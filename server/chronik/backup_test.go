@@ -3,23 +3,19 @@ package main
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // The binary backs a node up, checks the backup and restores it into a cluster.
 func TestBackupCommands(t *testing.T) {
 	if testing.Short() {
-		t.Skip("builds the binary")
+		t.Skip("starts processes")
 	}
-	bin := filepath.Join(t.TempDir(), "chronik")
-	if out, err := exec.Command("go", "build", "-o", bin, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	bin := installCommand(t, t.TempDir())
 	command := func(server *servertest.Node, args ...string) (string, error) {
 		cmd := exec.Command(bin, args...)
 		cmd.Env = append(os.Environ(), "CHRONIK_SERVER="+server.URL)
@@ -83,11 +79,7 @@ func TestBackupOfSecuredCluster(t *testing.T) {
 
 	_, secretFile = withSecured(t)
 	asAdmin(t, secretFile)
-	for deadline := time.Now().Add(30 * time.Second); !strings.Contains(must(t, "", "topic", "list"), "__audit"); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("there is no audit log")
-		}
-	}
+	wait.Until(t, "the audit log", func() bool { return strings.Contains(must(t, "", "topic", "list"), "__audit") })
 	must(t, "", "cluster", "restore", dir)
 	if got := must(t, "", as("bob", bob, "consume", "orders", "--from", "earliest")...); got != "a\nb\n" {
 		t.Errorf("bob reads %q", got)

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // status is what "chronik cluster status" tells programs.
@@ -19,18 +19,6 @@ func status(t *testing.T) (s client.Cluster) {
 		t.Fatal(err)
 	}
 	return s
-}
-
-// until asks for the status until it is as wanted.
-func until(t *testing.T, what string, ok func(client.Cluster) bool) {
-	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	for s := status(t); !ok(s); s = status(t) {
-		if time.Now().After(deadline) {
-			t.Fatalf("never: %s: %+v", what, s)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
 }
 
 // A node of a running cluster is drained of its replicas, stopped and removed,
@@ -68,9 +56,13 @@ func TestClusterCommands(t *testing.T) {
 		t.Errorf("the controller is %d", s.Controller)
 	}
 	c.Stop(c.Nodes[2])
-	until(t, "node 3 is away", func(s client.Cluster) bool { return !s.Nodes[2].Alive })
+	wait.Until(t, "node 3 is away", func() bool {
+		s := status(t)
+		return !s.Nodes[2].Alive
+	})
 	must(t, "", "cluster", "remove", "3")
-	until(t, "node 3 is gone", func(s client.Cluster) bool {
+	wait.Until(t, "node 3 is gone", func() bool {
+		s := status(t)
 		return len(s.Nodes) == 2 && !slices.Contains(s.Raft.Voters, 3)
 	})
 	if s := status(t); s.UnderReplicatedPartitions != 0 || s.Nodes[0].Replicas != 6 || s.Nodes[1].Replicas != 6 {
@@ -91,10 +83,16 @@ func TestLostMajority(t *testing.T) {
 		must(t, "a\nb\nc\n", "produce", "t", "-p", fmt.Sprint(p))
 	}
 	must(t, "", "group", "reset", "g", "t", "--to", "2")
-	until(t, "all is in sync", func(s client.Cluster) bool { return s.UnderReplicatedPartitions == 0 })
+	wait.Until(t, "all is in sync", func() bool {
+		s := status(t)
+		return s.UnderReplicatedPartitions == 0
+	})
 	c.Nodes[1].Kill()
 	c.Nodes[2].Kill()
-	until(t, "there is no controller", func(s client.Cluster) bool { return s.Controller == 0 && s.AsOf != nil })
+	wait.Until(t, "there is no controller", func() bool {
+		s := status(t)
+		return s.Controller == 0 && s.AsOf != nil
+	})
 	text := must(t, "", "cluster", "status")
 	for _, want := range []string{"controller         none since 2", "offline            unknown", "2     unknown  ", "1     alive "} {
 		if !strings.Contains(text, want) {

@@ -101,9 +101,8 @@ func TestGroupInterrupt(t *testing.T) {
 		t.Errorf("the member has not left: %q", got)
 	}
 	must(t, "c\n", "produce", "t")
-	began := time.Now()
-	if got := must(t, "", "consume", "t", "--group", "g", "-n", "1"); got != "c\n" || time.Since(began) > 5*time.Second {
-		t.Errorf("%q after %s", got, time.Since(began))
+	if got := must(t, "", "consume", "t", "--group", "g", "-n", "1"); got != "c\n" {
+		t.Errorf("the next member read %q", got)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // runbook are the sh blocks of the chapter about alerts; the first defines what
@@ -66,7 +67,7 @@ func onCall(t *testing.T) string {
 // has just lost a node, with just the rights that docs/OPERATIONS.md gives him.
 func TestRunbook(t *testing.T) {
 	if testing.Short() {
-		t.Skip("builds the binary")
+		t.Skip("starts processes")
 	}
 	for _, tool := range []string{"bash", "curl", "awk", "ss"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -75,9 +76,7 @@ func TestRunbook(t *testing.T) {
 	}
 	needSameTime(t)
 	dir := t.TempDir()
-	if out, err := exec.Command("go", "build", "-o", filepath.Join(dir, "chronik"), ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	installCommand(t, dir)
 	logFile, err := os.Create(filepath.Join(dir, "log"))
 	if err != nil {
 		t.Fatal(err)
@@ -102,11 +101,7 @@ func TestRunbook(t *testing.T) {
 	t.Setenv("CHRONIK_SECRET_FILE", "")
 	t.Setenv("CHRONIK_TOKEN_FILE", filepath.Join(dir, "oncall.token"))
 	c.Stop(c.Nodes[2])
-	for deadline := time.Now().Add(time.Minute); !strings.Contains(must(t, "", "cluster", "status"), "away"); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("nobody misses the node")
-		}
-	}
+	wait.Until(t, "the node is reported as down", func() bool { return strings.Contains(must(t, "", "cluster", "status"), "away") })
 	blocks := runbook(t)
 	prelude := blocks[0] + "\nlog() { cat " + logFile.Name() + "; }\n"
 	said := map[int]string{}

@@ -10,6 +10,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func say(t *testing.T, c net.Conn, text string) net.Conn {
@@ -90,7 +92,11 @@ func TestOneAddressTakesNoOthersPlace(t *testing.T) {
 			shaken := make(chan error, 1)
 			if len(begin) > 1 { // he is in the middle of his handshake, too
 				go func() { shaken <- secured.HandshakeContext(t.Context()) }()
-				await(t, func() bool { return l.strangers.all.Len() == 1 }, l)
+				wait.Until(t, "one unauthenticated connection", func() bool {
+					l.mu.Lock()
+					defer l.mu.Unlock()
+					return l.strangers.all.Len() == 1
+				})
 			}
 			const flood = 12
 			closed := make(chan error, flood)
@@ -117,22 +123,6 @@ func TestOneAddressTakesNoOthersPlace(t *testing.T) {
 				t.Errorf("the other address: %v", err)
 			}
 		})
-	}
-}
-
-// await waits until something under the lock is true.
-func await(t *testing.T, is func() bool, l *Listener) {
-	t.Helper()
-	for end := time.Now().Add(bound); ; time.Sleep(time.Millisecond) {
-		l.mu.Lock()
-		fine := is()
-		l.mu.Unlock()
-		if fine {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatal("it never came")
-		}
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func TestStillness(t *testing.T) {
@@ -300,19 +301,11 @@ func TestWatchdogOfHungSync(t *testing.T) {
 		}
 		return resp.StatusCode, string(body)
 	}
-	await := func(what string, ok func() bool) {
-		t.Helper()
-		for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatal("waited for " + what)
-			}
-		}
-	}
 	more := func() func() bool { // than now
 		before := signs.Load()
 		return func() bool { return signs.Load() > before }
 	}
-	await("a sign of life", more())
+	wait.Until(t, "a sign of life", more())
 	rule := disk.Add(vfs.Rule{Op: vfs.OpSync, Glob: "journal/*", Block: true})
 	produced := make(chan error, 1)
 	go func() {
@@ -323,7 +316,7 @@ func TestWatchdogOfHungSync(t *testing.T) {
 		produced <- err
 	}()
 	<-rule.Entered()
-	await("/readyz to say so", func() bool {
+	wait.Until(t, "/readyz to say so", func() bool {
 		status, text := get("/readyz")
 		return status == http.StatusServiceUnavailable && strings.Contains(text, "stuck: commit")
 	})
@@ -339,7 +332,7 @@ func TestWatchdogOfHungSync(t *testing.T) {
 	if err := <-produced; err != nil {
 		t.Error(err)
 	}
-	await("another sign of life", more())
+	wait.Until(t, "another sign of life", more())
 	http.DefaultClient.CloseIdleConnections()
 	cancel()
 	if err := <-ended; err != nil {

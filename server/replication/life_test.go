@@ -1,6 +1,10 @@
 package replication
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/chroniklog/chronik/test/wait"
+)
 
 // A follower that left the ISR, and has nothing to copy, is asked where it
 // stands: by itself it would not tell.
@@ -9,12 +13,12 @@ func TestFollowerThatLeftIsAskedAnew(t *testing.T) {
 	leader, follower := p.leads(0)
 	p.fetcher.Add(partitionID(0), follower)
 	leader.append(0, "abc")
-	eventually(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "abc" })
+	wait.Until(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "abc" })
 	follower.sync()
 	synced := func() int64 { leader.mu.Lock(); defer leader.mu.Unlock(); return leader.follower }
-	eventually(t, "synced", func() bool { return synced() == 3 })
+	wait.Until(t, "synced", func() bool { return synced() == 3 })
 	leader.change(func() { leader.life, leader.follower = 1, -1 })
-	eventually(t, "it tells again", func() bool { return synced() == 3 })
+	wait.Until(t, "it tells again", func() bool { return synced() == 3 })
 }
 
 // What a follower sent before it was asked does not count, whatever kind it is.

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // hand is a clock that is set by hand.
@@ -76,19 +78,16 @@ func TestThrottledFollower(t *testing.T) {
 	free, copied := p.leads(1)
 	leader.pace, leader.rate = NewPace(time.Now), 128<<10
 	began := time.Now()
-	leader.append(0, strings.Repeat("x", 1<<20))
+	leader.append(0, strings.Repeat("x", 8<<20)) // takes longer at that rate than wait.Until waits
 	free.append(0, strings.Repeat("y", 1<<20))
 	p.fetcher.Add(partitionID(0), follower)
 	p.fetcher.Add(partitionID(1), copied)
-	eventually(t, "the other partition is copied", func() bool { r, _ := copied.snapshot(); return len(r) == 1<<20 })
-	eventually(t, "some of it", func() bool { r, _ := follower.snapshot(); return len(r) >= 64<<10 })
+	wait.Until(t, "the other partition is copied", func() bool { r, _ := copied.snapshot(); return len(r) == 1<<20 })
+	wait.Until(t, "some of it", func() bool { r, _ := follower.snapshot(); return len(r) >= 64<<10 })
 	got, _ := follower.snapshot()
 	if most := time.Since(began).Seconds()*(128<<10) + 128<<10/paceBurst; float64(len(got)) > most {
 		t.Errorf("%d bytes after %v", len(got), time.Since(began))
 	}
 	leader.change(func() { leader.rate = 0 })
-	eventually(t, "all of it", func() bool { r, _ := follower.snapshot(); return len(r) == 1<<20 })
-	if took := time.Since(began); took > 6*time.Second {
-		t.Errorf("it took %v, as long as with the throttle", took)
-	}
+	wait.Until(t, "all of it", func() bool { r, _ := follower.snapshot(); return len(r) == 8<<20 })
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/peer/peertest"
 	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // pair is a leader's broker and a follower's, and their connection.
@@ -58,18 +59,6 @@ func (p *pair) cut(down bool) {
 	}
 }
 
-// eventually waits for a condition that messages bring about.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(10 * time.Second)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
-}
-
 func partitionID(n int) plog.ID { return plog.ID{Topic: [16]byte{7}, Partition: int32(n)} }
 
 // leads makes a leader's tape that a follower's tape copies.
@@ -87,14 +76,14 @@ func TestStagedRecordsTravelAndFlushCommits(t *testing.T) {
 	leader, follower := p.leads(0)
 	p.fetcher.Add(partitionID(0), follower)
 	leader.append(0, "abc")
-	eventually(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "abc" })
+	wait.Until(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "abc" })
 	leader.sync()
 	if _, hw := leader.snapshot(); hw != 0 {
 		t.Fatalf("committed %d before the follower synced", hw)
 	}
 	follower.sync()
-	eventually(t, "committed", func() bool { _, hw := leader.snapshot(); return hw == 3 })
-	eventually(t, "the follower knows", func() bool { _, hw := follower.snapshot(); return hw == 3 })
+	wait.Until(t, "committed", func() bool { _, hw := leader.snapshot(); return hw == 3 })
+	wait.Until(t, "the follower knows", func() bool { _, hw := follower.snapshot(); return hw == 3 })
 }
 
 func TestManyPartitionsAndReconnects(t *testing.T) {
@@ -122,7 +111,7 @@ func TestManyPartitionsAndReconnects(t *testing.T) {
 		p.cut(false)
 	}
 	for i, f := range followers {
-		eventually(t, fmt.Sprint("copied ", i), func() bool { r, _ := f.snapshot(); return r == want })
+		wait.Until(t, fmt.Sprint("copied ", i), func() bool { r, _ := f.snapshot(); return r == want })
 	}
 }
 
@@ -135,7 +124,7 @@ func TestFollowerTruncatesByEpoch(t *testing.T) {
 	follower.append(0, "ab")
 	follower.append(1, "lost")
 	p.fetcher.Add(partitionID(0), follower)
-	eventually(t, "repaired", func() bool { r, _ := follower.snapshot(); return r == "abXY" })
+	wait.Until(t, "repaired", func() bool { r, _ := follower.snapshot(); return r == "abXY" })
 }
 
 func TestFollowerBelowTheStartResets(t *testing.T) {
@@ -144,7 +133,7 @@ func TestFollowerBelowTheStartResets(t *testing.T) {
 	leader.start = 10
 	leader.append(0, "k")
 	p.fetcher.Add(partitionID(0), follower)
-	eventually(t, "reset", func() bool {
+	wait.Until(t, "reset", func() bool {
 		follower.mu.Lock()
 		defer follower.mu.Unlock()
 		return follower.start == 10 && string(follower.records) == "k"
@@ -164,7 +153,7 @@ func TestEpochsThatDisagreeForAWhile(t *testing.T) {
 		t.Fatalf("took %q of another epoch", r)
 	}
 	leader.change(func() { leader.epoch = 3 })
-	eventually(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "a" })
+	wait.Until(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "a" })
 }
 
 func TestRemovedPartitionIsNotCopied(t *testing.T) {
@@ -174,16 +163,16 @@ func TestRemovedPartitionIsNotCopied(t *testing.T) {
 	p.fetcher.Add(partitionID(0), follower)
 	p.fetcher.Add(partitionID(1), copied)
 	leader.append(0, "a")
-	eventually(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "a" })
+	wait.Until(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "a" })
 	p.fetcher.Remove(partitionID(0))
-	eventually(t, "the leader forgets", func() bool {
+	wait.Until(t, "the leader forgets", func() bool {
 		leader.mu.Lock()
 		defer leader.mu.Unlock()
 		return len(leader.watchers) == 0
 	})
 	leader.append(0, "b")
 	other.append(0, "c")
-	eventually(t, "the other goes on", func() bool { r, _ := copied.snapshot(); return r == "c" })
+	wait.Until(t, "the other goes on", func() bool { r, _ := copied.snapshot(); return r == "c" })
 	if r, _ := follower.snapshot(); r != "a" {
 		t.Fatalf("copied %q", r)
 	}
@@ -293,9 +282,9 @@ func TestStateComesBeforeBatches(t *testing.T) {
 			leader.owed, leader.saved, follower.owed = 3, tc.saved, tc.owed
 			leader.append(0, "abcd")
 			p.fetcher.Add(partitionID(0), follower)
-			eventually(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "abcd" })
+			wait.Until(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "abcd" })
 			leader.append(0, "e")
-			eventually(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "abcde" })
+			wait.Until(t, "copied", func() bool { r, _ := follower.snapshot(); return r == "abcde" })
 			follower.mu.Lock()
 			defer follower.mu.Unlock()
 			if got := fmt.Sprint(follower.repaired); got != tc.repaired {
@@ -415,13 +404,13 @@ func TestOldConnectionTakesNoProgressBack(t *testing.T) {
 	defer cancel()
 	before := &straggling{first: told(1), last: told(2), late: make(chan struct{}), ended: make(chan struct{})}
 	old.Go(func() { _ = sessions.Serve(ctx, before, 2, tapes{partitionID(0): leader}) })
-	eventually(t, "the old connection is served", func() bool { return counts() == 1 })
+	wait.Until(t, "the old connection is served", func() bool { return counts() == 1 })
 	mine, theirs := peertest.Pipe()
 	all.Go(func() { _ = sessions.Serve(ctx, theirs, 2, tapes{partitionID(0): leader}) })
 	if err := mine.Send(told(3)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the new one is", func() bool { return counts() == 3 })
+	wait.Until(t, "the new one is", func() bool { return counts() == 3 })
 	close(before.late)
 	old.Wait()
 	if n := counts(); n != 3 {

@@ -142,15 +142,15 @@ func TestLateCommit(t *testing.T) {
 // asks for then is refused, and harms nobody.
 func TestSecondProducer(t *testing.T) {
 	w := newWorld(t)
-	first := w.init("id", txn.NoProducer)
+	// Its transaction outlasts w.ctx, so the second producer cannot wait for it to expire.
+	first, err := w.c.InitProducer(w.ctx, "id", txn.Init{Producer: txn.NoProducer, Timeout: 10 * time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
 	w.spread("id", first, "a")
-	began := time.Now()
 	second := w.init("id", txn.NoProducer)
 	w.spread("id", second, "b")
-	if took := time.Since(began); took > time.Second {
-		t.Errorf("it took %s", took)
-	}
-	_, err := w.c.InitProducer(w.ctx, "id", txn.Init{Producer: first, Timeout: time.Second})
+	_, err = w.c.InitProducer(w.ctx, "id", txn.Init{Producer: first, Timeout: time.Second})
 	w.refused(err, txn.ErrFenced)
 	w.refused(w.send("id", first, 0, "late"), partition.ErrStaleEpoch)
 	_, err = w.end("id", first, true)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // clocks are a wall clock and a monotonic one, moved by hand.
@@ -352,11 +353,7 @@ func TestRetentionDuringCompaction(t *testing.T) {
 	k.s.maintain(ctx)
 	<-block.Entered()
 	defer block.Release()
-	for deadline := time.Now().Add(10 * time.Second); other.StartOffset() == 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("retention waits for compaction")
-		}
-	}
+	wait.Until(t, "retention during compaction", func() bool { return other.StartOffset() != 0 })
 }
 
 func TestSegmentAge(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"slices"
 	"testing"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // A dead node lacks nothing of a partition in which nothing happens. It is not
@@ -20,17 +22,17 @@ func TestClusterDeadFollowerIsInNobodysWay(t *testing.T) {
 		}
 	}
 	c.Nodes[2].Kill()
-	eventually(t, "node 3 is in no ISR", every(func(p partitionView) bool {
+	wait.Until(t, "node 3 is in no ISR", every(func(p partitionView) bool {
 		return p.Leader > 0 && p.Leader != 3 && !slices.Contains(p.ISR, 3)
 	}))
 
 	c.Nodes[3].Restart()
-	eventually(t, "node 4 is in sync again", every(func(p partitionView) bool {
+	wait.Until(t, "node 4 is in sync again", every(func(p partitionView) bool {
 		return !slices.Contains(p.Replicas, 4) || slices.Contains(p.ISR, 4)
 	}))
 
 	call(t, front, "POST /v1/cluster/nodes/3/drain", `{"replicas":true}`, jsonType).want(t, http.StatusAccepted)
-	eventually(t, "node 3 holds nothing", every(func(p partitionView) bool {
+	wait.Until(t, "node 3 holds nothing", every(func(p partitionView) bool {
 		return !slices.Contains(p.Replicas, 3) && len(p.ISR) == 3
 	}))
 	call(t, front, "DELETE /v1/cluster/nodes/3", "").want(t, http.StatusNoContent)

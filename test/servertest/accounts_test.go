@@ -18,6 +18,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/secret"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // caOf is how clients trust a node with a secret file.
@@ -123,7 +124,7 @@ func TestOpenClusterIsEnforced(t *testing.T) {
 			want = http.StatusUnauthorized
 		}
 		for _, n := range c.Nodes {
-			eventually(t, fmt.Sprintf("enforced: %v", enforced), func() bool { return call(t, n, "GET /v1/topics", "").StatusCode == want })
+			wait.Until(t, fmt.Sprintf("enforced: %v", enforced), func() bool { return call(t, n, "GET /v1/topics", "").StatusCode == want })
 		}
 		load.settle("changed")
 	}

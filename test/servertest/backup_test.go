@@ -18,6 +18,7 @@ import (
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // checked is a client whose exchanges are held against openapi.yaml.
@@ -72,7 +73,7 @@ func busyTopics(t *testing.T, c *Cluster) {
 	inSyncAgain(t, c, "plain", "compacted", "trimmed", "cut")
 	call(t, n, "DELETE /v1/topics/cut/partitions/0/records?before=13", "").want(t, http.StatusNoContent)
 	call(t, n, "DELETE /v1/topics/trimmed/partitions/0/records?before=35", "").want(t, http.StatusNoContent)
-	eventually(t, "compaction", func() bool {
+	wait.Until(t, "compaction", func() bool {
 		page := read(t, n, "compacted", 0, "offset=0&limit=1")
 		return page.Records[0].Offset > 0
 	})
@@ -209,7 +210,7 @@ func recordsOf(t *testing.T, n *Node, topic string, l backup.Log, end int64) map
 	var r record.Reader
 	for next := l.Start; next < end; {
 		var f client.Fetched
-		eventually(t, "read "+topic, func() (ok bool) {
+		wait.Until(t, "read "+topic, func() (ok bool) {
 			var err error
 			f, err = c.Fetch(t.Context(), client.FetchRequest{
 				Topic: topic, TopicID: l.TopicID, Partition: l.Partition, Offset: next,

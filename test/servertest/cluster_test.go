@@ -17,6 +17,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 type partitionView struct {
@@ -35,16 +36,6 @@ func partitions(t testing.TB, n *Node, topic string) []partitionView {
 	}
 	call(t, n, "GET /v1/topics/"+topic+"/partitions", "").want(t, http.StatusOK).decode(t, &a)
 	return a.Partitions
-}
-
-// eventually waits for a condition.
-func eventually(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !cond(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("never happened: %s", what)
-		}
-	}
 }
 
 // expectPlaced wants every node to show the topic on all three nodes, in sync.
@@ -79,7 +70,7 @@ func TestClusterTopicsFromAnyNode(t *testing.T) {
 	}
 	for i, n := range c.Nodes {
 		topic := fmt.Sprintf("auto-%d", i+1)
-		eventually(t, "all replicas are in sync again", func() bool { return len(partitions(t, n, topic)[0].ISR) == 3 })
+		wait.Until(t, "all replicas are in sync again", func() bool { return len(partitions(t, n, topic)[0].ISR) == 3 })
 		if r := produce(t, n, topic, "y"); r.Offset != 1 {
 			t.Errorf("after the restart: %+v", r)
 		}
@@ -183,7 +174,7 @@ func TestClusterStreamsThroughFailover(t *testing.T) {
 		if i == records/2 {
 			c.Nodes[victim-1].Kill()
 		}
-		eventually(t, "a record is acknowledged", func() bool { // in flight through a kill: nobody knows; the key does
+		wait.Until(t, "a record is acknowledged", func() bool { // in flight through a kill: nobody knows; the key does
 			a := call(t, front, "POST /v1/topics/t/records?partition=0", fmt.Sprintf("r%02d", i),
 				"Idempotency-Key: k"+fmt.Sprint(i), "Content-Type: text/plain")
 			return a.StatusCode < 300
@@ -251,7 +242,7 @@ func TestClusterWithoutQuorum(t *testing.T) {
 			n.Kill()
 		}
 	}
-	eventually(t, "the survivor knows no controller", func() bool {
+	wait.Until(t, "the survivor knows no controller", func() bool {
 		var s struct {
 			Controller int32 `json:"controller"`
 		}
@@ -406,8 +397,8 @@ func TestClusterOfIdlePartitionsIsQuiet(t *testing.T) {
 		call(t, c.Nodes[0], "GET /v1/cluster", "").want(t, http.StatusOK).decode(t, &a)
 		return a
 	}
-	eventually(t, "node 3 is taken for dead", func() bool { return !status().Nodes[2].Alive })
-	eventually(t, "the others lead", func() bool {
+	wait.Until(t, "node 3 is taken for dead", func() bool { return !status().Nodes[2].Alive })
+	wait.Until(t, "the others lead", func() bool {
 		return !slices.ContainsFunc(partitions(t, c.Nodes[0], "t"), func(p partitionView) bool {
 			return p.Leader == 3 || p.Leader == 0 || slices.Contains(p.ISR, 3)
 		})

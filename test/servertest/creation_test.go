@@ -13,6 +13,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/test/loopback"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // Topics that are created while the cluster gets another controller, by order
@@ -31,7 +32,7 @@ func TestClusterTopicsThroughControllerChange(t *testing.T) {
 	more := func() {
 		t.Helper()
 		want := count.Load() + 4
-		eventually(t, "topics are created", func() bool { return count.Load() >= want })
+		wait.Until(t, "topics are created", func() bool { return count.Load() >= want })
 	}
 	created := make([][]string, len(live))
 	for i, n := range live {
@@ -64,7 +65,7 @@ func TestClusterTopicsThroughControllerChange(t *testing.T) {
 		more()
 	}
 	c.Nodes[dying-1].Kill() // the last round gave it back the control
-	eventually(t, "another controller", func() bool {
+	wait.Until(t, "another controller", func() bool {
 		call(t, live[0], "GET /v1/cluster", "").want(t, http.StatusOK).decode(t, &status)
 		return status.Controller != 0 && status.Controller != dying
 	})
@@ -157,8 +158,8 @@ func TestHealthWhileANodeWaitsForItsPeers(t *testing.T) {
 		}
 		return resp.StatusCode, string(b)
 	}
-	waitFor(t, func() bool { code, _ := status("/livez"); return code == http.StatusOK })
-	waitFor(t, func() bool {
+	wait.Until(t, "/livez succeeds", func() bool { code, _ := status("/livez"); return code == http.StatusOK })
+	wait.Until(t, "/readyz names the missing controller", func() bool {
 		code, body := status("/readyz")
 		return code == http.StatusServiceUnavailable && strings.Contains(body, "controller")
 	})
@@ -182,7 +183,7 @@ func TestDefaultReplicationFactor(t *testing.T) {
 	call(t, c.Nodes[0], "POST /v1/topics", `{"name":"one"}`, jsonType).want(t, http.StatusCreated)
 	call(t, c.Nodes[0], "POST /v1/groups/g/poll", `{"topics":["one"]}`, jsonType).want(t, http.StatusOK)
 	// The controller sees to all topics in one turn, to these in the order of their names.
-	waitFor(t, func() bool { return replicas("__consumer_offsets") == 3 })
+	wait.Until(t, "three replicas of the offsets topic", func() bool { return replicas("__consumer_offsets") == 3 })
 	if n := replicas("one"); n != 1 {
 		t.Errorf("%d replicas", n)
 	}

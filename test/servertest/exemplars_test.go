@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server/telemetry/otlptest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // OpenMetrics shows the trace of a sampled request as the exemplar of its time:
@@ -28,9 +29,9 @@ func TestExemplarsAreServed(t *testing.T) {
 			return line.Match(call(t, n, "GET /metrics", "", open).want(t, http.StatusOK).body)
 		}
 	}
-	eventually(t, "the HTTP request's exemplar",
+	wait.Until(t, "the HTTP request's exemplar",
 		shows(`chronik_http_request_seconds_bucket\{.*/records"`, traceID))
-	eventually(t, "its cycle's exemplar", shows(`chronik_commit_cycle_seconds_bucket\{`, traceID))
+	wait.Until(t, "its cycle's exemplar", shows(`chronik_commit_cycle_seconds_bucket\{`, traceID))
 
 	cl, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka), kgo.DefaultProduceTopic("t"))
 	if err != nil {
@@ -43,6 +44,6 @@ func TestExemplarsAreServed(t *testing.T) {
 	if err := cl.ProduceSync(t.Context(), r).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the Kafka request's exemplar",
+	wait.Until(t, "the Kafka request's exemplar",
 		shows(`chronik_kafka_request_seconds_bucket\{api="Produce"`, kafkaTrace))
 }

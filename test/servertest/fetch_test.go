@@ -15,6 +15,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // fetchValue is the i-th record of the tests that read many from the disk.
@@ -100,7 +101,7 @@ func TestFetchOfDamagedBatch(t *testing.T) {
 	consumed := make(chan int, 1)
 	go func() { consumed <- consumeAll(ctx, t, n, records) }()
 	var err error
-	eventually(t, "reads tell of the damage", func() bool {
+	wait.Until(t, "reads tell of the damage", func() bool {
 		var found server.ReadResult
 		found, err = n.Broker.LedLogs().Read(ctx, server.ReadRequest{Topic: "t", Offset: (4 << 20) / 9000, MaxBytes: 1 << 20, Stream: true})
 		if found.Stream != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // fillable is a file system of several nodes, some of whose disks have no free
@@ -48,7 +49,7 @@ func TestClusterFullDisk(t *testing.T) {
 	look := func(cfg *config.Config) { cfg.RetentionCheckInterval = 50 * time.Millisecond }
 	c := StartCluster(t, 3, WithFS(disks), WithConfig(look))
 	create(t, c.Nodes[0], `{"name":"t","partitions":3,"replication_factor":3}`)
-	eventually(t, "each node leads one", func() bool {
+	wait.Until(t, "each node leads one", func() bool {
 		leads := map[int32]bool{}
 		for _, p := range partitions(t, c.Nodes[0], "t") {
 			leads[p.Leader] = len(p.ISR) == 3
@@ -65,7 +66,7 @@ func TestClusterFullDisk(t *testing.T) {
 	first := controller(c.Nodes[0])
 	full := c.Nodes[first-1]
 	disks.set(true, full)
-	eventually(t, "others lead and control", func() bool {
+	wait.Until(t, "others lead and control", func() bool {
 		for _, p := range partitions(t, full, "t") {
 			if p.Leader == first {
 				return false
@@ -79,7 +80,7 @@ func TestClusterFullDisk(t *testing.T) {
 	}
 	disks.set(true, c.Nodes...)
 	disks.set(false, full)
-	eventually(t, "the one with space leads", func() bool {
+	wait.Until(t, "the one with space leads", func() bool {
 		for _, p := range partitions(t, full, "t") {
 			if p.Leader != first {
 				return false

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // newConsumer is newReader of the consumer protocol (KIP-848).
@@ -36,7 +37,7 @@ func TestConsumerGroupCoordinatorFails(t *testing.T) {
 	c := StartCluster(t, 3)
 	fill(t, c.Nodes[0], 4, 3)
 	a, b := newConsumer(t, c.Nodes[0]), newConsumer(t, c.Nodes[1])
-	waitFor(t, func() bool { return len(a.partitions()) == 2 && len(b.partitions()) == 2 })
+	wait.Until(t, "two partitions each", func() bool { return len(a.partitions()) == 2 && len(b.partitions()) == 2 })
 	both := func(want int) func() bool {
 		return func() bool {
 			x, _ := a.times()
@@ -44,8 +45,8 @@ func TestConsumerGroupCoordinatorFails(t *testing.T) {
 			return x+y >= want
 		}
 	}
-	waitFor(t, both(12))
-	waitFor(t, func() bool { return seeGroup(t, c.Nodes[0]).Lag == 0 })
+	wait.Until(t, "12 records", both(12))
+	wait.Until(t, "no lag", func() bool { return seeGroup(t, c.Nodes[0]).Lag == 0 })
 	before := seeGroup(t, c.Nodes[0])
 	held := [2]string{fmt.Sprint(a.partitions()), fmt.Sprint(b.partitions())}
 	victim := c.Nodes[before.Coordinator-1]
@@ -54,8 +55,8 @@ func TestConsumerGroupCoordinatorFails(t *testing.T) {
 	for p := range 4 {
 		put(t, front, p, fmt.Sprintf("%d-after", p))
 	}
-	waitFor(t, both(16))
-	waitFor(t, func() bool { return seeGroup(t, front).Lag == 0 })
+	wait.Until(t, "16 records", both(16))
+	wait.Until(t, "no lag after the failover", func() bool { return seeGroup(t, front).Lag == 0 })
 	after := seeGroup(t, front)
 	if after.Coordinator == before.Coordinator || after.State != "Stable" || len(after.Members) != 2 {
 		t.Errorf("before %+v, after %+v", before, after)
@@ -69,7 +70,7 @@ func TestConsumerGroupCoordinatorFails(t *testing.T) {
 		}
 	}
 	b.stop()
-	waitFor(t, func() bool { return len(a.partitions()) == 4 })
+	wait.Until(t, "one member has all partitions", func() bool { return len(a.partitions()) == 4 })
 }
 
 // An HTTP member does not get into a group whose members speak the consumer
@@ -80,7 +81,7 @@ func TestConsumerGroupAndHTTP(t *testing.T) {
 	n := Start(t, WithConfig(func(c *config.Config) { c.GroupInitialDelay = 0 }))
 	fill(t, n, 2, 2)
 	r := newConsumer(t, n)
-	waitFor(t, func() bool { values, _ := r.times(); return values == 4 })
+	wait.Until(t, "4 records", func() bool { values, _ := r.times(); return values == 4 })
 	w := newWorker(t, "session_ms", 8000)
 	p := w.try(n, 0, "").want(t, 409).problem(t)
 	if p.Code != "inconsistent_protocol" || p.Outcome != "not_applied" {

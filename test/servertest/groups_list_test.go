@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 type listedGroup struct {
@@ -84,7 +86,7 @@ func TestClusterTellsSinceWhen(t *testing.T) {
 	began := time.Now()
 	c := StartCluster(t, 3)
 	fill(t, c.Nodes[0], 3, 30)
-	eventually(t, "every node has a copy of each partition", func() bool {
+	wait.Until(t, "every node has a copy of each partition", func() bool {
 		for _, n := range c.Nodes {
 			var list struct{ Partitions []struct{ Bytes int64 } }
 			call(t, n, "GET /v1/topics/t/partitions", "").want(t, 200).decode(t, &list)
@@ -113,7 +115,7 @@ func TestClusterTellsSinceWhen(t *testing.T) {
 		t.Errorf("all are alive, down since %v", down)
 	}
 	c.Stop(c.Nodes[2])
-	eventually(t, "both others tell since when", func() bool {
+	wait.Until(t, "both others tell since when", func() bool {
 		a, b := since(c.Nodes[0]), since(c.Nodes[1])
 		return len(a) == 1 && slices.EqualFunc(a, b, time.Time.Equal)
 	})
@@ -121,5 +123,5 @@ func TestClusterTellsSinceWhen(t *testing.T) {
 		t.Errorf("down since %s", at)
 	}
 	c.Nodes[2].Restart()
-	eventually(t, "it is back", func() bool { return len(since(c.Nodes[0]))+len(since(c.Nodes[2])) == 0 })
+	wait.Until(t, "it is back", func() bool { return len(since(c.Nodes[0]))+len(since(c.Nodes[2])) == 0 })
 }

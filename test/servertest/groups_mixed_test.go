@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // reader is a Kafka consumer of group g.
@@ -140,7 +141,7 @@ func TestGroupOfBothProtocols(t *testing.T) {
 			var r *reader
 			if tt.kafka {
 				r = newReader(t, n, opts...)
-				waitFor(t, func() bool { return len(r.partitions()) == 4 })
+				wait.Until(t, "the Kafka member has all partitions", func() bool { return len(r.partitions()) == 4 })
 			} else {
 				w.seated(n, 4)
 				r = newReader(t, n, opts...)
@@ -160,7 +161,7 @@ func leaveKafka(t *testing.T, n *Node, w *worker, r *reader) {
 		put(t, n, p, fmt.Sprintf("more-%d", p))
 	}
 	its := r.partitions()
-	waitFor(t, func() bool {
+	wait.Until(t, "the Kafka member's records", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return r.seen[fmt.Sprintf("more-%d", its[0])] > 0 && r.seen[fmt.Sprintf("more-%d", its[1])] > 0
@@ -180,16 +181,6 @@ func leaveKafka(t *testing.T, n *Node, w *worker, r *reader) {
 	for _, p := range its {
 		if v := fmt.Sprintf("more-%d", p); seen[v] > 0 {
 			t.Errorf("%s was committed by the Kafka member and is served again", v)
-		}
-	}
-}
-
-// waitFor waits for a condition of what runs beside the test.
-func waitFor(t *testing.T, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("it has not come about in time")
 		}
 	}
 }
@@ -278,7 +269,7 @@ func TestGroupCoordinatorFails(t *testing.T) {
 		w.ack = "" // of records that nobody has counted
 		wg.Go(func() { drain(w, 5*time.Second, count(10)) })
 	}
-	waitFor(t, count(6))
+	wait.Until(t, "6 records", count(6))
 	victim.Kill()
 	for p := range 2 {
 		put(t, front, p, fmt.Sprintf("%d-after-1", p))

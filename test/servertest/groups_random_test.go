@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // acknowledged is what a group's members have had acknowledged, by partition.
@@ -191,7 +193,7 @@ func TestGroupLeaderless(t *testing.T) {
 		call(t, front, "GET /v1/topics/t/partitions", "").want(t, 200).decode(t, &list)
 		return list.Partitions[0].Leader == 0
 	}
-	waitFor(t, leaderless)
+	wait.Until(t, "a partition without a leader", leaderless)
 	p := w.poll(front, 0)
 	if got := p.values(); len(p.Records) != 2 || len(got[victim.Partition]) != 0 {
 		t.Errorf("served %v", got)

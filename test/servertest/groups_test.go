@@ -303,17 +303,17 @@ func TestGroupLongPoll(t *testing.T) {
 	fill(t, n, 2, 0)
 	w := newWorker(t)
 	w.seated(n, 2)
+	n.Client.Timeout = 30 * time.Second // shorter than the requested wait: only an event gives a response
 	got := make(chan groupPage, 1)
-	go func() { got <- w.poll(n, 20*time.Second) }()
-	began := time.Now()
+	go func() { got <- w.poll(n, time.Minute) }()
 	// Another member comes and goes while the first waits.
 	b := newWorker(t)
 	its := b.seated(n, 1).partitions()[0]
 	call(t, n, "DELETE /v1/groups/g/members/"+b.member, "").want(t, 204)
 	put(t, n, int(its), "of the partition that b had")
 	page := <-got
-	if len(page.Records) != 1 || len(page.Assignment) != 2 || time.Since(began) > 15*time.Second {
-		t.Errorf("after %s: %+v", time.Since(began), page)
+	if len(page.Records) != 1 || len(page.Assignment) != 2 {
+		t.Errorf("%+v", page)
 	}
 	call(t, n, "DELETE /v1/groups/g/members/"+b.member, "").want(t, 404)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // A node that joins and can't be reached at the address that it gave is a
@@ -19,7 +20,7 @@ func TestClusterHalfJoined(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	joining := make(chan error, 1)
 	go func() { joining <- stray.tryStartWithin(ctx) }()
-	eventually(t, "it is a member", func() bool {
+	wait.Until(t, "it is a member", func() bool {
 		return slices.Contains(c.Nodes[0].Broker.Cluster().RaftLearners, 2)
 	})
 	begin := time.Now()

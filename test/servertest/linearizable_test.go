@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // A leader that was cut off and has a successor may answer a plain read with
@@ -27,7 +29,7 @@ func TestLinearizableReads(t *testing.T) {
 	}
 
 	network.CutOff(old)
-	eventually(t, "the others have a leader that takes records", func() bool {
+	wait.Until(t, "the others have a leader that takes records", func() bool {
 		return call(t, front, "POST /v1/topics/truth/records", "new", "Content-Type: text/plain").StatusCode == http.StatusCreated
 	})
 	if a := call(t, old, path, "").want(t, http.StatusOK); strings.Contains(string(a.body), `"new"`) {
@@ -40,7 +42,7 @@ func TestLinearizableReads(t *testing.T) {
 		t.Errorf("the new leader answers %s", a.body)
 	}
 	network.Mend()
-	eventually(t, "the old leader answers with what is true now", func() bool {
+	wait.Until(t, "the old leader answers with what is true now", func() bool {
 		a := call(t, old, path+"&linearizable=true", "")
 		return a.StatusCode == http.StatusOK && strings.Contains(string(a.body), `"new"`)
 	})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/oidc/oidctest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // A node starts while its identity provider is down, and others log in. When it is
@@ -35,7 +36,7 @@ func TestIdentityProvider(t *testing.T) {
 	call(t, n, "GET /v1/login", "", as(jwt("alice"))).want(t, http.StatusUnauthorized)
 	call(t, n, "GET /v1/login/oidc", "").want(t, http.StatusServiceUnavailable)
 	issuer.Fail(false)
-	eventually(t, "the provider is asked again", func() bool { return call(t, n, "GET /v1/login", "", as(jwt("alice"))).StatusCode == http.StatusOK })
+	wait.Until(t, "the provider is asked again", func() bool { return call(t, n, "GET /v1/login", "", as(jwt("alice"))).StatusCode == http.StatusOK })
 
 	call(t, n, "GET /v1/users", "", as(jwt("alice", "dev"))).want(t, http.StatusForbidden)
 	call(t, n, "GET /v1/users", "", as(jwt("olga", "operators"))).want(t, http.StatusOK)

@@ -16,6 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 const (
@@ -88,7 +89,7 @@ func liveMetrics(t *testing.T) map[string]*family {
 	}
 	call(t, c.Nodes[0], "PUT /v1/groups/h/offsets", `{"topic":"t","to":"earliest"}`, jsonType).want(t, http.StatusOK)
 	live := map[string]*family{}
-	eventually(t, "the group's coordinator shows its lag", func() bool { // once it knows where the partitions end
+	wait.Until(t, "the group's coordinator shows its lag", func() bool { // once it knows where the partitions end
 		for _, n := range c.Nodes {
 			scrape(t, n, live)
 		}

@@ -17,6 +17,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // promtool is what "make alerts" builds.
@@ -125,7 +127,7 @@ func loadedScrapes(t *testing.T) *scrapes {
 	defer cl.Close()
 	s := &scrapes{series: map[string][]string{}}
 	lag := regexp.MustCompile(`chronik_group_lag\{.*group="k"`)
-	eventually(t, "the coordinator shows the lag", func() bool {
+	wait.Until(t, "the coordinator shows the lag", func() bool {
 		work(t, c, cl)
 		return slices.ContainsFunc(c.Nodes, func(n *Node) bool {
 			return lag.Match(call(t, n, "GET /metrics", "").body)
@@ -137,7 +139,7 @@ func loadedScrapes(t *testing.T) *scrapes {
 	}
 	// Disks are probed in the nodes' own time, whatever clients do.
 	begun := probes(t, c)
-	eventually(t, "every disk is probed", func() bool {
+	wait.Until(t, "every disk is probed", func() bool {
 		now := probes(t, c)
 		return now[0] > begun[0] && now[1] > begun[1] && now[2] > begun[2]
 	})

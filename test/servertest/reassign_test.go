@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // A partition moves no faster than its throttle allows, and at once when that
@@ -75,7 +76,7 @@ func TestReassignThrottled(t *testing.T) {
 		}
 	}
 	move(from, 0)
-	eventually(t, "it moves once the throttle is lifted", func() bool { return moved(from) })
+	wait.Until(t, "it moves once the throttle is lifted", func() bool { return moved(from) })
 }
 
 // Replicas are taken from a node and given back while it is busy giving up
@@ -98,7 +99,7 @@ func TestReassignThereAndBack(t *testing.T) {
 	inSync := func() bool {
 		return !slices.ContainsFunc(partitions(t, front, "idle"), func(p partitionView) bool { return len(p.ISR) != 3 })
 	}
-	eventually(t, "all replicas are in sync", inSync)
+	wait.Until(t, "all replicas are in sync", inSync)
 	move := func(topic string, p int, to ...server.NodeID) {
 		if _, err := front.Broker.Reassign(t.Context(), topic, int32(p), to); err != nil {
 			t.Error(err)
@@ -115,5 +116,5 @@ func TestReassignThereAndBack(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	eventually(t, "all replicas are in sync again", inSync)
+	wait.Until(t, "all replicas are in sync again", inSync)
 }

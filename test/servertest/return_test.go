@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // logBuffer keeps a node's log.
@@ -37,7 +38,7 @@ func inSyncAgain(t *testing.T, c *Cluster, topics ...string) {
 	t.Helper()
 	for _, topic := range topics {
 		for i, n := range c.Nodes {
-			eventually(t, fmt.Sprintf("%s is in sync on node %d", topic, i+1), func() bool {
+			wait.Until(t, fmt.Sprintf("%s is in sync on node %d", topic, i+1), func() bool {
 				for _, p := range partitions(t, n, topic) {
 					if len(p.ISR) != 3 || p.Leader == 0 {
 						return false
@@ -62,7 +63,7 @@ func makeLeader(t *testing.T, c *Cluster, topic string, id int32) {
 	body := strings.ReplaceAll(fmt.Sprintf(`{"replicas":%v}`, order), " ", ",")
 	call(t, c.Nodes[0], "PUT /v1/topics/"+topic+"/partitions/0/replicas", body, jsonType)
 	call(t, c.Nodes[0], "POST /v1/cluster/elections", `{"topic":"`+topic+`"}`, jsonType)
-	eventually(t, fmt.Sprintf("node %d leads %s", id, topic), func() bool {
+	wait.Until(t, fmt.Sprintf("node %d leads %s", id, topic), func() bool {
 		return partitions(t, c.Nodes[0], topic)[0].Leader == id
 	})
 }
@@ -107,7 +108,7 @@ func TestClusterReturnBySnapshot(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	c.Nodes[0].Kill()
-	eventually(t, "records are taken without node 1", func() bool {
+	wait.Until(t, "records are taken without node 1", func() bool {
 		return call(t, gone, "POST /v1/topics/before/records", "y", "Content-Type: text/plain").StatusCode < 300
 	})
 	create(t, gone, `{"name":"after","replication_factor":2}`)
@@ -152,7 +153,7 @@ func TestClusterReturnWithoutDisk(t *testing.T) {
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the log is compacted", func() bool {
+	wait.Until(t, "the log is compacted", func() bool {
 		return len(read(t, n, "compacted", 0, "offset=1&limit=1000").Records) < 60
 	})
 	c.Nodes = append(c.Nodes, lost)
@@ -171,7 +172,7 @@ func TestClusterReturnWithoutDisk(t *testing.T) {
 		}
 	}
 	// A new leader's watermark lags until the followers have told it what they have.
-	eventually(t, "the new leader's watermark is where the old one's was", func() bool {
+	wait.Until(t, "the new leader's watermark is where the old one's was", func() bool {
 		return partitions(t, lost, "compacted")[0].HighWatermark >= 80
 	})
 	// The last record of each key is there, in what was compacted and filled.

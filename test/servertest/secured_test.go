@@ -20,6 +20,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/secret"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // secretFile makes one for a test.
@@ -76,7 +77,7 @@ func (l *securedLoad) settle(when string) {
 	l.t.Helper()
 	for i, done := range l.done {
 		from := done.Load()
-		eventually(l.t, fmt.Sprintf("%s: writer %d goes on", when, i), func() bool { return done.Load() >= from+2 || l.t.Failed() })
+		wait.Until(l.t, fmt.Sprintf("%s: writer %d goes on", when, i), func() bool { return done.Load() >= from+2 || l.t.Failed() })
 	}
 }
 

@@ -144,32 +144,22 @@ func TestReadWaits(t *testing.T) {
 	t.Parallel()
 	n := Start(t)
 	create(t, n, `{"name":"t"}`)
-	begin := time.Now()
-	type result struct {
-		page readPage
-		took time.Duration
-	}
-	got := make(chan result)
-	go func() {
-		page := read(t, n, "t", 0, "offset=0&wait=20s")
-		got <- result{page, time.Since(begin)}
-	}()
+	n.Client.Timeout = 30 * time.Second // shorter than the requested wait: only an event gives a response
+	got := make(chan readPage)
+	go func() { got <- read(t, n, "t", 0, "offset=0&wait=60s") }()
 	time.Sleep(20 * time.Millisecond) // let it wait; the outcome does not depend on it
 	produce(t, n, "t", "late")
-	if r := <-got; r.page.values() != "late" || r.took > 10*time.Second {
-		t.Errorf("after %v: %q", r.took, r.page.values())
+	if page := <-got; page.values() != "late" {
+		t.Errorf("read %q", page.values())
 	}
 	if page := read(t, n, "t", 0, "offset=1&wait=30ms"); len(page.Records) != 0 || page.NextOffset != 1 {
 		t.Errorf("an empty wait: %+v", page)
 	}
-	go func() {
-		page := read(t, n, "t", 0, "offset=1&wait=20s")
-		got <- result{page, time.Since(begin)}
-	}()
+	go func() { got <- read(t, n, "t", 0, "offset=1&wait=60s") }()
 	time.Sleep(20 * time.Millisecond)
 	n.Broker.Drain()
-	if r := <-got; len(r.page.Records) != 0 || r.took > 10*time.Second {
-		t.Errorf("draining did not end the wait: %v", r.took)
+	if page := <-got; len(page.Records) != 0 {
+		t.Errorf("after draining: %+v", page)
 	}
 	call(t, n, "GET /readyz", "").want(t, http.StatusServiceUnavailable)
 	call(t, n, "GET /livez", "").want(t, http.StatusOK)

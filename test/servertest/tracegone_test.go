@@ -15,6 +15,8 @@ import (
 	"time"
 
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // lockedBuffer is a log that several nodes write.
@@ -65,7 +67,7 @@ func TestClientLeavesNoErrorBehind(t *testing.T) {
 		}
 	}
 	for _, n := range []*Node{leader, front} {
-		eventually(t, "requests in flight", func() bool { return inFlight(t, n) == len(reads) })
+		wait.Until(t, "requests in flight", func() bool { return inFlight(t, n) == len(reads) })
 	}
 	time.Sleep(300 * time.Millisecond) // so that they wait, most of them; none may fail whenever it is left
 	leave()

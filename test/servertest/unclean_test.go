@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // A partition whose in-sync replicas are gone stays offline until an operator
@@ -33,13 +34,13 @@ func TestUncleanElection(t *testing.T) {
 	elect(`{"topic":"precious","partition":7}`).want(t, http.StatusNotFound)
 
 	lagging.Kill()
-	eventually(t, "node 3 leaves the ISR", func() bool { return len(state().ISR) == 1 })
+	wait.Until(t, "node 3 leaves the ISR", func() bool { return len(state().ISR) == 1 })
 	produce("on node 2 only").want(t, http.StatusCreated)
 	leader.Kill()
 	if err := lagging.tryStart(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "node 3 is back and the partition offline", func() bool {
+	wait.Until(t, "node 3 is back and the partition offline", func() bool {
 		n, err := front.Broker.Node(3)
 		return err == nil && n.Alive && state().Leader == 0
 	})
@@ -54,7 +55,7 @@ func TestUncleanElection(t *testing.T) {
 			Value string `json:"value"`
 		} `json:"records"`
 	}
-	eventually(t, "node 3 serves what it has", func() bool {
+	wait.Until(t, "node 3 serves what it has", func() bool {
 		a := call(t, front, "GET /v1/topics/precious/partitions/0/records?offset=0", "")
 		if a.StatusCode != http.StatusOK {
 			return false
