@@ -143,8 +143,25 @@ func (s *Store) capture() (c checkpoint, least uint64) {
 			c.Logs = append(c.Logs, e)
 		}
 	}
+	if s.omitLate.Load() {
+		for i := range c.Logs {
+			for j := range c.Logs[i].Segs {
+				c.Logs[i].Segs[j].Late = 0
+			}
+		}
+	}
 	c.Files = s.files.Load()
 	return c, least
+}
+
+// PersistArrivalTimes sets whether checkpoints record when late records arrived,
+// which needs version 2. Otherwise the times are kept in memory only, and after a
+// restart such records expire by their timestamps. The default is true. Open adds
+// no times of its own, so it is early enough to call this before the first Create.
+func (s *Store) PersistArrivalTimes(persist bool) {
+	if omitted := s.omitLate.Swap(!persist); omitted == persist {
+		s.dated.Store(true) // the next retention pass rewrites the checkpoint
+	}
 }
 
 // A log whose deletion is under way is still in a checkpoint, with a text of

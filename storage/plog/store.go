@@ -32,6 +32,7 @@ type Store struct {
 	grown     atomic.Int64  // bytes that recovery would have to read
 	clock     clock
 	dated     atomic.Bool // logs have dated what a checkpoint should know
+	omitLate  atomic.Bool // see PersistArrivalTimes
 	// nextBehind is from how many unwritten bytes on the background writer
 	// looks again what to write behind.
 	nextBehind atomic.Int64
