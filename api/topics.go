@@ -154,7 +154,7 @@ func (s *Server) EnsureTopic(
 			Body: topicJSON(t), Headers: gen.EnsureTopic201ResponseHeaders{Location: &location},
 		}, nil
 	}
-	if err := s.sameTopic(t, spec); err != nil {
+	if err := s.sameTopic(ctx, t, spec); err != nil {
 		return nil, err
 	}
 	return gen.EnsureTopic200JSONResponse(topicJSON(s.without(identityOf(ctx), t))), nil
@@ -172,7 +172,7 @@ func (s *Server) ensureUnknown(ctx context.Context, spec server.TopicSpec) (t se
 }
 
 // sameTopic compares what a spec states with the topic that exists.
-func (s *Server) sameTopic(t server.Topic, spec server.TopicSpec) error {
+func (s *Server) sameTopic(ctx context.Context, t server.Topic, spec server.TopicSpec) error {
 	differs := func(what string, have, want any) error {
 		return badRequest(CodeTopicExists, "topic %s exists with %s %v, not %v; PATCH changes configs, "+
 			"POST …/partitions adds partitions", t.Name, what, have, want)
@@ -186,8 +186,14 @@ func (s *Server) sameTopic(t server.Topic, spec server.TopicSpec) error {
 	if len(spec.Configs) == 0 {
 		return nil
 	}
+	visible := s.seesConfigs(identityOf(ctx), t.Name)
 	for _, entry := range s.broker.DescribeConfigs(t) {
-		if want, stated := spec.Configs[entry.Name]; stated && want != entry.Value {
+		// A value stored by an older release may differ from the effective one.
+		stored, set := t.Configs[entry.Name]
+		if want, stated := spec.Configs[entry.Name]; stated && want != entry.Value && (!set || want != stored) {
+			if !visible {
+				return differs(entry.Name, "set to another value", want)
+			}
 			return differs(entry.Name, entry.Value, want)
 		}
 	}

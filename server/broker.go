@@ -139,6 +139,7 @@ type Broker struct {
 	// nodeConfigs is nil until the metadata was read.
 	nodeConfigs atomic.Pointer[nodeConfigs]
 	replaced    chan struct{} // this node's registration may be another process's
+	originsDue  chan struct{} // wakes originReviewer
 	lobby       lobby
 	orphanage   orphanage
 	builders    *replica.Builders
@@ -166,7 +167,7 @@ func New(o Options) *Broker {
 		},
 		drained: drained, drain: drain, draining: drained.Done(),
 		roles: newPartQueue(), isr: newPartQueue(), touched: newTouched(), reap: newReapQueue(), names: newProducerNames(),
-		builders: new(replica.Builders), replaced: make(chan struct{}, 1),
+		builders: new(replica.Builders), replaced: make(chan struct{}, 1), originsDue: make(chan struct{}, 1),
 		deleted: deletions{at: map[string]time.Time{}},
 	}
 	b.local = &Local{b: b, pace: replication.NewPace(o.Now)}
@@ -195,6 +196,7 @@ func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error
 	b.wg.Go(b.proposing)
 	b.wg.Go(b.reaper)
 	b.wg.Go(b.orphans)
+	b.wg.Go(b.originReviewer)
 	b.wg.Go(b.staysRegistered)
 	b.checkRegistration() // since the registration, too
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/format"
 )
 
 // register announces this process to the cluster. The command visits every
@@ -170,14 +171,7 @@ func (b *Broker) Quorum(ctx context.Context) (raft.Quorum, error) {
 }
 
 // Upgraded tells whether no node of the cluster has the last release any more.
-func (b *Broker) Upgraded() (yes bool) {
-	b.meta.View(func(img *meta.Image) {
-		brokers := img.Brokers()
-		alone := len(img.Members()) <= 1 && len(brokers) == 1 && brokers[0].ID == b.o.Node
-		yes = alone || img.Version() >= meta.ConditionsVersion
-	})
-	return yes
-}
+func (b *Broker) Upgraded() (yes bool) { return b.allows(format.OrderedAcks) }
 
 // Secret is the cluster's secret, which signs what nodes hand to clients and
 // take back. Read-only.

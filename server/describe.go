@@ -54,7 +54,7 @@ func (b *Broker) Topics(prefix, after string, limit int) (list []Topic, more boo
 // DescribeConfigs lists every config that a topic has, by name, with its
 // effective value.
 func (b *Broker) DescribeConfigs(t Topic) []ConfigEntry {
-	entries := topicconfig.Describe(t.Configs, int32(t.ReplicationFactor))
+	entries := topicconfig.Describe(b.effectiveConfigs(t.ID, t.Configs), int32(t.ReplicationFactor))
 	defaults := b.withDefaults(nil, t.Internal)
 	list := make([]ConfigEntry, len(entries))
 	for i, e := range entries {

@@ -15,7 +15,7 @@ import (
 // newEntry makes a topic's entry, without parts.
 func (b *Broker) newEntry(t *meta.Topic) *entry {
 	rf := int32(t.ReplicationFactor())
-	values, err := topicconfig.Parse(b.withDefaults(t.Configs, t.Internal), rf)
+	values, err := topicconfig.Parse(b.withDefaults(b.effectiveConfigs(t.ID, t.Configs), t.Internal), rf)
 	if err != nil { // stored by a newer release: what can't be read has its default
 		b.o.Logger.Warn("topic config can't be read", "topic", t.Name, "error", err)
 	}

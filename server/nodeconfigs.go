@@ -8,16 +8,13 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 // AllNodes stands for the nodes' common configs, which each may have its own
 // value of.
 const AllNodes NodeID = 0
-
-// since3 is the version of commands that every node reads once none is left of
-// the releases that know no configs of nodes.
-const since3 = 3
 
 // nodeConfigs is what the configs of the cluster's nodes mean to this one.
 type nodeConfigs struct {
@@ -87,7 +84,7 @@ func (b *Broker) checkNodeConfig(name, value string) error {
 	}
 	var version byte
 	b.meta.View(func(img *meta.Image) { version = img.Version() })
-	if topicconfig.Default(name) != "" && version < since3 {
+	if topicconfig.Default(name) != "" && !format.NodeDefaults.Allowed(version) {
 		return fmt.Errorf("%w: %s: not yet: nodes of an older release would not obey", ErrInvalidConfig, name)
 	}
 	return nil

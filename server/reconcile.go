@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/format"
 )
 
 // touched collects what the metadata log changed until the reconciler takes
@@ -48,6 +49,13 @@ func (b *Broker) Applied(index uint64, events []meta.Event) {
 				t.topics[e.TopicID] = struct{}{}
 			} else {
 				t.nodes = true
+			}
+		case meta.EntryChanged:
+			if e.Space != originSpace || e.Deleted {
+				continue
+			}
+			if id, ok := originTopic(e.Key); ok {
+				t.topics[id] = struct{}{}
 			}
 		case meta.PartitionChanged:
 			t.partitions = append(t.partitions, e)
@@ -101,6 +109,7 @@ func (b *Broker) reconcileAll() {
 // on. What the image shows may be newer than the changes, never older; a
 // partition's epoch tells which state is.
 func (b *Broker) reconcile(c changes) {
+	b.store.PersistArrivalTimes(b.allows(format.ArrivalTimes))
 	if (c.all || c.nodes) && b.readNodeConfigs() || c.all {
 		b.touchAll(&c)
 	}
@@ -135,6 +144,7 @@ func (b *Broker) reconcile(c changes) {
 		b.roles.add(e, p)
 	}
 	b.followPartitions(c.partitions)
+	b.reviewOrigins(set)
 	b.dir.reached(c.index)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/topicconfig"
@@ -39,6 +40,9 @@ func (b *Broker) BeginRestore(ctx context.Context, id string, m BackupMetadata) 
 	if err := b.protects(ctx, m.Entries); err != nil {
 		return false, fmt.Errorf("restore backup %s: %w", id, err)
 	}
+	if err := b.checkRestoredConfigs(ctx, m); err != nil {
+		return false, fmt.Errorf("restore backup %s: %w", id, err)
+	}
 	if resumed, err = b.markRestore(ctx, id); err != nil {
 		return false, fmt.Errorf("restore backup %s: %w", id, err)
 	}
@@ -46,6 +50,21 @@ func (b *Broker) BeginRestore(ctx context.Context, id string, m BackupMetadata) 
 		return false, fmt.Errorf("restore backup %s: %w", id, err)
 	}
 	return resumed, nil
+}
+
+// checkRestoredConfigs rejects configs that some node would ignore or misinterpret.
+func (b *Broker) checkRestoredConfigs(ctx context.Context, m BackupMetadata) error {
+	for _, e := range m.Entries {
+		if e.Space == originSpace && slices.Equal(e.Value, []byte{byte(format.Current)}) {
+			return b.checkRestoreAllowed(ctx, format.KafkaConfigs, "topic configs that older releases interpret differently")
+		}
+	}
+	for name := range m.Configs {
+		if topicconfig.Default(name) != "" {
+			return b.checkRestoreAllowed(ctx, format.NodeDefaults, "defaults for topic configs")
+		}
+	}
+	return nil
 }
 
 // protects is an error if there are users among the entries, and nodes speak plaintext
@@ -189,6 +208,9 @@ func (b *Broker) RestoreTopic(ctx context.Context, t BackupTopic) (Topic, error)
 		err = topicconfig.Check(t.Configs, int32(len(assignment[0])))
 	}
 	if err == nil {
+		err = b.checkConfigsAllowed(ctx, t.Configs)
+	}
+	if err == nil {
 		err = b.roomForMetadata()
 	}
 	if err != nil {
@@ -232,6 +254,9 @@ func (b *Broker) BeginRestorePartition(
 	if err != nil {
 		return 0, err
 	}
+	if err := b.checkRestoredState(ctx, state); err != nil {
+		return 0, err
+	}
 	node, err := b.restorer(e, part)
 	switch {
 	case err != nil:
@@ -251,6 +276,9 @@ func (b *Broker) RestorePartition(ctx context.Context, topic string, p int32, ba
 	if err != nil {
 		return 0, err
 	}
+	if err := b.checkRestoredBatches(ctx, batches); err != nil {
+		return 0, err
+	}
 	node, err := b.restorer(e, part)
 	switch {
 	case err != nil:
@@ -260,6 +288,30 @@ func (b *Broker) RestorePartition(ctx context.Context, topic string, p int32, ba
 	}
 	end, err = node.Restore(ctx, logID(e.topic.ID, p), batches)
 	return end, b.relayed(e, p, err)
+}
+
+// checkRestoredState rejects a partition snapshot that some node could not read.
+// Its first byte is its version.
+func (b *Broker) checkRestoredState(ctx context.Context, state []byte) error {
+	if len(state) > 0 && state[0] > 1 {
+		return b.checkRestoreAllowed(ctx, format.Transactions, "transactions")
+	}
+	return nil
+}
+
+// checkRestoredBatches does the same for batches. The replica reports malformed ones.
+func (b *Broker) checkRestoredBatches(ctx context.Context, batches []byte) error {
+	for len(batches) > 0 {
+		batch, rest, err := record.Split(batches)
+		if err != nil {
+			break
+		}
+		if h, err := record.ParseHeader(batch); err == nil && h.Transactional() {
+			return b.checkRestoreAllowed(ctx, format.Transactions, "transactions")
+		}
+		batches = rest
+	}
+	return nil
 }
 
 // EndRestorePartition has the replica that was given a partition's records lead
@@ -330,6 +382,9 @@ func (l *Local) BeginRestore(ctx context.Context, id plog.ID, start int64, state
 	if err != nil {
 		return 0, err
 	}
+	if err := l.b.checkRestoredState(ctx, state); err != nil { // an older node forwards it unchecked
+		return 0, err
+	}
 	end, err = r.BeginRestore(ctx, r.epoch, start, state)
 	return end, l.b.explain(e, id.Partition, err)
 }
@@ -349,6 +404,9 @@ func (l *Local) Restore(ctx context.Context, id plog.ID, batches []byte) (end in
 			return 0, fmt.Errorf("restore %s/%d: %w", e.topic.Name, id.Partition, err)
 		}
 		rest = after
+	}
+	if err := l.b.checkRestoredBatches(ctx, batches); err != nil { // an older node forwards them unchecked
+		return 0, err
 	}
 	end, err = r.Restore(ctx, r.epoch, batches)
 	return end, l.b.explain(e, id.Partition, err)

@@ -56,6 +56,9 @@ func (b *Broker) createTopic(ctx context.Context, spec TopicSpec, internal bool)
 	if err := topicconfig.Check(spec.Configs, rf); err != nil {
 		return Topic{}, err
 	}
+	if err := b.checkConfigsAllowed(ctx, spec.Configs); err != nil {
+		return Topic{}, err
+	}
 	cmd := &meta.CreateTopic{
 		ID: newTopicID(), Name: spec.Name, Configs: maps.Clone(spec.Configs), Assignments: assignment,
 		RFExplicit: spec.ReplicationFactor > 0 || len(spec.Assignment) > 0, Internal: internal,
@@ -68,8 +71,14 @@ func (b *Broker) createTopic(ctx context.Context, spec TopicSpec, internal bool)
 	if err := b.roomForMetadata(); err != nil {
 		return Topic{}, err
 	}
+	if err := b.confirmConfigs(ctx, cmd.ID, cmd.Configs); err != nil {
+		return Topic{}, err
+	}
 	res, err := b.propose(ctx, cmd)
 	if err != nil {
+		if !errors.Is(err, ErrOutcomeUnknown) {
+			b.forgetOrigins(ctx, cmd.ID, cmd.Name)
+		}
 		return Topic{}, err
 	}
 	if err := b.awaitLed(ctx, func() *entry { return b.dir.id(cmd.ID) }); err != nil {
@@ -272,6 +281,7 @@ func (b *Broker) DeleteTopic(ctx context.Context, name string) error {
 		return err
 	}
 	b.forgetCounts(ctx, e)
+	b.forgetOrigins(ctx, e.topic.ID, name)
 	return nil
 }
 
@@ -286,8 +296,16 @@ func (b *Broker) AlterConfigs(ctx context.Context, name string, configs map[stri
 	if _, err := topicconfig.Change(e.topic.Configs, configs, int32(e.topic.ReplicationFactor)); err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
-	if err := b.change(ctx, op, alterConfig(e.topic.ID, configs)); err != nil {
+	cmd := alterConfig(e.topic.ID, configs)
+	if err := b.checkConfigsAllowed(ctx, cmd.Set); err != nil {
+		return Topic{}, fmt.Errorf("%s: %w", op, err)
+	}
+	if err := b.change(ctx, op, cmd); err != nil {
 		return Topic{}, err
+	}
+	// Only now: a change that fails must not give an old zero its new meaning.
+	if err := b.confirmConfigs(ctx, cmd.ID, cmd.Set); err != nil {
+		return Topic{}, fmt.Errorf("%s: %w: %v", op, ErrOutcomeUnknown, err)
 	}
 	return b.TopicByID(e.topic.ID)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
 )
@@ -44,7 +45,7 @@ func (n *Node) knowsTransactions() func() bool {
 	var all atomic.Bool
 	return func() bool {
 		if !all.Load() {
-			n.raft.View(func(img *meta.Image) { all.Store(img.Version() >= meta.TransactionsVersion) })
+			n.raft.View(func(img *meta.Image) { all.Store(format.Transactions.Allowed(img.Version())) })
 		}
 		return all.Load()
 	}

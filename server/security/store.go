@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/internal/format"
 )
 
 // put stores an entity if its entry is still at a version; 0: if there is none.
@@ -71,7 +72,7 @@ func (s *Service) agree(ctx context.Context) error {
 	defer cancel()
 	for {
 		agreed := false
-		s.o.Metadata.View(func(img *meta.Image) { agreed = img.Version() >= meta.ConditionsVersion })
+		s.o.Metadata.View(func(img *meta.Image) { agreed = format.Accounts.Allowed(img.Version()) })
 		if agreed {
 			return nil
 		}

@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"io"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -63,7 +64,9 @@ func TestOpensReleasedData(t *testing.T) {
 		for _, source := range []string{"data", "backup"} {
 			t.Run(release+"/"+source, func(t *testing.T) {
 				t.Parallel()
-				d := openRelease(t, release, source)
+				log := new(logBuffer)
+				d := openRelease(t, release, source, WithLog(io.MultiWriter(log, t.Output())))
+				checkConfigMeanings(t, d.Node, log, release, source)
 				checkReleasedTopics(t, d.Node)
 				if release != "b56cab4" {
 					checkReleasedFeatures(t, d)

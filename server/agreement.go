@@ -1,0 +1,54 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/format"
+)
+
+// agreementTimeout is how long a request waits for a cluster that was just started
+// to agree on a version, which takes one heartbeat from each node.
+const agreementTimeout = 3 * time.Second
+
+const upgradeRemedy = "every node of the cluster must be upgraded and running first; remove nodes that are gone for good"
+
+// allows reports whether f may be stored. A single node needs no agreement.
+func (b *Broker) allows(f format.Feature) (yes bool) {
+	b.meta.View(func(img *meta.Image) {
+		if yes = f.Allowed(img.Version()); !yes {
+			brokers := img.Brokers()
+			yes = len(img.Members()) <= 1 && len(brokers) == 1 && brokers[0].ID == b.o.Node
+		}
+	})
+	return yes
+}
+
+// awaitAllowed is like allows, but waits up to agreementTimeout.
+func (b *Broker) awaitAllowed(ctx context.Context, f format.Feature) bool {
+	ctx, cancel := context.WithTimeout(ctx, agreementTimeout)
+	defer cancel()
+	return b.dir.await(ctx, func() bool { return b.allows(f) }) == nil
+}
+
+// checkConfigsAllowed rejects topic configs that some node could not read.
+func (b *Broker) checkConfigsAllowed(ctx context.Context, configs map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(configs)) {
+		if format.NeedsKafkaConfigs(name, configs[name]) && !b.awaitAllowed(ctx, format.KafkaConfigs) {
+			return fmt.Errorf("%w: %s=%.128q: %s", ErrInvalidConfig, name, configs[name], upgradeRemedy)
+		}
+	}
+	return nil
+}
+
+// checkRestoreAllowed rejects a part of a backup that some node could not read.
+func (b *Broker) checkRestoreAllowed(ctx context.Context, f format.Feature, what string) error {
+	if b.awaitAllowed(ctx, f) {
+		return nil
+	}
+	return fmt.Errorf("%w: the backup contains %s: %s", ErrNodeState, what, upgradeRemedy)
+}

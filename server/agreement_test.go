@@ -1,0 +1,93 @@
+package server
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// mixedBroker returns a broker whose cluster has a second node and no agreed
+// version, and a function that completes the upgrade.
+func mixedBroker(t *testing.T) (b *Broker, agree func()) {
+	t.Helper()
+	b = newBroker(t, nil)
+	apply := func(cmd meta.Command) {
+		if err := b.change(t.Context(), "set up", cmd); err != nil {
+			t.Fatal(err)
+		}
+	}
+	apply(&meta.RegisterBroker{ID: 2, Incarnation: [16]byte{3}, Directory: [16]byte{4}})
+	return b, func() { apply(meta.AgreeOn(meta.CommandVersion())) }
+}
+
+func TestNewerFormatsWaitForAgreement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, agree := mixedBroker(t)
+		ctx, here := t.Context(), [][]NodeID{{1}}
+		mustCreate(t, b, TopicSpec{Name: "t", Assignment: here})
+		var builder record.Builder
+		builder.Reset(0, 0)
+		builder.SetTransactional()
+		builder.Append(1, nil, []byte("v"), nil)
+		batch := builder.Build(nil)
+		try := func(configErr, partitionErr, restoreErr error) {
+			t.Helper()
+			for name, value := range map[string]string{
+				"compression.zstd.level": "9", "retention.bytes": "-2", "segment.bytes": "1073741825",
+			} {
+				_, created := b.CreateTopic(ctx, TopicSpec{Name: name, Assignment: here, Configs: map[string]string{name: value}})
+				_, altered := b.AlterConfigs(ctx, "t", map[string]*string{name: &value})
+				if !errors.Is(created, configErr) || !errors.Is(altered, configErr) {
+					t.Errorf("%s=%s: create: %v; alter: %v; want %v", name, value, created, altered, configErr)
+				}
+			}
+			_, state := b.BeginRestorePartition(ctx, "t", 0, 0, []byte{2})
+			_, batches := b.RestorePartition(ctx, "t", 0, batch)
+			if !errors.Is(state, partitionErr) || !errors.Is(batches, partitionErr) {
+				t.Errorf("restoring transactions: state: %v; batches: %v; want %v", state, batches, partitionErr)
+			}
+			for _, m := range []BackupMetadata{
+				{Configs: map[string]string{"log.retention.ms": "0"}},
+				{Entries: []Entry{{Space: originSpace, Value: []byte{byte(format.Current)}}}},
+			} {
+				if _, err := b.BeginRestore(ctx, "id", m); !errors.Is(err, restoreErr) {
+					t.Errorf("restoring %+v: %v, want %v", m, err, restoreErr)
+				}
+			}
+		}
+		try(ErrInvalidConfig, ErrNodeState, ErrNodeState)
+		agree()
+		try(nil, ErrNotRestoring, ErrNotEmpty) // restores get as far as the next check
+	})
+}
+
+func TestZeroRetentionIsUnlimitedUntilSetAfterAgreement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, agree := mixedBroker(t)
+		topic := mustCreate(t, b, TopicSpec{Name: "t", Assignment: [][]NodeID{{1}}, Configs: map[string]string{"retention.ms": "0"}})
+		set := func(name, value string, unlimited bool) {
+			t.Helper()
+			if _, err := b.AlterConfigs(t.Context(), "t", map[string]*string{name: &value}); err != nil {
+				t.Fatal(err)
+			}
+			if got := logConfig(&b.dir.id(topic.ID).values).Retention; got < 0 != unlimited {
+				t.Errorf("after %s=%s the log's retention is %v", name, value, got)
+			}
+		}
+		set("retention.bytes", "0", true)
+		agree()
+		set("segment.ms", "1000", true)
+		set("retention.ms", "0", false)
+		set("retention.ms", "-1", true) // retention.bytes has kept its meaning
+		if err := b.DeleteTopic(t.Context(), "t"); err != nil {
+			t.Fatal(err)
+		}
+		if b.origin(topic.ID, "retention.ms") != format.Unknown {
+			t.Error("the origin outlives its topic")
+		}
+	})
+}

@@ -1,0 +1,69 @@
+package format
+
+import "strconv"
+
+// Origin says under which rules a topic config value was set. The numbers are stored.
+type Origin byte
+
+const (
+	// Unknown values have no recorded origin.
+	Unknown Origin = 0
+	// Legacy values were set before the cluster had agreed on KafkaConfigs.
+	Legacy Origin = 1
+	// Current values were set afterwards.
+	Current Origin = 2
+)
+
+const (
+	retentionMs    = "retention.ms"
+	retentionBytes = "retention.bytes"
+	dirtyRatio     = "min.cleanable.dirty.ratio"
+)
+
+// AmbiguousNames lists the topic configs that can have an Ambiguous value.
+func AmbiguousNames() []string { return []string{dirtyRatio, retentionBytes, retentionMs} }
+
+// Ambiguous reports whether the meaning of a value depends on its Origin.
+func Ambiguous(name, value string) bool { return Effective(name, value, Legacy) != value }
+
+// Effective translates a stored value into the one that has the same meaning in
+// this release. For an Unknown origin it picks the meaning that keeps more records.
+func Effective(name, value string, origin Origin) string {
+	if origin == Current {
+		return value
+	}
+	switch name {
+	case retentionMs, retentionBytes:
+		if n, err := strconv.ParseInt(value, 10, 64); err == nil && n == 0 {
+			return "-1"
+		}
+	case dirtyRatio:
+		switch ratio, err := strconv.ParseFloat(value, 64); {
+		case err != nil:
+		case ratio == 0: // selected the default
+			return "0.5"
+		case ratio == 1 && origin == Legacy: // compacted a log that was entirely dirty
+			return "0.9999999999999999"
+		}
+	}
+	return value
+}
+
+// NeedsKafkaConfigs reports whether b56cab4 rejects a config that is valid in this
+// release. It could neither alter nor restore a topic that has one.
+func NeedsKafkaConfigs(name, value string) bool {
+	n, _ := strconv.ParseInt(value, 10, 64) // used only for integer configs
+	switch name {
+	case retentionBytes:
+		return n < -1
+	case "segment.bytes":
+		return n > 1<<30
+	case "cleanup.policy", "compression.type", "delete.retention.ms", "flush.messages", "flush.ms",
+		"max.compaction.lag.ms", "max.message.bytes", "message.timestamp.after.max.ms",
+		"message.timestamp.before.max.ms", "message.timestamp.type", dirtyRatio, "min.compaction.lag.ms",
+		"min.insync.replicas", "preallocate", "remote.storage.enable", retentionMs, "segment.ms",
+		"unclean.leader.election.enable":
+		return false
+	}
+	return true
+}

@@ -1,0 +1,36 @@
+// Package format decides what a node may store while older releases may still be
+// part of its cluster. A node can be rolled back only if its data directory holds
+// nothing that the older release can't read, so every format or meaning added after
+// the first release is a Feature here, and its writer checks Allowed first.
+// docs/ARCHITECTURE.md lists all stored formats.
+//
+// The agreed version is meta.Image.Version: 2 while a node of b56cab4 may be
+// present, 5 once all nodes run 227633b or later. Metadata commands and records
+// need no Feature, because package raft encodes every command in that version.
+package format
+
+import "github.com/chroniklog/chronik/raft/meta"
+
+// Feature is something stored that an older release can't read or would
+// misinterpret. Its value is the agreed version that it requires.
+type Feature byte
+
+const (
+	// NodeDefaults are defaults for topic configs, set per node or cluster.
+	NodeDefaults Feature = 3
+	// Accounts are users, tokens, ACLs, quotas and the security policy.
+	Accounts Feature = meta.ConditionsVersion
+	// OrderedAcks are version 2 ack tokens, which clients store.
+	OrderedAcks Feature = 4
+	// Transactions are transactional batches and markers, and what is derived from
+	// them: version 2 partition snapshots and version 3 checkpoints.
+	Transactions Feature = meta.TransactionsVersion
+	// ArrivalTimes of backfilled records are stored in version 2 checkpoints.
+	ArrivalTimes Feature = 5
+	// KafkaConfigs are the topic config names, ranges and meanings that 227633b
+	// adopted from Kafka.
+	KafkaConfigs Feature = 5
+)
+
+// Allowed reports whether f may be stored under the agreed version.
+func (f Feature) Allowed(agreed byte) bool { return agreed >= byte(f) }

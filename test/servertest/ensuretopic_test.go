@@ -1,0 +1,21 @@
+package servertest
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+)
+
+// A conflict shows a config's value only to users who may describe configs.
+func TestTopicConflictHidesConfigValues(t *testing.T) {
+	t.Parallel()
+	d := openRelease(t, "227633b", "data")
+	call(t, d.Node, "PUT /v1/security", `{"enforced":true}`, jsonType, d.as("alice")).want(t, http.StatusOK)
+	for user, want := range map[string]bool{"alice": true, "bob": false} {
+		a := call(t, d.Node, "PUT /v1/topics/lowest", `{"configs":{"segment.bytes":"70000"}}`, jsonType, d.as(user)).
+			want(t, http.StatusConflict)
+		if strings.Contains(string(a.body), "with segment.bytes 65536") != want {
+			t.Errorf("%s gets %s", user, a.body)
+		}
+	}
+}
