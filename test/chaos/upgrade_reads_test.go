@@ -13,7 +13,7 @@ import (
 )
 
 // talk sends a request of JSON and decodes the answer, which has to be a success.
-func talk(t *testing.T, m *Member, what, body string, into any) {
+func talk(t *testing.T, m *Member, what, body string, into any, headers ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
@@ -23,6 +23,10 @@ func talk(t *testing.T, m *Member, what, body string, into any) {
 		t.Fatal(err)
 	}
 	r.Header.Set("Content-Type", "application/json")
+	for _, h := range headers {
+		name, value, _ := strings.Cut(h, ": ")
+		r.Header.Set(name, value)
+	}
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatalf("node %d, %s: %v", m.ID, what, err)
@@ -43,7 +47,14 @@ func talk(t *testing.T, m *Member, what, body string, into any) {
 // While a cluster is upgraded, a member polls through old and new nodes, and what one
 // gave out is acknowledged at the other. New nodes list keys and groups of old ones.
 func TestUpgradeOfReaders(t *testing.T) {
-	o := startOld(t)
+	prepareUpgrade(t)
+	for _, release := range []string{firstRelease, secondRelease} {
+		t.Run(release, func(t *testing.T) { upgradeOfReaders(t, release) })
+	}
+}
+
+func upgradeOfReaders(t *testing.T, release string) {
+	o := startOld(t, release)
 	c := o.cluster
 	one, two, three := c.Members[0], c.Members[1], c.Members[2]
 	createTopic(t, one.URL, `{"name":"t","partitions":3,"replication_factor":3}`)

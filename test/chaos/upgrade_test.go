@@ -22,12 +22,35 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-// releaseBefore is the last commit whose program knows no users.
-const releaseBefore = "b56cab4"
+// The commits of the earlier releases.
+const (
+	firstRelease  = "b56cab4" // has no users and no transactions
+	secondRelease = "227633b"
+)
 
-// buildRelease compiles the program of an earlier commit.
+// prepareUpgrade builds all binaries and then marks the test as parallel, so that
+// nothing is compiled twice or while clusters run.
+func prepareUpgrade(t *testing.T) {
+	t.Helper()
+	if os.Getenv("CHRONIK_UPGRADE") == "" {
+		t.Skip("compiles earlier releases: make upgrade")
+	}
+	buildRelease(t, firstRelease)
+	buildRelease(t, secondRelease)
+	built(t)
+	t.Parallel()
+}
+
+// buildRelease returns the binary of an earlier commit, which is cached in bin/releases.
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
+	bin, err := filepath.Abs("../../bin/releases/chronik-" + commit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(bin); err == nil {
+		return bin
+	}
 	git := func(args ...string) *exec.Cmd {
 		return exec.CommandContext(t.Context(), "git", append([]string{"-c", "safe.directory=*", "-C", "../.."}, args...)...)
 	}
@@ -42,17 +65,19 @@ func buildRelease(t *testing.T, commit string) string {
 	if out, err := exec.CommandContext(t.Context(), "tar", "-xf", archive, "-C", dir).CombinedOutput(); err != nil {
 		t.Fatalf("tar: %v %s", err, out)
 	}
-	bin := filepath.Join(dir, "chronik-"+commit)
 	// Without the directory's name in it, what was compiled once is compiled for good.
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-o", bin, "./server/chronik")
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-o", bin+".tmp", "./server/chronik")
 	build.Dir = dir
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s", commit, err, out)
 	}
+	if err := os.Rename(bin+".tmp", bin); err != nil {
+		t.Fatal(err)
+	}
 	return bin
 }
 
-// oldCluster is one of the release before, whose nodes are renewed one by one.
+// oldCluster runs an earlier release; its nodes are renewed one by one.
 type oldCluster struct {
 	t       *testing.T
 	ctx     context.Context // ends when the test has taken too long
@@ -60,13 +85,12 @@ type oldCluster struct {
 	bin     string // the program of this release
 }
 
-func startOld(t *testing.T) *oldCluster {
+// startOld marks the test as parallel and starts three nodes of a release.
+func startOld(t *testing.T, release string, args ...string) *oldCluster {
 	t.Helper()
-	if os.Getenv("CHRONIK_UPGRADE") == "" {
-		t.Skip("compiles the release before: make upgrade")
-	}
-	before, this := buildRelease(t, releaseBefore), built(t)
-	c, err := NewDirectCluster(before, t.TempDir(), 3)
+	prepareUpgrade(t)
+	before, this := buildRelease(t, release), built(t)
+	c, err := NewDirectCluster(before, t.TempDir(), 3, args...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +106,13 @@ func startOld(t *testing.T) *oldCluster {
 // renew restarts a node with this release, and returns when topics are in sync.
 func (o *oldCluster) renew(m *Member, topics ...string) {
 	o.t.Helper()
-	m.bin = o.bin
+	o.restart(m, o.bin, topics...)
+}
+
+// restart does the same with any binary.
+func (o *oldCluster) restart(m *Member, bin string, topics ...string) {
+	o.t.Helper()
+	m.bin = bin
 	err := o.cluster.StopNode(o.ctx, m)
 	if err == nil {
 		err = o.cluster.StartNode(o.ctx, m)
@@ -299,15 +329,13 @@ func (u *upgrade) refused(bin, dir string, args ...string) {
 // before until all are new. As long as a node could not
 // follow, there is no first user; once there is one, the release before stays outside.
 func TestUpgradeToUsers(t *testing.T) {
-	if os.Getenv("CHRONIK_UPGRADE") == "" {
-		t.Skip("compiles the release before: make upgrade")
-	}
+	prepareUpgrade(t)
 	dir := t.TempDir()
 	u := &upgrade{
 		T: t, bin: built(t), args: map[*Member][]string{}, secret: filepath.Join(dir, "chronik.secret"),
 		trust: &tls.Config{RootCAs: x509.NewCertPool()},
 	}
-	before := buildRelease(t, releaseBefore)
+	before := buildRelease(t, firstRelease)
 	if out, err := exec.Command(u.bin, "secret", "new", u.secret).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -13,7 +13,7 @@ import (
 // While a cluster is upgraded, the nodes that know transactions refuse them and say
 // why. Once the last one does, they move what was written all the time.
 func TestUpgradeToTransactions(t *testing.T) {
-	old := startOld(t)
+	old := startOld(t, firstRelease)
 	ctx, c := old.ctx, old.cluster
 	o := newOrders(t, c, seedFromEnv(t))
 	watched, taken := begin(t, o.Watch), begin(t, o.Take)
@@ -41,7 +41,19 @@ func TestUpgradeToTransactions(t *testing.T) {
 		t.Fatalf("%v\n%s", err, c.Logs())
 	}
 	t.Logf("transactions began %v after the last node was in sync", time.Since(began))
-	expectMoved(t, c, o, taken, begin(t, o.Move), watched)
+	expectMoved(t, c, o, taken, begin(t, o.Move), func() {
+		watched()
+		// Coordinators complete transactions after responding, and replicas are
+		// only equal if nothing is being written when the nodes stop.
+		old.await(func() error {
+			var open struct{ Transactions []struct{ ID, State string } }
+			err := c.Get(ctx, c.Members[0], "/v1/transactions?open=true", &open)
+			if err == nil && len(open.Transactions) > 0 {
+				err = fmt.Errorf("transactions are still open: %v", open.Transactions)
+			}
+			return err
+		})
+	})
 }
 
 // tryTransaction sends one that writes to a topic that nobody reads.
