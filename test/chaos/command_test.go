@@ -20,6 +20,7 @@ import (
 // which is the first to go. CHRONIK_COMMANDS=10 is ten ends of a node in five
 // million lines.
 func TestCommandsOutliveNodes(t *testing.T) {
+	t.Parallel()
 	bin, ends, lines := built(t), 2, 200_000
 	if s := os.Getenv("CHRONIK_COMMANDS"); s != "" {
 		var err error
@@ -46,9 +47,7 @@ func TestCommandsOutliveNodes(t *testing.T) {
 
 // A node that hangs, its connections open, is left for another one.
 func TestProduceLeavesAHungNode(t *testing.T) {
-	if os.Getenv("CHRONIK_COMMANDS") == "" {
-		t.Skip("takes half a minute: set CHRONIK_COMMANDS")
-	}
+	t.Parallel() // it mostly waits
 	bin, lines := built(t), 500_000
 	c, err := NewDirectCluster(bin, t.TempDir(), 3)
 	if err != nil {

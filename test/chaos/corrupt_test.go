@@ -15,6 +15,7 @@ import (
 // is down. The replica is found out when it is read, never shown, and copied
 // anew from the others.
 func TestCorruptSegment(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()

@@ -15,6 +15,7 @@ import (
 // removed, and a third die right after, under load: nothing is lost, and no
 // request fails twice.
 func TestMembersChange(t *testing.T) {
+	t.Parallel()
 	bin, dir := built(t), t.TempDir()
 	c, err := NewDirectCluster(bin, dir, 3)
 	if err != nil {

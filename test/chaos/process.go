@@ -36,7 +36,7 @@
 //
 // # Running it
 //
-// A short form runs in "make test"; "make chaos" is the long one, for
+// "go test" runs a short form; "make chaos" is the long one, for
 // CHAOS_TIME. State is wiped between clusters; the seed is logged, and
 // CHRONIK_CHAOS_SEED repeats the nemeses' schedule. CHAOS_ONLY chooses among
 // them, CHAOS_KEEP is where data directories are kept. CHRONIK_CHAOS is the time
@@ -63,7 +63,7 @@ import (
 // Build compiles the chronik binary into dir and returns its name.
 func Build(dir string) (string, error) {
 	bin := filepath.Join(dir, "chronik")
-	out, err := exec.Command("go", "build", "-o", bin, "github.com/chroniklog/chronik/server/chronik").CombinedOutput()
+	out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-w", "-o", bin, "github.com/chroniklog/chronik/server/chronik").CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("go build: %w\n%s", err, out)
 	}

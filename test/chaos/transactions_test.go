@@ -97,6 +97,19 @@ func expectMoved(t *testing.T, c *Cluster, o *Orders, taken, moved, watched func
 	for _, end := range []func(){taken, moved, watched} {
 		end()
 	}
+	// Coordinators complete transactions after responding, and replicas are only
+	// equal if nothing is being written when the nodes stop.
+	err = Await(ctx, func() error {
+		var open struct{ Transactions []struct{ ID, State string } }
+		err := c.Get(ctx, c.Members[0], "/v1/transactions?open=true", &open)
+		if err == nil && len(open.Transactions) > 0 {
+			err = fmt.Errorf("transactions are still open: %v", open.Transactions)
+		}
+		return err
+	})
+	if err != nil {
+		t.Error(err)
+	}
 	report, faults := o.Check(ctx, c.Members[1].URL)
 	t.Log(report)
 	if len(faults) > 0 {

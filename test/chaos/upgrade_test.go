@@ -66,7 +66,7 @@ func buildRelease(t *testing.T, commit string) string {
 		t.Fatalf("tar: %v %s", err, out)
 	}
 	// Without the directory's name in it, what was compiled once is compiled for good.
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-o", bin+".tmp", "./server/chronik")
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", bin+".tmp", "./server/chronik")
 	build.Dir = dir
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s", commit, err, out)

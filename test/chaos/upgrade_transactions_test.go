@@ -41,19 +41,7 @@ func TestUpgradeToTransactions(t *testing.T) {
 		t.Fatalf("%v\n%s", err, c.Logs())
 	}
 	t.Logf("transactions began %v after the last node was in sync", time.Since(began))
-	expectMoved(t, c, o, taken, begin(t, o.Move), func() {
-		watched()
-		// Coordinators complete transactions after responding, and replicas are
-		// only equal if nothing is being written when the nodes stop.
-		old.await(func() error {
-			var open struct{ Transactions []struct{ ID, State string } }
-			err := c.Get(ctx, c.Members[0], "/v1/transactions?open=true", &open)
-			if err == nil && len(open.Transactions) > 0 {
-				err = fmt.Errorf("transactions are still open: %v", open.Transactions)
-			}
-			return err
-		})
-	})
+	expectMoved(t, c, o, taken, begin(t, o.Move), watched)
 }
 
 // tryTransaction sends one that writes to a topic that nobody reads.
