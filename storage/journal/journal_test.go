@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"syscall"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/chroniklog/chronik/storage/vfs"
 )
@@ -85,7 +86,7 @@ func same(t testing.TB, got, want []Frame) {
 		t.Fatalf("replayed %d frames, want at least %d", len(got), len(want))
 	}
 	for i, w := range want {
-		if fmt.Sprintf("%+v", got[i]) != fmt.Sprintf("%+v", w) {
+		if !cmp.Equal(got[i], w, cmp.AllowUnexported(w), cmp.Comparer(bytes.Equal)) {
 			t.Fatalf("frame %d: got %+v, want %+v", i, got[i], w)
 		}
 	}

@@ -125,7 +125,7 @@ func TestRoundTrip(t *testing.T) {
 		if err != nil || h.Codec() != codec || h.NextOffset() != base+int64(len(recs)) {
 			rt.Fatal(h, err)
 		}
-		if diff := cmp.Diff(at(base, recs), readAll(t, batch)); diff != "" {
+		if diff := cmp.Diff(at(base, recs), readAll(t, batch), cmp.Comparer(sameBytes)); diff != "" {
 			rt.Fatal(diff)
 		}
 		if codec == CodecNone {

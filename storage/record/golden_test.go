@@ -66,7 +66,7 @@ func TestGolden(t *testing.T) {
 			t.Errorf("%s: %v", tt.file, err)
 			continue
 		}
-		if diff := cmp.Diff(at(0, tt.recs), readAll(t, b)); diff != "" {
+		if diff := cmp.Diff(at(0, tt.recs), readAll(t, b), cmp.Comparer(sameBytes)); diff != "" {
 			t.Errorf("%s: %s", tt.file, diff)
 		}
 	}

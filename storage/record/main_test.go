@@ -116,3 +116,6 @@ func build(codec Codec, base int64, recs []Record) []byte {
 	}
 	return b.Build(nil)
 }
+
+// sameBytes distinguishes nil from empty, as cmp does, without reflecting on each byte.
+func sameBytes(a, b []byte) bool { return bytes.Equal(a, b) && (a == nil) == (b == nil) }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/server/backup"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func effectiveConfig(t *testing.T, n *Node, topic, name string) string {
@@ -28,7 +29,7 @@ func effectiveConfig(t *testing.T, n *Node, topic, name string) string {
 func expectExpiry(t *testing.T, n *Node, topic string) {
 	t.Helper()
 	target := fmt.Sprintf("GET /v1/topics/%s/partitions/0/records?offset=%d", topic, produce(t, n, topic, "x").Offset)
-	eventually(t, topic+" is emptied", func() bool { return call(t, n, target, "").StatusCode == http.StatusGone })
+	wait.Until(t, topic+" is emptied", func() bool { return call(t, n, target, "").StatusCode == http.StatusGone })
 }
 
 // checkConfigMeanings checks the values of testdata/make-release that the two
@@ -49,7 +50,7 @@ func checkConfigMeanings(t *testing.T, n *Node, log *logBuffer, release, source 
 		} else if source == "backup" {
 			want = c.unknown
 		}
-		eventually(t, fmt.Sprintf("%s has %s=%s, with a warning: %v", c.topic, c.name, want, !current), func() bool {
+		wait.Until(t, fmt.Sprintf("%s has %s=%s, with a warning: %v", c.topic, c.name, want, !current), func() bool {
 			warned := strings.Contains(log.String(), "topic="+c.topic+" config="+c.name)
 			return effectiveConfig(t, n, c.topic, c.name) == want && warned != current
 		})

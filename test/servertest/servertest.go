@@ -124,6 +124,9 @@ func Start(t testing.TB, opts ...Option) *Node {
 func prepare(t testing.TB, opts ...Option) *Node {
 	t.Helper()
 	n := &Node{t: t, o: options{cfg: config.Default(), now: time.Now, fs: vfs.OS(), log: t.Output()}}
+	if _, measured := t.(*testing.B); !measured {
+		n.o.fs = sparseFS{n.o.fs}
+	}
 	n.o.cfg.DataDir = t.TempDir() + "/data"
 	n.o.cfg.HTTP, n.o.cfg.Kafka, n.o.cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	n.o.cfg.LogLevel = "warn"

@@ -50,10 +50,7 @@ func TestSeed(t *testing.T) {
 // says, each without and with transactions. A seed that fails belongs into
 // testdata/seeds.txt.
 func TestSeeds(t *testing.T) {
-	seeds := uint64(80)
-	if testing.Short() {
-		seeds = 10
-	}
+	const seeds = 10 // "make sim" runs many
 	from, n := number(t, "SIM_FROM", 0), number(t, "SIM_SEEDS", seeds)
 	var limit time.Duration
 	if text := os.Getenv("SIM_TIME"); text != "" {
