@@ -77,6 +77,7 @@ func TestCopiers(t *testing.T) {
 		kills, patience, each = 10, 20*time.Minute, 100_000
 	}
 	lib := jars(t)
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	c := mortals(ctx, t, copied, copies)

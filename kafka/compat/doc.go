@@ -1,7 +1,7 @@
 // Package compat runs other people's Kafka clients, and their own test suites,
 // against Chronik's listener. It has tests only, and they run on demand:
 //
-//	make compat                what CI runs, at most 20 minutes
+//	make compat                what CI runs
 //	make compat-full           the same with everything that takes long
 //	CHRONIK_COMPAT=short go test -v -run TestKcat ./kafka/compat      one part
 //
@@ -14,7 +14,8 @@
 //	Flink        its runtime and Kafka connector, from Maven, with a job of ours
 //
 // A tool that is missing fails its test with a line that says what to install.
-// Downloads and builds are kept in CHRONIK_COMPAT_DIR where that is set.
+// Downloads and builds are kept in CHRONIK_COMPAT_DIR, which make sets to a
+// directory in the user's cache.
 // testdata/librdkafka.txt lists librdkafka's tests with a reason for each one
 // that is not run.
 package compat

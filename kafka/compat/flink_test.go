@@ -102,9 +102,14 @@ func TestFlink(t *testing.T) {
 	if !wanted(t) {
 		jobs, rounds = flinks[:1], 1
 	}
+	var programs [][]string
 	for _, f := range jobs {
+		programs = append(programs, flink(t, f.release, f.job, f.settings))
+	}
+	t.Parallel()
+	for i, f := range jobs {
 		t.Run(f.name, func(t *testing.T) {
-			program := flink(t, f.release, f.job, f.settings)
+			program := programs[i]
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 			defer cancel()
 			const from, to, partitions = "from", "to", 3

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,7 +12,8 @@ import (
 	"time"
 )
 
-// jars fetches Apache Kafka's jars and returns their folder.
+// jars fetches Apache Kafka's jars and returns their folder. Tests call it, and
+// build what they need, before t.Parallel: nothing is compiled while suites run.
 func jars(t *testing.T) string {
 	t.Helper()
 	need(t, "java", "a JDK of 17 or newer (openjdk-17-jdk-headless)")
@@ -26,17 +28,24 @@ func mavenJars(t *testing.T, dir, file string, settings ...string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	lib := filepath.Join(dir, fmt.Sprintf("lib-%.8x", sha256.Sum256(fmt.Append(pom, settings))))
+	if _, err := os.Stat(lib); err == nil {
+		return lib
+	}
 	if err := os.WriteFile(filepath.Join(dir, "pom.xml"), pom, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	args := append([]string{"-q", "-B", "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory=lib"}, settings...)
+	args := append([]string{"-q", "-B", "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory=" + lib + ".tmp"}, settings...)
 	command{dir: dir, limit: 10 * time.Minute}.must(t, "mvn", args...)
-	return filepath.Join(dir, "lib")
+	if err := os.Rename(lib+".tmp", lib); err != nil {
+		t.Fatal(err)
+	}
+	return lib
 }
 
 // java are the options that each of the programs is started with.
 func java(lib, heap string) []string {
-	return []string{"-Xmx" + heap, "-XX:TieredStopAtLevel=1", "-cp", lib + "/*"}
+	return []string{"-Xmx" + heap, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", lib + "/*"}
 }
 
 // javaProgram is one that runs beside the test.
@@ -174,6 +183,7 @@ func keyed(n int) string {
 func TestJavaTools(t *testing.T) {
 	full := wanted(t)
 	lib := jars(t)
+	t.Parallel()
 	nodes := start(t, 3, 1)
 	records := "100000"
 	if full {

@@ -27,6 +27,7 @@ var kgoSkipped = map[string]string{
 func TestKgo(t *testing.T) {
 	full := wanted(t)
 	dir := kgoSuite(t)
+	t.Parallel()
 	for _, nodes := range []int{1, 3} {
 		t.Run(strconv.Itoa(nodes)+" nodes", func(t *testing.T) {
 			t.Parallel()
@@ -80,6 +81,6 @@ func kgoSuite(t *testing.T) string {
 		t.Fatal(err)
 	}
 	dir = filepath.Join(dir, "pkg", "kgo")
-	command{dir: dir, limit: 10 * time.Minute, env: []string{"GOFLAGS=-mod=mod"}}.must(t, "go", "test", "-c", "-o", "kgo.test", ".")
+	command{dir: dir, limit: 10 * time.Minute, env: []string{"GOFLAGS=-mod=mod -trimpath"}}.must(t, "go", "test", "-c", "-vet=off", "-o", "kgo.test", ".")
 	return dir
 }

@@ -47,6 +47,7 @@ func librdkafkaTests(t *testing.T) (list []librdkafkaTest) {
 func TestLibrdkafka(t *testing.T) {
 	full := wanted(t)
 	dir := librdkafka(t)
+	t.Parallel()
 	for _, protocol := range []string{"classic", "consumer"} {
 		t.Run(protocol, func(t *testing.T) {
 			t.Parallel()
@@ -95,7 +96,7 @@ func librdkafka(t *testing.T) string {
 	need(t, "npm", "npm (Debian's package of that name)")
 	need(t, "make", "make and a C++ compiler (make, g++)")
 	need(t, "g++", "a C++ compiler (g++)")
-	dir := workDir(t, "librdkafka")
+	dir := workDir(t, filepath.Base(librdkafkaPackage))
 	source := filepath.Join(dir, "package", "deps", "librdkafka")
 	tests := filepath.Join(source, "tests")
 	if _, err := os.Stat(filepath.Join(tests, "test-runner")); err == nil {
@@ -105,7 +106,7 @@ func librdkafka(t *testing.T) string {
 		"npm", "pack", "--silent", librdkafkaPackage))
 	command{dir: dir}.must(t, "tar", "xzf", archive)
 	build := command{dir: source, limit: 10 * time.Minute}
-	build.must(t, "./configure", "--disable-curl", "--disable-sasl")
+	build.must(t, "./configure", "--disable-curl", "--disable-sasl", "--disable-optimization", "--disable-debug-symbols")
 	build.must(t, "make", "-j2", "libs")
 	build.must(t, "make", "-j2", "-C", "tests", "build")
 	return tests

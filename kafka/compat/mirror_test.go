@@ -125,6 +125,7 @@ func mirror(ctx context.Context, t *testing.T, lib, settings, target string) (st
 func TestMoveFromKafka(t *testing.T) {
 	wanted(t)
 	lib := jars(t)
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	from, to := newSite(t, startKafka(t, lib)), newSite(t, start(t, 1, 1))

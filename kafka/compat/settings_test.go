@@ -185,7 +185,7 @@ func main() {
 	}
 }
 `)
-		c := command{dir: filepath.Join(dir, "sarama"), limit: 3 * time.Minute, env: []string{"GOFLAGS=-mod=mod"}}
+		c := command{dir: filepath.Join(dir, "sarama"), limit: 3 * time.Minute, env: []string{"GOFLAGS=-mod=mod -trimpath"}}
 		c.must(t, "go", "mod", "init", "example.com/sarama")
 		c.must(t, "go", "get", sarama)
 		c.must(t, "go", "mod", "tidy")

@@ -56,6 +56,7 @@ func table(out, own string) (lines []string) {
 func TestTransactionsTool(t *testing.T) {
 	wanted(t)
 	lib := jars(t)
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
 	sides := []string{startKafka(t, lib), start(t, 1, 1)}

@@ -121,6 +121,7 @@ func TestWordCount(t *testing.T) {
 		kills, patience = 20, 20*time.Minute
 	}
 	lib := jars(t)
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	const input, output = "streams-plaintext-input", "streams-wordcount-output" // the example's
