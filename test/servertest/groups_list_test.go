@@ -44,7 +44,7 @@ func TestGroupListTellsLag(t *testing.T) {
 		call(t, c.Nodes[i%3], fmt.Sprintf("PUT /v1/groups/g-%d/offsets", i),
 			fmt.Sprintf(`{"topic":"t","to":"offset","offset":%d}`, i), jsonType).want(t, 200)
 	}
-	w := newWorker(t)
+	w := newWorker(t, "session_ms", 60_000) // it never polls again, and must stay a member
 	w.seated(c.Nodes[1], 3)
 	for _, n := range c.Nodes {
 		list := listGroups(t, n, "lag=true&limit=3")
