@@ -3,6 +3,7 @@ SHELL    := /bin/bash
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 COMMIT   ?= $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 FUZZTIME ?= 10s
+SOAKTIME ?= $(FUZZTIME)
 GUIDED   ?= -fuzz .
 LDFLAGS  := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 
@@ -10,16 +11,27 @@ LDFLAGS  := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 export GOFLAGS     ?= -trimpath
 export CGO_ENABLED ?= 0
 
+# Tools and downloads that outlive a checkout.
+CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/chronik
+export CHRONIK_COMPAT_DIR ?= $(CACHE)/compat
+
+# The compiler and the linker are faster with fewer garbage collections. Tests keep the
+# default, because some measure memory. "make lint" vets.
+TOOLGC := GOGC=400
+GOTEST ?= go test
+TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC'
+
 .DEFAULT_GOAL := help
 .PHONY: help build run cluster cluster-stop test race fuzz soak lint alerts gen clients realrun sim browser browser-jaeger
 .PHONY: bench bench-cluster bench-failover bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
-.PHONY: browser-jaeger compat compat-full chaos chaos-reference upgrade test-root helm tools release release-check check-clean clean
+.PHONY: api-check check-full cross lint-scripts race-full test-docs
+.PHONY: compat compat-full chaos chaos-reference upgrade test-root helm tools release release-check check-clean clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## one static binary, bin/chronik
-	CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/chronik ./server/chronik
+	$(TOOLGC) CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/chronik ./server/chronik
 
 run: build ## build and run one node with its data in ./data (ARGS="--http …" to add flags)
 	@exec ./bin/chronik serve --data-dir ./data $(ARGS)
@@ -30,17 +42,41 @@ cluster: build ## three nodes on 127.0.0.1:8081 to 8083, logs side by side, data
 cluster-stop: ## end them
 	@./deploy/cluster down
 
-# What takes longest begins first; at the end, everything else would wait for it.
-TESTED := ./test/servertest ./test/chaos ./api ./kafka ./raft ./...
+# The longest packages start first. test/chaos and kafka/compat have their own targets.
+TESTED = ./test/servertest ./api ./kafka ./server/chronik ./raft ./storage/plog \
+	$(filter-out %/test/chaos %/kafka/compat,$(shell go list -e -find ./...))
 
 # Tests of whole nodes mostly wait: more of them at once than there are processors.
-WAITING := -parallel 8 -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
+WAITING := -parallel 8 -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 3)
 
-test: ## every test that needs nothing but Go
-	go test -vet=off $(WAITING) $(TESTED) # "make lint" vets
+test: ## unit tests and tests of whole nodes; needs only Go
+	@$(TEST) $(WAITING) $(TESTED)
 
-race: ## the same under the race detector, but for tests of processes, and with fewer random cases (needs a C compiler)
-	CGO_ENABLED=1 go test -race -short -vet=off -timeout 15m $(TESTED)
+test-docs: ## the commands of the runbooks and the security guide, against real processes (needs curl, kcat, ss)
+	CHRONIK_TEST_DOCS=1 $(TEST) -count=1 -parallel 4 -run '^Test(Runbook|SecurityPage|PastedCommands)$$' ./server/chronik
+
+# All tests of packages that use goroutines or locks, and a selection of those that start whole nodes.
+RACE       := CGO_ENABLED=1 $(TEST) -race -short -timeout 15m
+RACE_NODES := ./test/servertest ./api ./kafka ./server/chronik
+RACE_TESTS := ThroughFailover|ThroughKill|ThroughAnyNode|GroupAtRandom|SharePartitions|SharesPartitions|LeaderLost|UnderLoad|$\
+	ExactlyOnceOverHTTP|YearsLater|ReassignThrottled|Lane|WhileWritten|LongPoll|Shutdown|TakenAway|UsersOverHTTP|SearchPlaces
+CONCURRENT  = $(filter-out $(RACE_NODES),$(sort $(patsubst %/,./%,$(dir $(shell \
+	grep -rlE --include='*.go' --exclude='*_test.go' '/?sync(/[a-z]+)?"$$|^[[:space:]]+go ' api kafka raft server storage)))))
+
+race: ## concurrent code and selected tests of whole nodes under the race detector (needs a C compiler)
+	$(RACE) -p 3 -parallel 4 $(CONCURRENT)
+	$(RACE) -parallel 4 -run '$(RACE_TESTS)' $(RACE_NODES)
+
+race-full: ## all of "make test" under the race detector
+	@$(RACE) $(TESTED)
+
+check-full: ## .ci/run, then the long variant of each check (hours; needs root)
+	bash .ci/run
+	.ci/archive
+	.ci/ahead $(MAKE) race-full
+	SIM_TIME=10m $(MAKE) sim fuzz soak realrun compat-full chaos-reference release-check
+	CHRONIK_COMMANDS=10 $(MAKE) chaos
+	$(MAKE) alerts TOOL_FLAGS=--source
 
 fuzz: ## each decoder's fuzz target for FUZZTIME (10s)
 	@bin=$$(mktemp -d) && trap 'rm -rf "$$bin"' EXIT && cache=$$(go env GOCACHE)/fuzz/chronik && \
@@ -50,8 +86,8 @@ fuzz: ## each decoder's fuzz target for FUZZTIME (10s)
 	(cd "$$dir" && "$$bin/fuzz.test" -test.run '^$$' -test.fuzz "^$$name$$" -test.fuzztime $(FUZZTIME) -test.parallel 2 \
 	-test.fuzzcachedir "$$cache/$$dir") || exit 1; done; done
 
-soak: ## crashes of the storage engine at random moments, for FUZZTIME (10s)
-	go test -run '^TestSoak$$' -v -timeout 0 -parallel 4 ./storage/plog -soak $(FUZZTIME)
+soak: ## crashes of the storage engine at random moments, for SOAKTIME (10s)
+	$(TEST) -run '^TestSoak$$' -v -timeout 0 -parallel 4 ./storage/plog -soak $(SOAKTIME)
 
 bench: build ## compare with the machine's limits and with NATS (BENCH_SHORT=1 for two minutes)
 	cd test/bench && go run . -chronik ../../bin/chronik
@@ -69,12 +105,28 @@ bench-kafka: build ## the Kafka listener against Apache Kafka (needs a JDK, Mave
 	cd test/bench && go run . -kafka -chronik ../../bin/chronik
 
 bench-failover: ## SIGKILL to the first acknowledged record, 20 times per kind of victim (about two minutes)
-	CHRONIK_FAILOVER=$${CHRONIK_FAILOVER:-20} go test -count=1 -timeout 30m -v -run '^TestFailover$$' ./test/chaos
+	CHRONIK_FAILOVER=$${CHRONIK_FAILOVER:-20} $(TEST) -count=1 -timeout 30m -v -run '^TestFailover$$' ./test/chaos
+
+MODULES := . test/bench test/released/apicheck deploy/check
 
 lint: ## gofmt, vet, staticcheck; test/tidy keeps the rest in "make test"
 	@out=$$(gofmt -l .); test -z "$$out" || { echo "gofmt -w: $$out"; exit 1; }
-	go vet ./... && go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
-	cd test/bench && go vet . && go test . && go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 .
+	export $(TOOLGC); for module in $(MODULES); do \
+	go -C $$module vet ./... && go -C $$module run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./... || exit 1; done
+	cd test/bench && $(TEST) .
+
+lint-scripts: ## shellcheck for shell scripts, Ruff for Python (needs shellcheck, python3)
+	git grep -lE '^#!.*(/| )bash$$' -- ':!*.go' ':!*.md' | xargs shellcheck --severity=warning
+	test -x "$(CACHE)/lint/bin/pip" || python3 -m venv "$(CACHE)/lint"
+	"$(CACHE)/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.8
+	"$(CACHE)/lint/bin/ruff" check --no-cache api/clients
+
+api-check: ## the Go API and openapi.yaml are compatible with the last release
+	cd test/released/apicheck && $(TEST) . && go run .
+
+cross: ## compile every package for macOS and Windows
+	$(TOOLGC) GOOS=darwin GOARCH=arm64 go build ./...
+	$(TOOLGC) GOOS=windows GOARCH=amd64 go build ./...
 
 # A release is for all of them; CI builds each system and each processor once.
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
@@ -84,7 +136,7 @@ release: ## dist/: static binaries for Linux and macOS, what systemd needs, an S
 	@for platform in $(PLATFORMS); do \
 	name=dist/chronik-$(VERSION)-$${platform/\//-}; echo $$name; \
 	GOOS=$${platform%/*} GOARCH=$${platform#*/} CGO_ENABLED=0 \
-	go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o $$name ./server/chronik || exit 1; done
+	$(TOOLGC) go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o $$name ./server/chronik || exit 1; done
 	@go run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 app -json -noserial -licenses=false \
 	-main server/chronik -output dist/sbom.cdx.json . 2>/dev/null
 	@sed -i.bak '/^ *"timestamp":/d' dist/sbom.cdx.json && rm dist/*.bak && cd dist && sha256sum * >SHA256SUMS && cat SHA256SUMS
@@ -93,45 +145,29 @@ release-check: ## two releases of one commit are equal
 	@$(MAKE) -s release && cp dist/SHA256SUMS /tmp/chronik-sums.$$$$ && $(MAKE) -s release >/dev/null && \
 	cmp dist/SHA256SUMS /tmp/chronik-sums.$$$$; status=$$?; rm -f /tmp/chronik-sums.$$$$; exit $$status
 
-tools: bin/promtool ## compile what checks of deploy/ want: minutes the first time
-	$(HELM) version
+tools: ## find, download or build Helm, promtool and Jaeger
+	./deploy/tool helm
+	./deploy/tool promtool
 	./deploy/jaeger build
 
-HELM := go run helm.sh/helm/v3/cmd/helm@v3.22.0
-helm: ## lint the chart and render it, with Helm built from its module
-	$(HELM) lint --strict --kube-version 1.31.0 deploy/helm/chronik --set secretName=chronik
-	@rendered=$$(mktemp) && trap 'rm -f "$$rendered"' EXIT && \
-	for values in replicas=3 replicas=5,antiAffinity=required,opsPort=9100 founders=5,replicas=5,shutdownTimeout=60 \
-	replicas=4,external.domain=logs.example.com secretName=,insecure=true insecure=true; do echo "$$values"; \
-	$(HELM) template --kube-version 1.31.0 c deploy/helm/chronik --set "secretName=chronik,$$values" >"$$rendered" && \
-	CHRONIK_CHART=$$rendered go -C deploy/check test -count=1 . || exit 1; done
-	@! $(HELM) template --kube-version 1.31.0 c deploy/helm/chronik --set secretName=chronik,founders=5 >/dev/null 2>&1 || \
-	{ echo "the chart is installed with fewer nodes than founders, which wait for each other"; exit 1; }
-	@! $(HELM) template --kube-version 1.31.0 c deploy/helm/chronik --set secretName=chronik,replica=5 >/dev/null 2>&1 || \
-	{ echo "a misspelt value is taken"; exit 1; }
-	@! $(HELM) template --kube-version 1.31.0 c deploy/helm/chronik >/dev/null 2>&1 || \
-	{ echo "the chart is installed without a Secret, and without insecure=true"; exit 1; }
+helm: ## check the chart, the Compose file and the scripts in deploy/
+	helm=$$(./deploy/tool helm $(TOOL_FLAGS)) && cd deploy/check && CHRONIK_HELM=$$helm $(TEST) -count=1 .
 
-PROMETHEUS := v0.313.5
-bin/promtool:
-	@go mod download github.com/prometheus/prometheus@$(PROMETHEUS)
-	GOWORK=off GOFLAGS=-mod=readonly CGO_ENABLED=0 go -C "$$(go env GOMODCACHE)/github.com/prometheus/prometheus@$(PROMETHEUS)" \
-	build -tags remove_all_sd -o "$(CURDIR)/bin/promtool" ./cmd/promtool
-
-alerts: bin/promtool ## alert rules, Prometheus' configuration and the dashboard, tested by promtool (first time: minutes)
-	cd deploy/prometheus && ../../bin/promtool check config prometheus.yml && ../../bin/promtool test rules alerts_test.yml
-	go test -count=1 -run '^TestPanels$$' ./test/servertest
+alerts: ## check alert rules, Prometheus' configuration and the dashboard with promtool
+	promtool=$$(./deploy/tool promtool $(TOOL_FLAGS)) && \
+	(cd deploy/prometheus && "$$promtool" check config prometheus.yml compose.yml && "$$promtool" test rules alerts_test.yml) && \
+	CHRONIK_PROMTOOL=$$promtool $(TEST) -count=1 -run '^TestPanels$$' ./test/servertest
 
 gen: ## the control plane's server and client from openapi.yaml
 	go generate ./api/...
 
-clients: build ## generated TypeScript and Python clients against a live node (needs node, python3)
+clients: build ## generated TypeScript and Python clients and a Python requests program against a live node (needs node, python3)
 	bash api/clients/run
 
 realrun: build ## the sources of Go itself through one node, killed half way (REALRUN_SHORT=1)
 	go run ./test/realrun -chronik bin/chronik
 
-jaeger: ## a real Jaeger in the background, built from its Go module (minutes the first time)
+jaeger: ## Jaeger in the background (an installed one, else built once)
 	@./deploy/jaeger up
 
 jaeger-stop: ## end it
@@ -141,41 +177,41 @@ trace-demo: build jaeger ## three nodes, one record, and where Jaeger shows the 
 	@go run ./test/tracedemo -chronik bin/chronik
 
 jaeger-test: build ## the same as a test: the tree of spans as Jaeger's query API answers it
-	jaeger=$$(./deploy/jaeger build) && CHRONIK_JAEGER=$(CURDIR)/$$jaeger go test -count=1 -v -run '^TestTraceInJaeger$$' ./test/tracedemo
+	jaeger=$$(./deploy/jaeger build) && CHRONIK_JAEGER=$$jaeger $(TEST) -count=1 -v -run '^TestTraceInJaeger$$' ./test/tracedemo
 
 sim: ## the simulator, seed after seed, for SIM_TIME (24h) from SIM_FROM on; SIM_SEED=n shows one
-	@if [ -n "$$SIM_SEED" ]; then go test -count=1 -v -run '^TestSeed$$' ./test/sim; else \
-	SIM_SEEDS=$${SIM_SEEDS:-2000} SIM_TIME=$${SIM_TIME:-24h} go test -count=1 -timeout 25h -v -run '^TestSeeds$$' ./test/sim; fi
+	@if [ -n "$$SIM_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' ./test/sim; else \
+	SIM_SEEDS=$${SIM_SEEDS:-2000} SIM_TIME=$${SIM_TIME:-24h} $(TEST) -count=1 -timeout 25h -v -run '^TestSeeds$$' ./test/sim; fi
 
 browser: ## every screen of the console in headless Chromium (needs one: apt-get install chromium-headless-shell)
-	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} go test -count=1 -timeout 14m -v -run '^TestBrowser(Login|Provider)?$$' ./web
+	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} $(TEST) -count=1 -timeout 14m -v -run '^TestBrowser(Login|Provider)?$$' ./web
 
-demo: build ## one node, one record, its trace in a real Jaeger: prints what to open (make jaeger builds one)
+demo: build ## one node, one record and its trace in Jaeger (an installed one, else built once)
 	@./deploy/demo
 
 browser-jaeger: build ## the same in a browser: from the record in the console to its trace
-	jaeger=$$(./deploy/jaeger build) && CHRONIK_JAEGER=$(CURDIR)/$$jaeger CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} \
-	go test -count=1 -timeout 3m -v -run '^TestBrowserJaeger$$' ./web
+	jaeger=$$(./deploy/jaeger build) && CHRONIK_JAEGER=$$jaeger CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} \
+	$(TEST) -count=1 -timeout 3m -v -run '^TestBrowserJaeger$$' ./web
 
 compat: ## other people's Kafka clients and their suites (needs npm, a C++ compiler, kcat, a JDK, Maven)
-	CHRONIK_COMPAT=short go test -count=1 -timeout 40m -parallel 4 -v ./kafka/compat
+	CHRONIK_COMPAT=short $(TEST) -count=1 -timeout 40m -parallel 8 -v ./kafka/compat
 
 compat-full: ## the same with everything that takes long
-	CHRONIK_COMPAT=full go test -count=1 -timeout 3h -parallel 4 -v ./kafka/compat
+	CHRONIK_COMPAT=full $(TEST) -count=1 -timeout 3h -parallel 4 -v ./kafka/compat
 
-chaos: ## three nodes, every kind of fault in turn, for CHAOS_TIME (5m); the same with transactions; then nodes without a safeguard
+chaos: ## all scenarios with real processes; two of them inject random faults for CHAOS_TIME (5m) each
 	@mkdir -p bin
-	CHAOS_TIME=$${CHAOS_TIME:-5m} go test -count=1 -timeout 3h -v -artifacts -outputdir $(CURDIR)/bin \
-	-run 'TestNemeses|TestOrders|TestMutants' ./test/chaos
+	CHAOS_TIME=$${CHAOS_TIME:-5m} $(TEST) -count=1 -timeout 3h -v -artifacts -outputdir $(CURDIR)/bin \
+	-parallel 3 ./test/chaos
 
 chaos-reference: ## the reference scenario, then 20 kills of each kind of victim under load (CHAOS_ROUNDS)
-	CHAOS_ROUNDS=$${CHAOS_ROUNDS:-20} go test -count=1 -timeout 1h -v -run 'TestReference|TestVictims' ./test/chaos
+	CHAOS_ROUNDS=$${CHAOS_ROUNDS:-20} $(TEST) -count=1 -timeout 1h -v -run 'TestReference|TestVictims' ./test/chaos
 
-upgrade: ## three nodes of the release before, under load, to this one and to users and rights (needs the clone's history)
-	CHRONIK_UPGRADE=1 go test -count=1 -timeout 10m -v -run '^TestUpgrade' ./test/chaos
+upgrade: ## upgrade three nodes from each earlier release under load, with a rollback (needs the clone's history)
+	CHRONIK_UPGRADE=1 $(TEST) -count=1 -timeout 14m -parallel 3 -v -run '^TestUpgrade' ./test/chaos
 
 test-root: ## a full filesystem, syncs that fail, little memory, a cut network, the image, the compose file (needs root, strace, ip)
-	CHRONIK_TEST_ROOT=1 go test -count=1 -v -run 'Full|SyncError|Image|LittleMemory|Vanished' ./test/chaos ./server/chronik ./raft/wire
+	CHRONIK_TEST_ROOT=1 $(TEST) -count=1 -v -run 'TestRoot|SyncError|Image|Vanished' ./test/chaos ./server/chronik ./raft/wire ./storage/plog
 
 check-clean: ## fail when the work tree differs from the commit
 	@out=$$(git status --porcelain); test -z "$$out" || { echo "not committed:"; echo "$$out"; exit 1; }

@@ -66,8 +66,8 @@ func onCall(t *testing.T) string {
 // What an operator pastes from an alert's section works, on a secured cluster that
 // has just lost a node, with just the rights that docs/OPERATIONS.md gives him.
 func TestRunbook(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
+	if os.Getenv("CHRONIK_TEST_DOCS") == "" {
+		t.Skip("starts many processes: make test-docs")
 	}
 	for _, tool := range []string{"bash", "curl", "awk", "ss"} {
 		if _, err := exec.LookPath(tool); err != nil {

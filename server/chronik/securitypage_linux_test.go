@@ -58,8 +58,8 @@ func TestQuestionsEndWhatIsPasted(t *testing.T) {
 
 // Whoever pastes docs/SECURITY.md gets what it promises.
 func TestSecurityPage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
+	if os.Getenv("CHRONIK_TEST_DOCS") == "" {
+		t.Skip("starts many processes: make test-docs")
 	}
 	for _, tool := range []string{"bash", "curl"} {
 		if _, err := exec.LookPath(tool); err != nil {
