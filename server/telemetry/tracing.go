@@ -43,6 +43,7 @@ const lastExport = 3 * time.Second
 // OTEL_TRACES_EXPORTER=none and OTEL_SDK_DISABLED=true turn it off again.
 // Headers, TLS and timeouts are read by the OpenTelemetry SDK from its own
 // variables. A value that means nothing is a warning, and the default is used.
+// So is any exporter but otlp, and any propagator but tracecontext.
 //
 // The exporter connects lazily: a collector that is down costs spans, never a
 // request; the log says so once.
@@ -50,6 +51,8 @@ func NewTracing(ctx context.Context, o TracingOptions) (*Tracing, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	warnPropagators(o.Logger)
+	warnExporters(o.Logger)
 	if o.Exporter == nil && !exporterConfigured() {
 		return &Tracing{}, nil
 	}
@@ -90,8 +93,12 @@ func newProcessor(ctx context.Context, o *TracingOptions) (sdktrace.SpanProcesso
 	return newDelivery(exporter, o), nil
 }
 
+func exportDisabled() bool {
+	return env("OTEL_SDK_DISABLED") == "true" || env("OTEL_TRACES_EXPORTER") == "none"
+}
+
 func exporterConfigured() bool {
-	if env("OTEL_SDK_DISABLED") == "true" || env("OTEL_TRACES_EXPORTER") == "none" {
+	if exportDisabled() {
 		return false
 	}
 	return os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") != "" || os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") != ""
