@@ -220,3 +220,15 @@ func TestSampleSettings(t *testing.T) {
 		}
 	}
 }
+
+// Go sizes accept queues by /proc/sys/net/core/somaxconn, and falls back to 128.
+func TestUnitKeepsProcSysReadable(t *testing.T) {
+	unit, err := os.ReadFile("../../deploy/systemd/chronik.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	hides := regexp.MustCompile(`(?m)^\s*(ProcSubset\s*=\s*pid|(InaccessiblePaths|TemporaryFileSystem)\s*=.*/proc).*`)
+	if line := hides.Find(unit); line != nil {
+		t.Errorf("%s hides /proc/sys", line)
+	}
+}
