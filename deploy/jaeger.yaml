@@ -16,7 +16,7 @@ extensions:
   jaeger_query:
     enable_tracing: false # of itself
     ui:
-      assets_path: "${env:JAEGER_PAGES:-deploy/jaeger-pages}" # the Go module has none of its own
+      assets_path: "${env:JAEGER_PAGES:-}" # empty: Jaeger's own UI, which a build from the Go module lacks
     storage:
       traces: memory
     http:

@@ -21,9 +21,6 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// promtool is what "make alerts" builds.
-const promtool = "../../bin/promtool"
-
 // quietPanels are the queries of the dashboard that show nothing while all is
 // well, and why.
 var quietPanels = map[string]string{
@@ -169,8 +166,9 @@ func probes(t *testing.T, c *Cluster) (list []int) {
 // work, but for those that tell of trouble; and no alert is on there.
 func TestPanels(t *testing.T) {
 	t.Parallel()
-	if _, err := os.Stat(promtool); err != nil {
-		t.Skipf("there is no bin/promtool (\"make alerts\" builds it): %v", err)
+	promtool := os.Getenv("CHRONIK_PROMTOOL")
+	if promtool == "" {
+		t.Skip("CHRONIK_PROMTOOL is not set: see make alerts")
 	}
 	exprs := expressions(t)
 	for what := range quietPanels {
