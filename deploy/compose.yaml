@@ -22,7 +22,8 @@ name: chronik
 
 x-node: &node
   image: chronik:local
-  build: {context: .., dockerfile: Dockerfile}
+  # Only the service "secret" builds the image: concurrent builds of one tag conflict.
+  pull_policy: never
   restart: unless-stopped
   # Longer than --shutdown-timeout: leaders are handed over, requests end.
   stop_grace_period: 40s
@@ -91,7 +92,7 @@ services:
     volumes: ["data-3:/data", "secret:/secret:ro"]
 
   jaeger:
-    image: jaegertracing/all-in-one:1.76.0
+    image: jaegertracing/jaeger:2.13.0
     restart: unless-stopped
     ports: ["127.0.0.1:16686:16686"]
   prometheus:

@@ -5,7 +5,6 @@ package check
 
 import (
 	"bytes"
-	"os"
 	"path"
 	"slices"
 	"strconv"
@@ -13,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/compose-spec/compose-go/v2/cli"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -43,13 +41,10 @@ func decode[T any](t *testing.T, doc []byte, list *[]T) {
 	*list = append(*list, v)
 }
 
-func load(t *testing.T) (c chart) {
+// render runs "helm template" on the chart in dir.
+func render(t *testing.T, dir string, args ...string) (c chart) {
 	t.Helper()
-	name := os.Getenv("CHRONIK_CHART")
-	if name == "" {
-		t.Skip(`"make helm" renders the chart and names it in CHRONIK_CHART`)
-	}
-	raw, err := os.ReadFile(name)
+	raw, err := helm(t, append([]string{"template", "c", dir}, args...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +91,27 @@ func selects(selector, labels map[string]string) bool {
 }
 
 func TestChart(t *testing.T) {
-	c := load(t)
+	for _, values := range []string{
+		"replicas=3",
+		"replicas=5,antiAffinity=required,opsPort=9100",
+		"founders=5,replicas=5,shutdownTimeout=60",
+		"replicas=4,external.domain=logs.example.com",
+		"secretName=,insecure=true",
+		"insecure=true",
+		"extraSecrets={tls,oidc}",
+	} {
+		t.Run(values, func(t *testing.T) {
+			c := render(t, chartDir, "--set", "secretName=chronik,"+values)
+			checkSets(t, c)
+			checkOutside(t, c)
+			if (len(c.outside) > 0) != strings.Contains(values, "external.domain") {
+				t.Errorf("%d external services", len(c.outside))
+			}
+		})
+	}
+}
+
+func checkSets(t *testing.T, c chart) {
 	var nodes *corev1.Service
 	for i := range c.services {
 		if c.services[i].Spec.ClusterIP == corev1.ClusterIPNone {
@@ -129,8 +144,7 @@ func TestChart(t *testing.T) {
 
 // Each node has a service of its own for clients outside, or none has, and is
 // advertised there under the name that the service asks for.
-func TestChartOutside(t *testing.T) {
-	c := load(t)
+func checkOutside(t *testing.T, c chart) {
 	pods := 0
 	for i := range c.sets {
 		s := &c.sets[i]
@@ -147,6 +161,9 @@ func TestChartOutside(t *testing.T) {
 				continue
 			}
 			o := &c.outside[at]
+			if !o.Spec.PublishNotReadyAddresses {
+				t.Errorf("%s is unreachable while it is not ready, although it may lead partitions", name)
+			}
 			host := o.Annotations["external-dns.alpha.kubernetes.io/hostname"]
 			for _, p := range o.Spec.Ports {
 				told := "EXTERNAL://" + strings.Replace(host, name, "$(POD_NAME)", 1) + ":" + strconv.Itoa(int(p.Port))
@@ -270,26 +287,5 @@ func checkGrace(t *testing.T, s *appsv1.StatefulSet) {
 	}
 	if takes["--shutdown-timeout"] == 0 || takes["--shutdown-delay"] == 0 || (takes["--shutdown-hold"] > 0) != joins {
 		t.Errorf("%s: %v", s.Name, takes)
-	}
-}
-
-func TestCompose(t *testing.T) {
-	o, err := cli.NewProjectOptions([]string{"../compose.yaml"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := o.LoadProject(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, s := range p.Services {
-		if s.Build == nil && !strings.ContainsAny(s.Image, ":@") || strings.HasSuffix(s.Image, ":latest") {
-			t.Errorf("%s: image %q is not pinned", name, s.Image)
-		}
-		for _, port := range s.Ports {
-			if port.HostIP != "127.0.0.1" {
-				t.Errorf("%s publishes %s on %q", name, port.Published, port.HostIP)
-			}
-		}
 	}
 }

@@ -53,7 +53,7 @@ func TestDeployedSettings(t *testing.T) {
 	}
 	// What is other programs', and Docker's own.
 	others := []string{"config", "build-arg", "build", "now", "chown", "from", "interval", "enable-feature", "timeout", "start-period",
-		"retries", "storage", "wait", "replicas", "set", "namespace", "server", "if-not-exists"}
+		"retries", "storage", "wait", "replicas", "set", "namespace", "server", "if-not-exists", "reuse-values"}
 	seen := 0
 	for _, file := range files {
 		raw, err := os.ReadFile(file)

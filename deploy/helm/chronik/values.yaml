@@ -31,6 +31,18 @@ env: {}
 #  CHRONIK_DEFAULT_PARTITIONS: "3"
 #  OTEL_EXPORTER_OTLP_ENDPOINT: http://jaeger:4318
 
+# Secrets of this namespace to mount, each at /secrets/NAME: custom certificates, CA
+# bundles, an OIDC client secret. Refer to their files in env:
+#
+#   extraSecrets: [chronik-tls, chronik-oidc]
+#   env:
+#     CHRONIK_TLS_CERT: /secrets/chronik-tls/tls.crt
+#     CHRONIK_TLS_KEY: /secrets/chronik-tls/tls.key
+#     CHRONIK_OIDC_ISSUER: https://login.example.com
+#     CHRONIK_OIDC_AUDIENCE: chronik
+#     CHRONIK_OIDC_CLIENT_SECRET_FILE: /secrets/chronik-oidc/client-secret
+extraSecrets: []
+
 # Names under which clients reach the HTTP API, besides the chart's own.
 allowedHosts: []
 

@@ -31,3 +31,19 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- $hosts := list $name (printf "%s.%s" $name .Release.Namespace) (printf "%s.%s.svc" $name .Release.Namespace) (printf "%s.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain) -}}
 {{- join "," (concat $hosts .Values.allowedHosts) -}}
 {{- end -}}
+
+{{- /*
+"helm upgrade --reuse-values" replaces values.yaml with that of the installed chart.
+This fills in the values that an earlier chart lacks; "default" would also replace an explicit 0.
+*/ -}}
+{{- define "chronik.defaults" -}}
+{{- include "chronik.setMissing" (list .Values (dict "shutdownDelay" 5 "shutdownHold" 900 "external" dict)) -}}
+{{- include "chronik.setMissing" (list .Values.external (dict "http" 8081 "kafka" 9094)) -}}
+{{- end -}}
+
+{{- define "chronik.setMissing" -}}
+{{- $values := first . -}}
+{{- range $key, $default := last . -}}
+{{- if not (hasKey $values $key) }}{{ $_ := set $values $key $default }}{{ end -}}
+{{- end -}}
+{{- end -}}

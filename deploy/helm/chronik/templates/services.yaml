@@ -1,3 +1,4 @@
+{{- include "chronik.defaults" . -}}
 # The nodes' names, told before they are ready: founders wait for each other.
 apiVersion: v1
 kind: Service
@@ -41,6 +42,8 @@ metadata:
     {{- with $.Values.external.annotations }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   type: LoadBalancer
+  # A node that is not ready can still lead partitions, and Kafka clients must reach each leader.
+  publishNotReadyAddresses: true
   selector:
     {{- include "chronik.selector" $ | nindent 4 }}
     statefulset.kubernetes.io/pod-name: {{ $set }}-{{ $id }}

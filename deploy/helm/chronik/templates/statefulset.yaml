@@ -1,3 +1,4 @@
+{{- include "chronik.defaults" . -}}
 {{- if not (or .Values.insecure .Values.secretName) }}
 {{- fail "Name the Secret that has the cluster's secret file: --set secretName=NAME (values.yaml says how to make one). To let whoever reaches the pods do everything: --set insecure=true" }}
 {{- end }}
@@ -171,10 +172,18 @@ spec:
             # A whole directory: Kubernetes updates it when the Secret changes, and nodes read it again.
             - {name: secret, mountPath: /secret, readOnly: true}
             {{- end }}
-      {{- with $root.Values.secretName }}
+            {{- range $i, $secret := $root.Values.extraSecrets }}
+            - {name: extra-{{ $i }}, mountPath: /secrets/{{ $secret }}, readOnly: true}
+            {{- end }}
+      {{- if or $root.Values.secretName $root.Values.extraSecrets }}
       volumes:
-        # Nodes refuse a secret file that everybody can read, which is the default here.
-        - {name: secret, secret: {secretName: {{ . }}, defaultMode: 0440}}
+        # Nodes reject world-readable keys and secrets, which is the default mode.
+        {{- with $root.Values.secretName }}
+        - {name: secret, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
+        {{- end }}
+        {{- range $i, $secret := $root.Values.extraSecrets }}
+        - {name: extra-{{ $i }}, secret: {secretName: {{ quote $secret }}, defaultMode: 0440}}
+        {{- end }}
       {{- end }}
   volumeClaimTemplates:
     - metadata:
