@@ -6,11 +6,11 @@ import (
 	"runtime"
 	"runtime/metrics"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/chroniklog/chronik/api/internal/cpuload"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -115,26 +115,17 @@ func (sc *scan) enter(ctx context.Context) error {
 	return nil
 }
 
-// pushEvery is how often a processor is taken away at least while others need it all the
-// time.
-const pushEvery = 5 * time.Millisecond
-
 // crowd tells whether others need the processors: goroutines of this process, or other
 // processes.
 type crowd struct {
 	runnable []metrics.Sample
-	pushed   int64 // how often the kernel has taken a processor away from this process
-	at       time.Time
+	others   cpuload.Monitor
 }
 
 // needy is asked now and then, and tells of the time since.
 func (c *crowd) needy(now time.Time) bool {
-	var used syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &used) // else nobody has
-	times, since := int64(used.Nivcsw)-c.pushed, now.Sub(c.at)
-	c.pushed, c.at = int64(used.Nivcsw), now
 	metrics.Read(c.runnable)
-	return time.Duration(times)*pushEvery > since || c.runnable[0].Value.Kind() == metrics.KindUint64 && c.runnable[0].Value.Uint64() > 0
+	return c.others.Contended(now) || c.runnable[0].Value.Kind() == metrics.KindUint64 && c.runnable[0].Value.Uint64() > 0
 }
 
 // leave gives the place back: the search is over, or has come to the end of the log

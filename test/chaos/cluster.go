@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -175,13 +174,13 @@ func (c *Cluster) Stop(ctx context.Context) error {
 // Pause is SIGSTOP.
 func (c *Cluster) Pause(m *Member) error {
 	m.paused = true
-	return m.proc.Signal(syscall.SIGSTOP)
+	return m.proc.pause()
 }
 
 // Resume is SIGCONT.
 func (c *Cluster) Resume(m *Member) error {
 	m.paused = false
-	return m.proc.Signal(syscall.SIGCONT)
+	return m.proc.resume()
 }
 
 // Close kills what still runs.
