@@ -125,6 +125,7 @@ func (b *Broker) nodeAddress(id NodeID) (addr address) {
 	b.meta.View(func(img *meta.Image) {
 		if n, ok := img.Broker(id); ok {
 			addr = address{http: n.HTTP, listeners: listenersOf(img, &n)}
+			addr.packedHTTP = packListeners(addr.listeners.HTTP)
 		}
 	})
 	return addr

@@ -21,7 +21,7 @@ type Leader struct {
 	// HTTP is the address that the node advertises for its API, host:port;
 	// empty if it is not known.
 	HTTP      string
-	listeners map[string]string // see HTTPFor
+	listeners packedListeners // see HTTPFor
 	// Here: it is this node.
 	Here bool
 	// Proven: it is known to take appends in this epoch, since it is this node
@@ -53,7 +53,7 @@ func (b *Broker) leaderOf(part *part) Leader {
 	l.Resumed = part.resumedIn(l.Epoch)
 	if l.Node != 0 {
 		at := b.addresses.of(l.Node, b.nodeAddress)
-		l.HTTP, l.listeners = at.http, at.listeners.HTTP
+		l.HTTP, l.listeners = at.http, at.packedHTTP
 	}
 	return l
 }
@@ -112,8 +112,9 @@ type addresses struct {
 
 // address is where a node's API is reached, and all that it advertises by name.
 type address struct {
-	http      string
-	listeners Listeners
+	http       string
+	listeners  Listeners
+	packedHTTP packedListeners // listeners.HTTP
 }
 
 // of is the address of a node; find looks one up that is not remembered.

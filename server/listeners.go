@@ -60,7 +60,12 @@ func (n *NodeInfo) KafkaFor(v Via) string { return v.reached(n.Listeners.Kafka, 
 func (n *NodeInfo) HTTPFor(v Via) string { return v.reached(n.Listeners.HTTP, n.HTTP) }
 
 // HTTPFor is HTTP for a client that came in by a listener.
-func (l *Leader) HTTPFor(v Via) string { return v.reached(l.listeners, l.HTTP) }
+func (l *Leader) HTTPFor(v Via) string {
+	if addr, ok := l.listeners.lookup(v.Name); ok {
+		return addr
+	}
+	return v.reached(nil, l.HTTP)
+}
 
 // listenersSpace has an entry for each node whose listeners have names. It is an
 // entry and no part of the registration because releases before there were

@@ -36,8 +36,8 @@ type Response struct {
 	accept  coding
 	enc     encoder
 	body    body
-	duplex  bool     // the handler answers while the body still comes
-	holds   []string // If-None-Match as it was sent
+	duplex  bool   // the handler answers while the body still comes
+	holds   string // If-None-Match as it was sent
 	who     *auth.Identity
 }
 
@@ -361,10 +361,8 @@ func compressible(mediaType string) bool {
 func (w *Response) heldTag(tag string) string {
 	for _, c := range [...]coding{w.accept, identity, gzipCoding, zstdCoding} {
 		marked := encodedTag(tag, c)
-		for _, v := range w.holds {
-			if strings.Contains(v, marked) {
-				return marked
-			}
+		if strings.Contains(w.holds, marked) {
+			return marked
 		}
 	}
 	return tag

@@ -52,7 +52,7 @@ type Spec struct {
 // Route is one route's handler with what it passes.
 type Route struct {
 	chain   *Chain
-	spec    Spec
+	spec    *Spec  // a pointer keeps Route comparable
 	name    string // of the span
 	metrics *routeMetrics
 	next    http.Handler
@@ -64,7 +64,7 @@ func (c *Chain) Route(spec Spec, next http.Handler) *Route {
 		spec.StreamTypes = append(slices.Clip(spec.StreamTypes), strings.ToLower(spec.StreamType))
 	}
 	return &Route{
-		chain: c, spec: spec, name: spec.Method + " " + spec.Pattern,
+		chain: c, spec: &spec, name: spec.Method + " " + spec.Pattern,
 		metrics: c.metrics.route(spec.Method, spec.Pattern), next: next,
 	}
 }
@@ -159,7 +159,7 @@ func (w *Response) conditions(r *http.Request, accept []string) {
 	if len(held) == 0 || len(accept) == 0 {
 		return
 	}
-	w.holds = held
+	w.holds = strings.Join(held, ", ")
 	plain := make([]string, len(held))
 	for i, v := range held {
 		for _, c := range [...]coding{gzipCoding, zstdCoding} {

@@ -28,7 +28,7 @@ func TestSpanAttributes(t *testing.T) {
 			t.Fatal(err)
 		}
 		rt := &Route{chain: &Chain{cfg: Config{Tracer: tracing.Tracer()}}, name: "GET /v1/topics/{topic}"}
-		rt.spec.Pattern = "/v1/topics/{topic}"
+		rt.spec = &Spec{Pattern: "/v1/topics/{topic}"}
 		r := httptest.NewRequest(http.MethodGet, "http://[::1]:8080/v1/topics/t", nil)
 		r.RemoteAddr = "192.0.2.1:1234"
 		resp := Response{ResponseWriter: httptest.NewRecorder()}
@@ -72,7 +72,7 @@ func BenchmarkTrace(b *testing.B) {
 				}
 				tracer = tracing.Tracer()
 			}
-			rt := &Route{chain: &Chain{cfg: Config{Tracer: tracer}}, name: "GET /"}
+			rt := &Route{chain: &Chain{cfg: Config{Tracer: tracer}}, spec: &Spec{}, name: "GET /"}
 			r := httptest.NewRequest(http.MethodGet, "/", nil)
 			w := httptest.NewRecorder()
 			b.ReportAllocs()

@@ -41,7 +41,7 @@ func refuse(err error, cites int64) Verdict { return Verdict{Err: err, Cites: ci
 // found for the record's key, nil if there was none; it matters only for key
 // conditions. It changes nothing.
 func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict {
-	if err := s.accepts(a.Pin); err != nil {
+	if err := s.acceptsAt(now, a.Pin); err != nil {
 		return refuse(err, 0)
 	}
 	if err := s.validRecord(a); err != nil {
@@ -74,7 +74,7 @@ func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict
 
 // CheckBatch decides on one client batch, as CheckRecord does on a record.
 func (s *State) CheckBatch(now int64, a *BatchAppend) Verdict {
-	if err := s.accepts(a.Pin); err != nil {
+	if err := s.acceptsAt(now, a.Pin); err != nil {
 		return refuse(err, 0)
 	}
 	if err := s.validBatch(a); err != nil {

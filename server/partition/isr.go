@@ -127,7 +127,7 @@ func (s *State) Apply(l Leadership) (changed bool) {
 	s.isr.replicas = slices.Clone(l.Replicas)
 	if changed {
 		s.role, s.leader, s.leaderEpoch = role, l.Leader, l.LeaderEpoch
-		s.yielding, s.resumed = false, 0
+		s.yielding, s.yieldWindow, s.resumed = false, window{}, 0
 		s.told = 0
 		s.isr.followers = nil
 	}

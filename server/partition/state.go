@@ -29,9 +29,10 @@ type State struct {
 	leader         int32
 	leaderEpoch    int32
 	partitionEpoch int32
-	epochStart     int64 // log end when this node became leader
-	yielding       bool  // takes no appends: see Yield
-	resumed        int32 // how often it went on after that in this epoch
+	epochStart     int64  // log end when this node became leader
+	yielding       bool   // takes no appends: see Yield
+	yieldWindow    window // of Yield(from, until)
+	resumed        int32  // how often it went on after that in this epoch
 
 	logStart int64
 	hw       int64
@@ -160,12 +161,29 @@ func (s *State) notLeader() error {
 // Yield has this leader refuse appends, because it is about to be replaced, so
 // that it can finish what it has in hand: until it learns of a change of
 // leadership, or Resume.
-func (s *State) Yield() { s.yielding = true }
+//
+// Yield(from, until) rejects records and batches only between these times (Unix
+// milliseconds). It needs no Resume, and affects neither Yielding, pins nor markers.
+// Any other number of arguments panics.
+func (s *State) Yield(times ...int64) {
+	switch len(times) {
+	case 0:
+		s.yielding = true
+	case 2:
+		s.yieldWindow = window{from: times[0], until: times[1]}
+	default:
+		panic("partition: call Yield() or Yield(from, until)")
+	}
+}
+
+// window is a half-open interval of Unix milliseconds.
+type window struct{ from, until int64 }
 
 // Resume has a leader go on that yielded and was not replaced. What was pinned to
 // it before is refused for the rest of the epoch: something that was sent ahead of
 // it may have been.
 func (s *State) Resume() {
+	s.yieldWindow = window{}
 	if s.yielding {
 		s.yielding = false
 		s.resumed++
@@ -174,6 +192,14 @@ func (s *State) Resume() {
 
 // Yielding tells whether this leader refuses appends since Yield.
 func (s *State) Yielding() bool { return s.yielding }
+
+// acceptsAt is accepts that also honors Yield(from, until).
+func (s *State) acceptsAt(now int64, pin Pin) error {
+	if s.yieldWindow.from <= now && now < s.yieldWindow.until {
+		return s.notLeader()
+	}
+	return s.accepts(pin)
+}
 
 // accepts is nil if this node takes an append that is pinned so. The refusal of
 // a leader that yields names no leader: who the next one is has to be waited

@@ -88,7 +88,7 @@ func (f *Fault) Watch(fn func(op Op, name string)) { f.watch = fn }
 
 // Armed is a Rule in force.
 type Armed struct {
-	rule     Rule
+	rule     *Rule // a pointer keeps Armed comparable
 	owner    *Fault
 	calls    int // that matched
 	hits     int // that were affected
@@ -103,7 +103,7 @@ func (f *Fault) Add(r Rule) *Armed {
 	if _, err := path.Match(r.Glob, ""); err != nil {
 		panic("vfs: rule: " + r.Glob + ": " + err.Error())
 	}
-	a := &Armed{rule: r, owner: f, entered: make(chan struct{}), released: make(chan struct{})}
+	a := &Armed{rule: &r, owner: f, entered: make(chan struct{}), released: make(chan struct{})}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.rules = append(f.rules, a)
@@ -233,7 +233,7 @@ func (f *Fault) enter(op Op, names ...string) *Rule {
 	if due.rule.Err == nil {
 		return nil
 	}
-	return &due.rule
+	return due.rule
 }
 
 // err is enter for the operations that fail as a whole.
