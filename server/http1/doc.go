@@ -4,7 +4,8 @@
 //
 // At any other request the connection is handed to net/http, with what was read of it,
 // and may come back between two requests; see handed. The only ones that this package
-// refuses are those whose end net/http would guess; see framing.
+// refuses are those whose end net/http would guess; see framing. A request with bare LF
+// line ends or a folded header is served, and then its connection is closed.
 //
 // What it saves: net/http parses each head anew, watches the connection from another
 // goroutine while a handler works, sets several deadlines a request, and makes a

@@ -9,12 +9,16 @@ import (
 // What leaves in doubt where a request ends (RFC 9112, 11.2). A proxy that decides
 // otherwise than this server would let one client's bytes begin another's request.
 var (
-	errBareLF      = errors.New("a line of the head ends with LF alone: end each with CR LF")
-	errFolded      = errors.New("a header goes on in a line that begins with a space or a tab: write it in one line")
-	errBothLengths = errors.New("it has both Content-Length and Transfer-Encoding: send one of them")
-	errOldChunked  = errors.New("HTTP/1.0 has no Transfer-Encoding: send HTTP/1.1, or Content-Length")
-	errLost        = errors.New("what came before it on this connection has no clear end: send it on a new one")
+	errFoldedLength = errors.New("Content-Length or Transfer-Encoding is part of a folded header: write it on one line, without leading whitespace")
+	errBothLengths  = errors.New("it has both Content-Length and Transfer-Encoding: send one of them")
+	errOldChunked   = errors.New("HTTP/1.0 has no Transfer-Encoding: send HTTP/1.1, or Content-Length")
+	errLost         = errors.New("what came before it on this connection has no clear end: send it on a new one")
 )
+
+// errLenient marks a request with bare LF line ends or a folded header, and an
+// unambiguous length. It is served. A proxy may have split its lines differently, so
+// it is the last request of its connection.
+var errLenient = errors.New("bare LF or a folded header")
 
 // mostLine is more than net/http takes by default for a whole head.
 const mostLine = 2 << 20
@@ -46,8 +50,11 @@ const (
 
 // framedHead is what a head has said so far.
 type framedHead struct {
-	length                              uint64
-	sized, chunked, old, bareLF, folded bool
+	length              uint64
+	sized, chunked, old bool
+	lenient             bool // see errLenient
+	afterLength         bool // the previous line was Content-Length or Transfer-Encoding
+	foldedLength        bool
 }
 
 // behind tells whether just so many requests have come, and no byte more.
@@ -85,10 +92,10 @@ func (f *framing) take(line []byte, crlf bool) error {
 		case "PRI * HTTP/2.0": // no request of HTTP/1 follows
 			return errLost
 		default:
-			f.at, f.head = atHeader, framedHead{bareLF: !crlf, old: bytes.HasSuffix(line, []byte(" HTTP/1.0"))}
+			f.at, f.head = atHeader, framedHead{lenient: !crlf, old: bytes.HasSuffix(line, []byte(" HTTP/1.0"))}
 		}
 	case atHeader:
-		f.head.bareLF = f.head.bareLF || !crlf
+		f.head.lenient = f.head.lenient || !crlf
 		if len(line) == 0 {
 			return f.endHead()
 		}
@@ -109,7 +116,8 @@ func (f *framing) take(line []byte, crlf bool) error {
 		f.at = atChunk
 	case atTrailer:
 		if !crlf || isFolded(line) {
-			return errLost
+			f.heads-- // the trailer belongs to the request that was counted last
+			return errLenient
 		}
 		if len(line) == 0 {
 			f.at = atRequest
@@ -121,27 +129,35 @@ func (f *framing) take(line []byte, crlf bool) error {
 func isFolded(line []byte) bool { return len(line) > 0 && (line[0] == ' ' || line[0] == '\t') }
 
 func (h *framedHead) add(line []byte) {
-	switch name, value, _ := bytes.Cut(line, []byte(":")); {
+	name, value, _ := bytes.Cut(line, []byte(":"))
+	name = bytes.TrimSpace(name)
+	chunked, sized := bytes.EqualFold(name, []byte("Transfer-Encoding")), bytes.EqualFold(name, []byte("Content-Length"))
+	switch {
 	case isFolded(line):
-		h.folded = true
-	case bytes.EqualFold(name, []byte("Transfer-Encoding")):
+		// A proxy that does not unfold would see another value, or one more header. A line
+		// that only names the header may continue a list of names, as in a CORS preflight.
+		hidden := (chunked || sized) && bytes.IndexByte(line, ':') >= 0
+		h.lenient, h.foldedLength = true, h.foldedLength || h.afterLength || hidden
+		return
+	case chunked:
 		h.chunked = true
-	case bytes.EqualFold(name, []byte("Content-Length")):
+	case sized:
 		h.sized = true
 		h.length, _ = strconv.ParseUint(string(bytes.TrimSpace(value)), 10, 63) // net/http refuses what is no number
 	}
+	h.afterLength = chunked || sized
 }
 
 func (f *framing) endHead() error {
 	switch h := f.head; {
-	case h.folded:
-		return errFolded
+	case h.foldedLength:
+		return errFoldedLength
 	case h.chunked && h.sized:
 		return errBothLengths
 	case h.chunked && h.old:
 		return errOldChunked
-	case h.bareLF: // last, since it may be pardoned
-		return errBareLF
+	case h.lenient: // last, because the request is served
+		return errLenient
 	case h.chunked:
 		f.at = atChunk
 	default:

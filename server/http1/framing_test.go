@@ -27,25 +27,22 @@ func TestAmbiguousFraming(t *testing.T) {
 	server(t, ours, true)
 	for _, tc := range []struct {
 		name, text string
-		served     int
-		says       string // the refusal; empty: there is none
+		says       string
 	}{
-		{"two lengths", begin + "Content-Length: 2\r\nContent-Length: 3\r\n\r\nhi!", 0, "Bad Request"},
-		{"a list of lengths", begin + "Content-Length: 2, 3\r\n\r\nhi!", 0, "Bad Request"},
-		{"space before the colon", begin + "Content-Length : 2\r\n\r\nhi", 0, "invalid header name"},
-		{"a length, and chunked", begin + "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 0, errBothLengths.Error()},
-		{"chunked, and a length", begin + "transfer-encoding: chunked\r\nCONTENT-LENGTH:0\r\n\r\n0\r\n\r\n", 0, errBothLengths.Error()},
-		{"chunked HTTP/1.0", "POST /mine HTTP/1.0\r\nConnection: keep-alive\r\nTransfer-Encoding: chunked\r\n\r\n", 0, errOldChunked.Error()},
-		{"folded", begin + "X: 1\r\n Content-Length: 2\r\n\r\n", 0, errFolded.Error()},
-		{"a folded length", begin + "Content-Length:\r\n\t2\r\n\r\nhi", 0, errFolded.Error()},
-		{"LF in the first line", "POST /mine HTTP/1.1\nHost: a\r\n\r\n", 0, errBareLF.Error()},
-		{"LF in a header", begin + "X: 1\nContent-Length: 2\r\n\r\nhi", 0, errBareLF.Error()},
-		{"LF at the end", begin + "\n", 0, errBareLF.Error()},
-		{"LF in a trailer", chunked + "0\r\nX: 1\nY: 2\r\n\r\n", 1, errLost.Error()},
-		{"net/http's own", "OPTIONS * HTTP/1.1\nHost: a\n\n" + other, 1, errLost.Error()},
-		{"a probe", "GET /livez HTTP/1.1\nHost: a\n\n", 1, ""},
-		{"a probe with a body", "GET /livez HTTP/1.1\nHost: a\nContent-Length: 1\n\nx", 0, errBareLF.Error()},
-		{"a folded probe", "GET /livez HTTP/1.1\nHost: a\nX: 1\n 2\n\n", 0, errFolded.Error()},
+		{"two lengths", begin + "Content-Length: 2\r\nContent-Length: 3\r\n\r\nhi!", "Bad Request"},
+		{"a list of lengths", begin + "Content-Length: 2, 3\r\n\r\nhi!", "Bad Request"},
+		{"space before the colon", begin + "Content-Length : 2\r\n\r\nhi", "invalid header name"},
+		{"a length, and chunked", begin + "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", errBothLengths.Error()},
+		{"chunked, and a length", begin + "transfer-encoding: chunked\r\nCONTENT-LENGTH:0\r\n\r\n0\r\n\r\n", errBothLengths.Error()},
+		{"chunked HTTP/1.0", "POST /mine HTTP/1.0\r\nConnection: keep-alive\r\nTransfer-Encoding: chunked\r\n\r\n", errOldChunked.Error()},
+		{"a length in a folded header", begin + "X: 1\r\n Content-Length: 2\r\n\r\n", errFoldedLength.Error()},
+		{"chunked in a folded header", begin + "X: 1\n 2\n\ttransfer-encoding : chunked\n\n", errFoldedLength.Error()},
+		{"a folded length", begin + "Content-Length:\r\n\t2\r\n\r\nhi", errFoldedLength.Error()},
+		{"a folded encoding", begin + "Transfer-Encoding:\r\n chunked\r\n\r\n0\r\n\r\n", errFoldedLength.Error()},
+		{"LF and two lengths", begin + "Content-Length: 2\nContent-Length: 3\n\nhi!", "Bad Request"},
+		{"LF, a length and chunked", begin + "Content-Length: 3\nTransfer-Encoding: chunked\n\n0\r\n\r\n", errBothLengths.Error()},
+		{"folded, a length and chunked", begin + "X: 1\r\n 2\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", errBothLengths.Error()},
+		{"LF and chunked HTTP/1.0", "POST /mine HTTP/1.0\nTransfer-Encoding: chunked\n\n", errOldChunked.Error()},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			for _, before := range [][]string{
@@ -58,12 +55,60 @@ func TestAmbiguousFraming(t *testing.T) {
 					ours <- served
 					got := exchange(t, client, text[:at], text[at:]+post+last)
 					_, refusal, refused := strings.Cut(got, " 400 ")
-					if strings.Count(got, " 200 OK\r\n") != len(before)+tc.served || refused != (tc.says != "") || !strings.Contains(refusal, tc.says) {
+					if strings.Count(got, " 200 OK\r\n") != len(before) || !refused || !strings.Contains(refusal, tc.says) {
 						t.Fatalf("%q, cut at %d:\n%s", text, at, got)
 					}
 				}
 			}
 		})
+	}
+}
+
+// A request with bare LF or a folded header gets the response of plain net/http, wherever
+// it stands and however it is split. Then the connection is closed.
+func TestLenientRequestIsServedLast(t *testing.T) {
+	const begin = "POST /mine HTTP/1.1\r\nHost: a\r\n"
+	texts := []string{
+		"POST /mine HTTP/1.1\nHost: a\r\n\r\n",
+		begin + "\n",
+		begin + "X: 1\nContent-Length: 2\r\n\r\nhi",
+		begin + "Content-Length: 2\r\nX: 1\r\n 2\r\n\t3\r\n\r\nhi",
+		begin + "X: a,\r\n content-length,\r\n transfer-encoding\r\n\r\n",
+		begin + "Transfer-Encoding: chunked\n\n2\r\nhi\r\n0\r\n\r\n",
+		begin + "X: 1\r\n 2\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n",
+		begin + "Expect: 100-continue\nContent-Length: 2\n\nhi",
+		chunked + "0\r\nX: 1\nY: 2\r\n\r\n",
+		chunked + "0\r\nX: 1\r\n 2\r\n\r\n",
+		"POST /mine HTTP/1.0\nConnection: keep-alive\nContent-Length: 2\n\nhi",
+		"OPTIONS * HTTP/1.1\nHost: a\n\n",
+		"GET /livez HTTP/1.1\nHost: a\n\n",
+		"GET /livez HTTP/1.1\nHost: a\nX: 1\n 2\n\n",
+	}
+	for _, method := range []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"} {
+		texts = append(texts, method+" /mine HTTP/1.1\nHost: a\nContent-Length: 4\n\n\r\n\r\n")
+	}
+	theirs, loop, ours := listen(t, false, false), listen(t, true, true), make(pipes)
+	server(t, ours, true)
+	strip := strings.NewReplacer("Connection: close\r\n", "", "Connection: keep-alive\r\n", "").Replace
+	for _, lenient := range texts {
+		for i, before := range []string{"", post, other + post + "\r\n", "OPTIONS * HTTP/1.1\r\nHost: a\r\n\r\n", chunked + "0\r\n\r\n"} {
+			text := before + lenient
+			want := strip(dial(t, theirs, text))
+			if strings.Contains(want, " 400 ") {
+				t.Fatalf("net/http rejects %q", text)
+			}
+			if got := dial(t, loop, text+post); strip(got) != want {
+				t.Fatalf("%q in a loop:\n%s\nnet/http:\n%s", text, got, want)
+			}
+			for at := len(before) + i; at < len(text); at += 5 { // each split once
+				client, served := net.Pipe() // has no half-close: only the server ends the exchange
+				ours <- served
+				pipelined := strings.Repeat(post, at%2)
+				if got := exchange(t, client, text[:at], text[at:]+pipelined); strip(got) != want {
+					t.Fatalf("%q, split at %d:\n%s\nnet/http:\n%s", text, at, got, want)
+				}
+			}
+		}
 	}
 }
 
@@ -73,7 +118,7 @@ func TestRefusedRequestEnds(t *testing.T) {
 	server(t, ours, true)
 	client, served := net.Pipe()
 	ours <- served
-	if got := exchange(t, client, "POST /mine HTTP/1.1\nHost: a\nContent-Length: 5\n\n"); !strings.Contains(got, errBareLF.Error()) {
+	if got := exchange(t, client, "POST /mine HTTP/1.1\nHost: a\nContent-Length:\n 5\n\n"); !strings.Contains(got, errFoldedLength.Error()) {
 		t.Error(got)
 	}
 }

@@ -43,7 +43,7 @@ func Configure(s *http.Server, refuse func(w http.ResponseWriter, r *http.Reques
 		if h, ok := r.Context().Value(handedKey{}).(*handed); ok && r.ProtoMajor == 1 {
 			if why := h.judge(r); why != nil {
 				w.Header().Set("Connection", "close")
-				if !pardoned(r, why) {
+				if !errors.Is(why, errLenient) {
 					_ = h.SetReadDeadline(time.Now().Add(lingerTime)) // its end may never come
 					refuse(w, r, why)
 					return
@@ -52,12 +52,6 @@ func Configure(s *http.Server, refuse func(w http.ResponseWriter, r *http.Reques
 		}
 		handler.ServeHTTP(w, r)
 	})
-}
-
-// pardoned are probes as people write them with echo and nc. They change nothing, have no
-// body, and nothing is served behind them.
-func pardoned(r *http.Request, why error) bool {
-	return errors.Is(why, errBareLF) && r.ContentLength == 0 && (r.Method == http.MethodGet || r.Method == http.MethodHead)
 }
 
 type handedKey struct{}
@@ -110,11 +104,18 @@ func (h *handed) judge(r *http.Request) error {
 	case before == f.heads:
 		return f.doubt
 	}
-	return errLost // net/http has answered that one itself: OPTIONS *
+	return errLost // net/http had buffered it before the connection was closed
 }
 
 func (h *handed) answered() {
-	h.back.Store(h.served.Add(1) == 1 && h.once || h.mine.Load() >= backAfter)
+	served := h.served.Add(1)
+	if f := h.doubt.Load(); f != nil && served > f.heads {
+		// The response had no "Connection: close": net/http wrote it itself (OPTIONS *), or
+		// the cause was in a trailer.
+		_ = h.Close()
+		return
+	}
+	h.back.Store(served == 1 && h.once || h.mine.Load() >= backAfter)
 }
 
 // Read gives the connection back by telling net/http that it has ended. That is done only

@@ -92,8 +92,12 @@ func TestLoopsOfSecuredNode(t *testing.T) {
 			}
 		}
 		resp, text := c.ask(strings.ReplaceAll(recordRequest, "\r", ""))
-		if resp.StatusCode != 400 || !resp.Close || !strings.Contains(text, "CR LF") || !strings.Contains(text, `"not_applied"`) {
+		if resp.StatusCode != 200 || !resp.Close || text != fmt.Sprintf("TLS %v, loop false", encrypted) {
 			t.Errorf("bare line feeds: %s %s", resp.Status, text)
+		}
+		resp, text = talkTo(t, w, s, encrypted).ask(strings.Replace(recordRequest, "Content-Length:", "Content-Length:\r\n", 1))
+		if resp.StatusCode != 400 || !resp.Close || !strings.Contains(text, "one line") || !strings.Contains(text, `"not_applied"`) {
+			t.Errorf("a folded length: %s %s", resp.Status, text)
 		}
 	}
 }
