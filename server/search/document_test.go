@@ -9,6 +9,8 @@ import (
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
+
+	"github.com/chroniklog/chronik/test/jsontest"
 )
 
 // decoded is a document as encoding/json reads it: the plain way, which
@@ -50,7 +52,7 @@ func plain(v any) ref.Val {
 	return types.NullValue
 }
 
-func sameDocument(t *testing.T, value []byte) {
+func sameDocument(t testing.TB, value []byte) {
 	t.Helper()
 	var d document
 	err, want := d.open(value), decoded(value)
@@ -98,10 +100,7 @@ func TestDocumentsAreReadAsEncodingJSONReadsThem(t *testing.T) {
 }
 
 func FuzzDocument(f *testing.F) {
-	for _, text := range documents {
-		f.Add([]byte(text))
-	}
-	f.Fuzz(func(t *testing.T, value []byte) {
+	jsontest.Fuzz(f, documents, func(t testing.TB, value []byte) {
 		if bytes.Count(value, []byte("["))+bytes.Count(value, []byte("{")) < maxWalks {
 			sameDocument(t, value)
 		}

@@ -41,7 +41,8 @@ var arrows = []arrow{
 	{"server/node", []string{"server/...", "api/...", "kafka/...", "web", "raft/...", "storage/..."}},
 	{"test/tracedemo", []string{"test/loopback"}},
 	{"test/realrun", []string{"server/client", "storage/record", "test/loopback"}},
-	{"test/servertest", []string{"test/apispec", "test/loopback", "test/proof", "server/...", "api/...", "storage/..."}},
+	{"test/jsontest", nil},
+	{"test/servertest", []string{"test/apispec", "test/jsontest", "test/loopback", "test/proof", "server/...", "api/...", "storage/..."}},
 	{"test/...", []string{"test/loopback", "server/...", "api/...", "kafka/...", "raft/...", "storage/..."}},
 
 	// Paths of earlier releases.
@@ -66,6 +67,7 @@ var top = map[string][]string{
 	"server/chronik":    {},
 	"server/node":       {"server/chronik", "test/servertest"},
 	"test/servertest":   {"server/servertest"},
+	"test/jsontest":     {"test/servertest"},
 	"test/proof":        {"test/servertest"},
 	"test/chaos":        {"server/chaos"},
 	"test/sim":          {"server/sim"},
