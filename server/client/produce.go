@@ -3,6 +3,7 @@ package client
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -189,7 +190,7 @@ var errNoJSON = errors.New("the answer is no JSON")
 // answer takes one line: a record's place in the log, or a problem. Places are
 // by far the most, so they are told apart without decoding.
 func (s *Stream) answer(line []byte) error {
-	if bytes.HasPrefix(line, []byte(`{"partition":`)) {
+	if isPlaced(line) {
 		s.acked.Add(1)
 		return nil
 	}
@@ -197,9 +198,10 @@ func (s *Stream) answer(line []byte) error {
 		return nil
 	}
 	var other struct {
-		Offset *int64   `json:"offset"`
-		Error  *Problem `json:"error"`
-		Line   int64    `json:"line"`
+		Partition *int64   `json:"partition"`
+		Offset    *int64   `json:"offset"`
+		Error     *Problem `json:"error"`
+		Line      int64    `json:"line"`
 	}
 	if err := json.Unmarshal(line, &other); err != nil {
 		return fmt.Errorf("topic %s: %w: %w", s.topic, errNoJSON, err)
@@ -209,10 +211,29 @@ func (s *Stream) answer(line []byte) error {
 		other.Error.Detail = strings.TrimPrefix(other.Error.Detail, fmt.Sprintf("line %d: ", other.Line))
 		return fmt.Errorf("record %d: %w", s.acked.Load()+1, other.Error)
 	}
-	if other.Offset != nil {
+	if other.Partition != nil || other.Offset != nil {
 		s.acked.Add(1)
 	}
 	return nil
+}
+
+// isPlaced recognizes a Placed exactly as a node writes it. Any other line needs decoding.
+func isPlaced(line []byte) bool {
+	const maxDigits = 18 // always fit an int64
+	for _, field := range [...]string{`{"partition":`, `,"offset":`, `,"timestamp":`} {
+		rest, ok := bytes.CutPrefix(line, []byte(field))
+		n := 0
+		for n < len(rest) && '0' <= rest[n] && rest[n] <= '9' {
+			n++
+		}
+		if !ok || n == 0 || n > maxDigits || n > 1 && rest[0] == '0' {
+			return false
+		}
+		if line = rest[n:]; string(line) == "}" {
+			return true
+		}
+	}
+	return string(line) == `,"duplicate":false}` || string(line) == `,"duplicate":true}`
 }
 
 // Placed is where one record went.
@@ -250,10 +271,8 @@ func (c *Client) AppendBatch(
 // may be errors: there may be ten thousand.
 func readResults(resp *http.Response) (first Placed, err error) {
 	results := json.NewDecoder(resp.Body)
-	for range 3 { // {"results":[
-		if _, err := results.Token(); err != nil {
-			return first, fmt.Errorf("%w: %w", errNoJSON, err)
-		}
+	if err := openResults(results); err != nil {
+		return first, fmt.Errorf("%w: %w", errNoJSON, err)
 	}
 	for i := 0; results.More(); i++ {
 		var result struct {
@@ -273,9 +292,38 @@ func readResults(resp *http.Response) (first Placed, err error) {
 			break
 		}
 	}
+	if resp.StatusCode == http.StatusMultiStatus { // an error may have been cut off
+		if _, err := results.Token(); err != nil {
+			return first, fmt.Errorf("%w: %w", errNoJSON, err)
+		}
+	}
 	// What is read to its end leaves the connection for the next request.
 	_, err = io.Copy(io.Discard, io.MultiReader(results.Buffered(), resp.Body))
 	return first, err
+}
+
+// openResults advances to the first element of the field "results".
+func openResults(dec *json.Decoder) error {
+	missing := errors.New(`want {"results":[…]}`)
+	if token, err := dec.Token(); token != json.Delim('{') {
+		return cmp.Or(err, missing)
+	}
+	for dec.More() {
+		name, err := dec.Token()
+		if err != nil {
+			return err
+		}
+		if name == "results" {
+			if token, err := dec.Token(); token != json.Delim('[') || !dec.More() {
+				return cmp.Or(err, missing)
+			}
+			return nil
+		}
+		if err := dec.Decode(new(json.RawMessage)); err != nil {
+			return err
+		}
+	}
+	return missing
 }
 
 // Append writes one record of any content: the whole body is its value.
