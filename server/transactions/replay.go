@@ -25,7 +25,7 @@ func (r replayed) Batch(_ []byte, h *record.Header, reader *record.Reader) error
 			return err
 		case !ok:
 		case e.Request != nil:
-			r.s.requests[e.ID] = &request{Request: *e.Request, place: rec.Offset}
+			r.s.requests[e.ID] = &request{Request: *e.Request, fingerprint: fingerprintOf(rec.Headers), place: rec.Offset}
 		case e.OfRequest:
 			delete(r.s.requests, e.ID)
 		case e.Txn != nil:

@@ -36,6 +36,10 @@ type Request struct {
 	Partitions []txn.Partition
 	// Attempt is chosen by Front, so that it knows its own attempts.
 	Attempt uint64
+	// Fingerprint identifies the content of the body, however it is formatted; zero
+	// means unknown. A retry must match it or Hash. Nodes of release 227633b neither
+	// send nor compare it, so Hash must remain that of the exact bytes.
+	Fingerprint [16]byte `json:",omitzero"`
 }
 
 // newAttempt makes the number of an attempt: half of it is chance, the other tells
@@ -81,7 +85,33 @@ type Ending struct {
 // the log only.
 type request struct {
 	txn.Request
-	place int64 // of its record
+	fingerprint [16]byte
+	place       int64 // of its record
+}
+
+// retriedBy reports whether r, which has the same id, is the same request.
+func (q *request) retriedBy(r *Request) bool {
+	return q.Hash == r.Hash || q.fingerprint != [16]byte{} && q.fingerprint == r.Fingerprint
+}
+
+// fingerprintHeader is the optional header of a request's record that holds
+// Request.Fingerprint. Release 227633b ignores headers, but would reject a changed value.
+const fingerprintHeader = "fingerprint"
+
+func (q *request) headers() []record.HeaderKV {
+	if q.fingerprint == [16]byte{} {
+		return nil
+	}
+	return []record.HeaderKV{{Key: fingerprintHeader, Value: q.fingerprint[:]}}
+}
+
+func fingerprintOf(headers []record.HeaderKV) (sum [16]byte) {
+	for _, h := range headers {
+		if h.Key == fingerprintHeader && len(h.Value) == len(sum) {
+			return [16]byte(h.Value)
+		}
+	}
+	return sum
 }
 
 // begin begins a request, or waits for the attempt that is under way.
@@ -138,7 +168,7 @@ func (s *shard) begin(r *Request, spare int64) (d decision, q *request, err erro
 	if q = s.requests[r.ID]; q != nil {
 		d.written = s.newest
 		switch e := s.ids[q.Name]; {
-		case q.Hash != r.Hash:
+		case !q.retriedBy(r):
 			d.Err = fmt.Errorf("%w: %q", ErrOtherRequest, r.ID)
 		case q.Committed:
 			d.t = s.going(q)
@@ -157,7 +187,7 @@ func (s *shard) begin(r *Request, spare int64) (d decision, q *request, err erro
 	w.makeRoom()
 	q = w.remember(txn.Request{
 		ID: r.ID, Unnamed: r.Unnamed, Hash: r.Hash, Attempt: r.Attempt, Name: e.t.ID, Producer: o.Producer, Changed: e.t.Changed,
-	}, nil)
+	}, r.Fingerprint, nil)
 	if err := w.write(); err != nil {
 		return d, nil, err
 	}
@@ -215,11 +245,12 @@ func (s *shard) ended(q *request) *[]*request {
 }
 
 // remember writes a request's record, with the answer. Called with mu held.
-func (w *turn) remember(r txn.Request, answer []byte) *request {
-	s, q := w.s, &request{Request: r}
+func (w *turn) remember(r txn.Request, fingerprint [16]byte, answer []byte) *request {
+	s, q := w.s, &request{Request: r, fingerprint: fingerprint}
 	w.items = append(w.items, item{
-		key:   q.Key(),
-		value: func(ahead int64) []byte { return q.Value(ahead, answer) },
+		key:     q.Key(),
+		headers: q.headers(),
+		value:   func(ahead int64) []byte { return q.Value(ahead, answer) },
 		apply: func(at txn.Number, _ *write) {
 			q.place = at.Offset - 1
 			if s.requests[q.ID] = q; q.Committed {
@@ -308,7 +339,7 @@ func (s *shard) end(e *Ending, spare int64) (d decision, err error) {
 	if e.Commit {
 		next := q.Request
 		next.Committed, next.Changed = true, of.t.Changed
-		w.remember(next, e.Answer)
+		w.remember(next, q.fingerprint, e.Answer)
 	}
 	if err := w.write(); err != nil {
 		return d, err

@@ -76,9 +76,10 @@ type turn struct {
 
 // item is a record of a turn.
 type item struct {
-	key   []byte
-	value func(ahead int64) []byte // nil: deletes
-	apply func(at txn.Number, w *write)
+	key     []byte
+	headers []record.HeaderKV
+	value   func(ahead int64) []byte // nil: deletes
+	apply   func(at txn.Number, w *write)
 }
 
 // decision is what a turn has made of an event.
@@ -159,7 +160,7 @@ func (w *turn) write() error {
 			if i.value != nil {
 				value = i.value(ahead)
 			}
-			b.Append(now, i.key, value, nil)
+			b.Append(now, i.key, value, i.headers)
 		}
 	})
 	if err != nil {
