@@ -1551,6 +1551,7 @@ paths:
         All records are there and the group has moved on, or nothing has happened. Send the same request again until it is
         answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with
         `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this.
+        A retry may differ in whitespace, field order and string escapes.
 
 
         Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same

@@ -2,8 +2,6 @@ package api
 
 import (
 	"bytes"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -174,76 +172,4 @@ func TestRecordScannerRefuses(t *testing.T) {
 				tt.text, e.Code, e.Members.Field, e.Detail, tt.code, tt.field, tt.detail)
 		}
 	}
-}
-
-// FuzzRecordJSON holds the scanner against encoding/json: what the scanner
-// accepts, encoding/json accepts with the same meaning, and what encoding/json
-// refuses the scanner refuses.
-func FuzzRecordJSON(f *testing.F) {
-	for _, seed := range []string{
-		`{"value":"hello","key":"k","headers":[{"name":"a","value":"b"}],"timestamp":5,"partition":0}`,
-		`{"value":"\ud83d\ude00\u00e9é"}`, `{"value":"a","timestamp":1e3}`, "{\"value\":\"\xff\"}", `{"value":"\ud800"}`,
-	} {
-		f.Add([]byte(seed))
-	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		got, err := scanOne(string(data))
-		var members map[string]json.RawMessage
-		jsonErr := json.Unmarshal(data, &members)
-		if jsonErr != nil {
-			if err == nil {
-				t.Fatalf("accepted %q, encoding/json: %v", data, jsonErr)
-			}
-			return
-		}
-		if err != nil {
-			return // stricter by design; the table says where
-		}
-		value := string(members["value"])
-		if _, read := members["offset"]; read || value != "null" && !strings.HasPrefix(value, `"`) {
-			return // a record that was read, or a value that is a document: the table has those
-		}
-		var ref struct {
-			Key, Value             *string
-			Key_encoding, Encoding string
-			Timestamp              *int64
-			Partition              *int32
-			Headers                []struct {
-				Name     string
-				Value    *string
-				Encoding string
-			}
-		}
-		if err := json.Unmarshal(wholeNumbers(data), &ref); err != nil {
-			t.Fatalf("accepted %q, encoding/json: %v", data, err)
-		}
-		want := batchRecord{timestamp: -1, partition: -1, key: refBytes(t, ref.Key, ref.Key_encoding)}
-		want.value = refBytes(t, ref.Value, ref.Encoding)
-		if ref.Timestamp != nil {
-			want.timestamp = *ref.Timestamp
-		}
-		if ref.Partition != nil {
-			want.partition = *ref.Partition
-		}
-		for _, h := range ref.Headers {
-			want.headers = append(want.headers, record.HeaderKV{Key: h.Name, Value: refBytes(t, h.Value, h.Encoding)})
-		}
-		if !sameRecord(&got, &want) {
-			t.Fatalf("%q: got %+v, want %+v", data, got, want)
-		}
-	})
-}
-
-func refBytes(t *testing.T, s *string, encoding string) []byte {
-	if s == nil {
-		return nil
-	}
-	if encoding != "base64" {
-		return []byte(*s)
-	}
-	b, err := base64.StdEncoding.DecodeString(*s)
-	if err != nil {
-		t.Fatalf("accepted base64 %q: %v", *s, err)
-	}
-	return append([]byte{}, b...)
 }

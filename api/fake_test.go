@@ -20,6 +20,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/test/apispec"
+	"github.com/chroniklog/chronik/test/jsontest"
 )
 
 // fakeBroker is a topic administration in memory; the data plane is not for
@@ -243,7 +244,13 @@ func (e exchange) do(t *testing.T, h http.Handler) *httptest.ResponseRecorder {
 		return r
 	}
 	w := httptest.NewRecorder()
-	h.ServeHTTP(w, build())
+	sent := build()
+	sent.GetBody = func() (io.ReadCloser, error) { return build().Body, nil }
+	sent, err := jsontest.NewReencoder(t).Request(sent)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.ServeHTTP(w, sent)
 	v, err := contractSpec()
 	if err != nil {
 		t.Fatal(err)

@@ -8,9 +8,12 @@ import (
 	"unicode/utf8"
 )
 
-// str reads the string at the position. The result aliases the text, or the
-// arena when something had to be decoded; it is never nil.
+// str reads the next value, which must be a string. The result aliases the text,
+// or the arena when something had to be decoded; it is never nil.
 func (t *text) str() ([]byte, error) {
+	if t.peek() != '"' {
+		return nil, t.want("a string")
+	}
 	b, start, ascii := t.buf, t.pos+1, true
 	for i := start; ; {
 		for i+8 <= len(b) {

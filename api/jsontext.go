@@ -131,6 +131,9 @@ func (t *text) literal(word string) bool {
 func (t *text) integer(limit int64) (int64, error) {
 	c := t.peek()
 	if c == '-' {
+		if t.negative(0) {
+			return 0, nil
+		}
 		return 0, badRequest(CodeInvalidField, "want a whole number from 0 to %d, have a negative one", limit)
 	}
 	if c < '0' || c > '9' {
@@ -154,6 +157,19 @@ func (t *text) integer(limit int64) (int64, error) {
 		return 0, badRequest(CodeInvalidField, "want a whole number from 0 to %d", limit)
 	}
 	return n, nil
+}
+
+// negative skips the next value if it is a number with a minus sign that equals n.
+func (t *text) negative(n int64) bool {
+	if t.peek() != '-' {
+		return false
+	}
+	number := t.buf[t.pos : t.pos+numberLen(t.buf[t.pos:])]
+	if have, ok := whole(number); !ok || have != n || !json.Valid(number) {
+		return false
+	}
+	t.pos += len(number)
+	return true
 }
 
 // fraction reads the number that began at start, at its point or exponent.
@@ -183,6 +199,9 @@ func numberLen(b []byte) int {
 // whole is the value of a JSON number that is whole, however it is written.
 func whole(number []byte) (int64, bool) {
 	mantissa, exponent, has := strings.Cut(strings.ToLower(string(number)), "e")
+	if strings.Trim(mantissa, "-0.") == "" {
+		return 0, true // with any exponent
+	}
 	shift := 0
 	if has {
 		n, err := strconv.Atoi(exponent)

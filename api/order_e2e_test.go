@@ -102,7 +102,10 @@ func fillTopic(t testing.TB, n *servertest.Node, topic string, partitions, each 
 				fmt.Fprintf(&b, "{\"value\":\"%d/%d\",\"partition\":%d,\"timestamp\":%d}\n", p, i, p, at)
 			}
 		}
-		a := call(t, n, "POST /v1/topics/"+topic+"/batches", []byte(b.String()), header{"Content-Type", ndjson}, header{"Prefer", "return=minimal"})
+		// Verbatim: the length of the lines decides where batches begin, and order=newest ranks a
+		// misdated record by its own time if it is the first of the piece that is read.
+		r := request(t, n, "POST /v1/topics/"+topic+"/batches", []byte(b.String()), header{"Content-Type", ndjson}, header{"Prefer", "return=minimal"})
+		a := roundTrip(t, n, r.WithContext(servertest.Verbatim(r.Context())))
 		if a.want(http.StatusOK); !strings.Contains(string(a.body), `"failed":0`) {
 			t.Fatalf("%s", a.body)
 		}

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"errors"
 	"math"
 	"strings"
@@ -18,6 +17,7 @@ type batchRecord struct {
 	headers    []record.HeaderKV
 	timestamp  int64 // as it was sent, see time; -1: not given
 	partition  int32 // anyPartition: not given
+	document   bool  // value is the text of a nested JSON value
 	// read: the record has an offset, so it was read somewhere, from partition
 	// source. It says where it comes from, not where it goes.
 	read   bool
@@ -95,17 +95,16 @@ var errNotice = errors.New("no record, but a notice of a read")
 // line reads the one object of an NDJSON line.
 func (s *recordScanner) line(b []byte, rec *batchRecord) error {
 	s.buf, s.pos = b, 0
-	read := s.record
-	if bytes.HasPrefix(b, []byte(`{"e`)) || bytes.HasPrefix(b, []byte(`{"hea`)) {
-		read = s.recordOrNotice
-	}
-	if err := read(rec); err != nil {
-		return err
+	err := s.record(rec)
+	if err != nil {
+		if err = s.notice(err); err != errNotice { // never wrapped
+			return err
+		}
 	}
 	switch s.peek() {
 	case 0:
 		if s.pos == len(s.buf) {
-			return nil
+			return err
 		}
 	case '{':
 		return s.syntax("another object follows in the same line; curl keeps line breaks with --data-binary, not with -d")
@@ -121,28 +120,32 @@ func ofTime(err error) error {
 	return err
 }
 
-// recordOrNotice reads an object that may be one of those that a read puts
-// between its records and at their end.
-func (s *recordScanner) recordOrNotice(rec *batchRecord) error {
-	for _, name := range []string{"heartbeat", "end", "error"} {
-		if !bytes.HasPrefix(s.buf, []byte(`{"`+name+`":`)) {
-			continue
-		}
-		if _, err := s.document(); err != nil {
-			return err
-		}
-		if name == "error" {
-			return badField(name, "the read ended early: this is its error, and what came after it is missing")
-		}
-		return errNotice
+// notice rereads a line that is not a record. A read puts notices between its records
+// and at their end; the first field identifies them. Other lines keep their error.
+func (s *recordScanner) notice(recordErr error) error {
+	if s.pos = 0; s.peek() != '{' {
+		return recordErr
 	}
-	return s.record(rec)
+	s.pos++
+	name, err := s.str()
+	failed := string(name) == "error"
+	if err != nil || !failed && string(name) != "heartbeat" && string(name) != "end" {
+		return recordErr
+	}
+	s.pos = 0
+	if _, err := s.document(); err != nil {
+		return err
+	}
+	if failed {
+		return badField("error", "the read ended early: this is its error, and what came after it is missing")
+	}
+	return errNotice
 }
 
 // record reads the object at the position.
 func (s *recordScanner) record(rec *batchRecord) error {
 	*rec = batchRecord{timestamp: -1, partition: anyPartition}
-	var base64Key, base64Value, document, undated bool
+	var base64Key, base64Value, undated bool
 	seen := 0
 	err := s.object(func(name []byte) (err error) {
 		bit := 0
@@ -159,11 +162,11 @@ func (s *recordScanner) record(rec *batchRecord) error {
 				rec.value, err = s.stringOrNull()
 				break
 			}
-			document = true
+			rec.document = true
 			rec.value, err = s.document()
 		case "json":
 			bit = seenJSON
-			document = true
+			rec.document = true
 			rec.value, err = s.document()
 		case "encoding":
 			bit = seenEncoding
@@ -173,7 +176,7 @@ func (s *recordScanner) record(rec *batchRecord) error {
 			rec.headers, err = s.headerList()
 		case "timestamp":
 			bit = seenTimestamp
-			if undated = s.peek() == '-' && s.literal("-1"); !undated { // Kafka's "none"
+			if undated = s.negative(-1); !undated { // Kafka's "none"
 				rec.timestamp, err = s.integer(server.MaxOffset)
 				err = ofTime(err)
 			}
@@ -202,7 +205,7 @@ func (s *recordScanner) record(rec *batchRecord) error {
 	switch {
 	case seen&seenValue != 0 && seen&seenJSON != 0:
 		return badField("json", "is there beside value: send one of them")
-	case document && base64Value:
+	case rec.document && base64Value:
 		return badField("encoding", "only a string can be base64")
 	case seen&seenOffset != 0:
 		rec.read, rec.source, rec.partition = true, max(rec.partition, 0), anyPartition

@@ -65,6 +65,8 @@ func (s *Server) transact(w http.ResponseWriter, r *http.Request) error {
 	if t.id == "" {
 		t.id = rand.Text()
 		request.ID, request.Unnamed = t.id, true
+	} else {
+		request.Fingerprint = t.fingerprint()
 	}
 	begun, err := s.transactions.Begin(ctx, request)
 	if err != nil {

@@ -24,7 +24,7 @@ const (
 // transaction is a request that is carried out as a whole, or not at all.
 type transaction struct {
 	id      string
-	hash    [16]byte
+	hash    [16]byte // of the body, byte for byte
 	records []batchRecord
 	commit  *commitBody
 
@@ -145,11 +145,11 @@ func (t *transaction) plan(ctx context.Context, s *Server, who *auth.Identity) e
 	now := s.now().UnixMilli()
 	units, sticky := map[txn.Partition]*unit{}, map[string]int32{}
 	for i := range t.records {
-		rec := &t.records[i]
+		rec := t.records[i] // a copy: the fingerprint is of the record as it was sent
 		at := "produce[" + itoa(int64(i)) + "]"
 		p, err := t.topic(ctx, s, who, rec.topic)
 		if err == nil {
-			err = p.check(rec, "")
+			err = p.check(&rec, "")
 		}
 		if err != nil {
 			return indexed(prefixed(err, at), i)

@@ -4566,7 +4566,7 @@ type ClientInterface interface {
 
 	// RunTransactionWithBody Write to several topics, and acknowledge, as a whole
 	//
-	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this.
+	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
 	//
 	// Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 	//
@@ -4577,7 +4577,7 @@ type ClientInterface interface {
 
 	// RunTransaction Write to several topics, and acknowledge, as a whole
 	//
-	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this.
+	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
 	//
 	// Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 	//
@@ -6393,7 +6393,7 @@ func (c *Client) ListTransactions(ctx context.Context, params *ListTransactionsP
 
 // RunTransactionWithBody Write to several topics, and acknowledge, as a whole
 //
-// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this.
+// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
 //
 // Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 //
@@ -6414,7 +6414,7 @@ func (c *Client) RunTransactionWithBody(ctx context.Context, contentType string,
 
 // RunTransaction Write to several topics, and acknowledge, as a whole
 //
-// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this.
+// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
 //
 // Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 //
@@ -13313,7 +13313,7 @@ type ClientWithResponsesInterface interface {
 
 	// RunTransactionWithBodyWithResponse Write to several topics, and acknowledge, as a whole
 	//
-	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this.
+	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
 	//
 	// Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 	//
@@ -13324,7 +13324,7 @@ type ClientWithResponsesInterface interface {
 
 	// RunTransactionWithResponse Write to several topics, and acknowledge, as a whole
 	//
-	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this.
+	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
 	//
 	// Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 	//
@@ -25267,7 +25267,7 @@ func (c *ClientWithResponses) ListTransactionsWithResponse(ctx context.Context, 
 
 // RunTransactionWithBodyWithResponse Write to several topics, and acknowledge, as a whole
 //
-// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this.
+// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
 //
 // Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 //
@@ -25284,7 +25284,7 @@ func (c *ClientWithResponses) RunTransactionWithBodyWithResponse(ctx context.Con
 
 // RunTransactionWithResponse Write to several topics, and acknowledge, as a whole
 //
-// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this.
+// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
 //
 // Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 //

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/test/apispec"
+
+	"github.com/chroniklog/chronik/test/jsontest"
 )
 
 // maxValidated bounds the bodies that are held in memory to be validated;
@@ -68,12 +70,21 @@ type deliberatelyBad struct{}
 // request is not held against openapi.yaml; the response still is.
 func Bad(ctx context.Context) context.Context { return context.WithValue(ctx, deliberatelyBad{}, true) }
 
+type verbatimBody struct{}
+
+// Verbatim has requests made with the returned context sent byte for byte. Without it,
+// the Client of a node that is not Unchecked re-encodes JSON bodies.
+func Verbatim(ctx context.Context) context.Context {
+	return context.WithValue(ctx, verbatimBody{}, true)
+}
+
 // contract is a RoundTripper that fails the test when an exchange breaks
-// openapi.yaml.
+// openapi.yaml. It re-encodes JSON request bodies, differently each time.
 type contract struct {
-	t    testing.TB
-	next http.RoundTripper
-	spec *validators
+	t      testing.TB
+	next   http.RoundTripper
+	spec   *validators
+	bodies *jsontest.Reencoder
 }
 
 func newContract(t testing.TB, next http.RoundTripper) *contract {
@@ -81,7 +92,7 @@ func newContract(t testing.TB, next http.RoundTripper) *contract {
 	if err != nil {
 		t.Fatalf("load openapi.yaml: %v", err)
 	}
-	return &contract{t: t, next: next, spec: v}
+	return &contract{t: t, next: next, spec: v, bodies: jsontest.NewReencoder(t)}
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -89,6 +100,11 @@ func (c *contract) RoundTrip(req *http.Request) (*http.Response, error) {
 	seen, sent, err := c.copyRequest(req)
 	if err != nil {
 		return nil, err
+	}
+	if req.Context().Value(verbatimBody{}) == nil {
+		if sent, err = c.bodies.Request(sent); err != nil {
+			return nil, err
+		}
 	}
 	resp, err := c.next.RoundTrip(sent)
 	if err != nil || seen == nil {

@@ -29,6 +29,10 @@ func call(t testing.TB, n *Node, what, body string, header ...string) answer {
 			req = req.WithContext(Bad(req.Context()))
 			continue
 		}
+		if h == verbatim {
+			req = req.WithContext(Verbatim(req.Context()))
+			continue
+		}
 		name, value, _ := strings.Cut(h, ": ")
 		req.Header.Add(name, value)
 	}
@@ -49,6 +53,9 @@ const jsonType = "Content-Type: application/json"
 // wrong stands among the headers of a request that breaks the description on
 // purpose.
 const wrong = "wrong on purpose"
+
+// verbatim stands among the headers of a request whose body must not be re-encoded.
+const verbatim = "byte for byte"
 
 // want fails the test unless the status is the given one.
 func (a answer) want(t testing.TB, status int) answer {

@@ -64,11 +64,11 @@ func TestOpensTransactions(t *testing.T) {
 			Duplicate bool
 			Records   []struct{ Offset int64 }
 		}
-		call(t, n, "POST /v1/transactions", orderOne, jsonType).want(t, http.StatusOK).decode(t, &again)
+		call(t, n, "POST /v1/transactions", orderOne, jsonType, verbatim).want(t, http.StatusOK).decode(t, &again)
 		if !again.Duplicate || len(again.Records) != 2 || again.Records[0].Offset != 0 {
 			t.Errorf("the repeated request is answered %+v", again)
 		}
-		call(t, n, "POST /v1/transactions", strings.Replace(orderOne, "order 1", "order 7", 1), jsonType).
+		call(t, n, "POST /v1/transactions", strings.Replace(orderOne, "order 1", "order 7", 1), jsonType, verbatim).
 			want(t, http.StatusUnprocessableEntity)
 		n.Restart()
 	}

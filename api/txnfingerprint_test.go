@@ -1,0 +1,85 @@
+package api
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/chroniklog/chronik/test/jsontest"
+)
+
+func TestFingerprintCoversContentOnly(t *testing.T) {
+	const body = `{"id":"a","produce":[{"topic":"t","partition":1,"timestamp":5,"key":"","value":"{}",` +
+		`"headers":[{"name":"h","value":"é"},{"name":"i","value":null}]},` +
+		`{"topic":"u","json":{"n":9007199254740992,"list":[1,2],"in":{"x":"é/","y":true}}}],` +
+		`"commit":{"ack":"k","ack_records":3,"group":"g","offsets":[{"topic":"v","partition":6,"offset":8}]}}`
+	scan := func(body []byte) *transaction {
+		t.Helper()
+		txn, err := (&Server{limits: DefaultLimits()}).scanTransaction(body)
+		if err != nil {
+			t.Fatalf("%s: %v", body, err)
+		}
+		return txn
+	}
+	first := scan([]byte(body))
+	want := first.fingerprint()
+	if sum := sha256.Sum256([]byte(body)); first.hash != [16]byte(sum[:]) || fmt.Sprintf("%x", want) != "54f34cd443852d85a4ad898ca8f4d09c" {
+		t.Errorf("hash %x, fingerprint %x: retries would not match what earlier releases stored", first.hash, want)
+	}
+	for seed := range 100 {
+		if other := jsontest.Reformat(fmt.Sprint(seed), []byte(body)); scan(other).fingerprint() != want {
+			t.Fatalf("another fingerprint for %s", other)
+		}
+	}
+	changed := func(c [2]string) [16]byte { return scan([]byte(strings.Replace(body, c[0], c[1], 1))).fingerprint() }
+	for _, c := range [][2]string{{`:5`, `:5.0`}, {`:8`, `:80e-1`}, {`"{}"`, `"e30=","encoding":"base64"`}, {`"json"`, `"key":null,"value"`}} {
+		if changed(c) != want {
+			t.Errorf("%q changes the fingerprint", c)
+		}
+	}
+	seen := map[[16]byte][2]string{want: {}}
+	for _, c := range [][2]string{
+		{`"t"`, `"T"`}, {`:1`, `:0`}, {`"partition":1,`, ``}, {`:5`, `:0`}, {`"timestamp":5,`, ``}, {`""`, `null`}, {`"{}"`, `"{ }"`},
+		{`"h"`, `"H"`}, {`null`, `""`}, {`992`, `993`}, {`[1,2]`, `[2,1]`}, {`[1,2]`, `[12]`}, {`[1,2]`, `[[1],2]`}, {`[1,2]`, `[1.0,2]`},
+		{`true`, `"true"`}, {`"y"`, `"z"`}, {`true`, `true,"y":1`}, {`true`, `1,"y":true`}, {`é/`, `\ud800`}, {`é/`, `\ud801`},
+		{`"k"`, `"K"`}, {`:3`, `:0`}, {`"ack_records":3,`, ``}, {`"g"`, `"G"`}, {`"v"`, `"V"`}, {`:6`, `:7`}, {`:8`, `:9`},
+	} {
+		if other, ok := seen[changed(c)]; ok {
+			t.Errorf("%q and %q have the same fingerprint", c, other)
+		}
+		seen[changed(c)] = c
+	}
+}
+
+// Reformatting keeps the canonical form, and documents that share one are equal for
+// encoding/json.
+func FuzzCanonicalJSON(f *testing.F) {
+	seen := map[string]any{}
+	jsontest.Fuzz(f, []string{`{"a":[1,"é",{}],"b":{"c":null,"d":"\n"}}`, `[[1],2,"3"]`, `{"a":1,"a":2}`}, func(t testing.TB, doc []byte) {
+		var decoded any
+		if json.Unmarshal(doc, &decoded) != nil {
+			return
+		}
+		got, err := appendCanonical(nil, &text{buf: doc})
+		if err != nil {
+			if !strings.Contains(err.Error(), "surrogate") && !strings.Contains(err.Error(), "UTF-8") {
+				t.Fatalf("%q: %v", doc, err)
+			}
+			return
+		}
+		other := jsontest.Reformat(string(doc), doc)
+		if again, err := appendCanonical(nil, &text{buf: other}); err != nil || !bytes.Equal(got, again) {
+			t.Fatalf("%q and %q differ: %v", doc, other, err)
+		}
+		if earlier, ok := seen[string(got)]; ok && !reflect.DeepEqual(earlier, decoded) {
+			t.Fatalf("%q has the canonical form of %v", doc, earlier)
+		}
+		if len(seen) < 10_000 {
+			seen[string(got)] = decoded
+		}
+	})
+}
