@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/server"
@@ -168,6 +169,9 @@ func (r *reference) tree(raw []byte) any {
 	if n, ok := exactInteger(string(raw)); ok {
 		return n
 	}
+	if s := ""; raw[0] == '"' && json.Unmarshal(raw, &s) == nil {
+		return s
+	}
 	return json.RawMessage(raw)
 }
 
@@ -257,15 +261,17 @@ func FuzzTransactionJSON(f *testing.F) {
 	})
 }
 
-// decodeJSON rewrites numbers and looks for repeated fields before encoding/json decodes.
+// decodeJSON rewrites numbers and escapes, and looks for repeated fields.
 func FuzzControlJSON(f *testing.F) {
 	fuzzBodies(f, []string{
 		`{"name":"1.0\"2.0\\","count":3.0}`, `{"configs":{"a":"b","b":null},"count":-1e2}`, `{"name":"a","Name":"b"}`,
+		`{"at":"2026-01-01T00:00:00\u002B01:00","name":"\\u0041\n0041\u0022\u005c"}`, `{"count":\u0031}`,
 		`{"offsets":[{"topic":"topic","offset":9007199254740993.0},{"topic":"t","partition":0.0e-1}]}`,
 	}, func(t testing.TB, doc []byte, ref *reference) {
 		var got, want struct {
 			Name    string
 			Count   int32
+			At      time.Time
 			Configs map[string]*string
 			Offsets []committedBody
 		}

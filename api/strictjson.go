@@ -24,8 +24,29 @@ func decodeJSON(data []byte, v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	data = wholeNumbers(data)
+	data = unescapeASCII(wholeNumbers(data))
 	return data, strictJSON(data, v)
+}
+
+// unescapeASCII removes the \u escapes that printable ASCII does not need. Some encoders
+// write the + of a time zone as \u002B, and time.Time does not decode escapes.
+func unescapeASCII(doc []byte) []byte {
+	if !bytes.Contains(doc, []byte(`\u00`)) || !json.Valid(doc) {
+		return doc
+	}
+	out := make([]byte, 0, len(doc))
+	for i := 0; i < len(doc); i++ {
+		if doc[i] != '\\' {
+			out = append(out, doc[i])
+		} else if r, _ := hex4(doc, i+2); doc[i+1] == 'u' && ' ' <= r && r <= '~' && r != '"' && r != '\\' {
+			out = append(out, byte(r))
+			i += escapeBytes - 1
+		} else {
+			out = append(out, doc[i], doc[i+1])
+			i++
+		}
+	}
+	return out
 }
 
 // strictJSON decodes one document into v and refuses what encoding/json lets
