@@ -254,6 +254,11 @@ func bodyError(err error) error {
 			Code: CodeRequestTimeout, Cause: err,
 			Detail: "nothing more of the body came for too long: send its next part sooner, or end it",
 		}
+	case strings.Contains(err.Error(), "chunk"): // net/http exports none of these errors
+		return &Error{
+			Code: CodeBadRequest, Cause: err,
+			Detail: "the chunked body is malformed: send each chunk as its size in hex, CR LF, its bytes, CR LF",
+		}
 	}
 	return err
 }
