@@ -3,6 +3,7 @@ package http1
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"strconv"
 )
 
@@ -19,6 +20,9 @@ var (
 // unambiguous length. It is served. A proxy may have split its lines differently, so
 // it is the last request of its connection.
 var errLenient = errors.New("bare LF or a folded header")
+
+// errHTTP2 marks the preface of HTTP/2, which has its own framing.
+var errHTTP2 = fmt.Errorf("%w", errLost)
 
 // mostLine is more than net/http takes by default for a whole head.
 const mostLine = 2 << 20
@@ -90,7 +94,7 @@ func (f *framing) take(line []byte, crlf bool) error {
 		case "":
 			f.at = atEmptyLine
 		case "PRI * HTTP/2.0": // no request of HTTP/1 follows
-			return errLost
+			return errHTTP2
 		default:
 			f.at, f.head = atHeader, framedHead{lenient: !crlf, old: bytes.HasSuffix(line, []byte(" HTTP/1.0"))}
 		}

@@ -109,7 +109,7 @@ func (h *handed) judge(r *http.Request) error {
 
 func (h *handed) answered() {
 	served := h.served.Add(1)
-	if f := h.doubt.Load(); f != nil && served > f.heads {
+	if f := h.doubt.Load(); f != nil && served > f.heads && !errors.Is(f.doubt, errHTTP2) {
 		// The response had no "Connection: close": net/http wrote it itself (OPTIONS *), or
 		// the cause was in a trailer.
 		_ = h.Close()
