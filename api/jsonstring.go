@@ -63,7 +63,7 @@ func (t *text) escaped(start, i int) ([]byte, error) {
 			return nil, t.syntax("a string has no end")
 		case b[i] == '"':
 			t.pos = i + 1
-			if !utf8.Valid(t.arena[begin:]) {
+			if !t.anySurrogates && !utf8.Valid(t.arena[begin:]) {
 				return nil, t.notUTF8()
 			}
 			return slices.Clip(t.arena[begin:]), nil
@@ -123,7 +123,12 @@ func (t *text) unicode(i int) (int, error) {
 		if i+1 < len(t.buf) && t.buf[i] == '\\' && t.buf[i+1] == 'u' {
 			low, ok = hex4(t.buf, i+2)
 		}
+		half := r
 		if r = utf16.DecodeRune(r, low); !ok || r == utf8.RuneError {
+			if t.anySurrogates {
+				t.arena = append(t.arena, 0xff, byte(half>>8), byte(half))
+				return i, nil
+			}
 			return 0, t.syntax("a lone surrogate is no character: send such bytes as base64")
 		}
 		i += 6

@@ -12,6 +12,8 @@ type text struct {
 	buf   []byte
 	pos   int
 	arena []byte // what had to be decoded
+	// anySurrogates decodes a lone surrogate to bytes that no character has, for comparing strings.
+	anySurrogates bool
 }
 
 // syntax is the error for text that is not JSON.

@@ -15,8 +15,7 @@ func (t *transaction) fingerprint() [16]byte {
 		rec := &t.records[i]
 		kind, value := byte('b'), rec.value
 		if rec.document {
-			// This fails only on a lone surrogate. Such a document is compared as it is stored.
-			if canonical, err := appendCanonical(nil, &text{buf: value}); err == nil {
+			if canonical, err := appendCanonical(nil, &text{buf: value, anySurrogates: true}); err == nil {
 				kind, value = 'j', canonical
 			}
 		}

@@ -41,6 +41,10 @@ func TestFingerprintCoversContentOnly(t *testing.T) {
 			t.Errorf("%q changes the fingerprint", c)
 		}
 	}
+	const inner = `"x":"é/","y":true`
+	if changed([2]string{inner, `"x":"\ud83dA","y":true`}) != changed([2]string{inner, `"y":true,"x":"\uD83D\u0041"`}) {
+		t.Error("with a lone surrogate, formatting changes the fingerprint")
+	}
 	seen := map[[16]byte][2]string{want: {}}
 	for _, c := range [][2]string{
 		{`"t"`, `"T"`}, {`:1`, `:0`}, {`"partition":1,`, ``}, {`:5`, `:0`}, {`"timestamp":5,`, ``}, {`""`, `null`}, {`"{}"`, `"{ }"`},
