@@ -160,6 +160,13 @@ func (k *Listener) target(r resource) (*target, error) {
 	return nil, fmt.Errorf("%w: there are no configs of resource type %d", errResource, r.kind)
 }
 
+// configChecker is an optional extension of Broker.
+type configChecker interface {
+	CheckConfigChanges(ctx context.Context, changes map[string]*string) error
+}
+
+var _ configChecker = (*server.Broker)(nil)
+
 func (k *Listener) topicTarget(name string) (*target, error) {
 	t, err := k.broker.Topic(name)
 	if err != nil {
@@ -177,6 +184,9 @@ func (k *Listener) topicTarget(name string) (*target, error) {
 			})
 			if validateOnly || len(changes) == 0 {
 				_, err := topicconfig.Change(t.Configs, changes, rf)
+				if checker, ok := k.broker.(configChecker); ok && err == nil {
+					err = checker.CheckConfigChanges(ctx, changes)
+				}
 				return err
 			}
 			_, err := k.broker.AlterConfigs(ctx, name, changes)

@@ -28,11 +28,26 @@ func (b *Broker) allows(f format.Feature) (yes bool) {
 	return yes
 }
 
-// awaitAllowed is like allows, but waits up to agreementTimeout.
+// awaitAllowed is like allows, but waits up to agreementTimeout. Once that has
+// expired, the cluster is mixed, and no call waits until one of its nodes changes.
 func (b *Broker) awaitAllowed(ctx context.Context, f format.Feature) bool {
-	ctx, cancel := context.WithTimeout(ctx, agreementTimeout)
+	changes := b.nodeChanges.Load()
+	if at := b.mixedAt.Load(); at != nil && *at == changes {
+		return b.allows(f)
+	}
+	limited, cancel := context.WithTimeout(ctx, agreementTimeout)
 	defer cancel()
-	return b.dir.await(ctx, func() bool { return b.allows(f) }) == nil
+	err := b.dir.await(limited, func() bool { return b.allows(f) })
+	if err != nil && ctx.Err() == nil {
+		b.mixedAt.Store(&changes)
+	}
+	return err == nil
+}
+
+// CheckConfigChanges returns ErrInvalidConfig if AlterConfigs would reject the changes
+// because a node of an older release could not read them.
+func (b *Broker) CheckConfigChanges(ctx context.Context, changes map[string]*string) error {
+	return b.checkConfigsAllowed(ctx, alterConfig(TopicID{}, changes).Set)
 }
 
 // checkConfigsAllowed rejects topic configs that some node could not read.

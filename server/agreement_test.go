@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/format"
@@ -40,6 +41,9 @@ func TestNewerFormatsWaitForAgreement(t *testing.T) {
 				"compression.zstd.level": "9", "retention.bytes": "-2", "segment.bytes": "1073741825",
 			} {
 				_, created := b.CreateTopic(ctx, TopicSpec{Name: name, Assignment: here, Configs: map[string]string{name: value}})
+				if err := b.CheckConfigChanges(ctx, map[string]*string{name: &value}); !errors.Is(err, configErr) {
+					t.Errorf("validating %s=%s: %v, want %v", name, value, err, configErr)
+				}
 				_, altered := b.AlterConfigs(ctx, "t", map[string]*string{name: &value})
 				if !errors.Is(created, configErr) || !errors.Is(altered, configErr) {
 					t.Errorf("%s=%s: create: %v; alter: %v; want %v", name, value, created, altered, configErr)
@@ -52,14 +56,18 @@ func TestNewerFormatsWaitForAgreement(t *testing.T) {
 			}
 			for _, m := range []BackupMetadata{
 				{Configs: map[string]string{"log.retention.ms": "0"}},
-				{Entries: []Entry{{Space: originSpace, Value: []byte{byte(format.Current)}}}},
+				{Entries: []Entry{{Space: originSpace, Value: []byte{byte(format.BackedUp)}}}},
 			} {
 				if _, err := b.BeginRestore(ctx, "id", m); !errors.Is(err, restoreErr) {
 					t.Errorf("restoring %+v: %v, want %v", m, err, restoreErr)
 				}
 			}
 		}
+		began := time.Now()
 		try(ErrInvalidConfig, ErrNodeState, ErrNodeState)
+		if waited := time.Since(began); waited != agreementTimeout {
+			t.Errorf("the requests waited %v in total; only the first one should wait", waited)
+		}
 		agree()
 		try(nil, ErrNotRestoring, ErrNotEmpty) // restores get as far as the next check
 	})
@@ -90,4 +98,27 @@ func TestZeroRetentionIsUnlimitedUntilSetAfterAgreement(t *testing.T) {
 			t.Error("the origin outlives its topic")
 		}
 	})
+}
+
+// An older release restores origins without knowing them, and keeps records under a zero.
+func TestOriginRestoredByOlderReleaseDeletesNothing(t *testing.T) {
+	b, ctx := newBroker(t, nil), t.Context()
+	zeros := map[string]string{"retention.ms": "0", "retention.bytes": "0"}
+	topic := mustCreate(t, b, TopicSpec{Name: "t", Configs: zeros})
+	if _, err := b.AlterConfigs(ctx, "t", map[string]*string{"retention.bytes": nil}); err != nil {
+		t.Fatal(err)
+	}
+	entries := b.KnownMetadata().Entries
+	if len(entries) != 1 || entries[0].Key != originKey(topic.ID, "retention.ms") {
+		t.Fatalf("the backup has %+v, want only the origin of the remaining zero", entries)
+	}
+	if err := b.change(ctx, "restore", &meta.SetEntry{Space: originSpace, Key: entries[0].Key, Value: entries[0].Value}); err != nil {
+		t.Fatal(err)
+	}
+	if got := b.effectiveConfigs(topic.ID, zeros)["retention.ms"]; got != "-1" {
+		t.Errorf("retention.ms is %s, want -1", got)
+	}
+	if entries := b.KnownMetadata().Entries; len(entries) > 0 {
+		t.Errorf("the next backup confirms the zero: %+v", entries)
+	}
 }

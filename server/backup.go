@@ -70,7 +70,7 @@ func (b *Broker) KnownMetadata() (m BackupMetadata) {
 		maps.DeleteFunc(m.Configs, ofOneNode) // elsewhere the id is another node's
 		m.Producers, m.NextProducer = img.Producers(now)
 		for _, e := range img.AllEntries() {
-			if !ofThisCluster(e.Space) {
+			if !ofThisCluster(e.Space) && e.Space != originSpace {
 				m.Entries = append(m.Entries, e)
 			}
 		}
@@ -78,6 +78,7 @@ func (b *Broker) KnownMetadata() (m BackupMetadata) {
 		for _, t := range topics {
 			if !t.Internal {
 				m.Topics = append(m.Topics, backupTopic(t))
+				m.Entries = append(m.Entries, originsForBackup(img, t.ID, t.Configs)...)
 			}
 		}
 	})

@@ -138,8 +138,10 @@ type Broker struct {
 	deleted  deletions
 	// nodeConfigs is nil until the metadata was read.
 	nodeConfigs atomic.Pointer[nodeConfigs]
-	replaced    chan struct{} // this node's registration may be another process's
-	originsDue  chan struct{} // wakes originReviewer
+	replaced    chan struct{}          // this node's registration may be another process's
+	originsDue  chan struct{}          // wakes originReviewer
+	nodeChanges atomic.Uint64          // registrations, fencings and removals so far
+	mixedAt     atomic.Pointer[uint64] // nodeChanges when awaitAllowed last timed out
 	lobby       lobby
 	orphanage   orphanage
 	builders    *replica.Builders

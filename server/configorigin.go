@@ -15,7 +15,7 @@ import (
 // originSpace holds the format.Origin of topic config values whose meaning differs
 // between releases. All releases replicate, back up and restore entries that they
 // don't know, so every replica reads the same origin and no format changes. Current
-// stays true when the value is changed again, because the agreed version never falls.
+// stays true when the value is changed again, because a cluster's version never falls.
 const originSpace = "config-origin"
 
 // originRetry is the pause after origins could not be recorded.
@@ -35,11 +35,30 @@ func originTopic(key string) (id TopicID, ok bool) {
 
 func (b *Broker) origin(id TopicID, name string) (origin format.Origin) {
 	b.meta.View(func(img *meta.Image) {
-		if e, _ := img.Entry(originSpace, originKey(id, name)); len(e.Value) == 1 {
+		if e, _ := img.Entry(originSpace, originKey(id, name)); len(e.Value) == 1 && !isOrigin(e, format.BackedUp) {
 			origin = format.Origin(e.Value[0])
 		}
 	})
 	return origin
+}
+
+func isOrigin(e Entry, origin format.Origin) bool {
+	return e.Space == originSpace && len(e.Value) == 1 && format.Origin(e.Value[0]) == origin
+}
+
+// originsForBackup returns the known origins of the ambiguous values that a topic has now.
+func originsForBackup(img *meta.Image, id TopicID, configs map[string]string) (entries []Entry) {
+	for _, name := range format.AmbiguousNames() {
+		e, found := img.Entry(originSpace, originKey(id, name))
+		if !found || isOrigin(e, format.BackedUp) || !format.Ambiguous(name, configs[name]) {
+			continue
+		}
+		if isOrigin(e, format.Current) {
+			e.Value = []byte{byte(format.BackedUp)}
+		}
+		entries = append(entries, e)
+	}
+	return entries
 }
 
 // setOrigin never replaces Current by Legacy.

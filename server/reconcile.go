@@ -60,6 +60,7 @@ func (b *Broker) Applied(index uint64, events []meta.Event) {
 		case meta.PartitionChanged:
 			t.partitions = append(t.partitions, e)
 		case meta.BrokerChanged:
+			b.nodeChanges.Add(1)
 			if e.New.ID == b.o.Node && e.New.Incarnation != b.o.Incarnation {
 				b.checkRegistration()
 			}

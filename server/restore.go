@@ -55,7 +55,7 @@ func (b *Broker) BeginRestore(ctx context.Context, id string, m BackupMetadata) 
 // checkRestoredConfigs rejects configs that some node would ignore or misinterpret.
 func (b *Broker) checkRestoredConfigs(ctx context.Context, m BackupMetadata) error {
 	for _, e := range m.Entries {
-		if e.Space == originSpace && slices.Equal(e.Value, []byte{byte(format.Current)}) {
+		if isOrigin(e, format.BackedUp) {
 			return b.checkRestoreAllowed(ctx, format.KafkaConfigs, "topic configs that older releases interpret differently")
 		}
 	}
@@ -146,6 +146,9 @@ func (b *Broker) restoreCluster(ctx context.Context, m BackupMetadata) error {
 		}
 	}
 	for _, e := range m.Entries {
+		if isOrigin(e, format.BackedUp) {
+			e.Value = []byte{byte(format.Current)}
+		}
 		if ofThisCluster(e.Space) {
 			continue
 		}

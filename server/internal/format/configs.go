@@ -12,6 +12,10 @@ const (
 	Legacy Origin = 1
 	// Current values were set afterwards.
 	Current Origin = 2
+	// BackedUp replaces Current in a backup, and a restore converts it back. An older
+	// release restores it unchanged and may then give the value its own meaning, so
+	// in a cluster's metadata it counts as Unknown.
+	BackedUp Origin = 3
 )
 
 const (
