@@ -53,13 +53,14 @@ test: ## unit tests and tests of whole nodes; needs only Go
 	@$(TEST) $(WAITING) $(TESTED)
 
 test-docs: ## the commands of the runbooks and the security guide, against real processes (needs curl, kcat, ss)
-	CHRONIK_TEST_DOCS=1 $(TEST) -count=1 -parallel 4 -run '^Test(Runbook|SecurityPage|PastedCommands)$$' ./server/chronik
+	CHRONIK_TEST_DOCS=1 $(TEST) -count=1 -parallel 4 -run '^Test(Runbook|SecurityPage)$$' ./server/chronik
 
 # All tests of packages that use goroutines or locks, and a selection of those that start whole nodes.
 RACE       := CGO_ENABLED=1 $(TEST) -race -short -timeout 15m
 RACE_NODES := ./test/servertest ./api ./kafka ./server/chronik
 RACE_TESTS := ThroughFailover|ThroughKill|ThroughAnyNode|GroupAtRandom|SharePartitions|SharesPartitions|LeaderLost|UnderLoad|$\
-	ExactlyOnceOverHTTP|YearsLater|ReassignThrottled|Lane|WhileWritten|LongPoll|Shutdown|TakenAway|UsersOverHTTP|SearchPlaces
+	ExactlyOnceOverHTTP|YearsLater|ReassignThrottled|Lane|WhileWritten|LongPoll|Shutdown|TakenAway|UsersOverHTTP|SearchPlaces|$\
+	ReleasedData|ZeroRetention
 CONCURRENT  = $(filter-out $(RACE_NODES),$(sort $(patsubst %/,./%,$(dir $(shell \
 	grep -rlE --include='*.go' --exclude='*_test.go' '/?sync(/[a-z]+)?"$$|^[[:space:]]+go ' api kafka raft server storage)))))
 
@@ -181,7 +182,7 @@ jaeger-test: build ## the same as a test: the tree of spans as Jaeger's query AP
 
 sim: ## the simulator, seed after seed, for SIM_TIME (24h) from SIM_FROM on; SIM_SEED=n shows one
 	@if [ -n "$$SIM_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' ./test/sim; else \
-	SIM_SEEDS=$${SIM_SEEDS:-2000} SIM_TIME=$${SIM_TIME:-24h} $(TEST) -count=1 -timeout 25h -v -run '^TestSeeds$$' ./test/sim; fi
+	SIM_SEEDS=$${SIM_SEEDS:-2000} SIM_TIME=$${SIM_TIME:-24h} $(TEST) -count=1 -timeout 25h -v -run '^Test(Seeds|Mutants)$$' ./test/sim; fi
 
 browser: ## every screen of the console in headless Chromium (needs one: apt-get install chromium-headless-shell)
 	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} $(TEST) -count=1 -timeout 14m -v -run '^TestBrowser(Login|Provider)?$$' ./web
@@ -193,11 +194,15 @@ browser-jaeger: build ## the same in a browser: from the record in the console t
 	jaeger=$$(./deploy/jaeger build) && CHRONIK_JAEGER=$$jaeger CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} \
 	$(TEST) -count=1 -timeout 3m -v -run '^TestBrowserJaeger$$' ./web
 
+COMPAT ?= short
+
+# librdkafka's tests mostly wait; the other suites need the processors.
 compat: ## other people's Kafka clients and their suites (needs npm, a C++ compiler, kcat, a JDK, Maven)
-	CHRONIK_COMPAT=short $(TEST) -count=1 -timeout 40m -parallel 8 -v ./kafka/compat
+	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 8 -v -run '^TestLibrdkafka$$' ./kafka/compat
+	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 2 -v -skip '^TestLibrdkafka$$' ./kafka/compat
 
 compat-full: ## the same with everything that takes long
-	CHRONIK_COMPAT=full $(TEST) -count=1 -timeout 3h -parallel 4 -v ./kafka/compat
+	$(MAKE) compat COMPAT=full
 
 chaos: ## all scenarios with real processes; two of them inject random faults for CHAOS_TIME (5m) each
 	@mkdir -p bin

@@ -47,7 +47,6 @@ func librdkafkaTests(t *testing.T) (list []librdkafkaTest) {
 func TestLibrdkafka(t *testing.T) {
 	full := wanted(t)
 	dir := librdkafka(t)
-	t.Parallel()
 	for _, protocol := range []string{"classic", "consumer"} {
 		t.Run(protocol, func(t *testing.T) {
 			t.Parallel()

@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"testing"
 )
 
@@ -12,6 +13,7 @@ func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "chronik" {
 		main()
 	}
+	debug.SetGCPercent(400) // each command line builds the whole grammar
 	m.Run()
 }
 

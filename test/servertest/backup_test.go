@@ -3,6 +3,7 @@ package servertest
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
@@ -232,8 +233,8 @@ func recordsOf(t *testing.T, n *Node, topic string, l backup.Log, end int64) map
 			var rec record.Record
 			for r.Next(&rec) {
 				if rec.Offset >= l.Start && rec.Offset < end {
-					out[rec.Offset] = fmt.Sprintf("%d %q %q %q epoch %d producer %d/%d/%d crc %x", rec.Timestamp, rec.Key,
-						rec.Value, rec.Headers, h.LeaderEpoch, h.ProducerID, h.ProducerEpoch, h.BaseSequence, h.CRC)
+					out[rec.Offset] = fmt.Sprintf("%d %q %x %q epoch %d producer %d/%d/%d crc %x", rec.Timestamp, rec.Key,
+						sha256.Sum256(rec.Value), rec.Headers, h.LeaderEpoch, h.ProducerID, h.ProducerEpoch, h.BaseSequence, h.CRC)
 				}
 			}
 			next, rest = h.NextOffset(), after

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -32,8 +33,8 @@ var mutants = []struct {
 
 // Every safeguard that is switched off is noticed.
 func TestMutants(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs many seeds")
+	if os.Getenv("SIM_SEEDS") == "" {
+		t.Skip("runs many seeds: make sim")
 	}
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
