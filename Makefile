@@ -120,7 +120,7 @@ lint-scripts: ## shellcheck for shell scripts, Ruff for Python (needs shellcheck
 	git grep -lE '^#!.*(/| )bash$$' -- ':!*.go' ':!*.md' | xargs shellcheck --severity=warning
 	test -x "$(CACHE)/lint/bin/pip" || python3 -m venv "$(CACHE)/lint"
 	"$(CACHE)/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.8
-	"$(CACHE)/lint/bin/ruff" check --no-cache api/clients
+	"$(CACHE)/lint/bin/ruff" check --no-cache --line-length 140 api/clients
 
 api-check: ## the Go API and openapi.yaml are compatible with the last release
 	cd test/released/apicheck && $(TEST) . && go run .
