@@ -13,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // registeredEpoch is the epoch that the metadata has of this node.
@@ -31,12 +32,8 @@ func TestLateRegistrationOfTheLastProcess(t *testing.T) {
 	topic := mustCreate(t, b, TopicSpec{Name: "t"})
 	was := b.Epoch()
 	command(t, b, &meta.RegisterBroker{ID: 1, Incarnation: meta.ID{99}, Directory: b.o.Directory})
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	err := b.dir.await(ctx, func() bool { return b.Epoch() != was && registeredEpoch(b) == b.Epoch() })
-	if err != nil {
-		t.Fatalf("registered at %d, beats with %d", registeredEpoch(b), b.Epoch())
-	}
+	wait.Until(t, "the process registers again", func() bool { return b.Epoch() != was && registeredEpoch(b) == b.Epoch() })
+	mustCreate(t, b, TopicSpec{Name: "barrier"}) // returns once the broker has followed all earlier metadata
 	if _, err := appendOne(t, b, topic.Name, 0, plain("x")); err != nil {
 		t.Fatal(err)
 	}

@@ -142,7 +142,8 @@ func TestCommitThatIsStuck(t *testing.T) {
 
 	rule := disk.Add(vfs.Rule{Op: vfs.OpSync, Block: true})
 	write()
-	<-rule.Entered()
+	<-rule.Entered() // possibly by the sync of a spare journal file
+	wait.Until(t, "the commit has begun", func() bool { _, busy := store.Turns(); return busy })
 	stuck("a sync that hangs")
 	rule.Remove()
 	idle("after the sync")

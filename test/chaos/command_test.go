@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // TestCommandsOutliveNodes pipes numbers through "chronik produce" and reads
@@ -72,6 +74,11 @@ func TestProduceLeavesAHungNode(t *testing.T) {
 	for i := 1; i <= lines; i++ {
 		fmt.Fprintln(w, i) // an error stays until Flush
 		if i == lines/2 {
+			// The command reads ahead, and knows no other node until this one has responded.
+			wait.Until(t, "the first records are stored", func() bool {
+				list, err := c.Partitions(t.Context(), c.Members[0], "t")
+				return err == nil && list[0].HighWatermark > 0
+			})
 			if err := c.Pause(c.Members[0]); err != nil {
 				t.Fatal(err)
 			}
