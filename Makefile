@@ -43,7 +43,7 @@ cluster-stop: ## end them
 	@./deploy/cluster down
 
 # The longest packages start first. test/chaos and kafka/compat have their own targets.
-TESTED = ./test/servertest ./api ./kafka ./server/chronik ./raft ./storage/plog \
+TESTED = ./test/servertest ./api ./kafka ./server/chronik ./raft ./storage/plog ./server/http1 ./server/transactions ./storage/kv \
 	$(filter-out %/test/chaos %/kafka/compat,$(shell go list -e -find ./...))
 
 # Tests of whole nodes mostly wait: more of them at once than there are processors.
