@@ -321,3 +321,52 @@ func TestCloseOfAnEmptiedLog(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// overtakenLog loses its first records just before they are scanned.
+type overtakenLog struct {
+	Log
+	start int64
+}
+
+func (l overtakenLog) Scan(ctx context.Context, from int64, fn func([]byte, record.Header) error) error {
+	if err := l.Trim(ctx, l.start); err != nil {
+		return err
+	}
+	return l.Log.Scan(ctx, from, fn)
+}
+
+// A partition is opened at its first use, while retention already runs on its log.
+func TestOpenWhileRetentionTrims(t *testing.T) {
+	for _, start := range []int64{2, 3} {
+		fs := vfs.NewMem()
+		d := openDisk(t, fs, "logs", 1, nil)
+		write := func(a partition.RecordAppend) int64 {
+			t.Helper()
+			p, err := d.r.BeginRecord(a)
+			if err != nil {
+				t.Fatal(err)
+			}
+			appended, err := p.Wait(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return appended.Offset
+		}
+		write(rec("a"))
+		write(rec("b"))
+		write(idem("k", 1))
+		d.close()
+
+		d = openDisk(t, fs, "logs", 2, func(o *Options) { o.Log = overtakenLog{o.Log, start} })
+		if got := d.r.Offsets(); got.LogStart != start || got.HighWatermark != 3 {
+			t.Errorf("trimmed to %d: %+v", start, got)
+		}
+		if start == 2 && write(idem("k", 1)) != 2 {
+			t.Error("the idempotency key of the remaining record is forgotten")
+		}
+		if got := write(rec("c")); got != 3 {
+			t.Errorf("trimmed to %d: the next record has offset %d", start, got)
+		}
+		d.close()
+	}
+}

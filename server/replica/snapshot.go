@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -36,8 +37,20 @@ func (s *snapshots) disarm() {
 // derive makes the state that the log's last snapshot and what follows it
 // tell. saved is the offset that the snapshot holds for, grown the bytes after it.
 func (r *Replica) derive(ctx context.Context) (st *partition.State, saved, grown int64, err error) {
+	for {
+		start := r.log.StartOffset()
+		st, saved, grown, err = r.deriveFrom(ctx, start)
+		// Retention may overtake the scan. It removes nothing that the state depends on
+		// (see hintWatermark), so the new start is as good as the old one.
+		if !errors.Is(err, plog.ErrTrimmed) || r.log.StartOffset() <= start {
+			return st, saved, grown, err
+		}
+	}
+}
+
+func (r *Replica) deriveFrom(ctx context.Context, start int64) (st *partition.State, saved, grown int64, err error) {
 	st = partition.New(r.opts.Node, r.opts.Config, r.opts.Limits)
-	start, end := r.log.StartOffset(), r.log.EndOffset()
+	end := r.log.EndOffset()
 	from, state, ok, err := r.log.LoadState(end)
 	if err != nil {
 		return nil, 0, 0, fmt.Errorf("load state: %w", err)

@@ -67,6 +67,37 @@ func TestMaxTimestampAfterATrim(t *testing.T) {
 	}
 }
 
+func TestMaxTimestampWhileTrimmed(t *testing.T) {
+	cfg := Config{SegmentBytes: 100_000}
+	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.JournalFileBytes = -1, 4<<20 })
+	const n = 300
+	for i := range n {
+		k.f.add(rec(int64(i), "", value(i, 1000)))
+	}
+	k.f.wait(t, n)
+	k.checkpoint()
+	disk := k.faulty(cfg)
+	if err := k.l.Trim(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := k.l.Read(1, n, 1); err != nil { // the first read checks the index, and blocks trims
+		t.Fatal(err)
+	}
+	read := disk.Add(vfs.Rule{Op: vfs.OpRead, Glob: "*.seg", Times: 1, Block: true})
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer read.Remove()
+	wg.Go(func() {
+		if offset, _, ok, err := k.l.MaxTimestamp(n); err != nil || !ok || offset != n-1 {
+			t.Errorf("got %d: %v, %v", offset, ok, err)
+		}
+	})
+	<-read.Entered()
+	if err := k.l.Trim(t.Context(), n/2); err != nil {
+		t.Error(err)
+	}
+}
+
 // A reader that opens a segment just before it is removed doesn't keep its space.
 func TestSpaceOfARemovedSegment(t *testing.T) {
 	cfg := Config{SegmentBytes: 100_000}

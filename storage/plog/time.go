@@ -135,6 +135,9 @@ func laterMark(view *segment.Segment, files *segment.Files, from, ts int64) (seg
 // below limit, and the first record that has it (Kafka's ListOffsets, -3).
 func (l *Log) MaxTimestamp(limit int64) (offset, timestamp int64, ok bool, err error) {
 	first, rest, err := l.newestOfFirst(limit)
+	for errors.Is(err, ErrTrimmed) && l.StartOffset() > first.start { // trimmed meanwhile
+		first, rest, err = l.newestOfFirst(limit)
+	}
 	if err != nil {
 		return 0, 0, false, l.wrap("find time in", err)
 	}
