@@ -352,14 +352,21 @@ func (c *conn) send() error {
 
 func (c *conn) boundWrite() { _ = c.SetWriteDeadline(time.Now().Add(c.l.AnswerTimeout)) }
 
-// end sends the last answer, and lets the client read it: a connection that is closed
-// before all that came was read is cut.
+// end sends the last answer, and lets the client read it.
 func (c *conn) end() {
 	c.stepOut()
-	half, ok := c.Conn.(interface{ CloseWrite() error })
-	if c.send() != nil || !ok || half.CloseWrite() != nil {
+	if c.send() == nil {
+		linger(c.Conn)
+	}
+}
+
+// linger discards what the client still sends. Closing a socket with unread input
+// resets it, which drops the part of the response that the client has not read yet.
+func linger(c net.Conn) {
+	half, ok := c.(interface{ CloseWrite() error })
+	if !ok || half.CloseWrite() != nil {
 		return
 	}
 	_ = c.SetReadDeadline(time.Now().Add(lingerTime))
-	_, _ = io.CopyN(io.Discard, c.Conn, 1<<20) // until it ends, one way or another
+	_, _ = io.CopyN(io.Discard, c, 1<<20) // until it ends, one way or another
 }

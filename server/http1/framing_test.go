@@ -3,6 +3,7 @@ package http1
 import (
 	"bufio"
 	"bytes"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -108,6 +109,30 @@ func TestLenientRequestIsServedLast(t *testing.T) {
 					t.Fatalf("%q, split at %d:\n%s\nnet/http:\n%s", text, at, got, want)
 				}
 			}
+		}
+	}
+}
+
+// Input that follows the last request must not reset the connection before the
+// client has read the response.
+func TestLastResponseSurvivesUnreadInput(t *testing.T) {
+	address := listen(t, true, false)
+	body := strings.Repeat("x", 300<<10)
+	for _, request := range []string{
+		fmt.Sprintf("POST /mine HTTP/1.1\nHost: a\nContent-Length: %d\n\n%s", len(body), body),
+		fmt.Sprintf("POST /mine HTTP/1.1\r\nHost: a\r\nX: 1\r\n 2\r\nContent-Length: %d\r\n\r\n%s", len(body), body),
+		fmt.Sprintf("%s%x\r\n%s\r\n0\r\nX: 1\r\n 2\r\n\r\n", chunked, len(body), body),
+	} {
+		c, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if _, err := io.WriteString(c, request+strings.Repeat(other, 500)); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := io.ReadAll(c); err != nil || !bytes.Contains(got, []byte(body)) || bytes.Count(got, []byte("HTTP/1.1 ")) != 1 {
+			t.Errorf("%.60q: %d bytes, %v", request, len(got), err)
 		}
 	}
 }

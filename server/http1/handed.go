@@ -40,17 +40,23 @@ func Configure(s *http.Server, refuse func(w http.ResponseWriter, r *http.Reques
 		}
 	}
 	s.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if h, ok := r.Context().Value(handedKey{}).(*handed); ok && r.ProtoMajor == 1 {
-			if why := h.judge(r); why != nil {
-				w.Header().Set("Connection", "close")
-				if !errors.Is(why, errLenient) {
-					_ = h.SetReadDeadline(time.Now().Add(lingerTime)) // its end may never come
-					refuse(w, r, why)
-					return
-				}
-			}
+		var why error
+		h, ok := r.Context().Value(handedKey{}).(*handed)
+		if ok && r.ProtoMajor == 1 {
+			why = h.judge(r)
 		}
-		handler.ServeHTTP(w, r)
+		if why == nil {
+			handler.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Connection", "close")
+		if errors.Is(why, errLenient) {
+			handler.ServeHTTP(w, r)
+		} else {
+			_ = h.SetReadDeadline(time.Now().Add(lingerTime)) // its end may never come
+			refuse(w, r, why)
+		}
+		h.last.Store(true)
 	})
 }
 
@@ -71,6 +77,7 @@ type handed struct {
 	mine   atomic.Int64 // of the last requests
 	posted atomic.Bool  // the last one was a POST
 	back   atomic.Bool  // it is to go back instead of the next read
+	last   atomic.Bool  // the last request was handled, and the client may have sent more
 	ended  atomic.Bool  // for net/http: it was closed, or went back
 }
 
@@ -112,6 +119,7 @@ func (h *handed) answered() {
 	if f := h.doubt.Load(); f != nil && served > f.heads && !errors.Is(f.doubt, errHTTP2) {
 		// The response had no "Connection: close": net/http wrote it itself (OPTIONS *), or
 		// the cause was in a trailer.
+		h.last.Store(true)
 		_ = h.Close()
 		return
 	}
@@ -145,6 +153,10 @@ func (h *handed) Read(p []byte) (n int, err error) {
 func (h *handed) Close() error {
 	if h.ended.Swap(true) {
 		return nil
+	}
+	if h.last.Load() {
+		_ = h.SetWriteDeadline(time.Now()) // Server.Close may come while the response is flushed
+		linger(h.Conn)
 	}
 	return h.Conn.Close()
 }
