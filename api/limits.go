@@ -9,8 +9,8 @@ type Limits struct {
 	// …/keys/{key}, compressed or not. A topic's max.message.bytes may be
 	// lower. Default 1 MiB.
 	MaxRecordBytes int64
-	// MaxBatchBytes is the largest body of POST …/batches, and the most that a
-	// streamed NDJSON body may have in flight. Default 10 MiB.
+	// MaxBatchBytes is the largest body of POST …/batches and /v1/transactions, and
+	// the most that a streamed NDJSON body may have in flight. Default 10 MiB.
 	MaxBatchBytes int64
 	// MaxBatchRecords is the most records of one JSON batch. Default 10,000.
 	MaxBatchRecords int

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/test/jsontest"
 	"github.com/chroniklog/chronik/test/servertest"
 )
@@ -40,4 +41,23 @@ func TestReformattedRetryIsDuplicate(t *testing.T) {
 		}
 	}
 	bad(t, n, "POST /v1/transactions", []byte(`{"produce":[{"topic":xmail","value":"v"}]}`), asJSON).problem(http.StatusBadRequest, "invalid_json")
+}
+
+func TestTransactionHasTheBodyLimitOfBatches(t *testing.T) {
+	t.Parallel()
+	const limit = 2 << 20
+	n := servertest.Start(t, servertest.WithConfig(func(c *config.Config) { c.MaxBatchBytes = limit }))
+	value := strings.Repeat("v", 600<<10)
+	body := fmt.Sprintf(`{"produce":[{"topic":"a","value":%q},{"topic":"b","value":%q}]}`, value, value)
+	body += strings.Repeat(" ", limit-len(body))
+	if status, _ := transact(t, n, body); status != http.StatusOK {
+		t.Errorf("a body at the limit: %d", status)
+	}
+	bad(t, n, "POST /v1/transactions", []byte(body+" "), asJSON, header{"Expect", "100-continue"}).
+		problem(http.StatusRequestEntityTooLarge, "body_too_large")
+	for _, topic := range []string{"a", "b"} {
+		if got := get[valuesPage](t, n, "/v1/topics/"+topic+"/records?from=earliest").Records; len(got) != 1 || got[0].Value != value {
+			t.Errorf("%s has %d records", topic, len(got))
+		}
+	}
 }

@@ -113,6 +113,8 @@ func (s *Server) spec(method, pattern string) middleware.Spec {
 		spec.MaxBody = maxRestoreBytes
 	case strings.HasSuffix(pattern, "/batches"):
 		spec.MaxBody, spec.StreamTypes = s.limits.MaxBatchBytes, streamTypes
+	case pattern == "/v1/transactions":
+		spec.MaxBody = s.limits.MaxBatchBytes
 	}
 	return spec
 }
