@@ -208,10 +208,11 @@ func FuzzRecordJSON(f *testing.F) {
 		`{"key":"/w==","key_encoding":"base64","value":"AAEC","encoding":"base64"}`,
 		`{"json":{"a":["}\"\\",{}],"b":null},"headers":[{"name":"","value":"/w==","encoding":"base64"}]}`,
 		`{"heartbeat":{"next_offset":1}}`, `{ "end" : {"reason":"tail"}}`, `{"end":{}}{"value":"a"}`, `{"error":{"code":"x"}}`,
+		`{"end":5,"value":"x"}`, `{ "heartbeat": {}, "key": "k", "value": "x" }`, `{"end":5}`, `{"end":{},"end":{}}`,
 	}, func(t testing.TB, doc []byte, ref *reference) {
 		got, err := scanOne(string(doc))
 		fields, _ := jsontest.Fields(doc)
-		notice := len(fields) > 0 && (fields[0].Name == "heartbeat" || fields[0].Name == "end") && utf8.Valid(doc)
+		notice := len(fields) == 1 && (fields[0].Name == "heartbeat" || fields[0].Name == "end") && fields[0].Value[0] == '{' && utf8.Valid(doc)
 		if notice != (err == errNotice) {
 			t.Fatalf("%q: %v, but a notice with encoding/json: %v", doc, err, notice)
 		}

@@ -121,7 +121,8 @@ func ofTime(err error) error {
 }
 
 // notice rereads a line that is not a record. A read puts notices between its records
-// and at their end; the first field identifies them. Other lines keep their error.
+// and at their end: each has one field, whose value is an object. Other lines keep
+// their error, because skipping one could lose a record.
 func (s *recordScanner) notice(recordErr error) error {
 	if s.pos = 0; s.peek() != '{' {
 		return recordErr
@@ -132,11 +133,19 @@ func (s *recordScanner) notice(recordErr error) error {
 	if err != nil || !failed && string(name) != "heartbeat" && string(name) != "end" {
 		return recordErr
 	}
-	s.pos = 0
+	if s.peek() != ':' {
+		return recordErr
+	}
+	if s.pos++; s.peek() != '{' {
+		return recordErr
+	}
 	if _, err := s.document(); err != nil {
 		return err
 	}
-	if failed {
+	if s.peek() != '}' {
+		return recordErr
+	}
+	if s.pos++; failed {
 		return badField("error", "the read ended early: this is its error, and what came after it is missing")
 	}
 	return errNotice
