@@ -6,6 +6,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"net/textproto"
 	"net/url"
 	"slices"
 	"strconv"
@@ -254,13 +255,21 @@ func bodyError(err error) error {
 			Code: CodeRequestTimeout, Cause: err,
 			Detail: "nothing more of the body came for too long: send its next part sooner, or end it",
 		}
-	case strings.Contains(err.Error(), "chunk"): // net/http exports none of these errors
+	case malformedChunks(err):
 		return &Error{
 			Code: CodeBadRequest, Cause: err,
 			Detail: "the chunked body is malformed: send each chunk as its size in hex, CR LF, its bytes, CR LF",
 		}
 	}
 	return err
+}
+
+// malformedChunks recognizes the errors of net/http's reader of chunks and trailers,
+// most of which are not exported.
+func malformedChunks(err error) bool {
+	var trailer textproto.ProtocolError
+	return errors.Is(err, http.ErrLineTooLong) || errors.As(err, &trailer) ||
+		strings.Contains(err.Error(), "chunk") || strings.Contains(err.Error(), "trailer")
 }
 
 // readBody appends the request's body to dst. limit is the handler's own bound
