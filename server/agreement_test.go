@@ -73,6 +73,21 @@ func TestNewerFormatsWaitForAgreement(t *testing.T) {
 	})
 }
 
+func TestUnderscoreTopicsWaitForAgreement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, agree := mixedBroker(t)
+		spec := TopicSpec{Name: "__debezium-heartbeat.db", Assignment: [][]NodeID{{1}}}
+		_, created := b.CreateTopic(t.Context(), spec)
+		_, restored := b.RestoreTopic(t.Context(), BackupTopic{Name: spec.Name})
+		if !errors.Is(created, ErrReservedTopic) || !errors.Is(restored, ErrReservedTopic) {
+			t.Errorf("in a mixed cluster: create: %v; restore: %v", created, restored)
+		}
+		mustCreate(t, b, TopicSpec{Name: "_schemas", Assignment: spec.Assignment})
+		agree()
+		mustCreate(t, b, spec)
+	})
+}
+
 func TestZeroRetentionIsUnlimitedUntilSetAfterAgreement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, agree := mixedBroker(t)
@@ -120,5 +135,39 @@ func TestOriginRestoredByOlderReleaseDeletesNothing(t *testing.T) {
 	}
 	if entries := b.KnownMetadata().Entries; len(entries) > 0 {
 		t.Errorf("the next backup confirms the zero: %+v", entries)
+	}
+}
+
+// A backup taken by 227633b contains origins as they are stored, also outdated ones.
+func TestOriginOfAnotherClusterDeletesNothing(t *testing.T) {
+	zero := map[string]string{"retention.ms": "0"}
+	from, to := newBroker(t, nil), newBroker(t, nil)
+	if err := errors.Join(from.change(t.Context(), "set up", &meta.SetClusterInfo{ID: "from"}),
+		to.change(t.Context(), "set up", &meta.SetClusterInfo{ID: "to"})); err != nil {
+		t.Fatal(err)
+	}
+	topic := mustCreate(t, from, TopicSpec{Name: "t", Configs: zero})
+	var stored []Entry
+	from.meta.View(func(img *meta.Image) { stored = img.Entries(originSpace) })
+	if err := to.change(t.Context(), "restore", &meta.SetEntry{Space: originSpace, Key: stored[0].Key, Value: stored[0].Value}); err != nil {
+		t.Fatal(err)
+	}
+	here, there := from.effectiveConfigs(topic.ID, zero)["retention.ms"], to.effectiveConfigs(topic.ID, zero)["retention.ms"]
+	if here != "0" || there != "-1" {
+		t.Errorf("retention.ms is %s in its own cluster and %s in the other, want 0 and -1", here, there)
+	}
+}
+
+func TestRestoredTopicInheritsNoOrigin(t *testing.T) {
+	b, ctx := newBroker(t, nil), t.Context()
+	topic := mustCreate(t, b, TopicSpec{Name: "t", Configs: map[string]string{"retention.ms": "0"}})
+	if err := b.change(ctx, "delete as 227633b does", &meta.DeleteTopic{ID: topic.ID}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := b.BeginRestore(ctx, "id", BackupMetadata{}); err != nil {
+		t.Fatal(err)
+	}
+	if got := b.origin(topic.ID, "retention.ms"); got != format.Unknown {
+		t.Errorf("the restored value would have origin %d", got)
 	}
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -16,6 +17,7 @@ import (
 // between releases. All releases replicate, back up and restore entries that they
 // don't know, so every replica reads the same origin and no format changes. Current
 // stays true when the value is changed again, because a cluster's version never falls.
+// That holds for one cluster only, so Current is stored with the cluster's id.
 const originSpace = "config-origin"
 
 // originRetry is the pause after origins could not be recorded.
@@ -34,28 +36,50 @@ func originTopic(key string) (id TopicID, ok bool) {
 }
 
 func (b *Broker) origin(id TopicID, name string) (origin format.Origin) {
-	b.meta.View(func(img *meta.Image) {
-		if e, _ := img.Entry(originSpace, originKey(id, name)); len(e.Value) == 1 && !isOrigin(e, format.BackedUp) {
-			origin = format.Origin(e.Value[0])
-		}
-	})
+	b.meta.View(func(img *meta.Image) { origin = originIn(img, originKey(id, name)) })
 	return origin
 }
 
-func isOrigin(e Entry, origin format.Origin) bool {
-	return e.Space == originSpace && len(e.Value) == 1 && format.Origin(e.Value[0]) == origin
+// originIn is the origin that holds in the image's cluster.
+func originIn(img *meta.Image, key string) format.Origin {
+	e, _ := img.Entry(originSpace, key)
+	for _, origin := range []format.Origin{format.Legacy, format.Current} {
+		if bytes.Equal(e.Value, encodeOrigin(img, origin)) {
+			return origin
+		}
+	}
+	return format.Unknown
+}
+
+func encodeOrigin(img *meta.Image, origin format.Origin) []byte {
+	if origin == format.Current {
+		return append([]byte{byte(origin)}, img.ClusterID()...)
+	}
+	return []byte{byte(origin)}
+}
+
+func (b *Broker) originValue(origin format.Origin) (value []byte) {
+	b.meta.View(func(img *meta.Image) { value = encodeOrigin(img, origin) })
+	return value
+}
+
+func isBackedUpOrigin(e Entry) bool {
+	return e.Space == originSpace && len(e.Value) == 1 && format.Origin(e.Value[0]) == format.BackedUp
 }
 
 // originsForBackup returns the known origins of the ambiguous values that a topic has now.
 func originsForBackup(img *meta.Image, id TopicID, configs map[string]string) (entries []Entry) {
 	for _, name := range format.AmbiguousNames() {
-		e, found := img.Entry(originSpace, originKey(id, name))
-		if !found || isOrigin(e, format.BackedUp) || !format.Ambiguous(name, configs[name]) {
+		key := originKey(id, name)
+		origin := originIn(img, key)
+		if origin == format.Unknown || !format.Ambiguous(name, configs[name]) {
 			continue
 		}
-		if isOrigin(e, format.Current) {
-			e.Value = []byte{byte(format.BackedUp)}
+		if origin == format.Current {
+			origin = format.BackedUp
 		}
+		e, _ := img.Entry(originSpace, key)
+		e.Value = encodeOrigin(img, origin)
 		entries = append(entries, e)
 	}
 	return entries
@@ -64,7 +88,7 @@ func originsForBackup(img *meta.Image, id TopicID, configs map[string]string) (e
 // setOrigin never replaces Current by Legacy.
 func (b *Broker) setOrigin(ctx context.Context, id TopicID, name string, origin format.Origin) error {
 	err := b.change(ctx, "record the origin of "+name, &meta.SetEntry{
-		Space: originSpace, Key: originKey(id, name), Value: []byte{byte(origin)}, Check: origin != format.Current,
+		Space: originSpace, Key: originKey(id, name), Value: b.originValue(origin), Check: origin != format.Current,
 	})
 	if errors.Is(err, meta.ErrConflict) {
 		return nil
@@ -124,6 +148,27 @@ func (b *Broker) forgetOrigins(ctx context.Context, id TopicID, topic string) {
 	}
 }
 
+// forgetOrphanedOrigins removes the origins that deleted topics have left behind, as
+// they do when an older release deletes them. A restored topic has its former id, and
+// must not inherit them.
+func (b *Broker) forgetOrphanedOrigins(ctx context.Context) error {
+	var orphans []string
+	b.meta.View(func(img *meta.Image) {
+		for _, e := range img.Entries(originSpace) {
+			id, _ := originTopic(e.Key)
+			if _, exists := img.TopicByID(id); !exists {
+				orphans = append(orphans, e.Key)
+			}
+		}
+	})
+	for _, key := range orphans {
+		if _, err := b.propose(ctx, &meta.SetEntry{Space: originSpace, Key: key, Delete: true}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // reviewOrigins wakes originReviewer if one of the topics needs it.
 func (b *Broker) reviewOrigins(topics []*entry) {
 	for _, e := range topics {
@@ -168,19 +213,16 @@ type history interface {
 }
 
 // recoverOrigins looks for the commands that set the values: each is encoded in the
-// version that was agreed at the time. A restore proves nothing, because it copies
-// values of any age. Nodes compact their logs independently, so a result takes
-// effect only through the metadata.
+// version that was agreed at the time. A restore copies values of any age, so it proves
+// nothing and voids what an earlier topic with the same id has shown. Nodes compact
+// their logs independently, so a result takes effect only through the metadata.
 func (b *Broker) recoverOrigins(ctx context.Context, topics []*entry) error {
 	log, ok := b.meta.(history)
 	if !ok {
 		return nil
 	}
-	type setting struct {
-		topic       TopicID
-		name, value string
-	}
-	found := map[setting]format.Origin{}
+	type setting struct{ name, value string }
+	found := map[TopicID]map[setting]format.Origin{}
 	err := log.History(ctx, func(req meta.Request, cmd meta.Command) {
 		var id TopicID
 		var set map[string]string
@@ -189,15 +231,21 @@ func (b *Broker) recoverOrigins(ctx context.Context, topics []*entry) error {
 			id, set = c.ID, c.Configs
 		case *meta.AlterConfig:
 			id, set = c.ID, c.Set
+		case *meta.RestoreTopic:
+			delete(found, c.Topic.ID)
 		}
 		origin := format.Legacy
 		if format.KafkaConfigs.Allowed(req.Version) {
 			origin = format.Current
 		}
 		for name, value := range set {
-			if format.Ambiguous(name, value) {
-				found[setting{id, name, value}] = origin
+			if !format.Ambiguous(name, value) {
+				continue
 			}
+			if found[id] == nil {
+				found[id] = map[setting]format.Origin{}
+			}
+			found[id][setting{name, value}] = origin
 		}
 	})
 	if err != nil {
@@ -206,7 +254,7 @@ func (b *Broker) recoverOrigins(ctx context.Context, topics []*entry) error {
 	for _, e := range topics {
 		t := &e.topic
 		for _, name := range b.unconfirmed(t.ID, t.Configs) {
-			if origin := found[setting{t.ID, name, t.Configs[name]}]; origin > b.origin(t.ID, name) {
+			if origin := found[t.ID][setting{name, t.Configs[name]}]; origin > b.origin(t.ID, name) {
 				if err := b.setOrigin(ctx, t.ID, name, origin); err != nil {
 					return err
 				}

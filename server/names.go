@@ -1,8 +1,12 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/internal/format"
 )
 
 // MaxTopicName bounds a topic name, as Kafka does: with the partition number
@@ -46,12 +50,17 @@ func (b *Broker) reserves(name string) bool {
 }
 
 // checkNew judges the name of a topic that a client wants to create here.
-func (b *Broker) checkNew(name string) error {
-	err := checkClientName(name)
-	if err == nil && b.reserves(name) {
-		err = fmt.Errorf("%w: %q belongs to the broker", ErrReservedTopic, name)
+func (b *Broker) checkNew(ctx context.Context, name string) error {
+	if err := checkClientName(name); err != nil {
+		return err
 	}
-	return err
+	if b.reserves(name) {
+		return fmt.Errorf("%w: %q belongs to the broker", ErrReservedTopic, name)
+	}
+	if strings.HasPrefix(name, "__") && !b.awaitAllowed(ctx, format.UnderscoreTopics) {
+		return fmt.Errorf(`%w: %q: older releases reserve names that begin with "__": %s`, ErrReservedTopic, name, upgradeRemedy)
+	}
+	return nil
 }
 
 // checkClientName is CheckTopicName for names that a client wants to create.

@@ -54,10 +54,8 @@ func (b *Broker) BeginRestore(ctx context.Context, id string, m BackupMetadata) 
 
 // checkRestoredConfigs rejects configs that some node would ignore or misinterpret.
 func (b *Broker) checkRestoredConfigs(ctx context.Context, m BackupMetadata) error {
-	for _, e := range m.Entries {
-		if isOrigin(e, format.BackedUp) {
-			return b.checkRestoreAllowed(ctx, format.KafkaConfigs, "topic configs that older releases interpret differently")
-		}
+	if slices.ContainsFunc(m.Entries, isBackedUpOrigin) {
+		return b.checkRestoreAllowed(ctx, format.KafkaConfigs, "topic configs that older releases interpret differently")
 	}
 	for name := range m.Configs {
 		if topicconfig.Default(name) != "" {
@@ -145,9 +143,12 @@ func (b *Broker) restoreCluster(ctx context.Context, m BackupMetadata) error {
 			return err
 		}
 	}
+	if err := b.forgetOrphanedOrigins(ctx); err != nil {
+		return err
+	}
 	for _, e := range m.Entries {
-		if isOrigin(e, format.BackedUp) {
-			e.Value = []byte{byte(format.Current)}
+		if isBackedUpOrigin(e) {
+			e.Value = b.originValue(format.Current)
 		}
 		if ofThisCluster(e.Space) {
 			continue
@@ -195,7 +196,7 @@ func (b *Broker) restoring(ctx context.Context) error {
 // CreateTopic.
 func (b *Broker) RestoreTopic(ctx context.Context, t BackupTopic) (Topic, error) {
 	op := fmt.Sprintf("restore topic %q", t.Name)
-	if err := b.checkNew(t.Name); err != nil {
+	if err := b.checkNew(ctx, t.Name); err != nil {
 		return Topic{}, err
 	}
 	if err := b.restoring(ctx); err != nil {

@@ -16,7 +16,7 @@ import (
 // CreateTopic makes a topic and returns when it is visible on this node and
 // every partition has a leader. With spec.ValidateOnly it only judges.
 func (b *Broker) CreateTopic(ctx context.Context, spec TopicSpec) (Topic, error) {
-	if err := b.checkNew(spec.Name); err != nil {
+	if err := b.checkNew(ctx, spec.Name); err != nil {
 		return Topic{}, err
 	}
 	t, err := b.createTopic(ctx, spec, false)

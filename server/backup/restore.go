@@ -31,7 +31,7 @@ type restoring struct {
 // Restore checks a backup and restores it into an empty cluster, or goes on
 // where an earlier attempt was interrupted. It returns when every partition is
 // led and every live replica is in sync. Errors are those of Verify, before
-// anything is written; ErrTooFewNodes; problems of the cluster,
+// anything is written; ErrTooFewNodes; ErrNewer; problems of the cluster,
 // cluster_not_empty among them.
 func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Manifest, error) {
 	root, err := os.OpenRoot(dir)
@@ -47,7 +47,7 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 	}
 	r := &restoring{c: c, root: root, m: m, o: o}
 	r.meter = newMeter(&r.o, len(m.Logs))
-	for _, step := range []func(context.Context) error{r.fits, r.begin, r.topics, r.logs, r.inSync, r.trims, r.groups} {
+	for _, step := range []func(context.Context) error{r.fits, r.checkRelease, r.begin, r.topics, r.logs, r.inSync, r.trims, r.groups} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
@@ -72,6 +72,21 @@ func (r *restoring) fits(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// checkRelease rejects a node of b56cab4 if the backup has cluster-wide configs. That
+// release would store but ignore them, and so delete records that they retain. Later
+// releases check their cluster themselves.
+func (r *restoring) checkRelease(ctx context.Context) error {
+	if len(r.m.Cluster.Configs) == 0 {
+		return nil
+	}
+	err := again(ctx, func() error { _, err := r.c.KnownBackup(ctx); return err })
+	if code(err) == "not_found" { // only b56cab4 lacks the route
+		return fmt.Errorf("%w: it has cluster-wide configs %v, which the node's release ignores: upgrade every node first",
+			ErrNewer, slices.Sorted(maps.Keys(r.m.Cluster.Configs)))
+	}
+	return err
 }
 
 func (r *restoring) replication(t *client.TopicBackup) int16 {

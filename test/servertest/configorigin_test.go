@@ -2,6 +2,7 @@ package servertest
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -91,5 +92,33 @@ func TestBackupKeepsBothMeaningsOfZeroRetention(t *testing.T) {
 		if got := effectiveConfig(t, to, topic, "retention.ms"); got != want {
 			t.Errorf("%s has retention.ms=%s, want %s", topic, got, want)
 		}
+	}
+}
+
+// An operator undoes a mistaken zero by restoring the backup into the same cluster.
+func TestRestoreIntoTheSameClusterKeepsZeroRetentionUnlimited(t *testing.T) {
+	t.Parallel()
+	log := new(logBuffer)
+	d := openRelease(t, "b56cab4", "backup", WithLog(io.MultiWriter(log, t.Output())))
+	wait.Until(t, "the version is agreed", d.node.ServedTransactions().Ready)
+	call(t, d.Node, "PATCH /v1/topics/zero-ms", `{"configs":{"retention.ms":"0"}}`, "Content-Type: application/merge-patch+json").
+		want(t, http.StatusOK)
+	for _, topic := range d.Broker.KnownMetadata().Topics {
+		call(t, d.Node, "DELETE /v1/topics/"+topic.Name, "").want(t, http.StatusNoContent)
+	}
+	if _, err := backup.Restore(t.Context(), checked(t, d.Node), filepath.Join(d.files, "backup"), backupOptions()); err != nil {
+		t.Fatal(err)
+	}
+	// A start reviews all origins, and then warns.
+	d.stop()
+	const warning = "topic=zero-bytes config=retention.bytes"
+	before := strings.Count(log.String(), warning)
+	d.start()
+	wait.Until(t, "the origins are reviewed", func() bool { return strings.Count(log.String(), warning) > before })
+	if got := effectiveConfig(t, d.Node, "zero-ms", "retention.ms"); got != "-1" {
+		t.Errorf("retention.ms is %s, want -1", got)
+	}
+	if got := read(t, d.Node, "zero-ms", 0, "offset=0").values(); got != "a b c" {
+		t.Errorf("the restored topic has %q", got)
 	}
 }

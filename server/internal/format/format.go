@@ -30,6 +30,9 @@ const (
 	// KafkaConfigs are the topic config names, ranges and meanings that 227633b
 	// adopted from Kafka.
 	KafkaConfigs Feature = 5
+	// UnderscoreTopics are clients' topics whose names begin with "__", which b56cab4
+	// can neither delete nor restore.
+	UnderscoreTopics Feature = 5
 )
 
 // Allowed reports whether f may be stored under the agreed version.
