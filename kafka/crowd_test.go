@@ -86,7 +86,7 @@ func TestIdleTimeout(t *testing.T) {
 // The node's memory does not follow the number of clients that do not read.
 func TestSlowReadersHoldLittle(t *testing.T) {
 	const most = 32 << 20
-	b := start(t, kafka.Limits{InFlightBytes: most})
+	b := start(t, kafka.Limits{InFlightBytes: most, Transfer: noTransferTimeout})
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)
 	for range 24 {

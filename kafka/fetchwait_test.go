@@ -34,7 +34,7 @@ func TestFullAnswerIsNotHeldBack(t *testing.T) {
 		req := fetchFrom("t", 0, 0)
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, fetchTopic("t", 1, 0).Partitions...)
 		req.Topics[0].Partitions[0].PartitionMaxBytes = tt.ofPart
-		req.MinBytes, req.MaxBytes, req.MaxWaitMillis = tt.least, tt.most, 10_000
+		req.MinBytes, req.MaxBytes, req.MaxWaitMillis = tt.least, tt.most, 300_000 // beyond the connection's deadline
 		if !tt.full {
 			req.MaxWaitMillis = 300
 		}

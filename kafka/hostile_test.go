@@ -12,29 +12,26 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// prompt fails unless a produce request and a fetch are answered soon.
+// noTransferTimeout keeps stalled connections open for longer than a test runs, so
+// that a client that had to wait for their timeout would never be served.
+const noTransferTimeout = time.Hour
+
+// prompt fails unless a produce request and a fetch on a new connection succeed.
 func (b *broker) prompt(t *testing.T, topic string) {
 	t.Helper()
 	r := b.raw(t)
-	if err := r.nc.SetDeadline(time.Now().Add(8 * time.Second)); err != nil {
-		t.Fatal(err)
-	}
-	began := time.Now()
 	got := produced(r.ask(produceTo(9, topic, 0, batch(record.CodecNone, strings.Repeat("p", 6<<10)))))
 	wantCode(t, got.ErrorCode, nil)
 	p := r.ask(fetchFrom(topic, 0, got.BaseOffset)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 	if p.ErrorCode != 0 || len(p.RecordBatches) == 0 {
 		t.Errorf("fetch: %d bytes, error %d", len(p.RecordBatches), p.ErrorCode)
 	}
-	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("a polite client waited %v", took)
-	}
 }
 
 // Requests that were announced and do not come hold up nobody, whatever size
 // they announce and however slowly they drip.
 func TestHalfFramesHoldNothing(t *testing.T) {
-	b := start(t, kafka.Limits{})
+	b := start(t, kafka.Limits{Transfer: noTransferTimeout})
 	b.topic(t, "t", 1, nil)
 	for name, announce := range map[string]struct {
 		key   int16
@@ -59,7 +56,7 @@ func TestHalfFramesHoldNothing(t *testing.T) {
 
 // Clients that fetch and do not read are cut off when others need the memory.
 func TestSlowReadersHoldUpNobody(t *testing.T) {
-	b := start(t, kafka.Limits{InFlightBytes: 32 << 20})
+	b := start(t, kafka.Limits{InFlightBytes: 32 << 20, Transfer: noTransferTimeout})
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)
 	value := strings.Repeat("v", 64<<10)
@@ -112,7 +109,7 @@ func TestRepeatedQuestions(t *testing.T) {
 // A produce request of nothing but partitions without records is refused
 // before it is given a place for each.
 func TestEmptyPartitions(t *testing.T) {
-	b := start(t, kafka.Limits{})
+	b := start(t, kafka.Limits{Transfer: noTransferTimeout})
 	b.topic(t, "t", 1, nil)
 	const n = 4 << 20
 	body := []byte{0xff, 0xff, 0, 0xff, 0xff, 0xff, 0xff, 0, 0, 0x10, 0} // client id, tags, no transaction, acks, timeout

@@ -206,12 +206,21 @@ func TestExportTimeout(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "50")
 	for _, protocol := range []string{"http/protobuf", "grpc"} {
 		t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", protocol)
-		began := time.Now()
 		if log := export(t); !strings.Contains(log, "traces are not delivered") {
 			t.Errorf("%s: log: %s", protocol, log)
 		}
-		if took := time.Since(began); took > 5*time.Second { // 10 s are the SDK's own
-			t.Errorf("%s: took %v", protocol, took)
-		}
 	}
+	synctest.Test(t, func(t *testing.T) {
+		d := newDelivery(stuck{tracetest.NewNoopExporter()}, &TracingOptions{Logger: slog.New(slog.DiscardHandler)})
+		provider := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(d))
+		_, span := provider.Tracer("t").Start(t.Context(), "x")
+		span.End()
+		began := time.Now()
+		if err := errors.Join(provider.ForceFlush(t.Context()), provider.Shutdown(t.Context())); err != nil {
+			t.Error(err)
+		}
+		if took := time.Since(began); took != 50*time.Millisecond {
+			t.Errorf("the export timed out after %v", took)
+		}
+	})
 }

@@ -79,7 +79,6 @@ func TestRequestsSurviveNodes(t *testing.T) {
 		if round%2 == 1 { // not the coordinator, but a partition's leader perhaps
 			lost = c.Nodes[(at.Leader+1)%3]
 		}
-		began := time.Now()
 		err = attempt(front, id, func(step int) {
 			if step == round/2 {
 				lost.Kill()
@@ -91,8 +90,10 @@ func TestRequestsSurviveNodes(t *testing.T) {
 			}
 			err = attempt(front, id, func(int) {})
 		}
-		if took := time.Since(began); took > server.FailoverTime {
-			t.Errorf("%s took %s", id, took)
+		for _, n := range c.Nodes {
+			if n != lost && abortedIn(t, n.Node().Registry(), "timeout") > 0 {
+				t.Errorf("%s had to wait for a transaction to time out", id)
+			}
 		}
 		if err := c.Start(); err != nil {
 			t.Fatal(err)

@@ -13,22 +13,28 @@ import (
 )
 
 // aborted is how many transactions have been, for a reason.
-func (w *world) aborted(reason string) (n float64) {
+func (w *world) aborted(reason string) float64 {
 	w.Helper()
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(transactions.NewCollector(w.c))
+	return abortedIn(w, reg, reason)
+}
+
+func abortedIn(t testing.TB, reg prometheus.Gatherer, reason string) float64 {
+	t.Helper()
 	families, err := reg.Gather()
 	if err != nil {
-		w.Fatal(err)
+		t.Fatal(err)
 	}
 	for _, f := range families {
 		for _, m := range f.Metric {
 			if f.GetName() == "chronik_transactions_aborted_total" && m.Label[0].GetValue() == reason {
-				n += m.Counter.GetValue()
+				return m.Counter.GetValue()
 			}
 		}
 	}
-	return n
+	t.Fatalf("no counter of transactions aborted for reason %q", reason)
+	return 0
 }
 
 func TestMetrics(t *testing.T) {

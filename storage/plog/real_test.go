@@ -147,15 +147,15 @@ func TestManyLogs(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Abort()
-	start = time.Now()
+	disk := vfs.NewFault(vfs.OS())
+	o.FS = disk
 	s = openStore(t, o)
-	took := time.Since(start)
-	t.Logf("a restart with %d logs took %v", logs, took)
 	if n := len(s.IDs()); n != logs {
 		t.Fatalf("%d logs after the restart", n)
 	}
-	if took > 10*time.Second { // the goal is 2 s; this machine may be busy
-		t.Errorf("a restart took %v", took)
+	// BenchmarkRestart measures the time.
+	if calls := disk.Count(vfs.OpAny, ""); calls > logs/10 {
+		t.Errorf("a restart took %d file operations", calls)
 	}
 }
 

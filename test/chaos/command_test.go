@@ -60,7 +60,10 @@ func TestProduceLeavesAHungNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	createTopic(t, c.Members[0].URL, `{"name":"t","replication_factor":3}`)
-	produce := exec.CommandContext(t.Context(), bin, "produce", "t", "--server", c.Members[0].URL)
+	// The node stays paused until the command exits. One that keeps waiting for it is killed.
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	produce := exec.CommandContext(ctx, bin, "produce", "t", "--server", c.Members[0].URL)
 	var said bytes.Buffer
 	produce.Stderr = &said
 	in, err := produce.StdinPipe()
@@ -70,7 +73,7 @@ func TestProduceLeavesAHungNode(t *testing.T) {
 	if err := produce.Start(); err != nil {
 		t.Fatal(err)
 	}
-	began, w := time.Now(), bufio.NewWriter(in)
+	w := bufio.NewWriter(in)
 	for i := 1; i <= lines; i++ {
 		fmt.Fprintln(w, i) // an error stays until Flush
 		if i == lines/2 {
@@ -86,9 +89,6 @@ func TestProduceLeavesAHungNode(t *testing.T) {
 	}
 	if err := errors.Join(w.Flush(), in.Close(), produce.Wait()); err != nil {
 		t.Errorf("%v\n%s", err, &said)
-	}
-	if took := time.Since(began); took > time.Minute {
-		t.Errorf("it took %v", took)
 	}
 	t.Logf("produce said:\n%s", &said)
 	if err := c.Resume(c.Members[0]); err != nil {

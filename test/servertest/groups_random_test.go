@@ -145,12 +145,8 @@ func TestGroupDrain(t *testing.T) {
 		})
 	}
 	time.Sleep(300 * time.Millisecond) // let them wait; a poll that comes later is refused, which is fine too
-	began := time.Now()
 	c.Stop(leaving)
 	wg.Wait()
-	if took := time.Since(began); took > 8*time.Second {
-		t.Errorf("the end took %s", took)
-	}
 	for _, name := range []string{"seated", "unseated"} {
 		got, _ := status.Load(name)
 		if code, ok := got.(int); !ok || code != 200 && code != 503 {
@@ -225,7 +221,7 @@ func TestGroupLeaderless(t *testing.T) {
 
 func pollBody(w *worker) map[string]any {
 	body := maps.Clone(w.body)
-	body["wait_ms"] = 30_000
+	body["wait_ms"] = 2 * endTimeout.Milliseconds() // a shutdown that waits for the poll times out
 	if w.member != "" {
 		body["member"] = w.member
 	}

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // groupPage is the answer to a poll.
@@ -145,6 +147,7 @@ type groupSeen struct {
 		Protocol   string `json:"protocol"`
 		ClientID   string `json:"client_id"`
 		Leader     bool   `json:"leader"`
+		SessionMs  int64  `json:"session_ms"`
 		Assignment []struct {
 			Partition int32 `json:"partition"`
 		} `json:"assignment"`
@@ -190,26 +193,24 @@ func TestGroupMembersSplit(t *testing.T) {
 			t.Errorf("b was served %v of partition %d, want %v", got[p], p, want)
 		}
 	}
+	// TestSilentMember in package coordinator checks when such a session expires.
+	if m := seeGroup(t, n).Members; len(m) != 2 || m[0].SessionMs != 6000 || m[1].SessionMs != 6000 {
+		t.Errorf("members %+v, want two with the session timeout of their polls", m)
+	}
 	a.done(n, 0) // its two partitions are done with
 	a.body["limit"] = 100
-	began := time.Now()
-	for {
-		p := a.done(n, time.Second)
-		if len(p.Assignment) < 4 {
-			continue
+	var page groupPage
+	wait.Until(t, "a takes over b's partitions", func() bool {
+		page = a.done(n, time.Second)
+		return len(page.Assignment) == 4
+	})
+	for q, values := range page.values() {
+		if want := []string{fmt.Sprintf("%d-1", q), fmt.Sprintf("%d-2", q)}; !slices.Equal(values, want) {
+			t.Errorf("a goes on in partition %d with %v, want %v", q, values, want)
 		}
-		for q, values := range p.values() {
-			if want := []string{fmt.Sprintf("%d-1", q), fmt.Sprintf("%d-2", q)}; !slices.Equal(values, want) {
-				t.Errorf("a goes on in partition %d with %v, want %v", q, values, want)
-			}
-		}
-		if len(p.Records) != 4 {
-			t.Errorf("a goes on with %d records, want the 4 that b did not acknowledge", len(p.Records))
-		}
-		break
 	}
-	if took := time.Since(began); took > 15*time.Second {
-		t.Errorf("it took %s to take b's partitions over", took)
+	if len(page.Records) != 4 {
+		t.Errorf("a goes on with %d records, want the 4 that b did not acknowledge", len(page.Records))
 	}
 	// What b was served is not its to acknowledge any more.
 	if p := b.try(n, 0, b.ack).want(t, 409).problem(t); p.Code != "fenced_generation" || p.Outcome != "not_applied" {

@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/storage/vfs"
 )
 
 // --ops moves health and metrics off the API's address.
@@ -41,11 +41,13 @@ func TestOpsAddress(t *testing.T) {
 	http.DefaultClient.CloseIdleConnections()
 }
 
-// A killed node with many used partitions is back soon, and knows them all.
+// A killed node with many used partitions knows them all, and restarts without a sync for each.
 func TestRestartWithManyPartitions(t *testing.T) {
 	t.Parallel()
 	const partitions = 2000
-	n := Start(t)
+	disk := vfs.NewFault(sparseFS{vfs.OS()})
+	syncs := func() int { return disk.Count(vfs.OpSync, "") + disk.Count(vfs.OpSyncDir, "") }
+	n := Start(t, WithFS(disk))
 	create(t, n, fmt.Sprintf(`{"name":"many","partitions":%d}`, partitions))
 	for from := 0; from < partitions; from += 500 {
 		var b strings.Builder
@@ -55,9 +57,11 @@ func TestRestartWithManyPartitions(t *testing.T) {
 		call(t, n, "POST /v1/topics/many/batches", `{"records":[`+b.String()[1:]+`]}`, jsonType).want(t, http.StatusOK)
 	}
 	n.Kill()
-	begin := time.Now()
+	before := syncs()
 	n.Restart()
-	took := time.Since(begin)
+	if got := syncs() - before; got == 0 || got > partitions/10 {
+		t.Errorf("the restart took %d syncs", got)
+	}
 	list, err := n.Broker.Partitions(t.Context(), "many")
 	if err != nil {
 		t.Fatal(err)
@@ -66,10 +70,6 @@ func TestRestartWithManyPartitions(t *testing.T) {
 		if p.Offsets.HighWatermark != 1 || !p.OffsetsKnown || p.Leader != 1 {
 			t.Fatalf("partition %d: %+v", p.Partition, p)
 		}
-	}
-	t.Logf("back after %v", took)
-	if took > 10*time.Second {
-		t.Errorf("the restart took %v", took)
 	}
 }
 
