@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"errors"
 	"math"
 	"strings"
@@ -133,19 +134,16 @@ func (s *recordScanner) notice(recordErr error) error {
 	if err != nil || !failed && string(name) != "heartbeat" && string(name) != "end" {
 		return recordErr
 	}
-	if s.peek() != ':' {
-		return recordErr
-	}
-	if s.pos++; s.peek() != '{' {
-		return recordErr
-	}
-	if _, err := s.document(); err != nil {
+	s.pos = 0
+	doc, err := s.document()
+	if err != nil {
 		return err
 	}
-	if s.peek() != '}' {
+	value := text{buf: doc, pos: bytes.IndexByte(doc, ':') + 1} // doc is compact, and the name has no colon
+	if value.peek() != '{' || value.valueEnd() != len(doc)-1 {
 		return recordErr
 	}
-	if s.pos++; failed {
+	if failed {
 		return badField("error", "the read ended early: this is its error, and what came after it is missing")
 	}
 	return errNotice
