@@ -1,7 +1,9 @@
 package api_test
 
 import (
+	"bufio"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -53,8 +55,17 @@ func TestTransactionHasTheBodyLimitOfBatches(t *testing.T) {
 	if status, _ := transact(t, n, body); status != http.StatusOK {
 		t.Errorf("a body at the limit: %d", status)
 	}
-	bad(t, n, "POST /v1/transactions", []byte(body+" "), asJSON, header{"Expect", "100-continue"}).
-		problem(http.StatusRequestEntityTooLarge, "body_too_large")
+	// No body is sent: writing it would race with the rejection, which closes the connection.
+	conn, err := net.Dial("tcp", strings.TrimPrefix(n.URL, "http://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprintf(conn, "POST /v1/transactions HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"+
+		"Expect: 100-continue\r\nContent-Length: %d\r\n\r\n", limit+1)
+	if resp, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || resp.StatusCode != http.StatusRequestEntityTooLarge {
+		t.Errorf("a body above the limit: %+v, %v", resp, err)
+	}
 	for _, topic := range []string{"a", "b"} {
 		if got := get[valuesPage](t, n, "/v1/topics/"+topic+"/records?from=earliest").Records; len(got) != 1 || got[0].Value != value {
 			t.Errorf("%s has %d records", topic, len(got))
