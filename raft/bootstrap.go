@@ -97,8 +97,16 @@ func (n *Node) greet(g greeting) greeted {
 
 // ask greets one node.
 func (n *Node) ask(ctx context.Context, addr string) (greeted, error) {
+	g, err := n.sendGreeting(ctx, addr, n.self())
+	if err == nil {
+		n.relocate(g.Self)
+	}
+	return g, err
+}
+
+func (n *Node) sendGreeting(ctx context.Context, addr string, from meta.Member) (greeted, error) {
 	var g greeted
-	request, err := json.Marshal(greeting{From: n.self(), List: listHash(n.opts.Peers)})
+	request, err := json.Marshal(greeting{From: from, List: listHash(n.opts.Peers)})
 	if err != nil {
 		return g, err
 	}
@@ -108,11 +116,8 @@ func (n *Node) ask(ctx context.Context, addr string) (greeted, error) {
 	if err != nil {
 		return g, err
 	}
-	if err := json.Unmarshal(b, &g); err != nil {
-		return g, err
-	}
-	n.relocate(g.Self)
-	return g, nil
+	err = json.Unmarshal(b, &g)
+	return g, err
 }
 
 // askAll greets all other nodes of the list at once; answers has those that

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -27,7 +28,7 @@ func (n *Node) relocate(m meta.Member) {
 	}
 	var was meta.Member
 	n.View(func(img *meta.Image) { was, _ = img.Member(m.RaftID) })
-	if was.Node == 0 || was.Node != m.Node || was.Addr == m.Addr || was.RaftID == n.id().raftID {
+	if was.Node == 0 || was.Node != m.Node || was.Addr == m.Addr || was.RaftID == n.id().raftID || n.stillAt(was) {
 		return
 	}
 	n.later(func(*Core) {
@@ -42,6 +43,15 @@ func (n *Node) relocate(m meta.Member) {
 		n.opts.Logger.Info("a member has another address", "node", m.Node, "was", was.Addr, "addr", m.Addr)
 		n.membersChanged()
 	})
+}
+
+// stillAt reports whether a member responds at its address. Then another process with
+// its identity runs on a copy of its directory, and must not replace it during an election.
+func (n *Node) stillAt(m meta.Member) bool {
+	ctx, cancel := context.WithTimeout(n.ctx, searchTimeout/2) // a greeting may be waiting for this
+	defer cancel()
+	g, err := n.sendGreeting(ctx, m.Addr, meta.Member{}) // anonymous, so that it causes no such check in return
+	return err == nil && g.Self == m
 }
 
 // reachable are the members with the addresses at which they are. Only the loop

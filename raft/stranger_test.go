@@ -102,6 +102,33 @@ func TestNodeIDTaken(t *testing.T) {
 	})
 }
 
+// Without a controller, a member is believed to have moved only if it has left its address.
+func TestCopyIsNotTakenForAMovedMember(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, 2, 3, 4, 5)
+	c.static(1, 2, 3, 4, 5)
+	propose(t, c.nodes[1].Node, register(1))
+	c.converged()
+	c.stop(3)
+	c.stop(4)
+	c.stop(5)
+	n, claim := c.nodes[1].Node, c.nodes[2].self()
+	claim.Addr = c.addrs[4]
+	believed := func() (moved bool) {
+		wait.Until(t, "there is no controller", func() bool { return n.Status().Leader == 0 })
+		n.greet(greeting{From: claim})
+		if err := n.do(func(*Core) error { _, moved = n.member.moved[claim.RaftID]; return nil }); err != nil {
+			t.Fatal(err)
+		}
+		return moved
+	}
+	if believed() {
+		t.Fatal("a copy has replaced the running node")
+	}
+	c.stop(2)
+	wait.Until(t, "the new address is accepted", believed)
+}
+
 // An empty node whose --peers lead to another cluster does not enter it.
 func TestPeersOfAnotherCluster(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
