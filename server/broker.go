@@ -104,6 +104,8 @@ type Options struct {
 
 	// Mutation is for tests of the tests.
 	Mutation Mutation
+	// Tuning is for tests that exceed internal limits.
+	Tuning Tuning
 }
 
 // Broker is one node's view of the cluster and its own partitions. Its methods
@@ -158,6 +160,9 @@ func New(o Options) *Broker {
 	drained, drain := context.WithCancel(context.Background())
 	if o.OrphanAge <= 0 {
 		o.OrphanAge = 16 * time.Minute
+	}
+	if o.Tuning.OrphanInterval <= 0 {
+		o.Tuning.OrphanInterval = orphansEvery
 	}
 	m := o.Metrics
 	b := &Broker{

@@ -39,7 +39,7 @@ type orphanage struct {
 }
 
 func (b *Broker) orphans() {
-	t := time.NewTicker(orphansEvery)
+	t := time.NewTicker(b.o.Tuning.OrphanInterval)
 	defer t.Stop()
 	for {
 		select {

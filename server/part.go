@@ -82,6 +82,8 @@ func (b *Broker) openReplica(e *entry, p *part) (*replica.Replica, error) {
 		Now: b.o.Now, Logger: b.o.Logger, Config: b.partitionConfig(e, state), Builders: b.builders,
 		OnProposal: func(*partition.Proposal) { b.isr.add(e, p) },
 		Mutation:   b.o.Mutation.Partition,
+
+		Limits: b.o.Tuning.Partition, SnapshotBytes: b.o.Tuning.SnapshotBytes, SnapshotInterval: b.o.Tuning.SnapshotInterval,
 	})
 	if err != nil {
 		return nil, err

@@ -39,6 +39,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/cluster"
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/server/transactions"
@@ -68,6 +69,8 @@ type Options struct {
 	// tests.
 	NoSync   bool
 	Mutation server.Mutation
+	// Tuning lowers internal limits and timers. For tests.
+	Tuning Tuning
 	// PeerTLS tells whether nodes dial each other by TLS, and whether they accept
 	// nothing else; nil: what the cluster's state says. For tests.
 	PeerTLS func() (prefer, demand bool)
@@ -85,6 +88,16 @@ type Options struct {
 	Reload <-chan os.Signal
 	// Ready is called by Run once the node serves; nil: not.
 	Ready func(*Node)
+}
+
+// Tuning lowers internal limits and timers so that a short test exceeds them. Zero
+// fields keep their defaults.
+type Tuning struct {
+	Broker server.Tuning
+	// Controller changes the controller's default rules.
+	Controller func(*controller.Rules)
+	// Monotonic is that of plog.Options. Logs distrust a wall clock that jumps alone.
+	Monotonic func() time.Duration
 }
 
 // Node is a running node.
@@ -197,7 +210,7 @@ func (n *Node) open(ctx context.Context) error {
 		Replication: n.cfg.DefaultReplicationFactor, MinInsync: n.cfg.MinInsyncReplicas,
 		MaxPartitions: n.cfg.MaxPartitions, MaxBatchRecords: n.cfg.MaxBatchRecords,
 		MaxDecompressed: maxDecompressed, Mutation: n.o.Mutation, Audited: n.secured != nil,
-		OrphanAge: n.cfg.TransactionMaxTimeout + time.Minute,
+		OrphanAge: n.cfg.TransactionMaxTimeout + time.Minute, Tuning: n.o.Tuning.Broker,
 	})
 	stored := make(chan error, 1)
 	go func() {
@@ -259,6 +272,9 @@ func (n *Node) incarnations() (process, directory [16]byte, err error) {
 
 // Broker is the node's broker.
 func (n *Node) Broker() *server.Broker { return n.broker }
+
+// MetadataStatus is this node's view of the metadata log.
+func (n *Node) MetadataStatus() raft.Status { return n.raft.Status() }
 
 // Transactions takes requests about any transaction of the cluster.
 func (n *Node) Transactions() *transactions.Front { return n.front }

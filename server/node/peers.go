@@ -104,6 +104,9 @@ func (n *Node) join() error {
 	if rf := int(n.cfg.DefaultReplicationFactor); rf > 0 {
 		rules.ReplicationFactor = rf
 	}
+	if tune := n.o.Tuning.Controller; tune != nil {
+		tune(&rules)
+	}
 	c := cluster.New(cluster.Options{
 		Node: n.cfg.NodeID, Endpoint: n.peers.endpoint, Metadata: n.raft, Epoch: n.broker.Epoch, Rules: rules,
 		Healthy: n.peers.health.ok, Full: n.store.DiskFull, Transfer: n.raft.TransferController, Logger: n.log, Errors: forwardedErrors(),
