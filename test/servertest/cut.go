@@ -3,7 +3,9 @@ package servertest
 import (
 	"context"
 	"errors"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 )
 
@@ -12,7 +14,11 @@ import (
 type Network struct {
 	mu    sync.Mutex
 	off   string // the peer address of the node that is cut off
-	conns map[net.Conn][2]string
+	conns map[*link]struct{}
+	// paused and crashed hold all addresses of such nodes. A pause's channel is
+	// closed when it ends.
+	paused  map[string]chan struct{}
+	crashed map[string]bool
 }
 
 // errCut: the connection would lead from or to a node that is cut off.
@@ -22,6 +28,7 @@ var errCut = errors.New("the network is cut")
 func WithNetwork(w *Network) Option {
 	return func(o *options) {
 		own := o.cfg.Peer
+		o.network = w
 		o.dial = func(ctx context.Context, addr string) (net.Conn, error) { return w.dial(ctx, own, addr) }
 	}
 }
@@ -32,10 +39,20 @@ func (w *Network) CutOff(n *Node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.off = n.o.cfg.Peer
-	for conn, ends := range w.conns {
-		if ends[0] == w.off || ends[1] == w.off {
-			_ = conn.Close()
-			delete(w.conns, conn)
+	w.closeBlocked()
+}
+
+// blocked reports whether two addresses can't be connected. Called with mu held.
+func (w *Network) blocked(from, to string) bool {
+	return w.off != "" && (from == w.off || to == w.off) || w.crashed[from] || w.crashed[to]
+}
+
+// closeBlocked is called with mu held.
+func (w *Network) closeBlocked() {
+	for l := range w.conns {
+		if w.blocked(l.from, l.to) {
+			_ = l.close()
+			delete(w.conns, l)
 		}
 	}
 }
@@ -55,13 +72,58 @@ func (w *Network) dial(ctx context.Context, from, to string) (net.Conn, error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.off != "" && (from == w.off || to == w.off) {
+	if w.blocked(from, to) {
 		_ = conn.Close()
 		return nil, errCut
 	}
 	if w.conns == nil {
-		w.conns = map[net.Conn][2]string{}
+		w.conns = map[*link]struct{}{}
 	}
-	w.conns[conn] = [2]string{from, to}
-	return conn, nil
+	l := &link{Conn: conn, network: w, from: from, to: to, closed: make(chan struct{})}
+	w.conns[l] = struct{}{}
+	return l, nil
+}
+
+// DialContext connects a client. Unlike a direct connection, this one is affected by
+// Node.Pause and Cluster.Crash, provided that the node's ports are fixed.
+func (w *Network) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
+	return w.dial(ctx, "", addr)
+}
+
+// setCrashed closes and rejects connections from and to the addresses, or allows them again.
+func (w *Network) setCrashed(crashed bool, addrs []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.crashed == nil {
+		w.crashed = map[string]bool{}
+	}
+	for _, addr := range addrs {
+		w.crashed[addr] = crashed
+	}
+	w.closeBlocked()
+}
+
+// pause delays all traffic from and to the addresses until resume is called.
+func (w *Network) pause(addrs []string) (resume func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.paused == nil {
+		w.paused = map[string]chan struct{}{}
+	}
+	resumed := make(chan struct{})
+	for _, addr := range addrs {
+		w.paused[addr] = resumed
+	}
+	return func() {
+		w.mu.Lock()
+		for _, addr := range addrs {
+			delete(w.paused, addr)
+		}
+		links := slices.Collect(maps.Keys(w.conns))
+		w.mu.Unlock()
+		close(resumed)
+		for _, l := range links {
+			l.flush()
+		}
+	}
 }

@@ -33,6 +33,12 @@ func (m *mortalFS) kill() {
 	m.life.dead = true
 }
 
+// hang blocks all changes until resume is called.
+func (m *mortalFS) hang() (resume func()) {
+	m.life.mu.Lock()
+	return m.life.mu.Unlock
+}
+
 // do runs a change unless the process is dead.
 func (l *life) do(change func() error) error {
 	l.mu.RLock()

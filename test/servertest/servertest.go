@@ -64,6 +64,9 @@ type options struct {
 	log       io.Writer
 	fatal     func(error)
 	dial      func(ctx context.Context, addr string) (net.Conn, error)
+	network   *Network
+	tuning    node.Tuning
+	apiLimits func(*api.Limits)
 	peerTLS   func() (prefer, demand bool)
 	unchecked bool
 	enforced  bool
@@ -110,6 +113,21 @@ func NoSync() Option { return func(o *options) { o.noSync = true } }
 // so many.
 func WithCompaction(every, keep uint64) Option {
 	return func(o *options) { o.compactEvery, o.compactKeep = every, keep }
+}
+
+// WithTuning lowers the node's internal limits and timers.
+func WithTuning(t node.Tuning) Option { return func(o *options) { o.tuning = t } }
+
+// WithAPILimits changes limits of the HTTP API that no flag sets.
+func WithAPILimits(change func(*api.Limits)) Option { return func(o *options) { o.apiLimits = change } }
+
+// PerNode applies options that depend on the node's id.
+func PerNode(opts func(id int32) []Option) Option {
+	return func(o *options) {
+		for _, opt := range opts(o.cfg.NodeID) {
+			opt(o)
+		}
+	}
 }
 
 // Start starts a node and fails the test if it can't.
@@ -163,7 +181,7 @@ func (n *Node) tryStartWithin(ctx context.Context) error {
 	n.fs = newMortalFS(n.o.fs)
 	started, err := node.Start(ctx, n.o.cfg, node.Options{
 		Version: "test", Now: n.o.now, FS: n.fs, NoSync: n.o.noSync,
-		CompactEvery: n.o.compactEvery, CompactKeep: n.o.compactKeep,
+		CompactEvery: n.o.compactEvery, CompactKeep: n.o.compactKeep, Tuning: n.o.tuning,
 		Logger: slog.New(slog.NewTextHandler(n.o.log, &slog.HandlerOptions{Level: level})),
 		API:    n.api,
 		Fatal:  n.fatal, DialPeer: n.o.dial, PeerTLS: n.o.peerTLS, FoundOpen: !n.o.enforced,
@@ -183,6 +201,9 @@ func (n *Node) tryStartWithin(ctx context.Context) error {
 
 // api has each request prove that somebody was asked, but where speed is measured.
 func (n *Node) api(d api.Deps) http.Handler {
+	if n.o.apiLimits != nil {
+		n.o.apiLimits(&d.Limits)
+	}
 	if _, measured := n.t.(*testing.B); measured {
 		return api.New(d)
 	}

@@ -1,0 +1,108 @@
+package servertest
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/chroniklog/chronik/storage/vfs"
+)
+
+// The faults in this file need WithNetwork and, for each node, WithFS(vfs.NewMem()).
+
+// Running reports whether the node was started and has not been stopped or killed.
+func (n *Node) Running() bool { return n.node != nil }
+
+// Start starts a node that does not run, and waits until it is ready or ctx ends.
+func (n *Node) Start(ctx context.Context) error { return n.tryStartWithin(ctx) }
+
+// Disk is the file system that holds the node's data directory, except for the metadata log.
+func (n *Node) Disk() *vfs.Mem {
+	disk, ok := n.o.fs.(*vfs.Mem)
+	if !ok {
+		n.t.Fatal("disk faults need WithFS(vfs.NewMem())")
+	}
+	return disk
+}
+
+func (n *Node) addresses() []string { return []string{n.o.cfg.Peer, n.o.cfg.HTTP, n.o.cfg.Kafka} }
+
+// Pause delays the node's traffic and disk writes until resume is called. To others it
+// looks like SIGSTOP, but the node's own timers keep running.
+func (n *Node) Pause() (resume func()) {
+	network, disk := n.o.network.pause(n.addresses()), n.fs.hang()
+	return func() {
+		disk()
+		network()
+	}
+}
+
+// Crash cuts the power of nodes at the same moment: they send nothing more, and their
+// logs lose unsynced writes in the way that seed chooses.
+func (c *Cluster) Crash(seed uint64, nodes ...*Node) {
+	for _, n := range nodes {
+		n.o.network.setCrashed(true, n.addresses())
+	}
+	var wg sync.WaitGroup
+	for i, n := range nodes {
+		wg.Go(func() {
+			n.Kill()
+			n.o.fs = n.Disk().Crash(seed + uint64(i))
+			n.o.network.setCrashed(false, n.addresses())
+		})
+	}
+	wg.Wait()
+}
+
+// SaveDataDir copies the whole data directory of a node that does not run. restore
+// puts the copy back, once; the node must not run then either.
+func (n *Node) SaveDataDir() (restore func()) {
+	n.t.Helper()
+	disk, saved := n.Disk().CrashKeepingAll(), filepath.Join(n.t.TempDir(), "data")
+	n.must(copyMetadata(saved, n.o.cfg.DataDir))
+	return func() {
+		n.o.fs = disk
+		n.must(errors.Join(os.RemoveAll(n.o.cfg.DataDir), os.Rename(saved, n.o.cfg.DataDir)))
+	}
+}
+
+// RemoveDataDir gives a node that does not run an empty disk.
+func (n *Node) RemoveDataDir() {
+	n.t.Helper()
+	n.o.fs = vfs.NewMem()
+	n.must(os.RemoveAll(n.o.cfg.DataDir))
+}
+
+// RemoveLogs deletes logs/ from the data directory of a node that does not run.
+func (n *Node) RemoveLogs() {
+	n.t.Helper()
+	dir := filepath.ToSlash(n.o.cfg.DataDir)
+	n.must(errors.Join(n.Disk().RemoveAll(dir+"/logs"), n.Disk().SyncDir(dir)))
+}
+
+func (n *Node) must(err error) {
+	n.t.Helper()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// copyMetadata copies a directory without the ballast file, which is large and optional.
+func copyMetadata(to, from string) error {
+	return fs.WalkDir(os.DirFS(from), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.Name() == "ballast" {
+			return err
+		}
+		if d.IsDir() {
+			return os.MkdirAll(filepath.Join(to, name), 0o700)
+		}
+		content, err := os.ReadFile(filepath.Join(from, name))
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(filepath.Join(to, name), content, 0o600)
+	})
+}
