@@ -22,7 +22,7 @@ GOTEST ?= go test
 TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC'
 
 .DEFAULT_GOAL := help
-.PHONY: help build run cluster cluster-stop test race fuzz soak lint alerts gen clients realrun sim browser browser-jaeger
+.PHONY: help build run cluster cluster-stop test race fuzz soak lint alerts gen clients realrun sim model browser browser-jaeger
 .PHONY: bench bench-cluster bench-failover bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
 .PHONY: api-check check-full cross lint-scripts race-full test-docs
 .PHONY: compat compat-full chaos chaos-reference upgrade test-root helm tools release release-check check-clean clean
@@ -43,7 +43,7 @@ cluster-stop: ## end them
 	@./deploy/cluster down
 
 # The longest packages start first. test/chaos and kafka/compat have their own targets.
-TESTED = ./test/servertest ./api ./kafka ./server/chronik ./raft ./storage/plog ./server/http1 ./server/transactions ./storage/kv \
+TESTED = ./test/servertest ./test/servertest/internal/model ./api ./kafka ./server/chronik ./raft ./storage/plog ./server/http1 ./server/transactions ./storage/kv \
 	$(filter-out %/test/chaos %/kafka/compat,$(shell go list -e -find ./...))
 
 # Tests of whole nodes mostly wait: more of them at once than there are processors.
@@ -75,7 +75,7 @@ check-full: ## .ci/run, then the long variant of each check (hours; needs root)
 	bash .ci/run
 	.ci/archive
 	.ci/ahead $(MAKE) race-full
-	SIM_TIME=10m $(MAKE) sim fuzz soak realrun compat-full chaos-reference release-check
+	SIM_TIME=10m MODEL_TIME=30m $(MAKE) sim model fuzz soak realrun compat-full chaos-reference release-check
 	CHRONIK_COMMANDS=10 $(MAKE) chaos
 	$(MAKE) alerts TOOL_FLAGS=--source
 
@@ -183,6 +183,10 @@ jaeger-test: build ## the same as a test: the tree of spans as Jaeger's query AP
 sim: ## the simulator, seed after seed, for SIM_TIME (24h) from SIM_FROM on; SIM_SEED=n shows one
 	@if [ -n "$$SIM_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' ./test/sim; else \
 	SIM_SEEDS=$${SIM_SEEDS:-2000} SIM_TIME=$${SIM_TIME:-24h} $(TEST) -count=1 -timeout 25h -v -run '^Test(Seeds|Mutants)$$' ./test/sim; fi
+
+model: ## all features under faults, checked against a model: fresh seeds for MODEL_TIME (5m); MODEL_SEED=n shows one
+	@if [ -n "$$MODEL_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' ./test/servertest/internal/model; else \
+	MODEL_TIME=$${MODEL_TIME:-5m} $(TEST) -count=1 -timeout 0 -v -run '^TestSeeds$$' ./test/servertest/internal/model; fi
 
 browser: ## every screen of the console in headless Chromium (needs one: apt-get install chromium-headless-shell)
 	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} $(TEST) -count=1 -timeout 14m -v -run '^TestBrowser(Login|Provider)?$$' ./web

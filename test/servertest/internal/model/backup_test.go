@@ -1,0 +1,89 @@
+package model
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/server/backup"
+	apiclient "github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/test/servertest"
+)
+
+// restoredBackups is how many backups of a run are restored: the latest ones.
+const restoredBackups = 2
+
+type savedBackup struct {
+	dir   string
+	began time.Time
+}
+
+// backups are taken under load and during faults. One may fail; one that succeeds must be right.
+func backups(w *worker) {
+	root := w.t.TempDir()
+	for i := 0; w.next(1500); i++ {
+		b := savedBackup{dir: filepath.Join(root, fmt.Sprint(i)), began: time.Now()}
+		ctx, cancel := context.WithTimeout(w.active, requestTimeout)
+		_, err := backup.Take(ctx, w.cluster.api(w.anyNode()), b.dir, backup.Options{Release: "test", Now: w.clock.now})
+		cancel()
+		// A backup must be read within delete.retention.ms.
+		if err == nil && !w.clock.jumped(b.began.Add(-time.Second), time.Now()) {
+			w.note("  backup %d, begun at %s, is complete", i, timestamp(b.began))
+			w.backups = append(w.backups, b)
+		}
+	}
+}
+
+func (c *client) api(node int32) *apiclient.Client {
+	cl, err := apiclient.New("http://" + c.httpAddrs[node-1])
+	if err != nil {
+		panic(err)
+	}
+	return cl.Through(c.transport)
+}
+
+// verifyBackups restores each backup into a new node. It must hold what was visible
+// before the backup began, whole transactions only, and what makes retries safe.
+func (r *run) verifyBackups() {
+	for _, b := range r.backups[max(0, len(r.backups)-restoredBackups):] {
+		where := "restored backup " + filepath.Base(b.dir)
+		r.note("verify %s", where)
+		n := servertest.Start(r.t, r.nodeOptions("restored-"+filepath.Base(b.dir)), r.smallLimits())
+		c := newClient(r, []string{strings.TrimPrefix(n.URL, "http://")}, []string{n.Kafka}, new(net.Dialer).DialContext)
+		if _, err := backup.Restore(r.ctx, c.api(1), b.dir, backup.Options{Now: r.clock.now, Replication: 1}); err != nil {
+			r.violate("%s: %v", where, err)
+			return
+		}
+		s := r.observe(c, 1)
+		check := newChecker(r.history, s, func(w *write) bool { return !w.visibleAt.IsZero() && w.visibleAt.Before(b.began) })
+		r.report(where, check.run())
+		r.wait(0)
+		r.retryRestored(where, c, check)
+		n.Kill()
+	}
+}
+
+// retryRestored sends the latest idempotent writes in a restored backup again.
+func (r *run) retryRestored(where string, c *client, check *checker) {
+	left := fewIdempotencyKeys / 4
+	for _, w := range slices.Backward(check.writes) {
+		if left == 0 || r.clock.jumped(w.began, time.Now()) {
+			return
+		}
+		if w.request == nil || !check.seen[w] {
+			continue
+		}
+		left--
+		var body result
+		r.await("a retry succeeds in "+where, func() error {
+			return c.send(r.ctx, 1, w.request.line, w.request.body, w.request.header...).decode(&body)
+		})
+		if !body.Duplicate {
+			r.report(where, []violation{{"applied twice: a retry is not recognized", []*write{w}}})
+		}
+	}
+}

@@ -1,0 +1,137 @@
+package model
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	requestTimeout = 10 * time.Second
+	jsonType       = "Content-Type: application/json"
+)
+
+type dialer func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// client reaches the nodes of one cluster.
+type client struct {
+	ctx                   context.Context
+	httpAddrs, kafkaAddrs []string // of node i+1 at index i
+	dial                  dialer
+	transport             *http.Transport
+}
+
+func newClient(r *run, httpAddrs, kafkaAddrs []string, dial dialer) *client {
+	transport := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 16, DisableCompression: true}
+	r.t.Cleanup(transport.CloseIdleConnections)
+	return &client{ctx: r.ctx, httpAddrs: httpAddrs, kafkaAddrs: kafkaAddrs, dial: dial, transport: transport}
+}
+
+// response is an HTTP response, or a failure to get one.
+type response struct {
+	request string
+	node    int32
+	status  int // 0: no response
+	header  http.Header
+	body    []byte
+	problem struct{ Code, Outcome, Detail string }
+}
+
+// send sends a request, "METHOD /path", exactly once. header is "Name: value" lines.
+func (c *client) send(ctx context.Context, node int32, request, body string, header ...string) *response {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	res := &response{request: request, node: node}
+	method, path, _ := strings.Cut(request, " ")
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.httpAddrs[node-1]+path, strings.NewReader(body))
+	if err != nil {
+		panic(err)
+	}
+	req.GetBody = nil // or net/http would silently retry a request with an Idempotency-Key
+	for _, line := range header {
+		name, value, _ := strings.Cut(line, ": ")
+		req.Header.Set(name, value)
+	}
+	resp, err := c.transport.RoundTrip(req)
+	if err == nil {
+		defer resp.Body.Close()
+		res.body, err = io.ReadAll(resp.Body)
+	}
+	if err != nil {
+		res.problem.Detail = err.Error()
+		return res
+	}
+	res.status, res.header = resp.StatusCode, resp.Header
+	if !res.ok() {
+		_ = json.Unmarshal(res.body, &res.problem) // without an outcome, it is unknown
+	}
+	return res
+}
+
+// get decodes the response to a GET request.
+func (c *client) get(node int32, path string, v any) error {
+	return c.send(c.ctx, node, "GET "+path, "").decode(v)
+}
+
+func (res *response) ok() bool { return res.status/100 == 2 }
+
+func (res *response) err() error {
+	if res.ok() {
+		return nil
+	}
+	return fmt.Errorf("%s: %s", res.request, res)
+}
+
+func (res *response) decode(v any) error {
+	if !res.ok() {
+		return res.err()
+	}
+	return json.Unmarshal(res.body, v)
+}
+
+func (res *response) outcome() outcome {
+	switch {
+	case res.ok():
+		return acknowledged
+	case res.problem.Outcome == "not_applied":
+		return notApplied
+	}
+	return unknown
+}
+
+func (res *response) String() string {
+	p := res.problem
+	return strings.Join(strings.Fields(fmt.Sprintf("node %d: %d %s %s %s", res.node, res.status, p.Code, p.Outcome, p.Detail)), " ")
+}
+
+// kafka returns a client that retries quickly. The caller closes it.
+func (c *client) kafka(opts ...kgo.Opt) *kgo.Client {
+	cl, err := kgo.NewClient(append([]kgo.Opt{
+		kgo.SeedBrokers(c.kafkaAddrs...), kgo.Dialer(c.dial), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 40 * time.Millisecond }), kgo.MetadataMinAge(50 * time.Millisecond),
+		kgo.ProduceRequestTimeout(time.Second), kgo.RequestTimeoutOverhead(time.Second), kgo.ProducerLinger(0),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DisableClientMetrics(),
+		kgo.StopProducerOnDataLossDetected(), // or it would resend with new sequence numbers
+	}, opts...)...)
+	if err != nil {
+		panic(err)
+	}
+	return cl
+}
+
+func toJSON(v any) string {
+	text, err := json.Marshal(v)
+	if err != nil {
+		panic(err)
+	}
+	return string(text)
+}
+
+type object = map[string]any

@@ -1,0 +1,226 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/raft"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/controller"
+	"github.com/chroniklog/chronik/server/node"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/loopback"
+	"github.com/chroniklog/chronik/test/servertest"
+)
+
+const (
+	events       = "events"   // keeps everything, but is trimmed and gets more partitions
+	expiring     = "expiring" // has retention
+	table        = "table"    // is compacted
+	input        = "input"    // is what groups commit offsets of; it never changes
+	groupOffsets = "__consumer_offsets"
+	transactions = "__transaction_state"
+
+	initialEventPartitions = 2
+	tablePartitions        = 2
+	inputRecords           = 5000
+
+	// retention is retention.ms and delete.retention.ms. Only a clock jump exceeds it, so
+	// no reader is overtaken by the removal of a tombstone.
+	retention          = time.Hour
+	transactionTimeout = 5 * time.Minute
+	// fewIdempotencyKeys are remembered by a partition if the plan says so.
+	fewIdempotencyKeys = 32
+)
+
+// clock is the time of all nodes. It jumps forward as if that much time had passed.
+type clock struct {
+	mu      sync.Mutex
+	skipped time.Duration
+	jumps   []time.Time // in real time
+}
+
+func (c *clock) now() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Now().Add(c.skipped)
+}
+
+func (c *clock) jump(d time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.skipped += d
+	if d >= retention {
+		c.jumps = append(c.jumps, time.Now())
+	}
+}
+
+// jumped reports whether the clock skipped at least retention between two real times.
+func (c *clock) jumped(from, to time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.jumps, func(at time.Time) bool { return !at.Before(from) && !at.After(to) })
+}
+
+// cluster is three nodes with fixed addresses. Only the test's goroutine starts and stops them.
+type cluster struct {
+	*servertest.Cluster
+	*client
+	r       *run
+	network servertest.Network
+
+	mu sync.Mutex
+	// onStale is called instead of failing the run when a node detects that its metadata is stale.
+	onStale map[int32]func()
+}
+
+func startCluster(r *run) *cluster {
+	c := &cluster{r: r, onStale: map[int32]func(){}}
+	addrs, err := loopback.New().Addresses(6)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	c.client = newClient(r, addrs[:3], addrs[3:], c.network.DialContext)
+	perNode := servertest.PerNode(func(id int32) []servertest.Option {
+		return []servertest.Option{
+			servertest.WithConfig(func(cfg *config.Config) { cfg.HTTP, cfg.Kafka = addrs[id-1], addrs[id+2] }),
+			servertest.WithFatal(func(err error) { c.fatal(id, err) }),
+			r.nodeOptions(fmt.Sprint("node-", id)),
+		}
+	})
+	c.Cluster = servertest.StartCluster(r.t, 3, perNode, servertest.WithNetwork(&c.network), r.smallLimits(),
+		servertest.WithCompaction(40, 10))
+	r.t.Cleanup(func() { c.Crash(0, c.running()...) }) // faster than handing over leadership
+	return c
+}
+
+// nodeOptions are those of every node, also of one that a backup is restored into.
+func (r *run) nodeOptions(name string) servertest.Option {
+	log, err := os.Create(filepath.Join(r.logDir, name+".log"))
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { _ = log.Close() })
+	return all(servertest.WithLog(log), servertest.WithFS(vfs.NewMem()), servertest.WithClock(r.clock.now), servertest.Unchecked(),
+		servertest.WithConfig(func(cfg *config.Config) {
+			cfg.LogLevel, cfg.AutoCreateTopics, cfg.JournalBytes = "info", false, 1<<20
+		}))
+}
+
+// smallLimits makes a run of a few seconds exceed the nodes' limits and timers.
+func (r *run) smallLimits() servertest.Option {
+	limits := partition.Limits{Keys: 8, FollowerLag: 700 * time.Millisecond}
+	if r.plan.fewIdempotencyKeys {
+		limits.IdempotencyKeys = fewIdempotencyKeys
+	}
+	began := r.clock.now()
+	return all(
+		servertest.WithTuning(node.Tuning{
+			Broker: server.Tuning{
+				Partition: limits, SnapshotBytes: 16 << 10, SnapshotInterval: 100 * time.Millisecond,
+				OrphanInterval: 300 * time.Millisecond,
+			},
+			Controller: func(rules *controller.Rules) {
+				rules.SessionMs, rules.DoubtMs, rules.CareMs, rules.SpaceMs = 900, 400, 100, 300
+			},
+			Monotonic: func() time.Duration { return r.clock.now().Sub(began) },
+		}),
+		servertest.WithAPILimits(func(l *api.Limits) { l.AppendTimeout = r.plan.appendTimeout }),
+		servertest.WithConfig(func(cfg *config.Config) {
+			cfg.RetentionCheckInterval, cfg.TransactionMaxTimeout = 80*time.Millisecond, transactionTimeout
+		}))
+}
+
+func all(opts ...servertest.Option) servertest.Option {
+	return servertest.PerNode(func(int32) []servertest.Option { return opts })
+}
+
+func (r *run) createTopics() {
+	hour := fmt.Sprint(retention.Milliseconds())
+	compacted := func(ratio string) map[string]string {
+		return map[string]string{"cleanup.policy": "compact", "delete.retention.ms": hour, "min.cleanable.dirty.ratio": ratio}
+	}
+	// The internal topics get few partitions. Their compaction lag causes frequent
+	// checkpoints, which compaction and retention of all topics wait for.
+	internal := compacted("0")
+	internal["max.compaction.lag.ms"] = "150"
+	broker := r.cluster.Nodes[0].Broker
+	for _, spec := range []server.TopicSpec{
+		{Name: events, Partitions: initialEventPartitions, Configs: map[string]string{"retention.ms": "-1"}},
+		{Name: expiring, Partitions: 1, Configs: map[string]string{"retention.ms": hour}},
+		{Name: table, Partitions: tablePartitions, Configs: compacted(r.plan.dirtyRatio)},
+		{Name: input, Partitions: 1, Configs: map[string]string{"retention.ms": "-1"}},
+		{Name: groupOffsets, Partitions: 2, Configs: internal},
+		{Name: transactions, Partitions: 2, Configs: internal},
+	} {
+		spec.ReplicationFactor = 3
+		spec.Configs["min.insync.replicas"], spec.Configs["segment.bytes"], spec.Configs["segment.ms"] = "2", "65536", "150"
+		create := broker.CreateTopic
+		if strings.HasPrefix(spec.Name, "__") {
+			create = broker.EnsureInternalTopic
+		}
+		r.await("topic "+spec.Name+" is created", func() error {
+			if _, err := create(r.ctx, spec); !errors.Is(err, server.ErrTopicExists) {
+				return err
+			}
+			return nil
+		})
+	}
+	r.awaitInSync()
+	records := `{"records":[` + strings.Repeat(`{"value":""},`, inputRecords-1) + `{"value":""}]}`
+	r.await("the input is written", func() error {
+		return r.cluster.send(r.ctx, 1, "POST /v1/topics/"+input+"/batches?partition=0", records, jsonType, "Prefer: return=minimal").err()
+	})
+}
+
+func (c *cluster) fatal(id int32, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if stale := c.onStale[id]; stale != nil && errors.Is(err, raft.ErrCorrupt) {
+		stale()
+		return
+	}
+	c.r.violate("node %d failed: %v", id, err)
+}
+
+func (c *cluster) expectStale(id int32, detected func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.onStale[id] = detected
+}
+
+func (c *cluster) node(id int32) *servertest.Node { return c.Nodes[id-1] }
+
+func (c *cluster) running() []*servertest.Node {
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *servertest.Node) bool { return !n.Running() })
+}
+
+// start starts nodes at the same time and waits until they are ready.
+func (c *cluster) start(ids ...int32) {
+	c.r.note("  start %v", ids)
+	var wg sync.WaitGroup
+	for _, id := range ids {
+		wg.Go(func() { c.startNode(c.r.ctx, id) })
+	}
+	wg.Wait()
+	c.r.wait(0)
+}
+
+// startNode reports a violation unless the node becomes ready or ctx ends.
+func (c *cluster) startNode(ctx context.Context, id int32) {
+	limited, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if err := c.node(id).Start(limited); err != nil && ctx.Err() == nil {
+		c.r.violate("no recovery: node %d does not start: %v", id, err)
+	}
+}

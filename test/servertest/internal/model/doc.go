@@ -1,0 +1,20 @@
+// Package model tests all features together, under faults, against a model of what
+// clients were told. It consists of tests only; docs/TESTING.md shows how to run them.
+//
+// A seed selects a plan: some operations, a sequence of faults, and limits. A run starts
+// three nodes, repeats the operations concurrently while it injects the faults, waits for
+// the cluster to recover, and compares every replica with the history of writes.
+//
+//	seeds_test.go       the tests; each seed runs in its own process
+//	plan_test.go        what a seed selects
+//	run_test.go         the phases of a run, and its report
+//	cluster_test.go     nodes, limits, topics and the clock
+//	operations_test.go  the table of operations; they are in http_test.go, keys_test.go,
+//	                    kafka_test.go, admin_test.go and backup_test.go
+//	faults_test.go      the table of faults
+//	client_test.go      requests and their outcomes
+//	history_test.go     the model: every write and what is known about it
+//	observe_test.go     reads the state of a cluster
+//	check_test.go       compares a state with the model
+//	verify_test.go      recovery, every replica as leader, resource bounds
+package model

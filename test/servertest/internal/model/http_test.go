@@ -1,0 +1,154 @@
+package model
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// request is an HTTP write.
+type request struct {
+	line, body  string
+	header      []string
+	transaction bool
+}
+
+// result is the body of an acknowledgment.
+type result struct {
+	Offset    *int64
+	Duplicate bool
+	Visible   bool
+	Records   []struct{ Offset int64 }
+}
+
+// attemptOf tells what a response says about a write.
+func attemptOf(req *request, res *response) attempt {
+	a := attempt{outcome: res.outcome(), text: res.String()}
+	if !res.ok() {
+		return a
+	}
+	var body result
+	_ = json.Unmarshal(res.body, &body) // some responses have no body
+	a.visible = body.Visible || !req.transaction
+	for _, r := range body.Records {
+		a.offsets = append(a.offsets, r.Offset)
+	}
+	if body.Offset != nil {
+		a.offsets = []int64{*body.Offset}
+	} else if offset, err := strconv.ParseInt(res.header.Get("Log-Offset"), 10, 64); err == nil {
+		a.offsets = []int64{offset}
+	}
+	return a
+}
+
+// attempt sends a write to any node, once.
+func (w *worker) attempt(wr *write, req *request) *response {
+	res := w.cluster.send(w.ctx, w.anyNode(), req.line, req.body, req.header...)
+	w.record(wr, attemptOf(req, res))
+	return res
+}
+
+// sendIdempotent sends a write and retries it a few times, or not at all: a retry that
+// succeeds would hide a wrong not_applied.
+func (w *worker) sendIdempotent(req *request, effects ...effect) (*write, *response) {
+	wr := w.history.begin(&write{operation: w.operation, effects: effects, idempotent: true, request: req})
+	res := w.attempt(wr, req)
+	for retries := pick(w.rng, 0, 3, 20); retries > 0 && (res.status == 0 || res.status >= 429) && w.next(100); retries-- {
+		res = w.attempt(wr, req)
+	}
+	return wr, res
+}
+
+// retryRecent sometimes sends an earlier write again, perhaps to a new leader. It returns
+// the recent writes, which are fewer than a partition remembers.
+func (w *worker) retryRecent(recent []*write, latest *write) []*write {
+	recent = append(recent, latest)
+	recent = recent[max(0, len(recent)-fewIdempotencyKeys/4):]
+	if old := pick(w.rng, recent...); w.chance(0.3) && old.outcome == acknowledged && !w.clock.jumped(old.began, time.Now()) {
+		w.attempt(old, old.request)
+	}
+	return recent
+}
+
+func appendRequest(e effect, query string, header ...string) *request {
+	line := fmt.Sprintf("POST /v1/topics/%s/partitions/%d/records%s", e.topic, e.partition, query)
+	return &request{line: line, body: padded(e.value), header: header}
+}
+
+func plainAppends(w *worker) {
+	for w.next(40) {
+		e := w.logRecord()
+		w.attempt(w.begin(e), appendRequest(e, ""))
+	}
+}
+
+func idempotentAppends(w *worker) {
+	var recent []*write
+	for w.next(50) {
+		e := w.logRecord()
+		wr, _ := w.sendIdempotent(appendRequest(e, "", "Idempotency-Key: "+e.value), e)
+		recent = w.retryRecent(recent, wr)
+	}
+}
+
+// conditionalAppends expect the end of the log as the last response told it. The record
+// must be at that offset or nowhere.
+func conditionalAppends(w *worker) {
+	for w.next(60) {
+		e := w.logRecord()
+		e.offset = w.history.end(e.partitionID)
+		for range 2 {
+			res := w.attempt(w.begin(e), appendRequest(e, fmt.Sprint("?expect_offset=", e.offset)))
+			var conflict struct {
+				Current int64 `json:"current_offset"`
+			}
+			if res.status != 412 || json.Unmarshal(res.body, &conflict) != nil {
+				break
+			}
+			e.value, e.offset = w.newValue(), conflict.Current
+		}
+	}
+}
+
+func httpTransactions(w *worker) {
+	var recent []*write
+	for w.next(120) {
+		effects := w.transactionRecords()
+		var records []object
+		for _, e := range effects {
+			record := object{"topic": e.topic, "partition": e.partition, "value": nil}
+			if e.key != "" {
+				record["key"] = e.key
+			}
+			if e.value != "" {
+				record["value"] = padded(e.value)
+			}
+			records = append(records, record)
+		}
+		body := object{"produce": records}
+		if w.chance(0.5) {
+			effects = append(slices.Clip(effects), w.groupOffset())
+			body["commit"] = object{"group": w.name, "offsets": []object{{"topic": input, "partition": 0, "offset": w.committed}}}
+		}
+		req := &request{line: "POST /v1/transactions", header: []string{jsonType}, transaction: true}
+		if w.chance(0.4) {
+			req.body = toJSON(body)
+			w.attempt(w.begin(effects...), req)
+			continue
+		}
+		body["id"] = effects[0].value
+		req.body = toJSON(body)
+		wr, _ := w.sendIdempotent(req, effects...)
+		recent = w.retryRecent(recent, wr)
+	}
+}
+
+func groupCommits(w *worker) {
+	for w.next(100) {
+		e := w.groupOffset()
+		body := toJSON(object{"topic": input, "to": "offset", "offset": w.committed})
+		w.attempt(w.begin(e), &request{line: "PUT /v1/groups/" + w.name + "/offsets", body: body, header: []string{jsonType}})
+	}
+}

@@ -1,0 +1,141 @@
+package model
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// operation is a client that runs while faults are injected.
+type operation struct {
+	workers int
+	// run returns when worker.next says so. It records each write in the history before sending it.
+	run func(*worker)
+}
+
+// operations are the features under test. Compaction and retention need no client.
+func operations() map[string]operation {
+	return map[string]operation{
+		"append":            {1, plainAppends},
+		"idempotent":        {1, idempotentAppends},
+		"expect-offset":     {1, conditionalAppends},
+		"transaction":       {3, httpTransactions},
+		"group-offsets":     {1, groupCommits},
+		"keys":              {1, keyRequests},
+		"kafka-produce":     {1, kafkaProduces},
+		"kafka-transaction": {2, kafkaTransactions},
+		"trim":              {1, trims},
+		"add-partitions":    {1, addPartitions},
+		"move-leader":       {1, moveLeaders},
+		"reassign":          {1, reassignments},
+		"backup":            {1, backups},
+	}
+}
+
+// worker is one goroutine of an operation. It has its own keys and its own group.
+type worker struct {
+	*run
+	rng       *rand.Rand
+	operation string
+	name      string
+	values    int // created so far
+	keys      int // chosen so far
+	committed int // the last group offset
+}
+
+func (r *run) startOperations() {
+	for _, name := range split(r.plan.operations) {
+		op := operations()[name]
+		for i := range op.workers {
+			w := r.newWorker(name, i)
+			r.workers.Go(func() { op.run(w) })
+		}
+	}
+}
+
+func (r *run) newWorker(operation string, i int) *worker {
+	name := fmt.Sprint(operation, i)
+	return &worker{run: r, rng: r.plan.random("worker " + name), operation: operation, name: name}
+}
+
+// next waits up to so many milliseconds, and reports whether the worker is to continue.
+func (w *worker) next(mostMillis int) bool {
+	return sleep(w.active, millis(w.rng, mostMillis/4, mostMillis))
+}
+
+func (w *worker) chance(probability float64) bool { return w.rng.Float64() < probability }
+
+func (w *worker) anyNode() int32 { return 1 + w.rng.Int32N(3) }
+
+func (w *worker) newValue() string {
+	w.values++
+	return fmt.Sprintf("%s-%d", w.name, w.values)
+}
+
+// padded is a value as it is sent: large enough to fill segments and slow down throttled copies.
+func padded(value string) string { return value + strings.Repeat(" ", 600) }
+
+func unpadded(value string) string { return strings.TrimRight(value, " ") }
+
+// logRecord is a new record for a topic that is not compacted.
+func (w *worker) logRecord() effect {
+	p := partitionID{events, w.rng.Int32N(w.eventPartitions.Load())}
+	if w.chance(0.25) {
+		p = partitionID{expiring, 0}
+	}
+	return effect{partitionID: p, value: w.newValue(), offset: noOffset}
+}
+
+// nextKey chooses from a window that moves, so that old keys keep their last value or
+// tombstone until the end of the run.
+func (w *worker) nextKey() string {
+	w.keys++
+	return fmt.Sprintf("%s-k%d", w.name, w.keys/4+w.rng.IntN(4))
+}
+
+func tableRecord(key, value string) effect {
+	p := kgo.StickyKeyPartitioner(nil).ForTopic(table).Partition(&kgo.Record{Key: []byte(key)}, tablePartitions)
+	return effect{partitionID: partitionID{table, int32(p)}, key: key, value: value, offset: noOffset}
+}
+
+// groupOffset is a new offset for the worker's group.
+func (w *worker) groupOffset() effect {
+	w.committed++
+	return effect{partitionID: partitionID{topic: groupOffsets}, key: w.name, value: offsetValue(w.name, int64(w.committed)), offset: noOffset}
+}
+
+func offsetValue(group string, offset int64) string {
+	return group + ":" + strconv.FormatInt(offset, 10)
+}
+
+// transactionRecords are records for several partitions, with at most one for each key.
+func (w *worker) transactionRecords() []effect {
+	effects := []effect{w.logRecord()}
+	if w.chance(0.5) {
+		effects = append(effects, w.logRecord())
+	}
+	used := map[string]bool{}
+	for range 1 + w.rng.IntN(3) {
+		key, value := w.nextKey(), w.newValue()
+		if w.chance(0.25) {
+			value = ""
+		}
+		if !used[key] {
+			used[key], effects = true, append(effects, tableRecord(key, value))
+		}
+	}
+	return effects
+}
+
+func (w *worker) begin(effects ...effect) *write {
+	return w.history.begin(&write{operation: w.operation, effects: effects})
+}
+
+func (w *worker) record(wr *write, a attempt) {
+	if err := w.history.record(wr, a); err != nil {
+		w.violate("wrong offset: %v", err)
+	}
+}

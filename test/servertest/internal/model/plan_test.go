@@ -1,0 +1,106 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+)
+
+// selection is what a plan is made from.
+type selection struct {
+	seed uint64
+	// operations and faults are lists of names, "all" or "none". If empty, the seed selects.
+	operations, faults string
+	steps              int // the number of faults; 0: the seed selects
+}
+
+func (s selection) environment() []string {
+	return []string{fmt.Sprint("MODEL_SEED=", s.seed), "MODEL_OPERATIONS=" + s.operations, "MODEL_FAULTS=" + s.faults}
+}
+
+// plan is the part of a run that its seed determines. The timing of threads and sockets
+// is not, so a failure may need several runs to appear again.
+type plan struct {
+	selection // with explicit lists
+
+	schedule      []string // the faults, in order
+	appendTimeout time.Duration
+	// dirtyRatio is the table's min.cleanable.dirty.ratio. With a high one, replicas
+	// compact at very different times.
+	dirtyRatio string
+	// fewIdempotencyKeys makes partitions forget Idempotency-Keys during the run.
+	fewIdempotencyKeys bool
+}
+
+func newPlan(s selection) (plan, error) {
+	p := plan{selection: s}
+	enabledOperations, err := enabled(p, s.operations, operations(), 0.6)
+	if err != nil {
+		return p, err
+	}
+	enabledFaults, err := enabled(p, s.faults, faults(), 0.3)
+	if err != nil {
+		return p, err
+	}
+	p.operations = cmp.Or(strings.Join(enabledOperations, ","), "none")
+	p.faults = cmp.Or(strings.Join(enabledFaults, ","), "none")
+
+	rng := p.random("schedule")
+	for steps := cmp.Or(s.steps, 2+rng.IntN(3)); len(p.schedule) < steps && len(enabledFaults) > 0; {
+		p.schedule = append(p.schedule, pick(rng, enabledFaults...))
+	}
+	rng = p.random("limits")
+	p.appendTimeout = pick(rng, 300*time.Millisecond, time.Second, 8*time.Second)
+	p.dirtyRatio = pick(rng, "0", "0", "0.5", "0.95")
+	p.fewIdempotencyKeys = rng.IntN(3) == 0
+	return p, nil
+}
+
+// enabled returns the entries of a table that list names. Without a list, each entry is
+// enabled with the given probability: a subset reaches states that the other entries would undo.
+func enabled[T any](p plan, list string, table map[string]T, probability float64) ([]string, error) {
+	all := slices.Sorted(maps.Keys(table))
+	switch list {
+	case "all":
+		return all, nil
+	case "none":
+		return nil, nil
+	case "":
+		always := pick(p.random("always"), all...)
+		return slices.DeleteFunc(all, func(name string) bool {
+			return name != always && p.random("enable "+name).Float64() >= probability
+		}), nil
+	}
+	for _, name := range split(list) {
+		if !slices.Contains(all, name) {
+			return nil, fmt.Errorf("%q is not one of %s", name, strings.Join(all, ", "))
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(split(list)))), nil
+}
+
+// random returns a generator for one purpose, so that a new operation or fault does
+// not change what a saved seed does.
+func (p plan) random(purpose string) *rand.Rand {
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(purpose))
+	return rand.New(rand.NewPCG(p.seed, h.Sum64()))
+}
+
+func (p plan) String() string {
+	return fmt.Sprintf("seed %d\noperations: %s\nschedule: %s\nappend timeout %v, dirty ratio %s, few idempotency keys %v\n"+
+		"repeat: %s make model", p.seed, p.operations, strings.Join(p.schedule, ", "), p.appendTimeout, p.dirtyRatio,
+		p.fewIdempotencyKeys, strings.Join(p.environment(), " "))
+}
+
+func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
+
+// millis returns a duration between two numbers of milliseconds.
+func millis(rng *rand.Rand, least, most int) time.Duration {
+	return time.Duration(least+rng.IntN(most-least+1)) * time.Millisecond
+}

@@ -1,0 +1,160 @@
+package model
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+const (
+	// patience ends a wait for something that must happen. It is no assertion about speed.
+	patience = 40 * time.Second
+	// maxViolations are reported; later ones usually have the same cause.
+	maxViolations = 5
+)
+
+// run is one seed on a fresh cluster.
+type run struct {
+	t       *testing.T
+	plan    plan
+	logDir  string
+	clock   clock
+	cluster *cluster
+	history *history
+	backups []savedBackup // written by the backup operation, read after it has stopped
+
+	eventPartitions atomic.Int32 // known to exist
+
+	// ctx ends with the first violation. active also ends when operations are to stop.
+	ctx, active  context.Context
+	cancel, stop context.CancelFunc
+	workers      sync.WaitGroup
+	violations   atomic.Int32
+
+	// redundancy is held while fewer than three copies may exist: by a reassignment or a
+	// disk fault, never both.
+	redundancy sync.Mutex
+}
+
+func newRun(t *testing.T, p plan) *run {
+	r := &run{t: t, plan: p}
+	r.history = newHistory(&r.clock, p.fewIdempotencyKeys)
+	r.eventPartitions.Store(initialEventPartitions)
+	r.ctx, r.cancel = context.WithCancel(t.Context())
+	r.active, r.stop = context.WithCancel(r.ctx)
+	var err error
+	if r.logDir, err = os.MkdirTemp("", fmt.Sprintf("chronik-model-%d-", p.seed)); err != nil {
+		t.Fatal(err)
+	}
+	// Logged first, because a panic skips the cleanup.
+	t.Logf("%v\nnode logs and history, kept after a failure: %s", p, r.logDir)
+	t.Cleanup(r.saveEvidence)
+	return r
+}
+
+func (r *run) execute() {
+	r.cluster = startCluster(r)
+	defer r.workers.Wait()
+	defer r.cancel()
+	r.createTopics()
+	baseline := measureUsage()
+
+	r.note("operations start")
+	r.startOperations()
+	for i, name := range r.plan.schedule {
+		rng := r.plan.random(fmt.Sprint("fault ", i))
+		r.wait(millis(rng, 200, 600))
+		r.note("fault %s", name)
+		faults()[name](r, rng)
+	}
+	r.note("faults have stopped")
+	r.awaitInSync()
+	r.verifyAvailability()
+	r.stop()
+	r.workers.Wait()
+	r.note("operations have stopped: %s", r.history.summary())
+
+	r.verifyReplicas()
+	r.verifyUsage(baseline)
+	r.verifyBackups()
+}
+
+// note adds a line to the timeline of the run, in the time format of the nodes' logs.
+func (r *run) note(format string, args ...any) {
+	fmt.Fprintf(r.t.Output(), "%s %s\n", timestamp(time.Now()), fmt.Sprintf(format, args...))
+}
+
+func timestamp(t time.Time) string { return t.Format("15:04:05.000") }
+
+// violate fails the run. Any goroutine may call it.
+func (r *run) violate(format string, args ...any) {
+	if r.violations.Add(1) <= maxViolations {
+		r.note("VIOLATION "+format, args...)
+	}
+	r.t.Fail()
+	r.cancel()
+}
+
+// report fails the run if there are violations in the state at where.
+func (r *run) report(where string, found []violation) {
+	for _, v := range found {
+		r.violate("%s: %s", where, v)
+	}
+}
+
+// wait sleeps, and ends the test after a violation. It is for the test's goroutine.
+func (r *run) wait(d time.Duration) {
+	if !sleep(r.ctx, d) {
+		r.t.FailNow()
+	}
+}
+
+// await repeats attempt until it succeeds, or ends the test. It is for the test's goroutine.
+func (r *run) await(what string, attempt func() error) {
+	if !r.eventually(what, attempt) {
+		r.t.FailNow()
+	}
+}
+
+// eventually repeats attempt until it succeeds. That it never does is a violation.
+func (r *run) eventually(what string, attempt func() error) bool {
+	for deadline := time.Now().Add(patience); r.ctx.Err() == nil; sleep(r.ctx, 30*time.Millisecond) {
+		err := attempt()
+		if err == nil {
+			return true
+		}
+		if time.Now().After(deadline) {
+			r.violate("no recovery: waited %v until %s: %v", patience, what, err)
+		}
+	}
+	return false
+}
+
+// sleep reports whether ctx is still alive after d.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+func (r *run) saveEvidence() {
+	if !r.t.Failed() {
+		_ = os.RemoveAll(r.logDir)
+		return
+	}
+	var text strings.Builder
+	for _, w := range r.history.snapshot() {
+		fmt.Fprintln(&text, w)
+	}
+	if err := os.WriteFile(filepath.Join(r.logDir, "history.txt"), []byte(text.String()), 0o600); err != nil {
+		r.t.Error(err)
+	}
+}

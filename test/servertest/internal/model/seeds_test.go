@@ -1,0 +1,143 @@
+package model
+
+import (
+	"cmp"
+	"iter"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// TestSeed runs the seed MODEL_SEED, or else a short one with all operations and a crash.
+func TestSeed(t *testing.T) {
+	s := selection{seed: 1, operations: "all", faults: "crash", steps: 1}
+	if os.Getenv("MODEL_SEED") != "" {
+		s = selected(number(t, "MODEL_SEED", 0))
+	}
+	p, err := newPlan(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	newRun(t, p).execute()
+}
+
+// TestSeeds runs the seeds MODEL_SEEDS, then consecutive seeds until MODEL_TIME has
+// passed. A process per seed keeps panics, goroutines and heaps apart.
+func TestSeeds(t *testing.T) {
+	var wg sync.WaitGroup
+	queue := make(chan selection)
+	for range number(t, "MODEL_PARALLEL", 3) {
+		wg.Go(func() {
+			for s := range queue {
+				runProcess(t, s)
+			}
+		})
+	}
+	defer wg.Wait()
+	defer close(queue)
+	for s := range selections(t) {
+		if t.Failed() && os.Getenv("MODEL_CONTINUE") == "" {
+			return
+		}
+		queue <- s
+	}
+}
+
+// TestSavedSeedsAreValid fails when a saved seed names an operation or fault that was renamed.
+func TestSavedSeedsAreValid(t *testing.T) {
+	for _, s := range savedSeeds(t) {
+		if _, err := newPlan(s); err != nil {
+			t.Errorf("seed %d: %v", s.seed, err)
+		}
+	}
+}
+
+func runProcess(t *testing.T, s selection) {
+	began := time.Now()
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSeed$", "-test.v", "-test.timeout=4m")
+	cmd.Env = append(os.Environ(), s.environment()...)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Errorf("seed %d failed: %v\n%s", s.seed, err, out)
+		return
+	}
+	t.Logf("seed %d passed in %.1fs", s.seed, time.Since(began).Seconds())
+}
+
+func selections(t *testing.T) iter.Seq[selection] {
+	duration, err := time.ParseDuration(cmp.Or(os.Getenv("MODEL_TIME"), "0s"))
+	if err != nil {
+		t.Fatalf("MODEL_TIME: %v", err)
+	}
+	var listed []selection
+	for _, item := range split(os.Getenv("MODEL_SEEDS")) {
+		if item == "saved" {
+			listed = append(listed, savedSeeds(t)...)
+		} else {
+			listed = append(listed, selected(parseNumber(t, "MODEL_SEEDS", item)))
+		}
+	}
+	first, end := number(t, "MODEL_FROM", rand.Uint64N(1e9)), time.Now().Add(duration)
+	return func(yield func(selection) bool) {
+		for _, s := range listed {
+			if !yield(s) {
+				return
+			}
+		}
+		for seed := first; time.Now().Before(end) && yield(selected(seed)); {
+			seed++
+		}
+	}
+}
+
+// savedSeeds are the seeds that have found bugs. Each line is SEED OPERATIONS FAULTS.
+func savedSeeds(t *testing.T) (saved []selection) {
+	const name = "testdata/seeds.txt"
+	text, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		line, _, _ = strings.Cut(line, "#")
+		switch f := strings.Fields(line); len(f) {
+		case 0:
+		case 3:
+			saved = append(saved, selection{seed: parseNumber(t, name, f[0]), operations: f[1], faults: f[2]})
+		default:
+			t.Fatalf("%s: want SEED OPERATIONS FAULTS, got %q", name, line)
+		}
+	}
+	return saved
+}
+
+func selected(seed uint64) selection {
+	return selection{seed: seed, operations: os.Getenv("MODEL_OPERATIONS"), faults: os.Getenv("MODEL_FAULTS")}
+}
+
+func number(t *testing.T, variable string, fallback uint64) uint64 {
+	if text := os.Getenv(variable); text != "" {
+		return parseNumber(t, variable, text)
+	}
+	return fallback
+}
+
+func parseNumber(t *testing.T, source, text string) uint64 {
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		t.Fatalf("%s: %v", source, err)
+	}
+	return n
+}
+
+func split(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
+}

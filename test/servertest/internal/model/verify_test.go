@@ -1,0 +1,141 @@
+package model
+
+import (
+	"fmt"
+	"runtime"
+	"runtime/pprof"
+	"slices"
+	"strings"
+	"time"
+)
+
+// everyPartition returns an error if a node is unreachable or shows a partition that is not ok.
+func (c *client) everyPartition(nodes []int32, ok func(partitionState) bool) error {
+	for _, node := range nodes {
+		states, err := c.partitions(node)
+		if err != nil {
+			return err
+		}
+		for p, s := range states {
+			if !ok(s) {
+				return fmt.Errorf("node %d shows %v as %+v", node, p, s)
+			}
+		}
+	}
+	return nil
+}
+
+// inSync returns an error unless all nodes are ready and see three in-sync replicas everywhere.
+func (c *client) inSync() error {
+	nodes := []int32{1, 2, 3}
+	err := c.everyPartition(nodes, func(s partitionState) bool { return s.Leader != 0 && len(s.ISR) == 3 && len(s.Target) == 0 })
+	for _, node := range nodes {
+		if err == nil {
+			err = c.send(c.ctx, node, "GET /readyz", "").err()
+		}
+	}
+	return err
+}
+
+// ledBy returns an error unless the nodes lead all partitions.
+func (c *client) ledBy(nodes []int32) error {
+	return c.everyPartition(nodes, func(s partitionState) bool { return slices.Contains(nodes, s.Leader) })
+}
+
+func (r *run) awaitInSync() { r.await("all replicas are in sync", r.cluster.inSync) }
+
+// verifyAvailability checks that all partitions accept writes, while operations still run.
+func (r *run) verifyAvailability() {
+	w := r.newWorker("probe", 0)
+	targets := []partitionID{{expiring, 0}}
+	for p := range r.eventPartitions.Load() {
+		targets = append(targets, partitionID{events, p})
+	}
+	for _, p := range targets {
+		r.await(p.String()+" accepts a write", func() error {
+			e := effect{partitionID: p, value: w.newValue(), offset: noOffset}
+			return w.attempt(w.begin(e), appendRequest(e, "")).err()
+		})
+	}
+	for written := map[partitionID]bool{}; len(written) < tablePartitions; {
+		key := w.nextKey()
+		r.await("key "+key+" can be written", func() error {
+			res, _ := w.put(key)
+			return res.err()
+		})
+		written[tableRecord(key, "").partitionID] = true
+	}
+}
+
+// verifyReplicas makes each node the leader of all partitions, and checks what it serves.
+func (r *run) verifyReplicas() {
+	r.wait(0)
+	r.clock.jump(transactionTimeout + time.Minute) // for the transactions that clients abandoned
+	var previous *state
+	for _, leader := range shuffled(r.plan.random("leaders")) {
+		where := fmt.Sprintf("node %d as leader", leader)
+		r.note("verify %s", where)
+		r.await(fmt.Sprintf("node %d leads all partitions", leader), func() error { return r.cluster.lead(leader) })
+		s := r.observe(r.cluster.client, leader)
+		r.report(where, newChecker(r.history, s, func(w *write) bool { return w.outcome == acknowledged }).run())
+		if previous != nil {
+			r.report(where, compare(previous, s))
+		}
+		r.wait(0)
+		previous = s
+	}
+}
+
+// lead moves leadership to a node, and returns an error until it has all of it.
+func (c *client) lead(node int32) error {
+	states, err := c.partitions(node)
+	if err != nil {
+		return err
+	}
+	for p, s := range states {
+		if s.Replicas[0] != node {
+			if err := c.assign(p, []int32{node, node%3 + 1, (node+1)%3 + 1}, 0); err != nil {
+				return err
+			}
+		}
+	}
+	if err := c.send(c.ctx, node, "POST /v1/cluster/elections", "").err(); err != nil {
+		return err
+	}
+	return c.ledBy([]int32{node})
+}
+
+// usage is what the process holds: the three nodes, their disks and the history.
+type usage struct {
+	goroutines int
+	heap       uint64
+}
+
+// What a recovered cluster may hold beyond a new one: connections between nodes that are
+// opened on first use, caches, and the records of the run.
+const (
+	extraGoroutines = 60
+	extraHeap       = 48 << 20
+)
+
+func measureUsage() usage {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return usage{runtime.NumGoroutine(), stats.HeapAlloc}
+}
+
+func (r *run) verifyUsage(baseline usage) {
+	r.await("goroutines and heap are within their bounds", func() error {
+		r.cluster.transport.CloseIdleConnections()
+		r.wait(50 * time.Millisecond)
+		now := measureUsage()
+		if now.goroutines > baseline.goroutines+extraGoroutines || now.heap > baseline.heap+extraHeap {
+			var stacks strings.Builder
+			_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1)
+			return fmt.Errorf("%+v, at the start %+v\n%s", now, baseline, &stacks)
+		}
+		r.note("usage is %+v, and was %+v at the start", now, baseline)
+		return nil
+	})
+}
