@@ -79,8 +79,8 @@ func (c *Core) amend(img *meta.Image, t *meta.Topic, brokers []meta.Broker) meta
 		switch {
 		case arrived(p):
 			return &meta.ReassignPartition{TopicID: t.ID, Partition: int32(i), Target: p.Target, Throttle: p.Throttle}
-		case displaced(p, brokers):
-			return &meta.ElectLeaders{TopicID: t.ID, Partition: -1}
+		case displaced(p, brokers): // for all topics, because there is one handover per period
+			return &meta.ElectLeaders{Partition: -1}
 		case undrained(p, brokers):
 			return &meta.DrainBroker{ID: p.Leader, Draining: true}
 		}

@@ -383,6 +383,24 @@ func TestPreferredLeaderReturns(t *testing.T) {
 	}
 }
 
+// There is one handover per period, so one command must cover all topics.
+func TestPreferredLeadersReturnTogether(t *testing.T) {
+	w := newWorld(t, 3)
+	const topics = 200
+	for id := range byte(topics) {
+		w.topic(id+1, true, 2, 1, 3)
+	}
+	w.apply(&meta.DrainBroker{ID: 2, Draining: true})
+	w.apply(&meta.DrainBroker{ID: 2})
+	w.core.Lead(w.now, w.img)
+	w.now += 1000
+	w.heard(1, 2, 3)
+	w.want(w.settle(), "*meta.ElectLeaders")
+	if led := w.img.Tally(2).Leaders; led != topics {
+		t.Errorf("node 2 leads %d of %d topics", led, topics)
+	}
+}
+
 func TestReplicationFactorFollowsMembers(t *testing.T) {
 	w := newWorld(t, 1)
 	loose, fixed := w.topic(1, false, 1), w.topic(2, true, 1)
