@@ -18,8 +18,15 @@ import (
 // recycled before both say that nobody needs it.
 const (
 	checkpointMagic   = "CHRNCKPT"
-	checkpointVersion = 3 // 2 is the same without segEntry.Aborts, 1 without Late: they are written where there is none
+	checkpointVersion = 4 // the newest that can be read
 	checkpointHeader  = 96
+)
+
+// The versions that added a field. The oldest one that suffices is written.
+const (
+	lateVersion   = 2 // segEntry.Late
+	abortsVersion = 3 // segEntry.Aborts
+	purgedVersion = 4 // logEntry.Purged
 )
 
 func (s *Store) checkpointName(copy int) string {
@@ -46,6 +53,7 @@ type logEntry struct {
 	Empty       int64
 	HW          int64
 	Cleaned     int64
+	Purged      int64
 	Broken      string // why the log can't be used
 	Epochs      epochs
 	Segs        []segEntry
@@ -143,6 +151,11 @@ func (s *Store) capture() (c checkpoint, least uint64) {
 			c.Logs = append(c.Logs, e)
 		}
 	}
+	if !s.savePurged.Load() {
+		for i := range c.Logs {
+			c.Logs[i].Purged = c.Logs[i].Cleaned
+		}
+	}
 	if s.omitLate.Load() {
 		for i := range c.Logs {
 			for j := range c.Logs[i].Segs {
@@ -188,7 +201,7 @@ func (l *Log) entry() (e logEntry, ok bool) {
 	}
 	e = logEntry{
 		ID: l.id, Incarnation: l.incarnation, LSN: l.recoveryLSN(), Start: l.start.Load(), Empty: l.empty,
-		HW: min(l.hw.Load(), l.stable.Load()), Cleaned: l.cleaned, log: l,
+		HW: min(l.hw.Load(), l.stable.Load()), Cleaned: l.cleaned, Purged: l.purged.Load(), log: l,
 	}
 	if l.gone != nil {
 		e.Broken, e.LSN = l.gone.Error(), l.s.journaled.Load()
@@ -274,12 +287,13 @@ func (s *Store) overwrite(name string, b []byte, verify bool) error {
 // and the body, whose numbers are varints.
 func (c *checkpoint) encode() []byte {
 	b := make([]byte, checkpointHeader, checkpointHeader+64+len(c.Logs)*128)
+	version := c.version()
 	for i := range c.Logs {
-		b = c.Logs[i].append(b)
+		b = c.Logs[i].append(b, version)
 	}
 	body := b[checkpointHeader:]
 	copy(b, checkpointMagic)
-	binary.LittleEndian.PutUint32(b[8:], c.version())
+	binary.LittleEndian.PutUint32(b[8:], version)
 	if c.Start.Begun {
 		b[12] = 1
 	}
@@ -302,11 +316,14 @@ func (c *checkpoint) encode() []byte {
 func (c *checkpoint) version() uint32 {
 	version := uint32(1)
 	for i := range c.Logs {
+		if c.Logs[i].Purged != c.Logs[i].Cleaned {
+			return purgedVersion
+		}
 		for j := range c.Logs[i].Segs {
 			if e := &c.Logs[i].Segs[j]; e.Aborts {
-				return checkpointVersion
+				version = abortsVersion
 			} else if e.Late != 0 {
-				version = 2
+				version = max(version, lateVersion)
 			}
 		}
 	}
@@ -319,8 +336,9 @@ func decodeCheckpoint(b []byte, store [16]byte) (c checkpoint, err error) {
 		crc32.Update(crc32.Checksum(store[:], castagnoli), castagnoli, b[:92]) != binary.LittleEndian.Uint32(b[92:]) {
 		return c, errors.New("bad header")
 	}
-	if v := binary.LittleEndian.Uint32(b[8:]); v < 1 || v > checkpointVersion {
-		return c, fmt.Errorf("version %d is unknown", v)
+	version := binary.LittleEndian.Uint32(b[8:])
+	if version < 1 || version > checkpointVersion {
+		return c, fmt.Errorf("version %d is unknown", version)
 	}
 	v := func(i int) uint64 { return binary.LittleEndian.Uint64(b[16+8*i:]) }
 	c = checkpoint{
@@ -341,7 +359,7 @@ func decodeCheckpoint(b []byte, store [16]byte) (c checkpoint, err error) {
 	d := decoder{b: body}
 	c.Logs = make([]logEntry, 0, count)
 	for range count {
-		c.Logs = append(c.Logs, d.logEntry())
+		c.Logs = append(c.Logs, d.logEntry(version))
 		if d.bad {
 			return c, errors.New("malformed entry")
 		}

@@ -73,6 +73,7 @@ type compaction struct {
 	start int64
 	end   int64             // of the log
 	hw    int64             // or the last stable offset
+	purge int64             // tombstones and markers may be removed below here
 	segs  []segment.Segment // copies, those that may be rewritten
 	from  int64             // keys are new from here
 	fates fates             // of the segment at hand
@@ -95,7 +96,7 @@ func (l *Log) planCompaction(now int64) *compaction {
 	}
 	c := &compaction{
 		l: l, cfg: l.cfg, now: now, gen: l.gen, start: l.start.Load(), end: l.end.Load(), hw: min(l.hw.Load(), l.stable.Load()),
-		from: max(l.cleaned, l.start.Load()),
+		from: max(l.cleaned, l.start.Load()), purge: l.purgeLimit.Load(),
 	}
 	young := now - l.cfg.MinCompactionLag.Milliseconds()
 	var clean, dirty int64
@@ -129,7 +130,8 @@ func (l *Log) planCompaction(now int64) *compaction {
 
 // expired tells whether a segment's tombstones have been kept long enough.
 func (c *compaction) expired(seg *segment.Segment) bool {
-	return seg.Tombstones && seg.CleanedAt > 0 && c.now-seg.CleanedAt >= c.cfg.DeleteRetention.Milliseconds()
+	return seg.Tombstones && seg.CleanedAt > 0 && seg.End.Next <= c.purge &&
+		c.now-seg.CleanedAt >= c.cfg.DeleteRetention.Milliseconds()
 }
 
 // pass maps keys and rewrites. done: there is nothing left for another pass.
@@ -352,7 +354,7 @@ func (c *compaction) rewrite(ctx context.Context, group []segment.Segment) error
 		w.abandon()
 		return c.l.s.orFatal(err)
 	}
-	if !c.swap(group, w.seg) {
+	if !c.swap(group, w.seg, w.purged) {
 		w.abandon()
 		return nil
 	}
@@ -375,8 +377,9 @@ func (c *compaction) mark(view *segment.Segment, tombstones bool, cleanedAt int6
 
 // swap puts a new segment in the place of a group, or of what a trim has left
 // of it: the range counts as cleaned, so its tombstones must not outlive the
-// records that they stand for. False: nothing is left, or the log was cut.
-func (c *compaction) swap(group []segment.Segment, seg *segment.Segment) bool {
+// records that they stand for. purged follows the last one that was removed.
+// False: nothing is left, or the log was cut.
+func (c *compaction) swap(group []segment.Segment, seg *segment.Segment, purged int64) bool {
 	l := c.l
 	l.lockFiles()
 	defer l.io.Unlock()
@@ -391,6 +394,7 @@ func (c *compaction) swap(group []segment.Segment, seg *segment.Segment) bool {
 	for _, old := range l.segs[from:to] {
 		l.s.trash(old.Name, old.Index.Name)
 	}
+	l.notePurged(purged) // before anybody can read the new segment
 	l.segs = slices.Replace(l.segs, from, to, seg)
 	// What is in memory still has the records that are gone.
 	l.s.forget(l.tail.dropBelow(seg.End.Next))

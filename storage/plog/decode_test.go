@@ -67,16 +67,16 @@ func FuzzCheckpoint(f *testing.F) {
 func FuzzCheckpointEntries(f *testing.F) {
 	c := sampleCheckpoint()
 	for i := range c.Logs {
-		f.Add(c.Logs[i].append(nil))
+		f.Add(c.Logs[i].append(nil, checkpointVersion))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d := decoder{b: b}
-		e := d.logEntry()
+		e := d.logEntry(checkpointVersion)
 		if d.bad {
 			return
 		}
-		d = decoder{b: e.append(nil)}
-		if again := d.logEntry(); d.bad || !reflect.DeepEqual(e, again) {
+		d = decoder{b: e.append(nil, checkpointVersion)}
+		if again := d.logEntry(checkpointVersion); d.bad || !reflect.DeepEqual(e, again) {
 			t.Fatalf("%+v\n%+v", e, again)
 		}
 	})

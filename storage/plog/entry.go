@@ -17,13 +17,16 @@ const (
 	flagAborts     = 16
 )
 
-func (e *logEntry) append(b []byte) []byte {
+func (e *logEntry) append(b []byte, version uint32) []byte {
 	b = append(b, e.ID.Topic[:]...)
 	b = binary.AppendUvarint(b, uint64(uint32(e.ID.Partition)))
 	b = binary.AppendUvarint(b, uint64(e.Incarnation))
 	b = binary.AppendUvarint(b, e.LSN)
 	for _, v := range []int64{e.Start, e.Empty, e.HW, e.Cleaned} {
 		b = binary.AppendVarint(b, v)
+	}
+	if version >= purgedVersion {
+		b = binary.AppendVarint(b, e.Purged)
 	}
 	b = binary.AppendUvarint(b, uint64(len(e.Broken)))
 	b = append(b, e.Broken...)
@@ -111,13 +114,17 @@ func (d *decoder) varint() int64 {
 // count reads a number of things that take at least size bytes each.
 func (d *decoder) count(size int) int { return int(d.uvarint(uint64(len(d.b) / size))) }
 
-func (d *decoder) logEntry() (e logEntry) {
+func (d *decoder) logEntry(version uint32) (e logEntry) {
 	copy(e.ID.Topic[:], d.bytes(16))
 	e.ID.Partition = int32(d.uvarint(math.MaxInt32))
 	e.Incarnation = uint32(d.uvarint(math.MaxUint32))
 	e.LSN = d.uvarint(math.MaxUint64)
 	for _, v := range []*int64{&e.Start, &e.Empty, &e.HW, &e.Cleaned} {
 		*v = d.varint()
+	}
+	e.Purged = e.Cleaned // what an older version implies: nothing above was compacted
+	if version >= purgedVersion {
+		e.Purged = d.varint()
 	}
 	e.Broken = string(d.bytes(uint64(d.count(1))))
 	for range d.count(2) {

@@ -20,6 +20,9 @@ type Log struct {
 	// Copies of what mu guards, for readers without the lock.
 	start, end, flushed atomic.Int64
 	hw, stable          atomic.Int64
+	purged              atomic.Int64
+	// purgeLimit is set by LimitPurge.
+	purgeLimit atomic.Int64
 
 	// io orders what changes the log's files: the background writer, direct
 	// writes, truncation, retention, compaction. It is taken before mu.
@@ -58,7 +61,9 @@ type Log struct {
 }
 
 func newLog(s *Store, id ID, incarnation uint32) *Log {
-	return &Log{s: s, id: id, incarnation: incarnation, io: newFileLock()}
+	l := &Log{s: s, id: id, incarnation: incarnation, io: newFileLock()}
+	l.LimitPurge(NoPurgeLimit)
+	return l
 }
 
 // ID names the log.
@@ -157,6 +162,9 @@ func (l *Log) push(b []byte, h *record.Header) {
 	}
 	if l.pending == 0 {
 		l.since = now
+	}
+	if hasGaps(h) {
+		l.notePurged(h.NextOffset())
 	}
 	l.epochs.add(h.LeaderEpoch, h.BaseOffset)
 	l.pending += int64(len(b))

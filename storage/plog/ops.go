@@ -264,6 +264,7 @@ func (l *Log) cutTo(to int64, c *cut) {
 	l.flushed.Store(min(l.flushed.Load(), end))
 	l.taken = min(l.taken, end)
 	l.cleaned = min(l.cleaned, end)
+	l.purged.Store(min(l.purged.Load(), end))
 	l.recount()
 	l.epochs.cut(end)
 	l.aborts.cut(end)
@@ -274,6 +275,7 @@ func (l *Log) resetTo(start int64) {
 	l.gen++
 	l.epochs, l.aborts, l.aborting = nil, aborts{from: start}, false
 	l.empty, l.cleaned, l.taken = start, start, start
+	l.purged.Store(0)
 	l.start.Store(start)
 	l.end.Store(start)
 	l.flushed.Store(start)

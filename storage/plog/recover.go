@@ -59,6 +59,7 @@ type adopted struct {
 func newRecovery(s *Store, c *checkpoint) *recovery {
 	r := &recovery{s: s, c: c, logs: map[life]*lost{}, files: map[string]int64{}, states: map[life][]stateRef{}}
 	s.seq = c.Seq
+	s.PersistPurgedOffsets(c.version() >= purgedVersion)
 	s.files.Store(c.Files)
 	s.clock.own.Store(c.Clock)
 	s.clock.read()
@@ -73,6 +74,7 @@ func (r *recovery) load(e *logEntry) {
 	l := &lost{Log: newLog(r.s, e.ID, e.Incarnation), lsn: e.LSN}
 	l.empty, l.cleaned, l.epochs = e.Empty, e.Cleaned, e.Epochs
 	l.SetHighWatermark(e.HW)
+	l.purged.Store(e.Purged)
 	for i := range e.Segs {
 		x := &e.Segs[i]
 		l.segs = append(l.segs, &segment.Segment{
@@ -326,8 +328,12 @@ func (r *recovery) verify(l *lost, seg *segment.Segment, x *extent) error {
 		return err
 	}
 	var found epochs
+	var purged int64
 	m, err := grown.Walk(r.s.segFiles, seg.End, func(at segment.Mark, h *record.Header, b []byte) error {
 		found.add(h.LeaderEpoch, at.Next)
+		if hasGaps(h) {
+			purged = h.NextOffset()
+		}
 		_, aborts := abortedBy(h, b)
 		grown.Aborts = grown.Aborts || aborts
 		return nil
@@ -338,6 +344,7 @@ func (r *recovery) verify(l *lost, seg *segment.Segment, x *extent) error {
 	if m != x.To {
 		return fmt.Errorf("%w: the extent ends at %+v, the batches at %+v", segment.ErrCorrupt, x.To, m)
 	}
+	l.notePurged(purged)
 	for _, e := range found {
 		l.epochs.add(e.epoch, e.start)
 	}

@@ -20,6 +20,7 @@ type rewriter struct {
 	bytes      int
 	changed    int // records that are gone, and batches that are not what they were
 	tombstones bool
+	purged     int64 // offset after the last tombstone or marker that was removed
 	reader     record.Reader
 	builders   [record.CodecZstd + 1]*record.Builder
 }
@@ -85,6 +86,7 @@ func (w *rewriter) marker(h *record.Header, b []byte) []byte {
 		return b
 	}
 	w.changed++
+	w.purged = h.NextOffset()
 	return w.none(h)
 }
 
@@ -133,7 +135,11 @@ func (w *rewriter) keeps(rec *record.Record) bool {
 	if last, ok := w.c.keys.last[string(rec.Key)]; ok && last > rec.Offset {
 		return false
 	}
-	return rec.Value != nil || !w.drop
+	if rec.Value == nil && w.drop {
+		w.purged = rec.Offset + 1
+		return false
+	}
+	return true
 }
 
 // Places in a batch's header.

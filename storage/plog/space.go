@@ -36,6 +36,11 @@ func (s *Store) DiskFull() bool {
 	return s.diskFull.Load()
 }
 
+// DiskExhausted reports whether copies of other nodes' records must be rejected, too:
+// an eighth of the reserve is used up, and the rest belongs to the metadata log. With
+// equal disks, leaders therefore stop before their followers. It ends with DiskFull.
+func (s *Store) DiskExhausted() bool { return s.DiskFull() && s.exhausted.Load() }
+
 // Free tells the bytes that are free on the disk, and how many of them are
 // kept back: the reserve, what is not yet in segments, and room for another
 // file of the journal. Both are 0 if that can't be found out.
@@ -77,6 +82,9 @@ func (s *Store) checkSpace() {
 		s.opts.Logger.Warn("free disk space is unknown", "error", err)
 		return
 	}
+	if free < reserve-max(s.opts.ReserveBytes, 0)/8 && s.opts.ReserveBytes > 0 {
+		s.exhausted.Store(true)
+	}
 	if s.diskFull.Load() {
 		reserve += reserve / 8
 	}
@@ -90,6 +98,7 @@ func (s *Store) setDiskFull(full bool, free int64) {
 	if full {
 		s.opts.Logger.Error("disk is full: appends are refused", "dir", s.opts.Dir, "free_bytes", free)
 	} else {
+		s.exhausted.Store(false)
 		s.opts.Logger.Info("disk has space again", "dir", s.opts.Dir, "free_bytes", free)
 	}
 	s.wakeReservers()

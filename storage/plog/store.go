@@ -25,18 +25,20 @@ type Store struct {
 	segFiles *segment.Files
 	tree     vfs.Tree // syncs all segments at once; nil where that isn't supported
 
-	journaled atomic.Uint64 // LSN of the next frame to be durable
-	files     atomic.Uint64 // highest number of a file so far
-	unwritten atomic.Int64  // bytes not yet in segments
-	cached    atomic.Int64  // cost of the tails
-	grown     atomic.Int64  // bytes that recovery would have to read
-	clock     clock
-	dated     atomic.Bool // logs have dated what a checkpoint should know
-	omitLate  atomic.Bool // see PersistArrivalTimes
+	journaled  atomic.Uint64 // LSN of the next frame to be durable
+	files      atomic.Uint64 // highest number of a file so far
+	unwritten  atomic.Int64  // bytes not yet in segments
+	cached     atomic.Int64  // cost of the tails
+	grown      atomic.Int64  // bytes that recovery would have to read
+	clock      clock
+	dated      atomic.Bool // logs have dated what a checkpoint should know
+	omitLate   atomic.Bool // see PersistArrivalTimes
+	savePurged atomic.Bool // see PersistPurgedOffsets
 	// nextBehind is from how many unwritten bytes on the background writer
 	// looks again what to write behind.
 	nextBehind atomic.Int64
 	diskFull   atomic.Bool
+	exhausted  atomic.Bool // see DiskExhausted
 	aborted    atomic.Bool
 	// relieve says that the committer needs journal files: everything is to be
 	// written to segments.

@@ -44,7 +44,7 @@ func TestStoredFormatVersions(t *testing.T) {
 		{"server/partition/snapshot.go", "snapshotVersion", "2"},
 		{"server/txn/record.go", "requestVersion", "0"},
 		{"storage/journal/file.go", "version", "1"},
-		{"storage/plog/checkpoint.go", "checkpointVersion", "3"},
+		{"storage/plog/checkpoint.go", "checkpointVersion", "4"},
 		{"storage/plog/format.go", "formatVersion", "1"},
 		{"storage/plog/state.go", "stateVersion", "1"},
 		{"storage/record/marker.go", "markerVersion", "0"},

@@ -1,0 +1,30 @@
+package plog
+
+import (
+	"math"
+
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// NoPurgeLimit lets compaction remove every tombstone and marker that has expired.
+const NoPurgeLimit int64 = math.MaxInt64
+
+// PurgedOffset is the offset below which tombstones or transaction markers may have
+// been removed, here or in the log that this one was copied from. A copy that ends
+// below it can't be continued from this log: it would keep what they deleted.
+func (l *Log) PurgedOffset() int64 { return l.purged.Load() }
+
+// LimitPurge keeps the tombstones and markers from an offset on, starting with the
+// next compaction pass, because a follower has yet to copy them. It is not stored.
+func (l *Log) LimitPurge(offset int64) { l.purgeLimit.Store(offset) }
+
+// PersistPurgedOffsets sets whether checkpoints record PurgedOffset, which needs
+// version 4. Otherwise a restart assumes the end of the compacted range. The default
+// is true only if the checkpoint that Open found is of that version.
+func (s *Store) PersistPurgedOffsets(persist bool) { s.savePurged.Store(persist) }
+
+// notePurged raises PurgedOffset. Under mu.
+func (l *Log) notePurged(offset int64) { l.purged.Store(max(l.purged.Load(), offset)) }
+
+// hasGaps reports whether a batch lacks records, which may have been tombstones.
+func hasGaps(h *record.Header) bool { return h.Count <= h.LastOffsetDelta }
