@@ -96,20 +96,17 @@ func (s *step) sweepRegistered(b *Broker) (changed int32, more bool) {
 func (s *step) registered(b *Broker, p Partition) (Partition, bool) {
 	inSync := slices.Contains(p.ISR, b.ID)
 	switch {
-	case !inSync:
+	case !inSync && !slices.Contains(p.Eligible, b.ID):
 		return p, false
-	case b.sweep.lost && len(p.ISR) == 1:
+	case b.sweep.lost && inSync && len(p.ISR) == 1 && len(p.Eligible) == 0:
 		p.Lost = true
 		lead(&p, 0)
 	case b.sweep.lost:
-		p.ISR = without(p.ISR, b.ID)
-		if p.Leader == b.ID {
-			lead(&p, s.electable(&p))
-		}
+		s.disqualify(&p, b.ID)
 	case p.Leader == b.ID:
 		lead(&p, b.ID)
 	case p.Leader == 0 && !p.Lost:
-		lead(&p, b.ID)
+		promote(&p, b.ID)
 	default:
 		return p, false
 	}
@@ -117,8 +114,8 @@ func (s *step) registered(b *Broker, p Partition) (Partition, bool) {
 }
 
 // FenceBroker takes a broker for dead: it leaves every ISR (never as the last
-// member), and each partition that it led gets the first live in-sync replica
-// as leader, or none. Propose again while Result.More.
+// member), and each partition that it led gets the first live in-sync or
+// eligible replica as leader, or none. Propose again while Result.More.
 type FenceBroker struct {
 	ID    NodeID
 	Epoch uint64 // of the broker; 0: any
@@ -141,22 +138,22 @@ func (c *FenceBroker) apply(s *step) Result {
 	}
 	has := s.tallies.of(c.ID)
 	left := func() bool { return has.Leaders > 0 || has.Shared > 0 }
-	return s.sweepAll(left, func(p Partition) (Partition, bool) {
+	return s.sweepAll(left, func(t *Topic, p Partition) (Partition, bool) {
 		if !slices.Contains(p.ISR, c.ID) || len(p.ISR) == 1 && p.Leader != c.ID {
 			return p, false
 		}
 		if len(p.ISR) > 1 {
-			p.ISR = without(p.ISR, c.ID)
+			s.setISR(&p, without(p.ISR, c.ID), estimatedMinISR(t, &p))
 		}
 		if p.Leader == c.ID {
-			lead(&p, s.electable(&p))
+			s.elect(&p)
 		}
 		return p, true
 	})
 }
 
-// UnfenceBroker takes a broker for alive again, and elects it where only it
-// was in sync. Propose again while Result.More.
+// UnfenceBroker takes a broker for alive again, and elects it where no other
+// complete replica is live. Propose again while Result.More.
 type UnfenceBroker struct {
 	ID    NodeID
 	Epoch uint64 // of the broker; 0: any
@@ -182,11 +179,11 @@ func (c *UnfenceBroker) apply(s *step) Result {
 	}
 	has := s.tallies.of(c.ID)
 	left := func() bool { return has.Orphans > 0 }
-	return s.sweepAll(left, func(p Partition) (Partition, bool) {
-		if p.Leader != 0 || p.Lost || !slices.Contains(p.ISR, c.ID) {
+	return s.sweepAll(left, func(_ *Topic, p Partition) (Partition, bool) {
+		if p.Leader != 0 || !p.Complete(c.ID) {
 			return p, false
 		}
-		lead(&p, s.electable(&p))
+		s.elect(&p)
 		return p, true
 	})
 }
@@ -218,7 +215,7 @@ func (c *DrainBroker) apply(s *step) Result {
 	}
 	has := s.tallies.of(c.ID)
 	left := func() bool { return has.Leaders > 0 }
-	return s.sweepAll(left, func(p Partition) (Partition, bool) {
+	return s.sweepAll(left, func(_ *Topic, p Partition) (Partition, bool) {
 		if p.Leader != c.ID {
 			return p, false
 		}
@@ -277,14 +274,14 @@ func (s *step) broker(id NodeID, epoch uint64) (*Broker, Result) {
 // sweepAll offers every partition to next, in order, and changes up to
 // SweepLimit of those for which it has another state. It ends before the last
 // partition when nothing is left that next could want.
-func (s *step) sweepAll(left func() bool, next func(Partition) (Partition, bool)) Result {
+func (s *step) sweepAll(left func() bool, next func(*Topic, Partition) (Partition, bool)) Result {
 	var r Result
 	for _, t := range s.order {
 		if !left() {
 			return r
 		}
 		for p := range t.Partitions {
-			to, ok := next(t.Partitions[p])
+			to, ok := next(t, t.Partitions[p])
 			if !ok {
 				continue
 			}

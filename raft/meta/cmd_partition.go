@@ -1,6 +1,9 @@
 package meta
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // AlterPartition is the leader's proposal of another ISR: a compare-and-set on
 // the leader, its broker epoch, the leader epoch and the partition epoch. Each
@@ -19,6 +22,9 @@ type AlterPartition struct {
 	// ISREpochs, when not empty, are the broker epochs of ISR; 0 is not
 	// checked.
 	ISREpochs []uint64
+	// MinISR is the leader's min.insync.replicas: an ISR of that size has no
+	// eligible replicas. 0: not known.
+	MinISR int32
 }
 
 func (*AlterPartition) kind() kind { return kindAlterPartition }
@@ -35,6 +41,9 @@ func (c *AlterPartition) encode(e *encoder) {
 	for _, v := range c.ISREpochs {
 		e.u64(v)
 	}
+	if e.version >= EligibleVersion {
+		e.i32(c.MinISR)
+	}
 }
 
 func (c *AlterPartition) decode(d *decoder) {
@@ -43,6 +52,9 @@ func (c *AlterPartition) decode(d *decoder) {
 	c.ISR = d.nodes()
 	for range d.count() {
 		c.ISREpochs = append(c.ISREpochs, d.u64())
+	}
+	if d.version >= EligibleVersion {
+		c.MinISR = d.i32()
 	}
 }
 
@@ -55,7 +67,7 @@ func (c *AlterPartition) apply(s *step) Result {
 	if r := c.check(s, &p); r.Code != 0 {
 		return r
 	}
-	p.ISR = inOrder(p.Replicas, c.ISR)
+	s.setISR(&p, inOrder(p.Replicas, c.ISR), cmp.Or(int(c.MinISR), estimatedMinISR(t, &p)))
 	if len(p.Target) > 0 && subset(p.Target, p.ISR) {
 		p.Replicas, p.Target = p.Target, nil
 		p.ISR = p.Replicas
@@ -94,7 +106,7 @@ func (c *AlterPartition) check(s *step, p *Partition) Result {
 }
 
 // LeaveISR is a replica's own admission that its log is corrupt: it leaves the
-// ISR. If it was the last member the partition is Lost and offline. The
+// ISR. If it was the last complete replica the partition is Lost and offline. The
 // partition's incarnation grows.
 type LeaveISR struct {
 	TopicID     ID
@@ -129,16 +141,7 @@ func (c *LeaveISR) apply(s *step) Result {
 		return refuse(ErrIneligibleReplica, "broker %d has no replica", c.Broker)
 	}
 	p.Incarnation++
-	if slices.Contains(p.ISR, c.Broker) {
-		if len(p.ISR) == 1 {
-			p.Lost = true
-		} else {
-			p.ISR = without(p.ISR, c.Broker)
-		}
-	}
-	if p.Leader == c.Broker || p.Lost && p.Leader != 0 {
-		lead(&p, s.electable(&p))
-	}
+	s.disqualify(&p, c.Broker)
 	s.change(t, c.Partition, p)
 	return Result{Value: int64(t.Partitions[c.Partition].PartitionEpoch)}
 }

@@ -141,7 +141,7 @@ func (c *ElectLeaders) apply(s *step) Result {
 	case c.Unclean:
 		return c.unclean(s)
 	case c.TopicID == (ID{}):
-		return s.sweepAll(func() bool { return true }, s.preferred)
+		return s.sweepAll(func() bool { return true }, func(_ *Topic, p Partition) (Partition, bool) { return s.preferred(p) })
 	case c.Partition >= 0:
 		t, r := s.partition(c.TopicID, c.Partition)
 		if t == nil {
@@ -194,7 +194,7 @@ func (c *ElectLeaders) unclean(s *step) Result {
 	case !slices.Contains(p.Replicas, c.Leader) || !s.live(c.Leader):
 		return refuse(ErrIneligibleReplica, "broker %d is no live replica of %s/%d", c.Leader, t.Name, c.Partition)
 	}
-	p.ISR, p.Lost = []NodeID{c.Leader}, false
+	p.ISR, p.Eligible, p.Lost = []NodeID{c.Leader}, nil, false
 	lead(&p, c.Leader)
 	s.change(t, c.Partition, p)
 	return Result{Changed: 1}

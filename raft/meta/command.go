@@ -36,6 +36,7 @@ const (
 	kindSetEntry
 	kindRestoreTopic
 	kindRestoreProducers
+	kindDemoteReplica
 	kindEnd
 )
 
@@ -61,6 +62,7 @@ var newCommand = [kindEnd]func() Command{
 	kindSetEntry:            func() Command { return new(SetEntry) },
 	kindRestoreTopic:        func() Command { return new(RestoreTopic) },
 	kindRestoreProducers:    func() Command { return new(RestoreProducers) },
+	kindDemoteReplica:       func() Command { return new(DemoteReplica) },
 }
 
 // Encode makes the bytes that the log carries, in the request's version:

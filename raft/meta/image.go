@@ -119,6 +119,7 @@ func (s *step) change(t *Topic, p int32, next Partition) {
 	if len(next.Target) == 0 {
 		next.Throttle, next.Former = 0, nil
 	}
+	tidyEligible(&next)
 	s.tally(&old, -1)
 	s.tally(&next, 1)
 	t.Partitions[p] = next

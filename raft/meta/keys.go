@@ -24,6 +24,9 @@ const recordVersion = 2
 // are none before all nodes read them: a snapshot may go to any.
 const movedVersion = 3
 
+// eligibleVersion is that of partitions that have eligible replicas; likewise.
+const eligibleVersion = 4
+
 func topicKey(id ID) []byte { return append([]byte{keyTopic}, id[:]...) }
 
 func partitionKey(id ID, p int32) []byte {
@@ -76,11 +79,14 @@ func decodeTopic(d *decoder, id ID, version byte) (*Topic, uint64) {
 
 func encodePartition(p *Partition) []byte {
 	e := encoder{b: make([]byte, 0, 24)}
-	if len(p.Former) > 0 {
-		e.byte(movedVersion)
-	} else {
-		e.byte(recordVersion)
+	version := byte(recordVersion)
+	switch {
+	case len(p.Eligible) > 0:
+		version = eligibleVersion
+	case len(p.Former) > 0:
+		version = movedVersion
 	}
+	e.byte(version)
 	e.nodes(p.Replicas)
 	e.nodes(p.ISR)
 	e.nodes(p.Target)
@@ -90,8 +96,11 @@ func encodePartition(p *Partition) []byte {
 	e.u64(uint64(p.Incarnation))
 	e.bool(p.Lost)
 	e.i64(p.Throttle)
-	if len(p.Former) > 0 {
+	if version >= movedVersion {
 		e.nodes(p.Former)
+	}
+	if version >= eligibleVersion {
+		e.nodes(p.Eligible)
 	}
 	return e.b
 }
@@ -107,6 +116,9 @@ func decodePartition(d *decoder, version byte) Partition {
 	}
 	if version >= movedVersion {
 		p.Former = d.nodes()
+	}
+	if version >= eligibleVersion {
+		p.Eligible = d.nodes()
 	}
 	return p
 }

@@ -39,7 +39,7 @@ func (l *loader) pair(k, v []byte) error {
 	d := decoder{b: v}
 	version, newest := d.byte(), byte(recordVersion)
 	if k[0] == keyPartition {
-		newest = movedVersion
+		newest = eligibleVersion
 	}
 	switch {
 	case d.err != nil:

@@ -30,7 +30,7 @@ func everyCommand() []Command {
 		&AlterConfig{ID: id, Set: map[string]string{"a": "1"}, Remove: []string{"x", "y"}},
 		&AlterPartition{
 			TopicID: id, Partition: 1, Leader: 2, BrokerEpoch: 3, LeaderEpoch: 4, PartitionEpoch: 5,
-			ISR: nodes, ISREpochs: []uint64{1, 2, 3},
+			ISR: nodes, ISREpochs: []uint64{1, 2, 3}, MinISR: 2,
 		},
 		&LeaveISR{TopicID: id, Partition: 1, Broker: 2, BrokerEpoch: 3},
 		&ReassignPartition{TopicID: id, Partition: 1, Target: nodes, Throttle: 1 << 20},
@@ -45,6 +45,7 @@ func everyCommand() []Command {
 			Epochs: []int32{7}, CreatedMs: 5, Born: 1,
 		},
 		&RestoreProducers{Next: 9, Names: []Producer{{Name: "n", ID: 3, ExpiresMs: 5}}},
+		&DemoteReplica{TopicID: id, Partition: 1, PartitionEpoch: 2, Broker: 3, BrokerEpoch: 4, Successor: 5, SuccessorEpoch: 6},
 	}
 }
 
@@ -140,6 +141,10 @@ func genCommand(t *rapid.T) Command {
 		}
 	case kindLeaveISR:
 		return &LeaveISR{TopicID: id, Partition: small("p"), Broker: node.Draw(t, "id")}
+	case kindDemoteReplica:
+		return &DemoteReplica{
+			TopicID: id, Partition: small("p"), PartitionEpoch: small("pe"), Broker: node.Draw(t, "id"), Successor: small("to"),
+		}
 	case kindReassignPartition:
 		return &ReassignPartition{
 			TopicID: id, Partition: small("p"), Target: nodes.Draw(t, "target"), Throttle: int64(small("rate")),
@@ -207,6 +212,10 @@ func checkInvariants(t *rapid.T, m *Image) {
 				t.Fatalf("%s/%d is lost and led: %s", tp.Name, i, state(p))
 			case p.Leader != 0 && m.brokers[p.Leader].Fenced:
 				t.Fatalf("%s/%d is led by a fenced broker: %s", tp.Name, i, state(p))
+			case !subset(p.Eligible, p.Replicas) || !distinct(slices.Concat(p.ISR, p.Eligible)) || p.Lost && len(p.Eligible) > 0:
+				t.Fatalf("%s/%d has wrong eligible replicas: %s", tp.Name, i, state(p))
+			case p.Leader == 0 && slices.ContainsFunc(p.Eligible, m.live):
+				t.Fatalf("%s/%d is offline beside a live eligible replica: %s", tp.Name, i, state(p))
 			case len(p.Target) > 0 && !subset(p.Target, p.Replicas):
 				t.Fatalf("%s/%d: %s", tp.Name, i, state(p))
 			}

@@ -10,7 +10,7 @@ type Tally struct {
 	Preferred int // partitions whose preferred leader it is
 	Leaving   int // replicas that go when their reassignment is through
 	Shared    int // partitions that have it in sync among others
-	Orphans   int // partitions without a leader, not lost, that have it in sync
+	Orphans   int // partitions without a leader, not lost, that have it in sync or eligible
 }
 
 // Tally counts what a broker has.
@@ -64,6 +64,9 @@ func (m *Image) tally(p *Partition, by int) {
 	}
 	if p.Leader == 0 {
 		c.offline += by
+		for _, id := range p.Eligible {
+			c.of(id).Orphans += by
+		}
 	} else {
 		c.of(p.Leader).Leaders += by
 	}

@@ -134,6 +134,9 @@ func flag(on bool, name string) string {
 func state(p *Partition) string {
 	s := fmt.Sprintf("leader=%d/%d epoch=%d replicas=%v isr=%v",
 		p.Leader, p.LeaderEpoch, p.PartitionEpoch, p.Replicas, p.ISR)
+	if len(p.Eligible) > 0 {
+		s += fmt.Sprintf(" eligible=%v", p.Eligible)
+	}
 	if len(p.Target) > 0 {
 		s += fmt.Sprintf(" target=%v", p.Target)
 		if p.Throttle > 0 {
@@ -241,9 +244,12 @@ func (s scanner) command(w *world) Command {
 	case "remove":
 		return &RemoveBroker{ID: id}
 	case "create":
+		configs := map[string]string{"retention.ms": "1"}
+		if s.has("min-isr") {
+			configs["min.insync.replicas"] = s.str("min-isr")
+		}
 		return &CreateTopic{
-			ID: s.topic(), Name: s.str("topic"), Assignments: s.lists("replicas"), RFExplicit: s.has("explicit"),
-			Configs: map[string]string{"retention.ms": "1"},
+			ID: s.topic(), Name: s.str("topic"), Assignments: s.lists("replicas"), RFExplicit: s.has("explicit"), Configs: configs,
 		}
 	case "delete":
 		return &DeleteTopic{ID: s.topic()}
@@ -253,6 +259,7 @@ func (s scanner) command(w *world) Command {
 		c := &AlterPartition{
 			TopicID: s.topic(), Partition: int32(s.num("p")), Leader: NodeID(s.num("leader")),
 			LeaderEpoch: int32(s.num("leader-epoch")), PartitionEpoch: int32(s.num("epoch")), ISR: s.nodes("isr"),
+			MinISR: int32(s.num("min-isr")),
 		}
 		if s.has("leader-broker-epoch") {
 			c.BrokerEpoch = uint64(s.num("leader-broker-epoch"))
@@ -269,6 +276,11 @@ func (s scanner) rest() Command {
 	switch s.d.Cmd {
 	case "leave-isr":
 		return &LeaveISR{TopicID: s.topic(), Partition: int32(s.num("p")), Broker: NodeID(s.num("id"))}
+	case "demote":
+		return &DemoteReplica{
+			TopicID: s.topic(), Partition: int32(s.num("p")), PartitionEpoch: int32(s.num("epoch")),
+			Broker: NodeID(s.num("id")), Successor: NodeID(s.num("successor")),
+		}
 	case "reassign":
 		return &ReassignPartition{
 			TopicID: s.topic(), Partition: int32(s.num("p")), Target: s.nodes("target"), Throttle: int64(s.num("throttle")),

@@ -73,6 +73,9 @@ type Partition struct {
 	Replicas []NodeID
 	// ISR are the in-sync replicas, in replica order; never empty.
 	ISR []NodeID
+	// Eligible are outside the ISR but have all committed records, and are elected if
+	// no member of the ISR is live. The leader commits nothing while there are any.
+	Eligible []NodeID
 	// Target, when not empty, is the assignment that a reassignment leads to.
 	Target []NodeID
 	// Former is what was assigned before the replicas began to be moved or

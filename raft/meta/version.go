@@ -5,8 +5,9 @@ package meta
 // on reading the older ones. Since version 2 reassignments have a throttle;
 // since 3 a partition remembers what was assigned before its replicas were
 // moved or raised; since 4 an entry is set on conditions on others. 5 changes no
-// command: it says that every node knows transactions.
-const commandVersion = 5
+// command: it says that every node knows transactions. Since 6 partitions have
+// eligible replicas.
+const commandVersion = 6
 
 // firstVersion is what is written to the log while the cluster has agreed on
 // nothing else: every release that can be upgraded from reads it.
@@ -18,6 +19,10 @@ const ConditionsVersion = 4
 // TransactionsVersion is the first version of commands in which logs may hold
 // transactions.
 const TransactionsVersion = 5
+
+// EligibleVersion is the first version of commands that has Partition.Eligible,
+// AlterPartition.MinISR and DemoteReplica.
+const EligibleVersion = 6
 
 // The entry that says what the cluster has agreed on.
 const (
@@ -52,6 +57,9 @@ func AgreeOn(version byte) *SetEntry {
 func Needs(c Command) byte {
 	if e, ok := c.(*SetEntry); ok && len(e.While) > 0 {
 		return ConditionsVersion
+	}
+	if _, ok := c.(*DemoteReplica); ok {
+		return EligibleVersion
 	}
 	return firstVersion
 }

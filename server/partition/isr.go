@@ -37,6 +37,8 @@ func (f *follower) observe(now, end int64) {
 type inSync struct {
 	replicas  []int32
 	committed []int32
+	eligible  []int32   // electable outside the ISR, so nothing is committed without them
+	full      []int32   // nodes whose disks are full
 	proposal  *Proposal // in flight, outcome open
 	stands    bool      // it was applied, or may yet be
 	followers []follower
@@ -48,6 +50,9 @@ type inSync struct {
 type Proposal struct {
 	LeaderEpoch, PartitionEpoch int32
 	ISR                         []Member
+	// MinISR is the leader's min.insync.replicas. An ISR of that size ends the
+	// eligibility of the other replicas.
+	MinISR int32
 }
 
 // Member is a replica of a proposed ISR with the broker epoch that its fetches
@@ -78,10 +83,10 @@ func (i *inSync) maximal(node int32) bool {
 }
 
 // Electable are the other nodes that may be elected while this one leads: the
-// maximal ISR. A new slice.
+// maximal ISR and the eligible replicas. A new slice.
 func (s *State) Electable() (nodes []int32) {
 	for _, n := range s.isr.replicas {
-		if n != s.node && s.isr.maximal(n) {
+		if n != s.node && (s.isr.maximal(n) || slices.Contains(s.isr.eligible, n)) {
 			nodes = append(nodes, n)
 		}
 	}
@@ -96,6 +101,7 @@ type Leadership struct {
 	Leader                      int32 // 0: none
 	LeaderEpoch, PartitionEpoch int32
 	Replicas, ISR               []int32
+	Eligible                    []int32 // electable although not in the ISR (KIP-966)
 }
 
 // OlderThan tells whether m was decided after l.
@@ -125,6 +131,7 @@ func (s *State) Apply(l Leadership) (changed bool) {
 	s.partitionEpoch = l.PartitionEpoch
 	s.isr.committed = slices.Clone(l.ISR)
 	s.isr.replicas = slices.Clone(l.Replicas)
+	s.isr.eligible = slices.Clone(l.Eligible)
 	if changed {
 		s.role, s.leader, s.leaderEpoch = role, l.Leader, l.LeaderEpoch
 		s.yielding, s.yieldWindow, s.resumed = false, window{}, 0
@@ -202,9 +209,9 @@ func (s *State) Life(node int32) uint64 {
 }
 
 // advance moves the high watermark to the lowest flushed offset of the maximal
-// ISR, while the committed ISR is large enough.
+// ISR, while the committed ISR is large enough and no other replica is eligible.
 func (s *State) advance() bool {
-	if s.role != RoleLeader || len(s.isr.committed) < s.cfg.MinISR && !s.mutation.NoMinISR {
+	if s.role != RoleLeader || (len(s.isr.committed) < s.cfg.MinISR || len(s.isr.eligible) > 0) && !s.mutation.NoMinISR {
 		return false
 	}
 	low := s.flushed
@@ -257,8 +264,8 @@ func (s *State) Propose(now int64) *Proposal {
 	if s.isr.proposal != nil {
 		return nil
 	}
-	p := &Proposal{LeaderEpoch: s.leaderEpoch, PartitionEpoch: s.partitionEpoch}
-	changed := false
+	p := &Proposal{LeaderEpoch: s.leaderEpoch, PartitionEpoch: s.partitionEpoch, MinISR: int32(s.cfg.MinISR)}
+	changed := s.BlockedByEligible()
 	for _, node := range s.isr.replicas {
 		f := s.isr.follower(node)
 		member := slices.Contains(s.isr.committed, node)
@@ -281,12 +288,29 @@ func (s *State) Propose(now int64) *Proposal {
 
 func (s *State) propose(p *Proposal) { s.isr.proposal, s.isr.stands = p, false }
 
+// BlockedByEligible reports that the ISR is large enough to commit, once a proposal
+// has ended the eligibility of the other replicas.
+func (s *State) BlockedByEligible() bool {
+	return len(s.isr.eligible) > 0 && len(s.isr.committed) >= s.cfg.MinISR
+}
+
+// fullLagMs replaces Limits.FollowerLag for a follower whose disk is full. It is
+// about to stop copying, and writes should not wait for it.
+const fullLagMs = 250
+
+// SetFullNodes names the nodes whose disks are full. The slice is kept.
+func (s *State) SetFullNodes(nodes []int32) { s.isr.full = nodes }
+
 // wanted tells whether a follower belongs in the ISR.
 func (s *State) wanted(now int64, f *follower, member bool) bool {
-	if member {
-		return !f.behind || now-f.since <= s.limits.FollowerLag.Milliseconds()
+	lag, needs := s.limits.FollowerLag.Milliseconds(), max(s.hw, s.epochStart)
+	if slices.Contains(s.isr.full, f.node) {
+		lag, needs = min(lag, fullLagMs), s.end
 	}
-	return f.flushed != unknownOffset && f.flushed >= s.hw && f.flushed >= s.epochStart
+	if member {
+		return !f.behind || now-f.since <= lag
+	}
+	return f.flushed != unknownOffset && f.flushed >= needs
 }
 
 // Exclude takes replicas that can't join now, for the controller takes them
@@ -303,7 +327,7 @@ func (s *State) Exclude(p *Proposal, absent []int32) (left *Proposal, advanced b
 	if p == nil || s.isr.proposal != p {
 		return nil, false
 	}
-	left = &Proposal{LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch}
+	left = &Proposal{LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, MinISR: p.MinISR}
 	if s.isr.stands {
 		for _, node := range s.isr.committed {
 			left.ISR = append(left.ISR, Member{Node: node})
@@ -321,7 +345,7 @@ func (s *State) Exclude(p *Proposal, absent []int32) (left *Proposal, advanced b
 		}
 		left.ISR = append(left.ISR, m)
 	}
-	if joining == 0 && len(left.ISR) == len(s.isr.committed) {
+	if joining == 0 && len(left.ISR) == len(s.isr.committed) && !s.BlockedByEligible() {
 		left = nil
 	}
 	s.propose(left)

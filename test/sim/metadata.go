@@ -96,7 +96,7 @@ func (n *node) applied(_ uint64, events []meta.Event) {
 		switch e := e.(type) {
 		case meta.PartitionChanged:
 			n.touched = append(n.touched, e)
-			if e.Old.Leader == 0 && e.New.Leader != 0 && !slices.Contains(e.Old.ISR, e.New.Leader) {
+			if e.Old.Leader == 0 && e.New.Leader != 0 && !e.Old.Complete(e.New.Leader) {
 				n.w.hist.acceptedLoss(e.Partition, e.New.LeaderEpoch)
 			}
 		case meta.BrokerChanged:

@@ -168,6 +168,9 @@ func (n *node) openStore() (err error) {
 		DirectBytes: 6 << 10, TailBytes: 24 << 10, ReserveBytes: -1, MaintenanceInterval: -1, MaintenanceRate: -1,
 		Room: n.makeRoom, Fatal: func(error) { n.disk.dead = true },
 	})
+	if err == nil {
+		n.store.PersistPurgedOffsets(true)
+	}
 	return err
 }
 

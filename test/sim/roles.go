@@ -82,7 +82,7 @@ func (n *node) assume(p *part) {
 	}
 	p.replica.Apply(partition.Leadership{
 		Leader: s.Leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
-		Replicas: s.Replicas, ISR: s.ISR,
+		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible,
 	})
 }
 
@@ -241,7 +241,7 @@ func (n *node) alter(p *part) {
 	}
 	cmd := &meta.AlterPartition{
 		TopicID: n.w.topic, Partition: p.number, Leader: n.id, BrokerEpoch: n.epoch,
-		LeaderEpoch: c.LeaderEpoch, PartitionEpoch: c.PartitionEpoch,
+		LeaderEpoch: c.LeaderEpoch, PartitionEpoch: c.PartitionEpoch, MinISR: c.MinISR,
 	}
 	for _, m := range c.ISR {
 		cmd.ISR = append(cmd.ISR, m.Node)

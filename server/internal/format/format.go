@@ -5,8 +5,8 @@
 // docs/ARCHITECTURE.md lists all stored formats.
 //
 // The agreed version is meta.Image.Version: 2 while a node of b56cab4 may be
-// present, 5 once all nodes run 227633b or later. Metadata commands and records
-// need no Feature, because package raft encodes every command in that version.
+// present, 5 while one of 227633b may be, then 6. Fields of metadata commands and
+// records need no Feature, because package raft encodes every command in that version.
 package format
 
 import "github.com/chroniklog/chronik/raft/meta"
@@ -33,6 +33,10 @@ const (
 	// UnderscoreTopics are clients' topics whose names begin with "__", which b56cab4
 	// can neither delete nor restore.
 	UnderscoreTopics Feature = 5
+	// EligibleReplicas come with the DemoteReplica command.
+	EligibleReplicas Feature = meta.EligibleVersion
+	// PurgedOffsets of compacted logs are stored in version 4 checkpoints.
+	PurgedOffsets Feature = 6
 )
 
 // Allowed reports whether f may be stored under the agreed version.
