@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,9 @@ var errRepair = errors.New("the log was cut to follow its leader")
 
 // ErrGap: batches from the leader that do not follow the end of this log.
 var ErrGap = errors.New("batches do not follow the end of the log")
+
+// exhaustible is a Store that tells when followers must stop appending, too.
+type exhaustible interface{ DiskExhausted() bool }
 
 // Position is where a follower's log ends.
 type Position struct {
@@ -41,8 +45,12 @@ func (r *Replica) Position() (p Position, ok bool) {
 // Follow appends the leader's batches, which it may keep, and takes the
 // leader's watermark and log start. It blocks while too much is staged.
 // Errors: ErrStaleLeaderEpoch, ErrUnknownLeaderEpoch, ErrGap, and those of a
-// damaged batch; what came before the fault is appended.
+// damaged batch; what came before the fault is appended. With ErrDiskFull no
+// batch is appended, but the log is still trimmed.
 func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnswer, batches []byte) error {
+	if s, ok := r.opts.Store.(exhaustible); ok && len(batches) > 0 && s.DiskExhausted() {
+		return cmp.Or(r.Follow(ctx, epoch, a, nil), r.wrap("follow", partition.ErrDiskFull))
+	}
 	for rest := batches; len(rest) > 0; {
 		var (
 			batch []byte
@@ -265,6 +273,9 @@ func (r *Replica) knownEnd(offset int64, epoch int32) partition.EpochEnd {
 // batch, -1 if it has none.
 func (r *Replica) Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAnswer, error) {
 	a, err := r.fetched(f, lastEpoch)
+	if errors.Is(err, errResync) {
+		return r.resync(&f, a)
+	}
 	if errors.Is(err, partition.ErrOffsetBeyondEnd) && lastEpoch < 0 {
 		// Its empty log begins where another leader's had been trimmed to.
 		return a, &partition.OffsetTrimmedError{Offset: f.Offset, LogStart: a.LogStart}
@@ -313,6 +324,9 @@ func (r *Replica) fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAn
 	if err == nil {
 		r.propose(now)
 		a.Owed = r.owed(f.Offset, lastEpoch)
+	}
+	if err == nil && a.Diverging == nil {
+		err = r.checkCopy(now, &f, lastEpoch)
 	}
 	r.mu.Unlock()
 	woken.open()

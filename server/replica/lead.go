@@ -34,6 +34,10 @@ func (r *Replica) Apply(l partition.Leadership) {
 		woken = r.failWaiters(errDeposed)
 		r.keys.drop()
 	}
+	if changed {
+		r.forgetCopies()
+	}
+	r.unblock()
 	moved := r.st.HighWatermark() != before
 	woken = append(woken, r.advanced(moved)...)
 	r.mu.Unlock()
@@ -92,6 +96,22 @@ func (r *Replica) Tick() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.propose(now)
+	r.holdPurge(now)
+}
+
+// SetFullNodes names the nodes whose disks are full: such a follower leaves the ISR
+// soon after it begins to lag. The slice is kept.
+func (r *Replica) SetFullNodes(nodes []int32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.st.SetFullNodes(nodes)
+}
+
+// unblock proposes at once what commits would otherwise wait a Tick for. Under mu.
+func (r *Replica) unblock() {
+	if r.st.BlockedByEligible() {
+		r.propose(r.elapsedMs())
+	}
 }
 
 func (r *Replica) propose(now int64) {

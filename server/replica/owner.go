@@ -81,6 +81,11 @@ func (r *Replica) hintWatermark() {
 		hw = r.snap.saved
 	}
 	stable := min(hw, r.st.LastStable())
+	if hw < r.snap.saved {
+		// The saved state, perhaps a leader's, no longer knows the transactions that
+		// ended before it. Their markers may still be missing from this log.
+		stable = r.snap.stable
+	}
 	if hw > r.snap.hinted || stable > r.snap.stable { // what derives from the log began above the last hint
 		r.snap.hinted, r.snap.stable = max(hw, r.snap.hinted), max(stable, r.snap.stable)
 		r.log.SetCommitted(r.snap.hinted, r.snap.stable)

@@ -32,6 +32,7 @@ type Replica struct {
 	resumes int64 // when a leader that yields goes on, by elapsedMs
 	snap    snapshots
 	keys    keyBuild
+	copies  map[int32]partialCopy // by follower; see resync.go
 
 	repairing bool                  // a follower's log is being cut
 	later     *partition.Leadership // what arrived meanwhile
@@ -118,6 +119,7 @@ func (r *Replica) SetConfig(cfg partition.Config) {
 		r.keys.drop()
 	}
 	advanced := r.st.SetConfig(cfg)
+	r.unblock()
 	woken := r.advanced(advanced)
 	r.mu.Unlock()
 	woken.open()

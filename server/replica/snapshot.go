@@ -91,6 +91,24 @@ func (r *Replica) snapshotNow() {
 	r.opts.Go(r.background)
 }
 
+// SaveSnapshot saves the derived state now if retention and compaction wait for it.
+func (r *Replica) SaveSnapshot(ctx context.Context) error {
+	r.mu.Lock()
+	due := r.down == nil && r.snap.saved < r.st.End() && r.st.HasDerived()
+	if due {
+		r.wg.Add(1) // under the lock, and not down: before Close waits
+		defer r.wg.Done()
+	}
+	r.mu.Unlock()
+	if !due {
+		return nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.ctx, cancel)()
+	return r.snapshot(ctx)
+}
+
 // timedSnapshot runs on the timer's goroutine.
 func (r *Replica) timedSnapshot() {
 	r.mu.Lock()

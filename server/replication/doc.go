@@ -39,5 +39,6 @@
 // Where the leader's log has been trimmed or compacted, a follower that copies it
 // would not learn all of the producers, idempotency keys and fence that the leader
 // derived from it. It is sent the leader's saved state first, CodeState, once per
-// session, and goes on when that is durable.
+// session, and goes on when that is durable. A follower that has missed a tombstone or
+// a transaction marker which the leader has removed gets CodeBelowStart, and starts over.
 package replication

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -24,6 +25,9 @@ const (
 	// A position that was refused is sent again after this: metadata reaches
 	// the two sides at different moments.
 	refusedRetry = 50 * time.Millisecond
+	// While the disk is full, one paused partition asks for batches in every so many
+	// rounds of retries. That finds out about space, and about the leader's trims.
+	probeRounds = 4
 	// repairs bounds the truncations and resets that run at once.
 	repairs = 16
 )
@@ -36,7 +40,8 @@ type Followed interface {
 	// to fetch: this broker leads, or the log is not to be written.
 	Position() (p Position, ok bool)
 	// Follow appends batches, which it may keep, and takes the leader's
-	// watermark and start of log. It may block for room.
+	// watermark and start of log. It may block for room. After
+	// partition.ErrDiskFull the partition is paused.
 	Follow(ctx context.Context, epoch int32, a partition.FetchAnswer, batches []byte) error
 	// Diverged truncates by comparison with the leader's d.
 	Diverged(ctx context.Context, epoch int32, d partition.EpochEnd) error
@@ -67,6 +72,8 @@ type Fetcher struct {
 	changed []*copied // positions to send, each at most once
 	dropped []plog.ID // partitions to take out of the session
 	refused []*copied // positions to send again after refusedRetry
+	paused  []*copied // ask for nothing because the disk is full; oldest first
+	rounds  int       // of retries
 	// hangUp ends the connection. It is written before the rest runs.
 	hangUp func()
 	broken bool // for Take, of a connection without goroutines
@@ -80,6 +87,7 @@ type copied struct {
 	queued   bool
 	busy     bool // a truncation runs: nothing is sent or taken
 	waiting  bool // in Fetcher.refused
+	paused   bool // in Fetcher.paused
 	// asked: the leader was asked for batches and has not answered. What comes
 	// unasked is not taken: the log may have changed since it was sent.
 	asked bool
@@ -204,8 +212,9 @@ func (f *Fetcher) restart() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.dropped = f.dropped[:0]
-	f.changed, f.refused = f.changed[:0], nil
+	f.changed, f.refused, f.paused = f.changed[:0], nil, nil
 	for _, c := range f.parts {
+		c.paused = false
 		c.waiting, c.asked, c.taking, c.told = false, false, false, Position{}
 		c.queued = true
 		f.changed = append(f.changed, c)
@@ -287,7 +296,7 @@ func (f *Fetcher) later(c *copied) {
 func (f *Fetcher) anyRefused() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.refused) > 0
+	return len(f.refused)+len(f.paused) > 0
 }
 
 // again sends every refused position.
@@ -298,8 +307,28 @@ func (f *Fetcher) again() {
 	for _, c := range refused {
 		c.waiting = false
 	}
+	f.rounds++
+	probe := f.rounds%probeRounds == 0
 	f.mu.Unlock()
 	for _, c := range refused {
+		f.enqueue(c)
+	}
+	if probe {
+		f.resume(1)
+	}
+}
+
+// resume lets up to n paused partitions ask for batches again.
+func (f *Fetcher) resume(n int) {
+	f.mu.Lock()
+	n = min(n, len(f.paused))
+	resumed := f.paused[:n]
+	f.paused = f.paused[n:]
+	for _, c := range resumed {
+		c.paused = false
+	}
+	f.mu.Unlock()
+	for _, c := range resumed {
 		f.enqueue(c)
 	}
 }
@@ -325,7 +354,7 @@ func (f *Fetcher) positions(dst []Position) []Position {
 			continue
 		}
 		f.mu.Lock()
-		p.ID, p.Wants = c.id, !c.asked && !c.busy
+		p.ID, p.Wants = c.id, !c.asked && !c.busy && !c.paused
 		c.asked = c.asked || p.Wants
 		news := p.Wants || p != c.told
 		c.told = p
@@ -414,7 +443,12 @@ func (f *Fetcher) follow(ctx context.Context, c *copied, d *Data) error {
 	f.mu.Unlock()
 	answer := partition.FetchAnswer{HighWatermark: d.HighWatermark, LogStart: d.LogStart, Traced: d.Traced}
 	err := c.followed.Follow(ctx, d.LeaderEpoch, answer, d.Batches)
+	full := errors.Is(err, partition.ErrDiskFull)
 	f.mu.Lock()
+	if full && !c.paused {
+		c.paused, f.paused = true, append(f.paused, c)
+	}
+	hasSpace := err == nil && len(d.Batches) > 0 && len(f.paused) > 0
 	c.taking = false
 	c.asked = c.asked && len(d.Batches) == 0
 	again := c.again
@@ -422,7 +456,10 @@ func (f *Fetcher) follow(ctx context.Context, c *copied, d *Data) error {
 	if again {
 		f.enqueue(c)
 	}
-	if err != nil && !errors.Is(err, partition.ErrStaleLeaderEpoch) {
+	if hasSpace {
+		f.resume(math.MaxInt)
+	}
+	if err != nil && !full && !errors.Is(err, partition.ErrStaleLeaderEpoch) {
 		return fmt.Errorf("follow: %w", err)
 	}
 	return nil

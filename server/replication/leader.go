@@ -48,6 +48,13 @@ type Led interface {
 	Watch(fn func()) (cancel func())
 }
 
+// purging is a Led whose compaction may remove tombstones between Fetched and Staged.
+type purging interface {
+	// MissedPurge reports whether what was just read from an offset may lack a
+	// tombstone or marker that the follower needs.
+	MissedPurge(follower int32, from int64) bool
+}
+
 // Leaders finds the partitions that this broker holds.
 type Leaders interface {
 	Led(plog.ID) (Led, bool)
@@ -548,6 +555,10 @@ func (s *session) look(led Led, p *Position, wants bool, room int) (d Data, ok b
 		// the follower moves when metadata reaches it.
 		d.Code = codeOf(err)
 		return d, wants
+	}
+	if l, ok := led.(purging); ok && len(batches) > 0 && l.MissedPurge(s.follower, p.Offset) {
+		d.Code = CodeAgain // Fetched then has it start over
+		return d, true
 	}
 	d.Batches, d.Traced = batches, a.Traced
 	return d, len(batches) > 0
