@@ -28,6 +28,12 @@ func (b *Broker) allows(f format.Feature) (yes bool) {
 	return yes
 }
 
+// agreedOn reports whether the cluster has agreed on a version that includes f.
+func (b *Broker) agreedOn(f format.Feature) (yes bool) {
+	b.meta.View(func(img *meta.Image) { yes = f.Allowed(img.Version()) })
+	return yes
+}
+
 // awaitAllowed is like allows, but waits up to agreementTimeout. Once that has
 // expired, the cluster is mixed, and no call waits until one of its nodes changes.
 func (b *Broker) awaitAllowed(ctx context.Context, f format.Feature) bool {

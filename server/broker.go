@@ -119,6 +119,7 @@ type Broker struct {
 	epoch      atomic.Uint64
 	roles      partQueue
 	isr        partQueue
+	checks     partQueue // of logs that predate this process
 	dir        *directory
 	appends    *telemetry.Appends
 	replicates *telemetry.Replicates
@@ -173,7 +174,8 @@ func New(o Options) *Broker {
 			batchRecords: m.Records.WithLabelValues("batch"), batchBytes: m.Bytes.WithLabelValues("batch"),
 		},
 		drained: drained, drain: drain, draining: drained.Done(),
-		roles: newPartQueue(), isr: newPartQueue(), touched: newTouched(), reap: newReapQueue(), names: newProducerNames(),
+		roles: newPartQueue(), isr: newPartQueue(), checks: newPartQueue(),
+		touched: newTouched(), reap: newReapQueue(), names: newProducerNames(),
 		builders: new(replica.Builders), replaced: make(chan struct{}, 1), originsDue: make(chan struct{}, 1),
 		deleted: deletions{at: map[string]time.Time{}},
 	}
@@ -201,6 +203,8 @@ func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error
 	b.wg.Go(b.reconciler)
 	b.wg.Go(b.casting)
 	b.wg.Go(b.proposing)
+	b.wg.Go(b.checkLogs)
+	b.wg.Go(b.resumeCleanup)
 	b.wg.Go(b.reaper)
 	b.wg.Go(b.orphans)
 	b.wg.Go(b.originReviewer)

@@ -35,6 +35,9 @@ func (b *Broker) askEpoch(ctx context.Context, e *entry, rep *replica.Replica, e
 	if b.o.Mutation.Unconfirmed {
 		return nil
 	}
+	if p := rep.ID().Partition; len(e.parts[p].state.Load().Eligible) > 0 {
+		return b.confirmByMetadata(ctx, e, p, epoch)
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	for _, id := range nodes {
 		g.Go(func() error {

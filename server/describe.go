@@ -124,7 +124,7 @@ func (b *Broker) describe(ctx context.Context, e *entry, p *part) (PartitionInfo
 	s := p.state.Load()
 	info := PartitionInfo{
 		Partition: p.number, Leader: s.Leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
-		Replicas: s.Replicas, ISR: s.ISR, Target: s.Target,
+		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible, Target: s.Target,
 	}
 	log, used := b.store.Log(logID(e.topic.ID, p.number))
 	if used {
@@ -188,6 +188,6 @@ func (p *part) info() PartitionInfo {
 	s := p.state.Load()
 	return PartitionInfo{
 		Partition: p.number, Leader: s.Leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
-		Replicas: s.Replicas, ISR: s.ISR, Target: s.Target,
+		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible, Target: s.Target,
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -171,33 +170,6 @@ func (b *Broker) ElectLeader(ctx context.Context, topic string, p int32) error {
 	cmd := &meta.ElectLeaders{TopicID: e.topic.ID, Partition: p}
 	b.Yield(ctx, cmd)
 	return b.change(ctx, op, cmd)
-}
-
-// ElectUnclean makes a live replica lead a partition that has no leader,
-// whatever its log lacks: acknowledged records may be lost, and the operator
-// who asks for it accepts that. Leader 0 takes the first live replica. It is
-// logged as a warning. meta.ErrNoElection if the partition has a leader,
-// meta.ErrIneligibleReplica if there is no such live replica.
-func (b *Broker) ElectUnclean(ctx context.Context, topic string, p int32, leader NodeID) error {
-	e, part, err := b.dir.part(topic, p)
-	if err != nil {
-		return err
-	}
-	op := fmt.Sprintf("elect unclean leader of %s/%d", topic, p)
-	state := part.state.Load()
-	if leader == 0 {
-		i := slices.IndexFunc(state.Replicas, func(id NodeID) bool { return !b.fenced(id) })
-		if i < 0 {
-			return fmt.Errorf("%s: %w: none of the replicas %v is alive", op, meta.ErrIneligibleReplica, state.Replicas)
-		}
-		leader = state.Replicas[i]
-	}
-	err = b.change(ctx, op, &meta.ElectLeaders{TopicID: e.topic.ID, Partition: p, Unclean: true, Leader: leader})
-	if err == nil {
-		b.o.Logger.WarnContext(ctx, "unclean election: acknowledged records may be lost",
-			"topic", topic, "partition", p, "leader", leader, "isr", state.ISR)
-	}
-	return err
 }
 
 const (

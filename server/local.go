@@ -55,15 +55,19 @@ func (l *Local) Led(id plog.ID) (replication.Led, bool) {
 	if err != nil {
 		return nil, false
 	}
-	return led{Replica: r, part: p, pace: l.pace, configs: &l.b.nodeConfigs, sent: l.b.o.Metrics.ReplicaSent}, true
+	return led{
+		Replica: r, b: l.b, topic: id.Topic, part: p, pace: l.pace, configs: &l.b.nodeConfigs, sent: l.b.o.Metrics.ReplicaSent,
+	}, true
 }
 
 // led is a replica as its followers' sessions see it.
 type led struct {
 	*replica.Replica
-	part *part
-	pace *replication.Pace
-	sent prometheus.Counter
+	b     *Broker
+	topic TopicID
+	part  *part
+	pace  *replication.Pace
+	sent  prometheus.Counter
 	// configs are the node's own, as they are now.
 	configs *atomic.Pointer[nodeConfigs]
 }

@@ -23,6 +23,8 @@ type part struct {
 	gone    bool            // the topic was deleted or the broker is closed
 	assumed *meta.Partition // the state whose role the replica has
 
+	check logCheck
+
 	corrupt atomic.Bool // the log can't be used; casting replaces it
 
 	discarding atomic.Bool // the log is being deleted: it is not opened
@@ -99,10 +101,25 @@ func (b *Broker) assume(p *part, r *replica.Replica, s *meta.Partition) {
 		return
 	}
 	p.assumed = s
+	leader := s.Leader
+	if leader == b.o.Node && !p.check.mayLead(s) {
+		leader = 0
+	}
 	r.Apply(partition.Leadership{
-		Leader: s.Leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
-		Replicas: s.Replicas, ISR: s.ISR,
+		Leader: leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
+		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible,
 	})
+}
+
+// reassume is settle after the result of mayLead has changed.
+func (b *Broker) reassume(p *part) {
+	p.mu.Lock()
+	p.assumed = nil
+	if r := p.replica.Load(); r != nil && !p.gone {
+		b.assume(p, r, p.state.Load())
+	}
+	p.mu.Unlock()
+	b.settle(p)
 }
 
 // update stores new metadata of a partition and, if its replica is open, puts

@@ -162,10 +162,13 @@ type followed struct {
 	topic   string
 	traces  *telemetry.Replicates
 	metrics *telemetry.Metrics
+	// committed is told the leader's high watermark.
+	committed func(hw int64)
 }
 
 // Follow takes over batches, and has the traces show it that they belong to.
 func (f followed) Follow(ctx context.Context, epoch int32, a partition.FetchAnswer, batches []byte) error {
+	f.committed(a.HighWatermark)
 	spans := f.traces.Start(f.topic, f.id.Partition, a.Traced)
 	err := f.Replica.Follow(ctx, epoch, a, batches)
 	if err == nil {

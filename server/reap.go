@@ -50,6 +50,33 @@ func (b *Broker) adoptLogs(ctx context.Context) error {
 	return g.Wait()
 }
 
+// resumeCleanup opens the single-replica partitions whose retention or compaction
+// would otherwise wait for their first use: a log is cleaned only up to the watermark
+// that its replica last reported. They are opened one at a time, behind requests.
+func (b *Broker) resumeCleanup() {
+	for _, id := range b.store.IDs() {
+		e, p, err := b.local.part(id)
+		log, ok := b.store.Log(id)
+		if err != nil || !ok || log.HighWatermark() >= log.EndOffset() {
+			continue
+		}
+		if s := p.state.Load(); s.Leader != b.o.Node || b.holds(s) {
+			continue
+		}
+		r, err := b.replicaOf(e, p)
+		if err == nil {
+			err = r.SaveSnapshot(b.ctx)
+		}
+		if b.ctx.Err() != nil {
+			return
+		}
+		if err != nil && b.dir.id(id.Topic) != nil {
+			b.o.Logger.Warn("retention and compaction wait for the next use of a partition",
+				"topic", e.topic.Name, "partition", p.number, "error", err)
+		}
+	}
+}
+
 // reapQueue holds deleted topics until their logs are removed.
 type reapQueue struct {
 	mu     sync.Mutex

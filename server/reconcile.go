@@ -20,6 +20,7 @@ type touched struct {
 // order of the log, and the index up to which that is complete.
 type changes struct {
 	all        bool // the image was replaced: look at every topic
+	first      bool // the node is starting
 	nodes      bool // configs of nodes, which may be topics' defaults
 	topics     map[TopicID]struct{}
 	partitions []meta.PartitionChanged
@@ -100,7 +101,7 @@ func (b *Broker) reconciler() {
 // reconcileAll reads the whole image.
 func (b *Broker) reconcileAll() {
 	c := b.touched.take() // the image is at least there
-	c.all = true
+	c.all, c.first = true, true
 	topics, partitions := b.counts()
 	b.o.Logger.Info("initializing partition metadata", "topics", topics, "partitions", partitions)
 	b.reconcile(c)
@@ -111,6 +112,7 @@ func (b *Broker) reconcileAll() {
 // partition's epoch tells which state is.
 func (b *Broker) reconcile(c changes) {
 	b.store.PersistArrivalTimes(b.allows(format.ArrivalTimes))
+	b.store.PersistPurgedOffsets(b.allows(format.PurgedOffsets))
 	if (c.all || c.nodes) && b.readNodeConfigs() || c.all {
 		b.touchAll(&c)
 	}
@@ -130,7 +132,7 @@ func (b *Broker) reconcile(c changes) {
 			if !c.all && b.dir.id(id) == nil {
 				b.o.Logger.Info("initializing partition metadata", "topic", t.Name, "partitions", len(t.Partitions))
 			}
-			set = append(set, b.serve(&t, fresh))
+			set = append(set, b.serve(&t, fresh, c.first))
 		} else {
 			gone = append(gone, id)
 		}
@@ -143,6 +145,7 @@ func (b *Broker) reconcile(c changes) {
 	}
 	for p, e := range fresh { // who casts a partition finds its topic
 		b.roles.add(e, p)
+		b.queueCheck(e, p)
 	}
 	b.followPartitions(c.partitions)
 	b.reviewOrigins(set)
@@ -211,7 +214,9 @@ func (b *Broker) renew(e *entry, p *part, s *meta.Partition) (moved bool) {
 		b.countElection(was.Leader == 0 || b.fenced(was.Leader))
 	}
 	fresh := *s // of its own, so that one change doesn't keep a whole topic's clone
+	p.check.noteState(b.o.Node, was, s)
 	b.update(p, &fresh)
+	b.queueCheck(e, p)
 	if len(was.Former) != len(s.Former) { // min.insync.replicas may follow
 		b.reconfigure(e, p)
 	}
@@ -233,8 +238,8 @@ func (b *Broker) ledOf(parts []*part) (led []int32) {
 
 // serve makes the directory's entry of a topic, tells its open replicas what
 // is new, and keeps the parts that exist. New ones that this node holds are
-// added to fresh.
-func (b *Broker) serve(t *meta.Topic, fresh map[*part]*entry) *entry {
+// added to fresh. Those of a node that is starting have unconfirmed logs.
+func (b *Broker) serve(t *meta.Topic, fresh map[*part]*entry, starting bool) *entry {
 	old := b.dir.id(t.ID)
 	e := b.newEntry(t)
 	reconfigured := false
@@ -255,6 +260,7 @@ func (b *Broker) serve(t *meta.Topic, fresh map[*part]*entry) *entry {
 		if p == nil {
 			p = &part{number: int32(i)}
 			p.state.Store(s)
+			p.check.unconfirmed.Store(starting && !(s.Leader == b.o.Node && len(s.Replicas) == 1))
 			e.parts[i] = p
 			if b.holds(s) {
 				fresh[p] = e

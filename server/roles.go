@@ -22,6 +22,8 @@ const (
 	rolesParallel = 16
 	// isrTick is how often leaders look for followers that lag.
 	isrTick = time.Second
+	// fullTick replaces it while a node's disk is full.
+	fullTick = 200 * time.Millisecond
 	// castPause is the wait before a role that could not be taken is tried
 	// again.
 	castPause = time.Second
@@ -134,6 +136,7 @@ func (b *Broker) cast(e *entry, p *part) error {
 	p.following = &following{leader: s.Leader, replica: r}
 	b.peers.Follow(id, s.Leader, followed{
 		Replica: r, id: id, topic: e.topic.Name, traces: b.replicates, metrics: b.o.Metrics,
+		committed: func(hw int64) { b.noteCommitted(e, p, hw) },
 	})
 	p.mu.Lock()
 	gone := p.gone
@@ -200,19 +203,38 @@ func (b *Broker) proposing() {
 			}
 			_ = g.Wait()
 		case <-t.C:
-			b.tickLed()
+			full := b.fullNodes()
+			b.tickLed(full)
+			if len(full) > 0 {
+				t.Reset(fullTick)
+			} else {
+				t.Reset(isrTick)
+			}
 		case <-b.ctx.Done():
 			return
 		}
 	}
 }
 
+// fullNodes are the nodes that the controller has drained because their disks are full.
+func (b *Broker) fullNodes() (full []NodeID) {
+	b.meta.View(func(img *meta.Image) {
+		for _, n := range img.Brokers() {
+			if _, valid := img.Full(&n); valid {
+				full = append(full, n.ID)
+			}
+		}
+	})
+	return full
+}
+
 // tickLed has every leader of more than one replica look for laggards.
-func (b *Broker) tickLed() {
+func (b *Broker) tickLed(full []NodeID) {
 	for _, e := range b.dir.all() {
 		for _, n := range e.led {
 			p := e.parts[n]
 			if r := p.replica.Load(); r != nil && b.holds(p.state.Load()) {
+				r.SetFullNodes(full)
 				r.Tick()
 			}
 		}
@@ -233,7 +255,7 @@ func (b *Broker) proposeISR(e *entry, p *part) {
 	}
 	cmd := &meta.AlterPartition{
 		TopicID: e.topic.ID, Partition: p.number, Leader: b.o.Node, BrokerEpoch: b.Epoch(),
-		LeaderEpoch: proposal.LeaderEpoch, PartitionEpoch: proposal.PartitionEpoch,
+		LeaderEpoch: proposal.LeaderEpoch, PartitionEpoch: proposal.PartitionEpoch, MinISR: proposal.MinISR,
 	}
 	for _, m := range proposal.ISR {
 		cmd.ISR = append(cmd.ISR, m.Node)
@@ -338,9 +360,16 @@ func (b *Broker) awaitEverywhere(ctx context.Context, index uint64) error {
 	return g.Wait()
 }
 
-// trimFollowers returns when no in-sync replica has records below start: one of
+// trimFollowers returns when no electable replica has records below start: one of
 // them may lead next, and what was deleted would be back.
 func (b *Broker) trimFollowers(ctx context.Context, e *entry, p *part, start int64) error {
+	if err := b.trimISR(ctx, e, p, start); err != nil {
+		return err
+	}
+	return b.endEligibility(ctx, e, p)
+}
+
+func (b *Broker) trimISR(ctx context.Context, e *entry, p *part, start int64) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, id := range p.state.Load().ISR {
 		if id == b.o.Node {

@@ -14,6 +14,8 @@ type Tuning struct {
 	// SnapshotBytes and SnapshotInterval are those of replica.Options.
 	SnapshotBytes    int64
 	SnapshotInterval time.Duration
+	// LogCheckGrace is how long a restarted leader waits for replicas that are offline.
+	LogCheckGrace time.Duration
 	// OrphanInterval is how often leaders look for orphaned transactions.
 	OrphanInterval time.Duration
 }

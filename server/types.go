@@ -63,6 +63,8 @@ type PartitionInfo struct {
 	PartitionEpoch int32
 	Replicas       []NodeID
 	ISR            []NodeID
+	// Eligible are outside the ISR, but have all committed records and can be elected.
+	Eligible []NodeID
 	// Target is what a reassignment leads to; nil when there is none.
 	Target  []NodeID
 	Offsets partition.Offsets

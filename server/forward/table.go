@@ -209,7 +209,7 @@ var (
 // in the order in which they come, see Handler.
 var table = []row{
 	&readMethod, &Offsets, &OffsetForTime, &Trim, &SetFence, &KeyOffset, &await, &visible, &confirm, &groups, &transactions,
-	&Confirmed, &Remembers, &yield, &trimmed, &KeyOffsets, &moving, &load, &Point, &beginRestore, &restore,
+	&Confirmed, &Remembers, &yield, &trimmed, &KeyOffsets, &describeLogs, &moving, &load, &Point, &beginRestore, &restore,
 }
 
 type row interface {

@@ -12,6 +12,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/chroniklog/chronik/server/internal/election"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/peer/peertest"
@@ -100,6 +101,7 @@ func TestWire(t *testing.T) {
 			l.fails = &partition.OffsetTrimmedError{Offset: 1, LogStart: 2}
 			_, _ = c.Trim(ctx, someID, 5)
 		},
+		func() { _, _ = c.DescribeLogs(ctx, []LogQuery{{ID: someID, LastEpoch: 3}, {LastEpoch: -1}}) },
 	}
 	for _, call := range calls {
 		call()
@@ -138,6 +140,10 @@ func (l *leader) Trimmed(ctx context.Context, id plog.ID, start int64) error {
 
 func (l *leader) KeyOffsets(ctx context.Context, id plog.ID, k Keys) ([]partition.KeyState, error) {
 	return []partition.KeyState{{Offset: 7, Live: true}, {Offset: partition.NoOffset}}, l.note(ctx, id, k)
+}
+
+func (l *leader) DescribeLogs([]LogQuery) []*election.Log {
+	return []*election.Log{{Start: 1, End: 9, Committed: 7, LastEpoch: 4, Common: partition.EpochEnd{Epoch: 3, End: 5}}, nil}
 }
 
 func (l *leader) Moving(ctx context.Context, leaving int32) int64 {

@@ -13,8 +13,8 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// fillable is a file system of several nodes, some of whose disks have no free
-// space. What is written is stored all the same.
+// fillable is a file system of several nodes, some of whose disks are just below
+// the reserve: leaders reject appends, and followers still copy.
 type fillable struct {
 	vfs.FS
 	mu   sync.Mutex
@@ -35,7 +35,7 @@ func (f *fillable) Free(dir string) (free, total int64, err error) {
 	defer f.mu.Unlock()
 	for data, full := range f.full {
 		if full && strings.HasPrefix(dir, data) {
-			return 0, 1 << 40, nil
+			return 1 << 30, 1 << 40, nil
 		}
 	}
 	return 1 << 39, 1 << 40, nil

@@ -23,6 +23,7 @@ var arrows = []arrow{
 	{"storage/record", nil},
 	{"raft/meta", nil},
 	{"server/partition", []string{"storage/record"}},
+	{"server/internal/election", []string{"server/partition"}},
 	{"server/search", []string{"storage/record"}},
 	{"server/txn", []string{"storage/record"}},
 

@@ -1,0 +1,58 @@
+package server
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/partition"
+)
+
+// Eligible replicas (meta.Partition.Eligible) can be elected, but are usually offline.
+// What a leader otherwise asks of every electable replica goes through the metadata.
+
+// barrierSpace never has an entry. Deleting one is a write that changes nothing.
+const barrierSpace = "barrier"
+
+// confirmByMetadata is nil if the partition was still in a leader epoch when it was called.
+func (b *Broker) confirmByMetadata(ctx context.Context, e *entry, p, epoch int32) error {
+	ctx, cancel := context.WithTimeout(ctx, confirmTime)
+	defer cancel()
+	res, err := b.propose(ctx, &meta.SetEntry{Space: barrierSpace, Key: barrierSpace, Delete: true})
+	if err == nil {
+		err = b.meta.Await(ctx, res.Index)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: no controller confirms that this node leads: %v", partition.ErrOffsetNotAvailable, err)
+	}
+	current := false
+	b.meta.View(func(img *meta.Image) {
+		t, ok := img.TopicByID(e.topic.ID)
+		current = ok && t.Partitions[p].LeaderEpoch == epoch
+	})
+	if !current {
+		return fmt.Errorf("%w: another leader was elected", partition.ErrOffsetNotAvailable)
+	}
+	return nil
+}
+
+// endEligibility leaves only the ISR electable. After a trim, an eligible replica would
+// bring the deleted records back.
+func (b *Broker) endEligibility(ctx context.Context, e *entry, p *part) error {
+	for {
+		s := p.state.Load()
+		if len(s.Eligible) == 0 {
+			return nil
+		}
+		err := b.change(ctx, "end the eligibility of replicas", &meta.AlterPartition{
+			TopicID: e.topic.ID, Partition: p.number, Leader: b.o.Node, BrokerEpoch: b.Epoch(),
+			LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch, ISR: s.ISR, MinISR: 1,
+		})
+		if err == nil {
+			return nil
+		}
+		if !b.awaitChange(ctx) || p.state.Load() == s {
+			return fmt.Errorf("%w: nodes %v have the records still: %v", ErrOutcomeUnknown, s.Eligible, err)
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package forward
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/chroniklog/chronik/server/internal/election"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// LogQuery asks for the description of a replica's log, to compare it with a log that
+// ends in LastEpoch.
+type LogQuery struct {
+	ID        plog.ID
+	LastEpoch int32
+}
+
+// LogDescriber is a Local that describes its replicas, whether it leads them or not.
+type LogDescriber interface {
+	// DescribeLogs returns one element per query, nil where it has no usable replica.
+	DescribeLogs(queries []LogQuery) []*election.Log
+}
+
+// DescribeLogs asks a node about its replicas. One of an older release responds with
+// ErrMalformed.
+func (c *Client) DescribeLogs(ctx context.Context, queries []LogQuery) ([]*election.Log, error) {
+	logs, err := describeLogs.There(ctx, c, plog.ID{}, queries)
+	if err == nil && len(logs) != len(queries) {
+		return nil, fmt.Errorf("%w: %d logs for %d queries", ErrUnreachable, len(logs), len(queries))
+	}
+	return logs, err
+}
+
+var describeLogs = Method[[]LogQuery, []*election.Log]{
+	37, ErrUnreachable,
+	field[[]LogQuery]{(*encoder).logQueries, (*decoder).logQueries},
+	field[[]*election.Log]{(*encoder).logs, (*decoder).logs},
+	func(_ context.Context, h *Handler, _ plog.ID, queries []LogQuery) ([]*election.Log, error) {
+		d, ok := h.Local.(LogDescriber)
+		if !ok {
+			return nil, errUnknownMethod
+		}
+		return d.DescribeLogs(queries), nil
+	}, false,
+}
+
+func (e *encoder) logQueries(queries []LogQuery) {
+	e.i64(int64(len(queries)))
+	for _, q := range queries {
+		e.b = append(e.b, q.ID.Topic[:]...)
+		e.i64(int64(q.ID.Partition))
+		e.i64(int64(q.LastEpoch))
+	}
+}
+
+func (d *decoder) logQueries() (queries []LogQuery) {
+	for n := d.count(); n > 0 && d.err == nil; n-- {
+		var q LogQuery
+		copy(q.ID.Topic[:], d.take(len(q.ID.Topic)))
+		q.ID.Partition, q.LastEpoch = int32(d.i64()), int32(d.i64())
+		queries = append(queries, q)
+	}
+	return queries
+}
+
+func (e *encoder) logs(logs []*election.Log) {
+	e.i64(int64(len(logs)))
+	for _, l := range logs {
+		if e.bool(l != nil); l == nil {
+			continue
+		}
+		for _, v := range []int64{l.Start, l.End, l.Committed, int64(l.LastEpoch), int64(l.Common.Epoch), l.Common.End} {
+			e.i64(v)
+		}
+	}
+}
+
+func (d *decoder) logs() (logs []*election.Log) {
+	for n := d.count(); n > 0 && d.err == nil; n-- {
+		var l *election.Log
+		if d.bool() {
+			l = &election.Log{
+				Start: d.i64(), End: d.i64(), Committed: d.i64(), LastEpoch: int32(d.i64()),
+				Common: partition.EpochEnd{Epoch: int32(d.i64()), End: d.i64()},
+			}
+		}
+		logs = append(logs, l)
+	}
+	return logs
+}

@@ -1,0 +1,158 @@
+// Package election compares the logs of a partition's replicas to decide which one
+// may lead. It is pure.
+//
+// The metadata says which replicas were complete when they last ran. It can't know
+// that a node came back with an older disk. So a replica that has not been in sync
+// since its process started compares logs before it serves as the leader.
+package election
+
+import "github.com/chroniklog/chronik/server/partition"
+
+// Log describes one replica's log.
+type Log struct {
+	Start, End int64
+	// Committed is a lower bound of the partition's high watermark. It is above End
+	// if the replica knows that it is incomplete.
+	Committed int64
+	// LastEpoch is the leader epoch of the last batch, -1 if there is none.
+	LastEpoch int32
+	// Common is where the last epoch of the log that it is compared with, or the
+	// highest one below that, ends in this log.
+	Common partition.EpochEnd
+}
+
+// Ahead reports whether l is more recent than other: it has the higher epoch, or else
+// is longer. A log without batches has no epoch, but may start anywhere.
+func (l *Log) Ahead(other *Log) bool {
+	if l.LastEpoch != other.LastEpoch && l.LastEpoch >= 0 && other.LastEpoch >= 0 {
+		return l.LastEpoch > other.LastEpoch
+	}
+	return l.End > other.End
+}
+
+// continues reports whether l has all of other, and nothing that other has deleted.
+func (l *Log) continues(other *Log) bool {
+	return l.Start >= other.Start &&
+		(other.LastEpoch < 0 || l.Common.Epoch == other.LastEpoch && l.Common.End >= other.End)
+}
+
+// Peer is another replica of the partition.
+type Peer struct {
+	Node int32
+	// Complete replicas are in the ISR or eligible.
+	InSync, Complete bool
+	// Responded without a Log, the node has an older release.
+	Responded bool
+	Log       *Log
+}
+
+// Comparison is what a restarted leader knows.
+type Comparison struct {
+	Own    Log
+	Peers  []Peer
+	MinISR int
+	// Expired: the time to wait for more responses is over.
+	Expired bool
+	// Challenged: a follower has shown a log that is ahead, after the leader began to
+	// serve without it.
+	Challenged bool
+}
+
+// Action is what a restarted leader does.
+type Action int8
+
+const (
+	// Wait for more responses.
+	Wait Action = iota
+	// Lead: another complete replica, or every replica, has confirmed the log.
+	Lead
+	// LeadUnconfirmed, because the replicas that could confirm the log are offline.
+	LeadUnconfirmed
+	// Resign from the leadership and the ISR.
+	Resign
+)
+
+// Decide returns the leader's action, and for Resign its successor. Without one, the
+// metadata elects another complete replica, as soon as there is a live one.
+func (c *Comparison) Decide() (action Action, successor int32) {
+	if p := c.best(func(p *Peer) bool { return p.Complete }); p != nil {
+		return Resign, p.Node
+	}
+	responded := c.count(func(p *Peer) bool { return p.Responded })
+	confirmed := c.count(func(p *Peer) bool { return p.Responded && p.Complete }) > 0
+	all := responded == len(c.Peers)
+	switch {
+	case all:
+	case responded < c.MinISR-1: // nothing could be committed anyway
+		return Wait, 0
+	case c.Expired:
+	case !confirmed || c.Challenged || c.count(func(p *Peer) bool { return p.InSync && !p.Responded }) > 0:
+		return Wait, 0
+	}
+	if c.Own.Committed > c.Own.End || c.best(func(p *Peer) bool { return p.Log.Committed > c.Own.End }) != nil {
+		return Resign, c.fallback()
+	}
+	// A replica that is not complete may be ahead with records that were never
+	// committed, and lack some that were. It is safe only if it continues this log.
+	if p := c.best(func(p *Peer) bool { return p.Log.continues(&c.Own) }); p != nil && (!confirmed || c.Challenged) {
+		return Resign, p.Node
+	}
+	if confirmed || all {
+		return Lead, 0
+	}
+	return LeadUnconfirmed, 0
+}
+
+// fallback is the successor of a leader that certainly lacks committed records: none
+// while a complete replica may still return, else the best of the others.
+func (c *Comparison) fallback() int32 {
+	if c.count(func(p *Peer) bool { return p.Complete && p.Log == nil }) > 0 {
+		return 0
+	}
+	if p := c.best(func(p *Peer) bool { return p.Log.End >= max(c.Own.Committed, p.Log.Committed) }); p != nil {
+		return p.Node
+	}
+	return 0
+}
+
+// best is the matching peer that is furthest ahead of the leader, nil if none is ahead.
+func (c *Comparison) best(match func(*Peer) bool) (best *Peer) {
+	log := &c.Own
+	for i := range c.Peers {
+		if p := &c.Peers[i]; p.Log != nil && p.Log.Ahead(log) && match(p) {
+			best, log = p, p.Log
+		}
+	}
+	return best
+}
+
+func (c *Comparison) count(match func(*Peer) bool) (n int) {
+	for i := range c.Peers {
+		if match(&c.Peers[i]) {
+			n++
+		}
+	}
+	return n
+}
+
+// Unclean picks the leader of an unclean election among the peers that responded: the
+// highest epoch, then the longest log, then the first. A log that an older release
+// does not describe is preferred to an empty one only. It is 0 if none responded.
+func Unclean(peers []Peer) int32 {
+	var best, unknown *Peer
+	for i := range peers {
+		switch p := &peers[i]; {
+		case p.Log != nil && (best == nil || p.Log.Ahead(best.Log)):
+			best = p
+		case p.Log == nil && p.Responded && unknown == nil:
+			unknown = p
+		}
+	}
+	switch {
+	case unknown != nil && (best == nil || best.Log.End == 0):
+		return unknown.Node
+	case best != nil:
+		return best.Node
+	}
+	return 0
+}

@@ -1,0 +1,300 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/election"
+	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/partition"
+)
+
+// A node may start with an older disk than it had, and its followers would truncate
+// their logs to match. So a log that predates this process is unconfirmed until a leader
+// has added it to the ISR, or it has been compared with the other replicas' logs. Before
+// that, the node does not serve a partition that the metadata says it leads.
+
+const (
+	// checkGrace is how long after its start a node waits for replicas that are offline,
+	// if it could commit without them.
+	checkGrace = 5 * time.Second
+	// checkPause lies between two attempts to compare a log.
+	checkPause = 50 * time.Millisecond
+)
+
+// logCheck is the state of that check for one partition.
+type logCheck struct {
+	unconfirmed atomic.Bool
+	// committed is the highest watermark that a leader has reported for the unconfirmed log.
+	committed atomic.Int64
+
+	mu sync.Mutex // guards what follows
+	// allowed is one more than the leader epoch in which the unconfirmed log may be served.
+	allowed int64
+	// ended is one more than an epoch in which it must not be any more: the leader has
+	// stepped down in it, or asked for a successor.
+	ended int64
+	// compared are the replicas whose logs were considered for allowed.
+	compared []NodeID
+	// challenged is when a follower last showed a longer log; zero once that is settled.
+	challenged time.Time
+}
+
+// mayLead reports whether this node may serve a partition whose leader it is.
+func (c *logCheck) mayLead(s *meta.Partition) bool {
+	if !c.unconfirmed.Load() {
+		return true
+	}
+	if len(s.Replicas) == 1 {
+		c.confirm()
+		return true
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.allowed == int64(s.LeaderEpoch)+1
+}
+
+func (c *logCheck) confirm() {
+	c.unconfirmed.Store(false)
+	c.committed.Store(0)
+}
+
+// noteState confirms a log that a leader has added to the ISR, or that an operator or a
+// resigning leader has elected although it was not complete.
+func (c *logCheck) noteState(node NodeID, was, is *meta.Partition) {
+	joined := (was.Lost || !slices.Contains(was.ISR, node)) && !is.Lost && slices.Contains(is.ISR, node)
+	if joined && is.Leader != 0 && (is.Leader != node || !was.Complete(node)) {
+		c.confirm()
+	}
+}
+
+func (b *Broker) checkGrace() time.Duration { return cmp.Or(b.o.Tuning.LogCheckGrace, checkGrace) }
+
+// queueCheck has an unconfirmed log compared if this node is to lead it.
+func (b *Broker) queueCheck(e *entry, p *part) {
+	if p.check.unconfirmed.Load() && p.state.Load().Leader == b.o.Node {
+		b.checks.add(e, p)
+	}
+}
+
+// checkLogs compares the logs of the queued partitions until Close.
+func (b *Broker) checkLogs() {
+	started := time.Now()
+	for {
+		select {
+		case <-b.checks.wake:
+			if b.checkRound(b.checks.take(), time.Since(started) > b.checkGrace()) {
+				sleepFor(b.ctx, checkPause)
+			}
+		case <-b.ctx.Done():
+			return
+		}
+	}
+}
+
+// comparison is one partition of a round.
+type comparison struct {
+	election.Comparison
+	entry *entry
+	part  *part
+	state *meta.Partition
+}
+
+// checkRound compares logs once, and reports whether it has queued any of them again.
+func (b *Broker) checkRound(parts map[*part]*entry, expired bool) (again bool) {
+	var list []*comparison
+	var requests []logRequest
+	for p, e := range parts {
+		c := b.newComparison(e, p, expired)
+		if c == nil {
+			continue
+		}
+		list = append(list, c)
+		for i := range c.Peers {
+			query := forward.LogQuery{ID: logID(e.topic.ID, p.number), LastEpoch: c.Own.LastEpoch}
+			requests = append(requests, logRequest{query, &c.Peers[i]})
+		}
+	}
+	epochs := b.queryLogs(b.ctx, requests)
+	var waiting atomic.Int64
+	var g errgroup.Group
+	g.SetLimit(rolesParallel)
+	for _, c := range list {
+		g.Go(func() error {
+			if !b.conclude(c, epochs) {
+				waiting.Add(1)
+				b.checks.add(c.entry, c.part)
+			}
+			return nil
+		})
+	}
+	_ = g.Wait()
+	b.dir.reached(0) // requests that wait for a leader try again
+	return waiting.Load() > 0
+}
+
+// newComparison is nil if there is nothing to do. That of a follower which knows that
+// it is incomplete has no peers.
+func (b *Broker) newComparison(e *entry, p *part, expired bool) *comparison {
+	s := p.state.Load()
+	if e = b.dir.id(e.topic.ID); e == nil || !p.check.unconfirmed.Load() || !s.Complete(b.o.Node) || p.corrupt.Load() {
+		return nil
+	}
+	c := &comparison{entry: e, part: p, state: s}
+	c.Own = *b.describeLog(p, forward.LogQuery{ID: logID(e.topic.ID, p.number)})
+	switch {
+	case s.Leader != b.o.Node && c.Own.Committed > c.Own.End:
+		return c
+	case s.Leader != b.o.Node || p.check.mayLead(s):
+		return nil
+	}
+	c.Peers, c.MinISR, c.Expired = peersOf(s, b.o.Node), b.partitionConfig(e, s).MinISR, expired
+	p.check.mu.Lock()
+	defer p.check.mu.Unlock()
+	if c.Challenged = !p.check.challenged.IsZero(); c.Challenged {
+		c.Expired = time.Since(p.check.challenged) > b.checkGrace()
+	}
+	return c
+}
+
+// conclude acts on a comparison, and reports whether it is finished.
+func (b *Broker) conclude(c *comparison, epochs map[NodeID]uint64) (finished bool) {
+	action, successor := c.Decide()
+	check := &c.part.check
+	check.mu.Lock()
+	ended := check.ended == int64(c.state.LeaderEpoch)+1
+	check.mu.Unlock()
+	switch {
+	case action == election.Wait || c.part.state.Load() != c.state:
+		return false
+	case action == election.Resign:
+		return b.demote(c, successor, epochs[successor])
+	case ended:
+		return b.demote(c, b.o.Node, b.Epoch())
+	case action == election.Lead:
+		check.confirm()
+	default:
+		b.o.Logger.Warn("leading with a log that no other complete replica has confirmed since the restart",
+			"topic", c.entry.topic.Name, "partition", c.part.number, "log_end", c.Own.End, "eligible", c.state.Eligible)
+		check.allow(c)
+	}
+	b.reassume(c.part)
+	b.adoptLogStart(c)
+	return true
+}
+
+// allow lets the unconfirmed log be served in the comparison's leader epoch.
+func (c *logCheck) allow(by *comparison) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.allowed, c.challenged, c.compared = int64(by.state.LeaderEpoch)+1, time.Time{}, nil
+	for _, p := range by.Peers {
+		if p.Responded {
+			c.compared = append(c.compared, p.Node)
+		}
+	}
+}
+
+// demote gives up this node's place in the ISR, or with itself as the successor gets a
+// new leader epoch. It reports whether that was applied.
+func (b *Broker) demote(c *comparison, successor NodeID, successorEpoch uint64) bool {
+	id, check := c.entry.topic.ID, &c.part.check
+	var cmd meta.Command = &meta.DemoteReplica{
+		TopicID: id, Partition: c.part.number, PartitionEpoch: c.state.PartitionEpoch,
+		Broker: b.o.Node, BrokerEpoch: b.Epoch(), Successor: successor, SuccessorEpoch: successorEpoch,
+	}
+	if !b.agreedOn(format.EligibleReplicas) {
+		cmd = &meta.LeaveISR{TopicID: id, Partition: c.part.number, Broker: b.o.Node, BrokerEpoch: b.Epoch()}
+	}
+	check.mu.Lock()
+	check.ended = int64(c.state.LeaderEpoch) + 1 // it may be applied even if it times out
+	check.mu.Unlock()
+	ctx, cancel := context.WithTimeout(b.ctx, leaveTime)
+	defer cancel()
+	if err := b.change(ctx, "demote a replica", cmd); err != nil {
+		b.o.Logger.Debug("a replica was not demoted yet", "topic", c.entry.topic.Name, "partition", c.part.number, "error", err)
+		return false
+	}
+	if successor != b.o.Node {
+		b.o.Logger.Warn("left the in-sync replicas: after the restart, another replica has records that this one lacks",
+			"topic", c.entry.topic.Name, "partition", c.part.number, "log_end", c.Own.End, "successor", successor)
+	}
+	return true
+}
+
+// adoptLogStart repeats a trim that this node's disk has lost.
+func (b *Broker) adoptLogStart(c *comparison) {
+	start := c.Own.Start
+	for _, p := range c.Peers {
+		if p.Complete && p.Log != nil {
+			start = max(start, min(p.Log.Start, c.Own.End))
+		}
+	}
+	if start == c.Own.Start {
+		return
+	}
+	b.wg.Go(func() {
+		if err := b.local.Trimmed(b.ctx, logID(c.entry.topic.ID, c.part.number), start); err != nil && b.ctx.Err() == nil {
+			b.o.Logger.Warn("a trim of the other replicas was not repeated", "topic", c.entry.topic.Name,
+				"partition", c.part.number, "error", err)
+		}
+	})
+}
+
+// challenge reports whether a follower that was offline during the comparison is ahead
+// of the unconfirmed log. The leader then steps down and compares again.
+func (b *Broker) challenge(topic TopicID, p *part, f *partition.Fetch, lastEpoch int32) bool {
+	e, s, check := b.dir.id(topic), p.state.Load(), &p.check
+	if e == nil {
+		return false
+	}
+	own := b.describeLog(p, forward.LogQuery{ID: logID(topic, p.number)})
+	if theirs := (election.Log{LastEpoch: lastEpoch, End: f.Offset}); !theirs.Ahead(own) || !b.agreedOn(format.EligibleReplicas) {
+		return false
+	}
+	check.mu.Lock()
+	serving := check.allowed == int64(s.LeaderEpoch)+1
+	if serving && slices.Contains(check.compared, f.Node) {
+		check.mu.Unlock()
+		return false
+	}
+	if serving {
+		check.ended, check.allowed, check.challenged = check.allowed, 0, time.Now()
+	}
+	check.mu.Unlock()
+	if serving {
+		b.reassume(p)
+		b.checks.add(e, p)
+	}
+	return true
+}
+
+// Fetched implements replication.Led.
+func (l led) Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAnswer, error) {
+	if l.part.check.unconfirmed.Load() && l.b.challenge(l.topic, l.part, &f, lastEpoch) {
+		return partition.FetchAnswer{}, partition.ErrNotLeader
+	}
+	return l.Replica.Fetched(f, lastEpoch)
+}
+
+// noteCommitted takes the watermark that a leader reports to an unconfirmed follower.
+// A replica that counts as complete has everything below it, unless its disk is stale.
+func (b *Broker) noteCommitted(e *entry, p *part, hw int64) {
+	if !p.check.unconfirmed.Load() {
+		return
+	}
+	if hw > p.check.committed.Load() {
+		p.check.committed.Store(hw)
+	}
+	if log, ok := b.store.Log(logID(e.topic.ID, p.number)); ok && hw > log.EndOffset() && p.state.Load().Complete(b.o.Node) {
+		b.checks.add(e, p)
+	}
+}

@@ -1,0 +1,291 @@
+package servertest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/controller"
+	"github.com/chroniklog/chronik/server/node"
+	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+// diskCluster has disks that tests can replace, and one partition of the topic "t".
+type diskCluster struct {
+	*Cluster
+	t     *testing.T
+	acked []string
+}
+
+func startDiskCluster(t *testing.T, size int, replicas []server.NodeID, configs map[string]string, opts ...Option) *diskCluster {
+	t.Helper()
+	c := &diskCluster{t: t, Cluster: StartCluster(t, size, append([]Option{
+		WithNetwork(new(Network)),
+		PerNode(func(int32) []Option { return []Option{WithFS(vfs.NewMem())} }),
+		WithConfig(func(cfg *config.Config) { cfg.JournalBytes, cfg.RetentionCheckInterval = 1<<20, 20*time.Millisecond }),
+		WithTuning(node.Tuning{
+			Broker:     server.Tuning{LogCheckGrace: 200 * time.Millisecond, SnapshotInterval: 20 * time.Millisecond},
+			Controller: func(r *controller.Rules) { r.CareMs = 50 },
+		}),
+	}, opts...)...)}
+	t.Cleanup(func() {
+		c.Crash(0, slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return !n.Running() })...)
+	})
+	for _, n := range c.Nodes {
+		wait.Until(t, "the cluster agrees on its version", n.Broker.Upgraded)
+	}
+	spec := server.TopicSpec{Name: "t", Assignment: [][]server.NodeID{replicas}, Configs: configs}
+	if _, err := c.Nodes[0].Broker.CreateTopic(t.Context(), spec); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func (c *diskCluster) write(n *Node, count int) {
+	c.t.Helper()
+	for range count {
+		value := fmt.Sprint(len(c.acked))
+		produce(c.t, n, "t", value)
+		c.acked = append(c.acked, value)
+	}
+}
+
+// snapshot copies the logs of a running node. Its metadata log stays current.
+func (c *diskCluster) snapshot(n *Node) (restore func()) {
+	disk := n.Disk().CrashKeepingAll()
+	return func() { n.o.fs = disk }
+}
+
+func (c *diskCluster) start(nodes ...*Node) {
+	c.t.Helper()
+	var g errgroup.Group
+	for _, n := range nodes {
+		g.Go(n.tryStart)
+	}
+	if err := g.Wait(); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *diskCluster) await(n *Node, what string, cond func(server.PartitionInfo) bool) {
+	c.t.Helper()
+	wait.Until(c.t, what, func() bool {
+		p, err := n.Broker.PartitionState("t", 0)
+		return err == nil && cond(p)
+	})
+}
+
+func (c *diskCluster) awaitISR(n *Node, isr ...server.NodeID) {
+	c.t.Helper()
+	c.await(n, fmt.Sprint("the ISR is ", isr), func(p server.PartitionInfo) bool {
+		_, err := n.Broker.Offsets(c.t.Context(), "t", 0)
+		return err == nil && slices.Equal(p.ISR, isr)
+	})
+}
+
+func (c *diskCluster) wantAcknowledged(n *Node) {
+	c.t.Helper()
+	if got, want := read(c.t, n, "t", 0, "from=earliest").values(), strings.Join(c.acked, " "); got != want {
+		c.t.Fatalf("the partition has %q, want %q", got, want)
+	}
+}
+
+func TestStaleLeaderTruncatesNoOtherReplica(t *testing.T) {
+	t.Parallel()
+	for _, damage := range []string{"snapshot", "missing logs"} {
+		t.Run(damage, func(t *testing.T) {
+			t.Parallel()
+			c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
+			stale := c.Nodes[0]
+			c.write(stale, 2)
+			restore := c.snapshot(stale)
+			c.write(stale, 3)
+			c.Crash(1, c.Nodes...)
+			if damage == "snapshot" {
+				restore()
+			} else {
+				stale.RemoveLogs()
+			}
+			c.start(c.Nodes...)
+			c.awaitISR(stale, 1, 2, 3)
+			c.wantAcknowledged(stale)
+			c.await(stale, "node 1 leads again", func(p server.PartitionInfo) bool { return p.Leader == 1 })
+			c.wantAcknowledged(stale)
+		})
+	}
+}
+
+func TestStaleFollowerIsElectedAndTruncatesNoOtherReplica(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
+	stale, intact := c.Nodes[1], c.Nodes[2]
+	restore := c.snapshot(stale)
+	c.write(stale, 3)
+	c.Crash(1, c.Nodes...)
+	restore()
+	c.start(stale, intact)
+	c.awaitISR(stale, 2, 3)
+	c.wantAcknowledged(stale)
+}
+
+// The stale leader has stopped waiting for the other replica, but has appended nothing.
+func TestLateReplicaReplacesAStaleLeader(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil)
+	stale := c.Nodes[0]
+	c.write(stale, 2)
+	restore := c.snapshot(stale)
+	c.write(stale, 3)
+	c.Crash(1, c.Nodes...)
+	restore()
+	c.start(stale, c.Nodes[2])
+	c.awaitISR(stale, 1)
+	c.start(c.Nodes[1])
+	c.awaitISR(stale, 1, 2)
+	c.wantAcknowledged(stale)
+}
+
+func TestStaleLeaderRepeatsATrim(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
+	stale := c.Nodes[0]
+	c.write(stale, 3)
+	restore := c.snapshot(stale)
+	call(t, stale, "DELETE /v1/topics/t/partitions/0/records?before=2", "").want(t, http.StatusNoContent)
+	c.Crash(1, c.Nodes...)
+	restore()
+	c.start(c.Nodes...)
+	wait.Until(t, "the records are deleted again", func() bool {
+		o, err := stale.Broker.Offsets(t.Context(), "t", 0)
+		return err == nil && o.LogStart == 2
+	})
+}
+
+func TestAnyMajorityServesAfterAPlannedStop(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
+	c.write(c.Nodes[0], 3)
+	for _, n := range slices.Backward(c.Nodes) {
+		c.Stop(n)
+	}
+	c.start(c.Nodes[1:]...)
+	c.awaitISR(c.Nodes[1], 2, 3)
+	c.write(c.Nodes[1], 1)
+	c.wantAcknowledged(c.Nodes[2])
+}
+
+// With min.insync.replicas=3, a replica that stops stays eligible.
+func startWithEligibleReplica(t *testing.T) *diskCluster {
+	t.Helper()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, map[string]string{"min.insync.replicas": "3"})
+	c.write(c.Nodes[0], 3)
+	c.Stop(c.Nodes[2])
+	c.await(c.Nodes[0], "node 3 is eligible", func(p server.PartitionInfo) bool { return slices.Equal(p.Eligible, []server.NodeID{3}) })
+	return c
+}
+
+func TestEligibilityEndsWithWhatTheReplicaWouldMiss(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*diskCluster, *Node){
+		"trim": func(c *diskCluster, n *Node) {
+			call(c.t, n, "DELETE /v1/topics/t/partitions/0/records?before=2", "").want(c.t, http.StatusNoContent)
+		},
+		"write": func(c *diskCluster, n *Node) {
+			call(c.t, n, "PATCH /v1/topics/t", `{"configs":{"min.insync.replicas":"2"}}`, "Content-Type: application/merge-patch+json").want(c.t, http.StatusOK)
+			c.write(n, 1)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startWithEligibleReplica(t)
+			change(c, c.Nodes[0])
+			if p, err := c.Nodes[0].Broker.PartitionState("t", 0); err != nil || len(p.Eligible) > 0 {
+				t.Errorf("eligible replicas: %v, %v", p.Eligible, err)
+			}
+		})
+	}
+}
+
+// An eligible replica may have been elected, so the controller has to confirm the leader.
+func TestLinearizableReadBesideAnEligibleReplica(t *testing.T) {
+	t.Parallel()
+	c := startWithEligibleReplica(t)
+	leader := c.Nodes[0]
+	if o, err := leader.Broker.Confirmed(t.Context(), "t", 0); err != nil || o.HighWatermark != 3 {
+		t.Errorf("with a controller: %+v, %v", o, err)
+	}
+	c.Stop(c.Nodes[1])
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if o, err := leader.Broker.Confirmed(ctx, "t", 0); !server.LeaderMoved(err) && !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("without one: %+v, %v", o, err)
+	}
+}
+
+func TestReplicaThatMissedAnExpiredTombstoneKeepsTheKeyDeleted(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, map[string]string{
+		"cleanup.policy": "compact", "delete.retention.ms": "0", "max.compaction.lag.ms": "1", "min.cleanable.dirty.ratio": "0",
+	})
+	away, other := c.Nodes[0], c.Nodes[1]
+	call(t, away, "PUT /v1/topics/t/keys/erased", "personal data").want(t, http.StatusCreated)
+	c.Stop(away)
+	call(t, other, "DELETE /v1/topics/t/keys/erased", "").want(t, http.StatusCreated)
+	call(t, other, "PUT /v1/topics/t/keys/kept", "value").want(t, http.StatusCreated)
+	wait.Until(t, "the tombstone is removed", func() bool { return len(read(t, other, "t", 0, "from=earliest").Records) == 1 })
+	c.start(away)
+	c.await(away, "node 1 leads again", func(p server.PartitionInfo) bool { return p.Leader == 1 })
+	call(t, away, "GET /v1/topics/t/keys/erased", "").want(t, http.StatusNotFound)
+	call(t, away, "GET /v1/topics/t/keys/kept", "").want(t, http.StatusOK)
+}
+
+// The follower leaves the rest of its disk to the metadata, so it learns of deletions.
+func TestFullFollowerStopsCopyingAndRecovers(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
+	leader, full := c.Nodes[0], c.Nodes[2]
+	c.write(leader, 1)
+	full.Disk().SetCapacity(full.Disk().Used() + 70<<20)
+	wait.Until(t, "node 3 is drained", func() bool {
+		n, err := leader.Broker.Node(3)
+		return err == nil && n.Draining
+	})
+	before, _ := full.Broker.Partition(t.Context(), "t", 0)
+	c.write(leader, 3)
+	c.awaitISR(leader, 1, 2)
+	if after, err := full.Broker.Partition(t.Context(), "t", 0); err != nil || after.Bytes != before.Bytes {
+		t.Errorf("the full node's log grew from %d to %d bytes: %v", before.Bytes, after.Bytes, err)
+	}
+	call(t, leader, "DELETE /v1/topics/t/partitions/0/records?before=3", "").want(t, http.StatusNoContent)
+	wait.Until(t, "the full node follows the trim", func() bool {
+		p, err := full.Broker.Partition(t.Context(), "t", 0)
+		return err == nil && p.Bytes == 0
+	})
+	full.Disk().SetCapacity(0)
+	c.awaitISR(leader, 1, 2, 3)
+}
+
+func TestRetentionOfAnUnusedPartitionAfterARestart(t *testing.T) {
+	t.Parallel()
+	for _, header := range []string{"Idempotency-Key: once", "X-Plain: yes"} {
+		log := new(logBuffer)
+		n := Start(t, WithLog(log), WithConfig(func(cfg *config.Config) {
+			cfg.LogLevel, cfg.RetentionCheckInterval = "info", 20*time.Millisecond
+		}))
+		produce(t, n, "t", "old", header)
+		n.Kill()
+		n.Restart()
+		call(t, n, "PATCH /v1/topics/t", `{"configs":{"retention.ms":"1"}}`, "Content-Type: application/merge-patch+json").want(t, http.StatusOK)
+		wait.Until(t, "retention runs without a read", func() bool { return strings.Contains(log.String(), "msg=retention") })
+	}
+}
