@@ -1796,6 +1796,7 @@ paths:
       summary: The same, as far as this node knows
       description: >-
         The controller is not asked: for a cluster that has lost its majority. "chronik cluster backup --copies" uses it.
+        A restarted node responds while it still waits for a controller, and checks permissions against its own metadata.
       responses:
         '200':
           description: The metadata that this node has; the newest may be missing.
@@ -1865,7 +1866,7 @@ paths:
       summary: Make a topic of the backup, without records
       description: >-
         Its partitions have no leader until they were given their records. A topic that has the id already is left as
-        it is.
+        it is. The only internal topic that can be restored is __transaction_state.
       requestBody:
         required: true
         content:
@@ -4047,6 +4048,14 @@ components:
           type: array
           items: {$ref: '#/components/schemas/ProducerBackup'}
         next_producer_id: {type: integer, format: int64, description: No producer has this id or a higher one.}
+        applied_index:
+          type: integer
+          format: int64
+          description: Only in /v1/cluster/backup/known. The last entry of the metadata log that the node has applied.
+        internal_topics:
+          type: array
+          description: Only in /v1/cluster/backup/known. Their logs hold group offsets and the outcomes of transactions.
+          items: {$ref: '#/components/schemas/TopicBackup'}
     ClusterRestore:
       type: object
       additionalProperties: false

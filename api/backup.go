@@ -49,9 +49,15 @@ func (s *Server) BackupCluster(
 func (s *Server) KnownCluster(
 	ctx context.Context, _ gen.KnownClusterRequestObject,
 ) (gen.KnownClusterResponseObject, error) {
-	m := s.broker.KnownMetadata()
+	return gen.KnownCluster200JSONResponse(s.knownCluster(ctx, s.broker)), nil
+}
+
+func (s *Server) knownCluster(ctx context.Context, data LocalData) gen.ClusterBackup {
+	m := data.KnownMetadata()
 	s.withoutSecrets(ctx, &m)
-	return gen.KnownCluster200JSONResponse(clusterBackup(&m)), nil
+	out := clusterBackup(&m)
+	out.AppliedIndex, out.InternalTopics = new(int64(m.Applied)), new(topicBackups(m.Internal))
+	return out
 }
 
 // withoutSecrets takes users and rights out of metadata, from or for somebody who
@@ -66,23 +72,28 @@ func (s *Server) withoutSecrets(ctx context.Context, m *server.BackupMetadata) {
 func clusterBackup(m *server.BackupMetadata) gen.ClusterBackup {
 	out := gen.ClusterBackup{
 		ClusterId: m.ClusterID, Configs: notNil(m.Configs), NextProducerId: m.NextProducer,
-		Topics: make([]gen.TopicBackup, len(m.Topics)), Entries: make([]gen.EntryBackup, len(m.Entries)),
+		Topics: topicBackups(m.Topics), Entries: make([]gen.EntryBackup, len(m.Entries)),
 		Producers: make([]gen.ProducerBackup, len(m.Producers)),
-	}
-	for i, t := range m.Topics {
-		out.Topics[i] = gen.TopicBackup{
-			Id: [16]byte(t.ID), Name: t.Name, Partitions: t.Partitions, Configs: notNil(t.Configs),
-			CreatedAt: t.CreatedAt, Born: t.Born,
-		}
-		if rf := int32(t.Replication); rf > 0 {
-			out.Topics[i].ReplicationFactor = &rf
-		}
 	}
 	for i, e := range m.Entries {
 		out.Entries[i] = gen.EntryBackup{Space: e.Space, Key: e.Key, Value: e.Value}
 	}
 	for i, p := range m.Producers {
 		out.Producers[i] = gen.ProducerBackup{Name: p.Name, Id: p.ID, ExpiresAt: time.UnixMilli(p.ExpiresMs).UTC()}
+	}
+	return out
+}
+
+func topicBackups(topics []server.BackupTopic) []gen.TopicBackup {
+	out := make([]gen.TopicBackup, len(topics))
+	for i, t := range topics {
+		out[i] = gen.TopicBackup{
+			Id: [16]byte(t.ID), Name: t.Name, Partitions: t.Partitions, Configs: notNil(t.Configs),
+			CreatedAt: t.CreatedAt, Born: t.Born,
+		}
+		if rf := int32(t.Replication); rf > 0 {
+			out[i].ReplicationFactor = &rf
+		}
 	}
 	return out
 }
@@ -195,12 +206,26 @@ func (s *Server) getBackupPoint(w http.ResponseWriter, r *http.Request) {
 const copyBytes = 8 << 20
 
 // getCopy gives out this node's own copy of a partition.
-func (s *Server) getCopy(w http.ResponseWriter, r *http.Request) {
-	t, number, p, err := s.partitionOf(r, []string{"offset"})
-	var c server.Copy
-	if err == nil {
-		c, err = s.broker.Copy(t.Name, number, p.n, copyBytes)
+func (s *Server) getCopy(w http.ResponseWriter, r *http.Request) { s.writeCopy(w, r, s.broker) }
+
+func (s *Server) readCopy(r *http.Request, data LocalData) (c server.Copy, err error) {
+	name, err := pathTopic(r)
+	if err != nil {
+		return c, err
 	}
+	number, err := pathPartition(r)
+	if err != nil {
+		return c, err
+	}
+	p := opParams{known: []string{"offset"}, n: partition.NoOffset, now: s.now}
+	if err := readQuery(r.URL.RawQuery, &p); err != nil {
+		return c, err
+	}
+	return data.Copy(name, number, p.n, copyBytes)
+}
+
+func (s *Server) writeCopy(w http.ResponseWriter, r *http.Request, data LocalData) {
+	c, err := s.readCopy(r, data)
 	if err != nil {
 		writeProblem(w, r, err)
 		return

@@ -165,11 +165,11 @@ func (s *Server) anyHost(r *http.Request) bool {
 	return !certified || !browser || !strings.HasPrefix(r.URL.Path, "/v1/")
 }
 
-// router builds the whole handler.
-func (s *Server) router(d Deps) (http.Handler, *chi.Mux) {
+// newChain builds the middleware.
+func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
 	chain, err := middleware.NewChain(middleware.Config{
 		Logger: s.logger, Now: s.now, Registry: d.Registry, Buckets: telemetry.Buckets(), Tracer: s.tracer,
-		Draining: s.broker.Draining(), AllowedHosts: d.AllowedHosts, AllowedOrigins: d.AllowedOrigins,
+		Draining: draining, AllowedHosts: d.AllowedHosts, AllowedOrigins: d.AllowedOrigins,
 		MaxInFlightBytes: s.limits.MaxInFlightBytes, MaxRatio: s.limits.MaxRatio,
 		BodyTimeout: s.limits.BodyTimeout, Fail: writeProblem, AnyHost: s.anyHost,
 	})
@@ -177,6 +177,12 @@ func (s *Server) router(d Deps) (http.Handler, *chi.Mux) {
 		// server/config has checked the origins: this is a mistake of the caller.
 		panic("api: " + err.Error())
 	}
+	return chain
+}
+
+// router builds the whole handler.
+func (s *Server) router(d Deps) (http.Handler, *chi.Mux) {
+	chain := s.newChain(d, s.broker.Draining())
 	d.Registry.MustRegister(s.scans.running, s.scans.bytes)
 	mux := chi.NewRouter()
 	mux.NotFound(func(w http.ResponseWriter, r *http.Request) {

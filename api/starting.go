@@ -18,6 +18,7 @@ type Starting struct {
 	wait   time.Duration
 	ready  chan struct{}
 	next   atomic.Pointer[http.Handler]
+	local  atomic.Pointer[func() http.Handler]
 }
 
 // NewStarting makes the handler; reason tells why the node is not ready yet.
@@ -31,6 +32,13 @@ func (s *Starting) Ready(next http.Handler) {
 	s.next.Store(&next)
 	close(s.ready)
 }
+
+// ServeLocal lets the node export its own data before it is ready. local returns
+// the handler from NewLocal, or nil while the data is not available.
+func (s *Starting) ServeLocal(local func() http.Handler) { s.local.Store(&local) }
+
+// localPoll is how often a waiting request checks whether the local data is available.
+const localPoll = 50 * time.Millisecond
 
 // ServeHTTP implements http.Handler.
 func (s *Starting) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -48,12 +56,25 @@ func (s *Starting) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	t := time.NewTimer(s.wait)
 	defer t.Stop()
-	select {
-	case <-s.ready:
-		(*s.next.Load()).ServeHTTP(w, r)
-	case <-r.Context().Done():
-	case <-t.C:
-		s.refuse(w, r)
+	for {
+		var poll <-chan time.Time
+		if local := s.local.Load(); local != nil && readsLocalData(r) {
+			if h := (*local)(); h != nil {
+				h.ServeHTTP(w, r)
+				return
+			}
+			poll = time.After(localPoll)
+		}
+		select {
+		case <-poll:
+			continue
+		case <-s.ready:
+			(*s.next.Load()).ServeHTTP(w, r)
+		case <-r.Context().Done():
+		case <-t.C:
+			s.refuse(w, r)
+		}
+		return
 	}
 }
 

@@ -50,6 +50,10 @@ type BackupMetadata struct {
 	// While, of a restoration: the entries by which it was judged that users and rights
 	// may be brought; see meta.SetEntry.
 	While []meta.EntryAt
+	// Internal are the internal topics, and Applied is the index of the metadata log
+	// that the node had applied. A restore ignores both.
+	Internal []BackupTopic
+	Applied  uint64
 }
 
 // BackupMetadata is the metadata at one moment, as this node knows it. What
@@ -58,14 +62,41 @@ func (b *Broker) BackupMetadata(ctx context.Context) (m BackupMetadata, err erro
 	if err := b.awaitCommitted(ctx); err != nil {
 		return m, fmt.Errorf("back up the metadata: %w", err)
 	}
-	return b.KnownMetadata(), nil
+	m = b.KnownMetadata()
+	// A backup would take a listed topic that this node does not serve yet for deleted.
+	b.touched.mu.Lock()
+	index := b.touched.index
+	b.touched.mu.Unlock()
+	if err := b.dir.awaitIndex(ctx, index); err != nil {
+		return m, fmt.Errorf("back up the metadata: %w", err)
+	}
+	return m, nil
+}
+
+// LocalData reads a node's own metadata and logs. It needs no controller, no
+// leadership and no started broker.
+type LocalData struct {
+	o     *Options
+	meta  Metadata
+	store *plog.Store
+}
+
+// LocalData may be called before Start, with the same arguments.
+func (b *Broker) LocalData(m Metadata, store *plog.Store) LocalData {
+	return LocalData{o: &b.o, meta: m, store: store}
 }
 
 // KnownMetadata is BackupMetadata as far as this node knows it, for a cluster
 // that has lost its majority.
 func (b *Broker) KnownMetadata() (m BackupMetadata) {
-	now := b.o.Now().UnixMilli()
-	b.meta.View(func(img *meta.Image) {
+	return b.LocalData(b.meta, b.store).KnownMetadata()
+}
+
+// KnownMetadata is Broker.KnownMetadata.
+func (d LocalData) KnownMetadata() (m BackupMetadata) {
+	now := d.o.Now().UnixMilli()
+	m.Applied = d.meta.Status().Applied
+	d.meta.View(func(img *meta.Image) {
 		m.ClusterID, m.Configs = img.ClusterID(), maps.Clone(img.ClusterConfigs())
 		maps.DeleteFunc(m.Configs, ofOneNode) // elsewhere the id is another node's
 		m.Producers, m.NextProducer = img.Producers(now)
@@ -76,7 +107,9 @@ func (b *Broker) KnownMetadata() (m BackupMetadata) {
 		}
 		topics, _ := img.Topics("", "", 0)
 		for _, t := range topics {
-			if !t.Internal {
+			if t.Internal {
+				m.Internal = append(m.Internal, backupTopic(t))
+			} else {
 				m.Topics = append(m.Topics, backupTopic(t))
 				m.Entries = append(m.Entries, originsForBackup(img, t.ID, t.Configs)...)
 			}
@@ -96,14 +129,30 @@ type Copy struct {
 // its end was committed; from NoOffset only where it begins and ends.
 // ErrUnknownPartition if this node has none.
 func (b *Broker) Copy(topic string, p int32, from int64, maxBytes int) (c Copy, err error) {
-	e, part, err := b.dir.part(topic, p)
+	return b.LocalData(b.meta, b.store).Copy(topic, p, from, maxBytes)
+}
+
+// Copy is Broker.Copy.
+func (d LocalData) Copy(topic string, p int32, from int64, maxBytes int) (c Copy, err error) {
+	var id plog.ID
+	assigned := false
+	d.meta.View(func(img *meta.Image) {
+		switch t, ok := img.Topic(topic); {
+		case !ok:
+			err = fmt.Errorf("%w: %q", ErrUnknownTopic, topic)
+		case p < 0 || int(p) >= len(t.Partitions):
+			err = fmt.Errorf("%w: %s/%d", ErrUnknownPartition, topic, p)
+		default:
+			id, assigned = logID(t.ID, p), slices.Contains(t.Partitions[p].Replicas, d.o.Node)
+		}
+	})
 	if err != nil {
 		return c, err
 	}
-	log, used := b.store.Log(logID(e.topic.ID, p))
+	log, used := d.store.Log(id)
 	if !used {
-		if !slices.Contains(part.state.Load().Replicas, b.o.Node) {
-			err = fmt.Errorf("%w: node %d has no copy of %s/%d", ErrUnknownPartition, b.o.Node, topic, p)
+		if !assigned {
+			err = fmt.Errorf("%w: node %d has no copy of %s/%d", ErrUnknownPartition, d.o.Node, topic, p)
 		}
 		return c, err
 	}
@@ -152,5 +201,8 @@ func (l *Local) Point(ctx context.Context, id plog.ID) (replica.Point, error) {
 		return replica.Point{}, err
 	}
 	at, err := r.Point(ctx)
+	if err == nil { // the end of a deposed leader may lack parts of committed transactions
+		err = l.b.confirm(ctx, e, r)
+	}
 	return at, l.b.explain(e, p.number, err)
 }

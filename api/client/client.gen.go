@@ -1582,11 +1582,16 @@ type Cluster struct {
 
 // ClusterBackup defines model for ClusterBackup.
 type ClusterBackup struct {
-	ClusterId string `json:"cluster_id"`
+	// AppliedIndex Only in /v1/cluster/backup/known. The last entry of the metadata log that the node has applied.
+	AppliedIndex *int64 `json:"applied_index,omitempty"`
+	ClusterId    string `json:"cluster_id"`
 
 	// Configs The cluster's configs that were set.
 	Configs map[string]string `json:"configs"`
 	Entries []EntryBackup     `json:"entries"`
+
+	// InternalTopics Only in /v1/cluster/backup/known. Their logs hold group offsets and the outcomes of transactions.
+	InternalTopics *[]TopicBackup `json:"internal_topics,omitempty"`
 
 	// NextProducerId No producer has this id or a higher one.
 	NextProducerId int64            `json:"next_producer_id"`
@@ -3909,7 +3914,7 @@ type ClientInterface interface {
 
 	// KnownCluster The same, as far as this node knows
 	//
-	// The controller is not asked: for a cluster that has lost its majority. "chronik cluster backup --copies" uses it.
+	// The controller is not asked: for a cluster that has lost its majority. "chronik cluster backup --copies" uses it. A restarted node responds while it still waits for a controller, and checks permissions against its own metadata.
 	//
 	// Corresponds with GET /v1/cluster/backup/known (the `KnownCluster` operationId).
 	KnownCluster(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -4019,7 +4024,7 @@ type ClientInterface interface {
 
 	// RestoreTopicWithBody Make a topic of the backup, without records
 	//
-	// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is.
+	// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is. The only internal topic that can be restored is __transaction_state.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -4028,7 +4033,7 @@ type ClientInterface interface {
 
 	// RestoreTopic Make a topic of the backup, without records
 	//
-	// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is.
+	// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is. The only internal topic that can be restored is __transaction_state.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -4896,7 +4901,7 @@ func (c *Client) BackupCluster(ctx context.Context, reqEditors ...RequestEditorF
 
 // KnownCluster The same, as far as this node knows
 //
-// The controller is not asked: for a cluster that has lost its majority. "chronik cluster backup --copies" uses it.
+// The controller is not asked: for a cluster that has lost its majority. "chronik cluster backup --copies" uses it. A restarted node responds while it still waits for a controller, and checks permissions against its own metadata.
 //
 // Corresponds with GET /v1/cluster/backup/known (the `KnownCluster` operationId).
 func (c *Client) KnownCluster(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -5146,7 +5151,7 @@ func (c *Client) BeginRestore(ctx context.Context, body BeginRestoreJSONRequestB
 
 // RestoreTopicWithBody Make a topic of the backup, without records
 //
-// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is.
+// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is. The only internal topic that can be restored is __transaction_state.
 //
 // Takes any type of body and a specified content type.
 //
@@ -5165,7 +5170,7 @@ func (c *Client) RestoreTopicWithBody(ctx context.Context, contentType string, b
 
 // RestoreTopic Make a topic of the backup, without records
 //
-// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is.
+// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is. The only internal topic that can be restored is __transaction_state.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -12572,7 +12577,7 @@ type ClientWithResponsesInterface interface {
 
 	// KnownClusterWithResponse The same, as far as this node knows
 	//
-	// The controller is not asked: for a cluster that has lost its majority. "chronik cluster backup --copies" uses it.
+	// The controller is not asked: for a cluster that has lost its majority. "chronik cluster backup --copies" uses it. A restarted node responds while it still waits for a controller, and checks permissions against its own metadata.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -12694,7 +12699,7 @@ type ClientWithResponsesInterface interface {
 
 	// RestoreTopicWithBodyWithResponse Make a topic of the backup, without records
 	//
-	// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is.
+	// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is. The only internal topic that can be restored is __transaction_state.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -12703,7 +12708,7 @@ type ClientWithResponsesInterface interface {
 
 	// RestoreTopicWithResponse Make a topic of the backup, without records
 	//
-	// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is.
+	// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is. The only internal topic that can be restored is __transaction_state.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -24022,7 +24027,7 @@ func (c *ClientWithResponses) BackupClusterWithResponse(ctx context.Context, req
 
 // KnownClusterWithResponse The same, as far as this node knows
 //
-// The controller is not asked: for a cluster that has lost its majority. "chronik cluster backup --copies" uses it.
+// The controller is not asked: for a cluster that has lost its majority. "chronik cluster backup --copies" uses it. A restarted node responds while it still waits for a controller, and checks permissions against its own metadata.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -24228,7 +24233,7 @@ func (c *ClientWithResponses) BeginRestoreWithResponse(ctx context.Context, body
 
 // RestoreTopicWithBodyWithResponse Make a topic of the backup, without records
 //
-// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is.
+// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is. The only internal topic that can be restored is __transaction_state.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -24243,7 +24248,7 @@ func (c *ClientWithResponses) RestoreTopicWithBodyWithResponse(ctx context.Conte
 
 // RestoreTopicWithResponse Make a topic of the backup, without records
 //
-// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is.
+// Its partitions have no leader until they were given their records. A topic that has the id already is left as it is. The only internal topic that can be restored is __transaction_state.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //

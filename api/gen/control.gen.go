@@ -526,11 +526,16 @@ type Cluster struct {
 
 // ClusterBackup defines model for ClusterBackup.
 type ClusterBackup struct {
-	ClusterId string `json:"cluster_id"`
+	// AppliedIndex Only in /v1/cluster/backup/known. The last entry of the metadata log that the node has applied.
+	AppliedIndex *int64 `json:"applied_index,omitempty"`
+	ClusterId    string `json:"cluster_id"`
 
 	// Configs The cluster's configs that were set.
 	Configs map[string]string `json:"configs"`
 	Entries []EntryBackup     `json:"entries"`
+
+	// InternalTopics Only in /v1/cluster/backup/known. Their logs hold group offsets and the outcomes of transactions.
+	InternalTopics *[]TopicBackup `json:"internal_topics,omitempty"`
 
 	// NextProducerId No producer has this id or a higher one.
 	NextProducerId int64            `json:"next_producer_id"`

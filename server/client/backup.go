@@ -61,6 +61,20 @@ func (c *Client) KnownBackup(ctx context.Context) (b ClusterBackup, err error) {
 	return b, err
 }
 
+// KnownState is a node's own metadata. Releases up to 227633b leave Applied and
+// InternalTopics empty.
+type KnownState struct {
+	ClusterBackup
+	Applied        uint64        `json:"applied_index"`
+	InternalTopics []TopicBackup `json:"internal_topics"`
+}
+
+// KnownState is KnownBackup with the index of the metadata and the internal topics.
+func (c *Client) KnownState(ctx context.Context) (s KnownState, err error) {
+	err = c.Call(ctx, http.MethodGet, Path("cluster", "backup", "known"), nil, &s)
+	return s, err
+}
+
 // Copy is a node's own copy of a partition, or a part of it.
 type Copy struct {
 	Start, End  int64

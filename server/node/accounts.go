@@ -36,25 +36,14 @@ func (n *Node) Security() *security.Service { return n.accounts.Load().Service }
 // openAccounts begins to judge by what the metadata has.
 func (n *Node) openAccounts() error {
 	a := &accounts{changed: make(chan struct{}, 1), stop: make(chan struct{})}
-	o := security.Options{
-		Metadata: n.raft, Now: n.o.Now, Logger: n.log.With("part", "security"), Lenient: n.lenient(),
-		Derivations: max(runtime.GOMAXPROCS(0)/2, 1), SecurePeers: n.securePeersFor,
+	o, provider, err := n.securityOptions()
+	if err != nil {
+		return err
 	}
+	a.provider = provider
 	if n.secured != nil {
 		n.auditor = newAuditor(n.log, n.registry, n.appendAudited)
 		o.Audit = n.auditor.note
-		o.Keys = func(label string) (list [][]byte) {
-			for _, k := range n.secured.keeper.Keys() {
-				list = append(list, k.Derive(label))
-			}
-			return list
-		}
-		o.Certificate = n.secured.keeper.Client
-		provider, err := n.newProvider()
-		if err != nil {
-			return err
-		}
-		a.provider, o.Provider = provider, provider
 	}
 	a.Service = security.New(o)
 	a.Watch(func() {
@@ -65,15 +54,44 @@ func (n *Node) openAccounts() error {
 	})
 	n.accounts.Store(a)
 	a.Reload() // what was changed before it was told
-	now := a.Accounts()
+	if err := n.checkAccounts(a.Accounts()); err != nil {
+		return err
+	}
+	a.wg.Go(func() { n.follow(a) })
+	return nil
+}
+
+// securityOptions lack only Audit. The caller closes the provider, which may be nil.
+func (n *Node) securityOptions() (o security.Options, provider *oidc.Provider, err error) {
+	o = security.Options{
+		Metadata: n.raft, Now: n.o.Now, Logger: n.log.With("part", "security"), Lenient: n.lenient(),
+		Derivations: max(runtime.GOMAXPROCS(0)/2, 1), SecurePeers: n.securePeersFor,
+	}
+	if n.secured == nil {
+		return o, nil, nil
+	}
+	o.Keys = func(label string) (list [][]byte) {
+		for _, k := range n.secured.keeper.Keys() {
+			list = append(list, k.Derive(label))
+		}
+		return list
+	}
+	o.Certificate = n.secured.keeper.Client
+	provider, err = n.newProvider()
+	o.Provider = provider
+	return o, provider, err
+}
+
+// checkAccounts returns an error if this node's flags do not allow it to serve
+// a cluster with these accounts.
+func (n *Node) checkAccounts(now *auth.Accounts) error {
 	if n.secured == nil && (now.Policy.Enforced || now.Populated()) {
 		return fmt.Errorf("%w: --secret-file: the cluster has users; start this node with the cluster's file", config.ErrInvalid)
 	}
-	if !now.Policy.Enforced && !o.Lenient && !now.Populated() {
+	if !now.Policy.Enforced && !n.lenient() && !now.Populated() {
 		return fmt.Errorf("%w: the cluster is open to whoever reaches it, and this node to other machines: create a user "+
 			"through a node that listens on 127.0.0.1, or add --insecure (CHRONIK_INSECURE=true) to accept that", config.ErrInvalid)
 	}
-	a.wg.Go(func() { n.follow(a) })
 	return nil
 }
 

@@ -152,6 +152,7 @@ func (n *Node) Abort(ctx context.Context) error {
 	for _, w := range []*webServer{n.web, n.ops} {
 		if w != nil {
 			errs = append(errs, w.close())
+			w.local.close()
 		}
 	}
 	if n.groups != nil {

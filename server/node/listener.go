@@ -46,6 +46,7 @@ type webServer struct {
 	log       *slog.Logger
 	plain     func(netip.Addr) bool // who may use plaintext; nil: all
 	starting  *api.Starting         // answers until the node is ready
+	local     *localAPI             // exports the node's data until then; nil: it does not
 	leaving   atomic.Bool           // clients are to connect elsewhere
 	done      chan error            // Serve's end, for each entrance; nil before serve
 }

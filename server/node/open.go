@@ -126,6 +126,8 @@ func (n *Node) bind() error {
 		n.ops.serve(n.waitsFor)
 	}
 	n.web.serve(n.waitsFor)
+	n.web.local = &localAPI{n: n, clusterID: n.dir.id.ClusterID}
+	n.web.starting.ServeLocal(n.web.local.handler)
 	n.watchSecret()
 	return nil
 }
@@ -163,6 +165,7 @@ func (n *Node) serve() {
 		handler = n.o.API
 	}
 	n.web.starting.Ready(handler(deps))
+	n.web.local.close()
 	n.serveKafka()
 	if n.ops != nil {
 		n.ops.starting.Ready(api.NewOps(deps))
