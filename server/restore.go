@@ -25,6 +25,10 @@ const (
 	restoreKey   = "backup"
 )
 
+// transactionsTopic is the only internal topic that a restore creates. It brings
+// the ids of committed HTTP transactions.
+const transactionsTopic = "__transaction_state"
+
 const (
 	// MaxBackupID bounds the id of a backup in bytes.
 	MaxBackupID = 128
@@ -196,7 +200,13 @@ func (b *Broker) restoring(ctx context.Context) error {
 // CreateTopic.
 func (b *Broker) RestoreTopic(ctx context.Context, t BackupTopic) (Topic, error) {
 	op := fmt.Sprintf("restore topic %q", t.Name)
-	if err := b.checkNew(ctx, t.Name); err != nil {
+	internal := t.Name == transactionsTopic
+	if internal {
+		if err := b.checkRestoreAllowed(ctx, format.Transactions, "transactions"); err != nil {
+			return Topic{}, fmt.Errorf("%s: %w", op, err)
+		}
+		t.CreatedAt = b.o.Now() // older markers are not from this cluster's coordinators
+	} else if err := b.checkNew(ctx, t.Name); err != nil {
 		return Topic{}, err
 	}
 	if err := b.restoring(ctx); err != nil {
@@ -223,6 +233,7 @@ func (b *Broker) RestoreTopic(ctx context.Context, t BackupTopic) (Topic, error)
 	res, err := b.propose(ctx, &meta.RestoreTopic{
 		Topic: meta.CreateTopic{
 			ID: t.ID, Name: t.Name, Configs: t.Configs, Assignments: assignment, RFExplicit: t.Replication > 0,
+			Internal: internal,
 		},
 		Epochs: t.Epochs, CreatedMs: t.CreatedAt.UnixMilli(), Born: t.Born,
 	})

@@ -19,13 +19,16 @@ import (
 	"strings"
 )
 
+const writeBuffer = 256 << 10
+
 // sumWriter writes a file of the backup and sums it up. Files may hold secrets:
 // only their owner reads them.
 type sumWriter struct {
-	f   *os.File
-	w   *bufio.Writer
-	sum hash.Hash
-	n   int64
+	path string
+	f    *os.File // nil while suspended
+	w    *bufio.Writer
+	sum  hash.Hash
+	n    int64
 }
 
 func createFile(dir, name string) (*sumWriter, error) {
@@ -33,10 +36,35 @@ func createFile(dir, name string) (*sumWriter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &sumWriter{f: f, w: bufio.NewWriterSize(f, 1<<20), sum: sha256.New()}, nil
+	return &sumWriter{path: f.Name(), f: f, w: bufio.NewWriterSize(f, writeBuffer), sum: sha256.New()}, nil
+}
+
+// suspend releases the descriptor and the buffer until the next use, because a backup
+// may have begun the files of all partitions. s may be nil.
+func (s *sumWriter) suspend() error {
+	if s == nil || s.f == nil {
+		return nil
+	}
+	err := errors.Join(s.w.Flush(), s.f.Close())
+	s.f, s.w = nil, nil
+	return err
+}
+
+func (s *sumWriter) resume() error {
+	if s.f != nil {
+		return nil
+	}
+	f, err := os.OpenFile(s.path, os.O_WRONLY|os.O_APPEND, 0)
+	if err == nil {
+		s.f, s.w = f, bufio.NewWriterSize(f, writeBuffer)
+	}
+	return err
 }
 
 func (s *sumWriter) Write(b []byte) (int, error) {
+	if err := s.resume(); err != nil {
+		return 0, err
+	}
 	s.sum.Write(b)
 	s.n += int64(len(b))
 	return s.w.Write(b)
@@ -44,6 +72,9 @@ func (s *sumWriter) Write(b []byte) (int, error) {
 
 // restart empties the file.
 func (s *sumWriter) restart() error {
+	if err := s.resume(); err != nil {
+		return err
+	}
 	s.w.Reset(s.f)
 	s.sum.Reset()
 	s.n = 0
@@ -56,6 +87,10 @@ func (s *sumWriter) restart() error {
 
 // finish makes the file durable and closes it.
 func (s *sumWriter) finish() (sum string, err error) {
+	if err := s.resume(); err != nil {
+		return "", err
+	}
+	defer func() { s.f, s.w = nil, nil }()
 	err = s.w.Flush()
 	if err == nil {
 		err = s.f.Sync()

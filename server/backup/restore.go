@@ -46,13 +46,18 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
 	r := &restoring{c: c, root: root, m: m, o: o}
-	r.meter = newMeter(&r.o, len(m.Logs))
+	for i := range m.Cluster.Topics {
+		if t := &m.Cluster.Topics[i]; t.ID == m.idsTopicID() {
+			t.Name = transactionsTopic
+		}
+	}
+	r.meter = newMeter(&r.o, len(m.withoutIDs().Logs))
 	for _, step := range []func(context.Context) error{r.fits, r.checkRelease, r.begin, r.topics, r.logs, r.inSync, r.trims, r.groups} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
 	}
-	return m, again(ctx, func() error { return c.EndRestore(ctx) })
+	return r.m.withoutIDs(), again(ctx, func() error { return c.EndRestore(ctx) })
 }
 
 // fits refuses what the cluster can't hold, before anything is written.
@@ -90,7 +95,7 @@ func (r *restoring) checkRelease(ctx context.Context) error {
 }
 
 func (r *restoring) replication(t *client.TopicBackup) int16 {
-	if r.o.Replication > 0 {
+	if r.o.Replication > 0 && t.Name != transactionsTopic { // an internal topic grows with the cluster
 		return r.o.Replication
 	}
 	return t.Replication
@@ -119,9 +124,15 @@ func (r *restoring) configs(t *client.TopicBackup) map[string]string {
 	return configs
 }
 
+// producerGap is how many producer ids a restored cluster skips. The old cluster gave
+// out ids after the backup, and their producers may still be running.
+const producerGap = 1 << 32
+
 func (r *restoring) begin(ctx context.Context) error {
+	cluster := r.m.Cluster
+	cluster.NextProducer += producerGap
 	return again(ctx, func() error {
-		_, err := r.c.BeginRestore(ctx, r.m.ID, r.m.Cluster)
+		_, err := r.c.BeginRestore(ctx, r.m.ID, cluster)
 		return err
 	})
 }
@@ -136,7 +147,11 @@ func (r *restoring) topics(ctx context.Context) error {
 			t.LeaderEpochs = append(t.LeaderEpochs, l.LeaderEpoch+1)
 		}
 		logs = logs[t.Partitions:]
-		if err := again(ctx, func() error { return r.c.RestoreTopic(ctx, t) }); err != nil {
+		err := again(ctx, func() error { return r.c.RestoreTopic(ctx, t) })
+		if t.ID == r.m.idsTopicID() && code(err) == "reserved_topic" {
+			r.m = r.m.withoutIDs()
+			r.m.Skipped = append(r.m.Skipped, "the ids of transactions, which the node's release can't restore: a retry is applied again")
+		} else if err != nil {
 			return fmt.Errorf("restore topic %q: %w", t.Name, err)
 		}
 	}
@@ -158,7 +173,7 @@ func (r *restoring) logs(ctx context.Context) error {
 				if err := l.run(ctx); err != nil {
 					return fmt.Errorf("restore %s/%d: %w", l.topic, l.log.Partition, err)
 				}
-				r.meter.add(1, 0, 0)
+				l.progress(1, 0, 0)
 				return nil
 			})
 		}

@@ -59,14 +59,20 @@ func (l *logRestoring) fill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if l.next > l.log.End {
-		return fmt.Errorf("the partition has records up to %d, the backup up to %d", l.next, l.log.End)
+	open, since, err := producersOf(state)
+	if err != nil {
+		return err
 	}
 	l.packed = l.next
 	epoch := int32(0)
 	if l.log.Bytes > 0 {
 		err = eachBatch(l.r.root, l.log.file(), io.Discard, func(b []byte, h record.Header) error {
 			epoch = h.LeaderEpoch
+			if h.NextOffset() > since {
+				if err := open.apply(b, &h); err != nil {
+					return err
+				}
+			}
 			return l.add(ctx, b, h)
 		})
 	}
@@ -76,11 +82,18 @@ func (l *logRestoring) fill(ctx context.Context) error {
 	if err := l.hole(ctx, l.log.End, epoch); err != nil {
 		return err
 	}
+	end, err := l.abort(ctx, open)
+	if err != nil {
+		return err
+	}
+	if l.next > end {
+		return fmt.Errorf("the partition has records up to %d, the backup up to %d", l.next, end)
+	}
 	if err := l.send(ctx); err != nil {
 		return err
 	}
 	err = again(ctx, func() error {
-		return l.r.c.EndPartitionRestore(ctx, l.topic, l.log.Partition, l.log.End)
+		return l.r.c.EndPartitionRestore(ctx, l.topic, l.log.Partition, end)
 	})
 	if code(err) == "not_restoring" { // an attempt whose answer was lost
 		if led, lerr := l.led(ctx); lerr == nil && led {
@@ -88,6 +101,28 @@ func (l *logRestoring) fill(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// abort packs abort markers for the transactions that are open at the end of the
+// backup, and returns the offset after them. Every attempt packs the same batches.
+func (l *logRestoring) abort(ctx context.Context, open producers) (end int64, err error) {
+	markers := open.endings(l.log.End, l.log.LeaderEpoch, l.r.m.Began.UnixMilli(), func(*record.Marker) bool { return true })
+	for _, batch := range markers {
+		h, err := record.ParseHeader(batch)
+		if err == nil {
+			err = l.add(ctx, batch, h)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return l.log.End + int64(len(markers)), nil
+}
+
+func (l *logRestoring) progress(done, records, bytes int64) {
+	if l.topic != transactionsTopic {
+		l.r.meter.add(done, records, bytes)
+	}
 }
 
 // add packs a batch, after what stands for the records that are missing before.
@@ -141,7 +176,7 @@ func (l *logRestoring) send(ctx context.Context) error {
 	if next != l.packed {
 		return fmt.Errorf("the partition ends at %d after batches up to %d", next, l.packed)
 	}
-	l.r.meter.add(0, l.records, int64(len(l.chunk)))
+	l.progress(0, l.records, int64(len(l.chunk)))
 	l.next, l.chunk, l.records = next, l.chunk[:0], 0
 	return nil
 }

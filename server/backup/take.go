@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,10 +24,20 @@ type taking struct {
 	m     *Manifest
 	meter *meter
 
+	topics []*topicTaking          // all that were seen, in that order
+	byName map[string]*topicTaking // the newest of each name
+
 	mu      sync.Mutex
 	sums    map[string]string
 	deleted map[string]bool // topic ids
 	copies  bool            // of a cluster that is no more; see TakeCopies
+}
+
+// topicTaking is one topic.
+type topicTaking struct {
+	client.TopicBackup
+	internal bool // it is read, but not stored as it is
+	logs     []*logTaking
 }
 
 // Take backs a cluster up into dir, which is made or empty, and returns what it
@@ -36,28 +47,49 @@ func Take(ctx context.Context, c *client.Client, dir string, o Options) (*Manife
 	if err != nil {
 		return nil, err
 	}
-	// In this order: see the package's comment.
-	var before client.ClusterBackup
-	err = again(ctx, func() (err error) { before, err = c.Backup(ctx); return err })
+	if err := t.findCut(ctx); err != nil {
+		return nil, err
+	}
+	err = t.each(ctx, t.logsOf(allTopics), func(ctx context.Context, l *logTaking) error {
+		return l.take(ctx)
+	})
 	var groups []Group
 	if err == nil {
-		groups, err = t.groups(ctx)
+		groups, err = t.groups(nil)
 	}
 	if err == nil {
-		err = again(ctx, func() (err error) { t.m.Cluster, err = c.Backup(ctx); return err })
-	}
-	if err == nil {
-		err = t.logs(ctx)
-	}
-	if err == nil {
-		err = t.forget(ctx)
+		err = t.findDeleted(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
-	t.keep(groups, before.Topics)
-	t.m.Ended = o.Now().UTC()
-	return t.m, t.write()
+	return t.complete(ctx, groups, nil)
+}
+
+// complete fills the manifest in and writes it.
+func (t *taking) complete(ctx context.Context, groups []Group, aborted map[decision]bool) (*Manifest, error) {
+	t.m.Cluster.Topics = nil
+	for _, topic := range t.topics {
+		switch {
+		case topic.internal:
+		case t.deleted[topic.ID]:
+			t.m.Skipped = append(t.m.Skipped, fmt.Sprintf("topic %q was deleted meanwhile", topic.Name))
+		default:
+			t.m.Cluster.Topics = append(t.m.Cluster.Topics, topic.TopicBackup)
+			for _, l := range topic.logs {
+				t.m.Logs = append(t.m.Logs, *l.log)
+			}
+		}
+	}
+	t.keep(groups, t.current())
+	if err := t.keepIDs(ctx, aborted); err != nil {
+		return nil, err
+	}
+	if err := t.cleanUp(); err != nil {
+		return nil, err
+	}
+	t.m.Ended = t.o.Now().UTC()
+	return t.m.withoutIDs(), t.write()
 }
 
 // begin makes a backup without anything in it.
@@ -67,70 +99,109 @@ func begin(c *client.Client, dir string, o Options) (*taking, error) {
 	}
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails (crypto/rand since Go 1.24)
-	return &taking{
-		c: c, dir: dir, o: o, sums: map[string]string{}, deleted: map[string]bool{},
+	t := &taking{
+		c: c, dir: dir, o: o, sums: map[string]string{}, deleted: map[string]bool{}, byName: map[string]*topicTaking{},
 		m: &Manifest{
 			Format: Format, Version: Version, ID: hex.EncodeToString(id[:]), WrittenBy: o.Release,
 			Began: o.Now().UTC(), Groups: []Group{}, Logs: []Log{},
 		},
-	}, nil
-}
-
-// groups reads what every group has committed.
-func (t *taking) groups(ctx context.Context) (list []Group, err error) {
-	var names []string
-	err = again(ctx, func() error {
-		names = nil
-		return t.c.Groups(ctx, "", func(g client.GroupSummary) error {
-			names = append(names, g.Group)
-			return nil
-		})
-	})
-	for _, name := range names {
-		g := Group{Group: name}
-		if err == nil {
-			err = again(ctx, func() (err error) { g.Offsets, err = t.c.GroupOffsets(ctx, name); return err })
-		}
-		switch {
-		case code(err) == "unknown_group":
-			err = nil // deleted just now
-		case err != nil:
-			return nil, fmt.Errorf("read the offsets of group %q: %w", name, err)
-		case len(g.Offsets) > 0:
-			list = append(list, g)
-		}
 	}
-	return list, err
+	t.meter = newMeter(&t.o, 0)
+	return t, nil
 }
 
-// logs takes every partition. Where compaction does not have to be reckoned
-// with, the ends are taken first, at about the same time.
-func (t *taking) logs(ctx context.Context) error {
-	list := t.list()
-	err := t.each(ctx, list, func(ctx context.Context, l *logTaking) error {
-		if l.compacted {
-			return nil
-		}
-		return l.point(ctx)
-	})
-	if err != nil {
+// refresh reads the metadata again and adds new topics and partitions.
+func (t *taking) refresh(ctx context.Context) error {
+	var now client.ClusterBackup
+	if err := again(ctx, func() (err error) { now, err = t.c.Backup(ctx); return err }); err != nil {
 		return err
 	}
-	return t.each(ctx, list, func(ctx context.Context, l *logTaking) error { return l.take(ctx) })
+	internal, err := internalTopics(ctx, t.c)
+	if err == nil {
+		t.merge(now, internal)
+	}
+	return err
 }
 
-// list is every partition of the topics, without anything yet.
-func (t *taking) list() (list []*logTaking) {
-	for i := range t.m.Cluster.Topics {
-		topic := &t.m.Cluster.Topics[i]
-		for p := range topic.Partitions {
-			t.m.Logs = append(t.m.Logs, Log{TopicID: topic.ID, Partition: p})
-			list = append(list, &logTaking{t: t, topic: topic.Name, compacted: compacted(topic)})
+// internalTopics returns those that a backup reads, as far as they exist.
+func internalTopics(ctx context.Context, c *client.Client) (list []client.TopicBackup, err error) {
+	for _, name := range []string{transactionsTopic, offsetsTopic} {
+		var t client.Topic
+		switch err := again(ctx, func() (err error) { t, err = c.Topic(ctx, name); return err }); {
+		case gone(err):
+		case err != nil:
+			return nil, fmt.Errorf("look at topic %q: %w", name, err)
+		default:
+			list = append(list, client.TopicBackup{ID: t.ID, Name: name, Partitions: t.Partitions, Configs: t.Configs, CreatedAt: t.CreatedAt})
 		}
 	}
-	t.meter = newMeter(&t.o, len(list))
-	for i := range list {
-		list[i].log = &t.m.Logs[i]
+	return list, nil
+}
+
+// merge takes newer metadata. A new partition has its point at offset 0 until it is pinned.
+func (t *taking) merge(now client.ClusterBackup, internal []client.TopicBackup) {
+	t.m.Cluster = now
+	for i, b := range slices.Concat(now.Topics, internal) {
+		isInternal := i >= len(now.Topics)
+		if isInternal && b.Name != transactionsTopic && b.Name != offsetsTopic {
+			continue
+		}
+		topic := t.byName[b.Name]
+		if topic == nil || topic.ID != b.ID {
+			if topic != nil {
+				t.deleted[topic.ID] = true
+			}
+			topic = &topicTaking{internal: isInternal}
+			t.topics, t.byName[b.Name] = append(t.topics, topic), topic
+		}
+		topic.TopicBackup = b
+		for p := int32(len(topic.logs)); p < b.Partitions; p++ {
+			topic.logs = append(topic.logs, t.newLog(topic, p))
+		}
+		for _, l := range topic.logs {
+			l.compacted = l.compacted || isInternal || compacted(&b)
+		}
+	}
+}
+
+func (t *taking) newLog(topic *topicTaking, p int32) *logTaking {
+	l := &logTaking{t: t, topic: topic.Name, log: &Log{TopicID: topic.ID, Partition: p}, pinned: true, producers: producers{}}
+	if topic.internal {
+		l.temp, l.quiet = l.log.name("tmp"), true
+	} else {
+		t.meter.partitions++
+	}
+	if topic.Name == transactionsTopic {
+		l.unfinished = unfinished{}
+		l.observe = l.unfinished.apply
+	}
+	return l
+}
+
+func allTopics(*topicTaking) bool { return true }
+
+// logsOf returns the partitions of some topics.
+func (t *taking) logsOf(selected func(*topicTaking) bool) (list []*logTaking) {
+	for _, topic := range t.topics {
+		if selected(topic) {
+			list = append(list, topic.logs...)
+		}
+	}
+	return list
+}
+
+// log returns nil if there is no such partition.
+func (t *taking) log(topic string, p int32) *logTaking {
+	if of := t.byName[topic]; of != nil && p >= 0 && int(p) < len(of.logs) {
+		return of.logs[p]
+	}
+	return nil
+}
+
+// current are the topics at the cut.
+func (t *taking) current() (list []client.TopicBackup) {
+	for _, topic := range t.byName {
+		list = append(list, topic.TopicBackup)
 	}
 	return list
 }
@@ -148,8 +219,8 @@ func (t *taking) each(ctx context.Context, list []*logTaking, work func(context.
 			if t.isDeleted(l.log.TopicID) {
 				return nil
 			}
-			err := work(ctx, l)
-			if gone(err) {
+			err := errors.Join(work(ctx, l), l.out.suspend())
+			if gone(err) && l.temp == "" { // internal topics are never deleted
 				t.mu.Lock()
 				t.deleted[l.log.TopicID] = true
 				t.mu.Unlock()
@@ -170,20 +241,23 @@ func (t *taking) isDeleted(topicID string) bool {
 	return t.deleted[topicID]
 }
 
+// summed notes the sum of a file; an empty one removes it.
 func (t *taking) summed(name, sum string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.sums[name] = sum
+	if t.sums[name] = sum; sum == "" {
+		delete(t.sums, name)
+	}
 }
 
 func compacted(t *client.TopicBackup) bool {
 	return strings.Contains(t.Configs["cleanup.policy"], "compact")
 }
 
-// forget leaves out topics that were deleted meanwhile, those among them that
+// findDeleted finds the topics that were deleted meanwhile, those among them that
 // were created anew under the same name.
-func (t *taking) forget(ctx context.Context) error {
-	for _, topic := range t.m.Cluster.Topics {
+func (t *taking) findDeleted(ctx context.Context) error {
+	for _, topic := range t.topics {
 		var now client.Topic
 		err := again(ctx, func() (err error) { now, err = t.c.Topic(ctx, topic.Name); return err })
 		switch {
@@ -193,26 +267,24 @@ func (t *taking) forget(ctx context.Context) error {
 			return fmt.Errorf("look at topic %q: %w", topic.Name, err)
 		}
 	}
-	for i := range t.m.Logs {
-		l := &t.m.Logs[i]
-		if !t.deleted[l.TopicID] {
-			continue
-		}
-		for _, name := range []string{l.file(), l.stateFile()} {
-			delete(t.sums, name)
-			if err := removeFile(t.dir, name); err != nil {
-				return err
+	return nil
+}
+
+// cleanUp removes temporary files and those of deleted topics.
+func (t *taking) cleanUp() (err error) {
+	for _, topic := range t.topics {
+		for _, l := range topic.logs {
+			if l.tail != nil {
+				err = errors.Join(err, l.tail.discard())
+			}
+			if topic.internal || t.deleted[topic.ID] {
+				t.summed(l.file(), "")
+				t.summed(l.log.stateFile(), "")
+				err = errors.Join(err, l.discard(), removeFile(t.dir, l.log.stateFile()))
 			}
 		}
 	}
-	t.m.Logs = slices.DeleteFunc(t.m.Logs, func(l Log) bool { return t.deleted[l.TopicID] })
-	t.m.Cluster.Topics = slices.DeleteFunc(t.m.Cluster.Topics, func(topic client.TopicBackup) bool {
-		if t.deleted[topic.ID] {
-			t.m.Skipped = append(t.m.Skipped, fmt.Sprintf("topic %q was deleted meanwhile", topic.Name))
-		}
-		return t.deleted[topic.ID]
-	})
-	return nil
+	return err
 }
 
 // keep takes over the committed offsets of the partitions that are in the

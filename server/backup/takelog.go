@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -32,6 +34,57 @@ type logTaking struct {
 	holes bool
 	// from is the node whose own copy is read; nil: the partition's leader.
 	from *client.Client
+	copy replicaCopy
+
+	temp  string // the file, if it is not part of the backup
+	quiet bool   // it does not count as progress
+	begun bool   // log.Start is known
+	gap   int64  // no offset from here on is missing
+
+	// pinned: the point, pinnedAt, was taken. producers are those at that offset, and
+	// tail is nil if the log ends there.
+	pinned    bool
+	pinnedAt  int64
+	producers producers
+	tail      *tail
+	// watch has the producers whose batches, from an offset on, must be transactional.
+	// Compaction clears that flag after a commit, which counts as a hole.
+	watch      map[int64]int64
+	unfinished unfinished                         // in the transaction log
+	observe    func([]byte, *record.Header) error // is given each batch; may be nil
+}
+
+func (l *logTaking) file() string {
+	if l.temp != "" {
+		return l.temp
+	}
+	return l.log.file()
+}
+
+func (l *logTaking) progress(done, records, bytes int64) {
+	if !l.quiet {
+		l.t.meter.add(done, records, bytes)
+	}
+}
+
+// scan reads the batches that were written.
+func (l *logTaking) scan(fn func([]byte, *record.Header) error) error {
+	if err := l.out.suspend(); err != nil || l.out == nil {
+		return err
+	}
+	root, err := os.OpenRoot(l.t.dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	return eachBatch(root, l.file(), io.Discard, func(b []byte, h record.Header) error { return fn(b, &h) })
+}
+
+// discard removes the file.
+func (l *logTaking) discard() error {
+	err := l.out.suspend()
+	l.out = nil
+	return errors.Join(err, removeFile(l.t.dir, l.file()))
 }
 
 // fetch reads batches from l.next on.
@@ -55,21 +108,30 @@ func (l *logTaking) start(ctx context.Context) (start int64, err error) {
 	return c.Start, err
 }
 
-// point takes the partition's end and what its leader remembers there.
-func (l *logTaking) point(ctx context.Context) error {
-	var at client.BackupPoint
-	err := again(ctx, func() (err error) {
+func (l *logTaking) askPoint(ctx context.Context) (at client.BackupPoint, err error) {
+	err = again(ctx, func() (err error) {
 		at, err = l.t.c.BackupPoint(ctx, l.topic, l.log.Partition)
 		return err
 	})
+	return at, err
+}
+
+// point takes the partition's end and what its leader remembers there.
+func (l *logTaking) point(ctx context.Context) error {
+	at, err := l.askPoint(ctx)
 	if err != nil {
 		return err
 	}
-	if l.log.End == 0 && l.next == 0 {
-		l.log.Start, l.next = at.Start, at.Start
+	if !l.begun {
+		l.log.Start, l.next, l.begun = at.Start, at.Start, true
 	}
 	l.log.End, l.log.LeaderEpoch, l.log.StateBytes = at.End, at.LeaderEpoch, int64(len(at.State))
+	l.pinned, l.pinnedAt = true, at.End
+	if l.producers, _, err = producersOf(at.State); err != nil || l.temp != "" {
+		return err
+	}
 	name := l.log.stateFile()
+	l.t.summed(name, "")
 	if err := removeFile(l.t.dir, name); err != nil || len(at.State) == 0 {
 		return err
 	}
@@ -78,40 +140,49 @@ func (l *logTaking) point(ctx context.Context) error {
 	return err
 }
 
-// take reads the records up to the end.
-func (l *logTaking) take(ctx context.Context) (err error) {
-	defer func() {
-		if l.out == nil {
-			return
-		}
-		sum, ferr := l.out.finish()
-		switch {
-		case ferr != nil:
-		case l.out.n > 0:
-			l.t.summed(l.log.file(), sum)
-		default:
-			ferr = removeFile(l.t.dir, l.log.file())
-		}
-		err = errors.Join(err, ferr)
-	}()
+// pin takes a new point. A compacted log is read up to it at once.
+func (l *logTaking) pin(ctx context.Context) error {
 	if l.compacted {
-		err = l.takeCompacted(ctx)
-	} else {
+		return l.takeCompacted(ctx)
+	}
+	return l.point(ctx)
+}
+
+// take reads the remaining records and completes the file.
+func (l *logTaking) take(ctx context.Context) (err error) {
+	if !l.pinned {
+		err = l.pin(ctx)
+	}
+	if err == nil {
 		err = l.read(ctx, l.log.End)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = l.appendTail()
+	}
+	return l.finish(err)
+}
+
+// finish makes the file durable, unless it is temporary or an error is given.
+func (l *logTaking) finish(err error) error {
+	if err != nil || l.temp != "" {
+		return errors.Join(err, l.out.suspend())
 	}
 	if l.out == nil || l.out.n == 0 {
 		l.log.First = l.log.Start
+		err = l.discard()
+	} else if sum, ferr := l.out.finish(); ferr != nil {
+		err = ferr
+	} else {
+		l.t.summed(l.file(), sum)
 	}
-	l.t.meter.add(1, 0, 0)
-	return nil
+	if err == nil {
+		l.progress(1, 0, 0)
+	}
+	return err
 }
 
-// takeCompacted reads to the end as it is, then takes the end until nothing is
-// missing between.
-func (l *logTaking) takeCompacted(ctx context.Context) error {
+// catchUp reads to the end as it is.
+func (l *logTaking) catchUp(ctx context.Context) error {
 	var start, end int64
 	err := again(ctx, func() (err error) {
 		start, end, err = l.t.c.Offsets(ctx, l.topic, l.log.Partition)
@@ -120,15 +191,25 @@ func (l *logTaking) takeCompacted(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.log.Start, l.next = start, start
-	if err := l.read(ctx, end); err != nil {
-		return err
+	if !l.begun {
+		l.log.Start, l.next, l.begun = start, start, true
 	}
+	return l.read(ctx, end)
+}
+
+// takeCompacted takes the end until nothing is missing between it and what was
+// read before.
+func (l *logTaking) takeCompacted(ctx context.Context) error {
 	for range endings {
 		if err := l.point(ctx); err != nil {
 			return err
 		}
-		l.holes = false
+		l.holes, l.watch = false, map[int64]int64{}
+		for id, p := range l.producers {
+			if p.open {
+				l.watch[id] = p.first
+			}
+		}
 		if err := l.read(ctx, l.log.End); err != nil || !l.holes {
 			return err
 		}
@@ -160,7 +241,7 @@ func (l *logTaking) read(ctx context.Context, end int64) error {
 		switch {
 		case l.next > before:
 		case f.HighWatermark >= end: // nothing is left of it
-			l.next, l.holes = end, true
+			l.next, l.gap, l.holes = end, end, true
 		default: // a new leader that has yet to learn how far it may tell
 			if err := sleep(ctx); err != nil {
 				return err
@@ -197,7 +278,7 @@ func (l *logTaking) write(batches []byte, end int64) error {
 		case h.NextOffset() <= l.next:
 			continue
 		case h.BaseOffset >= end, h.Count == 0 && !h.Control() && h.NextOffset() > end: // nothing is left up to the end
-			l.next, l.holes = end, true
+			l.next, l.gap, l.holes = end, end, true
 			return nil
 		case h.NextOffset() > end:
 			return fmt.Errorf("the batch at %d ends at %d, beyond the end at %d", h.BaseOffset, h.NextOffset(), end)
@@ -208,21 +289,31 @@ func (l *logTaking) write(batches []byte, end int64) error {
 		if l.out.n == 0 {
 			l.log.First = min(l.log.Start, h.BaseOffset)
 		}
-		l.holes = l.holes || h.BaseOffset > l.next || int64(h.Count) != h.NextOffset()-h.BaseOffset
+		if h.BaseOffset > l.next || int64(h.Count) != h.NextOffset()-h.BaseOffset {
+			l.gap, l.holes = h.NextOffset(), true
+		}
+		if first, ok := l.watch[h.ProducerID]; ok && h.BaseOffset >= first && !h.Transactional() {
+			l.holes = true
+		}
 		l.next = h.NextOffset()
+		if l.observe != nil {
+			if err := l.observe(batch, &h); err != nil {
+				return err
+			}
+		}
 		if _, err := l.out.Write(batch); err != nil {
 			return err
 		}
 		l.log.Records += int64(h.Count)
 		l.log.Bytes += int64(len(batch))
-		l.t.meter.add(0, int64(h.Count), int64(len(batch)))
+		l.progress(0, int64(h.Count), int64(len(batch)))
 	}
 	return nil
 }
 
 func (l *logTaking) open() (err error) {
 	if l.out == nil {
-		l.out, err = createFile(l.t.dir, l.log.file())
+		l.out, err = createFile(l.t.dir, l.file())
 	}
 	return err
 }
@@ -237,10 +328,10 @@ func (l *logTaking) trimmed(ctx context.Context, end int64) error {
 	if err != nil {
 		return err
 	}
-	l.t.meter.add(0, -l.log.Records, -l.log.Bytes)
+	l.progress(0, -l.log.Records, -l.log.Bytes)
 	l.log.Records, l.log.Bytes = 0, 0
 	l.log.Start = min(max(start, l.log.Start), end)
-	l.next, l.holes = l.log.Start, true
+	l.next, l.gap, l.holes = l.log.Start, l.log.Start, true
 	if l.out != nil {
 		return l.out.restart()
 	}

@@ -33,7 +33,7 @@ func Verify(ctx context.Context, dir string, o Options) (*Manifest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
-	return m, nil
+	return m.withoutIDs(), nil
 }
 
 func verify(ctx context.Context, root *os.Root, o Options) (*Manifest, error) {

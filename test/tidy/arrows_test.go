@@ -33,7 +33,7 @@ var arrows = []arrow{
 	// What clients see: they know the wire, not the server.
 	{"server/client", []string{"storage/record"}},
 	{"server/loadgen", nil},
-	{"server/backup", []string{"server/client", "storage/record"}},
+	{"server/backup", []string{"server/client", "server/partition", "server/txn", "storage/record"}}, // and the stored formats
 	{"server/config", nil},
 
 	// Wiring and commands stand on top of everything.
