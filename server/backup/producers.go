@@ -67,7 +67,9 @@ func (ps producers) endings(offset int64, leaderEpoch int32, ts int64, decide fu
 	var open []record.Marker
 	for id, p := range ps {
 		if p.open {
-			open = append(open, record.Marker{ProducerID: id, ProducerEpoch: p.epoch, First: p.first, Number: p.number, CoordinatorEpoch: -1})
+			open = append(open, record.Marker{
+				ProducerID: id, ProducerEpoch: p.epoch, First: p.first, Number: p.number, CoordinatorEpoch: -1,
+			})
 		}
 	}
 	slices.SortFunc(open, func(a, b record.Marker) int { return cmp.Compare(a.First, b.First) })

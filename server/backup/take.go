@@ -132,7 +132,9 @@ func internalTopics(ctx context.Context, c *client.Client) (list []client.TopicB
 		case err != nil:
 			return nil, fmt.Errorf("look at topic %q: %w", name, err)
 		default:
-			list = append(list, client.TopicBackup{ID: t.ID, Name: name, Partitions: t.Partitions, Configs: t.Configs, CreatedAt: t.CreatedAt})
+			list = append(list, client.TopicBackup{
+				ID: t.ID, Name: name, Partitions: t.Partitions, Configs: t.Configs, CreatedAt: t.CreatedAt,
+			})
 		}
 	}
 	return list, nil

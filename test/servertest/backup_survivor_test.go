@@ -85,7 +85,8 @@ func TestRestartedSurvivorExportsItsCopies(t *testing.T) {
 		t.Fatal(err)
 	}
 	var page struct{ Records []struct{ Value string } }
-	call(t, restored, "GET /v1/topics/pay/partitions/0/records?offset=0", "", "Authorization: "+admin).want(t, http.StatusOK).decode(t, &page)
+	call(t, restored, "GET /v1/topics/pay/partitions/0/records?offset=0", "", "Authorization: "+admin).
+		want(t, http.StatusOK).decode(t, &page)
 	if len(page.Records) != 2 || page.Records[0].Value != "plain" || page.Records[1].Value != "paid" {
 		t.Errorf("restored %+v", page.Records)
 	}
