@@ -2024,7 +2024,8 @@ paths:
 
 
         With "unclean" a live replica is made to lead one partition that has no leader, whatever its log lacks:
-        acknowledged records may be lost. It is the last resort when the in-sync replicas are gone for good.
+        acknowledged records may be lost. It is the last resort when the in-sync and eligible replicas are gone for
+        good. With "dry_run" nothing changes, and the response shows what would be lost.
       requestBody:
         required: false
         content:
@@ -3352,6 +3353,11 @@ components:
         partition_epoch: {type: integer, format: int32}
         replicas: {type: array, items: {type: integer, format: int32}}
         isr: {type: array, items: {type: integer, format: int32}, description: The replicas in sync.}
+        eligible:
+          type: array
+          items: {type: integer, format: int32}
+          description: >-
+            Replicas that are not in sync, but have all acknowledged records and can be elected; absent when there are none.
         target:
           type: array
           items: {type: integer, format: int32}
@@ -4382,12 +4388,47 @@ components:
           type: integer
           format: int32
           minimum: 1
-          description: 'Who leads after an unclean election. Without it, the first replica that is alive.'
+          description: 'Who leads after an unclean election. Without it, the live replica with the highest epoch, then the longest log.'
+        dry_run:
+          type: boolean
+          default: false
+          description: 'Describe the unclean election instead of holding it.'
     Elected:
       type: object
       required: [elected]
       properties:
         elected: {type: integer, format: int32, description: Partitions that got another leader.}
+        plan: {$ref: '#/components/schemas/ElectionPlan'}
+    ElectionPlan:
+      type: object
+      description: What an unclean election would do. Only in the response to a dry run.
+      required: [leader, replicas]
+      properties:
+        leader: {type: integer, format: int32, description: The replica that would lead.}
+        lost_from_offset:
+          type: integer
+          format: int64
+          description: >-
+            The end of its log. Records that were acknowledged at this offset or above would be lost, and their offsets
+            reused. Absent if its node runs an older release.
+        replicas: {type: array, items: {$ref: '#/components/schemas/ReplicaLog'}}
+    ReplicaLog:
+      type: object
+      description: One replica. The fields about its log are absent if its node is offline or runs an older release.
+      required: [node, alive, complete]
+      properties:
+        node: {type: integer, format: int32}
+        alive: {type: boolean}
+        complete:
+          type: boolean
+          description: It had all acknowledged records when it last ran. Starting its node with its disk loses nothing.
+        log_start_offset: {$ref: '#/components/schemas/Offset'}
+        log_end_offset: {$ref: '#/components/schemas/Offset'}
+        last_epoch: {type: integer, format: int32, description: The leader epoch of its last record; -1 if it has none.}
+        truncated_offsets:
+          type: integer
+          format: int64
+          description: At least this many offsets would be removed from its log to follow the new leader.
     Reassignment:
       type: object
       additionalProperties: false

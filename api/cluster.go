@@ -122,6 +122,9 @@ func (s *Server) ElectLeaders(
 			return nil, badField("topic", "is empty; leave it out to mean every topic")
 		}
 	}
+	if req.Body != nil && deref(req.Body.DryRun) && !deref(req.Body.Unclean) {
+		return nil, badField("dry_run", "is for unclean elections; other elections lose no records")
+	}
 	if req.Body != nil && (req.Body.Partition != nil || deref(req.Body.Unclean) || req.Body.Leader != nil) {
 		return s.electOne(ctx, topic, req.Body)
 	}
@@ -143,6 +146,8 @@ func (s *Server) electOne(ctx context.Context, topic string, e *gen.Election,
 		return nil, badField("partition", "is missing: an unclean election is of one partition")
 	case e.Leader != nil && !unclean:
 		return nil, badField("leader", "is for unclean elections; the preferred leader is the first replica")
+	case deref(e.DryRun):
+		return s.planUnclean(ctx, topic, *e.Partition, deref(e.Leader))
 	}
 	var err error
 	if unclean {

@@ -86,6 +86,9 @@ func partitionJSON(info server.PartitionInfo) gen.Partition {
 		Partition: info.Partition, Leader: info.Leader, LeaderEpoch: info.LeaderEpoch,
 		PartitionEpoch: &info.PartitionEpoch, Replicas: nonNil(info.Replicas), Isr: nonNil(info.ISR),
 	}
+	if len(info.Eligible) > 0 {
+		out.Eligible = &info.Eligible
+	}
 	if len(info.Target) > 0 {
 		out.Target = &info.Target
 	}

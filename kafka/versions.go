@@ -139,7 +139,7 @@ func adminAPIs() []api {
 			note:  "One directory per node; partitions that were never written to have no log."},
 		{key: 43, name: "ElectLeaders", min: 0, max: 2, answer: plain((*Listener).electLeaders),
 			needs: needs{auth.Cluster: auth.Alter},
-			note:  "An unclean election takes the first live replica, and only where there is no leader."},
+			note:  "An unclean election takes the live replica with the most recent log, and only where there is no leader."},
 		{key: 45, name: "AlterPartitionReassignments", min: 0, max: 1, answer: plain((*Listener).reassign),
 			needs: needs{auth.Cluster: auth.Alter}},
 		{key: 46, name: "ListPartitionReassignments", min: 0, max: 0, answer: plain((*Listener).listReassignments),

@@ -599,11 +599,17 @@ type Drain struct {
 type Elected struct {
 	// Elected Partitions that got another leader.
 	Elected int32 `json:"elected"`
+
+	// Plan What an unclean election would do. Only in the response to a dry run.
+	Plan *ElectionPlan `json:"plan,omitempty"`
 }
 
 // Election defines model for Election.
 type Election struct {
-	// Leader Who leads after an unclean election. Without it, the first replica that is alive.
+	// DryRun Describe the unclean election instead of holding it.
+	DryRun *bool `json:"dry_run,omitempty"`
+
+	// Leader Who leads after an unclean election. Without it, the live replica with the highest epoch, then the longest log.
 	Leader *int32 `json:"leader,omitempty"`
 
 	// Partition Without it, every partition of the topic.
@@ -614,6 +620,16 @@ type Election struct {
 
 	// Unclean Accept that records are lost. Needs topic and partition.
 	Unclean *bool `json:"unclean,omitempty"`
+}
+
+// ElectionPlan What an unclean election would do. Only in the response to a dry run.
+type ElectionPlan struct {
+	// Leader The replica that would lead.
+	Leader int32 `json:"leader"`
+
+	// LostFromOffset The end of its log. Records that were acknowledged at this offset or above would be lost, and their offsets reused. Absent if its node runs an older release.
+	LostFromOffset *int64       `json:"lost_from_offset,omitempty"`
+	Replicas       []ReplicaLog `json:"replicas"`
 }
 
 // EntryBackup defines model for EntryBackup.
@@ -986,8 +1002,11 @@ type OffsetsReset struct {
 // Partition defines model for Partition.
 type Partition struct {
 	// Bytes On this node's disk.
-	Bytes         *int64  `json:"bytes,omitempty"`
-	HighWatermark *Offset `json:"high_watermark,omitempty"`
+	Bytes *int64 `json:"bytes,omitempty"`
+
+	// Eligible Replicas that are not in sync, but have all acknowledged records and can be elected; absent when there are none.
+	Eligible      *[]int32 `json:"eligible,omitempty"`
+	HighWatermark *Offset  `json:"high_watermark,omitempty"`
 
 	// Isr The replicas in sync.
 	Isr              []int32 `json:"isr"`
@@ -1138,6 +1157,23 @@ type Refusal struct {
 	Operation string    `json:"operation"`
 	Principal string    `json:"principal"`
 	Type      string    `json:"type"`
+}
+
+// ReplicaLog One replica. The fields about its log are absent if its node is offline or runs an older release.
+type ReplicaLog struct {
+	Alive bool `json:"alive"`
+
+	// Complete It had all acknowledged records when it last ran. Starting its node with its disk loses nothing.
+	Complete bool `json:"complete"`
+
+	// LastEpoch The leader epoch of its last record; -1 if it has none.
+	LastEpoch      *int32  `json:"last_epoch,omitempty"`
+	LogEndOffset   *Offset `json:"log_end_offset,omitempty"`
+	LogStartOffset *Offset `json:"log_start_offset,omitempty"`
+	Node           int32   `json:"node"`
+
+	// TruncatedOffsets At least this many offsets would be removed from its log to follow the new leader.
+	TruncatedOffsets *int64 `json:"truncated_offsets,omitempty"`
 }
 
 // SecurityChange defines model for SecurityChange.

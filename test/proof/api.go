@@ -242,6 +242,18 @@ func (j *httpBroker) ReassignThrottled(ctx context.Context, topic string, p int3
 	return j.Broker.ReassignThrottled(ctx, topic, p, replicas, throttle)
 }
 
+// PlanUnclean is an optional method.
+func (j *httpBroker) PlanUnclean(ctx context.Context, topic string, p int32, leader server.NodeID) (server.UncleanPlan, error) {
+	j.touch(ctx, "Broker.PlanUnclean", "")
+	b, ok := j.Broker.(interface {
+		PlanUnclean(ctx context.Context, topic string, p int32, leader server.NodeID) (server.UncleanPlan, error)
+	})
+	if !ok {
+		return server.UncleanPlan{}, errors.ErrUnsupported
+	}
+	return b.PlanUnclean(ctx, topic, p, leader)
+}
+
 func (j *httpBroker) BackupMetadata(ctx context.Context) (server.BackupMetadata, error) {
 	j.touch(ctx, "Broker.BackupMetadata", "")
 	return j.Broker.BackupMetadata(ctx)

@@ -106,6 +106,7 @@ func methodRows() map[string]row {
 		"Broker.ElectPreferred":    cluster(alter),
 		"Broker.ElectLeader":       cluster(alter),
 		"Broker.ElectUnclean":      cluster(alter),
+		"Broker.PlanUnclean":       cluster(alter),
 		"Broker.Reassign":          cluster(alter),
 		"Broker.ReassignThrottled": cluster(alter),
 		"Broker.CancelReassign":    cluster(alter),

@@ -240,7 +240,7 @@ func TestReplicaThatMissedAnExpiredTombstoneKeepsTheKeyDeleted(t *testing.T) {
 	away, other := c.Nodes[0], c.Nodes[1]
 	call(t, away, "PUT /v1/topics/t/keys/erased", "personal data").want(t, http.StatusCreated)
 	c.Stop(away)
-	call(t, other, "DELETE /v1/topics/t/keys/erased", "").want(t, http.StatusCreated)
+	call(t, other, "DELETE /v1/topics/t/keys/erased", "").want(t, http.StatusNoContent)
 	call(t, other, "PUT /v1/topics/t/keys/kept", "value").want(t, http.StatusCreated)
 	wait.Until(t, "the tombstone is removed", func() bool { return len(read(t, other, "t", 0, "from=earliest").Records) == 1 })
 	c.start(away)

@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"fmt"
 	"net/http"
 	"testing"
 
@@ -63,4 +64,50 @@ func TestUncleanElection(t *testing.T) {
 		a.decode(t, &read)
 		return len(read.Records) == 1 && read.Records[0].Value == "on both"
 	})
+}
+
+func TestUncleanElectionPicksTheLongestLog(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, map[string]string{"min.insync.replicas": "1"})
+	empty, longest, lost := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	c.write(empty, 2)
+	c.Stop(empty)
+	c.write(longest, 1)
+	c.Stop(longest)
+	c.Stop(lost)
+	empty.RemoveLogs()
+	c.start(empty, longest)
+	c.await(empty, "the partition is offline", func(p server.PartitionInfo) bool {
+		n, err := empty.Broker.Node(2)
+		return err == nil && n.Alive && p.Leader == 0
+	})
+	elect := func(fields string) answer {
+		return call(t, empty, "POST /v1/cluster/elections", `{"topic":"t","partition":0,`+fields+`}`, jsonType)
+	}
+	elect(`"dry_run":true`).want(t, http.StatusBadRequest)
+	elect(`"unclean":true,"dry_run":true,"leader":3`).want(t, http.StatusConflict)
+	for fields, want := range map[string]string{
+		`"unclean":true,"dry_run":true`:            "leader 2 loses from 3: [{1 false 0 0} {2 false 3 0} {3 true 0 0}]",
+		`"unclean":true,"dry_run":true,"leader":1`: "leader 1 loses from 0: [{1 false 0 0} {2 false 3 3} {3 true 0 0}]",
+	} {
+		var got struct {
+			Plan struct {
+				Leader   int32 `json:"leader"`
+				Lost     int64 `json:"lost_from_offset"`
+				Replicas []struct {
+					Node      int32 `json:"node"`
+					Complete  bool  `json:"complete"`
+					End       int64 `json:"log_end_offset"`
+					Truncated int64 `json:"truncated_offsets"`
+				} `json:"replicas"`
+			} `json:"plan"`
+		}
+		elect(fields).want(t, http.StatusOK).decode(t, &got)
+		if p := got.Plan; fmt.Sprintf("leader %d loses from %d: %v", p.Leader, p.Lost, p.Replicas) != want {
+			t.Errorf("%s: %+v, want %s", fields, p, want)
+		}
+	}
+	elect(`"unclean":true`).want(t, http.StatusOK)
+	c.awaitISR(empty, 1, 2)
+	c.wantAcknowledged(empty)
 }
