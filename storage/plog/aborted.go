@@ -10,8 +10,8 @@ import (
 )
 
 // Readers of committed records must not see what was aborted. An abort marker
-// tells what it ended. Those that came since the store was opened are in memory;
-// the segments that have older ones are read for them, once.
+// tells what it ended. The newest markers, and all that are not in a segment yet, are in
+// memory. Older ones are read from their segments and cached.
 
 // aborted is what an abort marker ended: the records of a producer's transaction
 // from first up to the marker. What began below stable was decided by then.
@@ -26,10 +26,8 @@ func abortedBy(h *record.Header, b []byte) (a aborted, ok bool) {
 	return aborted{h.ProducerID, m.First, h.BaseOffset, m.Stable}, ok && err == nil && !m.Commit
 }
 
-const (
-	recentAborts = 1 << 15 // are kept at least, per log
-	oldAborts    = 1 << 16 // are kept at most, per log
-)
+// recentAborts is the default of Options.AbortMarkers.
+const recentAborts = 1 << 15
 
 // aborts are the abort markers of a log that are in memory, in its order.
 type aborts struct {
@@ -39,11 +37,35 @@ type aborts struct {
 	kept   int                  // in old
 }
 
-func (x *aborts) add(a aborted) {
-	if x.recent = append(x.recent, a); len(x.recent) > 2*recentAborts {
-		x.recent = slices.Clone(x.recent[len(x.recent)-recentAborts:])
+// add records a marker. Markers are evicted only by evict.
+func (x *aborts) add(a aborted) { x.recent = append(x.recent, a) }
+
+// evict drops the markers below stored, except for the newest limit of the list. It
+// does so only when half of the list can go, which keeps the cost per marker constant.
+func (x *aborts) evict(stored int64, limit int) {
+	if len(x.recent) <= 2*limit {
+		return
+	}
+	keep := max(limit, len(since(x.recent, stored)))
+	if len(x.recent) > 2*keep {
+		x.recent = slices.Clone(x.recent[len(x.recent)-keep:])
 		x.begin(x.recent[0].marker)
 	}
+}
+
+// addAbort records an abort marker at the end of the log. Evicted markers are read back
+// from segments, so a marker stays in memory until it is in one; Options.MaxUnwritten
+// bounds their number. A direct write can be undone until it is flushed. Under mu.
+func (l *Log) addAbort(a aborted) {
+	l.aborts.add(a)
+	l.aborts.evict(min(l.written(), l.flushed.Load()), l.s.opts.AbortMarkers)
+}
+
+// storedBelow records that recovery found the log in segments up to end. Markers after
+// end may be in the journal only, so they stay.
+func (x *aborts) storedBelow(end int64) {
+	x.recent = since(x.recent, end)
+	x.begin(max(x.from, end))
 }
 
 // begin makes from the place where recent begins.
@@ -56,8 +78,8 @@ func (x *aborts) cut(end int64) {
 	x.begin(min(x.from, end))
 }
 
-func (x *aborts) keep(number uint64, list []aborted) {
-	if x.old == nil || x.kept+len(list) > oldAborts {
+func (x *aborts) keep(number uint64, list []aborted, limit int) {
+	if x.old == nil || x.kept+len(list) > limit {
 		x.old, x.kept = map[uint64][]aborted{}, 0
 	}
 	x.old[number] = list
@@ -117,7 +139,7 @@ func (l *Log) abortsFrom(offset int64) (list []aborted, next int64, err error) {
 			}
 			l.mu.Lock()
 			if l.gen == gen && l.aborts.from == below {
-				l.aborts.keep(view.Number, list)
+				l.aborts.keep(view.Number, list, 2*l.s.opts.AbortMarkers)
 			}
 			l.mu.Unlock()
 		}

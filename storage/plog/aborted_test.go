@@ -2,6 +2,7 @@ package plog
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -22,9 +23,11 @@ type script struct {
 	keys   map[int64]string  // of those
 }
 
-func newScript(t *testing.T, seed uint64, cfg Config) *script {
+func newScript(t *testing.T, seed uint64, cfg Config, tune ...func(*Options)) *script {
+	// Two seeds out of three exceed the limit of abort markers in memory.
+	tune = append(tune, func(o *Options) { o.AbortMarkers = int(seed % 3) })
 	return &script{
-		kit: newKit(t, cfg), random: rand.New(rand.NewPCG(seed, 1)), cfg: cfg, open: map[int64]int64{},
+		kit: newKit(t, cfg, tune...), random: rand.New(rand.NewPCG(seed, 1)), cfg: cfg, open: map[int64]int64{},
 		wrote: map[int64][]int64{}, sees: map[int64]string{}, keys: map[int64]string{},
 	}
 }
@@ -239,12 +242,78 @@ func TestMarkersExpire(t *testing.T) {
 	reachEnd(t, s.l)
 }
 
+// abortMany writes one committed value, then n aborted values of the same key.
+func (s *script) abortMany(n int) {
+	s.write(0, "a")
+	for range n {
+		s.write(1, "a")
+		s.end(1, false)
+	}
+}
+
+// wantCommitted compares a committed read of the whole log with the script.
+func (s *script) wantCommitted(when string) {
+	s.t.Helper()
+	if got := s.committed(0, 500); !maps.Equal(got, s.sees) {
+		s.t.Fatalf("%s: read %v, want %v", when, got, s.sees)
+	}
+}
+
+// Aborted records stay hidden past the limit of markers in memory, wherever the markers are.
+func TestAbortedRecordsStayHiddenPastTheMarkerLimit(t *testing.T) {
+	s := newScript(t, 2, Config{SegmentBytes: 1500, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour})
+	s.abortMany(20)
+	if n := len(s.l.Segments()); n > 0 {
+		t.Fatalf("%d segments, want the markers in the journal only", n)
+	}
+	s.wantCommitted("in the journal")
+	s.crash(1, s.cfg)
+	s.wantCommitted("after a crash")
+	s.checkpoint()
+	for range 3 {
+		s.write(1, "a")
+		s.end(1, false)
+	}
+	if n, limit := len(s.l.aborts.recent), 2*s.o.AbortMarkers+2; n > limit {
+		t.Errorf("%d markers are in memory after a checkpoint, want at most %d", n, limit)
+	}
+	s.wantCommitted("in segments and in the journal")
+	s.maintain()
+	s.wantCommitted("after compaction")
+	s.crash(2, s.cfg)
+	s.wantCommitted("after compaction and a crash")
+}
+
+// A crash tears a direct write that also moved journaled batches to several segments.
+// The markers after the last intact segment come from the journal.
+func TestAbortedRecordsStayHiddenAfterATornDirectWrite(t *testing.T) {
+	s := newScript(t, 0, Config{SegmentBytes: 1500}, func(o *Options) { o.DirectBytes = 1000 })
+	s.abortMany(20)
+	end := s.l.EndOffset()
+	s.put(makeBatch(0, 0, rec(s.ms(), "b", value(1, 1200))))
+	if len(s.l.segs) < 3 {
+		t.Fatalf("the direct write filled %d segments, want several", len(s.l.segs))
+	}
+	lost := s.l.segs[1].Name
+	s.fs = s.fs.Crash(1)
+	s.s.Abort()
+	if err := s.fs.Remove(lost); err != nil {
+		t.Fatal(err)
+	}
+	s.kit.open(s.cfg)
+	if got := s.l.EndOffset(); got != end {
+		t.Fatalf("the log ends at %d, want %d", got, end)
+	}
+	s.wantCommitted("after recovery")
+}
+
 // More abort markers than are kept in memory.
 func TestManyAborts(t *testing.T) {
 	var x aborts
 	const n = 3 * recentAborts
 	for i := range int64(n) {
 		x.add(aborted{producer: 1, first: i, marker: i, stable: i + 1})
+		x.evict(i, recentAborts)
 	}
 	if len(x.recent) > 2*recentAborts || x.recent[0].marker != x.from || x.recent[len(x.recent)-1].marker != n-1 {
 		t.Fatalf("%d markers from %d on", len(x.recent), x.from)
@@ -255,8 +324,9 @@ func TestManyAborts(t *testing.T) {
 	if len(since(x.recent, n-11)) != 2 || before[len(before)-1].marker != n-1 {
 		t.Fatal("a cut changed what a reader has")
 	}
+	const oldAborts = 2 * recentAborts
 	for i := range uint64(10) {
-		x.keep(i, slices.Repeat([]aborted{{}}, oldAborts/4))
+		x.keep(i, slices.Repeat([]aborted{{}}, oldAborts/4), oldAborts)
 	}
 	if x.kept > oldAborts || len(x.old) == 0 {
 		t.Fatalf("%d old markers are kept", x.kept)

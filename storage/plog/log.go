@@ -157,7 +157,7 @@ func (l *Log) push(b []byte, h *record.Header) {
 		l.tail.q[len(l.tail.q)-1].late = now
 	}
 	if a, ok := abortedBy(h, b); ok {
-		l.aborts.add(a)
+		l.addAbort(a)
 		l.aborting, l.tail.q[len(l.tail.q)-1].aborts = true, true
 	}
 	if l.pending == 0 {

@@ -42,6 +42,9 @@ type Options struct {
 	// TailBytes is the memory for recent batches of all logs together.
 	// Default 64 MiB.
 	TailBytes int64
+	// AbortMarkers is how many of its newest abort markers a log keeps in memory at
+	// least; older ones are read from segments. Default 32,768. Tests lower it.
+	AbortMarkers int
 	// MaxOpenFiles bounds the segment and index files that are open. Default
 	// 1024.
 	MaxOpenFiles int
@@ -157,6 +160,9 @@ func (o *Options) sizes() {
 	}
 	if o.treeFiles == 0 {
 		o.treeFiles = defaultTreeFiles
+	}
+	if o.AbortMarkers <= 0 {
+		o.AbortMarkers = recentAborts
 	}
 	if o.MaxOpenFiles == 0 {
 		o.MaxOpenFiles = 1024

@@ -358,7 +358,7 @@ func (r *recovery) verify(l *lost, seg *segment.Segment, x *extent) error {
 	seg.End, seg.Synced, seg.Known, seg.Named, seg.Sealed = x.To, x.To, x.To, true, x.Sealed
 	seg.Index.Ready, seg.Index.Rest, seg.Aborts = false, nil, grown.Aborts
 	l.aborting = l.aborting || seg.Aborts
-	l.aborts = aborts{from: x.To.Next}
+	l.aborts.storedBelow(x.To.Next)
 	seg.SyncedPages = seg.Index.Pages
 	l.end.Store(max(l.end.Load(), x.To.Next))
 	l.s.forget(l.tail.dropBelow(x.To.Next)) // the tail must have no gap
