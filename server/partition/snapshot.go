@@ -149,7 +149,9 @@ func (s *State) restore(d *decoder) {
 	for n := d.count(); n > 0 && !d.bad; n-- {
 		s.restoreProducer(d, version)
 	}
-	s.restoreUndecided()
+	if !s.restoreUndecided() {
+		d.bad = true
+	}
 	for n := d.count(); n > 0 && !d.bad; n-- {
 		e := idemEntry{key: d.string(MaxIdempotencyKey)}
 		copy(e.hash[:], d.take(len(e.hash)))

@@ -19,19 +19,11 @@ type Transaction struct {
 	Fresh bool
 }
 
-// pending is a transaction whose end readers don't know yet.
-type pending struct {
-	producer int64
-	first    int64 // offset of its first record
-	marker   int64 // NoOffset while it is open
-	since    int64 // latest that the time may have been when it began
-}
-
 // begun notes the first record of a producer's transaction.
 func (s *State) begun(p *producer, first int64) {
 	if p.first == NoOffset {
 		p.first = first
-		s.undecided = append(s.undecided, pending{producer: p.id, first: first, marker: NoOffset, since: p.seen})
+		s.undecided, _ = addPending(s.undecided, pending{producer: p.id, first: first, marker: NoOffset, since: p.seen})
 	}
 }
 
@@ -39,8 +31,7 @@ func (s *State) begun(p *producer, first int64) {
 func (s *State) ended(now int64, m *record.Marker, offset int64) {
 	p := s.producers.touch(now, m.ProducerID, m.ProducerEpoch)
 	if p.first != NoOffset {
-		i := slices.IndexFunc(s.undecided, func(x pending) bool { return x.producer == p.id && x.marker == NoOffset })
-		s.undecided[i].marker = offset
+		endPending(s.undecided, p.first, offset)
 		p.first = NoOffset
 	}
 	if m.Number.Compare(p.number) > 0 {
@@ -55,8 +46,10 @@ func (s *State) ended(now int64, m *record.Marker, offset int64) {
 // LastStable is the first offset whose fate may still change: readers of
 // committed records see what is below.
 func (s *State) LastStable() int64 {
-	for len(s.undecided) > 0 && s.undecided[0].marker != NoOffset && s.undecided[0].marker < s.hw {
-		s.undecided = s.undecided[1:]
+	for len(s.undecided) > 0 && s.undecided[0].marker >= 0 && s.undecided[0].marker < s.hw {
+		if s.undecided = s.undecided[1:]; len(s.undecided) == 0 {
+			s.undecided = nil // releases the array, which a replay may have made large
+		}
 	}
 	if len(s.undecided) == 0 || s.mutation.Undecided {
 		return s.hw
@@ -141,11 +134,8 @@ func (s *State) StageMarker(now int64, m *record.Marker) (offset int64) {
 	}
 	s.ended(now, m, offset)
 	m.Stable = offset + 1
-	for _, x := range s.undecided {
-		if x.marker == NoOffset {
-			m.Stable = x.first
-			break
-		}
+	if i, _ := oldestOpen(s.undecided); i < len(s.undecided) {
+		m.Stable = s.undecided[i].first
 	}
 	return offset
 }
@@ -172,22 +162,33 @@ type OpenTransaction struct {
 
 // OpenTransactions are those that began first, by their first offset.
 func (s *State) OpenTransactions(limit int) (list []OpenTransaction) {
-	for _, x := range s.undecided {
-		if p := s.producers.byID[x.producer]; x.marker == NoOffset && len(list) < limit {
-			list = append(list, OpenTransaction{ProducerID: x.producer, Epoch: p.epoch, First: x.first, Since: x.since})
+	for i, _ := oldestOpen(s.undecided); i < len(s.undecided) && len(list) < limit; i++ {
+		if x := &s.undecided[i]; x.marker == NoOffset {
+			epoch := s.producers.byID[x.producer].epoch
+			list = append(list, OpenTransaction{ProducerID: x.producer, Epoch: epoch, First: x.first, Since: x.since})
 		}
 	}
 	return list
 }
 
-// restoreUndecided makes the list of transactions from what producers have open.
-func (s *State) restoreUndecided() {
+// restoreUndecided makes the list of transactions from what producers have open. It
+// reports whether their first offsets are distinct and below the log's end, which the
+// search in the list relies on.
+func (s *State) restoreUndecided() bool {
 	for id, p := range s.producers.byID {
 		if p.first != NoOffset {
 			s.undecided = append(s.undecided, pending{producer: id, first: p.first, marker: NoOffset, since: p.seen})
 		}
 	}
 	slices.SortFunc(s.undecided, func(a, b pending) int { return cmp.Compare(a.first, b.first) })
+	next := s.end
+	for _, x := range slices.Backward(s.undecided) {
+		if x.first >= next {
+			return false
+		}
+		next = x.first
+	}
+	return true
 }
 
 // lingers is how long a producer is remembered after a batch or marker of its
