@@ -84,7 +84,9 @@ func (s *Server) readKey(w http.ResponseWriter, r *http.Request) error {
 		if !live {
 			return server.ErrUnknownKey
 		}
+		// The index names only committed records, also above the last stable offset.
 		var one oneRecord
+		one.uncommitted = true
 		if _, err := s.fetchRecord(r.Context(), t, p, offset, &one); err != nil {
 			return err
 		}
@@ -209,21 +211,27 @@ func (s *Server) changeKey(
 		if err != nil || !live {
 			offset = partition.NoOffset
 		}
-		if match != nil && !match.holds(offset) && p.idemKey == "" {
-			return live, appended, &partition.KeyPreconditionError{Current: offset}
+		// The leader decides every rejection: only it knows of writes that readers do not
+		// see yet, such as those of an open transaction.
+		condition := match
+		if match == nil && p.body == nil && !live {
+			condition = &ifMatch{any: true}
 		}
-		if match != nil {
-			cond.IfKeyOffset = match.pick(offset)
-		}
-		if p.body == nil && !live {
-			return false, appended, server.ErrUnknownKey
+		cond.IfKeyOffset = partition.NoOffset
+		if condition != nil {
+			cond.IfKeyOffset = condition.pick(offset)
 		}
 		appended, err = s.appendKey(ctx, p, number, cond)
 		var changed *partition.KeyPreconditionError
-		if match != nil && errors.As(err, &changed) && match.holds(changed.Current) {
-			continue // what was written meanwhile matches, too
+		if condition != nil && errors.As(err, &changed) {
+			if condition.holds(changed.Current) {
+				continue // what was written meanwhile matches, too
+			}
+			if match == nil {
+				err = server.ErrUnknownKey
+			}
 		}
-		return live, appended, err
+		return live || match != nil, appended, err
 	}
 	return false, appended, badRequest(CodeConflict, "the key is being written by others; try again")
 }

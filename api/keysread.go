@@ -61,7 +61,8 @@ func (s *Server) listKeys(w http.ResponseWriter, r *http.Request) error {
 func (f *feed) beginKeys(at *cursor) {
 	for i := range f.spans {
 		sp := &f.spans[i]
-		sp.next, sp.began = max(sp.next, sp.offsets.LogStart), f.visible(&sp.offsets)
+		// The changes start at the last stable offset, so they include what commits later.
+		sp.next, sp.began = max(sp.next, sp.offsets.LogStart), sp.offsets.LastStable
 	}
 	switch {
 	case at == nil:
@@ -96,7 +97,7 @@ type liveKeys struct {
 	plain  bool // each is wanted
 	most   int  // keys that one look is to judge
 	reader record.Reader
-	last   map[string]int64 // of each key with a value in the look, where it is
+	last   map[string]int64 // of each key with a value in the look, its last offset there
 	at     map[int64]bool   // offsets of those that nothing has overwritten
 }
 
@@ -119,7 +120,8 @@ func (k *liveKeys) find(ctx context.Context, f *feed, sp *span, batches []byte) 
 	}
 	found, err := f.s.keyOffsets(ctx, sp.topic.Name, sp.partition, sp.next, keys)
 	for i := range found {
-		if at := k.last[string(keys[i])]; found[i].Live && found[i].Offset == at {
+		// The committed record may be before the key's last one, which can be open or aborted.
+		if at := found[i].Offset; found[i].Live && sp.next <= at && at <= k.last[string(keys[i])] {
 			k.at[at] = true
 		}
 	}
@@ -144,6 +146,7 @@ func (k *liveKeys) read(sp *span, batches []byte) (upTo int64, err error) {
 			case len(k.last) >= k.most:
 				return rec.Offset, nil
 			case rec.Key == nil || rec.Offset < sp.next || !bytes.HasPrefix(rec.Key, k.prefix):
+			case rec.Value == nil && h.Transactional(): // it may not be committed
 			case rec.Value == nil:
 				delete(k.last, string(rec.Key))
 			default:

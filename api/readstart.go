@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
 )
 
 // partitionFeed makes the feed of a read of one partition.
@@ -176,6 +177,9 @@ func (f *feed) endBefore(ctx context.Context, until int64) error {
 
 func (s *Server) newFeed(p *readParams, topics ...server.Topic) *feed {
 	f := &feed{s: s, isolation: p.isolation, clamp: p.clamp, order: p.order, keys: p.listsKeys()}
+	if f.keys { // a listing reads past open transactions; the key index selects the committed records
+		f.isolation = partition.ReadUncommitted
+	}
 	for _, t := range topics {
 		f.sources = append(f.sources, &source{topic: t, limits: s.broker.TopicLimits(t)})
 	}

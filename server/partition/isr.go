@@ -230,7 +230,7 @@ func (s *State) advance() bool {
 	}
 	s.hw = low
 	if s.keys.active {
-		s.keys.settle(s.LastStable())
+		s.keys.settle(s.hw)
 	}
 	return true
 }

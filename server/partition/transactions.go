@@ -24,6 +24,9 @@ func (s *State) begun(p *producer, first int64) {
 	if p.first == NoOffset {
 		p.first = first
 		s.undecided, _ = addPending(s.undecided, pending{producer: p.id, first: first, marker: NoOffset, since: p.seen})
+		if s.keys.active {
+			s.keys.txns.begin(p.id, first, first)
+		}
 	}
 }
 
@@ -39,7 +42,7 @@ func (s *State) ended(now int64, m *record.Marker, offset int64) {
 	}
 	p.decided = offset + 1
 	if s.keys.active {
-		s.keys.decide(p.id, m.Commit)
+		s.keys.decide(p.id, offset, m.Commit)
 	}
 }
 

@@ -344,6 +344,7 @@ func TestKeysInTransactions(t *testing.T) {
 	write(record.NoProducerID, "c", "1") // 3
 	sees("a", 0)
 	sees("b", NoOffset)
+	sees("c", 3)
 	if v := l.s.checkKey(&Conditions{ExpectOffset: NoOffset, IfKeyOffset: 0}, []byte("a"), nil); !errors.Is(v.Err, ErrKeyInTransaction) {
 		t.Fatalf("a condition on what may yet be aborted: %+v", v)
 	}
@@ -367,7 +368,8 @@ func TestKeysInTransactions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if l.s.IndexesKeys() {
-		t.Fatal("the index grows without bound")
+	sees("k19", l.s.End()-1)
+	if x := &l.s.keys; len(x.settled) > 10 || len(x.pending) > 0 {
+		t.Fatalf("the index holds %d settled and %d staged keys, the limit is 10", len(x.settled), len(x.pending))
 	}
 }

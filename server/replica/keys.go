@@ -23,7 +23,7 @@ const (
 // first asked for, so that a topic whose keys nobody asks for pays nothing.
 type keyBuild struct {
 	active   atomic.Bool   // mirrors State.IndexesKeys, for a look without the lock
-	from     int64         // log end when it was begun
+	from     int64         // the scan read the log up to here
 	building chan struct{} // not nil while the log below from is read; closed after
 	ready    bool
 	windows  keyWindows
@@ -46,7 +46,7 @@ func (r *Replica) Key(ctx context.Context, key []byte) (offset int64, live bool,
 	found, err := r.lookUp(ctx, []partition.KeyHash{partition.HashKey(key)},
 		func(partition.KeyHash) *partition.KnownKey { return known },
 		func([]partition.KeyHash) (err error) {
-			known, err = r.findKey(ctx, key)
+			known, err = r.searchKey(ctx, key, false)
 			return err
 		})
 	if err != nil {
@@ -124,8 +124,9 @@ func (r *Replica) settledFrom(ctx context.Context) error {
 func (r *Replica) buildKeys(ctx context.Context) error {
 	for {
 		r.mu.Lock()
-		if r.keys.ready && !r.st.IndexesKeys() { // an open transaction has kept it from settling for too long
+		if r.keys.ready && (!r.st.IndexesKeys() || r.st.KeysNeedScan()) {
 			r.keys.drop()
+			r.keys.active.Store(r.st.IndexesKeys())
 		}
 		if err := r.mayIndex(); err != nil || r.keys.ready {
 			r.mu.Unlock()
@@ -144,17 +145,15 @@ func (r *Replica) buildKeys(ctx context.Context) error {
 		r.keys.building = done
 		r.seal() // the scan reads the log up to from
 		from := r.st.ActivateKeys()
-		r.keys.from = r.st.End()
+		r.keys.from = from
 		r.keys.active.Store(true)
 		scan := r.st.NewKeyScan()
 		r.mu.Unlock()
 
-		err := r.awaitStable(ctx, from)
-		if err == nil {
-			err = r.scanKeys(ctx, 0, from, scan)
-		}
+		err := r.scanKeys(ctx, 0, from, scan)
 		r.mu.Lock()
-		if r.keys.building == done {
+		current := r.keys.building == done
+		if current {
 			r.keys.building = nil
 			if err == nil {
 				r.st.MergeKeys(from, scan)
@@ -166,25 +165,8 @@ func (r *Replica) buildKeys(ctx context.Context) error {
 		if err != nil {
 			return r.wrap("index keys", err)
 		}
-	}
-}
-
-// awaitStable waits until every transaction that began below an offset is decided.
-func (r *Replica) awaitStable(ctx context.Context, offset int64) error {
-	moved := make(chan struct{}, 1)
-	defer r.Subscribe(moved)()
-	for {
-		r.mu.Lock()
-		err := r.mayIndex()
-		open := r.st.Undecided(offset)
-		r.mu.Unlock()
-		if err != nil || !open {
-			return err
-		}
-		select {
-		case <-moved:
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %v", partition.ErrOffsetNotAvailable, context.Cause(ctx))
+		if current { // one scan per call: a stream of large transactions must not keep the caller here
+			return nil
 		}
 	}
 }
@@ -201,7 +183,7 @@ func (r *Replica) mayIndex() error {
 
 // keyAdder takes the keys of batches, of those below an offset.
 type keyAdder interface {
-	Add(base, limit int64, keys []partition.BatchKey)
+	AddBatch(h *record.Header, limit int64, keys []partition.BatchKey)
 }
 
 // scanKeys reads the keys between two offsets. Those of the first batch may be older.
@@ -212,19 +194,29 @@ func (r *Replica) scanKeys(ctx context.Context, from, limit int64, to keyAdder) 
 	)
 	return r.scan(ctx, from, limit, func(batch []byte, h *record.Header) (err error) {
 		keys, err = partition.HashKeys(keys[:0], &reader, batch, r.opts.MaxDecompressed)
-		to.Add(h.BaseOffset, limit, keys)
+		to.AddBatch(h, limit, keys)
 		return err
 	})
 }
 
-// findKey looks a key up in the log below the index's floor.
+// findKey reads from the log what a condition on a key needs and the index does not hold.
 func (r *Replica) findKey(ctx context.Context, key []byte) (*partition.KnownKey, error) {
+	return r.searchKey(ctx, key, true)
+}
+
+// searchKey runs a partition.KeySearch.
+func (r *Replica) searchKey(ctx context.Context, key []byte, condition bool) (*partition.KnownKey, error) {
 	if err := r.buildKeys(ctx); err != nil {
 		return nil, err
 	}
 	r.mu.Lock()
-	known := &partition.KnownKey{Below: r.st.KeyFloor(), Offset: partition.NoOffset}
-	if known.Below > r.log.EndOffset() {
+	if !r.st.IndexesKeys() { // dropped since the build; the caller tries again
+		r.mu.Unlock()
+		return nil, nil
+	}
+	search := r.st.NewKeySearch(partition.HashKey(key), condition)
+	from, below := search.Range()
+	if below > r.log.EndOffset() {
 		r.seal()
 	}
 	r.mu.Unlock()
@@ -232,13 +224,13 @@ func (r *Replica) findKey(ctx context.Context, key []byte) (*partition.KnownKey,
 		reader record.Reader
 		rec    record.Record
 	)
-	err := r.scan(ctx, 0, known.Below, func(batch []byte, h *record.Header) error {
+	err := r.scan(ctx, from, below, func(batch []byte, h *record.Header) error {
 		if _, err := reader.Reset(batch, r.opts.MaxDecompressed); err != nil {
 			return err
 		}
-		for !h.Control() && reader.Next(&rec) && rec.Offset < known.Below {
+		for !h.Control() && reader.Next(&rec) && rec.Offset < below {
 			if rec.Key != nil && bytes.Equal(rec.Key, key) {
-				known.Offset, known.Live = rec.Offset, rec.Value != nil
+				search.Add(h, partition.KeyState{Offset: rec.Offset, Live: rec.Value != nil})
 			}
 		}
 		return reader.Err()
@@ -246,11 +238,12 @@ func (r *Replica) findKey(ctx context.Context, key []byte) (*partition.KnownKey,
 	if err != nil {
 		return nil, r.wrap("look up a key", err)
 	}
-	return known, nil
+	return search.Known(), nil
 }
 
 // scan reads the batches between two offsets, whatever the watermark. The first may
-// begin before, the last end after them.
+// begin before, the last end after them. It leaves out aborted batches, but not those of
+// open transactions.
 func (r *Replica) scan(ctx context.Context, from, limit int64, fn func(batch []byte, h *record.Header) error) error {
 	end := r.log.EndOffset()
 	for from = max(from, r.log.StartOffset()); from < limit; {

@@ -25,9 +25,9 @@ type keyWindows struct {
 }
 
 // known is what the windows have of a key; nil: nothing.
-func (k *keyWindows) known(h partition.KeyHash) (newest *partition.KnownKey) {
+func (k *keyWindows) known(h partition.KeyHash, from int64) (newest *partition.KnownKey) {
 	for _, w := range k.list {
-		if known := w.Find(h); known != nil && (newest == nil || known.Below > newest.Below) {
+		if known := w.FindFrom(h, from); known != nil && (newest == nil || known.Below > newest.Below) {
 			newest, k.used = known, true
 		}
 	}
@@ -35,8 +35,8 @@ func (k *keyWindows) known(h partition.KeyHash) (newest *partition.KnownKey) {
 }
 
 // take takes the window out that has a key; nil: none has.
-func (k *keyWindows) take(h partition.KeyHash) *partition.KeyWindow {
-	i := slices.IndexFunc(k.list, func(w *partition.KeyWindow) bool { return w.Find(h) != nil })
+func (k *keyWindows) take(h partition.KeyHash, from int64) *partition.KeyWindow {
+	i := slices.IndexFunc(k.list, func(w *partition.KeyWindow) bool { return w.FindFrom(h, from) != nil })
 	if i < 0 {
 		return nil
 	}
@@ -54,13 +54,15 @@ func (k *keyWindows) forget() {
 
 // KeysFrom is Key for many that were all written at or after an offset: somebody reads
 // the log from there, and wants to know what is the latest. Beyond Limits.Keys they are
-// found by one read of the log, which remembers those that follow.
+// found by one read of the log, which remembers those that follow. For a key
+// without a committed write at or after from, the result is only some offset below from.
 func (r *Replica) KeysFrom(ctx context.Context, from int64, keys [][]byte) ([]partition.KeyState, error) {
 	hashes := make([]partition.KeyHash, len(keys))
 	for i, key := range keys {
 		hashes[i] = partition.HashKey(key)
 	}
-	return r.lookUp(ctx, hashes, r.keys.windows.known, func(missing []partition.KeyHash) error {
+	known := func(h partition.KeyHash) *partition.KnownKey { return r.keys.windows.known(h, from) }
+	return r.lookUp(ctx, hashes, known, func(missing []partition.KeyHash) error {
 		if err := r.readWindow(ctx, from, missing); err != nil {
 			return r.wrap("look up keys", err)
 		}
@@ -72,16 +74,18 @@ func (r *Replica) KeysFrom(ctx context.Context, from int64, keys [][]byte) ([]pa
 // with all of them. Nobody else sees it meanwhile.
 func (r *Replica) readWindow(ctx context.Context, from int64, missing []partition.KeyHash) error {
 	r.mu.Lock()
+	if !r.st.IndexesKeys() { // dropped since the build; the caller tries again
+		r.mu.Unlock()
+		return nil
+	}
 	epoch := r.st.LeaderEpoch()
-	limit := max(r.st.KeyFloor(), r.st.LastStable()) // the further, the later the index forgets something that is not in it
+	w := r.keys.windows.take(missing[0], from)
+	if w == nil {
+		w = r.st.NewKeyWindow(missing)
+	}
+	from, limit := r.st.PrepareKeyWindow(w, from)
 	if limit > r.log.EndOffset() {
 		r.seal()
-	}
-	w := r.keys.windows.take(missing[0])
-	if w != nil {
-		from = w.Below()
-	} else {
-		w = r.st.NewKeyWindow(missing)
 	}
 	r.mu.Unlock()
 	if err := r.scanKeys(ctx, from, limit, w); err != nil {

@@ -1,0 +1,218 @@
+package partition
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// keyTxn holds the key writes of a transaction that readers do not see yet: it is open,
+// or its commit marker is above the high watermark.
+type keyTxn struct {
+	producer int64
+	first    int64 // offset of its first record
+	marker   int64 // NoOffset while it is open
+	// floor is the offset from which writes is complete. It is above first if the
+	// transaction is older than the index or exceeded the limit: earlier writes are
+	// then only in the log.
+	floor  int64
+	writes map[KeyHash]KeyState
+}
+
+func (t *keyTxn) partial() bool { return t.floor > t.first }
+
+// keyTxns are the transactions of a key index.
+type keyTxns struct {
+	open      map[int64]*keyTxn // by producer
+	committed []*keyTxn         // by marker
+	writes    int               // in all of them
+}
+
+func (ts *keyTxns) all(yield func(*keyTxn) bool) {
+	for _, t := range ts.open {
+		if !yield(t) {
+			return
+		}
+	}
+	for _, t := range ts.committed {
+		if !yield(t) {
+			return
+		}
+	}
+}
+
+// begin adds an open transaction whose writes are tracked from floor on.
+func (ts *keyTxns) begin(producer, first, floor int64) {
+	if ts.open == nil {
+		ts.open = make(map[int64]*keyTxn)
+	}
+	ts.open[producer] = &keyTxn{producer: producer, first: first, marker: NoOffset, floor: floor}
+}
+
+// put records a write unless the transaction has a later one of that key.
+func (ts *keyTxns) put(t *keyTxn, h KeyHash, k KeyState) {
+	if t.writes == nil {
+		t.writes = make(map[KeyHash]KeyState)
+	}
+	old, ok := t.writes[h]
+	if !ok {
+		ts.writes++
+	}
+	if !ok || old.Offset < k.Offset {
+		t.writes[h] = k
+	}
+}
+
+// shrink drops the writes of the largest transactions until at most limit are left. All
+// tracked writes are below end.
+func (ts *keyTxns) shrink(limit int, end int64) {
+	for ts.writes > limit {
+		var largest *keyTxn
+		for t := range ts.all {
+			if largest == nil || len(t.writes) > len(largest.writes) || len(t.writes) == len(largest.writes) && t.first < largest.first {
+				largest = t
+			}
+		}
+		ts.writes -= len(largest.writes)
+		largest.writes, largest.floor = nil, end
+	}
+}
+
+// decide ends a producer's transaction with the marker at an offset.
+func (x *keyIndex) decide(producer, marker int64, commit bool) {
+	t := x.txns.open[producer]
+	if t == nil {
+		return
+	}
+	delete(x.txns.open, producer)
+	x.decided = marker + 1
+	if commit {
+		t.marker = marker
+		x.txns.committed = append(x.txns.committed, t)
+	} else {
+		x.txns.writes -= len(t.writes)
+	}
+}
+
+// settleTxn shows readers the writes of a transaction whose commit marker is below the
+// high watermark. A later write of the same key wins, as it does in compaction.
+func (x *keyIndex) settleTxn(t *keyTxn) {
+	x.txns.writes -= len(t.writes)
+	if t.partial() { // it may have written any key
+		x.settled, x.order = make(map[KeyHash]settledKey), nil
+		x.floor, x.since, x.needsScan = t.marker+1, t.marker+1, true
+		return
+	}
+	for h, k := range t.writes {
+		if old, ok := x.settled[h]; !ok || old.Offset < k.Offset {
+			x.put(h, k, t.marker)
+		}
+	}
+	x.shrink()
+}
+
+// keyView tells a read of the log which batches count. It is a copy, so the read needs no
+// lock. The read must be one that leaves out aborted batches.
+type keyView struct {
+	below  int64              // the view holds for this high watermark
+	hidden map[int64][]keyTxn // by producer, without writes
+}
+
+func (x *keyIndex) view() keyView {
+	v := keyView{below: x.below, hidden: make(map[int64][]keyTxn)}
+	for t := range x.txns.all {
+		c := *t
+		c.writes = nil
+		v.hidden[t.producer] = append(v.hidden[t.producer], c)
+	}
+	return v
+}
+
+// hides returns the transaction of a batch if readers did not see it yet, else nil.
+func (v *keyView) hides(h *record.Header) *keyTxn {
+	if !h.Transactional() {
+		return nil
+	}
+	list := v.hidden[h.ProducerID]
+	i := slices.IndexFunc(list, func(t keyTxn) bool {
+		return t.first <= h.BaseOffset && (t.marker == NoOffset || h.BaseOffset < t.marker)
+	})
+	if i < 0 {
+		return nil
+	}
+	return &list[i]
+}
+
+// stable is the offset below which the view hides nothing.
+func (v *keyView) stable() int64 {
+	stable := v.below
+	for list := range maps.Values(v.hidden) {
+		for i := range list {
+			stable = min(stable, list[i].first)
+		}
+	}
+	return stable
+}
+
+// txnWrites are the writes of one key by transactions that readers did not see yet.
+type txnWrites struct {
+	from, below int64              // the range of the log that was read
+	last        map[int64]KeyState // by the first offset of the transaction
+}
+
+// KeySearch finds in the log what the index does not hold of one key.
+type KeySearch struct {
+	view  keyView
+	known KnownKey
+}
+
+// NewKeySearch begins a search for a read of a key or, with condition, for a conditional
+// write, which also depends on the writes of open transactions.
+func (s *State) NewKeySearch(h KeyHash, condition bool) *KeySearch {
+	x := &s.keys
+	k := &KeySearch{view: x.view()}
+	open := &txnWrites{below: x.below, last: make(map[int64]KeyState)}
+	k.known = KnownKey{Below: x.below, Offset: NoOffset, txns: open}
+	if _, ok := s.LookupSettled(h, nil); ok { // only the ranges of partial transactions are needed
+		k.known.Below, open.from = NoOffset, s.end
+	}
+	for t := range x.txns.all {
+		if condition && t.partial() {
+			open.from, open.below = min(open.from, t.first), max(open.below, t.floor)
+		}
+	}
+	return k
+}
+
+// Range is the part of the log to read.
+func (k *KeySearch) Range() (from, below int64) { return k.known.txns.from, k.known.txns.below }
+
+// Add takes the next write of the key, from a batch that was not aborted.
+func (k *KeySearch) Add(h *record.Header, w KeyState) {
+	if t := k.view.hides(h); t != nil {
+		k.known.txns.last[t.first] = w
+	} else if w.Offset < k.known.Below {
+		k.known.Offset, k.known.Live = w.Offset, w.Live
+	}
+}
+
+// Known is the result, for LookupSettled and CheckRecord.
+func (k *KeySearch) Known() *KnownKey { return &k.known }
+
+// lastWrite is the transaction's last write of a key, with offset NoOffset if there is
+// none. ok is false when only the log can tell.
+func (t *keyTxn) lastWrite(h KeyHash, known *KnownKey) (k KeyState, ok bool) {
+	if k, ok := t.writes[h]; ok {
+		return k, true
+	}
+	if t.partial() {
+		if known == nil || known.txns == nil || known.txns.from > t.first || known.txns.below < t.floor {
+			return k, false
+		}
+		if k, ok := known.txns.last[t.first]; ok {
+			return k, true
+		}
+	}
+	return KeyState{Offset: NoOffset}, true
+}
