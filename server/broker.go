@@ -148,6 +148,7 @@ type Broker struct {
 	lobby       lobby
 	orphanage   orphanage
 	builders    *replica.Builders
+	recovering  atomic.Int64 // partitions that recoverPartitions has yet to open
 }
 
 // counters are the metrics of the append path, resolved once.
@@ -200,6 +201,7 @@ func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error
 	if err := b.adoptLogs(ctx); err != nil {
 		return fmt.Errorf("start broker: %w", err)
 	}
+	b.recoverPartitions()
 	b.wg.Go(b.reconciler)
 	b.wg.Go(b.casting)
 	b.wg.Go(b.proposing)

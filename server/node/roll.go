@@ -19,12 +19,15 @@ const (
 	holdPause = 100 * time.Millisecond
 )
 
-// catchUp is why a node that has started is not ready yet: others lead
+// catchUp is why a node that has started is not ready yet: it replays logs, or others lead
 // partitions that it does not have all records of. Once it had them all, what
 // lags later is no reason to take the node from its clients.
 func (n *Node) catchUp() error {
 	if n.caughtUp.Load() {
 		return nil
+	}
+	if left := n.broker.Recovering(); left > 0 {
+		return fmt.Errorf("%d of the partitions here are still being recovered", left)
 	}
 	behind := 0
 	n.raft.View(func(img *meta.Image) { behind = lacking(img, n.cfg.NodeID) })
