@@ -197,6 +197,9 @@ func (a *appender) batch(_ *produceTopic, index int32, records []byte) {
 	default:
 		part.pending, part.err = a.begin(ctx, t.name, index, records)
 	}
+	if part.err != nil && a.refusal == nil && (a.err == nil || errors.Is(a.err, server.ErrUnknownTopic)) {
+		a.noteRejected(t, index, records, part.err)
+	}
 	if part.err != nil || a.p.acks == partition.AcksNone { // nobody waits
 		part.ended(part.err)
 	}
@@ -212,6 +215,24 @@ func (a *appender) batch(_ *produceTopic, index int32, records []byte) {
 		part.bad = nullKeys(records, a.limits.MaxDecompressed)
 	}
 	t.parts = append(t.parts, part)
+}
+
+// rejectionTracker is implemented by Logs that keep a producer's pipelined batches
+// from overtaking one that the listener rejected; *server.LedLogs does.
+type rejectionTracker interface {
+	NoteRejected(topic string, id server.TopicID, p int32, h *record.Header, cause error)
+}
+
+// noteRejected reports a rejected batch of a client that has write permission.
+func (a *appender) noteRejected(t *produceTopic, index int32, records []byte, cause error) {
+	tracker, ok := a.c.k.logs.(rejectionTracker)
+	if h, err := record.ParseHeader(records); ok && err == nil {
+		id := t.id
+		if a.err == nil {
+			id = a.known.ID
+		}
+		tracker.NoteRejected(t.name, id, index, &h, cause)
+	}
 }
 
 // trace begins the span of a batch, which is there also when the batch is refused.

@@ -32,6 +32,8 @@ type lobby struct {
 
 	mu      sync.Mutex
 	waiting map[seat][]*guest // in order; a producer of which a batch is judged has an entry, though it be empty
+
+	rejected rejections // of idempotent producers, too
 }
 
 // seat is a producer in a partition.
@@ -63,7 +65,7 @@ func (b *Broker) beginTransactional(ctx context.Context, e *entry, rep *replica.
 		return pending, nil
 	}
 	l.mu.Unlock()
-	pending, err := rep.BeginBatch(r)
+	pending, err := b.appendBatch(e, rep, r)
 	if !errors.Is(err, partition.ErrUnconfirmed) {
 		return pending, err
 	}
@@ -112,6 +114,7 @@ func (b *Broker) admit(e *entry, rep *replica.Replica, at seat) {
 		l.mu.Unlock()
 		pending, err := b.confirmed(g.ctx, e, rep, g.r)
 		if err != nil {
+			b.noteRejected(sequenceKey{log: at.id}, batchSequence(&g.r.Header), err) // before the next batch is checked
 			g.resolve(partition.Appended{}, b.explain(e, at.id.Partition, err))
 			continue
 		}
@@ -124,7 +127,7 @@ func (b *Broker) admit(e *entry, rep *replica.Replica, at seat) {
 func (b *Broker) confirmed(ctx context.Context, e *entry, rep *replica.Replica, r partition.BatchAppend,
 ) (*replica.Pending, error) {
 	for {
-		pending, err := rep.BeginBatch(r)
+		pending, err := b.appendBatch(e, rep, r)
 		if !errors.Is(err, partition.ErrUnconfirmed) {
 			return pending, err
 		}

@@ -183,6 +183,22 @@ func (b *Broker) send(ctx context.Context, e *entry, part *part, r partition.Rec
 // beginRecord appends one record to a partition that this node leads.
 func (b *Broker) beginRecord(ctx context.Context, e *entry, part *part, r partition.RecordAppend,
 ) (*replica.Pending, error) {
+	if r.Producer == nil {
+		return b.stageRecord(ctx, e, part, &r)
+	}
+	key := sequenceKey{log: logID(e.topic.ID, part.number)}
+	r.Rejected = b.lobby.rejected.find(b.o.Now, key.log, e.topic.Name, r.Producer.ID)
+	pending, err := b.stageRecord(ctx, e, part, &r)
+	if err != nil {
+		b.noteRejected(key, *r.Producer, err)
+	} else if r.Rejected != nil && !r.Producer.Follows(r.Rejected) {
+		b.lobby.rejected.forget(key.log, e.topic.Name, r.Producer.ID)
+	}
+	return pending, err
+}
+
+func (b *Broker) stageRecord(ctx context.Context, e *entry, part *part, r *partition.RecordAppend,
+) (*replica.Pending, error) {
 	topic, p := e.topic.Name, part.number
 	if r.Timestamp >= 0 {
 		if err := b.checkTimes(&e.values, record.Times{First: r.Timestamp, Last: r.Timestamp}); err != nil {
@@ -203,10 +219,10 @@ func (b *Broker) beginRecord(ctx context.Context, e *entry, part *part, r partit
 	if sc := trace.SpanContextFromContext(ctx); sc.IsSampled() || sc.IsRemote() {
 		r.Headers = telemetry.InjectHeaders(ctx, r.Headers)
 	}
-	pending, err := rep.BeginRecord(r)
+	pending, err := rep.BeginRecord(*r)
 	if len(r.Headers) > len(own) && errors.Is(err, record.ErrTooLarge) {
 		r.Headers = own // the record fits, its context does not
-		pending, err = rep.BeginRecord(r)
+		pending, err = rep.BeginRecord(*r)
 	}
 	if err != nil {
 		return b.finalAppend(ctx, e, rep, b.refused(span, e, p, err))
@@ -243,6 +259,15 @@ func (b *Broker) BeginBatch(ctx context.Context, topic string, p int32, r partit
 // beginBatch appends one record batch to a partition that this node leads.
 func (b *Broker) beginBatch(ctx context.Context, e *entry, part *part, r partition.BatchAppend,
 ) (*replica.Pending, error) {
+	pending, err := b.stageBatch(ctx, e, part, r)
+	if err != nil {
+		b.noteRejected(sequenceKey{log: logID(e.topic.ID, part.number)}, batchSequence(&r.Header), err)
+	}
+	return pending, err
+}
+
+func (b *Broker) stageBatch(ctx context.Context, e *entry, part *part, r partition.BatchAppend,
+) (*replica.Pending, error) {
 	topic, p := e.topic.Name, part.number
 	// Each record was judged where the batch came in; only the highest time is in the header.
 	newest := record.Times{First: r.Header.MaxTimestamp, Last: r.Header.MaxTimestamp}
@@ -261,7 +286,7 @@ func (b *Broker) beginBatch(ctx context.Context, e *entry, part *part, r partiti
 	r.Trace = span.Trace()
 	var pending *replica.Pending
 	if r.Transaction == nil {
-		pending, err = rep.BeginBatch(r)
+		pending, err = b.appendBatch(e, rep, r)
 	} else {
 		pending, err = b.beginTransactional(ctx, e, rep, r)
 	}

@@ -48,7 +48,7 @@ func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict
 		return refuse(err, 0)
 	}
 	if a.Producer != nil {
-		if v := s.checkSequence(now, a.Producer, 1); v.Final() {
+		if v := s.checkSequence(now, a.Producer, 1, a.Rejected); v.Final() {
 			return v
 		}
 		if p := s.producers.byID[a.Producer.ID]; p != nil && p.first != NoOffset {
@@ -82,7 +82,7 @@ func (s *State) CheckBatch(now int64, a *BatchAppend) Verdict {
 	}
 	if h := &a.Header; h.ProducerID >= 0 {
 		seq := ProducerSeq{ID: h.ProducerID, Epoch: h.ProducerEpoch, Seq: h.BaseSequence}
-		v := s.checkSequence(now, &seq, h.Count)
+		v := s.checkSequence(now, &seq, h.Count, a.Rejected)
 		if !s.cfg.LogAppendTime {
 			v.Answer.Timestamp = -1
 		}
@@ -210,7 +210,7 @@ func (s *State) StageRecord(now int64, a *RecordAppend, timestamp int64) (offset
 	offset = s.end
 	s.end++
 	if a.Producer != nil {
-		s.producers.put(now, a.Producer, span{base: offset, count: 1, timestamp: timestamp})
+		s.producers.append(now, a.Producer, span{base: offset, count: 1, timestamp: timestamp})
 	}
 	if a.IdempotencyKey != "" {
 		s.idem.put(idemEntry{
@@ -248,7 +248,7 @@ func (s *State) produced(now int64, h *record.Header, b span) {
 		return
 	}
 	if h.BaseSequence >= 0 {
-		s.producers.put(now, &ProducerSeq{ID: h.ProducerID, Epoch: h.ProducerEpoch, Seq: h.BaseSequence}, b)
+		s.producers.append(now, &ProducerSeq{ID: h.ProducerID, Epoch: h.ProducerEpoch, Seq: h.BaseSequence}, b)
 	}
 	if h.Transactional() {
 		s.begun(s.producers.touch(now, h.ProducerID, h.ProducerEpoch), b.base)

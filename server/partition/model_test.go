@@ -72,7 +72,9 @@ func (m *model) sequence(now int64, p ProducerSeq, count int32) (dup *modelAppen
 		return nil, nil
 	}
 	behind := (int64(expected) - int64(p.Seq) + 1<<31) % (1 << 31)
-	if behind < 1<<30 && int64(count) <= behind {
+	oldest := last[len(last)-1].producer.Seq
+	stored := behind <= (int64(expected)-int64(oldest)+1<<31)%(1<<31) || oldest == 0 && len(last) >= 5
+	if behind < 1<<30 && int64(count) <= behind && stored {
 		return nil, ErrDuplicateSequence
 	}
 	return nil, ErrSequenceGap

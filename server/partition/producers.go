@@ -28,6 +28,7 @@ type producer struct {
 	id         int64
 	epoch      int16
 	n, head    uint8 // batches held; index of the oldest
+	origin     int32 // first sequence of the unbroken run that a full window ends; 0 after a snapshot
 	window     [windowBatches]span
 	seen       int64            // latest that the time may have been at its last append
 	first      int64            // of its open transaction; NoOffset: it has none here
@@ -48,6 +49,19 @@ func (p *producer) push(s span) {
 	}
 	p.window[p.head] = s
 	p.head = (p.head + 1) % windowBatches
+}
+
+// stored reports whether the sequence that is behind records before the next
+// expected one was appended. A producer may begin at any sequence, and what precedes
+// its first batch may never have arrived.
+func (p *producer) stored(expected, behind int32) bool {
+	origin := p.origin
+	if p.n < windowBatches {
+		origin = p.at(0).seq
+	} else if origin == 0 {
+		return true
+	}
+	return behind <= (expected-origin)&math.MaxInt32
 }
 
 // producers are the windows, in a list by last append: root.next is the one
@@ -76,13 +90,22 @@ func (ps *producers) get(now, id int64) *producer {
 
 // put remembers a batch as the producer's last one, of a sequence. Producers that are idle are
 // forgotten by expire: an append's clock, which may be wrong, forgets nobody.
-func (ps *producers) put(now int64, seq *ProducerSeq, s span) {
-	p := ps.touch(now, seq.ID, seq.Epoch)
+func (ps *producers) put(now int64, seq *ProducerSeq, s span) (p *producer, evicted bool) {
+	p = ps.touch(now, seq.ID, seq.Epoch)
 	if p.n > 0 && seq.Seq != nextSequence(p.newest().seq, p.newest().count) {
 		p.n, p.head = 0, 0 // the leader had forgotten the producer
 	}
-	s.seq = seq.Seq
+	s.seq, evicted = seq.Seq, p.n == windowBatches
 	p.push(s)
+	return p, evicted
+}
+
+// append is put for a batch of the log, as opposed to one of a snapshot: it also
+// tracks where the producer's sequence began.
+func (ps *producers) append(now int64, seq *ProducerSeq, s span) {
+	if p, evicted := ps.put(now, seq, s); !evicted {
+		p.origin = p.at(0).seq
+	}
 }
 
 // touch notes that a producer does something in an epoch of its.
@@ -149,11 +172,12 @@ func (p *producer) link(root *producer) {
 }
 
 // checkSequence decides on count records from seq on (KIP-98). A producer that
-// is not known may begin anywhere: its window may have expired.
-func (s *State) checkSequence(now int64, seq *ProducerSeq, count int32) Verdict {
+// is not known may begin anywhere, because its window may have expired, but not after
+// an append that was rejected.
+func (s *State) checkSequence(now int64, seq *ProducerSeq, count int32, rejected *ProducerSeq) Verdict {
 	p := s.producers.get(now, seq.ID)
 	if p == nil {
-		return Verdict{}
+		return checkFirstSequence(seq, rejected)
 	}
 	cites := p.decided
 	if p.n > 0 {
@@ -163,7 +187,7 @@ func (s *State) checkSequence(now int64, seq *ProducerSeq, count int32) Verdict 
 	case seq.Epoch < p.epoch:
 		return refuse(ErrStaleEpoch, cites)
 	case p.n == 0 || seq.Seq == record.NoSequence:
-		return Verdict{}
+		return checkFirstSequence(seq, rejected)
 	case seq.Epoch > p.epoch:
 		if seq.Seq != 0 {
 			return refuse(&SequenceGapError{Expected: 0, Got: seq.Seq}, cites)
@@ -180,10 +204,24 @@ func (s *State) checkSequence(now int64, seq *ProducerSeq, count int32) Verdict 
 	if seq.Seq == expected {
 		return Verdict{}
 	}
-	if behind := (expected - seq.Seq) & math.MaxInt32; behind < 1<<30 && count <= behind {
+	if behind := (expected - seq.Seq) & math.MaxInt32; behind < 1<<30 && count <= behind && p.stored(expected, behind) {
 		return refuse(ErrDuplicateSequence, cites)
 	}
 	return refuse(&SequenceGapError{Expected: expected, Got: seq.Seq}, cites)
+}
+
+// checkFirstSequence rejects an append that was pipelined behind a rejected one.
+func checkFirstSequence(seq, rejected *ProducerSeq) Verdict {
+	if rejected != nil && seq.Seq != record.NoSequence && seq.Follows(rejected) {
+		return refuse(&SequenceGapError{Expected: rejected.Seq, Got: seq.Seq}, 0)
+	}
+	return Verdict{}
+}
+
+// Follows reports whether s comes after other in the same epoch. Sequences wrap at 2^31.
+func (s *ProducerSeq) Follows(other *ProducerSeq) bool {
+	ahead := (s.Seq - other.Seq) & math.MaxInt32
+	return s.Epoch == other.Epoch && ahead > 0 && ahead < 1<<30
 }
 
 // answer is the first answer to the batch.

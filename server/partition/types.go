@@ -58,6 +58,8 @@ type RecordAppend struct {
 	Acks       Acks
 	Cond       Conditions
 	Producer   *ProducerSeq
+	// Rejected is as in BatchAppend.
+	Rejected *ProducerSeq
 	// IdempotencyKey, when not empty, makes a repeat within 24 h answer the
 	// first append's offset; BodyHash tells a repeat from another body.
 	IdempotencyKey string
@@ -75,8 +77,12 @@ type BatchAppend struct {
 	Cond   Conditions
 	// Transaction is set for a batch that says that it is part of one.
 	Transaction *Transaction
-	Pin         Pin
-	Trace       *TraceContext // nil: not sampled
+	// Rejected is the producer's earliest append to this partition that this node
+	// rejected recently, or nil. A producer without a sequence here must not skip it.
+	// The leader sets it; it is not forwarded.
+	Rejected *ProducerSeq
+	Pin      Pin
+	Trace    *TraceContext // nil: not sampled
 }
 
 // Pin names the only leader epoch in which an append may be taken; in others it

@@ -1,0 +1,24 @@
+package kafka_test
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// A node may learn of a new topic between two batches of one producer.
+func TestBatchBehindOneForAnUnknownTopicIsOutOfOrder(t *testing.T) {
+	b := startWith(t, bare)
+	r := b.raw(t)
+	send := func(seq int32) int16 {
+		return produced(r.ask(produceTo(9, "t", 0, sequenced(7, 0, seq, "v")))).ErrorCode
+	}
+	wantCode(t, send(0), kerr.UnknownTopicOrPartition)
+	b.topic(t, "t", 1, nil)
+	wantCode(t, send(1), kerr.OutOfOrderSequenceNumber)
+	wantCode(t, send(0), nil)
+	wantCode(t, send(1), nil)
+	if end := b.end(t, "t", 0); end != 2 {
+		t.Errorf("%d records are stored, want 2", end)
+	}
+}
