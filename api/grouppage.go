@@ -271,9 +271,18 @@ func (g *groupPage) passOver(ctx context.Context) error {
 	if len(list) == 0 {
 		return nil
 	}
-	return g.s.groups.Commit(ctx, coordinator.Committer{
+	err := g.s.groups.Commit(ctx, coordinator.Committer{
 		Group: g.p.group, MemberID: g.p.member, Generation: g.seat.Generation,
 	}, list)
+	if err != nil {
+		return err
+	}
+	for i := range g.feed.spans { // the ack of records that this poll still waits for starts here
+		if g.from[i] >= 0 {
+			g.from[i] = max(g.from[i], g.feed.spans[i].next)
+		}
+	}
+	return nil
 }
 
 // leaderless tells whether nobody leads a partition: a read would wait for a

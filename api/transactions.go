@@ -137,7 +137,7 @@ func (s *Server) writeAll(ctx context.Context, t *transaction, b *transactions.B
 	} else {
 		go func() {
 			offsets <- s.groups.CommitIn(ctx, g.who, coordinator.InTransaction{
-				Transaction: in, ProducerID: b.Producer.ID, Epoch: b.Producer.Epoch, From: g.from,
+				Transaction: in, ProducerID: b.Producer.ID, Epoch: b.Producer.Epoch, From: g.from, First: g.first,
 			}, g.offsets)
 		}()
 	}

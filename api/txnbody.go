@@ -66,6 +66,7 @@ type acknowledged struct {
 	who       coordinator.Committer
 	offsets   []coordinator.Committed
 	from      map[group.TopicPartition]int64
+	first     map[group.TopicPartition]int64
 	partition txn.Partition
 }
 
@@ -233,6 +234,7 @@ func (t *transaction) acknowledge(ctx context.Context, s *Server, who *auth.Iden
 		if err != nil {
 			return err
 		}
+		a.first = s.firstOffsets(&ack)
 		if c.Records != nil {
 			done, _, ok := ack.First(*c.Records)
 			if *c.Records < 0 || !ok || len(ack.Runs) == 0 {
@@ -292,6 +294,18 @@ func (t *transaction) acknowledge(ctx context.Context, s *Server, who *auth.Iden
 		t.group = a
 	}
 	return nil
+}
+
+// firstOffsets returns the offset of the first record that an ack covers in each partition.
+func (s *Server) firstOffsets(ack *group.Ack) map[group.TopicPartition]int64 {
+	first := map[group.TopicPartition]int64{}
+	for _, run := range slices.Backward(ack.Runs) {
+		next := &ack.Next[run.At]
+		if t, err := s.broker.TopicByID(server.TopicID(next.Topic)); err == nil {
+			first[group.TopicPartition{Topic: t.Name, Partition: next.Partition}] = run.From
+		}
+	}
+	return first
 }
 
 // partitions are all that the transaction writes to.

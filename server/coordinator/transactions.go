@@ -24,6 +24,17 @@ type InTransaction struct {
 	// the same records are acknowledged once only. Partitions that are not in it
 	// are not asked about.
 	From map[group.TopicPartition]int64 `json:"-"`
+	// First is the offset of the first acknowledged record, where it is known. The group
+	// may have advanced from From up to it, past markers and aborted records.
+	First map[group.TopicPartition]int64 `json:"-"`
+}
+
+// acknowledged reports whether the committed offset shows that somebody else has
+// acknowledged records of the transaction, or has reset the group.
+func (in *InTransaction) acknowledged(tp group.TopicPartition, committed int64) bool {
+	from := in.From[tp]
+	first, known := in.First[tp]
+	return committed != from && (!known || committed < from || committed > first)
 }
 
 // transactional is an InTransaction on its way to another node, whose message has no
@@ -35,14 +46,19 @@ type transactional struct {
 
 type placed struct {
 	group.TopicPartition
-	From int64
+	From  int64
+	First *int64 `json:",omitempty"`
 }
 
 func (t *transactional) of() InTransaction {
 	in := t.InTransaction
 	in.From = make(map[group.TopicPartition]int64, len(t.From))
+	in.First = make(map[group.TopicPartition]int64, len(t.From))
 	for _, p := range t.From {
 		in.From[p.TopicPartition] = p.From
+		if p.First != nil {
+			in.First[p.TopicPartition] = *p.First
+		}
 	}
 	return in
 }
@@ -52,7 +68,11 @@ func (f *Front) CommitIn(ctx context.Context, who Committer, in InTransaction, o
 	t := transactional{InTransaction: in}
 	t.InTransaction.From = nil
 	for tp, from := range in.From {
-		t.From = append(t.From, placed{tp, from})
+		p := placed{TopicPartition: tp, From: from}
+		if first, known := in.First[tp]; known {
+			p.First = &first
+		}
+		t.From = append(t.From, p)
 	}
 	_, _, err := f.ask(ctx, request{Op: opCommitIn, Group: who.Group, Committer: &who, In: &t, Offsets: offsets})
 	return err
@@ -188,7 +208,7 @@ func (s *shard) mayPromise(ctx context.Context, id string, create bool, claim *g
 				}
 			}
 			wait = wait || others > 0
-			if err == nil && at != from && !wait {
+			if err == nil && in.acknowledged(tp, at) && !wait {
 				err = fmt.Errorf("%w: %s/%d is committed up to %d, the records begin at %d", ErrAcknowledged, tp.Topic, tp.Partition, at, from)
 			}
 		}
