@@ -184,6 +184,9 @@ func (k *Listener) topicTarget(name string) (*target, error) {
 			})
 			if validateOnly || len(changes) == 0 {
 				_, err := topicconfig.Change(t.Configs, changes, rf)
+				if err == nil {
+					err = t.CheckCleanupPolicy(changes)
+				}
 				if checker, ok := k.broker.(configChecker); ok && err == nil {
 					err = checker.CheckConfigChanges(ctx, changes)
 				}

@@ -108,6 +108,9 @@ This page is generated from the code (kafka/support.go).
   HTTP members with ids that begin with ` + "`http.`" + `, with their subscriptions and assignments.
 - A request for a partition that another node leads is answered with NOT_LEADER_OR_FOLLOWER, and with the leader if the version
   has a field for it (KIP-951). Kafka requests are not forwarded.
+- Clients cannot delete records of internal topics, over either protocol. Unlike in Kafka, the cleanup policy of
+  ` + "`__consumer_offsets`" + ` and ` + "`__transaction_state`" + ` can only be compact (INVALID_CONFIG):
+  retention would delete committed offsets and transactions.
 - A topic is created when a client first uses it, unless the node runs with ` + "`--auto-create-topics=false`" + `.
 - HTTP's idempotency keys are stored as record headers, and its fences as control batches. Kafka consumers skip control batches, so
   the offsets that they see may have gaps, as in Kafka.

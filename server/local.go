@@ -175,6 +175,9 @@ func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart in
 	if err != nil {
 		return 0, err
 	}
+	if err := l.b.checkNotInternal(e.topic.Name, "trim"); err != nil { // an older node forwards it unchecked
+		return 0, err
+	}
 	end := l.serving(ctx, telemetry.ServedTrim, e, p)
 	rep, err := l.b.replicaOf(e, p)
 	if err == nil {
@@ -205,6 +208,9 @@ func (l *Local) Trimmed(ctx context.Context, id plog.ID, start int64) error {
 func (l *Local) SetFence(ctx context.Context, id plog.ID, token string, expect *string) (offset int64, err error) {
 	e, p, err := l.part(id)
 	if err != nil {
+		return 0, err
+	}
+	if err := l.b.checkNotInternal(e.topic.Name, "set fence of"); err != nil {
 		return 0, err
 	}
 	end := l.serving(ctx, telemetry.ServedFence, e, p)

@@ -303,12 +303,18 @@ func (b *Broker) stageBatch(ctx context.Context, e *entry, part *part, r partiti
 // refused from then on. With expect, only if that is the token now.
 func (b *Broker) SetFence(ctx context.Context, topic string, p int32, token string, expect *string,
 ) (offset int64, err error) {
+	if err := b.checkNotInternal(topic, "set fence of"); err != nil {
+		return 0, err
+	}
 	return ask(ctx, b, topic, p, "set fence of", &forward.SetFence, forward.Fence{Token: token, Expect: expect})
 }
 
 // Trim removes the records below before and returns the log's new start. It is
 // durable when it returns.
 func (b *Broker) Trim(ctx context.Context, topic string, p int32, before int64) (logStart int64, err error) {
+	if err := b.checkNotInternal(topic, "trim"); err != nil {
+		return 0, err
+	}
 	return ask(ctx, b, topic, p, "trim", &forward.Trim, before)
 }
 

@@ -296,6 +296,9 @@ func (b *Broker) AlterConfigs(ctx context.Context, name string, configs map[stri
 	if _, err := topicconfig.Change(e.topic.Configs, configs, int32(e.topic.ReplicationFactor)); err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
+	if err := e.topic.CheckCleanupPolicy(configs); err != nil {
+		return Topic{}, fmt.Errorf("%s: %w", op, err)
+	}
 	cmd := alterConfig(e.topic.ID, configs)
 	if err := b.checkConfigsAllowed(ctx, cmd.Set); err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)
