@@ -142,6 +142,7 @@ func (s *shard) Tick() {
 	defer s.mu.Unlock()
 	now := s.c.steady()
 	s.startPruning(now)
+	s.startReadingMarkers()
 	for id, e := range s.groups {
 		if at := e.g.Deadline(); at > 0 && at <= now {
 			s.apply(e, e.g.Step(now, group.Tick{}))

@@ -22,6 +22,7 @@ type shard struct {
 	prune  pruning
 
 	undecided undecided
+	markers   markerReader
 }
 
 // entry is one group with its offsets and who waits for an answer.
@@ -136,8 +137,9 @@ func (r *replayed) since(wall int64) int64 { return r.s.Opened.Steady(max(wall, 
 
 // Batch implements shards.Replay.
 func (r *replayed) Batch(b []byte, h *record.Header, reader *record.Reader) error {
+	r.s.markers.next = h.NextOffset()
 	if h.Control() {
-		return r.marker(b, h)
+		return r.s.applyMarker(b, h)
 	}
 	var rec record.Record
 	for reader.Next(&rec) {
@@ -224,4 +226,6 @@ func (r *replayed) Finish() {
 			delete(r.s.groups, id)
 		}
 	}
+	r.s.markers.enabled = true
+	r.s.readMarkers() // those that were committed during the replay
 }

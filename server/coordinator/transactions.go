@@ -104,9 +104,13 @@ type undecided map[int64]*promised
 type promised struct {
 	offsets map[offsetOf]group.Kept
 	writing int
-	// The last end that came while something was written: its place in the log tells
-	// what it was for.
-	ended  int64
+	// ends are the markers that were read while a write was in flight, in log order.
+	// The first one after the write decides it.
+	ends []transactionEnd
+}
+
+type transactionEnd struct {
+	offset int64
 	commit bool
 }
 
@@ -124,6 +128,7 @@ func (c *Coordinator) CommitIn(ctx context.Context, who Committer, in InTransact
 	if err != nil {
 		return err
 	}
+	s.readMarkers() // so that these offsets don't replace those of a transaction that has ended
 	claim := who.claim()
 	claim.Partitions = slices.Collect(maps.Keys(offsets))
 	e, err := s.mayPromise(ctx, who.Group, who.Generation < 0, &claim, in)
@@ -136,6 +141,7 @@ func (c *Coordinator) CommitIn(ctx context.Context, who Committer, in InTransact
 	}
 	order := slices.SortedFunc(maps.Keys(offsets), group.TopicPartition.Compare)
 	var at int64
+	s.skipMarkers()
 	pending, err := s.WriteIn(in.Transaction, in.ProducerID, in.Epoch, func(b *record.Builder, now int64) {
 		at = now
 		for _, tp := range order {
@@ -169,8 +175,12 @@ func (c *Coordinator) CommitIn(ctx context.Context, who Committer, in InTransact
 			s.promise(p, offsetOf{who.Group, tp}, kept)
 		}
 	}
-	if p.writing--; p.ended > 0 {
-		s.decide(in.ProducerID, p.commit, p.ended)
+	p.writing--
+	for _, end := range p.ends {
+		s.settle(p, end)
+	}
+	if p.writing == 0 {
+		p.ends = nil
 	}
 	s.forgetKept(in.ProducerID)
 	e.stir()
@@ -250,17 +260,13 @@ func (s *shard) promise(p *promised, of offsetOf, k group.Kept) {
 	p.offsets[of] = k
 }
 
-// Ended is told the end of a producer's transaction, whose marker stands at an
-// offset of a partition of Topic and is committed. It may be told again.
-func (c *Coordinator) Ended(p int32, producer int64, commit bool, at int64) {
-	s, err := c.shards.Get(c.shards.Context(), p)
-	if err != nil {
-		return // the next coordinator reads it in the log
+// Ended applies the markers that are committed in partition p of Topic, so that they
+// take effect before their transactions complete. It may be called again. The outcome
+// is read from the log, where it can differ from that of a late or repeated marker.
+func (c *Coordinator) Ended(p int32, _ int64, _ bool, _ int64) {
+	if s, err := c.shards.Get(c.shards.Context(), p); err == nil { // else they are read when it has loaded
+		s.readMarkers()
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.decide(producer, commit, at)
-	s.forgetKept(producer)
 }
 
 // decide has what a producer has committed before a marker count, or forgets it.
@@ -270,11 +276,17 @@ func (s *shard) decide(producer int64, commit bool, at int64) {
 	if p == nil {
 		return
 	}
-	if p.writing > 0 && at > p.ended {
-		p.ended, p.commit = at, commit
+	end := transactionEnd{at, commit}
+	if p.writing > 0 {
+		p.ends = append(p.ends, end)
 	}
+	s.settle(p, end)
+}
+
+// settle commits or discards the offsets that precede a marker. Called with mu held.
+func (s *shard) settle(p *promised, end transactionEnd) {
 	for of, kept := range p.offsets {
-		if kept.Place > at {
+		if kept.Place > end.offset {
 			continue // of the next transaction
 		}
 		s.renounce(p, of)
@@ -282,7 +294,7 @@ func (s *shard) decide(producer int64, commit bool, at int64) {
 		if e == nil {
 			continue
 		}
-		if old, ok := e.offsets[of.TopicPartition]; commit && (!ok || old.Place < kept.Place) {
+		if old, ok := e.offsets[of.TopicPartition]; end.commit && (!ok || old.Place < kept.Place) {
 			e.offsets[of.TopicPartition] = kept
 			s.prune.due = s.prune.due || s.orphaned(&kept)
 		}
@@ -340,14 +352,4 @@ func (r *replayed) transactional(h *record.Header, rec *record.Record, e *group.
 	r.s.promise(r.s.promisedBy(h.ProducerID), offsetOf{e.Group, e.Partition}, group.Kept{
 		Commit: *e.Commit, Place: rec.Offset, Since: r.since(e.Commit.At),
 	})
-}
-
-// marker takes the end of a transaction from the log.
-func (r *replayed) marker(batch []byte, h *record.Header) error {
-	m, ok, err := record.ParseMarker(batch)
-	if ok {
-		r.s.decide(h.ProducerID, m.Commit, h.BaseOffset)
-		r.s.forgetKept(h.ProducerID)
-	}
-	return err
 }
