@@ -136,8 +136,9 @@ type Coordinator struct {
 	o       Options
 	clock   *shards.Clock
 	shards  *shards.Set[*shard]
-	markers *gather[lane, Marker, bool]
+	markers *gather[lane, Marker, markResult]
 	slow    slow
+	stalls  stalls
 	metrics *metrics
 	began   int64 // by the steady clock
 }

@@ -32,6 +32,12 @@ type Marker struct {
 	record.Marker
 }
 
+// markResult tells whether a marker is committed, and if it was rejected, why.
+type markResult struct {
+	done  bool
+	fault fault
+}
+
 // lane is what markers travel together in: one slow partition keeps no other
 // waiting for long.
 type lane struct {
@@ -73,7 +79,7 @@ func (s *shard) mark(t *txn.Txn) {
 		s.Go(func() {
 			s.c.metrics.pending.Inc()
 			defer s.c.metrics.pending.Dec()
-			if !s.deliver(Marker{p, t.Marker()}) || left.Add(-1) > 0 {
+			if !s.deliver(Marker{p, t.Marker()}, own(t.ID) && !t.State.Commits()) || left.Add(-1) > 0 {
 				return
 			}
 			s.c.metrics.ends.Observe(float64(s.c.clock.Steady()-began) / 1000)
@@ -102,24 +108,35 @@ func (s *shard) rest(pause *time.Duration) bool {
 }
 
 // deliver sends a marker until its partition has it, or is deleted. It is false if
-// another coordinator has to go on.
-func (s *shard) deliver(m Marker) bool {
+// another coordinator has to go on. abortsRequest: the marker is that of a rejected request.
+func (s *shard) deliver(m Marker, abortsRequest bool) bool {
 	c := s.c
-	pause := leastPause
+	pause, stalled := leastPause, false
+	defer func() {
+		if stalled {
+			c.stalls.remove(m.Partition)
+		}
+	}()
 	for {
 		info, err := c.o.Topics.PartitionState(m.Topic, m.Partition.Partition)
 		if errors.Is(err, server.ErrUnknownTopic) || errors.Is(err, server.ErrUnknownPartition) {
 			c.slow.note(m.Partition, false)
 			return true // it was known when it joined the transaction
 		}
+		cause := server.ErrNoLeader
 		if err == nil && info.Leader != 0 {
-			done, err := c.markers.ask(c.shards.Context(), lane{info.Leader, c.slow.is(m.Partition)}, m)
-			c.slow.note(m.Partition, !done)
-			if done {
+			result, err := c.markers.ask(c.shards.Context(), lane{info.Leader, c.slow.is(m.Partition)}, m)
+			c.slow.note(m.Partition, !result.done)
+			if result.done {
 				return true
 			}
+			cause = stallCause(result.fault.err())
 			c.o.Logger.Debug("a marker was not written yet", "topic", m.Topic, "partition", m.Partition.Partition,
 				"node", info.Leader, "error", err)
+		}
+		if abortsRequest {
+			c.stalls.note(m.Partition, cause, !stalled)
+			stalled = true
 		}
 		if !s.rest(&pause) {
 			return false
@@ -129,7 +146,7 @@ func (s *shard) deliver(m Marker) bool {
 
 // sendMarkers sends markers to the node that leads their partitions, which tells
 // of each whether it is committed.
-func (c *Coordinator) sendMarkers(l lane, list []Marker) ([]bool, error) {
+func (c *Coordinator) sendMarkers(l lane, list []Marker) ([]markResult, error) {
 	wait := markWait
 	if l.slow {
 		wait = slowWait
@@ -137,18 +154,25 @@ func (c *Coordinator) sendMarkers(l lane, list []Marker) ([]bool, error) {
 	ctx, cancel := context.WithTimeout(c.shards.Context(), wait+attemptTime)
 	defer cancel()
 	r, err := c.at(ctx, l.node, &call{Op: opMark, Markers: list, Wait: wait})
-	return r.Yes, err
+	results := make([]markResult, len(r.Yes))
+	for i, done := range r.Yes {
+		results[i] = markResult{done, r.Rejected[i]}
+	}
+	return results, err
 }
 
-// write has markers written to partitions that this node leads.
-func (c *Coordinator) write(ctx context.Context, list []Marker, wait time.Duration) []bool {
+// write has markers written to partitions that this node leads. rejected has the
+// reasons by index.
+func (c *Coordinator) write(ctx context.Context, list []Marker, wait time.Duration) (done []bool, rejected map[int]fault) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	pending, done := make([]*replica.Pending, len(list)), make([]bool, len(list))
+	pending := make([]*replica.Pending, len(list))
+	done, rejected = make([]bool, len(list)), map[int]fault{}
 	for i := range list {
 		p, err := c.o.Marks.Mark(ctx, list[i].Topic, list[i].Partition.Partition, list[i].Marker)
 		if err != nil {
 			c.o.Logger.Debug("a marker was refused", "topic", list[i].Topic, "partition", list[i].Partition.Partition, "error", err)
+			rejected[i] = faultOf(err)
 			continue
 		}
 		pending[i] = p
@@ -162,7 +186,7 @@ func (c *Coordinator) write(ctx context.Context, list []Marker, wait time.Durati
 			c.o.Ended(list[i].Partition.Partition, list[i].ProducerID, list[i].Commit, at.Offset)
 		}
 	}
-	return done
+	return done, rejected
 }
 
 // marked waits until the markers of a transaction that is decided are written

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -25,6 +26,9 @@ const (
 	// doubtTime is how long a request without an id is remembered after its end. The
 	// node that carries it out asks for no longer, if an answer is lost.
 	doubtTime = time.Minute
+	// maxActiveRequests bounds the requests of one shard that are open or whose markers
+	// are being written.
+	maxActiveRequests = 1000
 )
 
 // Request is many records, and offsets, that are to be applied as a whole.
@@ -128,10 +132,13 @@ func (c *Coordinator) begin(ctx context.Context, r *Request, wait time.Duration)
 	}
 	patience := time.NewTimer(wait)
 	defer patience.Stop()
-	spare := int64(-1)
+	spare, stallDeadline := int64(-1), time.Now().Add(stallWait)
 	for {
 		d, q, err := s.begin(r, spare)
+		var stalled *stalledError
 		switch {
+		case errors.As(err, &stalled) && stalled.await(ctx, stallDeadline):
+			continue
 		case err != nil:
 			return Begun{}, err
 		case d.NeedsID:
@@ -179,7 +186,13 @@ func (s *shard) begin(r *Request, spare int64) (d decision, q *request, err erro
 		}
 		return d, q, nil
 	}
+	if err := s.c.stalls.check(r.Partitions); err != nil {
+		return d, nil, err
+	}
 	e, w := s.free(), turn{s: s}
+	if e == nil {
+		return d, nil, fmt.Errorf("%w: %d transactions are in progress", server.ErrThrottled, len(s.own))
+	}
 	o := w.judge(e, spare, txn.Begin{Partitions: r.Partitions, Timeout: requestTime})
 	if o.NeedsID || o.Err != nil {
 		return decision{Outcome: o}, nil, nil
@@ -205,12 +218,15 @@ func (s *shard) going(q *request) *txn.Txn {
 	return e.t
 }
 
-// free is an id that carries no request out. Called with mu held.
+// free is an id that carries no request out, or nil if too many do. Called with mu held.
 func (s *shard) free() *entry {
 	for _, e := range s.own {
 		if _, busy := s.active[e]; !busy {
 			return e
 		}
+	}
+	if len(s.own) >= maxActiveRequests {
+		return nil
 	}
 	t, err := s.c.o.Topics.Topic(Topic)
 	for ; ; s.names++ {

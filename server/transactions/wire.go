@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/txn"
 )
 
@@ -51,6 +52,7 @@ type reply struct {
 	Begun    *Begun        `json:",omitempty"`
 	Visible  bool          `json:",omitempty"`
 	Yes      []bool        `json:",omitempty"`
+	Rejected map[int]fault `json:",omitempty"` // markers, by index
 	List     []Description `json:",omitempty"`
 	Fault    fault         `json:",omitzero"`
 }
@@ -68,7 +70,8 @@ var faults = map[uint8]error{
 	7: txn.ErrInvalidEpoch, 8: txn.ErrUnknownProducer, 9: txn.ErrConcurrent, 10: txn.ErrInvalidState,
 	11: txn.ErrAbortable, 12: txn.ErrInvalidTimeout, 13: txn.ErrUnknownID, 14: txn.ErrInvalidID,
 	15: txn.ErrOldConnection, 16: txn.ErrCorrupt, 17: ErrUnavailable, 18: server.ErrUnknownTopic,
-	19: server.ErrUnknownPartition,
+	19: server.ErrUnknownPartition, 20: partition.ErrNotEnoughReplicas, 21: server.ErrDiskFull, 22: server.ErrThrottled,
+	23: server.ErrNoLeader,
 }
 
 func faultOf(err error) fault {
@@ -140,7 +143,7 @@ func (c *Coordinator) answer(ctx context.Context, q *call) (r reply) {
 	case q.Op == opFinish && q.Ending != nil:
 		r.Visible, err = c.finish(ctx, q.Ending, q.Wait)
 	case q.Op == opMark:
-		r.Yes = c.write(ctx, q.Markers, q.Wait)
+		r.Yes, r.Rejected = c.write(ctx, q.Markers, q.Wait)
 	case q.Op == opKnows:
 		r.Yes, err = c.knows(ctx, q.Shards, q.Open)
 	case q.Op == opList:
