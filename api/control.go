@@ -27,8 +27,9 @@ type control struct {
 
 const typeMergePatch = "application/merge-patch+json"
 
-// control wraps the control plane's handlers; others are returned as they are.
+// control wraps the control plane's handlers, and has writes tracked.
 func (s *Server) control(method, pattern string, h http.Handler) http.Handler {
+	h = trackWrites(method, pattern, h)
 	c := &control{next: h, mediaType: typeJSON, timeout: s.limits.AppendTimeout}
 	switch method + " " + pattern {
 	case "GET /v1/topics":

@@ -139,7 +139,7 @@ func (g *groupPage) open(ctx context.Context) error {
 		}
 		return g.unplaced // nothing can be read
 	}
-	return g.s.groups.Commit(ctx, coordinator.Committer{
+	return g.s.groups.Commit(server.IgnoreWrites(ctx), coordinator.Committer{
 		Group: g.p.group, MemberID: g.p.member, Generation: g.seat.Generation,
 	}, begin)
 }
@@ -271,7 +271,7 @@ func (g *groupPage) passOver(ctx context.Context) error {
 	if len(list) == 0 {
 		return nil
 	}
-	err := g.s.groups.Commit(ctx, coordinator.Committer{
+	err := g.s.groups.Commit(server.IgnoreWrites(ctx), coordinator.Committer{
 		Group: g.p.group, MemberID: g.p.member, Generation: g.seat.Generation,
 	}, list)
 	if err != nil {

@@ -156,7 +156,7 @@ func problemFor(w http.ResponseWriter, r *http.Request, err error) Problem {
 // which is why a handler that calls it must not log err too. Nothing may have
 // been written before.
 func writeProblem(w http.ResponseWriter, r *http.Request, err error) {
-	p, after := problemOf(err)
+	p, after := requestProblem(r, err)
 	p.Detail += limitFlag(&p, r)
 	p.TraceID = middleware.TraceID(w, r)
 	middleware.NoteError(w, err)

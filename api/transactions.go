@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -110,7 +111,14 @@ func (s *Server) carryOut(ctx context.Context, t *transaction, b *transactions.B
 	}
 	answer = t.answer()
 	visible, err = s.transactions.Finish(ctx, transactions.Ending{ID: t.id, Producer: b.Producer, Commit: true, Answer: answer})
-	return answer, visible, expired(err)
+	switch {
+	case err == nil, errors.Is(err, server.ErrOutcomeUnknown):
+	case errors.Is(err, txn.ErrFenced): // the only proof that the commit was rejected
+		err = expired(err)
+	default:
+		err = fmt.Errorf("%w: %w", server.ErrOutcomeUnknown, err)
+	}
+	return answer, visible, err
 }
 
 // expired names the errors of a transaction that was aborted for its time, or by

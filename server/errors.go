@@ -133,6 +133,7 @@ func timestampError(format string, args ...any) error {
 func (b *Broker) explain(e *entry, p int32, err error) error {
 	var notLeader *partition.NotLeaderError
 	switch {
+	case errors.Is(err, ErrOutcomeUnknown): // the errors below say that nothing was applied
 	case errors.As(err, &notLeader) && notLeader.Leader == 0 && notLeader.Resumed > 0:
 		// Who sent the append has to know how often this leader went on.
 		return fmt.Errorf("%s/%d: %w: %w", e.topic.Name, p, ErrNoLeader, notLeader)

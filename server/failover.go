@@ -34,6 +34,9 @@ func (b *Broker) throughFailover(ctx context.Context, ask func() error) error {
 // LeaderMoved tells that an error is one of a partition between two leaders,
 // that nothing was applied, and that a later attempt may succeed.
 func LeaderMoved(err error) bool {
+	if err == nil || errors.Is(err, ErrOutcomeUnknown) {
+		return false
+	}
 	return errors.Is(err, ErrNoLeader) || errors.Is(err, ErrNotLeader) ||
 		errors.Is(err, partition.ErrOffsetNotAvailable) ||
 		errors.Is(err, partition.ErrStaleLeaderEpoch) || errors.Is(err, partition.ErrUnknownLeaderEpoch)

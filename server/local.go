@@ -182,6 +182,9 @@ func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart in
 	rep, err := l.b.replicaOf(e, p)
 	if err == nil {
 		logStart, err = rep.Trim(ctx, before)
+		if err != nil && !LeaderMoved(err) && !tellsState(err) { // only these are rejected before anything is deleted
+			err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+		}
 		err = l.explained("trim", e, p, l.b.final(ctx, e, rep, err))
 	}
 	if err == nil {

@@ -65,7 +65,7 @@ func (b *Broker) ResolveSpec(ctx context.Context, spec TopicSpec, autoCreate boo
 	if !autoCreate || !b.o.AutoCreate || b.reserves(name) {
 		return Topic{}, err
 	}
-	t, _, err := b.EnsureTopic(ctx, spec)
+	t, _, err := b.EnsureTopic(IgnoreWrites(ctx), spec) // the outcome is that of the request's records
 	return t, err
 }
 

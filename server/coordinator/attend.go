@@ -56,11 +56,20 @@ func (c *Coordinator) Attend(ctx context.Context, a Attendance) (Seat, error) {
 	if err != nil {
 		return Seat{}, err
 	}
-	if len(a.Acks) > 0 {
-		if err := s.acknowledge(ctx, &a); err != nil {
-			return Seat{}, err
-		}
+	if len(a.Acks) == 0 {
+		return s.awaitSeat(ctx, &a)
 	}
+	if err := s.acknowledge(ctx, &a); err != nil {
+		return Seat{}, err
+	}
+	seat, err := s.awaitSeat(ctx, &a)
+	if err != nil { // it would say that the acks were rejected; the next attendance gets it
+		return Seat{}, nil
+	}
+	return seat, nil
+}
+
+func (s *shard) awaitSeat(ctx context.Context, a *Attendance) (Seat, error) {
 	wait := time.NewTimer(a.Wait)
 	defer wait.Stop()
 	for {

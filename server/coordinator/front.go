@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/internal/outcome"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -169,7 +170,7 @@ func (f *Front) ask(ctx context.Context, q request) (r response, again bool, err
 		patience.shorten(&q, f.Coordinator.o.Now())
 		var node server.NodeID
 		if node, err = f.Coordinator.Find(ctx, q.Group); err == nil {
-			r, err = f.within(ctx, node, &q)
+			r, err = f.attempt(ctx, node, &q)
 		}
 		if failed.IsZero() {
 			failed = f.Coordinator.o.Now()
@@ -180,6 +181,32 @@ func (f *Front) ask(ctx context.Context, q request) (r response, again bool, err
 		}
 		again = again || !errors.Is(err, ErrNotCoordinator)
 	}
+}
+
+// attempt sends a request once, and tracks it if it is a write. Offsets in a
+// transaction are none: only its commit applies them.
+func (f *Front) attempt(ctx context.Context, node server.NodeID, q *request) (response, error) {
+	if !q.changes() || q.Op == opCommitIn {
+		return f.within(ctx, node, q)
+	}
+	w := outcome.Start(ctx)
+	r, err := f.within(ctx, node, q)
+	if q.rejectedBy(err) {
+		w.Rejected()
+	}
+	return r, err
+}
+
+// rejectedBy reports whether err proves that an attempt changed nothing.
+func (q *request) rejectedBy(err error) bool {
+	switch {
+	case err == nil, errors.Is(err, partition.ErrOutcomeUnknown), errors.Is(err, ErrUnavailable),
+		errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, forward.ErrMalformed):
+		return false
+	case errors.Is(err, ErrNotCoordinator):
+		return q.Op != opLeave // the member may have been removed before the coordinator moved
+	}
+	return true
 }
 
 // awaitLeader waits a moment for another coordinator, up to FailoverTime after

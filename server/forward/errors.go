@@ -34,6 +34,9 @@ func (t Errors) encode(err error) []byte {
 func (t Errors) number(err error) uint8 {
 	var best uint8
 	for n, sentinel := range t {
+		if sentinel == partition.ErrOutcomeUnknown && errors.Is(err, sentinel) {
+			return n // its cause alone would say that nothing was applied
+		}
 		// The lowest number wins where an error matches more than one.
 		if errors.Is(err, sentinel) && (best == 0 || n < best) {
 			best = n

@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/outcome"
 )
 
 // put stores an entity if its entry is still at a version; 0: if there is none.
@@ -30,10 +31,7 @@ func (s *Service) set(ctx context.Context, w *warrant, cmd *meta.SetEntry) error
 		return err
 	}
 	cmd.While = w.while
-	res, err := s.o.Metadata.Propose(ctx, cmd)
-	if err == nil {
-		err = res.Err()
-	}
+	res, err := outcome.Propose(ctx, s.o.Metadata, cmd)
 	if err == nil || errors.Is(err, raft.ErrOutcomeUnknown) {
 		s.changed(w)
 	}

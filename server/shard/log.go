@@ -214,7 +214,7 @@ func (l *Log) Await(p *replica.Pending) (partition.Appended, error) {
 		return done, moved(err)
 	}
 	if l.isGone() {
-		return done, ErrNotCoordinator
+		return done, fmt.Errorf("%w: %w", ErrNotCoordinator, partition.ErrOutcomeUnknown) // the next one finds it in the log
 	}
 	return done, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/outcome"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/txn"
 	"github.com/chroniklog/chronik/storage/record"
@@ -114,15 +115,43 @@ func (f *Front) Begin(ctx context.Context, r Request) (Begun, error) {
 // Finish commits or aborts a request, after all of its batches are committed in
 // their partitions. When it returns nil for a commit, the commit is certain, and e's
 // answer is that of each repeat; visible tells that readers see all of it. With
-// txn.ErrFenced the request was aborted for its time: begin anew. After any other
-// error of a commit its outcome is unknown: Begin tells it.
+// txn.ErrFenced alone the request was aborted for its time: begin anew. Any other
+// error of a commit matches partition.ErrOutcomeUnknown: Begin tells the outcome.
 func (f *Front) Finish(ctx context.Context, e Ending) (visible bool, err error) {
-	a, err := f.ask(ctx, e.ID, &call{Op: opFinish, Ending: &e, Wait: attemptTime / 2})
-	if err == nil && e.Commit && !a.Visible {
+	q := &call{Op: opFinish, Ending: &e, Wait: attemptTime / 2}
+	if !e.Commit {
+		_, err := f.ask(ctx, e.ID, q)
+		return false, err
+	}
+	a, err := f.commit(ctx, q)
+	if err == nil && !a.Visible {
 		b, err := f.ask(ctx, e.ID, &call{Op: opFinish, Ending: &e, Wait: visibleTime - attemptTime/2})
 		return err == nil && b.Visible, nil
 	}
 	return a.Visible, err
+}
+
+// commit sends a commit until it is answered. "Aborted" is conclusive only if no earlier
+// attempt may have arrived: the coordinator also says so of a request that it has
+// committed and since forgotten.
+func (f *Front) commit(ctx context.Context, q *call) (r reply, err error) {
+	w, delivered := outcome.Start(ctx), 0
+	err = f.through(ctx, q.Ending.ID, func(ctx context.Context, node server.NodeID) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, q.Wait+attemptTime)
+		defer cancel()
+		if r, err = f.c.at(ctx, node, q); !errors.Is(err, forward.ErrUnreachable) {
+			delivered++
+		}
+		return err
+	})
+	switch {
+	case err == nil:
+	case errors.Is(err, txn.ErrFenced) && delivered == 1:
+		w.Rejected()
+	default:
+		err = fmt.Errorf("%w: commit of %q: %w", partition.ErrOutcomeUnknown, q.Ending.ID, err)
+	}
+	return r, err
 }
 
 // Describe describes a transactional id, and the request with that id:
@@ -148,7 +177,12 @@ func (f *Front) Abort(ctx context.Context, id string) error {
 		attempts++
 		ctx, cancel := context.WithTimeout(ctx, visibleTime)
 		defer cancel()
+		w := outcome.Start(ctx)
 		_, err := f.c.at(ctx, node, &call{Op: opAbort, ID: id})
+		if errors.Is(err, forward.ErrUnreachable) || errors.Is(err, ErrLoading) || errors.Is(err, txn.ErrUnknownID) ||
+			errors.Is(err, txn.ErrInvalidID) || errors.Is(err, txn.ErrInvalidState) || errors.Is(err, ErrUnsupported) {
+			w.Rejected()
+		}
 		return err
 	})
 	if attempts > 1 && errors.Is(err, txn.ErrInvalidState) {

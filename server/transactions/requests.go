@@ -334,6 +334,7 @@ func (s *shard) end(e *Ending, spare int64) (d decision, err error) {
 	case (q == nil || q.Producer != e.Producer) && !e.Commit:
 		return d, nil // it is aborted
 	case q == nil || q.Producer != e.Producer:
+		d.written = s.newest // until the abort is committed, the next coordinator could still commit
 		d.Err = fmt.Errorf("%w: request %q was aborted: by somebody, or its node was gone or took longer than %s",
 			txn.ErrFenced, e.ID, requestTime)
 		return d, nil
