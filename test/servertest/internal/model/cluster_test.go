@@ -39,6 +39,8 @@ const (
 	// no reader is overtaken by the removal of a tombstone.
 	retention          = time.Hour
 	transactionTimeout = 5 * time.Minute
+	// eagerCompaction is the dirty ratio of a topic that is compacted as soon as possible.
+	eagerCompaction = "0"
 	// fewIdempotencyKeys are remembered by a partition if the plan says so.
 	fewIdempotencyKeys = 32
 )
@@ -148,20 +150,21 @@ func all(opts ...servertest.Option) servertest.Option {
 func (r *run) createTopics() {
 	hour := fmt.Sprint(retention.Milliseconds())
 	compacted := func(ratio string) map[string]string {
-		return map[string]string{"cleanup.policy": "compact", "delete.retention.ms": hour, "min.cleanable.dirty.ratio": ratio}
+		configs := map[string]string{"cleanup.policy": "compact", "delete.retention.ms": hour, "min.cleanable.dirty.ratio": ratio}
+		if ratio == eagerCompaction {
+			// This also causes frequent checkpoints, which compaction of every topic waits for.
+			configs["max.compaction.lag.ms"] = "150"
+		}
+		return configs
 	}
-	// The internal topics get few partitions. Their compaction lag causes frequent
-	// checkpoints, which compaction and retention of all topics wait for.
-	internal := compacted("0")
-	internal["max.compaction.lag.ms"] = "150"
 	broker := r.cluster.Nodes[0].Broker
 	for _, spec := range []server.TopicSpec{
 		{Name: events, Partitions: initialEventPartitions, Configs: map[string]string{"retention.ms": "-1"}},
 		{Name: expiring, Partitions: 1, Configs: map[string]string{"retention.ms": hour}},
 		{Name: table, Partitions: tablePartitions, Configs: compacted(r.plan.dirtyRatio)},
 		{Name: input, Partitions: 1, Configs: map[string]string{"retention.ms": "-1"}},
-		{Name: groupOffsets, Partitions: 2, Configs: internal},
-		{Name: transactions, Partitions: 2, Configs: internal},
+		{Name: groupOffsets, Partitions: 2, Configs: compacted(eagerCompaction)},
+		{Name: transactions, Partitions: 2, Configs: compacted(eagerCompaction)},
 	} {
 		spec.ReplicationFactor = 3
 		spec.Configs["min.insync.replicas"], spec.Configs["segment.bytes"], spec.Configs["segment.ms"] = "2", "65536", "150"

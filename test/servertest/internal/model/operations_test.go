@@ -89,11 +89,15 @@ func (w *worker) logRecord() effect {
 	return effect{partitionID: p, value: w.newValue(), offset: noOffset}
 }
 
-// nextKey chooses from a window that moves, so that old keys keep their last value or
-// tombstone until the end of the run.
+// nextKey mostly chooses from a window that moves, and sometimes an old key. So most values
+// and tombstones that are written during a fault are still the latest at the end of the run.
 func (w *worker) nextKey() string {
 	w.keys++
-	return fmt.Sprintf("%s-k%d", w.name, w.keys/4+w.rng.IntN(4))
+	n := w.keys/4 + w.rng.IntN(4)
+	if w.chance(0.3) {
+		n = w.rng.IntN(n + 1)
+	}
+	return fmt.Sprintf("%s-k%d", w.name, n)
 }
 
 func tableRecord(key, value string) effect {

@@ -56,7 +56,7 @@ func newPlan(s selection) (plan, error) {
 	}
 	rng = p.random("limits")
 	p.appendTimeout = pick(rng, 300*time.Millisecond, time.Second, 8*time.Second)
-	p.dirtyRatio = pick(rng, "0", "0", "0.5", "0.95")
+	p.dirtyRatio = pick(rng, eagerCompaction, eagerCompaction, "0.5", "0.95")
 	p.fewIdempotencyKeys = rng.IntN(3) == 0
 	return p, nil
 }

@@ -73,6 +73,9 @@ func (r *run) execute() {
 		r.note("fault %s", name)
 		faults()[name](r, rng)
 	}
+	if len(r.plan.schedule) == 0 {
+		r.wait(5 * time.Second)
+	}
 	r.note("faults have stopped")
 	r.awaitInSync()
 	r.verifyAvailability()
