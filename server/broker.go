@@ -119,7 +119,8 @@ type Broker struct {
 	epoch      atomic.Uint64
 	roles      partQueue
 	isr        partQueue
-	checks     partQueue // of logs that predate this process
+	checks     partQueue   // of logs that predate this process
+	compared   atomic.Bool // see LogsCompared
 	dir        *directory
 	appends    *telemetry.Appends
 	replicates *telemetry.Replicates
@@ -205,6 +206,7 @@ func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error
 	b.wg.Go(b.reconciler)
 	b.wg.Go(b.casting)
 	b.wg.Go(b.proposing)
+	b.compared.Store(b.checks.empty())
 	b.wg.Go(b.checkLogs)
 	b.wg.Go(b.resumeCleanup)
 	b.wg.Go(b.reaper)

@@ -85,15 +85,24 @@ func (b *Broker) queueCheck(e *entry, p *part) {
 	}
 }
 
+// LogsCompared reports that the node serves the partitions that it led at its start, or
+// has waited long enough for their other replicas.
+func (b *Broker) LogsCompared() bool { return b.compared.Load() }
+
 // checkLogs compares the logs of the queued partitions until Close.
 func (b *Broker) checkLogs() {
 	started := time.Now()
 	for {
+		expired := time.Since(started) > b.checkGrace()
+		again := b.checkRound(b.checks.take(), expired)
+		if expired || !again {
+			b.compared.Store(true)
+		}
+		if again {
+			sleepFor(b.ctx, checkPause)
+		}
 		select {
 		case <-b.checks.wake:
-			if b.checkRound(b.checks.take(), time.Since(started) > b.checkGrace()) {
-				sleepFor(b.ctx, checkPause)
-			}
 		case <-b.ctx.Done():
 			return
 		}
@@ -122,6 +131,9 @@ func (b *Broker) checkRound(parts map[*part]*entry, expired bool) (again bool) {
 			query := forward.LogQuery{ID: logID(e.topic.ID, p.number), LastEpoch: c.Own.LastEpoch}
 			requests = append(requests, logRequest{query, &c.Peers[i]})
 		}
+	}
+	if len(list) == 0 {
+		return false
 	}
 	epochs := b.queryLogs(b.ctx, requests)
 	var waiting atomic.Int64

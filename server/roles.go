@@ -54,6 +54,12 @@ func (q *partQueue) add(e *entry, p *part) {
 	}
 }
 
+func (q *partQueue) empty() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.queued) == 0
+}
+
 func (q *partQueue) take() map[*part]*entry {
 	q.mu.Lock()
 	defer q.mu.Unlock()

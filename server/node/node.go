@@ -98,6 +98,8 @@ type Tuning struct {
 	Controller func(*controller.Rules)
 	// Monotonic is that of plog.Options. Logs distrust a wall clock that jumps alone.
 	Monotonic func() time.Duration
+	// AbortMarkers is that of plog.Options.
+	AbortMarkers int
 }
 
 // Node is a running node.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -28,6 +29,9 @@ func (n *Node) catchUp() error {
 	}
 	if left := n.broker.Recovering(); left > 0 {
 		return fmt.Errorf("%d of the partitions here are still being recovered", left)
+	}
+	if !n.broker.LogsCompared() {
+		return errors.New("logs are still being compared with the other replicas")
 	}
 	behind := 0
 	n.raft.View(func(img *meta.Image) { behind = lacking(img, n.cfg.NodeID) })
