@@ -2836,7 +2836,7 @@ components:
       in: header
       description: >-
         The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a
-        gap with 409 sequence_gap.
+        gap with 409 sequence_gap. So is a number that skips a first append which the leader has just rejected.
       schema: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
     LogHop:
       name: Log-Hop
@@ -4498,7 +4498,8 @@ components:
           type: string
           enum: [not_applied, unknown]
           description: >-
-            unknown: it may have been applied or may yet be; retry with a means of idempotence.
+            unknown: it may have been applied or may yet be; retry with a means of idempotence. Once a request has
+            started a write that is not known to be rejected, its outcome is unknown whatever its code.
         trace_id: {type: string, description: Finds the request in the node's log and traces.}
         field: {type: string, description: The member of the body that is wrong.}
         line: {type: integer, format: int64, description: 'The line of the body that is wrong, from 1.'}

@@ -87,10 +87,7 @@ func (b *Broker) checkRegistration() {
 // here or at the controller. Refusals and the log's own errors come back as this package's
 // sentinels where it has one, with the cause.
 func (b *Broker) propose(ctx context.Context, cmd meta.Command) (meta.Result, error) {
-	res, err := b.meta.Propose(ctx, cmd)
-	if err == nil {
-		err = res.Err()
-	}
+	res, err := b.proposeTracked(ctx, cmd)
 	return res, metadataError(err)
 }
 

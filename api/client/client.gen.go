@@ -2269,7 +2269,7 @@ type Problem struct {
 	Line           *int64 `json:"line,omitempty"`
 	LogStartOffset *int64 `json:"log_start_offset,omitempty"`
 
-	// Outcome unknown: it may have been applied or may yet be; retry with a means of idempotence.
+	// Outcome unknown: it may have been applied or may yet be; retry with a means of idempotence. Once a request has started a write that is not known to be rejected, its outcome is unknown whatever its code.
 	Outcome ProblemOutcome `json:"outcome"`
 
 	// Parameter The parameter that is wrong.
@@ -2290,7 +2290,7 @@ type Problem struct {
 	Type string `json:"type"`
 }
 
-// ProblemOutcome unknown: it may have been applied or may yet be; retry with a means of idempotence.
+// ProblemOutcome unknown: it may have been applied or may yet be; retry with a means of idempotence. Once a request has started a write that is not known to be rejected, its outcome is unknown whatever its code.
 type ProblemOutcome string
 
 // Produced defines model for Produced.
@@ -3124,7 +3124,7 @@ type ProduceBatchParams struct {
 	// ProducerEpoch The producer's instance; a higher one fences the lower ones off (403 stale_producer_epoch).
 	ProducerEpoch *ProducerEpoch `json:"Producer-Epoch,omitempty"`
 
-	// ProducerSeq The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a gap with 409 sequence_gap.
+	// ProducerSeq The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a gap with 409 sequence_gap. So is a number that skips a first append which the leader has just rejected.
 	ProducerSeq *ProducerSeq `json:"Producer-Seq,omitempty"`
 
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
@@ -3460,7 +3460,7 @@ type ProduceToPartitionParams struct {
 	// ProducerEpoch The producer's instance; a higher one fences the lower ones off (403 stale_producer_epoch).
 	ProducerEpoch *ProducerEpoch `json:"Producer-Epoch,omitempty"`
 
-	// ProducerSeq The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a gap with 409 sequence_gap.
+	// ProducerSeq The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a gap with 409 sequence_gap. So is a number that skips a first append which the leader has just rejected.
 	ProducerSeq *ProducerSeq `json:"Producer-Seq,omitempty"`
 
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
@@ -3682,7 +3682,7 @@ type ProduceRecordParams struct {
 	// ProducerEpoch The producer's instance; a higher one fences the lower ones off (403 stale_producer_epoch).
 	ProducerEpoch *ProducerEpoch `json:"Producer-Epoch,omitempty"`
 
-	// ProducerSeq The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a gap with 409 sequence_gap.
+	// ProducerSeq The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a gap with 409 sequence_gap. So is a number that skips a first append which the leader has just rejected.
 	ProducerSeq *ProducerSeq `json:"Producer-Seq,omitempty"`
 
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.

@@ -1072,7 +1072,7 @@ type Problem struct {
 	Line           *int64 `json:"line,omitempty"`
 	LogStartOffset *int64 `json:"log_start_offset,omitempty"`
 
-	// Outcome unknown: it may have been applied or may yet be; retry with a means of idempotence.
+	// Outcome unknown: it may have been applied or may yet be; retry with a means of idempotence. Once a request has started a write that is not known to be rejected, its outcome is unknown whatever its code.
 	Outcome ProblemOutcome `json:"outcome"`
 
 	// Parameter The parameter that is wrong.
@@ -1093,7 +1093,7 @@ type Problem struct {
 	Type string `json:"type"`
 }
 
-// ProblemOutcome unknown: it may have been applied or may yet be; retry with a means of idempotence.
+// ProblemOutcome unknown: it may have been applied or may yet be; retry with a means of idempotence. Once a request has started a write that is not known to be rejected, its outcome is unknown whatever its code.
 type ProblemOutcome string
 
 // ProducerBackup defines model for ProducerBackup.
