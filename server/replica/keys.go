@@ -61,7 +61,8 @@ func (r *Replica) lookUp(
 	ctx context.Context, keys []partition.KeyHash, known func(partition.KeyHash) *partition.KnownKey,
 	find func(missing []partition.KeyHash) error,
 ) ([]partition.KeyState, error) {
-	found := make([]partition.KeyState, len(keys))
+	// Results are kept between attempts: finding one key may evict what is known of another.
+	found, done := make([]partition.KeyState, len(keys)), make([]bool, len(keys))
 	for range keyAttempts {
 		if err := r.settledFrom(ctx); err != nil {
 			return nil, err
@@ -73,11 +74,10 @@ func (r *Replica) lookUp(
 			r.st.SetLogStart(r.log.StartOffset())
 		}
 		for i, h := range keys {
-			ok := false
-			if err == nil && indexed {
-				found[i], ok = r.st.LookupSettled(h, known(h))
+			if err == nil && indexed && !done[i] {
+				found[i], done[i] = r.st.LookupSettled(h, known(h))
 			}
-			if !ok {
+			if !done[i] {
 				missing = append(missing, h)
 			}
 		}

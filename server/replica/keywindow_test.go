@@ -44,3 +44,26 @@ func TestListingKeysReadsTheLogSeldom(t *testing.T) {
 		}
 	}
 }
+
+// Each new window evicts one that holds other keys of the same request.
+func TestKeysThatSpanMoreWindowsThanAreKept(t *testing.T) {
+	const room, keys = 2, 20
+	b := lead(t, compacted(room))
+	v := "v"
+	var list [][]byte
+	for i := range keys {
+		list = append(list, fmt.Append(nil, "k", i))
+		b.put(kv(string(list[i]), &v))
+	}
+	for _, asked := range [][][]byte{list[:4], list[4:8], list[:12]} {
+		found, err := b.r.KeysFrom(t.Context(), 0, asked)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, k := range found {
+			if k.Offset < 0 || string(list[k.Offset]) != string(asked[i]) {
+				t.Errorf("%s: %+v", asked[i], k)
+			}
+		}
+	}
+}
