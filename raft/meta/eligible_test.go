@@ -1,6 +1,10 @@
 package meta
 
-import "testing"
+import (
+	"encoding/hex"
+	"reflect"
+	"testing"
+)
 
 // A node of 227633b would apply these commands without eligible replicas.
 func TestNoEligibleReplicasBeforeTheAgreement(t *testing.T) {
@@ -19,5 +23,36 @@ func TestNoEligibleReplicasBeforeTheAgreement(t *testing.T) {
 	}
 	if version := w.store[string(partitionKey(ID{1}, 0))][0]; version != recordVersion {
 		t.Errorf("it is stored in version %d", version)
+	}
+}
+
+// These bytes are stored, so every later release must read them.
+func TestReadsCommandVersion6(t *testing.T) {
+	const request = "000000000000000000000000000000000000"
+	const topic = "01020300000000000000000000000000"
+	unhex := func(s string) []byte {
+		b, err := hex.DecodeString(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return b
+	}
+	for stored, want := range map[string]Command{
+		"060a" + request + topic + "020403080a030204060301020304": &AlterPartition{
+			TopicID: ID{1, 2, 3}, Partition: 1, Leader: 2, BrokerEpoch: 3, LeaderEpoch: 4, PartitionEpoch: 5,
+			ISR: []NodeID{1, 2, 3}, ISREpochs: []uint64{1, 2, 3}, MinISR: 2,
+		},
+		"0615" + request + topic + "020406040a06": &DemoteReplica{
+			TopicID: ID{1, 2, 3}, Partition: 1, PartitionEpoch: 2, Broker: 3, BrokerEpoch: 4, Successor: 5, SuccessorEpoch: 6,
+		},
+	} {
+		if _, got, err := Decode(unhex(stored)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("decoded %+v, want %+v: %v", got, want, err)
+		}
+	}
+	d := decoder{b: unhex("040302040601020002080e010000000104")}
+	p := decodePartition(&d, d.byte())
+	if got := state(&p); d.end() != nil || got != "leader=1/4 epoch=7 replicas=[1 2 3] isr=[1] eligible=[2]" {
+		t.Errorf("the partition is %s: %v", got, d.end())
 	}
 }
