@@ -24,14 +24,15 @@ func addPartitions(w *worker) {
 	}
 }
 
-// anyPartition prefers the table, where most features meet.
-func (w *worker) anyPartition() partitionID {
-	return partitionID{pick(w.rng, table, table, table, events, groupOffsets, transactions), w.rng.Int32N(2)}
+// anyPartitions returns two partitions of a topic. It prefers the table, where most features meet.
+func (w *worker) anyPartitions() []partitionID {
+	topic := pick(w.rng, table, table, table, table, events, groupOffsets, transactions)
+	return []partitionID{{topic, 0}, {topic, 1}}
 }
 
 func moveLeaders(w *worker) {
 	for w.next(600) {
-		p := w.anyPartition()
+		p := pick(w.rng, w.anyPartitions()...)
 		if w.redundancy.TryLock() { // or this would undo a reassignment
 			_ = w.cluster.assign(p, shuffled(w.rng), 0)
 			w.redundancy.Unlock()
@@ -41,42 +42,45 @@ func moveLeaders(w *worker) {
 }
 
 // reassignments take a replica away and add it again, so that it is copied from the start.
-// The throttle gives the copy time to compact while it is incomplete.
+// The throttle gives the copy time to compact while it is incomplete. It is lifted after a
+// while, because the partitions may grow faster than that.
 func reassignments(w *worker) {
-	for w.next(2000) {
-		p, replicas, throttle := w.anyPartition(), shuffled(w.rng), pick(w.rng, 0, 32<<10, 64<<10)
+	for w.next(1000) {
+		partitions, replicas, throttle := w.anyPartitions(), shuffled(w.rng), pick(w.rng, 0, 64<<10, 64<<10, 128<<10)
 		w.redundancy.Lock()
 		if w.active.Err() == nil && w.cluster.inSync() == nil {
-			w.note("  reassign %v to %v, then to %v at %d bytes/s", p, replicas[1:], replicas, throttle)
-			w.reassign(p, replicas[1:], 0)
+			w.note("  reassign %v to %v, then to %v at %d bytes/s", partitions, replicas[1:], replicas, throttle)
+			w.reassign(partitions, replicas[1:])
 			w.next(200)
-			w.reassign(p, replicas, throttle)
+			if throttle > 0 {
+				for _, p := range partitions {
+					_ = w.cluster.assign(p, replicas, throttle)
+				}
+				sleep(w.active, millis(w.rng, 600, 1200))
+			}
+			w.reassign(partitions, replicas)
 		}
 		w.redundancy.Unlock()
 	}
 }
 
-// reassign waits until exactly the given replicas are in sync. It lifts the throttle
-// after a while, because the partition may grow faster than that.
-func (w *worker) reassign(p partitionID, replicas []int32, throttle int) {
-	c := w.cluster
-	if throttle > 0 && c.assign(p, replicas, throttle) == nil {
-		w.next(1500)
+// reassign waits until exactly the given replicas are in sync.
+func (w *worker) reassign(partitions []partitionID, replicas []int32) {
+	for _, p := range partitions {
+		w.eventually(fmt.Sprintf("%v has moved to %v", p, replicas), func() error {
+			var s partitionState
+			if err := w.cluster.assign(p, replicas, 0); err != nil {
+				return err
+			}
+			if err := w.cluster.get(replicas[0], p.path(), &s); err != nil {
+				return err
+			}
+			if !slices.Equal(s.Replicas, replicas) || len(s.ISR) != len(replicas) || len(s.Target) > 0 {
+				return fmt.Errorf("%+v", s)
+			}
+			return nil
+		})
 	}
-	w.eventually(fmt.Sprintf("%v has moved to %v", p, replicas), func() error {
-		node := w.anyNode()
-		if err := c.assign(p, replicas, 0); err != nil {
-			return err
-		}
-		var s partitionState
-		if err := c.get(node, p.path(), &s); err != nil {
-			return err
-		}
-		if !slices.Equal(s.Replicas, replicas) || len(s.ISR) != len(replicas) || len(s.Target) > 0 {
-			return fmt.Errorf("%+v", s)
-		}
-		return nil
-	})
 }
 
 func (p partitionID) path() string {

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,6 +28,8 @@ type keyState struct {
 	value  string
 	offset int64
 }
+
+func (s keyState) String() string { return cmp.Or(s.value, "(absent)") }
 
 func (s keyState) absent() bool { return s.value == "" }
 

@@ -3,6 +3,7 @@ package model
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -18,6 +19,8 @@ const (
 	jsonType       = "Content-Type: application/json"
 )
 
+var errNotSent = errors.New("not sent")
+
 type dialer func(ctx context.Context, network, addr string) (net.Conn, error)
 
 // client reaches the nodes of one cluster.
@@ -29,7 +32,14 @@ type client struct {
 }
 
 func newClient(r *run, httpAddrs, kafkaAddrs []string, dial dialer) *client {
-	transport := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 16, DisableCompression: true}
+	transport := &http.Transport{MaxIdleConnsPerHost: 16, DisableCompression: true}
+	transport.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", errNotSent, err)
+		}
+		return conn, nil
+	}
 	r.t.Cleanup(transport.CloseIdleConnections)
 	return &client{ctx: r.ctx, httpAddrs: httpAddrs, kafkaAddrs: kafkaAddrs, dial: dial, transport: transport}
 }
@@ -66,6 +76,9 @@ func (c *client) send(ctx context.Context, node int32, request, body string, hea
 	}
 	if err != nil {
 		res.problem.Detail = err.Error()
+		if errors.Is(err, errNotSent) {
+			res.problem.Outcome = "not_applied"
+		}
 		return res
 	}
 	res.status, res.header = resp.StatusCode, resp.Header

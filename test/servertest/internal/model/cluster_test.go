@@ -121,7 +121,7 @@ func (r *run) nodeOptions(name string) servertest.Option {
 
 // smallLimits makes a run of a few seconds exceed the nodes' limits and timers.
 func (r *run) smallLimits() servertest.Option {
-	limits := partition.Limits{Keys: 8, FollowerLag: 700 * time.Millisecond}
+	limits := partition.Limits{Keys: r.plan.indexedKeys, FollowerLag: 700 * time.Millisecond}
 	if r.plan.fewIdempotencyKeys {
 		limits.IdempotencyKeys = fewIdempotencyKeys
 	}

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -93,7 +94,8 @@ func (c *client) ranges(node int32) (map[partitionID]offsetRange, error) {
 			return nil, err
 		}
 		if o.Stable < o.End {
-			return nil, fmt.Errorf("%v has an open transaction: %+v", p, o)
+			open := c.send(c.ctx, node, "GET /v1/transactions?open=true", "")
+			return nil, fmt.Errorf("%v has an open transaction: %+v; coordinators know %s", p, o, bytes.TrimSpace(open.body))
 		}
 		ranges[p] = o
 	}

@@ -33,6 +33,8 @@ type plan struct {
 	// dirtyRatio is the table's min.cleanable.dirty.ratio. With a high one, replicas
 	// compact at very different times.
 	dirtyRatio string
+	// indexedKeys is how many keys of a partition its leader keeps in memory.
+	indexedKeys int
 	// fewIdempotencyKeys makes partitions forget Idempotency-Keys during the run.
 	fewIdempotencyKeys bool
 }
@@ -58,6 +60,7 @@ func newPlan(s selection) (plan, error) {
 	p.appendTimeout = pick(rng, 300*time.Millisecond, time.Second, 8*time.Second)
 	p.dirtyRatio = pick(rng, eagerCompaction, eagerCompaction, "0.5", "0.95")
 	p.fewIdempotencyKeys = rng.IntN(3) == 0
+	p.indexedKeys = pick(rng, 8, 32, 256)
 	return p, nil
 }
 
@@ -93,9 +96,9 @@ func (p plan) random(purpose string) *rand.Rand {
 }
 
 func (p plan) String() string {
-	return fmt.Sprintf("seed %d\noperations: %s\nschedule: %s\nappend timeout %v, dirty ratio %s, few idempotency keys %v\n"+
+	return fmt.Sprintf("seed %d\noperations: %s\nschedule: %s\nappend timeout %v, dirty ratio %s, %d indexed keys, few idempotency keys %v\n"+
 		"repeat: %s make model", p.seed, p.operations, strings.Join(p.schedule, ", "), p.appendTimeout, p.dirtyRatio,
-		p.fewIdempotencyKeys, strings.Join(p.environment(), " "))
+		p.indexedKeys, p.fewIdempotencyKeys, strings.Join(p.environment(), " "))
 }
 
 func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }

@@ -15,6 +15,8 @@ import (
 const (
 	// patience ends a wait for something that must happen. It is no assertion about speed.
 	patience = 40 * time.Second
+	// slowWait is a wait that the timeline explains.
+	slowWait = 3 * time.Second
 	// maxViolations are reported; later ones usually have the same cause.
 	maxViolations = 5
 )
@@ -127,14 +129,19 @@ func (r *run) await(what string, attempt func() error) {
 
 // eventually repeats attempt until it succeeds. That it never does is a violation.
 func (r *run) eventually(what string, attempt func() error) bool {
-	for deadline := time.Now().Add(patience); r.ctx.Err() == nil; sleep(r.ctx, 30*time.Millisecond) {
+	var last error
+	for began := time.Now(); r.ctx.Err() == nil; sleep(r.ctx, 30*time.Millisecond) {
 		err := attempt()
-		if err == nil {
+		switch waited := time.Since(began); {
+		case err == nil && waited > slowWait:
+			r.note("  waited %v until %s; before that: %v", waited.Round(time.Second), what, last)
 			return true
-		}
-		if time.Now().After(deadline) {
+		case err == nil:
+			return true
+		case waited > patience:
 			r.violate("no recovery: waited %v until %s: %v", patience, what, err)
 		}
+		last = err
 	}
 	return false
 }
@@ -149,7 +156,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 }
 
 func (r *run) saveEvidence() {
-	if !r.t.Failed() {
+	if !r.t.Failed() && os.Getenv("MODEL_KEEP") == "" {
 		_ = os.RemoveAll(r.logDir)
 		return
 	}

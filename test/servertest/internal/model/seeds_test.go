@@ -71,6 +71,9 @@ func runProcess(t *testing.T, s selection) {
 		return
 	}
 	t.Logf("seed %d passed in %.1fs", s.seed, time.Since(began).Seconds())
+	if os.Getenv("MODEL_KEEP") != "" {
+		t.Logf("%s", out)
+	}
 }
 
 func selections(t *testing.T) iter.Seq[selection] {
