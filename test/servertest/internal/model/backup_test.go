@@ -46,7 +46,7 @@ func (c *client) api(node int32) *apiclient.Client {
 	return cl.Through(c.transport)
 }
 
-// verifyBackups restores each backup into a new node. It must hold what was visible
+// verifyBackups restores each backup into a new node. It must hold what was acknowledged
 // before the backup began, whole transactions only, and what makes retries safe.
 func (r *run) verifyBackups() {
 	for _, b := range r.backups[max(0, len(r.backups)-restoredBackups):] {
@@ -59,7 +59,7 @@ func (r *run) verifyBackups() {
 			return
 		}
 		s := r.observe(c, 1)
-		check := newChecker(r.history, s, func(w *write) bool { return !w.visibleAt.IsZero() && w.visibleAt.Before(b.began) })
+		check := newChecker(r.history, s, func(w *write) bool { return !w.ackedAt.IsZero() && w.ackedAt.Before(b.began) })
 		r.report(where, check.run())
 		r.wait(0)
 		r.retryRestored(where, c, check)

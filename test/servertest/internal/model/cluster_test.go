@@ -125,7 +125,7 @@ func (r *run) smallLimits() servertest.Option {
 	if r.plan.fewIdempotencyKeys {
 		limits.IdempotencyKeys = fewIdempotencyKeys
 	}
-	began := r.clock.now()
+	began, realBegan := r.clock.now(), time.Now()
 	return all(
 		servertest.WithTuning(node.Tuning{
 			Broker: server.Tuning{
@@ -135,7 +135,8 @@ func (r *run) smallLimits() servertest.Option {
 			Controller: func(rules *controller.Rules) {
 				rules.SessionMs, rules.DoubtMs, rules.CareMs, rules.SpaceMs = 900, 400, 100, 300
 			},
-			Monotonic: func() time.Duration { return r.clock.now().Sub(began) },
+			// Logs read the wall clock once per monotonic second. This makes that ten times a second.
+			Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
 		}),
 		servertest.WithAPILimits(func(l *api.Limits) { l.AppendTimeout = r.plan.appendTimeout }),
 		servertest.WithConfig(func(cfg *config.Config) {

@@ -133,8 +133,7 @@ func fullDisk(r *run, rng *rand.Rand) {
 // reassignments out until release is called.
 func (r *run) withThreeCopies() (release func()) {
 	r.redundancy.Lock()
-	ok := r.eventually("all replicas are in sync", r.cluster.inSync)
-	if !ok {
+	if !r.eventually("all replicas are in sync", r.cluster.inSync) {
 		r.redundancy.Unlock()
 		r.t.FailNow()
 	}

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,14 +40,14 @@ type effect struct {
 }
 
 func (e effect) String() string {
-	text := fmt.Sprintf("%v@%d %s", e.partitionID, e.offset, e.value)
-	switch {
-	case e.key != "" && e.value == "":
-		return text + "deletes " + e.key
-	case e.key != "":
-		return text + " for " + e.key
+	where := e.partitionID.String()
+	if e.offset != noOffset {
+		where += fmt.Sprint("@", e.offset)
 	}
-	return text
+	if e.key == "" {
+		return fmt.Sprintf("{%s %s}", where, e.value)
+	}
+	return fmt.Sprintf("{%s %s=%s}", where, e.key, cmp.Or(e.value, "(tombstone)"))
 }
 
 // write is a request with its retries, or a transaction. Its effects are applied together
@@ -58,7 +59,7 @@ type write struct {
 	outcome    outcome
 	began      time.Time
 	ended      time.Time // of the last attempt; zero while one is in flight
-	visibleAt  time.Time // when the client was told that readers see it
+	ackedAt    time.Time // of the first acknowledgment
 	attempts   []string
 	idempotent bool
 	unresolved bool // an attempt had an unknown outcome
@@ -108,8 +109,7 @@ func (h *history) begin(w *write) *write {
 type attempt struct {
 	outcome outcome
 	text    string
-	offsets []int64 // of the first effects, if it was acknowledged
-	visible bool
+	offsets []int64 // of the first effects, if the client was told
 }
 
 // record adds an attempt. It is an error if an acknowledgment contradicts a known offset.
@@ -127,8 +127,8 @@ func (h *history) record(w *write, a attempt) error {
 	default:
 		w.outcome = notApplied
 	}
-	if a.visible && w.visibleAt.IsZero() {
-		w.visibleAt = w.ended
+	if a.outcome == acknowledged && w.ackedAt.IsZero() {
+		w.ackedAt = w.ended
 	}
 	for i, offset := range a.offsets {
 		e := &w.effects[i]
@@ -182,7 +182,7 @@ func (h *history) end(p partitionID) int64 {
 // snapshot copies all writes, in the order in which they began.
 func (h *history) snapshot() []*write { return h.matching(func(*write) bool { return true }) }
 
-// ofKey copies the writes of one key of the table.
+// ofKey copies the writes of one key.
 func (h *history) ofKey(key string) []*write {
 	return h.matching(func(w *write) bool {
 		return slices.ContainsFunc(w.effects, func(e effect) bool { return e.key == key })

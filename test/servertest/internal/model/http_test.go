@@ -19,19 +19,17 @@ type request struct {
 type result struct {
 	Offset    *int64
 	Duplicate bool
-	Visible   bool
 	Records   []struct{ Offset int64 }
 }
 
 // attemptOf tells what a response says about a write.
-func attemptOf(req *request, res *response) attempt {
+func attemptOf(res *response) attempt {
 	a := attempt{outcome: res.outcome(), text: res.String()}
 	if !res.ok() {
 		return a
 	}
 	var body result
 	_ = json.Unmarshal(res.body, &body) // some responses have no body
-	a.visible = body.Visible || !req.transaction
 	for _, r := range body.Records {
 		a.offsets = append(a.offsets, r.Offset)
 	}
@@ -46,7 +44,7 @@ func attemptOf(req *request, res *response) attempt {
 // attempt sends a write to any node, once.
 func (w *worker) attempt(wr *write, req *request) *response {
 	res := w.cluster.send(w.ctx, w.anyNode(), req.line, req.body, req.header...)
-	w.record(wr, attemptOf(req, res))
+	w.record(wr, attemptOf(res))
 	return res
 }
 

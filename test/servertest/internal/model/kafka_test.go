@@ -57,7 +57,7 @@ func kafkaProduces(w *worker) {
 			w.record(wr, attempt{outcome: unknown, text: err.Error()})
 			return err
 		}
-		w.record(wr, attempt{outcome: acknowledged, text: "produced", offsets: offsets, visible: true})
+		w.record(wr, attempt{outcome: acknowledged, text: "produced", offsets: offsets})
 		return nil
 	})
 }

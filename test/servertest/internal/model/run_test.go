@@ -79,12 +79,12 @@ func (r *run) execute() {
 		r.wait(5 * time.Second)
 	}
 	r.note("faults have stopped")
-	r.awaitInSync()
 	r.verifyAvailability()
 	r.stop()
 	r.workers.Wait()
 	r.note("operations have stopped: %s", r.history.summary())
 
+	r.expireTransactions()
 	r.verifyReplicas()
 	r.verifyUsage(baseline)
 	r.verifyBackups()

@@ -44,8 +44,10 @@ func (c *client) ledBy(nodes []int32) error {
 
 func (r *run) awaitInSync() { r.await("all replicas are in sync", r.cluster.inSync) }
 
-// verifyAvailability checks that all partitions accept writes, while operations still run.
+// verifyAvailability checks that all partitions return to sync and accept writes, while
+// operations still run.
 func (r *run) verifyAvailability() {
+	defer r.withThreeCopies()()
 	w := r.newWorker("probe", 0)
 	targets := []partitionID{{expiring, 0}}
 	for p := range r.eventPartitions.Load() {
@@ -67,10 +69,24 @@ func (r *run) verifyAvailability() {
 	}
 }
 
+// expireTransactions lets the transactions time out that clients have abandoned. One jump may
+// not be enough: a last request can be late, and a new coordinator extends the deadline.
+func (r *run) expireTransactions() {
+	const maxJumps = 5 // together far less than retention
+	jumps := 0
+	r.await("all transactions are decided", func() error {
+		_, err := r.cluster.ranges(1)
+		if err != nil && jumps < maxJumps {
+			jumps++
+			r.clock.jump(transactionTimeout + time.Second)
+			r.wait(300 * time.Millisecond)
+		}
+		return err
+	})
+}
+
 // verifyReplicas makes each node the leader of all partitions, and checks what it serves.
 func (r *run) verifyReplicas() {
-	r.wait(0)
-	r.clock.jump(transactionTimeout + time.Minute) // for the transactions that clients abandoned
 	var previous *state
 	for _, leader := range shuffled(r.plan.random("leaders")) {
 		where := fmt.Sprintf("node %d as leader", leader)
@@ -114,7 +130,7 @@ type usage struct {
 // What a recovered cluster may hold beyond a new one: connections between nodes that are
 // opened on first use, caches, and the records of the run.
 const (
-	extraGoroutines = 60
+	extraGoroutines = 30
 	extraHeap       = 48 << 20
 )
 
