@@ -91,9 +91,9 @@ func (b *Broker) LogsCompared() bool { return b.compared.Load() }
 
 // checkLogs compares the logs of the queued partitions until Close.
 func (b *Broker) checkLogs() {
-	started := time.Now()
+	started := b.o.Now()
 	for {
-		expired := time.Since(started) > b.checkGrace()
+		expired := b.o.Now().Sub(started) > b.checkGrace()
 		again := b.checkRound(b.checks.take(), expired)
 		if expired || !again {
 			b.compared.Store(true)
@@ -172,7 +172,7 @@ func (b *Broker) newComparison(e *entry, p *part, expired bool) *comparison {
 	p.check.mu.Lock()
 	defer p.check.mu.Unlock()
 	if c.Challenged = !p.check.challenged.IsZero(); c.Challenged {
-		c.Expired = time.Since(p.check.challenged) > b.checkGrace()
+		c.Expired = b.o.Now().Sub(p.check.challenged) > b.checkGrace()
 	}
 	return c
 }
@@ -279,7 +279,7 @@ func (b *Broker) challenge(topic TopicID, p *part, f *partition.Fetch, lastEpoch
 		return false
 	}
 	if serving {
-		check.ended, check.allowed, check.challenged = check.allowed, 0, time.Now()
+		check.ended, check.allowed, check.challenged = check.allowed, 0, b.o.Now()
 	}
 	check.mu.Unlock()
 	if serving {
