@@ -101,6 +101,9 @@ func (k *Listener) elect(ctx context.Context, kind int8, topic string, p int32) 
 		}
 		err = k.broker.ElectLeader(ctx, topic, p)
 		if errors.Is(err, meta.ErrNoElection) {
+			if now, err := k.broker.PartitionState(topic, p); err == nil && now.Leader == preferred {
+				return say(codeElectionNotNeeded, "the preferred replica, %d, leads", preferred)
+			}
 			return say(codePreferredNotAvailable, "the preferred replica, %d, is away, not in sync or draining", preferred)
 		}
 	}

@@ -162,14 +162,33 @@ func (a *addresses) applied(events []meta.Event) {
 // and returns when that shows here. meta.ErrNoElection if that replica leads
 // already, is not alive, not in sync or draining.
 func (b *Broker) ElectLeader(ctx context.Context, topic string, p int32) error {
-	e, _, err := b.dir.part(topic, p)
+	e, part, err := b.dir.part(topic, p)
 	if err != nil {
 		return err
 	}
 	op := fmt.Sprintf("elect preferred leader of %s/%d", topic, p)
 	cmd := &meta.ElectLeaders{TopicID: e.topic.ID, Partition: p}
 	b.Yield(ctx, cmd)
-	return b.change(ctx, op, cmd)
+	if err = b.change(ctx, op, cmd); errors.Is(err, meta.ErrNoElection) {
+		b.awaitLatest(ctx, e, part) // the controller may just have elected it: the caller can see why
+	}
+	return err
+}
+
+// awaitLatest tries to wait until this node shows a partition's newest committed state.
+func (b *Broker) awaitLatest(ctx context.Context, e *entry, p *part) {
+	ctx, cancel := context.WithTimeout(ctx, confirmTime)
+	defer cancel()
+	if b.awaitCommitted(ctx) != nil {
+		return
+	}
+	var epoch int32
+	b.meta.View(func(img *meta.Image) {
+		if t, ok := img.TopicByID(e.topic.ID); ok {
+			epoch = t.Partitions[p.number].PartitionEpoch
+		}
+	})
+	_ = b.dir.await(ctx, func() bool { return p.state.Load().PartitionEpoch >= epoch })
 }
 
 const (
