@@ -47,6 +47,9 @@ func moveLeaders(w *worker) {
 func reassignments(w *worker) {
 	for w.next(1000) {
 		partitions, replicas, throttle := w.anyPartitions(), shuffled(w.rng), pick(w.rng, 0, 64<<10, 64<<10, 128<<10)
+		if sole := w.plan.soleCompactor; sole != 0 {
+			replicas = preferring(sole)
+		}
 		w.redundancy.Lock()
 		if w.active.Err() == nil && w.cluster.inSync() == nil {
 			w.note("  reassign %v to %v, then to %v at %d bytes/s", partitions, replicas[1:], replicas, throttle)
@@ -86,6 +89,9 @@ func (w *worker) reassign(partitions []partitionID, replicas []int32) {
 func (p partitionID) path() string {
 	return fmt.Sprintf("/v1/topics/%s/partitions/%d", p.topic, p.partition)
 }
+
+// preferring returns all nodes, with the given one first.
+func preferring(node int32) []int32 { return []int32{node, node%3 + 1, (node+1)%3 + 1} }
 
 // assign begins a reassignment. The first replica becomes the preferred leader.
 func (c *client) assign(p partitionID, replicas []int32, throttle int) error {

@@ -97,11 +97,15 @@ func startCluster(r *run) *cluster {
 		return []servertest.Option{
 			servertest.WithConfig(func(cfg *config.Config) { cfg.HTTP, cfg.Kafka = addrs[id-1], addrs[id+2] }),
 			servertest.WithFatal(func(err error) { c.fatal(id, err) }),
-			r.nodeOptions(fmt.Sprint("node-", id)),
+			r.nodeOptions(fmt.Sprint("node-", id)), r.smallLimits(),
+			servertest.WithConfig(func(cfg *config.Config) {
+				if sole := r.plan.soleCompactor; sole != 0 && sole != id {
+					cfg.RetentionCheckInterval = time.Hour
+				}
+			}),
 		}
 	})
-	c.Cluster = servertest.StartCluster(r.t, 3, perNode, servertest.WithNetwork(&c.network), r.smallLimits(),
-		servertest.WithCompaction(40, 10))
+	c.Cluster = servertest.StartCluster(r.t, 3, perNode, servertest.WithNetwork(&c.network), servertest.WithCompaction(40, 10))
 	r.t.Cleanup(func() { c.Crash(0, c.running()...) }) // faster than handing over leadership
 	return c
 }

@@ -23,6 +23,7 @@ func faults() map[string]fault {
 		"stop-all":     stopAll,
 		"pause":        pauseNodes(1, 300, 1800),
 		"pause-two":    pauseNodes(2, 500, 2500),
+		"stutter":      stutter,
 		"isolate":      isolate,
 		"clock-jump":   clockJump,
 		"full-disk":    fullDisk,
@@ -94,6 +95,15 @@ func pauseNodes(count, leastMillis, mostMillis int) fault {
 			defer r.cluster.node(id).Pause()()
 		}
 		r.wait(d)
+	}
+}
+
+// stutter pauses a majority again and again. Requests advance a few steps in between, so
+// they time out at any step.
+func stutter(r *run, rng *rand.Rand) {
+	for range 5 {
+		pauseNodes(2, 320, 450)(r, rng)
+		r.wait(millis(rng, 2, 40))
 	}
 }
 

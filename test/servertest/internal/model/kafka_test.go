@@ -24,7 +24,7 @@ func (w *worker) withProducer(pauseMillis int, step func(*kgo.Client) error, opt
 }
 
 // produce returns the offsets of the records.
-func (w *worker) produce(cl *kgo.Client, effects []effect) (offsets []int64, err error) {
+func (w *worker) produce(cl *kgo.Client, effects []effect, pad func(string) string) (offsets []int64, err error) {
 	records := make([]*kgo.Record, len(effects))
 	for i, e := range effects {
 		records[i] = &kgo.Record{Topic: e.topic, Partition: e.partition, Timestamp: w.clock.now()}
@@ -32,7 +32,7 @@ func (w *worker) produce(cl *kgo.Client, effects []effect) (offsets []int64, err
 			records[i].Key = []byte(e.key)
 		}
 		if e.value != "" {
-			records[i].Value = []byte(padded(e.value))
+			records[i].Value = []byte(pad(e.value))
 		}
 	}
 	if err := cl.ProduceSync(w.active, records...).FirstErr(); err != nil {
@@ -52,7 +52,7 @@ func kafkaProduces(w *worker) {
 			e = tableRecord(w.nextKey(), pick(w.rng, w.newValue(), ""))
 		}
 		wr := w.history.begin(&write{operation: w.operation, effects: []effect{e}, idempotent: true})
-		offsets, err := w.produce(cl, []effect{e})
+		offsets, err := w.produce(cl, []effect{e}, padded)
 		if err != nil {
 			w.record(wr, attempt{outcome: unknown, text: err.Error()})
 			return err
@@ -79,7 +79,7 @@ func (w *worker) kafkaTransaction(cl *kgo.Client) error {
 	}
 	wr := w.begin(effects...)
 
-	offsets, err := w.produce(cl, records)
+	offsets, err := w.produce(cl, records, bulky)
 	if err == nil && withOffset {
 		err = w.commitOffset(cl)
 	}

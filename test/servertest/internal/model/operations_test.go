@@ -26,7 +26,7 @@ func operations() map[string]operation {
 		"group-offsets":     {1, groupCommits},
 		"keys":              {1, keyRequests},
 		"kafka-produce":     {1, kafkaProduces},
-		"kafka-transaction": {2, kafkaTransactions},
+		"kafka-transaction": {3, kafkaTransactions},
 		"trim":              {1, trims},
 		"add-partitions":    {1, addPartitions},
 		"move-leader":       {1, moveLeaders},
@@ -75,8 +75,11 @@ func (w *worker) newValue() string {
 	return fmt.Sprintf("%s-%d", w.name, w.values)
 }
 
-// padded is a value as it is sent: large enough to fill segments and slow down throttled copies.
+// padded is a value as it is sent: large enough to fill segments.
 func padded(value string) string { return value + strings.Repeat(" ", 600) }
+
+// bulky is so large that a follower's fetch often ends between a record and its marker.
+func bulky(value string) string { return value + strings.Repeat(" ", 6000) }
 
 func unpadded(value string) string { return strings.TrimRight(value, " ") }
 
@@ -108,7 +111,8 @@ func tableRecord(key, value string) effect {
 // groupOffset is a new offset for the worker's group.
 func (w *worker) groupOffset() effect {
 	w.committed++
-	return effect{partitionID: partitionID{topic: groupOffsets}, key: w.name, value: offsetValue(w.name, int64(w.committed)), offset: noOffset}
+	value := offsetValue(w.name, int64(w.committed))
+	return effect{partitionID: partitionID{topic: groupOffsets}, key: w.name, value: value, offset: noOffset}
 }
 
 func offsetValue(group string, offset int64) string {

@@ -30,9 +30,10 @@ type plan struct {
 
 	schedule      []string // the faults, in order
 	appendTimeout time.Duration
-	// dirtyRatio is the table's min.cleanable.dirty.ratio. With a high one, replicas
-	// compact at very different times.
-	dirtyRatio string
+	dirtyRatio    string // the table's min.cleanable.dirty.ratio
+	// soleCompactor is the only node that compacts and applies retention; 0: all do. It
+	// copies records that are gone on it but not on its leader, and the other way round.
+	soleCompactor int32
 	// indexedKeys is how many keys of a partition its leader keeps in memory.
 	indexedKeys int
 	// fewIdempotencyKeys makes partitions forget Idempotency-Keys during the run.
@@ -61,6 +62,9 @@ func newPlan(s selection) (plan, error) {
 	p.dirtyRatio = pick(rng, eagerCompaction, eagerCompaction, "0.5", "0.95")
 	p.fewIdempotencyKeys = rng.IntN(3) == 0
 	p.indexedKeys = pick(rng, 8, 32, 256)
+	if rng.IntN(3) == 0 {
+		p.soleCompactor = 1 + rng.Int32N(3)
+	}
 	return p, nil
 }
 
@@ -96,9 +100,10 @@ func (p plan) random(purpose string) *rand.Rand {
 }
 
 func (p plan) String() string {
-	return fmt.Sprintf("seed %d\noperations: %s\nschedule: %s\nappend timeout %v, dirty ratio %s, %d indexed keys, few idempotency keys %v\n"+
-		"repeat: %s make model", p.seed, p.operations, strings.Join(p.schedule, ", "), p.appendTimeout, p.dirtyRatio,
-		p.indexedKeys, p.fewIdempotencyKeys, strings.Join(p.environment(), " "))
+	limits := fmt.Sprintf("append timeout %v, dirty ratio %s, sole compactor %d, %d indexed keys, few idempotency keys %v",
+		p.appendTimeout, p.dirtyRatio, p.soleCompactor, p.indexedKeys, p.fewIdempotencyKeys)
+	return fmt.Sprintf("seed %d\noperations: %s\nschedule: %s\nlimits: %s\nrepeat: %s make model",
+		p.seed, p.operations, strings.Join(p.schedule, ", "), limits, strings.Join(p.environment(), " "))
 }
 
 func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }

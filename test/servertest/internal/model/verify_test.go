@@ -110,7 +110,7 @@ func (c *client) lead(node int32) error {
 	}
 	for p, s := range states {
 		if s.Replicas[0] != node {
-			if err := c.assign(p, []int32{node, node%3 + 1, (node+1)%3 + 1}, 0); err != nil {
+			if err := c.assign(p, preferring(node), 0); err != nil {
 				return err
 			}
 		}
