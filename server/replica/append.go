@@ -194,6 +194,7 @@ func (r *Replica) tryMarker(now moment, m *record.Marker) (*Pending, bool, error
 	if r.down != nil {
 		return nil, false, r.down
 	}
+	r.resume(now)
 	if v := r.st.CheckMarker(m); v.Final() {
 		p, err := r.decided(&v, partition.AcksAll)
 		return p, false, err

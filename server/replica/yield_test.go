@@ -1,0 +1,25 @@
+package replica
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// A partition may get no other write while a transaction waits for its marker.
+func TestLeaderThatWasNotReplacedAcceptsMarkersAgain(t *testing.T) {
+	var elapsed time.Duration
+	b := lead(t, func(o *Options) { o.Monotonic = func() time.Duration { return elapsed } })
+	marker := record.Marker{ProducerID: 7, Number: record.TxnNumber{Offset: 1}}
+	b.r.Yield(time.Second)
+	if _, err := b.r.Mark(marker); !errors.Is(err, partition.ErrNotLeader) {
+		t.Errorf("while it yields: %v", err)
+	}
+	elapsed = time.Second
+	if _, err := b.r.Mark(marker); err != nil {
+		t.Errorf("afterwards: %v", err)
+	}
+}
