@@ -15,7 +15,10 @@ import (
 	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	// A request to a node whose start fails waits for ten seconds. A real process exits instead.
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/chroniklog/chronik/api.(*Starting).ServeHTTP"))
+}
 
 // TestSeed runs the seed MODEL_SEED, or else a short one with all operations and a crash.
 func TestSeed(t *testing.T) {
