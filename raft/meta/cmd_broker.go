@@ -143,7 +143,7 @@ func (c *FenceBroker) apply(s *step) Result {
 			return p, false
 		}
 		if len(p.ISR) > 1 {
-			s.setISR(&p, without(p.ISR, c.ID), estimatedMinISR(t, &p))
+			s.setISR(&p, without(p.ISR, c.ID), estimatedMinISR(t.Configs, &p))
 		}
 		if p.Leader == c.ID {
 			s.elect(&p)

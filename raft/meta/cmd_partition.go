@@ -67,7 +67,7 @@ func (c *AlterPartition) apply(s *step) Result {
 	if r := c.check(s, &p); r.Code != 0 {
 		return r
 	}
-	s.setISR(&p, inOrder(p.Replicas, c.ISR), cmp.Or(int(c.MinISR), estimatedMinISR(t, &p)))
+	s.setISR(&p, inOrder(p.Replicas, c.ISR), cmp.Or(int(c.MinISR), estimatedMinISR(t.Configs, &p)))
 	if len(p.Target) > 0 && subset(p.Target, p.ISR) {
 		p.Replicas, p.Target = p.Target, nil
 		p.ISR = p.Replicas

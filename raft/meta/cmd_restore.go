@@ -58,7 +58,7 @@ func (c *RestoreTopic) apply(s *step) Result {
 	for i, epoch := range c.Epochs {
 		p := &t.Partitions[i]
 		s.tally(p, -1)
-		p.ISR, p.Leader, p.LeaderEpoch, p.Lost = p.ISR[:1:1], 0, epoch, true
+		p.ISR, p.Eligible, p.Leader, p.LeaderEpoch, p.Lost = p.ISR[:1:1], nil, 0, epoch, true
 		s.tally(p, 1)
 		s.savePart(t, int32(i))
 	}

@@ -42,7 +42,7 @@ func (c *CreateTopic) apply(s *step) Result {
 	if _, ok := s.topics[c.ID]; ok {
 		return refuse(ErrTopicExists, "id %x", c.ID)
 	}
-	parts, r := s.place(c.Assignments)
+	parts, r := s.place(c.Assignments, c.Configs)
 	if r.Code != 0 {
 		return r
 	}
@@ -65,7 +65,7 @@ func (c *CreateTopic) apply(s *step) Result {
 const maxPlaced = 10 * MaxPartitions
 
 // place makes new partitions of assignments.
-func (s *step) place(assignments [][]NodeID) ([]Partition, Result) {
+func (s *step) place(assignments [][]NodeID, configs map[string]string) ([]Partition, Result) {
 	if len(assignments) == 0 || len(assignments) > MaxPartitions {
 		return nil, refuse(ErrInvalidCommand, "%d partitions; 1 to %d are possible", len(assignments), MaxPartitions)
 	}
@@ -81,15 +81,13 @@ func (s *step) place(assignments [][]NodeID) ([]Partition, Result) {
 		if r := s.checkReplicas(replicas); r.Code != 0 {
 			return nil, r
 		}
-		p := Partition{Replicas: replicas, Incarnation: 1}
-		for _, id := range replicas {
-			if s.live(id) {
-				p.ISR = append(p.ISR, id)
-			}
-		}
-		if len(p.ISR) == 0 {
+		live := slices.DeleteFunc(slices.Clone(replicas), func(id NodeID) bool { return !s.live(id) })
+		if len(live) == 0 {
 			return nil, refuse(ErrNotEnoughBrokers, "none of %v is live", replicas)
 		}
+		p := Partition{Replicas: replicas, ISR: replicas, Incarnation: 1} // an empty log is complete
+		s.setISR(&p, live, estimatedMinISR(configs, &p))
+		tidyEligible(&p)
 		p.Leader = s.electable(&p)
 		parts[i] = p
 	}
@@ -159,7 +157,7 @@ func (c *CreatePartitions) apply(s *step) Result {
 	case len(t.Partitions)+len(c.Assignments) > MaxPartitions:
 		return refuse(ErrInvalidCommand, "%q would have more than %d partitions", t.Name, MaxPartitions)
 	}
-	parts, r := s.place(c.Assignments)
+	parts, r := s.place(c.Assignments, t.Configs)
 	if r.Code != 0 {
 		return r
 	}

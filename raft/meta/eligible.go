@@ -18,8 +18,8 @@ func (p *Partition) Complete(id NodeID) bool {
 
 // estimatedMinISR is min.insync.replicas unless a node's flag changes its default.
 // A leader with a lower value empties the list with AlterPartition.
-func estimatedMinISR(t *Topic, p *Partition) int {
-	if n, err := strconv.Atoi(t.Configs["min.insync.replicas"]); err == nil {
+func estimatedMinISR(configs map[string]string, p *Partition) int {
+	if n, err := strconv.Atoi(configs["min.insync.replicas"]); err == nil {
 		return n
 	}
 	if len(p.Assigned()) < 3 || len(p.Former) > 0 && len(p.Former) < 3 {

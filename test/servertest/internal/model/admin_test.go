@@ -18,9 +18,11 @@ func trims(w *worker) {
 
 func addPartitions(w *worker) {
 	for count := w.eventPartitions.Load() + 1; count <= maxEventPartitions && w.next(2500); count++ {
+		w.placement.Lock()
 		if w.cluster.send(w.active, w.anyNode(), "POST /v1/topics/"+events+"/partitions", toJSON(object{"count": count}), jsonType).ok() {
 			w.eventPartitions.Store(count)
 		}
+		w.placement.Unlock()
 	}
 }
 
@@ -51,6 +53,7 @@ func reassignments(w *worker) {
 			replicas = preferring(sole)
 		}
 		w.redundancy.Lock()
+		w.placement.Lock()
 		if w.active.Err() == nil && w.cluster.inSync() == nil {
 			w.note("  reassign %v to %v, then to %v at %d bytes/s", partitions, replicas[1:], replicas, throttle)
 			w.reassign(partitions, replicas[1:])
@@ -63,6 +66,7 @@ func reassignments(w *worker) {
 			}
 			w.reassign(partitions, replicas)
 		}
+		w.placement.Unlock()
 		w.redundancy.Unlock()
 	}
 }

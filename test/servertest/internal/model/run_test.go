@@ -42,6 +42,9 @@ type run struct {
 	// redundancy is held while fewer than three copies may exist: by a reassignment or a
 	// disk fault, never both.
 	redundancy sync.Mutex
+	// placement keeps partitions from being added during a reassignment: as in Kafka, they
+	// get as many replicas as the first partition has at that moment.
+	placement sync.Mutex
 }
 
 func newRun(t *testing.T, p plan) *run {
@@ -84,7 +87,7 @@ func (r *run) execute() {
 	r.workers.Wait()
 	r.note("operations have stopped: %s", r.history.summary())
 
-	r.expireTransactions()
+	r.clock.jump(transactionTimeout + time.Second) // abandoned transactions expire while leaders move
 	r.verifyReplicas()
 	r.verifyUsage(baseline)
 	r.verifyBackups()

@@ -92,6 +92,7 @@ func (r *run) verifyReplicas() {
 		where := fmt.Sprintf("node %d as leader", leader)
 		r.note("verify %s", where)
 		r.await(fmt.Sprintf("node %d leads all partitions", leader), func() error { return r.cluster.lead(leader) })
+		r.expireTransactions()
 		s := r.observe(r.cluster.client, leader)
 		r.report(where, newChecker(r.history, s, func(w *write) bool { return w.outcome == acknowledged }).run())
 		if previous != nil {
