@@ -29,7 +29,7 @@ func (b *Broker) proposeTracked(ctx context.Context, cmd meta.Command) (meta.Res
 	case *meta.CreateTopic:
 		bookkeeping = cmd.Internal
 	case *meta.SetEntry:
-		bookkeeping = cmd.Space == originSpace || cmd.Space == countsSpace
+		bookkeeping = cmd.Space == originSpace || cmd.Space == countsSpace || cmd.Space == barrierSpace
 	}
 	if bookkeeping {
 		ctx = outcome.Ignore(ctx)
