@@ -12,7 +12,7 @@ import (
 )
 
 // errNoCut means that one attempt failed. The next one starts from later points.
-var errNoCut = errors.New("logs are compacted or trimmed faster than a consistent end is found; try again when less is written")
+var errNoCut = errors.New("logs are compacted faster than a consistent end is found; try again when less is written")
 
 // cut is one attempt to find ends at which every transaction is complete or absent.
 // See the package comment.
@@ -44,6 +44,7 @@ type tail struct {
 	ended   []*part                    // one for each commit marker, in log order
 	passed  int                        // how many of them have their marker below the cut
 	scanned int64                      // the highest offset that a transaction has consumed
+	trimmed []*commit                  // those whose markers were deleted before the tail was read
 }
 
 // part is what one transaction has written to one partition.
@@ -243,6 +244,10 @@ func (c *cut) coverConsumed(ctx context.Context, consumed []client.GroupOffset) 
 // advance moves a partition's cut, and includes the transactions whose markers it passes.
 func (c *cut) advance(tl *tail, to int64) error {
 	tl.cut = max(tl.cut, to)
+	for _, x := range tl.trimmed {
+		c.include(x)
+	}
+	tl.trimmed = nil
 	for ; tl.passed < len(tl.ended) && tl.ended[tl.passed].marker < tl.cut; tl.passed++ {
 		x := c.commits[tl.ended[tl.passed].decision]
 		if x == nil { // decided after the transaction log was read
@@ -285,11 +290,38 @@ func (c *cut) readTails(ctx context.Context, logs []*logTaking) error {
 			tl.log.End, tl.log.LeaderEpoch = at.End, at.LeaderEpoch
 			err = tl.read(ctx, at.End)
 		}
-		if err == nil && tl.holes {
+		switch {
+		case err != nil || !tl.holes:
+		case l.compacted:
 			err = errNoCut
+		default:
+			err = c.reindexTrimmed(tl, at.State)
 		}
 		return errors.Join(err, tl.out.suspend())
 	})
+}
+
+// reindexTrimmed indexes what a trim or retention has left of a tail. Everything before it
+// is deleted too, so no transaction needs it. state is the partition's at the tail's end.
+func (c *cut) reindexTrimmed(tl *tail, state []byte) (err error) {
+	tl.parts, tl.open, tl.ended = map[decision]*part{}, map[int64]*part{}, nil
+	if err := tl.scan(tl.index); err != nil {
+		return err
+	}
+	if tl.producers, _, err = producersOf(state); err != nil {
+		return err
+	}
+	kept := map[decision]bool{}
+	for _, p := range tl.ended {
+		kept[p.decision] = true
+	}
+	here := txn.Partition{Topic: tl.topic, Partition: tl.log.Partition}
+	for d, x := range c.commits {
+		if !kept[d] && slices.Contains(x.Partitions, here) && tl.producers[x.Producer.ID].number.Compare(x.Number) >= 0 {
+			tl.trimmed = append(tl.trimmed, x)
+		}
+	}
+	return nil
 }
 
 func (c *cut) newTail(l *logTaking) *tail {
@@ -366,6 +398,7 @@ func (l *logTaking) appendTail() error {
 	if err != nil {
 		return err
 	}
+	l.log.End = max(l.log.End, min(tl.cut, tl.log.Start)) // a group may have consumed what was trimmed
 	// If its marker is below the cut, what is open is the producer's next transaction.
 	maps.DeleteFunc(tl.commits, func(id int64, n record.TxnNumber) bool { return l.producers[id].number.Compare(n) >= 0 })
 	return l.commit(tl.commits)

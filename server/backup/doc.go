@@ -36,7 +36,7 @@
 // key. The end of a compacted partition is therefore taken after its records:
 // from where reading has come to, up to an end that is asked for then, no offset
 // may be missing; else it is asked for once more. So whatever was removed had
-// its successor below the end. If a tail lacks an offset, all points are taken again.
+// its successor below the end. If a compacted tail lacks an offset, all points are taken again.
 //
 // # The directory
 //

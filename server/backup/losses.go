@@ -57,10 +57,15 @@ func (t *taking) findLosses() (*losses, error) {
 		if s.intact = max(s.intact, l.gap); l.from == nil {
 			s.intact = math.MaxInt64
 		}
+		completed := map[string]*txn.Txn{} // the last commit of each id, until its next transaction begins
 		err := l.scan(func(batch []byte, h *record.Header) error {
 			return eachEntry(batch, h, func(e *txn.Entry, _ *record.Record) {
 				if e.Txn == nil {
 					return
+				}
+				if x := completed[e.ID]; x != nil && !e.Txn.State.Idle() {
+					s.checkCompleted(x, false)
+					delete(completed, e.ID)
 				}
 				s.ends[e.Txn.Producer.ID] = l.log.End
 				switch last := l.unfinished[e.ID]; {
@@ -68,27 +73,33 @@ func (t *taking) findLosses() (*losses, error) {
 				case last != nil && last.Number == e.Txn.Number:
 					unmarked = append(unmarked, e.Txn)
 				default:
-					s.checkCompleted(e.Txn)
+					completed[e.ID] = e.Txn
 				}
 			})
 		})
 		if err != nil {
 			return nil, err
 		}
+		for _, x := range completed {
+			s.checkCompleted(x, true)
+		}
 	}
 	return s, s.commit(unmarked)
 }
 
-// lacking returns the copies that never received the transaction's marker.
-func (s *losses) lacking(x *txn.Txn) (logs []*logTaking) {
+// lacking returns the copies that never received the transaction's marker. last: its
+// producer has begun no other since.
+func (s *losses) lacking(x *txn.Txn, last bool) (logs []*logTaking) {
 	for _, p := range x.Partitions {
 		l := s.t.log(p.Topic, p.Partition)
 		if l == nil || l.from == nil || x.Changed < s.t.byName[p.Topic].CreatedAt.UnixMilli() {
 			continue // the whole partition is gone
 		}
 		// Logs lose their oldest batches first: if something older is there, the marker was not removed.
-		known, seen := l.producers[x.Producer.ID]
-		older := seen || l.gap == 0 || l.copy.oldest != 0 && l.copy.oldest < x.Changed-clockSkew
+		known, epoch := l.producers[x.Producer.ID], x.Marker().TransactionEpoch
+		// An open batch may be of a later transaction. With the classic protocol that has the same epoch.
+		open := known.open && (last || known.epoch < epoch || known.epoch == epoch && x.V2)
+		older := open || known.number != (record.TxnNumber{}) || l.gap == 0 || l.copy.oldest != 0 && l.copy.oldest < x.Changed-clockSkew
 		if older && known.number.Compare(x.Number) < 0 {
 			logs = append(logs, l)
 		}
@@ -97,8 +108,8 @@ func (s *losses) lacking(x *txn.Txn) (logs []*logTaking) {
 }
 
 // checkCompleted aborts a transaction whose markers were all written if a copy ends before one.
-func (s *losses) checkCompleted(x *txn.Txn) {
-	for _, l := range s.lacking(x) {
+func (s *losses) checkCompleted(x *txn.Txn, last bool) {
+	for _, l := range s.lacking(x, last) {
 		if l.copy.newest < x.Changed+clockSkew { // otherwise an unclean election lost it long ago
 			l.copy.behind = true
 			s.abort(decisionOf(x))
@@ -110,7 +121,7 @@ func (s *losses) checkCompleted(x *txn.Txn) {
 func (s *losses) commit(unmarked []*txn.Txn) error {
 	markers := map[*logTaking]map[int64]record.TxnNumber{}
 	for _, x := range unmarked {
-		for _, l := range s.lacking(x) {
+		for _, l := range s.lacking(x, true) {
 			if p := l.producers[x.Producer.ID]; l.copy.behind || !p.open || p.epoch != x.Marker().TransactionEpoch {
 				s.abort(decisionOf(x))
 				continue

@@ -413,3 +413,69 @@ func TestRestoredClusterSkipsLaterProducerIDs(t *testing.T) {
 		t.Errorf("the old cluster gave out %d, the restored one %d: %v", old, id, err)
 	}
 }
+
+// A queue is trimmed behind its consumer, also between the steps of the backup.
+func TestBackupOfAPartitionThatIsTrimmedMeanwhile(t *testing.T) {
+	t.Parallel()
+	a, b := Start(t, NoSync()), Start(t, NoSync())
+	for _, topic := range []string{"queue", "sent", "written"} {
+		create(t, a, `{"name":"`+topic+`","partitions":1}`)
+	}
+	orders := 0
+	c := intercepted(t, a, func(req *http.Request, _ *http.Response) {
+		if !strings.HasSuffix(req.URL.Path, "/queue/partitions/0/backup") {
+			return
+		}
+		orders++
+		call(t, a, "POST /v1/transactions", `{"produce":[{"topic":"queue","value":"order"},{"topic":"written","value":"order"}]}`, jsonType)
+		call(t, a, "POST /v1/transactions", fmt.Sprintf(`{"produce":[{"topic":"sent","value":"parcel"}],`+
+			`"commit":{"group":"g","offsets":[{"topic":"queue","partition":0,"offset":%d}]}}`, 2*orders-1), jsonType)
+		call(t, a, fmt.Sprint("DELETE /v1/topics/queue/partitions/0/records?before=", 2*orders), "").want(t, http.StatusNoContent)
+	})
+	dir, o := t.TempDir(), backupOptions()
+	o.Parallel = 1
+	_, err := backup.Take(t.Context(), c, dir, o)
+	if err == nil {
+		_, err = backup.Restore(t.Context(), checked(t, b), dir, backupOptions())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	offsets, err := checked(t, b).GroupOffsets(t.Context(), "g")
+	got := fmt.Sprint(values(t, b, "queue", 0, ""), values(t, b, "written", 0, ""), values(t, b, "sent", 0, ""), offsets)
+	if got != "[] [order] [parcel] [{{queue 0} 1 }]" {
+		t.Errorf("restored %s: %v", got, err)
+	}
+}
+
+// The only batch that a trim has left of the producer belongs to its next transaction.
+func TestCopiesKeepTransactionsWhoseMarkersWereTrimmed(t *testing.T) {
+	t.Parallel()
+	for name, versions := range map[string]*kversion.Versions{"classic": kversion.V3_7_0(), "KIP-890": kversion.Stable()} {
+		a, b := Start(t, NoSync()), Start(t, NoSync())
+		create(t, a, `{"name":"queue","partitions":1}`)
+		create(t, a, `{"name":"ledger","partitions":1}`)
+		cl := kafkaClient(t, []*Node{a}, kgo.TransactionalID("payer"), kgo.ProducerLinger(0), kgo.MaxVersions(versions))
+		begin := func(records ...*kgo.Record) error {
+			return errors.Join(cl.BeginTransaction(), cl.ProduceSync(t.Context(), records...).FirstErr())
+		}
+		err := errors.Join(begin(&kgo.Record{Topic: "queue"}, &kgo.Record{Topic: "ledger", Value: []byte("paid")}),
+			cl.EndTransaction(t.Context(), kgo.TryCommit))
+		awaitMarkers(t, a)
+		call(t, a, "DELETE /v1/topics/queue/partitions/0/records?before=2", "").want(t, http.StatusNoContent)
+		err = errors.Join(err, begin(&kgo.Record{Topic: "queue"}))
+		dir := t.TempDir()
+		if err == nil {
+			_, err = backup.TakeCopies(t.Context(), []*client.Client{checked(t, a)}, dir, backupOptions())
+		}
+		if err == nil {
+			_, err = backup.Restore(t.Context(), checked(t, b), dir, backupOptions())
+		}
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got := values(t, b, "ledger", 0, ""); !slices.Equal(got, []string{"paid"}) {
+			t.Errorf("%s: restored %q", name, got)
+		}
+	}
+}
