@@ -2836,7 +2836,7 @@ components:
       in: header
       description: >-
         The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a
-        gap with 409 sequence_gap. So is a number that skips a first append which the leader has just rejected.
+        gap with 409 sequence_gap. So is a number that skips a first append which has just failed with a retryable error.
       schema: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
     LogHop:
       name: Log-Hop

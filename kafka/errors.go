@@ -214,6 +214,12 @@ func codeOf(err error) int16 {
 	if errors.As(err, &late) {
 		return codeInvalidTimestamp
 	}
+	// OUT_OF_ORDER_SEQUENCE_NUMBER can make librdkafka begin a new epoch, in which it
+	// sends batches again that are already stored.
+	var gap *partition.SequenceGapError
+	if errors.As(err, &gap) && gap.Retriable {
+		return codeNotEnoughReplicas
+	}
 	var refused *refusal
 	if errors.As(err, &refused) {
 		return refused.code()

@@ -1,13 +1,14 @@
 package kafka_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // A node may learn of a new topic between two batches of one producer.
-func TestBatchBehindOneForAnUnknownTopicIsOutOfOrder(t *testing.T) {
+func TestBatchBehindOneForAnUnknownTopicIsRetried(t *testing.T) {
 	b := startWith(t, bare)
 	r := b.raw(t)
 	send := func(seq int32) int16 {
@@ -15,10 +16,19 @@ func TestBatchBehindOneForAnUnknownTopicIsOutOfOrder(t *testing.T) {
 	}
 	wantCode(t, send(0), kerr.UnknownTopicOrPartition)
 	b.topic(t, "t", 1, nil)
-	wantCode(t, send(1), kerr.OutOfOrderSequenceNumber)
+	wantCode(t, send(1), kerr.NotEnoughReplicas)
 	wantCode(t, send(0), nil)
 	wantCode(t, send(1), nil)
 	if end := b.end(t, "t", 0); end != 2 {
 		t.Errorf("%d records are stored, want 2", end)
 	}
+}
+
+// Some clients continue with the next sequence after an error that they don't retry.
+func TestBatchBehindAPermanentlyRejectedFirstOneIsAccepted(t *testing.T) {
+	b := startWith(t, bare)
+	b.topic(t, "t", 1, map[string]string{"max.message.bytes": "200"})
+	r := b.raw(t)
+	wantCode(t, produced(r.ask(produceTo(9, "t", 0, sequenced(7, 0, 0, strings.Repeat("v", 500))))).ErrorCode, kerr.MessageTooLarge)
+	wantCode(t, produced(r.ask(produceTo(9, "t", 0, sequenced(7, 0, 1, "v")))).ErrorCode, nil)
 }

@@ -1,7 +1,9 @@
 package server
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/server/txn"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -16,8 +19,8 @@ import (
 // A partition accepts any sequence from a producer that it does not know, because the
 // producer's state may have expired. If the producer's first append is rejected, one
 // that was pipelined behind it would therefore be accepted in its place. So a node
-// remembers the earliest append that it rejected, for whatever reason and whether or
-// not it led the partition then, and the partition rejects what follows that append.
+// remembers the earliest append that it rejected retriably, whether or not it led the
+// partition then, and the partition rejects what follows that append.
 
 const (
 	// rejectionTTL outlasts any request that is in flight, and is far shorter than the
@@ -116,11 +119,25 @@ func batchSequence(h *record.Header) partition.ProducerSeq {
 	return partition.ProducerSeq{ID: h.ProducerID, Epoch: h.ProducerEpoch, Seq: h.BaseSequence}
 }
 
-// noteRejected remembers a rejected append, unless its sequence or a condition of the
-// client's was the cause.
+// clientRetries reports whether a producer sends a rejected append again. After other
+// errors, some continue with the next sequence.
+func clientRetries(cause error) bool {
+	matches := func(errs ...error) bool {
+		return slices.ContainsFunc(errs, func(err error) bool { return errors.Is(cause, err) })
+	}
+	if errors.Is(cause, ErrNotAdmitted) {
+		return !matches(txn.ErrFenced, txn.ErrInvalidEpoch, txn.ErrUnknownProducer, txn.ErrInvalidState, txn.ErrAbortable, txn.ErrUnknownID)
+	}
+	return LeaderMoved(cause) || matches(
+		partition.ErrNotEnoughReplicas, partition.ErrThrottled, partition.ErrDiskFull, partition.ErrClosed, partition.ErrUnconfirmed,
+		ErrShuttingDown, ErrUnavailable, ErrUnknownTopic, ErrUnknownPartition, record.ErrCRC, plog.ErrCorrupt,
+		context.Canceled, context.DeadlineExceeded,
+	)
+}
+
+// noteRejected remembers a rejected append that its producer will retry.
 func (b *Broker) noteRejected(key sequenceKey, seq partition.ProducerSeq, cause error) {
-	if seq.ID < 0 || seq.Seq < 0 || tellsState(cause) ||
-		errors.Is(cause, partition.ErrDuplicateSequence) || errors.Is(cause, partition.ErrStaleEpoch) {
+	if seq.ID < 0 || seq.Seq < 0 || !clientRetries(cause) {
 		return
 	}
 	key.producer = seq.ID

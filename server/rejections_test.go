@@ -148,3 +148,21 @@ func TestRejectionsAreBounded(t *testing.T) {
 		t.Error("expired rejections are kept")
 	}
 }
+
+// After a gap that is not retriable, librdkafka starts a new epoch and resends batches that may be stored.
+func TestGapBehindARejectedAppendIsRetriable(t *testing.T) {
+	b := newBroker(t, nil)
+	mustCreate(t, b, TopicSpec{Name: "t"})
+	send := batchSender(t, b, nil)
+	send.wantStoredInOrder(t, 0)
+	var gap *partition.SequenceGapError
+	if _, err := send(3, 0)(); !errors.As(err, &gap) || gap.Retriable {
+		t.Errorf("a skipped sequence: %#v", err)
+	}
+	if _, err := send(2, partition.PinTo(99))(); !LeaderMoved(err) {
+		t.Fatal(err)
+	}
+	if _, err := send(3, 0)(); !errors.As(err, &gap) || !gap.Retriable {
+		t.Errorf("a sequence behind a rejected one: %#v", err)
+	}
+}

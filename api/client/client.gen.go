@@ -3124,7 +3124,7 @@ type ProduceBatchParams struct {
 	// ProducerEpoch The producer's instance; a higher one fences the lower ones off (403 stale_producer_epoch).
 	ProducerEpoch *ProducerEpoch `json:"Producer-Epoch,omitempty"`
 
-	// ProducerSeq The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a gap with 409 sequence_gap. So is a number that skips a first append which the leader has just rejected.
+	// ProducerSeq The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a gap with 409 sequence_gap. So is a number that skips a first append which has just failed with a retryable error.
 	ProducerSeq *ProducerSeq `json:"Producer-Seq,omitempty"`
 
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
@@ -3460,7 +3460,7 @@ type ProduceToPartitionParams struct {
 	// ProducerEpoch The producer's instance; a higher one fences the lower ones off (403 stale_producer_epoch).
 	ProducerEpoch *ProducerEpoch `json:"Producer-Epoch,omitempty"`
 
-	// ProducerSeq The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a gap with 409 sequence_gap. So is a number that skips a first append which the leader has just rejected.
+	// ProducerSeq The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a gap with 409 sequence_gap. So is a number that skips a first append which has just failed with a retryable error.
 	ProducerSeq *ProducerSeq `json:"Producer-Seq,omitempty"`
 
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
@@ -3682,7 +3682,7 @@ type ProduceRecordParams struct {
 	// ProducerEpoch The producer's instance; a higher one fences the lower ones off (403 stale_producer_epoch).
 	ProducerEpoch *ProducerEpoch `json:"Producer-Epoch,omitempty"`
 
-	// ProducerSeq The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a gap with 409 sequence_gap. So is a number that skips a first append which the leader has just rejected.
+	// ProducerSeq The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a gap with 409 sequence_gap. So is a number that skips a first append which has just failed with a retryable error.
 	ProducerSeq *ProducerSeq `json:"Producer-Seq,omitempty"`
 
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.

@@ -179,6 +179,8 @@ func (e *KeyPreconditionError) Is(target error) bool { return target == ErrKeyPr
 // SequenceGapError is ErrSequenceGap with the sequence that would have fitted.
 type SequenceGapError struct {
 	Expected, Got int32
+	// Retriable: this node has rejected an earlier append, whose retry will close the gap.
+	Retriable bool
 }
 
 func (e *SequenceGapError) Error() string {

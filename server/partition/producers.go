@@ -190,7 +190,7 @@ func (s *State) checkSequence(now int64, seq *ProducerSeq, count int32, rejected
 		return checkFirstSequence(seq, rejected)
 	case seq.Epoch > p.epoch:
 		if seq.Seq != 0 {
-			return refuse(&SequenceGapError{Expected: 0, Got: seq.Seq}, cites)
+			return refuse(&SequenceGapError{Expected: 0, Got: seq.Seq, Retriable: seq.behind(rejected)}, cites)
 		}
 		return Verdict{}
 	}
@@ -207,15 +207,20 @@ func (s *State) checkSequence(now int64, seq *ProducerSeq, count int32, rejected
 	if behind := (expected - seq.Seq) & math.MaxInt32; behind < 1<<30 && count <= behind && p.stored(expected, behind) {
 		return refuse(ErrDuplicateSequence, cites)
 	}
-	return refuse(&SequenceGapError{Expected: expected, Got: seq.Seq}, cites)
+	return refuse(&SequenceGapError{Expected: expected, Got: seq.Seq, Retriable: seq.behind(rejected)}, cites)
 }
 
 // checkFirstSequence rejects an append that was pipelined behind a rejected one.
 func checkFirstSequence(seq, rejected *ProducerSeq) Verdict {
-	if rejected != nil && seq.Seq != record.NoSequence && seq.Follows(rejected) {
-		return refuse(&SequenceGapError{Expected: rejected.Seq, Got: seq.Seq}, 0)
+	if seq.behind(rejected) {
+		return refuse(&SequenceGapError{Expected: rejected.Seq, Got: seq.Seq, Retriable: true}, 0)
 	}
 	return Verdict{}
+}
+
+// behind reports whether s was pipelined behind a rejected append, which may be nil.
+func (s *ProducerSeq) behind(rejected *ProducerSeq) bool {
+	return rejected != nil && s.Seq != record.NoSequence && s.Follows(rejected)
 }
 
 // Follows reports whether s comes after other in the same epoch. Sequences wrap at 2^31.
