@@ -26,7 +26,11 @@ var _ forward.LogDescriber = (*Local)(nil)
 func (l *Local) DescribeLogs(queries []forward.LogQuery) []*election.Log {
 	logs := make([]*election.Log, len(queries))
 	for i, q := range queries {
-		if _, p, err := l.part(q.ID); err == nil && !p.corrupt.Load() && !p.discarding.Load() {
+		switch _, p, err := l.part(q.ID); {
+		case err != nil || p.discarding.Load():
+		case p.corrupt.Load():
+			logs[i] = election.Corrupt()
+		default:
 			logs[i] = l.b.describeLog(p, q)
 		}
 	}
@@ -114,6 +118,9 @@ func (b *Broker) queryNode(ctx context.Context, node NodeID, requests []logReque
 	for i, r := range requests {
 		if err == nil && logs != nil {
 			r.peer.Log = logs[i]
+		}
+		if r.peer.Log != nil && !r.peer.Log.Usable() {
+			r.peer.InSync, r.peer.Complete = false, false
 		}
 		r.peer.Responded = r.peer.Log != nil || errors.Is(err, forward.ErrMalformed)
 	}

@@ -36,17 +36,18 @@ func (b *Broker) confirmByMetadata(ctx context.Context, e *entry, p, epoch int32
 	return nil
 }
 
-// endEligibility leaves only the ISR electable. After a trim, an eligible replica would
-// bring the deleted records back.
-func (b *Broker) endEligibility(ctx context.Context, e *entry, p *part) error {
+// recordTrim stores a trim in the metadata if there are eligible replicas, which would
+// otherwise bring the deleted records back.
+func (b *Broker) recordTrim(ctx context.Context, e *entry, p *part, start int64) error {
 	for {
 		s := p.state.Load()
-		if len(s.Eligible) == 0 {
+		if len(s.Eligible) == 0 || s.TrimmedTo >= start {
 			return nil
 		}
-		err := b.change(ctx, "end the eligibility of replicas", &meta.AlterPartition{
+		err := b.change(ctx, "record a trim", &meta.AlterPartition{
 			TopicID: e.topic.ID, Partition: p.number, Leader: b.o.Node, BrokerEpoch: b.Epoch(),
-			LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch, ISR: s.ISR, MinISR: 1,
+			LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch, ISR: s.ISR,
+			MinISR: int32(b.partitionConfig(e, s).MinISR), TrimmedTo: start,
 		})
 		if err == nil {
 			return nil

@@ -21,11 +21,16 @@ import (
 // their logs to match. So a log that predates this process is unconfirmed until a leader
 // has added it to the ISR, or it has been compared with the other replicas' logs. Before
 // that, the node does not serve a partition that the metadata says it leads.
+//
+// The leader that added it may itself have been stale. So until it has seen all replicas,
+// a follower with a longer log challenges it, and it compares again.
 
 const (
 	// checkGrace is how long after its start a node waits for replicas that are offline,
 	// if it could commit without them.
 	checkGrace = 5 * time.Second
+	// trimTimeout is how long a successor has to commit what it is to trim.
+	trimTimeout = time.Minute
 	// checkPause lies between two attempts to compare a log.
 	checkPause = 50 * time.Millisecond
 )
@@ -33,6 +38,10 @@ const (
 // logCheck is the state of that check for one partition.
 type logCheck struct {
 	unconfirmed atomic.Bool
+	// contestable: some replica has been neither compared nor in sync with this one since the start.
+	contestable atomic.Bool
+	// followed: a leader has reported its watermark to this process.
+	followed atomic.Bool
 	// committed is the highest watermark that a leader has reported for the unconfirmed log.
 	committed atomic.Int64
 
@@ -42,7 +51,7 @@ type logCheck struct {
 	// ended is one more than an epoch in which it must not be any more: the leader has
 	// stepped down in it, or asked for a successor.
 	ended int64
-	// compared are the replicas whose logs were considered for allowed.
+	// compared are the replicas that can't challenge this one again.
 	compared []NodeID
 	// challenged is when a follower last showed a longer log; zero once that is settled.
 	challenged time.Time
@@ -73,6 +82,10 @@ func (c *logCheck) noteState(node NodeID, was, is *meta.Partition) {
 	joined := (was.Lost || !slices.Contains(was.ISR, node)) && !is.Lost && slices.Contains(is.ISR, node)
 	if joined && is.Leader != 0 && (is.Leader != node || !was.Complete(node)) {
 		c.confirm()
+	}
+	// An operator's choice is not challenged either.
+	if !c.unconfirmed.Load() && (len(is.ISR) == len(is.Replicas) || joined && was.Leader == 0 && is.Leader == node && !was.Complete(node)) {
+		c.contestable.Store(false)
 	}
 }
 
@@ -169,6 +182,10 @@ func (b *Broker) newComparison(e *entry, p *part, expired bool) *comparison {
 		return nil
 	}
 	c.Peers, c.MinISR, c.Expired = peersOf(s, b.o.Node), b.partitionConfig(e, s).MinISR, expired
+	c.OnlyISR = !b.agreedOn(format.EligibleReplicas)
+	if p.check.followed.Load() { // it can serve reads alone
+		c.MinISR = 0
+	}
 	p.check.mu.Lock()
 	defer p.check.mu.Unlock()
 	if c.Challenged = !p.check.challenged.IsZero(); c.Challenged {
@@ -192,6 +209,7 @@ func (b *Broker) conclude(c *comparison, epochs map[NodeID]uint64) (finished boo
 	case ended:
 		return b.demote(c, b.o.Node, b.Epoch())
 	case action == election.Lead:
+		check.allow(c)
 		check.confirm()
 	default:
 		b.o.Logger.Warn("leading with a log that no other complete replica has confirmed since the restart",
@@ -207,11 +225,15 @@ func (b *Broker) conclude(c *comparison, epochs map[NodeID]uint64) (finished boo
 func (c *logCheck) allow(by *comparison) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.allowed, c.challenged, c.compared = int64(by.state.LeaderEpoch)+1, time.Time{}, nil
+	c.allowed, c.challenged = int64(by.state.LeaderEpoch)+1, time.Time{}
+	all := true
 	for _, p := range by.Peers {
-		if p.Responded {
+		if all = all && p.Responded; p.Responded && !slices.Contains(c.compared, p.Node) {
 			c.compared = append(c.compared, p.Node)
 		}
+	}
+	if all {
+		c.contestable.Store(false)
 	}
 }
 
@@ -236,6 +258,7 @@ func (b *Broker) demote(c *comparison, successor NodeID, successorEpoch uint64) 
 		return false
 	}
 	if successor != b.o.Node {
+		b.passOnLogStart(c, successor)
 		b.o.Logger.Warn("left the in-sync replicas: after the restart, another replica has records that this one lacks",
 			"topic", c.entry.topic.Name, "partition", c.part.number, "log_end", c.Own.End, "successor", successor)
 	}
@@ -261,8 +284,25 @@ func (b *Broker) adoptLogStart(c *comparison) {
 	})
 }
 
-// challenge reports whether a follower that was offline during the comparison is ahead
-// of the unconfirmed log. The leader then steps down and compares again.
+// passOnLogStart has a successor repeat a trim that it missed while it was out of sync.
+func (b *Broker) passOnLogStart(c *comparison, successor NodeID) {
+	i := slices.IndexFunc(c.Peers, func(p election.Peer) bool { return p.Node == successor })
+	if i < 0 || c.Peers[i].Log.Start >= c.Own.Start {
+		return
+	}
+	b.wg.Go(func() {
+		ctx, cancel := context.WithTimeout(b.ctx, trimTimeout)
+		defer cancel()
+		err := b.peers.Leader(successor).Trimmed(ctx, logID(c.entry.topic.ID, c.part.number), c.Own.Start)
+		if err != nil && b.ctx.Err() == nil {
+			b.o.Logger.Warn("a trim was not repeated by the next leader", "topic", c.entry.topic.Name,
+				"partition", c.part.number, "log_start", c.Own.Start, "error", err)
+		}
+	})
+}
+
+// challenge reports whether a follower that was not compared is ahead of the
+// contestable log. The leader then steps down and compares again.
 func (b *Broker) challenge(topic TopicID, p *part, f *partition.Fetch, lastEpoch int32) bool {
 	e, s, check := b.dir.id(topic), p.state.Load(), &p.check
 	if e == nil {
@@ -272,26 +312,26 @@ func (b *Broker) challenge(topic TopicID, p *part, f *partition.Fetch, lastEpoch
 	if theirs := (election.Log{LastEpoch: lastEpoch, End: f.Offset}); !theirs.Ahead(own) || !b.agreedOn(format.EligibleReplicas) {
 		return false
 	}
+	if s.Leader != b.o.Node || f.LeaderEpoch != s.LeaderEpoch || !check.mayLead(s) {
+		return true
+	}
 	check.mu.Lock()
-	serving := check.allowed == int64(s.LeaderEpoch)+1
-	if serving && slices.Contains(check.compared, f.Node) {
+	if slices.Contains(check.compared, f.Node) {
 		check.mu.Unlock()
 		return false
 	}
-	if serving {
-		check.ended, check.allowed, check.challenged = check.allowed, 0, b.o.Now()
-	}
+	check.compared = append(check.compared, f.Node)
+	check.ended, check.allowed, check.challenged = int64(s.LeaderEpoch)+1, 0, b.o.Now()
+	check.unconfirmed.Store(true)
 	check.mu.Unlock()
-	if serving {
-		b.reassume(p)
-		b.checks.add(e, p)
-	}
+	b.reassume(p)
+	b.checks.add(e, p)
 	return true
 }
 
 // Fetched implements replication.Led.
 func (l led) Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAnswer, error) {
-	if l.part.check.unconfirmed.Load() && l.b.challenge(l.topic, l.part, &f, lastEpoch) {
+	if l.part.check.contestable.Load() && l.b.challenge(l.topic, l.part, &f, lastEpoch) {
 		return partition.FetchAnswer{}, partition.ErrNotLeader
 	}
 	return l.Replica.Fetched(f, lastEpoch)
@@ -303,6 +343,7 @@ func (b *Broker) noteCommitted(e *entry, p *part, hw int64) {
 	if !p.check.unconfirmed.Load() {
 		return
 	}
+	p.check.followed.Store(true)
 	if hw > p.check.committed.Load() {
 		p.check.committed.Store(hw)
 	}

@@ -29,7 +29,8 @@ type part struct {
 
 	discarding atomic.Bool // the log is being deleted: it is not opened
 
-	following *following // whom the partition is copied from; casting's alone
+	following    *following // whom the partition is copied from; casting's alone
+	reportedLost bool       // this corrupt copy was the last complete one; casting's alone
 
 	rounds rounds // of confirmations that this node leads
 
@@ -107,7 +108,7 @@ func (b *Broker) assume(p *part, r *replica.Replica, s *meta.Partition) {
 	}
 	r.Apply(partition.Leadership{
 		Leader: leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
-		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible,
+		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible, TrimmedTo: s.TrimmedTo,
 	})
 }
 

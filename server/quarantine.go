@@ -32,6 +32,9 @@ func (b *Broker) Corrupt(id plog.ID, _ error) {
 // done is false if the partition has to stay as it is: for good, or, with an
 // error, until it is cast again.
 func (b *Broker) replace(e *entry, p *part) (done bool, err error) {
+	if s := p.state.Load(); s.Lost && b.inSync(s) && p.replica.Load() == nil && p.reportedLost {
+		return false, nil // leaving again would only have it cast once more
+	}
 	id := logID(e.topic.ID, p.number)
 	b.peers.Unfollow(id)
 	p.following = nil
@@ -52,7 +55,7 @@ func (b *Broker) replace(e *entry, p *part) (done bool, err error) {
 		return false, fmt.Errorf("leave the in-sync replicas: %w", err)
 	}
 	s := p.state.Load()
-	if b.inSync(s) {
+	if p.reportedLost = b.inSync(s); p.reportedLost {
 		b.o.Logger.Error("the last in-sync copy is corrupt: the partition is offline; restore it from a backup",
 			"topic", e.topic.Name, "partition", p.number)
 		return false, nil

@@ -260,7 +260,9 @@ func (b *Broker) serve(t *meta.Topic, fresh map[*part]*entry, starting bool) *en
 		if p == nil {
 			p = &part{number: int32(i)}
 			p.state.Store(s)
-			p.check.unconfirmed.Store(starting && !(s.Leader == b.o.Node && len(s.Replicas) == 1))
+			inherited := starting && !(s.Leader == b.o.Node && len(s.Replicas) == 1)
+			p.check.unconfirmed.Store(inherited)
+			p.check.contestable.Store(inherited)
 			e.parts[i] = p
 			if b.holds(s) {
 				fresh[p] = e

@@ -366,13 +366,13 @@ func (b *Broker) awaitEverywhere(ctx context.Context, index uint64) error {
 	return g.Wait()
 }
 
-// trimFollowers returns when no electable replica has records below start: one of
-// them may lead next, and what was deleted would be back.
+// trimFollowers returns when no electable replica would serve records below start:
+// one of them may lead next, and what was deleted would be back.
 func (b *Broker) trimFollowers(ctx context.Context, e *entry, p *part, start int64) error {
 	if err := b.trimISR(ctx, e, p, start); err != nil {
 		return err
 	}
-	return b.endEligibility(ctx, e, p)
+	return b.recordTrim(ctx, e, p, start)
 }
 
 func (b *Broker) trimISR(ctx context.Context, e *entry, p *part, start int64) error {

@@ -48,7 +48,7 @@ func (b *Broker) PlanUnclean(ctx context.Context, topic string, p int32, leader 
 	chosen := peers[slices.Index(s.Replicas, leader)]
 	for _, peer := range peers {
 		r := ReplicaLog{Node: peer.Node, Alive: !b.fenced(peer.Node), Complete: peer.Complete}
-		if l := peer.Log; l != nil {
+		if l := peer.Log; l.Usable() {
 			r.Known, r.Start, r.End, r.LastEpoch = true, l.Start, l.End, l.LastEpoch
 			r.Truncated = b.truncatedBy(ctx, query, peer, chosen)
 		}
@@ -81,16 +81,19 @@ func (b *Broker) chooseUnclean(ctx context.Context, query forward.LogQuery, s *m
 	for _, p := range peers {
 		if isLive(p.Node) && !p.Responded {
 			return nil, 0, fmt.Errorf("%w: node %d did not describe its log, which may be the longest; retry, or name the leader",
-				ErrUnavailable, p.Node)
+				ErrNoLeader, p.Node)
 		}
 	}
-	return peers, election.Unclean(peers), nil
+	if leader = election.Unclean(peers); leader == 0 {
+		return nil, 0, fmt.Errorf("%w: the logs of all live replicas are corrupt", meta.ErrIneligibleReplica)
+	}
+	return peers, leader, nil
 }
 
 // truncatedBy is how many offsets a replica has beyond the last epoch that it shares
 // with a new leader. If the logs part in an earlier epoch, it loses more.
 func (b *Broker) truncatedBy(ctx context.Context, query forward.LogQuery, replica, leader election.Peer) int64 {
-	if replica.Node == leader.Node || leader.Log == nil {
+	if replica.Node == leader.Node || !leader.Log.Usable() {
 		return 0
 	}
 	own, common := *replica.Log, leader.Log.End

@@ -30,7 +30,7 @@ func everyCommand() []Command {
 		&AlterConfig{ID: id, Set: map[string]string{"a": "1"}, Remove: []string{"x", "y"}},
 		&AlterPartition{
 			TopicID: id, Partition: 1, Leader: 2, BrokerEpoch: 3, LeaderEpoch: 4, PartitionEpoch: 5,
-			ISR: nodes, ISREpochs: []uint64{1, 2, 3}, MinISR: 2,
+			ISR: nodes, ISREpochs: []uint64{1, 2, 3}, MinISR: 2, TrimmedTo: 6,
 		},
 		&LeaveISR{TopicID: id, Partition: 1, Broker: 2, BrokerEpoch: 3},
 		&ReassignPartition{TopicID: id, Partition: 1, Target: nodes, Throttle: 1 << 20},

@@ -76,6 +76,8 @@ type Partition struct {
 	// Eligible are outside the ISR but have all committed records, and are elected if
 	// no member of the ISR is live. The leader commits nothing while there are any.
 	Eligible []NodeID
+	// TrimmedTo is the last trim that eligible replicas missed. Every leader repeats it.
+	TrimmedTo int64
 	// Target, when not empty, is the assignment that a reassignment leads to.
 	Target []NodeID
 	// Former is what was assigned before the replicas began to be moved or

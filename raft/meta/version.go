@@ -20,8 +20,8 @@ const ConditionsVersion = 4
 // transactions.
 const TransactionsVersion = 5
 
-// EligibleVersion is the first version of commands that has Partition.Eligible,
-// AlterPartition.MinISR and DemoteReplica.
+// EligibleVersion is the first version of commands that has Partition.Eligible and
+// TrimmedTo, the fields of AlterPartition that set them, and DemoteReplica.
 const EligibleVersion = 6
 
 // The entry that says what the cluster has agreed on.

@@ -18,7 +18,7 @@ type LogQuery struct {
 
 // LogDescriber is a Local that describes its replicas, whether it leads them or not.
 type LogDescriber interface {
-	// DescribeLogs returns one element per query, nil where it has no usable replica.
+	// DescribeLogs returns one element per query, nil where it can't tell yet.
 	DescribeLogs(queries []LogQuery) []*election.Log
 }
 

@@ -102,6 +102,7 @@ type Leadership struct {
 	LeaderEpoch, PartitionEpoch int32
 	Replicas, ISR               []int32
 	Eligible                    []int32 // electable although not in the ISR (KIP-966)
+	TrimmedTo                   int64   // a trim that this replica may have missed
 }
 
 // OlderThan tells whether m was decided after l.

@@ -37,6 +37,9 @@ func (r *Replica) Apply(l partition.Leadership) {
 	if changed {
 		r.forgetCopies()
 	}
+	if leads {
+		r.repeatTrim(l.TrimmedTo)
+	}
 	r.unblock()
 	moved := r.st.HighWatermark() != before
 	woken = append(woken, r.advanced(moved)...)
@@ -105,6 +108,15 @@ func (r *Replica) SetFullNodes(nodes []int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.st.SetFullNodes(nodes)
+}
+
+// repeatTrim hides the records below start at once, and deletes them once a snapshot is
+// saved. Under mu.
+func (r *Replica) repeatTrim(start int64) {
+	if start = min(start, r.st.FlushedEnd()); start > r.log.StartOffset() && r.st.SetLogStart(start) {
+		r.snap.owed = start
+		r.snapshotNow()
+	}
 }
 
 // unblock proposes at once what commits would otherwise wait a Tick for. Under mu.

@@ -15,7 +15,7 @@ import (
 // errResync: the follower may have missed a tombstone or marker that is gone.
 var errResync = errors.New("the follower must copy the log again")
 
-// copyTimeoutMs is how long a silent follower keeps tombstones from being removed.
+// copyTimeoutMs is how long a follower without progress keeps tombstones from being removed.
 const copyTimeoutMs = 60_000
 
 // purgedLog is a Log that tells where it has removed tombstones; *plog.Log is one.
@@ -29,9 +29,9 @@ type partialCopy struct {
 	brokerEpoch uint64
 	// base is the purged offset at the time when its log was empty. What tombstones
 	// below it deleted was gone by then, so the follower doesn't need them.
-	base    int64
-	offset  int64 // of its last fetch
-	fetched int64 // when that was, by elapsedMs
+	base     int64
+	offset   int64 // of its last fetch
+	advanced int64 // when that last changed, by elapsedMs
 }
 
 // checkCopy returns errResync if a follower can't continue its log, and otherwise
@@ -62,7 +62,11 @@ func (r *Replica) checkCopy(now int64, f *partition.Fetch, lastEpoch int32) erro
 	if r.copies == nil {
 		r.copies = map[int32]partialCopy{}
 	}
-	r.copies[f.Node] = partialCopy{brokerEpoch: f.BrokerEpoch, base: c.base, offset: f.Offset, fetched: now}
+	if !tracked || c.offset != f.Offset {
+		c.advanced = now
+	}
+	c.brokerEpoch, c.offset = f.BrokerEpoch, f.Offset
+	r.copies[f.Node] = c
 	r.holdPurge(now)
 	return nil
 }
@@ -99,7 +103,7 @@ func (r *Replica) holdPurge(now int64) {
 	}
 	limit := plog.NoPurgeLimit
 	for _, c := range r.copies {
-		if now-c.fetched < copyTimeoutMs {
+		if now-c.advanced < copyTimeoutMs {
 			limit = min(limit, max(c.offset, c.base))
 		}
 	}

@@ -15,7 +15,9 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/controller"
+	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/node"
+	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -194,26 +196,69 @@ func startWithEligibleReplica(t *testing.T) *diskCluster {
 	return c
 }
 
-func TestEligibilityEndsWithWhatTheReplicaWouldMiss(t *testing.T) {
+func TestEligibilityEndsBeforeARecordIsCommitted(t *testing.T) {
 	t.Parallel()
-	for name, change := range map[string]func(*diskCluster, *Node){
-		"trim": func(c *diskCluster, n *Node) {
-			call(c.t, n, "DELETE /v1/topics/t/partitions/0/records?before=2", "").want(c.t, http.StatusNoContent)
-		},
-		"write": func(c *diskCluster, n *Node) {
-			call(c.t, n, "PATCH /v1/topics/t", `{"configs":{"min.insync.replicas":"2"}}`, "Content-Type: application/merge-patch+json").want(c.t, http.StatusOK)
-			c.write(n, 1)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := startWithEligibleReplica(t)
-			change(c, c.Nodes[0])
-			if p, err := c.Nodes[0].Broker.PartitionState("t", 0); err != nil || len(p.Eligible) > 0 {
-				t.Errorf("eligible replicas: %v, %v", p.Eligible, err)
-			}
-		})
+	c := startWithEligibleReplica(t)
+	n := c.Nodes[0]
+	call(t, n, "PATCH /v1/topics/t", `{"configs":{"min.insync.replicas":"2"}}`, "Content-Type: application/merge-patch+json").
+		want(t, http.StatusOK)
+	c.write(n, 1)
+	if p, err := n.Broker.PartitionState("t", 0); err != nil || len(p.Eligible) > 0 {
+		t.Errorf("eligible replicas: %v, %v", p.Eligible, err)
 	}
+}
+
+func TestEligibleReplicaRepeatsATrimThatItMissed(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, map[string]string{"min.insync.replicas": "2"})
+	leader, eligible := c.Nodes[0], c.Nodes[1]
+	c.write(leader, 3)
+	c.Stop(eligible)
+	call(t, leader, "DELETE /v1/topics/t/partitions/0/records?before=2", "").want(t, http.StatusNoContent)
+	c.acked = c.acked[2:]
+	c.Crash(1, leader)
+	leader.RemoveDataDir()
+	c.start(leader, eligible)
+	c.awaitISR(eligible, 1, 2)
+	c.wantAcknowledged(eligible)
+	c.await(leader, "node 1 leads again", func(p server.PartitionInfo) bool { return p.Leader == 1 })
+	c.wantAcknowledged(leader)
+}
+
+// Node 3 has copied the stale log and leads, because it is preferred.
+func TestLateReplicaReplacesTheSuccessorOfAStaleLeader(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{3, 1, 2}, nil)
+	stale, late, lagging := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	c.write(stale, 1)
+	restore := c.snapshot(stale)
+	c.Stop(lagging)
+	c.write(stale, 2)
+	c.Crash(1, stale, late)
+	restore()
+	c.start(stale, lagging)
+	c.await(stale, "node 3 leads", func(p server.PartitionInfo) bool { return p.Leader == 3 && len(p.ISR) == 2 })
+	c.start(late)
+	c.awaitISR(stale, 3, 1, 2)
+	c.wantAcknowledged(stale)
+}
+
+// The follower stayed in the ISR across a power failure, and is now the only replica left.
+func TestRestartedFollowerServesReadsAlone(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, map[string]string{"min.insync.replicas": "2"})
+	follower := c.Nodes[1]
+	c.Crash(1, c.Nodes...)
+	c.start(c.Nodes...)
+	c.awaitISR(follower, 1, 2)
+	c.write(follower, 2)
+	wait.Until(t, "the follower knows the watermark", func() bool {
+		topic, _ := follower.Broker.Topic("t")
+		return follower.Broker.Local().DescribeLogs([]forward.LogQuery{{ID: plog.ID{Topic: topic.ID}}})[0].Committed == 2
+	})
+	c.Stop(c.Nodes[0])
+	c.awaitISR(follower, 2)
+	c.wantAcknowledged(follower)
 }
 
 // An eligible replica may have been elected, so the controller has to confirm the leader.

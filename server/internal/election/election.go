@@ -10,7 +10,8 @@ import "github.com/chroniklog/chronik/server/partition"
 
 // Log describes one replica's log.
 type Log struct {
-	Start, End int64
+	Start int64
+	End   int64 // -1: the log is corrupt
 	// Committed is a lower bound of the partition's high watermark. It is above End
 	// if the replica knows that it is incomplete.
 	Committed int64
@@ -30,10 +31,15 @@ func (l *Log) Ahead(other *Log) bool {
 	return l.End > other.End
 }
 
-// continues reports whether l has all of other, and nothing that other has deleted.
+// Corrupt describes a log that can't be read.
+func Corrupt() *Log { return &Log{End: -1, LastEpoch: -1} }
+
+// Usable reports whether l describes a log that is not corrupt.
+func (l *Log) Usable() bool { return l != nil && l.End >= 0 }
+
+// continues reports whether l has all of other.
 func (l *Log) continues(other *Log) bool {
-	return l.Start >= other.Start &&
-		(other.LastEpoch < 0 || l.Common.Epoch == other.LastEpoch && l.Common.End >= other.End)
+	return other.LastEpoch < 0 || l.Common.Epoch == other.LastEpoch && l.Common.End >= other.End
 }
 
 // Peer is another replica of the partition.
@@ -48,14 +54,17 @@ type Peer struct {
 
 // Comparison is what a restarted leader knows.
 type Comparison struct {
-	Own    Log
-	Peers  []Peer
+	Own   Log
+	Peers []Peer
+	// MinISR logs, including Own, are compared however long that takes.
 	MinISR int
 	// Expired: the time to wait for more responses is over.
 	Expired bool
 	// Challenged: a follower has shown a log that is ahead, after the leader began to
 	// serve without it.
 	Challenged bool
+	// OnlyISR: the cluster's version can't yet hand over to a replica outside the ISR.
+	OnlyISR bool
 }
 
 // Action is what a restarted leader does.
@@ -94,7 +103,7 @@ func (c *Comparison) Decide() (action Action, successor int32) {
 	}
 	// A replica that is not complete may be ahead with records that were never
 	// committed, and lack some that were. It is safe only if it continues this log.
-	if p := c.best(func(p *Peer) bool { return p.Log.continues(&c.Own) }); p != nil && (!confirmed || c.Challenged) {
+	if p := c.best(func(p *Peer) bool { return p.Log.continues(&c.Own) }); p != nil && !c.OnlyISR {
 		return Resign, p.Node
 	}
 	if confirmed || all {
@@ -137,12 +146,12 @@ func (c *Comparison) count(match func(*Peer) bool) (n int) {
 
 // Unclean picks the leader of an unclean election among the peers that responded: the
 // highest epoch, then the longest log, then the first. A log that an older release
-// does not describe is preferred to an empty one only. It is 0 if none responded.
+// does not describe is preferred to an empty one only. It is 0 if none has a usable log.
 func Unclean(peers []Peer) int32 {
 	var best, unknown *Peer
 	for i := range peers {
 		switch p := &peers[i]; {
-		case p.Log != nil && (best == nil || p.Log.Ahead(best.Log)):
+		case p.Log.Usable() && (best == nil || p.Log.Ahead(best.Log)):
 			best = p
 		case p.Log == nil && p.Responded && unknown == nil:
 			unknown = p
