@@ -42,8 +42,16 @@ func (c *ReassignPartition) apply(s *step) Result {
 	if r := c.check(s, t, &p); r.Code != 0 {
 		return r
 	}
-	s.change(t, c.Partition, c.next(s, p))
+	if next := c.next(s, p); s.version < EligibleVersion || !sameReassignment(&p, &next) {
+		s.change(t, c.Partition, next)
+	}
 	return Result{Value: int64(t.Partitions[c.Partition].PartitionEpoch)}
+}
+
+// sameReassignment reports a repeated request. It keeps the partition epoch, or a client
+// that polls by repeating it would void each ISR change that could complete the move.
+func sameReassignment(p, next *Partition) bool {
+	return len(p.Target) > 0 && slices.Equal(p.Target, next.Target) && slices.Equal(p.Replicas, next.Replicas) && p.Throttle == next.Throttle
 }
 
 func (c *ReassignPartition) check(s *step, t *Topic, p *Partition) Result {

@@ -26,6 +26,31 @@ func TestNoEligibleReplicasBeforeTheAgreement(t *testing.T) {
 	}
 }
 
+func TestRepeatedReassignmentKeepsThePartitionEpoch(t *testing.T) {
+	w := newWorld(t)
+	for id := range NodeID(3) {
+		w.apply(&RegisterBroker{ID: id + 1, Incarnation: ID{1}})
+	}
+	w.apply(&CreateTopic{ID: ID{1}, Name: "t", Assignments: [][]NodeID{{3}}})
+	for i, step := range []struct {
+		version  byte
+		target   []NodeID
+		throttle int64
+		epoch    int32
+	}{
+		{EligibleVersion - 1, []NodeID{1, 2}, 0, 1},
+		{EligibleVersion - 1, []NodeID{1, 2}, 0, 2},
+		{EligibleVersion, []NodeID{1, 2}, 0, 2},
+		{EligibleVersion, []NodeID{1, 2}, 100, 3},
+		{EligibleVersion, []NodeID{2, 1}, 100, 4},
+	} {
+		w.request(Request{Version: step.version}, &ReassignPartition{TopicID: ID{1}, Target: step.target, Throttle: step.throttle})
+		if topic, _ := w.image.Topic("t"); topic.Partitions[0].PartitionEpoch != step.epoch {
+			t.Errorf("step %d: %s, want epoch %d", i, state(&topic.Partitions[0]), step.epoch)
+		}
+	}
+}
+
 // These bytes are stored, so every later release must read them.
 func TestReadsCommandVersion6(t *testing.T) {
 	const request = "000000000000000000000000000000000000"

@@ -21,7 +21,8 @@ const ConditionsVersion = 4
 const TransactionsVersion = 5
 
 // EligibleVersion is the first version of commands that has Partition.Eligible and
-// TrimmedTo, the fields of AlterPartition that set them, and DemoteReplica.
+// TrimmedTo, the fields of AlterPartition that set them, and DemoteReplica. From it on,
+// repeating a reassignment that is under way keeps the partition epoch.
 const EligibleVersion = 6
 
 // The entry that says what the cluster has agreed on.
