@@ -30,6 +30,10 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 	if err == nil {
 		err = f.stopAtTail(ctx)
 	}
+	// The watermark has moved since. An empty body must not claim that nothing is below it.
+	if err == nil && len(batches) == 0 && !sp.done() {
+		batches, err = f.look(ctx, sp, chunkOf(room))
+	}
 	if err != nil {
 		return err
 	}

@@ -219,6 +219,9 @@ func (l *logTaking) takeCompacted(ctx context.Context) error {
 
 // read reads up to an offset where a batch ends.
 func (l *logTaking) read(ctx context.Context, end int64) error {
+	// A node of 227633b may send no batches with a watermark that it learned after the
+	// read, so an empty response counts only if it is repeated.
+	empty := false
 	for l.next < end {
 		var f client.Fetched
 		err := again(ctx, func() (err error) {
@@ -240,9 +243,13 @@ func (l *logTaking) read(ctx context.Context, end int64) error {
 		}
 		switch {
 		case l.next > before:
+			empty = false
+		case f.HighWatermark >= end && !empty:
+			empty = true
 		case f.HighWatermark >= end: // nothing is left of it
 			l.next, l.gap, l.holes = end, end, true
 		default: // a new leader that has yet to learn how far it may tell
+			empty = false
 			if err := sleep(ctx); err != nil {
 				return err
 			}

@@ -203,3 +203,14 @@ func TestTakeOffsetsOfATopicMadeAnew(t *testing.T) {
 		t.Errorf("it tells of %q", tk.m.Skipped)
 	}
 }
+
+func TestOneEmptyResponseSkipsNoRecords(t *testing.T) {
+	fetches := 0
+	l := takeOf(t, &fakeLog{end: 2, atFetch: func(l *fakeLog, _ int64) {
+		fetches++
+		l.removed[0], l.removed[1] = fetches == 1, fetches == 1
+	}}, false)
+	if err := l.take(t.Context()); err != nil || l.log.Records != 2 {
+		t.Errorf("the backup has %d records, want 2: %v", l.log.Records, err)
+	}
+}
