@@ -93,6 +93,8 @@ func TestPartitionOf(t *testing.T) {
 
 func FuzzParse(f *testing.F) {
 	f.Add(txn.Key("billing"), someTxn().Value(0))
+	// It ends with a count of 2^32-1 tags.
+	f.Add(txn.Key("billing"), []byte("\x00\x01"+string(make([]byte, 15))+"\x01"+string(make([]byte, 16))+"\xff\xff\xff\xff\x0f"))
 	f.Add(someRequest().Key(), someRequest().Value(0, []byte("{}")))
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		e, ok, err := txn.Parse(key, value)
