@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -419,8 +420,9 @@ func TestChoosePartition(t *testing.T) {
 }
 
 func TestProducerIDs(t *testing.T) {
-	now := time.UnixMilli(1_000_000_000)
-	b := newBroker(t, func(o *Options) { o.Now = func() time.Time { return now } })
+	var now atomic.Int64
+	now.Store(1_000_000_000)
+	b := newBroker(t, func(o *Options) { o.Now = func() time.Time { return time.UnixMilli(now.Load()) } })
 	seen := map[int64]bool{}
 	for range 2*pidBlockSize + 1 {
 		id, epoch, err := b.AllocateProducerID(t.Context())
@@ -437,12 +439,12 @@ func TestProducerIDs(t *testing.T) {
 		t.Errorf("another name: %d %v", other, err)
 	}
 	for range 5 { // used now and then, it lives on
-		now = now.Add(producerTTL * 3 / 4)
+		now.Add(producerTTL.Milliseconds() * 3 / 4)
 		if again, err := b.ProducerID(t.Context(), "a"); err != nil || again != a {
 			t.Errorf("id %d became %d: %v", a, again, err)
 		}
 	}
-	now = now.Add(producerTTL + time.Millisecond)
+	now.Add(producerTTL.Milliseconds() + 1)
 	if again, err := b.ProducerID(t.Context(), "a"); err != nil || again == a {
 		t.Errorf("an expired name kept its id %d: %v", again, err)
 	}
