@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/outcome"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/topicconfig"
@@ -273,10 +274,13 @@ func (b *Broker) BeginRestorePartition(
 		return 0, err
 	}
 	node, err := b.restorer(e, part)
-	switch {
-	case err != nil:
+	if err != nil {
 		return 0, err
-	case node == nil:
+	}
+	if start > 0 || len(state) > 0 { // otherwise it only reads the end
+		defer endRestoreWrite(outcome.Start(ctx), &err)
+	}
+	if node == nil {
 		return b.Local().BeginRestore(ctx, logID(e.topic.ID, p), start, state)
 	}
 	end, err = node.BeginRestore(ctx, logID(e.topic.ID, p), start, state)
@@ -295,14 +299,23 @@ func (b *Broker) RestorePartition(ctx context.Context, topic string, p int32, ba
 		return 0, err
 	}
 	node, err := b.restorer(e, part)
-	switch {
-	case err != nil:
+	if err != nil {
 		return 0, err
-	case node == nil:
+	}
+	defer endRestoreWrite(outcome.Start(ctx), &err)
+	if node == nil {
 		return b.Local().Restore(ctx, logID(e.topic.ID, p), batches)
 	}
 	end, err = node.Restore(ctx, logID(e.topic.ID, p), batches)
 	return end, b.relayed(e, p, err)
+}
+
+// endRestoreWrite marks a write as rejected if its error precedes any change of the log.
+func endRestoreWrite(w outcome.Write, err *error) {
+	causes := []error{ErrNotRestoring, ErrTooLarge, partition.ErrDiskFull, partition.ErrOffsetConflict, forward.ErrUnreachable}
+	if !errors.Is(*err, ErrOutcomeUnknown) && slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(*err, cause) }) {
+		w.Rejected()
+	}
 }
 
 // checkRestoredState rejects a partition snapshot that some node could not read.

@@ -8,7 +8,7 @@ import (
 )
 
 // TrackWrites returns a context in which the broker and the coordinators record the
-// changes that they start: metadata commands, group changes and ends of transactions.
+// changes that they start: metadata commands, group changes, ends of transactions and restores.
 // Appends and trims are not tracked; once started, they fail with ErrOutcomeUnknown.
 func TrackWrites(ctx context.Context) context.Context { return outcome.Track(ctx) }
 
