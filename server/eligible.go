@@ -53,7 +53,7 @@ func (b *Broker) recordTrim(ctx context.Context, e *entry, p *part, start int64)
 			return nil
 		}
 		if !b.awaitChange(ctx) || p.state.Load() == s {
-			return fmt.Errorf("%w: nodes %v have the records still: %v", ErrOutcomeUnknown, s.Eligible, err)
+			return fmt.Errorf("%w: nodes %v still have the records: %v", ErrOutcomeUnknown, s.Eligible, err)
 		}
 	}
 }

@@ -30,7 +30,7 @@ type part struct {
 	discarding atomic.Bool // the log is being deleted: it is not opened
 
 	following    *following // whom the partition is copied from; casting's alone
-	reportedLost bool       // this corrupt copy was the last complete one; casting's alone
+	reportedLost bool       // this corrupt copy was the last complete one; only casting uses it
 
 	rounds rounds // of confirmations that this node leads
 

@@ -33,7 +33,7 @@ func (b *Broker) Corrupt(id plog.ID, _ error) {
 // error, until it is cast again.
 func (b *Broker) replace(e *entry, p *part) (done bool, err error) {
 	if s := p.state.Load(); s.Lost && b.inSync(s) && p.replica.Load() == nil && p.reportedLost {
-		return false, nil // leaving again would only have it cast once more
+		return false, nil // leaving again would only trigger another role change
 	}
 	id := logID(e.topic.ID, p.number)
 	b.peers.Unfollow(id)

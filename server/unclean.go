@@ -72,7 +72,7 @@ func (b *Broker) chooseUnclean(ctx context.Context, query forward.LogQuery, s *m
 	isLive := func(id NodeID) bool { return live[id] != 0 }
 	switch {
 	case leader != 0 && !(isLive(leader) && slices.Contains(s.Replicas, leader)):
-		return nil, 0, fmt.Errorf("%w: broker %d is no live replica", meta.ErrIneligibleReplica, leader)
+		return nil, 0, fmt.Errorf("%w: broker %d is not a live replica", meta.ErrIneligibleReplica, leader)
 	case leader != 0:
 		return peers, leader, nil
 	case !slices.ContainsFunc(s.Replicas, isLive):

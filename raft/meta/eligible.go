@@ -154,7 +154,7 @@ func (c *DemoteReplica) check(s *step, p *Partition) Result {
 	case p.Leader != c.Broker:
 		return refuse(ErrStaleLeaderEpoch, "leader is %d at epoch %d", p.Leader, p.LeaderEpoch)
 	case !slices.Contains(p.Replicas, c.Successor) || !s.live(c.Successor):
-		return refuse(ErrIneligibleReplica, "broker %d is no live replica", c.Successor)
+		return refuse(ErrIneligibleReplica, "broker %d is not a live replica", c.Successor)
 	}
 	_, r := s.broker(c.Successor, c.SuccessorEpoch)
 	return r

@@ -22,7 +22,7 @@ const TransactionsVersion = 5
 
 // EligibleVersion is the first version of commands that has Partition.Eligible and
 // TrimmedTo, the fields of AlterPartition that set them, and DemoteReplica. From it on,
-// repeating a reassignment that is under way keeps the partition epoch.
+// repeating a reassignment that is in progress keeps the partition epoch.
 const EligibleVersion = 6
 
 // The entry that says what the cluster has agreed on.

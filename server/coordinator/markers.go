@@ -13,7 +13,7 @@ const markerReadBytes = 1 << 20
 // markerReader follows a shard's log while offsets are undecided. Markers are the only
 // records that the shard does not write itself: they come from transaction
 // coordinators, from operators, and from the partition when it aborts an orphan.
-// Reading them makes the shard agree with a later replay, whoever wrote them and when.
+// Reading them makes the shard agree with a later replay, regardless of their source.
 type markerReader struct {
 	reading sync.Mutex // one reader at a time; taken before shard.mu
 

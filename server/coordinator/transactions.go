@@ -29,7 +29,7 @@ type InTransaction struct {
 	First map[group.TopicPartition]int64 `json:"-"`
 }
 
-// acknowledged reports whether the committed offset shows that somebody else has
+// acknowledged reports whether the committed offset shows that another member has
 // acknowledged records of the transaction, or has reset the group.
 func (in *InTransaction) acknowledged(tp group.TopicPartition, committed int64) bool {
 	from := in.From[tp]

@@ -51,7 +51,7 @@ func TestFollowerBehindARemovedTombstoneStartsOver(t *testing.T) {
 		{"it missed one", 8, 5, 1, true, 5},
 		{"its log is empty", 8, 0, 1, false, 8},
 		{"it copies what is left", 8, 3, 1, false, 8},
-		{"a pass that was under way removes more", 10, 4, 1, true, 8},
+		{"a pass that was in progress removes more", 10, 4, 1, true, 8},
 		{"its log is empty again", 10, 0, 1, false, 10},
 		{"it restarted, with any disk", 10, 4, 2, true, 10},
 		{"it has passed them", 10, 12, 2, false, 12},

@@ -115,7 +115,7 @@ func (f *Front) Begin(ctx context.Context, r Request) (Begun, error) {
 // Finish commits or aborts a request, after all of its batches are committed in
 // their partitions. When it returns nil for a commit, the commit is certain, and e's
 // answer is that of each repeat; visible tells that readers see all of it. With
-// txn.ErrFenced alone the request was aborted for its time: begin anew. Any other
+// txn.ErrFenced alone the request timed out and was aborted: begin again. Any other
 // error of a commit matches partition.ErrOutcomeUnknown: Begin tells the outcome.
 func (f *Front) Finish(ctx context.Context, e Ending) (visible bool, err error) {
 	q := &call{Op: opFinish, Ending: &e, Wait: attemptTime / 2}
@@ -131,7 +131,7 @@ func (f *Front) Finish(ctx context.Context, e Ending) (visible bool, err error) 
 	return a.Visible, err
 }
 
-// commit sends a commit until it is answered. "Aborted" is conclusive only if no earlier
+// commit sends a commit until it gets a response. "Aborted" is conclusive only if no earlier
 // attempt may have arrived: the coordinator also says so of a request that it has
 // committed and since forgotten.
 func (f *Front) commit(ctx context.Context, q *call) (r reply, err error) {

@@ -226,7 +226,7 @@ func (c *cluster) start(ids ...int32) {
 
 // startNode reports a violation unless the node becomes ready or ctx ends.
 func (c *cluster) startNode(ctx context.Context, id int32) {
-	limited, cancel := context.WithTimeout(ctx, patience)
+	limited, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	if err := c.node(id).Start(limited); err != nil && ctx.Err() == nil {
 		c.r.violate("no recovery: node %d does not start: %v", id, err)

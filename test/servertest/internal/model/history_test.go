@@ -142,7 +142,7 @@ func (h *history) record(w *write, a attempt) error {
 }
 
 // mayRepeat reports whether an attempt may have arrived after the cluster had to remember
-// the write. An attempt without a definite response may still be under way. Called with mu held.
+// the write. An attempt without a definite response may still be in flight. Called with mu held.
 func (h *history) mayRepeat(w *write) bool {
 	if !w.idempotent {
 		return false

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// patience ends a wait for something that must happen. It is no assertion about speed.
-	patience = 40 * time.Second
+	// waitTimeout ends a wait for something that must happen. It does not test speed.
+	waitTimeout = 40 * time.Second
 	// slowWait is a wait that the timeline explains.
 	slowWait = 3 * time.Second
 	// maxViolations are reported; later ones usually have the same cause.
@@ -141,8 +141,8 @@ func (r *run) eventually(what string, attempt func() error) bool {
 			return true
 		case err == nil:
 			return true
-		case waited > patience:
-			r.violate("no recovery: waited %v until %s: %v", patience, what, err)
+		case waited > waitTimeout:
+			r.violate("no recovery: waited %v until %s: %v", waitTimeout, what, err)
 		}
 		last = err
 	}
