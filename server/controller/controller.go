@@ -298,13 +298,21 @@ func (c *Controller) handOver(ctx context.Context, cmd meta.Command) {
 	if c.electing.Swap(true) {
 		return
 	}
+	c.setHandingOver(true)
 	c.elections.Go(func() {
 		defer c.electing.Store(false)
 		if err := c.propose(ctx, cmd); err != nil {
 			c.failed(cmd, err)
 		}
+		c.setHandingOver(false)
 		c.signal()
 	})
+}
+
+func (c *Controller) setHandingOver(inFlight bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.core.handingOver = inFlight
 }
 
 // cause is why a broker was taken for dead, in a word.

@@ -75,8 +75,10 @@ type Core struct {
 	leading bool
 	seen    map[meta.NodeID]session
 	refused map[meta.NodeID]uint64 // broker epoch whose address refused
-	cared   int64
-	todo    todo
+
+	handingOver bool // a command that replaces leaders is in flight
+	cared       int64
+	todo        todo
 	// passAgain is when Successor may name one again.
 	passAgain int64
 }

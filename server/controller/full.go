@@ -31,6 +31,7 @@ func (c *Core) seeFull(now int64, img *meta.Image, brokers []meta.Broker) meta.C
 		case b.Draining && valid && ready && now-s.filled < c.rules.SpaceMs:
 		case b.Draining && valid:
 			return &meta.DrainBroker{ID: b.ID}
+		case c.handingOver: // a drain that is applied without its note would pass for an operator's
 		default:
 			return meta.ForgetFull(b.ID)
 		}

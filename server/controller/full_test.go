@@ -152,3 +152,22 @@ func TestWhoHasSpace(t *testing.T) {
 	w.now += 1000
 	w.want(w.settle(), "*meta.SetEntry", "*meta.DrainBroker")
 }
+
+func TestDiskHasSpaceAgainBeforeItsDrainIsApplied(t *testing.T) {
+	w := newWorld(t, 3)
+	home := map[meta.ID]meta.NodeID{w.topic(1, true, 1, 2, 3): 1}
+	w.core.Lead(w.now, w.img)
+	w.tell(1)
+	w.apply(w.core.Next(w.now, w.img)) // the note
+	drain := w.core.Next(w.now, w.img)
+	w.core.handingOver = true
+	w.tell()
+	w.want(w.settle())
+	w.apply(drain)
+	w.core.handingOver = false
+	for range 32 {
+		w.tell()
+		w.settle()
+	}
+	w.wantLed("space", home)
+}
