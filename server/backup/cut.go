@@ -207,6 +207,10 @@ func (c *cut) extend(ctx context.Context) error {
 				if err := c.advance(tl, written.end); err != nil {
 					return err
 				}
+			} else if tl != nil && tl.holes { // its records were trimmed, and their offsets must not be used again
+				if err := c.advance(tl, tl.log.Start); err != nil {
+					return err
+				}
 			}
 		}
 	}

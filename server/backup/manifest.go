@@ -247,7 +247,7 @@ func (m *Manifest) checkLogs() (map[client.TopicPartition]int64, error) {
 }
 
 // check judges a log's numbers. First may be before Start, by what one batch
-// holds at most.
+// holds or what was trimmed during the backup.
 func (l *Log) check() error {
 	switch {
 	case l.First < 0 || l.First > l.Start || l.Start > l.End || l.End > maxOffset:

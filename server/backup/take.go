@@ -130,7 +130,7 @@ func internalTopics(ctx context.Context, c *client.Client) (list []client.TopicB
 		switch err := again(ctx, func() (err error) { t, err = c.Topic(ctx, name); return err }); {
 		case gone(err):
 		case err != nil:
-			return nil, fmt.Errorf("look at topic %q: %w", name, err)
+			return nil, fmt.Errorf("describe topic %q: %w", name, err)
 		default:
 			list = append(list, client.TopicBackup{
 				ID: t.ID, Name: name, Partitions: t.Partitions, Configs: t.Configs, CreatedAt: t.CreatedAt,
@@ -214,10 +214,10 @@ func (t *taking) each(ctx context.Context, list []*logTaking, work func(context.
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(t.o.Parallel)
 	for _, l := range list {
-		if ctx.Err() != nil {
-			break
-		}
 		g.Go(func() error {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
 			if t.isDeleted(l.log.TopicID) {
 				return nil
 			}

@@ -159,7 +159,11 @@ func (l *logTaking) take(ctx context.Context) (err error) {
 	if err == nil {
 		err = l.appendTail()
 	}
-	return l.finish(err)
+	err = l.finish(err)
+	if tl := l.tail; tl != nil && tl.holes { // it was trimmed beyond its point
+		l.log.Start = max(l.log.Start, min(tl.log.Start, l.log.End))
+	}
+	return err
 }
 
 // finish makes the file durable, unless it is temporary or an error is given.

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bufio"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -212,5 +213,15 @@ func TestOneEmptyResponseSkipsNoRecords(t *testing.T) {
 	}}, false)
 	if err := l.take(t.Context()); err != nil || l.log.Records != 2 {
 		t.Errorf("the backup has %d records, want 2: %v", l.log.Records, err)
+	}
+}
+
+func TestCanceledStepFails(t *testing.T) {
+	l := takeOf(t, &fakeLog{}, false)
+	l.t.o.Parallel = 1
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := l.t.each(ctx, []*logTaking{l}, func(context.Context, *logTaking) error { return nil }); !errors.Is(err, context.Canceled) {
+		t.Errorf("a step that skipped its partition ended with %v", err)
 	}
 }

@@ -442,8 +442,9 @@ func TestBackupOfAPartitionThatIsTrimmedMeanwhile(t *testing.T) {
 		t.Fatal(err)
 	}
 	offsets, err := checked(t, b).GroupOffsets(t.Context(), "g")
-	got := fmt.Sprint(values(t, b, "queue", 0, ""), values(t, b, "written", 0, ""), values(t, b, "sent", 0, ""), offsets)
-	if got != "[] [order] [parcel] [{{queue 0} 1 }]" {
+	queue := strings.Fields(read(t, b, "queue", 0, "from=earliest").values())
+	got := fmt.Sprint(queue, values(t, b, "written", 0, ""), values(t, b, "sent", 0, ""), offsets)
+	if got != "[] [order] [parcel] [{{queue 0} 2 }]" { // the group continues where the trimmed log starts
 		t.Errorf("restored %s: %v", got, err)
 	}
 }
@@ -477,5 +478,36 @@ func TestCopiesKeepTransactionsWhoseMarkersWereTrimmed(t *testing.T) {
 		if got := values(t, b, "ledger", 0, ""); !slices.Equal(got, []string{"paid"}) {
 			t.Errorf("%s: restored %q", name, got)
 		}
+	}
+}
+
+// The transaction commits between the ends of its two topics.
+func TestRestoreSkipsTheOffsetsOfATransactionThatWasTrimmedMeanwhile(t *testing.T) {
+	t.Parallel()
+	a, b := Start(t, NoSync()), Start(t, NoSync())
+	for _, topic := range []string{"a", "b"} {
+		create(t, a, `{"name":"`+topic+`","partitions":1}`)
+	}
+	done := false
+	c := intercepted(t, a, func(req *http.Request, _ *http.Response) {
+		if done || !strings.HasSuffix(req.URL.Path, "/a/partitions/0/backup") {
+			return
+		}
+		done = true
+		call(t, a, "POST /v1/transactions", `{"produce":[{"topic":"a","value":"v"},{"topic":"b","value":"v"}]}`, jsonType).want(t, http.StatusOK)
+		call(t, a, "DELETE /v1/topics/a/partitions/0/records?before=1", "").want(t, http.StatusNoContent)
+	})
+	dir, o := t.TempDir(), backupOptions()
+	o.Parallel = 1
+	_, err := backup.Take(t.Context(), c, dir, o)
+	if err == nil {
+		_, err = backup.Restore(t.Context(), checked(t, b), dir, backupOptions())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	start, end, err := checked(t, b).Offsets(t.Context(), "a", 0)
+	if got := fmt.Sprint(start, end, values(t, b, "b", 0, "")); err != nil || got != "1 1 [v]" {
+		t.Errorf("start and end of a, and the records of b: %s, %v", got, err)
 	}
 }
