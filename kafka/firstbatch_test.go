@@ -32,3 +32,22 @@ func TestBatchBehindAPermanentlyRejectedFirstOneIsAccepted(t *testing.T) {
 	wantCode(t, produced(r.ask(produceTo(9, "t", 0, sequenced(7, 0, 0, strings.Repeat("v", 500))))).ErrorCode, kerr.MessageTooLarge)
 	wantCode(t, produced(r.ask(produceTo(9, "t", 0, sequenced(7, 0, 1, "v")))).ErrorCode, nil)
 }
+
+// The Java producer splits a batch that is too large, and sends the parts with the same sequences.
+func TestFirstBatchThatIsSplitIsNotOvertaken(t *testing.T) {
+	b := startWith(t, bare)
+	b.topic(t, "t", 1, map[string]string{"max.message.bytes": "300"})
+	r := b.raw(t)
+	send := func(seq int32, values ...string) int16 {
+		return produced(r.ask(produceTo(9, "t", 0, sequenced(7, 0, seq, values...)))).ErrorCode
+	}
+	half := strings.Repeat("v", 150)
+	wantCode(t, send(0, half, half), kerr.MessageTooLarge)
+	wantCode(t, send(2, "v"), kerr.NotEnoughReplicas)
+	wantCode(t, send(0, half), nil)
+	wantCode(t, send(1, half), nil)
+	wantCode(t, send(2, "v"), nil)
+	if end := b.end(t, "t", 0); end != 3 {
+		t.Errorf("%d records are stored, want 3", end)
+	}
+}

@@ -91,7 +91,8 @@ This page is generated from the code (kafka/support.go).
 - Idempotent producers and [transactions](TRANSACTIONS.md) are supported, also across restarts and changes of the leader.
   As in Kafka, a producer that a partition does not know, or no longer knows, may begin at any sequence number. It may not skip a batch
   that the same node rejected with a retriable error in the last five minutes: batches pipelined behind that one get NOT_ENOUGH_REPLICAS
-  until it is retried. A batch that precedes the producer's first stored one gets OUT_OF_ORDER_SEQUENCE_NUMBER.
+  until it is retried. The same applies for five seconds behind a first batch of several records that is too large, because the Java
+  producer splits it. A batch that precedes the producer's first stored one gets OUT_OF_ORDER_SEQUENCE_NUMBER.
 - Java clients, franz-go and HTTP put the same key into the same partition (murmur2). librdkafka does so with
   ` + "`partitioner=murmur2_random`" + `.
 - Consumer groups can use either protocol, also with static members (` + "`group.instance.id`" + `): one that is restarted within its session

@@ -261,7 +261,7 @@ func (b *Broker) beginBatch(ctx context.Context, e *entry, part *part, r partiti
 ) (*replica.Pending, error) {
 	pending, err := b.stageBatch(ctx, e, part, r)
 	if err != nil {
-		b.noteRejected(sequenceKey{log: logID(e.topic.ID, part.number)}, batchSequence(&r.Header), err)
+		b.noteRejectedBatch(sequenceKey{log: logID(e.topic.ID, part.number)}, &r.Header, err)
 	}
 	return pending, err
 }

@@ -26,6 +26,9 @@ const (
 	// rejectionTTL outlasts any request that is in flight, and is far shorter than the
 	// time after which a partition forgets an idle producer.
 	rejectionTTL = 5 * time.Minute
+	// splitTTL is how long a producer has to split a first batch that was too large. Those
+	// that don't split batches continue with the next sequence, and wait this long.
+	splitTTL = 5 * time.Second
 	// maxRejections bounds each of the two generations of rejections.
 	maxRejections = 1 << 15
 )
@@ -44,8 +47,8 @@ func sequenceKeys(log plog.ID, topic string, producer int64) [2]sequenceKey {
 }
 
 type rejection struct {
-	seq partition.ProducerSeq
-	at  time.Time
+	seq     partition.ProducerSeq
+	expires time.Time
 }
 
 // rejections holds the earliest rejected append of each producer and partition. The
@@ -70,10 +73,10 @@ func (r *rejections) get(now time.Time, key sequenceKey) (partition.ProducerSeq,
 	if !ok {
 		x, ok = r.older[key]
 	}
-	return x.seq, ok && now.Sub(x.at) < rejectionTTL
+	return x.seq, ok && now.Before(x.expires)
 }
 
-func (r *rejections) note(now time.Time, key sequenceKey, seq partition.ProducerSeq) {
+func (r *rejections) note(now time.Time, key sequenceKey, seq partition.ProducerSeq, ttl time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.rotate(now)
@@ -83,7 +86,7 @@ func (r *rejections) note(now time.Time, key sequenceKey, seq partition.Producer
 	if r.recent == nil {
 		r.recent = map[sequenceKey]rejection{}
 	}
-	r.recent[key] = rejection{seq, now}
+	r.recent[key] = rejection{seq, now.Add(ttl)}
 	r.used.Store(true)
 }
 
@@ -141,7 +144,19 @@ func (b *Broker) noteRejected(key sequenceKey, seq partition.ProducerSeq, cause 
 		return
 	}
 	key.producer = seq.ID
-	b.lobby.rejected.note(b.o.Now(), key, seq)
+	b.lobby.rejected.note(b.o.Now(), key, seq, rejectionTTL)
+}
+
+// noteRejectedBatch also remembers a first batch that is too large: the Java producer
+// splits it and sends the parts with the same sequences.
+func (b *Broker) noteRejectedBatch(key sequenceKey, h *record.Header, cause error) {
+	tooLarge := errors.Is(cause, ErrTooLarge) || errors.Is(cause, record.ErrTooLarge)
+	if tooLarge && h.ProducerID >= 0 && h.BaseSequence == 0 && h.Count > 1 {
+		key.producer = h.ProducerID
+		b.lobby.rejected.note(b.o.Now(), key, batchSequence(h), splitTTL)
+		return
+	}
+	b.noteRejected(key, batchSequence(h), cause)
 }
 
 // appendBatch passes a batch to its replica, with the rejected append that it must not skip.
@@ -167,5 +182,5 @@ func (l *LedLogs) NoteRejected(topic string, id TopicID, p int32, h *record.Head
 		}
 		key.topic = strings.Clone(topic)
 	}
-	l.b.noteRejected(key, batchSequence(h), cause)
+	l.b.noteRejectedBatch(key, h, cause)
 }
