@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -36,18 +37,35 @@ func (b *Broker) confirmByMetadata(ctx context.Context, e *entry, p, epoch int32
 	return nil
 }
 
+// trimOf is the trim that has made a log begin at start. A log without batches has no
+// lastEpoch, but nothing in it is newer than the leader.
+func trimOf(start int64, lastEpoch int32, s *meta.Partition) meta.Trim {
+	if lastEpoch < 0 {
+		lastEpoch = s.LeaderEpoch
+	}
+	return meta.Trim{Offset: start, Epoch: lastEpoch}
+}
+
 // recordTrim stores a trim in the metadata if there are eligible replicas, which would
 // otherwise bring the deleted records back.
 func (b *Broker) recordTrim(ctx context.Context, e *entry, p *part, start int64) error {
 	for {
 		s := p.state.Load()
-		if len(s.Eligible) == 0 || s.TrimmedTo >= start {
+		if len(s.Eligible) == 0 {
+			return nil
+		}
+		// The leader's log start includes the stored trim, also that of a concurrent request.
+		own := b.describeLog(p, forward.LogQuery{ID: logID(e.topic.ID, p.number)})
+		if r := p.replica.Load(); r != nil {
+			start = max(start, r.Offsets().LogStart)
+		}
+		if start == 0 || start <= s.Trim.Offset && own.LastEpoch <= s.Trim.Epoch {
 			return nil
 		}
 		err := b.change(ctx, "record a trim", &meta.AlterPartition{
 			TopicID: e.topic.ID, Partition: p.number, Leader: b.o.Node, BrokerEpoch: b.Epoch(),
 			LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch, ISR: s.ISR,
-			MinISR: int32(b.partitionConfig(e, s).MinISR), TrimmedTo: start,
+			MinISR: int32(b.partitionConfig(e, s).MinISR), Trim: trimOf(start, own.LastEpoch, s),
 		})
 		if err == nil {
 			return nil

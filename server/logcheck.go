@@ -29,8 +29,6 @@ const (
 	// checkGrace is how long after its start a node waits for replicas that are offline,
 	// if it could commit without them.
 	checkGrace = 5 * time.Second
-	// trimTimeout is how long a successor has to commit what it is to trim.
-	trimTimeout = time.Minute
 	// checkPause lies between two attempts to compare a log.
 	checkPause = 50 * time.Millisecond
 )
@@ -51,7 +49,7 @@ type logCheck struct {
 	// ended is one more than an epoch in which it must not be any more: the leader has
 	// stepped down in it, or asked for a successor.
 	ended int64
-	// compared are the replicas that can't challenge this one again.
+	// compared have responded with their logs, and can't challenge this one again.
 	compared []NodeID
 	// challenged is when a follower last showed a longer log; zero once that is settled.
 	challenged time.Time
@@ -243,7 +241,7 @@ func (b *Broker) demote(c *comparison, successor NodeID, successorEpoch uint64) 
 	id, check := c.entry.topic.ID, &c.part.check
 	var cmd meta.Command = &meta.DemoteReplica{
 		TopicID: id, Partition: c.part.number, PartitionEpoch: c.state.PartitionEpoch,
-		Broker: b.o.Node, BrokerEpoch: b.Epoch(), Successor: successor, SuccessorEpoch: successorEpoch,
+		Broker: b.o.Node, BrokerEpoch: b.Epoch(), Successor: successor, SuccessorEpoch: successorEpoch, Trim: c.missedTrim(successor),
 	}
 	if !b.agreedOn(format.EligibleReplicas) {
 		cmd = &meta.LeaveISR{TopicID: id, Partition: c.part.number, Broker: b.o.Node, BrokerEpoch: b.Epoch()}
@@ -258,20 +256,26 @@ func (b *Broker) demote(c *comparison, successor NodeID, successorEpoch uint64) 
 		return false
 	}
 	if successor != b.o.Node {
-		b.passOnLogStart(c, successor)
 		b.o.Logger.Warn("left the in-sync replicas: after the restart, another replica has records that this one lacks",
 			"topic", c.entry.topic.Name, "partition", c.part.number, "log_end", c.Own.End, "successor", successor)
 	}
 	return true
 }
 
-// adoptLogStart repeats a trim that this node's disk has lost.
+// adoptLogStart repeats a trim that this node's disk has lost. The other disk may be the
+// stale one, so records of later epochs than it has are kept.
 func (b *Broker) adoptLogStart(c *comparison) {
 	start := c.Own.Start
 	for _, p := range c.Peers {
-		if p.Complete && p.Log != nil {
-			start = max(start, min(p.Log.Start, c.Own.End))
+		if !p.Complete || p.Log == nil {
+			continue
 		}
+		end := c.Own.End
+		if p.Log.LastEpoch >= 0 {
+			query := forward.LogQuery{ID: logID(c.entry.topic.ID, c.part.number), LastEpoch: p.Log.LastEpoch}
+			end = min(end, b.describeLog(c.part, query).Common.End)
+		}
+		start = max(start, min(p.Log.Start, end))
 	}
 	if start == c.Own.Start {
 		return
@@ -284,21 +288,13 @@ func (b *Broker) adoptLogStart(c *comparison) {
 	})
 }
 
-// passOnLogStart has a successor repeat a trim that it missed while it was out of sync.
-func (b *Broker) passOnLogStart(c *comparison, successor NodeID) {
+// missedTrim is the trim that a successor missed while it was out of sync, or zero.
+func (c *comparison) missedTrim(successor NodeID) meta.Trim {
 	i := slices.IndexFunc(c.Peers, func(p election.Peer) bool { return p.Node == successor })
-	if i < 0 || c.Peers[i].Log.Start >= c.Own.Start {
-		return
+	if i < 0 || c.Own.Start <= max(c.Peers[i].Log.Start, c.state.Trim.Offset) {
+		return meta.Trim{}
 	}
-	b.wg.Go(func() {
-		ctx, cancel := context.WithTimeout(b.ctx, trimTimeout)
-		defer cancel()
-		err := b.peers.Leader(successor).Trimmed(ctx, logID(c.entry.topic.ID, c.part.number), c.Own.Start)
-		if err != nil && b.ctx.Err() == nil {
-			b.o.Logger.Warn("a trim was not repeated by the next leader", "topic", c.entry.topic.Name,
-				"partition", c.part.number, "log_start", c.Own.Start, "error", err)
-		}
-	})
+	return trimOf(c.Own.Start, c.Own.LastEpoch, c.state)
 }
 
 // challenge reports whether a follower that was not compared is ahead of the
@@ -320,7 +316,6 @@ func (b *Broker) challenge(topic TopicID, p *part, f *partition.Fetch, lastEpoch
 		check.mu.Unlock()
 		return false
 	}
-	check.compared = append(check.compared, f.Node)
 	check.ended, check.allowed, check.challenged = int64(s.LeaderEpoch)+1, 0, b.o.Now()
 	check.unconfirmed.Store(true)
 	check.mu.Unlock()

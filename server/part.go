@@ -108,7 +108,7 @@ func (b *Broker) assume(p *part, r *replica.Replica, s *meta.Partition) {
 	}
 	r.Apply(partition.Leadership{
 		Leader: leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
-		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible, TrimmedTo: s.TrimmedTo,
+		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible, TrimmedTo: s.Trim.Offset, TrimmedEpoch: s.Trim.Epoch,
 	})
 }
 

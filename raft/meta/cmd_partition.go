@@ -25,8 +25,8 @@ type AlterPartition struct {
 	// MinISR is the leader's min.insync.replicas: an ISR of that size has no
 	// eligible replicas. 0: not known.
 	MinISR int32
-	// TrimmedTo raises that of the partition.
-	TrimmedTo int64
+	// Trim, if not zero, replaces that of the partition.
+	Trim Trim
 }
 
 func (*AlterPartition) kind() kind { return kindAlterPartition }
@@ -45,7 +45,7 @@ func (c *AlterPartition) encode(e *encoder) {
 	}
 	if e.version >= EligibleVersion {
 		e.i32(c.MinISR)
-		e.i64(c.TrimmedTo)
+		e.trim(c.Trim)
 	}
 }
 
@@ -57,7 +57,7 @@ func (c *AlterPartition) decode(d *decoder) {
 		c.ISREpochs = append(c.ISREpochs, d.u64())
 	}
 	if d.version >= EligibleVersion {
-		c.MinISR, c.TrimmedTo = d.i32(), d.i64()
+		c.MinISR, c.Trim = d.i32(), d.trim()
 	}
 }
 
@@ -71,7 +71,7 @@ func (c *AlterPartition) apply(s *step) Result {
 		return r
 	}
 	s.setISR(&p, inOrder(p.Replicas, c.ISR), cmp.Or(int(c.MinISR), estimatedMinISR(t.Configs, &p)))
-	p.TrimmedTo = max(p.TrimmedTo, c.TrimmedTo)
+	p.setTrim(c.Trim)
 	if len(p.Target) > 0 && subset(p.Target, p.ISR) {
 		p.Replicas, p.Target = p.Target, nil
 		p.ISR = p.Replicas

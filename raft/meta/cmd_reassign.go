@@ -203,7 +203,6 @@ func (c *ElectLeaders) unclean(s *step) Result {
 		return refuse(ErrIneligibleReplica, "broker %d is no live replica of %s/%d", c.Leader, t.Name, c.Partition)
 	}
 	p.ISR, p.Eligible, p.Lost = []NodeID{c.Leader}, nil, false
-	p.TrimmedTo = 0 // the offsets below it may be used again
 	lead(&p, c.Leader)
 	s.change(t, c.Partition, p)
 	return Result{Changed: 1}

@@ -91,6 +91,19 @@ func (m *Image) disqualify(p *Partition, id NodeID) {
 	}
 }
 
+func (p *Partition) setTrim(t Trim) {
+	if t.Offset > 0 {
+		p.Trim = t
+	}
+}
+
+func (e *encoder) trim(t Trim) {
+	e.i64(t.Offset)
+	e.i32(t.Epoch)
+}
+
+func (d *decoder) trim() Trim { return Trim{Offset: d.i64(), Epoch: d.i32()} }
+
 // DemoteReplica is a replica's report that its log may lack committed records, as
 // after its disk was restored from a snapshot. It leaves the ISR and the eligible
 // replicas. The command is a compare-and-set on the partition epoch.
@@ -104,6 +117,8 @@ type DemoteReplica struct {
 	// A leader that names itself stays in the ISR and gets a new leader epoch.
 	Successor      NodeID
 	SuccessorEpoch uint64
+	// Trim, if not zero, is one that Successor missed. It replaces that of the partition.
+	Trim Trim
 }
 
 func (*DemoteReplica) kind() kind { return kindDemoteReplica }
@@ -116,11 +131,13 @@ func (c *DemoteReplica) encode(e *encoder) {
 	e.u64(c.BrokerEpoch)
 	e.i32(c.Successor)
 	e.u64(c.SuccessorEpoch)
+	e.trim(c.Trim)
 }
 
 func (c *DemoteReplica) decode(d *decoder) {
 	c.TopicID, c.Partition, c.PartitionEpoch = d.id(), d.i32(), d.i32()
 	c.Broker, c.BrokerEpoch, c.Successor, c.SuccessorEpoch = d.i32(), d.u64(), d.i32(), d.u64()
+	c.Trim = d.trim()
 }
 
 func (c *DemoteReplica) apply(s *step) Result {
@@ -136,6 +153,7 @@ func (c *DemoteReplica) apply(s *step) Result {
 		s.disqualify(&p, c.Broker)
 	} else {
 		p.ISR = inOrder(p.Replicas, append(without(p.ISR, c.Broker), c.Successor))
+		p.setTrim(c.Trim)
 		lead(&p, c.Successor)
 	}
 	s.change(t, c.Partition, p)

@@ -63,21 +63,23 @@ func TestReadsCommandVersion6(t *testing.T) {
 		return b
 	}
 	for stored, want := range map[string]Command{
-		"060a" + request + topic + "020403080a0302040603010203040c": &AlterPartition{
+		"060a" + request + topic + "020403080a0302040603010203040c04": &AlterPartition{
 			TopicID: ID{1, 2, 3}, Partition: 1, Leader: 2, BrokerEpoch: 3, LeaderEpoch: 4, PartitionEpoch: 5,
-			ISR: []NodeID{1, 2, 3}, ISREpochs: []uint64{1, 2, 3}, MinISR: 2, TrimmedTo: 6,
+			ISR: []NodeID{1, 2, 3}, ISREpochs: []uint64{1, 2, 3}, MinISR: 2, Trim: Trim{Offset: 6, Epoch: 2},
 		},
-		"0615" + request + topic + "020406040a06": &DemoteReplica{
+		"0615" + request + topic + "020406040a060e02": &DemoteReplica{
 			TopicID: ID{1, 2, 3}, Partition: 1, PartitionEpoch: 2, Broker: 3, BrokerEpoch: 4, Successor: 5, SuccessorEpoch: 6,
+			Trim: Trim{Offset: 7, Epoch: 1},
 		},
 	} {
 		if _, got, err := Decode(unhex(stored)); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("decoded %+v, want %+v: %v", got, want, err)
 		}
 	}
-	d := decoder{b: unhex("040302040601020002080e0100000001040a")}
+	d := decoder{b: unhex("040302040601020002080e0100000001040a06")}
 	p := decodePartition(&d, d.byte())
-	if got := state(&p); d.end() != nil || p.TrimmedTo != 5 || got != "leader=1/4 epoch=7 replicas=[1 2 3] isr=[1] eligible=[2]" {
-		t.Errorf("the partition is %s: %v", got, d.end())
+	const want = "leader=1/4 epoch=7 replicas=[1 2 3] isr=[1] eligible=[2]"
+	if got := state(&p); d.end() != nil || p.Trim != (Trim{Offset: 5, Epoch: 3}) || got != want {
+		t.Errorf("the partition is %s with trim %v: %v", got, p.Trim, d.end())
 	}
 }

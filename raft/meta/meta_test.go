@@ -30,7 +30,7 @@ func everyCommand() []Command {
 		&AlterConfig{ID: id, Set: map[string]string{"a": "1"}, Remove: []string{"x", "y"}},
 		&AlterPartition{
 			TopicID: id, Partition: 1, Leader: 2, BrokerEpoch: 3, LeaderEpoch: 4, PartitionEpoch: 5,
-			ISR: nodes, ISREpochs: []uint64{1, 2, 3}, MinISR: 2, TrimmedTo: 6,
+			ISR: nodes, ISREpochs: []uint64{1, 2, 3}, MinISR: 2, Trim: Trim{Offset: 6, Epoch: 2},
 		},
 		&LeaveISR{TopicID: id, Partition: 1, Broker: 2, BrokerEpoch: 3},
 		&ReassignPartition{TopicID: id, Partition: 1, Target: nodes, Throttle: 1 << 20},
@@ -45,7 +45,10 @@ func everyCommand() []Command {
 			Epochs: []int32{7}, CreatedMs: 5, Born: 1,
 		},
 		&RestoreProducers{Next: 9, Names: []Producer{{Name: "n", ID: 3, ExpiresMs: 5}}},
-		&DemoteReplica{TopicID: id, Partition: 1, PartitionEpoch: 2, Broker: 3, BrokerEpoch: 4, Successor: 5, SuccessorEpoch: 6},
+		&DemoteReplica{
+			TopicID: id, Partition: 1, PartitionEpoch: 2, Broker: 3, BrokerEpoch: 4, Successor: 5, SuccessorEpoch: 6,
+			Trim: Trim{Offset: 7, Epoch: 1},
+		},
 	}
 }
 

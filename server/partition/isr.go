@@ -102,7 +102,10 @@ type Leadership struct {
 	LeaderEpoch, PartitionEpoch int32
 	Replicas, ISR               []int32
 	Eligible                    []int32 // electable although not in the ISR (KIP-966)
-	TrimmedTo                   int64   // a trim that this replica may have missed
+	// TrimmedTo is a trim that this replica may have missed. It applies to the records of
+	// leader epochs up to TrimmedEpoch.
+	TrimmedTo    int64
+	TrimmedEpoch int32
 }
 
 // OlderThan tells whether m was decided after l.

@@ -38,7 +38,7 @@ func (r *Replica) Apply(l partition.Leadership) {
 		r.forgetCopies()
 	}
 	if leads {
-		r.repeatTrim(l.TrimmedTo)
+		r.repeatTrim(l.TrimmedTo, l.TrimmedEpoch)
 	}
 	r.unblock()
 	moved := r.st.HighWatermark() != before
@@ -110,9 +110,12 @@ func (r *Replica) SetFullNodes(nodes []int32) {
 	r.st.SetFullNodes(nodes)
 }
 
-// repeatTrim hides the records below start at once, and deletes them once a snapshot is
-// saved. Under mu.
-func (r *Replica) repeatTrim(start int64) {
+// repeatTrim hides the records below start at once, except those of leader epochs after
+// epoch, and deletes them once a snapshot is saved. Under mu.
+func (r *Replica) repeatTrim(start int64, epoch int32) {
+	if _, end := r.log.EpochEnd(epoch); end >= 0 {
+		start = min(start, end)
+	}
 	if start = min(start, r.st.FlushedEnd()); start > r.log.StartOffset() && r.st.SetLogStart(start) {
 		r.snap.owed = start
 		r.snapshotNow()

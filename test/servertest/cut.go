@@ -15,6 +15,8 @@ type Network struct {
 	mu    sync.Mutex
 	off   string // the peer address of the node that is cut off
 	conns map[*link]struct{}
+	// oneWay are a node that can't connect and the node that it can't connect to.
+	oneWay [2]string
 	// paused and crashed hold all addresses of such nodes. A pause's channel is
 	// closed when it ends.
 	paused  map[string]chan struct{}
@@ -42,9 +44,17 @@ func (w *Network) CutOff(n *Node) {
 	w.closeBlocked()
 }
 
+// CutOneWay keeps one node from connecting to another until Mend.
+func (w *Network) CutOneWay(from, to *Node) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.oneWay = [2]string{from.o.cfg.Peer, to.o.cfg.Peer}
+	w.closeBlocked()
+}
+
 // blocked reports whether two addresses can't be connected. Called with mu held.
 func (w *Network) blocked(from, to string) bool {
-	return w.off != "" && (from == w.off || to == w.off) || w.crashed[from] || w.crashed[to]
+	return w.off != "" && (from == w.off || to == w.off) || w.oneWay == [2]string{from, to} || w.crashed[from] || w.crashed[to]
 }
 
 // closeBlocked is called with mu held.
@@ -57,10 +67,10 @@ func (w *Network) closeBlocked() {
 	}
 }
 
-// Mend ends what CutOff began.
+// Mend ends what CutOff or CutOneWay began.
 func (w *Network) Mend() {
 	w.mu.Lock()
-	w.off = ""
+	w.off, w.oneWay = "", [2]string{}
 	w.mu.Unlock()
 }
 

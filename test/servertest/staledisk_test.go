@@ -157,6 +157,105 @@ func TestLateReplicaReplacesAStaleLeader(t *testing.T) {
 	c.wantAcknowledged(stale)
 }
 
+// The late replica's fetches reach the stale leader, but the leader can't ask for its log.
+func TestLateReplicaKeepsItsLogUntilItIsCompared(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil)
+	stale, late := c.Nodes[0], c.Nodes[1]
+	c.write(stale, 2)
+	restore := c.snapshot(stale)
+	c.write(stale, 3)
+	c.Crash(1, c.Nodes...)
+	restore()
+	c.start(stale, c.Nodes[2])
+	c.awaitISR(stale, 1)
+	before, _ := stale.Broker.PartitionState("t", 0)
+	stale.o.network.CutOneWay(stale, late)
+	keepController := func() { _ = stale.Broker.MoveController(t.Context(), 3) } // node 1 could not reach node 2
+	keepController()
+	c.start(late)
+	c.await(stale, "node 2 has challenged twice, or has joined", func(p server.PartitionInfo) bool {
+		keepController()
+		return p.LeaderEpoch >= before.LeaderEpoch+2 || len(p.ISR) == 2
+	})
+	stale.o.network.Mend()
+	c.awaitISR(stale, 1, 2)
+	c.wantAcknowledged(stale)
+}
+
+// The stale leader uses the offsets below the trim again.
+func TestStoredTrimKeepsLaterRecords(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, map[string]string{"min.insync.replicas": "2"})
+	stale, other := c.Nodes[0], c.Nodes[1]
+	c.write(stale, 1)
+	restore := c.snapshot(stale)
+	c.write(stale, 5)
+	c.Stop(other)
+	call(t, stale, "DELETE /v1/topics/t/partitions/0/records?before=5", "").want(t, http.StatusNoContent)
+	call(t, stale, "PATCH /v1/topics/t", `{"configs":{"min.insync.replicas":"1"}}`, "Content-Type: application/merge-patch+json").
+		want(t, http.StatusOK)
+	c.write(stale, 1) // ends the eligibility of node 2
+	c.Crash(1, stale)
+	restore()
+	c.start(stale)
+	c.awaitISR(stale, 1)
+	c.acked = nil
+	c.write(stale, 2)
+	c.start(other)
+	c.awaitISR(stale, 1, 2)
+	c.wantAcknowledged(stale)
+}
+
+// Node 1 takes over because it has one more record, which was never committed.
+func TestLateReplicaRepeatsATrimBeforeItServes(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
+	late, other := c.Nodes[0], c.Nodes[1]
+	c.write(late, 3)
+	c.Crash(1, c.Nodes[1:]...)
+	produce(t, late, "t?acks=leader", "uncommitted")
+	c.Crash(1, late)
+	c.start(c.Nodes[1:]...)
+	c.awaitISR(other, 2, 3)
+	call(t, other, "DELETE /v1/topics/t/partitions/0/records?before=2", "").want(t, http.StatusNoContent)
+	c.start(late)
+	topic, _ := other.Broker.Topic("t")
+	wait.Until(t, "node 1 serves", func() bool {
+		o, err := late.Broker.Local().Offsets(t.Context(), plog.ID{Topic: topic.ID})
+		if err == nil && o.LogStart != 2 {
+			t.Fatalf("the log starts at %d, want 2", o.LogStart)
+		}
+		return err == nil
+	})
+}
+
+// The follower's snapshot has a trim of offsets that an unclean election has used again.
+func TestTrimOfAStaleFollowerKeepsLaterRecords(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil)
+	stale, leader := c.Nodes[0], c.Nodes[1]
+	c.Stop(leader)
+	c.write(stale, 3)
+	call(t, stale, "DELETE /v1/topics/t/partitions/0/records?before=2", "").want(t, http.StatusNoContent)
+	restore := c.snapshot(stale)
+	c.Crash(1, stale)
+	c.start(leader)
+	c.await(leader, "the partition is offline", func(p server.PartitionInfo) bool { return p.Leader == 0 })
+	if err := leader.Broker.ElectUnclean(t.Context(), "t", 0, 2); err != nil {
+		t.Fatal(err)
+	}
+	c.acked = nil
+	c.write(leader, 4)
+	c.start(stale)
+	c.awaitISR(leader, 1, 2)
+	c.Crash(1, c.Nodes...)
+	restore()
+	c.start(c.Nodes...)
+	c.awaitISR(leader, 1, 2)
+	c.wantAcknowledged(leader)
+}
+
 func TestStaleLeaderRepeatsATrim(t *testing.T) {
 	t.Parallel()
 	c := startDiskCluster(t, 3, []server.NodeID{1, 2, 3}, nil)
