@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -295,6 +296,9 @@ func (b *Broker) RestorePartition(ctx context.Context, topic string, p int32, ba
 	if err != nil {
 		return 0, err
 	}
+	if err := checkContiguous(batches); err != nil {
+		return 0, fmt.Errorf("restore %s/%d: %w", topic, p, err)
+	}
 	if err := b.checkRestoredBatches(ctx, batches); err != nil {
 		return 0, err
 	}
@@ -308,6 +312,28 @@ func (b *Broker) RestorePartition(ctx context.Context, topic string, p int32, ba
 	}
 	end, err = node.Restore(ctx, logID(e.topic.ID, p), batches)
 	return end, b.relayed(e, p, err)
+}
+
+// checkContiguous rejects an upload that is cut off or skips offsets, before any of it is written.
+func checkContiguous(batches []byte) error {
+	for next := int64(-1); len(batches) > 0; {
+		batch, rest, err := record.Split(batches)
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			err = record.ErrShort
+		}
+		if err != nil {
+			return err
+		}
+		h, err := record.ParseHeader(batch)
+		if err != nil {
+			return err
+		}
+		if next >= 0 && h.BaseOffset > next {
+			return fmt.Errorf("%w: offsets %d to %d are missing between two batches", record.ErrInvalid, next, h.BaseOffset-1)
+		}
+		next, batches = max(next, h.NextOffset()), rest
+	}
+	return nil
 }
 
 // endRestoreWrite marks a write as rejected if its error precedes any change of the log.

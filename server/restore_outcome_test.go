@@ -1,8 +1,10 @@
 package server
 
 import (
+	"errors"
 	"testing"
 
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -26,12 +28,15 @@ func TestRestoreThatFailsHalfwayCountsAsAWrite(t *testing.T) {
 		name    string
 		batches []byte
 		end     int64
+		want    error
 	}{
-		{"wrong offset", batch(5), 0},
-		{"corrupt second batch", append(batch(0), corrupt...), 1},
+		{"wrong offset", batch(5), 0, partition.ErrOffsetConflict},
+		{"gap", append(batch(0), batch(2)...), 0, record.ErrInvalid},
+		{"cut off", append(batch(0), batch(1)[:20]...), 0, record.ErrShort},
+		{"corrupt second batch", append(batch(0), corrupt...), 1, record.ErrCRC},
 	} {
 		tracked := TrackWrites(ctx)
-		if _, err := b.RestorePartition(tracked, "t", 0, tt.batches); err == nil || MayHaveWritten(tracked) != (tt.end > 0) {
+		if _, err := b.RestorePartition(tracked, "t", 0, tt.batches); !errors.Is(err, tt.want) || MayHaveWritten(tracked) != (tt.end > 0) {
 			t.Errorf("%s: may have written: %v, error: %v", tt.name, MayHaveWritten(tracked), err)
 		}
 		if end, err := b.BeginRestorePartition(ctx, "t", 0, 0, nil); err != nil || end != tt.end {
