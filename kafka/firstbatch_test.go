@@ -51,3 +51,16 @@ func TestFirstBatchThatIsSplitIsNotOvertaken(t *testing.T) {
 		t.Errorf("%d records are stored, want 3", end)
 	}
 }
+
+func TestRetryThatIsRejectedPermanentlyDoesNotBlockItsProducer(t *testing.T) {
+	b := startWith(t, bare)
+	r := b.raw(t)
+	send := func(seq int32, value string) int16 {
+		return produced(r.ask(produceTo(9, "t", 0, sequenced(7, 0, seq, value)))).ErrorCode
+	}
+	large := strings.Repeat("v", 500)
+	wantCode(t, send(0, large), kerr.UnknownTopicOrPartition)
+	b.topic(t, "t", 1, map[string]string{"max.message.bytes": "200"})
+	wantCode(t, send(0, large), kerr.MessageTooLarge)
+	wantCode(t, send(1, "v"), nil)
+}

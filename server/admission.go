@@ -114,7 +114,7 @@ func (b *Broker) admit(e *entry, rep *replica.Replica, at seat) {
 		l.mu.Unlock()
 		pending, err := b.confirmed(g.ctx, e, rep, g.r)
 		if err != nil {
-			b.noteRejectedBatch(sequenceKey{log: at.id}, &g.r.Header, err) // before the next batch is checked
+			b.noteRejected(at.id, e.topic.Name, batchSequence(&g.r.Header), g.r.Header.Count, err) // before the next batch is checked
 			g.resolve(partition.Appended{}, b.explain(e, at.id.Partition, err))
 			continue
 		}

@@ -186,13 +186,13 @@ func (b *Broker) beginRecord(ctx context.Context, e *entry, part *part, r partit
 	if r.Producer == nil {
 		return b.stageRecord(ctx, e, part, &r)
 	}
-	key := sequenceKey{log: logID(e.topic.ID, part.number)}
-	r.Rejected = b.lobby.rejected.find(b.o.Now, key.log, e.topic.Name, r.Producer.ID)
+	log := logID(e.topic.ID, part.number)
+	r.Rejected = b.lobby.rejected.find(b.o.Now, log, e.topic.Name, r.Producer.ID)
 	pending, err := b.stageRecord(ctx, e, part, &r)
 	if err != nil {
-		b.noteRejected(key, *r.Producer, err)
+		b.noteRejected(log, e.topic.Name, *r.Producer, 1, err)
 	} else if r.Rejected != nil && !r.Producer.Follows(r.Rejected) {
-		b.lobby.rejected.forget(key.log, e.topic.Name, r.Producer.ID)
+		b.lobby.rejected.forget(log, e.topic.Name, r.Producer.ID)
 	}
 	return pending, err
 }
@@ -261,7 +261,7 @@ func (b *Broker) beginBatch(ctx context.Context, e *entry, part *part, r partiti
 ) (*replica.Pending, error) {
 	pending, err := b.stageBatch(ctx, e, part, r)
 	if err != nil {
-		b.noteRejectedBatch(sequenceKey{log: logID(e.topic.ID, part.number)}, &r.Header, err)
+		b.noteRejected(logID(e.topic.ID, part.number), e.topic.Name, batchSequence(&r.Header), r.Header.Count, err)
 	}
 	return pending, err
 }

@@ -47,8 +47,12 @@ func sequenceKeys(log plog.ID, topic string, producer int64) [2]sequenceKey {
 }
 
 type rejection struct {
-	seq     partition.ProducerSeq
-	expires time.Time
+	seq partition.ProducerSeq
+	at  time.Time
+	// givenUp, if not zero, is when the producer is no longer expected to retry it.
+	givenUp time.Time
+	// held is the earliest append that was rejected behind it, or nil.
+	held *partition.ProducerSeq
 }
 
 // rejections holds the earliest rejected append of each producer and partition. The
@@ -68,26 +72,65 @@ func (r *rejections) rotate(now time.Time) {
 	}
 }
 
-func (r *rejections) get(now time.Time, key sequenceKey) (partition.ProducerSeq, bool) {
+// get finds a rejection that has not expired. One that was given up is replaced by the
+// append that was held back behind it.
+func (r *rejections) get(now time.Time, key sequenceKey) (rejection, bool) {
 	x, ok := r.recent[key]
 	if !ok {
 		x, ok = r.older[key]
 	}
-	return x.seq, ok && now.Before(x.expires)
+	if !x.givenUp.IsZero() && !now.Before(x.givenUp) {
+		if x.held == nil {
+			return rejection{}, false
+		}
+		x = rejection{seq: *x.held, at: x.at}
+	}
+	return x, ok && now.Sub(x.at) < rejectionTTL
 }
 
-func (r *rejections) note(now time.Time, key sequenceKey, seq partition.ProducerSeq, ttl time.Duration) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.rotate(now)
-	if first, ok := r.get(now, key); ok && (seq.Epoch < first.Epoch || seq.Follows(&first)) {
-		return
-	}
+func (r *rejections) put(key sequenceKey, x rejection) {
 	if r.recent == nil {
 		r.recent = map[sequenceKey]rejection{}
 	}
-	r.recent[key] = rejection{seq, now.Add(ttl)}
+	r.recent[key] = x
 	r.used.Store(true)
+}
+
+// note remembers an append that was rejected retriably.
+func (r *rejections) note(now time.Time, key sequenceKey, seq partition.ProducerSeq) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.rotate(now)
+	first, ok := r.get(now, key)
+	switch {
+	case ok && seq.Epoch < first.seq.Epoch:
+		return
+	case ok && seq.Follows(&first.seq):
+		if first.held == nil || first.held.Follows(&seq) {
+			first.held = &seq
+		}
+	case ok && seq == first.seq:
+		first.at, first.givenUp = now, time.Time{}
+	default:
+		first = rejection{seq: seq, at: now}
+	}
+	r.put(key, first)
+}
+
+// giveUp stops waiting for the retry of an append at the given time.
+func (r *rejections) giveUp(now time.Time, keys [2]sequenceKey, seq partition.ProducerSeq, at time.Time) {
+	if !r.used.Load() {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.rotate(now)
+	for _, key := range keys {
+		if x, ok := r.get(now, key); ok && x.seq == seq {
+			x.givenUp = at
+			r.put(key, x)
+		}
+	}
 }
 
 // find returns the producer's earliest rejected append, or nil.
@@ -101,8 +144,8 @@ func (r *rejections) find(clock func() time.Time, log plog.ID, topic string, pro
 	r.rotate(now)
 	r.used.Store(len(r.recent)+len(r.older) > 0)
 	for _, key := range sequenceKeys(log, topic, producer) {
-		if seq, ok := r.get(now, key); ok && (first == nil || seq.Epoch > first.Epoch || first.Follows(&seq)) {
-			found := seq // allocated only on a hit
+		if x, ok := r.get(now, key); ok && (first == nil || x.seq.Epoch > first.Epoch || first.Follows(&x.seq)) {
+			found := x.seq // allocated only on a hit
 			first = &found
 		}
 	}
@@ -138,25 +181,32 @@ func clientRetries(cause error) bool {
 	)
 }
 
-// noteRejected remembers a rejected append that its producer will retry.
-func (b *Broker) noteRejected(key sequenceKey, seq partition.ProducerSeq, cause error) {
-	if seq.ID < 0 || seq.Seq < 0 || !clientRetries(cause) {
+// noteRejected remembers a rejected append of count records until its producer retries it.
+// log.Topic is zero if only the topic's name is known.
+func (b *Broker) noteRejected(log plog.ID, topic string, seq partition.ProducerSeq, count int32, cause error) {
+	if seq.ID < 0 || seq.Seq < 0 {
 		return
 	}
-	key.producer = seq.ID
-	b.lobby.rejected.note(b.o.Now(), key, seq, rejectionTTL)
-}
-
-// noteRejectedBatch also remembers a first batch that is too large: the Java producer
-// splits it and sends the parts with the same sequences.
-func (b *Broker) noteRejectedBatch(key sequenceKey, h *record.Header, cause error) {
-	tooLarge := errors.Is(cause, ErrTooLarge) || errors.Is(cause, record.ErrTooLarge)
-	if tooLarge && h.ProducerID >= 0 && h.BaseSequence == 0 && h.Count > 1 {
-		key.producer = h.ProducerID
-		b.lobby.rejected.note(b.o.Now(), key, batchSequence(h), splitTTL)
-		return
+	r, now, keys := &b.lobby.rejected, b.o.Now(), sequenceKeys(log, topic, seq.ID)
+	key := keys[0]
+	if log.Topic == (TopicID{}) {
+		key = keys[1]
 	}
-	b.noteRejected(key, batchSequence(h), cause)
+	var gap *partition.SequenceGapError
+	switch {
+	case errors.As(cause, &gap):
+		if gap.Retriable {
+			r.note(now, key, seq)
+		}
+	case clientRetries(cause):
+		r.note(now, key, seq)
+	case seq.Seq == 0 && count > 1 && (errors.Is(cause, ErrTooLarge) || errors.Is(cause, record.ErrTooLarge)):
+		// The Java producer splits it, and sends the parts with the same sequences.
+		r.note(now, key, seq)
+		r.giveUp(now, keys, seq, now.Add(splitTTL))
+	default:
+		r.giveUp(now, keys, seq, now)
+	}
 }
 
 // appendBatch passes a batch to its replica, with the rejected append that it must not skip.
@@ -175,12 +225,7 @@ func (b *Broker) appendBatch(e *entry, rep *replica.Replica, r partition.BatchAp
 // NoteRejected reports a batch that the caller rejected, so that the producer's next
 // batches cannot be accepted in its place. id is zero if only the topic's name is known.
 func (l *LedLogs) NoteRejected(topic string, id TopicID, p int32, h *record.Header, cause error) {
-	key := sequenceKey{log: logID(id, p)}
-	if id == (TopicID{}) {
-		if CheckTopicName(topic) != nil {
-			return
-		}
-		key.topic = strings.Clone(topic)
+	if id != (TopicID{}) || CheckTopicName(topic) == nil {
+		l.b.noteRejected(logID(id, p), strings.Clone(topic), batchSequence(h), h.Count, cause)
 	}
-	l.b.noteRejectedBatch(key, h, cause)
 }

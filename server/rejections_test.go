@@ -137,13 +137,16 @@ func TestProducerThatDoesNotSplitALargeFirstBatchContinues(t *testing.T) {
 	b := newBroker(t, func(o *Options) { o.Now = func() time.Time { return now.Add(time.Duration(ahead.Load())) } })
 	mustCreate(t, b, TopicSpec{Name: "t"})
 	topic, _ := b.Topic("t")
-	b.noteRejectedBatch(sequenceKey{log: logID(topic.ID, 0)}, &record.Header{ProducerID: 7, Count: 2}, record.ErrTooLarge)
+	b.noteRejected(logID(topic.ID, 0), "t", partition.ProducerSeq{ID: 7}, 2, record.ErrTooLarge)
 	send := batchSender(t, b, nil)
 	var gap *partition.SequenceGapError
 	if _, err := send(2, 0)(); !errors.As(err, &gap) || !gap.Retriable {
 		t.Errorf("while the batch may be split: %#v", err)
 	}
 	ahead.Store(int64(splitTTL))
+	if _, err := send(3, 0)(); !errors.As(err, &gap) || !gap.Retriable {
+		t.Errorf("behind the batch that was held back: %#v", err)
+	}
 	send.wantStoredInOrder(t, 2)
 }
 
@@ -151,7 +154,7 @@ func TestRejectionsAreBounded(t *testing.T) {
 	var r rejections
 	now := time.Now()
 	for id := range int64(3 * maxRejections) {
-		r.note(now, sequenceKey{producer: id}, partition.ProducerSeq{ID: id}, rejectionTTL)
+		r.note(now, sequenceKey{producer: id}, partition.ProducerSeq{ID: id})
 	}
 	if n := len(r.recent) + len(r.older); n != 2*maxRejections {
 		t.Errorf("%d rejections are kept, want %d", n, 2*maxRejections)
