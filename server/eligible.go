@@ -51,21 +51,15 @@ func trimOf(start int64, lastEpoch int32, s *meta.Partition) meta.Trim {
 func (b *Broker) recordTrim(ctx context.Context, e *entry, p *part, start int64) error {
 	for {
 		s := p.state.Load()
-		if len(s.Eligible) == 0 {
-			return nil
-		}
-		// The leader's log start includes the stored trim, also that of a concurrent request.
 		own := b.describeLog(p, forward.LogQuery{ID: logID(e.topic.ID, p.number)})
-		if r := p.replica.Load(); r != nil {
-			start = max(start, r.Offsets().LogStart)
-		}
-		if start == 0 || start <= s.Trim.Offset && own.LastEpoch <= s.Trim.Epoch {
+		trim := trimOf(start, own.LastEpoch, s)
+		if len(s.Eligible) == 0 || s.HasTrim(trim) {
 			return nil
 		}
 		err := b.change(ctx, "record a trim", &meta.AlterPartition{
 			TopicID: e.topic.ID, Partition: p.number, Leader: b.o.Node, BrokerEpoch: b.Epoch(),
 			LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch, ISR: s.ISR,
-			MinISR: int32(b.partitionConfig(e, s).MinISR), Trim: trimOf(start, own.LastEpoch, s),
+			MinISR: int32(b.partitionConfig(e, s).MinISR), Trim: trim,
 		})
 		if err == nil {
 			return nil

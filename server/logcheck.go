@@ -51,6 +51,9 @@ type logCheck struct {
 	ended int64
 	// compared have responded with their logs, and can't challenge this one again.
 	compared []NodeID
+	// silent have challenged it, but have not responded with their logs. Their fetches are
+	// rejected, so they truncate nothing, and they challenge again once they respond.
+	silent []NodeID
 	// challenged is when a follower last showed a longer log; zero once that is settled.
 	challenged time.Time
 }
@@ -85,6 +88,19 @@ func (c *logCheck) noteState(node NodeID, was, is *meta.Partition) {
 	if !c.unconfirmed.Load() && (len(is.ISR) == len(is.Replicas) || joined && was.Leader == 0 && is.Leader == node && !was.Complete(node)) {
 		c.contestable.Store(false)
 	}
+}
+
+func (c *logCheck) silentNodes() []NodeID {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(c.silent), func(n NodeID) bool { return slices.Contains(c.compared, n) })
+}
+
+// noteResponse lets a silent replica challenge again.
+func (c *logCheck) noteResponse(node NodeID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.silent = slices.DeleteFunc(c.silent, func(n NodeID) bool { return n == node })
 }
 
 func (b *Broker) checkGrace() time.Duration { return cmp.Or(b.o.Tuning.LogCheckGrace, checkGrace) }
@@ -132,9 +148,15 @@ type comparison struct {
 func (b *Broker) checkRound(parts map[*part]*entry, expired bool) (again bool) {
 	var list []*comparison
 	var requests []logRequest
+	probes := map[*election.Peer]*part{}
 	for p, e := range parts {
 		c := b.newComparison(e, p, expired)
 		if c == nil {
+			for _, node := range p.check.silentNodes() {
+				peer := &election.Peer{Node: node}
+				probes[peer] = p
+				requests = append(requests, logRequest{forward.LogQuery{ID: logID(e.topic.ID, p.number)}, peer})
+			}
 			continue
 		}
 		list = append(list, c)
@@ -143,10 +165,15 @@ func (b *Broker) checkRound(parts map[*part]*entry, expired bool) (again bool) {
 			requests = append(requests, logRequest{query, &c.Peers[i]})
 		}
 	}
-	if len(list) == 0 {
+	if len(list)+len(probes) == 0 {
 		return false
 	}
 	epochs := b.queryLogs(b.ctx, requests)
+	for peer, p := range probes {
+		if peer.Responded {
+			p.check.noteResponse(peer.Node)
+		}
+	}
 	var waiting atomic.Int64
 	var g errgroup.Group
 	g.SetLimit(rolesParallel)
@@ -291,7 +318,7 @@ func (b *Broker) adoptLogStart(c *comparison) {
 // missedTrim is the trim that a successor missed while it was out of sync, or zero.
 func (c *comparison) missedTrim(successor NodeID) meta.Trim {
 	i := slices.IndexFunc(c.Peers, func(p election.Peer) bool { return p.Node == successor })
-	if i < 0 || c.Own.Start <= max(c.Peers[i].Log.Start, c.state.Trim.Offset) {
+	if i < 0 || c.Own.Start <= c.Peers[i].Log.Start {
 		return meta.Trim{}
 	}
 	return trimOf(c.Own.Start, c.Own.LastEpoch, c.state)
@@ -316,6 +343,12 @@ func (b *Broker) challenge(topic TopicID, p *part, f *partition.Fetch, lastEpoch
 		check.mu.Unlock()
 		return false
 	}
+	if slices.Contains(check.silent, f.Node) {
+		check.mu.Unlock()
+		b.checks.add(e, p)
+		return true
+	}
+	check.silent = append(check.silent, f.Node)
 	check.ended, check.allowed, check.challenged = int64(s.LeaderEpoch)+1, 0, b.o.Now()
 	check.unconfirmed.Store(true)
 	check.mu.Unlock()

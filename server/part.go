@@ -106,9 +106,13 @@ func (b *Broker) assume(p *part, r *replica.Replica, s *meta.Partition) {
 	if leader == b.o.Node && !p.check.mayLead(s) {
 		leader = 0
 	}
+	var trims []partition.EpochEnd
+	for _, t := range s.Trims {
+		trims = append(trims, partition.EpochEnd{Epoch: t.Epoch, End: t.Offset})
+	}
 	r.Apply(partition.Leadership{
 		Leader: leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
-		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible, TrimmedTo: s.Trim.Offset, TrimmedEpoch: s.Trim.Epoch,
+		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible, Trims: trims,
 	})
 }
 

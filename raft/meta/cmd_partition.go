@@ -25,7 +25,7 @@ type AlterPartition struct {
 	// MinISR is the leader's min.insync.replicas: an ISR of that size has no
 	// eligible replicas. 0: not known.
 	MinISR int32
-	// Trim, if not zero, replaces that of the partition.
+	// Trim, if not zero, is added to the partition's.
 	Trim Trim
 }
 
@@ -71,7 +71,7 @@ func (c *AlterPartition) apply(s *step) Result {
 		return r
 	}
 	s.setISR(&p, inOrder(p.Replicas, c.ISR), cmp.Or(int(c.MinISR), estimatedMinISR(t.Configs, &p)))
-	p.setTrim(c.Trim)
+	p.addTrim(c.Trim)
 	if len(p.Target) > 0 && subset(p.Target, p.ISR) {
 		p.Replicas, p.Target = p.Target, nil
 		p.ISR = p.Replicas

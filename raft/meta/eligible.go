@@ -91,19 +91,6 @@ func (m *Image) disqualify(p *Partition, id NodeID) {
 	}
 }
 
-func (p *Partition) setTrim(t Trim) {
-	if t.Offset > 0 {
-		p.Trim = t
-	}
-}
-
-func (e *encoder) trim(t Trim) {
-	e.i64(t.Offset)
-	e.i32(t.Epoch)
-}
-
-func (d *decoder) trim() Trim { return Trim{Offset: d.i64(), Epoch: d.i32()} }
-
 // DemoteReplica is a replica's report that its log may lack committed records, as
 // after its disk was restored from a snapshot. It leaves the ISR and the eligible
 // replicas. The command is a compare-and-set on the partition epoch.
@@ -117,7 +104,7 @@ type DemoteReplica struct {
 	// A leader that names itself stays in the ISR and gets a new leader epoch.
 	Successor      NodeID
 	SuccessorEpoch uint64
-	// Trim, if not zero, is one that Successor missed. It replaces that of the partition.
+	// Trim, if not zero, is one that Successor missed. It is added to the partition's.
 	Trim Trim
 }
 
@@ -153,7 +140,7 @@ func (c *DemoteReplica) apply(s *step) Result {
 		s.disqualify(&p, c.Broker)
 	} else {
 		p.ISR = inOrder(p.Replicas, append(without(p.ISR, c.Broker), c.Successor))
-		p.setTrim(c.Trim)
+		p.addTrim(c.Trim)
 		lead(&p, c.Successor)
 	}
 	s.change(t, c.Partition, p)

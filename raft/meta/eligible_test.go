@@ -76,10 +76,10 @@ func TestReadsCommandVersion6(t *testing.T) {
 			t.Errorf("decoded %+v, want %+v: %v", got, want, err)
 		}
 	}
-	d := decoder{b: unhex("040302040601020002080e0100000001040a06")}
+	d := decoder{b: unhex("040302040601020002080e010000000104010a06")}
 	p := decodePartition(&d, d.byte())
 	const want = "leader=1/4 epoch=7 replicas=[1 2 3] isr=[1] eligible=[2]"
-	if got := state(&p); d.end() != nil || p.Trim != (Trim{Offset: 5, Epoch: 3}) || got != want {
-		t.Errorf("the partition is %s with trim %v: %v", got, p.Trim, d.end())
+	if got := state(&p); d.end() != nil || !reflect.DeepEqual(p.Trims, []Trim{{Offset: 5, Epoch: 3}}) || got != want {
+		t.Errorf("the partition is %s with trims %v: %v", got, p.Trims, d.end())
 	}
 }

@@ -24,7 +24,7 @@ const recordVersion = 2
 // are none before all nodes read them: a snapshot may go to any.
 const movedVersion = 3
 
-// eligibleVersion is that of partitions with eligible replicas or a trim; likewise.
+// eligibleVersion is that of partitions with eligible replicas or trims; likewise.
 const eligibleVersion = 4
 
 func topicKey(id ID) []byte { return append([]byte{keyTopic}, id[:]...) }
@@ -81,7 +81,7 @@ func encodePartition(p *Partition) []byte {
 	e := encoder{b: make([]byte, 0, 24)}
 	version := byte(recordVersion)
 	switch {
-	case len(p.Eligible) > 0 || p.Trim.Offset > 0:
+	case len(p.Eligible) > 0 || len(p.Trims) > 0:
 		version = eligibleVersion
 	case len(p.Former) > 0:
 		version = movedVersion
@@ -101,7 +101,10 @@ func encodePartition(p *Partition) []byte {
 	}
 	if version >= eligibleVersion {
 		e.nodes(p.Eligible)
-		e.trim(p.Trim)
+		e.u64(uint64(len(p.Trims)))
+		for _, t := range p.Trims {
+			e.trim(t)
+		}
 	}
 	return e.b
 }
@@ -119,7 +122,10 @@ func decodePartition(d *decoder, version byte) Partition {
 		p.Former = d.nodes()
 	}
 	if version >= eligibleVersion {
-		p.Eligible, p.Trim = d.nodes(), d.trim()
+		p.Eligible = d.nodes()
+		for range d.count() {
+			p.Trims = append(p.Trims, d.trim())
+		}
 	}
 	return p
 }

@@ -66,13 +66,6 @@ func (t *Topic) ReplicationFactor() int {
 	return len(t.Partitions[0].Replicas)
 }
 
-// Trim deletes the records below Offset whose leader epoch is at most Epoch. A later
-// leader with a shorter log uses those offsets again, and its records stay.
-type Trim struct {
-	Offset int64 // 0: no trim
-	Epoch  int32
-}
-
 // Partition is a partition's replicated state. Its slices are never changed in
 // place, so a copy of the struct stays valid.
 type Partition struct {
@@ -83,8 +76,9 @@ type Partition struct {
 	// Eligible are outside the ISR but have all committed records, and are elected if
 	// no member of the ISR is live. The leader commits nothing while there are any.
 	Eligible []NodeID
-	// Trim is the last one that an electable replica missed. Every leader repeats it.
-	Trim Trim
+	// Trims were missed by an electable replica. Every leader repeats them. None includes
+	// another, so there are several only after offsets were used again.
+	Trims []Trim
 	// Target, when not empty, is the assignment that a reassignment leads to.
 	Target []NodeID
 	// Former is what was assigned before the replicas began to be moved or

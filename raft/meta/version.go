@@ -21,7 +21,7 @@ const ConditionsVersion = 4
 const TransactionsVersion = 5
 
 // EligibleVersion is the first version of commands that has Partition.Eligible and
-// Trim, the fields of AlterPartition that set them, and DemoteReplica. From it on,
+// Trims, the fields of AlterPartition that set them, and DemoteReplica. From it on,
 // repeating a reassignment that is in progress keeps the partition epoch.
 const EligibleVersion = 6
 

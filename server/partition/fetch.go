@@ -86,6 +86,10 @@ func (s *State) Fetched(now int64, f *Fetch, last int32, mine EpochEnd) (FetchAn
 		return a, &OffsetBeyondEndError{Offset: f.Offset, HighWatermark: s.hw}
 	}
 	w := s.isr.follower(f.Node)
+	if last < 0 && f.Offset > s.logStart && w.flushed == unknownOffset && !slices.Contains(s.Electable(), f.Node) {
+		// Its empty log begins where another leader's was trimmed to, and lacks what this one has below.
+		return a, &OffsetTrimmedError{Offset: f.Offset, LogStart: s.logStart}
+	}
 	w.brokerEpoch = f.BrokerEpoch // another incarnation counts with what it has, not with what the last one had
 	w.fetched, w.flushed = f.Offset, min(f.Flushed, f.Offset)
 	w.observe(now, s.end)

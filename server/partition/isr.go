@@ -102,10 +102,9 @@ type Leadership struct {
 	LeaderEpoch, PartitionEpoch int32
 	Replicas, ISR               []int32
 	Eligible                    []int32 // electable although not in the ISR (KIP-966)
-	// TrimmedTo is a trim that this replica may have missed. It applies to the records of
-	// leader epochs up to TrimmedEpoch.
-	TrimmedTo    int64
-	TrimmedEpoch int32
+	// Trims are those that this replica may have missed. Each deletes the records below End
+	// whose leader epoch is at most Epoch.
+	Trims []EpochEnd
 }
 
 // OlderThan tells whether m was decided after l.

@@ -286,7 +286,10 @@ func (r *Replica) Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAn
 	}
 	// The follower's log consists of whole batches, too, and is empty or will
 	// be: it begins where one of this log's does.
-	from := max(f.Offset, a.LogStart)
+	from := f.Offset
+	if trimmed {
+		from = a.LogStart
+	}
 	first, err := r.firstBatch(from)
 	switch {
 	case err != nil:

@@ -38,7 +38,9 @@ func (r *Replica) Apply(l partition.Leadership) {
 		r.forgetCopies()
 	}
 	if leads {
-		r.repeatTrim(l.TrimmedTo, l.TrimmedEpoch)
+		for _, t := range l.Trims {
+			r.repeatTrim(t.End, t.Epoch)
+		}
 	}
 	r.unblock()
 	moved := r.st.HighWatermark() != before

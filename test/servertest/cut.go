@@ -16,7 +16,8 @@ type Network struct {
 	off   string // the peer address of the node that is cut off
 	conns map[*link]struct{}
 	// oneWay are a node that can't connect and the node that it can't connect to.
-	oneWay [2]string
+	oneWay   [2]string
+	rejected int // dials, by oneWay
 	// paused and crashed hold all addresses of such nodes. A pause's channel is
 	// closed when it ends.
 	paused  map[string]chan struct{}
@@ -52,6 +53,13 @@ func (w *Network) CutOneWay(from, to *Node) {
 	w.closeBlocked()
 }
 
+// RejectedDials counts the connections that CutOneWay has prevented.
+func (w *Network) RejectedDials() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.rejected
+}
+
 // blocked reports whether two addresses can't be connected. Called with mu held.
 func (w *Network) blocked(from, to string) bool {
 	return w.off != "" && (from == w.off || to == w.off) || w.oneWay == [2]string{from, to} || w.crashed[from] || w.crashed[to]
@@ -82,6 +90,9 @@ func (w *Network) dial(ctx context.Context, from, to string) (net.Conn, error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.oneWay == [2]string{from, to} {
+		w.rejected++
+	}
 	if w.blocked(from, to) {
 		_ = conn.Close()
 		return nil, errCut

@@ -174,10 +174,17 @@ func TestLateReplicaKeepsItsLogUntilItIsCompared(t *testing.T) {
 	keepController := func() { _ = stale.Broker.MoveController(t.Context(), 3) } // node 1 could not reach node 2
 	keepController()
 	c.start(late)
-	c.await(stale, "node 2 has challenged twice, or has joined", func(p server.PartitionInfo) bool {
+	c.await(stale, "node 2 has challenged node 1", func(p server.PartitionInfo) bool {
 		keepController()
-		return p.LeaderEpoch >= before.LeaderEpoch+2 || len(p.ISR) == 2
+		return p.LeaderEpoch > before.LeaderEpoch
 	})
+	c.awaitISR(stale, 1)
+	during, _ := stale.Broker.PartitionState("t", 0)
+	dials := stale.o.network.RejectedDials()
+	wait.Until(t, "node 1 keeps asking for the log", func() bool { return stale.o.network.RejectedDials() >= dials+3 })
+	if p, err := stale.Broker.PartitionState("t", 0); err != nil || p.LeaderEpoch != during.LeaderEpoch || len(p.ISR) != 1 {
+		t.Errorf("node 1 did not keep serving alone in epoch %d: %+v, %v", during.LeaderEpoch, p, err)
+	}
 	stale.o.network.Mend()
 	c.awaitISR(stale, 1, 2)
 	c.wantAcknowledged(stale)
@@ -254,6 +261,33 @@ func TestTrimOfAStaleFollowerKeepsLaterRecords(t *testing.T) {
 	c.start(c.Nodes...)
 	c.awaitISR(leader, 1, 2)
 	c.wantAcknowledged(leader)
+}
+
+// Node 2 was offline during a trim of everything, so its log has no leader epoch.
+func TestEmptyLogAboveAnUncleanLeadersStartIsCopiedAgain(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 5, []server.NodeID{3, 2, 1}, map[string]string{"min.insync.replicas": "1"})
+	unclean, empty, first, other := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3]
+	c.Stop(unclean)
+	c.Stop(empty)
+	c.write(first, 3)
+	call(t, first, "DELETE /v1/topics/t/partitions/0/records?before=3", "").want(t, http.StatusNoContent)
+	c.start(empty)
+	c.awaitISR(other, 3, 2)
+	c.Stop(empty)
+	c.Stop(first)
+	c.start(unclean)
+	c.await(unclean, "the partition is offline", func(p server.PartitionInfo) bool { return p.Leader == 0 })
+	if err := unclean.Broker.ElectUnclean(t.Context(), "t", 0, 1); err != nil {
+		t.Fatal(err)
+	}
+	c.acked = nil
+	c.write(unclean, 5)
+	c.start(empty)
+	c.awaitISR(other, 2, 1)
+	c.Stop(unclean)
+	c.awaitISR(empty, 2)
+	c.wantAcknowledged(empty)
 }
 
 func TestStaleLeaderRepeatsATrim(t *testing.T) {

@@ -1,0 +1,34 @@
+package meta
+
+import "slices"
+
+// maxTrims bounds Partition.Trims. The oldest one is dropped.
+const maxTrims = 8
+
+// Trim deletes the records below Offset whose leader epoch is at most Epoch. A later
+// leader with a shorter log uses those offsets again, and its records stay.
+type Trim struct {
+	Offset int64 // 0: no trim
+	Epoch  int32
+}
+
+func (t Trim) includes(other Trim) bool { return t.Offset >= other.Offset && t.Epoch >= other.Epoch }
+
+// HasTrim reports whether every leader already deletes what t does.
+func (p *Partition) HasTrim(t Trim) bool {
+	return t.Offset <= 0 || slices.ContainsFunc(p.Trims, func(stored Trim) bool { return stored.includes(t) })
+}
+
+func (p *Partition) addTrim(t Trim) {
+	if !p.HasTrim(t) {
+		trims := append(slices.DeleteFunc(slices.Clone(p.Trims), t.includes), t)
+		p.Trims = trims[max(len(trims)-maxTrims, 0):]
+	}
+}
+
+func (e *encoder) trim(t Trim) {
+	e.i64(t.Offset)
+	e.i32(t.Epoch)
+}
+
+func (d *decoder) trim() Trim { return Trim{Offset: d.i64(), Epoch: d.i32()} }
