@@ -26,9 +26,9 @@ const (
 	// rejectionTTL outlasts any request that is in flight, and is far shorter than the
 	// time after which a partition forgets an idle producer.
 	rejectionTTL = 5 * time.Minute
-	// splitTTL is how long a producer has to split a first batch that was too large. Those
-	// that don't split batches continue with the next sequence, and wait this long.
-	splitTTL = 5 * time.Second
+	// retryWait is how long a producer has to retry after a permanent error, as when it
+	// splits a batch. One that continues with the next sequence instead waits this long.
+	retryWait = 5 * time.Second
 	// maxRejections bounds each of the two generations of rejections.
 	maxRejections = 1 << 15
 )
@@ -51,8 +51,10 @@ type rejection struct {
 	at  time.Time
 	// givenUp, if not zero, is when the producer is no longer expected to retry it.
 	givenUp time.Time
-	// held is the earliest append that was rejected behind it, or nil.
-	held *partition.ProducerSeq
+	// held is the earliest append that was rejected behind it, or nil, and heldAt the last
+	// time that it was. Its producer may have dropped it as well.
+	held   *partition.ProducerSeq
+	heldAt time.Time
 }
 
 // rejections holds the earliest rejected append of each producer and partition. The
@@ -80,10 +82,10 @@ func (r *rejections) get(now time.Time, key sequenceKey) (rejection, bool) {
 		x, ok = r.older[key]
 	}
 	if !x.givenUp.IsZero() && !now.Before(x.givenUp) {
-		if x.held == nil {
+		if x.held == nil || now.Sub(x.heldAt) >= retryWait {
 			return rejection{}, false
 		}
-		x = rejection{seq: *x.held, at: x.at}
+		x = rejection{seq: *x.held, at: x.heldAt, givenUp: x.heldAt.Add(retryWait)}
 	}
 	return x, ok && now.Sub(x.at) < rejectionTTL
 }
@@ -106,8 +108,8 @@ func (r *rejections) note(now time.Time, key sequenceKey, seq partition.Producer
 	case ok && seq.Epoch < first.seq.Epoch:
 		return
 	case ok && seq.Follows(&first.seq):
-		if first.held == nil || first.held.Follows(&seq) {
-			first.held = &seq
+		if first.held == nil || !seq.Follows(first.held) {
+			first.held, first.heldAt = &seq, now
 		}
 	case ok && seq == first.seq:
 		first.at, first.givenUp = now, time.Time{}
@@ -203,7 +205,7 @@ func (b *Broker) noteRejected(log plog.ID, topic string, seq partition.ProducerS
 	case seq.Seq == 0 && count > 1 && (errors.Is(cause, ErrTooLarge) || errors.Is(cause, record.ErrTooLarge)):
 		// The Java producer splits it, and sends the parts with the same sequences.
 		r.note(now, key, seq)
-		r.giveUp(now, keys, seq, now.Add(splitTTL))
+		r.giveUp(now, keys, seq, now.Add(retryWait))
 	default:
 		r.giveUp(now, keys, seq, now)
 	}

@@ -140,14 +140,28 @@ func TestProducerThatDoesNotSplitALargeFirstBatchContinues(t *testing.T) {
 	b.noteRejected(logID(topic.ID, 0), "t", partition.ProducerSeq{ID: 7}, 2, record.ErrTooLarge)
 	send := batchSender(t, b, nil)
 	var gap *partition.SequenceGapError
+	ahead.Store(int64(retryWait / 2))
 	if _, err := send(2, 0)(); !errors.As(err, &gap) || !gap.Retriable {
 		t.Errorf("while the batch may be split: %#v", err)
 	}
-	ahead.Store(int64(splitTTL))
+	ahead.Store(int64(retryWait))
 	if _, err := send(3, 0)(); !errors.As(err, &gap) || !gap.Retriable {
 		t.Errorf("behind the batch that was held back: %#v", err)
 	}
 	send.wantStoredInOrder(t, 2)
+}
+
+// In a transaction, librdkafka drops some of the batches behind one that was too large.
+func TestHeldAppendThatIsNotRetriedExpires(t *testing.T) {
+	var r rejections
+	now, keys := time.Now(), sequenceKeys(plog.ID{}, "t", 7)
+	r.note(now, keys[0], partition.ProducerSeq{ID: 7})
+	r.giveUp(now, keys, partition.ProducerSeq{ID: 7}, now.Add(retryWait))
+	r.note(now, keys[0], partition.ProducerSeq{ID: 7, Seq: 2})
+	r.note(now.Add(retryWait/2), keys[0], partition.ProducerSeq{ID: 7, Seq: 4})
+	if seq := r.find(func() time.Time { return now.Add(retryWait) }, plog.ID{}, "t", 7); seq != nil {
+		t.Errorf("sequence %d is still awaited", seq.Seq)
+	}
 }
 
 func TestRejectionsAreBounded(t *testing.T) {
