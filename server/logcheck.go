@@ -49,7 +49,7 @@ type logCheck struct {
 	// ended is one more than an epoch in which it must not be any more: the leader has
 	// stepped down in it, or asked for a successor.
 	ended int64
-	// compared have responded with their logs, and can't challenge this one again.
+	// compared have shown their logs, and can't challenge this one again.
 	compared []NodeID
 	// silent have challenged it, but have not responded with their logs. Their fetches are
 	// rejected, so they truncate nothing, and they challenge again once they respond.
@@ -87,6 +87,25 @@ func (c *logCheck) noteState(node NodeID, was, is *meta.Partition) {
 	// An operator's choice is not challenged either.
 	if !c.unconfirmed.Load() && (len(is.ISR) == len(is.Replicas) || joined && was.Leader == 0 && is.Leader == node && !was.Complete(node)) {
 		c.contestable.Store(false)
+	}
+}
+
+// awaitsMember reports that an unconfirmed leader has not seen the log of an in-sync
+// replica. No replica joins meanwhile: it would take a full ISR as proof of this log.
+func (c *logCheck) awaitsMember(leader NodeID, s *meta.Partition) bool {
+	if !c.unconfirmed.Load() || !c.contestable.Load() {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(s.ISR, func(n NodeID) bool { return n != leader && !slices.Contains(c.compared, n) })
+}
+
+func (c *logCheck) noteCompared(node NodeID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.Contains(c.compared, node) {
+		c.compared = append(c.compared, node)
 	}
 }
 
@@ -332,10 +351,14 @@ func (b *Broker) challenge(topic TopicID, p *part, f *partition.Fetch, lastEpoch
 		return false
 	}
 	own := b.describeLog(p, forward.LogQuery{ID: logID(topic, p.number)})
+	leads := s.Leader == b.o.Node && f.LeaderEpoch == s.LeaderEpoch && check.mayLead(s)
 	if theirs := (election.Log{LastEpoch: lastEpoch, End: f.Offset}); !theirs.Ahead(own) || !b.agreedOn(format.EligibleReplicas) {
+		if leads && check.unconfirmed.Load() {
+			check.noteCompared(f.Node)
+		}
 		return false
 	}
-	if s.Leader != b.o.Node || f.LeaderEpoch != s.LeaderEpoch || !check.mayLead(s) {
+	if !leads {
 		return true
 	}
 	check.mu.Lock()

@@ -255,7 +255,7 @@ func (b *Broker) proposeISR(e *entry, p *part) {
 	if r == nil {
 		return
 	}
-	proposal := b.admissible(r)
+	proposal := b.admissible(r, p)
 	if proposal == nil {
 		return
 	}
@@ -297,7 +297,7 @@ func (b *Broker) proposeISR(e *entry, p *part) {
 // admissible is the change that a replica wants, without the replicas that the
 // controller would refuse, and all else with them: those taken for dead, and
 // incarnations that are no longer registered. Nil if nothing is to be asked for.
-func (b *Broker) admissible(r *replica.Replica) *partition.Proposal {
+func (b *Broker) admissible(r *replica.Replica, of *part) *partition.Proposal {
 	p := r.PendingISR()
 	if p == nil {
 		return nil
@@ -318,6 +318,9 @@ func (b *Broker) admissible(r *replica.Replica) *partition.Proposal {
 	})
 	for id, epoch := range anew {
 		r.Registered(id, epoch)
+	}
+	if of.check.awaitsMember(b.o.Node, of.state.Load()) {
+		absent = of.state.Load().Replicas
 	}
 	if len(absent) == 0 {
 		return p

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -97,7 +99,14 @@ func (c *diskCluster) awaitISR(n *Node, isr ...server.NodeID) {
 
 func (c *diskCluster) wantAcknowledged(n *Node) {
 	c.t.Helper()
-	if got, want := read(c.t, n, "t", 0, "from=earliest").values(), strings.Join(c.acked, " "); got != want {
+	// A leader that was just elected serves only what it knows to be committed, but reports no offsets yet.
+	var page readPage
+	wait.Until(c.t, "a page reaches the end of the log", func() bool {
+		o, err := n.Broker.Offsets(c.t.Context(), "t", 0)
+		page = read(c.t, n, "t", 0, "from=earliest")
+		return err == nil && page.HighWatermark >= o.HighWatermark
+	})
+	if got, want := page.values(), strings.Join(c.acked, " "); got != want {
 		c.t.Fatalf("the partition has %q, want %q", got, want)
 	}
 }
@@ -358,7 +367,29 @@ func TestEligibleReplicaRepeatsATrimThatItMissed(t *testing.T) {
 	c.wantAcknowledged(leader)
 }
 
-// Node 3 has copied the stale log and leads, because it is preferred.
+// closeConnectionsAt is like a proxy in front of a node that is down.
+func closeConnectionsAt(t *testing.T, addr string) (release func()) {
+	t.Helper()
+	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			_ = conn.Close()
+		}
+	})
+	release = func() {
+		_ = l.Close()
+		wg.Wait()
+	}
+	t.Cleanup(release)
+	return release
+}
+
+// Node 3 has copied the stale log and leads, because it is preferred. The late replica's
+// address refuses no connection, so it is still in the ISR when node 3 has caught up.
 func TestLateReplicaReplacesTheSuccessorOfAStaleLeader(t *testing.T) {
 	t.Parallel()
 	c := startDiskCluster(t, 3, []server.NodeID{3, 1, 2}, nil)
@@ -369,8 +400,10 @@ func TestLateReplicaReplacesTheSuccessorOfAStaleLeader(t *testing.T) {
 	c.write(stale, 2)
 	c.Crash(1, stale, late)
 	restore()
+	release := closeConnectionsAt(t, late.o.cfg.Peer)
 	c.start(stale, lagging)
 	c.await(stale, "node 3 leads", func(p server.PartitionInfo) bool { return p.Leader == 3 && len(p.ISR) == 2 })
+	release()
 	c.start(late)
 	c.awaitISR(stale, 3, 1, 2)
 	c.wantAcknowledged(stale)
