@@ -55,6 +55,8 @@ func (k *Kafka) client(opts ...kgo.Opt) *kgo.Client {
 		kgo.SeedBrokers(k.seeds...), kgo.RequestTimeoutOverhead(2 * time.Second), kgo.DialTimeout(2 * time.Second),
 		kgo.MetadataMinAge(100 * time.Millisecond), kgo.ConnIdleTimeout(time.Minute), kgo.DisableClientMetrics(),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }),
+		// By default, a node that stops before a connection's first response is taken to require SASL.
+		kgo.AlwaysRetryEOF(),
 	}, slices.Concat(k.opts, opts)...)...)
 	if err != nil {
 		panic(err) // options of our own making
