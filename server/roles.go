@@ -296,7 +296,8 @@ func (b *Broker) proposeISR(e *entry, p *part) {
 
 // admissible is the change that a replica wants, without the replicas that the
 // controller would refuse, and all else with them: those taken for dead, and
-// incarnations that are no longer registered. Nil if nothing is to be asked for.
+// incarnations that are no longer registered. It adds none while the leader has yet to see
+// a member's log. Nil if nothing is to be asked for.
 func (b *Broker) admissible(r *replica.Replica, of *part) *partition.Proposal {
 	p := r.PendingISR()
 	if p == nil {

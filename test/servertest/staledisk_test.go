@@ -189,8 +189,8 @@ func TestLateReplicaKeepsItsLogUntilItIsCompared(t *testing.T) {
 	})
 	c.awaitISR(stale, 1)
 	during, _ := stale.Broker.PartitionState("t", 0)
-	dials := stale.o.network.RejectedDials()
-	wait.Until(t, "node 1 keeps asking for the log", func() bool { return stale.o.network.RejectedDials() >= dials+3 })
+	dials := stale.o.network.RejectedDials() // ten more outlast a second challenge
+	wait.Until(t, "node 1 keeps asking for the log", func() bool { return stale.o.network.RejectedDials() >= dials+10 })
 	if p, err := stale.Broker.PartitionState("t", 0); err != nil || p.LeaderEpoch != during.LeaderEpoch || len(p.ISR) != 1 {
 		t.Errorf("node 1 did not keep serving alone in epoch %d: %+v, %v", during.LeaderEpoch, p, err)
 	}
