@@ -13,10 +13,13 @@ import (
 // the high watermark and the last stable offset. A pass maps the keys of what is new since the last one,
 // as many as fit in memory, to their last offsets, and rewrites the segments up
 // to there without the records that a later one supersedes. Offsets stay, and
-// so do control batches, records without a key, and the log's last batch, which
-// may have none left. Records of aborted transactions go, whatever their keys;
-// those of committed ones become like all others, so that nothing needs their
-// markers, which go as tombstones do.
+// so do control batches and records without a key. Records of aborted transactions
+// go, whatever their keys; those of committed ones become like all others, so that
+// nothing needs their markers, which go as tombstones do.
+//
+// Tombstones and markers in the last readable batch do not expire until another
+// batch follows. Many Kafka clients advance only by records, and could not reach the
+// end of the log otherwise. Kafka gets the same by never cleaning the active segment.
 //
 // The new segments are complete and durable before the log lets go of the old
 // ones, and the old files stay until a checkpoint lists the new: whichever of
@@ -74,6 +77,7 @@ type compaction struct {
 	end   int64             // of the log
 	hw    int64             // or the last stable offset
 	purge int64             // tombstones and markers may be removed below here
+	spare uint64            // Log.spared
 	segs  []segment.Segment // copies, those that may be rewritten
 	from  int64             // keys are new from here
 	fates fates             // of the segment at hand
@@ -96,7 +100,7 @@ func (l *Log) planCompaction(now int64) *compaction {
 	}
 	c := &compaction{
 		l: l, cfg: l.cfg, now: now, gen: l.gen, start: l.start.Load(), end: l.end.Load(), hw: min(l.hw.Load(), l.stable.Load()),
-		from: max(l.cleaned, l.start.Load()), purge: l.purgeLimit.Load(),
+		from: max(l.cleaned, l.start.Load()), purge: l.purgeLimit.Load(), spare: l.spared,
 	}
 	young := now - l.cfg.MinCompactionLag.Milliseconds()
 	var clean, dirty int64
@@ -130,9 +134,15 @@ func (l *Log) planCompaction(now int64) *compaction {
 
 // expired tells whether a segment's tombstones have been kept long enough.
 func (c *compaction) expired(seg *segment.Segment) bool {
+	if seg.Number == c.spare && c.last(seg.End.Next) {
+		return false // another pass would read the segment and remove nothing
+	}
 	return seg.Tombstones && seg.CleanedAt > 0 && seg.End.Next <= c.purge &&
 		c.now-seg.CleanedAt >= c.cfg.DeleteRetention.Milliseconds()
 }
+
+// last reports whether no readable batch follows the one that ends at next.
+func (c *compaction) last(next int64) bool { return next == min(c.end, c.hw) }
 
 // pass maps keys and rewrites. done: there is nothing left for another pass.
 func (c *compaction) pass(ctx context.Context) (done bool, err error) {
@@ -330,7 +340,7 @@ func (c *compaction) rewrite(ctx context.Context, group []segment.Segment) error
 			err = c.walk(ctx, last, look.batch)
 		}
 		if err == nil {
-			c.mark(last, look.tombstones, cleanedAt)
+			c.mark(last, &look, cleanedAt)
 		}
 		if !errors.Is(err, errFound) {
 			return err
@@ -354,7 +364,7 @@ func (c *compaction) rewrite(ctx context.Context, group []segment.Segment) error
 		w.abandon()
 		return c.l.s.orFatal(err)
 	}
-	if !c.swap(group, w.seg, w.purged) {
+	if !c.swap(group, &w) {
 		w.abandon()
 		return nil
 	}
@@ -367,20 +377,23 @@ func (c *compaction) rewrite(ctx context.Context, group []segment.Segment) error
 }
 
 // mark notes that a segment was cleaned, though it stays as it is.
-func (c *compaction) mark(view *segment.Segment, tombstones bool, cleanedAt int64) {
+func (c *compaction) mark(view *segment.Segment, look *rewriter, cleanedAt int64) {
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()
 	if seg := c.l.original(view); seg != nil && c.l.gen == c.gen {
-		seg.Tombstones, seg.CleanedAt = tombstones, cleanedAt
+		seg.Tombstones, seg.CleanedAt = look.tombstones, cleanedAt
+		if look.spared {
+			c.l.spared = seg.Number
+		}
 	}
 }
 
 // swap puts a new segment in the place of a group, or of what a trim has left
 // of it: the range counts as cleaned, so its tombstones must not outlive the
-// records that they stand for. purged follows the last one that was removed.
+// records that they stand for.
 // False: nothing is left, or the log was cut.
-func (c *compaction) swap(group []segment.Segment, seg *segment.Segment, purged int64) bool {
-	l := c.l
+func (c *compaction) swap(group []segment.Segment, w *rewriter) bool {
+	l, seg := c.l, w.seg
 	l.lockFiles()
 	defer l.io.Unlock()
 	l.mu.Lock()
@@ -394,7 +407,11 @@ func (c *compaction) swap(group []segment.Segment, seg *segment.Segment, purged 
 	for _, old := range l.segs[from:to] {
 		l.s.trash(old.Name, old.Index.Name)
 	}
-	l.notePurged(purged) // before anybody can read the new segment
+	l.notePurged(w.purged) // before anybody can read the new segment
+	l.rewrites++
+	if w.spared {
+		l.spared = seg.Number
+	}
 	l.segs = slices.Replace(l.segs, from, to, seg)
 	// What is in memory still has the records that are gone.
 	l.s.forget(l.tail.dropBelow(seg.End.Next))

@@ -75,7 +75,11 @@ func TestReadersPassWhatCompactionRemoved(t *testing.T) {
 				}
 				k.f.rewind(last)
 			}
-			if _, n := table(t, k.l); n != 0 || k.l.EndOffset() != last {
+			want := 1 // the last tombstone
+			if cut {
+				want = 0
+			}
+			if _, n := table(t, k.l); n != want || k.l.EndOffset() != last {
 				t.Fatalf("%d records are left, the end is %d", n, k.l.EndOffset())
 			}
 			if segs := k.l.Segments(); !cut && segs[len(segs)-1].Bytes <= segment.HeaderBytes {
@@ -99,6 +103,7 @@ func TestReadersPassWhatCompactionRemoved(t *testing.T) {
 			k.add(rec(k.ms(), "k", "next"))
 			k.checkpoint()
 			reachEnd(t, k.l)
+			k.maintain() // the tombstone is not last any more
 			if _, n := table(t, k.l); n != 1 {
 				t.Fatalf("%d records after one more", n)
 			}

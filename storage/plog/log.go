@@ -52,6 +52,8 @@ type Log struct {
 	gen      uint64 // counts truncations and resets
 	damaged  bool   // a Stream failed: Read looks before it answers
 	cleaned  int64  // compaction has seen the offsets below
+	rewrites uint64 // counts the segments that compaction has replaced
+	spared   uint64 // number of the segment whose tombstones and markers are gone, except for the last batch's
 	replayed int64  // what follows was replayed when the store was opened; until claim
 	since    int64  // when the first of pending came, by the store's clock
 	newest   newest

@@ -20,6 +20,7 @@ type rewriter struct {
 	bytes      int
 	changed    int // records that are gone, and batches that are not what they were
 	tombstones bool
+	spared     bool  // the last readable batch was exempted from drop
 	purged     int64 // offset after the last tombstone or marker that was removed
 	reader     record.Reader
 	builders   [record.CodecZstd + 1]*record.Builder
@@ -27,6 +28,9 @@ type rewriter struct {
 
 // batch copies one batch, as it is if all of its records stay.
 func (w *rewriter) batch(h *record.Header, b []byte) error {
+	if w.drop && w.c.last(h.NextOffset()) {
+		w.drop, w.spared = false, true
+	}
 	out, err := w.left(h, b)
 	if w.looking && err == nil && w.changed > 0 {
 		return errFound
@@ -87,7 +91,7 @@ func (w *rewriter) marker(h *record.Header, b []byte) []byte {
 	}
 	w.changed++
 	w.purged = h.NextOffset()
-	return w.none(h)
+	return nil
 }
 
 // none is what stays of a batch without records: nothing, but for the log's last.
