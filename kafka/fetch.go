@@ -56,6 +56,7 @@ type fetched struct {
 	offsets   partition.Offsets
 	batches   []byte
 	stream    *plog.Stream // of batches, or nil
+	aborted   []plog.AbortedTransaction
 	diverging *partition.EpochEnd
 	leader    leader
 }
@@ -81,7 +82,7 @@ func (r *fetched) drop() {
 	if r.stream != nil {
 		r.stream.Close()
 	}
-	r.batches, r.stream = nil, nil
+	r.batches, r.stream, r.aborted = nil, nil, nil
 }
 
 // fetch is one request in work.
@@ -387,11 +388,11 @@ func (f *fetch) read(ctx context.Context, p *fetchPart, r *fetched, left int) {
 		r.offsets, err = f.k.logs.Offsets(name, p.index)
 	default:
 		var found server.ReadResult
-		found, err = f.k.logs.Read(ctx, server.ReadRequest{
-			Topic: name, Partition: p.index, Offset: p.offset, Isolation: f.isolation,
+		found, err = f.readBatches(ctx, server.ReadRequest{
+			Topic: name, Partition: p.index, Offset: p.offset, Isolation: f.isolation, ListAborted: true,
 			MaxBytes: min(left, int(max(p.maxBytes, 1))), Stream: f.k.tracer == nil, // a trace looks into the records
 		})
-		r.offsets, r.batches, r.stream = found.Offsets, found.Batches, found.Stream
+		r.offsets, r.batches, r.stream, r.aborted = found.Offsets, found.Batches, found.Stream, found.Aborted
 	}
 	if err != nil {
 		*r = fetched{code: codeOf(err)}

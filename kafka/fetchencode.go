@@ -83,7 +83,12 @@ func (f *fetch) encodePart(w *writer, out *output, p *fetchPart, r *fetched) {
 		w.int64(offsets.LogStart)
 	}
 	if f.isolation == partition.ReadCommitted {
-		w.count(0) // what was aborted is not among the batches
+		w.count(len(r.aborted))
+		for _, a := range r.aborted {
+			w.int64(a.ProducerID)
+			w.int64(a.FirstOffset)
+			w.noTags()
+		}
 	} else {
 		w.count(-1)
 	}

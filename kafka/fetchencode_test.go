@@ -8,6 +8,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 // twoNodes answers what the encoder asks of a broker.
@@ -42,6 +43,7 @@ func sampleFetch(version int16, isolation partition.Isolation) *fetch {
 		{offsets: offsets, diverging: &partition.EpochEnd{Epoch: 4, End: 500}, leader: none},
 		{offsets: offsets, batches: []byte("x"), leader: none},
 	}
+	f.results[0].aborted = []plog.AbortedTransaction{{ProducerID: 7, FirstOffset: 5}, {ProducerID: 1 << 40, FirstOffset: 4}}
 	if version < fetchFlexible { // these versions have no place for it
 		f.results[2].diverging = nil
 	}
@@ -68,6 +70,10 @@ func expected(f *fetch) []byte {
 		}
 		if f.isolation == partition.ReadCommitted {
 			rp.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
+			for _, a := range found.aborted {
+				rp.AbortedTransactions = append(rp.AbortedTransactions,
+					kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: a.ProducerID, FirstOffset: a.FirstOffset})
+			}
 		}
 		rp.RecordBatches = append([]byte{}, found.batches...)
 		if d := found.diverging; d != nil {

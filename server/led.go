@@ -37,6 +37,9 @@ func (l *LedLogs) Read(ctx context.Context, req ReadRequest) (ReadResult, error)
 		return ReadResult{}, err
 	}
 	req.MaxBytes = min(max(req.MaxBytes, 1), maxReadBytes)
+	if req.Stream || req.ListAborted {
+		return l.b.fetch(ctx, e, part, req)
+	}
 	return l.b.read(ctx, e, part, req)
 }
 

@@ -88,6 +88,10 @@ type ReadRequest struct {
 	// Stream asks for ReadResult.Stream where there are many bytes on disk. It is for
 	// LedLogs only.
 	Stream bool
+	// ListAborted makes a ReadCommitted read return aborted batches as they are stored,
+	// with ReadResult.Aborted. The caller must filter them. It is for LedLogs only,
+	// and such a read ignores Wait.
+	ListAborted bool
 }
 
 // ReadResult is what a read found. Batches is read-only and stays valid.
@@ -99,6 +103,8 @@ type ReadResult struct {
 	// Stream, if it isn't nil, has them instead: they are read while they are sent. Close it.
 	Stream  *plog.Stream
 	Offsets partition.Offsets
+	// Aborted is set only for ReadRequest.ListAborted; see plog.Log.ReadWithAborted.
+	Aborted []plog.AbortedTransaction
 }
 
 // NodeInfo is a member of the cluster.

@@ -169,91 +169,20 @@ func fatesOf(list []aborted) fates {
 	return f
 }
 
-// aborted tells whether a batch is of a transaction that was aborted.
-func (f fates) aborted(h *record.Header) bool {
+// of finds the aborted transaction that a data batch belongs to.
+func (f fates) of(h *record.Header) (a aborted, ok bool) {
 	if !h.Transactional() || h.Control() {
-		return false
+		return a, false
 	}
 	after := since(f[h.ProducerID], h.BaseOffset)
-	return len(after) > 0 && after[0].first <= h.BaseOffset
+	if len(after) == 0 || after[0].first > h.BaseOffset {
+		return a, false
+	}
+	return after[0], true
 }
 
-// ReadCommitted is Read below the last stable offset, without what was aborted
-// and the markers that say so: batches without records stand for them, as for what
-// compaction has removed.
-func (l *Log) ReadCommitted(from, limit int64, maxBytes int) ([]byte, error) {
-	for {
-		gen, some := l.generation()
-		b, err := l.Read(from, limit, maxBytes)
-		if err != nil || len(b) == 0 || !some {
-			return b, err
-		}
-		if b, err = l.committed(b); err != nil {
-			return nil, l.wrap("read", err)
-		}
-		if now, _ := l.generation(); now == gen {
-			return b, nil
-		}
-	}
-}
-
-// generation counts the cuts of the log; aborts says whether there may be abort
-// markers.
-func (l *Log) generation() (gen uint64, aborts bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.gen, l.aborting
-}
-
-// committed replaces what was aborted of the batches in b, which is not changed.
-func (l *Log) committed(b []byte) ([]byte, error) {
-	first, err := record.ParseHeader(b)
-	if err != nil {
-		return nil, err
-	}
-	var next int64
-	doubt := false
-	for rest := b; len(rest) > 0; {
-		h, err := record.ParseHeader(rest)
-		if err != nil {
-			return nil, err
-		}
-		doubt = doubt || h.Transactional()
-		next, rest = h.NextOffset(), rest[h.Size():]
-	}
-	if !doubt {
-		return b, nil
-	}
-	list, err := l.abortedIn(first.BaseOffset, next)
-	if err != nil {
-		return nil, err
-	}
-	f := fatesOf(list)
-	out := make([]byte, 0, len(b))
-	for rest := b; len(rest) > 0; {
-		h, err := record.ParseHeader(rest)
-		if err != nil {
-			return nil, err
-		}
-		batch := rest[:h.Size()]
-		if f.aborted(&h) {
-			out = record.AppendHole(out, h.BaseOffset, h.NextOffset(), h.LeaderEpoch)
-		} else if _, marker := abortedBy(&h, batch); marker {
-			out = append(out, harmless(&h, batch)...)
-		} else {
-			out = append(out, batch...)
-		}
-		rest = rest[h.Size():]
-	}
-	return out, nil
-}
-
-// harmless is an abort's marker as a commit's: what it aborts is left out, so a client
-// must not look for it. But librdkafka keeps its place by markers, not by holes.
-func harmless(h *record.Header, b []byte) []byte {
-	m, _, _ := record.ParseMarker(b) // abortedBy has read it
-	m.Commit = true
-	b = m.Batch(h.MaxTimestamp)
-	record.Place(b, h.BaseOffset, h.LeaderEpoch)
-	return b
+// aborted tells whether a batch is of a transaction that was aborted.
+func (f fates) aborted(h *record.Header) bool {
+	_, ok := f.of(h)
+	return ok
 }

@@ -17,10 +17,12 @@ type Stream struct {
 }
 
 // Stream has the batches that Read would return or, with committed, that
-// ReadCommitted would. It is nil where these do as well, or better.
+// ReadCommitted would. It is nil where these do as well, or better, and where there
+// may be batches without records, which the caller could not leave out.
 func (l *Log) Stream(from, limit int64, maxBytes int, committed bool) *Stream {
 	l.mu.Lock()
-	if l.checkRange(from) != nil || l.tail.holds(from) || l.damaged || committed && l.aborting {
+	holes := l.cfg.Compact || from < l.purged.Load()
+	if l.checkRange(from) != nil || l.tail.holds(from) || l.damaged || holes || committed && l.aborting {
 		l.mu.Unlock()
 		return nil
 	}
@@ -41,10 +43,10 @@ func (l *Log) Stream(from, limit int64, maxBytes int, committed bool) *Stream {
 // are no more streams of the log, so that whoever asks again is told by Log.Read.
 func (s *Stream) Read(p []byte) (int, error) {
 	n, err := s.Stream.Read(p)
-	switch now, _ := s.l.generation(); {
+	switch {
 	case errors.Is(err, io.EOF):
 		return n, err
-	case now != s.gen:
+	case s.l.version().gen != s.gen:
 		return 0, s.l.wrap("read", errCut)
 	case err != nil:
 		s.l.mu.Lock()

@@ -1,0 +1,149 @@
+package kafka
+
+import (
+	"context"
+	"math"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// A Fetch response has the stored batches and markers, as in Kafka. But a log can also
+// hold batches without records: replication and restores fill compaction's gaps with them,
+// and earlier releases left one at the end of an idle compacted log. Kafka rarely sends
+// such batches, and clients mishandle them: KafkaJS and librdkafka's position advance only
+// by records, and kafka-go panics or starts over. So they are left out. If nothing else is
+// readable, a record.Placeholder takes the client past them.
+
+// fetchKafkaGo is the version of Fetch that kafka-go's Reader uses; other current clients
+// use later ones. That Reader ignores the list of aborted transactions and delivers control
+// records as messages, so at this version aborted batches and fence records are left out too.
+const fetchKafkaGo = 10
+
+// maxSkippingReads bounds the reads of one partition that look for a batch to send.
+const maxSkippingReads = 16
+
+// readBatches reads what the response has for a partition. Unless the client is at the
+// end of the readable log, that includes a record or a marker to advance by.
+func (f *fetch) readBatches(ctx context.Context, req server.ReadRequest) (server.ReadResult, error) {
+	from := req.Offset
+	for reads := 1; ; reads++ {
+		found, err := f.k.logs.Read(ctx, req)
+		if err != nil || len(found.Batches) == 0 {
+			return found, err
+		}
+		s := selection{from: req.Offset, end: found.Offsets.HighWatermark, kafkaGo: f.version == fetchKafkaGo, aborted: found.Aborted}
+		if req.Isolation == partition.ReadCommitted {
+			s.end = min(s.end, found.Offsets.LastStable)
+		}
+		if found.Batches, err = s.apply(found.Batches); err != nil || len(found.Batches) > 0 {
+			return found, err
+		}
+		if s.next >= s.end || s.skippedAborted || reads == maxSkippingReads {
+			found.Batches, found.Aborted = s.placeholder(from), nil
+			return found, nil
+		}
+		req.Offset = s.next
+	}
+}
+
+// selection picks the batches of one read that the client gets.
+type selection struct {
+	from, end int64 // the offset that was read, and the end of the readable log
+	kafkaGo   bool
+	aborted   []plog.AbortedTransaction // those not reached yet
+	markers   map[int64]int64           // by producer, the marker of the last one reached
+
+	next           int64 // the offset after the last batch seen
+	epoch          int32 // its leader epoch
+	skippedAborted bool
+}
+
+// apply returns the batches to send. It copies only if some are left out or changed.
+func (s *selection) apply(batches []byte) ([]byte, error) {
+	var out []byte
+	unchanged := 0 // batches[unchanged:at] is to be sent as it is
+	for at := 0; at < len(batches); {
+		h, err := record.ParseHeader(batches[at:])
+		if err != nil {
+			return nil, err
+		}
+		batch := batches[at : at+h.Size()]
+		s.next, s.epoch = h.NextOffset(), h.LeaderEpoch
+		last, send := s.choose(&h, batch)
+		if !send || last < h.LastOffset() {
+			out = append(out, batches[unchanged:at]...)
+			unchanged = at + len(batch)
+			if send {
+				out = record.AppendShortened(out, batch, last)
+			}
+		}
+		at += len(batch)
+	}
+	if len(out) == 0 {
+		return batches[unchanged:], nil
+	}
+	return append(out, batches[unchanged:]...), nil
+}
+
+// choose decides whether a batch is sent, and at which offset it ends for the client.
+func (s *selection) choose(h *record.Header, batch []byte) (last int64, send bool) {
+	switch {
+	case h.Count == 0, s.kafkaGo && h.Control() && !h.Transactional():
+		return 0, false
+	case s.kafkaGo && s.isAborted(h):
+		s.skippedAborted = true
+		return 0, false
+	case h.Count > h.LastOffsetDelta, h.BaseOffset >= s.from && h.NextOffset() < s.end:
+		return h.LastOffset(), true
+	}
+	// Compaction has removed records from the batch that the client starts in, or from the
+	// last one. The first may have nothing left for it. The last must end at its last
+	// record, so that the client fetches again and gets a placeholder for the rest.
+	last = lastRecord(h, batch)
+	if h.NextOffset() < s.end {
+		return h.LastOffset(), last >= s.from
+	}
+	return last, last >= s.from
+}
+
+// isAborted must be called for the batches in order.
+func (s *selection) isAborted(h *record.Header) bool {
+	for ; len(s.aborted) > 0 && s.aborted[0].FirstOffset <= h.BaseOffset; s.aborted = s.aborted[1:] {
+		if s.markers == nil {
+			s.markers = map[int64]int64{}
+		}
+		s.markers[s.aborted[0].ProducerID] = s.aborted[0].MarkerOffset
+	}
+	return h.Transactional() && h.BaseOffset < s.markers[h.ProducerID]
+}
+
+// lastRecord is the offset of a batch's last record. A batch that can't be decoded counts
+// as full: it is sent as it is, and the client reports it.
+func lastRecord(h *record.Header, batch []byte) (offset int64) {
+	var r record.Reader
+	_, err := r.Reset(batch, 0) // its size was checked when it was produced
+	for rec := (record.Record{}); r.Next(&rec); {
+		offset = rec.Offset
+	}
+	if err != nil || r.Err() != nil {
+		return h.LastOffset()
+	}
+	return offset
+}
+
+// placeholder takes a client from an offset past the batches that were left out.
+//
+// kafka-go skips records below the offset that it asked for and continues after their
+// batch, so with the record there it delivers no message. Sarama, which can be configured
+// for the same version, then advances by one offset per fetch: too slow for aborted data,
+// where kafka-go delivers markers anyway.
+func (s *selection) placeholder(from int64) []byte {
+	last := s.next - 1
+	if s.kafkaGo && !s.skippedAborted {
+		return record.Placeholder(from-1, min(last, from-2+math.MaxInt32), s.epoch)
+	}
+	return record.Placeholder(last, last, s.epoch)
+}
