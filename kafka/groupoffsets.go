@@ -67,12 +67,18 @@ func (k *Listener) offsetCommit(ctx context.Context, call *call, req *kmsg.Offse
 	if code := codeOf(err); code != codeNone {
 		for i := range resp.Topics {
 			for j := range resp.Topics[i].Partitions {
-				resp.Topics[i].Partitions[j].ErrorCode = code
+				if p := &resp.Topics[i].Partitions[j]; refused != nil || reachesCoordinator(p.ErrorCode) {
+					p.ErrorCode = code
+				}
 			}
 		}
 	}
 	return resp
 }
+
+// reachesCoordinator reports whether an error of the group replaces the code that a
+// partition has so far. An unknown or forbidden partition keeps its own.
+func reachesCoordinator(code int16) bool { return code == codeNone || code == codeMetadataTooLarge }
 
 // commitOf notes what a partition commits; the code refuses it.
 func commitOf(commits map[group.TopicPartition]group.Commit, t server.Topic,

@@ -25,8 +25,11 @@ type Options struct {
 	Groups Groups
 	// Transactions coordinates them; nil: there are none.
 	Transactions Transactions
-	Logger       *slog.Logger          // nil: discards
-	Registry     prometheus.Registerer // nil: counts for nobody
+	// Admissions lets TxnOffsetCommit report a fenced producer even if the group rejects
+	// its member, too. If nil, the group's error is returned.
+	Admissions Admissions
+	Logger     *slog.Logger          // nil: discards
+	Registry   prometheus.Registerer // nil: counts for nobody
 	// Security tells who clients are and what they may do; nil: everybody may do
 	// everything.
 	Security Security
@@ -110,6 +113,7 @@ type Listener struct {
 	logs         Logs
 	groups       Groups
 	transactions Transactions // nil: there are none
+	admissions   Admissions
 	log          *slog.Logger
 	limits       Limits
 	settings     []Setting
@@ -146,8 +150,8 @@ func New(o Options) *Listener {
 	k := &Listener{
 		broker: o.Broker, logs: o.Logs, groups: o.Groups, transactions: o.Transactions, log: o.Logger, limits: lim,
 		tracer: o.Tracer, settings: o.Settings, apis: table(o.Groups != nil, o.Security != nil),
-		security: o.Security,
-		metrics:  newMetrics(o.Registry), room: newRoom(lim.InFlightBytes),
+		security: o.Security, admissions: o.Admissions,
+		metrics: newMetrics(o.Registry), room: newRoom(lim.InFlightBytes),
 		sessions: newSessions(lim.FetchSessions), conns: map[*conn]struct{}{},
 	}
 	k.keys, k.keysWithoutTransactions = k.advertised(true), k.advertised(false)

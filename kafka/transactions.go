@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,12 @@ type Transactions interface {
 	List(ctx context.Context, l transactions.Listing) ([]transactions.Description, error)
 	// AbortIn aborts what a producer has open in partitions that this node leads.
 	AbortIn(ctx context.Context, producer int64, partitions []txn.Partition) []error
+}
+
+// Admissions checks a producer with the coordinator of its transaction, on any node.
+// *transactions.Front implements it.
+type Admissions interface {
+	Admit(ctx context.Context, a txn.Admission) (txn.Number, error)
 }
 
 // Versions from which clients have an epoch for each transaction (KIP-890), so
@@ -108,6 +115,10 @@ func (k *Listener) initTransactional(ctx context.Context, call *call, req *kmsg.
 		resp.ErrorCode = codeInvalidRequest
 		return nil
 	}
+	if err == nil && (req.ProducerID == -1) != (req.ProducerEpoch == -1) {
+		resp.ErrorCode = codeInvalidRequest
+		return nil
+	}
 	var p txn.Producer
 	if err == nil {
 		ctx, cancel := context.WithTimeout(ctx, allocateTimeout)
@@ -117,7 +128,7 @@ func (k *Listener) initTransactional(ctx context.Context, call *call, req *kmsg.
 			Timeout: time.Duration(req.TransactionTimeoutMillis) * time.Millisecond,
 		})
 	}
-	if resp.ErrorCode = codeOf(err); err == nil {
+	if resp.ErrorCode = initProducerCode(req.Version, err); err == nil {
 		resp.ProducerID, resp.ProducerEpoch = p.ID, p.Epoch
 	}
 	return older(err)
@@ -134,15 +145,14 @@ func (k *Listener) joinPartitions(ctx context.Context, call *call, req *kmsg.Add
 		t := kmsg.NewAddPartitionsToTxnResponseTopic()
 		t.Topic = req.Topics[i].Topic
 		topic, unknown := k.broker.Topic(t.Topic)
-		if refused := call.judge(auth.Topic, t.Topic); refused != nil {
-			unknown = refused
-		} else if unknown == nil && topic.Internal {
-			unknown = fmt.Errorf("%w: %q", server.ErrReservedTopic, t.Topic)
+		code := codeOf(unknown)
+		if call.judge(auth.Topic, t.Topic) != nil || unknown == nil && topic.Internal {
+			code = codeTopicForbidden
 		}
 		for _, index := range req.Topics[i].Partitions {
 			p := kmsg.NewAddPartitionsToTxnResponseTopicPartition()
-			p.Partition, p.ErrorCode = index, codeOf(unknown)
-			if unknown == nil && (index < 0 || index >= topic.Partitions) {
+			p.Partition, p.ErrorCode = index, code
+			if code == codeNone && (index < 0 || index >= topic.Partitions) {
 				p.ErrorCode = codeUnknownTopic
 			}
 			bad = bad || p.ErrorCode != codeNone
@@ -156,7 +166,7 @@ func (k *Listener) joinPartitions(ctx context.Context, call *call, req *kmsg.Add
 			Producer: producerOf(req.ProducerID, req.ProducerEpoch), Partitions: all, Conn: call.frame.c.number,
 		})
 	}
-	code := codeOf(err)
+	code := addPartitionsCode(req.Version, err)
 	if code == codeNone && bad {
 		code = codeNotAttempted
 	}
@@ -187,7 +197,7 @@ func (k *Listener) joinOffsets(ctx context.Context, call *call, req *kmsg.AddOff
 			Partitions: []txn.Partition{{Topic: coordinator.Topic, Partition: home}},
 		})
 	}
-	resp.ErrorCode = codeOf(err)
+	resp.ErrorCode = addOffsetsCode(req.Version, err)
 	return resp, older(err)
 }
 
@@ -204,7 +214,7 @@ func (k *Listener) endTransaction(ctx context.Context, call *call, req *kmsg.End
 			V2: req.Version >= endBringsEpoch, Conn: call.frame.c.number,
 		})
 	}
-	if resp.ErrorCode = codeOf(err); err == nil {
+	if resp.ErrorCode = endTxnCode(req.Version, err); err == nil {
 		resp.ProducerID, resp.ProducerEpoch = p.ID, p.Epoch
 	}
 	return resp, older(err)
@@ -237,25 +247,55 @@ func (k *Listener) commitInTransaction(ctx context.Context, call *call, req *kms
 	}
 	err := refused
 	if err == nil {
-		who := coordinator.Committer{
-			Group: req.Group, MemberID: req.MemberID, Instance: text(req.InstanceID), Generation: req.Generation,
-		}
-		if req.Version < 3 {
-			who.Generation = -1
-		}
-		err = k.groups.CommitIn(ctx, who, coordinator.InTransaction{
-			ProducerID: req.ProducerID, Epoch: req.ProducerEpoch,
-			Transaction: partition.Transaction{ID: req.TransactionalID, Fresh: req.Version >= commitJoins},
-		}, commits)
+		err = k.commitOffsets(ctx, req, commits)
 	}
-	if code := codeOf(err); code != codeNone {
+	if code := txnOffsetCommitCode(req.Version, err); code != codeNone {
 		for i := range resp.Topics {
 			for j := range resp.Topics[i].Partitions {
-				resp.Topics[i].Partitions[j].ErrorCode = code
+				if p := &resp.Topics[i].Partitions[j]; refused != nil || reachesCoordinator(p.ErrorCode) {
+					p.ErrorCode = code
+				}
 			}
 		}
 	}
 	return resp
+}
+
+// commitOffsets adds offsets to a producer's transaction. If both the producer and the
+// member are outdated it returns the producer's error, as Kafka does: the application
+// has to stop, not to retry.
+func (k *Listener) commitOffsets(ctx context.Context, req *kmsg.TxnOffsetCommitRequest, commits map[group.TopicPartition]group.Commit,
+) error {
+	who := coordinator.Committer{
+		Group: req.Group, MemberID: req.MemberID, Instance: text(req.InstanceID), Generation: req.Generation, Transactional: true,
+	}
+	if req.Version < 3 {
+		who.Generation = -1
+	}
+	joins := req.Version >= commitJoins
+	err := k.groups.CommitIn(ctx, who, coordinator.InTransaction{
+		ProducerID: req.ProducerID, Epoch: req.ProducerEpoch,
+		Transaction: partition.Transaction{ID: req.TransactionalID, Fresh: joins},
+	}, commits)
+	if k.admissions == nil || !rejectsMember(err) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
+	defer cancel()
+	home, homeErr := k.groups.Home(ctx, req.Group)
+	if homeErr != nil {
+		return homeErr
+	}
+	_, producerErr := k.admissions.Admit(ctx, txn.Admission{
+		ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, Add: joins,
+		Partitions: []txn.Partition{{Topic: coordinator.Topic, Partition: home}},
+	})
+	return cmp.Or(producerErr, err)
+}
+
+func rejectsMember(err error) bool {
+	return errors.Is(err, group.ErrUnknownMember) || errors.Is(err, group.ErrIllegalGeneration) ||
+		errors.Is(err, group.ErrFencedInstance) || errors.Is(err, group.ErrStaleEpoch)
 }
 
 // writeMarkers answers WriteTxnMarkers, by which an operator aborts what hangs.

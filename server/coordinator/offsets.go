@@ -17,10 +17,15 @@ type Committer struct {
 	MemberID, Instance string
 	Generation         int32
 	Old                bool // as in group.Claim
+	// Transactional is as in group.Claim. HTTP transactions leave it unset: they have no
+	// transactional ID of their own that would fence a former member.
+	Transactional bool `json:",omitempty"`
 }
 
 func (who *Committer) claim() group.Claim {
-	return group.Claim{MemberID: who.MemberID, Instance: who.Instance, Generation: who.Generation, Old: who.Old}
+	return group.Claim{
+		MemberID: who.MemberID, Instance: who.Instance, Generation: who.Generation, Old: who.Old, Transactional: who.Transactional,
+	}
 }
 
 // Commit keeps offsets. It returns when they are committed on every in-sync

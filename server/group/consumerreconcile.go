@@ -94,10 +94,10 @@ func (m *consumerMember) enter(epoch int32) {
 }
 
 // MayCommit judges a commit of offsets: a member commits in its epoch, or in an
-// older one what it has held since (KIP-1251). Who is no member may commit only
-// while the group is empty.
+// older one what it has held since (KIP-1251). Outside of a transaction, a client
+// that is not a member may commit only while the group is empty.
 func (g *ConsumerGroup) MayCommit(_ int64, c *Claim) error {
-	if c.Generation < 0 && len(g.members) == 0 {
+	if c.Generation < 0 && len(g.members) == 0 || c.Transactional && c.anonymous() {
 		return nil
 	}
 	m := g.members[c.MemberID]

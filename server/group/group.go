@@ -274,13 +274,19 @@ type Claim struct {
 	Partitions         []TopicPartition
 	// Old tells that the request knows nothing of the consumer protocol.
 	Old bool
+	// Transactional marks a TxnOffsetCommit. Its producer is fenced by its transactional
+	// ID, so it need not name a member, and it may commit during a rebalance.
+	Transactional bool
 }
 
-// MayCommit judges a commit of offsets. Who is no member may commit only while
-// the group is empty.
+// anonymous reports whether the claim names no member.
+func (c *Claim) anonymous() bool { return c.Generation < 0 && c.MemberID == "" && c.Instance == "" }
+
+// MayCommit judges a commit of offsets. Outside of a transaction, a client that is
+// not a member may commit only while the group is empty.
 func (g *Group) MayCommit(now int64, c *Claim) error {
-	if c.Generation < 0 && c.MemberID == "" && c.Instance == "" {
-		if g.state != Empty {
+	if c.anonymous() {
+		if g.state != Empty && !c.Transactional {
 			return ErrUnknownMember
 		}
 		return nil
@@ -294,6 +300,8 @@ func (g *Group) MayCommit(now int64, c *Claim) error {
 		return err
 	case c.Generation != g.generation:
 		return ErrIllegalGeneration
+	case c.Transactional: // a producer's request does not extend the consumer's session
+		return nil
 	case g.state == Completing:
 		return ErrRebalance
 	}

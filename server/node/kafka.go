@@ -48,8 +48,8 @@ func (n *Node) serveKafka() {
 	}
 	s.k = kafka.New(kafka.Options{
 		Broker: n.broker, Logs: n.broker.LedLogs(), Groups: n.groups,
-		Transactions: n.ServedTransactions(),
-		Logger:       n.log.With("part", "kafka"), Registry: n.registry,
+		Transactions: n.ServedTransactions(), Admissions: n.front,
+		Logger: n.log.With("part", "kafka"), Registry: n.registry,
 		Tracer:   n.tracing.Tracer(),
 		Limits:   kafka.Limits{InFlightBytes: int64(n.cfg.MaxInFlightBytes)},
 		Settings: n.kafkaSettings(), Security: judge,
