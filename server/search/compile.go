@@ -2,6 +2,7 @@ package search
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -28,7 +29,7 @@ var environment = sync.OnceValues(func() (*cel.Env, error) {
 	types.LabelErrNode(-1, types.NoSuchOverloadErr())
 
 	nullable := cel.NullableType(cel.StringType)
-	return cel.NewEnv(append(textFunctions(),
+	return cel.NewEnv(append(slices.Concat(textFunctions(), divisionFunctions()),
 		cel.Variable("topic", cel.StringType),
 		cel.Variable("partition", cel.IntType),
 		cel.Variable("offset", cel.IntType),
@@ -57,8 +58,13 @@ func Compile(where string) (*Expression, error) {
 	if err != nil {
 		return nil, fmt.Errorf("search: the environment of expressions: %w", err)
 	}
-	parsed, issues := env.Compile(where)
+	parsed, issues := env.Parse(where)
 	if issues.Err() != nil {
+		return nil, complain(where, issues.Errors()[0])
+	}
+	tree := ast.NewExprFactory().CopyExpr(parsed.NativeRep().Expr()) // as it was written, for error messages
+	rewriteDivisions(parsed.NativeRep().Expr(), false)
+	if parsed, issues = env.Check(parsed); issues.Err() != nil {
 		return nil, complain(where, issues.Errors()[0])
 	}
 	if t := parsed.OutputType(); !t.IsExactType(cel.BoolType) && !t.IsExactType(cel.DynType) {
@@ -69,6 +75,6 @@ func Compile(where string) (*Expression, error) {
 	if err != nil {
 		return nil, refuse("%v", err)
 	}
-	tree := parsed.NativeRep().Expr()
-	return &Expression{program: program, tree: tree, needs: needs(tree), test: simple(tree)}, nil
+	checked := parsed.NativeRep().Expr()
+	return &Expression{program: program, tree: tree, needs: needs(checked), test: simple(checked)}, nil
 }

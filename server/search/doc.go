@@ -8,7 +8,8 @@
 // none), json (the value's document), headers (of several with one name the
 // last), and text (key, value and headers, each on a line). A whole number in a
 // document is an int, however it is written, any other a double; they compare
-// and calculate across types. What encoding/json takes for a document is one; of
+// and calculate across types, and a division of a document's number is not
+// truncated. What encoding/json takes for a document is one; of
 // members with the same name the last counts.
 //
 // Texts also have lowerAscii(), upperAscii() and trim(). The pattern of

@@ -50,6 +50,32 @@ func TestWhereMatches(t *testing.T) {
 	}
 }
 
+func TestWhereDivides(t *testing.T) {
+	r := anOrder()
+	r.Value = []byte(`{"used":9.0,"size":10,"list":[1,3],"ms":1797465600500,"big":18014398509481986,"max":18446744073709551615}`)
+	for _, where := range []string{
+		`json.used / json.size > 0.8`, `json.used / 10 == 0.9`, `9 / json["size"] == 0.9`, `-json.used / 2 == -4.5`,
+		`json.used * 100 / 8 == 112.5`, `json.used / json.size * 100 == 90`, `json.used / 2 + 1 == 5.5`, `json.used / 2 / 2 - 1 == 1.25`,
+		`json.list.all(x, x / 2 > 0)`, `json.list.map(x, x / 2) == [0.5, 1.5]`, `(has(json.used) ? json.used : 0) / 2 == 4.5`,
+		`json.big / 2 == 9007199254740993`, `json.max / 2 > 9e18`, `int(json.used / 2) == 4`, `string(json.used / 2) == "4.5"`,
+		// CEL's own ints, and places that need an int, are truncated as in earlier releases.
+		`offset / 10 == 4`, `7 / 2 == 3`, `size(json.list) / 3 == 0`, `int(json.used) / 2 == 4`, `json.used / 2 % 2 == 0`,
+		`timestamp(json.ms / 1000).getFullYear() == 2026`, `json.list[json.used / 5] == 3`,
+	} {
+		if matched, err := judge(t, where, r); !matched || err != nil {
+			t.Errorf("%s: %v, %v", where, matched, err)
+		}
+	}
+	for where, want := range map[string]string{
+		`json.used / 0 > 1`: "division by zero", `json.list / 2 > 1`: "json.list and 2", `json.used / 2 + json.list > 1`: "together for +",
+		`json.nothing / 2 > 1`: "json has no nothing",
+	} {
+		if _, err := judge(t, where, r); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", where, err, want)
+		}
+	}
+}
+
 func TestWhereCanNotBeJudged(t *testing.T) {
 	for _, tc := range []struct{ where, value, want string }{
 		{`json.totl > 1`, order, "json has no totl"},
