@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/when"
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/jsontest"
 )
@@ -100,11 +101,20 @@ func (r *reference) integer(raw []byte, least, most int64) int64 {
 	return n
 }
 
+func (r *reference) timestamp(raw []byte) int64 {
+	if _, whole := exactInteger(string(raw)); !whole {
+		if ms, ok := when.Fractional(string(raw)); ok {
+			return ms
+		}
+	}
+	return r.integer(raw, -1, server.MaxOffset)
+}
+
 func (r *reference) record(raw []byte, routed bool) batchRecord {
 	f := r.object(raw, recordMembers...)
 	rec := batchRecord{
 		key:       r.bytes(f["key"], f["key_encoding"]),
-		timestamp: r.integer(f["timestamp"], -1, server.MaxOffset),
+		timestamp: r.timestamp(f["timestamp"]),
 		partition: int32(r.integer(f["partition"], 0, math.MaxInt32)),
 		read:      r.integer(f["offset"], 0, server.MaxOffset) >= 0,
 	}

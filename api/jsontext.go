@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"strconv"
 	"strings"
+
+	"github.com/chroniklog/chronik/server/when"
 )
 
 // text is JSON text under the hands of a scanner.
@@ -227,7 +229,7 @@ func whole(number []byte) (int64, bool) {
 
 // wholeNumbers writes the numbers of a document without fraction and exponent
 // where they are whole: some languages write 10.0, which encoding/json takes for
-// no integer. What is not JSON stays so.
+// no integer. A fractional timestamp becomes milliseconds. What is not JSON stays so.
 func wholeNumbers(doc []byte) []byte {
 	var out []byte
 	done := 0
@@ -242,7 +244,11 @@ func wholeNumbers(doc []byte) []byte {
 		case c == '-' || c >= '0' && c <= '9':
 			number := doc[i : i+numberLen(doc[i:])]
 			if bytes.ContainsAny(number, ".eE") && json.Valid(number) {
-				if n, ok := whole(number); ok {
+				n, ok := whole(number)
+				if !ok && isValueOf(doc[:i], `"timestamp"`) {
+					n, ok = when.Fractional(string(number))
+				}
+				if ok {
 					out = strconv.AppendInt(append(out, doc[done:i]...), n, 10)
 					done = i + len(number)
 				}
@@ -254,6 +260,11 @@ func wholeNumbers(doc []byte) []byte {
 		return doc
 	}
 	return append(out, doc[done:]...)
+}
+
+// isValueOf reports whether the value that follows before belongs to the field with the quoted name.
+func isValueOf(before []byte, name string) bool {
+	return bytes.HasSuffix(bytes.TrimRight(before, ": \t\r\n"), []byte(name))
 }
 
 // want is the error for a value of another kind, if it is a value at all.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"math"
 	"strings"
@@ -113,6 +114,22 @@ func (s *recordScanner) line(b []byte, rec *batchRecord) error {
 	return s.syntax("there is more after the object")
 }
 
+// timestamp reads a Unix time: a whole number as it was sent, or a fractional one in milliseconds.
+func (s *recordScanner) timestamp() (int64, error) {
+	s.peek()
+	start := s.pos
+	t, err := s.integer(server.MaxOffset)
+	if err == nil {
+		return t, nil
+	}
+	number := s.buf[start : start+numberLen(s.buf[start:])]
+	if ms, ok := when.Fractional(string(number)); ok && json.Valid(number) {
+		s.pos = start + len(number)
+		return ms, nil
+	}
+	return 0, ofTime(err)
+}
+
 // ofTime says of what kind the number is that was wanted.
 func ofTime(err error) error {
 	if e, ok := err.(*Error); ok && e.Code == CodeInvalidField { // the scanner's own, never wrapped
@@ -184,8 +201,7 @@ func (s *recordScanner) record(rec *batchRecord) error {
 		case "timestamp":
 			bit = seenTimestamp
 			if undated = s.negative(-1); !undated { // Kafka's "none"
-				rec.timestamp, err = s.integer(server.MaxOffset)
-				err = ofTime(err)
+				rec.timestamp, err = s.timestamp()
 			}
 		case "offset":
 			bit = seenOffset

@@ -208,12 +208,12 @@ func (noParams) names() []string { return nil }
 
 func (noParams) set(string, string) error { return nil }
 
-// parseBool reads true or false; a bare name (?clamp) is true.
+// parseBool reads true or false in any case, or 1 or 0; a bare name (?clamp) is true.
 func parseBool(name, v string) (bool, error) {
-	switch v {
-	case "true", "":
+	switch strings.ToLower(v) {
+	case "true", "1", "":
 		return true, nil
-	case "false":
+	case "false", "0":
 		return false, nil
 	}
 	return false, badParameter(name, "want true or false, have %s", quoted(v))

@@ -24,7 +24,7 @@ func decodeJSON(data []byte, v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	data = unescapeASCII(wholeNumbers(data))
+	data = wholeNumbers(unescapeASCII(data))
 	return data, strictJSON(data, v)
 }
 
@@ -80,7 +80,9 @@ func nearMember(err error, t reflect.Type) error {
 	if !errors.As(err, &p) || p.Code != CodeUnknownField || len(p.Members.Field) > 64 { // the distance is quadratic
 		return err
 	}
-	if near := config.Nearest(p.Members.Field, memberNames(nil, t)); near != "" {
+	if near := config.Nearest(p.Members.Field, memberNames(nil, t)); near == p.Members.Field {
+		p.Detail += "; a field of that name exists at another level of the document"
+	} else if near != "" {
 		p.Detail += "; did you mean " + near + "?"
 	}
 	return p

@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
+
+	"github.com/chroniklog/chronik/server/config"
 )
 
 // origins decides over what web pages ask for. Pages that this node serves may do
@@ -12,19 +15,27 @@ import (
 // Pages from elsewhere neither write nor read: a browser would carry their
 // requests to a node on its own machine or network.
 type origins struct {
-	allowed map[string]bool // scheme://host[:port], in lower case
+	allowed []config.OriginPattern
 }
 
 func newOrigins(allowed []string) (*origins, error) {
-	o := &origins{allowed: make(map[string]bool, len(allowed))}
-	protection := http.NewCrossOriginProtection()
+	o := new(origins)
 	for _, origin := range allowed {
-		if err := protection.AddTrustedOrigin(origin); err != nil { // it knows what an origin is
-			return nil, fmt.Errorf("allowed origin %q: %w", origin, err)
+		pattern, err := config.ParseOriginPattern(origin)
+		if err != nil {
+			return nil, fmt.Errorf("allowed origin %q %w", origin, err)
 		}
-		o.allowed[strings.ToLower(origin)] = true
+		o.allowed = append(o.allowed, pattern)
 	}
 	return o, nil
+}
+
+// vary keeps caches from reusing a response for another origin, or one without CORS
+// headers for an allowed origin. It runs last, because handlers replace Vary.
+func (o *origins) vary(h http.Header) {
+	if len(o.allowed) > 0 {
+		h.Set("Vary", strings.Join(append(slices.Clip(h["Vary"]), "Origin"), ", "))
+	}
 }
 
 // foreign tells whether a browser says that the page of another origin asks.
@@ -56,10 +67,9 @@ func (o *origins) judge(w http.ResponseWriter, r *http.Request) (answered bool, 
 	if !foreign(r, origin) {
 		return false, nil
 	}
-	if o.allowed[strings.ToLower(origin)] {
+	if slices.ContainsFunc(o.allowed, func(p config.OriginPattern) bool { return p.Matches(origin) }) {
 		h := w.Header()
 		h.Set("Access-Control-Allow-Origin", origin)
-		h.Add("Vary", "Origin")
 		if r.Method != http.MethodOptions || r.Header.Get("Access-Control-Request-Method") == "" {
 			h.Set("Access-Control-Expose-Headers", exposed)
 			return false, nil

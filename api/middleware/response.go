@@ -54,6 +54,9 @@ func (w *Response) WriteHeader(status int) {
 	if w.status == 0 {
 		w.status = status
 		w.beginEncoding(status)
+		if w.chain != nil {
+			w.chain.origins.vary(w.Header())
+		}
 	}
 	w.ResponseWriter.WriteHeader(status)
 }

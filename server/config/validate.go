@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -47,11 +46,9 @@ func (c *Config) validateNode() error {
 		between("shutdown-timeout", c.ShutdownTimeout, time.Millisecond, time.Hour),
 		between("shutdown-delay", c.ShutdownDelay, 0, time.Hour),
 		between("shutdown-hold", c.ShutdownHold, 0, 24*time.Hour))
-	protection := http.NewCrossOriginProtection()
 	for _, o := range c.AllowedOrigins {
-		if err := protection.AddTrustedOrigin(o); err != nil {
-			faults = append(faults, invalid("allowed-origins", "%q is not SCHEME://HOST[:PORT], such as "+
-				"https://console.example.com", o))
+		if _, err := ParseOriginPattern(o); err != nil {
+			faults = append(faults, invalid("allowed-origins", "%q %v", o, err))
 		}
 	}
 	if u, err := url.Parse(c.TraceURL); c.TraceURL != "" && (err != nil || u.Host == "" ||

@@ -1,5 +1,5 @@
 // Package when reads times as people type them: 2026-12-17, 2026-12-17T10:00,
-// 2026-12-17 10:00:05.123+01:00, or -1h30m for what was then.
+// 2026-12-17 10:00:05.123+01:00, 1797465600.25, or -1h30m for what was then.
 //
 // A time may come out of a URL in which nobody escaped it, where each plus is a
 // space. So after a date both mean the T, and after a time of day both are the
@@ -7,6 +7,7 @@
 package when
 
 import (
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -54,6 +55,9 @@ func Parse(text string, now time.Time) (time.Time, error) {
 func parse(text string, now time.Time) (t time.Time, ok bool) {
 	if back, ok := ago(text); ok {
 		return now.Add(-back), true
+	}
+	if ms, ok := Fractional(text); ok {
+		return time.UnixMilli(ms), true
 	}
 	const date = len(time.DateOnly)
 	if len(text) <= date {
@@ -123,6 +127,23 @@ func Millis(n int64) int64 {
 		return n / 1000
 	}
 	return n
+}
+
+// Fractional converts a Unix time with a decimal point, such as 1797465600.25 from Python's
+// time.time() or Java's 1.79746560025E9, to milliseconds. The unit is that of Millis. Other
+// magnitudes are rejected, because nobody means them as a time.
+func Fractional(text string) (ms int64, ok bool) {
+	if len(text) > 64 || !strings.Contains(text, ".") || strings.Trim(text, "0123456789.eE+-") != "" {
+		return 0, false
+	}
+	switch f, err := strconv.ParseFloat(text, 64); {
+	case err != nil:
+	case f >= 1e9 && f < 1e10: // a double is precise to a microsecond here
+		return int64(math.Round(f*1e6)) / 1000, true
+	case f >= 1e12 && f < 1e13:
+		return int64(f), true
+	}
+	return 0, false
 }
 
 // meant is the time that somebody had in mind who wrote it otherwise.

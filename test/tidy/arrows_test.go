@@ -78,7 +78,7 @@ var top = map[string][]string{
 	"server/client":     {"server/chronik", "test/realrun", "server/backup"},
 	"server/backup":     {"server/chronik"},
 	"server/loadgen":    {"server/chronik"},
-	"server/config":     {"server/chronik", "server/node", "server/telemetry", "server/servertest", "test/servertest", "test/tidy", "api"},
+	"server/config":     {"server/chronik", "server/node", "server/telemetry", "server/servertest", "test/servertest", "test/tidy", "api/..."},
 }
 
 // owned are libraries that one package wraps for all others.
