@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -81,7 +82,10 @@ func (s *Server) readKey(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		if !live {
+		if !live && t.Partitions > 1 {
+			return fmt.Errorf("%w in partition %d; if Kafka clients write it to another, set the topic config chronik.partitioner",
+				server.ErrUnknownKey, p)
+		} else if !live {
 			return server.ErrUnknownKey
 		}
 		// The index names only committed records, also above the last stable offset.

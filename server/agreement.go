@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 // agreementTimeout is how long a request waits for a cluster that was just started
@@ -59,7 +60,11 @@ func (b *Broker) CheckConfigChanges(ctx context.Context, changes map[string]*str
 // checkConfigsAllowed rejects topic configs that some node could not read.
 func (b *Broker) checkConfigsAllowed(ctx context.Context, configs map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		if format.NeedsKafkaConfigs(name, configs[name]) && !b.awaitAllowed(ctx, format.KafkaConfigs) {
+		needed := format.KafkaConfigs
+		if name == topicconfig.Partitioner {
+			needed = format.Partitioners
+		}
+		if format.NeedsKafkaConfigs(name, configs[name]) && !b.awaitAllowed(ctx, needed) {
 			return fmt.Errorf("%w: %s=%.128q: %s", ErrInvalidConfig, name, configs[name], upgradeRemedy)
 		}
 	}

@@ -38,7 +38,7 @@ func TestNewerFormatsWaitForAgreement(t *testing.T) {
 		try := func(configErr, partitionErr, restoreErr error) {
 			t.Helper()
 			for name, value := range map[string]string{
-				"compression.zstd.level": "9", "retention.bytes": "-2", "segment.bytes": "1073741825",
+				"compression.zstd.level": "9", "retention.bytes": "-2", "segment.bytes": "1073741825", "chronik.partitioner": "crc32",
 			} {
 				_, created := b.CreateTopic(ctx, TopicSpec{Name: name, Assignment: here, Configs: map[string]string{name: value}})
 				if err := b.CheckConfigChanges(ctx, map[string]*string{name: &value}); !errors.Is(err, configErr) {
@@ -170,4 +170,18 @@ func TestRestoredTopicInheritsNoOrigin(t *testing.T) {
 	if got := b.origin(topic.ID, "retention.ms"); got != format.Unknown {
 		t.Errorf("the restored value would have origin %d", got)
 	}
+}
+
+// 227633b would write keys to other partitions.
+func TestPartitionerWaitsForVersion6(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := mixedBroker(t)
+		if err := b.change(t.Context(), "set up", meta.AgreeOn(5)); err != nil {
+			t.Fatal(err)
+		}
+		spec := TopicSpec{Name: "t", Assignment: [][]NodeID{{1}}, Configs: map[string]string{"chronik.partitioner": "crc32"}}
+		if _, err := b.CreateTopic(t.Context(), spec); !errors.Is(err, ErrInvalidConfig) {
+			t.Errorf("got %v, want ErrInvalidConfig", err)
+		}
+	})
 }

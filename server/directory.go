@@ -34,8 +34,8 @@ type entry struct {
 	parts  []*part
 	led    []int32   // partitions that this node leads
 	born   int32     // how many partitions the topic was created with
-	former []int32   // how many it had before it has as many as now, the latest last
-	since  time.Time // when this process learned that it has as many
+	former layouts   // how keys were mapped to partitions before
+	since  time.Time // when this process learned how they are mapped now
 	sticky *sticky
 }
 

@@ -34,9 +34,11 @@ func (b *Broker) newEntry(t *meta.Topic) *entry {
 			Compression: partitionConfig(&values).Compression,
 			CheckTimes:  func(t record.Times) error { return b.checkTimes(&values, t) },
 		},
-		parts: make([]*part, len(t.Partitions)), born: t.Born, former: b.formerCounts(t),
+		parts: make([]*part, len(t.Partitions)), born: t.Born, former: b.formerLayouts(t),
 	}
 }
+
+func (e *entry) partitioner() record.Partitioner { return record.Partitioner(e.values.Partitioner) }
 
 // logConfig is what a topic's configs mean to its logs, where 0 is "not set". A
 // retention of 0 keeps nothing, as the least one does. A log is compacted when

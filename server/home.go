@@ -21,58 +21,76 @@ const (
 	// what came before: a little longer than they remember it.
 	askFormerHomes = 25 * time.Hour
 	// countsSpace of the metadata's entries says how many partitions a topic had
-	// before it grew, by its id: numbers, the latest last, with commas.
+	// before it grew, by its id: numbers, the latest last, with commas. The names of
+	// its former partitioners are in the same list; older releases skip them.
 	countsSpace = "partitions"
 	// maxCounts bounds them; who grows a topic more often in a day loses the oldest.
 	maxCounts = 16
 )
 
-// homesOfKey lists the partitions that a record's key had while its topic grew
-// through the former counts to n, the present one last, each once. The slice is
-// appended to dst.
-func homesOfKey(dst []int32, key []byte, former []int32, n int32) []int32 {
-	home := record.PartitionForKey(key, n)
-	for _, count := range former {
-		if p := record.PartitionForKey(key, count); p != home && !slices.Contains(dst, p) {
+// layouts are the partition counts and partitioners that a topic had before its present ones.
+type layouts struct {
+	counts       []int32
+	partitioners []record.Partitioner
+}
+
+// homesOfKey lists the partitions that a record's key may have had before the topic had n
+// partitions and the partitioner hash. Each appears once, the present one last. The slice
+// is appended to dst.
+func homesOfKey(dst []int32, key []byte, former layouts, hash record.Partitioner, n int32) []int32 {
+	home := hash.Partition(key, n)
+	add := func(hash record.Partitioner, count int32) {
+		if p := hash.Partition(key, count); p != home && !slices.Contains(dst, p) {
 			dst = append(dst, p)
 		}
+	}
+	for _, count := range former.counts {
+		add(hash, count)
+	}
+	for _, old := range former.partitioners {
+		for _, count := range former.counts {
+			add(old, count)
+		}
+		add(old, n)
 	}
 	return append(dst, home)
 }
 
-// formerCounts tells how many partitions a topic had before it grew. The number
-// that it was created with is always known; the others are noted since.
-func (b *Broker) formerCounts(t *meta.Topic) (list []int32) {
+// formerLayouts reads what noteLayout has stored. The partition count that a topic was
+// created with is always known.
+func (b *Broker) formerLayouts(t *meta.Topic) (former layouts) {
 	n := int32(len(t.Partitions))
-	if t.Born <= 0 || t.Born >= n {
-		return nil
+	grown := t.Born > 0 && t.Born < n
+	if grown {
+		former.counts = append(former.counts, t.Born)
 	}
-	list = append(list, t.Born)
 	b.meta.View(func(img *meta.Image) {
 		e, _ := img.Entry(countsSpace, hex.EncodeToString(t.ID[:]))
 		for word := range strings.SplitSeq(string(e.Value), ",") {
-			if count, err := strconv.ParseInt(word, 10, 32); err == nil && t.Born < int32(count) && int32(count) < n {
-				list = append(list, int32(count))
+			switch count, err := strconv.ParseInt(word, 10, 32); {
+			case err != nil && word != "":
+				former.partitioners = append(former.partitioners, record.Partitioner(word))
+			case grown && t.Born < int32(count) && int32(count) < n:
+				former.counts = append(former.counts, int32(count))
 			}
 		}
 	})
-	return list
+	return former
 }
 
-// noteCount notes how many partitions a topic has, before it gets more.
-func (b *Broker) noteCount(ctx context.Context, t Topic) error {
-	cmd := &meta.SetEntry{Space: countsSpace, Key: hex.EncodeToString(t.ID[:]), Check: true}
+// noteLayout stores a topic's partition count or partitioner, before it changes.
+func (b *Broker) noteLayout(ctx context.Context, id TopicID, word string) error {
+	cmd := &meta.SetEntry{Space: countsSpace, Key: hex.EncodeToString(id[:]), Check: true}
 	var words []string
 	b.meta.View(func(img *meta.Image) {
 		if e, ok := img.Entry(cmd.Space, cmd.Key); ok {
 			words, cmd.IfVersion = strings.Split(string(e.Value), ","), e.Version
 		}
 	})
-	count := strconv.Itoa(int(t.Partitions))
-	if slices.Contains(words, count) {
+	if slices.Contains(words, word) {
 		return nil
 	}
-	words = append(words, count)
+	words = append(words, word)
 	cmd.Value = []byte(strings.Join(words[max(len(words)-maxCounts, 0):], ","))
 	_, err := b.propose(ctx, cmd)
 	return err
@@ -81,7 +99,7 @@ func (b *Broker) noteCount(ctx context.Context, t Topic) error {
 // forgetCounts forgets them when the topic is deleted. What stays behind of a
 // failure is a few bytes.
 func (b *Broker) forgetCounts(ctx context.Context, e *entry) {
-	if len(e.former) == 0 {
+	if len(e.former.counts)+len(e.former.partitioners) == 0 {
 		return
 	}
 	cmd := &meta.SetEntry{Space: countsSpace, Key: hex.EncodeToString(e.topic.ID[:]), Delete: true}
@@ -120,7 +138,7 @@ func (b *Broker) homeOf(ctx context.Context, e *entry, count int32, key []byte, 
 	var room [24]int32
 	var list []int32
 	if key != nil {
-		list = homesOfKey(room[:0], key, e.former, count)
+		list = homesOfKey(room[:0], key, e.former, e.partitioner(), count)
 	} else {
 		list = homes(room[:0], idempotencyKey, count)
 		for len(list) > 1 && list[1] < e.born { // from there on it was home only before the topic was created

@@ -44,7 +44,7 @@ func TestHomes(t *testing.T) {
 func TestHomesOfKey(t *testing.T) {
 	for k := range 200 {
 		key := []byte("key-" + strconv.Itoa(k))
-		list := homesOfKey(nil, key, []int32{1, 4, 6}, 12)
+		list := homesOfKey(nil, key, layouts{counts: []int32{1, 4, 6}}, record.PartitionerMurmur2, 12)
 		if home := list[len(list)-1]; home != record.PartitionForKey(key, 12) {
 			t.Fatalf("%s: home %d", key, home)
 		}

@@ -70,7 +70,7 @@ func (b *Broker) ResolveSpec(ctx context.Context, spec TopicSpec, autoCreate boo
 }
 
 // ChoosePartition picks the partition of a record that names none: by the key
-// as Kafka's Java client does (murmur2), else by the Idempotency-Key, so that
+// with the topic's partitioner, else by the Idempotency-Key, so that
 // a retry through any node meets the first attempt, even where partitions were
 // added between the two; else one that this node leads, the same for a while.
 // An error, of a partition that had to be asked for the Idempotency-Key, is one
@@ -91,7 +91,7 @@ func (b *Broker) choose(ctx context.Context, e *entry, count int32, key []byte, 
 	case idempotencyKey != "":
 		return b.homeOf(ctx, e, count, key, idempotencyKey)
 	case key != nil:
-		return record.PartitionForKey(key, count), nil
+		return e.partitioner().Partition(key, count), nil
 	}
 	turn := e.sticky.turn(b.o.Now())
 	if len(e.led) > 0 {

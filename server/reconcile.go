@@ -247,7 +247,7 @@ func (b *Broker) serve(t *meta.Topic, fresh map[*part]*entry, starting bool) *en
 	if old != nil {
 		copy(e.parts, old.parts)
 		e.sticky = old.sticky
-		if len(old.parts) == len(e.parts) {
+		if len(old.parts) == len(e.parts) && old.partitioner() == e.partitioner() {
 			e.since = old.since
 		}
 		reconfigured = !maps.Equal(old.topic.Configs, t.Configs) || old.values != e.values

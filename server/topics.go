@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -293,7 +294,8 @@ func (b *Broker) AlterConfigs(ctx context.Context, name string, configs map[stri
 		return Topic{}, err
 	}
 	op := fmt.Sprintf("alter topic %q", name)
-	if _, err := topicconfig.Change(e.topic.Configs, configs, int32(e.topic.ReplicationFactor)); err != nil {
+	next, err := topicconfig.Change(e.topic.Configs, configs, int32(e.topic.ReplicationFactor))
+	if err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
 	if err := e.topic.CheckCleanupPolicy(configs); err != nil {
@@ -302,6 +304,13 @@ func (b *Broker) AlterConfigs(ctx context.Context, name string, configs map[stri
 	cmd := alterConfig(e.topic.ID, configs)
 	if err := b.checkConfigsAllowed(ctx, cmd.Set); err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)
+	}
+	values, _ := topicconfig.Parse(next, int32(e.topic.ReplicationFactor)) // fails only for a newer release's values
+	rehashes := values.Partitioner != e.values.Partitioner
+	if rehashes {
+		if err := b.noteLayout(ctx, e.topic.ID, e.values.Partitioner); err != nil {
+			return Topic{}, fmt.Errorf("%s: %w", op, err)
+		}
 	}
 	if err := b.change(ctx, op, cmd); err != nil {
 		return Topic{}, err
@@ -355,7 +364,7 @@ func (b *Broker) AddPartitions(ctx context.Context, name string, g Growth) (Topi
 	b.awaitNamed(ctx, g.Assignment...)
 	assignments, err := b.placeMore(e.topic, g)
 	if err == nil {
-		err = b.noteCount(ctx, e.topic)
+		err = b.noteLayout(ctx, e.topic.ID, strconv.Itoa(int(e.topic.Partitions)))
 	}
 	if err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)

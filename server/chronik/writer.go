@@ -66,6 +66,7 @@ type writer struct {
 	partitions int32  // 0: the topic does not exist yet
 	most       int    // bytes of a record
 	compacted  bool
+	hash       record.Partitioner
 	described  time.Time
 	sticky     int32 // where records without a key go now
 	batches    int   // that went there
@@ -158,6 +159,8 @@ func (w *writer) describe(ctx context.Context) error {
 		switch n, err := strconv.Atoi(c.Value); {
 		case c.Name == "cleanup.policy":
 			w.compacted = strings.Contains(c.Value, "compact")
+		case c.Name == "chronik.partitioner":
+			w.hash = record.Partitioner(c.Value)
 		case c.Name == "max.message.bytes" && err == nil:
 			w.most = n
 		}
@@ -263,7 +266,7 @@ func (w *writer) group(records []client.OutRecord) []*group {
 	for i := range records {
 		p := sticky
 		if key := records[i].Key; key != nil {
-			p = record.PartitionForKey(key, w.partitions)
+			p = w.hash.Partition(key, w.partitions)
 		}
 		g := byPartition[p]
 		if g == nil {

@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"hash/crc32"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -143,6 +145,25 @@ func TestWriterSpreads(t *testing.T) {
 				t.Errorf("of %d partitions, %d got %d records, want %d", partitions, p, after[p]-before[p], 20*direct[p])
 			}
 		}
+	}
+}
+
+func TestWriterUsesTheTopicsPartitioner(t *testing.T) {
+	address := withNode(t)
+	must(t, "", "topic", "create", "t", "-P", "7", "--config", "chronik.partitioner=crc32")
+	w := testWriter(t, address, client.ProduceOptions{Partition: -1})
+	var records []client.OutRecord
+	want := perPartition(t, w, "t")
+	for i := range 2000 {
+		key := fmt.Append(nil, i%10)
+		records = append(records, client.OutRecord{Key: key, Value: key})
+		want[crc32.ChecksumIEEE(key)%7]++
+	}
+	if _, err := w.write(t.Context(), records); err != nil {
+		t.Fatal(err)
+	}
+	if got := perPartition(t, w, "t"); !slices.Equal(got, want) {
+		t.Errorf("records per partition: %v, want %v", got, want)
 	}
 }
 

@@ -36,6 +36,9 @@ func (k Kind) IsList() bool { return k == KindList || k == KindPlaces }
 // it is checked, synced and replicated.
 const MaxMessageBytes = 64 << 20
 
+// Partitioner is the name of the config that selects a record.Partitioner.
+const Partitioner = "chronik.partitioner"
+
 // definition is a row of the table. The zero min and max of an int mean "any
 // value that fits".
 type definition struct {
@@ -54,6 +57,10 @@ type definition struct {
 
 // definitions is the table, by name. It is never written.
 var definitions = []definition{
+	{
+		name: Partitioner, kind: KindEnum, value: "murmur2", words: []string{"murmur2", "crc32", "fnv1a"},
+		doc: "The hash that maps a key to a partition over HTTP: murmur2 as in Java, crc32 as in librdkafka, fnv1a as in Sarama.",
+	},
 	{
 		name: "cleanup.policy", node: "log.cleanup.policy", kind: KindList, value: "delete", words: []string{"compact", "delete"},
 		doc: "delete removes old segments; compact keeps each key's last value; both may be combined.",

@@ -1,6 +1,6 @@
 // Package topicconfig knows the configs of a topic: their names, defaults and
 // ranges. The names are Kafka's, so that what a Kafka client, a script or a
-// Terraform file sets keeps its meaning. It is pure.
+// Terraform file sets keeps its meaning; Chronik's own begin with "chronik.". It is pure.
 //
 // A config is stored as the client wrote it, a string, and only when it was
 // set; Parse turns a topic's stored strings into Values. What is stored was
@@ -81,6 +81,8 @@ type Values struct {
 	// MinCleanableRatio is the share of uncompacted bytes that makes a log
 	// worth compacting; 0: any are; 1: none.
 	MinCleanableRatio float64
+	// Partitioner is chronik.partitioner.
+	Partitioner string
 }
 
 // Check judges configs before they are stored. replicas is the topic's
@@ -176,6 +178,7 @@ func Parse(configs map[string]string, replicas int32) (Values, error) {
 		MinCompactionLag:  p.millis("min.compaction.lag.ms"),
 		MaxCompactionLag:  p.millis("max.compaction.lag.ms"),
 		MinCleanableRatio: p.ratio("min.cleanable.dirty.ratio"),
+		Partitioner:       p.text(Partitioner),
 	}
 	for _, policy := range splitList(p.text("cleanup.policy")) {
 		v.Delete = v.Delete || policy == "delete"

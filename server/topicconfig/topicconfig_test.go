@@ -40,7 +40,7 @@ func TestParseDefaults(t *testing.T) {
 		Delete: true, Retention: 7 * 24 * time.Hour, RetentionBytes: -1, SegmentBytes: 256 << 20,
 		SegmentAge: 7 * 24 * time.Hour, MaxMessageBytes: 1<<20 + 12, TimestampBefore: maxDuration,
 		TimestampAfter: time.Hour, Compression: "producer", GzipLevel: -1, LZ4Level: 9, ZstdLevel: 3, MinInsyncReplicas: 2,
-		DeleteRetention: 24 * time.Hour, MinCleanableRatio: 0.5, MaxCompactionLag: maxDuration,
+		DeleteRetention: 24 * time.Hour, MinCleanableRatio: 0.5, MaxCompactionLag: maxDuration, Partitioner: "murmur2",
 	}
 	if v != want {
 		t.Errorf("got %+v\nwant %+v", v, want)
@@ -215,6 +215,7 @@ func TestKafkasConfigsAreKnown(t *testing.T) {
 		message.timestamp.after.max.ms message.timestamp.before.max.ms message.timestamp.type min.cleanable.dirty.ratio
 		min.compaction.lag.ms min.insync.replicas preallocate remote.storage.enable retention.bytes retention.ms segment.bytes
 		segment.ms unclean.leader.election.enable`)
+	effective = append(effective, Partitioner) // Chronik's own
 	idle := strings.Fields(`file.delete.delay.ms follower.replication.throttled.replicas index.interval.bytes
 		leader.replication.throttled.replicas local.retention.bytes local.retention.ms remote.log.copy.disable
 		remote.log.delete.on.disable segment.index.bytes segment.jitter.ms`)

@@ -37,6 +37,9 @@ const (
 	EligibleReplicas Feature = meta.EligibleVersion
 	// PurgedOffsets of compacted logs are stored in version 4 checkpoints.
 	PurgedOffsets Feature = 6
+	// Partitioners is the topic config chronik.partitioner. An older node would write
+	// a key to another partition.
+	Partitioners Feature = 6
 )
 
 // Allowed reports whether f may be stored under the agreed version.
