@@ -20,9 +20,12 @@ info:
     or 10,000 records, `limit` 1,000, `max_bytes` 10 MiB, `wait` 60 s, request headers 64 KiB.
   license: {name: Apache-2.0, identifier: Apache-2.0}
 servers:
-  - url: http://127.0.0.1:8080
-    description: A node started by `make run`.
-security: []
+  - url: /
+    description: The node that serves this description. Give a generated client the node's URL.
+security:
+  - bearerAuth: []
+  - basicAuth: []
+  - {}
 tags:
   - name: topics
     description: Create, configure and delete topics.
@@ -323,7 +326,7 @@ paths:
           description: >-
             The answer's offset is that of the first record that is not older. Unix milliseconds, where ten digits are
             seconds and sixteen microseconds, or a time as in `from`.
-          schema: {anyOf: [{type: integer, format: int64}, {type: string}], x-go-type: int64}
+          schema: {type: string, x-go-type: int64} # generators mishandle a union of integer and string
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Linearizable'}
@@ -2081,7 +2084,7 @@ paths:
           description: The login.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/NewLogin'}
+              schema: {$ref: '#/components/schemas/IssuedLogin'}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -2108,6 +2111,7 @@ paths:
     get:
       operationId: describeOIDCLogin
       tags: [security]
+      security: []
       summary: Where users of the identity provider log in
       description: >-
         A web page sends its user to `authorization_endpoint` with `response_type=code`, a `state` and a PKCE challenge
@@ -2129,6 +2133,7 @@ paths:
     post:
       operationId: exchangeOIDCCode
       tags: [security]
+      security: []
       summary: Log in by a code of the identity provider, for an hour
       description: >-
         Any node takes the code, once. The token is sent as `Authorization: Bearer`.
@@ -2142,7 +2147,7 @@ paths:
           description: The login.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/NewLogin'}
+              schema: {$ref: '#/components/schemas/IssuedLogin'}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -2210,7 +2215,7 @@ paths:
           description: The user is there.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/NewUser'}
+              schema: {$ref: '#/components/schemas/CreatedUser'}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -2339,7 +2344,7 @@ paths:
           description: The token.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/NewToken'}
+              schema: {$ref: '#/components/schemas/IssuedToken'}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -2641,6 +2646,7 @@ paths:
     get:
       operationId: livez
       tags: [cluster]
+      security: []
       summary: Is the process alive
       responses:
         '200':
@@ -2652,6 +2658,7 @@ paths:
     head:
       operationId: headLivez
       tags: [cluster]
+      security: []
       summary: Is the process alive, without a body
       responses:
         '200': {description: It is.}
@@ -2706,6 +2713,7 @@ paths:
     get:
       operationId: openapi
       tags: [cluster]
+      security: []
       summary: This description
       responses:
         '200':
@@ -2718,6 +2726,17 @@ paths:
         '304': {$ref: '#/components/responses/NotModified'}
 
 components:
+  securitySchemes:
+    bearerAuth:
+      type: http
+      scheme: bearer
+      description: >-
+        A token from `POST /v1/login` or `POST /v1/tokens`, or a JWT from the identity provider. A cluster that does not
+        enforce security also accepts requests without credentials.
+    basicAuth:
+      type: http
+      scheme: basic
+      description: A user name and password.
   parameters:
     TopicName:
       name: topic
@@ -2786,7 +2805,7 @@ components:
         The record's time in Unix milliseconds, where ten digits are seconds and sixteen microseconds, or as in `from`
         of a read; without it the broker's clock. A record that is past retention.ms when it comes is kept for as long
         after its arrival.
-      schema: {anyOf: [{type: integer, format: int64}, {type: string}], x-go-type: int64}
+      schema: {type: string, x-go-type: int64} # generators mishandle a union of integer and string
     Acks:
       name: acks
       in: query
@@ -2877,7 +2896,7 @@ components:
       description: >-
         Start at the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen
         microseconds, or a time as in `from`.
-      schema: {anyOf: [{type: integer, format: int64}, {type: string}], x-go-type: int64}
+      schema: {type: string, x-go-type: int64} # generators mishandle a union of integer and string
     Until:
       name: until
       in: query
@@ -3482,9 +3501,9 @@ components:
       type: object
       description: >-
         What a read gives can be written. A record with `offset` was read somewhere: `topic`, `partition` and `offset`
-        say where it came from, not where it goes, and its `timestamp` is kept exactly.
+        say where it came from, not where it goes, and its `timestamp` is kept exactly. A record has either `value` or
+        `json`. If both are present, exactly one must be null, and that one is ignored.
       additionalProperties: false
-      required: [value]
       properties:
         key: {type: [string, 'null']}
         key_encoding: {$ref: '#/components/schemas/Encoding'}
@@ -3493,6 +3512,10 @@ components:
             A string is text, or base64 by `encoding`; null is a tombstone; anything else is stored as its JSON text,
             without spaces between the tokens.
           x-go-type: '*string'
+          x-go-type-skip-optional-pointer: true
+          x-omitempty: false
+        json:
+          description: Any JSON document, including a string or null. It is stored as its JSON text.
           x-go-type-skip-optional-pointer: true
         encoding: {$ref: '#/components/schemas/Encoding'}
         headers:
@@ -3509,7 +3532,9 @@ components:
         offset: {$ref: '#/components/schemas/Offset'}
     BatchDocument:
       type: object
-      description: A BatchRecord whose value is the text of any JSON document, strings and null too.
+      description: A BatchRecord with `json`. Use BatchRecord in new code.
+      deprecated: true
+      x-deprecated-reason: Batch takes a BatchRecord, which has the same fields.
       additionalProperties: false
       required: [json]
       properties:
@@ -3532,11 +3557,7 @@ components:
           type: array
           minItems: 1
           maxItems: 10000
-          items:
-            x-go-type: BatchRecord
-            anyOf:
-              - {$ref: '#/components/schemas/BatchRecord'}
-              - {$ref: '#/components/schemas/BatchDocument'}
+          items: {$ref: '#/components/schemas/BatchRecord'}
     BatchResult:
       type: object
       required: [results, failed]
@@ -3597,7 +3618,7 @@ components:
         commit: {$ref: '#/components/schemas/TransactionCommit'}
     TransactionRecord:
       type: object
-      description: A BatchRecord, or a BatchDocument, that says which topic it goes to.
+      description: A BatchRecord that says which topic it goes to.
       additionalProperties: false
       required: [topic]
       properties:
@@ -3605,7 +3626,7 @@ components:
         key: {type: [string, 'null']}
         key_encoding: {$ref: '#/components/schemas/Encoding'}
         value: {description: As in BatchRecord.}
-        json: {description: As in BatchDocument.}
+        json: {description: As in BatchRecord.}
         encoding: {$ref: '#/components/schemas/Encoding'}
         headers:
           type: array
@@ -3727,7 +3748,11 @@ components:
         expires_at: {type: string, format: date-time}
         enforced: {type: boolean, description: Who has not logged in may do nothing.}
         accounts: {type: boolean, description: There are users as whom one can log in.}
-    NewLogin:
+    # In Go, openapi-generator names the constructor of Login NewLogin, so no schema can have that name. `title` and
+    # `x-go-name` keep the released type names in other generators. The same goes for CreatedUser and IssuedToken.
+    IssuedLogin:
+      title: NewLogin
+      x-go-name: NewLogin
       type: object
       required: [token, expires_at]
       properties:
@@ -3781,7 +3806,9 @@ components:
       required: [roles]
       properties:
         roles: {type: array, maxItems: 64, items: {type: string, minLength: 1, maxLength: 64}}
-    NewUser:
+    CreatedUser:
+      title: NewUser
+      x-go-name: NewUser
       type: object
       required: [name, roles]
       properties:
@@ -3830,7 +3857,9 @@ components:
         note: {type: string, maxLength: 249}
         scope: {type: array, maxItems: 100, items: {$ref: '#/components/schemas/Grant'}, description: Without it the token may do all that its owner may.}
         expires_in_seconds: {type: integer, format: int64, minimum: 0, description: '0 is never; 90 days without it.'}
-    NewToken:
+    IssuedToken:
+      title: NewToken
+      x-go-name: NewToken
       type: object
       required: [id, token]
       properties:

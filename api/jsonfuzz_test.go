@@ -118,6 +118,11 @@ func (r *reference) record(raw []byte, routed bool) batchRecord {
 		partition: int32(r.integer(f["partition"], 0, math.MaxInt32)),
 		read:      r.integer(f["offset"], 0, server.MaxOffset) >= 0,
 	}
+	for _, pair := range [][2]string{{"value", "json"}, {"json", "value"}} {
+		if other := f[pair[1]]; string(f[pair[0]]) == "null" && other != nil && string(other) != "null" {
+			delete(f, pair[0])
+		}
+	}
 	r.require((f["value"] == nil) != (f["json"] == nil))
 	if v := f["value"]; v != nil && (v[0] == '"' || v[0] == 'n') {
 		rec.value = r.bytes(v, f["encoding"])
@@ -216,6 +221,7 @@ func FuzzRecordJSON(f *testing.F) {
 		`{"topic": "t", "partition": 7, "offset": 3, "timestamp": -1, "value": null}`, `{"topic":xt","offset":0,"value":""}`,
 		`{"offset":-0,"partition":0e-5,"timestamp":-1.0,"value":1.50}`,
 		`{"key":"/w==","key_encoding":"base64","value":"AAEC","encoding":"base64"}`,
+		`{"value":null,"json":{}}`, `{"json":null,"value":""}`, `{"json":null,"value":[]}`, `{"value":null,"json":null}`,
 		`{"json":{"a":["}\"\\",{}],"b":null},"headers":[{"name":"","value":"/w==","encoding":"base64"}]}`,
 		`{"heartbeat":{"next_offset":1}}`, `{ "end" : {"reason":"tail"}}`, `{"end":{}}{"value":"a"}`, `{"error":{"code":"x"}}`,
 		`{"end":5,"value":"x"}`, `{ "heartbeat": {}, "key": "k", "value": "x" }`, `{"end":5}`, `{"end":{},"end":{}}`,

@@ -170,6 +170,7 @@ func (s *recordScanner) notice(recordErr error) error {
 func (s *recordScanner) record(rec *batchRecord) error {
 	*rec = batchRecord{timestamp: -1, partition: anyPartition}
 	var base64Key, base64Value, undated bool
+	var doc []byte // of the field json
 	seen := 0
 	err := s.object(func(name []byte) (err error) {
 		bit := 0
@@ -190,8 +191,7 @@ func (s *recordScanner) record(rec *batchRecord) error {
 			rec.value, err = s.document()
 		case "json":
 			bit = seenJSON
-			rec.document = true
-			rec.value, err = s.document()
+			doc, err = s.document()
 		case "encoding":
 			bit = seenEncoding
 			base64Value, err = s.encoding()
@@ -225,9 +225,16 @@ func (s *recordScanner) record(rec *batchRecord) error {
 	if err != nil {
 		return err
 	}
+	if seen&seenJSON != 0 {
+		// Generated clients send null for the one of value and json that was not set.
+		if seen&seenValue != 0 && (rec.value == nil) == (string(doc) == "null") {
+			return badField("json", "is there beside value: send one of them")
+		}
+		if rec.value == nil {
+			rec.value, rec.document = doc, true
+		}
+	}
 	switch {
-	case seen&seenValue != 0 && seen&seenJSON != 0:
-		return badField("json", "is there beside value: send one of them")
 	case rec.document && base64Value:
 		return badField("encoding", "only a string can be base64")
 	case seen&seenOffset != 0:

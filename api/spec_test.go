@@ -202,7 +202,7 @@ func TestDescriptionReferences(t *testing.T) {
 		list := lookup(root.Content[0], "components/"+kind)
 		for i := 0; i < len(list.Content); i += 2 {
 			name, part := list.Content[i].Value, list.Content[i+1]
-			if ref := "#/components/" + kind + "/" + name; !used[ref] {
+			if ref := "#/components/" + kind + "/" + name; !used[ref] && lookup(part, "deprecated") == nil {
 				t.Errorf("line %d: %s is never used", part.Line, ref)
 			}
 			if kind != "schemas" && lookup(part, "description") == nil {

@@ -1486,7 +1486,9 @@ type Batch struct {
 	Records []BatchRecord `json:"records"`
 }
 
-// BatchDocument A BatchRecord whose value is the text of any JSON document, strings and null too.
+// BatchDocument A BatchRecord with `json`. Use BatchRecord in new code.
+//
+// Deprecated: Batch takes a BatchRecord, which has the same fields.
 type BatchDocument struct {
 	Headers *[]Header `json:"headers,omitempty"`
 
@@ -1500,14 +1502,17 @@ type BatchDocument struct {
 	Topic       *string     `json:"topic,omitempty"`
 }
 
-// BatchRecord What a read gives can be written. A record with `offset` was read somewhere: `topic`, `partition` and `offset` say where it came from, not where it goes, and its `timestamp` is kept exactly.
+// BatchRecord What a read gives can be written. A record with `offset` was read somewhere: `topic`, `partition` and `offset` say where it came from, not where it goes, and its `timestamp` is kept exactly. A record has either `value` or `json`. If both are present, exactly one must be null, and that one is ignored.
 type BatchRecord struct {
-	Encoding    *Encoding `json:"encoding,omitempty"`
-	Headers     *[]Header `json:"headers,omitempty"`
-	Key         *string   `json:"key,omitempty"`
-	KeyEncoding *Encoding `json:"key_encoding,omitempty"`
-	Offset      *Offset   `json:"offset,omitempty"`
-	Partition   *int32    `json:"partition,omitempty"`
+	Encoding *Encoding `json:"encoding,omitempty"`
+	Headers  *[]Header `json:"headers,omitempty"`
+
+	// Json Any JSON document, including a string or null. It is stored as its JSON text.
+	Json        interface{} `json:"json,omitempty"`
+	Key         *string     `json:"key,omitempty"`
+	KeyEncoding *Encoding   `json:"key_encoding,omitempty"`
+	Offset      *Offset     `json:"offset,omitempty"`
+	Partition   *int32      `json:"partition,omitempty"`
 
 	// Timestamp Unix milliseconds; ten digits are seconds, sixteen microseconds.
 	Timestamp *int64 `json:"timestamp,omitempty"`
@@ -1640,6 +1645,15 @@ type Controller struct {
 type ControllerMove struct {
 	// Node A voter of the metadata group that is alive.
 	Node int32 `json:"node"`
+}
+
+// NewUser defines model for CreatedUser.
+type NewUser struct {
+	Name string `json:"name"`
+
+	// Password The password that was made. It can't be shown again.
+	Password *string  `json:"password,omitempty"`
+	Roles    []string `json:"roles"`
 }
 
 // Drain defines model for Drain.
@@ -1942,6 +1956,21 @@ type Header struct {
 	Value    *string   `json:"value"`
 }
 
+// NewLogin defines model for IssuedLogin.
+type NewLogin struct {
+	ExpiresAt time.Time `json:"expires_at"`
+	Token     string    `json:"token"`
+}
+
+// NewToken defines model for IssuedToken.
+type NewToken struct {
+	ExpiresAt *time.Time `json:"expires_at,omitempty"`
+	Id        string     `json:"id"`
+
+	// Token It can't be shown again.
+	Token string `json:"token"`
+}
+
 // Limits What this node accepts. A topic's max.message.bytes may be lower.
 type Limits struct {
 	// AppendTimeoutSeconds Examples: 30
@@ -2020,34 +2049,10 @@ type Missed = []struct {
 // NdjsonStream One JSON object per line. Reads: Record objects and, live, `{"heartbeat":{…}}` after at most 15 s of silence, and each second of a search, also of one that is not live; the last line is `{"end":{…}}` (with `reason`: tail, end, limit, shutdown or slow_reader, and the place to go on from) or `{"error":Problem}`: a stream without either was cut. Batches: BatchRecord objects; the answer has one BatchResultItem for each, errors with the number of their `line`, and, last, an `{"error":Problem}` without `line` when the rest was not read.
 type NdjsonStream = string
 
-// NewLogin defines model for NewLogin.
-type NewLogin struct {
-	ExpiresAt time.Time `json:"expires_at"`
-	Token     string    `json:"token"`
-}
-
 // NewPassword defines model for NewPassword.
 type NewPassword struct {
 	// Password The password that was made. It can't be shown again.
 	Password *string `json:"password,omitempty"`
-}
-
-// NewToken defines model for NewToken.
-type NewToken struct {
-	ExpiresAt *time.Time `json:"expires_at,omitempty"`
-	Id        string     `json:"id"`
-
-	// Token It can't be shown again.
-	Token string `json:"token"`
-}
-
-// NewUser defines model for NewUser.
-type NewUser struct {
-	Name string `json:"name"`
-
-	// Password The password that was made. It can't be shown again.
-	Password *string  `json:"password,omitempty"`
-	Roles    []string `json:"roles"`
 }
 
 // Node defines model for Node.
@@ -2648,12 +2653,12 @@ type TransactionPlace struct {
 	Topic     string `json:"topic"`
 }
 
-// TransactionRecord A BatchRecord, or a BatchDocument, that says which topic it goes to.
+// TransactionRecord A BatchRecord that says which topic it goes to.
 type TransactionRecord struct {
 	Encoding *Encoding `json:"encoding,omitempty"`
 	Headers  *[]Header `json:"headers,omitempty"`
 
-	// Json As in BatchDocument.
+	// Json As in BatchRecord.
 	Json        interface{} `json:"json,omitempty"`
 	Key         *string     `json:"key,omitempty"`
 	KeyEncoding *Encoding   `json:"key_encoding,omitempty"`
@@ -8268,7 +8273,7 @@ func NewReadTopicsRequest(server string, params *ReadTopicsParams) (*http.Reques
 
 		if params.Timestamp != nil {
 
-			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "timestamp", *params.Timestamp, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "", Format: ""}); err != nil {
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "timestamp", *params.Timestamp, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -10203,7 +10208,7 @@ func NewGetOffsetsRequest(server string, topic TopicName, partition PartitionPat
 
 		if params.Timestamp != nil {
 
-			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "timestamp", *params.Timestamp, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "", Format: ""}); err != nil {
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "timestamp", *params.Timestamp, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -10435,7 +10440,7 @@ func NewReadPartitionRequest(server string, topic TopicName, partition Partition
 
 		if params.Timestamp != nil {
 
-			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "timestamp", *params.Timestamp, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "", Format: ""}); err != nil {
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "timestamp", *params.Timestamp, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -10767,7 +10772,7 @@ func NewProduceToPartitionRequestWithBody(server string, topic TopicName, partit
 
 		if params.Timestamp != nil {
 
-			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "timestamp", *params.Timestamp, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "", Format: ""}); err != nil {
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "timestamp", *params.Timestamp, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -11570,7 +11575,7 @@ func NewReadTopicRequest(server string, topic TopicName, params *ReadTopicParams
 
 		if params.Timestamp != nil {
 
-			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "timestamp", *params.Timestamp, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "", Format: ""}); err != nil {
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "timestamp", *params.Timestamp, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -11873,7 +11878,7 @@ func NewProduceRecordRequestWithBody(server string, topic TopicName, params *Pro
 
 		if params.Timestamp != nil {
 
-			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "timestamp", *params.Timestamp, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "", Format: ""}); err != nil {
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "timestamp", *params.Timestamp, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {

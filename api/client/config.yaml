@@ -4,3 +4,5 @@ output: client.gen.go
 generate:
   models: true
   client: true
+output-options:
+  skip-prune: true # BatchDocument is released, but no operation refers to it

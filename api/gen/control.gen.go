@@ -586,6 +586,15 @@ type ControllerMove struct {
 	Node int32 `json:"node"`
 }
 
+// NewUser defines model for CreatedUser.
+type NewUser struct {
+	Name string `json:"name"`
+
+	// Password The password that was made. It can't be shown again.
+	Password *string  `json:"password,omitempty"`
+	Roles    []string `json:"roles"`
+}
+
 // Drain defines model for Drain.
 type Drain struct {
 	// Replicas Move the replicas away too.
@@ -788,6 +797,21 @@ type GroupSummary struct {
 // GroupType The protocol of the group's members: classic, where one of them shares partitions out, or consumer (KIP-848), where the coordinator does. HTTP members are in classic groups.
 type GroupType string
 
+// NewLogin defines model for IssuedLogin.
+type NewLogin struct {
+	ExpiresAt time.Time `json:"expires_at"`
+	Token     string    `json:"token"`
+}
+
+// NewToken defines model for IssuedToken.
+type NewToken struct {
+	ExpiresAt *time.Time `json:"expires_at,omitempty"`
+	Id        string     `json:"id"`
+
+	// Token It can't be shown again.
+	Token string `json:"token"`
+}
+
 // Limits What this node accepts. A topic's max.message.bytes may be lower.
 type Limits struct {
 	// AppendTimeoutSeconds Examples: 30
@@ -850,34 +874,10 @@ type Login struct {
 	Token *string `json:"token,omitempty"`
 }
 
-// NewLogin defines model for NewLogin.
-type NewLogin struct {
-	ExpiresAt time.Time `json:"expires_at"`
-	Token     string    `json:"token"`
-}
-
 // NewPassword defines model for NewPassword.
 type NewPassword struct {
 	// Password The password that was made. It can't be shown again.
 	Password *string `json:"password,omitempty"`
-}
-
-// NewToken defines model for NewToken.
-type NewToken struct {
-	ExpiresAt *time.Time `json:"expires_at,omitempty"`
-	Id        string     `json:"id"`
-
-	// Token It can't be shown again.
-	Token string `json:"token"`
-}
-
-// NewUser defines model for NewUser.
-type NewUser struct {
-	Name string `json:"name"`
-
-	// Password The password that was made. It can't be shown again.
-	Password *string  `json:"password,omitempty"`
-	Roles    []string `json:"roles"`
 }
 
 // Node defines model for Node.
