@@ -383,6 +383,7 @@ paths:
         - {$ref: '#/components/parameters/LastEventId'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Linearizable'}
+        - {$ref: '#/components/parameters/Strict'}
       responses:
         '200':
           description: Records, none when `wait` ended without any.
@@ -437,6 +438,7 @@ paths:
         - {$ref: '#/components/parameters/ProducerSeq'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
+        - {$ref: '#/components/parameters/RecordHeader'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -493,6 +495,7 @@ paths:
         - {$ref: '#/components/parameters/LastEventId'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Linearizable'}
+        - {$ref: '#/components/parameters/Strict'}
       responses:
         '200':
           description: Records, none when `wait` ended without any.
@@ -567,6 +570,7 @@ paths:
         - {$ref: '#/components/parameters/ProducerSeq'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
+        - {$ref: '#/components/parameters/RecordHeader'}
       requestBody:
         required: true
         content:
@@ -666,6 +670,7 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Linearizable'}
+        - {$ref: '#/components/parameters/Strict'}
       responses:
         '200':
           description: Records, none when `wait` ended without any.
@@ -732,6 +737,7 @@ paths:
         - {$ref: '#/components/parameters/ProducerSeq'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
+        - {$ref: '#/components/parameters/RecordHeader'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -1185,6 +1191,7 @@ paths:
         - {$ref: '#/components/parameters/Value'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Linearizable'}
+        - {$ref: '#/components/parameters/Strict'}
       responses:
         '200':
           description: Records.
@@ -1316,6 +1323,7 @@ paths:
         - {$ref: '#/components/parameters/IdempotencyKey'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
+        - {$ref: '#/components/parameters/RecordHeader'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200':
@@ -2832,8 +2840,18 @@ components:
       name: Log-Header
       in: header
       description: >-
-        A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept.
+        A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split
+        only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
       schema: {type: string}
+    RecordHeader:
+      name: header
+      in: query
+      description: >-
+        A record header, `name=value` or `name=:base64:`; repeatable. These come before those of Log-Header, and are never split
+        at commas. For a batch, with `text/plain` only.
+      style: form
+      explode: true
+      schema: {type: array, items: {type: string}}
     IdempotencyKey:
       name: Idempotency-Key
       in: header
@@ -2958,6 +2976,13 @@ components:
         where Accept would choose a page, the answer is NDJSON. Event streams always follow.
       allowEmptyValue: true
       schema: {type: boolean, default: false}
+    Strict:
+      name: strict
+      in: query
+      description: >-
+        If a stream ends early (an error, a shutdown, a slow reader), abort the connection after its last line, so that the
+        HTTP client reports a failure. `format=value` and `format=recordbatch` always do.
+      schema: {type: boolean} # no default: generated clients would send it, and older nodes reject unknown parameters
     MaxBytes:
       name: max_bytes
       in: query
@@ -2997,7 +3022,8 @@ components:
       description: >-
         The form of the answer, before Accept: json (a page), ndjson (a record per line), sse (live events),
         messages (the same with an event for each record, for `onmessage` of EventSource), recordbatch (batches as
-        stored; partitions only) or value (only the values, each followed by a newline).
+        stored; partitions only) or value (only the values, each followed by a newline). With value, the connection is aborted
+        if the read fails or the node shuts down.
       schema: {type: string, enum: [json, ndjson, sse, recordbatch, value, messages]}
     RecordFormat:
       name: format
@@ -3070,7 +3096,7 @@ components:
     Log-Key:
       description: >-
         The record's key as base64 between colons; absent when null. It and all Log-Header take at most 12 KiB and 80
-        lines, the key first.
+        lines, the key first. Over HTTP/1.0, which nginx uses by default, all response headers together take at most 4 KiB.
       schema: {type: string}
     Log-Header:
       description: A record header as `Name=:base64:`; repeated.
@@ -3088,10 +3114,13 @@ components:
       description: The offset after the last committed record.
       schema: {type: integer}
     Log-Next-Offset:
-      description: The offset to go on reading at.
+      description: >-
+        The offset to continue at. A long response has it only as a trailer, which proxies may drop; record batches also state
+        their own offsets.
       schema: {type: integer}
     Log-Cursor:
-      description: The cursor to go on reading with.
+      description: >-
+        The cursor to continue with. A long response has it only as a trailer, which proxies may drop; NDJSON has it in its last line.
       schema: {type: string}
     Log-Missed:
       description: >-

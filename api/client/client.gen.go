@@ -2833,11 +2833,17 @@ type ProducerSeq = int32
 // RecordFormat defines model for RecordFormat.
 type RecordFormat string
 
+// RecordHeader defines model for RecordHeader.
+type RecordHeader = []string
+
 // RecordKey defines model for RecordKey.
 type RecordKey = string
 
 // RecordTimestamp defines model for RecordTimestamp.
 type RecordTimestamp = int64
+
+// Strict defines model for Strict.
+type Strict = bool
 
 // Tail defines model for Tail.
 type Tail = int64
@@ -3048,7 +3054,7 @@ type ReadTopicsParams struct {
 	// Clamp Move an offset outside of the log to its nearest end instead of answering 410 or 416. What was deleted before it was read is told in `missed`.
 	Clamp *Clamp `form:"clamp,omitempty" json:"clamp,omitempty"`
 
-	// Format The form of the answer, before Accept: json (a page), ndjson (a record per line), sse (live events), messages (the same with an event for each record, for `onmessage` of EventSource), recordbatch (batches as stored; partitions only) or value (only the values, each followed by a newline).
+	// Format The form of the answer, before Accept: json (a page), ndjson (a record per line), sse (live events), messages (the same with an event for each record, for `onmessage` of EventSource), recordbatch (batches as stored; partitions only) or value (only the values, each followed by a newline). With value, the connection is aborted if the read fails or the node shuts down.
 	Format *ReadTopicsParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Follow Keeps the stream open: records are sent as they are written, until the client leaves. Without a `format`, and where Accept would choose a page, the answer is NDJSON. Event streams always follow.
@@ -3059,6 +3065,9 @@ type ReadTopicsParams struct {
 
 	// Linearizable See whatever was acknowledged before this request was sent: the leader confirms with the in-sync replicas that it still is the leader. While it can't, the answer is 503. Of a live stream this holds where it begins.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
+
+	// Strict If a stream ends early (an error, a shutdown, a slow reader), abort the connection after its last line, so that the HTTP client reports a failure. `format=value` and `format=recordbatch` always do.
+	Strict *Strict `form:"strict,omitempty" json:"strict,omitempty"`
 
 	// LastEventID Resumes an event stream after this event; goes before the query's starting point, and knows what is left of `limit`. What was deleted meanwhile is told in the `missed` of a first `heartbeat`. After an event `end` with the reason limit or end the answer is 204, and EventSource stays away.
 	LastEventID *LastEventId `json:"Last-Event-ID,omitempty"`
@@ -3114,10 +3123,13 @@ type ProduceBatchParams struct {
 	// Fence The partition's fence token must be this, else 412 fenced. Needs a partition.
 	Fence *FenceQuery `form:"fence,omitempty" json:"fence,omitempty"`
 
+	// Header A record header, `name=value` or `name=:base64:`; repeatable. These come before those of Log-Header, and are never split at commas. For a batch, with `text/plain` only.
+	Header *RecordHeader `form:"header,omitempty" json:"header,omitempty"`
+
 	// LogKey The record's key: base64 between colons for any bytes (`:AAEC:`), else the text itself. Excludes `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
 
-	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept.
+	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
 	LogHeader *LogHeader `json:"Log-Header,omitempty"`
 
 	// IdempotencyKey Makes a repeat within 24 hours answer the first request's offset (200, duplicate). With another body: 422.
@@ -3170,6 +3182,9 @@ type ListKeysParams struct {
 
 	// Linearizable See whatever was acknowledged before this request was sent: the leader confirms with the in-sync replicas that it still is the leader. While it can't, the answer is 503. Of a live stream this holds where it begins.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
+
+	// Strict If a stream ends early (an error, a shutdown, a slow reader), abort the connection after its last line, so that the HTTP client reports a failure. `format=value` and `format=recordbatch` always do.
+	Strict *Strict `form:"strict,omitempty" json:"strict,omitempty"`
 
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *ListKeysParamsLogHop `json:"Log-Hop,omitempty"`
@@ -3264,13 +3279,16 @@ type PutKeyParams struct {
 	// Acks When to answer: synced on all in-sync replicas, synced on the leader, or at once (202).
 	Acks *PutKeyParamsAcks `form:"acks,omitempty" json:"acks,omitempty"`
 
+	// Header A record header, `name=value` or `name=:base64:`; repeatable. These come before those of Log-Header, and are never split at commas. For a batch, with `text/plain` only.
+	Header *RecordHeader `form:"header,omitempty" json:"header,omitempty"`
+
 	// IfMatch The ETag that the key must have, as the server gave it, else 412 key_precondition. A weak one never matches.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
 
 	// IfNoneMatch ETags that the client holds (304), or `*` on a write that must create.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
 
-	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept.
+	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
 	LogHeader *LogHeader `json:"Log-Header,omitempty"`
 
 	// IdempotencyKey Makes a repeat within 24 hours answer the first request's offset (200, duplicate). With another body: 422.
@@ -3390,7 +3408,7 @@ type ReadPartitionParams struct {
 	// Clamp Move an offset outside of the log to its nearest end instead of answering 410 or 416. What was deleted before it was read is told in `missed`.
 	Clamp *Clamp `form:"clamp,omitempty" json:"clamp,omitempty"`
 
-	// Format The form of the answer, before Accept: json (a page), ndjson (a record per line), sse (live events), messages (the same with an event for each record, for `onmessage` of EventSource), recordbatch (batches as stored; partitions only) or value (only the values, each followed by a newline).
+	// Format The form of the answer, before Accept: json (a page), ndjson (a record per line), sse (live events), messages (the same with an event for each record, for `onmessage` of EventSource), recordbatch (batches as stored; partitions only) or value (only the values, each followed by a newline). With value, the connection is aborted if the read fails or the node shuts down.
 	Format *ReadPartitionParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Follow Keeps the stream open: records are sent as they are written, until the client leaves. Without a `format`, and where Accept would choose a page, the answer is NDJSON. Event streams always follow.
@@ -3404,6 +3422,9 @@ type ReadPartitionParams struct {
 
 	// Linearizable See whatever was acknowledged before this request was sent: the leader confirms with the in-sync replicas that it still is the leader. While it can't, the answer is 503. Of a live stream this holds where it begins.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
+
+	// Strict If a stream ends early (an error, a shutdown, a slow reader), abort the connection after its last line, so that the HTTP client reports a failure. `format=value` and `format=recordbatch` always do.
+	Strict *Strict `form:"strict,omitempty" json:"strict,omitempty"`
 
 	// LastEventID Resumes an event stream after this event; goes before the query's starting point, and knows what is left of `limit`. What was deleted meanwhile is told in the `missed` of a first `heartbeat`. After an event `end` with the reason limit or end the answer is 204, and EventSource stays away.
 	LastEventID *LastEventId `json:"Last-Event-ID,omitempty"`
@@ -3450,10 +3471,13 @@ type ProduceToPartitionParams struct {
 	// Fence The partition's fence token must be this, else 412 fenced. Needs a partition.
 	Fence *FenceQuery `form:"fence,omitempty" json:"fence,omitempty"`
 
+	// Header A record header, `name=value` or `name=:base64:`; repeatable. These come before those of Log-Header, and are never split at commas. For a batch, with `text/plain` only.
+	Header *RecordHeader `form:"header,omitempty" json:"header,omitempty"`
+
 	// LogKey The record's key: base64 between colons for any bytes (`:AAEC:`), else the text itself. Excludes `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
 
-	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept.
+	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
 	LogHeader *LogHeader `json:"Log-Header,omitempty"`
 
 	// IdempotencyKey Makes a repeat within 24 hours answer the first request's offset (200, duplicate). With another body: 422.
@@ -3615,7 +3639,7 @@ type ReadTopicParams struct {
 	// Clamp Move an offset outside of the log to its nearest end instead of answering 410 or 416. What was deleted before it was read is told in `missed`.
 	Clamp *Clamp `form:"clamp,omitempty" json:"clamp,omitempty"`
 
-	// Format The form of the answer, before Accept: json (a page), ndjson (a record per line), sse (live events), messages (the same with an event for each record, for `onmessage` of EventSource), recordbatch (batches as stored; partitions only) or value (only the values, each followed by a newline).
+	// Format The form of the answer, before Accept: json (a page), ndjson (a record per line), sse (live events), messages (the same with an event for each record, for `onmessage` of EventSource), recordbatch (batches as stored; partitions only) or value (only the values, each followed by a newline). With value, the connection is aborted if the read fails or the node shuts down.
 	Format *ReadTopicParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Follow Keeps the stream open: records are sent as they are written, until the client leaves. Without a `format`, and where Accept would choose a page, the answer is NDJSON. Event streams always follow.
@@ -3629,6 +3653,9 @@ type ReadTopicParams struct {
 
 	// Linearizable See whatever was acknowledged before this request was sent: the leader confirms with the in-sync replicas that it still is the leader. While it can't, the answer is 503. Of a live stream this holds where it begins.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
+
+	// Strict If a stream ends early (an error, a shutdown, a slow reader), abort the connection after its last line, so that the HTTP client reports a failure. `format=value` and `format=recordbatch` always do.
+	Strict *Strict `form:"strict,omitempty" json:"strict,omitempty"`
 
 	// LastEventID Resumes an event stream after this event; goes before the query's starting point, and knows what is left of `limit`. What was deleted meanwhile is told in the `missed` of a first `heartbeat`. After an event `end` with the reason limit or end the answer is 204, and EventSource stays away.
 	LastEventID *LastEventId `json:"Last-Event-ID,omitempty"`
@@ -3672,10 +3699,13 @@ type ProduceRecordParams struct {
 	// Fence The partition's fence token must be this, else 412 fenced. Needs a partition.
 	Fence *FenceQuery `form:"fence,omitempty" json:"fence,omitempty"`
 
+	// Header A record header, `name=value` or `name=:base64:`; repeatable. These come before those of Log-Header, and are never split at commas. For a batch, with `text/plain` only.
+	Header *RecordHeader `form:"header,omitempty" json:"header,omitempty"`
+
 	// LogKey The record's key: base64 between colons for any bytes (`:AAEC:`), else the text itself. Excludes `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
 
-	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept.
+	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
 	LogHeader *LogHeader `json:"Log-Header,omitempty"`
 
 	// IdempotencyKey Makes a repeat within 24 hours answer the first request's offset (200, duplicate). With another body: 422.
@@ -8463,6 +8493,18 @@ func NewReadTopicsRequest(server string, params *ReadTopicsParams) (*http.Reques
 
 		}
 
+		if params.Strict != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "strict", *params.Strict, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -9068,6 +9110,18 @@ func NewProduceBatchRequestWithBody(server string, topic TopicName, params *Prod
 
 		}
 
+		if params.Header != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "header", *params.Header, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "array", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -9298,6 +9352,18 @@ func NewListKeysRequest(server string, topic TopicName, params *ListKeysParams) 
 		if params.Linearizable != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "linearizable", *params.Linearizable, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Strict != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "strict", *params.Strict, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -9717,6 +9783,18 @@ func NewPutKeyRequestWithBody(server string, topic TopicName, key string, params
 		if params.Acks != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "acks", *params.Acks, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Header != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "header", *params.Header, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "array", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -10654,6 +10732,18 @@ func NewReadPartitionRequest(server string, topic TopicName, partition Partition
 
 		}
 
+		if params.Strict != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "strict", *params.Strict, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -10809,6 +10899,18 @@ func NewProduceToPartitionRequestWithBody(server string, topic TopicName, partit
 		if params.Fence != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "fence", *params.Fence, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Header != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "header", *params.Header, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "array", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -11777,6 +11879,18 @@ func NewReadTopicRequest(server string, topic TopicName, params *ReadTopicParams
 
 		}
 
+		if params.Strict != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "strict", *params.Strict, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -11915,6 +12029,18 @@ func NewProduceRecordRequestWithBody(server string, topic TopicName, params *Pro
 		if params.Fence != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "fence", *params.Fence, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Header != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "header", *params.Header, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "array", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
