@@ -109,9 +109,10 @@ func (s *script) step() {
 }
 
 // committed reads up to the last stable offset, as a reader goes on.
+// A Kafka client, which filters by the list of aborted transactions, must get the same.
 func (s *script) committed(from int64, maxBytes int) map[int64]string {
 	s.t.Helper()
-	got := map[int64]string{}
+	got, start := map[int64]string{}, from
 	var r record.Reader
 	for to := s.stable(); from < to; {
 		b, err := s.l.ReadCommitted(from, to, maxBytes)
@@ -131,6 +132,9 @@ func (s *script) committed(from int64, maxBytes int) map[int64]string {
 			}
 			from, b = h.NextOffset(), b[h.Size():]
 		}
+	}
+	if filtered := s.filtered(start, maxBytes); !maps.Equal(filtered, got) {
+		s.t.Fatalf("from %d: a client that filters reads %v, ReadCommitted %v", start, filtered, got)
 	}
 	return got
 }

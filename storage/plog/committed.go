@@ -79,6 +79,7 @@ func (l *Log) readDecided(from, limit int64, maxBytes int) ([]byte, fates, error
 		if err != nil || len(b) == 0 || !before.aborting {
 			return b, nil, err
 		}
+		l.s.opts.pause("markers")
 		f, err := l.fatesIn(b)
 		if err != nil {
 			return nil, nil, l.wrap("read", err)

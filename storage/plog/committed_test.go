@@ -1,0 +1,186 @@
+package plog
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// filtered reads up to the last stable offset like KafkaJS, the client that asks the most of
+// the list: it does not sort it, and takes at most one entry per record.
+func (s *script) filtered(from int64, maxBytes int) map[int64]string {
+	s.t.Helper()
+	got := map[int64]string{}
+	var r record.Reader
+	for to := s.stable(); from < to; {
+		b, list, err := s.l.ReadWithAborted(from, to, maxBytes)
+		if err != nil || len(b) == 0 {
+			s.t.Fatalf("read from %d to %d: %d bytes, %v", from, to, len(b), err)
+		}
+		skipping := map[int64]bool{}
+		err = eachBatch(b, func(h *record.Header, batch []byte) {
+			if _, err := r.Reset(batch, 0); err != nil {
+				s.t.Fatal(err)
+			}
+			for rec := (record.Record{}); r.Next(&rec); {
+				if len(list) > 0 && rec.Offset >= list[0].FirstOffset {
+					skipping[list[0].ProducerID], list = true, list[1:]
+				}
+				if _, abort := abortedBy(h, batch); abort {
+					delete(skipping, h.ProducerID)
+				} else if !h.Control() && !(h.Transactional() && skipping[h.ProducerID]) {
+					got[rec.Offset] = string(rec.Value)
+				}
+			}
+			from = h.NextOffset()
+		})
+		if err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	return got
+}
+
+func TestReadWithAbortedListsWhatItReturns(t *testing.T) {
+	s := newScript(t, 1, Config{})
+	for _, producer := range []int64{1, 2, 3, 3, 1} {
+		s.write(producer, "a")
+	}
+	s.end(2, false) // 5
+	s.end(1, false)
+	s.end(3, false)
+	s.end(4, false) // has no records here
+	one, two, three := AbortedTransaction{1, 0, 6}, AbortedTransaction{2, 1, 5}, AbortedTransaction{3, 2, 7}
+	for _, c := range []struct {
+		from, limit int64
+		want        []AbortedTransaction
+	}{
+		{0, 9, []AbortedTransaction{one, two, three}},
+		{3, 9, []AbortedTransaction{three, one, two}},
+		{2, 4, []AbortedTransaction{three}},
+		{8, 9, nil},
+	} {
+		if _, got, err := s.l.ReadWithAborted(c.from, c.limit, 1<<20); err != nil || !slices.Equal(got, c.want) {
+			t.Errorf("from %d to %d: %v, %v; want %v", c.from, c.limit, got, err, c.want)
+		}
+	}
+}
+
+// A reader has aborted batches in hand when their marker is removed.
+func TestAbortMarkerRemovedDuringARead(t *testing.T) {
+	cfg := Config{SegmentBytes: 300, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
+	for name, c := range map[string]struct {
+		remove func(*script)
+		want   error
+	}{
+		"compaction": {remove: func(s *script) {
+			s.maintain()
+			s.passAndMaintain(2 * time.Hour)
+		}},
+		"trim": {want: ErrTrimmed, remove: func(s *script) {
+			if err := s.l.Trim(s.t.Context(), s.l.EndOffset()); err != nil {
+				s.t.Fatal(err)
+			}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var once func(*script)
+			var s *script
+			s = newScript(t, 1, cfg, func(o *Options) {
+				o.pause = func(where string) {
+					if where == "markers" && once != nil {
+						remove := once
+						once = nil
+						remove(s)
+					}
+				}
+			})
+			s.abortMany(10)
+			s.checkpoint()
+			s.crash(1, cfg) // the markers are in segments only
+			s.l.SetCommitted(s.l.EndOffset(), s.stable())
+			once = c.remove
+			if c.want == nil {
+				if got := s.filtered(0, 1<<20); !maps.Equal(got, s.sees) {
+					t.Errorf("read %v, want %v", got, s.sees)
+				}
+			} else if _, _, err := s.l.ReadWithAborted(0, s.stable(), 1<<20); !errors.Is(err, c.want) {
+				t.Errorf("read: %v, want %v", err, c.want)
+			}
+		})
+	}
+}
+
+// The last readable batch keeps its tombstone or marker while the log is idle. That costs no
+// further passes, and ends when another batch is readable.
+func TestCompactionSparesTheLastBatch(t *testing.T) {
+	cfg := Config{SegmentAge: time.Hour, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
+	for name, last := range map[string]func(*script){
+		"tombstone":     func(s *script) { s.put(makeBatch(0, 0, tomb(s.ms(), "b"))) },
+		"commit marker": func(s *script) { s.write(1, "b"); s.end(1, true) },
+		"abort marker":  func(s *script) { s.write(1, "b"); s.end(1, false) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScript(t, 1, cfg)
+			stored := func(offset int64) bool {
+				b, err := s.l.Read(offset, offset+1, 1)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return mustHeader(b).Count > 0
+			}
+			idle := func() {
+				for range 3 { // seal, compact, expire
+					s.checkpoint()
+					s.passAndMaintain(2 * time.Hour)
+				}
+			}
+			s.put(makeBatch(0, 0, tomb(s.ms(), "a")))
+			last(s)
+			at := s.l.EndOffset() - 1
+			idle()
+			if stored(0) || !stored(at) {
+				t.Fatalf("the first tombstone is stored: %v, the last batch: %v", stored(0), stored(at))
+			}
+			if s.l.planCompaction(s.ms()) != nil {
+				t.Error("the idle log is due for another pass")
+			}
+			s.write(2, "c")
+			idle()
+			if !stored(at) {
+				t.Fatal("the last batch before an open transaction is gone")
+			}
+			s.end(2, true)
+			idle()
+			if stored(at) {
+				t.Error("the batch stays although others follow")
+			}
+		})
+	}
+}
+
+// Whoever sends a stream can't leave batches out of it.
+func TestNoStreamOverEmptyBatches(t *testing.T) {
+	s := newScript(t, 1, Config{})
+	for i := range 20 {
+		s.put(makeBatch(0, 0, rec(1, "", value(i, 9000))))
+		if i == 2 {
+			s.put(record.AppendHole(nil, 0, 1, 0))
+		}
+	}
+	s.checkpoint()
+	s.write(0, "a") // its cycle evicts the others from memory
+	for from, want := range map[int64]bool{3: false, 4: true} {
+		stream := s.l.Stream(from, s.l.EndOffset(), 100_000, false)
+		if stream != nil {
+			stream.Close()
+		}
+		if (stream != nil) != want {
+			t.Errorf("a stream from %d: %v, want %v", from, stream != nil, want)
+		}
+	}
+}
