@@ -86,17 +86,11 @@ func (b *body) Close() error {
 }
 
 func newConn(l *Listener, of net.Conn) *conn {
-	c := &conn{Conn: of, socket: of, l: l, often: l.often, cancel: func() {}}
+	c := &conn{Conn: of, socket: socketOf(of), l: l, often: l.often, cancel: func() {}}
 	if secured, ok := of.(*tls.Conn); ok {
 		c.tls = new(secured.ConnectionState())
 	}
-	for {
-		wrapper, ok := c.socket.(interface{ NetConn() net.Conn })
-		if !ok {
-			return c
-		}
-		c.socket = wrapper.NetConn()
-	}
+	return c
 }
 
 // prepare makes what only requests need that are ours: many connections have none.

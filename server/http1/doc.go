@@ -6,6 +6,7 @@
 // and may come back between two requests; see handed. The only ones that this package
 // refuses are those whose end net/http would guess; see framing. A request with bare LF
 // line ends or a folded header is served, and then its connection is closed.
+// An HTTP/1.0 response that does not complete ends with a TCP reset.
 //
 // What it saves: net/http parses each head anew, watches the connection from another
 // goroutine while a handler works, sets several deadlines a request, and makes a

@@ -46,12 +46,12 @@ func Configure(s *http.Server, refuse func(w http.ResponseWriter, r *http.Reques
 			why = h.judge(r)
 		}
 		if why == nil {
-			handler.ServeHTTP(w, r)
+			h.serve(handler, w, r)
 			return
 		}
 		w.Header().Set("Connection", "close")
 		if errors.Is(why, errLenient) {
-			handler.ServeHTTP(w, r)
+			h.serve(handler, w, r)
 		} else {
 			_ = h.SetReadDeadline(time.Now().Add(lingerTime)) // its end may never come
 			refuse(w, r, why)
@@ -79,6 +79,8 @@ type handed struct {
 	back   atomic.Bool  // it is to go back instead of the next read
 	last   atomic.Bool  // the last request was handled, and the client may have sent more
 	ended  atomic.Bool  // for net/http: it was closed, or went back
+
+	delimited atomic.Int32 // state of a response that ends with the connection, see reset.go
 }
 
 // handedTLS has net/http set Request.TLS.
@@ -154,7 +156,9 @@ func (h *handed) Close() error {
 	if h.ended.Swap(true) {
 		return nil
 	}
-	if h.last.Load() {
+	if h.delimited.Load() == resetting {
+		_ = socketOf(h.Conn).Close() // first, because TLS would announce a normal end
+	} else if h.last.Load() {
 		_ = h.SetWriteDeadline(time.Now()) // Server.Close may come while the response is flushed
 		linger(h.Conn)
 	}
@@ -163,7 +167,7 @@ func (h *handed) Close() error {
 
 // CloseWrite tells the client that nothing more comes.
 func (h *handed) CloseWrite() error {
-	if half, ok := h.Conn.(interface{ CloseWrite() error }); ok {
+	if half, ok := h.Conn.(interface{ CloseWrite() error }); ok && h.delimited.Load() != resetting {
 		return half.CloseWrite()
 	}
 	return errors.ErrUnsupported

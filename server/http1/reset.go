@@ -1,0 +1,64 @@
+package http1
+
+import (
+	"net"
+	"net/http"
+)
+
+// HTTP/1.0, which nginx uses for upstream requests by default, has no chunked encoding: a
+// streamed response ends where its connection does. A normal close after a failure would
+// make a truncated response look complete. So SO_LINGER is zero from the first write until
+// the response is complete. Any close in between is a TCP reset, including the one that the
+// kernel performs when the process is killed.
+
+// States of handed.delimited.
+const (
+	framed    int32 = iota // the response states its own end, or is complete
+	unwritten              // an HTTP/1.0 handler runs, and nothing is sent yet
+	resetting              // closing the socket resets the connection
+)
+
+// serve calls the handler. If that panics, the connection stays in state resetting.
+func (h *handed) serve(handler http.Handler, w http.ResponseWriter, r *http.Request) {
+	if h == nil || r.ProtoAtLeast(1, 1) {
+		handler.ServeHTTP(w, r)
+		return
+	}
+	h.delimited.Store(unwritten)
+	handler.ServeHTTP(w, r)
+	if h.delimited.CompareAndSwap(unwritten, framed) {
+		return // the response fits net/http's buffer, which is sent in one write
+	}
+	if http.NewResponseController(w).Flush() == nil {
+		setLinger(h.Conn, -1)
+		h.delimited.Store(framed)
+	}
+}
+
+func (h *handed) Write(p []byte) (int, error) {
+	if h.delimited.CompareAndSwap(unwritten, resetting) {
+		setLinger(h.Conn, 0)
+	}
+	return h.Conn.Write(p)
+}
+
+// socketOf returns the connection beneath TLS and other wrappers.
+func socketOf(c net.Conn) net.Conn {
+	for {
+		wrapper, ok := c.(interface{ NetConn() net.Conn })
+		if !ok {
+			return c
+		}
+		c = wrapper.NetConn()
+	}
+}
+
+func setLinger(c net.Conn, seconds int) {
+	c = socketOf(c)
+	if holder, ok := c.(Holder); ok {
+		c = holder.Held()
+	}
+	if tcp, ok := c.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(seconds) // fails only if the connection is closed
+	}
+}
