@@ -23,13 +23,16 @@ const (
 	typeText   = "text/plain"
 	typeSSE    = "text/event-stream"
 	typeBatch  = "application/vnd.kafka.recordbatch.v2"
+
+	// typeSSEUTF8 names the charset because generic clients decode text/* as Latin-1 without one.
+	typeSSEUTF8 = typeSSE + "; charset=utf-8"
 )
 
 // formatNames are the values of the query parameter format, by format.
 var formatNames = [...]string{"json", "ndjson", "sse", "recordbatch", "value", "messages"}
 
 // mediaTypes are the Content-Types of the formats.
-var mediaTypes = [...]string{typeJSON, typeNDJSON, typeSSE, typeBatch, octetStream, typeSSE}
+var mediaTypes = [...]string{typeJSON, typeNDJSON, typeSSEUTF8, typeBatch, octetStream, typeSSEUTF8}
 
 func (f format) String() string    { return formatNames[f] }
 func (f format) mediaType() string { return mediaTypes[f] }

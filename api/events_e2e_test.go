@@ -169,7 +169,7 @@ func TestMessages(t *testing.T) {
 	n := servertest.Start(t)
 	create(t, n, `{"name":"t"}`)
 	l := follow(t, n, "GET /v1/topics/t/records?format=messages&value=json&from=latest")
-	if got := l.resp.Header.Get("Content-Type"); got != sse {
+	if got := l.resp.Header.Get("Content-Type"); got != sse+"; charset=utf-8" {
 		t.Errorf("Content-Type %s", got)
 	}
 	l.until("heartbeat")

@@ -19,7 +19,11 @@ import (
 //	Log-Header: Source=:AAEC:
 //	Log-Header: Source             (a null value)
 //	Log-Header: :w6Q=:=x           (a name that a header can't hold)
+//	Log-Header: a=:AA==:, b=:AQ==: (two headers: fetch and some proxies join repeated lines)
+//
+// The repeatable query parameter header takes the same forms, except for the list.
 const (
+	headerParam  = "header"
 	logKey       = "Log-Key"
 	logHeader    = "Log-Header"
 	contentType  = "content-type" // the record header that keeps a request's Content-Type
@@ -34,7 +38,7 @@ var strictBase64 = base64.StdEncoding.Strict()
 
 // decodeBytes reads a Log-* value: text, or base64 between colons.
 func decodeBytes(name, v string) ([]byte, error) {
-	if len(v) < 2 || v[0] != ':' || v[len(v)-1] != ':' {
+	if !betweenColons(v) {
 		return []byte(v), nil
 	}
 	b, err := strictBase64.DecodeString(v[1 : len(v)-1])
@@ -48,21 +52,71 @@ func decodeBytes(name, v string) ([]byte, error) {
 	return b, nil
 }
 
-// decodeHeader reads one Log-Header line.
-func decodeHeader(line string) (record.HeaderKV, error) {
+// appendLogHeaders appends the record headers of Log-Header lines to dst.
+func appendLogHeaders(dst []record.HeaderKV, lines []string) ([]record.HeaderKV, error) {
+	for _, line := range lines {
+		items := []string{line}
+		if joined(line) {
+			items = strings.Split(line, ",")
+			for i := range items {
+				items[i] = strings.Trim(items[i], " \t")
+			}
+		}
+		for _, item := range items {
+			kv, err := decodeHeader(item)
+			if err != nil {
+				return dst, err
+			}
+			dst = append(dst, kv)
+		}
+	}
+	return dst, nil
+}
+
+// joined reports whether a line is a comma-separated list whose values are all between colons.
+// Read as one header, such a line would be invalid base64. In any other line a comma is text.
+func joined(line string) bool {
+	if !strings.Contains(line, ",") {
+		return false
+	}
+	for item := range strings.SplitSeq(line, ",") {
+		if _, value, _ := cutHeader(strings.Trim(item, " \t")); !betweenColons(value) {
+			return false
+		}
+	}
+	return true
+}
+
+func betweenColons(v string) bool { return len(v) >= 2 && v[0] == ':' && v[len(v)-1] == ':' }
+
+// addHeader implements headerSink.
+func (p *produce) addHeader(v string) error {
+	if v == "" {
+		return badParameter(headerParam, "is empty: write header=name=value, or leave it out")
+	}
+	kv, err := decodeHeaderOf(headerParam, v)
+	p.headers = append(p.headers, kv)
+	return err
+}
+
+// decodeHeader reads one record header of Log-Header.
+func decodeHeader(line string) (record.HeaderKV, error) { return decodeHeaderOf(logHeader, line) }
+
+// decodeHeaderOf reads one record header. Errors name param as its source.
+func decodeHeaderOf(param, line string) (record.HeaderKV, error) {
 	name, value, found := cutHeader(line)
 	if head, rest, ok := strings.Cut(name, ": "); ok && head != "" {
-		return record.HeaderKV{}, badParameter(logHeader, "is Name=value: write %s",
+		return record.HeaderKV{}, badParameter(param, "is Name=value: write %s",
 			clip(head+"="+strings.TrimLeft(rest, " ")+line[len(name):]))
 	}
-	n, err := decodeBytes(logHeader, name)
+	n, err := decodeBytes(param, name)
 	if err != nil {
 		return record.HeaderKV{}, err
 	}
 	if !found {
 		return record.HeaderKV{Key: string(n)}, nil
 	}
-	v, err := decodeBytes(logHeader, value)
+	v, err := decodeBytes(param, value)
 	return record.HeaderKV{Key: string(n), Value: v}, err
 }
 
@@ -94,7 +148,7 @@ type logRoom struct{ bytes, lines int }
 
 // has takes a line of name with a value of n bytes, if it fits.
 func (l *logRoom) has(name string, n int) bool {
-	n += len(name) + len(": \r\n")
+	n = lineBytes(name, n)
 	if n > l.bytes || l.lines == 0 {
 		return false
 	}
@@ -104,9 +158,9 @@ func (l *logRoom) has(name string, n int) bool {
 }
 
 // setLogHeaders puts a record's key and headers into an answer's, the key first.
-// What finds no room is counted; format=json has it.
-func setLogHeaders(h http.Header, rec *record.Record) {
-	room := logRoom{bytes: maxLogBytes, lines: maxLogLines}
+// What exceeds maxBytes is counted; format=json has it.
+func setLogHeaders(h http.Header, rec *record.Record, maxBytes int) {
+	room := logRoom{bytes: maxBytes, lines: maxLogLines}
 	if rec.Key != nil {
 		if room.has(logKey, 2+base64.StdEncoding.EncodedLen(len(rec.Key))) {
 			h[logKey] = []string{string(encodeBytes(nil, rec.Key))}
@@ -156,13 +210,13 @@ func encodeHeader(dst []byte, h *record.HeaderKV) []byte {
 }
 
 // plainName tells names that a Log-Header line can hold as they are: visible
-// ASCII without "=" that is not empty and does not begin with a colon.
+// ASCII without "=" and "," that is not empty and does not begin with a colon.
 func plainName(name string) bool {
 	if name == "" || name[0] == ':' {
 		return false
 	}
 	for i := range len(name) {
-		if name[i] <= ' ' || name[i] > '~' || name[i] == '=' {
+		if name[i] <= ' ' || name[i] > '~' || name[i] == '=' || name[i] == ',' {
 			return false
 		}
 	}

@@ -69,5 +69,18 @@ func (f *feed) headMissed(h http.Header, gone bool) {
 	f.missed = f.missed[:0]
 }
 
+// fitMissed omits Log-Missed lines until the response headers fit, see headRoom.
+func fitMissed(r *http.Request, h http.Header) {
+	lines := h[logMissed]
+	keep := len(lines)
+	for room := headRoom(r, h); room < 0 && keep > 0; keep-- {
+		room += lineBytes(logMissed, len(lines[keep-1]))
+	}
+	if keep < len(lines) {
+		before, _ := strconv.Atoi(h.Get(logMissedOmitted)) // empty: none
+		h[logMissed], h[logMissedOmitted] = lines[:keep], []string{strconv.Itoa(before + len(lines) - keep)}
+	}
+}
+
 // over tells whether an event stream has come back that had reached its end.
 func (f *feed) over() bool { return f.resumed != nil && (f.resumed.left == 0 || f.done()) }

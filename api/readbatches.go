@@ -29,6 +29,7 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 	}
 	if err == nil {
 		err = f.stopAtTail(ctx)
+		f.requireTail()
 	}
 	// The watermark has moved since. An empty body must not claim that nothing is below it.
 	if err == nil && len(batches) == 0 && !sp.done() {
@@ -51,6 +52,9 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 		room -= int64(len(keep))
 		cut := kerr != nil || err != nil
 		last := cut || len(keep) == 0 || left <= 0 || room <= 0 || sp.done()
+		if last && !out.begun && !r.ProtoAtLeast(1, 1) { // HTTP/1.0 has no trailers
+			h["Log-Next-Offset"] = []string{itoa(sp.next)}
+		}
 		var ahead chan struct{}
 		if !last && len(keep) > batchChunk/2 { // the next are read while these are encrypted and sent
 			ahead = make(chan struct{})
@@ -64,10 +68,10 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 		if ahead != nil {
 			<-ahead
 		}
-		if cut {
+		if cut || !last && ctx.Err() != nil {
 			panic(http.ErrAbortHandler) // the client must not take a part for the whole
 		}
-		if last || out.err != nil || ctx.Err() != nil {
+		if last || out.err != nil {
 			break
 		}
 		if ahead == nil {

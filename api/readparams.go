@@ -19,11 +19,11 @@ import (
 var (
 	readParamNames = []string{
 		"cursor", "offset", "from", "timestamp", "tail", "end", "until", "key", "where", "order", "limit", "max_bytes", "min_bytes", "wait",
-		"isolation", "clamp", "format", "follow", "value", "topic_id", linearizable,
+		"isolation", "clamp", "format", "follow", "value", "topic_id", "strict", linearizable,
 	}
 	topicReadParamNames = []string{
 		"cursor", "from", "timestamp", "tail", "until", "key", "where", "order", "limit", "max_bytes", "min_bytes", "wait",
-		"isolation", "clamp", "format", "follow", "value", "topic_id", linearizable,
+		"isolation", "clamp", "format", "follow", "value", "topic_id", "strict", linearizable,
 	}
 )
 
@@ -59,6 +59,7 @@ type readParams struct {
 	isolation partition.Isolation
 	clamp     bool
 	follow    bool
+	strict    bool // a stream that ends early aborts its connection
 	embed     bool
 	format    format
 	formatSet bool
@@ -205,6 +206,8 @@ func (p *readParams) set(name, v string) (err error) {
 		p.clamp, err = parseBool(name, v)
 	case "follow":
 		p.follow, err = parseBool(name, v)
+	case "strict":
+		p.strict, err = parseBool(name, v)
 	case "format":
 		p.format, err = parseFormat(v)
 		p.formatSet = true

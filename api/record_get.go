@@ -224,14 +224,16 @@ func (s *Server) writeRecord(
 	h["Log-Partition"] = []string{itoa(int64(p))}
 	h["Log-Offset"] = []string{itoa(rec.Offset)}
 	h["Log-Timestamp"] = []string{itoa(rec.Timestamp)}
-	setLogHeaders(h, rec)
 	h["X-Content-Type-Options"] = []string{"nosniff"}
 	h["Content-Security-Policy"] = []string{sandbox}
+	if rec.Value != nil {
+		h["Content-Type"] = []string{mediaTypeOf(rec.Headers)}
+	}
+	setLogHeaders(h, rec, min(maxLogBytes, headRoom(r, h)))
 	if rec.Value == nil {
 		w.WriteHeader(http.StatusNoContent) // a tombstone is not an empty value
 		return
 	}
-	h["Content-Type"] = []string{mediaTypeOf(rec.Headers)}
 	h["Content-Length"] = []string{itoa(int64(len(rec.Value)))}
 	out := s.newAnswer(w, formatValue)
 	defer out.release()

@@ -14,9 +14,9 @@ import (
 )
 
 var (
-	recordParams = []string{"key", "partition", "timestamp", "acks", "expect_offset", "fence"}
+	recordParams = []string{"key", "partition", "timestamp", "acks", "expect_offset", "fence", headerParam}
 	// partitionRecordParams are those of a path that names the partition.
-	partitionRecordParams = []string{"key", "timestamp", "acks", "expect_offset", "fence"}
+	partitionRecordParams = []string{"key", "timestamp", "acks", "expect_offset", "fence", headerParam}
 )
 
 // postRecord appends one record whose value is the body, whatever its type.

@@ -135,6 +135,9 @@ type paramSink interface {
 	set(name, value string) error
 }
 
+// headerSink is a sink that takes the only repeatable parameter, header.
+type headerSink interface{ addHeader(value string) error }
+
 // paramHints is a sink that knows what else a parameter may have been meant
 // for; empty: nothing.
 type paramHints interface{ hint(name string) string }
@@ -160,14 +163,21 @@ func readQuery(raw string, sink paramSink) error {
 		if i < 0 {
 			return unknownParameter(name, sink)
 		}
-		if seen&(1<<i) != 0 {
+		headers, repeatable := sink.(headerSink)
+		repeatable = repeatable && name == headerParam
+		if seen&(1<<i) != 0 && !repeatable {
 			return badParameter(name, "is given twice")
 		}
 		seen |= 1 << i
 		if value, err = unescapeQuery(value); err != nil {
 			return badParameter(name, "bad percent-encoding")
 		}
-		if err := sink.set(name, value); err != nil {
+		if repeatable {
+			err = headers.addHeader(value)
+		} else {
+			err = sink.set(name, value)
+		}
+		if err != nil {
 			return err
 		}
 	}

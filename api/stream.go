@@ -21,8 +21,9 @@ import (
 //	error      the stream is over, with the problem
 //
 // as an event of that name, or as an NDJSON line with that one member. Bare
-// values have no room for it: their position is a trailer, and an error cuts
-// the connection, so that no client takes a part for the whole.
+// values have no room for it: their position is a trailer, and an error or a
+// shutdown aborts the connection, so that a partial result never looks complete.
+// A strict stream does both: it reports why it ends early, then aborts.
 type stream struct {
 	*answer
 	r     *http.Request
@@ -34,6 +35,8 @@ type stream struct {
 	bound bool  // the client has said how many records it wants
 	open  bool  // an event records has begun
 	last  time.Time
+
+	strict bool // nobody may be looking at the last line
 
 	// Of a search: when it told how far it is, and showed what it found; until
 	// when a finite one that finds nothing waits for what comes.
@@ -59,6 +62,10 @@ func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams
 		answer: s.newAnswer(w, p.format), r: r, feed: f, live: p.live(), embed: p.embed,
 		left: p.budget(), room: p.byteBudget(), bound: p.limit >= 0, last: s.now(),
 	}
+	h := w.Header()
+	// A browser saves a download, and a cache stores a closed range, whatever its last line says.
+	st.strict = p.strict || p.format == formatValue || h["Content-Disposition"] != nil || h.Get("Cache-Control") == cacheMinute ||
+		h.Get("Cache-Control") == cacheForever
 	if f != nil && f.resumed != nil && f.resumed.left != unlimited {
 		st.left, st.bound = f.resumed.left, true
 	}
@@ -67,12 +74,18 @@ func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams
 	case st.live:
 		f.onMiss = st.miss
 	case p.format == formatValue:
-		f.onMiss = func() { f.headMissed(w.Header(), st.begun) }
+		f.onMiss = func() {
+			f.headMissed(h, st.begun)
+			if !st.begun {
+				fitMissed(r, h)
+			}
+		}
 	}
-	if p.format.events() {
-		h := w.Header()
+	if st.live || p.searches() { // records may be far apart, and must not wait in a proxy's buffer
 		h["Cache-Control"] = []string{"no-store, no-transform"}
 		h["X-Accel-Buffering"] = []string{"no"} // nginx
+	}
+	if p.format.events() {
 		st.buf.b = appendRetry(st.buf.b)
 	}
 	return st
@@ -103,6 +116,7 @@ func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, p *readPara
 	}
 	if !st.live && err == nil && !p.listsKeys() { // a key that is written meanwhile has to come later
 		err = f.stopAtTail(r.Context())
+		f.requireTail()
 	}
 	if st.live && n == 0 {
 		st.heartbeat() // at once: a place to resume from
@@ -110,6 +124,15 @@ func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, p *readPara
 	st.told, st.patience = s.now(), s.now().Add(p.wait)
 	st.run(err)
 	return nil
+}
+
+// requireTail makes later reads wait for a leader that knows the tail which stopAtTail has
+// seen. A new leader may not yet, and its empty result would look like the end of the log.
+func (f *feed) requireTail() {
+	for i := range f.spans {
+		sp := &f.spans[i]
+		sp.atLeast = max(sp.atLeast, min(sp.end, sp.offsets.HighWatermark))
+	}
 }
 
 // turn gathers one round of records; n is how many.
@@ -130,7 +153,8 @@ func (st *stream) run(err error) {
 			st.fail(err)
 			return
 		case st.err != nil || st.r.Context().Err() != nil:
-			return // the client has gone
+			st.abortIfStrict() // the client has gone, or has only closed its sending side
+			return
 		case st.left <= 0 || st.room <= 0:
 			st.left, st.bound = 0, true
 			st.end(endLimit)

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -90,21 +92,46 @@ func (st *stream) heartbeat() {
 
 // end tells that the stream is over and why.
 func (st *stream) end(reason string) {
-	if st.format == formatValue {
-		if !st.begun {
-			delete(st.w.Header(), "Trailer")
-		}
-		st.w.Header()[st.trailer()] = []string{st.trailerValue()}
-		st.finish()
+	early := reason == endShutdown || reason == endSlow
+	switch {
+	case st.format == formatValue && early:
+		st.fail(server.ErrShuttingDown) // values are never live, so no reader is too slow
+		return
+	case st.format == formatValue:
+		st.endValues()
 		return
 	}
 	st.control("end", reason)
-	if !st.live {
+	if !st.live && !(early && st.strict) {
 		st.finish()
 		return
 	}
 	st.write()
 	st.flush()
+	if early {
+		st.abortIfStrict()
+	}
+}
+
+// endValues completes bare values. Their position is a header if nothing was sent yet.
+func (st *stream) endValues() {
+	h := st.w.Header()
+	h[st.trailer()] = []string{st.trailerValue()}
+	if !st.begun {
+		delete(h, "Trailer")
+		if fitMissed(st.r, h); headRoom(st.r, h) < 0 { // a cursor of very many topics
+			delete(h, st.trailer())
+		}
+	}
+	st.finish()
+}
+
+// abortIfStrict ends a strict stream without the end of its body, which every HTTP client
+// reports as an error.
+func (st *stream) abortIfStrict() {
+	if st.strict {
+		panic(http.ErrAbortHandler)
+	}
 }
 
 // control gathers an event, or a line, without records.
@@ -132,21 +159,25 @@ func (st *stream) control(name, reason string) {
 
 // fail tells that the stream is over because of err.
 func (st *stream) fail(err error) {
-	if st.format == formatValue {
-		st.write()
-		panic(http.ErrAbortHandler) // no room for the problem: cut, so that it is no silent end
-	}
-	if st.format.events() {
+	switch {
+	case st.format == formatValue && !st.begun:
+		delete(st.w.Header(), "Trailer")
+		writeProblem(st.w, st.r, err)
+		return
+	case st.format == formatValue:
+		middleware.NoteError(st.w, err) // the body has no room for it
+	case st.format.events():
 		st.buf.b = append(st.buf.b, "event: error\ndata: "...)
 		st.buf.b = appendProblem(st.buf.b, st.w, st.r, err)
 		st.buf.b = append(st.buf.b, "\n\n"...)
-	} else {
+	default:
 		st.buf.b = append(st.buf.b, `{"error":`...)
 		st.buf.b = appendProblem(st.buf.b, st.w, st.r, err)
 		st.buf.b = append(st.buf.b, "}\n"...)
 	}
 	st.write()
 	st.flush()
+	st.abortIfStrict()
 }
 
 func (st *stream) trailer() string {

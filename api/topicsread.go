@@ -12,7 +12,7 @@ import (
 
 var topicsReadParamNames = []string{
 	"topics", "cursor", "from", "timestamp", "tail", "until", "key", "where", "order", "limit", "max_bytes", "min_bytes", "wait",
-	"isolation", "clamp", "format", "follow", "value", linearizable,
+	"isolation", "clamp", "format", "follow", "value", "strict", linearizable,
 }
 
 // getRecords reads several topics as one.

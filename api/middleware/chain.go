@@ -119,7 +119,7 @@ func (o *outer) check(w http.ResponseWriter, r *http.Request) (answered bool, er
 // and tells the log, the metrics and the span.
 func (c *Chain) finish(resp *Response, r *http.Request) {
 	abort := c.recovered(resp, r, recover())
-	if err := resp.endEncoding(); err != nil && resp.err == nil {
+	if err := resp.endEncoding(abort); err != nil && resp.err == nil {
 		resp.err = err
 	}
 	if resp.duplex {

@@ -212,12 +212,15 @@ func short(length string) bool {
 	return err == nil && n < leastEncoded
 }
 
-// endEncoding writes the encoder's trailer and gives it back to its pool.
-func (w *Response) endEncoding() error {
+// endEncoding writes the encoder's trailer and gives it back to its pool. An aborted
+// response gets no trailer, so that it does not decompress without an error.
+func (w *Response) endEncoding(aborted bool) (err error) {
 	if w.enc == nil {
 		return nil
 	}
-	err := w.enc.Close()
+	if !aborted {
+		err = w.enc.Close()
+	}
 	w.chain.codecs.recycle(w.accept, w.enc)
 	w.enc = nil
 	return err

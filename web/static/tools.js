@@ -50,7 +50,7 @@ export function Tools({topic, partition, query, to, reload, commands = [], fault
       <button type="button" onClick=${reload}>Reload</button>
       <${Save} class="button" data-export name=${`${topic.name}-${partition}.ndjson`}
         title=${wanted ? 'All that is found, as NDJSON' : 'What is here and after, as NDJSON'}
-        href=${url(path, whole)}>Export<//>
+        href=${url(path, {...whole, query: {...whole.query, strict: true}})}>Export<//>
       <${CurlButton} commands=${[...same, ...commands]} />
       <button type="button" onClick=${() => setReturning(true)}>Send failed records back</button>
       <${Columns} columns=${columnsOf(query)} to=${(cols) => to({...placeIn(query), open: query.open, cols})} />

@@ -1,0 +1,87 @@
+package api
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+func TestStreamHeaders(t *testing.T) {
+	broker := newLogBroker(t)
+	broker.add("t", 1)
+	broker.fill("t", 1, 1, 16<<10)
+	h := testHandler(t, broker, nil)
+	for query, want := range map[string][2]string{
+		"format=sse":               {"text/event-stream; charset=utf-8", "no"},
+		"format=messages":          {"text/event-stream; charset=utf-8", "no"},
+		"follow":                   {typeNDJSON, "no"},
+		"format=ndjson&where=true": {typeNDJSON, "no"},
+		"format=ndjson":            {typeNDJSON, ""},
+	} {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, get(recordsPath+"?limit=1&"+query))
+		if got := [2]string{w.Header().Get("Content-Type"), w.Header().Get("X-Accel-Buffering")}; got != want {
+			t.Errorf("%s: Content-Type and X-Accel-Buffering are %q, want %q", query, got, want)
+		}
+	}
+}
+
+// Over HTTP/1.0 the response headers fit nginx's default buffer, and what is omitted is counted.
+func TestHTTP10HeadersFitOnePage(t *testing.T) {
+	broker := newLogBroker(t)
+	broker.add("t", 1)
+	h := testHandler(t, broker, nil)
+	write := post("/v1/topics/t/records", "text/plain", []byte("v"), logKey, "k")
+	const count = 70
+	for i := range count {
+		write.Header.Add(logHeader, fmt.Sprintf("h%d=%s", i, strings.Repeat("x", 60)))
+	}
+	h.ServeHTTP(httptest.NewRecorder(), write)
+	for minor := range 2 {
+		r, w := get(recordsPath+"/0"), httptest.NewRecorder()
+		r.ProtoMajor, r.ProtoMinor = 1, minor
+		h.ServeHTTP(w, r)
+		head, err := httputil.DumpResponse(w.Result(), false)
+		omitted, _ := strconv.Atoi(w.Header().Get("Log-Headers-Omitted"))
+		if err != nil || w.Header().Get(logKey) == "" || len(w.Header()[logHeader])+omitted != count+1 || // and content-type
+			(omitted > 0) != (minor == 0) || minor == 0 && len(head) > proxyHeadBytes-100 {
+			t.Errorf("HTTP/1.%d: %d bytes, %v:\n%s", minor, len(head), err, head)
+		}
+	}
+
+	r, f, head := get("/"), &feed{}, http.Header{"Log-Cursor": {strings.Repeat("c", 2800)}}
+	r.ProtoMajor, r.ProtoMinor = 1, 0
+	for p := range int32(count) {
+		f.missed = append(f.missed, miss{&span{partition: p}, 0, 5})
+	}
+	f.headMissed(head, false)
+	fitMissed(r, head)
+	if omitted, _ := strconv.Atoi(head.Get(logMissedOmitted)); headRoom(r, head) < 0 || len(head[logMissed])+omitted != count {
+		t.Errorf("%v", head)
+	}
+}
+
+func TestJoinedLogHeaders(t *testing.T) {
+	for line, want := range map[string]string{
+		"source=:d2Vi:, tenant=:Nw==:": "source=web|tenant=7",
+		"a=::,\t:w6Q=:=:eA==: ,a=::":   "a=|ä=x|a=",
+		"accept=a, b=c":                "accept=a, b=c",
+		"a=x, b=:eA==:":                "a=x, b=:eA==:",
+		"a=:eA==:, b":                  "a=:eA==:, b",
+		"a,b=:eA==:":                   "a,b=x",
+		"a=:eA==:, b=:!:":              "",
+	} {
+		headers, err := appendLogHeaders(nil, []string{line})
+		var got []string
+		for _, h := range headers {
+			got = append(got, h.Key+"="+string(h.Value))
+		}
+		if (err != nil) != (want == "") || err == nil && strings.Join(got, "|") != want {
+			t.Errorf("%q: %q, %v; want %q", line, got, err, want)
+		}
+	}
+}
