@@ -119,8 +119,8 @@ func (c ConsumeCmd) Run(ctx context.Context, streams Streams) error {
 		err = c.read(ctx, r, partitions)
 	}
 	sink.progress.clear()
-	if flushed := sink.out.Flush(); err == nil {
-		err = flushed
+	if flushed := sink.out.Flush(); flushed != nil {
+		return flushed // even at the limit: records were counted that are not in the output
 	}
 	if sink.done() || (c.Follow && errors.Is(err, context.Canceled)) {
 		return nil

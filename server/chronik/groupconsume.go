@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -108,10 +110,51 @@ func (m *member) read(ctx context.Context) error {
 		}
 		m.poll.Ack = page.Ack
 		if page.Ack == "" && page.Generation > 0 && !m.r.cmd.Follow {
-			return nil
+			var done bool
+			err := m.r.patience.insist(ctx, func(context.Context) (err error) {
+				done, err = m.caughtUp(ctx, page.Assignment)
+				return err
+			})
+			if done || err != nil {
+				return err
+			}
 		}
 	}
 	return nil
+}
+
+// caughtUp reports whether the partitions have no record after the group's offsets. An empty
+// poll does not prove that: it is also the response when a partition has no leader, or when a
+// read fails after the ack was committed.
+func (m *member) caughtUp(ctx context.Context, assigned []client.TopicPartition) (bool, error) {
+	offsets, err := m.r.api.GroupOffsets(ctx, m.r.cmd.Group)
+	if err != nil {
+		return false, err
+	}
+	committed := make(map[client.TopicPartition]int64, len(offsets))
+	for _, o := range offsets {
+		committed[o.TopicPartition] = o.Offset
+	}
+	for _, p := range assigned {
+		query := url.Values{"limit": {"1"}, "clamp": {"true"}}
+		if offset, ok := committed[p]; ok {
+			query.Set("offset", strconv.FormatInt(offset, 10))
+		} else {
+			query.Set("from", m.poll.From)
+		}
+		atTail := true
+		err := m.r.api.Lines(ctx, []string{p.Topic}, p.Partition, query, func(l *client.Line) error {
+			atTail = atTail && l.End != nil && l.End.Reason == "tail"
+			return nil
+		})
+		if isCode(err, "unknown_topic") {
+			continue // deleted since the poll
+		}
+		if err != nil || !atTail {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // unseen leaves out what was written already, and remembers the rest.

@@ -2,10 +2,13 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
 	"time"
+
+	"github.com/chroniklog/chronik/storage/record"
 )
 
 // batchType is the media type of record batches as the log stores them.
@@ -63,9 +66,30 @@ func (c *Client) Fetch(ctx context.Context, f FetchRequest) (Fetched, error) {
 		LogStart:      headerOffset(resp.Header, "Log-Start-Offset", 0),
 	}
 	got.Batches, err = readAll(resp.Body)
-	// Where an answer ends is known when it has ended: it is a trailer.
-	got.Next = headerOffset(resp.Header, nextOffset, headerOffset(resp.Trailer, nextOffset, f.Offset))
+	got.Next = headerOffset(resp.Header, nextOffset, headerOffset(resp.Trailer, nextOffset, -1))
+	if err == nil && got.Next < 0 { // a proxy has dropped the trailer
+		got.Next, err = offsetAfter(got.Batches, f.Offset)
+	}
+	if err != nil {
+		got.Next = f.Offset
+	}
 	return got, err
+}
+
+// offsetAfter returns the offset that follows the batches of a fetch from the given offset.
+func offsetAfter(batches []byte, from int64) (int64, error) {
+	for len(batches) > 0 {
+		batch, rest, err := record.Split(batches)
+		var h record.Header
+		if err == nil {
+			h, err = record.ParseHeader(batch)
+		}
+		if err != nil {
+			return 0, fmt.Errorf("read the batch at offset %d: %w", from, err)
+		}
+		batches, from = rest, max(from, h.NextOffset())
+	}
+	return from, nil
 }
 
 // nextOffset is the header, or trailer, that says where to go on.
