@@ -48,8 +48,10 @@ func shellCommands(t *testing.T, name string) []command {
 
 // TestReadmeWorks runs the tour of README.md on a fresh node, command by
 // command, and compares what it shows.
-func TestReadmeWorks(t *testing.T) {
-	address := withNode(t)
+func TestReadmeWorks(t *testing.T) { runReadme(t, withNode(t)) }
+
+// runReadme sends the tour's curl commands to address, and the others to CHRONIK_SERVER.
+func runReadme(t *testing.T, address string) {
 	ran := 0
 	for _, c := range shellCommands(t, "../../README.md") {
 		switch {
