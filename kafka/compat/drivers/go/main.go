@@ -1,0 +1,58 @@
+// The Go drivers of the client matrix: franz-go, Sarama and kafka-go.
+// ../README.md describes the protocol.
+//
+//	driver LIBRARY BROKER
+//
+// It is a separate module so that Chronik does not depend on these libraries.
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"strings"
+	"sync"
+)
+
+// abortKey marks the record whose first transaction is aborted.
+const abortKey = "abort"
+
+// job is one command. The topic is also the group id, client id and transactional id.
+type job struct {
+	broker, topic, output string
+}
+
+func (j job) report(offset int64, key, value []byte) {
+	fmt.Printf("%s record %d %x %x\n", j.topic, offset, key, value)
+}
+
+func main() {
+	if len(os.Args) != 3 {
+		log.Fatal("usage: driver franz-go|sarama|kafka-go BROKER")
+	}
+	commands := map[string]func(context.Context, job) error{
+		"franz-go read": franzRead, "franz-go copy": franzCopy,
+		"sarama read": saramaRead, "sarama copy": saramaCopy,
+		"kafka-go read": kafkaGoRead,
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var jobs sync.WaitGroup
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		verb, topics, _ := strings.Cut(lines.Text(), " ")
+		run := commands[os.Args[1]+" "+verb]
+		if run == nil {
+			log.Fatalf("%s has no command %q", os.Args[1], verb)
+		}
+		j := job{broker: os.Args[2]}
+		j.topic, j.output, _ = strings.Cut(topics, " ")
+		jobs.Go(func() {
+			if err := run(ctx, j); ctx.Err() == nil {
+				fmt.Printf("%s error %q\n", j.topic, err)
+			}
+		})
+	}
+	cancel()
+	jobs.Wait()
+}

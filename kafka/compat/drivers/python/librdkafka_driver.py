@@ -1,0 +1,50 @@
+"""The client matrix's driver for librdkafka, through confluent-kafka."""
+
+from collections.abc import Iterator
+from contextlib import closing
+
+from confluent_kafka import Consumer, KafkaException, Message, Producer
+from protocol import ABORT_KEY, report, serve
+
+
+def subscribe(broker: str, topic: str, auto_commit: bool) -> Consumer:
+    consumer = Consumer({
+        "bootstrap.servers": broker, "client.id": topic, "group.id": topic,
+        "isolation.level": "read_committed", "auto.offset.reset": "earliest", "enable.auto.commit": auto_commit,
+    })
+    consumer.subscribe([topic])
+    return consumer
+
+
+def messages(consumer: Consumer) -> Iterator[Message]:
+    while True:
+        if (message := consumer.poll(1)) is None:
+            continue
+        if message.error():
+            raise KafkaException(message.error())
+        yield message
+
+
+def read(broker: str, topic: str) -> None:
+    for message in messages(subscribe(broker, topic, auto_commit=True)):
+        report(topic, message.offset(), message.key(), message.value())
+
+
+def copy(broker: str, topic: str, output: str) -> None:
+    producer = Producer({"bootstrap.servers": broker, "transactional.id": topic})
+    producer.init_transactions()
+    for abort in True, False:
+        with closing(subscribe(broker, topic, auto_commit=False)) as consumer:
+            for message in messages(consumer):
+                producer.begin_transaction()
+                producer.produce(output, key=message.key(), value=message.value())
+                producer.flush()
+                producer.send_offsets_to_transaction(consumer.position(consumer.assignment()), consumer.consumer_group_metadata())
+                if abort and message.key() == ABORT_KEY:
+                    producer.abort_transaction()
+                    break
+                producer.commit_transaction()
+
+
+if __name__ == "__main__":
+    serve(read, copy)

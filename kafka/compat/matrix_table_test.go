@@ -1,0 +1,68 @@
+package compat
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// The table in docs/KAFKA.md shows the versions that TestMatrix runs and the results that it requires.
+func TestMatrixTable(t *testing.T) {
+	page, err := os.ReadFile("../../docs/KAFKA.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := matrixTable(t); !strings.Contains(string(page), "\n\n"+want+"\n") {
+		t.Errorf("put this table into kafka/supportclients.go, then run CHRONIK_UPDATE=1 go test -run TestSupportFile ./kafka:\n%s", want)
+	}
+}
+
+func matrixTable(t *testing.T) string {
+	t.Helper()
+	title := func(name string) string { return strings.ToUpper(name[:1]) + name[1:] }
+	header := []string{"Library"}
+	for _, s := range shapes(false) {
+		header = append(header, title(s.name))
+	}
+	header = append(header, title(exactlyOnce))
+
+	var table strings.Builder
+	fmt.Fprintf(&table, "| %s |\n%s|\n", strings.Join(header, " | "), strings.Repeat("|-", len(header)))
+	for _, lib := range libraries {
+		row := []string{lib.label(t)}
+		for _, s := range shapes(false) {
+			if lib.ignoresTransactions && slices.ContainsFunc(s.recipes, func(r recipe) bool { return r.transactional }) {
+				row = append(row, "yes¹")
+			} else {
+				row = append(row, "yes")
+			}
+		}
+		if lib.ignoresTransactions {
+			row = append(row, "no²")
+		} else {
+			row = append(row, "yes")
+		}
+		fmt.Fprintf(&table, "| %s |\n", strings.Join(row, " | "))
+	}
+	return table.String()
+}
+
+// label is the library's name with the version that its driver pins.
+func (l library) label(t *testing.T) string {
+	t.Helper()
+	pins, err := os.ReadFile(l.pinFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	version := regexp.MustCompile(regexp.QuoteMeta(l.pinPrefix) + `([\d.]+)`).FindSubmatch(pins)
+	if version == nil {
+		t.Fatalf("%s has no version after %q", l.pinFile, l.pinPrefix)
+	}
+	if l.binding != "" {
+		return fmt.Sprintf("%s (%s %s)", l.name, l.binding, version[1])
+	}
+	return fmt.Sprintf("%s %s", l.name, version[1])
+}
