@@ -1,8 +1,10 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"net/url"
@@ -203,7 +205,25 @@ func (c *Config) validateTopics() error {
 	return errors.Join(
 		between("default-partitions", int(c.DefaultPartitions), 1, c.MaxPartitions),
 		between("default-replication-factor", c.DefaultReplicationFactor, 0, 16),
-		between("min-insync-replicas", c.MinInsyncReplicas, 0, 16))
+		between("min-insync-replicas", c.MinInsyncReplicas, 0, 16),
+		c.validateSessionTimeouts())
+}
+
+// GroupSessionTimeouts returns the range of session timeouts for Kafka consumers. A zero
+// field stands for its default.
+func (t Topics) GroupSessionTimeouts() (shortest, longest time.Duration) {
+	return cmp.Or(t.GroupMinSessionTimeout, 6*time.Second), cmp.Or(t.GroupMaxSessionTimeout, 30*time.Minute)
+}
+
+func (c *Config) validateSessionTimeouts() error {
+	const most = math.MaxInt32 * time.Millisecond // the protocol's limit
+	shortest, longest := c.GroupSessionTimeouts()
+	err := errors.Join(between("group-min-session-timeout", shortest, time.Millisecond, most),
+		between("group-max-session-timeout", longest, time.Millisecond, most))
+	if err == nil && shortest > longest {
+		return invalid("group-min-session-timeout", "%s is more than --group-max-session-timeout %s", shortest, longest)
+	}
+	return err
 }
 
 func (c *Config) validateLimits() error {

@@ -30,6 +30,8 @@ func TestValidateRefuses(t *testing.T) {
 		"peer twice":          {func(c *Config) { c.Peers = []string{"1@a:1", "1@b:1"} }, "twice"},
 		"peers without self":  {func(c *Config) { c.Peers = []string{"2@a:1"} }, "this node too"},
 		"join syntax":         {func(c *Config) { c.Join = "a" }, "--join"},
+		"sessions reversed":   {func(c *Config) { c.GroupMinSessionTimeout = time.Hour }, "more than --group-max-session-timeout 30m"},
+		"negative session":    {func(c *Config) { c.GroupMaxSessionTimeout = -time.Second }, "--group-max-session-timeout: -1s is out of range"},
 		"no partitions":       {func(c *Config) { c.DefaultPartitions = 0 }, "use 1 to"},
 		"negative factor":     {func(c *Config) { c.DefaultReplicationFactor = -1 }, "out of range"},
 		"record over batch":   {func(c *Config) { c.MaxRecordBytes = 20 << 20 }, "less than one record"},

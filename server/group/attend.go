@@ -118,7 +118,7 @@ func (g *Group) mayAttend(e *Attend, m *member, owner string) error {
 	switch {
 	case !Hosted(e.MemberID) || m != nil && !m.hosted():
 		return ErrUnknownMember
-	case e.Session < g.cfg.MinSession || e.Session > g.cfg.MaxSession:
+	case !g.cfg.allowsSession(e.Session, true):
 		return ErrInvalidSession
 	case owner != "" && owner != e.MemberID && !e.New, m != nil && e.Instance != "" && m.instance != e.Instance:
 		return ErrFencedInstance

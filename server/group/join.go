@@ -51,7 +51,7 @@ func (g *Group) refuseJoin(e *Join, err error) {
 // mayJoin judges what a join says of itself.
 func (g *Group) mayJoin(e *Join) error {
 	switch {
-	case e.Session < g.cfg.MinSession || e.Session > g.cfg.MaxSession:
+	case !g.cfg.allowsSession(e.Session, e.Token == hosted):
 		return ErrInvalidSession
 	case e.ProtocolType == "" || len(e.Protocols) == 0:
 		return ErrInconsistentProtocol

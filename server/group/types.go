@@ -59,7 +59,8 @@ type Config struct {
 	// InitialDelay is how long an empty group waits for more members once the
 	// first has joined. Default 3 s; negative: not at all.
 	InitialDelay time.Duration
-	// MinSession and MaxSession bound session timeouts. Default 6 s, 30 min.
+	// MinSession and MaxSession limit the session timeouts of classic members. Default 6 s,
+	// 30 min. Hosted members may always use the default range, which the HTTP API documents.
 	MinSession, MaxSession time.Duration
 	// MaxMembers bounds the members. Default 10,000.
 	MaxMembers int
@@ -69,16 +70,25 @@ type Config struct {
 	ConsumerHeartbeat, ConsumerSession time.Duration
 }
 
+const (
+	defaultMinSession = 6 * time.Second
+	defaultMaxSession = 30 * time.Minute
+)
+
+func (c *Config) allowsSession(session time.Duration, hosted bool) bool {
+	return session >= c.MinSession && session <= c.MaxSession || hosted && session >= defaultMinSession && session <= defaultMaxSession
+}
+
 func (c Config) withDefaults() Config {
 	if c.InitialDelay == 0 {
 		c.InitialDelay = 3 * time.Second
 	}
 	c.InitialDelay = max(c.InitialDelay, 0)
 	if c.MinSession <= 0 {
-		c.MinSession = 6 * time.Second
+		c.MinSession = defaultMinSession
 	}
 	if c.MaxSession <= 0 {
-		c.MaxSession = 30 * time.Minute
+		c.MaxSession = defaultMaxSession
 	}
 	if c.MaxMembers <= 0 {
 		c.MaxMembers = 10_000

@@ -114,6 +114,7 @@ func (n *Node) kafkaSettings() []kafka.Setting {
 		name := cmp.Or(e.via.Name, "PLAINTEXT") + "://"
 		listeners, own = append(listeners, name+e.Addr().String()), append(own, name+e.told)
 	}
+	minSession, maxSession := c.GroupSessionTimeouts()
 	return []kafka.Setting{
 		list("advertised.listeners", strings.Join(own, ","), c.KafkaAdvertise != ""),
 		{
@@ -122,6 +123,8 @@ func (n *Node) kafkaSettings() []kafka.Setting {
 		},
 		number("broker.id", int64(c.NodeID), true),
 		number("default.replication.factor", max(int64(c.DefaultReplicationFactor), 1), c.DefaultReplicationFactor > 0),
+		number("group.max.session.timeout.ms", maxSession.Milliseconds(), maxSession != 30*time.Minute),
+		number("group.min.session.timeout.ms", minSession.Milliseconds(), minSession != 6*time.Second),
 		list("listeners", strings.Join(listeners, ","), true),
 		list("log.dirs", strings.TrimSuffix(c.DataDir, "/"), true),
 		number("max.connections", int64(c.MaxConnections), false),
