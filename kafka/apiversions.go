@@ -21,9 +21,10 @@ func answerApiVersions(_ context.Context, c *call, out *output) error {
 	k := c.frame.c.k
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = c.version
-	resp.ApiKeys = k.keysWithoutTransactions
-	if k.transacts() {
-		resp.ApiKeys = k.keys
+	// Clients cache this response, so it must not change while the node runs. Transactions are
+	// advertised before all nodes have agreed on them; FindCoordinator waits for that.
+	resp.ApiKeys = k.keys
+	if k.transactions != nil {
 		final := kmsg.NewApiVersionsResponseFinalizedFeature()
 		final.Name, final.MinVersionLevel, final.MaxVersionLevel = transactionName, transactionLevel, transactionLevel
 		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{final}
@@ -61,10 +62,10 @@ func (k *Listener) judgeClient(req *kmsg.ApiVersionsRequest) int16 {
 	return codeNone
 }
 
-func (k *Listener) advertised(transacts bool) []kmsg.ApiVersionsResponseApiKey {
+func (k *Listener) advertised() []kmsg.ApiVersionsResponseApiKey {
 	list := make([]kmsg.ApiVersionsResponseApiKey, 0, len(k.apis))
 	for i := range k.apis {
-		if k.apis[i].transactional && !transacts {
+		if k.apis[i].transactional && k.transactions == nil {
 			continue
 		}
 		a := kmsg.NewApiVersionsResponseApiKey()

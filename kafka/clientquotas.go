@@ -79,6 +79,9 @@ func (k *Listener) describeQuotas(_ context.Context, call *call, req *kmsg.Descr
 		return resp
 	}
 	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // null goes with an error
+	if k.security == nil {
+		return resp
+	}
 	k.security.EachQuota(func(user, clientID string, limits map[string]float64) {
 		o := ownerOf(user, clientID)
 		if !o.found(req.Components, req.Strict) {
@@ -111,12 +114,7 @@ func (k *Listener) alterQuotas(ctx context.Context, call *call, req *kmsg.AlterC
 	}
 	for i := range req.Entries {
 		want := &req.Entries[i]
-		e := kmsg.NewAlterClientQuotasResponseEntry()
-		for _, from := range want.Entity {
-			part := kmsg.NewAlterClientQuotasResponseEntryEntity()
-			part.Type, part.Name = from.Type, from.Name
-			e.Entity = append(e.Entity, part)
-		}
+		e := quotaResult(want)
 		err := refused
 		if err == nil {
 			err = k.alterQuota(ctx, who, want, req.ValidateOnly)
@@ -125,6 +123,17 @@ func (k *Listener) alterQuotas(ctx context.Context, call *call, req *kmsg.AlterC
 		resp.Entries = append(resp.Entries, e)
 	}
 	return resp
+}
+
+// quotaResult is the entry of the response for an entry of the request.
+func quotaResult(want *kmsg.AlterClientQuotasRequestEntry) kmsg.AlterClientQuotasResponseEntry {
+	e := kmsg.NewAlterClientQuotasResponseEntry()
+	for _, from := range want.Entity {
+		part := kmsg.NewAlterClientQuotasResponseEntryEntity()
+		part.Type, part.Name = from.Type, from.Name
+		e.Entity = append(e.Entity, part)
+	}
+	return e
 }
 
 func (k *Listener) alterQuota(ctx context.Context, who *auth.Identity, want *kmsg.AlterClientQuotasRequestEntry,

@@ -11,6 +11,7 @@ const (
 	codeNotLeader               int16 = 6
 	codeRequestTimedOut         int16 = 7
 	codeBrokerNotAvailable      int16 = 8
+	codeReplicaNotAvailable     int16 = 9
 	codeMessageTooLarge         int16 = 10
 	codeMetadataTooLarge        int16 = 12
 	codeCoordinatorLoading      int16 = 14
@@ -47,8 +48,10 @@ const (
 	codeInvalidTxnTimeout       int16 = 50
 	codeConcurrentTransactions  int16 = 51
 	codeTransactionForbidden    int16 = 53
+	codeSecurityDisabled        int16 = 54
 	codeNotAttempted            int16 = 55
 	codeStorageError            int16 = 56
+	codeLogDirNotFound          int16 = 57
 	codeLoginFailed             int16 = 58
 	codeUnknownToken            int16 = 62
 	codeTokenOwner              int16 = 63
@@ -81,6 +84,7 @@ const (
 	codeUnacceptableCredential  int16 = 93
 	codeUnstableOffset          int16 = 88
 	codeProducerFenced          int16 = 90
+	codeInvalidUpdateVersion    int16 = 95
 	codeUnknownTopicID          int16 = 100
 	codeUnknownTransactionalID  int16 = 105
 	codeFetchSessionTopicID     int16 = 106

@@ -126,7 +126,7 @@ type Listener struct {
 	buffers      sync.Pool // of *output
 	readers      sync.Pool // of *bufio.Reader
 
-	keys, keysWithoutTransactions []kmsg.ApiVersionsResponseApiKey // of apis: every connection asks
+	keys []kmsg.ApiVersionsResponseApiKey // of apis: every connection asks
 
 	mu       sync.Mutex
 	sockets  []net.Listener
@@ -154,7 +154,7 @@ func New(o Options) *Listener {
 		metrics: newMetrics(o.Registry), room: newRoom(lim.InFlightBytes),
 		sessions: newSessions(lim.FetchSessions), conns: map[*conn]struct{}{},
 	}
-	k.keys, k.keysWithoutTransactions = k.advertised(true), k.advertised(false)
+	k.keys = k.advertised()
 	k.buffers.New = func() any { return new(output) }
 	k.readers.New = func() any { return bufio.NewReaderSize(nil, readBuffer) }
 	k.unwatch = func() {}

@@ -229,7 +229,7 @@ func TestLoginOfWhoHasGone(t *testing.T) {
 	}
 }
 
-// Without a Security nothing of logins and rights is spoken, and an open one lets
+// Without a Security the APIs of logins and tokens are not advertised, and an open one lets
 // clients pass that don't log in.
 func TestOpenListener(t *testing.T) {
 	keys := func(r *raw) int {
@@ -242,7 +242,7 @@ func TestOpenListener(t *testing.T) {
 	without := startWith(t, bare)
 	r := open.raw(t)
 	time.Sleep(2 * least) // who need not log in has time
-	if more := keys(r) - keys(without.raw(t)); more != 13 {
+	if more := keys(r) - keys(without.raw(t)); more != 6 {
 		t.Errorf("%d more keys with a Security", more)
 	}
 	open.topic(t, "t", 1, nil)

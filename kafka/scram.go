@@ -59,14 +59,17 @@ func (k *Listener) describeSCRAM(_ context.Context, call *call, req *kmsg.Descri
 			names = append(names, req.Users[i].Name)
 		}
 	}
-	if len(req.Users) == 0 {
+	if len(req.Users) == 0 && k.security != nil {
 		names = k.security.SCRAMUsers()
 	}
 	for _, name := range names {
 		r := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
 		r.User = name
 		var err error
-		has := k.security.SCRAM(name)
+		var has map[string]int
+		if k.security != nil {
+			has = k.security.SCRAM(name)
+		}
 		switch {
 		case times[name] > 1:
 			err = errNamedTwice

@@ -94,12 +94,16 @@ This page is generated from the code (kafka/support.go).
   until it is retried. The same applies for five seconds behind a first batch of several records that is too large, because the Java
   producer splits it. A batch that precedes the producer's first stored one gets OUT_OF_ORDER_SEQUENCE_NUMBER.
 - Java clients, franz-go and HTTP put the same key into the same partition (murmur2). librdkafka does so with
-  ` + "`partitioner=murmur2_random`" + `.
+  ` + "`partitioner=murmur2_random`" + `. Or set the topic config ` + "`chronik.partitioner`" + ` to ` + "`crc32`" + ` (librdkafka) or ` + "`fnv1a`" + ` (Sarama), and
+  HTTP follows that client.
 - Consumer groups can use either protocol, also with static members (` + "`group.instance.id`" + `): one that is restarted within its session
   timeout goes on with what it had, without a rebalance. Groups and their offsets are stored in
   ` + "`__consumer_offsets`" + `, a replicated, compacted topic. Clients use the classic protocol by default. With the new one (KIP-848,
   ` + "`group.protocol=consumer`" + `) the server assigns the partitions, with its assignors ` + "`uniform`" + ` and ` + "`range`" + `, and members can
   subscribe by RE2 regex.
+- With the classic protocol, ` + "`session.timeout.ms`" + ` may be 6 seconds to 30 minutes. Set other limits on every node with
+  ` + "`--group-min-session-timeout`" + ` and ` + "`--group-max-session-timeout`" + `. They do not apply to HTTP members. With the new protocol the
+  session timeout is 45 seconds.
 - A group can change its protocol only while it has no members. Until then, members that use the other protocol are refused
   (INCONSISTENT_GROUP_PROTOCOL). Stop all members, then start them with the other protocol; committed offsets are kept. A rolling
   change (KIP-848's migration, in Kafka ` + "`group.consumer.migration.policy`" + `) is not possible.
@@ -123,9 +127,12 @@ This page is generated from the code (kafka/support.go).
 
 ` + supportMoving + `## Supported APIs
 
-ApiVersions advertises exactly these, and 17, 29 to 31, 36, 38 to 41 and 48 to 51 only on a node with a secret file. In a secured cluster a
-client needs, for each topic, group or other thing that its request is about, the right in the column *Needs*. What it may not see is left out of
-lists; when it is named, it gets the same error whether it exists or not.
+ApiVersions advertises exactly these from the moment a node starts; 17, 36 and 38 to 41 only on a node with a secret file. A node without
+one responds like Kafka without an authorizer: the ACL APIs return SECURITY_DISABLED, and the lists of quotas and SCRAM users are empty.
+Unlike Kafka, it also returns SECURITY_DISABLED for changes to quotas and users, because they would have no effect.
+
+In a secured cluster a client needs, for each topic, group or other thing that its request is about, the right in the column *Needs*. What it
+may not see is left out of lists; when it is named, it gets the same error whether it exists or not.
 
 `
 

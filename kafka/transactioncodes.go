@@ -30,6 +30,9 @@ func (first firstVersions) code(version int16, err error) int16 {
 // coordinatorErrorCode is codeOf, except that a failure of the coordinator's own log makes the
 // client look up the coordinator again.
 func coordinatorErrorCode(err error) int16 {
+	if errors.Is(err, transactions.ErrUnsupported) { // this node's metadata may be behind; if not, FindCoordinator reports the cause
+		return codeCoordinatorNotAvailable
+	}
 	switch code := codeOf(err); code {
 	case codeRequestTimedOut, codeNotEnoughReplicas:
 		return codeCoordinatorNotAvailable
@@ -63,8 +66,6 @@ func txnOffsetCommitCode(version int16, err error) int16 {
 	switch code := coordinatorErrorCode(err); {
 	case code == codeProducerFenced, errors.Is(err, partition.ErrStaleEpoch): // the group's log has seen a newer epoch
 		return codeInvalidProducerEpoch
-	case errors.Is(err, transactions.ErrUnsupported): // the transaction coordinator's metadata is behind this node's
-		return codeCoordinatorNotAvailable
 	case code == codeStaleMemberEpoch:
 		return codeIllegalGeneration
 	case code == codeTransactionAbortable && version < 4:

@@ -54,7 +54,7 @@ const (
 	transactionLevel = 2
 )
 
-// transactionAPIs are there once every node knows transactions.
+// transactionAPIs are advertised from the start, and work once every node supports transactions.
 func transactionAPIs() []api {
 	list := []api{
 		{key: 24, name: "AddPartitionsToTxn", min: 0, max: 3, answer: closing((*Listener).joinPartitions),
@@ -66,7 +66,8 @@ func transactionAPIs() []api {
 			needs: needs{auth.TransactionalID: auth.Write}},
 		{key: 27, name: "WriteTxnMarkers", min: 1, max: 2, answer: plain((*Listener).writeMarkers),
 			needs: needs{auth.Cluster: auth.ClusterAction},
-			note:  "To abort only, as `kafka-transactions.sh abort` does: the whole transaction, by its coordinator."},
+			note: "To abort only, as `kafka-transactions.sh abort` does: the whole transaction, by its coordinator. " +
+				"Alter Cluster is also enough."},
 		{key: 28, name: "TxnOffsetCommit", min: 0, max: 5, answer: plain((*Listener).commitInTransaction),
 			needs: needs{auth.TransactionalID: auth.Write, auth.Group: auth.Read, auth.Topic: auth.Read}},
 		{key: 65, name: "DescribeTransactions", min: 0, max: 0, answer: plain((*Listener).describeTransactions),
@@ -266,6 +267,9 @@ func (k *Listener) commitInTransaction(ctx context.Context, call *call, req *kms
 // has to stop, not to retry.
 func (k *Listener) commitOffsets(ctx context.Context, req *kmsg.TxnOffsetCommitRequest, commits map[group.TopicPartition]group.Commit,
 ) error {
+	if !k.transacts() {
+		return transactions.ErrUnsupported
+	}
 	who := coordinator.Committer{
 		Group: req.Group, MemberID: req.MemberID, Instance: text(req.InstanceID), Generation: req.Generation, Transactional: true,
 	}
@@ -301,7 +305,10 @@ func rejectsMember(err error) bool {
 // writeMarkers answers WriteTxnMarkers, by which an operator aborts what hangs.
 func (k *Listener) writeMarkers(ctx context.Context, call *call, req *kmsg.WriteTxnMarkersRequest) kmsg.Response {
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
-	refused := call.judgeCluster()
+	refused := call.authorizeMarkers()
+	if refused == nil && !k.transacts() {
+		refused = transactions.ErrUnsupported
+	}
 	for i := range req.Markers {
 		want := &req.Markers[i]
 		m := kmsg.NewWriteTxnMarkersResponseMarker()
@@ -336,6 +343,14 @@ func (k *Listener) writeMarkers(ctx context.Context, call *call, req *kmsg.Write
 		resp.Markers = append(resp.Markers, m)
 	}
 	return resp
+}
+
+// authorizeMarkers accepts Alter on the cluster in place of ClusterAction, as Kafka does.
+func (c *call) authorizeMarkers() error {
+	if !c.lists(auth.Cluster, auth.ClusterName) && c.allowed(auth.Alter, auth.TheCluster()) {
+		return nil
+	}
+	return c.judgeCluster()
 }
 
 // describeTransactions answers DescribeTransactions (KIP-664).

@@ -46,12 +46,12 @@ type api struct {
 	grade grade
 	// note says what of the API is not here; for docs/KAFKA.md.
 	note string
-	// transactional: it is not there before every node knows transactions.
+	// transactional APIs exist only on a listener that has Transactions.
 	transactional bool
 }
 
 // table is every API that is spoken, by key, those of consumer groups if there
-// is a coordinator, those of logins and rights if there is a Security. Nothing
+// is a coordinator, those of logins and tokens if there is a Security. Nothing
 // else is advertised.
 func table(groups, security bool) []api {
 	list := append(recordAPIs(), adminAPIs()...)
@@ -61,6 +61,8 @@ func table(groups, security bool) []api {
 	if security {
 		list = append(append(list, loginAPIs()...), securityAPIs()...)
 		list = append(list, delegationAPIs()...)
+	} else {
+		list = append(list, unsecuredAPIs()...)
 	}
 	for i := range list {
 		a := &list[i]
@@ -137,6 +139,15 @@ func adminAPIs() []api {
 		{key: 35, name: "DescribeLogDirs", min: 1, max: 4, answer: plain((*Listener).describeLogDirs),
 			needs: needs{auth.Cluster: auth.Describe},
 			note:  "One directory per node; partitions that were never written to have no log."},
+		{key: 34, name: "AlterReplicaLogDirs", min: 1, max: 2, answer: plain((*Listener).alterReplicaLogDirs),
+			needs: needs{auth.Cluster: auth.Alter},
+			note:  "A node has one directory; any other is LOG_DIR_NOT_FOUND."},
+		{key: 57, name: "UpdateFeatures", min: 0, max: 2, answer: plain((*Listener).updateFeatures),
+			needs: needs{auth.Cluster: auth.Alter},
+			note:  "The only feature is `transaction.version`, at level 2. Any change is INVALID_UPDATE_VERSION."},
+		{key: 74, name: "ListConfigResources", min: 0, max: 1, answer: plain((*Listener).listConfigResources),
+			needs: needs{auth.Cluster: auth.DescribeConfigs},
+			note:  "Nodes, and the topics that the client may describe."},
 		{key: 43, name: "ElectLeaders", min: 0, max: 2, answer: plain((*Listener).electLeaders),
 			needs: needs{auth.Cluster: auth.Alter},
 			note:  "An unclean election takes the live replica with the most recent log, and only where there is no leader."},
@@ -157,7 +168,7 @@ func adminAPIs() []api {
 
 // find is the row of a key, nil if it is not spoken.
 func (k *Listener) find(key int16) *api {
-	if a := find(k.apis, key); a != nil && (!a.transactional || k.transacts()) {
+	if a := find(k.apis, key); a != nil && (!a.transactional || k.transactions != nil) {
 		return a
 	}
 	return nil

@@ -264,3 +264,47 @@ func (o *oracle) reassignments() {
 		return req
 	})
 }
+
+func (o *oracle) configResources() {
+	for _, kind := range []int8{2, 4, 8, 16, 32, 99} {
+		o.each(fmt.Sprint("of type ", kind), func(*side, int16) kmsg.Request {
+			req := kmsg.NewPtrListConfigResourcesRequest()
+			req.ResourceTypes = []int8{kind}
+			return req
+		})
+	}
+}
+
+// features compares the updates that change nothing in Kafka either.
+func (o *oracle) features() {
+	for what, updates := range map[string][]kmsg.UpdateFeaturesRequestFeatureUpdate{
+		"none":            nil,
+		"current level":   {{Feature: "transaction.version", MaxVersionLevel: 2, UpgradeType: 1}},
+		"higher level":    {{Feature: "transaction.version", MaxVersionLevel: 9, UpgradeType: 1}},
+		"lower level":     {{Feature: "transaction.version", MaxVersionLevel: 1, UpgradeType: 1}},
+		"unknown type":    {{Feature: "transaction.version", MaxVersionLevel: 2, UpgradeType: 9}},
+		"unknown feature": {{Feature: "transaction.version", MaxVersionLevel: 2, UpgradeType: 1}, {Feature: "x", MaxVersionLevel: 1, UpgradeType: 1}},
+	} {
+		o.each(what, func(*side, int16) kmsg.Request {
+			req := kmsg.NewPtrUpdateFeaturesRequest()
+			req.FeatureUpdates = updates
+			return req
+		})
+	}
+}
+
+func (o *oracle) logDirs() {
+	for what, suffix := range map[string]string{"to its own directory": "", "to another directory": "-other"} {
+		o.each(what, func(s *side, _ int16) kmsg.Request {
+			dirs, _ := s.settled(1, kmsg.NewPtrDescribeLogDirsRequest())
+			req := kmsg.NewPtrAlterReplicaLogDirsRequest()
+			req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{
+				Dir: dirs.(*kmsg.DescribeLogDirsResponse).Dirs[0].Dir + suffix,
+				Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{
+					{Topic: "o-a", Partitions: []int32{0, 9}}, {Topic: "no-such-topic", Partitions: []int32{0}},
+				},
+			}}
+			return req
+		})
+	}
+}

@@ -28,7 +28,7 @@ type oracle struct {
 // bad ones. testdata/oracle.txt lists the differences that are meant; one that
 // isn't there fails, and so does a line that nothing matches.
 func TestOracle(t *testing.T) {
-	wanted(t)
+	full := wanted(t)
 	lib := jars(t)
 	node := servertest.Start(t, servertest.Unchecked(), servertest.WithConfig(func(c *config.Config) {
 		c.AutoCreateTopics, c.GroupInitialDelay = false, 0
@@ -57,8 +57,15 @@ func TestOracle(t *testing.T) {
 	o.configs()
 	o.cluster()
 	o.reassignments()
+	o.configResources()
+	o.features()
+	o.logDirs()
+	o.withoutSecurity()
 	o.frames()
 	o.deletions()
+	if full {
+		o.transactionCodes()
+	}
 	o.report()
 }
 

@@ -1,0 +1,52 @@
+package kafka
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/server"
+)
+
+// listConfigResources handles ListConfigResources (KIP-1142). Only nodes and topics have
+// configs, so the lists of Kafka's other resource types are empty. Version 0 lists client
+// metrics subscriptions only.
+func (k *Listener) listConfigResources(ctx context.Context, call *call, req *kmsg.ListConfigResourcesRequest) kmsg.Response {
+	resp := kmsg.NewPtrListConfigResourcesResponse()
+	if resp.ErrorCode = codeOf(call.judgeCluster()); resp.ErrorCode != codeNone || req.Version == 0 {
+		return resp
+	}
+	for _, kind := range req.ResourceTypes {
+		switch kmsg.ConfigResourceType(kind) {
+		case kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger,
+			kmsg.ConfigResourceTypeClientMetrics, kmsg.ConfigResourceTypeGroupConfig:
+		default:
+			resp.ErrorCode = codeUnsupportedVersion
+			return resp
+		}
+	}
+	wanted := func(kind kmsg.ConfigResourceType) bool {
+		return len(req.ResourceTypes) == 0 || slices.Contains(req.ResourceTypes, int8(kind))
+	}
+	add := func(kind kmsg.ConfigResourceType, name string) {
+		r := kmsg.NewListConfigResourcesResponseConfigResource()
+		r.Type, r.Name = int8(kind), name
+		resp.ConfigResources = append(resp.ConfigResources, r)
+	}
+	if wanted(kmsg.ConfigResourceTypeBroker) {
+		info := k.broker.Cluster()
+		for _, node := range endpoints(ctx, &info, false) {
+			add(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node.id)))
+		}
+	}
+	if wanted(kmsg.ConfigResourceTypeTopic) {
+		k.allTopics(func(t server.Topic) {
+			if call.sees(t.Name) {
+				add(kmsg.ConfigResourceTypeTopic, t.Name)
+			}
+		})
+	}
+	return resp
+}

@@ -1,0 +1,48 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The first and last of UpdateFeatures' upgrade types.
+const (
+	featureUpgrade         = 1
+	featureUnsafeDowngrade = 3
+)
+
+// updateFeatures handles UpdateFeatures. No feature level can be changed, so it accepts
+// only the current one. As in Kafka, one invalid update fails the whole request.
+func (k *Listener) updateFeatures(_ context.Context, call *call, req *kmsg.UpdateFeaturesRequest) kmsg.Response {
+	resp := kmsg.NewPtrUpdateFeaturesResponse()
+	if err := call.judgeCluster(); err != nil {
+		resp.ErrorCode, resp.ErrorMessage = codeOf(err), message(err)
+		return resp
+	}
+	for i := range req.FeatureUpdates {
+		u := &req.FeatureUpdates[i]
+		if err := k.checkFeatureUpdate(u); err != nil {
+			resp.ErrorCode, resp.ErrorMessage, resp.Results = codeInvalidUpdateVersion, kmsg.StringPtr(err.Error()), nil
+			return resp
+		}
+		r := kmsg.NewUpdateFeaturesResponseResult()
+		r.Feature = u.Feature
+		resp.Results = append(resp.Results, r)
+	}
+	return resp
+}
+
+func (k *Listener) checkFeatureUpdate(u *kmsg.UpdateFeaturesRequestFeatureUpdate) error {
+	switch {
+	case u.UpgradeType < featureUpgrade || u.UpgradeType > featureUnsafeDowngrade:
+		return fmt.Errorf("unknown upgrade type %d", u.UpgradeType)
+	case u.Feature != transactionName || k.transactions == nil:
+		return fmt.Errorf("feature %.128q is not supported: Chronik enables its features when all nodes are upgraded", u.Feature)
+	case u.MaxVersionLevel != transactionLevel:
+		return fmt.Errorf("%s is always %d and can't be set to %d; older clients work with it", transactionName, transactionLevel,
+			u.MaxVersionLevel)
+	}
+	return nil
+}
