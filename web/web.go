@@ -5,8 +5,9 @@
 // static/ holds plain ES modules, which run as they are: there is no build
 // step. The libraries (preact, htm, uPlot) are unchanged files of static/lib,
 // each with its licence. index.html is served at "/", every other file at
-// "/assets/…", and nothing else: Has tells which paths those are, so that the
-// API's router goes on answering unknown ones with a problem.
+// "/assets/…". The API reference at "/docs" is Swagger UI, started by the files
+// in reference/. Has tells which paths exist, so that the API's router goes on
+// answering unknown ones with a problem.
 //
 // # Rules of the pages
 //
@@ -47,8 +48,9 @@ const assets = "/assets/"
 
 // Console serves the embedded files. It is safe for concurrent use.
 type Console struct {
-	files  map[string]*file // by URL path
-	policy string
+	files     map[string]*file // by URL path
+	policy    string
+	reference map[string]func() *file // by URL path
 }
 
 // file is one embedded file. gzipped is made on first demand.
@@ -64,7 +66,7 @@ var errFiles = errors.New("web: embedded files")
 // New makes the console of the embedded files. They are part of the program, so
 // what is wrong with them panics.
 func New() *Console {
-	c := &Console{files: make(map[string]*file)}
+	c := &Console{files: make(map[string]*file), reference: referenceFiles()}
 	err := fs.WalkDir(static, "static", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -87,11 +89,7 @@ func (c *Console) add(name string) error {
 	if !ok {
 		return fmt.Errorf("%s: no media type for its name", name)
 	}
-	sum := sha256.Sum256(content)
-	f := &file{mediaType: kind, tag: hex.EncodeToString(sum[:8]), plain: content}
-	if len(content) >= leastGzipped {
-		f.gzipped = sync.OnceValue(func() []byte { return compressed(content) })
-	}
+	f := newFile(kind, content)
 	if name != "static/index.html" {
 		c.files[assets+strings.TrimPrefix(name, "static/")] = f
 		return nil
@@ -99,6 +97,15 @@ func (c *Console) add(name string) error {
 	c.files["/"] = f
 	c.policy, err = policy(content)
 	return err
+}
+
+func newFile(mediaType string, content []byte) *file {
+	sum := sha256.Sum256(content)
+	f := &file{mediaType: mediaType, tag: hex.EncodeToString(sum[:8]), plain: content}
+	if len(content) >= leastGzipped {
+		f.gzipped = sync.OnceValue(func() []byte { return compressed(content) })
+	}
+	return f
 }
 
 // leastGzipped is the size in bytes below which a file is sent as it is.
@@ -143,19 +150,22 @@ func compressed(content []byte) []byte {
 }
 
 // Has tells whether the console serves the URL path.
-func (c *Console) Has(path string) bool { return c.files[path] != nil }
+func (c *Console) Has(path string) bool { return c.files[path] != nil || c.reference[path] != nil }
 
 // ServeHTTP answers GET and HEAD of a path for which Has is true; anything else
 // is 404, without a body.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	f := c.files[r.URL.Path]
+	f, csp := c.files[r.URL.Path], c.policy
+	if load := c.reference[r.URL.Path]; load != nil {
+		f, csp = load(), referencePolicy
+	}
 	if f == nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.WriteHeader(http.StatusNotFound)
 		return
 	}
 	h := w.Header()
 	h.Set("Content-Type", f.mediaType)
-	h.Set("Content-Security-Policy", c.policy)
+	h.Set("Content-Security-Policy", csp)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin") // with none, a form's Origin would be null
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")

@@ -63,6 +63,7 @@ function Help({close}) {
   return html`
     <${Modal} title="Keys" close=${close}>
       <dl class="keys">${keys.map(([key, what]) => html`<div><dt><kbd>${key}</kbd></dt><dd>${what}</dd></div>`)}</dl>
+      <p><a href="/docs">API reference</a></p>
     <//>`;
 }
 
@@ -82,6 +83,7 @@ function Top({children, help}) {
     <header class="top">
       <a class="brand" href=${href([])}><img src="/assets/icon.svg" alt="" width="24" height="24" />Chronik</a>
       ${children}
+      <a class="reference" href="/docs" title="API reference">API</a>
       <button type="button" class="plain" onClick=${() => setChoice(nextTheme)}><span
         class="word">Theme: </span>${choice}</button>
       ${help && html`<button type="button" class="plain" aria-label="Keys" onClick=${help}>?</button>`}
