@@ -325,7 +325,7 @@ paths:
           in: query
           description: >-
             The answer's offset is that of the first record that is not older. Unix milliseconds, where ten digits are
-            seconds and sixteen microseconds, or a time as in `from`.
+            seconds and sixteen microseconds, seconds with a fraction (`1797465600.25`), or a time as in `from`.
           schema: {type: string, x-go-type: int64} # generators mishandle a union of integer and string
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
@@ -422,7 +422,8 @@ paths:
         Every Content-Type is taken as opaque bytes and is kept with the record. The partition is that of
         `partition`, else of the key, else of the Idempotency-Key, else the broker's choice. An unknown topic is
         created when the node allows it and the record can be stored there. `expect_offset`, `fence` and Producer-Seq
-        need `partition`.
+        need `partition`. A key is hashed as the topic config `chronik.partitioner` says: murmur2 (the default), crc32
+        or fnv1a.
       parameters:
         - {$ref: '#/components/parameters/PartitionQuery'}
         - {$ref: '#/components/parameters/RecordKey'}
@@ -2810,9 +2811,9 @@ components:
       name: timestamp
       in: query
       description: >-
-        The record's time in Unix milliseconds, where ten digits are seconds and sixteen microseconds, or as in `from`
-        of a read; without it the broker's clock. A record that is past retention.ms when it comes is kept for as long
-        after its arrival.
+        The record's time in Unix milliseconds, where ten digits are seconds and sixteen microseconds, in seconds with a
+        fraction (`1797465600.25`), or as in `from` of a read; without it the broker's clock. A record that is past
+        retention.ms when it comes is kept for as long after its arrival.
       schema: {type: string, x-go-type: int64} # generators mishandle a union of integer and string
     Acks:
       name: acks
@@ -2913,7 +2914,7 @@ components:
       in: query
       description: >-
         Start at the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen
-        microseconds, or a time as in `from`.
+        microseconds, seconds with a fraction (`1797465600.25`), or a time as in `from`.
       schema: {type: string, x-go-type: int64} # generators mishandle a union of integer and string
     Until:
       name: until
@@ -3555,7 +3556,7 @@ components:
           format: int64
           minimum: 0
           maximum: 9007199254740991
-          description: Unix milliseconds; ten digits are seconds, sixteen microseconds.
+          description: Unix milliseconds; ten digits are seconds, sixteen microseconds. The server also accepts seconds with a fraction.
         partition: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
         topic: {type: string, description: Where the record was read; only with `offset`.}
         offset: {$ref: '#/components/schemas/Offset'}

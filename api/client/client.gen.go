@@ -1514,7 +1514,7 @@ type BatchRecord struct {
 	Offset      *Offset     `json:"offset,omitempty"`
 	Partition   *int32      `json:"partition,omitempty"`
 
-	// Timestamp Unix milliseconds; ten digits are seconds, sixteen microseconds.
+	// Timestamp Unix milliseconds; ten digits are seconds, sixteen microseconds. The server also accepts seconds with a fraction.
 	Timestamp *int64 `json:"timestamp,omitempty"`
 
 	// Topic Where the record was read; only with `offset`.
@@ -3018,7 +3018,7 @@ type ReadTopicsParams struct {
 	// Cursor Where the read before ended; opaque. It goes before `from`, `timestamp`, `tail` and `offset`, so that the rest of the URL can stay as it was. Say what bounds and filters the read again.
 	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
 
-	// Timestamp Start at the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen microseconds, or a time as in `from`.
+	// Timestamp Start at the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen microseconds, seconds with a fraction (`1797465600.25`), or a time as in `from`.
 	Timestamp *Timestamp `form:"timestamp,omitempty" json:"timestamp,omitempty"`
 
 	// Tail Start this many offsets before the end; of a topic, before the end of each partition.
@@ -3327,7 +3327,7 @@ type SetFenceParamsLogHop string
 
 // GetOffsetsParams defines parameters for GetOffsets.
 type GetOffsetsParams struct {
-	// Timestamp The answer's offset is that of the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen microseconds, or a time as in `from`.
+	// Timestamp The answer's offset is that of the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen microseconds, seconds with a fraction (`1797465600.25`), or a time as in `from`.
 	Timestamp *int64 `form:"timestamp,omitempty" json:"timestamp,omitempty"`
 
 	// Linearizable See whatever was acknowledged before this request was sent: the leader confirms with the in-sync replicas that it still is the leader. While it can't, the answer is 503. Of a live stream this holds where it begins.
@@ -3369,7 +3369,7 @@ type ReadPartitionParams struct {
 	// From Start at the first record (`earliest`), after the last one (`latest`), or at the first that is not older than a time: `2026-12-17`, `2026-12-17T10:00` or `2026-12-17 10:00:05.123`, in UTC unless a zone follows (`Z`, `+01:00`), or `-1h30m`, `-7d`, `-2w` before now.
 	From *From `form:"from,omitempty" json:"from,omitempty"`
 
-	// Timestamp Start at the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen microseconds, or a time as in `from`.
+	// Timestamp Start at the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen microseconds, seconds with a fraction (`1797465600.25`), or a time as in `from`.
 	Timestamp *Timestamp `form:"timestamp,omitempty" json:"timestamp,omitempty"`
 
 	// Tail Start this many offsets before the end; of a topic, before the end of each partition.
@@ -3459,7 +3459,7 @@ type ProduceToPartitionParams struct {
 	// Key The record's key as text. Without it and Log-Key the key is null.
 	Key *RecordKey `form:"key,omitempty" json:"key,omitempty"`
 
-	// Timestamp The record's time in Unix milliseconds, where ten digits are seconds and sixteen microseconds, or as in `from` of a read; without it the broker's clock. A record that is past retention.ms when it comes is kept for as long after its arrival.
+	// Timestamp The record's time in Unix milliseconds, where ten digits are seconds and sixteen microseconds, in seconds with a fraction (`1797465600.25`), or as in `from` of a read; without it the broker's clock. A record that is past retention.ms when it comes is kept for as long after its arrival.
 	Timestamp *RecordTimestamp `form:"timestamp,omitempty" json:"timestamp,omitempty"`
 
 	// Acks When to answer: synced on all in-sync replicas, synced on the leader, or at once (202).
@@ -3603,7 +3603,7 @@ type ReadTopicParams struct {
 	// Cursor Where the read before ended; opaque. It goes before `from`, `timestamp`, `tail` and `offset`, so that the rest of the URL can stay as it was. Say what bounds and filters the read again.
 	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
 
-	// Timestamp Start at the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen microseconds, or a time as in `from`.
+	// Timestamp Start at the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen microseconds, seconds with a fraction (`1797465600.25`), or a time as in `from`.
 	Timestamp *Timestamp `form:"timestamp,omitempty" json:"timestamp,omitempty"`
 
 	// Tail Start this many offsets before the end; of a topic, before the end of each partition.
@@ -3687,7 +3687,7 @@ type ProduceRecordParams struct {
 	// Key The record's key as text. Without it and Log-Key the key is null.
 	Key *RecordKey `form:"key,omitempty" json:"key,omitempty"`
 
-	// Timestamp The record's time in Unix milliseconds, where ten digits are seconds and sixteen microseconds, or as in `from` of a read; without it the broker's clock. A record that is past retention.ms when it comes is kept for as long after its arrival.
+	// Timestamp The record's time in Unix milliseconds, where ten digits are seconds and sixteen microseconds, in seconds with a fraction (`1797465600.25`), or as in `from` of a read; without it the broker's clock. A record that is past retention.ms when it comes is kept for as long after its arrival.
 	Timestamp *RecordTimestamp `form:"timestamp,omitempty" json:"timestamp,omitempty"`
 
 	// Acks When to answer: synced on all in-sync replicas, synced on the leader, or at once (202).
@@ -4626,7 +4626,7 @@ type ClientInterface interface {
 
 	// ProduceRecordWithBody Write one record; its value is the body
 	//
-	// Every Content-Type is taken as opaque bytes and is kept with the record. The partition is that of `partition`, else of the key, else of the Idempotency-Key, else the broker's choice. An unknown topic is created when the node allows it and the record can be stored there. `expect_offset`, `fence` and Producer-Seq need `partition`.
+	// Every Content-Type is taken as opaque bytes and is kept with the record. The partition is that of `partition`, else of the key, else of the Idempotency-Key, else the broker's choice. An unknown topic is created when the node allows it and the record can be stored there. `expect_offset`, `fence` and Producer-Seq need `partition`. A key is hashed as the topic config `chronik.partitioner` says: murmur2 (the default), crc32 or fnv1a.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -6433,7 +6433,7 @@ func (c *Client) ReadTopic(ctx context.Context, topic TopicName, params *ReadTop
 
 // ProduceRecordWithBody Write one record; its value is the body
 //
-// Every Content-Type is taken as opaque bytes and is kept with the record. The partition is that of `partition`, else of the key, else of the Idempotency-Key, else the broker's choice. An unknown topic is created when the node allows it and the record can be stored there. `expect_offset`, `fence` and Producer-Seq need `partition`.
+// Every Content-Type is taken as opaque bytes and is kept with the record. The partition is that of `partition`, else of the key, else of the Idempotency-Key, else the broker's choice. An unknown topic is created when the node allows it and the record can be stored there. `expect_offset`, `fence` and Producer-Seq need `partition`. A key is hashed as the topic config `chronik.partitioner` says: murmur2 (the default), crc32 or fnv1a.
 //
 // Takes any type of body and a specified content type.
 //
@@ -13467,7 +13467,7 @@ type ClientWithResponsesInterface interface {
 
 	// ProduceRecordWithBodyWithResponse Write one record; its value is the body
 	//
-	// Every Content-Type is taken as opaque bytes and is kept with the record. The partition is that of `partition`, else of the key, else of the Idempotency-Key, else the broker's choice. An unknown topic is created when the node allows it and the record can be stored there. `expect_offset`, `fence` and Producer-Seq need `partition`.
+	// Every Content-Type is taken as opaque bytes and is kept with the record. The partition is that of `partition`, else of the key, else of the Idempotency-Key, else the broker's choice. An unknown topic is created when the node allows it and the record can be stored there. `expect_offset`, `fence` and Producer-Seq need `partition`. A key is hashed as the topic config `chronik.partitioner` says: murmur2 (the default), crc32 or fnv1a.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -25409,7 +25409,7 @@ func (c *ClientWithResponses) ReadTopicWithResponse(ctx context.Context, topic T
 
 // ProduceRecordWithBodyWithResponse Write one record; its value is the body
 //
-// Every Content-Type is taken as opaque bytes and is kept with the record. The partition is that of `partition`, else of the key, else of the Idempotency-Key, else the broker's choice. An unknown topic is created when the node allows it and the record can be stored there. `expect_offset`, `fence` and Producer-Seq need `partition`.
+// Every Content-Type is taken as opaque bytes and is kept with the record. The partition is that of `partition`, else of the key, else of the Idempotency-Key, else the broker's choice. An unknown topic is created when the node allows it and the record can be stored there. `expect_offset`, `fence` and Producer-Seq need `partition`. A key is hashed as the topic config `chronik.partitioner` says: murmur2 (the default), crc32 or fnv1a.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
