@@ -37,6 +37,7 @@ type entry struct {
 	former layouts   // how keys were mapped to partitions before
 	since  time.Time // when this process learned how they are mapped now
 	sticky *sticky
+	times  *timeCaches
 }
 
 func newDirectory() *directory {

@@ -23,6 +23,7 @@ func (b *Broker) newEntry(t *meta.Topic) *entry {
 		values.MinInsyncReplicas = b.defaultMinInsync(rf)
 	}
 	return &entry{
+		times: new(timeCaches),
 		topic: Topic{
 			ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)), ReplicationFactor: int16(rf),
 			Configs: t.Configs, Internal: t.Internal, CreatedAt: time.UnixMilli(t.CreatedMs).UTC(),

@@ -176,6 +176,20 @@ func (j *httpBroker) OffsetForTime(ctx context.Context, topic string, p int32, t
 	return j.Broker.OffsetForTime(ctx, topic, p, ts)
 }
 
+// RecordForTime is an optional method: without it the API uses OffsetForTime.
+func (j *httpBroker) RecordForTime(ctx context.Context, topic string, p int32, q server.TimeQuery) (
+	offset, timestamp int64, ok bool, err error,
+) {
+	j.touch(ctx, "Broker.RecordForTime", topic)
+	f, ok := j.Broker.(interface {
+		RecordForTime(ctx context.Context, topic string, p int32, q server.TimeQuery) (int64, int64, bool, error)
+	})
+	if !ok {
+		return 0, 0, false, errors.ErrUnsupported
+	}
+	return f.RecordForTime(ctx, topic, p, q)
+}
+
 func (j *httpBroker) KeyOffset(ctx context.Context, topic string, p int32, key []byte) (int64, bool, error) {
 	j.touch(ctx, "Broker.KeyOffset", topic)
 	return j.Broker.KeyOffset(ctx, topic, p, key)

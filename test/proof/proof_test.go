@@ -56,7 +56,7 @@ func TestEveryMethodTakesProof(t *testing.T) {
 		}
 	}
 	seen["Groups.Page"], seen["Groups.Overviews"], seen["Broker.KeyOffsets"] = true, true, true // are optional
-	seen["Broker.PlanUnclean"] = true
+	seen["Broker.PlanUnclean"], seen["Broker.RecordForTime"] = true, true
 	for name := range rows {
 		if method, _, _ := strings.Cut(name, "/"); !seen[method] {
 			t.Errorf("there is no method %s", name)

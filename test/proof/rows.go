@@ -95,6 +95,7 @@ func methodRows() map[string]row {
 		"Broker.Offsets":       info,
 		"Broker.Confirmed":     info,
 		"Broker.OffsetForTime": info,
+		"Broker.RecordForTime": info,
 
 		"Broker.Node":              cluster(describe, alter),
 		"Broker.Moving":            cluster(describe, alter),
