@@ -43,9 +43,19 @@ import (
 //	uvarint  when the read began
 //	4 bytes  CRC-32C
 //
-// That of a list of keys has the partition and its next offset only; the others are 0.
+// That of a list of keys has the partition, its next offset and, as the last number,
+// its span.began; the time is 0.
+//
+// Version 2 has extra numbers between the version and the kind:
+//
+//	uvarint  how many, at least one
+//	uvarint… of a list of keys a keySweep, of a mark a wideTail, and otherwise the
+//	         floors of a read from the newest record back to a tail
+//
+// It is written only if there are any, because earlier releases reject it.
 const (
 	cursorVersion   = 1
+	cursorExtended  = 2
 	cursorTopic     = 0
 	cursorPartition = 1
 	cursorOrder     = 2 // times the order
@@ -57,8 +67,8 @@ const (
 	// maxTopics the most topics.
 	maxMerged = 256
 	maxTopics = 100
-	// maxCursor bounds the text: 2 + 2 + 1 + 100×(16+2) + 256×8 + 8 + 4 bytes, as base64.
-	maxCursor = 5154
+	// maxCursor bounds the text: 2 + 2 + 256×8 + 2 + 1 + 100×(16+2) + 256×8 + 8 + 4 bytes, as base64.
+	maxCursor = 7887
 	minCursor = 2 + 16 + 1 + 1 + 1 + 4
 )
 
@@ -73,9 +83,10 @@ type cursor struct {
 	places  []place
 	order   order
 	mark    *mark
-	left    int64 // records of the stream's limit; unlimited: it has none
-	keys    bool  // it is of a list of keys …
-	began   int64 // … and this is where changes of the first partition go on
+	left    int64    // records of the stream's limit; unlimited: it has none
+	keys    bool     // it is of a list of keys …
+	began   int64    // … and this is where changes of the first partition go on
+	extra   []uint64 // of version 2
 }
 
 // place is where a topic goes on: the next offset of each partition, or of one.
@@ -92,8 +103,31 @@ func appendCursor(dst []byte, f *feed) []byte { return appendEventID(dst, f, unl
 // appendEventID appends where a stream goes on that has some records left of its
 // limit.
 func appendEventID(dst []byte, f *feed, left int64) []byte {
+	return appendExtended(dst, f, left, f.extra())
+}
+
+// extra returns the numbers that need a cursor of version 2.
+func (f *feed) extra() []uint64 {
+	switch {
+	case f.keys:
+		return f.sweep.numbers()
+	case f.tail != nil:
+		return f.tail.numbers()
+	case f.floors:
+		return f.floorNumbers()
+	}
+	return nil
+}
+
+func appendExtended(dst []byte, f *feed, left int64, extra []uint64) []byte {
 	var raw [minCursor + maxMerged*binary.MaxVarintLen64]byte
 	b := append(raw[:0], cursorVersion)
+	if len(extra) > 0 {
+		b = binary.AppendUvarint(append(raw[:0], cursorExtended), uint64(len(extra)))
+		for _, n := range extra {
+			b = binary.AppendUvarint(b, n)
+		}
+	}
 	switch {
 	case f.mark != nil:
 		kind, m := cursorMark+byte(f.order-orderTime), *f.mark
@@ -101,7 +135,7 @@ func appendEventID(dst []byte, f *feed, left int64) []byte {
 			kind = cursorKeysMark
 		}
 		if f.keys && f.turn < len(f.spans) {
-			m.partition, m.offset = int32(f.turn), f.spans[f.turn].next
+			m.partition, m.offset, m.began = int32(f.turn), f.spans[f.turn].next, f.spans[f.turn].began
 		}
 		b = m.append(append(append(b, kind), f.sources[0].topic.ID[:]...))
 	case f.keys && f.turn < len(f.spans):
@@ -169,14 +203,47 @@ func parseCursor(name, text string) (cursor, error) {
 	if crc32.Checksum(body, castagnoli) != sum {
 		return bad("is damaged")
 	}
-	if body[0] != cursorVersion || body[1] > cursorKeysMark {
+	c, version := cursor{left: unlimited}, body[0]
+	if body = body[1:]; version == cursorExtended && !c.cutExtra(&body) {
+		return bad("is not well-formed")
+	}
+	if version != cursorVersion && version != cursorExtended || body[0] > cursorKeysMark {
 		return bad("is of another version")
 	}
-	c := cursor{left: unlimited}
-	if !c.parse(body[1], body[2:]) {
+	if !c.parse(body[0], body[1:]) || !c.extraFits() {
 		return bad("is not well-formed")
 	}
 	return c, nil
+}
+
+// cutExtra takes the numbers of version 2 off b, and leaves at least the kind.
+func (c *cursor) cutExtra(b *[]byte) bool {
+	count, ok := cutUvarint(b)
+	if !ok || count < 1 || count > uint64(len(*b)) {
+		return false
+	}
+	c.extra = make([]uint64, count)
+	for i := range c.extra {
+		if c.extra[i], ok = cutUvarint(b); !ok {
+			return false
+		}
+	}
+	return len(*b) > 0
+}
+
+// extraFits reports whether the numbers of version 2 are valid for the kind of cursor.
+func (c *cursor) extraFits() (ok bool) {
+	switch {
+	case c.extra == nil:
+		return true
+	case c.keys:
+		_, ok = keySweepOf(c.extra)
+	case c.mark != nil:
+		ok = wideTailOf(c.extra) != nil
+	default:
+		ok = c.floorsFit()
+	}
+	return ok
 }
 
 // parse reads what follows the kind.

@@ -431,6 +431,9 @@ func FuzzCursor(f *testing.F) {
 		f.Errorf("a mark has %d characters", n)
 	}
 	f.Add(string(appendEventID(nil, testFeed(true, 1, 2), 7)))
+	f.Add(string(appendExtended(nil, newest, unlimited, []uint64{3})))
+	f.Add(string(appendExtended(nil, marked, unlimited, []uint64{2, 50, 0, 7})))
+	f.Add(string(appendExtended(nil, listed, unlimited, []uint64{9, 4})))
 	f.Add("AQ")
 	f.Fuzz(func(t *testing.T, text string) {
 		c, err := parseCursor("cursor", text)
@@ -447,7 +450,7 @@ func FuzzCursor(f *testing.F) {
 		case c.keys && c.mark == nil:
 			again.spans[c.first].began = c.began
 		}
-		if got := string(appendEventID(nil, again, c.left)); got != text {
+		if got := string(appendExtended(nil, again, c.left, c.extra)); got != text {
 			t.Fatalf("%q is written %q", text, got)
 		}
 	})

@@ -41,6 +41,7 @@ type span struct {
 	floor     int64 // … and this is where it stops
 	offsets   partition.Offsets
 	atLeast   int64 // the high watermark that reads must know of
+	caughtUp  int32 // leaders of the epochs below this one reported their true high watermark
 	// floating: the read chose next itself (earliest, a tail, a new
 	// partition), so when the log's start has passed it meanwhile it follows
 	// without an error. Cleared by the first successful look.
@@ -79,6 +80,7 @@ type feed struct {
 	closed    bool   // it ends at a time: new ones don't
 	keys      bool   // the latest record of each key only, partition by partition
 	pages     bool   // it ends: what was found dry is not asked again
+	finite    bool   // the client takes the end of the response for the end of the log
 	group     string // that reads; empty: none
 	client    string // that the quota may be for
 	streams   bool   // there is no next request that could be refused
@@ -86,13 +88,16 @@ type feed struct {
 	turn      int   // index of the span to look at next
 	scan      *scan // nil: everything is read
 	order     order
-	merge     *merge  // nil: partitions are read in turns
-	mark      *mark   // nil: the place is an offset of each partition
-	moved     bool    // the last round has passed records, although it gave none
-	given     int     // bytes that no quota has counted, of those that are given
-	resumed   *cursor // an event stream has come back with this id; nil: it has not
-	missed    []miss  // that the client was not told of
-	onMiss    func()  // is called for each, before the records that follow; nil: nobody waits for it
+	merge     *merge    // nil: partitions are read in turns
+	mark      *mark     // nil: the place is an offset of each partition
+	moved     bool      // the last round has passed records, although it gave none
+	given     int       // bytes that no quota has counted, of those that are given
+	tail      *wideTail // of a mark; nil: the read did not start at a tail
+	floors    bool      // the cursor carries the floor of each span
+	sweep     keySweep  // of a list of keys, in the partition whose turn it is
+	resumed   *cursor   // an event stream has come back with this id; nil: it has not
+	missed    []miss    // that the client was not told of
+	onMiss    func()    // is called for each, before the records that follow; nil: nobody waits for it
 
 	reader record.Reader
 	rec    record.Record
@@ -126,6 +131,10 @@ func (f *feed) round(ctx context.Context, maxBytes int, to emitter) (index, n in
 		})
 		if n > 0 || err != nil || f.moved || f.order == orderNewest {
 			return -1, n, err
+		}
+		if f.mark != nil { // only the merge moves the mark
+			f.merge.restart()
+			return -1, 0, nil
 		}
 		f.merge = nil // what comes from now on, comes as it is written
 	}
@@ -246,7 +255,7 @@ func (f *feed) bounded(ctx context.Context, judge func() (int, error)) (n int, e
 // stream that comes back too late goes on at the log's start, too: EventSource
 // would give up for ever.
 func (f *feed) look(ctx context.Context, sp *span, maxBytes int) ([]byte, error) {
-	const tries = 3 // each move can be overtaken by another trim
+	const tries = 3 // each move can be overtaken by another trim, or another leader
 	wanted := sp.next
 	for try := 0; ; try++ {
 		res, err := f.s.broker.Read(ctx, server.ReadRequest{
@@ -274,6 +283,17 @@ func (f *feed) look(ctx context.Context, sp *span, maxBytes int) ([]byte, error)
 		sp.offsets, sp.floating = res.Offsets, false
 		if late {
 			f.miss(sp, wanted)
+		}
+		if len(res.Batches) == 0 && f.mayLag(sp) {
+			if try >= tries {
+				return nil, partition.ErrOffsetNotAvailable
+			}
+			if err := f.refresh(ctx, sp); err != nil {
+				return nil, err
+			}
+			if wanted = sp.next; f.visible(&sp.offsets) > sp.next {
+				continue
+			}
 		}
 		return res.Batches, nil
 	}

@@ -22,16 +22,31 @@ func (f *feed) done() bool {
 	return true
 }
 
+// refresh fetches a partition's offsets. Unlike a read, it waits until a new leader's
+// high watermark has caught up with its predecessor's.
+func (f *feed) refresh(ctx context.Context, sp *span) error {
+	o, err := f.s.broker.Offsets(ctx, sp.topic.Name, sp.partition)
+	if err == nil {
+		sp.offsets, sp.caughtUp = o, o.LeaderEpoch+1
+	}
+	return err
+}
+
+// mayLag reports whether the span's offsets may be those of a new leader that has more
+// committed records than it knows yet. A finite read must not take them for the end.
+func (f *feed) mayLag(sp *span) bool {
+	return f.finite && sp.offsets.HighWatermark < sp.offsets.LogEnd && sp.offsets.LeaderEpoch >= sp.caughtUp
+}
+
 // stopAtTail ends the read at what is visible now.
 func (f *feed) stopAtTail(ctx context.Context) error {
 	for i := range f.spans {
 		sp := &f.spans[i]
-		o, err := f.s.broker.Offsets(ctx, sp.topic.Name, sp.partition)
-		if err != nil {
+		if err := f.refresh(ctx, sp); err != nil {
 			return err
 		}
-		sp.offsets, sp.bound = o, sp.end
-		sp.end = min(sp.end, max(f.visible(&o), sp.next))
+		sp.bound = sp.end
+		sp.end = min(sp.end, max(f.visible(&sp.offsets), sp.next))
 	}
 	return nil
 }
@@ -49,12 +64,10 @@ func (f *feed) reopen() (open bool) {
 func (f *feed) readable(ctx context.Context) (ok bool, err error) {
 	for i := range f.spans {
 		sp := &f.spans[i]
-		o, err := f.s.broker.Offsets(ctx, sp.topic.Name, sp.partition)
-		if err != nil {
+		if err := f.refresh(ctx, sp); err != nil {
 			return false, err
 		}
-		sp.offsets = o
-		ok = ok || f.visible(&o) > sp.next && !sp.done()
+		ok = ok || f.visible(&sp.offsets) > sp.next && !sp.done()
 	}
 	return ok, nil
 }

@@ -154,7 +154,7 @@ func (g *groupPage) start(ctx context.Context, sp *span) (int64, error) {
 	if err != nil || g.p.latest {
 		return g.feed.visible(&o), err
 	}
-	offset, _, ok, err := g.s.broker.OffsetForTime(ctx, sp.topic.Name, sp.partition, g.p.since)
+	offset, _, ok, err := g.feed.firstSince(ctx, sp, 0, g.p.since)
 	if err != nil || ok {
 		return offset, err
 	}

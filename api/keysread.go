@@ -23,8 +23,8 @@ func (s *Server) getKeys(w http.ResponseWriter, r *http.Request) {
 }
 
 // listKeys reads the log as a search does, partition by partition, and gives the
-// records that nothing has overwritten yet. What is overwritten meanwhile comes again
-// when the read gets there.
+// records that nothing has overwritten yet. keySweep describes how it reaches the keys
+// that are overwritten meanwhile.
 func (s *Server) listKeys(w http.ResponseWriter, r *http.Request) error {
 	name, err := pathTopic(r)
 	if err != nil {
@@ -69,10 +69,16 @@ func (f *feed) beginKeys(at *cursor) {
 	case at.mark != nil:
 		f.turn = int(at.mark.partition)
 		f.spans[f.turn].next = at.mark.offset
+		if at.mark.began > 0 { // earlier releases leave it out
+			f.spans[f.turn].began = at.mark.began
+		}
 	case at.keys:
 		f.spans[f.turn].began = at.began
 	default: // of records: what was written since
 		f.turn = 0
+	}
+	if at != nil {
+		f.sweep, _ = keySweepOf(at.extra) // parseCursor has checked them
 	}
 }
 
@@ -80,15 +86,22 @@ func (f *feed) beginKeys(at *cursor) {
 // when its turn came: a key that was listed, and is deleted by now, is among the changes
 // from there on. So the last cursor leads from the table to all of them.
 func (f *feed) nextKeys(ctx context.Context, maxBytes int, to emitter) (index, n int, err error) {
-	for ; f.turn < len(f.spans); f.turn++ {
+	for f.turn < len(f.spans) {
 		sp := &f.spans[f.turn]
 		sp.floating = true // what retention has deleted is no key any more
-		if n, err = f.pull(ctx, sp, maxBytes, to); n > 0 || err != nil || f.moved {
+		if n, err = f.sweepKeys(ctx, sp, maxBytes, to); n > 0 || err != nil || f.moved {
 			return f.turn, n, err
 		}
-		sp.next = sp.began
+		f.endPartition()
 	}
 	return 0, 0, nil
+}
+
+// endPartition moves the list on to the next partition.
+func (f *feed) endPartition() {
+	sp := &f.spans[f.turn]
+	sp.next, f.sweep = sp.began, keySweep{}
+	f.turn++
 }
 
 // liveKeys finds the records of a look that are the latest of their keys.
@@ -170,6 +183,12 @@ const (
 // pass goes on to the next key, so that a page knows whether it is the last one: what
 // is overwritten or deleted may stand at the end of the log.
 func (f *feed) pass(ctx context.Context) error {
+	if f.sweep.byHash {
+		if f.sweep.exhausted() {
+			f.endPartition()
+		}
+		return nil
+	}
 	sp, next := &f.spans[f.turn], int64(noEnd)
 	for at := range f.scan.live.at {
 		if at >= sp.next {
@@ -182,7 +201,7 @@ func (f *feed) pass(ctx context.Context) error {
 	}
 	var ahead unread
 	for range maxPassed {
-		if _, _, err := f.round(ctx, readChunk, &ahead); err != nil || ahead.found || !f.moved {
+		if _, _, err := f.round(ctx, readChunk, &ahead); err != nil || ahead.found || !f.moved || f.sweep.byHash {
 			return err
 		}
 	}

@@ -85,13 +85,20 @@ func newMerge(f *feed) *merge {
 			m.walkers[i] = &back{f: f, sp: &f.spans[i], chunk: chunk, step: firstStep}
 			continue
 		}
-		w := &ahead{f: f, sp: &f.spans[i], chunk: chunk, highest: noTime}
+		w := &ahead{f: f, sp: &f.spans[i], chunk: chunk, highest: record.NoTimestamp, unranked: f.tail != nil}
 		if f.mark != nil && f.mark.partition == f.spans[i].partition {
 			w.highest = f.mark.time
 		}
 		m.walkers[i] = w
 	}
 	return m
+}
+
+// restart queues all partitions of an exhausted merge by time again, for a read that waits.
+func (m *merge) restart() {
+	for i := range m.ranks {
+		m.queue, m.ranks[i] = append(m.queue, int32(i)), noTime
+	}
 }
 
 // round gives records until the emitter has enough, or it has done its share of
@@ -114,10 +121,7 @@ func (m *merge) round(ctx context.Context, to emitter) (n int, moved bool, err e
 		w.pass()
 		m.found[i] = false
 		if m.f.mark != nil {
-			m.f.mark.time, m.f.mark.partition, m.f.mark.offset = m.ranks[i], sp.partition, sp.next
-			if m.f.order == orderTime {
-				m.f.mark.offset = sp.next - 1
-			}
+			m.f.mark.advance(m.f.order, m.ranks[i], sp)
 		}
 		if !wanted {
 			continue
@@ -151,7 +155,7 @@ func (m *merge) find(ctx context.Context, i int32, w walker) error {
 		m.sink()
 		return nil
 	}
-	m.found[i], m.ranks[i] = true, w.rank()
+	m.found[i], m.ranks[i], m.f.spans[i].dry = true, w.rank(), false
 	m.sink()
 	if m.held > mergeHeld && m.queue[0] != i {
 		m.held -= w.size()
@@ -189,13 +193,20 @@ func (m *merge) sink() {
 	}
 }
 
+// hasData reports whether a batch has records for readers. The timestamps of other
+// batches must not affect the order.
+func hasData(h *record.Header) bool { return !h.Control() && h.Count > 0 }
+
 // ahead walks towards the end.
 type ahead struct {
 	f       *feed
 	sp      *span
 	chunk   int
 	highest int64 // time of all records up to the next one, as far as was seen
-	at      *aheadAt
+	// unranked: highest does not cover the records before the span yet. A mark needs
+	// the same ranks on every page, wherever that begins.
+	unranked bool
+	at       *aheadAt
 }
 
 // aheadAt is what a walker holds of its log.
@@ -228,6 +239,15 @@ func (w *ahead) next() *record.Record {
 }
 
 func (w *ahead) find(ctx context.Context) (bool, error) {
+	found, err := w.advance(ctx)
+	if found && err == nil && w.unranked {
+		w.highest, err = w.f.highestBefore(ctx, w.sp, w.sp.next, w.highest)
+		w.unranked = false
+	}
+	return found, err
+}
+
+func (w *ahead) advance(ctx context.Context) (bool, error) {
 	if w.at == nil {
 		w.at = new(aheadAt)
 	}
@@ -266,11 +286,12 @@ func (w *ahead) enter() (skip bool, err error) {
 		return false, err
 	}
 	at.open = true
-	if at.h.Control() {
+	if !hasData(&at.h) {
 		w.leave()
 		return false, nil
 	}
-	if w.f.scan != nil && w.sp.filter.Skip(w.sp.partition, batch, &at.h) {
+	// Only a whole batch is skipped: its highest timestamp may be outside of a part.
+	if w.f.scan != nil && at.h.BaseOffset >= w.sp.next && w.sp.filter.Skip(w.sp.partition, batch, &at.h) {
 		at.skip, w.highest = true, max(w.highest, at.h.MaxTimestamp)
 		return true, nil
 	}
@@ -308,7 +329,6 @@ func (w *ahead) leave() {
 	from := sp.next
 	at.open, at.skip = false, false
 	sp.next = min(max(sp.next, at.h.NextOffset()), sp.end)
-	w.highest = max(w.highest, at.h.MaxTimestamp)
 	w.f.scan.passed(&at.h, from, sp.next)
 }
 

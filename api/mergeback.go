@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -96,12 +95,13 @@ func (w *back) find(ctx context.Context) (bool, error) {
 func (w *back) load(ctx context.Context) error {
 	sp := w.sp
 	for start := max(sp.floor, sp.next-w.step); ; {
-		probe := span{source: sp.source, partition: sp.partition, next: start, end: sp.next, floating: true, atLeast: sp.atLeast}
+		probe := span{source: sp.source, partition: sp.partition, next: start, end: sp.next, floating: true}
+		probe.atLeast, probe.caughtUp = sp.atLeast, sp.caughtUp
 		chunk, err := w.f.look(ctx, &probe, w.chunk)
 		if err != nil {
 			return err
 		}
-		sp.offsets, sp.floor = probe.offsets, max(sp.floor, probe.offsets.LogStart)
+		sp.offsets, sp.caughtUp, sp.floor = probe.offsets, probe.caughtUp, max(sp.floor, probe.offsets.LogStart)
 		at := &backAt{begin: probe.next, bytes: len(chunk)}
 		end, err := at.split(chunk, sp.next)
 		if err != nil {
@@ -148,69 +148,60 @@ func (at *backAt) split(chunk []byte, before int64) (end int64, err error) {
 // date finds the highest time before each batch. What was before the piece matters
 // only when places follow from times: then ranks have to be the same in each read.
 func (w *back) date(ctx context.Context) error {
-	at := w.at
-	if len(at.batches) == 0 {
-		return nil
-	}
-	highest := int64(noTime)
-	if w.f.mark != nil {
-		var err error
-		if highest, err = w.highestBefore(ctx, at.batches[0].h.BaseOffset, at.batches[0].h.BaseTimestamp); err != nil {
-			return err
+	highest, dated := int64(record.NoTimestamp), false
+	for i := range w.at.batches {
+		b := &w.at.batches[i]
+		if b.before = highest; !hasData(&b.h) {
+			continue
 		}
-	}
-	for i := range at.batches {
-		at.batches[i].before = highest
-		highest = max(highest, at.batches[i].h.MaxTimestamp)
+		if dated || w.f.mark == nil && b.h.BaseOffset >= w.sp.offsets.LogStart {
+			highest, dated = max(highest, b.h.MaxTimestamp), true
+			continue
+		}
+		first, newest, ok, err := w.times(b.batch)
+		if err != nil {
+			return unreadable(err)
+		}
+		if ok && w.f.mark != nil {
+			if b.before, err = w.f.highestBefore(ctx, w.sp, b.h.BaseOffset, first); err != nil {
+				return err
+			}
+		}
+		highest, dated = max(b.before, newest), ok
 	}
 	return nil
 }
 
-// highestBefore is the highest time of the records before an offset, if it is above
-// one; mostly the log is in order, and it is not.
-func (w *back) highestBefore(ctx context.Context, offset, above int64) (int64, error) {
-	reaches := func(t int64) (bool, error) {
-		first, _, ok, err := w.f.s.broker.OffsetForTime(ctx, w.sp.topic.Name, w.sp.partition, t)
-		return ok && first < offset, err
+// times returns the first and the highest timestamp of a batch's records that are not
+// trimmed; ok is false if all are.
+func (w *back) times(batch []byte) (first, highest int64, ok bool, err error) {
+	reader := &w.at.reader
+	if _, err := reader.Reset(batch, w.sp.limits.MaxDecompressed); err != nil {
+		return 0, 0, false, err
 	}
-	low, high := above, above+1
-	for step := time.Second.Milliseconds(); ; step *= 2 {
-		ok, err := reaches(high)
-		if err != nil {
-			return 0, err
+	highest = record.NoTimestamp
+	for rec := (record.Record{}); reader.Next(&rec); {
+		if rec.Offset < w.sp.offsets.LogStart {
+			continue
 		}
-		if !ok {
-			break
-		}
-		low, high = high, high+step
-	}
-	if low == above {
-		return noTime, nil
-	}
-	for low+1 < high {
-		middle := low + (high-low)/2
-		ok, err := reaches(middle)
-		if err != nil {
-			return 0, err
-		}
-		if ok {
-			low = middle
-		} else {
-			high = middle
+		if highest = max(highest, rec.Timestamp); !ok {
+			first, ok = rec.Timestamp, true
 		}
 	}
-	return low, nil
+	return first, highest, ok, reader.Err()
 }
 
 // open decodes a batch.
 func (w *back) open(b *storedBatch) error {
 	at, sp := w.at, w.sp
 	at.h = b.h
-	if b.h.Control() {
+	if !hasData(&b.h) {
 		w.leave()
 		return nil
 	}
-	if w.f.scan != nil && sp.filter.Skip(sp.partition, b.batch, &b.h) {
+	// Only a whole batch is skipped: its highest timestamp may be outside of a part.
+	whole := b.h.BaseOffset >= sp.offsets.LogStart && b.h.NextOffset() <= sp.next
+	if w.f.scan != nil && whole && sp.filter.Skip(sp.partition, b.batch, &b.h) {
 		at.skip, w.highest = true, max(b.before, b.h.MaxTimestamp)
 		return nil
 	}
@@ -220,7 +211,9 @@ func (w *back) open(b *storedBatch) error {
 	marked, highest := partition.Marked(&b.h), b.before
 	at.records, at.ranks = at.records[:0], at.ranks[:0]
 	for rec := (record.Record{}); at.reader.Next(&rec) && rec.Offset < sp.next; {
-		highest = max(highest, rec.Timestamp)
+		if rec.Offset >= sp.offsets.LogStart {
+			highest = max(highest, rec.Timestamp)
+		}
 		if rec.Offset < sp.floor {
 			continue
 		}

@@ -107,7 +107,7 @@ func (s *Server) offsetsJSON(ctx context.Context, t server.Topic, number int32, 
 	b = append(b, `,"leader_epoch":`...)
 	b = strconv.AppendInt(b, int64(o.LeaderEpoch), 10)
 	if ts >= 0 {
-		offset, at, ok, err := s.broker.OffsetForTime(ctx, t.Name, number, ts)
+		offset, at, ok, err := s.recordForTime(ctx, t.Name, number, committedSince(ts))
 		if err != nil {
 			return nil, err
 		}

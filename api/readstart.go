@@ -101,7 +101,12 @@ func (f *feed) begin(ctx context.Context, p *readParams) error {
 	}
 	until := p.until
 	if f.mark != nil {
-		until = f.begun(at, until)
+		var err error
+		if until, err = f.beginMark(ctx, p, at); err != nil {
+			return err
+		}
+	} else {
+		f.keepFloors(p, at)
 	}
 	if err := f.endBefore(ctx, until); err != nil {
 		return err
@@ -140,15 +145,15 @@ func (f *feed) goOn(ctx context.Context, at *cursor) error {
 			sp.back, sp.floor, sp.next = true, sp.next, min(next, sp.end, f.visible(&sp.offsets))
 			sp.end = noEnd
 		case at != nil:
-			sp.next, sp.floating = next, true
+			sp.next, sp.floating = max(sp.next, next), true
 		}
 	}
 	return nil
 }
 
-// endBefore ends each span before its first record that is not older than until;
-// negative: nothing is left out. Where there is none yet, what comes from now on is
-// not older either, unless until is still to come.
+// endBefore ends each span before the first record from its start on that is not older
+// than until; negative: nothing is left out. Where there is none yet, what comes from
+// now on is not older either, unless until is still to come.
 func (f *feed) endBefore(ctx context.Context, until int64) error {
 	if until < 0 {
 		return nil
@@ -157,26 +162,24 @@ func (f *feed) endBefore(ctx context.Context, until int64) error {
 	passed := until <= f.s.now().UnixMilli()
 	for i := range f.spans {
 		sp := &f.spans[i]
-		o, err := f.s.broker.Offsets(ctx, sp.topic.Name, sp.partition)
-		if err != nil {
+		if err := f.refresh(ctx, sp); err != nil {
 			return err
 		}
-		sp.offsets = o
-		first, _, ok, err := f.s.broker.OffsetForTime(ctx, sp.topic.Name, sp.partition, until)
+		first, _, ok, err := f.firstSince(ctx, sp, sp.next, until)
 		switch {
 		case err != nil:
 			return err
 		case ok:
 			sp.end = min(sp.end, first)
 		case passed:
-			sp.end = min(sp.end, f.visible(&o))
+			sp.end = min(sp.end, f.visible(&sp.offsets))
 		}
 	}
 	return nil
 }
 
 func (s *Server) newFeed(p *readParams, topics ...server.Topic) *feed {
-	f := &feed{s: s, isolation: p.isolation, clamp: p.clamp, order: p.order, keys: p.listsKeys()}
+	f := &feed{s: s, isolation: p.isolation, clamp: p.clamp, order: p.order, keys: p.listsKeys(), finite: !p.live()}
 	if f.keys { // a listing reads past open transactions; the key index selects the committed records
 		f.isolation = partition.ReadUncommitted
 	}
@@ -204,14 +207,14 @@ func (f *feed) startAt(ctx context.Context, p *readParams, sp *span) error {
 		sp.next = p.offset
 		return nil
 	}
-	o, err := f.s.broker.Offsets(ctx, sp.topic.Name, sp.partition)
-	if err != nil {
+	if err := f.refresh(ctx, sp); err != nil {
 		return err
 	}
-	sp.offsets, sp.floating = o, true
+	o := sp.offsets
+	sp.floating = true
 	switch {
 	case p.timestamp >= 0:
-		offset, _, ok, err := f.s.broker.OffsetForTime(ctx, sp.topic.Name, sp.partition, p.timestamp)
+		offset, _, ok, err := f.firstSince(ctx, sp, 0, p.timestamp)
 		if err != nil {
 			return err
 		}

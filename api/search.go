@@ -215,6 +215,8 @@ func (f *feed) left() (n int64) {
 		case sp.dry, f.keys && i < f.turn: // what is left holds no record, or was written since
 		case sp.back:
 			n += max(sp.next-max(sp.floor, sp.offsets.LogStart), 0)
+		case !sp.done() && (f.keys && i == f.turn || f.mayLag(sp)): // the log may be longer than sp.offsets says
+			n += max(min(sp.end, f.visible(&sp.offsets))-sp.next, 1)
 		default:
 			n += max(min(sp.end, f.visible(&sp.offsets))-sp.next, 0)
 		}

@@ -1,0 +1,324 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+const (
+	// sweepSlack is how far the first pass follows writes. A list with few writes
+	// therefore keeps the log's order, and cursors of version 1.
+	sweepSlack = 1000
+	// maxHashedKeys and maxHashedBytes limit the keys that one scan collects for the
+	// pass by hash. The scan holds twice as much at most.
+	maxHashedKeys  = 50_000
+	maxHashedBytes = 4 << 20
+	// maxFetchedKeys and maxFetchedBytes limit the records that one round loads.
+	maxFetchedKeys  = 1000
+	maxFetchedBytes = 4 << 20
+)
+
+// keySweep is the progress of a list of keys in one partition.
+//
+// The latest record of every key that is not listed yet is at or after span.next. A pass
+// reads up to a fixed offset and lists the records that are still the latest. Keys that
+// were overwritten meanwhile are then behind that offset, so another pass follows, as
+// long as each is clearly shorter than the one before.
+//
+// If not, writers are about as fast as the client, and following them would never end.
+// The last pass then takes the keys between span.next and the end of the log in the order
+// of their hashes, which no write changes, and lists the latest record of each.
+type keySweep struct {
+	end    int64 // of the pass; 0: it is the first
+	length int64 // of a later pass in the log's order, in offsets
+	byHash bool
+	after  partition.KeyHash // the last key that the pass by hash has handled
+
+	// Not in the cursor:
+	queue []hashedKey // the next keys, by hash
+	last  bool        // no keys follow the queue
+}
+
+type hashedKey struct {
+	hash partition.KeyHash
+	key  []byte
+}
+
+func compareHashes(a, b partition.KeyHash) int { return bytes.Compare(a[:], b[:]) }
+
+// numbers returns the sweep for a cursor.
+func (s *keySweep) numbers() []uint64 {
+	switch {
+	case s.byHash:
+		return []uint64{uint64(s.end), binary.BigEndian.Uint64(s.after[:8]), binary.BigEndian.Uint64(s.after[8:])}
+	case s.end > 0:
+		return []uint64{uint64(s.end), uint64(s.length)}
+	}
+	return nil
+}
+
+// keySweepOf is the inverse of numbers.
+func keySweepOf(numbers []uint64) (s keySweep, ok bool) {
+	switch len(numbers) {
+	case 2:
+		s.length = int64(numbers[1])
+	case 3:
+		s.byHash = true
+		binary.BigEndian.PutUint64(s.after[:8], numbers[1])
+		binary.BigEndian.PutUint64(s.after[8:], numbers[2])
+	default:
+		return s, len(numbers) == 0
+	}
+	s.end = int64(numbers[0])
+	return s, s.end > 0 && s.end <= server.MaxOffset && s.length >= 0 && s.length <= server.MaxOffset
+}
+
+// exhausted reports whether the pass by hash has handled every key.
+func (s *keySweep) exhausted() bool { return s.last && len(s.queue) == 0 }
+
+// sweepKeys is one round in a partition. Without records and f.moved the partition is done.
+func (f *feed) sweepKeys(ctx context.Context, sp *span, maxBytes int, to emitter) (n int, err error) {
+	s := &f.sweep
+	if s.byHash {
+		return f.listByHash(ctx, sp, to)
+	}
+	end, length := s.end, s.length
+	if end == 0 {
+		end = sp.began + sweepSlack
+		length = sp.began - sp.offsets.LogStart
+	}
+	if sp.next < end {
+		return f.pull(ctx, sp, maxBytes, to)
+	}
+	if err := f.refresh(ctx, sp); err != nil { // a key may have been overwritten since the last read
+		return 0, err
+	}
+	s.end = f.visible(&sp.offsets)
+	s.length = s.end - sp.next
+	s.byHash, f.moved = s.length > length/4*3, s.length > 0
+	return 0, nil
+}
+
+// listByHash is one round of the pass by hash.
+func (f *feed) listByHash(ctx context.Context, sp *span, to emitter) (n int, err error) {
+	s := &f.sweep
+	if f.moved = !s.exhausted(); !f.moved {
+		return 0, nil
+	}
+	if len(s.queue) == 0 {
+		if err := f.collectKeys(ctx, sp); err != nil {
+			return 0, err
+		}
+	}
+	latest, err := f.fetchLatest(ctx, sp, s.queue[:min(len(s.queue), maxFetchedKeys, f.scan.live.most)])
+	if err != nil {
+		return 0, err
+	}
+	clear(f.scan.live.at)
+	return f.bounded(ctx, func() (n int, _ error) {
+		for _, rec := range latest {
+			s.after, s.queue = s.queue[0].hash, s.queue[1:]
+			if rec == nil {
+				continue
+			}
+			if f.scan.live.at[rec.Offset] = true; !f.scan.wants(sp, rec) {
+				continue
+			}
+			f.given += len(rec.Key) + len(rec.Value)
+			sp.gave = true
+			if n++; !to.emit(sp, rec) {
+				break
+			}
+		}
+		return n, nil
+	})
+}
+
+// collectKeys fills the queue with the keys of the pass that follow sweep.after.
+func (f *feed) collectKeys(ctx context.Context, sp *span) error {
+	s := &f.sweep
+	lowest := lowestKeys{after: s.after, keys: map[partition.KeyHash][]byte{}}
+	probe := *sp
+	end, expected := s.end, sp.next
+	reach := func(offset int64) {
+		if expected < min(offset, end) { // compaction has removed records, so their keys may be further on
+			end = max(end, f.visible(&probe.offsets))
+		}
+		expected = offset
+	}
+	for read := true; read && probe.next < end; reach(probe.next) {
+		var err error
+		if read, err = f.walk(ctx, &probe, readChunk, func(h *record.Header, rec *record.Record) {
+			reach(rec.Offset)
+			expected++
+			if !h.Control() && rec.Key != nil && rec.Value != nil && rec.Offset < end && bytes.HasPrefix(rec.Key, f.scan.live.prefix) {
+				lowest.add(rec.Key)
+			}
+		}); err != nil {
+			return err
+		}
+	}
+	s.queue = lowest.prune()
+	s.last = lowest.limit == nil
+	return nil
+}
+
+// walk visits the records of one read at sp.next, control records included, and moves the
+// span past them; read is false at the end of the log.
+func (f *feed) walk(ctx context.Context, sp *span, maxBytes int, visit func(*record.Header, *record.Record)) (read bool, err error) {
+	if f.s.drains() {
+		return false, server.ErrShuttingDown
+	}
+	if err := context.Cause(ctx); err != nil {
+		return false, err
+	}
+	sp.floating = true
+	batches, err := f.look(ctx, sp, maxBytes)
+	if err != nil || len(batches) == 0 {
+		return false, err
+	}
+	_, err = f.bounded(ctx, func() (int, error) {
+		for len(batches) > 0 {
+			batch, rest, err := record.Split(batches)
+			if err != nil {
+				return 0, unreadable(err)
+			}
+			h, err := f.reader.Reset(batch, sp.limits.MaxDecompressed)
+			if err != nil {
+				return 0, unreadable(err)
+			}
+			for f.reader.Next(&f.rec) {
+				if f.rec.Offset >= sp.next {
+					visit(&h, &f.rec)
+				}
+			}
+			if err := f.reader.Err(); err != nil {
+				return 0, unreadable(err)
+			}
+			f.scan.passed(&h, sp.next, h.NextOffset())
+			batches, sp.next = rest, max(sp.next, h.NextOffset())
+		}
+		return 0, nil
+	})
+	return true, err
+}
+
+// fetchLatest loads the latest records of the first keys, of at least one. The record of a
+// key is nil if it is deleted, or was listed by an earlier pass.
+func (f *feed) fetchLatest(ctx context.Context, sp *span, keys []hashedKey) ([]*record.Record, error) {
+	const tries = 5 // compaction can remove a record between the lookup and the read
+	for try := 0; try < tries; {
+		names := make([][]byte, len(keys))
+		for i := range keys {
+			names[i] = keys[i].key
+		}
+		states, err := f.s.keyOffsets(ctx, sp.topic.Name, sp.partition, sp.next, names)
+		if err != nil {
+			return nil, err
+		}
+		wanted := map[int64]int{}
+		for i, state := range states {
+			if state.Live && state.Offset >= sp.next {
+				wanted[state.Offset] = i
+			}
+		}
+		latest := make([]*record.Record, len(keys))
+		size, err := f.load(ctx, *sp, wanted, latest)
+		switch {
+		case err != nil:
+			return nil, err
+		case len(wanted) == 0:
+			return latest, nil
+		case size > maxFetchedBytes:
+			keys = keys[:max((len(keys)-len(wanted))/2, 1)]
+			continue
+		}
+		if first := slices.Min(slices.Collect(maps.Values(wanted))); first > 0 {
+			return latest[:first], nil
+		}
+		try++
+	}
+	return nil, partition.ErrOffsetNotAvailable
+}
+
+// load copies the record at each wanted offset to its index in latest, and deletes it from
+// wanted. It stops when size, in bytes, exceeds maxFetchedBytes.
+func (f *feed) load(ctx context.Context, probe span, wanted map[int64]int, latest []*record.Record) (size int, err error) {
+	const (
+		readBytes   = 16 << 10 // the records may be far apart
+		headerBytes = 40       // of an empty header in memory
+	)
+	for _, offset := range slices.Sorted(maps.Keys(wanted)) {
+		if offset < probe.next || size > maxFetchedBytes {
+			continue
+		}
+		probe.next = offset
+		if _, err := f.walk(ctx, &probe, readBytes, func(h *record.Header, rec *record.Record) {
+			i, ok := wanted[rec.Offset]
+			if !ok || size > maxFetchedBytes {
+				return
+			}
+			delete(wanted, rec.Offset)
+			if partition.Marked(h) {
+				hideIdempotency(rec)
+			}
+			kept := *rec
+			kept.Key, kept.Value, kept.Headers = bytes.Clone(rec.Key), bytes.Clone(rec.Value), slices.Clone(rec.Headers)
+			size += len(kept.Key) + len(kept.Value)
+			for j, header := range kept.Headers {
+				kept.Headers[j] = record.HeaderKV{Key: strings.Clone(header.Key), Value: bytes.Clone(header.Value)}
+				size += headerBytes + len(header.Key) + len(header.Value)
+			}
+			latest[i] = &kept
+		}); err != nil {
+			return size, err
+		}
+	}
+	return size, nil
+}
+
+// lowestKeys collects the keys with the lowest hashes above after.
+type lowestKeys struct {
+	after partition.KeyHash
+	limit *partition.KeyHash // keys from here on were dropped; nil: none
+	keys  map[partition.KeyHash][]byte
+	bytes int
+}
+
+func (l *lowestKeys) add(key []byte) {
+	hash := partition.HashKey(key)
+	if _, known := l.keys[hash]; known || compareHashes(hash, l.after) <= 0 || l.limit != nil && compareHashes(hash, *l.limit) >= 0 {
+		return
+	}
+	l.keys[hash] = bytes.Clone(key)
+	if l.bytes += len(key); len(l.keys) > 2*maxHashedKeys || l.bytes > 2*maxHashedBytes {
+		l.prune()
+	}
+}
+
+// prune drops the keys that exceed the limits, and returns the others in order.
+func (l *lowestKeys) prune() []hashedKey {
+	var kept []hashedKey
+	l.bytes = 0
+	hashes := slices.SortedFunc(maps.Keys(l.keys), compareHashes)
+	for _, hash := range hashes {
+		if len(kept) == maxHashedKeys || l.bytes > maxHashedBytes {
+			delete(l.keys, hash)
+			continue
+		}
+		kept, l.bytes = append(kept, hashedKey{hash, l.keys[hash]}), l.bytes+len(l.keys[hash])
+	}
+	if len(kept) < len(hashes) {
+		limit := hashes[len(kept)]
+		l.limit = &limit
+	}
+	return kept
+}
