@@ -109,6 +109,7 @@ export async function gather(path, options, signal, most) {
   const records = [], query = {...options.query, format: 'ndjson', limit: most};
   let more = false;
   for await (const line of documents(url(path, {...options, query}), signal)) {
+    if (cut.includes(line.end?.reason)) throw unreachable('GET', new Error(line.end.reason));
     if (line.end) more = line.end.reason === 'limit';
     else if (!line.heartbeat) records.push(line);
   }
