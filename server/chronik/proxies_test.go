@@ -21,9 +21,7 @@ import (
 // TestProxies runs the README's tour through the configurations in deploy/proxy, and checks
 // what proxies tend to break, also through an nginx that has only its defaults.
 func TestProxies(t *testing.T) {
-	if os.Getenv("CHRONIK_TEST_PROXIES") == "" {
-		t.Skip("needs nginx and HAProxy: make test-proxies")
-	}
+	needProxies(t)
 	for _, tt := range []struct {
 		name    string
 		command func(t *testing.T, front, node string) []string
@@ -33,8 +31,7 @@ func TestProxies(t *testing.T) {
 			return nginx(t, shippedConfig(t, "nginx.conf", "listen 80;", "listen "+front+";", "127.0.0.1:8080", node))
 		}, true},
 		{"HAProxy", func(t *testing.T, front, node string) []string {
-			config := shippedConfig(t, "haproxy.cfg", "bind :80", "bind "+front, "127.0.0.1:8080", node)
-			return []string{"haproxy", "-db", "-n", "100", "-f", tempFile(t, config)}
+			return haproxy(t, shippedConfig(t, "haproxy.cfg", "bind :80", "bind "+front, "127.0.0.1:8080", node))
 		}, true},
 		{"nginx defaults", func(t *testing.T, front, node string) []string {
 			// The only setting lifts nginx's own limit of 1 MB, which it reports clearly with 413.
@@ -43,10 +40,7 @@ func TestProxies(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			n := servertest.Start(t)
-			address, err := loopback.New().Address()
-			if err != nil {
-				t.Fatal(err)
-			}
+			address := freeAddress(t)
 			startProxy(t, address, tt.command(t, address, strings.TrimPrefix(n.URL, "http://")))
 			if tt.shipped {
 				t.Run("README", func(t *testing.T) { runReadme(t, address) })
@@ -59,6 +53,46 @@ func TestProxies(t *testing.T) {
 			t.Run("shutdown", func(t *testing.T) { proxied{t, address}.shutdown(n) })
 		})
 	}
+}
+
+// TestProxiesWithTLS enables the lines for secured nodes.
+func TestProxiesWithTLS(t *testing.T) {
+	needProxies(t)
+	const ca = "/etc/chronik/ca.crt"
+	for _, name := range []string{"nginx", "HAProxy"} {
+		t.Run(name, func(t *testing.T) {
+			n, secretFile := withSecured(t) // the file has the CA's certificate
+			node, front := strings.TrimPrefix(n.URL, "http://"), freeAddress(t)
+			if name == "nginx" {
+				startProxy(t, front, nginx(t, shippedConfig(t, "nginx.conf", "listen 80;", "listen "+front+";", "127.0.0.1:8080", node,
+					"http://chronik", "https://chronik", "# proxy_ssl_", "proxy_ssl_", ca, secretFile)))
+			} else {
+				startProxy(t, front, haproxy(t, shippedConfig(t, "haproxy.cfg", "bind :80", "bind "+front, "127.0.0.1:8080", node,
+					"# default-server", "default-server", ca, secretFile)))
+			}
+			p, login := proxied{t, front}, []string{"Authorization", n.Administrator()}
+			p.open("POST", "t/records", strings.NewReader("v"), login...)
+			if got := p.text(p.open("GET", "t/records?format=value", nil, login...)); got != "v\n" {
+				t.Errorf("%q", got)
+			}
+		})
+	}
+}
+
+func needProxies(t *testing.T) {
+	t.Helper()
+	if os.Getenv("CHRONIK_TEST_PROXIES") == "" {
+		t.Skip("needs nginx and HAProxy: make test-proxies")
+	}
+}
+
+func freeAddress(t *testing.T) string {
+	t.Helper()
+	address, err := loopback.New().Address()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return address
 }
 
 // shippedConfig returns a file of deploy/proxy with pairs of old and new text replaced.
@@ -94,6 +128,11 @@ func nginx(t *testing.T, block string) []string {
 	}
 	config := fmt.Sprintf("daemon off; master_process off; pid %s/pid; events {}\nhttp { access_log off; gzip on;\n%s }", dir, block)
 	return []string{"nginx", "-e", "stderr", "-c", tempFile(t, config)}
+}
+
+func haproxy(t *testing.T, config string) []string {
+	t.Helper()
+	return []string{"haproxy", "-db", "-n", "100", "-f", tempFile(t, config)}
 }
 
 // startProxy runs a proxy until the test ends, and points commands at it.
