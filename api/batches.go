@@ -97,14 +97,6 @@ func (s *Server) createForBatch(w http.ResponseWriter, r *http.Request, p *produ
 	return s.directBatches(w, r, p, p.topic.Name)
 }
 
-// idemKeyOf is the Idempotency-Key of a record of the body, if that has one.
-func (p *produce) idemKeyOf(i int) string {
-	if p.idemKey == "" {
-		return ""
-	}
-	return p.idemKey + "#" + strconv.Itoa(i)
-}
-
 var (
 	// lineTypes are the names of NDJSON.
 	lineTypes = []string{typeNDJSON, "application/ndjson", "application/jsonl"}
@@ -150,7 +142,7 @@ func (s *Server) packBatch(
 	defer cancel()
 	k := s.newPacker(ctx, p, cond)
 	for i := range records {
-		if err := p.check(&records[i], p.idemKeyOf(i)); err != nil {
+		if err := p.check(&records[i], k.sizeKey); err != nil {
 			return prefixed(err, "records["+itoa(int64(i))+"]")
 		}
 	}
@@ -165,11 +157,7 @@ func (s *Server) packBatch(
 	k.begin()
 	results := make([]result, len(records))
 	for i := range records {
-		if p.idemKey != "" {
-			results[i] = k.addKeyed(&records[i], p.idemKeyOf(i))
-			continue
-		}
-		results[i] = k.add(&records[i])
+		results[i] = k.addLine(&records[i], int64(i))
 	}
 	k.flush()
 	for i := range results {

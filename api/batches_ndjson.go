@@ -71,13 +71,14 @@ type lineStream struct {
 	start int
 	end   int
 	line  int64 // lines seen, blank ones too
-	index int   // records seen
+	index int64 // records seen, rejected ones too
 
 	refusal error               // of the topic that the stream was to create
 	alike   map[string]*outcome // refused lines by what is wrong: a file of another kind fails a million times
 
 	pieces chan *piece
 	load   lineLoad
+	spool  *lineSpool    // nil: the response is the short one
 	freed  chan struct{} // a piece was answered
 	stop   atomic.Bool   // the reader is to stop: the node drains, or the client reads no answers
 }
@@ -111,6 +112,9 @@ func (s *Server) streamBatches(w http.ResponseWriter, r *http.Request, p *produc
 		a.run()
 	}()
 	err := st.readLines()
+	if st.spool != nil {
+		st.spool.release()
+	}
 	close(st.pieces)
 	<-written
 	a.end(err)
@@ -163,6 +167,11 @@ func (st *lineStream) readLines() error {
 			}
 			if lerr := st.slow(); lerr != nil {
 				return lerr
+			}
+		}
+		if err == nil && st.spool != nil {
+			if full := st.spool.overflow(); full != nil {
+				return full
 			}
 		}
 		switch {
@@ -325,7 +334,7 @@ func (st *lineStream) weight(line []byte, res *result) int64 {
 	switch {
 	case res.waited:
 		return resultWeight // refused: its text is held no more
-	case st.p.idemKey != "":
+	case res.alone:
 		return int64(len(line)) + resultWeight + aloneWeight
 	}
 	return int64(len(line)) + resultWeight
@@ -345,8 +354,9 @@ func (st *lineStream) takeLine(line []byte) (res result, ok bool) {
 	if err == errNotice { // never wrapped
 		return res, false
 	}
+	st.index++
 	if err == nil {
-		err = st.p.check(&rec, st.p.idemKeyOf(st.index))
+		err = st.p.check(&rec, st.pack.sizeKey)
 	}
 	if err == nil && st.p.isNew() {
 		err = st.create()
@@ -354,12 +364,7 @@ func (st *lineStream) takeLine(line []byte) (res result, ok bool) {
 	if err != nil {
 		return result{outcome: st.refused(err), line: st.line}, true
 	}
-	st.index++
-	if st.p.idemKey != "" {
-		res = st.pack.addKeyed(&rec, st.p.idemKeyOf(st.index-1))
-	} else {
-		res = st.pack.add(&rec)
-	}
+	res = st.pack.addLine(&rec, st.index-1)
 	res.line = st.line
 	return res, true
 }

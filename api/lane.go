@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/chroniklog/chronik/server"
@@ -35,7 +34,15 @@ type lane struct {
 	// hopeless: the last one waited in vain for a leader; those behind it try
 	// once only.
 	hopeless bool
+	// checked is how many of the first open ones free has passed under checkedPin.
+	checked    int
+	checkedPin partition.Pin
 }
+
+// recheckedMost is up to how many open appends a lane checks all before each new one.
+// With more, that would take quadratic time, and it checks each once: a failure that it
+// misses is like one whose response is still in flight.
+const recheckedMost = 64
 
 // begin sends an append, or holds it back.
 func (l *lane) begin(o *outcome) {
@@ -62,7 +69,11 @@ func (l *lane) begin(o *outcome) {
 // and nothing of it is known to be in vain, or can be while what comes next is
 // not: the leader has changed, or has yet to take its first append.
 func (l *lane) free(led *server.Leader) bool {
-	for _, o := range l.open {
+	if len(l.open) <= recheckedMost || !led.Proven || l.checkedPin != led.Pin() {
+		l.checked, l.checkedPin = 0, led.Pin()
+	}
+	for ; l.checked < len(l.open); l.checked++ {
+		o := l.open[l.checked]
 		switch done := ready(o); { // asked once, and first: its answer may come any moment
 		case o.held, done && o.failed():
 			return false
@@ -123,6 +134,7 @@ func (l *lane) hold(o *outcome, err error) {
 	}
 	o.held, o.resent = true, true
 	l.moved++
+	l.checked = 0
 }
 
 // again tells whether an outcome that ended with err is to be sent again.
@@ -168,7 +180,8 @@ func (l *lane) close(o *outcome, err error, inVain bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	o.err, o.held = err, false
-	l.open = slices.Delete(l.open, 0, 1)
+	l.open[0], l.open = nil, l.open[1:]
+	l.checked = max(l.checked-1, 0)
 	l.hopeless = inVain
 }
 
@@ -197,6 +210,7 @@ type outcome struct {
 	appended  partition.Appended
 	err       error
 	waited    bool
+	spans     []outcome // of appended.Lines, see result.wait
 
 	lane *lane // nil: it was refused before it could be sent
 	// send begins the append, or begins it again, with the leader of an epoch

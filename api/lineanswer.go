@@ -27,17 +27,18 @@ type lineAnswer struct {
 }
 
 func newLineAnswer(st *lineStream, w http.ResponseWriter) *lineAnswer {
+	_ = st.ctrl.SetWriteDeadline(time.Time{}) // the body may have no end
 	if st.p.short {
 		return &lineAnswer{answer: st.s.newAnswer(w, formatJSON), st: st, short: &tally{w: w, r: st.r, p: st.p}}
 	}
-	return &lineAnswer{answer: st.s.newAnswer(w, formatNDJSON), st: st, silent: true}
+	st.spool = newLineSpool(w, st.r, &st.load, writeTimeout*st.s.limits.Heartbeat)
+	return &lineAnswer{answer: st.s.newAnswer(st.spool, formatNDJSON), st: st, silent: true}
 }
 
-// run takes the pieces until the last one. It flushes when no further answer is
-// there yet: under load a flush carries many lines.
+// run takes the pieces until the last one. It writes when no further answer is
+// there yet: under load a write carries many lines.
 func (a *lineAnswer) run() {
 	draining := a.s.broker.Draining()
-	a.rest() // the body may have no end
 	for {
 		var patience <-chan time.Time
 		if a.patience != nil {
@@ -138,7 +139,7 @@ func (a *lineAnswer) tell(pc *piece) {
 	for i := range pc.results {
 		res := &pc.results[i]
 		if !res.waited && !ready(res.outcome) && len(a.buf.b) > 0 {
-			a.push() // the client need not wait for what is not there yet
+			a.write() // the client need not wait for what is not there yet
 		}
 		res.wait(a.st.r.Context(), a.s)
 		for ; res.also >= 0; res.also-- {
@@ -150,20 +151,16 @@ func (a *lineAnswer) tell(pc *piece) {
 		}
 	}
 	if len(a.st.pieces) == 0 {
-		a.push()
+		a.write()
 	}
 	a.st.answered(pc)
 }
 
-// push makes the client see what there is.
-func (a *lineAnswer) push() {
-	a.write()
-	a.flush()
-	a.rest()
-}
-
 // end ends the answer. cut is why the body was not read to its end; nil: it was.
 func (a *lineAnswer) end(cut error) {
+	if sp := a.st.spool; sp != nil {
+		a.w, a.ctrl, a.err = sp.ResponseWriter, sp.ctrl, sp.close()
+	}
 	a.deadline()
 	if a.short != nil {
 		a.endShort(cut)

@@ -25,6 +25,13 @@ func (l *lineLoad) buffer(more int) bool {
 	return middleware.Charge(l.w, int64(more), false)
 }
 
+// spare counts queued results, which may use only the spare part of the node's limit.
+func (l *lineLoad) spare(more int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return middleware.Charge(l.w, int64(more), true)
+}
+
 // add counts bytes of lines.
 func (l *lineLoad) add(bytes int64) {
 	l.mu.Lock()

@@ -20,6 +20,8 @@ type result struct {
 	line      int64 // of NDJSON, from 1
 	also      int64 // so many lines behind it are refused alike
 	whole     bool  // it is about the whole batch, not about a record of it
+	ownTime   bool  // the client has set the timestamp; of an upload only
+	alone     bool  // it was appended under a line key, in no batch of ours
 }
 
 // at is the outcome of the record itself.
@@ -50,6 +52,11 @@ type packer struct {
 	// patient: when the partition has no room, wait for it instead of failing.
 	// A stream can: it is read no faster than it is stored.
 	patient bool
+
+	upload upload
+	// Under an Idempotency-Key: a key as long as the header that a record may get, and that size.
+	sizeKey  string
+	reserved int
 }
 
 // throttleTries bounds how often a patient packer offers a batch again, and
@@ -63,8 +70,9 @@ const (
 type packed struct {
 	partition int32
 	builder   *record.Builder
-	first     batchRecord // while it is the only one
+	held      batchRecord // the first record; of an upload the last, which is not in builder yet
 	open      *outcome    // what the records of the batch will share; nil: none yet
+	lines     partition.ManifestBuilder
 }
 
 func (s *Server) newPacker(ctx context.Context, p *produce, cond partition.Conditions) *packer {
@@ -73,6 +81,9 @@ func (s *Server) newPacker(ctx context.Context, p *produce, cond partition.Condi
 	}
 	if p.producer != nil {
 		k.seq = p.producer.Seq
+	}
+	if p.idemKey != "" {
+		k.sizeKey, k.reserved = partition.LineKey(p.idemKey, 0), partition.ManifestSize(p.idemKey)
 	}
 	return k
 }
@@ -84,6 +95,7 @@ func (k *packer) traceWith(ctx context.Context) { k.trace = telemetry.InjectHead
 func (k *packer) begin() {
 	k.now = k.s.now().UnixMilli()
 	k.sticky = anyPartition
+	k.upload.planned = false
 }
 
 // check judges a record, which is to have an Idempotency-Key or none, by the
@@ -132,12 +144,7 @@ func (k *packer) choose(rec *batchRecord, idemKey string) (p int32, err error) {
 
 // add takes a record that check has let pass.
 func (k *packer) add(rec *batchRecord) result {
-	if rec.timestamp = rec.time(); rec.timestamp < 0 {
-		rec.timestamp = k.now
-	}
-	if k.trace != nil {
-		k.addTrace(rec)
-	}
+	k.complete(rec)
 	number, err := k.choose(rec, "")
 	if err != nil {
 		return result{outcome: &outcome{err: err}, timestamp: rec.timestamp}
@@ -147,12 +154,28 @@ func (k *packer) add(rec *batchRecord) result {
 		k.send(g)
 	}
 	if g.open == nil {
-		g.open, g.first = &outcome{partition: g.partition}, *rec
-		g.builder.Reset(0, 0)
-		k.order = append(k.order, g)
+		k.open(g)
+		g.held = *rec
 	}
 	delta := g.builder.Append(rec.timestamp, rec.key, rec.value, rec.headers)
 	return result{outcome: g.open, delta: delta, timestamp: rec.timestamp}
+}
+
+// complete gives a record its timestamp and the request's trace context.
+func (k *packer) complete(rec *batchRecord) {
+	if rec.timestamp = rec.time(); rec.timestamp < 0 {
+		rec.timestamp = k.now
+	}
+	if k.trace != nil {
+		k.addTrace(rec)
+	}
+}
+
+// open begins the next batch of a partition.
+func (k *packer) open(g *packed) {
+	g.open = &outcome{partition: g.partition}
+	g.builder.Reset(0, 0)
+	k.order = append(k.order, g)
 }
 
 // addTrace gives a record the trace context, unless it has its own, or would be
@@ -163,7 +186,7 @@ func (k *packer) addTrace(rec *batchRecord) {
 	}
 	headers := append(rec.headers[:len(rec.headers):len(rec.headers)], k.trace...)
 	size, most := record.HeaderLen+record.RecordSize(rec.key, rec.value, headers), k.p.limits.MaxMessageBytes
-	if most <= 0 || size <= most {
+	if most <= 0 || size+k.reserved <= most {
 		rec.headers = headers
 	}
 }
@@ -178,23 +201,24 @@ func (k *packer) group(p int32) *packed {
 }
 
 func (k *packer) full(g *packed, rec *batchRecord) bool {
-	size := g.builder.Len() + record.RecordSize(rec.key, rec.value, rec.headers)
+	size, count := g.builder.Len()+record.RecordSize(rec.key, rec.value, rec.headers), g.builder.Count()
+	if lines := g.lines.Len(); lines > 0 {
+		size += record.RecordSize(g.held.key, g.held.value, g.held.headers) + k.reserved + lines
+		count++
+	}
 	lim := &k.p.limits
 	return lim.MaxMessageBytes > 0 && size > lim.MaxMessageBytes ||
-		lim.MaxBatchRecords > 0 && g.builder.Count() >= lim.MaxBatchRecords
+		lim.MaxBatchRecords > 0 && count >= lim.MaxBatchRecords
 }
 
 // addKeyed appends a record under its own Idempotency-Key. It is no part of a
 // batch of ours: the broker packs it. A repeat has its first answer, whatever
 // the conditions; what is new is judged by them, each record at its own place.
-func (k *packer) addKeyed(rec *batchRecord, idemKey string) result {
+func (k *packer) addKeyed(rec *batchRecord, number int32, idemKey string) result {
 	hash := bodyHash(rec.key, rec.value, rec.headers, rec.timestamp)
 	rec.timestamp = rec.time()
 	k.own(rec)
-	o := &outcome{safe: true}
-	if o.partition, o.err = k.choose(rec, idemKey); o.err != nil {
-		return result{outcome: o, timestamp: rec.timestamp}
-	}
+	o := &outcome{partition: number, safe: true}
 	a := partition.RecordAppend{
 		Key: rec.key, Value: rec.value, Headers: rec.headers, // the broker adds the trace context
 		Timestamp: rec.timestamp, Acks: k.p.acks, Cond: k.cond,
@@ -205,7 +229,7 @@ func (k *packer) addKeyed(rec *batchRecord, idemKey string) result {
 		a.Pin = pin
 		return k.s.broker.BeginRecord(k.ctx, k.p.topic.Name, o.partition, a)
 	})
-	return result{outcome: o, timestamp: rec.timestamp}
+	return result{outcome: o, timestamp: rec.timestamp, alone: true}
 }
 
 // flush begins what has been gathered.
@@ -222,10 +246,14 @@ func (k *packer) flush() {
 // send begins the append of one batch. A single record goes alone, so that the
 // broker packs it with those of other requests.
 func (k *packer) send(g *packed) {
+	var manifest *partition.Manifest
+	if g.lines.Len() > 0 {
+		manifest = k.seal(g)
+	}
 	o, count := g.open, int64(g.builder.Count())
 	g.open = nil
-	if count == 1 && k.p.producer == nil {
-		rec := &g.first
+	if count == 1 && k.p.producer == nil && manifest == nil {
+		rec := &g.held
 		k.own(rec)
 		a := partition.RecordAppend{
 			Key: rec.key, Value: rec.value, Headers: rec.headers,
@@ -236,9 +264,9 @@ func (k *packer) send(g *packed) {
 			return k.s.broker.BeginRecord(k.ctx, k.p.topic.Name, o.partition, a)
 		})
 	} else {
-		k.sendBatch(g, o)
+		k.sendBatch(g, o, manifest)
 	}
-	g.first = batchRecord{}
+	g.held = batchRecord{}
 	k.follow(count)
 }
 
@@ -264,7 +292,7 @@ func (k *packer) own(rec *batchRecord) {
 	}
 }
 
-func (k *packer) sendBatch(g *packed, o *outcome) {
+func (k *packer) sendBatch(g *packed, o *outcome, manifest *partition.Manifest) {
 	if pr := k.p.producer; pr != nil {
 		g.builder.SetProducer(pr.ID, pr.Epoch, k.seq)
 		k.seq = int32((int64(k.seq) + int64(g.builder.Count())) & (1<<31 - 1)) // wraps as Kafka's does
@@ -275,8 +303,8 @@ func (k *packer) sendBatch(g *packed, o *outcome) {
 		o.err = err
 		return
 	}
-	o.safe = k.p.producer != nil
-	a := partition.BatchAppend{Batch: batch, Header: h, Acks: k.p.acks, Cond: k.cond}
+	o.safe = k.p.producer != nil || manifest != nil
+	a := partition.BatchAppend{Batch: batch, Header: h, Acks: k.p.acks, Cond: k.cond, Upload: manifest}
 	k.offer(o, k.s.sender(k.ctx, k.p.topic.Name, o.partition, a))
 }
 

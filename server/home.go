@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -161,24 +162,27 @@ func (b *Broker) homeOf(ctx context.Context, e *entry, count int32, key []byte, 
 	return home, nil
 }
 
-// Remembers implements forward.Local. A partition that was never used is not
-// opened for the question.
+// Remembers implements forward.Local.
 func (l *Local) Remembers(_ context.Context, id plog.ID, key string) (bool, error) {
+	r, err := l.usedReplica(id)
+	return r != nil && r.Remembers(key), err
+}
+
+// usedReplica is the replica of a partition that this node leads. It is nil for one that
+// was never used, which is not opened just to be queried.
+func (l *Local) usedReplica(id plog.ID) (*replica.Replica, error) {
 	e, p, err := l.part(id)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	if s := p.state.Load(); s.Leader != l.b.o.Node {
-		return false, &partition.NotLeaderError{Leader: s.Leader, Epoch: s.LeaderEpoch}
+		return nil, &partition.NotLeaderError{Leader: s.Leader, Epoch: s.LeaderEpoch}
 	}
-	r := p.replica.Load()
-	if r == nil {
-		if _, used := l.b.store.Log(id); !used {
-			return false, nil
-		}
-		if r, err = l.b.replicaOf(e, p); err != nil {
-			return false, err
-		}
+	if r := p.replica.Load(); r != nil {
+		return r, nil
 	}
-	return r.Remembers(key), nil
+	if _, used := l.b.store.Log(id); !used {
+		return nil, nil
+	}
+	return l.b.replicaOf(e, p)
 }

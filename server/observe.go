@@ -67,13 +67,14 @@ func (o *observed) add(s *telemetry.State, now func() time.Time, walk func(*tele
 	}
 	s.LogBytes, s.Led, s.UnderMinISR = o.state.LogBytes, o.state.Led, o.state.UnderMinISR
 	s.OldestTransaction, s.Undecided = o.state.OldestTransaction, o.state.Undecided
-	s.Held, s.Lags = o.state.Held, o.state.Lags
+	s.Held, s.Lags, s.IdempotencyWindow = o.state.Held, o.state.Lags, o.state.IdempotencyWindow
 }
 
 // observeLed adds what only leaders know.
 func (b *Broker) observeLed(s *telemetry.State) {
 	worst := map[NodeID]*telemetry.Lag{}
 	var lags []partition.Lag
+	s.IdempotencyWindow = cmp.Or(b.o.Tuning.Partition.IdempotencyTTL, partition.DefaultIdempotencyTTL)
 	for _, e := range b.dir.all() {
 		s.Led += len(e.led)
 		held := telemetry.Held{Topic: e.topic.Name}
@@ -87,6 +88,7 @@ func (b *Broker) observeLed(s *telemetry.State) {
 				continue
 			}
 			b.observeTransactions(s, &held, r)
+			s.IdempotencyWindow = min(s.IdempotencyWindow, r.IdempotencyWindow())
 			lags = r.Lags(lags[:0])
 			for i := range lags {
 				keepWorst(worst, &lags[i])

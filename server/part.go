@@ -25,6 +25,8 @@ type part struct {
 
 	check logCheck
 
+	lineKeys lineKeyCheck
+
 	corrupt atomic.Bool // the log can't be used; casting replaces it
 
 	discarding atomic.Bool // the log is being deleted: it is not opened

@@ -347,6 +347,9 @@ func endRestoreWrite(w outcome.Write, err *error) {
 // checkRestoredState rejects a partition snapshot that some node could not read.
 // Its first byte is its version.
 func (b *Broker) checkRestoredState(ctx context.Context, state []byte) error {
+	if len(state) > 0 && state[0] > 2 {
+		return b.checkRestoreAllowed(ctx, format.Uploads, "idempotent uploads")
+	}
 	if len(state) > 0 && state[0] > 1 {
 		return b.checkRestoreAllowed(ctx, format.Transactions, "transactions")
 	}
@@ -355,15 +358,22 @@ func (b *Broker) checkRestoredState(ctx context.Context, state []byte) error {
 
 // checkRestoredBatches does the same for batches. The replica reports malformed ones.
 func (b *Broker) checkRestoredBatches(ctx context.Context, batches []byte) error {
+	transactional := false
 	for len(batches) > 0 {
 		batch, rest, err := record.Split(batches)
 		if err != nil {
 			break
 		}
-		if h, err := record.ParseHeader(batch); err == nil && h.Transactional() {
-			return b.checkRestoreAllowed(ctx, format.Transactions, "transactions")
+		if h, err := record.ParseHeader(batch); err == nil {
+			if partition.InUpload(&h) { // its version includes transactions
+				return b.checkRestoreAllowed(ctx, format.Uploads, "idempotent uploads")
+			}
+			transactional = transactional || h.Transactional()
 		}
 		batches = rest
+	}
+	if transactional {
+		return b.checkRestoreAllowed(ctx, format.Transactions, "transactions")
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ type Answered func(a *partition.Appended, err error) error
 func (c *Client) Record(ctx context.Context, id plog.ID, r *partition.RecordAppend, done Answered) *replica.Pending {
 	e := call(ctx, id)
 	e.record(r)
-	return c.append(ctx, methodRecord, e, done)
+	return c.append(ctx, methodRecord, e, 0, done)
 }
 
 // Batch forwards the append of one record batch.
@@ -41,15 +41,19 @@ func (c *Client) Batch(ctx context.Context, id plog.ID, r *partition.BatchAppend
 	e.conditions(&r.Cond)
 	e.bytes(r.Batch)
 	e.i64(int64(r.Pin))
+	if r.Upload != nil {
+		e.bytes(r.Upload.Bytes())
+		return c.append(ctx, methodUpload, e, r.Header.Count, done)
+	}
 	if r.Transaction != nil { // no node of a release without transactions gets one
 		e.transaction(r.Transaction)
 	}
-	return c.append(ctx, methodBatch, e, done)
+	return c.append(ctx, methodBatch, e, 0, done)
 }
 
 // append does not tell the leader when the client gives up: what is staged
-// can't be taken back, and its answer costs nothing.
-func (c *Client) append(ctx context.Context, m peer.Method, e *encoder, done Answered) *replica.Pending {
+// can't be taken back, and its answer costs nothing. lines is the number of records of an upload's batch.
+func (c *Client) append(ctx context.Context, m peer.Method, e *encoder, lines int32, done Answered) *replica.Pending {
 	pending, resolve := replica.NewRelayed()
 	c.Peer.Go(ctx, m, e.b, func(answer []byte, err error) {
 		var a partition.Appended
@@ -58,6 +62,9 @@ func (c *Client) append(ctx context.Context, m peer.Method, e *encoder, done Ans
 		} else {
 			d := decoder{b: answer}
 			a = d.appended()
+			if lines > 0 && len(d.b) > 0 {
+				a.Lines = d.lineResults(lines, c.Errors)
+			}
 			if bad := d.end(); bad != nil {
 				err = fmt.Errorf("%w: %w", partition.ErrOutcomeUnknown, bad)
 			}

@@ -33,8 +33,8 @@ func (h *Handler) Begin(ctx context.Context, m peer.Method, payload []byte, repl
 		if err = d.end(); err == nil {
 			pending, err = h.Local.BeginRecord(ctx, id, r)
 		}
-	case methodBatch:
-		pending, err = h.batch(ctx, id, d)
+	case methodBatch, methodUpload:
+		pending, err = h.batch(ctx, m, id, d)
 	default:
 		return h.ask(ctx, m, id, &decoder{b: bytes.Clone(d.b), err: d.err}, reply)
 	}
@@ -50,21 +50,28 @@ func (h *Handler) Begin(ctx context.Context, m peer.Method, payload []byte, repl
 		}
 		e := encoder{}
 		e.appended(&a)
+		if a.Lines != nil {
+			e.lineResults(a.Lines, h.Errors)
+		}
 		reply(e.b, false)
 	}
 }
 
-func (h *Handler) batch(ctx context.Context, id plog.ID, d *decoder) (*replica.Pending, error) {
+func (h *Handler) batch(ctx context.Context, m peer.Method, id plog.ID, d *decoder) (*replica.Pending, error) {
 	a := partition.BatchAppend{Acks: partition.Acks(d.i64()), Cond: d.conditions()}
 	a.Batch = bytes.Clone(d.bytes())
 	a.Pin = partition.Pin(d.i64())
-	if d.err == nil && len(d.b) > 0 {
+	var err error
+	if m == methodUpload {
+		if a.Upload, err = partition.ParseManifest(bytes.Clone(d.bytes())); err != nil {
+			d.fail("bad manifest")
+		}
+	} else if d.err == nil && len(d.b) > 0 {
 		a.Transaction = d.transaction()
 	}
 	if err := d.end(); err != nil {
 		return nil, err
 	}
-	var err error
 	// The front node has validated the records; the bytes may have suffered
 	// on their way.
 	if err = record.CheckCRC(a.Batch); err != nil {
@@ -89,6 +96,9 @@ func (h *Handler) ask(ctx context.Context, m peer.Method, id plog.ID, d *decoder
 }
 
 func (h *Handler) answer(ctx context.Context, m peer.Method, id plog.ID, d *decoder, e *encoder) error {
+	if DescribeUpload.is(m) {
+		return DescribeUpload.handle(ctx, h, id, d, e)
+	}
 	for _, r := range table {
 		if r.is(m) {
 			return r.handle(ctx, h, id, d, e)

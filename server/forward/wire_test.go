@@ -102,6 +102,14 @@ func TestWire(t *testing.T) {
 			_, _ = c.Trim(ctx, someID, 5)
 		},
 		func() { _, _ = c.DescribeLogs(ctx, []LogQuery{{ID: someID, LastEpoch: 3}, {LastEpoch: -1}}) },
+		func() { l.fails = nil; _, _ = DescribeUpload.There(ctx, c, someID, "file") },
+		func() {
+			var lines partition.ManifestBuilder
+			lines.Add(4, 5)
+			_, _ = c.Batch(ctx, someID, &partition.BatchAppend{
+				Batch: b.Build(nil), Cond: partition.NoConditions, Upload: lines.Build("file", partition.Layout{Partitions: 2}, 3),
+			}, same).Wait(ctx)
+		},
 	}
 	for _, call := range calls {
 		call()

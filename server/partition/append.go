@@ -72,13 +72,19 @@ func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict
 	return s.checkKey(&a.Cond, a.Key, known)
 }
 
-// CheckBatch decides on one client batch, as CheckRecord does on a record.
+// CheckBatch decides on one client batch, as CheckRecord does on a record. If a verdict
+// that is not final has Answer.Lines, only part of the batch is new: see KeepNew.
 func (s *State) CheckBatch(now int64, a *BatchAppend) Verdict {
 	if err := s.acceptsAt(now, a.Pin); err != nil {
 		return refuse(err, 0)
 	}
 	if err := s.validBatch(a); err != nil {
 		return refuse(err, 0)
+	}
+	if a.Upload != nil {
+		if v, known := s.checkUpload(now, a); known {
+			return v
+		}
 	}
 	if h := &a.Header; h.ProducerID >= 0 {
 		seq := ProducerSeq{ID: h.ProducerID, Epoch: h.ProducerEpoch, Seq: h.BaseSequence}
@@ -138,12 +144,18 @@ func (a *RecordAppend) Size() int {
 
 func (s *State) validBatch(a *BatchAppend) error {
 	h := &a.Header
+	known := int16(knownAttributes)
+	if a.Upload != nil {
+		known |= MarkUpload // a batch that is sent again may have been marked
+	}
 	switch {
+	case a.Upload != nil && (a.Upload.count != h.Count || h.ProducerID >= 0):
+		return fmt.Errorf("%w: the batch does not match its manifest", ErrInvalidAppend)
 	case h.Control() || h.Transactional() != (a.Transaction != nil) || h.Transactional() && h.ProducerID < 0:
 		return ErrTransactional
 	case len(a.Batch) != h.Size() || h.Count <= 0:
 		return fmt.Errorf("%w: the header does not describe the batch of %d bytes", ErrInvalidAppend, len(a.Batch))
-	case h.Attributes&^knownAttributes != 0:
+	case h.Attributes&^known != 0:
 		return fmt.Errorf("%w: unknown batch attributes %#x", ErrInvalidAppend, uint16(h.Attributes))
 	case len(a.Batch) > s.cfg.MaxMessageBytes:
 		return fmt.Errorf("%w: the batch takes %d bytes, max.message.bytes is %d",

@@ -29,6 +29,9 @@ func DefaultConfig() Config {
 	return Config{MaxMessageBytes: 1048588, Compression: record.CodecNone, MinISR: 1}
 }
 
+// DefaultIdempotencyTTL is the default of Limits.IdempotencyTTL.
+const DefaultIdempotencyTTL = 24 * time.Hour
+
 // Limits bounds what a partition remembers. Zero fields take the default.
 type Limits struct {
 	// Producers is how many idempotent producers are remembered; the one that
@@ -42,6 +45,10 @@ type Limits struct {
 	IdempotencyKeys int
 	// IdempotencyTTL forgets an Idempotency-Key. Default 24 h.
 	IdempotencyTTL time.Duration
+	// UploadBytes limits the remembered manifests of uploads, oldest evicted first. A line
+	// takes about 5 bytes, a batch about 180 and its key. Default 24 MiB, with which a
+	// snapshot stays small enough to be sent to a follower.
+	UploadBytes int
 	// Keys is how many keys of a compacted topic are held in memory; the
 	// others are looked up in the log. For who lists them, up to twice
 	// as many more are held for a while. Default 200,000 (about 12 MiB).
@@ -63,7 +70,10 @@ func (l Limits) withDefaults() Limits {
 		l.IdempotencyKeys = 100_000
 	}
 	if l.IdempotencyTTL <= 0 {
-		l.IdempotencyTTL = 24 * time.Hour
+		l.IdempotencyTTL = DefaultIdempotencyTTL
+	}
+	if l.UploadBytes <= 0 {
+		l.UploadBytes = 24 << 20
 	}
 	if l.Keys <= 0 {
 		l.Keys = 200_000

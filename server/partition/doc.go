@@ -27,7 +27,7 @@
 //
 // # Derived state
 //
-// Producer windows, idempotency keys and the fence token derive from the log:
+// Producer windows, idempotency keys, upload manifests and the fence token derive from the log:
 // Replay of a batch leaves the same state as staging it did. Snapshot and
 // Restore carry them over trimming, compaction and restarts; a snapshot is
 // valid for exactly the offset that it was taken at, and is kept only once the

@@ -2,7 +2,9 @@ package partition
 
 import (
 	"encoding/binary"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -59,6 +61,22 @@ const MarkIdempotency int16 = markIdempotency
 // transactional, control, delete horizon.
 const knownAttributes = 0x7f
 
+// LineKey is the Idempotency-Key of one line of an upload that has no manifests, as
+// earlier releases write it.
+func LineKey(upload string, line int64) string { return upload + "#" + strconv.FormatInt(line, 10) }
+
+// uploadOf is the upload of a key that has the form of a LineKey.
+func uploadOf(key string) (upload string, ok bool) {
+	i := len(key) - 1
+	for i > 0 && '0' <= key[i] && key[i] <= '9' {
+		i--
+	}
+	if i <= 0 || i == len(key)-1 || key[i] != '#' {
+		return "", false
+	}
+	return key[:i], true
+}
+
 // idemEntry is one remembered append.
 type idemEntry struct {
 	key       string
@@ -78,6 +96,9 @@ type idempotency struct {
 	byKey map[string]uint64
 	max   int
 	ttl   int64 // milliseconds
+
+	byUpload map[string]uint64 // the newest LineKey of each upload
+	uploads  uploadIndex
 }
 
 func newIdempotency(limit int, ttl int64) idempotency {
@@ -113,6 +134,12 @@ func (x *idempotency) put(e idemEntry) {
 	e.key = strings.Clone(e.key) // the caller's may be a piece of a large buffer
 	*x.slot(x.tail) = e
 	x.byKey[e.key] = x.tail
+	if of, ok := uploadOf(e.key); ok {
+		if x.byUpload == nil {
+			x.byUpload = make(map[string]uint64)
+		}
+		x.byUpload[of] = x.tail
+	}
 	x.tail++
 }
 
@@ -121,6 +148,7 @@ func (x *idempotency) expire(now int64) {
 	for x.tail > x.head && x.slot(x.head).at <= now-x.ttl {
 		x.drop()
 	}
+	x.uploads.expire(now - x.ttl)
 }
 
 // drop forgets the oldest.
@@ -128,6 +156,9 @@ func (x *idempotency) drop() {
 	e := x.slot(x.head)
 	if x.byKey[e.key] == x.head {
 		delete(x.byKey, e.key)
+	}
+	if of, ok := uploadOf(e.key); ok && x.byUpload[of] == x.head {
+		delete(x.byUpload, of)
 	}
 	*e = idemEntry{}
 	x.head++
@@ -157,3 +188,17 @@ func (s *State) checkIdempotency(now int64, a *RecordAppend) Verdict {
 // Remembers tells whether the Idempotency-Key was used here and is still
 // remembered at now (Unix milliseconds), be its record committed or not.
 func (s *State) Remembers(now int64, key string) bool { return s.idem.get(now, key) != nil }
+
+// IdempotencyWindow is how far back from now (Unix milliseconds) every Idempotency-Key is
+// remembered: Limits.IdempotencyTTL, or less where keys are evicted for room.
+func (s *State) IdempotencyWindow(now int64) time.Duration {
+	x := &s.idem
+	window := x.ttl
+	if x.tail-x.head == uint64(x.max) {
+		window = min(window, now-x.slot(x.head).at)
+	}
+	if at := x.uploads.evictedAt; at != 0 {
+		window = min(window, now-at)
+	}
+	return time.Duration(max(window, 0)) * time.Millisecond
+}

@@ -13,7 +13,7 @@ import (
 //
 // A batch that the log was trimmed into the middle of is taken whole.
 //
-// Producers are taken to have been active now, the latest that the time may be,
+// Producers and uploads are taken to have been active now, the latest that the time may be,
 // not at their records' timestamps, which are the clients' to choose.
 func (s *State) Replay(now int64, batch []byte, h *record.Header, r *record.Reader, maxDecompressed int) error {
 	if next := h.NextOffset(); next > s.covered { // else the snapshot covers it
@@ -32,6 +32,9 @@ func (s *State) replay(now int64, batch []byte, h *record.Header, r *record.Read
 	}
 	// Compaction leaves LastOffsetDelta as it was, but not Count.
 	s.produced(now, h, span{base: h.BaseOffset, count: h.LastOffsetDelta + 1, timestamp: h.MaxTimestamp})
+	if InUpload(h) {
+		return s.replayUpload(now, batch, h, r, maxDecompressed)
+	}
 	if Marked(h) {
 		return s.replayIdempotency(batch, h, r, maxDecompressed)
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// snapshotVersion begins an encoded snapshot. Version 1 knows no transactions; it
-// is written where there are none, for nodes that read nothing else.
-const snapshotVersion = 2
+// snapshotVersion begins an encoded snapshot. Version 2 added transactions, version 3
+// uploads. The lowest one that holds the state is written, for nodes that read no later one.
+const snapshotVersion = 3
 
 // Snapshot is a copy of the derived state, made under the executor's lock and
 // encoded outside of it.
@@ -19,6 +19,7 @@ type Snapshot struct {
 	fence     fence
 	producers []producer // idle longest first; links are nil
 	idem      []idemEntry
+	uploads   uploadSnapshot
 }
 
 // Offset is the log end that the snapshot holds for.
@@ -26,12 +27,12 @@ func (sn *Snapshot) Offset() int64 { return sn.offset }
 
 // Empty tells whether there is nothing to remember.
 func (sn *Snapshot) Empty() bool {
-	return len(sn.producers) == 0 && len(sn.idem) == 0 && sn.fence.offset == NoOffset
+	return len(sn.producers) == 0 && len(sn.idem) == 0 && len(sn.uploads.batches) == 0 && sn.fence.offset == NoOffset
 }
 
 // HasDerived tells whether a snapshot would hold anything.
 func (s *State) HasDerived() bool {
-	return len(s.producers.byID) > 0 || s.idem.head != s.idem.tail || s.fence.offset != NoOffset
+	return len(s.producers.byID) > 0 || s.idem.head != s.idem.tail || len(s.idem.uploads.queue) > 0 || s.fence.offset != NoOffset
 }
 
 // Snapshot forgets what has expired at now, the earliest that the time may be,
@@ -51,6 +52,7 @@ func (s *State) Snapshot(now int64) *Snapshot {
 			sn.idem = append(sn.idem, *e)
 		}
 	}
+	sn.uploads = s.idem.uploads.snapshot()
 	return sn
 }
 
@@ -78,13 +80,19 @@ func (sn *Snapshot) Encode() []byte {
 		b = binary.AppendVarint(b, e.timestamp)
 		b = binary.AppendVarint(b, e.at)
 	}
+	if version > 2 {
+		b = sn.uploads.append(b)
+	}
 	return b
 }
 
 func (sn *Snapshot) version() byte {
+	if len(sn.uploads.batches) > 0 {
+		return snapshotVersion
+	}
 	for i := range sn.producers {
 		if p := &sn.producers[i]; p.first != NoOffset || p.n == 0 || p.transactional() {
-			return snapshotVersion
+			return 2
 		}
 	}
 	return 1
@@ -160,6 +168,9 @@ func (s *State) restore(d *decoder) {
 			s.idem.put(e)
 		}
 	}
+	if version > 2 {
+		s.restoreUploads(d)
+	}
 }
 
 func (s *State) restoreProducer(d *decoder, version byte) {
@@ -221,6 +232,18 @@ func (d *decoder) varint() int64 {
 	return v
 }
 
+func (d *decoder) uvarint(most uint64) uint64 {
+	v, n := binary.Uvarint(d.b)
+	if n <= 0 || v > most {
+		d.bad = true
+	}
+	if d.bad {
+		return 0
+	}
+	d.b = d.b[n:]
+	return v
+}
+
 func (d *decoder) between(low, high int64) int64 {
 	v := d.varint()
 	if v < low || v > high {
@@ -233,17 +256,7 @@ func (d *decoder) between(low, high int64) int64 {
 func (d *decoder) offset() int64 { return d.between(0, math.MaxInt64) }
 
 // count reads a list's length; every element takes a byte at least.
-func (d *decoder) count() uint64 {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 || v > uint64(len(d.b)) {
-		d.bad = true
-	}
-	if d.bad {
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
+func (d *decoder) count() uint64 { return d.uvarint(uint64(len(d.b))) }
 
 func (d *decoder) string(limit int) string {
 	n := d.count()

@@ -77,6 +77,9 @@ type BatchAppend struct {
 	Cond   Conditions
 	// Transaction is set for a batch that says that it is part of one.
 	Transaction *Transaction
+	// Upload is set for a batch of an upload. Its last record has the manifest as its
+	// first header, named IdempotencyHeader.
+	Upload *Manifest
 	// Rejected is the producer's earliest append to this partition that this node
 	// rejected recently, or nil. A producer without a sequence here must not skip it.
 	// The leader sets it; it is not forwarded.
@@ -116,6 +119,9 @@ type Appended struct {
 	Duplicate   bool  // a repeat: Offset is the first append's
 	LeaderEpoch int32
 	LogStart    int64
+	// Lines is set for a batch of an upload of which not all lines are new. It replaces
+	// Offset, LastOffset and Duplicate.
+	Lines *LineResults
 }
 
 // Isolation chooses the end of what a read may see.

@@ -117,7 +117,7 @@ func (r *Replica) BeginBatch(a partition.BatchAppend) (*Pending, error) {
 			return nil, err
 		}
 	}
-	now := r.moment(a.Header.ProducerID >= 0)
+	now := r.moment(a.Header.ProducerID >= 0 || a.Upload != nil)
 	r.mu.Lock()
 	for r.st.IndexesKeys() && !hashed { // the index was begun meanwhile
 		r.mu.Unlock()
@@ -147,12 +147,19 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partitio
 	if a.Transaction != nil {
 		a.Acks = partition.AcksAll // a commit must not outlive what it commits
 	}
-	if v := r.st.CheckBatch(now.earliest, a); v.Final() {
+	v := r.st.CheckBatch(now.earliest, a)
+	if v.Final() {
 		p, err := r.decided(&v, a.Acks)
 		return p, false, err
 	}
 	if err := r.room(len(a.Batch)); err != nil {
 		return nil, false, err
+	}
+	if v.Answer.Lines != nil {
+		var err error
+		if keys, err = r.keepNew(a, v.Answer.Lines); err != nil {
+			return nil, false, err
+		}
 	}
 	r.seal()
 	if m, ok := r.st.Orphan(a); ok {
@@ -166,11 +173,15 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partitio
 		record.StampAppendTime(a.Batch, now.wall)
 	}
 	base := r.st.StageBatch(now.latest, &a.Header, stored, keys)
+	if a.Upload != nil {
+		r.st.StageUpload(now.latest, a.Upload, base, answer)
+		setAttribute(a.Batch, partition.MarkUpload)
+	}
 	r.note(base, a.Trace)
 	record.Place(a.Batch, base, r.st.LeaderEpoch())
 	g := &gate{}
 	r.append(a.Batch, g)
-	p := r.pending(g, a.Acks, partition.Appended{Offset: base, LastOffset: r.st.End() - 1, Timestamp: answer})
+	p := r.pending(g, a.Acks, partition.Appended{Offset: base, LastOffset: r.st.End() - 1, Timestamp: answer, Lines: v.Answer.Lines})
 	r.grown = false // BeginBatch tells
 	return p, r.touch(), nil
 }

@@ -12,6 +12,8 @@ type State struct {
 	Topics, Partitions, Led            int
 	OfflinePartitions, UnderReplicated int
 	UnderMinISR                        int // of the partitions that this node leads
+	// IdempotencyWindow is the shortest deduplication window among them.
+	IdempotencyWindow time.Duration
 	// The open transaction that began first in one of them, and the most records that
 	// readers of committed ones wait for in one.
 	OldestTransaction                 time.Duration
@@ -98,6 +100,8 @@ func NewStateCollector(read func() State) *StateCollector {
 		func(s *State) float64 { return s.OldestTransaction.Seconds() })
 	c.add("chronik_transaction_undecided_records", "The most records of one partition that wait for an open transaction, of those that this node leads.",
 		func(s *State) float64 { return float64(s.Undecided) })
+	c.add("chronik_idempotency_window_seconds", "How far back every partition that this node leads remembers all Idempotency-Keys.",
+		func(s *State) float64 { return s.IdempotencyWindow.Seconds() })
 	c.add("chronik_moving_partitions", "Partitions of the cluster whose replicas are being moved.",
 		func(s *State) float64 { return float64(s.Moving) })
 	c.add("chronik_brokers", "Brokers that are registered in the cluster.",

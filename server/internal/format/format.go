@@ -40,6 +40,8 @@ const (
 	// Partitioners is the topic config chronik.partitioner. An older node would write
 	// a key to another partition.
 	Partitioners Feature = 6
+	// Uploads are batches with a manifest, and version 3 partition snapshots.
+	Uploads Feature = 6
 )
 
 // Allowed reports whether f may be stored under the agreed version.

@@ -1,0 +1,54 @@
+package api
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+)
+
+// A full spool never drops results. It ends the upload of a client that can't read
+// early, and responds early to any other.
+func TestFullLineSpool(t *testing.T) {
+	block := make([]byte, 1<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(block) // incompressible
+	const blocks = spoolBytes>>20 + 1
+	for _, halfDuplex := range []bool{true, false} {
+		r := httptest.NewRequest(http.MethodPost, "/", bytes.NewReader(block))
+		if halfDuplex {
+			r.ProtoMinor = 0
+		}
+		w := &blockCounter{ResponseWriter: httptest.NewRecorder(), block: block}
+		sp := newLineSpool(w, r, &lineLoad{w: w}, time.Minute)
+		for range blocks {
+			if _, err := sp.Write(block); err != nil {
+				t.Fatal(err)
+			}
+		}
+		sp.mu.Lock()
+		held := sp.held
+		sp.mu.Unlock()
+		if err := sp.overflow(); (err != nil) != halfDuplex || held != halfDuplex {
+			t.Errorf("half duplex %v: overflow %v, held back %v", halfDuplex, err, held)
+		}
+		if err := sp.close(); err != nil || w.matched != blocks*len(block) {
+			t.Errorf("half duplex %v: %d bytes arrived intact, %v", halfDuplex, w.matched, err)
+		}
+	}
+}
+
+// blockCounter counts the bytes that continue a repetition of block.
+type blockCounter struct {
+	http.ResponseWriter
+	block   []byte
+	matched int
+}
+
+func (w *blockCounter) Write(b []byte) (int, error) {
+	if bytes.HasPrefix(w.block[w.matched%len(w.block):], b) {
+		w.matched += len(b)
+	}
+	return len(b), nil
+}

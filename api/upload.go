@@ -1,0 +1,185 @@
+package api
+
+import (
+	"context"
+	"encoding/binary"
+	"hash/crc32"
+	"sort"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// blockLines is how many consecutive lines without a record key go to one partition.
+// Retries depend on it, as they do on lineDigest: neither may change.
+const blockLines = 4096
+
+// uploader is a Broker that deduplicates uploads by manifests; *server.Broker is one.
+type uploader interface {
+	PlanUpload(ctx context.Context, t server.Topic, p int32, key string, wait bool) (*server.UploadPlan, error)
+}
+
+// upload is the state of a packer whose request has an Idempotency-Key. Its lines are
+// packed like any others, and each batch gets a manifest by which the partition
+// recognizes them in a retry, wherever that one's batches begin.
+type upload struct {
+	plan    *server.UploadPlan // nil: each line has its own key
+	err     error              // of planning
+	planned bool               // since the current piece began
+
+	accepted int64 // lines so far that were not rejected, by which line keys count
+	block    int64 // one more than the last block that was placed
+	placed   int32 // its partition
+	scratch  []byte
+}
+
+// addLine takes a record that check has let pass. line counts the records of the request
+// from 0, rejected ones too, so correcting one does not renumber the others.
+func (k *packer) addLine(rec *batchRecord, line int64) result {
+	if k.p.idemKey == "" {
+		return k.add(rec)
+	}
+	u := &k.upload
+	u.accepted++
+	if u.plan == nil && u.err == nil && !u.planned {
+		u.planned = true
+		if b, ok := k.s.broker.(uploader); ok {
+			u.plan, u.err = b.PlanUpload(k.ctx, k.p.topic, k.p.partition, k.p.idemKey, k.patient && u.accepted == 1)
+		}
+	}
+	if u.err != nil {
+		return result{outcome: &outcome{err: u.err}}
+	}
+	if u.plan == nil || len(u.plan.LineKeys) > 0 {
+		if res, ok := k.addByLineKey(rec); ok {
+			return res
+		}
+	}
+	digest, ownTime := u.lineDigest(rec), rec.timestamp >= 0
+	k.complete(rec)
+	g := k.group(k.place(rec, line))
+	if g.open != nil {
+		// The last record is held back, because it gets the manifest.
+		if k.full(g, rec) {
+			k.send(g)
+		} else {
+			g.builder.Append(g.held.timestamp, g.held.key, g.held.value, g.held.headers)
+		}
+	}
+	if g.open == nil {
+		k.open(g)
+	}
+	g.held = *rec
+	g.lines.Add(line, digest)
+	return result{outcome: g.open, delta: int32(g.builder.Count()), timestamp: rec.timestamp, ownTime: ownTime}
+}
+
+// addByLineKey appends a record as earlier releases do, unless the plan shows that no
+// attempt of that kind has reached its partition.
+func (k *packer) addByLineKey(rec *batchRecord) (res result, ok bool) {
+	key := partition.LineKey(k.p.idemKey, k.upload.accepted-1)
+	number, err := k.choose(rec, key)
+	if plan := k.upload.plan; plan != nil && err == nil {
+		if err, ok = plan.LineKeys[number]; !ok {
+			return res, false
+		}
+	}
+	if err != nil {
+		return result{outcome: &outcome{partition: number, err: err}}, true
+	}
+	if g := k.groups[number]; g != nil && g.open != nil {
+		k.send(g) // earlier lines first
+	}
+	return k.addKeyed(rec, number, key), true
+}
+
+// place is the partition of a line, the same in every attempt.
+func (k *packer) place(rec *batchRecord, line int64) int32 {
+	u := &k.upload
+	switch {
+	case rec.partition != anyPartition:
+		return rec.partition
+	case k.p.partition != anyPartition:
+		return k.p.partition
+	case u.plan.Partitions == 1:
+		return 0
+	case rec.key != nil:
+		return u.plan.Partitioner.Partition(rec.key, u.plan.Partitions)
+	case rec.read:
+		return rec.source % u.plan.Partitions
+	}
+	if block := line / blockLines; u.block != block+1 {
+		u.block, u.placed = block+1, u.plan.PartitionOfBlock(partition.LineKey(k.p.idemKey, block))
+	}
+	return u.placed
+}
+
+// lineDigest is a checksum of a record as the client sent it. It only detects that a retry
+// has changed a line; the line's identity is its number.
+func (u *upload) lineDigest(rec *batchRecord) uint32 {
+	size := func(b []byte) uint64 {
+		if b == nil {
+			return 0
+		}
+		return uint64(len(b)) + 1
+	}
+	b := append(binary.AppendUvarint(u.scratch[:0], size(rec.key)), rec.key...)
+	b = binary.AppendUvarint(b, uint64(rec.timestamp+1))
+	b = binary.AppendUvarint(b, uint64(len(rec.headers)))
+	for i := range rec.headers {
+		h := &rec.headers[i]
+		b = append(binary.AppendUvarint(b, uint64(len(h.Key))), h.Key...)
+		b = append(binary.AppendUvarint(b, size(h.Value)), h.Value...)
+	}
+	b = binary.AppendUvarint(b, size(rec.value))
+	const copyBelow = 128 // bytes that are copied faster than a second call takes
+	if len(rec.value) < copyBelow {
+		u.scratch = append(b, rec.value...)
+		return crc32.Checksum(u.scratch, castagnoli)
+	}
+	u.scratch = b
+	return crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, rec.value)
+}
+
+// seal appends the record that was held back, with the manifest of its batch.
+func (k *packer) seal(g *packed) *partition.Manifest {
+	m := g.lines.Build(k.p.idemKey, k.upload.plan.Layout, k.now)
+	headers := append([]record.HeaderKV{{Key: partition.IdempotencyHeader, Value: m.Bytes()}}, g.held.headers...)
+	g.builder.Append(g.held.timestamp, g.held.key, g.held.value, headers)
+	return m
+}
+
+// wait waits for the outcome. Where the lines of a batch have different results, it
+// replaces the outcome by that of this record.
+func (r *result) wait(ctx context.Context, s *Server) {
+	o := r.outcome
+	o.wait(ctx, s)
+	if o.appended.Lines == nil || o.err != nil {
+		return
+	}
+	spans := o.appended.Lines.Spans
+	if o.spans == nil {
+		o.spans = make([]outcome, len(spans))
+		for i := range spans {
+			o.spans[i] = o.ofSpan(&spans[i])
+		}
+	}
+	i := sort.Search(len(spans), func(i int) bool { return spans[i].Index > r.delta }) - 1
+	r.outcome, r.delta = &o.spans[i], r.delta-spans[i].Index
+	if spans[i].Duplicate && !r.ownTime {
+		r.timestamp = spans[i].Timestamp
+	}
+}
+
+// ofSpan is the outcome of some lines of a batch.
+func (o *outcome) ofSpan(sp *partition.LineSpan) outcome {
+	a := partition.Appended{Offset: sp.Offset, Timestamp: o.appended.Timestamp, Duplicate: sp.Duplicate}
+	switch {
+	case sp.AppendTime:
+		a.Timestamp = sp.Timestamp
+	case sp.Duplicate:
+		a.Timestamp = -1
+	}
+	return outcome{partition: o.partition, pending: o.pending, appended: a, err: sp.Err, waited: true}
+}

@@ -1,0 +1,214 @@
+package partition
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// An upload is a request with many records, its lines, under one Idempotency-Key.
+// Each of its batches has a manifest that lists the number and a digest of every
+// line in it. The manifest is stored as IdempotencyHeader of the batch's last record:
+//
+//	byte     manifestVersion
+//	uvarint  partitions of the topic when the upload began
+//	uvarint  length of the name of its partitioner then, and the name
+//	varint   timestamp of the records that have none of their own
+//	uvarint  length of the key, then the key
+//	for each record: uvarint lines skipped before it, then 4 bytes of digest, little-endian
+const (
+	manifestVersion = 2
+	digestBytes     = 4
+	maxPartitioner  = 32 // bytes of its name
+	maxLine         = 1 << 53
+)
+
+// markUpload is a bit of the batch attributes that Kafka leaves unused.
+const markUpload = 1 << 13
+
+// MarkUpload are the attribute bits of a stored batch that has a manifest.
+const MarkUpload int16 = markUpload | markIdempotency
+
+// InUpload reports whether a stored batch has a manifest.
+func InUpload(h *record.Header) bool { return h.Attributes&markUpload != 0 }
+
+// Layout is how a topic spread records when an upload began. Retries keep to it.
+type Layout struct {
+	Partitions  int32
+	Partitioner record.Partitioner
+}
+
+// Manifest describes the records of one batch of an upload. It is immutable.
+type Manifest struct {
+	encoded     []byte
+	key, lines  []byte // parts of encoded
+	layout      Layout
+	count       int32
+	timestamp   int64
+	first, last int64 // line numbers
+}
+
+// Bytes is the encoded manifest. The caller must not change it.
+func (m *Manifest) Bytes() []byte { return m.encoded }
+
+// ParseManifest decodes a manifest, which keeps b. The error is ErrInvalidAppend.
+func ParseManifest(b []byte) (*Manifest, error) {
+	d := decoder{b: b}
+	m := &Manifest{encoded: b, last: -1}
+	version := d.byte()
+	m.layout = Layout{Partitions: int32(d.uvarint(math.MaxInt32)), Partitioner: record.Partitioner(d.string(maxPartitioner))}
+	m.timestamp = d.varint()
+	m.key = d.take(int(d.uvarint(MaxIdempotencyKey)))
+	for m.lines = d.b; len(d.b) > 0 && !d.bad && m.last < maxLine; m.count++ {
+		m.last += int64(d.uvarint(maxLine)) + 1
+		d.take(digestBytes)
+		if m.count == 0 {
+			m.first = m.last
+		}
+	}
+	if d.bad || version != manifestVersion || m.layout.Partitions == 0 || len(m.key) == 0 || m.count == 0 || m.last >= maxLine {
+		return nil, fmt.Errorf("%w: malformed upload manifest of %d bytes", ErrInvalidAppend, len(b))
+	}
+	return m, nil
+}
+
+// lineCursor iterates over the lines of a manifest.
+type lineCursor struct {
+	rest   []byte
+	index  int32 // of the record in its batch
+	line   int64
+	digest uint32
+}
+
+func (m *Manifest) cursor() lineCursor { return lineCursor{rest: m.lines, index: -1, line: -1} }
+
+func (c *lineCursor) next() bool {
+	if len(c.rest) == 0 {
+		return false
+	}
+	skipped, n := binary.Uvarint(c.rest)
+	c.index++
+	c.line += int64(skipped) + 1
+	c.digest = binary.LittleEndian.Uint32(c.rest[n:])
+	c.rest = c.rest[n+digestBytes:]
+	return true
+}
+
+// ManifestBuilder builds manifests. The zero value is empty.
+type ManifestBuilder struct {
+	lines       []byte
+	count       int32
+	first, next int64
+}
+
+// Add adds the next record of the batch. Line numbers count from 0 and must increase.
+func (b *ManifestBuilder) Add(line int64, digest uint32) {
+	if b.count == 0 {
+		b.first = line
+	}
+	b.lines = binary.LittleEndian.AppendUint32(binary.AppendUvarint(b.lines, uint64(line-b.next)), digest)
+	b.count, b.next = b.count+1, line+1
+}
+
+// Len is the size of the lines that were added, in bytes.
+func (b *ManifestBuilder) Len() int { return len(b.lines) }
+
+// ManifestSize is the most that a manifest with one line adds to a record. Further
+// lines add ManifestBuilder.Len.
+func ManifestSize(key string) int { return idempotencyHeaderSize(key) + 2 }
+
+// Build returns the manifest of the lines that were added, and empties the builder.
+func (b *ManifestBuilder) Build(key string, layout Layout, timestamp int64) *Manifest {
+	m := &Manifest{layout: layout, count: b.count, timestamp: timestamp, first: b.first, last: b.next - 1}
+	e := append(make([]byte, 0, 32+len(key)+len(b.lines)), manifestVersion)
+	e = appendString(binary.AppendUvarint(e, uint64(layout.Partitions)), string(layout.Partitioner))
+	e = appendString(binary.AppendVarint(e, timestamp), key)
+	at := len(e)
+	m.encoded = append(e, b.lines...)
+	m.key, m.lines = m.encoded[at-len(key):at], m.encoded[at:]
+	*b = ManifestBuilder{lines: b.lines[:0]}
+	return m
+}
+
+// LineResults is the result of a batch of which some lines were stored before.
+type LineResults struct {
+	Spans []LineSpan // cover the records of the batch, in order
+}
+
+// LineSpan is the result of consecutive records of a batch.
+type LineSpan struct {
+	Index, Count int32 // the records
+	Err          error // they are rejected; the fields below are not set
+	Duplicate    bool
+	Offset       int64 // of the first one; the others follow it
+	// Timestamp of duplicates: that of all of them if AppendTime is set, else that of
+	// those without their own.
+	Timestamp  int64
+	AppendTime bool
+}
+
+// isNew reports whether the records are appended now.
+func (sp *LineSpan) isNew() bool { return sp.Err == nil && !sp.Duplicate }
+
+// add adds the result of the next record.
+func (r *LineResults) add(sp LineSpan) {
+	if n := len(r.Spans); n > 0 {
+		last := &r.Spans[n-1]
+		if last.Err == sp.Err && last.Duplicate == sp.Duplicate && last.Timestamp == sp.Timestamp && last.AppendTime == sp.AppendTime &&
+			(sp.Err != nil || sp.Offset == last.Offset+int64(last.Count)) {
+			last.Count++
+			return
+		}
+	}
+	sp.Count = 1
+	r.Spans = append(r.Spans, sp)
+}
+
+// KeepNew reduces a batch of an upload to the records that are new according to
+// results, which CheckBatch returned for it.
+func (a *BatchAppend) KeepNew(results *LineResults, maxDecompressed int) error {
+	var reader record.Reader
+	if _, err := reader.Reset(a.Batch, maxDecompressed); err != nil {
+		return err
+	}
+	var total int32
+	for i := range results.Spans {
+		if sp := &results.Spans[i]; sp.isNew() {
+			total += sp.Count
+		}
+	}
+	var (
+		lines    ManifestBuilder
+		manifest *Manifest
+		rec      record.Record
+	)
+	out, spans := record.NewBuilder(a.Header.Codec()), results.Spans
+	for c := a.Upload.cursor(); manifest == nil && c.next() && reader.Next(&rec); {
+		if c.index == spans[0].Index+spans[0].Count {
+			spans = spans[1:]
+		}
+		if !spans[0].isNew() {
+			continue
+		}
+		headers := rec.Headers
+		if c.index == a.Upload.count-1 && len(headers) > 0 {
+			headers = headers[1:] // the manifest of the whole batch
+		}
+		if lines.Add(c.line, c.digest); lines.count == total {
+			manifest = lines.Build(string(a.Upload.key), a.Upload.layout, a.Upload.timestamp)
+			headers = append([]record.HeaderKV{{Key: IdempotencyHeader, Value: manifest.encoded}}, headers...)
+		}
+		out.Append(rec.Timestamp, rec.Key, rec.Value, headers)
+	}
+	if manifest == nil {
+		return fmt.Errorf("%w: the batch does not match its manifest: %v", ErrInvalidAppend, reader.Err())
+	}
+	batch := out.Build(nil)
+	h, err := record.ParseHeader(batch)
+	if err == nil {
+		a.Batch, a.Header, a.Upload = batch, h, manifest
+	}
+	return err
+}

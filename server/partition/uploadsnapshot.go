@@ -1,0 +1,61 @@
+package partition
+
+import (
+	"bytes"
+	"encoding/binary"
+	"maps"
+	"slices"
+)
+
+// uploadSnapshot is a copy of an uploadIndex. It ends a snapshot of version 3.
+type uploadSnapshot struct {
+	batches   []*uploadBatch
+	evicted   map[string]eviction
+	evictedAt int64
+}
+
+func (x *uploadIndex) snapshot() uploadSnapshot {
+	sn := uploadSnapshot{batches: slices.Clone(x.queue), evicted: map[string]eviction{}, evictedAt: x.evictedAt}
+	for key, u := range x.byKey {
+		if u.evicted.below > 0 {
+			sn.evicted[key] = u.evicted
+		}
+	}
+	return sn
+}
+
+func (sn *uploadSnapshot) append(b []byte) []byte {
+	size := 0
+	for _, u := range sn.batches {
+		size += len(u.encoded) + 4*binary.MaxVarintLen64
+	}
+	b = binary.AppendUvarint(slices.Grow(b, size+64), uint64(len(sn.batches)))
+	for _, u := range sn.batches {
+		b = append(binary.AppendUvarint(b, uint64(len(u.encoded))), u.encoded...)
+		b = binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, u.base), u.appendTime), u.at)
+	}
+	b = binary.AppendUvarint(b, uint64(len(sn.evicted)))
+	for _, key := range slices.Sorted(maps.Keys(sn.evicted)) {
+		e := sn.evicted[key]
+		b = binary.AppendVarint(binary.AppendVarint(appendString(b, key), e.below), e.at)
+	}
+	return binary.AppendVarint(b, sn.evictedAt)
+}
+
+func (s *State) restoreUploads(d *decoder) {
+	x := &s.idem.uploads
+	for n := d.count(); n > 0 && !d.bad; n-- {
+		m, err := ParseManifest(bytes.Clone(d.take(int(d.count()))))
+		base, appendTime, at := d.offset(), d.varint(), d.varint()
+		if d.bad = d.bad || err != nil; !d.bad {
+			s.StageUpload(at, m, base, appendTime)
+		}
+	}
+	for n := d.count(); n > 0 && !d.bad; n-- {
+		key, e := d.string(MaxIdempotencyKey), eviction{below: d.offset(), at: d.varint()}
+		if u := x.byKey[key]; u != nil {
+			u.evicted = eviction{below: max(e.below, u.evicted.below), at: max(e.at, u.evicted.at)}
+		}
+	}
+	x.evictedAt = max(x.evictedAt, d.varint())
+}
