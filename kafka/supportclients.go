@@ -15,6 +15,7 @@ order, waits at the end of the log without spinning, and then receives a new rec
 | librdkafka (confluent-kafka 2.16.2) | yes | yes | yes | yes | yes | yes | yes | yes |
 | franz-go 1.22.2 | yes | yes | yes | yes | yes | yes | yes | yes |
 | Sarama 1.62.0 | yes | yes | yes | yes | yes | yes | yes | yes |
+| Sarama 1.62.0, ` + "`Version`" + ` 2.1.0 | yes | yes | yes | yes | yes | yes | yes | yes |
 | kafka-go 0.4.51 | yes¹ | yes¹ | yes¹ | yes | yes | yes¹ | yes¹ | no² |
 | KafkaJS 2.2.4 | yes | yes | yes | yes | yes | yes | yes | yes |
 | aiokafka 0.15.0 | yes | yes | yes | yes | yes | yes | yes | yes |
@@ -32,7 +33,7 @@ application must skip them. The same test shows this on Apache Kafka 4.3.1, wher
 | Idle compacted | Compacted logs with gaps, which end in a tombstone or a marker and are older than ` + "`delete.retention.ms`" + `. |
 | Trimmed | Logs whose start was moved into a batch, or to the end. |
 | Fenced | Fence records of the HTTP API at the start, in the middle and at the end. |
-| Moved | Compacted logs and one with an open transaction, reassigned to another node. ` + "`make compat-full`" + ` moves all logs above. |
+| Moved | Compacted, trimmed and open logs, reassigned to another node. ` + "`make compat-full`" + ` moves all logs above. |
 | Restored | The same logs, restored from a backup into another cluster. |
 | Exactly-once loop | A group member copies a topic and commits its offsets in transactions. It aborts one and resumes. |
 `

@@ -85,7 +85,7 @@ func (b *brokers) connect(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 // The timeout only ends a test that hangs.
 func eventually(t *testing.T, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(time.Minute)
+	deadline := time.Now().Add(3 * time.Minute)
 	for err := check(); err != nil; err = check() {
 		if time.Now().After(deadline) {
 			t.Fatal(err)

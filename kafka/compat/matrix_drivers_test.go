@@ -22,7 +22,7 @@ type library struct {
 	name string
 	// pinFile has the library's version right after the text pinPrefix.
 	pinFile, pinPrefix string
-	binding            string // the package that the version refers to, if it is not the library itself
+	label              string // in the documentation; %s is the version. The default is the name and the version.
 	// build installs the driver and returns its command line.
 	build func(*testing.T) []string
 	// ignoresTransactions: the library has no transactional producer, and its consumer returns transaction
@@ -32,9 +32,13 @@ type library struct {
 
 var libraries = []library{
 	{name: "Java", pinFile: "testdata/pom.xml", pinPrefix: "<kafka.version>", build: javaDriver},
-	{name: "librdkafka", pinFile: pythonPins, pinPrefix: "confluent-kafka==", build: pythonDriver("librdkafka"), binding: "confluent-kafka"},
+	{name: "librdkafka", pinFile: pythonPins, pinPrefix: "confluent-kafka==", build: pythonDriver("librdkafka"),
+		label: "librdkafka (confluent-kafka %s)"},
 	{name: "franz-go", pinFile: goPins, pinPrefix: "/franz-go v", build: goDriver("franz-go")},
 	{name: "Sarama", pinFile: goPins, pinPrefix: "/sarama v", build: goDriver("sarama")},
+	// With this setting Sarama sends Fetch v10, for which Chronik adapts its responses to kafka-go.
+	{name: "Sarama for 2.1", pinFile: goPins, pinPrefix: "/sarama v", build: goDriver("sarama-2.1"),
+		label: "Sarama %s, `Version` 2.1.0"},
 	{name: "kafka-go", pinFile: goPins, pinPrefix: "/kafka-go v", build: goDriver("kafka-go"), ignoresTransactions: true},
 	{name: "KafkaJS", pinFile: "drivers/kafkajs/package.json", pinPrefix: `"kafkajs": "`, build: kafkaJSDriver},
 	{name: "aiokafka", pinFile: pythonPins, pinPrefix: "aiokafka==", build: pythonDriver("aiokafka")},

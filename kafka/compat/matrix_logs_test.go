@@ -119,7 +119,8 @@ func (b *brokers) create(t *testing.T, topic string, r recipe) *topicLog {
 	var configs map[string]*string
 	if r.compacted {
 		configs = map[string]*string{
-			"cleanup.policy": new("compact"), "segment.ms": new("1000"), "delete.retention.ms": new("0"), "min.cleanable.dirty.ratio": new("0"),
+			"cleanup.policy": new("compact"), "segment.ms": new("1000"),
+			"delete.retention.ms": new("0"), "min.cleanable.dirty.ratio": new("0"),
 		}
 	}
 	if _, err := b.admin.CreateTopic(t.Context(), 1, 1, configs, topic); err != nil {

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"regexp"
@@ -32,7 +33,7 @@ func matrixTable(t *testing.T) string {
 	var table strings.Builder
 	fmt.Fprintf(&table, "| %s |\n%s|\n", strings.Join(header, " | "), strings.Repeat("|-", len(header)))
 	for _, lib := range libraries {
-		row := []string{lib.label(t)}
+		row := []string{lib.versioned(t)}
 		for _, s := range shapes(false) {
 			if lib.ignoresTransactions && slices.ContainsFunc(s.recipes, func(r recipe) bool { return r.transactional }) {
 				row = append(row, "yes¹")
@@ -50,8 +51,8 @@ func matrixTable(t *testing.T) string {
 	return table.String()
 }
 
-// label is the library's name with the version that its driver pins.
-func (l library) label(t *testing.T) string {
+// versioned is the library's name with the version that its driver pins.
+func (l library) versioned(t *testing.T) string {
 	t.Helper()
 	pins, err := os.ReadFile(l.pinFile)
 	if err != nil {
@@ -61,8 +62,5 @@ func (l library) label(t *testing.T) string {
 	if version == nil {
 		t.Fatalf("%s has no version after %q", l.pinFile, l.pinPrefix)
 	}
-	if l.binding != "" {
-		return fmt.Sprintf("%s (%s %s)", l.name, l.binding, version[1])
-	}
-	return fmt.Sprintf("%s %s", l.name, version[1])
+	return fmt.Sprintf(cmp.Or(l.label, l.name+" %s"), version[1])
 }

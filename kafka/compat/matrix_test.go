@@ -24,7 +24,7 @@ func allRecipes() []recipe {
 
 // shapes returns the columns. The full form moves and restores every log.
 func shapes(full bool) []shape {
-	copied := []recipe{openTransaction, endsInTombstone, endsInMarker}
+	copied := []recipe{openTransaction, endsInTombstone, endsInMarker, trimmedInBatch}
 	if full {
 		copied = allRecipes()
 	}

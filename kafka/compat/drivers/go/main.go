@@ -14,6 +14,8 @@ import (
 	"os"
 	"strings"
 	"sync"
+
+	"github.com/IBM/sarama"
 )
 
 // abortKey marks the record whose first transaction is aborted.
@@ -30,11 +32,13 @@ func (j job) report(offset int64, key, value []byte) {
 
 func main() {
 	if len(os.Args) != 3 {
-		log.Fatal("usage: driver franz-go|sarama|kafka-go BROKER")
+		log.Fatal("usage: driver franz-go|sarama|sarama-2.1|kafka-go BROKER")
 	}
+	current, old := saramaDriver{sarama.DefaultVersion}, saramaDriver{sarama.V2_1_0_0}
 	commands := map[string]func(context.Context, job) error{
 		"franz-go read": franzRead, "franz-go copy": franzCopy,
-		"sarama read": saramaRead, "sarama copy": saramaCopy,
+		"sarama read": current.read, "sarama copy": current.copy,
+		"sarama-2.1 read": old.read, "sarama-2.1 copy": old.copy,
 		"kafka-go read": kafkaGoRead,
 	}
 	ctx, cancel := context.WithCancel(context.Background())

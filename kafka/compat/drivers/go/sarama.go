@@ -7,9 +7,12 @@ import (
 	"github.com/IBM/sarama"
 )
 
-func saramaConfig(j job) *sarama.Config {
+// saramaDriver runs Sarama with the Kafka version that it is told to assume.
+type saramaDriver struct{ version sarama.KafkaVersion }
+
+func (d saramaDriver) config(j job) *sarama.Config {
 	config := sarama.NewConfig()
-	config.ClientID = j.topic
+	config.ClientID, config.Version = j.topic, d.version
 	config.Consumer.IsolationLevel = sarama.ReadCommitted
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
 	return config
@@ -53,15 +56,15 @@ func saramaConsume(ctx context.Context, j job, config *sarama.Config,
 	return context.Cause(ctx)
 }
 
-func saramaRead(ctx context.Context, j job) error {
-	return saramaConsume(ctx, j, saramaConfig(j), func(_ sarama.ConsumerGroupSession, m *sarama.ConsumerMessage) error {
+func (d saramaDriver) read(ctx context.Context, j job) error {
+	return saramaConsume(ctx, j, d.config(j), func(_ sarama.ConsumerGroupSession, m *sarama.ConsumerMessage) error {
 		j.report(m.Offset, m.Key, m.Value)
 		return nil
 	})
 }
 
-func saramaCopy(ctx context.Context, j job) error {
-	config := saramaConfig(j)
+func (d saramaDriver) copy(ctx context.Context, j job) error {
+	config := d.config(j)
 	config.Consumer.Offsets.AutoCommit.Enable = false
 	// Sarama rejects a transactional configuration without these.
 	config.Producer.Transaction.ID, config.Producer.Idempotent, config.Producer.RequiredAcks = j.topic, true, sarama.WaitForAll

@@ -3,6 +3,7 @@
 from contextlib import closing
 
 from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
+
 from protocol import ABORT_KEY, report, serve
 
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import closing
 
 from confluent_kafka import Consumer, KafkaException, Message, Producer
+
 from protocol import ABORT_KEY, report, serve
 
 
