@@ -74,10 +74,13 @@ func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnsw
 		moved = r.st.Followed(&a)
 		woken = r.advanced(moved)
 	}
-	trim := err == nil && a.LogStart > r.log.StartOffset() && a.LogStart <= r.st.HighWatermark()
-	if trim && r.snap.saved < a.LogStart && r.st.HasDerived() {
-		// The snapshot waits for a watermark that later answers bring: not
-		// here. Who takes it trims, for there may be no answer after those.
+	trim := err == nil && a.LogStart > r.log.StartOffset() && a.LogStart <= r.log.EndOffset()
+	if trim {
+		r.snap.leaderStart = partition.EpochEnd{Epoch: epoch, End: a.LogStart}
+	}
+	if trim && (a.LogStart > r.st.HighWatermark() || r.snap.saved < a.LogStart && r.st.HasDerived()) {
+		// The trim needs a sync or a snapshot first, and an idle leader sends no further
+		// response. The background snapshot waits for the watermark, then trims.
 		trim = false
 		r.snap.owed = a.LogStart
 		r.snapshotNow()
@@ -199,6 +202,7 @@ func (r *Replica) repair(epoch int32, cut func(context.Context) error) error {
 	r.repairing = true
 	woken := r.gates.fail(errRepair)
 	r.staged = 0
+	r.snap.owed, r.snap.leaderStart = 0, partition.EpochEnd{} // the offsets may get other records
 	r.wg.Add(1) // under the lock, and not down: before Close waits
 	r.mu.Unlock()
 	defer r.wg.Done()

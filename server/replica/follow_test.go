@@ -24,3 +24,44 @@ func TestFollowerReachesTheWatermarkThatItWasTold(t *testing.T) {
 		t.Errorf("everything is synced, and the leader's watermark is 2: %+v", o)
 	}
 }
+
+// A new follower learns the leader's start together with the batch that contains it, before
+// that batch is synced. On an idle partition no later response repeats the start.
+func TestFollowerTrimsIntoABatchThatWasNotSyncedYet(t *testing.T) {
+	follower := func(t *testing.T) (b *bench, runBackground func()) {
+		var tasks []func()
+		b = openBench(t, &fakeLog{}, func(o *Options) { o.Go = func(task func()) { tasks = append(tasks, task) } })
+		runBackground = func() {
+			for len(tasks) > 0 {
+				task := tasks[0]
+				tasks = tasks[1:]
+				task()
+			}
+		}
+		t.Cleanup(runBackground)
+		b.r.BecomeFollower(3, 2)
+		if err := b.r.Follow(t.Context(), 3, partition.FetchAnswer{HighWatermark: 4, LogStart: 2}, batch(t, 4, nil).Batch); err != nil {
+			t.Fatal(err)
+		}
+		b.log.cycle()
+		return b, runBackground
+	}
+	t.Run("while it follows", func(t *testing.T) {
+		b, runBackground := follower(t)
+		runBackground()
+		if start := b.log.StartOffset(); start != 2 {
+			t.Errorf("the log starts at %d, want 2", start)
+		}
+	})
+	t.Run("elected before the trim", func(t *testing.T) {
+		b, runBackground := follower(t)
+		b.r.BecomeLeader(4, 4, []int32{1}, []int32{1})
+		if start := b.r.Offsets().LogStart; start != 2 {
+			t.Errorf("the new leader serves from %d, want 2", start)
+		}
+		runBackground()
+		if start := b.log.StartOffset(); start != 2 {
+			t.Errorf("the log starts at %d, want 2", start)
+		}
+	})
+}

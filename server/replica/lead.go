@@ -38,6 +38,7 @@ func (r *Replica) Apply(l partition.Leadership) {
 		r.forgetCopies()
 	}
 	if leads {
+		r.repeatTrim(r.snap.leaderStart.End, r.snap.leaderStart.Epoch)
 		for _, t := range l.Trims {
 			r.repeatTrim(t.End, t.Epoch)
 		}

@@ -24,6 +24,9 @@ type snapshots struct {
 	taking bool  // one is being taken in the background
 	owed   int64 // the leader's log start, where this log is trimmed to once one is saved
 	timer  *time.Timer
+	// leaderStart is the last log start that a leader reported above this log's, with that
+	// leader's epoch. If this replica is elected before it has trimmed, it still serves from there.
+	leaderStart partition.EpochEnd
 }
 
 // disarm stops the timer, for good if the replica is down.
