@@ -402,7 +402,8 @@ func (k *Listener) listTransactions(ctx context.Context, call *call, req *kmsg.L
 		return resp
 	}
 	for _, name := range req.StateFilters {
-		if !slices.ContainsFunc(transactionStates(), func(s txn.State) bool { return s.String() == name }) {
+		known := slices.ContainsFunc(transactionStates(), func(s txn.State) bool { return s.String() == name })
+		if !known && name != "PrepareEpochFence" { // a state of Kafka that no transaction has here
 			resp.UnknownStateFilters = append(resp.UnknownStateFilters, name)
 		}
 	}

@@ -233,7 +233,7 @@ func groupCases(s *side, results map[string]string) {
 	}
 }
 
-// requestCases are requests with invalid fields, from a producer with an open transaction.
+// requestCases are invalid and administrative requests about a producer with an open transaction.
 func requestCases(s *side, results map[string]string) {
 	initWith := func(change func(p *txnProducer)) func(*txnProducer, int16) string {
 		return func(p *txnProducer, v int16) string { change(p); return p.init(v) }
@@ -270,6 +270,14 @@ func requestCases(s *side, results map[string]string) {
 		}},
 		{"TxnOffsetCommit: metadata too large", 0, 5, func(p *txnProducer, v int16) string {
 			return p.commitOffsets(v, noMember, strings.Repeat("x", 5000), 0)
+		}},
+		{"WriteTxnMarkers: abort", 1, 2, func(p *txnProducer, v int16) string { return p.writeAbortMarker(v, 0) }},
+		{"WriteTxnMarkers: unknown partition", 1, 2, func(p *txnProducer, v int16) string { return p.writeAbortMarker(v, 9) }},
+		{"ListTransactions: state filters", 0, 2, func(p *txnProducer, v int16) string {
+			req := kmsg.NewPtrListTransactionsRequest()
+			req.StateFilters = []string{"PrepareEpochFence", "Dead", "Nonsense"}
+			resp, result := p.settled(v, req)
+			return result + ", unknown: " + strings.Join(resp.(*kmsg.ListTransactionsResponse).UnknownStateFilters, " ")
 		}},
 		{"DescribeTransactions: empty transactional ID", 0, 0, func(p *txnProducer, _ int16) string { p.name = ""; return p.state() }},
 	} {

@@ -144,6 +144,16 @@ func (p *txnProducer) produce(v int16) string {
 	return result
 }
 
+// writeAbortMarker is what kafka-transactions.sh abort sends.
+func (p *txnProducer) writeAbortMarker(v int16, partition int32) string {
+	req, m := kmsg.NewPtrWriteTxnMarkersRequest(), kmsg.NewWriteTxnMarkersRequestMarker()
+	m.ProducerID, m.ProducerEpoch = p.id, p.epoch
+	m.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: txnTopic, Partitions: []int32{partition}}}
+	req.Markers = append(req.Markers, m)
+	_, result := p.settled(v, req)
+	return result
+}
+
 // txnMember is the group member that a TxnOffsetCommit names.
 type txnMember struct {
 	id         string
