@@ -93,7 +93,7 @@ func TestDescribeConfigsByName(t *testing.T) {
 			return len(r.ask(req).(*kmsg.DescribeConfigsResponse).Resources[0].Configs)
 		}
 		got := []int{count(nil), count([]string{}), count([]string{"segment.ms", "retention.ms"}), count([]string{"no.such"})}
-		if !slices.Equal(got, []int{33, 33, 2, 0}) {
+		if !slices.Equal(got, []int{34, 34, 2, 0}) {
 			t.Errorf("version %d: %v configs", version, got)
 		}
 	}
