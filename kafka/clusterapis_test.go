@@ -94,7 +94,9 @@ func TestUpdateFeatures(t *testing.T) {
 	} {
 		req := kmsg.NewPtrUpdateFeaturesRequest()
 		req.Version = 1
-		req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: tt.feature, MaxVersionLevel: tt.level, UpgradeType: tt.upgradeType}}
+		req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{
+			{Feature: tt.feature, MaxVersionLevel: tt.level, UpgradeType: tt.upgradeType},
+		}
 		resp := r.ask(req).(*kmsg.UpdateFeaturesResponse)
 		if wantCode(t, resp.ErrorCode, tt.code); (len(resp.Results) == 1) != (tt.code == nil) {
 			t.Errorf("%+v: results %+v", tt, resp.Results)

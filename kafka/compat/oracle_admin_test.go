@@ -278,12 +278,14 @@ func (o *oracle) configResources() {
 // features compares the updates that change nothing in Kafka either.
 func (o *oracle) features() {
 	for what, updates := range map[string][]kmsg.UpdateFeaturesRequestFeatureUpdate{
-		"none":            nil,
-		"current level":   {{Feature: "transaction.version", MaxVersionLevel: 2, UpgradeType: 1}},
-		"higher level":    {{Feature: "transaction.version", MaxVersionLevel: 9, UpgradeType: 1}},
-		"lower level":     {{Feature: "transaction.version", MaxVersionLevel: 1, UpgradeType: 1}},
-		"unknown type":    {{Feature: "transaction.version", MaxVersionLevel: 2, UpgradeType: 9}},
-		"unknown feature": {{Feature: "transaction.version", MaxVersionLevel: 2, UpgradeType: 1}, {Feature: "x", MaxVersionLevel: 1, UpgradeType: 1}},
+		"none":          nil,
+		"current level": {{Feature: "transaction.version", MaxVersionLevel: 2, UpgradeType: 1}},
+		"higher level":  {{Feature: "transaction.version", MaxVersionLevel: 9, UpgradeType: 1}},
+		"lower level":   {{Feature: "transaction.version", MaxVersionLevel: 1, UpgradeType: 1}},
+		"unknown type":  {{Feature: "transaction.version", MaxVersionLevel: 2, UpgradeType: 9}},
+		"unknown feature": {
+			{Feature: "transaction.version", MaxVersionLevel: 2, UpgradeType: 1}, {Feature: "x", MaxVersionLevel: 1, UpgradeType: 1},
+		},
 	} {
 		o.each(what, func(*side, int16) kmsg.Request {
 			req := kmsg.NewPtrUpdateFeaturesRequest()

@@ -264,7 +264,9 @@ func requestCases(s *side, results map[string]string) {
 			p.group = ""
 			return p.commitOffsets(v, noMember, "", 0)
 		}},
-		{"TxnOffsetCommit: unknown partition", 0, 5, func(p *txnProducer, v int16) string { return p.commitOffsets(v, noMember, "", 0, 9) }},
+		{"TxnOffsetCommit: unknown partition", 0, 5, func(p *txnProducer, v int16) string {
+			return p.commitOffsets(v, noMember, "", 0, 9)
+		}},
 		{"TxnOffsetCommit: unknown partition and member", 3, 5, func(p *txnProducer, v int16) string {
 			return p.commitOffsets(v, txnMember{id: "stranger", generation: 1}, "", 0, 9)
 		}},

@@ -20,8 +20,10 @@ const txnCodesFile = "testdata/transaction-codes.txt"
 // docs/TRANSACTIONS.md lists them for users.
 var txnDifferences = map[string]string{
 	// Kafka returns INVALID_TXN_STATE in version 5, which stops a Kafka Streams thread.
-	"EndTxn commit: producer aborted, previous epoch": "v0-1 INVALID_PRODUCER_EPOCH -> CompleteAbort; v2-5 PRODUCER_FENCED -> CompleteAbort",
-	"EndTxn commit: producer timed out":               "v0-1 INVALID_PRODUCER_EPOCH -> CompleteAbort; v2-5 PRODUCER_FENCED -> CompleteAbort",
+	"EndTxn commit: producer aborted, previous epoch": "v0-1 INVALID_PRODUCER_EPOCH -> CompleteAbort; " +
+		"v2-5 PRODUCER_FENCED -> CompleteAbort",
+	"EndTxn commit: producer timed out": "v0-1 INVALID_PRODUCER_EPOCH -> CompleteAbort; " +
+		"v2-5 PRODUCER_FENCED -> CompleteAbort",
 	// Kafka lets the fenced producer abort its successor's transaction.
 	"InitProducerId: producer fenced, successor open": "v0-2 NONE -> Empty; v3 INVALID_PRODUCER_EPOCH -> Ongoing; " +
 		"v4-5 PRODUCER_FENCED -> Ongoing",

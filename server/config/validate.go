@@ -209,15 +209,10 @@ func (c *Config) validateTopics() error {
 		c.validateSessionTimeouts())
 }
 
-// GroupSessionTimeouts returns the range of session timeouts for Kafka consumers. A zero
-// field stands for its default.
-func (t Topics) GroupSessionTimeouts() (shortest, longest time.Duration) {
-	return cmp.Or(t.GroupMinSessionTimeout, 6*time.Second), cmp.Or(t.GroupMaxSessionTimeout, 30*time.Minute)
-}
-
+// validateSessionTimeouts takes zero for the default: a Config made in Go may leave them unset.
 func (c *Config) validateSessionTimeouts() error {
 	const most = math.MaxInt32 * time.Millisecond // the protocol's limit
-	shortest, longest := c.GroupSessionTimeouts()
+	shortest, longest := cmp.Or(c.GroupMinSessionTimeout, 6*time.Second), cmp.Or(c.GroupMaxSessionTimeout, 30*time.Minute)
 	err := errors.Join(between("group-min-session-timeout", shortest, time.Millisecond, most),
 		between("group-max-session-timeout", longest, time.Millisecond, most))
 	if err == nil && shortest > longest {

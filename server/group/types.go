@@ -70,13 +70,14 @@ type Config struct {
 	ConsumerHeartbeat, ConsumerSession time.Duration
 }
 
+// The defaults of Config.MinSession and Config.MaxSession.
 const (
-	defaultMinSession = 6 * time.Second
-	defaultMaxSession = 30 * time.Minute
+	DefaultMinSession = 6 * time.Second
+	DefaultMaxSession = 30 * time.Minute
 )
 
 func (c *Config) allowsSession(session time.Duration, hosted bool) bool {
-	return session >= c.MinSession && session <= c.MaxSession || hosted && session >= defaultMinSession && session <= defaultMaxSession
+	return session >= c.MinSession && session <= c.MaxSession || hosted && session >= DefaultMinSession && session <= DefaultMaxSession
 }
 
 func (c Config) withDefaults() Config {
@@ -85,10 +86,10 @@ func (c Config) withDefaults() Config {
 	}
 	c.InitialDelay = max(c.InitialDelay, 0)
 	if c.MinSession <= 0 {
-		c.MinSession = defaultMinSession
+		c.MinSession = DefaultMinSession
 	}
 	if c.MaxSession <= 0 {
-		c.MaxSession = defaultMaxSession
+		c.MaxSession = DefaultMaxSession
 	}
 	if c.MaxMembers <= 0 {
 		c.MaxMembers = 10_000

@@ -12,10 +12,10 @@ func (n *Node) newCoordinator() *coordinator.Coordinator {
 	if delay == 0 {
 		delay = -1 // to the group zero is "not said"
 	}
-	minSession, maxSession := n.cfg.GroupSessionTimeouts()
 	return coordinator.New(coordinator.Options{
 		Topics: n.broker, Logs: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now,
-		Logger: n.log.With("part", "groups"), Group: group.Config{InitialDelay: delay, MinSession: minSession, MaxSession: maxSession},
+		Logger: n.log.With("part", "groups"),
+		Group:  group.Config{InitialDelay: delay, MinSession: n.cfg.GroupMinSessionTimeout, MaxSession: n.cfg.GroupMaxSessionTimeout},
 	})
 }
 

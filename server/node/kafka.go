@@ -13,6 +13,7 @@ import (
 
 	"github.com/chroniklog/chronik/kafka"
 	"github.com/chroniklog/chronik/server/firstbyte"
+	"github.com/chroniklog/chronik/server/group"
 )
 
 // kafkaServer listens to Kafka clients.
@@ -114,7 +115,8 @@ func (n *Node) kafkaSettings() []kafka.Setting {
 		name := cmp.Or(e.via.Name, "PLAINTEXT") + "://"
 		listeners, own = append(listeners, name+e.Addr().String()), append(own, name+e.told)
 	}
-	minSession, maxSession := c.GroupSessionTimeouts()
+	minSession := cmp.Or(c.GroupMinSessionTimeout, group.DefaultMinSession)
+	maxSession := cmp.Or(c.GroupMaxSessionTimeout, group.DefaultMaxSession)
 	return []kafka.Setting{
 		list("advertised.listeners", strings.Join(own, ","), c.KafkaAdvertise != ""),
 		{
@@ -123,8 +125,8 @@ func (n *Node) kafkaSettings() []kafka.Setting {
 		},
 		number("broker.id", int64(c.NodeID), true),
 		number("default.replication.factor", max(int64(c.DefaultReplicationFactor), 1), c.DefaultReplicationFactor > 0),
-		number("group.max.session.timeout.ms", maxSession.Milliseconds(), maxSession != 30*time.Minute),
-		number("group.min.session.timeout.ms", minSession.Milliseconds(), minSession != 6*time.Second),
+		number("group.max.session.timeout.ms", maxSession.Milliseconds(), maxSession != group.DefaultMaxSession),
+		number("group.min.session.timeout.ms", minSession.Milliseconds(), minSession != group.DefaultMinSession),
 		list("listeners", strings.Join(listeners, ","), true),
 		list("log.dirs", strings.TrimSuffix(c.DataDir, "/"), true),
 		number("max.connections", int64(c.MaxConnections), false),
