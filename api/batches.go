@@ -13,7 +13,7 @@ import (
 var (
 	batchParams = []string{"partition", "acks", "expect_offset", "fence"}
 	// textParams are those of lines of text, which have a key in common.
-	textParams = []string{"key", "partition", "acks", "expect_offset", "fence"}
+	textParams = []string{"key", "partition", "acks", "expect_offset", "fence", headerParam}
 )
 
 // postBatches appends many records, in one of four forms.

@@ -14,7 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/replica"
 )
 
-var keyPutParams = []string{"acks"}
+var keyPutParams = []string{"acks", headerParam}
 
 // keyTries bounds how often an operation on a key begins anew because another
 // request changed the key meanwhile.

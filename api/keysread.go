@@ -12,7 +12,7 @@ import (
 )
 
 var keysParamNames = []string{
-	"prefix", "where", "cursor", "limit", "max_bytes", "format", "value", linearizable,
+	"prefix", "where", "cursor", "limit", "max_bytes", "format", "value", "strict", linearizable,
 }
 
 // getKeys lists the keys of a compacted topic, each with its latest record.

@@ -220,7 +220,7 @@ func (p *produce) time() int64 {
 func (p *produce) names() []string { return p.known }
 
 func (p *produce) hint(name string) string {
-	if name == "key" {
+	if name == "key" || name == headerParam && slices.Equal(p.known, batchParams) {
 		return ownKeys
 	}
 	return ""
@@ -273,12 +273,9 @@ func (p *produce) readHeaders(s *Server, r *http.Request) error {
 		}
 		p.key = key
 	}
-	for _, line := range h[logHeader] {
-		kv, err := decodeHeader(line)
-		if err != nil {
-			return err
-		}
-		p.headers = append(p.headers, kv)
+	var err error
+	if p.headers, err = appendLogHeaders(p.headers, h[logHeader]); err != nil {
+		return err
 	}
 	if v := h["Idempotency-Key"]; len(v) > 0 {
 		if len(v) > 1 || v[0] == "" || len(v[0]) > partition.MaxIdempotencyKey {

@@ -163,7 +163,19 @@ func (s *recordScanner) notice(recordErr error) error {
 	if failed {
 		return badField("error", "the read ended early: this is its error, and what came after it is missing")
 	}
+	if reason := earlyEnd(doc); reason != "" {
+		return badField("end", "the read ended early (%s), so records are missing: read on from its cursor", reason)
+	}
 	return errNotice
+}
+
+// earlyEnd returns the reason of an end notice if its read was incomplete, and otherwise "".
+func earlyEnd(notice []byte) string {
+	var line struct{ End struct{ Reason string } }
+	if json.Unmarshal(notice, &line) == nil && (line.End.Reason == endShutdown || line.End.Reason == endSlow) {
+		return line.End.Reason
+	}
+	return ""
 }
 
 // record reads the object at the position.
