@@ -24,7 +24,7 @@ TEST   := $(TOOLGC) $(GOTEST) -vet=off -exec 'env -u GOGC'
 .DEFAULT_GOAL := help
 .PHONY: help build run cluster cluster-stop test race fuzz soak lint alerts gen clients realrun sim model browser browser-jaeger
 .PHONY: bench bench-cluster bench-failover bench-tracing bench-accounts bench-kafka jaeger jaeger-stop jaeger-test trace-demo demo
-.PHONY: api-check check-full cross lint-scripts race-full test-docs
+.PHONY: api-check check-full cross lint-scripts race-full test-docs test-proxies
 .PHONY: compat compat-full chaos chaos-reference upgrade test-root helm tools release release-check check-clean clean
 
 help: ## list the targets
@@ -54,6 +54,9 @@ test: ## unit tests and tests of whole nodes; needs only Go
 
 test-docs: ## the commands of the runbooks and the security guide, against real processes (needs curl, kcat, ss)
 	CHRONIK_TEST_DOCS=1 $(TEST) -count=1 -parallel 4 -run '^Test(Runbook|SecurityPage)$$' ./server/chronik
+
+test-proxies: ## the README's tour, streams and uploads through nginx and HAProxy (needs both)
+	CHRONIK_TEST_PROXIES=1 $(TEST) -count=1 -run '^TestProxies' ./server/chronik
 
 # All tests of packages that use goroutines or locks, and a selection of those that start whole nodes.
 RACE       := CGO_ENABLED=1 $(TEST) -race -short -timeout 15m
