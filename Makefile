@@ -111,7 +111,7 @@ bench-kafka: build ## the Kafka listener against Apache Kafka (needs a JDK, Mave
 bench-failover: ## SIGKILL to the first acknowledged record, 20 times per kind of victim (about two minutes)
 	CHRONIK_FAILOVER=$${CHRONIK_FAILOVER:-20} $(TEST) -count=1 -timeout 30m -v -run '^TestFailover$$' ./test/chaos
 
-MODULES := . test/bench test/released/apicheck deploy/check
+MODULES := . test/bench test/released/apicheck deploy/check kafka/compat/drivers/go
 
 lint: ## gofmt, vet, staticcheck; test/tidy keeps the rest in "make test"
 	@out=$$(gofmt -l .); test -z "$$out" || { echo "gofmt -w: $$out"; exit 1; }
@@ -123,7 +123,7 @@ lint-scripts: ## shellcheck for shell scripts, Ruff for Python (needs shellcheck
 	git grep -lE '^#!.*(/| )bash$$' -- ':!*.go' ':!*.md' | xargs shellcheck --severity=warning
 	test -x "$(CACHE)/lint/bin/pip" || python3 -m venv "$(CACHE)/lint"
 	"$(CACHE)/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.8
-	"$(CACHE)/lint/bin/ruff" check --no-cache --line-length 140 api/clients
+	"$(CACHE)/lint/bin/ruff" check --no-cache --line-length 140 api/clients kafka/compat/drivers/python
 
 api-check: ## the Go API and openapi.yaml are compatible with the last release
 	cd test/released/apicheck && $(TEST) . && go run .
@@ -204,7 +204,7 @@ browser-jaeger: build ## the same in a browser: from the record in the console t
 COMPAT ?= short
 
 # librdkafka's tests mostly wait; the other suites need the processors.
-compat: ## other people's Kafka clients and their suites (needs npm, a C++ compiler, kcat, a JDK, Maven)
+compat: ## other people's Kafka clients and their suites (needs npm, python3, a C++ compiler, kcat, a JDK, Maven)
 	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 8 -v -run '^TestLibrdkafka$$' ./kafka/compat
 	CHRONIK_COMPAT=$(COMPAT) $(TEST) -count=1 -timeout 3h -parallel 2 -v -skip '^TestLibrdkafka$$' ./kafka/compat
 

@@ -22,6 +22,7 @@ func Support() string {
 		a := &rows[i]
 		fmt.Fprintf(&b, "| %d | %s | %d–%d | %s | %s |\n", a.key, a.name, a.min, a.max, a.rights(), a.note)
 	}
+	b.WriteString(supportClients)
 	b.WriteString(supportIdle)
 	for _, e := range append(topicconfig.Describe(nil, 1), topicconfig.NodeOnly()...) {
 		if e.Idle {

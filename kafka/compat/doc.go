@@ -12,6 +12,7 @@
 //	librdkafka   its own suite, from npm's @confluentinc/kafka-javascript, built here
 //	Java         Apache Kafka's command line tools, MirrorMaker and Kafka Streams, from Maven
 //	Flink        its runtime and Kafka connector, from Maven, with a job of ours
+//	matrix       eight client libraries, from Maven, PyPI, npm and Go modules: drivers/README.md
 //
 // A tool that is missing fails its test with a line that says what to install.
 // Downloads and builds are kept in CHRONIK_COMPAT_DIR, which make sets to a
