@@ -165,7 +165,7 @@ alerts: ## check alert rules, Prometheus' configuration and the dashboard with p
 gen: ## the control plane's server and client from openapi.yaml
 	go generate ./api/...
 
-clients: build ## generated TypeScript and Python clients and a Python requests program against a live node (needs node, python3)
+clients: build ## generated Go, Java, Python and TypeScript clients against live nodes (needs a JDK, Maven, node, python3)
 	bash api/clients/run
 
 realrun: build ## the sources of Go itself through one node, killed half way (REALRUN_SHORT=1)
@@ -192,7 +192,7 @@ model: ## all features under faults, checked against a model: fresh seeds for MO
 	MODEL_TIME=$${MODEL_TIME:-5m} $(TEST) -count=1 -timeout 0 -v -run '^TestSeeds$$' ./test/servertest/internal/model; fi
 
 browser: ## every screen of the console in headless Chromium (needs one: apt-get install chromium-headless-shell)
-	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} $(TEST) -count=1 -timeout 14m -v -run '^TestBrowser(Login|Provider)?$$' ./web
+	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} $(TEST) -count=1 -timeout 14m -v -run '^TestBrowser(Login|Provider|Reference)?$$' ./web
 
 demo: build ## one node, one record and its trace in Jaeger (an installed one, else built once)
 	@./deploy/demo
