@@ -52,7 +52,8 @@ import (
 //	uvarint… of a list of keys a keySweep, of a mark a wideTail, and otherwise the
 //	         floors of a read from the newest record back to a tail
 //
-// It is written only if there are any, because earlier releases reject it.
+// Earlier releases reject it, so it is written only if there are any, and only after all
+// nodes are upgraded.
 const (
 	cursorVersion   = 1
 	cursorExtended  = 2
@@ -106,9 +107,21 @@ func appendEventID(dst []byte, f *feed, left int64) []byte {
 	return appendExtended(dst, f, left, f.extra())
 }
 
+// cursorVersions is a Broker whose cluster may have nodes of an earlier release.
+type cursorVersions interface{ ExtendedCursors() bool }
+
+var _ cursorVersions = (*server.Broker)(nil)
+
+// mixedCluster reports whether some node may reject cursors of version 2.
+func (s *Server) mixedCluster() bool {
+	b, ok := s.broker.(cursorVersions)
+	return ok && !b.ExtendedCursors()
+}
+
 // extra returns the numbers that need a cursor of version 2.
 func (f *feed) extra() []uint64 {
 	switch {
+	case f.version1:
 	case f.keys:
 		return f.sweep.numbers()
 	case f.tail != nil:

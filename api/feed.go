@@ -95,6 +95,7 @@ type feed struct {
 	tail      *wideTail // of a mark; nil: the read did not start at a tail
 	floors    bool      // the cursor carries the floor of each span
 	sweep     keySweep  // of a list of keys, in the partition whose turn it is
+	version1  bool      // the cursor can hold neither tail, floors nor sweep
 	resumed   *cursor   // an event stream has come back with this id; nil: it has not
 	missed    []miss    // that the client was not told of
 	onMiss    func()    // is called for each, before the records that follow; nil: nobody waits for it

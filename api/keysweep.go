@@ -95,7 +95,7 @@ func (f *feed) sweepKeys(ctx context.Context, sp *span, maxBytes int, to emitter
 		end = sp.began + sweepSlack
 		length = sp.began - sp.offsets.LogStart
 	}
-	if sp.next < end {
+	if sp.next < end || f.version1 {
 		return f.pull(ctx, sp, maxBytes, to)
 	}
 	if err := f.refresh(ctx, sp); err != nil { // a key may have been overwritten since the last read

@@ -19,7 +19,10 @@ type eagerLog struct {
 	keys   []string // by offset
 	latest map[string]int64
 	value  []byte
+	mixed  bool
 }
+
+func (l *eagerLog) ExtendedCursors() bool { return !l.mixed }
 
 func (l *eagerLog) put(key string) {
 	l.latest[key], l.keys = int64(len(l.keys)), append(l.keys, key)
@@ -81,6 +84,51 @@ func TestKeysListingOutlastsCompaction(t *testing.T) {
 		}
 		if len(seen) != tt.keys {
 			t.Errorf("%d keys of %d", len(seen), tt.keys)
+		}
+	}
+}
+
+// A cluster with nodes of an earlier release issues only cursors that those accept.
+func TestCursorsOfAMixedCluster(t *testing.T) {
+	for _, mixed := range []bool{false, true} {
+		for _, path := range []string{"keys?limit=5", "records?order=newest&tail=100&limit=5"} {
+			l := &eagerLog{logBroker: newLogBroker(t), latest: map[string]int64{}, value: []byte("v"), mixed: mixed}
+			l.add("t", 1)
+			handler, cursor := testHandler(t, l, nil), ""
+			var page struct{ Cursor string }
+			for round := range 4 {
+				for i := range 1200 {
+					l.put(fmt.Sprint("k", i%50))
+				}
+				w, r := httptest.NewRecorder(), getRequest("/v1/topics/t/"+path+cursor)
+				r.Host = "127.0.0.1:8080"
+				handler.ServeHTTP(w, r)
+				if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil || w.Code != 200 {
+					t.Fatalf("%s, page %d: %s", path, round, w.Body)
+				}
+				cursor = "&cursor=" + page.Cursor
+			}
+			if c, err := parseCursor("cursor", page.Cursor); err != nil || (c.extra == nil) != mixed {
+				t.Errorf("%s, mixed %v: cursor %+v, %v", path, mixed, c, err)
+			}
+		}
+	}
+}
+
+// These cursors are in the format of release 227633b.
+func TestReleasedCursors(t *testing.T) {
+	for text, want := range map[string]string{
+		"AQS_lZ_0zxRP2ITJj2DeUmP6AAMRERCvMCK-":       "newest false [17 17 16] <nil>",
+		"AQu_lZ_0zxRP2ITJj2DeUmP6AQMeCgAegYmo1w":     " true [30 10 0] <nil>",
+		"AQzgA0-unNlJ7JRe63hZHrhhAAEUADkL7ig":        " true [] &{0 1 10 0}",
+		"AQfgA0-unNlJ7JRe63hZHrhhkKTBjNZoAiAA6z9oFg": "newest false [] &{1798262237448 2 16 0}",
+	} {
+		c, err := parseCursor("cursor", text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprintf("%v %v %v %v", c.order, c.keys, c.places[0].next, c.mark); got != want {
+			t.Errorf("%s is %q, want %q", text, got, want)
 		}
 	}
 }

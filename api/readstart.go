@@ -73,6 +73,9 @@ func (f *feed) begin(ctx context.Context, p *readParams) error {
 		}
 	}
 	newest := f.order == orderNewest
+	if (f.keys || f.mark != nil || newest) && (at == nil || at.extra == nil) {
+		f.version1 = f.s.mixedCluster()
+	}
 	for i := range f.spans {
 		sp := &f.spans[i]
 		if err := f.confirmSpan(ctx, p, sp); err != nil {
