@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
 	"os"
 	"slices"
 	"strconv"
@@ -493,6 +494,11 @@ func ofRecord(err error) error {
 		detail := strings.TrimPrefix(problem.Detail, "records[0]")
 		problem.Detail = strings.TrimLeft(detail, ".: ") // a record's place in a request says nothing here
 		return &recordError{err}
+	case "":
+		if problem.Status == http.StatusRequestEntityTooLarge {
+			problem.Detail = "a proxy rejects the request as too large; raise its limit (client_max_body_size in nginx)"
+			return &recordError{err}
+		}
 	}
 	return err
 }
