@@ -96,9 +96,6 @@ func (h *Handler) ask(ctx context.Context, m peer.Method, id plog.ID, d *decoder
 }
 
 func (h *Handler) answer(ctx context.Context, m peer.Method, id plog.ID, d *decoder, e *encoder) error {
-	if DescribeUpload.is(m) {
-		return DescribeUpload.handle(ctx, h, id, d, e)
-	}
 	for _, r := range table {
 		if r.is(m) {
 			return r.handle(ctx, h, id, d, e)
