@@ -158,7 +158,8 @@ func TestUploadLargerThanTheWindowIsNotStoredTwice(t *testing.T) {
 		}
 		l.reopen(snapshot)
 		got := l.send("k", 0, NoConditions, 0, 6, 7)
-		if !errors.Is(got[0].Err, ErrDuplicateSequence) || !errors.Is(got[1].Err, ErrDuplicateSequence) || !got[2].Duplicate || l.End() != 10 {
+		if !errors.Is(got[0].Err, ErrDuplicateSequence) || !errors.Is(got[1].Err, ErrDuplicateSequence) ||
+			!got[2].Duplicate || l.End() != 10 {
 			t.Errorf("%+v, the log ends at %d", got, l.End())
 		}
 	}
