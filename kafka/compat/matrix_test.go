@@ -169,8 +169,15 @@ func checkRead(t *testing.T, lib library, d *driver, l *topicLog) {
 	}
 	l.append(t, "late=1")
 	awaitIdle(t, l, started, receivesAll)
-	if got, _ := d.result(l.topic); lib.ignoresTransactions && l.transactional && !slices.ContainsFunc(got, logRecord.isMarker) {
+	if !lib.ignoresTransactions || !l.transactional {
+		return
+	}
+	got, _ := d.result(l.topic)
+	if !slices.ContainsFunc(got, logRecord.isMarker) {
 		t.Error("received no transaction marker, but the library is documented to return them")
+	}
+	if l.brokers.chronik == nil && !l.compacted && len(l.aborted) > 0 && !slices.Contains(got, l.aborted[0]) {
+		t.Error("received no aborted record, but the library is documented to return them from Apache Kafka")
 	}
 }
 
