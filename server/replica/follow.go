@@ -202,7 +202,8 @@ func (r *Replica) repair(epoch int32, cut func(context.Context) error) error {
 	r.repairing = true
 	woken := r.gates.fail(errRepair)
 	r.staged = 0
-	r.snap.owed, r.snap.leaderStart = 0, partition.EpochEnd{} // the offsets may get other records
+	// A pending trim is void: its offsets may get other records.
+	r.snap.owed, r.snap.leaderStart = 0, partition.EpochEnd{}
 	r.wg.Add(1) // under the lock, and not down: before Close waits
 	r.mu.Unlock()
 	defer r.wg.Done()
