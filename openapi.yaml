@@ -547,7 +547,8 @@ paths:
         - `application/json`: all records of the body, one result for each, in order. Records of one partition
           stay in order; the request is not atomic.
         - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-          while the request is still sent. The body has no size limit, a line has that of a record. It may be
+          while a chunked request is still sent, otherwise after the body. The client may send everything before it
+          reads. The body has no size limit, a line has that of a record. It may be
           silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
         - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
           Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -1171,7 +1172,8 @@ paths:
       tags: [keys]
       summary: The latest record of each key
       description: >-
-        Of a compacted topic, in the order written, partition by partition, without deleted keys. While `more` is true,
+        Of a compacted topic, partition by partition, in the order written unless writers outpace the listing, without
+        deleted keys. While `more` is true,
         ask again with the answer's `cursor`. A key that is written meanwhile may come again, newer. The last cursor
         goes on in `/v1/topics/{topic}/records?follow&cursor=…`: a table, then its changes since it was begun, without a
         gap. Above 256 partitions `partitions` is empty, and so is the last cursor.
@@ -2857,7 +2859,10 @@ components:
       name: Idempotency-Key
       in: header
       description: >-
-        Makes a repeat within 24 hours answer the first request's offset (200, duplicate). With another body: 422.
+        A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On
+        `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at
+        most: the last 100,000 of single records, and up to about 4 million records of batches. The metric
+        `chronik_idempotency_window_seconds` shows the current window.
       schema: {type: string, minLength: 1, maxLength: 255}
     ProducerId:
       name: Producer-Id
@@ -2890,7 +2895,9 @@ components:
         `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the
         request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same.
         `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and
-        the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+        the first 100 errors. Use it for more than a few million lines. Lines of text always have it.
+        `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that
+        are not full-duplex.
       schema: {type: string}
     Linearizable:
       name: linearizable
@@ -2960,7 +2967,7 @@ components:
     Tail:
       name: tail
       in: query
-      description: 'Start this many offsets before the end; of a topic, before the end of each partition.'
+      description: 'Start this many offsets before the end; of a topic, before the end of each partition. Later pages keep that start.'
       schema: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
     Limit:
       name: limit

@@ -3021,7 +3021,7 @@ type ReadTopicsParams struct {
 	// Timestamp Start at the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen microseconds, seconds with a fraction (`1797465600.25`), or a time as in `from`.
 	Timestamp *Timestamp `form:"timestamp,omitempty" json:"timestamp,omitempty"`
 
-	// Tail Start this many offsets before the end; of a topic, before the end of each partition.
+	// Tail Start this many offsets before the end; of a topic, before the end of each partition. Later pages keep that start.
 	Tail *Tail `form:"tail,omitempty" json:"tail,omitempty"`
 
 	// Until Leave out what is not older than this time, written as in `from`. Each partition ends before its first such record, which is looked for when the request comes. A live stream ends there, too, and takes no time to come.
@@ -3132,7 +3132,7 @@ type ProduceBatchParams struct {
 	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
 	LogHeader *LogHeader `json:"Log-Header,omitempty"`
 
-	// IdempotencyKey Makes a repeat within 24 hours answer the first request's offset (200, duplicate). With another body: 422.
+	// IdempotencyKey A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at most: the last 100,000 of single records, and up to about 4 million records of batches. The metric `chronik_idempotency_window_seconds` shows the current window.
 	IdempotencyKey *IdempotencyKey `json:"Idempotency-Key,omitempty"`
 
 	// ProducerId The name of an idempotent producer. Needs Producer-Epoch, Producer-Seq and a partition.
@@ -3147,7 +3147,7 @@ type ProduceBatchParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *ProduceBatchParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3207,7 +3207,7 @@ type DeleteKeyParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *DeleteKeyParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3231,7 +3231,7 @@ type GetKeyParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *GetKeyParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3261,7 +3261,7 @@ type HeadKeyParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *HeadKeyParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3291,13 +3291,13 @@ type PutKeyParams struct {
 	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
 	LogHeader *LogHeader `json:"Log-Header,omitempty"`
 
-	// IdempotencyKey Makes a repeat within 24 hours answer the first request's offset (200, duplicate). With another body: 422.
+	// IdempotencyKey A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at most: the last 100,000 of single records, and up to about 4 million records of batches. The metric `chronik_idempotency_window_seconds` shows the current window.
 	IdempotencyKey *IdempotencyKey `json:"Idempotency-Key,omitempty"`
 
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *PutKeyParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3318,7 +3318,7 @@ type SetFenceParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *SetFenceParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3336,7 +3336,7 @@ type GetOffsetsParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *GetOffsetsParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3351,7 +3351,7 @@ type TrimPartitionParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *TrimPartitionParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3372,7 +3372,7 @@ type ReadPartitionParams struct {
 	// Timestamp Start at the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen microseconds, seconds with a fraction (`1797465600.25`), or a time as in `from`.
 	Timestamp *Timestamp `form:"timestamp,omitempty" json:"timestamp,omitempty"`
 
-	// Tail Start this many offsets before the end; of a topic, before the end of each partition.
+	// Tail Start this many offsets before the end; of a topic, before the end of each partition. Later pages keep that start.
 	Tail *Tail `form:"tail,omitempty" json:"tail,omitempty"`
 
 	// End The offset to stop before. The answer, live streams included, ends there.
@@ -3435,7 +3435,7 @@ type ReadPartitionParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *ReadPartitionParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3480,7 +3480,7 @@ type ProduceToPartitionParams struct {
 	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
 	LogHeader *LogHeader `json:"Log-Header,omitempty"`
 
-	// IdempotencyKey Makes a repeat within 24 hours answer the first request's offset (200, duplicate). With another body: 422.
+	// IdempotencyKey A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at most: the last 100,000 of single records, and up to about 4 million records of batches. The metric `chronik_idempotency_window_seconds` shows the current window.
 	IdempotencyKey *IdempotencyKey `json:"Idempotency-Key,omitempty"`
 
 	// ProducerId The name of an idempotent producer. Needs Producer-Epoch, Producer-Seq and a partition.
@@ -3495,7 +3495,7 @@ type ProduceToPartitionParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *ProduceToPartitionParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3528,7 +3528,7 @@ type GetRecordParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *GetRecordParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3567,7 +3567,7 @@ type HeadRecordParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *HeadRecordParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3606,7 +3606,7 @@ type ReadTopicParams struct {
 	// Timestamp Start at the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen microseconds, seconds with a fraction (`1797465600.25`), or a time as in `from`.
 	Timestamp *Timestamp `form:"timestamp,omitempty" json:"timestamp,omitempty"`
 
-	// Tail Start this many offsets before the end; of a topic, before the end of each partition.
+	// Tail Start this many offsets before the end; of a topic, before the end of each partition. Later pages keep that start.
 	Tail *Tail `form:"tail,omitempty" json:"tail,omitempty"`
 
 	// Until Leave out what is not older than this time, written as in `from`. Each partition ends before its first such record, which is looked for when the request comes. A live stream ends there, too, and takes no time to come.
@@ -3708,7 +3708,7 @@ type ProduceRecordParams struct {
 	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
 	LogHeader *LogHeader `json:"Log-Header,omitempty"`
 
-	// IdempotencyKey Makes a repeat within 24 hours answer the first request's offset (200, duplicate). With another body: 422.
+	// IdempotencyKey A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at most: the last 100,000 of single records, and up to about 4 million records of batches. The metric `chronik_idempotency_window_seconds` shows the current window.
 	IdempotencyKey *IdempotencyKey `json:"Idempotency-Key,omitempty"`
 
 	// ProducerId The name of an idempotent producer. Needs Producer-Epoch, Producer-Seq and a partition.
@@ -3723,7 +3723,7 @@ type ProduceRecordParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *ProduceRecordParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -4386,7 +4386,8 @@ type ClientInterface interface {
 	// - `application/json`: all records of the body, one result for each, in order. Records of one partition
 	//   stay in order; the request is not atomic.
 	// - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-	//   while the request is still sent. The body has no size limit, a line has that of a record. It may be
+	//   while a chunked request is still sent, otherwise after the body. The client may send everything before it
+	//   reads. The body has no size limit, a line has that of a record. It may be
 	//   silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
 	// - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
 	//   Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -4404,7 +4405,8 @@ type ClientInterface interface {
 	// - `application/json`: all records of the body, one result for each, in order. Records of one partition
 	//   stay in order; the request is not atomic.
 	// - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-	//   while the request is still sent. The body has no size limit, a line has that of a record. It may be
+	//   while a chunked request is still sent, otherwise after the body. The client may send everything before it
+	//   reads. The body has no size limit, a line has that of a record. It may be
 	//   silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
 	// - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
 	//   Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -4422,7 +4424,8 @@ type ClientInterface interface {
 	// - `application/json`: all records of the body, one result for each, in order. Records of one partition
 	//   stay in order; the request is not atomic.
 	// - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-	//   while the request is still sent. The body has no size limit, a line has that of a record. It may be
+	//   while a chunked request is still sent, otherwise after the body. The client may send everything before it
+	//   reads. The body has no size limit, a line has that of a record. It may be
 	//   silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
 	// - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
 	//   Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -4437,7 +4440,7 @@ type ClientInterface interface {
 
 	// ListKeys The latest record of each key
 	//
-	// Of a compacted topic, in the order written, partition by partition, without deleted keys. While `more` is true, ask again with the answer's `cursor`. A key that is written meanwhile may come again, newer. The last cursor goes on in `/v1/topics/{topic}/records?follow&cursor=…`: a table, then its changes since it was begun, without a gap. Above 256 partitions `partitions` is empty, and so is the last cursor.
+	// Of a compacted topic, partition by partition, in the order written unless writers outpace the listing, without deleted keys. While `more` is true, ask again with the answer's `cursor`. A key that is written meanwhile may come again, newer. The last cursor goes on in `/v1/topics/{topic}/records?follow&cursor=…`: a table, then its changes since it was begun, without a gap. Above 256 partitions `partitions` is empty, and so is the last cursor.
 	//
 	// Corresponds with GET /v1/topics/{topic}/keys (the `ListKeys` operationId).
 	ListKeys(ctx context.Context, topic TopicName, params *ListKeysParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -5893,7 +5896,8 @@ func (c *Client) EnsureTopic(ctx context.Context, topic TopicName, body EnsureTo
 //   - `application/json`: all records of the body, one result for each, in order. Records of one partition
 //     stay in order; the request is not atomic.
 //   - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-//     while the request is still sent. The body has no size limit, a line has that of a record. It may be
+//     while a chunked request is still sent, otherwise after the body. The client may send everything before it
+//     reads. The body has no size limit, a line has that of a record. It may be
 //     silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
 //   - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
 //     Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -5921,7 +5925,8 @@ func (c *Client) ProduceBatchWithBody(ctx context.Context, topic TopicName, para
 //   - `application/json`: all records of the body, one result for each, in order. Records of one partition
 //     stay in order; the request is not atomic.
 //   - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-//     while the request is still sent. The body has no size limit, a line has that of a record. It may be
+//     while a chunked request is still sent, otherwise after the body. The client may send everything before it
+//     reads. The body has no size limit, a line has that of a record. It may be
 //     silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
 //   - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
 //     Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -5949,7 +5954,8 @@ func (c *Client) ProduceBatch(ctx context.Context, topic TopicName, params *Prod
 //   - `application/json`: all records of the body, one result for each, in order. Records of one partition
 //     stay in order; the request is not atomic.
 //   - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-//     while the request is still sent. The body has no size limit, a line has that of a record. It may be
+//     while a chunked request is still sent, otherwise after the body. The client may send everything before it
+//     reads. The body has no size limit, a line has that of a record. It may be
 //     silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
 //   - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
 //     Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -5974,7 +5980,7 @@ func (c *Client) ProduceBatchWithTextBody(ctx context.Context, topic TopicName, 
 
 // ListKeys The latest record of each key
 //
-// Of a compacted topic, in the order written, partition by partition, without deleted keys. While `more` is true, ask again with the answer's `cursor`. A key that is written meanwhile may come again, newer. The last cursor goes on in `/v1/topics/{topic}/records?follow&cursor=…`: a table, then its changes since it was begun, without a gap. Above 256 partitions `partitions` is empty, and so is the last cursor.
+// Of a compacted topic, partition by partition, in the order written unless writers outpace the listing, without deleted keys. While `more` is true, ask again with the answer's `cursor`. A key that is written meanwhile may come again, newer. The last cursor goes on in `/v1/topics/{topic}/records?follow&cursor=…`: a table, then its changes since it was begun, without a gap. Above 256 partitions `partitions` is empty, and so is the last cursor.
 //
 // Corresponds with GET /v1/topics/{topic}/keys (the `ListKeys` operationId).
 func (c *Client) ListKeys(ctx context.Context, topic TopicName, params *ListKeysParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -13193,7 +13199,8 @@ type ClientWithResponsesInterface interface {
 	// - `application/json`: all records of the body, one result for each, in order. Records of one partition
 	//   stay in order; the request is not atomic.
 	// - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-	//   while the request is still sent. The body has no size limit, a line has that of a record. It may be
+	//   while a chunked request is still sent, otherwise after the body. The client may send everything before it
+	//   reads. The body has no size limit, a line has that of a record. It may be
 	//   silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
 	// - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
 	//   Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -13211,7 +13218,8 @@ type ClientWithResponsesInterface interface {
 	// - `application/json`: all records of the body, one result for each, in order. Records of one partition
 	//   stay in order; the request is not atomic.
 	// - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-	//   while the request is still sent. The body has no size limit, a line has that of a record. It may be
+	//   while a chunked request is still sent, otherwise after the body. The client may send everything before it
+	//   reads. The body has no size limit, a line has that of a record. It may be
 	//   silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
 	// - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
 	//   Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -13229,7 +13237,8 @@ type ClientWithResponsesInterface interface {
 	// - `application/json`: all records of the body, one result for each, in order. Records of one partition
 	//   stay in order; the request is not atomic.
 	// - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-	//   while the request is still sent. The body has no size limit, a line has that of a record. It may be
+	//   while a chunked request is still sent, otherwise after the body. The client may send everything before it
+	//   reads. The body has no size limit, a line has that of a record. It may be
 	//   silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
 	// - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
 	//   Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -13244,7 +13253,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListKeysWithResponse The latest record of each key
 	//
-	// Of a compacted topic, in the order written, partition by partition, without deleted keys. While `more` is true, ask again with the answer's `cursor`. A key that is written meanwhile may come again, newer. The last cursor goes on in `/v1/topics/{topic}/records?follow&cursor=…`: a table, then its changes since it was begun, without a gap. Above 256 partitions `partitions` is empty, and so is the last cursor.
+	// Of a compacted topic, partition by partition, in the order written unless writers outpace the listing, without deleted keys. While `more` is true, ask again with the answer's `cursor`. A key that is written meanwhile may come again, newer. The last cursor goes on in `/v1/topics/{topic}/records?follow&cursor=…`: a table, then its changes since it was begun, without a gap. Above 256 partitions `partitions` is empty, and so is the last cursor.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -24955,7 +24964,8 @@ func (c *ClientWithResponses) EnsureTopicWithResponse(ctx context.Context, topic
 //   - `application/json`: all records of the body, one result for each, in order. Records of one partition
 //     stay in order; the request is not atomic.
 //   - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-//     while the request is still sent. The body has no size limit, a line has that of a record. It may be
+//     while a chunked request is still sent, otherwise after the body. The client may send everything before it
+//     reads. The body has no size limit, a line has that of a record. It may be
 //     silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
 //   - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
 //     Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -24979,7 +24989,8 @@ func (c *ClientWithResponses) ProduceBatchWithBodyWithResponse(ctx context.Conte
 //   - `application/json`: all records of the body, one result for each, in order. Records of one partition
 //     stay in order; the request is not atomic.
 //   - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-//     while the request is still sent. The body has no size limit, a line has that of a record. It may be
+//     while a chunked request is still sent, otherwise after the body. The client may send everything before it
+//     reads. The body has no size limit, a line has that of a record. It may be
 //     silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
 //   - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
 //     Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -25003,7 +25014,8 @@ func (c *ClientWithResponses) ProduceBatchWithResponse(ctx context.Context, topi
 //   - `application/json`: all records of the body, one result for each, in order. Records of one partition
 //     stay in order; the request is not atomic.
 //   - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-//     while the request is still sent. The body has no size limit, a line has that of a record. It may be
+//     while a chunked request is still sent, otherwise after the body. The client may send everything before it
+//     reads. The body has no size limit, a line has that of a record. It may be
 //     silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
 //   - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
 //     Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
@@ -25024,7 +25036,7 @@ func (c *ClientWithResponses) ProduceBatchWithTextBodyWithResponse(ctx context.C
 
 // ListKeysWithResponse The latest record of each key
 //
-// Of a compacted topic, in the order written, partition by partition, without deleted keys. While `more` is true, ask again with the answer's `cursor`. A key that is written meanwhile may come again, newer. The last cursor goes on in `/v1/topics/{topic}/records?follow&cursor=…`: a table, then its changes since it was begun, without a gap. Above 256 partitions `partitions` is empty, and so is the last cursor.
+// Of a compacted topic, partition by partition, in the order written unless writers outpace the listing, without deleted keys. While `more` is true, ask again with the answer's `cursor`. A key that is written meanwhile may come again, newer. The last cursor goes on in `/v1/topics/{topic}/records?follow&cursor=…`: a table, then its changes since it was begun, without a gap. Above 256 partitions `partitions` is empty, and so is the last cursor.
 //
 // Returns a wrapper object for the known response body format(s).
 //
