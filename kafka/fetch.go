@@ -388,7 +388,7 @@ func (f *fetch) read(ctx context.Context, p *fetchPart, r *fetched, left int) {
 		r.offsets, err = f.k.logs.Offsets(name, p.index)
 	default:
 		var found server.ReadResult
-		found, err = f.readBatches(ctx, server.ReadRequest{
+		found, err = f.readBatches(ctx, p, server.ReadRequest{
 			Topic: name, Partition: p.index, Offset: p.offset, Isolation: f.isolation, ListAborted: true,
 			MaxBytes: min(left, int(max(p.maxBytes, 1))), Stream: f.k.tracer == nil, // a trace looks into the records
 		})

@@ -17,24 +17,28 @@ import (
 // by records, and kafka-go panics or starts over. So they are left out. If nothing else is
 // readable, a record.Placeholder takes the client past them.
 
-// fetchKafkaGo is the version of Fetch that kafka-go's Reader uses; other current clients
-// use later ones. That Reader ignores the list of aborted transactions and delivers control
-// records as messages, so at this version aborted batches and fence records are left out too.
-const fetchKafkaGo = 10
+// fromKafkaGo recognizes kafka-go's Reader: it uses version 10, and unlike Sarama and Java
+// at that version it sends no leader epoch. It ignores the list of aborted transactions and
+// delivers control records as messages, so aborted batches and fence records are left out too.
+func (f *fetch) fromKafkaGo(p *fetchPart) bool { return f.version == 10 && p.currentEpoch < 0 }
+
+// fetchWithoutPlaceholders is the version of kafka-python 2.0.2, which passes an empty batch
+// but would deliver a placeholder as a message.
+const fetchWithoutPlaceholders = 4
 
 // maxSkippingReads bounds the reads of one partition that look for a batch to send.
 const maxSkippingReads = 16
 
 // readBatches reads what the response has for a partition. Unless the client is at the
 // end of the readable log, that includes a record or a marker to advance by.
-func (f *fetch) readBatches(ctx context.Context, req server.ReadRequest) (server.ReadResult, error) {
+func (f *fetch) readBatches(ctx context.Context, p *fetchPart, req server.ReadRequest) (server.ReadResult, error) {
 	from := req.Offset
 	for reads := 1; ; reads++ {
 		found, err := f.k.logs.Read(ctx, req)
 		if err != nil || len(found.Batches) == 0 {
 			return found, err
 		}
-		s := selection{from: req.Offset, end: found.Offsets.HighWatermark, kafkaGo: f.version == fetchKafkaGo, aborted: found.Aborted}
+		s := selection{from: req.Offset, end: found.Offsets.HighWatermark, kafkaGo: f.fromKafkaGo(p), aborted: found.Aborted}
 		if req.Isolation == partition.ReadCommitted {
 			s.end = min(s.end, found.Offsets.LastStable)
 		}
@@ -43,6 +47,9 @@ func (f *fetch) readBatches(ctx context.Context, req server.ReadRequest) (server
 		}
 		if s.next >= s.end || s.skippedAborted || reads == maxSkippingReads {
 			found.Batches, found.Aborted = s.placeholder(from), nil
+			if f.version == fetchWithoutPlaceholders {
+				found.Batches = record.AppendHole(nil, from, s.next, s.epoch)
+			}
 			return found, nil
 		}
 		req.Offset = s.next
@@ -137,9 +144,8 @@ func lastRecord(h *record.Header, batch []byte) (offset int64) {
 // placeholder takes a client from an offset past the batches that were left out.
 //
 // kafka-go skips records below the offset that it asked for and continues after their
-// batch, so with the record there it delivers no message. Sarama, which can be configured
-// for the same version, then advances by one offset per fetch: too slow for aborted data,
-// where kafka-go delivers markers anyway.
+// batch, so with the record there it delivers no message. After aborted data it gets
+// the usual placeholder, because it delivers markers there anyway.
 func (s *selection) placeholder(from int64) []byte {
 	last := s.next - 1
 	if s.kafkaGo && !s.skippedAborted {

@@ -140,6 +140,7 @@ func TestFetchedBatches(t *testing.T) {
 		from        int64
 		version     int16 // default 12
 		oneBatch    bool
+		sendsEpoch  bool
 		uncommitted bool
 		want        string
 	}{
@@ -160,6 +161,8 @@ func TestFetchedBatches(t *testing.T) {
 		{name: "before an empty end", log: tail, want: "d@0"},
 		{name: "empty end", log: tail, from: 2, want: "p@4"},
 		{name: "empty end for kafka-go", log: tail, from: 2, version: 10, want: "p@1..4"},
+		{name: "empty end for Sarama", log: tail, from: 2, version: 10, sendsEpoch: true, want: "p@4"},
+		{name: "empty end for kafka-python 2.0.2", log: tail, from: 2, version: 4, want: "e@2..4"},
 		{name: "at the end", log: tail, from: 5, want: ""},
 		{name: "empty up to an open transaction", log: "d e2 t1", from: 1, want: "p@2"},
 		{name: "empty before an open transaction", log: "d e2 t1", from: 1, uncommitted: true, want: "t1@3"},
@@ -180,6 +183,13 @@ func TestFetchedBatches(t *testing.T) {
 		req.MaxWaitMillis = 0
 		if c.version != 0 {
 			req.Version = c.version
+		}
+		if c.sendsEpoch {
+			info, err := b.Broker.PartitionState(topics[c.log], 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			req.Topics[0].Partitions[0].CurrentLeaderEpoch = info.LeaderEpoch
 		}
 		if c.oneBatch {
 			req.Topics[0].Partitions[0].PartitionMaxBytes = 1

@@ -92,9 +92,9 @@ func recordAPIs() []api {
 			key: keyFetch, name: "Fetch", min: 4, max: 18, answer: answerFetch,
 			needs: needs{auth.Topic: auth.Read},
 			note: "Sessions included. Replicas do not fetch by this API. With `read_committed` the response has aborted batches, their " +
-				"markers and the list of aborted transactions. Batches without records are never sent: where nothing follows them, " +
-				"a commit marker of no producer takes their place. Version 10 also leaves out aborted batches and fence records, " +
-				"which kafka-go would deliver as messages.",
+				"markers and the list of aborted transactions. Where only batches without records are left to read, " +
+				"a commit marker of no producer takes their place, except in version 4. Version 10 without a leader epoch leaves out " +
+				"aborted batches and fence records, which kafka-go would deliver as messages.",
 		},
 		{
 			key: 2, name: "ListOffsets", min: 1, max: 11, answer: plain((*Listener).listOffsets),

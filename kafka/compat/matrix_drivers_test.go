@@ -36,7 +36,7 @@ var libraries = []library{
 		label: "librdkafka (confluent-kafka %s)"},
 	{name: "franz-go", pinFile: goPins, pinPrefix: "/franz-go v", build: goDriver("franz-go")},
 	{name: "Sarama", pinFile: goPins, pinPrefix: "/sarama v", build: goDriver("sarama")},
-	// With this setting Sarama sends Fetch v10, for which Chronik adapts its responses to kafka-go.
+	// With this setting Sarama sends Fetch v10, like kafka-go, for which Chronik adapts its responses.
 	{name: "Sarama for 2.1", pinFile: goPins, pinPrefix: "/sarama v", build: goDriver("sarama-2.1"),
 		label: "Sarama %s, `Version` 2.1.0"},
 	{name: "kafka-go", pinFile: goPins, pinPrefix: "/kafka-go v", build: goDriver("kafka-go"), ignoresTransactions: true},
