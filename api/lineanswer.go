@@ -194,13 +194,22 @@ func (a *lineAnswer) endShort(cut error) {
 		a.fail(a.short.worst.err, cut != nil)
 		return
 	}
+	if cut != nil && a.st.p.idemKey != "" {
+		if p, _ := problemOf(cut); p.Retryable { // a retry is safe, and HTTP clients make none after a 207
+			a.fail(&Error{
+				Code: CodeOutcomeUnknown, Cause: cut,
+				Detail: "the upload ended after " + itoa(a.short.written) + " lines were written; send it again with the same Idempotency-Key",
+			}, true)
+			return
+		}
+	}
 	a.short.tell(a.answer)
 	if cut != nil {
 		a.flush()
 	}
 }
 
-// fail answers with a problem: nothing was written.
+// fail responds with a problem instead of results.
 func (a *lineAnswer) fail(err error, unread bool) {
 	if unread && a.st.r.ProtoMajor == 1 {
 		a.w.Header()["Connection"] = []string{"close"} // what is left of the body is no request

@@ -202,7 +202,9 @@ func (k *packer) group(p int32) *packed {
 
 func (k *packer) full(g *packed, rec *batchRecord) bool {
 	size, count := g.builder.Len()+record.RecordSize(rec.key, rec.value, rec.headers), g.builder.Count()
-	if lines := g.lines.Len(); lines > 0 {
+	if lines := g.lines.Len(); lines >= maxManifestBytes {
+		return true
+	} else if lines > 0 {
 		size += record.RecordSize(g.held.key, g.held.value, g.held.headers) + k.reserved + lines
 		count++
 	}

@@ -15,6 +15,10 @@ import (
 // Retries depend on it, as they do on lineDigest: neither may change.
 const blockLines = 4096
 
+// maxManifestBytes keeps a manifest below the default limit for a record's headers. In a
+// topic that a Kafka client has copied, it is an ordinary header.
+const maxManifestBytes = 24 << 10
+
 // uploader is a Broker that deduplicates uploads by manifests; *server.Broker is one.
 type uploader interface {
 	PlanUpload(ctx context.Context, t server.Topic, p int32, key string, wait bool) (*server.UploadPlan, error)

@@ -12,7 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -174,5 +177,42 @@ func TestResponseWaitsForTheBody(t *testing.T) {
 		if text := readResponse(t, conn); bytes.Count(text, []byte(`"offset"`)) != 3 {
 			t.Errorf("%s, %q: %s", tt.version, tt.headers, text)
 		}
+	}
+}
+
+// HTTP clients take 207 for success, and would not retry.
+func TestShutdownDuringAKeyedUploadAsksForARetry(t *testing.T) {
+	n := servertest.Start(t, servertest.Unchecked())
+	create(t, n, `{"name":"t"}`)
+	conn := sendHead(t, n, "HTTP/1.1", "Transfer-Encoding: chunked\r\nPrefer: return=minimal\r\nIdempotency-Key: file")
+	_, _ = conn.Write(chunk([]byte(`{"value":"a"}` + "\n")))
+	wait.Until(t, "the line is stored", func() bool { return storedRecords(t, n, "t", 1) == 1 })
+	n.Broker.Drain()
+	if text := readResponse(t, conn); !bytes.Contains(text, []byte(`"status":504`)) || !bytes.Contains(text, []byte(`"outcome":"unknown"`)) {
+		t.Errorf("%s", text)
+	}
+}
+
+// A Kafka client copies a manifest as an ordinary header, which HTTP writes must then accept.
+func TestManifestsFitTheHeaderLimit(t *testing.T) {
+	n := servertest.Start(t, servertest.Unchecked())
+	create(t, n, `{"name":"t"}`)
+	body := `{"records":[` + strings.Repeat(`{"value":""},`, 9_999) + `{"value":""}]}`
+	call(t, n, "POST /v1/topics/t/batches", []byte(body), asJSON, header{"Idempotency-Key", "file"}).want(http.StatusOK)
+	found, err := n.Broker.Read(t.Context(), server.ReadRequest{Topic: "t", MaxBytes: 1 << 20})
+	var reader record.Reader
+	largest := 0
+	for batch, rest := []byte(nil), found.Batches; len(rest) > 0 && err == nil; {
+		if batch, rest, err = record.Split(rest); err == nil {
+			_, err = reader.Reset(batch, 1<<20)
+		}
+		for rec := (record.Record{}); err == nil && reader.Next(&rec); {
+			for _, h := range rec.Headers {
+				largest = max(largest, len(h.Key)+len(h.Value))
+			}
+		}
+	}
+	if err != nil || largest == 0 || largest > api.DefaultLimits().MaxHeaderBytes {
+		t.Errorf("the largest header has %d bytes; %v", largest, err)
 	}
 }
