@@ -183,6 +183,9 @@ func TestTraceTreeOfWhatElseIsForwarded(t *testing.T) {
 	for i, f := range cases {
 		tree := traceTree(spans, ids[i])
 		want := fmt.Sprintf("  forward @%d\n    %s @%d\n", id(f.front), f.served, id(f.leader))
+		if f.served == "peer/offset-for-time" { // the record is read, because it may be a marker
+			want += strings.Replace(want, f.served, "peer/read", 1)
+		}
 		if _, below, _ := strings.Cut(tree, "\n"); below != want {
 			t.Errorf("%s:\n%swant below the request:\n%s", f.request, tree, want)
 		}
