@@ -256,6 +256,9 @@ func TestParseStart(t *testing.T) {
 			t.Errorf("%s: %+v, %v", from, s, err)
 		}
 	}
+	if _, err := parseStart("1769860800.5", time.Now()); err == nil || !strings.Contains(err.Error(), "--since") {
+		t.Errorf("a fractional number: %v", err)
+	}
 }
 
 func TestPlainConfigs(t *testing.T) {

@@ -253,6 +253,9 @@ func parseStart(from string, now time.Time) (start, error) {
 		}
 		return start{offset: &n}, nil
 	}
+	if _, fractional := when.Fractional(from); fractional { // its whole values would be offsets
+		return start{}, usagef("--from %q: a number is an offset here; for a Unix time use --since", from)
+	}
 	t, err := when.Parse(from, now)
 	if err != nil {
 		return start{}, usagef("--from %q: want earliest, latest, an offset, -N, "+

@@ -74,8 +74,8 @@ type Topics struct {
 
 	GroupInitialDelay time.Duration `name:"group-initial-delay" env:"CHRONIK_GROUP_INITIAL_DELAY" default:"3s" help:"How long an empty consumer group waits for more members before its first rebalance."`
 
-	GroupMinSessionTimeout time.Duration `name:"group-min-session-timeout" env:"CHRONIK_GROUP_MIN_SESSION_TIMEOUT" default:"6s" help:"Shortest session.timeout.ms that a Kafka consumer may request."`
-	GroupMaxSessionTimeout time.Duration `name:"group-max-session-timeout" env:"CHRONIK_GROUP_MAX_SESSION_TIMEOUT" default:"30m" help:"Longest session.timeout.ms that a Kafka consumer may request."`
+	GroupMinSessionTimeout time.Duration `name:"group-min-session-timeout" env:"CHRONIK_GROUP_MIN_SESSION_TIMEOUT" default:"6s" help:"Shortest session.timeout.ms that a Kafka consumer may request; 0 selects the default."`
+	GroupMaxSessionTimeout time.Duration `name:"group-max-session-timeout" env:"CHRONIK_GROUP_MAX_SESSION_TIMEOUT" default:"30m" help:"Longest session.timeout.ms that a Kafka consumer may request; 0 selects the default."`
 
 	TransactionMaxTimeout time.Duration `name:"transaction-max-timeout" env:"CHRONIK_TRANSACTION_MAX_TIMEOUT" default:"15m" help:"Longest time that Kafka clients may ask for a transaction, after which it is aborted."`
 }

@@ -56,7 +56,7 @@ func parse(text string, now time.Time) (t time.Time, ok bool) {
 	if back, ok := ago(text); ok {
 		return now.Add(-back), true
 	}
-	if ms, ok := Fractional(text); ok {
+	if ms, ok := unixTime(text); ok {
 		return time.UnixMilli(ms), true
 	}
 	const date = len(time.DateOnly)
@@ -133,14 +133,23 @@ func Millis(n int64) int64 {
 // time.time() or Java's 1.79746560025E9, to milliseconds. The unit is that of Millis. Other
 // magnitudes are rejected, because nobody means them as a time.
 func Fractional(text string) (ms int64, ok bool) {
-	if len(text) > 64 || !strings.Contains(text, ".") || strings.Trim(text, "0123456789.eE+-") != "" {
+	if !strings.Contains(text, ".") {
+		return 0, false
+	}
+	return unixTime(text)
+}
+
+// unixTime also takes whole seconds: JavaScript prints Date.now()/1000 without a point
+// once in a thousand times.
+func unixTime(text string) (ms int64, ok bool) {
+	if len(text) > 64 || strings.Trim(text, "0123456789.eE+-") != "" {
 		return 0, false
 	}
 	switch f, err := strconv.ParseFloat(text, 64); {
 	case err != nil:
 	case f >= 1e9 && f < 1e10: // a double is precise to a microsecond here
 		return int64(math.Round(f*1e6)) / 1000, true
-	case f >= 1e12 && f < 1e13:
+	case f >= 1e12 && f < 1e13 && strings.Contains(text, "."):
 		return int64(f), true
 	}
 	return 0, false
