@@ -22,8 +22,8 @@ import (
 // delivers control records as messages, so aborted batches and fence records are left out too.
 func (f *fetch) fromKafkaGo(p *fetchPart) bool { return f.version == 10 && p.currentEpoch < 0 }
 
-// fetchWithoutPlaceholders is the version of kafka-python 2.0.2, which passes an empty batch
-// but would deliver a placeholder as a message.
+// fetchWithoutPlaceholders is the version of kafka-python 2.0.2, which would deliver a
+// placeholder as a message. It passes empty batches if they come with a record.
 const fetchWithoutPlaceholders = 4
 
 // maxSkippingReads bounds the reads of one partition that look for a batch to send.
@@ -39,6 +39,7 @@ func (f *fetch) readBatches(ctx context.Context, p *fetchPart, req server.ReadRe
 			return found, err
 		}
 		s := selection{from: req.Offset, end: found.Offsets.HighWatermark, kafkaGo: f.fromKafkaGo(p), aborted: found.Aborted}
+		s.keepsEmpty = f.version == fetchWithoutPlaceholders
 		if req.Isolation == partition.ReadCommitted {
 			s.end = min(s.end, found.Offsets.LastStable)
 		}
@@ -47,7 +48,7 @@ func (f *fetch) readBatches(ctx context.Context, p *fetchPart, req server.ReadRe
 		}
 		if s.next >= s.end || s.skippedAborted || reads == maxSkippingReads {
 			found.Batches, found.Aborted = s.placeholder(from), nil
-			if f.version == fetchWithoutPlaceholders {
+			if s.keepsEmpty {
 				found.Batches = record.AppendHole(nil, from, s.next, s.epoch)
 			}
 			return found, nil
@@ -58,10 +59,11 @@ func (f *fetch) readBatches(ctx context.Context, p *fetchPart, req server.ReadRe
 
 // selection picks the batches of one read that the client gets.
 type selection struct {
-	from, end int64 // the offset that was read, and the end of the readable log
-	kafkaGo   bool
-	aborted   []plog.AbortedTransaction // those not reached yet
-	markers   map[int64]int64           // by producer, the marker of the last one reached
+	from, end  int64 // the offset that was read, and the end of the readable log
+	kafkaGo    bool
+	keepsEmpty bool                      // from the first batch with a record on, everything is sent as it is stored
+	aborted    []plog.AbortedTransaction // those not reached yet
+	markers    map[int64]int64           // by producer, the marker of the last one reached
 
 	next           int64 // the offset after the last batch seen
 	epoch          int32 // its leader epoch
@@ -80,6 +82,9 @@ func (s *selection) apply(batches []byte) ([]byte, error) {
 		batch := batches[at : at+h.Size()]
 		s.next, s.epoch = h.NextOffset(), h.LeaderEpoch
 		last, send := s.choose(&h, batch)
+		if send && s.keepsEmpty {
+			return batches[at:], nil
+		}
 		if !send || last < h.LastOffset() {
 			out = append(out, batches[unchanged:at]...)
 			unchanged = at + len(batch)

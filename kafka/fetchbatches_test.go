@@ -163,6 +163,7 @@ func TestFetchedBatches(t *testing.T) {
 		{name: "empty end for kafka-go", log: tail, from: 2, version: 10, want: "p@1..4"},
 		{name: "empty end for Sarama", log: tail, from: 2, version: 10, sendsEpoch: true, want: "p@4"},
 		{name: "empty end for kafka-python 2.0.2", log: tail, from: 2, version: 4, want: "e@2..4"},
+		{name: "before an empty end for kafka-python 2.0.2", log: "e2 d e2 e2", version: 4, want: "d@2 e@3..4 e@5..6"},
 		{name: "at the end", log: tail, from: 5, want: ""},
 		{name: "empty up to an open transaction", log: "d e2 t1", from: 1, want: "p@2"},
 		{name: "empty before an open transaction", log: "d e2 t1", from: 1, uncommitted: true, want: "t1@3"},
