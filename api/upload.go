@@ -21,15 +21,17 @@ const maxManifestBytes = 24 << 10
 
 // uploader is a Broker that deduplicates uploads by manifests; *server.Broker is one.
 type uploader interface {
-	PlanUpload(ctx context.Context, t server.Topic, p int32, key string, wait bool) (*server.UploadPlan, error)
+	PlanUpload(ctx context.Context, req server.UploadRequest) (*server.UploadPlan, error)
 }
+
+var _ uploader = (*server.Broker)(nil)
 
 // upload is the state of a packer whose request has an Idempotency-Key. Its lines are
 // packed like any others, and each batch gets a manifest by which the partition
 // recognizes them in a retry, wherever that one's batches begin.
 type upload struct {
 	plan    *server.UploadPlan // nil: each line has its own key
-	err     error              // of planning
+	err     error              // of the last planning
 	planned bool               // since the current piece began
 
 	accepted int64 // lines so far that were not rejected, by which line keys count
@@ -46,16 +48,13 @@ func (k *packer) addLine(rec *batchRecord, line int64) result {
 	}
 	u := &k.upload
 	u.accepted++
-	if u.plan == nil && u.err == nil && !u.planned {
-		u.planned = true
-		if b, ok := k.s.broker.(uploader); ok {
-			u.plan, u.err = b.PlanUpload(k.ctx, k.p.topic, k.p.partition, k.p.idemKey, k.patient && u.accepted == 1)
-		}
+	if !u.planned {
+		k.planUpload()
 	}
 	if u.err != nil {
 		return result{outcome: &outcome{err: u.err}}
 	}
-	if u.plan == nil || len(u.plan.LineKeys) > 0 {
+	if u.plan == nil || u.plan.MayHaveLineKeys() {
 		if res, ok := k.addByLineKey(rec); ok {
 			return res
 		}
@@ -79,15 +78,31 @@ func (k *packer) addLine(rec *batchRecord, line int64) result {
 	return result{outcome: g.open, delta: int32(g.builder.Count()), timestamp: rec.timestamp, ownTime: ownTime}
 }
 
+// planUpload repeats, once per piece, whatever part of the planning has failed. A plan is
+// never replaced: lines were placed by it.
+func (k *packer) planUpload() {
+	u := &k.upload
+	u.planned = true
+	if u.plan != nil {
+		u.plan.ForgetErrors()
+	} else if b, ok := k.s.broker.(uploader); ok {
+		u.plan, u.err = b.PlanUpload(k.ctx, server.UploadRequest{
+			Topic: k.p.topic, Partition: k.p.partition, Key: k.p.idemKey,
+			AwaitFormat: k.patient && u.accepted == 1, AwaitLeaders: u.err == nil,
+		})
+	}
+}
+
 // addByLineKey appends a record as earlier releases do, unless the plan shows that no
 // attempt of that kind has reached its partition.
 func (k *packer) addByLineKey(rec *batchRecord) (res result, ok bool) {
 	key := partition.LineKey(k.p.idemKey, k.upload.accepted-1)
-	number, err := k.choose(rec, key)
-	if plan := k.upload.plan; plan != nil && err == nil {
-		if err, ok = plan.LineKeys[number]; !ok {
-			return res, false
-		}
+	var number int32
+	var err error
+	if plan := k.upload.plan; plan == nil {
+		number, err = k.choose(rec, key)
+	} else if number, ok, err = plan.FindLineKey(k.ctx, k.assigned(rec), rec.key, key); !ok && err == nil {
+		return res, false
 	}
 	if err != nil {
 		return result{outcome: &outcome{partition: number, err: err}}, true
@@ -98,20 +113,27 @@ func (k *packer) addByLineKey(rec *batchRecord) (res result, ok bool) {
 	return k.addKeyed(rec, number, key), true
 }
 
-// place is the partition of a line, the same in every attempt.
-func (k *packer) place(rec *batchRecord, line int64) int32 {
-	u := &k.upload
+// assigned is the partition of a line if no hash decides it, else anyPartition.
+func (k *packer) assigned(rec *batchRecord) int32 {
 	switch {
 	case rec.partition != anyPartition:
 		return rec.partition
-	case k.p.partition != anyPartition:
-		return k.p.partition
+	case k.p.partition == anyPartition && rec.read && rec.key == nil:
+		return rec.source % k.upload.plan.Partitions
+	}
+	return k.p.partition
+}
+
+// place is the partition of a line, the same in every attempt.
+func (k *packer) place(rec *batchRecord, line int64) int32 {
+	u := &k.upload
+	switch number := k.assigned(rec); {
+	case number != anyPartition:
+		return number
 	case u.plan.Partitions == 1:
 		return 0
 	case rec.key != nil:
 		return u.plan.Partitioner.Partition(rec.key, u.plan.Partitions)
-	case rec.read:
-		return rec.source % u.plan.Partitions
 	}
 	if block := line / blockLines; u.block != block+1 {
 		u.block, u.placed = block+1, u.plan.PartitionOfBlock(partition.LineKey(k.p.idemKey, block))

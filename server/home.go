@@ -137,19 +137,8 @@ func homes(dst []int32, key string, n int32) []int32 {
 // nothing was applied.
 func (b *Broker) homeOf(ctx context.Context, e *entry, count int32, key []byte, idempotencyKey string) (int32, error) {
 	var room [24]int32
-	var list []int32
-	if key != nil {
-		list = homesOfKey(room[:0], key, e.former, e.partitioner(), count)
-	} else {
-		list = homes(room[:0], idempotencyKey, count)
-		for len(list) > 1 && list[1] < e.born { // from there on it was home only before the topic was created
-			list = list[1:]
-		}
-	}
+	list := b.recentHomes(room[:0], e, count, key, idempotencyKey)
 	home := list[len(list)-1]
-	if b.o.Now().Sub(e.since) > askFormerHomes {
-		return home, nil
-	}
 	for _, p := range slices.Backward(list[:len(list)-1]) {
 		known, err := askAgain(ctx, b, e.topic.Name, p, "ask", &forward.Remembers, idempotencyKey)
 		if err != nil {
@@ -160,6 +149,23 @@ func (b *Broker) homeOf(ctx context.Context, e *entry, count int32, key []byte, 
 		}
 	}
 	return home, nil
+}
+
+// recentHomes lists the partitions that may remember a record's Idempotency-Key, its present
+// home last. The slice is appended to dst, which must be empty.
+func (b *Broker) recentHomes(dst []int32, e *entry, count int32, key []byte, idempotencyKey string) (list []int32) {
+	if key != nil {
+		list = homesOfKey(dst, key, e.former, e.partitioner(), count)
+	} else {
+		list = homes(dst, idempotencyKey, count)
+		for len(list) > 1 && list[1] < e.born { // from there on it was home only before the topic was created
+			list = list[1:]
+		}
+	}
+	if b.o.Now().Sub(e.since) > askFormerHomes {
+		return list[len(list)-1:]
+	}
+	return list
 }
 
 // Remembers implements forward.Local.

@@ -20,14 +20,36 @@ import (
 // has learned that manifests are allowed.
 const agreementLag = time.Minute
 
+// UploadRequest identifies the upload to plan.
+type UploadRequest struct {
+	Topic     Topic
+	Partition int32 // or AnyPartition
+	Key       string
+	// AwaitFormat gives a cluster that has just started a moment to agree on manifests.
+	AwaitFormat bool
+	// AwaitLeaders waits through the failover of a partition without which there is no plan.
+	AwaitLeaders bool
+}
+
 // UploadPlan says where the lines of an upload go, so that a retry meets earlier attempts.
+// It is not safe for concurrent use.
 type UploadPlan struct {
-	// Layout is that of the first attempt.
+	// Layout is that of the first attempt. It never changes.
 	partition.Layout
-	// LineKeys has the partitions that hold lines of an attempt made without manifests,
-	// with a nil error, and those that could not be queried. Lines that such an attempt
-	// would have sent there must use partition.LineKey again, or fail with the error.
-	LineKeys map[int32]error
+
+	b   *Broker
+	e   *entry
+	key string
+	// lineKeys has the partitions that hold lines of an attempt made without manifests,
+	// and those that have not responded yet.
+	lineKeys map[int32]*lineKeyQuery
+}
+
+// lineKeyQuery is the state of the query whether a partition has line keys of an upload.
+type lineKeyQuery struct {
+	found  bool
+	waited bool  // for a leader; only once, or an offline partition would delay every piece
+	err    error // of the last query; kept until ForgetErrors
 }
 
 // lineKeyCheck caches that a partition has no line keys. Once all nodes write
@@ -48,16 +70,18 @@ func (c *lineKeyCheck) note(now time.Time, info partition.UploadInfo) {
 	}
 }
 
-// PlanUpload prepares an upload to partition p of a topic, or to AnyPartition. The plan
-// is nil while some node can't read manifests: each line needs a partition.LineKey then.
-// With wait, a cluster that has just started gets a moment to agree on them. After an
-// error nothing was applied.
-func (b *Broker) PlanUpload(ctx context.Context, t Topic, p int32, key string, wait bool) (*UploadPlan, error) {
-	if !b.allows(format.Uploads) && (!wait || !b.awaitAllowed(ctx, format.Uploads)) {
+// PlanUpload prepares an upload. The plan is nil while some node can't read manifests: each
+// line needs a partition.LineKey then. It fails only if the layout of an earlier attempt may
+// be in a partition that can't be queried. Nothing was applied then, and it may be called again.
+func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan, error) {
+	if !b.allows(format.Uploads) && (!req.AwaitFormat || !b.awaitAllowed(ctx, format.Uploads)) {
 		return nil, nil
 	}
-	plan := &UploadPlan{Layout: partition.Layout{Partitions: t.Partitions}, LineKeys: map[int32]error{}}
-	e := b.dir.id(t.ID)
+	e, p := b.dir.id(req.Topic.ID), req.Partition
+	plan := &UploadPlan{
+		Layout: partition.Layout{Partitions: req.Topic.Partitions},
+		b:      b, e: e, key: req.Key, lineKeys: map[int32]*lineKeyQuery{},
+	}
 	if e == nil { // deleted since: the append will say so
 		return plan, nil
 	}
@@ -77,17 +101,23 @@ func (b *Broker) PlanUpload(ctx context.Context, t Topic, p int32, key string, w
 		missing error
 	)
 	g.SetLimit(describeParallel)
+	brief, cancel := context.WithTimeout(ctx, describeAheadTimeout)
+	defer cancel()
 	for _, part := range e.parts {
 		needed := part.number < former
 		if p != AnyPartition && p != part.number || !needed && part.lineKeys.settled.Load() {
 			continue
 		}
 		g.Go(func() error {
-			info, err := b.describeUpload(ctx, e, part, key, needed)
+			within := brief
+			if needed {
+				within = ctx
+			}
+			info, err := plan.describe(within, part, needed && req.AwaitLeaders)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil || info.LineKeys {
-				plan.LineKeys[part.number] = err
+				plan.lineKeys[part.number] = &lineKeyQuery{found: err == nil, waited: needed}
 			}
 			if err != nil && needed {
 				missing = err
@@ -107,31 +137,99 @@ func (b *Broker) PlanUpload(ctx context.Context, t Topic, p int32, key string, w
 	return plan, nil
 }
 
-// describeUpload queries a partition. Unless the response is needed, it does not wait for
-// the leader of one that had no line keys the last time.
-func (b *Broker) describeUpload(ctx context.Context, e *entry, p *part, key string, needed bool) (partition.UploadInfo, error) {
-	optional := !needed && p.lineKeys.since.Load() != 0
-	query := askAgain[string, partition.UploadInfo]
-	if optional {
-		query = ask[string, partition.UploadInfo]
+// describe queries a partition, with wait through a failover.
+func (p *UploadPlan) describe(ctx context.Context, of *part, wait bool) (partition.UploadInfo, error) {
+	query := ask[string, partition.UploadInfo]
+	if wait {
+		query = askAgain[string, partition.UploadInfo]
 	}
 	ctx, cancel := context.WithTimeout(ctx, describeUploadTimeout)
 	defer cancel()
-	info, err := query(ctx, b, e.topic.Name, p.number, "query", &forward.DescribeUpload, key)
+	info, err := query(ctx, p.b, p.e.topic.Name, of.number, "query", &forward.DescribeUpload, p.key)
 	switch {
 	case err == nil:
-		p.lineKeys.note(b.o.Now(), info)
-		return info, nil
-	case optional:
+		of.lineKeys.note(p.b.o.Now(), info)
 		return info, nil
 	case ctx.Err() != nil:
 		err = fmt.Errorf("%w: %v", ErrNoLeader, err)
 	}
-	return info, fmt.Errorf("look for the Idempotency-Key in %s/%d: %w", e.topic.Name, p.number, err)
+	return info, fmt.Errorf("look for the Idempotency-Key in %s/%d: %w", p.e.topic.Name, of.number, err)
 }
 
-// describeUploadTimeout covers a failover.
-const describeUploadTimeout = 2 * FailoverTime
+const (
+	// describeUploadTimeout covers a failover.
+	describeUploadTimeout = 2 * FailoverTime
+	// describeAheadTimeout limits the queries that are made before any line needs them.
+	describeAheadTimeout = time.Second
+)
+
+// MayHaveLineKeys reports whether lines must be looked up with FindLineKey.
+func (p *UploadPlan) MayHaveLineKeys() bool { return len(p.lineKeys) > 0 }
+
+// ForgetErrors lets the next line that needs an unavailable partition query it again.
+func (p *UploadPlan) ForgetErrors() {
+	for _, q := range p.lineKeys {
+		q.err = nil
+	}
+}
+
+// hasLineKeys reports whether a partition holds line keys of the upload. An unavailable one
+// that had none of any upload the last time is taken to have none.
+func (p *UploadPlan) hasLineKeys(ctx context.Context, number int32) (bool, error) {
+	q := p.lineKeys[number]
+	if q == nil {
+		return false, nil
+	}
+	if q.found || q.err != nil {
+		return q.found, q.err
+	}
+	of := p.e.parts[number]
+	hadNone := of.lineKeys.since.Load() != 0
+	info, err := p.describe(ctx, of, !q.waited && !hadNone)
+	switch q.waited = true; {
+	case err != nil && !hadNone:
+		q.err = err
+	case err == nil && info.LineKeys:
+		q.found = true
+	default:
+		delete(p.lineKeys, number)
+	}
+	return q.found, q.err
+}
+
+// FindLineKey returns the partition where a line must be appended under its partition.LineKey,
+// as in an attempt without manifests. If ok is false, the line belongs in a manifest. number is
+// the partition that the client chose, or AnyPartition.
+//
+// All attempts decide alike, because a line key that is not stored yet goes only to its
+// partition in the plan's layout, and only if that one has line keys already.
+func (p *UploadPlan) FindLineKey(ctx context.Context, number int32, recordKey []byte, lineKey string) (at int32, ok bool, err error) {
+	var room [24]int32
+	var others []int32
+	if number == AnyPartition {
+		others = p.b.recentHomes(room[:0], p.e, int32(len(p.e.parts)), recordKey, lineKey)
+		if recordKey != nil {
+			number = p.Partitioner.Partition(recordKey, p.Partitions)
+		} else {
+			number = p.PartitionOfBlock(lineKey)
+		}
+	}
+	for _, other := range slices.Backward(others) {
+		if other == number {
+			continue
+		}
+		if ok, err = p.hasLineKeys(ctx, other); ok {
+			if ok, err = askAgain(ctx, p.b, p.e.topic.Name, other, "ask", &forward.Remembers, lineKey); err != nil {
+				err = fmt.Errorf("look for the Idempotency-Key in %s/%d: %w", p.e.topic.Name, other, err)
+			}
+		}
+		if ok || err != nil {
+			return other, ok, err
+		}
+	}
+	ok, err = p.hasLineKeys(ctx, number)
+	return number, ok, err
+}
 
 // PartitionOfBlock is the partition of the lines of a named block that have no record key.
 func (p *UploadPlan) PartitionOfBlock(block string) int32 {

@@ -3,6 +3,7 @@ package servertest
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -33,12 +34,17 @@ func uploadLines(count int) (lines []string) {
 }
 
 // upload sends lines under one Idempotency-Key.
-func upload(t *testing.T, n *Node, topic string, lines []string) (results []lineAt) {
+func upload(t *testing.T, n *Node, topic string, lines []string) []lineAt {
 	t.Helper()
 	a := call(t, n, "POST /v1/topics/"+topic+"/batches", strings.Join(lines, "\n"),
 		"Content-Type: application/x-ndjson", "Idempotency-Key: file")
 	a.want(t, http.StatusOK)
-	for dec := json.NewDecoder(strings.NewReader(string(a.body))); dec.More(); {
+	return decodeResults(t, strings.NewReader(string(a.body)))
+}
+
+func decodeResults(t *testing.T, body io.Reader) (results []lineAt) {
+	t.Helper()
+	for dec := json.NewDecoder(body); dec.More(); {
 		var r lineAt
 		if err := dec.Decode(&r); err != nil {
 			t.Fatal(err)
@@ -182,4 +188,70 @@ func TestUploadBegunByAnEarlierRelease(t *testing.T) {
 		before = now
 	}
 	wantStoredOnce(t, n, "t", len(lines))
+}
+
+// The upload has both line keys and manifests, and each attempt meets another layout.
+func TestUploadBegunByAnEarlierReleaseThroughLayoutChanges(t *testing.T) {
+	t.Parallel()
+	for _, first := range []string{"", `{"count":5}`} { // a change before the first manifest
+		n := Start(t, Unchecked())
+		create(t, n, `{"name":"t","partitions":4}`)
+		lines, before := uploadLines(500), make([]lineAt, 2)
+		for i, query := range []string{"?key=k0", ""} {
+			a := call(t, n, "POST /v1/topics/t/records"+query, fmt.Sprint("v", i), fmt.Sprint("Idempotency-Key: file#", i))
+			if err := json.Unmarshal(a.body, &before[i]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for i, change := range []string{first, `{"count":11}`, "", `{"configs":{"chronik.partitioner":"crc32"}}`, ""} {
+			if strings.Contains(change, "count") {
+				call(t, n, "POST /v1/topics/t/partitions", change, jsonType).want(t, http.StatusOK)
+			} else if change != "" {
+				call(t, n, "PATCH /v1/topics/t", change, jsonType).want(t, http.StatusOK)
+			}
+			now := upload(t, n, "t", lines[:100*(i+1)])
+			wantRetry(t, before, now, 100*(i+1))
+			before = now
+		}
+		wantStoredOnce(t, n, "t", len(lines))
+	}
+}
+
+// A stream begins while a partition that may have line keys is offline.
+func TestUploadStreamRecoversWithAPartition(t *testing.T) {
+	t.Parallel()
+	c := StartCluster(t, 3, Unchecked())
+	n, lines := c.Nodes[0], uploadLines(300)
+	create(t, n, `{"name":"t","partitions":3,"replication_factor":1}`)
+	led := func(p int32) server.Leader { l, _ := n.Broker.Leader("t", p); return l }
+	all := []int32{0, 1, 2}
+	healthy := slices.IndexFunc(all, func(p int32) bool { return led(p).Here })
+	lines[0] = fmt.Sprintf(`{"partition":%d,"value":"v0"}`, healthy)
+	c.Stop(c.Nodes[2])
+
+	body, typed := io.Pipe()
+	defer typed.Close()
+	req, err := http.NewRequestWithContext(t.Context(), "POST", n.URL+"/v1/topics/t/batches",
+		io.MultiReader(strings.NewReader(lines[0]+"\n"), body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header = http.Header{"Content-Type": {"application/x-ndjson"}, "Idempotency-Key": {"file"}}
+	resp, err := http.DefaultClient.Do(req) // returns with the first result
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "all partitions have a leader", func() bool {
+		return !slices.ContainsFunc(all, func(p int32) bool { return led(p).Node == 0 })
+	})
+	_, _ = io.WriteString(typed, strings.Join(lines[1:], "\n"))
+	_ = typed.Close()
+	results := decodeResults(t, resp.Body)
+	wantRetry(t, nil, results, len(lines))
+	wantRetry(t, results, upload(t, c.Nodes[1], "t", lines), len(lines))
 }
