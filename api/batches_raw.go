@@ -93,6 +93,11 @@ func (s *Server) judgeBatches(body []byte, topic *server.TopicLimits) ([]partiti
 		if h.Transactional() || h.Control() {
 			return nil, server.ErrTransactional
 		}
+		if partition.Marked(&h) {
+			if batch, h, err = withoutIdempotency(batch, topic.MaxDecompressed); err != nil {
+				return nil, where(len(appends), err)
+			}
+		}
 		appends = append(appends, partition.BatchAppend{Batch: batch, Header: h})
 		rest = tail
 	}
@@ -100,4 +105,26 @@ func (s *Server) judgeBatches(body []byte, topic *server.TopicLimits) ([]partiti
 		return nil, badRequest(CodeInvalidBatch, "the body is empty; record batches of format version 2 are wanted")
 	}
 	return appends, nil
+}
+
+// withoutIdempotency rebuilds a valid batch that was read from a log, without the attribute
+// bits and headers by which that log deduplicates. A client must not be able to store those.
+func withoutIdempotency(batch []byte, maxDecompressed int) ([]byte, record.Header, error) {
+	var reader record.Reader
+	h, err := reader.Reset(batch, maxDecompressed)
+	if err != nil {
+		return nil, h, err
+	}
+	out := record.NewBuilder(h.Codec())
+	out.SetProducer(h.ProducerID, h.ProducerEpoch, h.BaseSequence)
+	for rec := (record.Record{}); reader.Next(&rec); {
+		partition.HideIdempotency(&h, &rec)
+		out.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)
+	}
+	if err := reader.Err(); err != nil {
+		return nil, h, err
+	}
+	batch = out.Build(nil)
+	h, err = record.ParseHeader(batch)
+	return batch, h, err
 }

@@ -267,9 +267,7 @@ func (f *feed) load(ctx context.Context, probe span, wanted map[int64]int, lates
 				return
 			}
 			delete(wanted, rec.Offset)
-			if partition.Marked(h) {
-				hideIdempotency(rec)
-			}
+			partition.HideIdempotency(h, rec)
 			kept := *rec
 			kept.Key, kept.Value, kept.Headers = bytes.Clone(rec.Key), bytes.Clone(rec.Value), slices.Clone(rec.Headers)
 			size += len(kept.Key) + len(kept.Value)

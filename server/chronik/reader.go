@@ -147,12 +147,9 @@ func (s *sink) batch(r *record.Reader, topic string, number int32, batch []byte,
 	if header.Control() {
 		return nil
 	}
-	marked := partition.Marked(&header)
 	var rec record.Record
 	for r.Next(&rec) {
-		if marked && len(rec.Headers) > 0 && rec.Headers[0].Key == partition.IdempotencyHeader {
-			rec.Headers = rec.Headers[1:] // the broker's own
-		}
+		partition.HideIdempotency(&header, &rec)
 		if rec.Offset < wanted.begin || (wanted.end >= 0 && rec.Offset >= wanted.end) {
 			continue
 		}

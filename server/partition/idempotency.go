@@ -50,6 +50,14 @@ func idempotencyHeaderSize(key string) int {
 // name, copied from another topic, say; it never carries the mark.
 func Marked(h *record.Header) bool { return h.Attributes&markIdempotency != 0 }
 
+// HideIdempotency removes the header that the leader put before the client's own from a
+// record of the stored batch h. In an upload, only the last record has one.
+func HideIdempotency(h *record.Header, r *record.Record) {
+	if Marked(h) && len(r.Headers) > 0 && r.Headers[0].Key == IdempotencyHeader && (!InUpload(h) || r.Offset == h.LastOffset()) {
+		r.Headers = r.Headers[1:]
+	}
+}
+
 // markIdempotency is a bit of the batch attributes that Kafka leaves unused.
 const markIdempotency = 1 << 14
 
