@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +17,8 @@ const (
 	spoolBytes = 64 << 20
 	// preferAfterBody asks for no response before the whole request body is read.
 	preferAfterBody = "respond-after-body"
+	// logHalfDuplex means the same, for a proxy that cannot add to the client's Prefer lines.
+	logHalfDuplex = "Log-Half-Duplex"
 )
 
 // lineSpool queues the results of an upload until the client reads them, so that
@@ -53,7 +56,7 @@ type lineSpool struct {
 func newLineSpool(w http.ResponseWriter, r *http.Request, load *lineLoad, timeout time.Duration) *lineSpool {
 	sp := &lineSpool{
 		ResponseWriter: w, ctrl: http.NewResponseController(w), load: load, timeout: timeout, done: make(chan struct{}),
-		halfDuplex: !r.ProtoAtLeast(1, 1) || prefers(r, preferAfterBody),
+		halfDuplex: !r.ProtoAtLeast(1, 1) || prefers(r, preferAfterBody) || strings.EqualFold(r.Header.Get(logHalfDuplex), "true"),
 	}
 	sp.held = sp.halfDuplex || r.Header["Content-Length"] != nil || r.ContentLength >= 0
 	sp.changed.L = &sp.mu

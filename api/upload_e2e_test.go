@@ -160,6 +160,7 @@ func TestResponseWaitsForTheBody(t *testing.T) {
 		{"HTTP/1.0", length, line, nil},
 		{"HTTP/1.1", length, line, nil},
 		{"HTTP/1.1", "Transfer-Encoding: chunked\r\nPrefer: respond-after-body", chunk(line), chunk(nil)},
+		{"HTTP/1.1", "Transfer-Encoding: chunked\r\nLog-Half-Duplex: true", chunk(line), chunk(nil)},
 	} {
 		n := servertest.Start(t, servertest.Unchecked())
 		create(t, n, `{"name":"t"}`)
@@ -214,5 +215,34 @@ func TestManifestsFitTheHeaderLimit(t *testing.T) {
 	}
 	if err != nil || largest == 0 || largest > api.DefaultLimits().MaxHeaderBytes {
 		t.Errorf("the largest header has %d bytes; %v", largest, err)
+	}
+}
+
+// The copy has the same records, and remembers none of the original's keys.
+func TestRecordBatchesOfKeyedWritesCanBeCopied(t *testing.T) {
+	n := servertest.Start(t)
+	const own = `{"value":"a","headers":[{"name":"chronik-idempotency","value":"own"}]}`
+	write := func(topic string) {
+		for path, body := range map[string]string{"batches": `{"records":[` + own + "," + own + `]}`, "records": "1"} {
+			a := call(t, n, "POST /v1/topics/"+topic+"/"+path, []byte(body), asJSON, header{"Idempotency-Key", path})
+			if a.StatusCode >= http.StatusMultipleChoices || bytes.Contains(a.body, []byte(`"duplicate":true`)) {
+				t.Fatalf("%s/%s: %s", topic, path, a.body)
+			}
+		}
+	}
+	create(t, n, `{"name":"t","configs":{"compression.type":"lz4"}}`)
+	create(t, n, `{"name":"copy"}`)
+	write("t")
+	batches := call(t, n, "GET /v1/topics/t/partitions/0/records?format=recordbatch&offset=0", nil).want(http.StatusOK).body
+	call(t, n, "POST /v1/topics/copy/batches?partition=0", batches,
+		header{"Content-Type", "application/vnd.kafka.recordbatch.v2"}).want(http.StatusOK)
+	text := call(t, n, "GET /v1/topics/copy/records?format=ndjson", nil).body
+	if bytes.Count(text, []byte("chronik-idempotency")) != 2 || bytes.Count(text, []byte(`"own"`)) != 2 {
+		t.Errorf("want only the records' own headers: %s", text)
+	}
+	n.Restart() // keys are replayed from the log
+	write("copy")
+	if got := storedRecords(t, n, "copy", 1); got != 6 {
+		t.Errorf("%d records, want 6", got)
 	}
 }

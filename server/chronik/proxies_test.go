@@ -46,11 +46,33 @@ func TestProxies(t *testing.T) {
 				t.Run("README", func(t *testing.T) { runReadme(t, address) })
 				t.Run("live upload", func(t *testing.T) { proxied{t, address}.liveUpload() })
 			}
+			t.Run("two Prefer lines", func(t *testing.T) { proxied{t, address}.twoPreferLines() })
 			t.Run("consume", func(t *testing.T) { proxied{t, address}.consume() })
 			t.Run("produce and follow", func(t *testing.T) { proxied{t, address}.produceAndFollow() })
 			t.Run("large upload", func(t *testing.T) { proxied{t, address}.largeUpload() })
 			t.Run("large headers", func(t *testing.T) { proxied{t, address}.largeHeaders(tt.shipped) })
 			t.Run("shutdown", func(t *testing.T) { proxied{t, address}.shutdown(n) })
+		})
+	}
+}
+
+// TestProxiesInAChain checks the setting that docs/PROXIES.md requires of an outer nginx.
+func TestProxiesInAChain(t *testing.T) {
+	needProxies(t)
+	for _, name := range []string{"nginx", "HAProxy"} {
+		t.Run(name, func(t *testing.T) {
+			n := servertest.Start(t)
+			node, inner := strings.TrimPrefix(n.URL, "http://"), freeAddress(t)
+			if name == "nginx" {
+				startProxy(t, inner, nginx(t, shippedConfig(t, "nginx.conf", "listen 80;", "listen "+inner+";", "127.0.0.1:8080", node)))
+			} else {
+				startProxy(t, inner, haproxy(t, shippedConfig(t, "haproxy.cfg", "bind :80", "bind "+inner, "127.0.0.1:8080", node)))
+			}
+			// The inner nginx consumes X-Accel-Buffering.
+			const block = "server { listen %s; location / { proxy_pass http://%s; proxy_http_version 1.1; proxy_buffering off; } }"
+			outer := freeAddress(t)
+			startProxy(t, outer, nginx(t, fmt.Sprintf(block, outer, inner)))
+			proxied{t, outer}.shutdown(n)
 		})
 	}
 }
@@ -255,6 +277,14 @@ func (p proxied) liveUpload() {
 	}()
 	if got := p.text(p.open("POST", "live/batches", body, "Content-Type", "application/x-ndjson")); strings.Count(got, `"offset"`) != 2 {
 		p.Errorf("results: %s", got)
+	}
+}
+
+func (p proxied) twoPreferLines() {
+	got := p.text(p.open("POST", "prefer/batches", strings.NewReader(`{"value":"a"}`),
+		"Content-Type", "application/x-ndjson", "Prefer", "wait=5", "Prefer", "return=minimal"))
+	if !strings.Contains(got, `"written":1`) {
+		p.Errorf("not the minimal response: %s", got)
 	}
 }
 
