@@ -76,6 +76,9 @@ func (b *Broker) RecordForTime(ctx context.Context, topic string, p int32, q Tim
 		case len(res.Batches) == 0:
 			return 0, 0, false, nil
 		}
+		if req.MaxBytes == timeblocks.MinBytes && block.To < end {
+			block.Bytes = max(block.Bytes, req.MaxBytes) // the cost of the read: aborted batches are read, but not returned
+		}
 		req.Offset = e.times.of(p, isolation).Pass(res.Offsets.LeaderEpoch, block, q.Timestamp)
 	}
 	return 0, 0, false, nil
