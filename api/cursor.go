@@ -49,7 +49,7 @@ import (
 // Version 2 has extra numbers between the version and the kind:
 //
 //	uvarint  how many, at least one
-//	uvarint… of a list of keys a keySweep, of a mark a wideTail, and otherwise the
+//	uvarint… of a list of keys a keySweep, of a mark a wideCursor, and otherwise the
 //	         floors of a read from the newest record back to a tail
 //
 // Earlier releases reject it, so it is written only if there are any, and only after all
@@ -124,8 +124,8 @@ func (f *feed) extra() []uint64 {
 	case f.version1:
 	case f.keys:
 		return f.sweep.numbers()
-	case f.tail != nil:
-		return f.tail.numbers()
+	case f.wide != nil:
+		return f.wide.numbers(f)
 	case f.floors:
 		return f.floorNumbers()
 	}
@@ -252,7 +252,7 @@ func (c *cursor) extraFits() (ok bool) {
 	case c.keys:
 		_, ok = keySweepOf(c.extra)
 	case c.mark != nil:
-		ok = wideTailOf(c.extra) != nil
+		ok = wideCursorOf(c.extra, c.order) != nil
 	default:
 		ok = c.floorsFit()
 	}
@@ -417,6 +417,8 @@ func (c *cursor) fits(name string, f *feed) error {
 	case c.keys && c.mark != nil && !f.keys:
 		what = "it belongs to the list of keys, " + f.sources[0].topic.Name + "/keys"
 	case c.keys && c.mark != nil && c.mark.partition >= f.sources[0].topic.Partitions:
+		what = "it has more partitions than the topic"
+	case !c.keys && c.mark != nil && c.extra != nil && c.extra[0] > uint64(f.sources[0].topic.Partitions):
 		what = "it has more partitions than the topic"
 	case f.whole && !c.whole:
 		what = "it belongs to a single partition"

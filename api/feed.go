@@ -46,6 +46,7 @@ type span struct {
 	// partition), so when the log's start has passed it meanwhile it follows
 	// without an error. Cleared by the first successful look.
 	floating bool
+	placed   bool  // floating, but a cursor gave next, so a move is reported as missed
 	began    int64 // of a list of keys: where its changes go on, the end that there was when it came here
 	gave     bool  // a record
 	dry      bool  // it had nothing when the page looked
@@ -88,17 +89,17 @@ type feed struct {
 	turn      int   // index of the span to look at next
 	scan      *scan // nil: everything is read
 	order     order
-	merge     *merge    // nil: partitions are read in turns
-	mark      *mark     // nil: the place is an offset of each partition
-	moved     bool      // the last round has passed records, although it gave none
-	given     int       // bytes that no quota has counted, of those that are given
-	tail      *wideTail // of a mark; nil: the read did not start at a tail
-	floors    bool      // the cursor carries the floor of each span
-	sweep     keySweep  // of a list of keys, in the partition whose turn it is
-	version1  bool      // the cursor can hold neither tail, floors nor sweep
-	resumed   *cursor   // an event stream has come back with this id; nil: it has not
-	missed    []miss    // that the client was not told of
-	onMiss    func()    // is called for each, before the records that follow; nil: nobody waits for it
+	merge     *merge      // nil: partitions are read in turns
+	mark      *mark       // nil: the place is an offset of each partition
+	moved     bool        // the last round has passed records, although it gave none
+	given     int         // bytes that no quota has counted, of those that are given
+	wide      *wideCursor // of a mark; nil: the mark is all that the cursor holds
+	floors    bool        // the cursor carries the floor of each span
+	sweep     keySweep    // of a list of keys, in the partition whose turn it is
+	version1  bool        // the cursor can hold neither wide, floors nor sweep
+	resumed   *cursor     // an event stream has come back with this id; nil: it has not
+	missed    []miss      // that the client was not told of
+	onMiss    func()      // is called for each, before the records that follow; nil: nobody waits for it
 
 	reader record.Reader
 	rec    record.Record
@@ -280,7 +281,7 @@ func (f *feed) look(ctx context.Context, sp *span, maxBytes int) ([]byte, error)
 				return nil, err
 			}
 		}
-		late := sp.next > wanted && !sp.floating
+		late := sp.next > wanted && (!sp.floating || sp.placed)
 		sp.offsets, sp.floating = res.Offsets, false
 		if late {
 			f.miss(sp, wanted)

@@ -10,7 +10,8 @@ import (
 
 // mark is the place of a read of more partitions than a cursor has room for: the last
 // record that was passed. Its time tells where each partition goes on, since they are
-// read in the order of time: at the first record that is not older.
+// read in the order of time: at the first record that is not older. A wideCursor makes
+// that safe against trims.
 //
 // So the read covers what was there when it began. What is written meanwhile may be
 // missing.
@@ -38,7 +39,7 @@ func (f *feed) beginMark(ctx context.Context, p *readParams, at *cursor) (until 
 	default:
 		*f.mark = mark{time: noEnd - 1, partition: int32(len(f.spans)) - 1, offset: noEnd - 1}
 	}
-	f.keepTail(p, at)
+	f.beginWide(p, at)
 	if began := f.mark.began; began > 0 && (p.until < 0 || p.until > began) {
 		return began, nil
 	}

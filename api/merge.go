@@ -77,6 +77,7 @@ func newMerge(f *feed) *merge {
 	n := len(f.spans)
 	m := &merge{f: f, walkers: make([]walker, n), ranks: make([]int64, n), found: make([]bool, n), queue: make([]int32, n)}
 	chunk := min(max(mergeHeld/4/n, 16<<10), readChunk)
+	unranked := f.wide != nil && len(f.wide.tail.sums) > 0
 	for i := range f.spans {
 		m.queue[i], m.ranks[i] = int32(i), noTime // what is not known yet comes first
 		if f.order == orderNewest {
@@ -85,7 +86,7 @@ func newMerge(f *feed) *merge {
 			m.walkers[i] = &back{f: f, sp: &f.spans[i], chunk: chunk, step: firstStep}
 			continue
 		}
-		w := &ahead{f: f, sp: &f.spans[i], chunk: chunk, highest: record.NoTimestamp, unranked: f.tail != nil}
+		w := &ahead{f: f, sp: &f.spans[i], chunk: chunk, highest: record.NoTimestamp, unranked: unranked}
 		if f.mark != nil && f.mark.partition == f.spans[i].partition {
 			w.highest = f.mark.time
 		}
@@ -203,8 +204,8 @@ type ahead struct {
 	sp      *span
 	chunk   int
 	highest int64 // time of all records up to the next one, as far as was seen
-	// unranked: highest does not cover the records before the span yet. A mark needs
-	// the same ranks on every page, wherever that begins.
+	// unranked: highest does not cover the records before the span yet. A mark without
+	// offsets needs the same ranks on every page, wherever that begins.
 	unranked bool
 	at       *aheadAt
 }

@@ -195,7 +195,7 @@ func TestOrderOfManyPartitions(t *testing.T) {
 	})
 	for _, order := range []string{"time", "newest"} {
 		records, last := all(t, n, "/v1/topics/t/records?limit=900&order="+order, func(pg searched) {
-			if len(pg.Cursor) >= 100 || len(pg.Partitions) != 0 {
+			if len(pg.Cursor) >= 100+2*partitions || len(pg.Partitions) != 0 {
 				t.Errorf("cursor %q, %d partitions", pg.Cursor, len(pg.Partitions))
 			}
 		})

@@ -238,7 +238,7 @@ func (m *logModel) selectRecords(q *modelQuery) (want []*modelRecord) {
 				continue
 			}
 			started = started || r.timestamp >= q.from && r.offset >= q.offset && (q.tail < 0 || r.offset >= end-q.tail)
-			if started || m.wide(q) { // a mark ranks by all records of the partition
+			if started || m.wide(q) && q.order == "newest" { // a mark without offsets ranks by all records of the partition
 				rank = max(rank, r.timestamp)
 			}
 			if started && (q.until >= 0 && r.timestamp >= q.until || q.end >= 0 && r.offset >= q.end) {
@@ -357,6 +357,37 @@ func (m *logModel) checkRead(q *modelQuery) {
 	m.compare(target, got, want, ordered)
 }
 
+// checkMovingRead trims and adds partitions between the pages of a read. It must return each record that remains.
+func (m *logModel) checkMovingRead() {
+	q := m.randomQuery()
+	q.offset, q.end, q.key, q.where = -1, -1, "", false
+	want, target := m.selectRecords(&q), q.url()+"&clamp=true"
+	seen, pages := map[[2]int64]bool{}, 0
+	all(m.t, m.n, fmt.Sprint(target, "&limit=", 1+len(want)/6), func(pg searched) {
+		for _, r := range pg.Records {
+			id := [2]int64{int64(r.Partition), r.Offset}
+			if seen[id] && !(m.wide(&q) && q.order == "newest") {
+				m.t.Fatalf("%s: %v is repeated", target, id)
+			}
+			seen[id] = true
+		}
+		if pages++; pages > 2 {
+			return
+		}
+		for _, p := range m.used {
+			trim(m.t, m.n, p, min(m.offsets[p].LogStart+m.rng.Int64N(6), m.offsets[p].LastStable))
+		}
+		m.partitions++
+		addPartitions(m.t, m.n, m.partitions)
+		m.settled()
+	})
+	for _, r := range want {
+		if !seen[[2]int64{int64(r.partition), r.offset}] && r.offset >= m.offsets[r.partition].LogStart && r.timestamp >= q.from {
+			m.t.Fatalf("%s: %d/%d is missing", target, r.partition, r.offset)
+		}
+	}
+}
+
 // checkKeys compares listings with the last committed record of each key in each partition.
 func (m *logModel) checkKeys() {
 	var latest []*modelRecord
@@ -429,6 +460,9 @@ func TestReadsMatchAList(t *testing.T) {
 				}
 				m.checkKeys()
 				m.checkOffsets()
+				for range 8 {
+					m.checkMovingRead()
+				}
 			})
 		}
 	}

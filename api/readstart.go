@@ -127,7 +127,7 @@ func (f *feed) begin(ctx context.Context, p *readParams) error {
 // their start.
 func (f *feed) goOn(ctx context.Context, at *cursor) error {
 	newest := f.order == orderNewest
-	if f.mark == nil && !newest {
+	if f.mark == nil && !newest || at != nil && at.extra != nil && f.wide != nil && f.wide.exact {
 		return nil
 	}
 	for i := range f.spans {
@@ -151,7 +151,7 @@ func (f *feed) goOn(ctx context.Context, at *cursor) error {
 			sp.next, sp.floating = max(sp.next, next), true
 		}
 	}
-	return nil
+	return f.checkPlaces(ctx)
 }
 
 // endBefore ends each span before the first record from its start on that is not older

@@ -80,6 +80,9 @@ func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams
 				fitMissed(r, h)
 			}
 		}
+		if len(f.missed) > 0 { // when the read began
+			f.onMiss()
+		}
 	}
 	if st.live || p.searches() { // records may be far apart, and must not wait in a proxy's buffer
 		h["Cache-Control"] = []string{"no-store, no-transform"}

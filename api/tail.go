@@ -62,37 +62,23 @@ type wideTail struct {
 	sums   []uint64 // of the ends at the first page; partition p is in sums[p%len(sums)]
 }
 
-// keepTail records the tail of a read with a mark, or moves the spans to the recorded one.
-func (f *feed) keepTail(p *readParams, at *cursor) {
-	switch {
-	case at == nil && (p.tail >= 0 || p.from == fromLatest):
-		f.tail = &wideTail{length: max(p.tail, 0), sums: f.sumEnds(min(len(f.spans), maxTailSums))}
-	case at != nil && at.extra != nil && (f.order == orderTime || p.tail >= 0):
-		f.tail = wideTailOf(at.extra)
-		now := f.sumEnds(len(f.tail.sums))
-		for i := range f.spans {
-			sp, group := &f.spans[i], i%len(now)
-			grown := max(int64(now[group]-f.tail.sums[group]), 0)
-			sp.next = max(max(f.visible(&sp.offsets)-grown, 0)-f.tail.length, sp.offsets.LogStart)
-		}
+// restoreTail moves the spans to the start of the recorded tail.
+func (f *feed) restoreTail() {
+	tail := &f.wide.tail
+	now := f.sumEnds(len(tail.sums))
+	for i := range f.wide.partitions {
+		sp, group := &f.spans[i], i%len(now)
+		grown := max(int64(now[group]-tail.sums[group]), 0)
+		sp.next = max(max(f.visible(&sp.offsets)-grown, 0)-tail.length, sp.offsets.LogStart)
 	}
 }
 
-// sumEnds adds up the visible ends of the partitions in the given number of groups.
+// sumEnds adds up, in the given number of groups, the visible ends of the partitions
+// that existed at the first page.
 func (f *feed) sumEnds(groups int) []uint64 {
 	sums := make([]uint64, groups)
-	for i := range f.spans {
+	for i := range f.wide.partitions {
 		sums[i%groups] += uint64(f.visible(&f.spans[i].offsets))
 	}
 	return sums
-}
-
-func (t *wideTail) numbers() []uint64 { return append([]uint64{uint64(t.length)}, t.sums...) }
-
-// wideTailOf is the inverse of numbers; nil: they are invalid.
-func wideTailOf(numbers []uint64) *wideTail {
-	if len(numbers) < 2 || len(numbers) > 1+maxTailSums || numbers[0] > uint64(server.MaxOffset) {
-		return nil
-	}
-	return &wideTail{length: int64(numbers[0]), sums: numbers[1:]}
 }
