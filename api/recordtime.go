@@ -44,19 +44,24 @@ func (f *feed) firstSince(ctx context.Context, sp *span, from, ts int64) (offset
 // atLeast if that is higher. A log in time order takes one lookup.
 func (f *feed) highestBefore(ctx context.Context, sp *span, offset, atLeast int64) (int64, error) {
 	// The result is in [low, high]. The step doubles until a lookup finds nothing; then the range is halved.
+	// Timestamps are sparse, so after each such lookup the next one tests whether low is the result.
 	low, high := max(atLeast, record.NoTimestamp), int64(math.MaxInt64)
-	for step := uint64(0); low < high && offset > sp.offsets.LogStart; {
-		probe := low + 1 + int64(min(step, uint64(high-low-1)/2))
-		first, ts, ok, err := f.firstSince(ctx, sp, 0, probe)
+	for step, test := uint64(0), true; low < high && offset > sp.offsets.LogStart; {
+		probe := low + 1
+		if !test {
+			step = min(max(2*step, uint64(time.Second.Milliseconds())), math.MaxInt64)
+			probe += int64(min(step, uint64(high-low-1)/2))
+		}
+		q := server.TimeQuery{Timestamp: probe, Before: offset, Isolation: f.isolation}
+		first, ts, ok, err := f.s.recordForTime(ctx, sp.topic.Name, sp.partition, q)
 		switch {
 		case err != nil:
 			return 0, err
 		case ok && first < offset:
-			low = ts
+			low, test = ts, false
 		default:
-			high = probe - 1
+			high, test = probe-1, true
 		}
-		step = min(max(2*step, uint64(time.Second.Milliseconds())), math.MaxInt64)
 	}
 	return low, nil
 }

@@ -20,6 +20,9 @@ const firstTimeRead = 1 << 10
 type TimeQuery struct {
 	Timestamp int64 // Unix milliseconds
 	From      int64
+	// Before, unless 0, says that a record at or after this offset is of no interest:
+	// the lookup may report none instead.
+	Before int64
 	// Isolation ReadCommitted skips aborted records. Records at or after the last
 	// stable offset count, because they may still become visible.
 	Isolation partition.Isolation
@@ -37,7 +40,7 @@ func (b *Broker) RecordForTime(ctx context.Context, topic string, p int32, q Tim
 		return 0, 0, false, err
 	}
 	first, _, ok, err := b.OffsetForTime(ctx, topic, p, q.Timestamp)
-	if err != nil || !ok {
+	if err != nil || !ok || q.Before > 0 && first >= q.Before {
 		return 0, 0, false, err
 	}
 	req := ReadRequest{Topic: topic, Partition: p, Offset: max(first, q.From), MaxBytes: firstTimeRead, Isolation: q.Isolation}
