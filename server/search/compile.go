@@ -63,7 +63,7 @@ func Compile(where string) (*Expression, error) {
 		return nil, complain(where, issues.Errors()[0])
 	}
 	tree := ast.NewExprFactory().CopyExpr(parsed.NativeRep().Expr()) // as it was written, for error messages
-	rewriteDivisions(parsed.NativeRep().Expr(), false)
+	rewriteDivisions(parsed.NativeRep().Expr())
 	if parsed, issues = env.Check(parsed); issues.Err() != nil {
 		return nil, complain(where, issues.Errors()[0])
 	}

@@ -1,6 +1,7 @@
 package search
 
 import (
+	"maps"
 	"slices"
 
 	"cel.dev/cel-go/cel"
@@ -54,40 +55,44 @@ const (
 	fromQuotient                     // a calculation that divides a document's value
 )
 
-// rewriteDivisions rewrites e in place and keeps the ids of its nodes. Where only an int is
-// valid, as in timestamp(json.ms / 1000), truncate is set and division stays as in CEL.
-func rewriteDivisions(e ast.Expr, truncate bool) numberOrigin {
-	var children []ast.Expr
-	origin := fromCEL
+// variableOrigins has the origin of each variable; a missing one is fromCEL.
+type variableOrigins map[string]numberOrigin
+
+// rewriteDivisions rewrites e in place and keeps the ids of its nodes.
+func rewriteDivisions(e ast.Expr) { variableOrigins{"json": fromDocument}.rewrite(e, false) }
+
+// rewrite returns the origin of e, or of its elements. Where only an int is valid, as in
+// timestamp(json.ms / 1000), truncate is set and division stays as in CEL.
+func (v variableOrigins) rewrite(e ast.Expr, truncate bool) (origin numberOrigin) {
 	switch e.Kind() {
 	case ast.CallKind:
-		return rewriteCall(e, truncate)
-	case ast.IdentKind: // json, or the variable of a macro
-		if !slices.Contains([]string{"partition", "offset", "timestamp"}, e.AsIdent()) {
-			origin = fromDocument
-		}
+		return v.rewriteCall(e, truncate)
+	case ast.IdentKind:
+		return v[e.AsIdent()]
 	case ast.SelectKind:
-		children, origin = []ast.Expr{e.AsSelect().Operand()}, fromDocument
+		return v.rewrite(e.AsSelect().Operand(), false)
 	case ast.ListKind:
-		children = e.AsList().Elements()
+		for _, element := range e.AsList().Elements() {
+			origin = max(origin, v.rewrite(element, false))
+		}
 	case ast.MapKind:
 		for _, entry := range e.AsMap().Entries() {
-			children = append(children, entry.AsMapEntry().Key(), entry.AsMapEntry().Value())
+			v.rewrite(entry.AsMapEntry().Key(), false)
+			origin = max(origin, v.rewrite(entry.AsMapEntry().Value(), false))
 		}
 	case ast.ComprehensionKind:
-		children = []ast.Expr{e.AsComprehension().IterRange(), e.AsComprehension().LoopStep()}
+		macro, inner := e.AsComprehension(), maps.Clone(v)
+		inner[macro.IterVar()] = v.rewrite(macro.IterRange(), false)
+		origin = inner.rewrite(macro.LoopStep(), false)
 	}
-	for _, child := range children {
-		rewriteDivisions(child, false)
-	}
-	return origin
+	return min(origin, fromDocument) // lists are not operands of a dynamic operator
 }
 
-func rewriteCall(e ast.Expr, truncate bool) (origin numberOrigin) {
+func (v variableOrigins) rewriteCall(e ast.Expr, truncate bool) (origin numberOrigin) {
 	call := e.AsCall()
 	name := call.FunctionName()
 	if call.IsMemberFunction() {
-		rewriteDivisions(call.Target(), false)
+		v.rewrite(call.Target(), false)
 	}
 	calculates := slices.Contains([]string{
 		operators.Add, operators.Subtract, operators.Multiply, operators.Divide, operators.Modulo, operators.Negate,
@@ -96,15 +101,15 @@ func rewriteCall(e ast.Expr, truncate bool) (origin numberOrigin) {
 	for i, arg := range call.Args() {
 		needsInt := name == operators.Modulo || name == overloads.TypeConvertTimestamp || name == operators.Index && i == 1
 		if name == operators.Conditional && i == 0 {
-			rewriteDivisions(arg, false)
+			v.rewrite(arg, false)
 		} else {
-			origin = max(origin, rewriteDivisions(arg, needsInt || truncate && calculates))
+			origin = max(origin, v.rewrite(arg, needsInt || truncate && calculates))
 		}
 	}
 	rename := func(prefix string) { e.SetKindCase(ast.NewExprFactory().NewCall(e.ID(), prefix+name, call.Args()...)) }
 	switch {
 	case name == operators.Index:
-		return fromDocument
+		return min(origin, fromDocument)
 	case !calculates:
 		return fromCEL
 	case name == operators.Divide && origin != fromCEL && !truncate:

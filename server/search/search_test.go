@@ -58,8 +58,10 @@ func TestWhereDivides(t *testing.T) {
 		`json.used * 100 / 8 == 112.5`, `json.used / json.size * 100 == 90`, `json.used / 2 + 1 == 5.5`, `json.used / 2 / 2 - 1 == 1.25`,
 		`json.list.all(x, x / 2 > 0)`, `json.list.map(x, x / 2) == [0.5, 1.5]`, `(has(json.used) ? json.used : 0) / 2 == 4.5`,
 		`json.big / 2 == 9007199254740993`, `json.max / 2 > 9e18`, `int(json.used / 2) == 4`, `string(json.used / 2) == "4.5"`,
+		`json.list.filter(x, x > 1)[0] / 2 == 1.5`, `[json.used].all(x, x / 2 == 4.5)`, `int(json.used) / json.size == 0.9`,
 		// CEL's own ints, and places that need an int, are truncated as in earlier releases.
 		`offset / 10 == 4`, `7 / 2 == 3`, `size(json.list) / 3 == 0`, `int(json.used) / 2 == 4`, `json.used / 2 % 2 == 0`,
+		`[3].exists(x, x / 2 == 1)`, `json.list.exists(x, [7].all(x, x / 2 == 3))`,
 		`timestamp(json.ms / 1000).getFullYear() == 2026`, `json.list[json.used / 5] == 3`,
 	} {
 		if matched, err := judge(t, where, r); !matched || err != nil {
