@@ -227,6 +227,7 @@ func TestUploadStreamRecoversWithAPartition(t *testing.T) {
 	all := []int32{0, 1, 2}
 	healthy := slices.IndexFunc(all, func(p int32) bool { return led(p).Here })
 	lines[0] = fmt.Sprintf(`{"partition":%d,"value":"v0"}`, healthy)
+	upload(t, n, "other", lines[1:2]) // waits until the nodes have agreed on manifests
 	c.Stop(c.Nodes[2])
 
 	body, typed := io.Pipe()
