@@ -399,7 +399,6 @@ func (f *feed) records(sp *span, batch []byte, n int, to emitter) (count int, mo
 	if err != nil {
 		return n, false, corruptLog(err)
 	}
-	marked := partition.Marked(&h)
 	for f.reader.Next(&f.rec) {
 		if f.rec.Offset < sp.next {
 			continue
@@ -408,9 +407,7 @@ func (f *feed) records(sp *span, batch []byte, n int, to emitter) (count int, mo
 			sp.next = sp.end
 			return n, false, nil
 		}
-		if marked {
-			hideIdempotency(&f.rec)
-		}
+		partition.HideIdempotency(&h, &f.rec)
 		if f.scan != nil && !f.scan.wants(sp, &f.rec) {
 			sp.next = f.rec.Offset + 1
 			continue
@@ -433,14 +430,6 @@ func corruptLog(err error) error {
 		return nil
 	}
 	return &Error{Code: CodeCorruptLog, Cause: err}
-}
-
-// hideIdempotency takes off the header that the broker put before the
-// client's own.
-func hideIdempotency(r *record.Record) {
-	if len(r.Headers) > 0 && r.Headers[0].Key == partition.IdempotencyHeader {
-		r.Headers = r.Headers[1:]
-	}
 }
 
 func topicIDMismatch(topic string) error {

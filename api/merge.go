@@ -216,8 +216,7 @@ type aheadAt struct {
 	h      record.Header
 	reader record.Reader // of the batch at work
 	open   bool          // there is one
-	marked bool
-	skip   bool // nothing of it is looked for
+	skip   bool          // nothing of it is looked for
 	rec    record.Record
 	bytes  int
 }
@@ -296,7 +295,6 @@ func (w *ahead) enter() (skip bool, err error) {
 		at.skip, w.highest = true, max(w.highest, at.h.MaxTimestamp)
 		return true, nil
 	}
-	at.marked = partition.Marked(&at.h)
 	_, err = at.reader.Reset(batch, w.sp.limits.MaxDecompressed)
 	return false, err
 }
@@ -315,9 +313,7 @@ func (w *ahead) record() (bool, error) {
 			sp.next = sp.end
 			return false, nil
 		}
-		if at.marked {
-			hideIdempotency(&at.rec)
-		}
+		partition.HideIdempotency(&at.h, &at.rec)
 		w.highest = max(w.highest, at.rec.Timestamp)
 		return true, nil
 	}

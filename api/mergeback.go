@@ -208,7 +208,7 @@ func (w *back) open(b *storedBatch) error {
 	if _, err := at.reader.Reset(b.batch, w.sp.limits.MaxDecompressed); err != nil {
 		return err
 	}
-	marked, highest := partition.Marked(&b.h), b.before
+	highest := b.before
 	at.records, at.ranks = at.records[:0], at.ranks[:0]
 	for rec := (record.Record{}); at.reader.Next(&rec) && rec.Offset < sp.next; {
 		if rec.Offset >= sp.offsets.LogStart {
@@ -217,9 +217,7 @@ func (w *back) open(b *storedBatch) error {
 		if rec.Offset < sp.floor {
 			continue
 		}
-		if marked {
-			hideIdempotency(&rec)
-		}
+		partition.HideIdempotency(&b.h, &rec)
 		kept := rec
 		kept.Headers = slices.Clone(rec.Headers)
 		at.records, at.ranks = append(at.records, kept), append(at.ranks, highest)

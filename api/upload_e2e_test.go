@@ -246,3 +246,18 @@ func TestRecordBatchesOfKeyedWritesCanBeCopied(t *testing.T) {
 		t.Errorf("%d records, want 6", got)
 	}
 }
+
+// Only the last record of a batch has the manifest before its own headers.
+func TestReadsKeepARecordsOwnIdempotencyHeader(t *testing.T) {
+	n := servertest.Start(t)
+	create(t, n, `{"name":"t","partitions":2}`)
+	const own = `{"value":"a","headers":[{"name":"chronik-idempotency","value":"own"}]}`
+	call(t, n, "POST /v1/topics/t/batches?partition=0", []byte(`{"records":[`+own+","+own+`]}`),
+		asJSON, header{"Idempotency-Key", "file"}).want(http.StatusOK)
+	for _, read := range []string{"partitions/0/records?offset=0", "records?from=earliest&order=time", "records?order=newest"} {
+		text := call(t, n, "GET /v1/topics/t/"+read, nil).want(http.StatusOK).body
+		if bytes.Count(text, []byte("chronik-idempotency")) != 2 || bytes.Count(text, []byte(`"own"`)) != 2 {
+			t.Errorf("%s: %s", read, text)
+		}
+	}
+}
