@@ -82,7 +82,7 @@ func (r *run) retryRestored(where string, c *client, check *checker) {
 		r.await("a retry succeeds in "+where, func() error {
 			return c.send(r.ctx, 1, w.request.line, w.request.body, w.request.header...).decode(&body)
 		})
-		if !body.Duplicate {
+		if !body.Duplicate && (len(body.Results) == 0 || !body.Results[0].Duplicate) {
 			r.report(where, []violation{{"applied twice: a retry is not recognized", []*write{w}}})
 		}
 	}

@@ -20,6 +20,10 @@ type result struct {
 	Offset    *int64
 	Duplicate bool
 	Records   []struct{ Offset int64 }
+	Results   []struct { // of an upload
+		Offset    int64
+		Duplicate bool
+	}
 }
 
 // attemptOf tells what a response says about a write.
@@ -31,6 +35,9 @@ func attemptOf(res *response) attempt {
 	var body result
 	_ = json.Unmarshal(res.body, &body) // some responses have no body
 	for _, r := range body.Records {
+		a.offsets = append(a.offsets, r.Offset)
+	}
+	for _, r := range body.Results {
 		a.offsets = append(a.offsets, r.Offset)
 	}
 	if body.Offset != nil {
@@ -87,6 +94,26 @@ func idempotentAppends(w *worker) {
 	for w.next(50) {
 		e := w.logRecord()
 		wr, _ := w.sendIdempotent(appendRequest(e, "", "Idempotency-Key: "+e.value), e)
+		recent = w.retryRecent(recent, wr)
+	}
+}
+
+// uploads sends a few lines for one partition. They are one batch, so they are applied together.
+func uploads(w *worker) {
+	var recent []*write
+	for w.next(80) {
+		effects := []effect{w.logRecord()}
+		for range w.rng.IntN(4) {
+			effects = append(effects, effect{partitionID: effects[0].partitionID, value: w.newValue(), offset: noOffset})
+		}
+		var records []object
+		for _, e := range effects {
+			records = append(records, object{"value": padded(e.value), "partition": e.partition})
+		}
+		wr, _ := w.sendIdempotent(&request{
+			line: "POST /v1/topics/" + effects[0].topic + "/batches", body: toJSON(object{"records": records}),
+			header: []string{jsonType, "Idempotency-Key: " + effects[0].value},
+		}, effects...)
 		recent = w.retryRecent(recent, wr)
 	}
 }

@@ -21,6 +21,7 @@ func operations() map[string]operation {
 	return map[string]operation{
 		"append":            {1, plainAppends},
 		"idempotent":        {1, idempotentAppends},
+		"upload":            {1, uploads},
 		"expect-offset":     {1, conditionalAppends},
 		"transaction":       {3, httpTransactions},
 		"group-offsets":     {1, groupCommits},
