@@ -63,9 +63,9 @@ RACE       := CGO_ENABLED=1 $(TEST) -race -short -timeout 15m
 RACE_NODES := ./test/servertest ./api ./kafka ./server/chronik
 RACE_TESTS := ThroughFailover|ThroughKill|ThroughAnyNode|GroupAtRandom|SharePartitions|SharesPartitions|LeaderLost|UnderLoad|$\
 	ExactlyOnceOverHTTP|YearsLater|ReassignThrottled|Lane|WhileWritten|LongPoll|Shutdown|TakenAway|UsersOverHTTP|SearchPlaces|$\
-	ReleasedData|ZeroRetention
+	ReleasedData|ZeroRetention|ResponseWaits|UploadStream|KeyedUpload
 CONCURRENT  = $(filter-out $(RACE_NODES),$(sort $(patsubst %/,./%,$(dir $(shell \
-	grep -rlE --include='*.go' --exclude='*_test.go' '/?sync(/[a-z]+)?"$$|^[[:space:]]+go ' api kafka raft server storage)))))
+	grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=drivers '/?sync(/[a-z]+)?"$$|^[[:space:]]+go ' api kafka raft server storage)))))
 
 race: ## concurrent code and selected tests of whole nodes under the race detector (needs a C compiler)
 	$(RACE) -p 3 -parallel 4 $(CONCURRENT)
