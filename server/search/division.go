@@ -96,12 +96,12 @@ func (v variableOrigins) rewriteCall(e ast.Expr, truncate bool) (origin numberOr
 	}
 	calculates := slices.Contains([]string{
 		operators.Add, operators.Subtract, operators.Multiply, operators.Divide, operators.Modulo, operators.Negate,
-		operators.Conditional,
+		operators.Conditional, overloads.TypeConvertDyn,
 	}, name)
 	for i, arg := range call.Args() {
 		needsInt := name == operators.Modulo || name == overloads.TypeConvertTimestamp || name == operators.Index && i == 1
-		if name == operators.Conditional && i == 0 {
-			v.rewrite(arg, false)
+		if name == operators.Conditional && i == 0 || name == operators.Index && i == 1 { // these only select a value
+			v.rewrite(arg, needsInt)
 		} else {
 			origin = max(origin, v.rewrite(arg, needsInt || truncate && calculates))
 		}

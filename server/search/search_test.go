@@ -54,14 +54,15 @@ func TestWhereDivides(t *testing.T) {
 	r := anOrder()
 	r.Value = []byte(`{"used":9.0,"size":10,"list":[1,3],"ms":1797465600500,"big":18014398509481986,"max":18446744073709551615}`)
 	for _, where := range []string{
-		`json.used / json.size > 0.8`, `json.used / 10 == 0.9`, `9 / json["size"] == 0.9`, `-json.used / 2 == -4.5`,
+		`json.used / json.size > 0.8`, `json.used / 10 == 0.9`, `dyn(json.used) / 2 == 4.5`,
+		`9 / json["size"] == 0.9`, `-json.used / 2 == -4.5`,
 		`json.used * 100 / 8 == 112.5`, `json.used / json.size * 100 == 90`, `json.used / 2 + 1 == 5.5`, `json.used / 2 / 2 - 1 == 1.25`,
 		`json.list.all(x, x / 2 > 0)`, `json.list.map(x, x / 2) == [0.5, 1.5]`, `(has(json.used) ? json.used : 0) / 2 == 4.5`,
 		`json.big / 2 == 9007199254740993`, `json.max / 2 > 9e18`, `int(json.used / 2) == 4`, `string(json.used / 2) == "4.5"`,
 		`json.list.filter(x, x > 1)[0] / 2 == 1.5`, `[json.used].all(x, x / 2 == 4.5)`, `int(json.used) / json.size == 0.9`,
 		// CEL's own ints, and places that need an int, are truncated as in earlier releases.
 		`offset / 10 == 4`, `7 / 2 == 3`, `size(json.list) / 3 == 0`, `int(json.used) / 2 == 4`, `json.used / 2 % 2 == 0`,
-		`[3].exists(x, x / 2 == 1)`, `json.list.exists(x, [7].all(x, x / 2 == 3))`,
+		`[3].exists(x, x / 2 == 1)`, `[1, 2, 3][json.list[0]] / 4 == 0`, `json.list.exists(x, [7].all(x, x / 2 == 3))`,
 		`timestamp(json.ms / 1000).getFullYear() == 2026`, `json.list[json.used / 5] == 3`,
 	} {
 		if matched, err := judge(t, where, r); !matched || err != nil {
