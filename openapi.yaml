@@ -2895,7 +2895,8 @@ components:
         `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the
         request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same.
         `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and
-        the first 100 errors. Use it for more than a few million lines. Lines of text always have it.
+        the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an
+        Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again.
         `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that
         are not full-duplex.
       schema: {type: string}

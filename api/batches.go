@@ -262,8 +262,8 @@ func (s *Server) answerShort(w http.ResponseWriter, r *http.Request, p *produce,
 		t.add(&results[i], "index", int64(i))
 	}
 	s.hintBatch(w, r, p, results)
-	if t.none() {
-		return t.worst.err
+	if err := t.problem(); err != nil {
+		return err
 	}
 	out := s.newAnswer(w, formatJSON)
 	defer out.release()

@@ -190,18 +190,9 @@ func (a *lineAnswer) endShort(cut error) {
 	if cut != nil {
 		a.short.cut(cut)
 	}
-	if a.short.none() {
-		a.fail(a.short.worst.err, cut != nil)
+	if err := a.short.problem(); err != nil {
+		a.fail(err, cut != nil)
 		return
-	}
-	if cut != nil && a.st.p.idemKey != "" {
-		if p, _ := problemOf(cut); p.Retryable { // a retry is safe, and HTTP clients make none after a 207
-			a.fail(&Error{
-				Code: CodeOutcomeUnknown, Cause: cut,
-				Detail: "the upload ended after " + itoa(a.short.written) + " lines were written; send it again with the same Idempotency-Key",
-			}, true)
-			return
-		}
 	}
 	a.short.tell(a.answer)
 	if cut != nil {

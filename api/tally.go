@@ -21,6 +21,7 @@ type tally struct {
 	written, failed int64
 	shown           []byte // errors, with a comma behind each
 	worst           worstError
+	temporary       error // the first retryable error of an upload with an Idempotency-Key
 }
 
 // add counts a result. place names what n counts: lines, or elements of an array.
@@ -28,6 +29,9 @@ func (t *tally) add(res *result, place string, n int64) {
 	if res.err == nil {
 		t.written++
 		return
+	}
+	if res.outcome != t.worst.seen {
+		t.noteTemporary(res.err)
 	}
 	t.worst.add(res)
 	if t.failed++; t.failed > shownErrors {
@@ -41,11 +45,37 @@ func (t *tally) add(res *result, place string, n int64) {
 
 // cut counts the error for which a body was not read to its end.
 func (t *tally) cut(err error) {
+	t.noteTemporary(err)
 	t.worst.first(err)
 	t.failed++
 	t.shown = append(t.shown, `{"error":`...)
 	t.shown = appendProblem(t.shown, t.w, t.r, err)
 	t.shown = append(t.shown, "},"...)
+}
+
+func (t *tally) noteTemporary(err error) {
+	if t.temporary != nil || t.p.idemKey == "" {
+		return
+	}
+	if p, _ := problemOf(err); p.Retryable || p.Code == CodeOutcomeUnknown {
+		t.temporary = err
+	}
+}
+
+// problem is the error that replaces the short response, if any. An upload with an
+// Idempotency-Key is safe to retry, but HTTP clients take 207 for success and would not.
+func (t *tally) problem() error {
+	switch {
+	case t.none():
+		return t.worst.err
+	case t.temporary == nil:
+		return nil
+	}
+	p, _ := problemOf(t.temporary)
+	return &Error{
+		Code: CodeOutcomeUnknown, Cause: t.temporary,
+		Detail: itoa(t.written) + " lines were written, others failed with " + p.Code + "; send the upload again with the same Idempotency-Key",
+	}
 }
 
 // none tells that there were records, or a reason for there being none, and that

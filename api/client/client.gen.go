@@ -3147,7 +3147,7 @@ type ProduceBatchParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *ProduceBatchParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3207,7 +3207,7 @@ type DeleteKeyParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *DeleteKeyParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3231,7 +3231,7 @@ type GetKeyParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *GetKeyParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3261,7 +3261,7 @@ type HeadKeyParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *HeadKeyParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3297,7 +3297,7 @@ type PutKeyParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *PutKeyParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3318,7 +3318,7 @@ type SetFenceParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *SetFenceParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3336,7 +3336,7 @@ type GetOffsetsParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *GetOffsetsParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3351,7 +3351,7 @@ type TrimPartitionParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *TrimPartitionParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3435,7 +3435,7 @@ type ReadPartitionParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *ReadPartitionParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3495,7 +3495,7 @@ type ProduceToPartitionParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *ProduceToPartitionParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3528,7 +3528,7 @@ type GetRecordParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *GetRecordParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3567,7 +3567,7 @@ type HeadRecordParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *HeadRecordParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 
@@ -3723,7 +3723,7 @@ type ProduceRecordParams struct {
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
 	LogHop *ProduceRecordParamsLogHop `json:"Log-Hop,omitempty"`
 
-	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
+	// Prefer `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same. `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and the first 100 errors. Use it for more than a few million lines. Lines of text always have it. With an Idempotency-Key, a temporary failure of any line gives 504 instead of 207: send the request again. `respond-after-body`, of `…/batches`: the results of chunked NDJSON begin only after the body, for proxies that are not full-duplex.
 	Prefer *Prefer `json:"Prefer,omitempty"`
 }
 

@@ -1,0 +1,38 @@
+package api
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/chroniklog/chronik/server"
+)
+
+func TestShortResponseAsksForARetryOnlyWhereThatIsSafeAndHelps(t *testing.T) {
+	rejected := badField("value", "is missing")
+	for _, c := range []struct {
+		name, key string
+		errs      []error
+		want      string // the code; empty: 207
+	}{
+		{"temporary failure", "k", []error{nil, rejected, server.ErrNoLeader}, CodeOutcomeUnknown},
+		{"unknown outcome", "k", []error{nil, server.ErrOutcomeUnknown}, CodeOutcomeUnknown},
+		{"rejected line", "k", []error{nil, rejected}, ""},
+		{"without a key", "", []error{nil, server.ErrNoLeader}, ""},
+		{"nothing written", "k", []error{server.ErrNoLeader}, CodeNoLeader},
+	} {
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody)
+		short := tally{w: httptest.NewRecorder(), r: r, p: &produce{idemKey: c.key}}
+		for i, err := range c.errs {
+			short.add(&result{outcome: &outcome{err: err}}, "index", int64(i))
+		}
+		got := ""
+		if err := short.problem(); err != nil {
+			p, _ := problemOf(err)
+			got = p.Code
+		}
+		if got != c.want {
+			t.Errorf("%s: %q, want %q", c.name, got, c.want)
+		}
+	}
+}
