@@ -26,6 +26,9 @@ application must skip them. The same test shows this on Apache Kafka 4.3.1, wher
 
 ² kafka-go's Writer has no transactions.
 
+kafka-python 2.0.2 is not in the matrix. It returns markers and fence records as messages, and fails if it resumes inside a gap at
+the end of a compacted log. Use 2.0.6 or later.
+
 | Column | What is tested |
 |-|-|
 | Large abort | An aborted transaction of 3 MB between committed ones, and aborted transactions at the end of the log. |
