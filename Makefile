@@ -192,7 +192,7 @@ model: ## all features under faults, checked against a model: fresh seeds for MO
 	MODEL_TIME=$${MODEL_TIME:-5m} $(TEST) -count=1 -timeout 0 -v -run '^TestSeeds$$' ./test/servertest/internal/model; fi
 
 browser: ## every screen of the console in headless Chromium (needs one: apt-get install chromium-headless-shell)
-	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} $(TEST) -count=1 -timeout 14m -v -run '^TestBrowser(Login|Provider|Reference)?$$' ./web
+	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} $(TEST) -count=1 -timeout 14m -parallel 2 -v -run '^TestBrowser(Login|Provider|Reference)?$$' ./web
 
 demo: build ## one node, one record and its trace in Jaeger (an installed one, else built once)
 	@./deploy/demo

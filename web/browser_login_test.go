@@ -18,6 +18,7 @@ import (
 // TestBrowserLogin drives what a cluster with users adds: the steps share a node
 // that asks for a login, and its administrator.
 func TestBrowserLogin(t *testing.T) {
+	t.Parallel()
 	browser(t) // skip before a node is started
 	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithEnforced())
 	s := &secured{tab: openTab(t, n.URL), node: n, admin: n.Administrator()}

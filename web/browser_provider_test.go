@@ -15,6 +15,7 @@ import (
 // TestBrowserProvider logs in by the page of an identity provider, and comes back to
 // the view that was left; what it refuses is said.
 func TestBrowserProvider(t *testing.T) {
+	t.Parallel()
 	browser(t)
 	for client, want := range map[string]string{"chronik": "", "nobody": "The identity provider refuses the login"} {
 		issuer := oidctest.New(t)

@@ -12,6 +12,7 @@ import (
 // TestBrowserReference writes and reads a record with the API reference. The tab fails the
 // test if the page violates its policy, for example by requesting another host.
 func TestBrowserReference(t *testing.T) {
+	t.Parallel()
 	browser(t) // skip before a node is started
 
 	t.Run("open", func(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 // The steps share both, but each has its own topics and groups. The last one
 // kills a node.
 func TestBrowser(t *testing.T) {
+	t.Parallel()
 	browser(t) // skip before a cluster is started
 	c := servertest.StartCluster(t, 3)
 	s := &site{tab: openTab(t, c.Nodes[0].URL), cluster: c}
