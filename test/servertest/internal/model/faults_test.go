@@ -2,6 +2,7 @@ package model
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -150,6 +151,19 @@ func (r *run) withThreeCopies() (release func()) {
 	return r.redundancy.Unlock
 }
 
+// awaitThreeVoters waits until a node that lost its disk votes again. Its partitions can be in
+// sync while it is still a learner, and a second lost disk would then take the majority.
+func (r *run) awaitThreeVoters() {
+	r.await("all nodes are voters", func() error {
+		for id := int32(1); id <= 3; id++ {
+			if s := r.cluster.node(id).Node().MetadataStatus(); len(s.Voters) != 3 || len(s.Learners) > 0 || s.Changing {
+				return fmt.Errorf("node %d has voters %v and learners %v", id, s.Voters, s.Learners)
+			}
+		}
+		return nil
+	})
+}
+
 // outage takes the victim down, alone or with the others, and returns the nodes that are down.
 func (r *run) outage(rng *rand.Rand, victim int32) []int32 {
 	ids := shuffled(rng)
@@ -167,6 +181,7 @@ func (r *run) outage(rng *rand.Rand, victim int32) []int32 {
 
 func damageDisk(damage func(*servertest.Node)) fault {
 	return func(r *run, rng *rand.Rand) {
+		r.awaitThreeVoters()
 		defer r.withThreeCopies()()
 		victim := shuffled(rng)[0]
 		down := r.outage(rng, victim)
@@ -179,6 +194,7 @@ func damageDisk(damage func(*servertest.Node)) fault {
 
 // staleDisk gives a node its whole data directory of an earlier moment.
 func staleDisk(r *run, rng *rand.Rand) {
+	r.awaitThreeVoters()
 	defer r.withThreeCopies()()
 	c, ids := r.cluster, shuffled(rng)
 	victim, others := ids[0], ids[1:]
