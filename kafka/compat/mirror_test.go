@@ -123,9 +123,7 @@ func mirror(ctx context.Context, t *testing.T, lib, settings, target string) (st
 // TestMoveFromKafka goes the way that docs/KAFKA.md describes, there and back,
 // with its settings: records are copied once, and groups go on where they were.
 func TestMoveFromKafka(t *testing.T) {
-	if !wanted(t) {
-		t.Skip("takes almost three minutes: make compat-full")
-	}
+	wanted(t)
 	lib := jars(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
