@@ -3,6 +3,7 @@ package api_test
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/chroniklog/chronik/storage/record"
@@ -23,6 +24,10 @@ func TestKeysFollowTheTopicsPartitioner(t *testing.T) {
 				t.Errorf("%s: %s was written to partition %d, want %d", hash, key, got.Partition, p)
 			}
 			call(t, n, "DELETE "+topic+"/keys/"+key, nil).want(http.StatusNoContent)
+		}
+		p := call(t, n, "GET "+topic+"/keys/u0", nil).problem(http.StatusNotFound, "unknown_key")
+		if !strings.Contains(p.Detail, "chronik.partitioner") {
+			t.Errorf("a missing key does not mention the config: %s", p.Detail)
 		}
 		if left, _ := all(t, n, topic+"/keys", noCheck); len(left) > 0 {
 			t.Errorf("%s: %d deleted keys are listed", hash, len(left))

@@ -282,7 +282,7 @@ type Claim struct {
 // anonymous reports whether the claim names no member.
 func (c *Claim) anonymous() bool { return c.Generation < 0 && c.MemberID == "" && c.Instance == "" }
 
-// MayCommit judges a commit of offsets. Outside of a transaction, a client that is
+// MayCommit validates an offset commit. Outside of a transaction, a client that is
 // not a member may commit only while the group is empty.
 func (g *Group) MayCommit(now int64, c *Claim) error {
 	if c.anonymous() {

@@ -163,7 +163,7 @@ func TestCompactionSparesTheLastBatch(t *testing.T) {
 	}
 }
 
-// Whoever sends a stream can't leave batches out of it.
+// A caller can't filter the batches of a stream.
 func TestNoStreamOverEmptyBatches(t *testing.T) {
 	s := newScript(t, 1, Config{})
 	for i := range 20 {

@@ -338,7 +338,7 @@ func TestGroupFromLatest(t *testing.T) {
 	if p := w.poll(n, 0); len(p.Records) != 1 || p.Records[0].Value != "newer" {
 		t.Fatalf("%+v", p)
 	}
-	// The topic is made anew, shorter: it is read from its start. With "latest" that
+	// The topic is re-created, shorter: it is read from its start. With "latest" that
 	// holds only until the old topic's offset is pruned, which happens in the background.
 	w.done(n, 0)
 	delete(w.body, "from")
