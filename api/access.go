@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"crypto/tls"
-	"io"
 	"net/http"
 	"net/netip"
 	"time"
@@ -223,76 +222,6 @@ func (s *Server) judge(a access) func(w http.ResponseWriter, r *http.Request) er
 	}
 }
 
-// logClientID names a client for quotas, as Kafka's client.id does.
-const logClientID = "Log-Client-Id"
-
-// charge counts a request for its quotas, and refuses it, before any of its body
-// is read, while earlier ones have used them up.
-func (s *Server) charge(r *http.Request, who *auth.Identity, a *access) error {
-	client := r.Header.Get(logClientID)
-	if wait := s.security.Throttle(who, client, auth.RequestRate, 1); wait > 0 {
-		return overdrawn(auth.RequestRate, wait)
-	}
-	if len(a.rights) == 0 || a.rights[0].on != auth.Topic {
-		return nil
-	}
-	kind, n := "", 0
-	switch a.rights[0].op {
-	case auth.Write:
-		kind, n = auth.ProducerByteRate, int(max(r.ContentLength, 0))
-	case auth.Read:
-		kind = auth.ConsumerByteRate // counted as it is read
-	case auth.Delete, auth.Alter:
-		kind, n = auth.ControllerMutationRate, 1
-	default:
-		return nil
-	}
-	if wait := s.security.Throttle(who, client, kind, 0); wait > 0 {
-		return overdrawn(kind, wait)
-	}
-	s.security.Throttle(who, client, kind, n)
-	if kind == auth.ProducerByteRate && r.ContentLength < 0 {
-		r.Body = &metered{ReadCloser: r.Body, s: s, who: who, client: client}
-	}
-	return nil
-}
-
-// metered counts a body whose size is not told before it comes. It gives at most a
-// second's worth at once, so that who is slowed is slowed from the begin, however
-// little he may.
-type metered struct {
-	io.ReadCloser
-	s      *Server
-	who    *auth.Identity
-	client string
-}
-
-func (m *metered) Read(p []byte) (int, error) {
-	if most := m.s.security.Allowance(m.who, m.client, auth.ProducerByteRate); most > 0 {
-		p = p[:min(len(p), most)]
-	}
-	n, err := m.ReadCloser.Read(p)
-	if n > 0 {
-		m.s.security.Throttle(m.who, m.client, auth.ProducerByteRate, n)
-	}
-	return n, err
-}
-
-// refuseReader is an error while what somebody has read is over his quota.
-func (s *Server) refuseReader(who *auth.Identity, client string) error {
-	if s.security == nil || who == nil {
-		return nil
-	}
-	if wait := s.security.Throttle(who, client, auth.ConsumerByteRate, 0); wait > 0 {
-		return overdrawn(auth.ConsumerByteRate, wait)
-	}
-	return nil
-}
-
-func overdrawn(kind string, wait time.Duration) error {
-	return &Error{Code: CodeQuotaExceeded, Detail: "the quota " + kind + " is used up for now", RetryAfter: wait}
-}
-
 // RefuseFraming answers a request whose end is in doubt.
 func RefuseFraming(w http.ResponseWriter, r *http.Request, why error) {
 	writeProblem(w, r, badRequest(CodeBadRequest, "it is unclear where this request ends: %v", why))
@@ -347,64 +276,6 @@ func (s *Server) sees(who *auth.Identity, kind auth.ResourceType, name string) b
 	return s.security == nil || who != nil && s.security.AllowedQuietly(who, auth.Describe, auth.Resource{Type: kind, Name: name})
 }
 
-// license is what a request that lasts goes on by: it is judged anew when the
-// security data have changed, or the login has ended.
-type license struct {
-	who  *auth.Identity // nil: nobody asks
-	op   auth.Operation
-	on   auth.Resource
-	asOf uint64 // the version of the security data by which it holds
-}
-
-// holds is an error if it holds no more.
-func (l *license) holds(s *Server) error {
-	if s.security == nil || l.who == nil {
-		return nil
-	}
-	version, ends := s.security.Version(), l.who.ExpiresMs
-	if version == l.asOf && (ends == 0 || s.now().UnixMilli() < ends) {
-		return nil
-	}
-	now := s.security.Current(l.who)
-	if now == nil {
-		return badRequest(CodeCredentialsExpired, "the user, the password or the token that this began with holds no more")
-	}
-	l.who, l.asOf = now, version
-	return s.need(now, l.op, l.on)
-}
-
-// pause has who is over a quota wait: an error if he loses his right meanwhile. A
-// node that shuts down waits for nobody. moved, which may be nil, ends the wait with
-// errSeatMoved.
-func (l *license) pause(ctx context.Context, s *Server, wait time.Duration, moved <-chan struct{}) error {
-	for ; wait > 0; wait -= time.Second {
-		if err := pauseFor(ctx, min(wait, time.Second), s.broker.Draining(), moved); err != nil {
-			return err
-		}
-		if s.drains() {
-			return nil
-		}
-		if err := l.holds(s); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func pauseFor(ctx context.Context, d time.Duration, draining, moved <-chan struct{}) error {
-	t := getTimer(d)
-	defer putTimer(t)
-	select {
-	case <-t.C:
-	case <-draining:
-	case <-moved:
-		return errSeatMoved
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	return nil
-}
-
 type identityKey struct{}
 
 // withIdentity carries who asks to handlers that get no ResponseWriter.
@@ -425,25 +296,5 @@ func identityOf(ctx context.Context) *auth.Identity {
 	if c, ok := ctx.Value(identityKey{}).(*caller); ok {
 		return c.who
 	}
-	return nil
-}
-
-// chargeCreation counts a topic that is about to be made, by its partitions.
-func (s *Server) chargeCreation(ctx context.Context, partitions int32) error {
-	if c, ok := ctx.Value(identityKey{}).(*caller); ok {
-		return s.chargePartitions(c.who, c.client, partitions)
-	}
-	return nil
-}
-
-// chargePartitions counts partitions that are about to be made.
-func (s *Server) chargePartitions(who *auth.Identity, client string, partitions int32) error {
-	if s.security == nil || who == nil {
-		return nil
-	}
-	if wait := s.security.Throttle(who, client, auth.ControllerMutationRate, 0); wait > 0 {
-		return overdrawn(auth.ControllerMutationRate, wait)
-	}
-	s.security.Throttle(who, client, auth.ControllerMutationRate, int(max(partitions, 1)))
 	return nil
 }

@@ -14,7 +14,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -237,59 +236,6 @@ func (s *Service) tell() {
 // Rejudge has everybody judged anew, although the security data are the same.
 func (s *Service) Rejudge() { s.tell() }
 
-// Connected is who somebody is that has not logged in: whom his certificate names,
-// or anonymous; nil: he has to. state is nil without TLS.
-func (s *Service) Connected(from netip.Addr, state *tls.ConnectionState) *auth.Identity {
-	if who := s.certified(from, state); who != nil {
-		return who
-	}
-	return s.Anonymous(from)
-}
-
-// certified is whom a certificate names; nil: nobody.
-func (s *Service) certified(from netip.Addr, state *tls.ConnectionState) *auth.Identity {
-	if s.o.Certificate == nil || state == nil || len(state.PeerCertificates) == 0 {
-		return nil
-	}
-	version, now := s.Version(), s.o.Now() // a change meanwhile has to be seen
-	by := headerKey{cert: state.PeerCertificates[0], from: from}
-	if who := s.known.find(by, version, now); who != nil {
-		return who
-	}
-	name, err := s.o.Certificate(state)
-	if err != nil {
-		return nil
-	}
-	s.noteEnd(state.PeerCertificates[0].NotAfter.UnixMilli())
-	who := &auth.Identity{
-		Principal: "User:" + name, External: true, Host: from, ExpiresMs: state.PeerCertificates[0].NotAfter.UnixMilli(),
-	}
-	s.known.keep(by, version, who, now)
-	return who
-}
-
-// noteEnd has Expire tell when a certificate ends.
-func (s *Service) noteEnd(ms int64) {
-	for {
-		first := s.ends.Load()
-		if first != 0 && first <= ms || s.ends.CompareAndSwap(first, ms) {
-			return
-		}
-	}
-}
-
-// Anonymous is who somebody is that has not logged in; nil: he has to.
-func (s *Service) Anonymous(from netip.Addr) *auth.Identity {
-	a := s.accounts.Load()
-	if a.Policy.Enforced || !s.o.Lenient {
-		return nil
-	}
-	if !a.Populated() {
-		return &s.anybody // nobody asks where he is
-	}
-	return &auth.Identity{Principal: auth.Anonymous, Host: from}
-}
-
 // Current is who somebody is now; nil: nobody any more.
 func (s *Service) Current(who *auth.Identity) *auth.Identity {
 	return s.current(s.accounts.Load(), who)
@@ -310,38 +256,6 @@ func (s *Service) current(a *auth.Accounts, who *auth.Identity) *auth.Identity {
 	return a.Current(who, s.o.Now().UnixMilli())
 }
 
-// Allowed tells whether somebody may do something. In an open cluster everybody
-// may; what would be refused is remembered for those who are about to close it.
-func (s *Service) Allowed(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
-	a := s.accounts.Load()
-	if !a.Policy.Enforced && !a.Populated() || a.Rules.Allowed(who, op, on) {
-		return true // without users there is nothing to learn
-	}
-	if fresh := s.refused.note(who, op, on, s.o.Now()); fresh && a.Policy.Enforced {
-		s.seldom(Event{Event: "refused", Principal: who.Principal, Host: who.Host, Detail: fmt.Sprintf("%s %s %.250s", op, on.Type, on.Name)})
-	}
-	return !a.Policy.Enforced
-}
-
-// AllowedQuietly is Allowed for what nobody has asked for by name: a list leaves out
-// what one may not see, and that is no refusal.
-func (s *Service) AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
-	a := s.accounts.Load()
-	return !a.Policy.Enforced || a.Rules.Allowed(who, op, on)
-}
-
-// Granted tells whether somebody may do something in an enforced cluster.
-func (s *Service) Granted(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
-	return s.accounts.Load().Rules.Allowed(who, op, on)
-}
-
-// AllowedAny tells whether there may be a resource of a type on which somebody is
-// allowed an operation.
-func (s *Service) AllowedAny(who *auth.Identity, op auth.Operation, on auth.ResourceType) bool {
-	a := s.accounts.Load()
-	return !a.Policy.Enforced || a.Rules.AllowedAny(who, op, on)
-}
-
 // Fresh waits until this node knows all changes that were acknowledged before.
 func (s *Service) Fresh(ctx context.Context) error {
 	q, err := s.o.Metadata.Quorum(ctx)
@@ -352,78 +266,4 @@ func (s *Service) Fresh(ctx context.Context) error {
 		return fmt.Errorf("look for the newest security data: %w", err)
 	}
 	return nil
-}
-
-// Refusal is something that was refused, or would be in an enforced cluster.
-type Refusal struct {
-	Principal string
-	Operation auth.Operation
-	Resource  auth.Resource
-	Host      netip.Addr
-	Last      time.Time
-	Count     int
-}
-
-// maxRefusals bounds what is remembered of them.
-const maxRefusals = 1000
-
-type refusalKey struct {
-	principal string
-	op        auth.Operation
-	on        auth.Resource
-}
-
-// refusals are the latest ones, one for each who and what.
-type refusals struct {
-	mu   sync.Mutex
-	seen map[refusalKey]*Refusal
-}
-
-// note tells whether it is the first of its kind for a minute.
-func (r *refusals) note(who *auth.Identity, op auth.Operation, on auth.Resource, now time.Time) (fresh bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	k := refusalKey{who.Principal, op, on}
-	found := r.seen[k]
-	if found == nil {
-		if r.seen == nil {
-			r.seen = map[refusalKey]*Refusal{}
-		}
-		if len(r.seen) >= maxRefusals {
-			r.forget()
-		}
-		found = &Refusal{Principal: who.Principal, Operation: op, Resource: on}
-		r.seen[k] = found
-	}
-	fresh = now.Sub(found.Last) > time.Minute
-	found.Host, found.Last = who.Host, now
-	found.Count++
-	return fresh
-}
-
-// forget makes room: the oldest of a few goes, since looking at all would take long.
-func (r *refusals) forget() {
-	var oldest refusalKey
-	looked := 0
-	for k, found := range r.seen {
-		if looked == 0 || found.Last.Before(r.seen[oldest].Last) {
-			oldest = k
-		}
-		if looked++; looked == 10 {
-			break
-		}
-	}
-	delete(r.seen, oldest)
-}
-
-// Refusals are what was refused here, or would be, the newest first.
-func (s *Service) Refusals() []Refusal {
-	s.refused.mu.Lock()
-	defer s.refused.mu.Unlock()
-	out := make([]Refusal, 0, len(s.refused.seen))
-	for _, r := range s.refused.seen {
-		out = append(out, *r)
-	}
-	slices.SortFunc(out, func(a, b Refusal) int { return b.Last.Compare(a.Last) })
-	return out
 }

@@ -1,0 +1,49 @@
+package security
+
+import (
+	"crypto/tls"
+	"net/netip"
+
+	"github.com/chroniklog/chronik/server/auth"
+)
+
+// Connected is who somebody is that has not logged in: whom his certificate names,
+// or anonymous; nil: he has to. state is nil without TLS.
+func (s *Service) Connected(from netip.Addr, state *tls.ConnectionState) *auth.Identity {
+	if who := s.certified(from, state); who != nil {
+		return who
+	}
+	return s.Anonymous(from)
+}
+
+// certified is whom a certificate names; nil: nobody.
+func (s *Service) certified(from netip.Addr, state *tls.ConnectionState) *auth.Identity {
+	if s.o.Certificate == nil || state == nil || len(state.PeerCertificates) == 0 {
+		return nil
+	}
+	version, now := s.Version(), s.o.Now() // a change meanwhile has to be seen
+	by := headerKey{cert: state.PeerCertificates[0], from: from}
+	if who := s.known.find(by, version, now); who != nil {
+		return who
+	}
+	name, err := s.o.Certificate(state)
+	if err != nil {
+		return nil
+	}
+	s.noteEnd(state.PeerCertificates[0].NotAfter.UnixMilli())
+	who := &auth.Identity{
+		Principal: "User:" + name, External: true, Host: from, ExpiresMs: state.PeerCertificates[0].NotAfter.UnixMilli(),
+	}
+	s.known.keep(by, version, who, now)
+	return who
+}
+
+// noteEnd has Expire tell when a certificate ends.
+func (s *Service) noteEnd(ms int64) {
+	for {
+		first := s.ends.Load()
+		if first != 0 && first <= ms || s.ends.CompareAndSwap(first, ms) {
+			return
+		}
+	}
+}
