@@ -1,0 +1,67 @@
+package security
+
+import (
+	"crypto/hmac"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/server/auth"
+)
+
+// sessionPrefix begins a login of the console or the command line.
+const sessionPrefix = "chronik-login."
+
+// SessionTime is how long a login lasts.
+const SessionTime = 12 * time.Hour
+
+// sessionClaims are what a login says.
+type sessionClaims struct {
+	User    string `json:"u,omitempty"`
+	Epoch   uint64 `json:"e,omitempty"`
+	Expires int64  `json:"x"` // Unix seconds
+	// Principal and Roles are in place of User where somebody else knows him.
+	Principal string   `json:"p,omitempty"`
+	Roles     []string `json:"r,omitempty"`
+}
+
+// Session makes a login for somebody who has proved his password. It is signed,
+// not stored. ErrForbidden for those who have no password to change.
+func (s *Service) Session(who *auth.Identity) (token string, expires time.Time, err error) {
+	// A login makes no other, or a stolen one would never end.
+	if who.User() == "" || who.Token != "" || who.External || who.ExpiresMs != 0 {
+		return "", expires, fmt.Errorf("%w: only a user with a password can log in", ErrForbidden)
+	}
+	return s.signed(sessionClaims{User: who.User(), Epoch: who.Epoch}, SessionTime)
+}
+
+// session proves a login.
+func (s *Service) session(token string, from netip.Addr) (*auth.Identity, error) {
+	claims, mac, _ := strings.Cut(strings.TrimPrefix(token, sessionPrefix), ".")
+	sum, err := base64.RawURLEncoding.DecodeString(mac)
+	if err != nil || !slices.ContainsFunc(s.keys("login"), func(key []byte) bool { return hmac.Equal(sum, sign(key, claims)) }) {
+		return nil, auth.ErrCredentials
+	}
+	var c sessionClaims
+	raw, err := base64.RawURLEncoding.DecodeString(claims)
+	if err == nil {
+		err = json.Unmarshal(raw, &c)
+	}
+	if err != nil {
+		return nil, auth.ErrCredentials
+	}
+	if c.Principal != "" && s.o.Now().Unix() < c.Expires {
+		return &auth.Identity{Principal: c.Principal, Roles: c.Roles, External: true, Host: from, ExpiresMs: c.Expires * 1000}, nil
+	}
+	u := s.accounts.Load().User(c.User)
+	if s.o.Now().Unix() >= c.Expires || u == nil || u.Epoch != c.Epoch {
+		return nil, ErrExpired
+	}
+	return &auth.Identity{
+		Principal: "User:" + u.Name, Roles: u.Roles, Epoch: u.Epoch, Host: from, ExpiresMs: c.Expires * 1000,
+	}, nil
+}
