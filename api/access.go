@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/security"
 )
@@ -52,7 +53,7 @@ type access struct {
 	// anybody: nothing, since probes, browsers that load the console and those who
 	// want to log in have nothing yet.
 	anybody bool
-	// admin: the role, once the cluster is enforced.
+	// admin: the role, wherever a login is required.
 	admin bool
 	// known: a login even in an open cluster, and the rights, too: it is about
 	// users and rights themselves.
@@ -199,8 +200,10 @@ func (s *Server) judge(a access) func(w http.ResponseWriter, r *http.Request) er
 			return err
 		}
 		middleware.SetIdentity(w, who)
-		if a.admin && !who.Admin() && (a.known || s.security.Accounts().Policy.Enforced) {
-			return forbidAdmin(who)
+		if a.admin && !who.Admin() {
+			if err := s.needAdmin(r, who, &a); err != nil {
+				return err
+			}
 		}
 		for i := range a.rights {
 			on := auth.TheCluster()
@@ -220,6 +223,33 @@ func (s *Server) judge(a access) func(w http.ResponseWriter, r *http.Request) er
 		}
 		return s.charge(r, who, &a)
 	}
+}
+
+// needAdmin authorizes a caller without the admin role for a route that needs it. Only a
+// node that serves anonymous clients waives the role, and not for security data, for a
+// token with a scope, or for the audit log.
+func (s *Server) needAdmin(r *http.Request, who *auth.Identity, a *access) error {
+	if a.known || s.loginRequired() || len(who.Scope) > 0 {
+		return forbidAdmin(who)
+	}
+	if name, _ := pathParam(r, "topic"); name == server.AuditTopic { // the handler reports a malformed name
+		if r.Method == http.MethodGet || r.Method == http.MethodHead {
+			return s.need(who, auth.Read, aTopic(name))
+		}
+		return s.need(who, auth.Write, aTopic(name))
+	}
+	return nil
+}
+
+// loginPolicy is implemented by a Security that may require a login in an open cluster.
+type loginPolicy interface{ LoginRequired() bool }
+
+// loginRequired reports whether this node denies anonymous access.
+func (s *Server) loginRequired() bool {
+	if p, ok := s.security.(loginPolicy); ok {
+		return p.LoginRequired()
+	}
+	return s.security != nil && s.security.Accounts().Policy.Enforced
 }
 
 // RefuseFraming answers a request whose end is in doubt.

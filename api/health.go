@@ -40,7 +40,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 		list.WriteString("[-]" + c.Name + ": " + c.Err.Error() + "\n")
 	}
 	switch {
-	case len(failed) > 0 && !verbose && s.security != nil && s.security.Accounts().Policy.Enforced:
+	case len(failed) > 0 && !verbose && s.loginRequired():
 		// Strangers need not know of disks and peers.
 		writeProblem(w, r, badRequest(CodeNotReady, "%s; ?verbose tells those why who may describe the cluster", strings.Join(failed, ", ")))
 	case len(failed) > 0:

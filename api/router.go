@@ -157,7 +157,7 @@ func (s *Server) opsRoutes(r chi.Router) {
 // anything without a login, which a page on a rebound name does not have. But a
 // browser shows its user's certificate to that name, too.
 func (s *Server) anyHost(r *http.Request) bool {
-	if s.security == nil || !s.security.Accounts().Policy.Enforced {
+	if !s.loginRequired() {
 		return false
 	}
 	certified := r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && authorization(r) == ""

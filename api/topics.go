@@ -74,8 +74,7 @@ func (s *Server) topicsFor(who *auth.Identity, prefix, after string, limit int) 
 // seesConfigs tells whether somebody may know a topic's configs. It is no refusal if
 // he may not: he asked for the topic.
 func (s *Server) seesConfigs(who *auth.Identity, topic string) bool {
-	return s.security == nil || !s.security.Accounts().Policy.Enforced ||
-		who != nil && s.security.Granted(who, auth.DescribeConfigs, aTopic(topic))
+	return s.security == nil || who != nil && s.security.AllowedQuietly(who, auth.DescribeConfigs, aTopic(topic))
 }
 
 // without is a topic without its configs, if somebody may not know them.

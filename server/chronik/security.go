@@ -49,7 +49,7 @@ func (c SecurityStatusCmd) Run(ctx context.Context, streams Streams) error {
 	if c.JSON() {
 		return writeJSON(streams.Out, s)
 	}
-	state, what := "open: who has not logged in may do everything but this", "would be refused"
+	state, what := "open: nodes with --insecure or on loopback serve anonymous clients and apply no ACLs", "would be refused"
 	if s.Enforced {
 		state, what = "enforced: who has not logged in may do nothing", "were refused"
 	}
@@ -145,7 +145,8 @@ func (r Remote) change(ctx context.Context, streams Streams, api *client.Client,
 	if r.JSON() {
 		return writeJSON(streams.Out, s)
 	}
-	text := "the cluster is open: nodes with --insecure, and those on loopback, serve who has not logged in"
+	text := "the cluster is open: nodes with --insecure or on loopback serve anonymous clients and apply no ACLs;\n" +
+		"all other nodes still require a login and apply ACLs. Token scopes apply on every node"
 	if s.Enforced {
 		text = "logins are enforced; \"chronik security open\" takes it back"
 	}
@@ -160,8 +161,9 @@ type SecurityOpenCmd struct {
 
 // Help shows examples.
 func (SecurityOpenCmd) Help() string {
-	return `Nodes that others reach serve who has not logged in only if they run with --insecure.
-Users, rights and tokens stay.
+	return `Nodes with --insecure or on loopback then serve anonymous clients and apply no ACLs,
+except to security data and the audit log. All other nodes still require a login and
+apply ACLs. Token scopes apply on every node. Users, ACLs and tokens are kept.
 
 Examples:
 

@@ -4,13 +4,23 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
 )
+
+// auditTopic is server.AuditTopic, which this package may not import.
+const auditTopic = "__audit"
+
+// LoginRequired reports whether this node denies anonymous access: the cluster is
+// enforced, or the node is not lenient. Where it does, ACLs and the admin role apply.
+func (s *Service) LoginRequired() bool { return s.loginRequired(s.accounts.Load()) }
+
+func (s *Service) loginRequired(a *auth.Accounts) bool { return a.Policy.Enforced || !s.o.Lenient }
 
 // Anonymous is who somebody is that has not logged in; nil: he has to.
 func (s *Service) Anonymous(from netip.Addr) *auth.Identity {
 	a := s.accounts.Load()
-	if a.Policy.Enforced || !s.o.Lenient {
+	if s.loginRequired(a) {
 		return nil
 	}
 	if !a.Populated() {
@@ -19,24 +29,56 @@ func (s *Service) Anonymous(from netip.Addr) *auth.Identity {
 	return &auth.Identity{Principal: auth.Anonymous, Host: from}
 }
 
-// Allowed tells whether somebody may do something. In an open cluster everybody
-// may; what would be refused is remembered for those who are about to close it.
+// Allowed reports whether an operation is allowed on this node. Token scopes always
+// apply. ACLs apply where a login is required, and to the audit log; elsewhere, what they
+// would deny is remembered for those who are about to enforce them.
 func (s *Service) Allowed(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
 	a := s.accounts.Load()
-	if !a.Policy.Enforced && !a.Populated() || a.Rules.Allowed(who, op, on) {
+	allowed := s.allows(a, who, op, on)
+	if allowed && (s.loginRequired(a) || !a.Populated() || a.Rules.Allowed(who, op, on)) {
 		return true // without users there is nothing to learn
 	}
-	if fresh := s.refused.note(who, op, on, s.o.Now()); fresh && a.Policy.Enforced {
+	if fresh := s.refused.note(who, op, on, s.o.Now()); fresh && !allowed {
 		s.seldom(Event{Event: "refused", Principal: who.Principal, Host: who.Host, Detail: fmt.Sprintf("%s %s %.250s", op, on.Type, on.Name)})
 	}
-	return !a.Policy.Enforced
+	return allowed
 }
 
 // AllowedQuietly is Allowed for what nobody has asked for by name: a list leaves out
 // what one may not see, and that is no refusal.
 func (s *Service) AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
-	a := s.accounts.Load()
-	return !a.Policy.Enforced || a.Rules.Allowed(who, op, on)
+	return s.allows(s.accounts.Load(), who, op, on)
+}
+
+// allows is the authorization decision, without side effects.
+func (s *Service) allows(a *auth.Accounts, who *auth.Identity, op auth.Operation, on auth.Resource) bool {
+	switch {
+	case s.isAuditLog(on):
+		return who.Known() && a.Rules.Allowed(who, op, on) // even if an ACL names User:ANONYMOUS
+	case s.loginRequired(a):
+		return a.Rules.Allowed(who, op, on)
+	}
+	return len(who.Scope) == 0 || a.Rules.Allowed(scopeOnly(who), op, on)
+}
+
+// scopeOnly returns an identity that nothing but who's token scope limits.
+func scopeOnly(who *auth.Identity) *auth.Identity {
+	return &auth.Identity{Principal: auth.RootPrincipal, Token: who.Token, Scope: who.Scope}
+}
+
+// isAuditLog reports whether a resource is the cluster's audit log. A topic that a client
+// created under that name before the cluster had a secret file is an ordinary topic.
+func (s *Service) isAuditLog(on auth.Resource) bool {
+	if on.Type != auth.Topic || on.Name != auditTopic {
+		return false
+	}
+	audit := s.o.Keys != nil // this node creates it on the first event
+	s.o.Metadata.View(func(img *meta.Image) {
+		if t, ok := img.Topic(auditTopic); ok {
+			audit = t.Internal
+		}
+	})
+	return audit
 }
 
 // Granted tells whether somebody may do something in an enforced cluster.
@@ -48,5 +90,8 @@ func (s *Service) Granted(who *auth.Identity, op auth.Operation, on auth.Resourc
 // allowed an operation.
 func (s *Service) AllowedAny(who *auth.Identity, op auth.Operation, on auth.ResourceType) bool {
 	a := s.accounts.Load()
-	return !a.Policy.Enforced || a.Rules.AllowedAny(who, op, on)
+	if s.loginRequired(a) {
+		return a.Rules.AllowedAny(who, op, on)
+	}
+	return len(who.Scope) == 0 || a.Rules.AllowedAny(scopeOnly(who), op, on)
 }

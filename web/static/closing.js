@@ -32,7 +32,7 @@ function State({state, change}) {
   return html`
     <p class=${'notice ' + (enforced ? 'good' : 'warn')} data-enforced=${enforced}>${enforced
       ? 'Enforced: who has not logged in may do nothing, and users what the rules allow.'
-      : 'Open: who reaches a node may do everything but manage users, with or without a login.'}</p>
+      : 'Open: nodes on loopback or with --insecure serve anonymous clients and apply no ACLs. Other nodes require a login and apply them.'}</p>
     <dl class="facts">
       <div><dt>Users</dt><dd>${count(users)}</dd></div>
       <div><dt>Administrators</dt><dd>${administrators.join(', ') || 'none'}</dd></div>
@@ -77,7 +77,7 @@ function Switch({state: {enforced, refusals}, close}) {
     <${Modal} title=${enforced ? 'Open the cluster' : 'Enforce logins and rights'} close=${close}>
       ${enforced
         ? html`<p>Who reaches a node may read, write and delete everything from then on, without a login. Only nodes on
-          loopback, or with <code>--insecure</code>, allow that; the others go on asking.</p>`
+          loopback, or with <code>--insecure</code>, allow that; the others still require a login and apply ACLs.</p>`
         : html`<p>Who has no login is refused from then on, on all nodes, and users may do only what the rules
           allow. ${refusals.length > 0 && html`<strong>${count(refusals.length)} kinds of requests that came to this
           node would be refused.</strong>`}</p>`}
