@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ type Accounts struct {
 	acls   map[string]ACL
 	quotas map[string]*Quota
 
+	logouts  map[string]*Logout
 	versions map[place]uint64
 }
 
@@ -38,7 +40,7 @@ type Entry struct {
 func NewAccounts(index uint64, entries []Entry) (*Accounts, error) {
 	a := &Accounts{
 		Index: index, users: map[string]*User{}, tokens: map[string]*Token{}, acls: map[string]ACL{}, quotas: map[string]*Quota{},
-		versions: map[place]uint64{},
+		logouts: map[string]*Logout{}, versions: map[place]uint64{},
 	}
 	var faults []error
 	for _, e := range entries {
@@ -55,7 +57,7 @@ func (a *Accounts) With(index uint64, changed []Entry) (*Accounts, error) {
 	b := *a
 	b.Index = index
 	b.users, b.tokens, b.quotas = maps.Clone(a.users), maps.Clone(a.tokens), maps.Clone(a.quotas)
-	b.acls, b.versions = maps.Clone(a.acls), maps.Clone(a.versions)
+	b.acls, b.logouts, b.versions = maps.Clone(a.acls), maps.Clone(a.logouts), maps.Clone(a.versions)
 	ruled := false
 	var faults []error
 	for _, e := range changed {
@@ -82,6 +84,8 @@ func (a *Accounts) remove(e Entry) {
 		delete(a.tokens, e.Key)
 	case QuotaSpace:
 		delete(a.quotas, e.Key)
+	case LogoutSpace:
+		delete(a.logouts, e.Key)
 	case ACLSpace:
 		delete(a.acls, e.Key)
 	case PolicySpace:
@@ -102,6 +106,8 @@ func (a *Accounts) read(e Entry) (err error) {
 		a.tokens[e.Key], err = decode[Token](e.Value)
 	case QuotaSpace:
 		a.quotas[e.Key], err = decode[Quota](e.Value)
+	case LogoutSpace:
+		a.logouts[e.Key], err = decode[Logout](e.Value)
 	case ACLSpace:
 		var rule ACL
 		if rule, err = decodeACL(e.Value); err == nil {
@@ -169,10 +175,26 @@ func (a *Accounts) Admins() (names []string) {
 	return names
 }
 
+// Logouts iterates over the stored logouts by principal, in no particular order.
+func (a *Accounts) Logouts() iter.Seq2[string, *Logout] { return maps.All(a.logouts) }
+
+// FirstSessionEpoch is the SessionEpoch of a user without a stored logout.
+const FirstSessionEpoch = 1
+
+// SessionEpoch is the Identity.Epoch of a new session of an identity provider's user.
+// A logout raises it, which ends the sessions with a lower one. JWTs and certificates
+// are not sessions: their Epoch is 0.
+func (a *Accounts) SessionEpoch(principal string) uint64 {
+	return FirstSessionEpoch + a.Version(LogoutSpace, principal)
+}
+
 // Current is who somebody is now: with the roles that he has today. nil: he is
 // nobody any more, since the user or the token is gone, or has ended.
 func (a *Accounts) Current(who *Identity, nowMs int64) *Identity {
 	if who.ExpiresMs != 0 && nowMs >= who.ExpiresMs {
+		return nil
+	}
+	if who.External && who.Epoch != 0 && who.Epoch < a.SessionEpoch(who.Principal) {
 		return nil
 	}
 	if !who.Known() || who.Principal == RootPrincipal || who.External {

@@ -18,13 +18,16 @@ const (
 	ACLSpace    = "acls"     // ACL.Key
 	QuotaSpace  = "quotas"   // Quota.Key
 	PolicySpace = "security" // PolicyKey
+	LogoutSpace = "logouts"  // the principal of an identity provider's user
 )
 
 // PolicyKey is the key of the one entry in PolicySpace.
 const PolicyKey = "state"
 
 // Spaces are all of them.
-func Spaces() []string { return []string{UserSpace, TokenSpace, ACLSpace, QuotaSpace, PolicySpace} }
+func Spaces() []string {
+	return []string{UserSpace, TokenSpace, ACLSpace, QuotaSpace, PolicySpace, LogoutSpace}
+}
 
 // User is somebody who may log in.
 type User struct {
@@ -47,6 +50,13 @@ type Token struct {
 	Note        string       `json:"note,omitempty"`
 	CreatedMs   int64        `json:"created_ms"`
 	ExpiresMs   int64        `json:"expires_ms,omitempty"` // 0: never
+}
+
+// Logout records that the sessions of an identity provider's user were ended. The
+// version of its entry decides which sessions, so no clocks are compared.
+type Logout struct {
+	// KeepUntilMs is when the entry may be deleted: those sessions have expired by then.
+	KeepUntilMs int64 `json:"keep_until_ms"`
 }
 
 // Policy is what holds for the whole cluster.

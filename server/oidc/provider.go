@@ -12,6 +12,8 @@ package oidc
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -104,6 +106,13 @@ func New(o Options) *Provider {
 	})
 	p.refresh()
 	return p
+}
+
+// Fingerprint identifies the settings that decide who a console user is and which
+// roles the user has.
+func (p *Provider) Fingerprint() string {
+	sum := sha256.Sum256(auth.Encode([]string{p.o.Issuer, p.o.Audience, p.o.UserClaim, p.o.GroupsClaim, p.o.AdminGroup}))
+	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
 
 // Close ends what asks the provider.
@@ -203,6 +212,12 @@ func texts(v any) (list []string) {
 		}
 	}
 	return list
+}
+
+// IsUser reports whether name, without "User:", can be that of a provider's user.
+func IsUser(name string) bool {
+	name, ok := strings.CutPrefix(name, Prefix)
+	return ok && nameable(name)
 }
 
 func nameable(name string) bool {

@@ -196,19 +196,6 @@ func (s *Service) renewed(u *auth.User) {
 
 func (s *Service) endSessions(u *auth.User) { u.Epoch = max(u.Epoch+1, uint64(s.o.Now().UnixMilli())) }
 
-// EndSessions ends all logins of whoever asks.
-func (s *Service) EndSessions(ctx context.Context, who *auth.Identity) error {
-	if who.User() == "" || who.Token != "" || who.External {
-		return fmt.Errorf("%w: only a user has logins to end", ErrForbidden)
-	}
-	return s.change(ctx, who, "ending his logins", func(w *warrant) error {
-		return s.alterUser(ctx, w, who.User(), func(u *auth.User) error {
-			s.endSessions(u)
-			return nil
-		})
-	})
-}
-
 // DeleteUser removes a user with his tokens. What he does ends.
 func (s *Service) DeleteUser(ctx context.Context, who *auth.Identity, name string) error {
 	return s.change(ctx, who, fmt.Sprintf("deleting user %.64q", name), func(w *warrant) error {

@@ -73,7 +73,9 @@ func (s *Service) ExchangeCode(ctx context.Context, c Code) (token string, expir
 	if err != nil {
 		return "", expires, providerError(err)
 	}
-	return s.signed(sessionClaims{Principal: who.Principal, Roles: who.Roles}, providerSessionTime)
+	return s.signed(sessionClaims{
+		Principal: who.Principal, Roles: who.Roles, Epoch: s.Accounts().SessionEpoch(who.Principal), Provider: s.o.Provider.Fingerprint(),
+	}, providerSessionTime)
 }
 
 // bearer takes the message of the mechanism OAUTHBEARER apart (RFC 7628).

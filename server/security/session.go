@@ -27,6 +27,9 @@ type sessionClaims struct {
 	// Principal and Roles are in place of User where somebody else knows him.
 	Principal string   `json:"p,omitempty"`
 	Roles     []string `json:"r,omitempty"`
+	// Provider is the fingerprint of the identity provider's settings. Sessions issued
+	// by 227633b have neither this nor an Epoch.
+	Provider string `json:"i,omitempty"`
 }
 
 // Session makes a login for somebody who has proved his password. It is signed,
@@ -54,8 +57,8 @@ func (s *Service) session(token string, from netip.Addr) (*auth.Identity, error)
 	if err != nil {
 		return nil, auth.ErrCredentials
 	}
-	if c.Principal != "" && s.o.Now().Unix() < c.Expires {
-		return &auth.Identity{Principal: c.Principal, Roles: c.Roles, External: true, Host: from, ExpiresMs: c.Expires * 1000}, nil
+	if c.Principal != "" {
+		return s.providerSession(c, from)
 	}
 	u := s.accounts.Load().User(c.User)
 	if s.o.Now().Unix() >= c.Expires || u == nil || u.Epoch != c.Epoch {
@@ -64,4 +67,20 @@ func (s *Service) session(token string, from netip.Addr) (*auth.Identity, error)
 	return &auth.Identity{
 		Principal: "User:" + u.Name, Roles: u.Roles, Epoch: u.Epoch, Host: from, ExpiresMs: c.Expires * 1000,
 	}, nil
+}
+
+// providerSession authenticates the session of an identity provider's user. Its name
+// and roles were derived under the provider's settings, so it ends when they change.
+func (s *Service) providerSession(c sessionClaims, from netip.Addr) (*auth.Identity, error) {
+	if s.o.Provider == nil || c.Provider != "" && c.Provider != s.o.Provider.Fingerprint() {
+		return nil, fmt.Errorf("%w: the identity provider was removed or its settings have changed; log in again", ErrExpired)
+	}
+	who := s.Current(&auth.Identity{
+		Principal: c.Principal, Roles: c.Roles, External: true, Epoch: max(c.Epoch, auth.FirstSessionEpoch),
+		Host: from, ExpiresMs: c.Expires * 1000,
+	})
+	if who == nil {
+		return nil, ErrExpired
+	}
+	return who, nil
 }

@@ -25,7 +25,7 @@ export function Account() {
       <h1>Account</h1>
       <${CurlButton} commands=${[['Who you are', curl('GET', '/v1/login')]]} />
       <button type="button" disabled=${!personal} onClick=${() => setChanging(true)}>New password</button>
-      <button type="button" disabled=${!personal || busy} onClick=${leave}>Log out everywhere</button>
+      <button type="button" disabled=${!(personal || elsewhere) || busy} onClick=${leave}>Log out everywhere</button>
     </div>
     <${Notice} problem=${error} />
     ${known(who) && html`

@@ -42,6 +42,9 @@ const (
 	Partitioners Feature = 6
 	// Uploads are batches with a manifest, and version 3 partition snapshots.
 	Uploads Feature = 6
+	// ProviderLogouts end the sessions of an identity provider's user. An older node
+	// would ignore them and go on accepting the sessions.
+	ProviderLogouts Feature = 6
 )
 
 // Allowed reports whether f may be stored under the agreed version.
