@@ -90,11 +90,25 @@ func (k *Listener) describeSCRAM(_ context.Context, call *call, req *kmsg.Descri
 	return resp
 }
 
+// SCRAMChange sets or deletes a user's verifier of one mechanism.
+type SCRAMChange struct {
+	Mechanism    string
+	Delete       bool
+	Rounds       int
+	Salt, Salted []byte
+}
+
+// SCRAMAlterer is an optional extension of Credentials. It applies all changes that one
+// request makes to a user together, with the errors of SetSCRAM and DeleteSCRAM.
+type SCRAMAlterer interface {
+	AlterSCRAM(ctx context.Context, who *auth.Identity, user string, changes []SCRAMChange) error
+}
+
 // scramChange is a change of one verifier of a user.
 type scramChange struct {
-	user, mechanism string
-	err             error
-	apply           func(ctx context.Context) error
+	SCRAMChange
+	user string
+	err  error
 }
 
 // alterSCRAM answers AlterUserScramCredentials. A user with a fault in one change
@@ -105,15 +119,17 @@ func (k *Listener) alterSCRAM(ctx context.Context, call *call, req *kmsg.AlterUs
 	defer cancel()
 	resp := kmsg.NewPtrAlterUserSCRAMCredentialsResponse()
 	who, refused := call.administrator()
-	changes := k.scramChanges(who, req)
+	changes := scramChanges(req)
 	errs, seen := make(map[string]error), make(map[[2]string]bool)
 	var users []string
+	byUser := make(map[string][]SCRAMChange)
 	for i := range changes {
 		c := &changes[i]
+		byUser[c.user] = append(byUser[c.user], c.SCRAMChange)
 		if _, known := errs[c.user]; !known {
 			users, errs[c.user] = append(users, c.user), refused
 		}
-		if key := [2]string{c.user, c.mechanism}; seen[key] {
+		if key := [2]string{c.user, c.Mechanism}; seen[key] {
 			c.err = errNamedTwice
 		} else {
 			seen[key] = true
@@ -122,12 +138,10 @@ func (k *Listener) alterSCRAM(ctx context.Context, call *call, req *kmsg.AlterUs
 			errs[c.user] = c.err
 		}
 	}
-	for i := range changes {
-		if c := &changes[i]; errs[c.user] == nil {
-			errs[c.user] = c.apply(ctx)
-		}
-	}
 	for _, name := range users {
+		if errs[name] == nil {
+			errs[name] = k.applySCRAM(ctx, who, name, byUser[name])
+		}
 		r := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
 		r.User, r.ErrorCode, r.ErrorMessage = name, userCode(errs[name]), userMessage(errs[name])
 		resp.Results = append(resp.Results, r)
@@ -135,7 +149,24 @@ func (k *Listener) alterSCRAM(ctx context.Context, call *call, req *kmsg.AlterUs
 	return resp
 }
 
-func (k *Listener) scramChanges(who *auth.Identity, req *kmsg.AlterUserSCRAMCredentialsRequest) (list []scramChange) {
+func (k *Listener) applySCRAM(ctx context.Context, who *auth.Identity, user string, changes []SCRAMChange) (err error) {
+	if atomic, ok := k.security.(SCRAMAlterer); ok {
+		return atomic.AlterSCRAM(ctx, who, user, changes)
+	}
+	for _, c := range changes {
+		if c.Delete {
+			err = k.security.DeleteSCRAM(ctx, who, user, c.Mechanism)
+		} else {
+			err = k.security.SetSCRAM(ctx, who, user, c.Mechanism, c.Rounds, c.Salt, c.Salted)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func scramChanges(req *kmsg.AlterUserSCRAMCredentialsRequest) (list []scramChange) {
 	change := func(user string, number int8) *scramChange {
 		c := scramChange{user: user}
 		switch {
@@ -144,16 +175,14 @@ func (k *Listener) scramChanges(who *auth.Identity, req *kmsg.AlterUserSCRAMCred
 		case number < 1 || int(number) >= len(scramNames):
 			c.err = fmt.Errorf("%w: number %d", errMechanism, number)
 		default:
-			c.mechanism = scramNames[number]
+			c.Mechanism = scramNames[number]
 		}
 		list = append(list, c)
 		return &list[len(list)-1]
 	}
 	for i := range req.Deletions {
 		d := &req.Deletions[i]
-		c := change(d.Name, d.Mechanism)
-		mechanism := c.mechanism
-		c.apply = func(ctx context.Context) error { return k.security.DeleteSCRAM(ctx, who, d.Name, mechanism) }
+		change(d.Name, d.Mechanism).Delete = true
 	}
 	for i := range req.Upsertions {
 		u := &req.Upsertions[i]
@@ -161,10 +190,7 @@ func (k *Listener) scramChanges(who *auth.Identity, req *kmsg.AlterUserSCRAMCred
 		if c.err == nil && (u.Iterations < leastRounds || u.Iterations > mostRounds) {
 			c.err = fmt.Errorf("%w: %d rounds, %d to %d are allowed", ErrUnacceptable, u.Iterations, leastRounds, mostRounds)
 		}
-		mechanism := c.mechanism
-		c.apply = func(ctx context.Context) error {
-			return k.security.SetSCRAM(ctx, who, u.Name, mechanism, int(u.Iterations), u.Salt, u.SaltedPassword)
-		}
+		c.Rounds, c.Salt, c.Salted = int(u.Iterations), u.Salt, u.SaltedPassword
 	}
 	return list
 }

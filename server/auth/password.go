@@ -108,6 +108,9 @@ type Credentials struct {
 	// guess it, so it needs no slow hash. Of chosen ones there is none: it would
 	// be attacked in the verifiers' place.
 	Digest []byte `json:"digest,omitempty"`
+	// Latest is the mechanism whose verifier a Kafka client has set last, by itself. The
+	// other verifier may be of an older password, so Prove ignores it. 0: both count.
+	Latest Mechanism `json:"latest,omitempty"`
 }
 
 // RandomSize is how many random bytes a made password and a token have.
@@ -215,6 +218,9 @@ func (c *Credentials) Quick(password string) (proved, known bool) {
 func (c *Credentials) Prove(password string) bool {
 	if proved, known := c.Quick(password); known {
 		return proved
+	}
+	if v := c.Verifier(c.Latest); c.Latest != 0 && v != nil {
+		return v.Proves(c.Latest, password)
 	}
 	if c.SHA256 != nil && c.SHA256.Proves(SCRAMSHA256, password) {
 		return true

@@ -16,7 +16,10 @@ import (
 // kafkaSecurity gives Kafka clients the same users and rights.
 type kafkaSecurity struct{ *security.Service }
 
-var _ kafka.Security = kafkaSecurity{}
+var (
+	_ kafka.Security     = kafkaSecurity{}
+	_ kafka.SCRAMAlterer = kafkaSecurity{}
+)
 
 // Login implements kafka.Security.
 func (s kafkaSecurity) Login(mechanism string, from netip.Addr) (kafka.Login, error) {
@@ -94,21 +97,32 @@ func (s kafkaSecurity) SCRAM(user string) map[string]int {
 func (s kafkaSecurity) SetSCRAM(
 	ctx context.Context, who *auth.Identity, user, mechanism string, rounds int, salt, salted []byte,
 ) error {
-	m, ok := auth.ParseMechanism(mechanism)
-	if !ok || rounds < auth.LeastIterations || rounds > auth.MostIterations {
-		return fmt.Errorf("%w: %s with %d rounds: use %d to %d", kafka.ErrUnacceptable, mechanism, rounds,
-			auth.LeastIterations, auth.MostIterations)
-	}
-	return kafkaError(s.SetVerifier(ctx, who, user, m, auth.SaltedVerifier(m, salted, salt, rounds)))
+	return s.AlterSCRAM(ctx, who, user, []kafka.SCRAMChange{{Mechanism: mechanism, Rounds: rounds, Salt: salt, Salted: salted}})
 }
 
 // DeleteSCRAM implements kafka.Credentials.
 func (s kafkaSecurity) DeleteSCRAM(ctx context.Context, who *auth.Identity, user, mechanism string) error {
-	m, ok := auth.ParseMechanism(mechanism)
-	if !ok || s.SCRAM(user)[m.String()] == 0 {
-		return fmt.Errorf("%w: %.64q, %s", kafka.ErrUnknownUser, user, mechanism)
+	return s.AlterSCRAM(ctx, who, user, []kafka.SCRAMChange{{Mechanism: mechanism, Delete: true}})
+}
+
+// AlterSCRAM implements kafka.SCRAMAlterer.
+func (s kafkaSecurity) AlterSCRAM(ctx context.Context, who *auth.Identity, user string, changes []kafka.SCRAMChange) error {
+	verifiers := map[auth.Mechanism]*auth.Verifier{}
+	for _, c := range changes {
+		m, ok := auth.ParseMechanism(c.Mechanism)
+		switch {
+		case c.Delete && (!ok || s.SCRAM(user)[m.String()] == 0):
+			return fmt.Errorf("%w: %.64q, %s", kafka.ErrUnknownUser, user, c.Mechanism)
+		case c.Delete:
+			verifiers[m] = nil
+		case !ok || c.Rounds < auth.LeastIterations || c.Rounds > auth.MostIterations:
+			return fmt.Errorf("%w: %s with %d rounds: use %d to %d", kafka.ErrUnacceptable, c.Mechanism, c.Rounds,
+				auth.LeastIterations, auth.MostIterations)
+		default:
+			verifiers[m] = auth.SaltedVerifier(m, c.Salted, c.Salt, c.Rounds)
+		}
 	}
-	return kafkaError(s.SetVerifier(ctx, who, user, m, nil))
+	return kafkaError(s.SetVerifiers(ctx, who, user, verifiers))
 }
 
 // AlterQuota implements kafka.Quotas.

@@ -153,39 +153,9 @@ func (s *Service) SetPassword(ctx context.Context, who *auth.Identity, name stri
 	return made, nil
 }
 
-// SetVerifier gives a user, who may be new, a password that a Kafka client has
-// salted for one mechanism; nil takes it away.
+// SetVerifier is SetVerifiers for one mechanism.
 func (s *Service) SetVerifier(ctx context.Context, who *auth.Identity, name string, m auth.Mechanism, v *auth.Verifier) error {
-	set := func(u *auth.User) error {
-		c := auth.Credentials{}
-		if u.Credentials != nil && (v == nil || u.Credentials.Digest == nil) {
-			c = *u.Credentials // of the other mechanism; a made password is replaced as a whole
-		}
-		if m == auth.SCRAMSHA512 {
-			c.SHA512 = v
-		} else {
-			c.SHA256 = v
-		}
-		if u.Credentials = &c; c.SHA256 == nil && c.SHA512 == nil {
-			u.Credentials = nil
-		}
-		s.renewed(u)
-		return nil
-	}
-	return s.change(ctx, who, fmt.Sprintf("changing the password of %.64q", name), func(w *warrant) error {
-		if err := w.admin(); err != nil {
-			return err
-		}
-		if v == nil || w.User(name) != nil {
-			return s.alterUser(ctx, w, name, set)
-		}
-		if err := auth.CheckUser(name); err != nil {
-			return err
-		}
-		u := s.newUser(name)
-		_ = set(u) // never fails
-		return s.enter(ctx, w, u)
-	})
+	return s.SetVerifiers(ctx, who, name, map[auth.Mechanism]*auth.Verifier{m: v})
 }
 
 // renewed notes that a user has another password.

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -36,11 +37,21 @@ func (s *Service) HTTP(ctx context.Context, header string, from netip.Addr, stat
 	if err != nil {
 		// In an open cluster clients may send headers that are meant for others.
 		if anyone := s.Anonymous(from); anyone != nil {
+			if errors.Is(err, auth.ErrCredentials) && hasPassword(header) {
+				s.known.keep(by, version, anyone, now) // or each of their requests would be delayed as a guess
+			}
 			return anyone, nil
 		}
 		return nil, err
 	}
 	return who, nil
+}
+
+// hasPassword tells whether a header has a password or an API token. Whether those are
+// accepted depends on the security data alone.
+func hasPassword(header string) bool {
+	scheme, value, _ := strings.Cut(header, " ")
+	return strings.EqualFold(scheme, "basic") || strings.HasPrefix(strings.TrimSpace(value), auth.TokenPrefix)
 }
 
 func (s *Service) byHeader(ctx context.Context, header string, from netip.Addr, state *tls.ConnectionState) (*auth.Identity, error) {
@@ -74,14 +85,18 @@ func (s *Service) Password(ctx context.Context, name, password string, from neti
 	a := s.accounts.Load()
 	credentials, who := s.find(a, name, from)
 	proved, known := credentials.Quick(password)
-	if !known {
+	var err error
+	switch {
+	case !a.Populated(): // there is no password to guess
+	case known:
+		err = s.logins.attempt(ctx, guessOf(name, from), proved)
+	default:
 		http1.Leave(ctx) // others must not wait for a derivation
-		var err error
 		id := s.proof(name, password, credentials)
-		proved, err = s.logins.prove(ctx, id, guess{name, from}, func() bool { return credentials.Prove(password) })
-		if err != nil {
-			return nil, fmt.Errorf("log in: %w", err)
-		}
+		proved, err = s.logins.prove(ctx, id, guessOf(name, from), func() bool { return credentials.Prove(password) })
+	}
+	if err != nil {
+		return nil, fmt.Errorf("log in: %w", err)
 	}
 	if !proved || who == nil {
 		s.failed(name, from)
@@ -89,6 +104,9 @@ func (s *Service) Password(ctx context.Context, name, password string, from neti
 	}
 	if who.ExpiresMs != 0 && s.o.Now().UnixMilli() >= who.ExpiresMs {
 		return nil, ErrExpired
+	}
+	if who = s.Current(who); who == nil { // revoked while the login waited
+		return nil, auth.ErrCredentials
 	}
 	return who, nil
 }

@@ -6,10 +6,12 @@ import (
 	"crypto/sha256"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/http1"
 )
 
 // Bounds of logins.
@@ -19,11 +21,13 @@ const (
 	maxProven = 10_000
 	// maxWaiting bounds the logins that wait for a derivation.
 	maxWaiting = 10_000
-	// guessPause is how long a derivation waits for a name and address whose last
+	// guessPause is how long a login waits for a name and address whose last
 	// password was wrong. It does not add up: behind a balancer all have one address,
 	// and guesses at somebody's password must not keep him out.
 	guessPause = time.Second
 	maxGuessed = 10_000
+	// maxGuessName bounds the remembered part of a name, in bytes. No user's is longer.
+	maxGuessName = 256
 )
 
 // proof names a password of somebody without telling it.
@@ -55,13 +59,18 @@ type logins struct {
 	guesses []chan struct{}     // that wait behind all others
 	proven  map[proof]time.Time // until when
 	running map[proof]*derivation
-	guessed map[guess]time.Time // until when derivations wait
+	guessed map[guess]time.Time // until when logins wait
 }
 
 // guess is who tries to be whom.
 type guess struct {
 	name string
 	from netip.Addr
+}
+
+// guessOf copies the name, which may be part of a message with a password.
+func guessOf(name string, from netip.Addr) guess {
+	return guess{strings.Clone(name[:min(len(name), maxGuessName)]), from}
 }
 
 // derivation is one that others wait for, too.
@@ -134,6 +143,23 @@ func (l *logins) lead(ctx context.Context, d *derivation, id proof, who guess, d
 	return d.proved, err
 }
 
+// attempt applies the delay after a failure to a check that needs no derivation. The
+// result is withheld for the same time whether it is a success or not.
+func (l *logins) attempt(ctx context.Context, who guess, proved bool) error {
+	guessing, err := l.pause(ctx, who)
+	if err != nil || proved && !guessing {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if proved {
+		delete(l.guessed, who)
+	} else {
+		remember(l.guessed, who, l.now(), guessPause, maxGuessed)
+	}
+	return nil
+}
+
 // remember keeps a key for a while; where there is no room, some other goes.
 func remember[K comparable](m map[K]time.Time, k K, now time.Time, d time.Duration, most int) {
 	for other, until := range m {
@@ -145,7 +171,7 @@ func remember[K comparable](m map[K]time.Time, k K, now time.Time, d time.Durati
 	m[k] = now.Add(d)
 }
 
-// pause lets derivations wait for a name from an address whose last password was
+// pause lets logins wait for a name from an address whose last password was
 // wrong. Others don't wait for them.
 func (l *logins) pause(ctx context.Context, who guess) (guessing bool, err error) {
 	l.mu.Lock()
@@ -154,7 +180,8 @@ func (l *logins) pause(ctx context.Context, who guess) (guessing bool, err error
 	if wait <= 0 {
 		return false, nil
 	}
-	return true, sleep(ctx, wait)
+	http1.Leave(ctx) // other connections must not wait
+	return true, sleep(ctx, min(wait, guessPause)) // the clock may have been set back
 }
 
 func sleep(ctx context.Context, d time.Duration) error {

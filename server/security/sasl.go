@@ -3,6 +3,7 @@ package security
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -75,6 +76,10 @@ func (e *Exchange) Next(ctx context.Context, message []byte) (answer []byte, who
 		return answer, nil, err
 	}
 	answer, err = e.scram.Final(message)
+	// The delay comes at the last message: a client could open many exchanges before its first failure.
+	if err := e.s.logins.attempt(ctx, guessOf(e.scram.User, e.from), err == nil && e.who != nil); err != nil {
+		return nil, nil, fmt.Errorf("log in: %w", err)
+	}
 	if err == nil && (e.who == nil || e.s.Current(e.who) == nil) {
 		err = auth.ErrCredentials
 	}

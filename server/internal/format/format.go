@@ -45,6 +45,9 @@ const (
 	// ProviderLogouts end the sessions of an identity provider's user. An older node
 	// would ignore them and go on accepting the sessions.
 	ProviderLogouts Feature = 6
+	// LatestMechanism is auth.Credentials.Latest. An older node ignores it, and
+	// accepts the password of either SCRAM mechanism.
+	LatestMechanism Feature = 6
 )
 
 // Allowed reports whether f may be stored under the agreed version.

@@ -1,0 +1,178 @@
+package security
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/chroniklog/chronik/server/auth"
+)
+
+// tryPassword logs in by "HTTP" or a SASL mechanism.
+func (s *setup) tryPassword(ctx context.Context, how, user, password string, from netip.Addr) error {
+	switch how {
+	case "HTTP":
+		_, err := s.HTTP(ctx, basic(user, password), from, nil)
+		return err
+	case "PLAIN":
+		_, _, err := s.SASL(how, from).Next(ctx, []byte("\x00"+user+"\x00"+password))
+		return err
+	}
+	mechanism := scram.Auth{User: user, Pass: password}.AsSha256Mechanism()
+	if how == auth.SCRAMSHA512.String() {
+		mechanism = scram.Auth{User: user, Pass: password}.AsSha512Mechanism()
+	}
+	exchange := s.SASL(how, from)
+	session, message, err := mechanism.Authenticate(ctx, "")
+	for done := false; err == nil && !done; {
+		if message, _, err = exchange.Next(ctx, message); err == nil {
+			done, message, err = session.Challenge(message)
+		}
+	}
+	return err
+}
+
+func TestKafkaClientsReplacePasswords(t *testing.T) {
+	t.Parallel()
+	const all, only256, only512 = "HTTP PLAIN 256 512", "HTTP PLAIN 256", "HTTP PLAIN 512"
+	// A step is one request ("256=" deletes), "create" with the password old, or "later".
+	for _, c := range []struct {
+		steps    string
+		old, new string // where each password works afterwards
+	}{
+		{"create; 512=new", "", only512},
+		{"create; 256=new", "", only256},
+		{"create; 256=new 512=new", "", all},
+		{"create; 256=new; 512=new", "", all},
+		{"create; 512=new; 256=new", "", all},
+		{"create; 512=; 512=new", "", only512},
+		{"create; 256=", only512, ""},
+		{"create; 256= 512=", "", ""},
+		{"create; 256= 512=new", "", only512},
+		{"256=old; 512=old; 512=new", "", only512},
+		{"256=old; 512=old; 256=new; 512=new", "", all},
+		{"256=old 512=old; 256=new", "", only256},
+		{"256=old; 256=new 512=new", "", all},
+		{"256=old; later; 512=new", "", only512},
+		{"256=old; 512=new", "256", only512}, // looks like a pair of requests with one password
+	} {
+		t.Run(c.steps, func(t *testing.T) {
+			t.Parallel()
+			s := start(t)
+			s.user(t, "admin", auth.AdminRole)
+			s.enforce(t)
+			for step := range strings.SplitSeq(c.steps, "; ") {
+				s.applyStep(t, step)
+			}
+			from := here
+			for password, want := range map[string]string{"old": c.old, "new": c.new} {
+				var works []string
+				for _, how := range []string{"HTTP", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"} {
+					from = from.Next() // no delay after a failure
+					if err := s.tryPassword(t.Context(), how, "bob", "the password "+password, from); err == nil {
+						works = append(works, strings.TrimPrefix(how, "SCRAM-SHA-"))
+					}
+				}
+				if got := strings.Join(works, " "); got != want {
+					t.Errorf("the %s password works for %q, want %q", password, got, want)
+				}
+			}
+		})
+	}
+}
+
+func (s *setup) applyStep(t *testing.T, step string) {
+	t.Helper()
+	var err error
+	switch step {
+	case "later":
+		s.add(pairTime)
+	case "create":
+		_, err = s.CreateUser(t.Context(), s.root, UserSpec{Name: "bob", Password: "the password old"})
+	default:
+		changes := map[auth.Mechanism]*auth.Verifier{}
+		for change := range strings.FieldsSeq(step) {
+			bits, password, _ := strings.Cut(change, "=")
+			m, _ := auth.ParseMechanism("SCRAM-SHA-" + bits)
+			if changes[m] = nil; password != "" {
+				if changes[m], err = auth.NewVerifier(m, "the password "+password, random(20), auth.LeastIterations); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		err = s.SetVerifiers(t.Context(), s.root, "bob", changes)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The delay is the same for every mechanism and kind of credential, and for names that do not exist.
+func TestLoginsWaitAfterAFailure(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := start(t)
+		s.logins.now = time.Now
+		passwords := map[string]string{"generated": s.user(t, "generated", auth.AdminRole), "bob": "the password old"}
+		s.applyStep(t, "256=old 512=old")
+		token, created, err := s.CreateToken(t.Context(), s.root, TokenSpec{Owner: "bob"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		passwords[created.ID] = token
+		for i, kinds := 0, map[bool]bool{}; len(kinds) < 2; i++ { // unknown names pretend either kind of password
+			name := fmt.Sprint("unknown", i)
+			if generated := auth.Pretended(s.clusterSecret(), name).Digest != nil; !kinds[generated] {
+				kinds[generated], passwords[name] = true, ""
+			}
+		}
+		bystander := s.user(t, "bystander")
+		s.enforce(t)
+		from := here
+		for _, how := range []string{"HTTP", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"} {
+			for name, password := range passwords {
+				from = from.Next().Next()
+				try := func(name, password string, from netip.Addr, want error, delay time.Duration) {
+					t.Helper()
+					began := time.Now()
+					if err := s.tryPassword(t.Context(), how, name, password, from); !errors.Is(err, want) || time.Since(began) != delay {
+						t.Errorf("%s as %s: %v after %v, want %v after %v", how, name, err, time.Since(began), want, delay)
+					}
+				}
+				try(name, "wrong", from, auth.ErrCredentials, 0)
+				try("bystander", bystander, from, nil, 0)
+				try(name, "wrong", from.Next(), auth.ErrCredentials, 0)
+				try(name, "wrong again", from, auth.ErrCredentials, guessPause)
+				if clear(s.logins.proven); password != "" {
+					try(name, password, from, nil, guessPause)
+					try(name, password, from, nil, 0)
+				}
+			}
+		}
+	})
+}
+
+// An open cluster serves a client whose Basic header is meant for a proxy, without a delay.
+func TestForeignPasswordIsNotDelayed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := start(t)
+		s.user(t, "alice")
+		began := time.Now()
+		for range 3 {
+			if who, err := s.HTTP(t.Context(), basic("proxy", "its password"), here, nil); err != nil || who.Known() {
+				t.Fatal(who, err)
+			}
+		}
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("waited %v", waited)
+		}
+	})
+}
