@@ -79,7 +79,8 @@ type LogoutCmd struct {
 // Help shows examples.
 func (LogoutCmd) Help() string {
 	return `Without --everywhere the login is deleted here, and no node is asked: a copy of it
-would hold until it ends by itself.
+would hold until it ends by itself. --everywhere needs a valid login or the password,
+which is asked for if the login has expired. It does not end tokens.
 
 Examples:
 
@@ -90,27 +91,71 @@ Examples:
 // Run forgets the login, or ends all.
 func (c LogoutCmd) Run(ctx context.Context, streams Streams) error {
 	kept := findLogin(c.Server)
-	if c.Everywhere {
-		api, err := c.client(ctx, streams)
+	var result string
+	switch {
+	case c.Everywhere:
+		user, err := c.endSessions(ctx, streams, kept)
 		if err != nil {
 			return err
 		}
-		defer api.Close()
-		// What has ended already needs no end.
-		if err := api.LogOutEverywhere(ctx); err != nil && (kept == nil || !client.IsStatus(err, http.StatusUnauthorized)) {
-			return err
+		if kept != nil && kept.User != user {
+			kept = nil // another user's login is still valid
 		}
-	}
-	if kept == nil && !c.Everywhere {
+		result = "logged out everywhere: all logins of " + user + " have ended; tokens stay valid"
+	case kept == nil:
 		return fmt.Errorf("%w for %s", errNoLogin, c.Server)
+	default:
+		result = "logged out on this machine; other logins, and copies of this one, stay valid (see --everywhere)"
 	}
 	if kept != nil {
 		if err := kept.forget(); err != nil {
 			return fmt.Errorf("delete the login: %w", err)
 		}
 	}
-	_, err := fmt.Fprintln(streams.Err, "logged out")
+	_, err := fmt.Fprintln(streams.Err, result)
 	return err
+}
+
+// endSessions ends all logins of a user, and returns the name. If the kept login is
+// rejected, it uses the password: the user's other logins may still be valid.
+func (c LogoutCmd) endSessions(ctx context.Context, streams Streams, kept *login) (user string, err error) {
+	w, err := c.way(ctx, streams)
+	if err != nil {
+		return "", err
+	}
+	if kept != nil && len(w.ca) == 0 && strings.HasPrefix(kept.Server, "https://") { // with --user, too
+		w.ca = []byte(kept.CA)
+		w.know()
+		w.server = addresses(c.Server, true, true)
+	}
+	user, err = logOutEverywhere(ctx, w)
+	if w.by == byLogin && client.IsStatus(err, http.StatusUnauthorized) {
+		fmt.Fprintln(streams.Err, "the login on this machine has ended; ending the others takes the password")
+		c.User = kept.User
+		password, perr := c.password(ctx, streams)
+		if perr != nil {
+			return "", fmt.Errorf("no login was ended: %w", perr)
+		}
+		w.Credentials = client.Basic(c.User, password)
+		if user, err = logOutEverywhere(ctx, w); client.IsStatus(err, http.StatusUnauthorized) {
+			return "", fmt.Errorf("no login was ended: the password of %s is wrong; an administrator ends all logins with: "+
+				"chronik user alter %[1]s --new-password", c.User)
+		}
+	}
+	return user, err
+}
+
+func logOutEverywhere(ctx context.Context, w *way) (user string, err error) {
+	api, err := w.client(w.server)
+	if err != nil {
+		return "", err
+	}
+	defer api.Close()
+	who, err := api.WhoAmI(ctx)
+	if err != nil {
+		return "", err
+	}
+	return strings.TrimPrefix(who.Principal, "User:"), api.LogOutEverywhere(ctx)
 }
 
 var errNoLogin = errors.New("no login is kept")

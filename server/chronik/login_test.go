@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
 )
 
@@ -99,8 +100,37 @@ func TestLoginIsKeptAndEnded(t *testing.T) {
 	must(t, "", "logout", "--everywhere")
 	restore()
 	refused(t, "the login that was kept has ended", "topic", "list")
-	must(t, "", "logout", "--everywhere") // it has ended already
-	refused(t, "no login is kept", "logout")
+}
+
+// A rejected login or password says nothing about the user's other logins.
+func TestLogoutEverywhereRevokesOrFails(t *testing.T) {
+	node, secretFile := withSecured(t)
+	password := withPassword(t, secretFile, "alice")
+	service := node.Node().Security()
+	alice := func() *auth.Identity {
+		return &auth.Identity{Principal: "User:alice", Epoch: service.Accounts().User("alice").Epoch}
+	}
+	for _, flags := range [][]string{{"--password-file", password}, {"--user", "alice", "--password-file", password}} {
+		must(t, "", "login", "--ca", beside(secretFile), "--user", "alice", "--password-file", password)
+		if err := service.EndSessions(t.Context(), alice()); err != nil {
+			t.Fatal(err)
+		}
+		lost, _, err := service.Session(alice())
+		if err != nil {
+			t.Fatal(err)
+		}
+		other := []string{"whoami", "--ca", beside(secretFile), "--token-file", writeTemp(t, lost)}
+		refused(t, "no login was ended", "logout", "--everywhere")
+		must(t, "", other...)
+		must(t, "", append([]string{"logout", "--everywhere"}, flags...)...)
+		refused(t, "credentials_expired", other...)
+		refused(t, "no login is kept", "logout")
+	}
+
+	must(t, "", "login", "--ca", beside(secretFile), "--user", "alice", "--password-file", password)
+	must(t, "", "logout", "--everywhere", "--user", "bob", "--password-file", withPassword(t, secretFile, "bob"))
+	refused(t, "invalid_credentials", "logout", "--everywhere", "--user", "alice", "--password-file", writeTemp(t, "wrong"))
+	must(t, "", "whoami") // neither has removed alice's login
 }
 
 // Several addresses are one cluster: all are logged in at, and out.
