@@ -68,12 +68,17 @@ func (r Remote) password(ctx context.Context, streams Streams) (string, error) {
 	if strings.Contains(r.User, ":") {
 		return "", usagef("--user is a name alone: others on this machine see a password in a command line")
 	}
-	// A file of the environment is about the user of the environment.
-	other := os.Getenv("CHRONIK_USER")
-	if r.PasswordFile != "" && (r.given["password-file"] || other == "" || other == r.User) {
+	if r.hasPasswordFile() {
 		return readSecret("--password-file", r.PasswordFile)
 	}
 	return ask(ctx, streams, "Password of "+r.User+": ", true)
+}
+
+// hasPasswordFile tells whether the password of --user is in --password-file.
+func (r Remote) hasPasswordFile() bool {
+	// A file of the environment is about the user of the environment.
+	other := os.Getenv("CHRONIK_USER")
+	return r.PasswordFile != "" && (r.given["password-file"] || other == "" || other == r.User)
 }
 
 // errNobody means that there is no person to ask.

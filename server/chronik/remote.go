@@ -149,12 +149,15 @@ func (r Remote) way(ctx context.Context, streams Streams) (*way, error) {
 			return nil, err
 		}
 		w.Credentials = client.Basic(r.User, w.password)
+		if r.hasPasswordFile() {
+			w.reread("--password-file", r.PasswordFile, w.password, func(p string) client.Credentials { return client.Basic(r.User, p) })
+		}
 	case byToken:
 		token, err := readSecret("--token-file", r.TokenFile)
 		if err != nil {
 			return nil, err
 		}
-		w.Credentials = client.Bearer(token)
+		w.reread("--token-file", r.TokenFile, token, client.Bearer)
 	case bySecret:
 		return w, w.root(r.SecretFile)
 	}

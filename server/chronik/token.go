@@ -2,7 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
@@ -180,23 +183,36 @@ func showTokens(streams Streams, tokens []client.Token) error {
 // TokenDeleteCmd ends tokens.
 type TokenDeleteCmd struct {
 	Remote `embed:""`
-	IDs    []string `arg:"" name:"id" help:"IDs of the tokens, as \"chronik token list\" shows them."`
+	IDs    []string `arg:"" optional:"" name:"id" help:"IDs of the tokens, as \"chronik token list\" shows them."`
+	AllOf  string   `name:"all-of" placeholder:"USER" help:"Delete every token of this user, delegation tokens included."`
 }
 
 // Help shows examples.
 func (TokenDeleteCmd) Help() string {
 	return `Examples:
 
-    chronik token delete q6dzkmvt4n2ya`
+    chronik token delete q6dzkmvt4n2ya
+    chronik token delete --all-of billing`
 }
 
 // Run ends the tokens in order and stops at the first that fails.
 func (c TokenDeleteCmd) Run(ctx context.Context, streams Streams) error {
+	if (len(c.IDs) == 0) == (c.AllOf == "") {
+		return usagef("give either the IDs of tokens or --all-of USER")
+	}
 	api, err := c.client(ctx, streams)
 	if err != nil {
 		return err
 	}
 	defer api.Close()
+	if c.AllOf != "" {
+		if c.IDs, err = tokensOf(ctx, api, strings.TrimPrefix(c.AllOf, "User:")); err != nil {
+			return err
+		}
+		if len(c.IDs) == 0 {
+			fmt.Fprintf(streams.Err, "%s has no tokens\n", c.AllOf)
+		}
+	}
 	for _, id := range c.IDs {
 		// Who pastes the whole token has shown it to everybody who sees the command line,
 		// but it ends.
@@ -209,4 +225,31 @@ func (c TokenDeleteCmd) Run(ctx context.Context, streams Streams) error {
 		fmt.Fprintf(streams.Err, "token %s deleted\n", id)
 	}
 	return nil
+}
+
+// tokensOf returns the IDs of a user's tokens. A mistyped name or a caller who cannot
+// see them is an error, because an empty list would look like a successful revocation.
+func tokensOf(ctx context.Context, api *client.Client, user string) (ids []string, err error) {
+	who, err := api.WhoAmI(ctx)
+	if err != nil {
+		return nil, err
+	}
+	admin := who.Principal == auth.RootPrincipal || slices.Contains(who.Roles, auth.AdminRole)
+	switch {
+	case who.Token != "":
+		return nil, errors.New("a token cannot delete other tokens: use \"chronik login\", --user or --secret-file")
+	case admin:
+		if _, err := api.User(ctx, user); err != nil {
+			return nil, err
+		}
+	case who.Principal != "User:"+user:
+		return nil, fmt.Errorf("deleting the tokens of %s takes the role admin, which %s does not have", user, who.Principal)
+	}
+	tokens, err := api.Tokens(ctx)
+	for _, t := range tokens {
+		if t.Owner == user {
+			ids = append(ids, t.ID)
+		}
+	}
+	return ids, err
 }

@@ -37,6 +37,8 @@ type Options struct {
 	// Credentials say who asks. They go to no other machine over plaintext, and to
 	// none that a node redirects to.
 	Credentials Credentials
+	// Renewal, if set, lets a request be repeated with changed Credentials after a 401.
+	Renewal Renewal
 }
 
 // Credentials make the Authorization header of what is sent on a connection, whose
@@ -101,7 +103,11 @@ func newTransport(o Options) http.RoundTripper {
 		}
 		return http.ProxyFromEnvironment(req)
 	}
-	return &authorized{next: t, credentials: o.Credentials}
+	a := &authorized{next: t, credentials: o.Credentials}
+	if o.Renewal != nil {
+		return &renewing{authorized: a, renewed: o.Renewal}
+	}
+	return a
 }
 
 // plaintextKey is the context's key that marks connections without TLS.

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/chroniklog/chronik/server/client"
+)
+
+const (
+	// rereadEvery is how long the content of a token or password file is cached.
+	rereadEvery = 250 * time.Millisecond
+	// renewalGrace is how long a rejected command waits for its file to change. With
+	// "user alter --new-password > FILE", the old password ends before the new one is written.
+	renewalGrace = 10 * time.Second
+)
+
+// credentialFile is a token or password file that may be renewed while a command runs,
+// as Kubernetes and Vault's agent do. It is opened by name each time, so a rename or a
+// swapped symlink is followed.
+type credentialFile struct {
+	flag, name  string
+	credentials func(secret string) client.Credentials
+
+	mu       sync.Mutex
+	secret   string // the last usable content
+	read     time.Time
+	rejected string // the header whose grace has been used up
+}
+
+// reread makes w follow changes of a file whose content is secret. A pipe can be read only once.
+func (w *way) reread(flag, name, secret string, credentials func(secret string) client.Credentials) {
+	w.Credentials = credentials(secret)
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+		return
+	}
+	f := &credentialFile{flag: flag, name: name, credentials: credentials, secret: secret, read: time.Now()}
+	w.Renewal = f.renewed
+	w.Credentials = func(*tls.ConnectionState) (string, error) { return f.header(rereadEvery) }
+}
+
+// header returns the Authorization header for content that is at most maxAge old. While
+// the file is missing, empty or otherwise unusable, the last content stays in use.
+func (f *credentialFile) header(maxAge time.Duration) (string, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if time.Since(f.read) >= maxAge {
+		f.read = time.Now()
+		if secret, err := readSecret(f.flag, f.name); err == nil {
+			f.secret = secret
+		}
+	}
+	return f.credentials(f.secret)(nil)
+}
+
+// renewed implements client.Renewal.
+func (f *credentialFile) renewed(ctx context.Context, rejected string, running bool) bool {
+	f.mu.Lock()
+	deadline := time.Now()
+	if running && rejected != f.rejected { // a file that is wrong from the start fails at once
+		deadline = deadline.Add(renewalGrace)
+	}
+	f.mu.Unlock()
+	for {
+		if header, err := f.header(0); err == nil && header != rejected {
+			return true
+		}
+		if !time.Now().Before(deadline) {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.rejected = rejected
+			return false
+		}
+		select {
+		case <-time.After(rereadEvery):
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
