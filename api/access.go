@@ -205,6 +205,7 @@ func (s *Server) judge(a access) func(w http.ResponseWriter, r *http.Request) er
 				return err
 			}
 		}
+		var first auth.Resource
 		for i := range a.rights {
 			on := auth.TheCluster()
 			if a.rights[i].in != "" {
@@ -214,6 +215,9 @@ func (s *Server) judge(a access) func(w http.ResponseWriter, r *http.Request) er
 				}
 				on = auth.Resource{Type: a.rights[i].on, Name: name}
 			}
+			if i == 0 {
+				first = on
+			}
 			if a.known && !s.security.Granted(who, a.rights[i].op, on) {
 				return s.forbid(who, a.rights[i].op, on)
 			}
@@ -221,6 +225,7 @@ func (s *Server) judge(a access) func(w http.ResponseWriter, r *http.Request) er
 				return err
 			}
 		}
+		s.previewRoute(w, r, who, &a, first)
 		return s.charge(r, who, &a)
 	}
 }
@@ -284,7 +289,11 @@ func remote(r *http.Request) netip.Addr {
 
 // need is an error unless somebody may do something.
 func (s *Server) need(who *auth.Identity, op auth.Operation, on auth.Resource) error {
-	if s.security == nil || who != nil && s.security.Allowed(who, op, on) {
+	if s.security == nil {
+		return nil
+	}
+	if who != nil && s.security.Allowed(who, op, on) {
+		s.preview(auth.ReasonACL, who, op, on)
 		return nil
 	}
 	if who == nil {
@@ -293,17 +302,34 @@ func (s *Server) need(who *auth.Identity, op auth.Operation, on auth.Resource) e
 	return s.forbid(who, op, on)
 }
 
-// needCreate is an error unless somebody may create a topic.
+// needCreate is an error unless somebody may create a topic. Callers also use it to decide
+// whether a missing topic may be created on the way.
 func (s *Server) needCreate(who *auth.Identity, topic string) error {
-	if s.security == nil || who != nil && s.security.Allowed(who, auth.Create, auth.TheCluster()) {
+	if s.security == nil {
 		return nil
 	}
-	return s.need(who, auth.Create, auth.Resource{Type: auth.Topic, Name: topic})
+	if who == nil || !s.security.Allowed(who, auth.Create, auth.TheCluster()) && !s.security.Allowed(who, auth.Create, aTopic(topic)) {
+		return s.need(who, auth.Create, aTopic(topic))
+	}
+	if s.previewer() != nil {
+		if _, err := s.broker.Topic(topic); err != nil {
+			s.preview(auth.ReasonACL, who, auth.Create, aTopic(topic))
+		}
+	}
+	return nil
 }
 
 // sees tells whether somebody may know of a topic or group.
 func (s *Server) sees(who *auth.Identity, kind auth.ResourceType, name string) bool {
-	return s.security == nil || who != nil && s.security.AllowedQuietly(who, auth.Describe, auth.Resource{Type: kind, Name: name})
+	if s.security == nil {
+		return true
+	}
+	on := auth.Resource{Type: kind, Name: name}
+	if who == nil || !s.security.AllowedQuietly(who, auth.Describe, on) {
+		return false
+	}
+	s.preview(auth.ReasonFiltered, who, auth.Describe, on)
+	return true
 }
 
 type identityKey struct{}

@@ -146,6 +146,7 @@ func problemOf(err error) (Problem, time.Duration) {
 // problemFor is problemOf with the trace id of the request that failed, for
 // problems that are written into a stream or a 207 answer.
 func problemFor(w http.ResponseWriter, r *http.Request, err error) Problem {
+	middleware.ReportError(w, r, err)
 	p, _ := problemOf(err)
 	p.TraceID = middleware.TraceID(w, r)
 	return p
@@ -160,6 +161,7 @@ func writeProblem(w http.ResponseWriter, r *http.Request, err error) {
 	p.Detail += limitFlag(&p, r)
 	p.TraceID = middleware.TraceID(w, r)
 	middleware.NoteError(w, err)
+	middleware.ReportError(w, r, err)
 	middleware.StopEncoding(w)
 	h := w.Header()
 	for _, name := range [...]string{"Content-Length", "Content-Encoding", "Etag", "Last-Modified", "Location"} {

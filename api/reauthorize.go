@@ -30,6 +30,7 @@ func (l *license) holds(s *Server) error {
 		return badRequest(CodeCredentialsExpired, "the user, the password or the token that this began with holds no more")
 	}
 	l.who, l.asOf = now, version
+	s.previewStream(now, l.op, l.on)
 	return s.need(now, l.op, l.on)
 }
 

@@ -171,7 +171,7 @@ func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
 		Logger: s.logger, Now: s.now, Registry: d.Registry, Buckets: telemetry.Buckets(), Tracer: s.tracer,
 		Draining: draining, AllowedHosts: d.AllowedHosts, AllowedOrigins: d.AllowedOrigins,
 		MaxInFlightBytes: s.limits.MaxInFlightBytes, MaxRatio: s.limits.MaxRatio,
-		BodyTimeout: s.limits.BodyTimeout, Fail: writeProblem, AnyHost: s.anyHost,
+		BodyTimeout: s.limits.BodyTimeout, Fail: writeProblem, AnyHost: s.anyHost, Audit: s.recordDenial,
 	})
 	if err != nil {
 		// server/config has checked the origins: this is a mistake of the caller.

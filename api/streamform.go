@@ -166,6 +166,7 @@ func (st *stream) fail(err error) {
 		return
 	case st.format == formatValue:
 		middleware.NoteError(st.w, err) // the body has no room for it
+		middleware.ReportError(st.w, st.r, err)
 	case st.format.events():
 		st.buf.b = append(st.buf.b, "event: error\ndata: "...)
 		st.buf.b = appendProblem(st.buf.b, st.w, st.r, err)

@@ -151,7 +151,7 @@ func (k *Listener) createACLs(ctx context.Context, call *call, req *kmsg.CreateA
 	}
 	if len(good) > 0 {
 		for i, err := range k.security.CreateACLs(ctx, who, good) {
-			errs[places[i]] = err
+			errs[places[i]] = call.changeResult(err)
 		}
 	}
 	for _, err := range errs {
@@ -204,7 +204,7 @@ func (k *Listener) deleteACLs(ctx context.Context, call *call, req *kmsg.DeleteA
 				continue
 			}
 			m := kmsg.NewDeleteACLsResponseResultMatchingACL()
-			m.ErrorCode, m.ErrorMessage = codeOf(deleted[j]), message(deleted[j])
+			m.ErrorCode, m.ErrorMessage = codeOf(call.changeResult(deleted[j])), message(deleted[j])
 			m.ResourceType, m.ResourceName = kmsg.ACLResourceType(a.Type), a.Name
 			m.ResourcePatternType, m.Principal, m.Host = kmsg.ACLResourcePatternType(a.Kind), a.Principal, a.Host
 			m.Operation, m.PermissionType = kmsg.ACLOperation(a.Operation), permission(a)

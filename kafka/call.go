@@ -23,6 +23,8 @@ type call struct {
 	last        *verdict      // of who handles the call; nil without a Security
 	login       *loginAnswer  // which begin has found
 	wait        time.Duration // that the client is told
+	denied      *refusal      // the last one that was recorded
+	recorded    bool          // a denial of this call, real or previewed
 	// unsupported is set for a version of ApiVersions that is not spoken: its
 	// body is not looked at.
 	unsupported bool

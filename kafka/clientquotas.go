@@ -117,7 +117,7 @@ func (k *Listener) alterQuotas(ctx context.Context, call *call, req *kmsg.AlterC
 		e := quotaResult(want)
 		err := refused
 		if err == nil {
-			err = k.alterQuota(ctx, who, want, req.ValidateOnly)
+			err = call.changeResult(k.alterQuota(ctx, who, want, req.ValidateOnly))
 		}
 		e.ErrorCode, e.ErrorMessage = codeOf(err), message(err)
 		resp.Entries = append(resp.Entries, e)

@@ -72,6 +72,7 @@ func newConn(k *Listener, nc net.Conn, via server.Via) *conn {
 // run serves the connection to its end.
 func (c *conn) run() {
 	err := c.read()
+	c.recordEnd(err)
 	close(c.queue)
 	finish := errors.Is(err, errDrained) || errors.Is(err, errLogin)
 	if !finish {
@@ -302,6 +303,7 @@ func (c *conn) answer(call *call) error {
 	out.begin(call)
 	err := call.api.answer(c.ctx, call, out)
 	defer out.release(c.k)
+	call.previewAnonymous()
 	if err != nil || out.silent {
 		return err
 	}

@@ -60,7 +60,7 @@ func (k *Listener) createDelegation(ctx context.Context, call *call, req *kmsg.C
 		renewers = append(renewers, r.PrincipalName)
 	}
 	d, hmac, err := k.security.CreateDelegation(ctx, call.whoever(), owner, renewers, lasting(req.MaxLifetimeMillis))
-	if resp.ErrorCode = codeOf(err); err != nil {
+	if resp.ErrorCode = codeOf(call.changeResult(err)); err != nil {
 		return resp
 	}
 	resp.PrincipalType, resp.PrincipalName = userType, d.Owner
@@ -76,7 +76,7 @@ func (k *Listener) renewDelegation(ctx context.Context, call *call, req *kmsg.Re
 	resp := kmsg.NewPtrRenewDelegationTokenResponse()
 	var err error
 	resp.ExpiryTimestamp, err = k.security.RenewDelegation(ctx, call.whoever(), req.HMAC, lasting(req.RenewTimeMillis))
-	resp.ErrorCode = codeOf(err)
+	resp.ErrorCode = codeOf(call.changeResult(err))
 	return resp
 }
 
@@ -91,7 +91,7 @@ func (k *Listener) expireDelegation(ctx context.Context, call *call, req *kmsg.E
 	} else {
 		resp.ExpiryTimestamp, err = k.security.RenewDelegation(ctx, call.whoever(), req.HMAC, lasting(req.ExpiryPeriodMillis))
 	}
-	resp.ErrorCode = codeOf(err)
+	resp.ErrorCode = codeOf(call.changeResult(err))
 	return resp
 }
 
@@ -107,7 +107,7 @@ func (k *Listener) describeDelegations(ctx context.Context, call *call, req *kms
 		return resp // nobody's
 	}
 	list, err := k.security.Delegations(ctx, call.whoever(), owners)
-	resp.ErrorCode = codeOf(err)
+	resp.ErrorCode = codeOf(call.changeResult(err))
 	for i := range list {
 		d := &list[i]
 		t := kmsg.NewDescribeDelegationTokenResponseTokenDetail()

@@ -409,14 +409,17 @@ func (f *fetch) judge(p *fetchPart, topic string) int16 {
 	}
 	now, err := client.current()
 	switch {
-	case err != nil || f.replica: // replicas have a port of their own
+	case err != nil:
+		return codeTopicForbidden
+	case f.replica:
+		f.call.denyOther("replicas fetch through the peer port only")
 		return codeTopicForbidden
 	case p.judged == now:
 		return p.code
 	}
 	p.judged, p.code = now, codeNone
-	if !f.call.may(auth.Topic, topic) {
-		if p.code = codeTopicForbidden; p.name == "" && !f.call.sees(topic) {
+	if f.call.judge(auth.Topic, topic) != nil {
+		if p.code = codeTopicForbidden; p.name == "" && !f.call.allowedQuietly(auth.Describe, auth.Resource{Type: auth.Topic, Name: topic}) {
 			p.code = codeUnknownTopicID
 		}
 	}

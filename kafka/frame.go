@@ -62,6 +62,9 @@ func (c *conn) readFrame() (*frame, error) {
 	}
 	if c.client != nil {
 		if most, err = c.client.admit(key, most); err != nil {
+			if a := c.k.find(key); a != nil {
+				c.client.rejected = a.name
+			}
 			return nil, err
 		}
 	}

@@ -210,8 +210,8 @@ func (k *Listener) initProducerID(ctx context.Context, call *call, req *kmsg.Ini
 		return resp, k.initTransactional(ctx, call, req, resp)
 	}
 	// Who may write somewhere may do so idempotently (KIP-679).
-	if err := call.judgeCluster(); err != nil && !call.allowedAny(auth.Write, auth.Topic) {
-		resp.ErrorCode = codeOf(err)
+	if !call.may(auth.Cluster, auth.ClusterName) && !call.allowedAny(auth.Write, auth.Topic) {
+		resp.ErrorCode = codeOf(call.judgeCluster())
 		return resp, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, allocateTimeout)

@@ -40,6 +40,8 @@ const (
 // client is who is at the other end of a connection, if there is a Security.
 type client struct {
 	security Security
+	audit    auth.Auditor // nil: the Security records no denials
+	rejected string       // the API of the request that the reader rejected
 	from     netip.Addr
 	tls      *tls.ConnectionState // nil in plaintext
 	login    login
@@ -75,6 +77,7 @@ var (
 
 func newClient(s Security, nc net.Conn) *client {
 	p := &client{security: s, changed: make(chan struct{}, 1), drained: make(chan struct{})}
+	p.audit, _ = s.(auth.Auditor)
 	if at, err := netip.ParseAddrPort(nc.RemoteAddr().String()); err == nil {
 		p.from = at.Addr().Unmap().WithZone("")
 	}
@@ -145,7 +148,12 @@ func (c *call) allowed(op auth.Operation, on auth.Resource) bool {
 
 // sees tells whether a topic exists for the client.
 func (c *call) sees(topic string) bool {
-	return c.allowedQuietly(auth.Describe, auth.Resource{Type: auth.Topic, Name: topic})
+	on := auth.Resource{Type: auth.Topic, Name: topic}
+	ok := c.allowedQuietly(auth.Describe, on)
+	if ok && c.frame.c.client.previewing() && !c.granted(auth.Describe, on) {
+		c.preview(auth.ReasonFiltered, auth.Describe, on)
+	}
+	return ok
 }
 
 // allowedQuietly is allowed for what the client has not asked for by name.
@@ -158,12 +166,16 @@ func (c *call) allowedQuietly(op auth.Operation, on auth.Resource) bool {
 	return err == nil && p.security.AllowedQuietly(now.who, op, on)
 }
 
-// may tells whether the client may do to a resource what the API is for.
+// may tells whether the client may do to a resource what the API is for. It records nothing.
 func (c *call) may(on auth.ResourceType, name string) bool { return c.mayBy(c.allowed, on, name) }
 
 // lists tells whether a list that the API gives has a resource in it.
 func (c *call) lists(on auth.ResourceType, name string) bool {
-	return c.mayBy(c.allowedQuietly, on, name)
+	ok := c.mayBy(c.allowedQuietly, on, name)
+	if ok && c.frame.c.client.previewing() && !c.mayBy(c.granted, on, name) {
+		c.preview(auth.ReasonFiltered, c.api.needs[on], auth.Resource{Type: on, Name: name})
+	}
+	return ok
 }
 
 func (c *call) mayBy(allowed func(auth.Operation, auth.Resource) bool, on auth.ResourceType, name string) bool {
@@ -179,12 +191,17 @@ func (c *call) mayBy(allowed func(auth.Operation, auth.Resource) bool, on auth.R
 		c.api.grade == eitherNeed && on != auth.Cluster && allowed(c.api.needs[auth.Cluster], auth.TheCluster())
 }
 
-// judge is nil where may is true, else a *refusal.
+// judge is nil where may is true, else a *refusal, which it records: call it only for a
+// permission whose lack the client is told of.
 func (c *call) judge(on auth.ResourceType, name string) error {
-	if c.may(on, name) {
-		return nil
+	op, resource := c.api.needs[on], auth.Resource{Type: on, Name: name}
+	if !c.may(on, name) {
+		return c.deny(&refusal{who: c.who(), op: op, on: resource})
 	}
-	return &refusal{who: c.who(), op: c.api.needs[on], on: auth.Resource{Type: on, Name: name}}
+	if c.frame.c.client.previewing() && !c.mayBy(c.granted, on, name) {
+		c.preview(auth.ReasonACL, op, resource)
+	}
+	return nil
 }
 
 // judgeCluster is judge for what concerns no single topic or group.
@@ -194,21 +211,27 @@ func (c *call) judgeCluster() error { return c.judge(auth.Cluster, auth.ClusterN
 // for.
 func (c *call) judgeCreation(topic string) error {
 	on := auth.Resource{Type: auth.Topic, Name: topic}
-	if c.allowed(auth.Create, on) || c.allowed(auth.Create, auth.TheCluster()) {
-		return nil
+	if !c.allowed(auth.Create, on) && !c.allowed(auth.Create, auth.TheCluster()) {
+		return c.deny(&refusal{who: c.who(), op: auth.Create, on: on})
 	}
-	return &refusal{who: c.who(), op: auth.Create, on: on}
+	if c.frame.c.client.previewing() && !c.granted(auth.Create, on) && !c.granted(auth.Create, auth.TheCluster()) {
+		c.preview(auth.ReasonACL, auth.Create, on)
+	}
+	return nil
 }
 
 // topicByID finds the topic that the API is asked for by its id. One that the
 // client may not see is as unknown as an id that nothing has.
 func (c *call) topicByID(id server.TopicID) (server.Topic, error) {
 	t, err := c.frame.c.k.broker.TopicByID(id)
-	switch {
-	case err != nil || c.may(auth.Topic, t.Name):
+	if err != nil {
 		return t, err
-	case c.sees(t.Name):
-		return server.Topic{}, c.judge(auth.Topic, t.Name)
+	}
+	switch err := c.judge(auth.Topic, t.Name); {
+	case err == nil:
+		return t, nil
+	case c.allowedQuietly(auth.Describe, auth.Resource{Type: auth.Topic, Name: t.Name}):
+		return server.Topic{}, err
 	}
 	return server.Topic{}, fmt.Errorf("%w: id %x", server.ErrUnknownTopic, id)
 }
@@ -250,7 +273,7 @@ func (c *call) administrator() (*auth.Identity, error) {
 	if who != nil && who.Admin() {
 		return who, nil
 	}
-	return nil, &refusal{who: who, op: auth.Alter, on: auth.TheCluster(), admin: true}
+	return nil, c.deny(&refusal{who: who, op: auth.Alter, on: auth.TheCluster(), admin: true})
 }
 
 // who is the client, nil if it is nobody.
@@ -291,7 +314,6 @@ func (r *refusal) Error() string {
 	what := strings.ToLower(r.on.Type.String())
 	text := fmt.Sprintf("%s lacks the right %s on %s", who, r.op, what)
 	if r.on.Type != auth.Cluster {
-		what += ":" + r.on.Name
 		text += fmt.Sprintf(" %q", r.on.Name)
 	}
 	switch {
@@ -299,17 +321,8 @@ func (r *refusal) Error() string {
 		return text + ": log in"
 	case r.who.Token != "":
 		return text + ", or its token does"
-	case r.who.User() != "" && plainName(r.who.User()) && plainName(r.on.Name):
-		text += fmt.Sprintf(": chronik acl allow %s %s %s", r.who.User(), strings.ToLower(r.op.String()), what)
 	}
-	return text
-}
-
-// plainName tells whether a name means nothing else to a shell.
-func plainName(name string) bool {
-	return strings.IndexFunc(name, func(r rune) bool {
-		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("._@-", r)
-	}) < 0
+	return text + ": " + auth.AllowCommand(who, r.op, r.on)
 }
 
 // code is Kafka's for the type of the resource.

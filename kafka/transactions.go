@@ -347,7 +347,7 @@ func (k *Listener) writeMarkers(ctx context.Context, call *call, req *kmsg.Write
 
 // authorizeMarkers accepts Alter on the cluster in place of ClusterAction, as Kafka does.
 func (c *call) authorizeMarkers() error {
-	if !c.lists(auth.Cluster, auth.ClusterName) && c.allowed(auth.Alter, auth.TheCluster()) {
+	if !c.may(auth.Cluster, auth.ClusterName) && c.allowed(auth.Alter, auth.TheCluster()) || c.granted(auth.Alter, auth.TheCluster()) {
 		return nil
 	}
 	return c.judgeCluster()
@@ -417,7 +417,7 @@ func (k *Listener) listTransactions(ctx context.Context, call *call, req *kmsg.L
 		case len(req.StateFilters) > 0 && !slices.Contains(req.StateFilters, t.State.String()),
 			len(req.ProducerIDFilters) > 0 && !slices.Contains(req.ProducerIDFilters, t.Producer.ID),
 			req.Version >= 1 && req.DurationFilterMillis >= 0 && (t.Started == 0 || now-t.Started < req.DurationFilterMillis),
-			!matches(t.ID), call.judge(auth.TransactionalID, t.ID) != nil:
+			!matches(t.ID), !call.lists(auth.TransactionalID, t.ID):
 			continue
 		}
 		s := kmsg.NewListTransactionsResponseTransactionState()

@@ -36,6 +36,8 @@ type Config struct {
 	AnyHost func(r *http.Request) bool
 	// Fail answers with the problem that describes err.
 	Fail func(w http.ResponseWriter, r *http.Request, err error)
+	// Audit is called by ReportError until it returns true for a request. It may be nil.
+	Audit func(w http.ResponseWriter, r *http.Request, err error) (recorded bool)
 }
 
 // Chain is what all requests of the API share.

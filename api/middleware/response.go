@@ -39,6 +39,7 @@ type Response struct {
 	duplex  bool   // the handler answers while the body still comes
 	holds   string // If-None-Match as it was sent
 	who     *auth.Identity
+	audited bool // Config.Audit has recorded an error
 }
 
 // Unwrap is for http.ResponseController.
@@ -148,6 +149,22 @@ func NoteError(w http.ResponseWriter, err error) {
 	if resp := of(w); resp != nil {
 		resp.err = err
 	}
+}
+
+// ReportError passes an error that the client is about to receive to Config.Audit. A
+// response that repeats a denial, once for each record, is recorded once.
+func ReportError(w http.ResponseWriter, r *http.Request, err error) {
+	if resp := of(w); resp != nil && !resp.audited && resp.chain != nil && resp.chain.cfg.Audit != nil {
+		resp.audited = resp.chain.cfg.Audit(w, r, err)
+	}
+}
+
+// RouteName returns the method and pattern of the request's route; empty if none matched.
+func RouteName(w http.ResponseWriter) string {
+	if resp := of(w); resp != nil && resp.route != nil {
+		return resp.route.name
+	}
+	return ""
 }
 
 // StopEncoding makes the answer plain: its body is written as it is. It must

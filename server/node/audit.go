@@ -16,8 +16,9 @@ import (
 
 const (
 	auditKept = "7776000000" // 90 days
-	// maxAudited bounds the events that wait to be written.
-	maxAudited = 1000
+	// maxAudited bounds the events that wait to be written. It exceeds what the rate
+	// limits of package security let through in a minute, so denials leave room for changes.
+	maxAudited = 4000
 	// auditTime bounds the writing of one: the cluster may be unable to.
 	auditTime = 10 * time.Second
 	// auditPause is the time between two attempts: the topic may be without a leader.
@@ -54,7 +55,16 @@ func newAuditor(log *slog.Logger, registry prometheus.Registerer, write func(con
 
 // note takes an event.
 func (a *auditor) note(e security.Event) {
-	a.log.Info("audit", "event", e.Event, "principal", e.Principal, "host", e.Host, "detail", e.Detail)
+	attrs := []any{"event", e.Event, "principal", e.Principal, "host", e.Host, "detail", e.Detail}
+	switch {
+	case e.Reason != "":
+		attrs = append(attrs, "reason", e.Reason, "token_id", e.Token, "protocol", e.Protocol, "request", e.Request)
+	case e.Outcome != "":
+		attrs = append(attrs, "outcome", e.Outcome)
+	case e.Suppressed > 0:
+		attrs = append(attrs, "suppressed", e.Suppressed)
+	}
+	a.log.Info("audit", attrs...)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {

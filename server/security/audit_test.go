@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -33,35 +32,6 @@ func TestFailedLoginsAreAudited(t *testing.T) {
 	}
 	if len(s.audited) != 2 || s.audited[0].Principal != "User:alice" || strings.Contains(fmt.Sprint(s.audited), token) {
 		t.Errorf("%+v", s.audited)
-	}
-	for i := range 2 * maxTold {
-		s.failed(fmt.Sprint("user", i), here)
-	}
-	if n := len(s.audited); n != maxTold {
-		t.Errorf("%d events in a minute", n)
-	}
-	s.add(time.Minute)
-	if s.failed("alice", here); len(s.audited) != maxTold+1 {
-		t.Error("nothing is told a minute later")
-	}
-}
-
-// Whoever is refused a lot can't keep others' refusals from being seen.
-func TestRefusalsMakeRoom(t *testing.T) {
-	t.Parallel()
-	s := start(t)
-	s.user(t, "alice", auth.AdminRole)
-	s.enforce(t)
-	refuse := func(name string) {
-		s.add(time.Millisecond)
-		s.Allowed(&auth.Identity{Principal: "User:mallory"}, auth.Read, auth.Resource{Type: auth.Topic, Name: name})
-	}
-	for i := range 2 * maxRefusals {
-		refuse(fmt.Sprint("guess", i))
-	}
-	refuse("orders")
-	if r := s.Refusals(); len(r) != maxRefusals || r[0].Resource.Name != "orders" {
-		t.Errorf("%d refusals, the newest: %+v", len(r), r[0])
 	}
 }
 

@@ -1,7 +1,6 @@
 package security
 
 import (
-	"fmt"
 	"net/netip"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -19,33 +18,26 @@ func (s *Service) loginRequired(a *auth.Accounts) bool { return a.Policy.Enforce
 
 // Anonymous is who somebody is that has not logged in; nil: he has to.
 func (s *Service) Anonymous(from netip.Addr) *auth.Identity {
-	a := s.accounts.Load()
-	if s.loginRequired(a) {
+	if s.LoginRequired() {
 		return nil
 	}
-	if !a.Populated() {
-		return &s.anybody // nobody asks where he is
+	version, now, by := s.Version(), s.o.Now(), headerKey{from: from}
+	who := s.known.find(by, version, now) // saves an allocation for each request
+	if who == nil {
+		who = &auth.Identity{Principal: auth.Anonymous, Host: from}
+		s.known.keep(by, version, who, now)
 	}
-	return &auth.Identity{Principal: auth.Anonymous, Host: from}
+	return who
 }
 
 // Allowed reports whether an operation is allowed on this node. Token scopes always
-// apply. ACLs apply where a login is required, and to the audit log; elsewhere, what they
-// would deny is remembered for those who are about to enforce them.
+// apply. ACLs apply where a login is required, and to the audit log. It has no side
+// effect: whoever returns a denial to a client calls RecordDenial.
 func (s *Service) Allowed(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
-	a := s.accounts.Load()
-	allowed := s.allows(a, who, op, on)
-	if allowed && (s.loginRequired(a) || !a.Populated() || a.Rules.Allowed(who, op, on)) {
-		return true // without users there is nothing to learn
-	}
-	if fresh := s.refused.note(who, op, on, s.o.Now()); fresh && !allowed {
-		s.seldom(Event{Event: "refused", Principal: who.Principal, Host: who.Host, Detail: fmt.Sprintf("%s %s %.250s", op, on.Type, on.Name)})
-	}
-	return allowed
+	return s.allows(s.accounts.Load(), who, op, on)
 }
 
-// AllowedQuietly is Allowed for what nobody has asked for by name: a list leaves out
-// what one may not see, and that is no refusal.
+// AllowedQuietly is the same as Allowed. Lists use it to omit what a client may not see.
 func (s *Service) AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
 	return s.allows(s.accounts.Load(), who, op, on)
 }

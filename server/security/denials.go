@@ -1,84 +1,157 @@
 package security
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Refusal is something that was refused, or would be in an enforced cluster.
+var _ auth.Auditor = (*Service)(nil)
+
+// Refusal is a kind of request that this node denied, or would deny in an enforced cluster.
 type Refusal struct {
 	Principal string
+	// Operation and Resource are zero if no single permission is missing.
 	Operation auth.Operation
 	Resource  auth.Resource
 	Host      netip.Addr
 	Last      time.Time
 	Count     int
+
+	Reason   auth.Reason
+	Token    string // the ID of the client's token
+	Protocol string
+	Request  string // of the latest occurrence
+	Served   bool   // only because the node is open
+	Advice   string // what makes the request succeed; it ends with a command, if there is one
 }
 
-// maxRefusals bounds what is remembered of them.
-const maxRefusals = 1000
-
-type refusalKey struct {
-	principal string
-	op        auth.Operation
-	on        auth.Resource
+// Previewing implements auth.Auditor. Without users there is nothing to prepare for.
+func (s *Service) Previewing() bool {
+	a := s.accounts.Load()
+	return !s.loginRequired(a) && a.Populated()
 }
 
-// refusals are the latest ones, one for each who and what.
-type refusals struct {
-	mu   sync.Mutex
-	seen map[refusalKey]*Refusal
-}
+// maxDeniedName bounds a resource name that is kept, in bytes. It exceeds what
+// auth.ShellWord prints, so no command is made of a truncated name.
+const maxDeniedName = 320
 
-// note tells whether it is the first of its kind for a minute.
-func (r *refusals) note(who *auth.Identity, op auth.Operation, on auth.Resource, now time.Time) (fresh bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	k := refusalKey{who.Principal, op, on}
-	found := r.seen[k]
-	if found == nil {
-		if r.seen == nil {
-			r.seen = map[refusalKey]*Refusal{}
-		}
-		if len(r.seen) >= maxRefusals {
-			r.forget()
-		}
-		found = &Refusal{Principal: who.Principal, Operation: op, Resource: on}
-		r.seen[k] = found
+// RecordDenial implements auth.Auditor. Every denial appears in Refusals. Those that the
+// client received are also written to the audit log.
+func (s *Service) RecordDenial(d auth.Denial) {
+	d.Resource.Name = d.Resource.Name[:min(len(d.Resource.Name), maxDeniedName)]
+	d.Detail = d.Detail[:min(len(d.Detail), maxDeniedName)]
+	switch {
+	case d.Reason == auth.ReasonFiltered && (!d.Who.Known() || reserved(d.Resource)):
+		return // the client is listed as anonymous, or has no use for the topic
+	case !d.Who.Known() && d.Reason != auth.ReasonCredentials:
+		d.Reason = auth.ReasonLogin // no permission would help
 	}
-	fresh = now.Sub(found.Last) > time.Minute
-	found.Host, found.Last = who.Host, now
-	found.Count++
-	return fresh
-}
-
-// forget makes room: the oldest of a few goes, since looking at all would take long.
-func (r *refusals) forget() {
-	var oldest refusalKey
-	looked := 0
-	for k, found := range r.seen {
-		if looked == 0 || found.Last.Before(r.seen[oldest].Last) {
-			oldest = k
-		}
-		if looked++; looked == 10 {
-			break
-		}
+	s.denials.add(&d, s.o.Now())
+	if d.Served {
+		return
 	}
-	delete(r.seen, oldest)
+	e := Event{
+		Event: "refused", Principal: d.Who.Principal, Host: d.Who.Host, Detail: strings.Clone(d.Detail),
+		Reason: d.Reason, Token: d.Who.Token, Protocol: d.Protocol, Request: d.Request,
+	}
+	if d.Operation != 0 {
+		e.Detail = fmt.Sprintf("%s %s %.250s", d.Operation, d.Resource.Type, d.Resource.Name)
+	}
+	if d.Reason == auth.ReasonACL {
+		e.Reason, _ = s.accounts.Load().Rules.Explain(d.Who, d.Operation, d.Resource)
+	}
+	s.seldom(e)
 }
 
-// Refusals are what was refused here, or would be, the newest first.
+// reserved reports whether a resource is one of the topics that wildcards do not cover.
+func reserved(on auth.Resource) bool {
+	return on.Type == auth.Topic && (on.Name == auditTopic || on.Name == "__consumer_offsets" || on.Name == "__transaction_state")
+}
+
+// Refusals returns what this node denied or would deny, newest first. It omits what has
+// been granted since.
 func (s *Service) Refusals() []Refusal {
-	s.refused.mu.Lock()
-	defer s.refused.mu.Unlock()
-	out := make([]Refusal, 0, len(s.refused.seen))
-	for _, r := range s.refused.seen {
-		out = append(out, *r)
+	a, rows := s.accounts.Load(), s.denials.snapshot()
+	out := make([]Refusal, 0, len(rows))
+	for i := range rows {
+		if r, open := explain(a, &rows[i]); open {
+			out = append(out, r)
+		}
 	}
 	slices.SortFunc(out, func(a, b Refusal) int { return b.Last.Compare(a.Last) })
 	return out
+}
+
+// RefusalsDropped returns how many entries of Refusals were dropped for lack of room.
+func (s *Service) RefusalsDropped() int { return s.denials.droppedRows() }
+
+// explain evaluates a denial against the current accounts. open is false if the request
+// would now be allowed.
+func explain(a *auth.Accounts, row *denialRow) (r Refusal, open bool) {
+	who := *row.Who
+	if u := a.User(who.User()); u != nil && !who.External {
+		who.Roles = u.Roles
+	}
+	r = Refusal{
+		Principal: who.Principal, Operation: row.Operation, Resource: row.Resource, Host: who.Host, Last: row.last, Count: row.count,
+		Reason: row.Reason, Token: who.Token, Protocol: row.Protocol, Request: row.Request, Served: row.Served,
+	}
+	switch row.Reason {
+	case auth.ReasonLogin:
+		r.Advice = "it has to log in"
+	case auth.ReasonCredentials:
+		r.Advice = "its credentials are wrong or have expired"
+	case auth.ReasonRevoked:
+		r.Advice = "its credentials were revoked or expired while in use"
+	case auth.ReasonAdmin:
+		r.Advice = adminAdvice(&who, row.Request)
+		return r, !who.Admin()
+	case auth.ReasonACL, auth.ReasonFiltered:
+		return r, r.explainPermission(a.Rules, &who)
+	default:
+		r.Advice = row.Detail
+	}
+	return r, true
+}
+
+func adminAdvice(who *auth.Identity, request string) string {
+	text := request + " needs the admin role"
+	if who.Token != "" {
+		return text + ", which no token has"
+	}
+	if command := auth.AdminCommand(who); command != "" {
+		return text + ": " + command
+	}
+	return text
+}
+
+// explainPermission sets the reason and the advice, and reports whether the permission is
+// still missing.
+func (r *Refusal) explainPermission(rules *auth.Rules, who *auth.Identity) bool {
+	if rules.Permits(who, r.Operation, r.Resource) {
+		return false
+	}
+	reason, rule := rules.Explain(who, r.Operation, r.Resource)
+	switch reason {
+	case auth.ReasonScope:
+		r.Advice = fmt.Sprintf("token %s does not cover %s on %s %q", who.Token, r.Operation, r.Resource.Type, r.Resource.Name)
+	case auth.ReasonDenyACL:
+		r.Advice = fmt.Sprintf("%s on %s %q is denied by the rule %q", r.Operation, r.Resource.Type, r.Resource.Name, rule)
+	default:
+		r.Advice = auth.AllowCommand(who.Principal, r.Operation, r.Resource)
+	}
+	if r.Reason != auth.ReasonFiltered {
+		r.Reason = reason
+		return true
+	}
+	r.Advice = "its lists omit what it may not describe, for example: " + r.Advice
+	// An omission that an ACL or a scope asks for is intended. So is one from a list that
+	// the permission on the cluster completes.
+	return reason == auth.ReasonACL &&
+		(r.Protocol != "kafka" || r.Resource.Type != auth.Group || !rules.Allowed(who, auth.Describe, auth.TheCluster()))
 }

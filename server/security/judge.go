@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -122,9 +123,18 @@ func (s *Service) AsAdmin(ctx context.Context, who *auth.Identity, what string, 
 		if err != nil {
 			return err
 		}
-		s.changed(w)
-		if err = do(w.while); err == nil {
-			err = s.Fresh(ctx)
+		before := s.accounts.Load().Index
+		err = do(w.while)
+		stale := s.Fresh(ctx)
+		altered := stale != nil || s.accounts.Load().Index != before
+		switch {
+		case err == nil && altered:
+			s.changed(w, nil)
+		case errors.Is(err, raft.ErrOutcomeUnknown), err != nil && altered && !errors.Is(err, meta.ErrOvertaken):
+			s.changed(w, raft.ErrOutcomeUnknown) // do may have failed half-way
+		}
+		if err == nil {
+			err = stale
 		}
 		w.index = s.accounts.Load().Index
 		return err

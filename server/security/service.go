@@ -87,11 +87,10 @@ type Service struct {
 	accounts atomic.Pointer[auth.Accounts]
 	process  [32]byte // key of what this process remembers
 	logins   *logins
-	refused  refusals
-	anybody  auth.Identity
+	denials  denialTable
 	known    headers
 	used     buckets
-	told     told
+	limiter  eventLimiter
 	version  atomic.Uint64
 	expired  atomic.Int64 // until when the ends of tokens have been told, in Unix milliseconds
 	ends     atomic.Int64 // the first end of a certificate that let somebody in since then; 0: none
@@ -106,9 +105,7 @@ type Service struct {
 // New makes a Service that knows what the metadata has now. Applied keeps it up
 // to date.
 func New(o Options) *Service {
-	s := &Service{
-		o: o, watchers: map[int]func(){}, anybody: auth.Identity{Principal: auth.Anonymous},
-	}
+	s := &Service{o: o, watchers: map[int]func(){}}
 	_, _ = rand.Read(s.process[:]) // never fails
 	s.logins = newLogins(max(o.Derivations, 1), o.Now)
 	s.Reload()
@@ -206,8 +203,9 @@ func (s *Service) Accounts() *auth.Accounts { return s.accounts.Load() }
 func (s *Service) Version() uint64 { return s.version.Load() }
 
 // Expire tells those who watch if a token, or a certificate that has let somebody in,
-// has ended since it was called last.
+// has ended since it was called last. It also audits the counts of suppressed events.
 func (s *Service) Expire() {
+	s.summarize(false)
 	now := s.o.Now().UnixMilli()
 	before := s.expired.Swap(now)
 	if ends := s.ends.Load(); ends != 0 && ends <= now {

@@ -243,8 +243,8 @@ func TestOpenCluster(t *testing.T) {
 	if !s.Allowed(who, auth.Write, orders) {
 		t.Error("an open cluster refuses")
 	}
-	if r := s.Refusals(); len(r) != 1 || r[0].Principal != auth.Anonymous || r[0].Resource != orders {
-		t.Errorf("it does not tell what it would refuse: %+v", r)
+	if r := s.Refusals(); len(r) != 0 || !s.Previewing() {
+		t.Errorf("a permission check recorded %+v; previewing: %v", r, s.Previewing())
 	}
 	if _, err := s.CreateUser(ctx, who, UserSpec{Name: "mallory"}); !errors.Is(err, ErrUnauthenticated) {
 		t.Errorf("anybody makes users: %v", err)

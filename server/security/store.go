@@ -1,6 +1,7 @@
 package security
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,9 +32,15 @@ func (s *Service) set(ctx context.Context, w *warrant, cmd *meta.SetEntry) error
 		return err
 	}
 	cmd.While = w.while
+	before := s.entry(cmd.Space, cmd.Key)
+	if !cmd.Check && !cmd.Delete && before.Version != 0 && bytes.Equal(before.Value, cmd.Value) {
+		cmd.Check, cmd.IfVersion = true, before.Version // so that it fails if it is a change after all
+	}
+	same := cmd.Check && cmd.IfVersion == before.Version &&
+		(cmd.Delete && before.Version == 0 || !cmd.Delete && bytes.Equal(before.Value, cmd.Value))
 	res, err := outcome.Propose(ctx, s.o.Metadata, cmd)
-	if err == nil || errors.Is(err, raft.ErrOutcomeUnknown) {
-		s.changed(w)
+	if !same {
+		s.changed(w, err)
 	}
 	if err == nil {
 		w.index = res.Index
@@ -45,12 +52,23 @@ func (s *Service) set(ctx context.Context, w *warrant, cmd *meta.SetEntry) error
 	return nil
 }
 
-// changed audits what was done by a warrant, once.
-func (s *Service) changed(w *warrant) {
-	if !w.audited {
-		w.audited = true
-		s.audit(Event{Event: "change", Principal: w.who.Principal, Host: w.who.Host, Detail: w.what})
+// entry returns a stored entry; its version is 0 if there is none.
+func (s *Service) entry(space, key string) (e meta.Entry) {
+	s.o.Metadata.View(func(img *meta.Image) { e, _ = img.Entry(space, key) })
+	return e
+}
+
+// changed audits the change of a warrant, once, unless err says that it was not applied.
+func (s *Service) changed(w *warrant, err error) {
+	if w.audited || err != nil && !errors.Is(err, raft.ErrOutcomeUnknown) {
+		return
 	}
+	w.audited = true
+	e := Event{Event: "change", Principal: w.who.Principal, Host: w.who.Host, Detail: w.what}
+	if err != nil {
+		e.Outcome = "unknown"
+	}
+	s.audit(e)
 }
 
 const (
@@ -135,8 +153,7 @@ func (s *Service) spread(ctx context.Context, index uint64) {
 // stored reads an entity together with its version, 0 if there is none. It has fields
 // that the snapshot has not.
 func (s *Service) stored(space, key string, entity any) (version uint64, err error) {
-	var e meta.Entry
-	s.o.Metadata.View(func(img *meta.Image) { e, _ = img.Entry(space, key) })
+	e := s.entry(space, key)
 	if e.Version == 0 {
 		return 0, nil
 	}

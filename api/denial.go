@@ -1,0 +1,118 @@
+package api
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server/auth"
+)
+
+const protocolHTTP = "http"
+
+// denial is the Cause of an *Error that denies a request. Creating one has no side effect:
+// it is recorded only if it reaches the client, by recordDenial.
+type denial struct {
+	reason auth.Reason
+	op     auth.Operation
+	on     auth.Resource
+}
+
+// Error implements error.
+func (d *denial) Error() string { return "denied: " + string(d.reason) }
+
+// because attaches the reason for a denial to its error.
+func (e *Error) because(reason auth.Reason, op auth.Operation, on auth.Resource) *Error {
+	e.Cause = &denial{reason: reason, op: op, on: on}
+	return e
+}
+
+// recordDenial is called with every error that is sent to a client, as a response or
+// within one. It records the error if it is a denial, and reports whether it was.
+func (s *Server) recordDenial(w http.ResponseWriter, r *http.Request, err error) bool {
+	audit := s.auditor()
+	if audit == nil {
+		return false
+	}
+	d := auth.Denial{Who: middleware.Identity(w), Protocol: protocolHTTP, Request: middleware.RouteName(w)}
+	var cause *denial
+	switch p, _ := problemOf(err); {
+	case errors.As(err, &cause):
+		d.Reason, d.Operation, d.Resource = cause.reason, cause.op, cause.on
+	case p.Code == CodeForbidden:
+		d.Reason, d.Detail = auth.ReasonOther, p.Detail
+	case p.Code == CodeCredentialsExpired && d.Who != nil:
+		d.Reason = auth.ReasonRevoked
+	case p.Status != http.StatusUnauthorized, p.Code == CodeInvalidCredentials && d.Who != nil: // a wrong old password is a failed login
+		return false
+	default:
+		d.Reason = anonymousReason(r)
+	}
+	if d.Who == nil {
+		d.Who = &auth.Identity{Principal: auth.Anonymous, Host: remote(r)}
+	}
+	audit.RecordDenial(d)
+	return true
+}
+
+// anonymousReason is why a client that is not authenticated is denied.
+func anonymousReason(r *http.Request) auth.Reason {
+	if authorization(r) != "" {
+		return auth.ReasonCredentials
+	}
+	return auth.ReasonLogin
+}
+
+// auditor returns nil if the Security records no denials.
+func (s *Server) auditor() auth.Auditor {
+	a, _ := s.security.(auth.Auditor)
+	return a
+}
+
+// previewer returns the auditor if this node serves requests that "security enforce" would
+// deny, else nil.
+func (s *Server) previewer() auth.Auditor {
+	if a := s.auditor(); a != nil && a.Previewing() {
+		return a
+	}
+	return nil
+}
+
+// previewRoute records a request that passed its route's checks only because the node is
+// open. first is the resource of the route's first permission.
+func (s *Server) previewRoute(w http.ResponseWriter, r *http.Request, who *auth.Identity, a *access, first auth.Resource) {
+	if who.Known() && (!a.admin || who.Admin()) {
+		return
+	}
+	audit := s.previewer()
+	if audit == nil {
+		return
+	}
+	d := auth.Denial{Who: who, Reason: auth.ReasonAdmin, Protocol: protocolHTTP, Request: middleware.RouteName(w), Served: true}
+	if !who.Known() {
+		d.Reason = anonymousReason(r)
+		if len(a.rights) > 0 {
+			d.Operation, d.Resource = a.rights[0].op, first
+		}
+	}
+	audit.RecordDenial(d)
+}
+
+// preview records a permission that a user has only because the node is open. Anonymous
+// clients are recorded once for each request, by previewRoute.
+func (s *Server) preview(reason auth.Reason, who *auth.Identity, op auth.Operation, on auth.Resource) {
+	audit := s.previewer()
+	if audit == nil || !who.Known() || s.security.Granted(who, op, on) ||
+		op == auth.Create && s.security.Granted(who, op, auth.TheCluster()) {
+		return
+	}
+	audit.RecordDenial(auth.Denial{Who: who, Reason: reason, Operation: op, Resource: on, Protocol: protocolHTTP, Served: true})
+}
+
+// previewStream records an anonymous stream after a change of the security data. It may
+// have begun before there were users, when previewRoute recorded nothing.
+func (s *Server) previewStream(who *auth.Identity, op auth.Operation, on auth.Resource) {
+	if audit := s.previewer(); audit != nil && !who.Known() {
+		audit.RecordDenial(auth.Denial{Who: who, Reason: auth.ReasonLogin, Operation: op, Resource: on, Protocol: protocolHTTP, Served: true})
+	}
+}

@@ -1,0 +1,154 @@
+package auth
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Reason says why a request is denied. The values appear in the audit log and in the API.
+type Reason string
+
+// The reasons for a denial.
+const (
+	ReasonLogin       Reason = "login"       // the client sent no credentials
+	ReasonCredentials Reason = "credentials" // the client's credentials are wrong or have expired
+	ReasonRevoked     Reason = "revoked"     // the credentials of a running stream or connection ended
+	ReasonACL         Reason = "acl"         // no ACL allows the operation
+	ReasonDenyACL     Reason = "deny_acl"    // an ACL denies the operation
+	ReasonScope       Reason = "scope"       // the operation is outside the token's scope
+	ReasonAdmin       Reason = "admin"       // the request needs the admin role
+	ReasonFiltered    Reason = "filtered"    // a list omits resources that the client may not describe
+	ReasonOther       Reason = "other"       // see Denial.Detail
+)
+
+// Denial is a request that was denied, or that would be if the cluster were enforced.
+type Denial struct {
+	// Who is never nil. A client that is not authenticated has the principal Anonymous.
+	Who *Identity
+	// Reason is ReasonACL for every failed permission check; Rules.Explain refines it.
+	Reason Reason
+	// Operation and Resource are the missing permission. They are zero if there is none.
+	Operation Operation
+	Resource  Resource
+	Protocol  string // "http" or "kafka"
+	Request   string // the route or the Kafka API; empty if unknown
+	Detail    string // never a secret
+	// Served is set if the node served the request because it is open.
+	Served bool
+}
+
+// Auditor records denials. Permission checks have no side effects, so the protocol that
+// returns a denial reports it here.
+type Auditor interface {
+	// Previewing reports whether the node serves requests that an enforced cluster would
+	// deny. Only then are denials with Served of interest.
+	Previewing() bool
+	// RecordDenial does not block, and copies the strings that it keeps.
+	RecordDenial(d Denial)
+}
+
+// Permits is Allowed, with the other permissions that a node accepts in place of the one
+// asked for: Create on the cluster for any topic, and Write on any topic for
+// IdempotentWrite (KIP-679).
+func (r *Rules) Permits(who *Identity, op Operation, on Resource) bool {
+	return r.Allowed(who, op, on) ||
+		op == Create && on.Type == Topic && r.Allowed(who, Create, TheCluster()) ||
+		op == IdempotentWrite && on.Type == Cluster && r.AllowedAny(who, Write, Topic)
+}
+
+// Explain returns why Allowed is false: ReasonScope, ReasonACL, or ReasonDenyACL with the
+// rule that denies the operation.
+func (r *Rules) Explain(who *Identity, op Operation, on Resource) (Reason, ACL) {
+	if !who.inScope(op, on) {
+		return ReasonScope, ACL{}
+	}
+	lists := [][]rule{r.literal[on], r.literal[Resource{Type: on.Type, Name: everything}]}
+	for _, n := range r.lengths {
+		if n <= len(on.Name) {
+			lists = append(lists, r.prefixed[Resource{Type: on.Type, Name: on.Name[:n]}])
+		}
+	}
+	for _, rules := range lists {
+		for i := range rules {
+			if d := &rules[i]; d.Deny && (d.Operation == All || d.Operation == op) && d.concerns(who) {
+				return ReasonDenyACL, d.ACL
+			}
+		}
+	}
+	return ReasonACL, ACL{}
+}
+
+// maxWord bounds a name in a printed command, in bytes. No topic or user name is longer.
+const maxWord = 300
+
+// ShellWord quotes s as one shell word. It returns the placeholder NAME for text that is
+// too long or that must not reach a terminal.
+func ShellWord(s string) string {
+	if !printable(s) {
+		return "NAME"
+	}
+	if s != "" && !strings.ContainsFunc(s, func(r rune) bool {
+		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("._@:/=,-", r)
+	}) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+func printable(s string) bool {
+	return len(s) <= maxWord && utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
+}
+
+// PrincipalArgument returns a principal as "chronik acl" reads it, without shell quotes.
+// "User:" is kept where the name alone would be read as another kind or as a flag.
+func PrincipalArgument(principal string) string {
+	if name, ok := strings.CutPrefix(principal, "User:"); ok && !strings.Contains(name, ":") && !strings.HasPrefix(name, "-") {
+		return name
+	}
+	return principal
+}
+
+// AllowCommand returns the command that grants one permission. A name that the command
+// line would read as a pattern becomes the placeholder NAME, so that the command never
+// grants more than was asked for.
+func AllowCommand(principal string, op Operation, on Resource) string {
+	resource := strings.ToLower(on.Type.String())
+	if on.Type == TransactionalID {
+		resource = "transactional-id"
+	}
+	switch {
+	case on.Type == Cluster:
+	case on.Name == "" || strings.Contains(on.Name, everything):
+		resource += ":NAME"
+	default:
+		resource += ":" + on.Name
+	}
+	who := "NAME"
+	if principal != "User:"+everything {
+		who = ShellWord(PrincipalArgument(principal))
+	}
+	return "chronik acl allow " + who + " " + strings.ToLower(op.String()) + " " + ShellWord(resource)
+}
+
+// AdminCommand returns the command that adds the admin role to a user's roles. It is empty
+// for a principal whose roles are not stored in the cluster.
+func AdminCommand(who *Identity) string {
+	name := who.User()
+	if name == "" || who.External {
+		return ""
+	}
+	var flags strings.Builder
+	for _, role := range append(slices.Clip(who.Roles), AdminRole) { // the command replaces all roles
+		if strings.HasPrefix(role, "-") {
+			flags.WriteString(" --role=" + ShellWord(role))
+		} else {
+			flags.WriteString(" --role " + ShellWord(role))
+		}
+	}
+	if strings.HasPrefix(name, "-") {
+		return "chronik user alter" + flags.String() + " -- " + ShellWord(name)
+	}
+	return "chronik user alter " + ShellWord(name) + flags.String()
+}
