@@ -1,9 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
 	"strings"
 	"time"
@@ -27,39 +30,28 @@ type Load struct {
 	Connections int           `name:"connections" short:"c" default:"64" help:"Connections to the node."`
 }
 
-// plan makes the load of a server; only plain HTTP is spoken. head are the headers
-// that every request has.
+// plan makes the load of a server. head are the headers that every request has.
 func (l Load) plan(w *way) (plan loadgen.Plan, head string, err error) {
 	node, err := client.New(w.server)
 	if err != nil {
 		return plan, "", usageError{err}
 	}
 	target, err := url.Parse(node.Server())
-	if err != nil || target.Scheme != "http" {
-		return plan, "", usagef("--server %q: bench speaks to http://HOST:PORT only", w.server)
+	if err != nil {
+		return plan, "", usageError{err}
 	}
 	if l.Connections < 1 || l.Connections > 10_000 || l.Rate < 0 || l.Duration <= 0 || l.Warmup < 0 {
 		return plan, "", usagef("use 1 to 10000 connections, a rate of 0 or more and a positive duration")
 	}
-	address := target.Host
-	if target.Port() == "" {
-		address += ":80"
+	plan = loadgen.Plan{Connections: l.Connections, Rate: l.Rate, Warmup: l.Warmup, Duration: l.Duration, Authorization: w.Credentials}
+	port := "80"
+	if target.Scheme == "https" {
+		port, plan.TLS = "443", cmp.Or(w.TLS, &tls.Config{MinVersion: tls.VersionTLS12})
+	} else if w.Credentials != nil && !local(target.Host) {
+		return plan, "", fmt.Errorf("%w: write https:// in --server, and name the cluster's ca.crt with --ca", client.ErrPlaintext)
 	}
-	head = "Host: " + address + "\r\n"
-	if w.Credentials != nil {
-		if !local(address) {
-			return plan, "", fmt.Errorf("%w, and bench speaks plaintext: run it on a node, with --server http://127.0.0.1:PORT",
-				client.ErrPlaintext)
-		}
-		authorization, err := w.Credentials(nil)
-		if err != nil {
-			return plan, "", err
-		}
-		head += "Authorization: " + authorization + "\r\n"
-	}
-	return loadgen.Plan{
-		Address: address, Connections: l.Connections, Rate: l.Rate, Warmup: l.Warmup, Duration: l.Duration,
-	}, head, nil
+	plan.Address = net.JoinHostPort(target.Hostname(), cmp.Or(target.Port(), port))
+	return plan, "Host: " + target.Host + "\r\n", nil
 }
 
 // benchResult is the JSON form of a report; times are in microseconds.

@@ -74,7 +74,7 @@ func TestExitCodes(t *testing.T) {
 		{"topic alter t", exitUsage, "nothing to change"},
 		{"topic alter t -c a=1 --unset a", exitUsage, "both set and unset"},
 		{"bench produce t --batch 0", exitUsage, "batch"},
-		{"bench produce t --server https://x", exitUsage, "http://"},
+		{"bench produce t --server ftp://x", exitUsage, "http://"},
 		{"health --server a:1,b:1", exitUsage, "one node"},
 		{"topic list --server 127.0.0.1:1,ftp://x", exitUsage, `"ftp://x"`},
 		{"cluster status --server ftp://x", exitUsage, "HOST:PORT"},

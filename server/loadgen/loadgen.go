@@ -13,12 +13,13 @@
 // answered, or even sent, up to patience later: else a stall at the end would not
 // show.
 //
-// Connections are plain TCP with keep-alive and no pipelining; writing and
+// Connections are TCP or TLS with keep-alive and no pipelining; writing and
 // parsing is by hand so that the generator costs little beside the server.
 package loadgen
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"runtime"
@@ -51,6 +52,11 @@ type Plan struct {
 	Duration    time.Duration // measured
 	// Request appends request i to dst, complete with headers.
 	Request func(dst []byte, i int64) []byte
+	// TLS configures the connections; nil is plaintext.
+	TLS *tls.Config
+	// Authorization, if set, returns that header's value for all requests on a new
+	// connection. state is nil in plaintext.
+	Authorization func(state *tls.ConnectionState) (string, error)
 }
 
 // Report is what was measured.

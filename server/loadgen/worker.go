@@ -2,7 +2,9 @@ package loadgen
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -20,6 +22,7 @@ type worker struct {
 	conn     net.Conn
 	in       *bufio.Reader
 	out      []byte
+	header   string // the connection's Authorization line, if any
 	requests int64
 	errors   int64
 	bytes    int64
@@ -33,13 +36,41 @@ func newWorker(ctx context.Context, p Plan) (*worker, error) {
 }
 
 func (w *worker) dial(ctx context.Context) error {
-	dialer := net.Dialer{Timeout: patience}
-	conn, err := dialer.DialContext(ctx, "tcp", w.plan.Address)
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	dial := new(net.Dialer).DialContext
+	if w.plan.TLS != nil {
+		dial = (&tls.Dialer{Config: w.plan.TLS}).DialContext
+	}
+	conn, err := dial(ctx, "tcp", w.plan.Address)
 	if err != nil {
 		return err
 	}
 	w.conn, w.in = conn, bufio.NewReaderSize(conn, 16<<10)
+	if w.plan.Authorization == nil {
+		return nil
+	}
+	var state *tls.ConnectionState
+	if secure, ok := conn.(*tls.Conn); ok {
+		state = new(secure.ConnectionState())
+	}
+	value, err := w.plan.Authorization(state)
+	if err != nil {
+		return w.broken(err)
+	}
+	w.header = "Authorization: " + value + "\r\n"
 	return nil
+}
+
+// prepare puts request i into out. The connection's header is written first and then
+// swapped with the request line, so that the body is not moved.
+func (w *worker) prepare(i int64) {
+	w.out = w.plan.Request(append(w.out[:0], w.header...), i)
+	if w.header != "" {
+		request := w.out[len(w.header):]
+		n := copy(w.out, request[:bytes.IndexByte(request, '\n')+1])
+		copy(w.out[n:], w.header)
+	}
 }
 
 func (w *worker) close() {
@@ -95,7 +126,7 @@ func (w *worker) exchange(ctx context.Context, i int64) (bytes int64, err error)
 			return 0, err
 		}
 	}
-	w.out = w.plan.Request(w.out[:0], i)
+	w.prepare(i)
 	if err := w.conn.SetDeadline(time.Now().Add(patience)); err != nil {
 		return 0, w.broken(err)
 	}
