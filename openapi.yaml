@@ -3080,9 +3080,10 @@ components:
       schema: {type: string}
     Log-Leader:
       description: >-
-        The node that leads the partition, `2;url="http://host:port"` (RFC 9651): requests that are sent there need
-        not be forwarded. A hint; without the url where that is not known.
-      schema: {type: string, pattern: '^[0-9]+(;url="http://[^"]+")?$'}
+        The node that leads the partition, `2;url="https://host:port"` (RFC 9651): requests that are sent there need
+        not be forwarded. A hint; without the url where that is not known. A client that uses TLS, also to a proxy,
+        never gets an `http://` url.
+      schema: {type: string, pattern: '^[0-9]+(;url="https?://[^"]+")?$'}
     Retry-After:
       description: Seconds after which a retry is worth while.
       required: true
@@ -4577,7 +4578,7 @@ components:
         high_watermark: {type: integer, format: int64}
         expected_seq: {type: integer, format: int64, description: The sequence number that comes next.}
         leader: {type: integer, format: int32}
-        leader_url: {type: string}
+        leader_url: {type: string, description: 'The leader, as `https://host:port` or, for plaintext, `host:port`.'}
         limit: {type: integer, format: int64, description: The limit that was passed.}
         retry_after_ms: {type: integer, format: int64}
     ErrorCode:

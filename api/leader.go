@@ -20,63 +20,71 @@ const (
 	preferMinimal = "return=minimal"
 )
 
-// hints are the values of Log-Leader by node: net/http reads header values
-// only, so all answers share them.
+// hints caches how leaders are named: net/http only reads header values, so all
+// responses share them.
 type hints struct {
 	mu    sync.RWMutex
-	known map[told][]string
+	known map[told]leaderHint
 }
 
 // told is a node with the address that the client was told.
 type told struct {
 	node server.NodeID
-	addr string
+	target
+}
+
+// leaderHint is a leader's base URL, empty if it has none for the client, and the
+// value of Log-Leader.
+type leaderHint struct {
+	url    string
+	header []string
 }
 
 // maxHints bounds the values that are kept: addresses change.
 const maxHints = 10_000
 
-// of is Log-Leader's value for a leader: its node id, with its address as a
-// parameter where that is known (a structured field of RFC 9651).
-func (h *hints) of(l *server.Leader) []string {
+// of names a leader. Log-Leader is its node id, with its URL as a parameter where
+// there is one (a structured field of RFC 9651).
+func (h *hints) of(leader told) leaderHint {
 	h.mu.RLock()
-	value, ok := h.known[told{l.Node, l.HTTP}]
+	hint, ok := h.known[leader]
 	h.mu.RUnlock()
 	if ok {
-		return value
+		return hint
 	}
-	text := strconv.FormatInt(int64(l.Node), 10)
-	if l.HTTP != "" {
-		text += `;url="http://` + l.HTTP + `"`
+	text := strconv.FormatInt(int64(leader.node), 10)
+	if hint.url = leader.url(); hint.url != "" {
+		text += `;url="` + hint.url + `"`
 	}
-	value = []string{text}
+	hint.header = []string{text}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.known == nil || len(h.known) >= maxHints {
-		h.known = map[told][]string{}
+		h.known = map[told]leaderHint{}
 	}
-	h.known[told{l.Node, l.HTTP}] = value
-	return value
+	h.known[leader] = hint
+	return hint
 }
 
-// hint names the partition's leader in the answer, so that a client may ask it
-// itself the next time.
-func (s *Server) hint(w http.ResponseWriter, r *http.Request, topic string, p int32) (l server.Leader, known bool) {
+// hint names the partition's leader in the response, so that a client may send
+// its next request there. url is the leader's base URL, if it has one for this client.
+func (s *Server) hint(w http.ResponseWriter, r *http.Request, topic string, p int32) (l server.Leader, url string) {
 	l, _ = s.broker.Leader(topic, p) // nobody leads what is not there
-	known = s.name(w, r, &l)
-	return l, known
+	url = s.name(w, r, &l)
+	return l, url
 }
 
 // name is hint for a leader that is known already. Its address becomes the one
 // that it advertises for the listener that the request came in by.
-func (s *Server) name(w http.ResponseWriter, r *http.Request, l *server.Leader) (known bool) {
+func (s *Server) name(w http.ResponseWriter, r *http.Request, l *server.Leader) (url string) {
 	l.HTTP = l.HTTPFor(server.ViaOf(r.Context()))
 	if l.Node == 0 {
 		delete(w.Header(), logLeader) // of an earlier look
-		return false
+		return ""
 	}
-	w.Header()[logLeader] = s.hints.of(l)
-	return true
+	hint := s.hints.of(told{l.Node, s.targetOf(r, l)})
+	w.Header()[logLeader] = hint.header
+	return hint.url
 }
 
 // directed tells whether a request says how it wants to reach the leader.
@@ -87,13 +95,13 @@ func directed(r *http.Request) bool { return r.Header[prefer] != nil || r.Header
 // leader's address, and with Log-Hop, which was set by whoever forwarded it,
 // it is not handed on again. answered is true when nothing is left to do.
 func (s *Server) direct(w http.ResponseWriter, r *http.Request, topic string, p int32) (answered bool, err error) {
-	l, known := s.hint(w, r, topic, p)
+	l, url := s.hint(w, r, topic, p)
 	switch {
 	case !directed(r) || l.Here:
 	case r.Header[logHop] != nil:
-		return false, notHere(&l)
-	case known && l.HTTP != "" && prefers(r, preferRedirect):
-		redirect(w, r, l.HTTP)
+		return false, notHereAt(&l, url)
+	case url != "" && prefers(r, preferRedirect):
+		redirect(w, r, url)
 		return true, nil
 	}
 	return false, nil
@@ -107,18 +115,22 @@ func (s *Server) directTopic(r *http.Request, t server.Topic) error {
 	}
 	for p := range t.Partitions {
 		if l, err := s.broker.Leader(t.Name, p); err != nil || !l.Here {
-			return notHere(&l)
+			l.HTTP = l.HTTPFor(server.ViaOf(r.Context()))
+			return notHereAt(&l, s.targetOf(r, &l).url())
 		}
 	}
 	return nil
 }
 
 // notHere refuses what was forwarded to a node that does not lead.
-func notHere(l *server.Leader) error {
+func notHere(l *server.Leader) error { return notHereAt(l, l.HTTP) }
+
+// notHereAt is notHere with the leader's URL for this client. leader_url omits http://.
+func notHereAt(l *server.Leader, url string) error {
 	if l.Node == 0 {
 		return server.ErrNoLeader
 	}
-	return &server.NotLeaderError{Leader: l.Node, Addr: l.HTTP}
+	return &server.NotLeaderError{Leader: l.Node, Addr: strings.TrimPrefix(url, "http://")}
 }
 
 // prefers looks for a preference among those of the request.
@@ -139,9 +151,9 @@ func prefers(r *http.Request, wanted string) bool {
 }
 
 // redirect sends the client to the same path and query at another node.
-func redirect(w http.ResponseWriter, r *http.Request, addr string) {
+func redirect(w http.ResponseWriter, r *http.Request, base string) {
 	h := w.Header()
-	h["Location"] = []string{"http://" + addr + r.URL.RequestURI()}
+	h["Location"] = []string{base + r.URL.RequestURI()}
 	h["Preference-Applied"] = []string{preferRedirect}
 	h["Cache-Control"] = []string{cacheNever}
 	h["Content-Length"] = []string{"0"}

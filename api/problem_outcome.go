@@ -27,6 +27,7 @@ func trackWrites(method, pattern string, h http.Handler) http.Handler {
 // outcome_unknown; a permanent one keeps its code, because a retry would not help.
 func requestProblem(r *http.Request, err error) (Problem, time.Duration) {
 	p, after := problemOf(err)
+	p.LeaderURL = leaderURL(r, p.LeaderURL)
 	switch {
 	case p.Outcome == Unknown || !server.MayHaveWritten(r.Context()):
 	case p.Retryable:

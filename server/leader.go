@@ -21,6 +21,7 @@ type Leader struct {
 	// empty if it is not known.
 	HTTP      string
 	listeners packedListeners // see HTTPFor
+	tls       TLSMode         // see TLSAt
 	// Here: it is this node.
 	Here bool
 	// Proven: it is known to take appends in this epoch, since it is this node
@@ -52,7 +53,7 @@ func (b *Broker) leaderOf(part *part) Leader {
 	l.Resumed = part.resumedIn(l.Epoch)
 	if l.Node != 0 {
 		at := b.addresses.of(l.Node, b.nodeAddress)
-		l.HTTP, l.listeners = at.http, at.packedHTTP
+		l.HTTP, l.listeners, l.tls = at.http, at.packedHTTP, at.listeners.TLS
 	}
 	return l
 }

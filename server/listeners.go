@@ -41,6 +41,34 @@ func ViaOf(ctx context.Context) Via {
 // listeners, by their names. A listener without a name is not among them.
 type Listeners struct {
 	HTTP, Kafka map[string]string
+	// TLS applies to all of the node's listeners, named or not.
+	TLS TLSMode `json:",omitempty"`
+}
+
+// HTTPSListener is the name of an HTTP listener whose clients always use TLS, if
+// only to a proxy at the advertised address.
+const HTTPSListener = "HTTPS"
+
+// TLSMode says whether an address serves TLS and plaintext. The values are stored.
+type TLSMode string
+
+const (
+	// TLSUnknown is the mode of a node without TLS, or of a release that publishes none.
+	TLSUnknown TLSMode = ""
+	// TLSOptional serves both to every client.
+	TLSOptional TLSMode = "optional"
+	// TLSRemote serves plaintext only over loopback.
+	TLSRemote TLSMode = "remote"
+	// TLSOnly serves no plaintext.
+	TLSOnly TLSMode = "only"
+)
+
+// TLSAt is the mode of one of the leader's HTTP addresses.
+func (l *Leader) TLSAt(addr string) TLSMode {
+	if secure, ok := l.listeners.lookup(HTTPSListener); ok && secure == addr {
+		return TLSOnly
+	}
+	return l.tls
 }
 
 // reached is a node's address for those who came in by a listener, empty if it
@@ -67,8 +95,8 @@ func (l *Leader) HTTPFor(v Via) string {
 	return v.reached(nil, l.HTTP)
 }
 
-// listenersSpace has an entry for each node whose listeners have names. It is an
-// entry and no part of the registration because releases before there were
+// listenersSpace has an entry for each node whose listeners have names or TLS. It
+// is an entry and no part of the registration because releases before there were
 // names read those, and keep what they don't know.
 const listenersSpace = "listeners"
 
@@ -85,7 +113,7 @@ func listenersKey(id NodeID) string { return strconv.Itoa(int(id)) }
 // before the registration: who is alive is never known without them.
 func (b *Broker) nameListeners(ctx context.Context) error {
 	cmd := &meta.SetEntry{Space: listenersSpace, Key: listenersKey(b.o.Node)}
-	if len(b.o.Listeners.HTTP)+len(b.o.Listeners.Kafka) > 0 {
+	if len(b.o.Listeners.HTTP)+len(b.o.Listeners.Kafka) > 0 || b.o.Listeners.TLS != TLSUnknown {
 		value, err := json.Marshal(listenersEntry{hex.EncodeToString(b.o.Incarnation[:]), b.o.Listeners})
 		if err != nil {
 			return err

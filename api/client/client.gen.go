@@ -2263,8 +2263,10 @@ type Problem struct {
 	HighWatermark *int64  `json:"high_watermark,omitempty"`
 
 	// Index The record of a transaction that is wrong, from 0.
-	Index     *int64  `json:"index,omitempty"`
-	Leader    *int32  `json:"leader,omitempty"`
+	Index  *int64 `json:"index,omitempty"`
+	Leader *int32 `json:"leader,omitempty"`
+
+	// LeaderUrl The leader, as `https://host:port` or, for plaintext, `host:port`.
 	LeaderUrl *string `json:"leader_url,omitempty"`
 
 	// Limit The limit that was passed.

@@ -69,7 +69,7 @@ func Connect(server string, o Options) (*Client, error) {
 			return nil, fmt.Errorf("%w %s: write http:// for all nodes, or https://", ErrServer, u.Redacted())
 		}
 	}
-	c.http = &http.Client{Transport: newTransport(o)}
+	c.http = &http.Client{Transport: newTransport(o), CheckRedirect: keepTLS}
 	if o.Credentials != nil {
 		c.http.CheckRedirect = func(to *http.Request, _ []*http.Request) error {
 			return fmt.Errorf("%w: name %s://%s as the server if that is meant", ErrRedirect, to.URL.Scheme, to.URL.Host)

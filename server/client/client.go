@@ -60,12 +60,12 @@ func New(server string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{nodes: known, http: &http.Client{Transport: newTransport(Options{})}}, nil
+	return &Client{nodes: known, http: &http.Client{Transport: newTransport(Options{}), CheckRedirect: keepTLS}}, nil
 }
 
 // Through returns a client of the same nodes whose requests pass rt.
 func (c *Client) Through(rt http.RoundTripper) *Client {
-	return &Client{nodes: c.nodes, http: &http.Client{Transport: rt}}
+	return &Client{nodes: c.nodes, http: &http.Client{Transport: rt, CheckRedirect: c.http.CheckRedirect}}
 }
 
 // Server is the address that requests go to now.

@@ -50,6 +50,14 @@ func listeners(flag, listen, advertise string) (list []Listener, err error) {
 		if a.name == "" { // one address without a name is the first listener's
 			at = 0
 		}
+		if port, isURL := schemePort(a.name); isURL && flag == "http-advertise" {
+			a.address = withPort(strings.TrimSuffix(a.address, "/"), port)
+			if at < 0 && list[0].Name == "" {
+				if at = 0; a.name == "HTTPS" { // this name makes URLs https
+					list[0].Name = a.name
+				}
+			}
+		}
 		if at < 0 {
 			return nil, invalid(flag, "there is no listener %q: --%s has %s", a.name,
 				strings.TrimSuffix(flag, "-advertise"), names(list))
@@ -60,6 +68,20 @@ func listeners(flag, listen, advertise string) (list []Listener, err error) {
 		list[at].Advertise = a.address
 	}
 	return list, nil
+}
+
+// schemePort is the default port for a listener name that is also a URL scheme.
+func schemePort(name string) (port string, ok bool) {
+	port, ok = map[string]string{"HTTP": "80", "HTTPS": "443"}[name]
+	return port, ok
+}
+
+// withPort adds a port to the host of a URL that has none.
+func withPort(address, port string) string {
+	if strings.Contains(address, "/") || strings.LastIndex(address, ":") > strings.LastIndex(address, "]") {
+		return address
+	}
+	return address + ":" + port
 }
 
 // validateListeners judges the two lists of a flag and its -advertise, with the

@@ -64,3 +64,23 @@ func TestListenersRefused(t *testing.T) {
 		})
 	}
 }
+
+func TestHTTPAdvertisedAsURL(t *testing.T) {
+	for _, tc := range []struct {
+		listen, advertise string
+		want              Listener
+	}{
+		{":1", "https://a:2", Listener{"HTTPS", ":1", "a:2"}},
+		{":1", "https://a/", Listener{"HTTPS", ":1", "a:443"}},
+		{":1", "https://[::1]", Listener{"HTTPS", ":1", "[::1]:443"}},
+		{":1", "http://a", Listener{"", ":1", "a:80"}},
+		{"HTTP://:1", "HTTP://a:2", Listener{"HTTP", ":1", "a:2"}},
+		{":1,HTTPS://:2", "https://a", Listener{"HTTPS", ":2", "a:443"}},
+	} {
+		c := Default()
+		c.Insecure, c.HTTP, c.HTTPAdvertise = true, tc.listen, tc.advertise
+		if got, _ := c.HTTPListeners(); c.Validate() != nil || !slices.Contains(got, tc.want) {
+			t.Errorf("%+v: got %+v, %v", tc, got, c.Validate())
+		}
+	}
+}

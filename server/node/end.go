@@ -50,7 +50,7 @@ func (n *Node) attend(ctx context.Context, manager systemd.Notifier) {
 			n.log.Warn("the service manager was not told", "error", err)
 		}
 	}
-	note(manager.Ready("HTTP on " + n.URL()))
+	note(manager.Ready("HTTP on " + n.loggedURL()))
 	manager.Watchdog(ctx, n.alive)
 	<-ctx.Done()
 	note(manager.Stopping())

@@ -192,7 +192,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.watchProgress()
 	n.ready.Store(true)
 	n.serve()
-	n.log.Info("ready", "http", n.URL(), "kafka", n.KafkaAddr(), "node_id", n.cfg.NodeID, "cluster_id", n.dir.id.ClusterID,
+	n.log.Info("ready", "http", n.loggedURL(), "kafka", n.KafkaAddr(), "node_id", n.cfg.NodeID, "cluster_id", n.dir.id.ClusterID,
 		"data_dir", n.cfg.DataDir, "took", time.Since(n.started).Round(time.Millisecond).String())
 	return nil
 }
@@ -206,7 +206,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.broker = server.New(server.Options{
 		Node: n.cfg.NodeID, Incarnation: incarnation, Directory: directory,
 		HTTP: n.web.entrances[0].told, Kafka: n.kafka.entrances[0].told, Peer: n.peerAddr(),
-		Listeners: server.Listeners{HTTP: byName(n.web.entrances), Kafka: byName(n.kafka.entrances)},
+		Listeners: server.Listeners{HTTP: byName(n.web.entrances), Kafka: byName(n.kafka.entrances), TLS: n.tlsMode()},
 		Now:       n.o.Now, Logger: n.log, Metrics: n.metrics, Tracer: n.tracing.Tracer(),
 		AutoCreate: n.cfg.AutoCreateTopics, Partitions: n.cfg.DefaultPartitions,
 		Replication: n.cfg.DefaultReplicationFactor, MinInsync: n.cfg.MinInsyncReplicas,

@@ -8,6 +8,9 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/firstbyte"
 )
 
@@ -24,6 +27,25 @@ func ends(r *http.Request) bool {
 	return c != nil && c.Retired()
 }
 
+// tlsMode is what the node publishes, so that others put the right scheme in its URL.
+func (n *Node) tlsMode() server.TLSMode {
+	switch {
+	case n.secured == nil:
+		return server.TLSUnknown
+	case n.cfg.Insecure:
+		return server.TLSOptional
+	}
+	return server.TLSRemote
+}
+
+// loggedURL is URL with https where some of the address's clients must use it.
+func (n *Node) loggedURL() string {
+	if host, _, _ := net.SplitHostPort(n.web.addr()); n.tlsMode() == server.TLSRemote && !config.Loopback(host) {
+		return "https://" + n.web.addr()
+	}
+	return n.URL()
+}
+
 // turnAway answers a request that came in plaintext where TLS is needed. Those who
 // ask for the node's health can't do otherwise, and learn nothing else.
 func turnAway(w http.ResponseWriter, r *http.Request, plain func(netip.Addr) bool) bool {
@@ -34,7 +56,10 @@ func turnAway(w http.ResponseWriter, r *http.Request, plain func(netip.Addr) boo
 	if plain(from.Addr().Unmap()) {
 		return false
 	}
-	if page := r.Method == http.MethodGet && strings.Contains(r.Header.Get("Accept"), "text/html"); page && r.Host != "" {
+	page := r.Method == http.MethodGet && strings.Contains(r.Header.Get("Accept"), "text/html")
+	// Behind a proxy that terminates TLS the browser is at https:// already, and would loop.
+	proxied := middleware.ForwardedTLS(r.Header) || server.ViaOf(r.Context()).Name == server.HTTPSListener
+	if page && r.Host != "" && !proxied {
 		w.Header().Set("Cache-Control", "no-store")
 		http.Redirect(w, r, "https://"+r.Host+r.URL.RequestURI(), http.StatusTemporaryRedirect)
 		return true

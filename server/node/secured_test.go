@@ -136,6 +136,11 @@ func TestPlaintextIsTurnedAway(t *testing.T) {
 			t.Errorf("%s: %s %s", tc.path, resp.Status, body)
 		}
 	}
+	proxied := get(t, "http://"+w.addr()+"/")
+	proxied.Header = http.Header{"Accept": {"text/html"}, "X-Forwarded-Proto": {"https"}}
+	if resp, body := answerOf(t, client, proxied); resp.StatusCode != http.StatusForbidden {
+		t.Errorf("a redirect would loop behind a proxy that terminates TLS: %s %s", resp.Status, body)
+	}
 	if _, got := answerOf(t, client, get(t, "https://"+w.addr()+"/v1/topics")); got != "served" {
 		t.Errorf("over TLS: %s", got)
 	}
