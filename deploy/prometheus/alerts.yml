@@ -295,6 +295,15 @@ groups:
           summary: '{{ $labels.instance }} logged an error.'
           runbook: 'docs/OPERATIONS.md#chronikerrorslogged'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikerrorslogged'
+      - alert: ChronikTLSFileRejected
+        expr: >-
+          chronik_tls_rejected_files > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} cannot use a changed TLS file: its revocations and certificates are not in force.'
+          runbook: 'docs/OPERATIONS.md#chroniktlsfilerejected'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktlsfilerejected'
       - alert: ChronikCertificateEnds
         expr: >-
           min by (job, certificate) (chronik_tls_expiry_seconds) < 14 * 86400

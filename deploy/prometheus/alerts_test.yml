@@ -669,6 +669,22 @@ tests:
               runbook: 'docs/OPERATIONS.md#chronikcontrollerflapping'
               runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikcontrollerflapping'
 
+  - name: a TLS file that stays rejected, and one that was being written
+    interval: 1m
+    input_series:
+      - {series: 'chronik_tls_rejected_files{job="chronik",instance="a"}', values: '0 1x9'}
+      - {series: 'chronik_tls_rejected_files{job="chronik",instance="b"}', values: '0 0 0 0 1 0x5'}
+    alert_rule_test:
+      - {alertname: ChronikTLSFileRejected, eval_time: 2m, exp_alerts: []}
+      - alertname: ChronikTLSFileRejected
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, instance: a}
+            exp_annotations:
+              summary: 'a cannot use a changed TLS file: its revocations and certificates are not in force.'
+              runbook: 'docs/OPERATIONS.md#chroniktlsfilerejected'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chroniktlsfilerejected'
+
   - name: a certificate that ends within two weeks, on one of two nodes
     interval: 5m
     input_series:

@@ -101,6 +101,10 @@ func (c SecretCheckCmd) Run(streams Streams) error {
 	} else {
 		err = writeTable(streams.Out, "FINGERPRINT USE UNTIL NAME", rows)
 	}
+	for _, old := range secret.Retired(c.File, keys) {
+		fmt.Fprintf(streams.Err, "warning: %s still trusts the replaced CA %s. Run this, and give the result to all clients:\n"+
+			"  openssl x509 -in %s -out %s\n", beside(c.File), secret.Fingerprint(old), shellWord(c.File), shellWord(beside(c.File)))
+	}
 	if now := time.Now(); err == nil && (now.Before(all[0].From) || now.After(all[0].Until)) {
 		return fmt.Errorf("%s: its certificate is valid from %s to %s, and this machine's clock says %s", c.File,
 			all[0].From.Format(time.DateOnly), all[0].Until.Format(time.DateOnly), now.Format(time.DateOnly))
@@ -115,15 +119,17 @@ type SecretRotateCmd struct {
 
 // Help shows the steps.
 func (SecretRotateCmd) Help() string {
-	return `It writes FILE.1, FILE.2, FILE.3, and a ca.crt that accepts both the old and the new
-certificate. Nodes notice a new file by themselves, within ten seconds:
+	return `It writes FILE.1, FILE.2, FILE.3, a ca.crt that trusts both the old and the new CA,
+and ca.crt.new, which trusts only the new one. Nodes notice a new file within ten seconds:
 
-    1. give all clients the new ca.crt
+    1. give all clients ca.crt
     2. replace the file on every node by FILE.1
     3. then on every node by FILE.2, then by FILE.3
+    4. give all clients ca.crt.new as their ca.crt
 
-Never begin a step before all nodes have taken the one before. After the last one
-the old file opens nothing. People log in again; passwords and tokens stay.
+Never begin a step before all nodes have taken the one before. After step 3 nodes reject
+the old file; after step 4 it can no longer impersonate a node to clients. People log in
+again; passwords and tokens stay.
 
 Examples:
 
@@ -135,7 +141,7 @@ func (c SecretRotateCmd) Run(streams Streams) error {
 	if err := secret.Rotate(c.File, time.Now()); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(streams.Err, "give clients %[2]s, then all nodes %[1]s.1, then all %[1]s.2, then all %[1]s.3 as their secret file\n",
-		c.File, beside(c.File))
+	_, err := fmt.Fprintf(streams.Err, "give clients %[2]s, then all nodes %[1]s.1, then all %[1]s.2, then all %[1]s.3 as their secret file\n"+
+		"finally give clients %[2]s%[3]s as their ca.crt: until then they trust the old file too\n", c.File, beside(c.File), secret.NewCASuffix)
 	return err
 }

@@ -51,6 +51,12 @@ func TestSecretCommands(t *testing.T) {
 	if second := check(file + ".2"); len(second) != 2 || second[0].Fingerprint == old[0].Fingerprint || second[1].Fingerprint != old[0].Fingerprint {
 		t.Errorf("%+v", second)
 	}
+	if _, errs := command(exitOK, "check", file+".2"); errs != "" {
+		t.Error(errs)
+	}
+	if _, errs := command(exitOK, "check", file+".3"); !strings.Contains(errs, "still trusts the replaced CA "+old[0].Fingerprint) {
+		t.Error(errs)
+	}
 	if err := os.Chmod(file, 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -61,7 +61,7 @@ func TestSecurityPage(t *testing.T) {
 	if os.Getenv("CHRONIK_TEST_DOCS") == "" {
 		t.Skip("starts many processes: make test-docs")
 	}
-	for _, tool := range []string{"bash", "curl"} {
+	for _, tool := range []string{"bash", "curl", "openssl"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("the commands need %s: %v", tool, err)
 		}
@@ -147,7 +147,7 @@ func threeNodes(t *testing.T, m *machines, page blocksOf) {
 		}
 	}
 	t.Run("kcat", func(t *testing.T) { kcatReads(t, m, page("Settings for clients", "ini")[0]) })
-	anotherSecret(t, m, page("Replace the secret file", "sh"))
+	leakedSecret(t, m, page)
 }
 
 // kcatReads reads the topic with the settings of librdkafka, as a member of a group.
@@ -169,9 +169,37 @@ func kcatReads(t *testing.T, m *machines, settings string) {
 	}
 }
 
+// leakedSecret follows the procedure for a leaked secret file, and then starts a node with that file.
+func leakedSecret(t *testing.T, m *machines, page blocksOf) {
+	blocks := page("If the secret file leaks", "sh")
+	m.paste(1, blocks[0]+"chronik user create intruder --role admin --secret-file leaked.secret")
+	if got := m.paste(1, blocks[3]+blocks[4]); strings.Contains(got, "the leaked file") {
+		t.Errorf("the checks pass before the rotation: %s", got)
+	}
+	anotherSecret(t, m, page("Replace the secret file", "sh"))
+	if got := m.paste(1, blocks[1]); !strings.Contains(got, "intruder") {
+		t.Errorf("the review does not show the user that was added: %s", got)
+	}
+	m.paste(1, blocks[2]+"curl --cacert ca.crt -u alice https://node1:8080/v1/topics")
+	if got := m.paste(1, blocks[3]+blocks[4]); strings.Count(got, "the leaked file") != 5 {
+		t.Errorf("three nodes, clients and peers must reject the file: %s", got)
+	}
+
+	copySecret(t, m, "leaked.secret")
+	m.stop(3)
+	m.serve(3, "chronik serve --secret-file leaked.secret --data-dir impostor --http node3:8080 --kafka node3:9092 --peer node3:7070")
+	m.awaitReady(3)
+	m.paste(1, `curl --cacert leaked.secret https://node3:8080/livez
+status=0; curl --cacert ca.crt https://node3:8080/livez || status=$?
+[ $status = 60 ] # the certificate is not trusted`)
+}
+
 func anotherSecret(t *testing.T, m *machines, blocks []string) {
-	m.paste(1, "cp chronik.secret stolen\n"+blocks[0])
-	for i, step := range blocks[1:] {
+	if len(blocks) != 5 {
+		t.Fatalf("%d steps", len(blocks)-1)
+	}
+	m.paste(1, blocks[0])
+	for i, step := range blocks[1:4] {
 		copySecret(t, m, fmt.Sprint("chronik.secret.", i+1))
 		for id := 1; id <= 3; id++ {
 			n := m.nodes[id]
@@ -187,12 +215,7 @@ func anotherSecret(t *testing.T, m *machines, blocks []string) {
 			}
 		}
 	}
-	if len(blocks) != 4 {
-		t.Errorf("%d steps", len(blocks)-1)
-	}
-	m.paste(1, `chronik user list --secret-file chronik.secret
-curl --cacert ca.crt -u alice https://node1:8080/v1/topics
-if chronik user list --ca ca.crt --secret-file stolen; then exit 1; fi`)
+	m.paste(1, blocks[4])
 }
 
 // steady writes records through whichever node answers. What it is answered with is

@@ -59,6 +59,10 @@ func (n *Node) openSecret() error {
 		return err
 	}
 	n.secured = &secured{keeper: keeper, stop: make(chan struct{})}
+	n.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "chronik_tls_rejected_files",
+		Help: "Secret, certificate and CA files that the last reload could not use. Their earlier contents stay in force.",
+	}, func() float64 { return float64(keeper.Rejected()) }))
 	for of := range keeper.Ends() {
 		n.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "chronik_tls_expiry_seconds", ConstLabels: prometheus.Labels{"certificate": of},
@@ -94,7 +98,7 @@ func (n *Node) secretNames() []string {
 	if n.cfg.SecretFile == "" || err != nil || err2 != nil || filepath.Dir(file) != dir {
 		return nil
 	}
-	return []string{filepath.Base(file), secret.CAName}
+	return []string{filepath.Base(file), secret.CAName, secret.CAName + secret.NewCASuffix}
 }
 
 // front tells TLS from plaintext on a listener of clients.

@@ -14,11 +14,23 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 )
 
 // CAName is the file beside the secret file that clients get.
 const CAName = "ca.crt"
+
+// NewCASuffix follows CAName in the name of the file that has only the new CA of a
+// rotation.
+const NewCASuffix = ".new"
+
+// subjectPrefix begins the common name of every CA that is generated here.
+const subjectPrefix = "Chronik CA "
+
+func isOurs(ca *x509.Certificate) bool {
+	return strings.HasPrefix(ca.Subject.CommonName, subjectPrefix)
+}
 
 const (
 	day = 24 * time.Hour
@@ -43,7 +55,7 @@ func New(name string, now time.Time) error {
 		return exists(name, err)
 	}
 	// ca.crt comes first: whoever waits for the secret file finds both.
-	ca := filepath.Join(filepath.Dir(name), CAName)
+	ca := caFile(name)
 	if err := create(ca, certificates(k.accepted), 0o644); err != nil {
 		return err
 	}
@@ -56,7 +68,8 @@ func New(name string, now time.Time) error {
 // Rotate makes a new CA for a secret file and writes what leads there without
 // an outage: NAME.1 (old, accepts the new one), NAME.2 (new, accepts the old one)
 // and NAME.3 (new), and ca.crt with both. Nodes take the three in turn, each on all
-// nodes before the next; the file itself stays as it is.
+// nodes before the next; the file itself stays as it is. ca.crt.new, with the new CA
+// alone, replaces ca.crt at the end.
 func Rotate(name string, now time.Time) error {
 	old, err := Load(name)
 	if err != nil {
@@ -86,7 +99,10 @@ func Rotate(name string, now time.Time) error {
 		}
 		made = append(made, step)
 	}
-	return replace(filepath.Join(filepath.Dir(name), CAName), certificates(steps[0].accepted), 0o644)
+	if err := replace(caFile(name)+NewCASuffix, certificates(fresh.accepted), 0o644); err != nil {
+		return err
+	}
+	return replace(caFile(name), certificates(steps[0].accepted), 0o644)
 }
 
 // plausible is before every true time at which this runs. A machine whose
@@ -107,7 +123,7 @@ func generate(now time.Time) (*Keys, error) {
 	}
 	template := &x509.Certificate{
 		// Two CAs of one file have two names, or clients would try the wrong one.
-		Subject:   pkix.Name{CommonName: "Chronik CA " + hex.EncodeToString(id[:])},
+		Subject:   pkix.Name{CommonName: subjectPrefix + hex.EncodeToString(id[:])},
 		NotBefore: now.Add(-skew), NotAfter: until.Add(caLife),
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, BasicConstraintsValid: true, IsCA: true, MaxPathLenZero: true,
 	}

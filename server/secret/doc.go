@@ -28,8 +28,9 @@
 //
 // # Changes
 //
-// The files are read again every ten seconds. What can't be used is logged, and
-// what was in force stays. A Config that was handed out judges by what is in
-// force when it is asked: its VerifyConnection tells at any time whether
+// The files are read again every ten seconds. What can't be used is logged as an
+// error, and what was in force stays; that includes an expired certificate in place
+// of a valid one. A Config that was handed out judges by what is
+// in force when it is asked: its VerifyConnection tells at any time whether
 // a connection made by it would still be made.
 package secret

@@ -37,6 +37,10 @@ type Options struct {
 type Keeper struct {
 	o     Options
 	state atomic.Pointer[state]
+	// rejected counts the files that the last reload could not use.
+	rejected atomic.Int64
+	// namelessAt is when a client certificate without a name was last logged, in Unix seconds.
+	namelessAt atomic.Int64
 
 	mu      sync.Mutex      // held while files are read
 	before  []*Keys         // that were in force, newest first
@@ -69,11 +73,15 @@ func Open(o Options) (*Keeper, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
+	k.keepValid(&f, files{}) // there is nothing to keep: it only logs
 	s, err := k.build(f)
 	if err != nil {
 		return nil, err
 	}
 	k.state.Store(s)
+	if len(Retired(o.File, f.keys.value)) > 0 {
+		o.Logger.Warn(stillTrusted, "ca", caFile(o.File))
+	}
 	return k, nil
 }
 
@@ -123,6 +131,7 @@ func (k *Keeper) Reload() error {
 func (k *Keeper) reload() (changed bool, err error) {
 	old := k.state.Load()
 	f, errs := k.o.read(old.files)
+	errs = append(errs, k.keepValid(&f, old.files)...)
 	if f.keys.value != old.keys.value {
 		if err := k.cuts(f); err != nil {
 			errs = append(errs, err)
@@ -143,12 +152,16 @@ func (k *Keeper) reload() (changed bool, err error) {
 			continue
 		}
 		if refused[err.Error()] = true; !k.refused[err.Error()] {
-			k.o.Logger.Warn("a file is not taken, what is in force stays", "error", err)
+			k.o.Logger.Error("a file is not taken, what is in force stays", "error", err)
 		}
 	}
 	k.refused = refused
+	k.rejected.Store(int64(len(refused)))
 	return changed, errors.Join(errs...)
 }
+
+// Rejected is the number of files that the last reload could not use.
+func (k *Keeper) Rejected() int { return int(k.rejected.Load()) }
 
 // take puts a state in force.
 func (k *Keeper) take(s *state) {
@@ -156,9 +169,11 @@ func (k *Keeper) take(s *state) {
 	if keys != old {
 		k.before = append([]*Keys{old}, k.before...)
 		k.before = k.known(keys)[1:]
+		k.retire(old, keys)
 	}
 	k.state.Store(s)
-	k.o.Logger.Info("changed certificates are in force", "signs_with", Fingerprint(keys.ca), "accepts", len(keys.accepted))
+	k.o.Logger.Info("changed certificates are in force", "signs_with", Fingerprint(keys.ca), "accepts", len(keys.accepted),
+		"revoked_clients", s.clientCA.value.revocations(), "revoked_peers", s.peerCA.value.revocations())
 }
 
 // cuts is an error if a secret file would accept no other node with which there

@@ -66,7 +66,7 @@ func readAuthorities(text []byte) (*authorities, error) {
 		return nil, err
 	}
 	a := &authorities{revoked: map[string]bool{}}
-	var crls []*x509.RevocationList
+	var crls []*revocationList
 	for _, b := range list {
 		switch b.Type {
 		case "CERTIFICATE":
@@ -76,29 +76,36 @@ func readAuthorities(text []byte) (*authorities, error) {
 			}
 			a.certs = append(a.certs, cert)
 		case "X509 CRL":
-			crl, err := x509.ParseRevocationList(b.Bytes)
+			crl, err := parseRevocationList(b.Bytes)
 			if err != nil {
-				return nil, fault("a revocation list in it: %w", err)
+				return nil, err
 			}
 			crls = append(crls, crl)
 		default:
 			return nil, fault("a PEM block %q does not belong in it", b.Type)
 		}
 	}
+	if err := checkNoListSkipped(text, len(crls)); err != nil {
+		return nil, err
+	}
 	if len(a.certs) == 0 {
 		return nil, fault("there is no CA certificate in it")
 	}
 	a.pool = pool(a.certs)
 	for _, crl := range crls {
-		by := func(c *x509.Certificate) bool { return crl.CheckSignatureFrom(c) == nil }
-		if !slices.ContainsFunc(a.certs, by) {
-			return nil, fault("none of its CA certificates has signed the revocation list of %q", crl.Issuer)
-		}
-		for _, r := range crl.RevokedCertificateEntries {
-			a.revoked[string(crl.RawIssuer)+r.SerialNumber.String()] = true
+		if err := a.revoke(crl); err != nil {
+			return nil, err
 		}
 	}
 	return a, nil
+}
+
+// revocations counts the revoked certificates; a is nil without a file.
+func (a *authorities) revocations() int {
+	if a == nil {
+		return 0
+	}
+	return len(a.revoked)
 }
 
 var (

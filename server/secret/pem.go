@@ -59,7 +59,9 @@ func blocks(text []byte) ([]*pem.Block, error) {
 	if bytes.HasPrefix(text, []byte("\xff\xfe")) || bytes.HasPrefix(text, []byte("\xfe\xff")) {
 		return nil, fault("it is UTF-16, as PowerShell's > writes it: save it as plain text")
 	}
-	text = bytes.TrimPrefix(text, []byte("\xef\xbb\xbf"))
+	// Concatenated files have a byte order mark in the middle, or no newline between them.
+	text = bytes.ReplaceAll(text, []byte("\xef\xbb\xbf"), nil)
+	text = bytes.ReplaceAll(text, []byte("----------BEGIN "), []byte("-----\n-----BEGIN "))
 	text = bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
 	var clean []byte
 	begins := 0

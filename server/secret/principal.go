@@ -57,7 +57,22 @@ func (k *Keeper) Client(cs *tls.ConnectionState) (string, error) {
 	if err := ca.judge(cs.PeerCertificates, k.o.Now(), x509.ExtKeyUsageClientAuth); err != nil {
 		return "", err
 	}
-	return Principal(cs.PeerCertificates[0])
+	name, err := Principal(cs.PeerCertificates[0])
+	if err != nil {
+		k.logNameless(cs.PeerCertificates[0], err)
+	}
+	return name, err
+}
+
+// logNameless logs at most once a minute. Kafka's protocol has no way to tell the
+// client why its connection is closed.
+func (k *Keeper) logNameless(cert *x509.Certificate, err error) {
+	now, last := k.o.Now().Unix(), k.namelessAt.Load()
+	if now >= last && now < last+60 || !k.namelessAt.CompareAndSwap(last, now) {
+		return
+	}
+	k.o.Logger.Warn("a client certificate has no usable name and authenticates no user; issue one with a subject, such as CN=billing",
+		"issuer", cert.Issuer.String(), "serial", cert.SerialNumber.Text(16), "dns_names", cert.DNSNames, "error", err)
 }
 
 // relativeNameSET is read as an ASN.1 SET because of its name.

@@ -2,6 +2,7 @@ package security
 
 import (
 	"crypto/tls"
+	"fmt"
 	"net/netip"
 
 	"github.com/chroniklog/chronik/server/auth"
@@ -36,6 +37,18 @@ func (s *Service) certified(from netip.Addr, state *tls.ConnectionState) *auth.I
 	}
 	s.known.keep(by, version, who, now)
 	return who
+}
+
+// unauthenticated is ErrUnauthenticated, with the reason if the client has shown a
+// certificate that identifies no user.
+func (s *Service) unauthenticated(state *tls.ConnectionState) error {
+	if s.o.Certificate != nil && state != nil && len(state.PeerCertificates) > 0 {
+		if _, err := s.o.Certificate(state); err != nil {
+			return fmt.Errorf("%w: the client certificate identifies no user (%s); use a valid one with a subject, "+
+				"such as CN=billing, or send a password or token", ErrUnauthenticated, err.Error())
+		}
+	}
+	return ErrUnauthenticated
 }
 
 // noteEnd has Expire tell when a certificate ends.

@@ -23,7 +23,7 @@ func (s *Service) HTTP(ctx context.Context, header string, from netip.Addr, stat
 		if who := s.Connected(from, state); who != nil {
 			return who, nil
 		}
-		return nil, ErrUnauthenticated
+		return nil, s.unauthenticated(state)
 	}
 	version, now := s.Version(), s.o.Now() // a change meanwhile has to be seen
 	by := headerKey{header: header, from: from}

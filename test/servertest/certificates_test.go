@@ -155,7 +155,7 @@ func TestCertificatesLogIn(t *testing.T) {
 		"a certificate":      {shows, none, 200, `"` + principal + `"`},
 		"and a password":     {shows, func(r *http.Request) { r.SetBasicAuth("alice", password) }, 200, `"User:alice"`},
 		"and a wrong one":    {shows, func(r *http.Request) { r.SetBasicAuth("alice", password+"x") }, 401, "invalid_credentials"},
-		"without a subject":  {client(nameless), none, 401, "unauthenticated"},
+		"without a subject":  {client(nameless), none, 401, "its subject is empty"},
 		"without any at all": {client(), none, 401, "unauthenticated"},
 	} {
 		if status, body := tc.ask(tc.login); status != tc.status || !strings.Contains(body, tc.want) {
