@@ -36,6 +36,9 @@ type Identity struct {
 	ExpiresMs int64
 	// Host is where he calls from.
 	Host netip.Addr
+	// Trusted reports whether the node still accepts the certificate or signing key
+	// behind the credential. It is nil for credentials that are in the metadata.
+	Trusted func() bool `json:"-"`
 }
 
 // Grant is a part of a token's scope: operations on the resources of a pattern.

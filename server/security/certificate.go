@@ -34,6 +34,10 @@ func (s *Service) certified(from netip.Addr, state *tls.ConnectionState) *auth.I
 	s.noteEnd(state.PeerCertificates[0].NotAfter.UnixMilli())
 	who := &auth.Identity{
 		Principal: "User:" + name, External: true, Host: from, ExpiresMs: state.PeerCertificates[0].NotAfter.UnixMilli(),
+		Trusted: func() bool {
+			_, err := s.o.Certificate(state)
+			return err == nil
+		},
 	}
 	s.known.keep(by, version, who, now)
 	return who

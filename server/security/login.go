@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -166,7 +167,8 @@ func (s *Service) root(value string, from netip.Addr, state *tls.ConnectionState
 	for _, key := range s.keys("root") {
 		if proof, err := RootProof(key, state); err == nil && hmac.Equal([]byte(proof), []byte(value)) {
 			s.seldom(Event{Event: "root", Principal: auth.RootPrincipal, Host: from})
-			return &auth.Identity{Principal: auth.RootPrincipal, Host: from}, nil
+			trusted := func() bool { return slices.ContainsFunc(s.keys("root"), func(k []byte) bool { return hmac.Equal(k, key) }) }
+			return &auth.Identity{Principal: auth.RootPrincipal, Host: from, Trusted: trusted}, nil
 		}
 	}
 	return nil, auth.ErrCredentials

@@ -251,6 +251,9 @@ func (s *Service) current(a *auth.Accounts, who *auth.Identity) *auth.Identity {
 		renewed.ExpiresMs = t.ExpiresMs
 		who = &renewed
 	}
+	if who.Trusted != nil && !who.Trusted() {
+		return nil
+	}
 	return a.Current(who, s.o.Now().UnixMilli())
 }
 

@@ -46,7 +46,10 @@ func (s *Service) Session(who *auth.Identity) (token string, expires time.Time, 
 func (s *Service) session(token string, from netip.Addr) (*auth.Identity, error) {
 	claims, mac, _ := strings.Cut(strings.TrimPrefix(token, sessionPrefix), ".")
 	sum, err := base64.RawURLEncoding.DecodeString(mac)
-	if err != nil || !slices.ContainsFunc(s.keys("login"), func(key []byte) bool { return hmac.Equal(sum, sign(key, claims)) }) {
+	signed := func() bool { // until the secret file is rotated
+		return slices.ContainsFunc(s.keys("login"), func(key []byte) bool { return hmac.Equal(sum, sign(key, claims)) })
+	}
+	if err != nil || !signed() {
 		return nil, auth.ErrCredentials
 	}
 	var c sessionClaims
@@ -58,26 +61,26 @@ func (s *Service) session(token string, from netip.Addr) (*auth.Identity, error)
 		return nil, auth.ErrCredentials
 	}
 	if c.Principal != "" {
-		return s.providerSession(c, from)
+		return s.providerSession(c, from, signed)
 	}
 	u := s.accounts.Load().User(c.User)
 	if s.o.Now().Unix() >= c.Expires || u == nil || u.Epoch != c.Epoch {
 		return nil, ErrExpired
 	}
 	return &auth.Identity{
-		Principal: "User:" + u.Name, Roles: u.Roles, Epoch: u.Epoch, Host: from, ExpiresMs: c.Expires * 1000,
+		Principal: "User:" + u.Name, Roles: u.Roles, Epoch: u.Epoch, Host: from, ExpiresMs: c.Expires * 1000, Trusted: signed,
 	}, nil
 }
 
 // providerSession authenticates the session of an identity provider's user. Its name
 // and roles were derived under the provider's settings, so it ends when they change.
-func (s *Service) providerSession(c sessionClaims, from netip.Addr) (*auth.Identity, error) {
+func (s *Service) providerSession(c sessionClaims, from netip.Addr, signed func() bool) (*auth.Identity, error) {
 	if s.o.Provider == nil || c.Provider != "" && c.Provider != s.o.Provider.Fingerprint() {
 		return nil, fmt.Errorf("%w: the identity provider was removed or its settings have changed; log in again", ErrExpired)
 	}
 	who := s.Current(&auth.Identity{
 		Principal: c.Principal, Roles: c.Roles, External: true, Epoch: max(c.Epoch, auth.FirstSessionEpoch),
-		Host: from, ExpiresMs: c.Expires * 1000,
+		Host: from, ExpiresMs: c.Expires * 1000, Trusted: signed,
 	})
 	if who == nil {
 		return nil, ErrExpired

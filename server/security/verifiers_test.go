@@ -2,6 +2,7 @@ package security
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -175,4 +176,22 @@ func TestForeignPasswordIsNotDelayed(t *testing.T) {
 			t.Errorf("waited %v", waited)
 		}
 	})
+}
+
+// The stored form of Credentials.Latest keeps its meaning.
+func TestStoredLatestMechanism(t *testing.T) {
+	t.Parallel()
+	const stored = `{"scram_sha_256":{"salt":"b2xk","stored_key":"85TXDdDjd0LikuIwGd80aFffvnuN8rhkUOzoDdB30R8=","iterations":4096},
+		"scram_sha_512":{"salt":"bmV3","iterations":4096,
+		"stored_key":"yW3CiX06Up6VJHLoi6OhdpyH3qM/Ddztv5EeE9uPRJ08ZptnC2PwyIJmvyy2Kl9DNlTSPNx4mJDLgpyrWHw0Kw=="},"latest":2}`
+	var c auth.Credentials
+	if err := json.Unmarshal([]byte(stored), &c); err != nil {
+		t.Fatal(err)
+	}
+	if !c.Prove("new") || c.Prove("old") {
+		t.Error("the password of SCRAM-SHA-512 must be the only one")
+	}
+	if c.Latest = 0; !c.Prove("new") || !c.Prove("old") {
+		t.Error("without the field, as 227633b stores it, both passwords are valid")
+	}
 }
