@@ -147,6 +147,7 @@ func threeNodes(t *testing.T, m *machines, page blocksOf) {
 		}
 	}
 	t.Run("kcat", func(t *testing.T) { kcatReads(t, m, page("Settings for clients", "ini")[0]) })
+	leakedCredentials(t, m, page)
 	leakedSecret(t, m, page)
 }
 
