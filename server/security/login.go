@@ -167,7 +167,9 @@ func (s *Service) root(value string, from netip.Addr, state *tls.ConnectionState
 	for _, key := range s.keys("root") {
 		if proof, err := RootProof(key, state); err == nil && hmac.Equal([]byte(proof), []byte(value)) {
 			s.seldom(Event{Event: "root", Principal: auth.RootPrincipal, Host: from})
-			trusted := func() bool { return slices.ContainsFunc(s.keys("root"), func(k []byte) bool { return hmac.Equal(k, key) }) }
+			trusted := func() bool {
+				return slices.ContainsFunc(s.keys("root"), func(k []byte) bool { return hmac.Equal(k, key) })
+			}
 			return &auth.Identity{Principal: auth.RootPrincipal, Host: from, Trusted: trusted}, nil
 		}
 	}

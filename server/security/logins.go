@@ -180,7 +180,7 @@ func (l *logins) pause(ctx context.Context, who guess) (guessing bool, err error
 	if wait <= 0 {
 		return false, nil
 	}
-	http1.Leave(ctx) // other connections must not wait
+	http1.Leave(ctx)                               // other connections must not wait
 	return true, sleep(ctx, min(wait, guessPause)) // the clock may have been set back
 }
 
