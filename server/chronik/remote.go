@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -212,13 +213,17 @@ func (r Remote) authorities() ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--ca: %w", err)
 	}
+	var retired []*x509.Certificate // a stale ca.crt must not let an old secret file impersonate a node
+	if keys, err := secret.Load(r.SecretFile); err == nil && r.CA == "" {
+		retired = secret.Retired(r.SecretFile, keys)
+	}
 	var certificates bytes.Buffer
 	for {
 		var b *pem.Block
 		if b, text = pem.Decode(text); b == nil {
 			break
 		}
-		if _, err := x509.ParseCertificate(b.Bytes); err == nil && b.Type == "CERTIFICATE" {
+		if c, err := x509.ParseCertificate(b.Bytes); err == nil && b.Type == "CERTIFICATE" && !slices.ContainsFunc(retired, c.Equal) {
 			_ = pem.Encode(&certificates, &pem.Block{Type: b.Type, Bytes: b.Bytes}) // a buffer takes everything
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -31,7 +32,11 @@ func (r Remote) settings(ctx context.Context, out io.Writer, api *client.Client,
 	}
 	protocol, curl, java, librdkafka := "SASL_PLAINTEXT", "", "", ""
 	if strings.HasPrefix(server, "https://") {
-		protocol, curl = "SASL_SSL", "--cacert "+shellWord(ca)+" "
+		curl = "--cacert " + shellWord(ca) + " "
+	}
+	// This command may use plaintext over loopback while the brokers are on other machines.
+	if curl != "" || slices.ContainsFunc(brokers, func(address string) bool { return !local(address) }) {
+		protocol = "SASL_SSL"
 		java = "    ssl.truststore.type=PEM\n    ssl.truststore.location=" + ca + "\n"
 		librdkafka = "    ssl.ca.location=" + ca + "\n"
 	}
