@@ -2611,7 +2611,8 @@ paths:
       tags: [security]
       summary: Whether the cluster is closed to those who have not logged in
       description: >-
-        It also tells what has been refused on this node lately, or would be if the cluster were enforced.
+        It also lists what this node has refused since it started, or would refuse if the cluster were enforced.
+        What has been granted since is left out.
       responses:
         '200':
           description: The state.
@@ -3935,11 +3936,21 @@ components:
         operation: {type: string, maxLength: 32}
         type: {type: string, maxLength: 32}
         name: {type: string, minLength: 1, maxLength: 249}
+        host:
+          type: string
+          maxLength: 64
+          description: The IP address that the client calls from. Without it, rules for a single address are ignored.
+        roles:
+          type: array
+          maxItems: 256
+          items: {type: string, maxLength: 256}
+          description: Roles in addition to the user's stored ones, such as `oidc:GROUP`.
     ACLAnswer:
       type: object
       required: [allowed]
       properties:
-        allowed: {type: boolean}
+        allowed: {type: boolean, description: The decision of a node that applies ACLs.}
+        reason: {type: string, description: 'Why it is not allowed: `login`, `acl`, `deny_acl` or `scope`.'}
     SecurityChange:
       type: object
       additionalProperties: false
@@ -3954,17 +3965,27 @@ components:
         users: {type: integer, format: int32}
         administrators: {type: array, items: {type: string}}
         refusals: {type: array, items: {$ref: '#/components/schemas/Refusal'}}
+        refusals_dropped: {type: integer, format: int64, description: Entries of `refusals` that were dropped for lack of room.}
+        node_id: {type: integer, format: int32, description: The node whose refusals these are.}
     Refusal:
       type: object
       required: [principal, operation, type, name, host, last_at, count]
       properties:
         principal: {type: string}
-        operation: {type: string}
+        operation: {type: string, description: 'With `type` and `name`, the missing permission. All three are empty if there is none.'}
         type: {type: string}
         name: {type: string}
         host: {type: string}
         last_at: {type: string, format: date-time}
         count: {type: integer, format: int64}
+        reason:
+          type: string
+          description: '`login`, `credentials`, `revoked`, `acl`, `deny_acl`, `scope`, `admin`, `filtered` or `other`.'
+        token: {type: string, description: The ID of the client's token.}
+        protocol: {type: string, description: '`http` or `kafka`.'}
+        request: {type: string, description: 'The route or Kafka API of the latest occurrence, if known.'}
+        served: {type: boolean, description: 'The node served the request, but only because it is open.'}
+        advice: {type: string, description: 'What makes the request succeed. It ends with a command, if there is one.'}
     Quota:
       type: object
       required: [limits]

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/api/gen"
@@ -334,29 +333,6 @@ func (s *Server) DeleteACLs(ctx context.Context, req gen.DeleteACLsRequestObject
 	return gen.DeleteACLs200JSONResponse(aclsJSON(gone)), err
 }
 
-// CheckACL implements POST /v1/acls/check.
-func (s *Server) CheckACL(ctx context.Context, req gen.CheckACLRequestObject) (gen.CheckACLResponseObject, error) {
-	b, who, a := req.Body, identityOf(ctx), s.security.Accounts()
-	if b.Principal != who.Principal && !s.security.Granted(who, auth.Describe, auth.TheCluster()) {
-		return nil, s.forbid(who, auth.Describe, auth.TheCluster())
-	}
-	p, err := pattern(b.Type, b.Name, nil)
-	if err != nil {
-		return nil, err
-	}
-	op, err := auth.ParseOperation(b.Operation)
-	if err != nil {
-		return nil, badField("operation", "%s", err)
-	}
-	asked := &auth.Identity{Principal: b.Principal}
-	if b.Principal == who.Principal {
-		asked = who // within the scope of his token, from where he is
-	} else if u := a.User(strings.TrimPrefix(b.Principal, "User:")); u != nil {
-		asked.Roles = u.Roles
-	}
-	return gen.CheckACL200JSONResponse{Allowed: a.Rules.Allowed(asked, op, auth.Resource{Type: p.Type, Name: p.Name})}, nil
-}
-
 func (s *Server) quotas() gen.QuotaList {
 	out := gen.QuotaList{Quotas: []gen.Quota{}}
 	for _, q := range s.security.Accounts().Quotas() {
@@ -383,20 +359,6 @@ func (s *Server) AlterQuota(ctx context.Context, req gen.AlterQuotaRequestObject
 		return nil, err
 	}
 	return gen.AlterQuota200JSONResponse(s.quotas()), nil
-}
-
-func (s *Server) securityState() gen.SecurityState {
-	a := s.security.Accounts()
-	out := gen.SecurityState{
-		Enforced: a.Policy.Enforced, Users: int32(len(a.Users())), Administrators: nonNil(a.Admins()), Refusals: []gen.Refusal{},
-	}
-	for _, r := range s.security.Refusals() {
-		out.Refusals = append(out.Refusals, gen.Refusal{
-			Principal: r.Principal, Operation: r.Operation.String(), Type: r.Resource.Type.String(), Name: r.Resource.Name,
-			Host: r.Host.String(), LastAt: r.Last.UTC(), Count: int64(r.Count),
-		})
-	}
-	return out
 }
 
 // DescribeSecurity implements GET /v1/security.

@@ -140,7 +140,7 @@ func (k *Listener) alterSCRAM(ctx context.Context, call *call, req *kmsg.AlterUs
 	}
 	for _, name := range users {
 		if errs[name] == nil {
-			errs[name] = k.applySCRAM(ctx, who, name, byUser[name])
+			errs[name] = call.changeResult(k.applySCRAM(ctx, who, name, byUser[name]))
 		}
 		r := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
 		r.User, r.ErrorCode, r.ErrorMessage = name, userCode(errs[name]), userMessage(errs[name])

@@ -1443,7 +1443,11 @@ type ACL struct {
 
 // ACLAnswer defines model for ACLAnswer.
 type ACLAnswer struct {
+	// Allowed The decision of a node that applies ACLs.
 	Allowed bool `json:"allowed"`
+
+	// Reason Why it is not allowed: `login`, `acl`, `deny_acl` or `scope`.
+	Reason *string `json:"reason,omitempty"`
 }
 
 // ACLList defines model for ACLList.
@@ -1453,10 +1457,15 @@ type ACLList struct {
 
 // ACLQuestion defines model for ACLQuestion.
 type ACLQuestion struct {
-	Name      string `json:"name"`
-	Operation string `json:"operation"`
-	Principal string `json:"principal"`
-	Type      string `json:"type"`
+	// Host The IP address that the client calls from. Without it, rules for a single address are ignored.
+	Host      *string `json:"host,omitempty"`
+	Name      string  `json:"name"`
+	Operation string  `json:"operation"`
+	Principal string  `json:"principal"`
+
+	// Roles Roles in addition to the user's stored ones, such as `oidc:GROUP`.
+	Roles *[]string `json:"roles,omitempty"`
+	Type  string    `json:"type"`
 }
 
 // Accepted defines model for Accepted.
@@ -2407,13 +2416,32 @@ type RecordPage struct {
 
 // Refusal defines model for Refusal.
 type Refusal struct {
-	Count     int64     `json:"count"`
-	Host      string    `json:"host"`
-	LastAt    time.Time `json:"last_at"`
-	Name      string    `json:"name"`
-	Operation string    `json:"operation"`
-	Principal string    `json:"principal"`
-	Type      string    `json:"type"`
+	// Advice What makes the request succeed. It ends with a command, if there is one.
+	Advice *string   `json:"advice,omitempty"`
+	Count  int64     `json:"count"`
+	Host   string    `json:"host"`
+	LastAt time.Time `json:"last_at"`
+	Name   string    `json:"name"`
+
+	// Operation With `type` and `name`, the missing permission. All three are empty if there is none.
+	Operation string `json:"operation"`
+	Principal string `json:"principal"`
+
+	// Protocol `http` or `kafka`.
+	Protocol *string `json:"protocol,omitempty"`
+
+	// Reason `login`, `credentials`, `revoked`, `acl`, `deny_acl`, `scope`, `admin`, `filtered` or `other`.
+	Reason *string `json:"reason,omitempty"`
+
+	// Request The route or Kafka API of the latest occurrence, if known.
+	Request *string `json:"request,omitempty"`
+
+	// Served The node served the request, but only because it is open.
+	Served *bool `json:"served,omitempty"`
+
+	// Token The ID of the client's token.
+	Token *string `json:"token,omitempty"`
+	Type  string  `json:"type"`
 }
 
 // ReplicaLog One replica. The fields about its log are absent if its node is offline or runs an older release.
@@ -2456,10 +2484,16 @@ type SecurityChange struct {
 
 // SecurityState defines model for SecurityState.
 type SecurityState struct {
-	Administrators []string  `json:"administrators"`
-	Enforced       bool      `json:"enforced"`
-	Refusals       []Refusal `json:"refusals"`
-	Users          int32     `json:"users"`
+	Administrators []string `json:"administrators"`
+	Enforced       bool     `json:"enforced"`
+
+	// NodeId The node whose refusals these are.
+	NodeId   *int32    `json:"node_id,omitempty"`
+	Refusals []Refusal `json:"refusals"`
+
+	// RefusalsDropped Entries of `refusals` that were dropped for lack of room.
+	RefusalsDropped *int64 `json:"refusals_dropped,omitempty"`
+	Users           int32  `json:"users"`
 }
 
 // Throttle What each node sends at most, in bytes per second, to replicas that are being moved to, until they are in sync; without it there is no bound. In-sync replicas are never throttled. All partitions that are being moved share a node's bytes; where their bounds differ, the highest counts. A repeat of the request with another number changes it. It has to exceed what producers write to the partitions, or they never catch up.
@@ -4265,7 +4299,7 @@ type ClientInterface interface {
 
 	// DescribeSecurity Whether the cluster is closed to those who have not logged in
 	//
-	// It also tells what has been refused on this node lately, or would be if the cluster were enforced.
+	// It also lists what this node has refused since it started, or would refuse if the cluster were enforced. What has been granted since is left out.
 	//
 	// Corresponds with GET /v1/security (the `DescribeSecurity` operationId).
 	DescribeSecurity(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -5615,7 +5649,7 @@ func (c *Client) ReadTopics(ctx context.Context, params *ReadTopicsParams, reqEd
 
 // DescribeSecurity Whether the cluster is closed to those who have not logged in
 //
-// It also tells what has been refused on this node lately, or would be if the cluster were enforced.
+// It also lists what this node has refused since it started, or would refuse if the cluster were enforced. What has been granted since is left out.
 //
 // Corresponds with GET /v1/security (the `DescribeSecurity` operationId).
 func (c *Client) DescribeSecurity(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -13066,7 +13100,7 @@ type ClientWithResponsesInterface interface {
 
 	// DescribeSecurityWithResponse Whether the cluster is closed to those who have not logged in
 	//
-	// It also tells what has been refused on this node lately, or would be if the cluster were enforced.
+	// It also lists what this node has refused since it started, or would refuse if the cluster were enforced. What has been granted since is left out.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -24735,7 +24769,7 @@ func (c *ClientWithResponses) ReadTopicsWithResponse(ctx context.Context, params
 
 // DescribeSecurityWithResponse Whether the cluster is closed to those who have not logged in
 //
-// It also tells what has been refused on this node lately, or would be if the cluster were enforced.
+// It also lists what this node has refused since it started, or would refuse if the cluster were enforced. What has been granted since is left out.
 //
 // Returns a wrapper object for the known response body format(s).
 //

@@ -471,7 +471,11 @@ type ACL struct {
 
 // ACLAnswer defines model for ACLAnswer.
 type ACLAnswer struct {
+	// Allowed The decision of a node that applies ACLs.
 	Allowed bool `json:"allowed"`
+
+	// Reason Why it is not allowed: `login`, `acl`, `deny_acl` or `scope`.
+	Reason *string `json:"reason,omitempty"`
 }
 
 // ACLList defines model for ACLList.
@@ -481,10 +485,15 @@ type ACLList struct {
 
 // ACLQuestion defines model for ACLQuestion.
 type ACLQuestion struct {
-	Name      string `json:"name"`
-	Operation string `json:"operation"`
-	Principal string `json:"principal"`
-	Type      string `json:"type"`
+	// Host The IP address that the client calls from. Without it, rules for a single address are ignored.
+	Host      *string `json:"host,omitempty"`
+	Name      string  `json:"name"`
+	Operation string  `json:"operation"`
+	Principal string  `json:"principal"`
+
+	// Roles Roles in addition to the user's stored ones, such as `oidc:GROUP`.
+	Roles *[]string `json:"roles,omitempty"`
+	Type  string    `json:"type"`
 }
 
 // AddPartitions defines model for AddPartitions.
@@ -1152,13 +1161,32 @@ type Reassignment struct {
 
 // Refusal defines model for Refusal.
 type Refusal struct {
-	Count     int64     `json:"count"`
-	Host      string    `json:"host"`
-	LastAt    time.Time `json:"last_at"`
-	Name      string    `json:"name"`
-	Operation string    `json:"operation"`
-	Principal string    `json:"principal"`
-	Type      string    `json:"type"`
+	// Advice What makes the request succeed. It ends with a command, if there is one.
+	Advice *string   `json:"advice,omitempty"`
+	Count  int64     `json:"count"`
+	Host   string    `json:"host"`
+	LastAt time.Time `json:"last_at"`
+	Name   string    `json:"name"`
+
+	// Operation With `type` and `name`, the missing permission. All three are empty if there is none.
+	Operation string `json:"operation"`
+	Principal string `json:"principal"`
+
+	// Protocol `http` or `kafka`.
+	Protocol *string `json:"protocol,omitempty"`
+
+	// Reason `login`, `credentials`, `revoked`, `acl`, `deny_acl`, `scope`, `admin`, `filtered` or `other`.
+	Reason *string `json:"reason,omitempty"`
+
+	// Request The route or Kafka API of the latest occurrence, if known.
+	Request *string `json:"request,omitempty"`
+
+	// Served The node served the request, but only because it is open.
+	Served *bool `json:"served,omitempty"`
+
+	// Token The ID of the client's token.
+	Token *string `json:"token,omitempty"`
+	Type  string  `json:"type"`
 }
 
 // ReplicaLog One replica. The fields about its log are absent if its node is offline or runs an older release.
@@ -1185,10 +1213,16 @@ type SecurityChange struct {
 
 // SecurityState defines model for SecurityState.
 type SecurityState struct {
-	Administrators []string  `json:"administrators"`
-	Enforced       bool      `json:"enforced"`
-	Refusals       []Refusal `json:"refusals"`
-	Users          int32     `json:"users"`
+	Administrators []string `json:"administrators"`
+	Enforced       bool     `json:"enforced"`
+
+	// NodeId The node whose refusals these are.
+	NodeId   *int32    `json:"node_id,omitempty"`
+	Refusals []Refusal `json:"refusals"`
+
+	// RefusalsDropped Entries of `refusals` that were dropped for lack of room.
+	RefusalsDropped *int64 `json:"refusals_dropped,omitempty"`
+	Users           int32  `json:"users"`
 }
 
 // Throttle What each node sends at most, in bytes per second, to replicas that are being moved to, until they are in sync; without it there is no bound. In-sync replicas are never throttled. All partitions that are being moved share a node's bytes; where their bounds differ, the highest counts. A repeat of the request with another number changes it. It has to exceed what producers write to the partitions, or they never catch up.

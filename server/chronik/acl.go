@@ -20,12 +20,43 @@ type ACLCmd struct {
 	Check  ACLCheckCmd  `cmd:"" help:"Ask whether a user may do something."`
 }
 
-// principal gives who is meant the name that rules have.
+// principal returns the principal that an argument names: alice, oidc:bob, CN=billing,
+// User:alice or Role:ops. The kind may be in any case.
 func principal(user string) string {
-	if strings.Contains(user, ":") { // User:alice, Role:ops
-		return user
+	kind, name, qualified := strings.Cut(user, ":")
+	switch {
+	case !qualified, kind == "oidc", strings.Contains(kind, "="): // a certificate's subject may contain a colon
+		return "User:" + user
+	case strings.EqualFold(kind, "User"):
+		return "User:" + name
+	case strings.EqualFold(kind, "Role"):
+		return "Role:" + name
 	}
-	return "User:" + user
+	return user // the node rejects other kinds
+}
+
+// warnUnknown warns about a user or role that does not exist, which is usually a typo. It
+// is no error, because rules may be added first. Names from identity providers and
+// certificates are not stored, and so cannot be checked; nor can any name by a caller who
+// may not list users.
+func warnUnknown(ctx context.Context, streams Streams, api *client.Client, principal string) {
+	kind, name, _ := strings.Cut(principal, ":")
+	if principal == auth.Anonymous {
+		fmt.Fprintln(streams.Err, "warning: rules for ANONYMOUS have no effect: wherever ACLs apply, clients have to log in")
+		return
+	}
+	if principal == "User:*" || principal == "Role:"+auth.AdminRole || strings.HasPrefix(name, "oidc:") || strings.Contains(name, "=") {
+		return
+	}
+	users, err := api.Users(ctx)
+	switch {
+	case err != nil:
+	case kind == "User" && !slices.ContainsFunc(users, func(u client.User) bool { return u.Name == name }):
+		fmt.Fprintf(streams.Err, "warning: there is no user %q; \"chronik user list\" shows the users, "+
+			"and those of an identity provider are named oidc:NAME\n", name)
+	case kind == "Role" && !slices.ContainsFunc(users, func(u client.User) bool { return slices.Contains(u.Roles, name) }):
+		fmt.Fprintf(streams.Err, "warning: no user has the role %q; groups of an identity provider are named Role:oidc:GROUP\n", name)
+	}
 }
 
 // pattern is a name as people write it: orders, orders* for all that begin so, and *
@@ -87,10 +118,10 @@ func aclText(a client.ACL) string {
 	if a.Deny {
 		verb = "deny"
 	}
-	who := strings.TrimPrefix(a.Principal, "User:")
+	who := auth.PrincipalArgument(a.Principal)
 	text := fmt.Sprintf("%s %s %s %s", verb, shellWord(who), strings.ToLower(a.Operation), shellWord(resourceText(a.Pattern)))
 	if a.Host != "" {
-		text += " --host " + a.Host
+		text += " --host " + shellWord(a.Host)
 	}
 	return text
 }
@@ -133,7 +164,11 @@ func (c Rule) add(ctx context.Context, streams Streams, deny bool) error {
 	for _, op := range names {
 		rules = append(rules, client.ACL{Principal: principal(c.User), Operation: op, Pattern: on, Host: c.Host, Deny: deny})
 	}
-	return addRules(ctx, streams, api, rules, c.JSON())
+	if err := addRules(ctx, streams, api, rules, c.JSON()); err != nil {
+		return err
+	}
+	warnUnknown(ctx, streams, api, principal(c.User))
+	return nil
 }
 
 // addRules adds rules and tells of each.
@@ -225,6 +260,9 @@ func (c ACLListCmd) Run(ctx context.Context, streams Streams) error {
 	rules, err := api.ACLs(ctx, filter)
 	if err != nil {
 		return err
+	}
+	if c.User != "" {
+		warnUnknown(ctx, streams, api, filter.Principal)
 	}
 	return showRules(streams, rules, c.JSON())
 }
@@ -338,18 +376,21 @@ func (c ACLDeleteCmd) mind(ctx context.Context, api *client.Client, filter clien
 // ACLCheckCmd asks whether something is allowed.
 type ACLCheckCmd struct {
 	Remote    `embed:""`
-	User      string `arg:"" name:"user" help:"Name of the user."`
-	Operation string `arg:"" help:"The operation, such as read."`
-	Resource  string `arg:"" help:"One resource, such as topic:orders."`
+	User      string   `arg:"" name:"user" help:"Name of the user, or Role:NAME for a user with only that role."`
+	Operation string   `arg:"" help:"The operation, such as read."`
+	Resource  string   `arg:"" help:"One resource, such as topic:orders."`
+	Host      string   `name:"host" placeholder:"ADDRESS" help:"The address that the user calls from; without it, rules for one address are ignored."`
+	Roles     []string `name:"role" placeholder:"ROLE" help:"A role that the user also has, such as oidc:GROUP. Repeatable."`
 }
 
 // Help shows examples.
 func (ACLCheckCmd) Help() string {
-	return `The exit code is 0 if it is allowed, else 1.
+	return `The exit code is 0 if a node that applies ACLs allows it, else 1.
 
 Examples:
 
-    chronik acl check billing read topic:orders`
+    chronik acl check billing read topic:orders
+    chronik acl check oidc:bob read topic:orders --role oidc:support --host 10.0.0.7`
 }
 
 // Run asks a node.
@@ -371,18 +412,32 @@ func (c ACLCheckCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	defer api.Close()
 	rule := client.ACL{Principal: principal(c.User), Operation: names[0], Pattern: on}
-	allowed, err := api.Allowed(ctx, rule.Principal, rule.Operation, on.Type, on.Name)
+	answer, err := api.CheckACL(ctx, client.ACLQuestion{
+		Principal: rule.Principal, Operation: rule.Operation, Type: on.Type, Name: on.Name, Host: c.Host, Roles: c.Roles,
+	})
 	if err != nil {
 		return err
 	}
+	warnUnknown(ctx, streams, api, rule.Principal)
 	if c.JSON() {
-		err = writeJSON(streams.Out, map[string]bool{"allowed": allowed})
-	} else if allowed {
+		err = writeJSON(streams.Out, answer)
+	} else if answer.Allowed {
 		_, err = fmt.Fprintln(streams.Out, "allowed")
 	}
-	if err == nil && !allowed {
-		return fmt.Errorf("%s may not %s %s; an administrator grants it with: chronik acl %s",
-			c.User, strings.ToLower(rule.Operation), resourceText(on), aclText(rule))
+	if err != nil || answer.Allowed {
+		return err
 	}
-	return err
+	remedy := "an administrator grants it with: chronik acl " + aclText(rule)
+	switch auth.Reason(answer.Reason) {
+	case auth.ReasonDenyACL:
+		remedy = "an ACL denies it, and an administrator finds it with: chronik acl list"
+	case auth.ReasonScope:
+		remedy = "the scope of this token does not cover it"
+	case auth.ReasonLogin:
+		remedy = "it has to log in"
+	}
+	if me, err := api.WhoAmI(ctx); err == nil && !me.Enforced && auth.Reason(answer.Reason) != auth.ReasonScope {
+		fmt.Fprintln(streams.Err, `note: this node is open, and applies most ACLs only after "chronik security enforce"`)
+	}
+	return fmt.Errorf("%s may not %s %s; %s", c.User, strings.ToLower(rule.Operation), resourceText(on), remedy)
 }

@@ -4,11 +4,9 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"time"
 
 	"golang.org/x/term"
 
-	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
 )
 
@@ -26,13 +24,14 @@ type SecurityStatusCmd struct {
 
 // Help shows examples.
 func (SecurityStatusCmd) Help() string {
-	return `The table has what one node has refused lately; in an open cluster, what it would refuse
-if logins were enforced. Ask every node. GRANT is the command that allows it.
+	return `It asks all nodes what they have denied since they started, and, in an open cluster, what
+they served that "security enforce" would deny. GRANT is the remedy, usually a command.
+What has been granted since is left out.
 
 Examples:
 
     chronik security status
-    chronik security status --server https://node2:8080 --output json`
+    chronik security status --output json`
 }
 
 // Run shows the state.
@@ -42,58 +41,23 @@ func (c SecurityStatusCmd) Run(ctx context.Context, streams Streams) error {
 		return err
 	}
 	defer api.Close()
-	s, err := api.Security(ctx)
+	s, err := api.ClusterSecurity(ctx)
 	if err != nil {
 		return err
 	}
 	if c.JSON() {
 		return writeJSON(streams.Out, s)
 	}
-	state, what := "open: nodes with --insecure or on loopback serve anonymous clients and apply no ACLs", "would be refused"
+	state := "open: nodes with --insecure or on loopback serve anonymous clients and apply no ACLs"
 	if s.Enforced {
-		state, what = "enforced: who has not logged in may do nothing", "were refused"
+		state = "enforced: who has not logged in may do nothing"
 	}
 	fmt.Fprintf(streams.Out, "logins          %s\nusers           %d\nadministrators  %s\n", state, s.Users, list(s.Administrators))
-	if len(s.Refusals) == 0 {
-		return nil
+	showGaps(streams.Out, &s)
+	if err := showDenials(streams.Out, s.Refusals, true); err != nil {
+		return err
 	}
-	fmt.Fprintf(streams.Out, "\nthese %s here:\n", what)
-	return showRefusals(streams, s.Refusals)
-}
-
-// withoutLogin makes one refusal of all who came from an address without a login: what
-// they asked for does not matter, since one and the same thing is missing.
-func withoutLogin(refusals []client.Refusal) (list []client.Refusal) {
-	at := map[string]int{}
-	for _, r := range refusals {
-		if r.Principal == auth.Anonymous {
-			if i, ok := at[r.Host]; ok {
-				list[i].Count += r.Count
-				if r.LastAt.After(list[i].LastAt) {
-					list[i].LastAt = r.LastAt
-				}
-				continue
-			}
-			at[r.Host] = len(list)
-		}
-		list = append(list, r)
-	}
-	return list
-}
-
-func showRefusals(streams Streams, refusals []client.Refusal) error {
-	refusals = withoutLogin(refusals)
-	rows := make([][]any, len(refusals))
-	for i, r := range refusals {
-		grant := "chronik acl " + aclText(client.ACL{
-			Principal: r.Principal, Operation: r.Operation, Pattern: client.Pattern{Type: r.Type, Name: r.Name},
-		})
-		if r.Principal == auth.Anonymous {
-			grant = "it has to log in"
-		}
-		rows[i] = []any{r.Principal, r.Host, r.Count, r.LastAt.Local().Format(time.DateTime), grant}
-	}
-	return writeTable(streams.Out, "WHO FROM TIMES LAST GRANT", rows)
+	return showDenials(streams.Out, s.Refusals, false)
 }
 
 // SecurityEnforceCmd closes the cluster.
@@ -103,8 +67,8 @@ type SecurityEnforceCmd struct {
 
 // Help shows examples.
 func (SecurityEnforceCmd) Help() string {
-	return `It holds on all nodes at once, without a restart. At a terminal it shows first who would
-be refused, and asks. There has to be an administrator.
+	return `It holds on all nodes at once, without a restart. It first lists the clients of all
+nodes that it will break; at a terminal it then asks. There has to be an administrator.
 
 Examples:
 
@@ -119,19 +83,18 @@ func (c SecurityEnforceCmd) Run(ctx context.Context, streams Streams) error {
 		return err
 	}
 	defer api.Close()
-	if in, ok := streams.In.(*os.File); ok && term.IsTerminal(int(in.Fd())) && isTerminal(streams.Err) {
-		s, err := api.Security(ctx)
-		if err != nil {
-			return err
-		}
-		if !s.Enforced && len(s.Refusals) > 0 {
-			if err := showRefusals(Streams{Out: streams.Err}, s.Refusals); err != nil {
-				return err
-			}
-			if err := agreed(streams.In, streams.Err); err != nil {
-				return err
-			}
-		}
+	in, ok := streams.In.(*os.File)
+	interactive := ok && term.IsTerminal(int(in.Fd())) && isTerminal(streams.Err)
+	s, err := api.ClusterSecurity(ctx)
+	breaks := false
+	if err == nil {
+		breaks, err = showBreakage(streams.Err, &s)
+	}
+	if err == nil && breaks && interactive {
+		err = agreed(streams.In, streams.Err)
+	}
+	if err != nil && interactive { // a script gets the error of the change itself
+		return err
 	}
 	return c.change(ctx, streams, api, true)
 }

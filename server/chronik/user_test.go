@@ -241,11 +241,14 @@ func TestSecurityCommands(t *testing.T) {
 	anonymous(exitFailed, "security", "enforce")
 	password := must(t, "", "user", "create", "bob")
 	must(t, "", as("bob", writeTemp(t, password), "topic", "describe", "t")...)
-	got := must(t, "", "security", "status")
-	if !strings.Contains(got, "chronik acl allow bob describe topic:t") || strings.Count(got, "it has to log in") != 1 {
-		t.Error(got)
+	served, refused, _ := strings.Cut(must(t, "", "security", "status"), "these were refused")
+	if !strings.Contains(served, "chronik acl allow bob describe topic:t") || strings.Count(served, "it has to log in") != 1 ||
+		strings.Count(refused, "it has to log in") != 1 {
+		t.Error(served, refused)
 	}
-	must(t, "", "security", "enforce")
+	if got := chronik(t, "", "security", "enforce"); got.code != exitOK || !strings.Contains(got.err, "allow bob describe topic:t") {
+		t.Errorf("%+v", got)
+	}
 	anonymous(exitFailed, "topic", "describe", "t")
 }
 

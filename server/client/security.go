@@ -266,6 +266,9 @@ type Security struct {
 	Users          int       `json:"users"`
 	Administrators []string  `json:"administrators"`
 	Refusals       []Refusal `json:"refusals"`
+	NodeID         int32     `json:"node_id,omitempty"` // of the node that responded; 0 from older releases
+	// RefusalsDropped counts entries of Refusals that were dropped for lack of room.
+	RefusalsDropped int64 `json:"refusals_dropped,omitempty"`
 }
 
 // Refusal is what somebody was not allowed, or would not be.
@@ -277,6 +280,16 @@ type Refusal struct {
 	Host      string    `json:"host"`
 	LastAt    time.Time `json:"last_at"`
 	Count     int64     `json:"count"`
+
+	// Older releases do not send the following.
+	Reason   string `json:"reason,omitempty"`
+	Token    string `json:"token,omitempty"` // its ID
+	Protocol string `json:"protocol,omitempty"`
+	Request  string `json:"request,omitempty"`
+	Served   bool   `json:"served"` // only because the node is open
+	Advice   string `json:"advice,omitempty"`
+
+	Node int32 `json:"node,omitempty"` // set by ClusterSecurity
 }
 
 // Security asks for the state.

@@ -244,8 +244,10 @@ func (s *Service) room(ctx context.Context, w *warrant, owner string) error {
 	if left+len(ended) < maxTokens {
 		return nil
 	}
+	quiet := *w
+	quiet.audited = true // the new token does not exist yet
 	for _, id := range ended {
-		if err := s.remove(ctx, w, auth.TokenSpace, id); err != nil {
+		if err := s.remove(ctx, &quiet, auth.TokenSpace, id); err != nil {
 			return err
 		}
 	}

@@ -30,7 +30,8 @@ type denialRow struct {
 func (r *denialRow) same(d *auth.Denial) bool {
 	return r.Reason == d.Reason && r.Served == d.Served && r.Operation == d.Operation && r.Resource.Type == d.Resource.Type &&
 		(r.Resource.Name == d.Resource.Name || d.Reason == auth.ReasonFiltered) && // one row for a whole list
-		r.Protocol == d.Protocol && r.Who.Token == d.Who.Token && r.Detail == d.Detail
+		r.Protocol == d.Protocol && r.Who.Token == d.Who.Token && r.Detail == d.Detail &&
+		(r.Request == d.Request || d.Reason != auth.ReasonAdmin)
 }
 
 // principalRows are the rows of one principal, by address.

@@ -43,7 +43,10 @@ function State({state, change}) {
 
 const anonymous = 'User:ANONYMOUS';
 
-const textOf = (refusal) => `${refusal.principal} ${refusal.operation.toLowerCase()} ${resourceText(refusal)}`;
+const textOf = (r) => `${r.principal} ${r.operation ? `${r.operation.toLowerCase()} ${resourceText(r)}` : r.request ?? r.reason}`;
+
+// A rule helps only where one is missing. Older nodes send no reason.
+const needsRule = (r) => r.principal !== anonymous && [undefined, 'acl', 'filtered'].includes(r.reason);
 
 function Refusals({state: {enforced, refusals}, allow}) {
   const node = useCluster()?.node_id;
@@ -52,19 +55,19 @@ function Refusals({state: {enforced, refusals}, allow}) {
     ${refusals.length === 0 ? html`<p class="empty">Nothing.</p>` : html`
       <${Table} label="Refusals" head=${['Who', 'What', 'On', 'From', '#Times', 'Last', 'Help']}>
         ${refusals.map((r) => html`
-          <tr key=${textOf(r)} data-refusal=${textOf(r)}>
+          <tr key=${[textOf(r), r.host, r.protocol, r.token, r.served, r.advice].join()} data-refusal=${textOf(r)}>
             <th scope="row">${r.principal === anonymous ? 'without a login' : r.principal}</th>
-            <td>${r.operation}</td>
-            <td><code>${resourceText(r)}</code></td>
+            <td>${r.operation || r.request}${r.reason === 'filtered' && ' (in a list)'}</td>
+            <td>${r.operation && html`<code>${resourceText(r)}</code>`}</td>
             <td>${r.host}</td>
             <td class="number">${count(r.count)}</td>
             <td><${Minute} at=${r.last_at} /></td>
-            <td>${r.principal === anonymous ? html`<span class="muted">needs a login</span>` : html`
+            <td>${!needsRule(r) ? html`<span class="muted">${r.advice ?? 'needs a login'}</span>` : html`
               <${Guarded} needs="admin" class="plain" aria-label=${'Allow ' + textOf(r)}
                 onClick=${() => allow(r)}>Allow<//>`}</td>
           </tr>`)}<//>`}
-    <p class="muted small">Each node tells what it refused itself: look at the others, too, before logins are
-      enforced.</p>`;
+    <p class="muted small">Each node tells what it refused itself. Before logins are enforced, run
+      <code>chronik security status</code>, which asks all nodes.</p>`;
 }
 
 function Switch({state: {enforced, refusals}, close}) {

@@ -1,0 +1,111 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/client"
+)
+
+// denialLine is one line of "security status": a client and what it lacks, on all nodes.
+type denialLine struct {
+	principal, host, protocol, advice string
+}
+
+type denialTotal struct {
+	nodes []int32
+	count int64
+	last  time.Time
+}
+
+// adviceFor returns what makes a denied request succeed. Older nodes send no advice.
+func adviceFor(r *client.Refusal) string {
+	switch {
+	case r.Advice != "":
+		return r.Advice
+	case r.Principal == auth.Anonymous:
+		return "it has to log in"
+	}
+	op, opErr := auth.ParseOperation(r.Operation)
+	kind, kindErr := auth.ParseResourceType(r.Type)
+	if opErr != nil || kindErr != nil {
+		return fmt.Sprintf("it lacks %s on %s %q", r.Operation, r.Type, r.Name)
+	}
+	return auth.AllowCommand(r.Principal, op, auth.Resource{Type: kind, Name: r.Name})
+}
+
+// terminalText escapes text that clients have chosen, if it has control characters.
+func terminalText(s string) string {
+	if strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return strconv.Quote(s)
+	}
+	return s
+}
+
+// showDenials prints a table of the requests that were served only because a node is open,
+// or of those that were denied. It prints nothing if there are none.
+func showDenials(w io.Writer, refusals []client.Refusal, served bool) error {
+	var lines []denialLine
+	totals := map[denialLine]*denialTotal{}
+	for i := range refusals {
+		r := &refusals[i]
+		if r.Served != served {
+			continue
+		}
+		line := denialLine{principal: r.Principal, host: r.Host, protocol: r.Protocol, advice: adviceFor(r)}
+		total := totals[line]
+		if total == nil {
+			total = &denialTotal{last: r.LastAt} // the newest is first
+			totals[line], lines = total, append(lines, line)
+		}
+		if total.count += r.Count; !slices.Contains(total.nodes, r.Node) {
+			total.nodes = append(total.nodes, r.Node)
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	rows := make([][]any, len(lines))
+	for i, line := range lines {
+		total := totals[line]
+		slices.Sort(total.nodes)
+		nodes := strings.ReplaceAll(strings.Trim(fmt.Sprint(total.nodes), "[]"), " ", ",")
+		rows[i] = []any{
+			terminalText(line.principal), line.host, line.protocol, nodes, total.count, total.last.Local().Format(time.DateTime),
+			terminalText(line.advice),
+		}
+	}
+	if served {
+		fmt.Fprint(w, "\nthese were served, and would be refused when enforced:\n")
+	} else {
+		fmt.Fprint(w, "\nthese were refused:\n")
+	}
+	return writeTable(w, "WHO FROM PROTOCOL NODES TIMES LAST GRANT", rows)
+}
+
+// showGaps prints why a report may lack clients, and reports whether it may.
+func showGaps(w io.Writer, s *client.ClusterSecurity) bool {
+	for _, n := range s.Unreachable {
+		fmt.Fprintf(w, "incomplete      node %d could not be asked: %s\n", n.Node, n.Error)
+	}
+	if s.RefusalsDropped > 0 {
+		fmt.Fprintf(w, "incomplete      %d older entries of the clients with the most were dropped\n", s.RefusalsDropped)
+	}
+	return len(s.Unreachable) > 0 || s.RefusalsDropped > 0
+}
+
+// showBreakage prints the clients that "security enforce" will break, and reports whether
+// there may be any.
+func showBreakage(w io.Writer, s *client.ClusterSecurity) (bool, error) {
+	if s.Enforced {
+		return false, nil
+	}
+	incomplete := showGaps(w, s)
+	return incomplete || slices.ContainsFunc(s.Refusals, func(r client.Refusal) bool { return r.Served }), showDenials(w, s.Refusals, true)
+}
