@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/server/auth"
 )
 
 // Bounds of what a client may send until it has logged in. Limits.Login bounds
@@ -123,6 +125,11 @@ func beginAuthenticate(c *conn, call *call, body []byte) error {
 	resp.Version = call.version
 	call.login = &loginAnswer{resp: resp}
 	answer, lifetime, err := c.authenticate(req.SASLAuthBytes)
+	if errors.Is(err, auth.ErrRetryLogin) {
+		// Java clients give up on any error code in this response, but reconnect after a
+		// closed connection.
+		return errLogin
+	}
 	resp.SASLAuthBytes, resp.SessionLifetimeMillis = answer, lifetime.Milliseconds()
 	switch {
 	case errors.Is(err, errLoginOrder):

@@ -111,6 +111,16 @@ func TestChart(t *testing.T) {
 	}
 }
 
+func TestServiceAccountTokenIsOptIn(t *testing.T) {
+	for values, want := range map[string]bool{"secretName=chronik": false, "secretName=chronik,automountServiceAccountToken=true": true} {
+		for _, set := range render(t, chartDir, "--set", values).sets {
+			if got := set.Spec.Template.Spec.AutomountServiceAccountToken; got == nil || *got != want {
+				t.Errorf("%s: %s does not set it to %v", values, set.Name, want)
+			}
+		}
+	}
+}
+
 func checkSets(t *testing.T, c chart) {
 	var nodes *corev1.Service
 	for i := range c.services {

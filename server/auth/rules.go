@@ -99,7 +99,7 @@ func (r *rule) concerns(who *Identity) bool {
 		return false
 	}
 	if role, ok := strings.CutPrefix(r.Principal, "Role:"); ok {
-		return slices.Contains(who.Roles, role)
+		return slices.Contains(who.Roles, role) || r.Deny && who.mayHaveRole(role)
 	}
 	return r.Principal == who.Principal || r.Principal == "User:*" && who.Known()
 }

@@ -124,7 +124,13 @@ type Security struct {
 	PeerTLSName string `name:"peer-tls-name" env:"CHRONIK_PEER_TLS_NAME" placeholder:"NAME" help:"DNS name that the certificate of every node has, and no other certificate of that CA."`
 
 	OIDCIssuer           string `name:"oidc-issuer" env:"CHRONIK_OIDC_ISSUER" placeholder:"URL" help:"Identity provider whose users may log in by its JWTs (OpenID Connect)."`
-	OIDCAudience         string `name:"oidc-audience" env:"CHRONIK_OIDC_AUDIENCE" placeholder:"NAME" help:"Audience that a JWT must be for: the client id that Chronik has at the identity provider."`
+	OIDCAudience         string `name:"oidc-audience" env:"CHRONIK_OIDC_AUDIENCE" placeholder:"NAME" help:"Audience that a JWT must be for. It is also the console's client id, unless --oidc-client-id is set."`
+	OIDCExtraAudiences   string `name:"oidc-extra-audiences" env:"CHRONIK_OIDC_EXTRA_AUDIENCES" placeholder:"NAME,..." help:"Audiences accepted besides --oidc-audience, separated by commas."`
+	OIDCAudienceClaim    string `name:"oidc-audience-claim" env:"CHRONIK_OIDC_AUDIENCE_CLAIM" placeholder:"CLAIM" help:"Claim to compare with the audiences if a JWT has no aud: client_id for Amazon Cognito. By default such a JWT is rejected."`
+	OIDCClientID         string `name:"oidc-client-id" env:"CHRONIK_OIDC_CLIENT_ID" placeholder:"ID" help:"Client id of the console at the identity provider, if it differs from --oidc-audience."`
+	OIDCScopes           string `name:"oidc-scopes" env:"CHRONIK_OIDC_SCOPES" placeholder:"SCOPE,..." help:"Scopes that the console requests instead of openid, profile and email. openid is always included."`
+	OIDCCAFile           string `name:"oidc-ca-file" env:"CHRONIK_OIDC_CA_FILE" placeholder:"FILE" help:"CA certificates to trust for the identity provider instead of the system's."`
+	OIDCTokenFile        string `name:"oidc-token-file" env:"CHRONIK_OIDC_TOKEN_FILE" placeholder:"FILE" help:"File with a bearer token for the identity provider's discovery and key endpoints, as Kubernetes requires. It is read for each request."`
 	OIDCClientSecretFile string `name:"oidc-client-secret-file" env:"CHRONIK_OIDC_CLIENT_SECRET_FILE" placeholder:"FILE" help:"File with the client secret, for an identity provider that wants one when its users log in by a page."`
 	OIDCUserClaim        string `name:"oidc-user-claim" env:"CHRONIK_OIDC_USER_CLAIM" default:"sub" help:"Claim with the user's name: his principal is User:oidc:NAME."`
 	OIDCGroupsClaim      string `name:"oidc-groups-claim" env:"CHRONIK_OIDC_GROUPS_CLAIM" default:"groups" help:"Claim with his groups, for rules about Role:oidc:GROUP. A dot leads into an object, as in realm_access.roles."`

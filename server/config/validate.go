@@ -171,6 +171,12 @@ func (c *Config) validateTLS() error {
 		{"oidc-audience", c.OIDCAudience, "oidc-issuer", c.OIDCIssuer, "nobody else signs JWTs"},
 		{"oidc-admin-group", c.OIDCAdminGroup, "oidc-issuer", c.OIDCIssuer, "it is a group of the identity provider"},
 		{"oidc-client-secret-file", c.OIDCClientSecretFile, "oidc-issuer", c.OIDCIssuer, "it is a secret of the identity provider"},
+		{"oidc-extra-audiences", c.OIDCExtraAudiences, "oidc-issuer", c.OIDCIssuer, "it is a setting of the identity provider"},
+		{"oidc-audience-claim", c.OIDCAudienceClaim, "oidc-issuer", c.OIDCIssuer, "it is a setting of the identity provider"},
+		{"oidc-client-id", c.OIDCClientID, "oidc-issuer", c.OIDCIssuer, "it is a setting of the identity provider"},
+		{"oidc-scopes", c.OIDCScopes, "oidc-issuer", c.OIDCIssuer, "it is a setting of the identity provider"},
+		{"oidc-ca-file", c.OIDCCAFile, "oidc-issuer", c.OIDCIssuer, "it is a setting of the identity provider"},
+		{"oidc-token-file", c.OIDCTokenFile, "oidc-issuer", c.OIDCIssuer, "it is a setting of the identity provider"},
 		{"tls-cert", c.TLSCert, "tls-key", c.TLSKey, "a certificate is of no use without its key"},
 		{"tls-key", c.TLSKey, "tls-cert", c.TLSCert, "a key is of no use without its certificate"},
 		{"peer-tls-cert", c.PeerTLSCert, "peer-tls-key", c.PeerTLSKey, "a certificate is of no use without its key"},
@@ -197,6 +203,9 @@ func (c *Config) validateIssuer() error {
 	if err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" ||
 		u.Scheme != "https" && (u.Scheme != "http" || !Loopback(u.Hostname())) {
 		return invalid("oidc-issuer", "want https://HOST[/PATH] as in its JWTs' iss; http only on this machine")
+	}
+	if c.OIDCTokenFile != "" && u.Scheme != "https" {
+		return invalid("oidc-token-file", "the token is sent only over TLS, so --oidc-issuer must begin with https://")
 	}
 	return nil
 }

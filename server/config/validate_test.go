@@ -48,11 +48,18 @@ func TestValidateRefuses(t *testing.T) {
 		"issuer, no secret":   {func(c *Config) { c.OIDCIssuer, c.OIDCAudience = "https://id", "a" }, "--oidc-issuer: it needs --secret-file"},
 		"audience alone":      {func(c *Config) { c.OIDCAudience = "a" }, "--oidc-audience: it needs --oidc-issuer"},
 		"client secret alone": {func(c *Config) { c.OIDCClientSecretFile = "a" }, "--oidc-client-secret-file: it needs --oidc-issuer"},
-		"group alone":         {func(c *Config) { c.OIDCAdminGroup = "a" }, "--oidc-admin-group: it needs --oidc-issuer"},
-		"plaintext issuer":    {func(c *Config) { c.SecretFile, c.OIDCAudience, c.OIDCIssuer = "s", "a", "http://id" }, "want https"},
-		"issuer with query":   {func(c *Config) { c.SecretFile, c.OIDCAudience, c.OIDCIssuer = "s", "a", "https://id?a" }, "want https"},
-		"log level":           {func(c *Config) { c.LogLevel = "loud" }, "not one of debug"},
-		"log format":          {func(c *Config) { c.LogFormat = "" }, "not one of text"},
+		"client id alone":     {func(c *Config) { c.OIDCClientID = "a" }, "--oidc-client-id: it needs --oidc-issuer"},
+		"token without TLS": {
+			func(c *Config) {
+				c.SecretFile, c.OIDCIssuer, c.OIDCAudience, c.OIDCTokenFile = "s", "http://localhost", "a", "t"
+			},
+			"--oidc-token-file: the token is sent only over TLS",
+		},
+		"group alone":       {func(c *Config) { c.OIDCAdminGroup = "a" }, "--oidc-admin-group: it needs --oidc-issuer"},
+		"plaintext issuer":  {func(c *Config) { c.SecretFile, c.OIDCAudience, c.OIDCIssuer = "s", "a", "http://id" }, "want https"},
+		"issuer with query": {func(c *Config) { c.SecretFile, c.OIDCAudience, c.OIDCIssuer = "s", "a", "https://id?a" }, "want https"},
+		"log level":         {func(c *Config) { c.LogLevel = "loud" }, "not one of debug"},
+		"log format":        {func(c *Config) { c.LogFormat = "" }, "not one of text"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := Default()

@@ -152,7 +152,22 @@ func (n *Node) newProvider() (*oidc.Provider, error) {
 			return nil, fmt.Errorf("%w: --oidc-client-secret-file: %w", config.ErrInvalid, err)
 		}
 	}
+	if c.OIDCCAFile != "" {
+		if _, err := oidc.ReadCA(c.OIDCCAFile); err != nil {
+			return nil, fmt.Errorf("%w: --oidc-ca-file: %w", config.ErrInvalid, err)
+		}
+	}
+	if c.OIDCTokenFile != "" {
+		if _, err := oidc.ReadToken(c.OIDCTokenFile); err != nil {
+			return nil, fmt.Errorf("%w: --oidc-token-file: %w", config.ErrInvalid, err)
+		}
+	}
+	if strings.Contains(c.OIDCAudience, ",") {
+		n.log.Warn("--oidc-audience is one audience, including its commas; list more in --oidc-extra-audiences", "audience", c.OIDCAudience)
+	}
 	return oidc.New(oidc.Options{
+		ExtraAudiences: c.OIDCExtraAudiences, AudienceClaim: c.OIDCAudienceClaim, ClientID: c.OIDCClientID, Scopes: c.OIDCScopes,
+		CAFile: c.OIDCCAFile, TokenFile: c.OIDCTokenFile,
 		Issuer: c.OIDCIssuer, Audience: c.OIDCAudience, UserClaim: c.OIDCUserClaim, GroupsClaim: c.OIDCGroupsClaim,
 		AdminGroup: c.OIDCAdminGroup, ClientSecretFile: c.OIDCClientSecretFile, Now: n.o.Now, Logger: n.log.With("part", "oidc"),
 	}), nil

@@ -1,9 +1,13 @@
 package oidc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
@@ -22,21 +26,30 @@ type Page struct {
 	Scopes                          []string
 }
 
-// Page tells where users log in: ErrUnavailable.
+// Page tells where users log in: ErrUnavailable, ErrNoPage.
 func (p *Provider) Page(ctx context.Context) (Page, error) {
 	i, err := p.issuer(ctx)
 	if err != nil {
 		return Page{}, err
 	}
-	return Page{
-		AuthorizationEndpoint: i.endpoint.AuthURL, ClientID: p.o.Audience, Scopes: []string{oidc.ScopeOpenID, "profile", "email"},
-	}, nil
+	return Page{AuthorizationEndpoint: i.endpoint.AuthURL, ClientID: p.o.ClientID, Scopes: p.scopes()}, nil
+}
+
+// scopes begin with openid: without it the provider returns no ID token.
+func (p *Provider) scopes() []string {
+	list := []string{oidc.ScopeOpenID}
+	for _, scope := range strings.Fields(strings.ReplaceAll(cmp.Or(p.o.Scopes, "profile email"), ",", " ")) {
+		if !slices.Contains(list, scope) {
+			list = append(list, scope)
+		}
+	}
+	return list
 }
 
 // issuer waits for the provider's first answer.
 func (p *Provider) issuer(ctx context.Context) (*issuer, error) {
 	if p.known.Load() == nil {
-		if asking := p.refresh(); asking != nil {
+		if asking := p.refresh(false); asking != nil {
 			select {
 			case <-asking:
 			case <-ctx.Done():
@@ -45,8 +58,11 @@ func (p *Provider) issuer(ctx context.Context) (*issuer, error) {
 		}
 	}
 	i := p.known.Load()
-	if i == nil || i.endpoint.AuthURL == "" || i.endpoint.TokenURL == "" {
+	switch {
+	case i == nil:
 		return nil, ErrUnavailable
+	case i.endpoint.AuthURL == "":
+		return nil, ErrNoPage
 	}
 	return i, nil
 }
@@ -55,7 +71,7 @@ func (p *Provider) issuer(ctx context.Context) (*issuer, error) {
 type Code struct{ Code, Verifier, RedirectURI string }
 
 // Exchange proves the user whom a code is for: auth.ErrCredentials, ErrUnavailable,
-// ErrBusy.
+// ErrBusy, ErrNoPage.
 func (p *Provider) Exchange(ctx context.Context, c Code) (*auth.Identity, error) {
 	i, err := p.issuer(ctx)
 	if err != nil {
@@ -67,7 +83,7 @@ func (p *Provider) Exchange(ctx context.Context, c Code) (*auth.Identity, error)
 	default:
 		return nil, ErrBusy
 	}
-	config := oauth2.Config{ClientID: p.o.Audience, Endpoint: i.endpoint, RedirectURL: c.RedirectURI}
+	config := oauth2.Config{ClientID: p.o.ClientID, Endpoint: i.endpoint, RedirectURL: c.RedirectURI}
 	config.Endpoint.AuthStyle = oauth2.AuthStyleInParams // only the id
 	if p.o.ClientSecretFile != "" {
 		if config.ClientSecret, err = ReadClientSecret(p.o.ClientSecretFile); err != nil {
@@ -76,10 +92,15 @@ func (p *Provider) Exchange(ctx context.Context, c Code) (*auth.Identity, error)
 		}
 		config.Endpoint.AuthStyle = i.style
 	}
-	token, err := config.Exchange(oidc.ClientContext(ctx, p.client), c.Code, oauth2.VerifierOption(c.Verifier))
+	client, err := p.newClient("")
+	if err != nil {
+		p.complain("nobody can log in by the identity provider's page", err)
+		return nil, ErrUnavailable
+	}
+	token, err := config.Exchange(oidc.ClientContext(ctx, client), c.Code, oauth2.VerifierOption(c.Verifier))
 	var refused *oauth2.RetrieveError
 	switch {
-	case errors.As(err, &refused) && refused.Response.StatusCode < 500:
+	case errors.As(err, &refused) && !temporary(refused):
 		p.complain("the identity provider refuses a login", fmt.Errorf("%s %s", refused.ErrorCode, refused.ErrorDescription))
 		return nil, auth.ErrCredentials
 	case err != nil:
@@ -87,5 +108,13 @@ func (p *Provider) Exchange(ctx context.Context, c Code) (*auth.Identity, error)
 		return nil, ErrUnavailable
 	}
 	jwt, _ := token.Extra("id_token").(string)
-	return p.Verify(ctx, jwt)
+	// The code is used up, so a new signing key has to be fetched now.
+	return p.verify(ctx, jwt, []string{p.o.ClientID}, true)
+}
+
+// temporary reports whether the token endpoint failed without judging the code.
+func temporary(err *oauth2.RetrieveError) bool {
+	status := err.Response.StatusCode
+	return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout ||
+		err.ErrorCode == "temporarily_unavailable" || err.ErrorCode == "server_error"
 }

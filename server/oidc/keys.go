@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -21,13 +20,15 @@ import (
 
 const (
 	// askEvery is the least time between two questions for the provider's keys, and
-	// firstEvery the same until it has answered once.
+	// firstEvery the same after a fetch that failed.
 	askEvery   = time.Minute
 	firstEvery = 5 * time.Second
 	// keptFor is how long keys are used without a question whether they still hold.
-	keptFor    = time.Hour
-	askTimeout = 10 * time.Second
-	maxAnswer  = 1 << 20 // bytes
+	keptFor = time.Hour
+	// maxBackdating is how far a JWT's iat is assumed to precede its signing at most.
+	maxBackdating = 10 * time.Minute
+	askTimeout    = 10 * time.Second
+	maxAnswer     = 1 << 20 // bytes
 )
 
 // algorithms are those whose signatures are accepted. None has a key that both
@@ -41,80 +42,91 @@ type issuer struct {
 	endpoint oauth2.Endpoint
 	style    oauth2.AuthStyle // how it takes a client secret
 	keys     []jose.JSONWebKey
-	at       time.Time
+	at       time.Time // when the fetch began
 }
-
-// keys prove signatures by the provider's keys.
-type keys struct{ p *Provider }
 
 var errNoKey = errors.New("no key of the identity provider proves its signature")
 
-// VerifySignature implements oidc.KeySet.
-func (k keys) VerifySignature(ctx context.Context, jwt string) ([]byte, error) {
+// checkSignature verifies a JWT with the provider's keys, and fetches them if none fits.
+// It returns ErrUnavailable if the key may be one that this node could not fetch yet.
+// force lifts the limit on fetches.
+func (p *Provider) checkSignature(ctx context.Context, jwt string, issued time.Time, force bool) error {
 	jws, err := jose.ParseSignedCompact(jwt, algorithms[:])
 	if err != nil {
-		return nil, err
+		return err
 	}
-	now := k.p.known.Load()
-	payload, proved := now.proves(jws)
-	if proved {
-		if k.p.o.Now().Sub(now.at).Abs() >= keptFor {
-			k.p.refresh() // nobody waits for it
+	if len(jws.Signatures) != 1 || len(jws.Signatures[0].Signature) == 0 {
+		return errors.New("it is not signed")
+	}
+	arrived, known := p.o.Now(), p.known.Load()
+	if known.proves(jws) {
+		if arrived.Sub(known.at).Abs() >= keptFor {
+			p.refresh(false) // nobody waits for it
 		}
-		return payload, nil
+		return nil
 	}
-	asking := k.p.refresh()
-	if asking == nil {
-		return nil, errNoKey
+	if asking := p.refresh(force); asking != nil {
+		http1.Leave(ctx) // others must not wait for the provider
+		select {
+		case <-asking:
+		case <-ctx.Done():
+			return ErrUnavailable
+		}
 	}
-	http1.Leave(ctx) // others must not wait for the provider
-	select {
-	case <-asking:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	latest := p.known.Load()
+	switch {
+	case latest.proves(jws):
+		return nil
+	case latest == nil:
+		return fmt.Errorf("%w: this node has not received its keys yet", ErrUnavailable)
+	case latest.hasKey(jws.Signatures[0].Header.KeyID), // the signature is wrong
+		latest != known && !latest.at.Before(arrived),                  // fetched for this JWT
+		!issued.IsZero() && latest.at.After(issued.Add(maxBackdating)): // fetched after it was issued
+		return errNoKey
 	}
-	if payload, proved = k.p.known.Load().proves(jws); !proved {
-		return nil, errNoKey
-	}
-	return payload, nil
+	return fmt.Errorf("%w: the token's signing key is new to this node, which could not fetch it yet", ErrUnavailable)
 }
 
-func (i *issuer) proves(jws *jose.JSONWebSignature) (payload []byte, ok bool) {
-	if i == nil || len(jws.Signatures) != 1 {
-		return nil, false
+func (i *issuer) hasKey(id string) bool {
+	return id != "" && slices.ContainsFunc(i.keys, func(key jose.JSONWebKey) bool { return key.KeyID == id })
+}
+
+func (i *issuer) proves(jws *jose.JSONWebSignature) bool {
+	if i == nil {
+		return false
 	}
 	h := jws.Signatures[0].Header
 	for _, key := range i.keys {
 		if h.KeyID != "" && key.KeyID != h.KeyID || key.Algorithm != "" && key.Algorithm != h.Algorithm {
 			continue
 		}
-		if payload, err := jws.Verify(key); err == nil {
-			return payload, true
+		if _, err := jws.Verify(key); err == nil {
+			return true
 		}
 	}
-	return nil, false
+	return false
 }
 
-// refresh begins to ask the provider; nil: it was asked just now. What it returns
-// is closed at the end.
-func (p *Provider) refresh() <-chan struct{} {
+// refresh begins to ask the provider; nil: it was asked just now, and force is not
+// set. What it returns is closed at the end.
+func (p *Provider) refresh(force bool) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	every := askEvery
-	if p.known.Load() == nil {
+	if p.failed {
 		every = firstEvery
 	}
 	now := p.o.Now()
 	switch {
 	case p.asking != nil:
 		return p.asking
-	case p.ctx.Err() != nil, !p.asked.IsZero() && now.Sub(p.asked).Abs() < every:
+	case p.ctx.Err() != nil, !force && !p.asked.IsZero() && now.Sub(p.asked).Abs() < every:
 		return nil
 	}
 	done := make(chan struct{})
 	p.asked, p.asking = now, done
 	p.running.Go(func() {
-		told, err := p.ask()
+		told, err := p.ask(now)
 		if err == nil {
 			p.known.Store(told)
 		} else if p.ctx.Err() == nil {
@@ -122,17 +134,21 @@ func (p *Provider) refresh() <-chan struct{} {
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.asking = nil
+		p.asking, p.failed = nil, err != nil
 		close(done)
 	})
 	return done
 }
 
 // ask reads what the provider tells of itself.
-func (p *Provider) ask() (*issuer, error) {
+func (p *Provider) ask(now time.Time) (*issuer, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, askTimeout)
 	defer cancel()
-	found, err := oidc.NewProvider(oidc.ClientContext(ctx, p.client), p.o.Issuer)
+	client, err := p.discoveryClient(p.o.Issuer)
+	if err != nil {
+		return nil, err
+	}
+	found, err := oidc.NewProvider(oidc.ClientContext(ctx, client), p.o.Issuer)
 	if err != nil {
 		return nil, err
 	}
@@ -144,14 +160,20 @@ func (p *Provider) ask() (*issuer, error) {
 		return nil, err
 	}
 	// To try both would use the code up.
-	told := &issuer{endpoint: found.Endpoint(), style: oauth2.AuthStyleInHeader, at: p.o.Now()}
+	told := &issuer{endpoint: found.Endpoint(), style: oauth2.AuthStyleInHeader, at: now}
 	if len(more.Methods) > 0 && !slices.Contains(more.Methods, "client_secret_basic") {
 		told.style = oauth2.AuthStyleInParams
 	}
-	for _, at := range []string{more.Keys, told.endpoint.AuthURL, told.endpoint.TokenURL} {
-		if at != "" && !private(at) {
-			return nil, fmt.Errorf("it names %.200q, which others could read and change: want https", at)
+	if !private(more.Keys) {
+		return nil, fmt.Errorf("it names %.200q, which others could read and change: want https", more.Keys)
+	}
+	if !private(told.endpoint.AuthURL) || !private(told.endpoint.TokenURL) {
+		// JWTs can be verified all the same. Kubernetes has no such endpoints, or a placeholder.
+		if told.endpoint.TokenURL != "" {
+			p.complain("nobody can log in by the identity provider's page",
+				fmt.Errorf("its endpoints are %.100q and %.100q: want https", told.endpoint.AuthURL, told.endpoint.TokenURL))
 		}
+		told.endpoint = oauth2.Endpoint{}
 	}
 	told.keys, err = p.fetch(ctx, more.Keys)
 	return told, err
@@ -172,12 +194,20 @@ func (p *Provider) fetch(ctx context.Context, from string) ([]jose.JSONWebKey, e
 	if err != nil {
 		return nil, err
 	}
-	resp, err := p.client.Do(r)
+	client, err := p.discoveryClient(from)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := client.Do(r)
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
+		if p.o.TokenFile != "" && !p.getsToken(from) {
+			return nil, fmt.Errorf("its keys: %s from %.100s, which is not the issuer's host and gets the token only with --oidc-ca-file",
+				resp.Status, r.URL.Host)
+		}
 		return nil, fmt.Errorf("its keys: %s", resp.Status)
 	}
 	var set struct {
@@ -197,34 +227,4 @@ func (p *Provider) fetch(ctx context.Context, from string) ([]jose.JSONWebKey, e
 		return nil, errors.New("it has no keys that can be used")
 	}
 	return usable, nil
-}
-
-// newClient makes what talks to the provider: never for long, nor to other hosts
-// than those that it has named.
-func newClient() *http.Client {
-	base := http.DefaultTransport.(*http.Transport).Clone()
-	return &http.Client{
-		Timeout: askTimeout, Transport: bounded{base},
-		CheckRedirect: func(r *http.Request, via []*http.Request) error {
-			if len(via) > 3 || r.URL.Host != via[0].URL.Host || r.URL.Scheme != via[0].URL.Scheme {
-				return fmt.Errorf("it redirects to %.200s", r.URL.Host)
-			}
-			return nil
-		},
-	}
-}
-
-// bounded ends answers that are too long.
-type bounded struct{ *http.Transport }
-
-// RoundTrip implements http.RoundTripper.
-func (b bounded) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := b.Transport.RoundTrip(r)
-	if err == nil {
-		resp.Body = struct {
-			io.Reader
-			io.Closer
-		}{io.LimitReader(resp.Body, maxAnswer), resp.Body}
-	}
-	return resp, err
 }

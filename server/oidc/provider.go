@@ -7,24 +7,23 @@
 //
 // The provider is asked for its keys in the background, at first when the package
 // starts, and for a key that is not known at most once a minute. While it is down,
-// JWTs are accepted that keys prove which are known; nobody else has to wait.
+// JWTs are accepted that keys prove which are known; nobody else has to wait. A JWT
+// whose key can't be fetched yet is neither accepted nor wrong: see ErrUnavailable.
 package oidc
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 
@@ -36,15 +35,17 @@ import (
 var (
 	// ErrExpired: the JWT has ended.
 	ErrExpired = errors.New("the identity provider's token has expired")
-	// ErrUnavailable: the identity provider does not answer.
+	// ErrUnavailable: the credentials can't be checked now, and may be valid. Retry.
 	ErrUnavailable = errors.New("the identity provider does not answer")
+	// ErrNoPage: the identity provider issues JWTs but has no login page, like Kubernetes.
+	ErrNoPage = errors.New("the identity provider has no login page")
 	// ErrBusy: so many log in that this login would take too long.
 	ErrBusy = errors.New("too many logins by the identity provider at once")
 )
 
 // Prefix begins the names of its users and groups: no user of the cluster has such
 // a name.
-const Prefix = "oidc:"
+const Prefix = auth.ProviderPrefix
 
 // skew is how far the provider's clock and ours may be apart.
 const skew = time.Minute
@@ -65,17 +66,32 @@ type Options struct {
 	// code. It is read each time, so that another one needs no restart. Empty: PKCE is
 	// enough for the provider.
 	ClientSecretFile string
-	Now              func() time.Time
-	Logger           *slog.Logger
+	// ExtraAudiences are accepted besides Audience, separated by commas. Like Scopes it
+	// is not a slice, so that Options stays comparable.
+	ExtraAudiences string
+	// AudienceClaim is compared with the audiences if a JWT has no aud. Empty: such a JWT
+	// is rejected.
+	AudienceClaim string
+	// ClientID is the console's client at the provider. Empty: Audience.
+	ClientID string
+	// Scopes are what the console requests, separated by spaces or commas; openid is
+	// always included. Empty: openid, profile and email.
+	Scopes string
+	// CAFile has the only CA certificates trusted for the provider. Empty: the system's.
+	// TokenFile has a bearer token for its discovery and key endpoints. Empty: none is
+	// sent. Both are read again for each fetch.
+	CAFile, TokenFile string
+	Now               func() time.Time
+	Logger            *slog.Logger
 }
 
 // Provider is an identity provider.
 type Provider struct {
-	o        Options
-	client   *http.Client
-	verifier *oidc.IDTokenVerifier
-	known    atomic.Pointer[issuer] // nil: it has not answered yet
-	exchange chan struct{}          // a place for each that is under way
+	o         Options
+	audiences []string
+	parser    *oidc.IDTokenVerifier  // checks a JWT's form and issuer, but not its signature
+	known     atomic.Pointer[issuer] // nil: it has not answered yet
+	exchange  chan struct{}          // a place for each that is under way
 
 	ctx     context.Context
 	stop    context.CancelFunc
@@ -83,6 +99,7 @@ type Provider struct {
 
 	mu         sync.Mutex // guards what follows
 	asked      time.Time
+	failed     bool          // the last fetch did
 	asking     chan struct{} // closed at the end; nil: nobody asks
 	complained time.Time
 }
@@ -95,23 +112,29 @@ func New(o Options) *Provider {
 	if o.GroupsClaim == "" {
 		o.GroupsClaim = "groups"
 	}
-	p := &Provider{o: o, client: newClient(), exchange: make(chan struct{}, maxExchanges)}
+	o.ClientID = cmp.Or(o.ClientID, o.Audience)
+	p := &Provider{o: o, audiences: []string{o.Audience}, exchange: make(chan struct{}, maxExchanges)}
+	for audience := range strings.SplitSeq(o.ExtraAudiences, ",") {
+		if audience = strings.TrimSpace(audience); audience != "" {
+			p.audiences = append(p.audiences, audience)
+		}
+	}
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	names := make([]string, len(algorithms))
 	for i, a := range algorithms {
 		names[i] = string(a)
 	}
-	p.verifier = oidc.NewVerifier(o.Issuer, keys{p}, &oidc.Config{
-		ClientID: o.Audience, SupportedSigningAlgs: names, SkipExpiryCheck: true, // see current
+	p.parser = oidc.NewVerifier(o.Issuer, nil, &oidc.Config{
+		SupportedSigningAlgs: names, InsecureSkipSignatureCheck: true, SkipClientIDCheck: true, SkipExpiryCheck: true, // see verify
 	})
-	p.refresh()
+	p.refresh(false)
 	return p
 }
 
 // Fingerprint identifies the settings that decide who a console user is and which
 // roles the user has.
 func (p *Provider) Fingerprint() string {
-	sum := sha256.Sum256(auth.Encode([]string{p.o.Issuer, p.o.Audience, p.o.UserClaim, p.o.GroupsClaim, p.o.AdminGroup}))
+	sum := sha256.Sum256(auth.Encode([]string{p.o.Issuer, p.o.ClientID, p.o.UserClaim, p.o.GroupsClaim, p.o.AdminGroup}))
 	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
 
@@ -121,108 +144,37 @@ func (p *Provider) Close() {
 	p.stop()
 	p.mu.Unlock()
 	p.running.Wait()
-	p.client.CloseIdleConnections()
 }
 
-// Verify proves a user by a JWT: auth.ErrCredentials, ErrExpired.
+// Verify proves a user by a JWT: auth.ErrCredentials, ErrExpired, ErrUnavailable.
 func (p *Provider) Verify(ctx context.Context, jwt string) (*auth.Identity, error) {
-	token, err := p.verifier.Verify(ctx, jwt)
+	return p.verify(ctx, jwt, p.audiences, false)
+}
+
+// verify checks the claims before the signature: a JWT that no key could make valid is
+// rejected during an outage too, and causes no request to the provider. direct means
+// that the provider itself has just returned the JWT.
+func (p *Provider) verify(ctx context.Context, jwt string, audiences []string, direct bool) (*auth.Identity, error) {
 	var who *auth.Identity
+	token, err := p.parser.Verify(ctx, jwt)
 	if err == nil {
-		who, err = p.identity(token)
+		who, err = p.identity(token, audiences)
+	}
+	if err == nil {
+		err = p.checkSignature(ctx, jwt, token.IssuedAt, direct)
 	}
 	switch {
-	case errors.Is(err, ErrExpired):
-		return nil, ErrExpired
+	case errors.Is(err, ErrExpired), errors.Is(err, ErrUnavailable):
+		return nil, err
 	case err != nil:
 		p.complain("a token of the identity provider is not accepted", err)
 		return nil, auth.ErrCredentials
 	}
-	return who, nil
-}
-
-// identity is whom a JWT names whose signature, issuer and audience are right.
-func (p *Provider) identity(token *oidc.IDToken) (*auth.Identity, error) {
-	var claims map[string]any
-	if err := token.Claims(&claims); err != nil {
-		return nil, err
-	}
-	ends, err := p.current(token, claims)
-	if err != nil {
-		return nil, err
-	}
-	name, _ := claim(claims, p.o.UserClaim).(string)
-	if !nameable(name) {
-		return nil, fmt.Errorf("its claim %q is not a user's name", p.o.UserClaim)
-	}
-	// Some providers let users write what they like until it is verified.
-	if verified, said := claims["email_verified"]; p.o.UserClaim == "email" && said && verified != true && verified != "true" {
-		return nil, errors.New("its email address is not verified")
-	}
-	who := &auth.Identity{Principal: "User:" + Prefix + name, External: true, ExpiresMs: ends.UnixMilli()}
-	for _, group := range texts(claim(claims, p.o.GroupsClaim)) {
-		if !nameable(group) {
-			continue // no rule can be about it
-		}
-		who.Roles = append(who.Roles, Prefix+group)
-		if group == p.o.AdminGroup {
-			who.Roles = append(who.Roles, auth.AdminRole)
-		}
+	if slices.Contains(who.Roles, auth.GroupsOmittedRole) {
+		p.complain("the identity provider omitted a user's groups, so every group's deny rules apply to the user",
+			fmt.Errorf("%s: the claim %q is missing; have the provider send fewer groups", who.Principal, p.o.GroupsClaim))
 	}
 	return who, nil
-}
-
-// current tells when a JWT ends, if it holds now.
-func (p *Provider) current(token *oidc.IDToken, claims map[string]any) (ends time.Time, err error) {
-	now := p.o.Now()
-	if token.Expiry.IsZero() {
-		return ends, errors.New("it has no exp, so it would never end")
-	}
-	if ends = token.Expiry.Add(skew); !now.Before(ends) {
-		return ends, ErrExpired
-	}
-	if begins, ok := claims["nbf"].(float64); ok && float64(now.Add(skew).Unix()) < begins {
-		return ends, errors.New("it is not valid yet: compare the clocks")
-	}
-	return ends, nil
-}
-
-// claim finds a claim by its name, or by the names of the objects that it is in.
-func claim(claims map[string]any, name string) any {
-	if v, ok := claims[name]; ok {
-		return v
-	}
-	outer, rest, _ := strings.Cut(name, ".")
-	if inner, ok := claims[outer].(map[string]any); ok && rest != "" {
-		return claim(inner, rest)
-	}
-	return nil
-}
-
-// texts are those of a claim that is one or a list of them.
-func texts(v any) (list []string) {
-	switch v := v.(type) {
-	case string:
-		return []string{v}
-	case []any:
-		for _, one := range v {
-			if s, ok := one.(string); ok {
-				list = append(list, s)
-			}
-		}
-	}
-	return list
-}
-
-// IsUser reports whether name, without "User:", can be that of a provider's user.
-func IsUser(name string) bool {
-	name, ok := strings.CutPrefix(name, Prefix)
-	return ok && nameable(name)
-}
-
-func nameable(name string) bool {
-	return name != "" && len(name) <= maxName && utf8.ValidString(name) &&
-		!slices.ContainsFunc([]rune(name), func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
 // complainEvery is how often a reason is logged: strangers can send JWTs, too.

@@ -228,7 +228,7 @@ func TestProviderIsDown(t *testing.T) {
 	s.issuer.Fail(true)
 	down := New(s.o) // the provider of another node
 	defer down.Close()
-	if _, err := down.Verify(t.Context(), s.jwt()); !errors.Is(err, auth.ErrCredentials) {
+	if _, err := down.Verify(t.Context(), s.jwt()); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("while it is down: %v", err)
 	}
 	if _, err := down.Page(t.Context()); !errors.Is(err, ErrUnavailable) {

@@ -35,6 +35,9 @@ func (s *Service) HTTP(ctx context.Context, header string, from netip.Addr, stat
 	if err == nil && who.Principal != auth.RootPrincipal { // his proof is of one connection
 		s.known.keep(by, version, who, now)
 	}
+	if errors.Is(err, auth.ErrRetryLogin) {
+		return nil, err // the credentials may be valid, so the client is not anonymous
+	}
 	if err != nil {
 		// In an open cluster clients may send headers that are meant for others.
 		if anyone := s.Anonymous(from); anyone != nil {

@@ -27,10 +27,24 @@ const providerSessionTime = time.Hour
 // oauthBearer is the SASL mechanism of JWTs.
 const oauthBearer = "OAUTHBEARER"
 
+// providerOutage is ErrProvider and auth.ErrRetryLogin, with the text of its cause.
+type providerOutage struct{ error }
+
+// Is implements errors.Is.
+func (providerOutage) Is(target error) bool {
+	return target == ErrProvider || target == auth.ErrRetryLogin
+}
+
 // providerError has this package's errors for the provider's.
 func providerError(err error) error {
+	switch {
+	case errors.Is(err, oidc.ErrUnavailable):
+		return providerOutage{err}
+	case errors.Is(err, oidc.ErrNoPage):
+		return fmt.Errorf("%w for the console: %w", ErrNoProvider, err)
+	}
 	for _, known := range [...]struct{ of, as error }{
-		{oidc.ErrExpired, ErrExpired}, {oidc.ErrBusy, ErrTooManyLogins}, {oidc.ErrUnavailable, ErrProvider},
+		{oidc.ErrExpired, ErrExpired}, {oidc.ErrBusy, ErrTooManyLogins},
 	} {
 		if errors.Is(err, known.of) {
 			return known.as
@@ -46,7 +60,9 @@ func (s *Service) jwt(ctx context.Context, token string, from netip.Addr) (*auth
 	}
 	who, err := s.o.Provider.Verify(ctx, token)
 	if err != nil {
-		s.seldom(Event{Event: "login_failed", Principal: "User:oidc:", Host: from, Detail: err.Error()})
+		if !errors.Is(err, oidc.ErrUnavailable) {
+			s.seldom(Event{Event: "login_failed", Principal: "User:oidc:", Host: from, Detail: err.Error()})
+		}
 		return nil, providerError(err)
 	}
 	who.Host = from

@@ -87,3 +87,64 @@ func TestProviderLogins(t *testing.T) {
 		}
 	}
 }
+
+// An outage is retriable over both protocols, is not a failed login, and does not make
+// the client anonymous in an open cluster.
+func TestProviderOutage(t *testing.T) {
+	t.Parallel()
+	s, issuer := start(t), oidctest.New(t)
+	s.user(t, "admin", auth.AdminRole)
+	issuer.Fail(true)
+	s.useProvider(t, oidc.Options{Issuer: issuer.URL, Audience: "chronik"})
+	jwt := issuer.Sign(issuer.Claims("alice", "chronik", s.Now()))
+	s.audited = nil
+	s.wantBearer(t, "HTTP", jwt, ErrProvider)
+	if _, _, err := s.SASL(oauthBearer, here).Next(t.Context(), []byte("n,,\x01auth=Bearer "+jwt+"\x01\x01")); !errors.Is(err, auth.ErrRetryLogin) {
+		t.Errorf("Kafka: %v", err)
+	}
+	if len(s.audited) > 0 {
+		t.Errorf("audited: %+v", s.audited)
+	}
+	foreign := issuer.Sign(issuer.Claims("alice", "a proxy", s.Now()))
+	if who := s.wantBearer(t, "a JWT for somebody else", foreign, nil); who.Known() {
+		t.Errorf("a JWT for somebody else: %+v", who)
+	}
+}
+
+// A user whose groups were omitted gets the deny rules of all the provider's groups, and
+// none of their allow rules.
+func TestOmittedGroupsBypassNoDenial(t *testing.T) {
+	t.Parallel()
+	s, issuer := withProvider(t)
+	for _, rule := range []struct {
+		principal, topic string
+		deny             bool
+	}{
+		{"User:*", "payroll", false}, {"Role:oidc:guests", "payroll", true}, {"Role:oidc:staff", "plans", false},
+		{"User:*", "news", false}, {"Role:interns", "news", true},
+	} {
+		if err := s.AddACL(t.Context(), s.root, auth.ACL{
+			Pattern:   auth.Pattern{Type: auth.Topic, Name: rule.topic, Kind: auth.Literal},
+			Principal: rule.principal, Host: "*", Operation: auth.Read, Deny: rule.deny,
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	overage := []any{"_claim_names", map[string]any{"groups": "src1"}, "_claim_sources", map[string]any{"src1": map[string]any{}}}
+	for name, tc := range map[string]struct {
+		token   string
+		payroll bool
+	}{
+		"JWT":            {issuer.Sign(issuer.Claims("guest", "chronik", s.Now(), overage...)), false},
+		"session":        {s.consoleLogin(t, issuer, "guest", overage...), false},
+		"hasgroups":      {s.consoleLogin(t, issuer, "guest", "hasgroups", true), false},
+		"without groups": {s.consoleLogin(t, issuer, "guest"), true},
+	} {
+		who := s.wantBearer(t, name, tc.token, nil)
+		for topic, want := range map[string]bool{"payroll": tc.payroll, "plans": false, "news": true} {
+			if got := s.Granted(who, auth.Read, auth.Resource{Type: auth.Topic, Name: topic}); got != want {
+				t.Errorf("%s may read %s: %v", name, topic, got)
+			}
+		}
+	}
+}

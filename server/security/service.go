@@ -32,7 +32,7 @@ var (
 	// ErrExpired: a token or a login has ended.
 	ErrExpired = errors.New("the token or login has expired")
 	// ErrTooManyLogins: so many wait that this one would not be served in time.
-	ErrTooManyLogins = errors.New("too many logins at once")
+	ErrTooManyLogins = fmt.Errorf("too many logins at once: %w", auth.ErrRetryLogin)
 	// ErrForbidden: somebody may not do that; the text says what he lacks.
 	ErrForbidden = errors.New("not allowed")
 	// ErrUnknownUser: there is no such user, token or rule.

@@ -33,17 +33,8 @@ func TestIdentityProvider(t *testing.T) {
 	}
 	as := func(token string) string { return "Authorization: Bearer " + token }
 	call(t, n, "GET /v1/login", "", admin).want(t, http.StatusOK)
-	call(t, n, "GET /v1/login", "", as(jwt("alice"))).want(t, http.StatusUnauthorized)
+	call(t, n, "GET /v1/login", "", as(jwt("alice"))).want(t, http.StatusServiceUnavailable)
 	call(t, n, "GET /v1/login/oidc", "").want(t, http.StatusServiceUnavailable)
-	issuer.Fail(false)
-	wait.Until(t, "the provider is asked again", func() bool { return call(t, n, "GET /v1/login", "", as(jwt("alice"))).StatusCode == http.StatusOK })
-
-	call(t, n, "GET /v1/users", "", as(jwt("alice", "dev"))).want(t, http.StatusForbidden)
-	call(t, n, "GET /v1/users", "", as(jwt("olga", "operators"))).want(t, http.StatusOK)
-	for _, operation := range []string{"write", "create"} {
-		call(t, n, "POST /v1/acls", `{"principal":"Role:oidc:dev","type":"topic","name":"orders","operation":"`+operation+`"}`,
-			jsonType, as(jwt("olga", "operators"))).want(t, http.StatusCreated)
-	}
 	ctx, cancel := context.WithTimeout(t.Context(), endTimeout)
 	defer cancel()
 	produce := func(token string) error {
@@ -58,6 +49,19 @@ func TestIdentityProvider(t *testing.T) {
 			return err
 		}
 		return cl.ProduceSync(ctx, kgo.StringRecord("hello")).FirstErr()
+	}
+	var code *kerr.Error // Java clients give up on any
+	if err := produce(jwt("alice", "dev")); err == nil || errors.As(err, &code) {
+		t.Errorf("Kafka, during the outage: %v, want a closed connection", err)
+	}
+	issuer.Fail(false)
+	wait.Until(t, "the provider is asked again", func() bool { return call(t, n, "GET /v1/login", "", as(jwt("alice"))).StatusCode == http.StatusOK })
+
+	call(t, n, "GET /v1/users", "", as(jwt("alice", "dev"))).want(t, http.StatusForbidden)
+	call(t, n, "GET /v1/users", "", as(jwt("olga", "operators"))).want(t, http.StatusOK)
+	for _, operation := range []string{"write", "create"} {
+		call(t, n, "POST /v1/acls", `{"principal":"Role:oidc:dev","type":"topic","name":"orders","operation":"`+operation+`"}`,
+			jsonType, as(jwt("olga", "operators"))).want(t, http.StatusCreated)
 	}
 	if err := produce(jwt("alice", "dev")); err != nil {
 		t.Errorf("Kafka: %v", err)

@@ -43,6 +43,11 @@ env: {}
 #     CHRONIK_OIDC_CLIENT_SECRET_FILE: /secrets/chronik-oidc/client-secret
 extraSecrets: []
 
+# Mount the token of the namespace's default service account and the cluster's CA
+# certificate at /var/run/secrets/kubernetes.io/serviceaccount. Nodes need them only to
+# accept other pods' service account tokens: see docs/IDENTITY-PROVIDERS.md.
+automountServiceAccountToken: false
+
 # Names under which clients reach the HTTP API, besides the chart's own.
 allowedHosts: []
 

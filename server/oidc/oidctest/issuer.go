@@ -8,10 +8,13 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -33,6 +36,9 @@ type Issuer struct {
 	codes map[string]code
 
 	secret, method string // of its client; empty: PKCE is enough
+
+	path   string // of the issuer's URL
+	bearer string // required for every request; empty: none
 }
 
 // code is for whom one was given, and what its exchange has to prove.
@@ -42,14 +48,48 @@ type code struct {
 }
 
 // New starts one, which ends with the test.
-func New(t testing.TB) *Issuer {
-	i := &Issuer{t: t, codes: map[string]code{}}
+func New(t testing.TB) *Issuer { return NewAt(t, "") }
+
+// NewAt starts one whose issuer URL has a path, such as /realms/shop or /.
+func NewAt(t testing.TB, path string) *Issuer {
+	i := unstarted(t, path, true)
+	i.Start()
+	return i
+}
+
+// NewKubernetes starts one like Kubernetes' API server: it has its own CA, requires a
+// bearer token, and has no login page.
+func NewKubernetes(t testing.TB, token string) *Issuer {
+	i := unstarted(t, "", false)
+	i.RequireToken(token)
+	i.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError) // handshakes that are meant to fail
+	i.StartTLS()
+	return i
+}
+
+// RequireToken replaces the bearer token that requests must have.
+func (i *Issuer) RequireToken(token string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.bearer = token
+}
+
+// CA is the certificate to trust for an issuer from NewKubernetes, as PEM.
+func (i *Issuer) CA() string {
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.Certificate().Raw}))
+}
+
+// Name is the iss of its JWTs.
+func (i *Issuer) Name() string { return i.URL + i.path }
+
+func unstarted(t testing.TB, path string, page bool) *Issuer {
+	i := &Issuer{t: t, codes: map[string]code{}, path: path}
 	i.Rotate()
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
-		told := map[string]any{
-			"issuer": i.URL, "jwks_uri": i.URL + "/keys", "authorization_endpoint": i.URL + "/authorize",
-			"token_endpoint": i.URL + "/token",
+	mux.HandleFunc("GET "+strings.TrimSuffix(path, "/")+"/.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
+		told := map[string]any{"issuer": i.Name(), "jwks_uri": i.URL + "/keys"}
+		if page {
+			told["authorization_endpoint"], told["token_endpoint"] = i.URL+"/authorize", i.URL+"/token"
 		}
 		i.mu.Lock()
 		defer i.mu.Unlock()
@@ -69,12 +109,16 @@ func New(t testing.TB) *Issuer {
 	})
 	mux.HandleFunc("GET /authorize", i.authorize)
 	mux.HandleFunc("POST /token", i.token)
-	i.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	i.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		i.mu.Lock()
-		down := i.down
+		down, bearer := i.down, i.bearer
 		i.mu.Unlock()
 		if down {
 			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		if bearer != "" && r.Header.Get("Authorization") != "Bearer "+bearer {
+			w.WriteHeader(http.StatusForbidden)
 			return
 		}
 		mux.ServeHTTP(w, r)
@@ -151,7 +195,7 @@ func (i *Issuer) Key() (*ecdsa.PrivateKey, string) {
 // come by pairs of name and value; nil takes one away.
 func (i *Issuer) Claims(user, audience string, now time.Time, more ...any) map[string]any {
 	claims := map[string]any{
-		"iss": i.URL, "aud": audience, "sub": user, "iat": now.Unix(), "exp": now.Add(time.Hour).Unix(),
+		"iss": i.Name(), "aud": audience, "sub": user, "iat": now.Unix(), "exp": now.Add(time.Hour).Unix(),
 	}
 	for n := 0; n+1 < len(more); n += 2 {
 		name := more[n].(string)

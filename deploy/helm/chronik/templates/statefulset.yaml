@@ -42,7 +42,7 @@ spec:
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      automountServiceAccountToken: false
+      automountServiceAccountToken: {{ $root.Values.automountServiceAccountToken | default false }}
       enableServiceLinks: false
       # Load balancers leave, leaders are handed over, streams end, requests finish.
       {{- $hold := ternary (int $root.Values.shutdownHold) 0 (hasKey . "join") }}

@@ -1,0 +1,24 @@
+package auth
+
+import (
+	"errors"
+	"slices"
+	"strings"
+)
+
+// ProviderPrefix begins the names of an identity provider's users and groups.
+const ProviderPrefix = "oidc:"
+
+// GroupsOmittedRole marks a user whose groups the identity provider has left out. The
+// user may be in any of them, so the deny rules of all its groups apply. The role lacks
+// ProviderPrefix, so no group can have its name.
+const GroupsOmittedRole = "oidc-groups-omitted"
+
+// ErrRetryLogin marks a login that failed before the credentials could be checked. They
+// may be valid, so the client must not be told that they are wrong.
+var ErrRetryLogin = errors.New("try again")
+
+// mayHaveRole reports whether role is a provider's group that the user's JWT may have omitted.
+func (i *Identity) mayHaveRole(role string) bool {
+	return strings.HasPrefix(role, ProviderPrefix) && slices.Contains(i.Roles, GroupsOmittedRole)
+}
