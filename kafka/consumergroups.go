@@ -151,6 +151,10 @@ func eachTopicID(list []group.PartitionID, visit func(id [16]byte, partitions []
 	}
 }
 
+// hiddenTopics is Kafka's message for a group with topics that the client may not describe.
+// The denial's own text would name one of them.
+const hiddenTopics = "The group has described topic(s) that the client is not authorized to describe."
+
 // describeConsumerGroups answers ConsumerGroupDescribe.
 func (k *Listener) describeConsumerGroups(ctx context.Context, call *call, req *kmsg.ConsumerGroupDescribeRequest) kmsg.Response {
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
@@ -167,7 +171,11 @@ func (k *Listener) describeConsumerGroups(ctx context.Context, call *call, req *
 			err = fmt.Errorf("%w: %q is not of the consumer protocol", group.ErrUnknownGroup, id)
 		}
 		if err == nil {
-			err = k.judgeMembers(call, md)
+			if denied := k.judgeMembers(call, md); denied != nil {
+				g.ErrorCode, g.ErrorMessage = codeOf(denied), kmsg.StringPtr(hiddenTopics)
+				resp.Groups = append(resp.Groups, g)
+				continue
+			}
 		}
 		if g.ErrorCode, g.ErrorMessage = codeOf(err), message(err); err == nil {
 			g.State, g.Epoch, g.AssignmentEpoch = md.State.String(), md.Generation, md.Consumer.AssignmentEpoch
