@@ -225,6 +225,7 @@ func (s *Server) DescribeCluster(
 	ctx context.Context, _ gen.DescribeClusterRequestObject,
 ) (gen.DescribeClusterResponseObject, error) {
 	info := s.broker.Cluster()
+	s.countVisible(identityOf(ctx), &info)
 	nodes := make([]gen.Node, len(info.Nodes))
 	for i, n := range info.Nodes {
 		nodes[i] = nodeJSON(ctx, n)

@@ -65,7 +65,8 @@ func (s *Server) topicsFor(who *auth.Identity, prefix, after string, limit int) 
 		if !more || len(list) == 0 {
 			return page, false
 		}
-		if after = list[len(list)-1].Name; len(page) == limit {
+		// With access control, the remaining topics may all be hidden: a page token would reveal them.
+		if after = list[len(list)-1].Name; len(page) == limit && s.security == nil {
 			return page, true
 		}
 	}
@@ -74,7 +75,7 @@ func (s *Server) topicsFor(who *auth.Identity, prefix, after string, limit int) 
 // seesConfigs tells whether somebody may know a topic's configs. It is no refusal if
 // he may not: he asked for the topic.
 func (s *Server) seesConfigs(who *auth.Identity, topic string) bool {
-	return s.security == nil || who != nil && s.security.AllowedQuietly(who, auth.DescribeConfigs, aTopic(topic))
+	return s.may(who, auth.DescribeConfigs, aTopic(topic))
 }
 
 // without is a topic without its configs, if somebody may not know them.
@@ -185,13 +186,19 @@ func (s *Server) sameTopic(ctx context.Context, t server.Topic, spec server.Topi
 	if len(spec.Configs) == 0 {
 		return nil
 	}
-	visible := s.seesConfigs(identityOf(ctx), t.Name)
+	// The comparison confirms guesses. It is allowed to those who may create the topic, so
+	// that the request that created it can be repeated.
+	who := identityOf(ctx)
+	visible := s.seesConfigs(who, t.Name)
+	if !visible && !s.may(who, auth.Create, aTopic(t.Name)) && !s.may(who, auth.Create, auth.TheCluster()) {
+		return s.need(who, auth.DescribeConfigs, aTopic(t.Name))
+	}
 	for _, entry := range s.broker.DescribeConfigs(t) {
 		// A value stored by an older release may differ from the effective one.
 		stored, set := t.Configs[entry.Name]
 		if want, stated := spec.Configs[entry.Name]; stated && want != entry.Value && (!set || want != stored) {
 			if !visible {
-				return differs(entry.Name, "set to another value", want)
+				return badRequest(CodeTopicExists, "topic %s exists with other configs; seeing them needs DescribeConfigs on the topic", t.Name)
 			}
 			return differs(entry.Name, entry.Value, want)
 		}
@@ -207,10 +214,7 @@ func (s *Server) DescribeTopic(
 	if err != nil {
 		return nil, err
 	}
-	if who := identityOf(ctx); !s.seesConfigs(who, t.Name) {
-		return gen.DescribeTopic200JSONResponse(topicJSON(s.without(who, t))), nil
-	}
-	return gen.DescribeTopic200JSONResponse(s.described(t)), nil
+	return gen.DescribeTopic200JSONResponse(s.described(identityOf(ctx), t)), nil
 }
 
 // AlterTopic implements PATCH /v1/topics/{topic}.
@@ -224,7 +228,7 @@ func (s *Server) AlterTopic(
 	if err != nil {
 		return nil, err
 	}
-	return gen.AlterTopic200JSONResponse(s.described(t)), nil
+	return gen.AlterTopic200JSONResponse(s.described(identityOf(ctx), t)), nil
 }
 
 // DeleteTopic implements DELETE /v1/topics/{topic}.
@@ -273,8 +277,12 @@ func topicJSON(t server.Topic) gen.Topic {
 	}
 }
 
-// described is a topic with the value of every config.
-func (s *Server) described(t server.Topic) gen.Topic {
+// described is a topic with the value of every config, or with none if the caller may not see them.
+func (s *Server) described(who *auth.Identity, t server.Topic) gen.Topic {
+	if !s.seesConfigs(who, t.Name) {
+		t.Configs = nil
+		return topicJSON(t)
+	}
 	out := topicJSON(t)
 	entries := s.broker.DescribeConfigs(t)
 	list := make([]gen.ConfigEntry, len(entries))
