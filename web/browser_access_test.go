@@ -123,6 +123,14 @@ func (s *secured) ownPassword() {
 	s.press("Log out everywhere")
 	s.enter("administrator", s.password(s.admin))
 	s.awaitText("You are")
+
+	// With a session that has ended, the button ends nothing and says so.
+	s.module("login", "window.release = m.hold()") // or a background request shows the login page first
+	s.call("DELETE", "/v1/login", "")
+	s.module("login", `([...document.querySelectorAll("button")].find((b) => b.innerText === "Log out everywhere").click(), release())`)
+	s.awaitText("No login was ended")
+	s.enter("administrator", s.password(s.admin))
+	s.awaitText("You are")
 }
 
 // tokens makes one for a user and ends it. A note is text.

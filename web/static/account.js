@@ -1,14 +1,33 @@
 // The account of who has logged in: who he is to the node, his password and tokens.
 import {useState} from 'preact/hooks';
-import {del} from './api.js';
+import {del, Problem} from './api.js';
 import {CurlButton, curl} from './curl.js';
 import {html} from './html.js';
 import {useAct} from './load.js';
-import {askFor} from './login.js';
+import {askFor, hold} from './login.js';
 import {Tokens} from './tokens.js';
 import {Minute, Notice} from './ui.js';
 import {Password} from './users.js';
 import {known, nameOf, useWho} from './who.js';
+
+// logOutEverywhere ends all sessions of the user. If this one has ended already, the
+// login page follows as after a success, so it has to say that the others remain.
+async function logOutEverywhere() {
+  const release = hold(); // no other request's 401 shows the page without that notice
+  let why;
+  try {
+    await del('/v1/login', {quiet: true});
+  } catch (error) {
+    if (error.status !== 401) throw error;
+    why = {code: error.code, problem: new Problem({
+      title: 'No login was ended',
+      detail: 'This login had already ended, but others may be valid. Log in and press "Log out everywhere" again.',
+    })};
+  } finally {
+    release();
+  }
+  askFor(why);
+}
 
 // Account needs a login: what it loads leads to one.
 export function Account() {
@@ -17,15 +36,13 @@ export function Account() {
   const personal = known(who) && !who.token && !elsewhere;
   const [changing, setChanging] = useState(false);
   const {act, busy, error} = useAct();
-  const leave = async () => {
-    if (await act(() => del('/v1/login')) !== undefined) askFor();
-  };
   return html`
     <div class="title">
       <h1>Account</h1>
       <${CurlButton} commands=${[['Who you are', curl('GET', '/v1/login')]]} />
       <button type="button" disabled=${!personal} onClick=${() => setChanging(true)}>New password</button>
-      <button type="button" disabled=${!(personal || elsewhere) || busy} onClick=${leave}>Log out everywhere</button>
+      <button type="button" disabled=${!(personal || elsewhere) || busy}
+        onClick=${() => act(logOutEverywhere)}>Log out everywhere</button>
     </div>
     <${Notice} problem=${error} />
     ${known(who) && html`
