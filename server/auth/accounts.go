@@ -20,6 +20,8 @@ type Accounts struct {
 	tokens map[string]*Token
 	acls   map[string]ACL
 	quotas map[string]*Quota
+	// quotaIndex has them by user and client id: a request must not compute a key.
+	quotaIndex map[[2]string]*Quota
 
 	logouts  map[string]*Logout
 	versions map[place]uint64
@@ -49,6 +51,7 @@ func NewAccounts(index uint64, entries []Entry) (*Accounts, error) {
 		}
 	}
 	a.Rules = NewRules(a.ACLs())
+	a.indexQuotas()
 	return a, errors.Join(faults...)
 }
 
@@ -69,7 +72,19 @@ func (a *Accounts) With(index uint64, changed []Entry) (*Accounts, error) {
 	if ruled {
 		b.Rules = NewRules(b.ACLs())
 	}
+	if slices.ContainsFunc(changed, func(e Entry) bool { return e.Space == QuotaSpace }) {
+		b.indexQuotas()
+	}
 	return &b, errors.Join(faults...)
+}
+
+func (a *Accounts) indexQuotas() {
+	a.quotaIndex = make(map[[2]string]*Quota, len(a.quotas))
+	for stored, q := range a.quotas {
+		if q != nil && stored == q.Key() {
+			a.quotaIndex[[2]string{q.User, q.ClientID}] = q
+		}
+	}
 }
 
 // Version is that of the entry by which something is known; 0: there is none.
@@ -240,7 +255,7 @@ func (a *Accounts) Quota(user, clientID, name string) (limit float64, whose *Quo
 		if at[0] == "" && at[1] == "" {
 			continue
 		}
-		if q := a.quotas[key(at[0], at[1])]; q != nil && q.Limits[name] > 0 {
+		if q := a.quotaIndex[at]; q != nil && q.Limits[name] > 0 {
 			return q.Limits[name], q
 		}
 	}
