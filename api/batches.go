@@ -18,7 +18,7 @@ var (
 
 // postBatches appends many records, in one of four forms.
 func (s *Server) postBatches(w http.ResponseWriter, r *http.Request) {
-	p := s.getProduce(batchParams, middleware.Identity(w))
+	p := s.getProduce(r, batchParams, middleware.Identity(w))
 	defer putProduce(p)
 	if err := s.produceBatches(w, r, p); err != nil {
 		writeProblem(w, r, err)
@@ -154,6 +154,7 @@ func (s *Server) packBatch(
 	if traced(r) {
 		k.traceWith(r.Context())
 	}
+	costs := p.payer.chargeRecords(len(records), func(i int) int { return records[i].cost() })
 	k.begin()
 	results := make([]result, len(records))
 	for i := range records {
@@ -163,6 +164,7 @@ func (s *Server) packBatch(
 	for i := range results {
 		results[i].wait(ctx, s)
 	}
+	p.payer.settleRecords(costs, results)
 	return s.answerBatch(w, r, p, results)
 }
 

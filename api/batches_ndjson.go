@@ -35,6 +35,7 @@ const (
 type piece struct {
 	results []result
 	bytes   int64 // that it holds until its lines are answered
+	costs   []int // of the results, for the quota; empty if there is none
 }
 
 // repeats adds a refusal to the one of the line before, if they are alike.
@@ -117,6 +118,9 @@ func (s *Server) streamBatches(w http.ResponseWriter, r *http.Request, p *produc
 	}
 	close(st.pieces)
 	<-written
+	for _, pc := range a.refused {
+		st.settle(pc)
+	}
 	a.end(err)
 	if err != nil {
 		st.drain()
@@ -165,9 +169,6 @@ func (st *lineStream) readLines() error {
 			if lerr := st.takeLines(); lerr != nil {
 				return lerr
 			}
-			if lerr := st.slow(); lerr != nil {
-				return lerr
-			}
 		}
 		if err == nil && st.spool != nil {
 			if full := st.spool.overflow(); full != nil {
@@ -184,22 +185,21 @@ func (st *lineStream) readLines() error {
 	}
 }
 
-// longestPause bounds how long lines wait for a quota: meanwhile nobody notices that
-// the client has gone. It is reached only by compressed lines, of which much comes at
-// once, and where other requests have used the quota up for long.
+// longestPause limits how long lines wait for a quota: meanwhile nobody notices that
+// the client has gone.
 const longestPause = 5 * time.Minute
 
-// slow has a stream wait that is over its writer's quota: there is no next request
-// that could be refused. One that would wait too long ends with the refusal.
+// slow pauses a stream that has overdrawn its quota: there is no next request to reject.
+// A stream that would wait too long ends with the rejection.
 func (st *lineStream) slow() error {
-	if st.s.security == nil || st.p.who == nil || st.r.ContentLength >= 0 {
+	wait := st.p.payer.charge(auth.ProducerByteRate, 0)
+	switch {
+	case wait == 0:
 		return nil
-	}
-	wait := st.s.security.Throttle(st.p.who, st.r.Header.Get(logClientID), auth.ProducerByteRate, 0)
-	if wait > longestPause {
+	case wait > longestPause:
 		return overdrawn(auth.ProducerByteRate, wait)
 	}
-	return st.license.pause(st.r.Context(), st.s, wait, nil)
+	return st.license.pause(st.r.Context(), st.s, wait+streamYield, nil)
 }
 
 // read reads into the free part of the buffer, which it makes first. A line
@@ -296,11 +296,17 @@ func (st *lineStream) take(lines []byte) (err error) {
 		}
 	}
 	for len(lines) > 0 {
+		most, cost := st.p.payer.pieceSize(auth.ProducerByteRate), 0
+		if most > 0 {
+			if err := st.slow(); err != nil {
+				return err
+			}
+		}
 		pc, _ := pieces.Get().(*piece)
 		pc.bytes = 0
 		st.scan.reset(nil)
 		st.pack.begin()
-		for len(lines) > 0 && len(pc.results) < pieceLines {
+		for len(lines) > 0 && len(pc.results) < pieceLines && (most == 0 || cost < most) {
 			line := lines
 			if i := bytes.IndexByte(lines, '\n'); i >= 0 {
 				line, lines = lines[:i], lines[i+1:]
@@ -309,12 +315,16 @@ func (st *lineStream) take(lines []byte) (err error) {
 			}
 			st.line++
 			if st.p.text || len(line) > 0 && !blank(line) {
-				if res, ok := st.takeLine(line); ok && !pc.repeats(&res) {
+				if res, size, ok := st.takeLine(line); ok && !pc.repeats(&res) {
 					pc.results = append(pc.results, res)
 					pc.bytes += st.weight(line, &res)
+					if most > 0 {
+						pc.costs, cost = append(pc.costs, size), cost+size
+					}
 				}
 			}
 		}
+		st.p.payer.charge(auth.ProducerByteRate, cost)
 		st.pack.flush()
 		if err := st.hand(pc); err != nil {
 			return err
@@ -342,8 +352,8 @@ func (st *lineStream) weight(line []byte, res *result) int64 {
 
 func blank(line []byte) bool { return line[0] <= ' ' && len(bytes.TrimSpace(line)) == 0 }
 
-// takeLine scans one line. An error is its result; a notice has none.
-func (st *lineStream) takeLine(line []byte) (res result, ok bool) {
+// takeLine scans one line and returns what it costs. An error is its result; a notice has none.
+func (st *lineStream) takeLine(line []byte) (res result, cost int, ok bool) {
 	var rec batchRecord
 	var err error
 	if st.p.text {
@@ -352,7 +362,7 @@ func (st *lineStream) takeLine(line []byte) (res result, ok bool) {
 		err = st.scan.line(line, &rec)
 	}
 	if err == errNotice { // never wrapped
-		return res, false
+		return res, 0, false
 	}
 	st.index++
 	if err == nil {
@@ -362,11 +372,12 @@ func (st *lineStream) takeLine(line []byte) (res result, ok bool) {
 		err = st.create()
 	}
 	if err != nil {
-		return result{outcome: st.refused(err), line: st.line}, true
+		return result{outcome: st.refused(err), line: st.line}, 0, true
 	}
+	cost = rec.cost()
 	res = st.pack.addLine(&rec, st.index-1)
 	res.line = st.line
-	return res, true
+	return res, cost, true
 }
 
 // refused is the outcome of a line that is not appended. Lines that fail alike
@@ -424,11 +435,18 @@ func (st *lineStream) interrupt() {
 
 // answered takes a piece back whose lines have their answers.
 func (st *lineStream) answered(pc *piece) {
+	st.settle(pc)
 	st.load.answered(pc.bytes)
 	st.free()
 	clear(pc.results)
 	pc.results = pc.results[:0]
 	pieces.Put(pc)
+}
+
+// settle refunds the lines of a piece that were not stored, once.
+func (st *lineStream) settle(pc *piece) {
+	st.p.payer.settleRecords(pc.costs, pc.results)
+	pc.costs = pc.costs[:0]
 }
 
 func (st *lineStream) free() {

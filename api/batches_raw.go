@@ -46,6 +46,7 @@ func (s *Server) storeBatches(
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
 	results := make([]result, len(appends))
+	costs := p.payer.chargeRecords(len(appends), func(i int) int { return len(appends[i].Batch) })
 	l := s.newLane(p.topic.Name, p.partition)
 	for i := range appends {
 		a := &appends[i]
@@ -62,6 +63,7 @@ func (s *Server) storeBatches(
 	for i := range results {
 		results[i].wait(ctx, s)
 	}
+	p.payer.settleRecords(costs, results)
 	return s.answerBatch(w, r, p, results)
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -83,8 +84,6 @@ type feed struct {
 	pages     bool   // it ends: what was found dry is not asked again
 	finite    bool   // the client takes the end of the response for the end of the log
 	group     string // that reads; empty: none
-	client    string // that the quota may be for
-	streams   bool   // there is no next request that could be refused
 	spans     []span
 	turn      int   // index of the span to look at next
 	scan      *scan // nil: everything is read
@@ -92,7 +91,6 @@ type feed struct {
 	merge     *merge      // nil: partitions are read in turns
 	mark      *mark       // nil: the place is an offset of each partition
 	moved     bool        // the last round has passed records, although it gave none
-	given     int         // bytes that no quota has counted, of those that are given
 	wide      *wideCursor // of a mark; nil: the mark is all that the cursor holds
 	floors    bool        // the cursor carries the floor of each span
 	sweep     keySweep    // of a list of keys, in the partition whose turn it is
@@ -100,6 +98,11 @@ type feed struct {
 	resumed   *cursor     // an event stream has come back with this id; nil: it has not
 	missed    []miss      // that the client was not told of
 	onMiss    func()      // is called for each, before the records that follow; nil: nobody waits for it
+
+	payer     payer
+	given     int           // bytes that were emitted and not charged yet
+	piece     int           // bytes after which a stream's round ends, to pause; 0: no limit
+	overdrawn time.Duration // as of the last charge
 
 	reader record.Reader
 	rec    record.Record
@@ -234,7 +237,7 @@ func (f *feed) pull(ctx context.Context, sp *span, maxBytes int, to emitter) (n 
 	return n, err
 }
 
-// picks tells whether less is given than is read: then that is what a quota counts.
+// picks tells whether less is given than is read.
 func (f *feed) picks() bool { return f.scan != nil || f.merge != nil }
 
 // bounded has records judged, by a search as bounded as that has to be.
@@ -244,11 +247,8 @@ func (f *feed) bounded(ctx context.Context, judge func() (int, error)) (n int, e
 	} else {
 		n, err = f.scan.work(ctx, judge)
 	}
-	given := f.given
+	f.charge(f.given)
 	f.given = 0
-	if err == nil && f.picks() {
-		err = f.charge(ctx, given)
-	}
 	return n, err
 }
 
@@ -276,11 +276,6 @@ func (f *feed) look(ctx context.Context, sp *span, maxBytes int) ([]byte, error)
 		if err := sp.license.holds(f.s); err != nil {
 			return nil, err
 		}
-		if !f.picks() {
-			if err := f.charge(ctx, len(res.Batches)); err != nil {
-				return nil, err
-			}
-		}
 		late := sp.next > wanted && (!sp.floating || sp.placed)
 		sp.offsets, sp.floating = res.Offsets, false
 		if late {
@@ -301,18 +296,40 @@ func (f *feed) look(ctx context.Context, sp *span, maxBytes int) ([]byte, error)
 	}
 }
 
-// charge counts what was read for the reader's quota. A stream is slowed by it;
-// of pages the next one is refused.
-func (f *feed) charge(ctx context.Context, n int) error {
-	reader := &f.sources[0].license
-	if f.s.security == nil || reader.who == nil || n == 0 {
-		return nil
+// give emits a record and counts it for the quota. It returns false to end the round.
+func (f *feed) give(to emitter, sp *span, r *record.Record) bool {
+	f.given += recordBytes(r.Key, r.Value, r.Headers)
+	return to.emit(sp, r) && (f.piece == 0 || f.given < f.piece)
+}
+
+// charge counts bytes that are returned to the reader.
+func (f *feed) charge(n int) {
+	if n > 0 {
+		f.overdrawn = f.payer.charge(auth.ConsumerByteRate, n)
 	}
-	wait := f.s.security.Throttle(reader.who, f.client, auth.ConsumerByteRate, n)
-	if wait == 0 || !f.streams {
-		return nil
+}
+
+// throttle pauses a stream that has overdrawn its quota, after sending what it has.
+// heartbeat, which may be nil, is called at intervals during a long pause.
+func (f *feed) throttle(ctx context.Context, out *answer, heartbeat func()) error {
+	wait := f.overdrawn + streamYield
+	f.overdrawn = 0
+	for {
+		out.write()
+		out.flush()
+		out.rest()
+		if out.err != nil || f.s.drains() {
+			return nil
+		}
+		step := min(wait, f.s.limits.Heartbeat/2)
+		err := f.sources[0].license.pause(ctx, f.s, step, nil)
+		if wait -= step; err != nil || wait <= 0 {
+			return err
+		}
+		if heartbeat != nil {
+			heartbeat()
+		}
 	}
-	return reader.pause(ctx, f.s, wait, nil)
 }
 
 // move puts the span at the end of the log that err says it is beyond.
@@ -412,9 +429,8 @@ func (f *feed) records(sp *span, batch []byte, n int, to emitter) (count int, mo
 			sp.next = f.rec.Offset + 1
 			continue
 		}
-		f.given += len(f.rec.Key) + len(f.rec.Value)
 		sp.next, sp.gave = f.rec.Offset+1, true
-		enough := !to.emit(sp, &f.rec)
+		enough := !f.give(to, sp, &f.rec)
 		n++
 		if enough {
 			return n, false, nil

@@ -40,7 +40,9 @@ func newGroupPage(s *Server, w http.ResponseWriter, p *pollParams, seat *coordin
 	setReadHeaders(w.Header())
 	g := &groupPage{
 		s: s, p: p, seat: seat, out: s.newAnswer(w, formatJSON), left: p.limit, room: p.maxBytes,
-		feed: &feed{s: s, isolation: partition.ReadCommitted, several: true, group: p.group, client: p.spender},
+		feed: &feed{
+			s: s, isolation: partition.ReadCommitted, several: true, group: p.group, payer: s.payer(middleware.Identity(w), p.spender),
+		},
 		license: license{
 			who: middleware.Identity(w), op: auth.Read, on: auth.Resource{Type: auth.Group, Name: p.group},
 		},

@@ -18,7 +18,8 @@ import (
 func (s *Server) postPoll(w http.ResponseWriter, r *http.Request) {
 	p, err := s.readPoll(w, r)
 	if err == nil {
-		err = s.knownTopics(r.Context(), middleware.Identity(w), p.topics)
+		p.maxBytes = s.payerOf(r, middleware.Identity(w)).pageSize(p.maxBytes)
+		err = s.knownTopics(r, middleware.Identity(w), p.topics)
 	}
 	if err == nil {
 		err = s.poll(w, r, p)
@@ -29,14 +30,15 @@ func (s *Server) postPoll(w http.ResponseWriter, r *http.Request) {
 }
 
 // knownTopics makes sure that the topics exist and are the clients'.
-func (s *Server) knownTopics(ctx context.Context, who *auth.Identity, names []string) error {
-	ctx, cancel := context.WithTimeout(ctx, s.limits.AppendTimeout)
+func (s *Server) knownTopics(r *http.Request, who *auth.Identity, names []string) error {
+	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
+	quota := mutations{payer: s.payerOf(r, who)}
 	for _, name := range names {
 		if err := s.need(who, auth.Read, auth.Resource{Type: auth.Topic, Name: name}); err != nil {
 			return err
 		}
-		t, err := s.broker.ResolveTopic(ctx, name, s.needCreate(who, name) == nil)
+		t, err := s.resolveTopic(ctx, &quota, name, s.needCreate(who, name) == nil)
 		if err == nil && t.Internal {
 			err = badRequest(CodeReservedTopic, "topic %s is the broker's own and is not shared out", clip(name))
 		}
@@ -209,10 +211,7 @@ func (g *groupPage) fill(ctx context.Context, deadline time.Time) error {
 // rest waits while what the member has read is over its quota, and tells whether it
 // still is when the time of the poll is up. The member stays in its group.
 func (g *groupPage) rest(ctx context.Context, deadline time.Time) (over bool, err error) {
-	if g.s.security == nil || g.license.who == nil {
-		return false, nil
-	}
-	wait := g.s.security.Throttle(g.license.who, g.p.spender, auth.ConsumerByteRate, 0)
+	wait := g.feed.payer.charge(auth.ConsumerByteRate, 0)
 	if wait == 0 {
 		return false, nil
 	}

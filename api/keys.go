@@ -10,6 +10,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 )
@@ -121,7 +122,7 @@ func (s *Server) keyOffset(ctx context.Context, topic string, p int32, key []byt
 // putKey writes a key's value, under the conditions of If-Match and
 // If-None-Match.
 func (s *Server) putKey(w http.ResponseWriter, r *http.Request) {
-	p := s.getProduce(keyPutParams, middleware.Identity(w))
+	p := s.getProduce(r, keyPutParams, middleware.Identity(w))
 	defer putProduce(p)
 	if err := s.writeKey(w, r, p); err != nil {
 		writeProblem(w, r, err)
@@ -250,13 +251,15 @@ func (s *Server) appendKey(
 		IdempotencyKey: p.idemKey, BodyHash: p.hash,
 	}
 	begin := func() (*replica.Pending, error) { return s.broker.BeginRecord(ctx, p.topic.Name, number, a) }
+	p.payer.charge(auth.ProducerByteRate, p.cost)
 	pending, err := begin()
 	if err == nil {
 		appended, err = s.await(ctx, pending)
 	}
 	if safe := a.IdempotencyKey != ""; repeatable(err, safe) {
-		return s.repeat(ctx, safe, err, begin)
+		appended, err = s.repeat(ctx, safe, err, begin)
 	}
+	p.payer.settleWrite(p.cost, &appended, err)
 	return appended, err
 }
 
@@ -283,10 +286,10 @@ func (s *Server) eraseKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	p := s.getProduce(nil, nil)
+	p := s.getProduce(r, nil, middleware.Identity(w))
 	defer putProduce(p)
 	body := p.body
-	p.topic, p.key, p.body = t, key, nil
+	p.topic, p.key, p.body, p.cost = t, key, nil, recordBytes(key, nil, nil)
 	number, err := s.keyPartition(r.Context(), t, key)
 	var appended partition.Appended
 	answered := false

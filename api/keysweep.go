@@ -132,9 +132,8 @@ func (f *feed) listByHash(ctx context.Context, sp *span, to emitter) (n int, err
 			if f.scan.live.at[rec.Offset] = true; !f.scan.wants(sp, rec) {
 				continue
 			}
-			f.given += len(rec.Key) + len(rec.Value)
 			sp.gave = true
-			if n++; !to.emit(sp, rec) {
+			if n++; !f.give(to, sp, rec) {
 				break
 			}
 		}

@@ -127,10 +127,9 @@ func (m *merge) round(ctx context.Context, to emitter) (n int, moved bool, err e
 		if !wanted {
 			continue
 		}
-		m.f.given += len(rec.Key) + len(rec.Value)
 		sp.gave = true
 		n++
-		if !to.emit(sp, rec) {
+		if !m.f.give(to, sp, rec) {
 			break
 		}
 	}

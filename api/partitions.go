@@ -29,7 +29,12 @@ func (s *Server) AddPartitions(
 	if req.Body.Count < 1 {
 		return nil, badField("count", "want the total number of partitions, 1 or more, have %d", req.Body.Count)
 	}
-	t, err := s.broker.AddPartitions(ctx, req.Topic, server.Growth{Total: req.Body.Count, Force: deref(req.Body.Force)})
+	t, _ := s.broker.Topic(req.Topic) // AddPartitions reports an unknown topic
+	added := req.Body.Count - t.Partitions
+	err := s.mutate(ctx, added, func() (_ int32, err error) {
+		t, err = s.broker.AddPartitions(ctx, req.Topic, server.Growth{Total: req.Body.Count, Force: deref(req.Body.Force)})
+		return max(added, 0), err
+	})
 	if err != nil {
 		return nil, err
 	}

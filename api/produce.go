@@ -27,6 +27,8 @@ const anyPartition = server.AnyPartition
 type produce struct {
 	known     []string
 	who       *auth.Identity // that sends it
+	payer     payer
+	cost      int // of the single record, for the quota
 	topic     server.Topic
 	limits    server.TopicLimits
 	partition int32 // anyPartition: to be chosen
@@ -58,9 +60,9 @@ var produces = sync.Pool{New: func() any {
 	return &produce{body: make([]byte, 0, smallBuffer), out: make([]byte, 0, 256)}
 }}
 
-func (s *Server) getProduce(known []string, who *auth.Identity) *produce {
+func (s *Server) getProduce(r *http.Request, known []string, who *auth.Identity) *produce {
 	p, _ := produces.Get().(*produce)
-	p.who, p.now = who, s.now
+	p.who, p.payer, p.now = who, s.payerOf(r, who), s.now
 	p.known, p.partition, p.timestamp = known, anyPartition, -1
 	p.acks, p.expect = partition.AcksAll, partition.NoOffset
 	return p
@@ -77,7 +79,16 @@ func putProduce(p *produce) {
 // resolve finds the topic and holds an explicit partition against it. Where
 // there is none, but may be, it is new: as it would be created.
 func (p *produce) resolve(ctx context.Context, s *Server, name string) error {
-	return p.find(ctx, s, server.TopicSpec{Name: name, ValidateOnly: true})
+	t, err := s.broker.ResolveSpec(ctx, p.spec(name, true), !p.mustExist)
+	if err != nil {
+		return err
+	}
+	p.topic = t
+	p.limits = s.broker.TopicLimits(p.topic)
+	if p.partition >= p.topic.Partitions {
+		return unknownPartition(p.topic.Name, p.partition, p.topic.Partitions)
+	}
+	return nil
 }
 
 // isNew tells that the topic is still to be created, see create.
@@ -92,26 +103,20 @@ func (p *produce) create(r *http.Request, s *Server, cond *partition.Conditions)
 	if err := s.needCreate(p.who, p.topic.Name); err != nil {
 		return err
 	}
-	if err := s.chargePartitions(p.who, r.Header.Get(logClientID), p.topic.Partitions); err != nil {
+	spec := p.spec(p.topic.Name, false)
+	if _, _, err := s.ensureTopic(server.IgnoreWrites(r.Context()), &mutations{payer: p.payer}, spec, p.topic.Partitions); err != nil {
 		return err
 	}
-	return p.find(r.Context(), s, server.TopicSpec{Name: p.topic.Name})
+	return p.resolve(r.Context(), s, spec.Name)
 }
 
-func (p *produce) find(ctx context.Context, s *Server, spec server.TopicSpec) error {
+// spec describes the topic that the request would create.
+func (p *produce) spec(name string, validateOnly bool) server.TopicSpec {
+	spec := server.TopicSpec{Name: name, ValidateOnly: validateOnly}
 	if p.forKey {
 		spec.Configs = keyTopic
 	}
-	t, err := s.broker.ResolveSpec(ctx, spec, !p.mustExist)
-	if err != nil {
-		return err
-	}
-	p.topic = t
-	p.limits = s.broker.TopicLimits(p.topic)
-	if p.partition >= p.topic.Partitions {
-		return unknownPartition(p.topic.Name, p.partition, p.topic.Partitions)
-	}
-	return nil
+	return spec
 }
 
 // keyTopic is what the values of keys need of their topic.
@@ -124,6 +129,7 @@ func unknownPartition(topic string, p, count int32) error {
 // complete hashes what the client sent, and then adds the header that the
 // request gives the record. The broker adds the trace context of its span.
 func (p *produce) complete(r *http.Request) {
+	p.cost = recordBytes(p.key, p.body, p.headers)
 	if p.idemKey != "" {
 		p.hash = bodyHash(p.key, p.body, p.headers, p.timestamp)
 	}

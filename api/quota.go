@@ -2,99 +2,266 @@ package api
 
 import (
 	"context"
-	"io"
+	"errors"
 	"net/http"
 	"time"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
 )
+
+// A request is rejected while earlier ones have overdrawn a quota that it needs, and then
+// costs nothing. Otherwise it is served whatever its size. Writes are charged before they
+// start, so that concurrent requests see the charge, and refunded if they were not applied.
 
 // logClientID names a client for quotas, as Kafka's client.id does.
 const logClientID = "Log-Client-Id"
 
-// charge counts a request for its quotas, and refuses it, before any of its body
-// is read, while earlier ones have used them up.
+const (
+	// piecesPerSecond is how finely a stream under a quota is cut between two pauses.
+	piecesPerSecond = 4
+	// streamYield extends a stream's pause, so that the client's other requests find the quota
+	// not overdrawn in between. The stream loses nothing: a bucket holds a whole second.
+	streamYield = time.Second / piecesPerSecond
+	// minPageBytes is the least that a quota reduces a page to.
+	minPageBytes = 16 << 10
+)
+
+// payer is the client that a request is charged to. The zero value has no quotas.
+type payer struct {
+	security Security
+	who      *auth.Identity
+	client   string
+}
+
+func (s *Server) payer(who *auth.Identity, client string) payer {
+	if s.security == nil || who == nil {
+		return payer{}
+	}
+	return payer{s.security, who, client}
+}
+
+func (s *Server) payerOf(r *http.Request, who *auth.Identity) payer {
+	if v := r.Header[logClientID]; len(v) > 0 {
+		return s.payer(who, v[0])
+	}
+	return s.payer(who, "")
+}
+
+// payerIn is payerOf for handlers that get only a context.
+func (s *Server) payerIn(ctx context.Context) payer {
+	if c, ok := ctx.Value(identityKey{}).(*caller); ok {
+		return s.payer(c.who, c.client)
+	}
+	return payer{}
+}
+
+// readerOf is payerOf for the records of a response. HEAD returns none.
+func (s *Server) readerOf(r *http.Request, who *auth.Identity) payer {
+	if r.Method == http.MethodHead {
+		return payer{}
+	}
+	return s.payerOf(r, who)
+}
+
+// charge counts n, or refunds -n, and returns how long the quota is overdrawn.
+func (p payer) charge(kind string, n int) time.Duration {
+	if p.security == nil {
+		return 0
+	}
+	return p.security.Throttle(p.who, p.client, kind, n)
+}
+
+// rate is the quota per second; 0 if there is none.
+func (p payer) rate(kind string) int {
+	if p.security == nil {
+		return 0
+	}
+	return p.security.Allowance(p.who, p.client, kind)
+}
+
+// pieceSize is how many bytes a stream handles between two pauses; 0 without a quota.
+func (p payer) pieceSize(kind string) int {
+	rate := p.rate(kind)
+	return max(rate/piecesPerSecond, min(rate, 1))
+}
+
+// pageSize reduces a page to about one second of the client's quota.
+func (p payer) pageSize(wanted int64) int64 {
+	if rate := p.rate(auth.ConsumerByteRate); rate > 0 {
+		return min(wanted, int64(max(rate, minPageBytes)))
+	}
+	return wanted
+}
+
+// admit checks a quota that only the handler knows to be needed. A rejection refunds the request.
+func (p payer) admit(kind string) error {
+	wait := p.charge(kind, 0)
+	if wait == 0 {
+		return nil
+	}
+	p.charge(auth.RequestRate, -1)
+	return overdrawn(kind, wait)
+}
+
+// charge admits and counts a request before any of its body is read.
 func (s *Server) charge(r *http.Request, who *auth.Identity, a *access) error {
-	client := r.Header.Get(logClientID)
-	if wait := s.security.Throttle(who, client, auth.RequestRate, 1); wait > 0 {
-		return overdrawn(auth.RequestRate, wait)
+	p := s.payerOf(r, who)
+	kind, wait := auth.RequestRate, p.charge(auth.RequestRate, 0)
+	if bytes := byteQuota(r, a); bytes != "" {
+		if longer := p.charge(bytes, 0); longer > wait {
+			kind, wait = bytes, longer
+		}
 	}
-	if len(a.rights) == 0 || a.rights[0].on != auth.Topic {
-		return nil
-	}
-	kind, n := "", 0
-	switch a.rights[0].op {
-	case auth.Write:
-		kind, n = auth.ProducerByteRate, int(max(r.ContentLength, 0))
-	case auth.Read:
-		kind = auth.ConsumerByteRate // counted as it is read
-	case auth.Delete, auth.Alter:
-		kind, n = auth.ControllerMutationRate, 1
-	default:
-		return nil
-	}
-	if wait := s.security.Throttle(who, client, kind, 0); wait > 0 {
+	if wait > 0 {
 		return overdrawn(kind, wait)
 	}
-	s.security.Throttle(who, client, kind, n)
-	if kind == auth.ProducerByteRate && r.ContentLength < 0 {
-		r.Body = &metered{ReadCloser: r.Body, s: s, who: who, client: client}
-	}
+	p.charge(auth.RequestRate, 1)
 	return nil
 }
 
-// metered counts a body whose size is not told before it comes. It gives at most a
-// second's worth at once, so that who is slowed is slowed from the begin, however
-// little he may.
-type metered struct {
-	io.ReadCloser
-	s      *Server
-	who    *auth.Identity
-	client string
-}
-
-func (m *metered) Read(p []byte) (int, error) {
-	if most := m.s.security.Allowance(m.who, m.client, auth.ProducerByteRate); most > 0 {
-		p = p[:min(len(p), most)]
+// byteQuota is the byte quota of a route that reads or writes the topic in its path.
+func byteQuota(r *http.Request, a *access) string {
+	switch {
+	case len(a.rights) == 0 || a.rights[0].on != auth.Topic:
+	case a.rights[0].op == auth.Write:
+		return auth.ProducerByteRate
+	case a.rights[0].op == auth.Read && r.Method != http.MethodHead:
+		return auth.ConsumerByteRate
 	}
-	n, err := m.ReadCloser.Read(p)
-	if n > 0 {
-		m.s.security.Throttle(m.who, m.client, auth.ProducerByteRate, n)
-	}
-	return n, err
-}
-
-// refuseReader is an error while what somebody has read is over his quota.
-func (s *Server) refuseReader(who *auth.Identity, client string) error {
-	if s.security == nil || who == nil {
-		return nil
-	}
-	if wait := s.security.Throttle(who, client, auth.ConsumerByteRate, 0); wait > 0 {
-		return overdrawn(auth.ConsumerByteRate, wait)
-	}
-	return nil
+	return ""
 }
 
 func overdrawn(kind string, wait time.Duration) error {
+	wait = (wait + time.Millisecond - 1).Truncate(time.Millisecond) // retry_after_ms must be enough
 	return &Error{Code: CodeQuotaExceeded, Detail: "the quota " + kind + " is used up for now", RetryAfter: wait}
 }
 
-// chargeCreation counts a topic that is about to be made, by its partitions.
-func (s *Server) chargeCreation(ctx context.Context, partitions int32) error {
-	if c, ok := ctx.Value(identityKey{}).(*caller); ok {
-		return s.chargePartitions(c.who, c.client, partitions)
+// recordBytes is what a record costs, the same in every encoding. An empty one is not free.
+func recordBytes(key, value []byte, headers []record.HeaderKV) int {
+	n := len(key) + len(value)
+	for i := range headers {
+		n += len(headers[i].Key) + len(headers[i].Value)
 	}
-	return nil
+	return max(n, 1)
 }
 
-// chargePartitions counts partitions that are about to be made.
-func (s *Server) chargePartitions(who *auth.Identity, client string, partitions int32) error {
-	if s.security == nil || who == nil {
+func (rec *batchRecord) cost() int { return recordBytes(rec.key, rec.value, rec.headers) }
+
+// notStored reports whether an append has certainly stored nothing. An unknown outcome is
+// charged: otherwise a client could write for free by disconnecting early.
+func notStored(appended *partition.Appended, err error) bool {
+	if err != nil {
+		return outcomeOf(err) != Unknown
+	}
+	return appended.Duplicate
+}
+
+// settleWrite refunds the bytes of an append that stored nothing.
+func (p payer) settleWrite(bytes int, appended *partition.Appended, err error) {
+	if p.security != nil && notStored(appended, err) {
+		p.charge(auth.ProducerByteRate, -bytes)
+	}
+}
+
+// chargeRecords charges n records and returns their costs for settleRecords; nil without a quota.
+func (p payer) chargeRecords(n int, cost func(i int) int) []int {
+	if p.rate(auth.ProducerByteRate) == 0 {
 		return nil
 	}
-	if wait := s.security.Throttle(who, client, auth.ControllerMutationRate, 0); wait > 0 {
-		return overdrawn(auth.ControllerMutationRate, wait)
+	costs, total := make([]int, n), 0
+	for i := range costs {
+		costs[i] = cost(i)
+		total += costs[i]
 	}
-	s.security.Throttle(who, client, auth.ControllerMutationRate, int(max(partitions, 1)))
-	return nil
+	p.charge(auth.ProducerByteRate, total)
+	return costs
+}
+
+// settleRecords refunds the records that were not stored. Their results must be complete.
+func (p payer) settleRecords(costs []int, results []result) {
+	var last *outcome
+	refund, free := 0, false
+	for i, cost := range costs {
+		if o := results[i].outcome; o != last {
+			last, free = o, notStored(&o.appended, o.err)
+		}
+		if free {
+			refund += cost
+		}
+	}
+	if refund > 0 {
+		p.charge(auth.ProducerByteRate, -refund)
+	}
+}
+
+// mutations charges the partitions that one request creates or deletes. The quota is checked
+// before the first change only, so that a request is never rejected half-way.
+type mutations struct {
+	payer
+	admitted bool
+}
+
+// apply runs a change that is expected to affect some partitions, and charges the number
+// that it returns.
+func (m *mutations) apply(ctx context.Context, expected int32, change func() (int32, error)) error {
+	const kind = auth.ControllerMutationRate
+	if !m.admitted {
+		if err := m.admit(kind); err != nil {
+			return err
+		}
+		m.admitted = true
+	}
+	// The number is not validated yet. More than a full bucket would only prolong others' waits.
+	expected = max(expected, 1)
+	reserved := min(int(expected)-1, m.rate(kind)) + 1
+	m.charge(kind, reserved)
+	changed, err := change()
+	if err != nil {
+		changed = 0
+		if outcomeOf(err) == Unknown || server.MayHaveWritten(ctx) || errors.Is(err, context.Canceled) {
+			changed = expected
+		}
+	}
+	m.charge(kind, int(changed)-reserved)
+	return err
+}
+
+// mutate is mutations.apply for a request with one change.
+func (s *Server) mutate(ctx context.Context, expected int32, change func() (int32, error)) error {
+	m := mutations{payer: s.payerIn(ctx)}
+	return m.apply(ctx, expected, change)
+}
+
+// ensureTopic creates a topic unless it exists. Of concurrent requests, the one that creates it pays.
+func (s *Server) ensureTopic(ctx context.Context, m *mutations, spec server.TopicSpec, partitions int32) (
+	t server.Topic, created bool, err error,
+) {
+	err = m.apply(ctx, partitions, func() (int32, error) {
+		if t, created, err = s.broker.EnsureTopic(ctx, spec); !created {
+			return 0, err
+		}
+		return t.Partitions, err
+	})
+	return t, created, err
+}
+
+// resolveTopic finds a topic, or creates it if the node and the caller's permissions allow that.
+func (s *Server) resolveTopic(ctx context.Context, m *mutations, name string, mayCreate bool) (server.Topic, error) {
+	t, err := s.broker.ResolveTopic(ctx, name, false)
+	if !mayCreate || !errors.Is(err, server.ErrUnknownTopic) {
+		return t, err
+	}
+	err = m.apply(ctx, 1, func() (_ int32, err error) {
+		t, err = s.broker.ResolveTopic(ctx, name, true)
+		return t.Partitions, err
+	})
+	return t, err
+}
+
+// chargeCreation counts a topic that is about to be created, by its partitions.
+func (s *Server) chargeCreation(ctx context.Context, partitions int32) error {
+	return s.mutate(ctx, partitions, func() (int32, error) { return max(partitions, 1), nil })
 }

@@ -1,57 +1,259 @@
 package api
 
 import (
-	"bytes"
-	"errors"
-	"io"
+	"context"
+	"encoding/json"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/go-chi/chi/v5"
+
+	"github.com/chroniklog/chronik/raft"
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/security"
 )
 
-// meter is a quota of some bytes in a second, by a clock that nobody waits for.
-type meter struct {
+// RegisteredRoutes lists the router's routes as "METHOD pattern", for tests of whole nodes.
+func RegisteredRoutes(t *testing.T) (routes []string) {
+	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
+	_, mux := newServer(d).router(d)
+	if err := chi.Walk(mux, func(method, pattern string, _ http.Handler, _ ...func(http.Handler) http.Handler) error {
+		routes = append(routes, method+" "+pattern)
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return routes
+}
+
+// memoryMetadata applies each command immediately.
+type memoryMetadata struct {
+	image *meta.Image
+	index uint64
+}
+
+func (m *memoryMetadata) View(f func(*meta.Image))                    { f(m.image) }
+func (m *memoryMetadata) Quorum(context.Context) (raft.Quorum, error) { return raft.Quorum{}, nil }
+func (m *memoryMetadata) Await(context.Context, uint64) error         { return nil }
+
+func (m *memoryMetadata) Propose(_ context.Context, cmd meta.Command) (meta.Result, error) {
+	m.index++
+	request := meta.Request{ID: meta.ID{byte(m.index)}, Seq: m.image.Seq(), Version: m.image.Version()}
+	res, _, _, err := m.image.Apply(m.index, meta.Encode(request, cmd))
+	return res, err
+}
+
+// quotaService has one quota, for alice.
+func quotaService(t *testing.T, kind string, rate float64) *security.Service {
+	log := &memoryMetadata{image: meta.NewImage()}
+	quota := auth.Quota{User: "alice", Limits: map[string]float64{kind: rate}}
+	value, err := json.Marshal(quota)
+	if err == nil {
+		_, err = log.Propose(t.Context(), &meta.SetEntry{Space: auth.QuotaSpace, Key: quota.Key(), Value: value})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return security.New(security.Options{Metadata: log, Now: time.Now, Logger: slog.New(slog.DiscardHandler)})
+}
+
+// limited is guards with real quotas.
+type limited struct {
 	guards
-	rate, used int
-	most       int // counted at once
+	quotas *security.Service
 }
 
-func (m *meter) Allowance(*auth.Identity, string, string) int { return m.rate }
-
-func (m *meter) Throttle(_ *auth.Identity, _, _ string, n int) time.Duration {
-	m.used, m.most = m.used+n, max(m.most, n)
-	return time.Duration(max(m.used-m.rate, 0)) * time.Second / time.Duration(m.rate)
+func (l *limited) Throttle(who *auth.Identity, client, kind string, n int) time.Duration {
+	return l.quotas.Throttle(who, client, kind, n)
 }
 
-// However small a quota is, a stream gets no more at once than a second's worth, waits
-// as long as that takes, and ends if it would be too long.
-func TestSmallQuotasHoldForStreams(t *testing.T) {
-	t.Parallel()
-	for _, rate := range []int{1, 100, 5000} {
-		m := &meter{rate: rate}
-		s := &Server{security: m, now: time.Now, broker: &fakeBroker{draining: make(chan struct{})}}
-		who := &auth.Identity{Principal: "User:alice"}
-		body := &metered{ReadCloser: io.NopCloser(bytes.NewReader(make([]byte, 3*rate))), s: s, who: who}
-		if n, err := body.Read(make([]byte, pieceBytes)); n != rate || err != nil {
-			t.Errorf("at %d in a second, %d come at once, %v", rate, n, err)
+func (l *limited) Allowance(who *auth.Identity, client, kind string) int {
+	return l.quotas.Allowance(who, client, kind)
+}
+
+// quotaNode serves topic t to alice, who has one quota. It runs on synctest's clock.
+type quotaNode struct {
+	*logBroker
+	handler http.Handler
+}
+
+func withQuota(t *testing.T, kind string, rate float64, test func(*testing.T, quotaNode)) {
+	// Pooled timers must not enter or leave a bubble. Two collections empty a sync.Pool, and
+	// callers are not parallel.
+	emptyPools := func() { runtime.GC(); runtime.GC() }
+	emptyPools()
+	defer emptyPools()
+	synctest.Test(t, func(t *testing.T) {
+		l := &limited{quotas: quotaService(t, kind, rate)}
+		l.rights = map[right]bool{{op: auth.Read, on: auth.Topic}: true, {op: auth.Write, on: auth.Topic}: true}
+		broker := newLogBroker(t)
+		broker.add("t", 1)
+		test(t, quotaNode{broker, testHandler(t, broker, func(d *Deps) { d.Security = l })})
+	})
+}
+
+func (n quotaNode) do(ctx context.Context, route, body string, headers ...string) *httptest.ResponseRecorder {
+	method, path, _ := strings.Cut(route, " ")
+	r := httptest.NewRequestWithContext(ctx, method, "http://localhost"+path, strings.NewReader(body))
+	r.Header.Set("Authorization", "Bearer alice")
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+	}
+	w := httptest.NewRecorder()
+	n.handler.ServeHTTP(w, r)
+	return w
+}
+
+func wantRate(t *testing.T, served int64, took time.Duration, rate float64) {
+	t.Helper()
+	if share := float64(served) / took.Seconds() / rate; !(share >= 0.9 && share <= 1.1) {
+		t.Errorf("%d in %v is %.0f%% of the quota", served, took, 100*share)
+	}
+}
+
+// Clients that send twice their quota are served their quota, however they react to a 429.
+func TestTwiceTheQuotaGetsTheQuota(t *testing.T) {
+	const size, seconds = 1000, 30
+	value := strings.Repeat("v", size)
+	for _, load := range []struct {
+		name, kind, route, body string
+		perSecond, cost         float64 // requests that the quota allows, and what one costs
+	}{
+		{"requests", auth.RequestRate, "POST /v1/topics/t/records", "x", 20, 1},
+		{"few requests", auth.RequestRate, "POST /v1/topics/t/records", "x", 1, 1},
+		{"writes", auth.ProducerByteRate, "POST /v1/topics/t/records", value, 10, size},
+		{"reads", auth.ConsumerByteRate, "GET " + recordsPath + "?offset=0&limit=1", "", 10, size},
+	} {
+		for _, client := range []struct {
+			name  string
+			count int
+			obeys bool
+		}{{"ignores Retry-After", 1, false}, {"obeys it", 1, true}, {"8 ignore it", 8, false}, {"8 obey it", 8, true}} {
+			t.Run(load.name+"/"+client.name, func(t *testing.T) {
+				withQuota(t, load.kind, load.perSecond*load.cost, func(t *testing.T, n quotaNode) {
+					n.fill("t", 50, size, 50*size)
+					interval := time.Duration(float64(client.count) / (2 * load.perSecond) * float64(time.Second))
+					end := time.Now().Add(seconds * time.Second)
+					var served atomic.Int64
+					var clients sync.WaitGroup
+					for i := range client.count {
+						clients.Go(func() {
+							for time.Sleep(interval * time.Duration(i) / time.Duration(client.count)); time.Now().Before(end); {
+								w, pause := n.do(t.Context(), load.route, load.body), interval
+								if w.Code < http.StatusMultipleChoices {
+									served.Add(int64(load.cost))
+								} else if after, err := strconv.Atoi(w.Header().Get("Retry-After")); err != nil {
+									t.Errorf("%d without Retry-After: %s", w.Code, w.Body)
+								} else if client.obeys {
+									pause = time.Duration(after) * time.Second
+								}
+								time.Sleep(pause)
+							}
+						})
+					}
+					clients.Wait()
+					wantRate(t, served.Load(), seconds*time.Second, load.perSecond*load.cost)
+				})
+			})
 		}
-		if got, err := io.ReadAll(body); len(got) != 2*rate || err != nil || m.most > rate || m.used != 3*rate {
-			t.Errorf("at %d in a second: %d more bytes, %d counted, %d at once, %v", rate, len(got), m.used, m.most, err)
+	}
+}
+
+// A stream has no next request to reject, so it is slowed to the quota.
+func TestStreamsAreSlowedToTheQuota(t *testing.T) {
+	const size, count, rate = 100, 600, 2000
+	value := strings.Repeat("v", size)
+	for media, line := range map[string]string{typeText: value + "\n", typeNDJSON: `{"value":"` + value + `"}` + "\n"} {
+		t.Run("upload "+media, func(t *testing.T) {
+			withQuota(t, auth.ProducerByteRate, rate, func(t *testing.T, n quotaNode) {
+				began := time.Now()
+				w := n.do(t.Context(), "POST /v1/topics/t/batches", strings.Repeat(line, count), "Content-Type", media)
+				if o, err := n.Offsets(t.Context(), "t", 0); err != nil || o.HighWatermark != count {
+					t.Fatalf("%+v, %v: %d %.200s", o, err, w.Code, w.Body)
+				}
+				wantRate(t, size*count, time.Since(began), rate)
+			})
+		})
+	}
+	for _, media := range []string{typeNDJSON, typeSSE, octetStream, typeBatch} {
+		t.Run("download "+media, func(t *testing.T) {
+			withQuota(t, auth.ConsumerByteRate, rate, func(t *testing.T, n quotaNode) {
+				n.fill("t", count, size, 10*size)
+				began := time.Now()
+				w := n.do(t.Context(), "GET "+recordsPath+"?offset=0&end="+strconv.Itoa(count), "", "Accept", media)
+				if got := strings.Count(w.Body.String(), value); got != count {
+					t.Fatalf("%d records: %d %.200s", got, w.Code, w.Body)
+				}
+				served := size * count
+				if media == typeBatch {
+					served = w.Body.Len()
+				}
+				wantRate(t, int64(served), time.Since(began), rate)
+			})
+		})
+	}
+}
+
+// A page holds about a second of the quota, and retry_after_ms is long enough.
+func TestPagesFollowTheQuota(t *testing.T) {
+	const size, count, rate = 1000, 600, 20_000
+	withQuota(t, auth.ConsumerByteRate, rate, func(t *testing.T, n quotaNode) {
+		n.fill("t", count, size, 100*size)
+		began, waited := time.Now(), false
+		for next := 0; next < count; {
+			var page struct {
+				Records []struct{}
+				Wait    int64 `json:"retry_after_ms"`
+			}
+			w := n.do(t.Context(), "GET "+recordsPath+"?offset="+strconv.Itoa(next), "")
+			if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil || len(page.Records) > rate/size || waited && page.Records == nil {
+				t.Fatalf("%v, after a wait %v: %.200s", err, waited, w.Body)
+			}
+			next, waited = next+len(page.Records), page.Records == nil
+			time.Sleep(time.Duration(page.Wait) * time.Millisecond)
 		}
+		wantRate(t, size*count, time.Since(began), rate)
+	})
+}
+
+// An upload that would have to wait for too long ends with the rejection.
+func TestUploadFarBeyondItsQuotaEnds(t *testing.T) {
+	withQuota(t, auth.ProducerByteRate, 1, func(t *testing.T, n quotaNode) {
+		body := `{"value":"` + strings.Repeat("v", 1000) + `"}` + "\n" + `{"value":"late"}` + "\n"
+		w := n.do(t.Context(), "POST /v1/topics/t/batches", body, "Content-Type", typeNDJSON)
+		if o, err := n.Offsets(t.Context(), "t", 0); err != nil || o.HighWatermark != 1 || !strings.Contains(w.Body.String(), CodeQuotaExceeded) {
+			t.Errorf("%+v, %v: %s", o, err, w.Body)
+		}
+	})
+}
+
+// Charging a write allocates nothing, with a quota or without one.
+func TestChargingAllocatesNothing(t *testing.T) {
+	for _, kind := range []string{auth.ProducerByteRate, auth.ControllerMutationRate} {
+		l := &limited{quotas: quotaService(t, kind, 1e12)}
+		s, who, a := &Server{security: l}, &auth.Identity{Principal: "User:alice"}, topicRight(auth.Write)
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody)
-		r.ContentLength = -1
-		st := &lineStream{s: s, r: r, p: &produce{who: who}}
-		m.used = rate
-		if err := st.slow(); err != nil {
-			t.Errorf("within the quota: %v", err)
-		}
-		m.used = rate * int(2+longestPause/time.Second)
-		var refused *Error
-		if err := st.slow(); !errors.As(err, &refused) || refused.Code != CodeQuotaExceeded || refused.RetryAfter <= longestPause {
-			t.Errorf("far beyond it: %v", err)
+		r.Header.Set(logClientID, "app")
+		if n := testing.AllocsPerRun(100, func() {
+			if err := s.charge(r, who, &a); err != nil {
+				t.Error(err)
+			}
+			p, appended := s.payerOf(r, who), partition.Appended{}
+			p.charge(auth.ProducerByteRate, 100)
+			p.settleWrite(100, &appended, nil)
+		}); n != 0 {
+			t.Errorf("with a %s: %v allocations", kind, n)
 		}
 	}
 }

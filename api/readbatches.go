@@ -21,10 +21,10 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 	defer out.release()
 	sp, ctx := &f.spans[0], r.Context()
 	left, room := p.budget(), p.byteBudget()
-	batches, err := f.look(ctx, sp, chunkOf(room))
+	batches, err := f.look(ctx, sp, f.chunkOf(room))
 	if err == nil && len(batches) == 0 && p.wait > 0 {
 		if _, err = f.await(ctx, p.wait); err == nil {
-			batches, err = f.look(ctx, sp, chunkOf(room))
+			batches, err = f.look(ctx, sp, f.chunkOf(room))
 		}
 	}
 	if err == nil {
@@ -33,7 +33,7 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 	}
 	// The watermark has moved since. An empty body must not claim that nothing is below it.
 	if err == nil && len(batches) == 0 && !sp.done() {
-		batches, err = f.look(ctx, sp, chunkOf(room))
+		batches, err = f.look(ctx, sp, f.chunkOf(room))
 	}
 	if err != nil {
 		return err
@@ -49,6 +49,10 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 		telemetry.Batches(ctx, s.tracer, telemetry.ReceivedAt{
 			Topic: sp.topic.Name, Partition: sp.partition, Offset: from, MaxDecompressed: sp.limits.MaxDecompressed,
 		}, keep)
+		if len(keep) > 0 && f.piece > 0 && f.overdrawn > 0 && f.throttle(ctx, out, nil) != nil {
+			panic(http.ErrAbortHandler) // the client has gone, or has lost its permission
+		}
+		f.charge(len(keep))
 		room -= int64(len(keep))
 		cut := kerr != nil || err != nil
 		last := cut || len(keep) == 0 || left <= 0 || room <= 0 || sp.done()
@@ -84,10 +88,15 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 }
 
 func nextBatches(ctx context.Context, f *feed, room int64) ([]byte, error) {
-	return f.look(ctx, &f.spans[0], chunkOf(room))
+	return f.look(ctx, &f.spans[0], f.chunkOf(room))
 }
 
-func chunkOf(room int64) int { return int(min(room, batchChunk)) }
+func (f *feed) chunkOf(room int64) int {
+	if f.piece > 0 {
+		room = min(room, int64(f.piece))
+	}
+	return int(min(room, batchChunk))
+}
 
 // passBatches is the prefix of batches that belongs to the answer; it moves
 // the span past it. left counts records, room bytes; one batch always fits.

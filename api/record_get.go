@@ -211,9 +211,7 @@ func (s *Server) writeRecord(
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
-	if who := middleware.Identity(w); s.security != nil && who != nil {
-		s.security.Throttle(who, r.Header.Get(logClientID), auth.ConsumerByteRate, len(rec.Key)+len(rec.Value))
-	}
+	s.readerOf(r, middleware.Identity(w)).charge(auth.ConsumerByteRate, recordBytes(rec.Key, rec.Value, rec.Headers))
 	if form.whole {
 		out := s.newAnswer(w, formatJSON)
 		defer out.release()

@@ -67,8 +67,14 @@ func (s *Server) answerRead(w http.ResponseWriter, r *http.Request, p *readParam
 	for _, src := range f.sources {
 		src.license = license{who: middleware.Identity(w), op: auth.Read, on: aTopic(src.topic.Name)}
 	}
-	f.client = r.Header.Get(logClientID)
-	f.streams = p.format != formatJSON && p.format != formatBatch
+	// Under a quota, a page is kept small and a stream is paused. A closed range keeps its
+	// size, because it has an ETag.
+	f.payer = s.readerOf(r, middleware.Identity(w))
+	if pages := p.format == formatJSON || p.format == formatBatch && p.maxBytes >= 0; !pages {
+		f.piece = f.payer.pieceSize(auth.ConsumerByteRate)
+	} else if size := f.payer.pageSize(p.byteBudget()); size < p.byteBudget() && !p.closed() {
+		p.maxBytes = size
+	}
 	if f.over() {
 		w.WriteHeader(http.StatusNoContent) // EventSource stays away for it
 		return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/record"
@@ -23,7 +24,7 @@ var (
 // It is the path whose cost W1 measures: beyond net/http it allocates the
 // answer's header values and little else.
 func (s *Server) postRecord(w http.ResponseWriter, r *http.Request) {
-	p := s.getProduce(recordParams, middleware.Identity(w))
+	p := s.getProduce(r, recordParams, middleware.Identity(w))
 	defer putProduce(p)
 	if err := s.produceRecord(w, r, p); err != nil {
 		writeProblem(w, r, err)
@@ -32,7 +33,7 @@ func (s *Server) postRecord(w http.ResponseWriter, r *http.Request) {
 
 // postPartitionRecord is postRecord for a path that names the partition.
 func (s *Server) postPartitionRecord(w http.ResponseWriter, r *http.Request) {
-	p := s.getProduce(partitionRecordParams, middleware.Identity(w))
+	p := s.getProduce(r, partitionRecordParams, middleware.Identity(w))
 	defer putProduce(p)
 	number, err := pathPartition(r)
 	if err == nil {
@@ -128,6 +129,7 @@ func (s *Server) appendRecord(
 	if at.Partition == anyPartition {
 		return err
 	}
+	p.payer.charge(auth.ProducerByteRate, p.cost)
 	var appended partition.Appended
 	if err == nil {
 		appended, err = s.await(ctx, pending)
@@ -142,6 +144,7 @@ func (s *Server) appendRecord(
 		}
 		s.hint(w, r, topic, at.Partition) // it may be led by another node now
 	}
+	p.payer.settleWrite(p.cost, &appended, err)
 	if err != nil {
 		return err
 	}

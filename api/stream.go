@@ -175,6 +175,9 @@ func (st *stream) run(err error) {
 		case st.draining():
 			st.end(endShutdown)
 			return
+		case st.feed.overdrawn > 0:
+			err = st.throttle()
+			continue
 		}
 		var n int
 		if n, err = st.turn(); n > 0 || err != nil {
@@ -197,6 +200,18 @@ func (st *stream) run(err error) {
 		}
 		err = st.idle()
 	}
+}
+
+// throttle waits for the reader's quota.
+func (st *stream) throttle() error {
+	var heartbeat func()
+	if st.live {
+		heartbeat = st.heartbeat
+	}
+	if err := st.feed.throttle(st.r.Context(), st.answer, heartbeat); st.r.Context().Err() == nil {
+		return err
+	}
+	return nil // run sees that the client has gone
 }
 
 // progress shows soon what a search has found, and each second how far it is.

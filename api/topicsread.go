@@ -35,7 +35,7 @@ func (s *Server) readTopics(w http.ResponseWriter, r *http.Request) error {
 			"record batches don't tell their topic: read /v1/topics/{topic}/partitions/{partition}/records")
 	}
 	who := middleware.Identity(w)
-	if err := s.refuseReader(who, r.Header.Get(logClientID)); err != nil {
+	if err := s.readerOf(r, who).admit(auth.ConsumerByteRate); err != nil {
 		return err
 	}
 	topics := make([]server.Topic, len(p.topics))

@@ -57,6 +57,11 @@ func (s *Server) transact(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if t.quota.payer = s.payerOf(r, middleware.Identity(w)); len(t.records) > 0 {
+		if err := t.quota.admit(auth.ProducerByteRate); err != nil {
+			return err
+		}
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
 	if err := t.plan(ctx, s, middleware.Identity(w)); err != nil {
@@ -103,7 +108,13 @@ func appendBool(dst []byte, v bool) []byte {
 // carryOut writes everything and commits it. After an error nothing is applied, but
 // where the outcome is unknown: the same request again tells it.
 func (s *Server) carryOut(ctx context.Context, t *transaction, b *transactions.Begun) (answer []byte, visible bool, err error) {
+	cost := 0
+	for i := range t.records {
+		cost += t.records[i].cost()
+	}
+	t.quota.charge(auth.ProducerByteRate, cost)
 	if err := s.writeAll(ctx, t, b); err != nil {
+		t.refundUnwritten()
 		gone, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
 		defer cancel()
 		_, _ = s.transactions.Finish(gone, transactions.Ending{ID: t.id, Producer: b.Producer}) // else its time ends it
@@ -119,6 +130,18 @@ func (s *Server) carryOut(ctx context.Context, t *transaction, b *transactions.B
 		err = fmt.Errorf("%w: %w", server.ErrOutcomeUnknown, err)
 	}
 	return answer, visible, err
+}
+
+// refundUnwritten refunds the records of a failed transaction that reached no log. Those that
+// did take space and replication although they are aborted, and stay charged.
+func (t *transaction) refundUnwritten() {
+	refund := 0
+	for i, p := range t.places {
+		if u := p.unit; u.lane == nil || u.err != nil && outcomeOf(u.err) != Unknown {
+			refund += t.records[i].cost()
+		}
+	}
+	t.quota.charge(auth.ProducerByteRate, -refund)
 }
 
 // expired names the errors of a transaction that was aborted for its time, or by

@@ -32,6 +32,7 @@ type transaction struct {
 	units  []*unit             // in the order of their first record
 	places []spot              // of each record
 	group  *acknowledged       // nil: no offsets
+	quota  mutations
 }
 
 // unit is what goes to one partition.
@@ -209,7 +210,7 @@ func (t *transaction) topic(ctx context.Context, s *Server, who *auth.Identity, 
 	if err := s.need(who, auth.Write, aTopic(name)); err != nil {
 		return nil, err
 	}
-	found, err := s.broker.ResolveTopic(ctx, name, s.needCreate(who, name) == nil)
+	found, err := s.resolveTopic(ctx, &t.quota, name, s.needCreate(who, name) == nil)
 	if err == nil && found.Internal {
 		err = badRequest(CodeReservedTopic, "topic %s is the broker's own", clip(name))
 	}

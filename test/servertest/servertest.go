@@ -67,6 +67,7 @@ type options struct {
 	network   *Network
 	tuning    node.Tuning
 	apiLimits func(*api.Limits)
+	apiDeps   func(*api.Deps)
 	peerTLS   func() (prefer, demand bool)
 	unchecked bool
 	enforced  bool
@@ -120,6 +121,9 @@ func WithTuning(t node.Tuning) Option { return func(o *options) { o.tuning = t }
 
 // WithAPILimits changes limits of the HTTP API that no flag sets.
 func WithAPILimits(change func(*api.Limits)) Option { return func(o *options) { o.apiLimits = change } }
+
+// WithAPIDeps changes what the HTTP API is built from, for example to observe its calls.
+func WithAPIDeps(change func(*api.Deps)) Option { return func(o *options) { o.apiDeps = change } }
 
 // PerNode applies options that depend on the node's id.
 func PerNode(opts func(id int32) []Option) Option {
@@ -203,6 +207,9 @@ func (n *Node) tryStartWithin(ctx context.Context) error {
 func (n *Node) api(d api.Deps) http.Handler {
 	if n.o.apiLimits != nil {
 		n.o.apiLimits(&d.Limits)
+	}
+	if n.o.apiDeps != nil {
+		n.o.apiDeps(&d)
 	}
 	if _, measured := n.t.(*testing.B); measured {
 		return api.New(d)
