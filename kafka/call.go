@@ -25,6 +25,8 @@ type call struct {
 	wait        time.Duration // that the client is told
 	denied      *refusal      // the last one that was recorded
 	recorded    bool          // a denial of this call, real or previewed
+	// rejected and served record that a quota has rejected a part of the request, or let one pass.
+	rejected, served bool
 	// unsupported is set for a version of ApiVersions that is not spoken: its
 	// body is not looked at.
 	unsupported bool

@@ -124,6 +124,9 @@ func answerFetch(ctx context.Context, c *call, out *output) error {
 	if req.IsolationLevel == int8(partition.ReadCommitted) {
 		f.isolation = partition.ReadCommitted
 	}
+	if c.rejected = c.farOver(consumerByteRate); c.rejected { // as in Kafka, the response has no records
+		f.maxBytes = 0
+	}
 	f.minBytes = min(f.minBytes, f.maxBytes)
 	code := k.sessions.open(req, &f.context, c.principal())
 	defer f.context.close()
@@ -138,7 +141,7 @@ func answerFetch(ctx context.Context, c *call, out *output) error {
 	}
 	f.shrink()
 	out.held, f.grant = f.grant, 0
-	c.charge(consumerByteRate, f.bytes)
+	c.wait = c.count(consumerByteRate, f.bytes) // as of now: the fetch may have waited
 	f.throttled = c.throttle()
 	if f.bytes > 0 {
 		c.traced = f.trace(ctx, c.clientID)

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"errors"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -74,6 +75,9 @@ func (k *Listener) findTopic(ctx context.Context, seen *sight, want *kmsg.Metada
 	if want.Topic == nil && errors.Is(err, server.ErrUnknownTopic) {
 		answer.ErrorCode = codeUnknownTopicID
 	}
+	if errors.Is(err, errMutations) {
+		answer.ErrorCode = codeLeaderNotAvailable
+	}
 	return answer
 }
 
@@ -94,12 +98,15 @@ func (k *Listener) resolve(ctx context.Context, call *call, want *kmsg.MetadataR
 	if err := call.judgeCreation(*want.Topic); err != nil {
 		return server.Topic{}, err
 	}
-	t, err := k.broker.ResolveTopic(ctx, *want.Topic, true)
-	if err == nil {
-		// Metadata has no answer for who is over this quota: as in Kafka, he gets his
-		// topic, and is heard later.
-		call.charge(controllerMutationRate, int(t.Partitions))
+	// Metadata has no error code for this quota. Clients retry after LEADER_NOT_AVAILABLE.
+	if call.farOver(controllerMutationRate) {
+		return server.Topic{}, errMutations
 	}
+	var t server.Topic
+	err := call.mutate(math.MaxInt16, 1, func() (_ int32, err error) {
+		t, err = k.broker.ResolveTopic(ctx, *want.Topic, true)
+		return t.Partitions, err
+	})
 	return t, err
 }
 

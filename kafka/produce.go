@@ -34,12 +34,14 @@ type produceTopic struct {
 
 // producePart is one partition's batch and what became of it.
 type producePart struct {
-	index   int32
-	pending *replica.Pending
-	err     error
-	code    int16       // where the error alone does not tell
-	bad     []int32     // the records of the batch that are to blame, by their place in it
-	end     func(error) // ends the batch's span; nil: it has none
+	index    int32
+	pending  *replica.Pending
+	cost     int  // bytes that were charged
+	unstored bool // it was rejected later, or is a duplicate
+	err      error
+	code     int16       // where the error alone does not tell
+	bad      []int32     // the records of the batch that are to blame, by their place in it
+	end      func(error) // ends the batch's span; nil: it has none
 }
 
 // Errors of a request that no package below knows.
@@ -106,6 +108,8 @@ func beginProduce(c *conn, call *call, body []byte) error {
 	}
 	a := &appender{c: c, call: call, p: p, refusal: refusal, expires: time.Now().Add(p.timeout)}
 	walkProduce(&r, call.version, a.topic, a.batch)
+	// Charged here, in the reader: pipelined requests must not get ahead of the quota.
+	call.hold(max(call.count(producerByteRate, a.cost), call.count(requestRate, 1)))
 	return nil
 }
 
@@ -151,6 +155,7 @@ type appender struct {
 	p       *produce
 	refusal error // of the whole request
 	expires time.Time
+	cost    int // bytes of the batches that were begun
 
 	known  server.Topic
 	err    error // the topic is not known
@@ -196,6 +201,10 @@ func (a *appender) batch(_ *produceTopic, index int32, records []byte) {
 		part.err = a.err
 	default:
 		part.pending, part.err = a.begin(ctx, t.name, index, records)
+	}
+	if part.err == nil {
+		part.cost = len(records)
+		a.cost += part.cost
 	}
 	if part.err != nil && a.refusal == nil && (a.err == nil || errors.Is(a.err, server.ErrUnknownTopic)) {
 		a.noteRejected(t, index, records, part.err)
@@ -348,10 +357,8 @@ func (a *appender) validate(records []byte) (record.Header, error) {
 func answerProduce(ctx context.Context, c *call, out *output) error {
 	p := c.produce
 	k := c.frame.c.k
-	c.charge(producerByteRate, len(c.frame.b))
 	if p.acks == partition.AcksNone {
 		out.silent = true
-		c.throttle()
 		for i := range p.topics {
 			for j := range p.topics[i].parts {
 				if err := p.topics[i].parts[j].err; err != nil {
@@ -364,8 +371,9 @@ func answerProduce(ctx context.Context, c *call, out *output) error {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
 	resp := kmsg.NewPtrProduceResponse()
-	resp.Version, resp.ThrottleMillis = c.version, c.throttle()
+	resp.Version = c.version
 	var h hints
+	refund := 0
 	for i := range p.topics {
 		t := &p.topics[i]
 		rt := kmsg.NewProduceResponseTopic()
@@ -373,9 +381,13 @@ func answerProduce(ctx context.Context, c *call, out *output) error {
 		rt.Partitions = make([]kmsg.ProduceResponseTopicPartition, 0, len(t.parts))
 		for j := range t.parts {
 			rt.Partitions = append(rt.Partitions, k.awaitPart(ctx, c.version, t.name, &t.parts[j], &h))
+			if t.parts[j].unstored {
+				refund += t.parts[j].cost
+			}
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
+	resp.ThrottleMillis = c.hold(max(c.count(producerByteRate, -refund), c.count(requestRate, 0)))
 	for _, e := range h.endpoints(ctx, k.broker) {
 		b := kmsg.NewProduceResponseBroker()
 		b.NodeID, b.Host, b.Port = e.id, e.host, e.port
@@ -394,6 +406,7 @@ func (k *Listener) awaitPart(ctx context.Context, version int16, topic string, p
 	if err == nil {
 		var done partition.Appended
 		done, err = part.pending.Wait(ctx)
+		part.unstored = done.Duplicate || err != nil && !mayHaveApplied(err)
 		if part.ended(err); err == nil {
 			answer.BaseOffset, answer.LogAppendTime, answer.LogStartOffset = done.Offset, done.Timestamp, done.LogStart
 			return answer

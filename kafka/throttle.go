@@ -5,7 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/chroniklog/chronik/server/auth"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/server"
 )
 
 // The limits of a quota, by their names.
@@ -16,41 +18,80 @@ const (
 	requestRate            = "request_rate"
 )
 
-// Who is over a quota gets his answer at once, with the time that he has to
-// wait, and his connection is not read until then (KIP-219). He can't send
-// heartbeats on it meanwhile: where any has come, he waits less.
+// A client over a quota gets its response immediately, with the time to wait, and its
+// connection is not read until then (KIP-219). It cannot send heartbeats meanwhile, so a
+// connection that has carried one waits less. Produce may wait longer: it is never rejected,
+// so the wait is all that limits it.
 const (
-	longestWait       = 30 * time.Second
-	longestMemberWait = 2 * time.Second
+	longestWait        = 30 * time.Second
+	longestMemberWait  = 2 * time.Second
+	longestProduceWait = 5 * time.Minute
 )
 
-// errMutations is told where a version has a code for it (KIP-599).
+// errMutations is returned where a version has a code for it (KIP-599).
 var errMutations = errors.New("the client makes or deletes too many partitions: try again later")
 
-// charge counts n of a kind, and tells how long the client has to wait now. What
-// keeps a member in its group is free.
-func (c *call) charge(kind string, n int) time.Duration {
+// free reports whether an API is exempt from quotas: logins, and what keeps a member in its group.
+func (a *api) free() bool {
+	switch kmsg.Key(a.key) {
+	case kmsg.FindCoordinator, kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.OffsetCommit,
+		kmsg.OffsetFetch, kmsg.ConsumerGroupHeartbeat:
+		return true
+	}
+	return a.grade == beforeLogin
+}
+
+// count charges n of a kind, or refunds -n, and returns how long the quota is overdrawn.
+func (c *call) count(kind string, n int) time.Duration {
 	p := c.frame.c.client
-	if p == nil || c.api.needs[auth.Group] != 0 || c.api.grade == beforeLogin {
+	if p == nil || c.api.free() {
 		return 0
 	}
 	now, err := p.current()
 	if err != nil {
 		return 0
 	}
-	wait := p.security.Throttle(now.who, c.clientID, kind, n)
+	return p.security.Throttle(now.who, c.clientID, kind, n)
+}
+
+// charge is count, and the client is told to wait.
+func (c *call) charge(kind string, n int) time.Duration {
+	wait := c.count(kind, n)
 	c.wait = max(c.wait, wait)
 	return wait
 }
 
-// mutate counts partitions that are about to be made or deleted. From the version
-// strict on, who is over his quota gets errMutations.
-func (c *call) mutate(strict int16, partitions int32) error {
+// farOver reports whether a quota is overdrawn for longer than every connection is held back.
+// Waiting alone then does not enforce it.
+func (c *call) farOver(kind string) bool { return c.charge(kind, 0) > longestMemberWait }
+
+// mutate runs a change of about expected partitions, and charges the number that it returns.
+// From version strict on, a client over its quota gets errMutations instead.
+func (c *call) mutate(strict int16, expected int32, change func() (int32, error)) error {
 	if c.charge(controllerMutationRate, 0) > 0 && c.version >= strict {
+		c.rejected = true
 		return errMutations
 	}
-	c.charge(controllerMutationRate, int(max(partitions, 1)))
-	return nil
+	c.served = true
+	// Concurrent requests must see the charge. The number is not validated yet, and more than
+	// a full bucket would only prolong their waits.
+	expected = max(expected, 1)
+	reserved := c.allowance(controllerMutationRate, int(expected)-1) + 1
+	c.count(controllerMutationRate, reserved)
+	changed, err := change()
+	if err != nil {
+		if changed = 0; mayHaveApplied(err) {
+			changed = expected
+		}
+	}
+	c.charge(controllerMutationRate, int(changed)-reserved)
+	return err
+}
+
+// mayHaveApplied reports whether a failed change is charged all the same. Otherwise a short
+// timeout would make changes free.
+func mayHaveApplied(err error) bool {
+	return errors.Is(err, server.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
 // allowance is how much of a kind the client gets at once, most if there is no
@@ -64,23 +105,32 @@ func (c *call) allowance(kind string, most int) int {
 	return most
 }
 
-// throttle ends the count of a call. It holds the connection back, and returns
-// the milliseconds to tell the client.
+// throttle charges the request, unless a quota has rejected all of it. It holds the
+// connection back, and returns the milliseconds to tell the client.
 func (c *call) throttle() int32 {
+	if c.served || !c.rejected {
+		c.charge(requestRate, 1)
+	}
+	return c.hold(c.wait)
+}
+
+// hold stops reading the connection for a while, and returns the milliseconds.
+func (c *call) hold(wait time.Duration) int32 {
 	p := c.frame.c.client
-	if p == nil {
+	switch {
+	case p == nil || wait <= 0:
 		return 0
+	case p.member.Load():
+		wait = min(wait, longestMemberWait)
+	case c.produce != nil:
+		wait = min(wait, longestProduceWait)
+	default:
+		wait = min(wait, longestWait)
 	}
-	c.charge(requestRate, 1)
-	if c.wait <= 0 {
-		return 0
+	until := time.Now().Add(wait).UnixNano()
+	for was := p.rests.Load(); was < until && !p.rests.CompareAndSwap(was, until); {
+		was = p.rests.Load()
 	}
-	longest := longestWait
-	if p.member.Load() {
-		longest = longestMemberWait
-	}
-	wait := min(c.wait, longest)
-	p.rests.Store(time.Now().Add(wait).UnixNano())
 	return int32(max(wait.Milliseconds(), 1))
 }
 

@@ -90,12 +90,16 @@ func (k *Listener) createTopic(ctx context.Context, call *call, want *kmsg.Creat
 	if err != nil {
 		return err
 	}
-	if spec.ValidateOnly = validateOnly; !validateOnly {
-		if err := call.mutate(createStrict, max(spec.Partitions, int32(len(spec.Assignment)))); err != nil {
-			return err
-		}
+	var t server.Topic
+	create := func() (_ int32, err error) {
+		t, err = k.broker.CreateTopic(ctx, spec)
+		return t.Partitions, err
 	}
-	t, err := k.broker.CreateTopic(ctx, spec)
+	if spec.ValidateOnly = validateOnly; validateOnly {
+		_, err = create()
+	} else {
+		err = call.mutate(createStrict, max(spec.Partitions, int32(len(spec.Assignment))), create)
+	}
 	if spec.Assignment != nil && errors.Is(err, server.ErrInvalidReplication) {
 		err = fmt.Errorf("%w: %w", errPlacement, err)
 	}
@@ -192,10 +196,7 @@ func (k *Listener) deleteTopic(ctx context.Context, call *call, answer *kmsg.Del
 		return err
 	}
 	answer.Topic, answer.TopicID = &t.Name, t.ID
-	if err := call.mutate(deleteStrict, t.Partitions); err != nil {
-		return err
-	}
-	return k.broker.DeleteTopic(ctx, t.Name)
+	return call.mutate(deleteStrict, t.Partitions, func() (int32, error) { return t.Partitions, k.broker.DeleteTopic(ctx, t.Name) })
 }
 
 // createPartitions answers CreatePartitions.
@@ -241,10 +242,11 @@ func (k *Listener) addPartitions(ctx context.Context, call *call, want *kmsg.Cre
 	case validateOnly:
 		return nil
 	}
-	if err := call.mutate(growStrict, want.Count-t.Partitions); err != nil {
-		return err
-	}
-	_, err = k.broker.AddPartitions(ctx, want.Topic, server.Growth{Total: want.Count, Assignment: assignment})
+	added := want.Count - t.Partitions
+	err = call.mutate(growStrict, added, func() (int32, error) {
+		_, err := k.broker.AddPartitions(ctx, want.Topic, server.Growth{Total: want.Count, Assignment: assignment})
+		return added, err
+	})
 	if assignment != nil && errors.Is(err, server.ErrInvalidReplication) {
 		err = fmt.Errorf("%w: %w", errPlacement, err)
 	}

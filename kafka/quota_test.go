@@ -1,0 +1,158 @@
+package kafka_test
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// bill is what a request is charged, by quota.
+type bill struct{ requests, written, read, partitions int }
+
+// billOf returns the response to a request and its charges.
+func billOf(g *guard, r *raw, req kmsg.Request) (resp kmsg.Response, b bill) {
+	g.change(func() { clear(g.counts) })
+	resp = r.ask(req)
+	return resp, bill{
+		g.count(auth.RequestRate), g.count(auth.ProducerByteRate), g.count(auth.ConsumerByteRate), g.count(auth.ControllerMutationRate),
+	}
+}
+
+func creating(name string, partitions int32) *kmsg.CreateTopicsRequest {
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.Version, req.Topics = 7, []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: partitions, ReplicationFactor: 1}}
+	return req
+}
+
+func autoCreating(name string) *kmsg.MetadataRequest {
+	req := kmsg.NewPtrMetadataRequest()
+	req.Version, req.AllowAutoTopicCreation, req.Topics = 7, true, []kmsg.MetadataRequestTopic{{Topic: &name}}
+	return req
+}
+
+// Each advertised API has a row that says which quotas it is charged to, and is charged that.
+func TestEveryAPIIsCharged(t *testing.T) {
+	g := newGuard()
+	b := startWith(t, guarded(g))
+	for name, partitions := range map[string]int32{"r": 1, "w": 1, "doomed": 3, "growing": 1} {
+		b.topic(t, name, partitions, nil)
+	}
+	r := b.as(t, "admin") // the guard counts for an administrator, too
+	r.put("r", 0, "x")
+	size := len(batch(record.CodecNone, "x"))
+	deletion, growth := kmsg.NewPtrDeleteTopicsRequest(), kmsg.NewPtrCreatePartitionsRequest()
+	deletion.Version, deletion.TopicNames = 5, []string{"doomed"}
+	growth.Version, growth.Topics = 3, []kmsg.CreatePartitionsRequestTopic{{Topic: "growing", Count: 4}}
+	type row struct {
+		request kmsg.Request // nil: any
+		bill
+	}
+	rows := map[kmsg.Key]row{
+		kmsg.Produce:          {produceTo(9, "w", 0, batch(record.CodecNone, "x")), bill{1, size, 0, 0}},
+		kmsg.Fetch:            {fetchFrom("r", 0, 0), bill{1, 0, size, 0}},
+		kmsg.Metadata:         {autoCreating("implicit"), bill{1, 0, 0, 1}},
+		kmsg.CreateTopics:     {creating("explicit", 2), bill{1, 0, 0, 2}},
+		kmsg.DeleteTopics:     {deletion, bill{1, 0, 0, 3}},
+		kmsg.CreatePartitions: {growth, bill{1, 0, 0, 3}},
+	}
+	for _, free := range []kmsg.Key{
+		kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.FindCoordinator, kmsg.JoinGroup, kmsg.SyncGroup,
+		kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.OffsetCommit, kmsg.OffsetFetch, kmsg.ConsumerGroupHeartbeat,
+	} {
+		rows[free] = row{}
+	}
+	for _, plain := range []kmsg.Key{
+		kmsg.ListOffsets, kmsg.InitProducerID, kmsg.OffsetForLeaderEpoch, kmsg.DeleteRecords, kmsg.DescribeProducers,
+		kmsg.DescribeConfigs, kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs, kmsg.DescribeLogDirs, kmsg.AlterReplicaLogDirs,
+		kmsg.UpdateFeatures, kmsg.ListConfigResources, kmsg.ElectLeaders, kmsg.AlterPartitionAssignments,
+		kmsg.ListPartitionReassignments, kmsg.DescribeQuorum, kmsg.DescribeCluster, kmsg.DescribeTopicPartitions,
+		kmsg.DescribeGroups, kmsg.ListGroups, kmsg.DeleteGroups, kmsg.OffsetDelete, kmsg.ConsumerGroupDescribe,
+		kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn, kmsg.WriteTxnMarkers, kmsg.TxnOffsetCommit,
+		kmsg.DescribeTransactions, kmsg.ListTransactions, kmsg.DescribeACLs, kmsg.CreateACLs, kmsg.DeleteACLs,
+		kmsg.DescribeClientQuotas, kmsg.AlterClientQuotas, kmsg.DescribeUserSCRAMCredentials, kmsg.AlterUserSCRAMCredentials,
+		kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken,
+	} {
+		rows[plain] = row{bill: bill{requests: 1}}
+	}
+	unseen, versions := maps.Clone(rows), rightsTable()
+	for _, k := range r.ask(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
+		key := kmsg.Key(k.ApiKey)
+		want, ok := rows[key]
+		delete(unseen, key)
+		var got bill
+		switch {
+		case !ok:
+			t.Errorf("%s has no row that says which quotas it is charged to", key.Name())
+		case key == kmsg.SASLHandshake || key == kmsg.SASLAuthenticate:
+			g.change(func() { clear(g.counts) })
+			b.as(t, "alice")
+			got.requests = g.count(auth.RequestRate)
+		case want.request == nil:
+			_, got = billOf(g, r, versions[k.ApiKey][0].request(k.ApiKey, "w"))
+		default:
+			_, got = billOf(g, r, want.request)
+		}
+		if got != want.bill {
+			t.Errorf("%s is charged %+v, want %+v", key.Name(), got, want.bill)
+		}
+	}
+	for key := range unseen {
+		t.Errorf("%s has a row and is not advertised", key.Name())
+	}
+}
+
+// What is denied, fails or is rejected by a quota costs no bytes and no partitions.
+func TestOnlyWhatIsServedIsCharged(t *testing.T) {
+	g := newGuard(allow(auth.Describe, auth.Topic, "t"))
+	b := startWith(t, guarded(g))
+	b.topic(t, "t", 1, nil)
+	builder := record.NewBuilder(record.CodecNone)
+	sequenced := func(seq int32) []byte {
+		builder.Reset(0, 0)
+		builder.SetProducer(7, 0, seq)
+		builder.Append(time.Now().UnixMilli(), nil, []byte("x"), nil)
+		return builder.Build(nil)
+	}
+	first := sequenced(0)
+	for _, tt := range []struct {
+		name, user, overdrawn string
+		request               kmsg.Request
+		err                   *kerr.Error
+		want                  bill
+	}{
+		{"denied", "alice", "", produceTo(9, "t", 0, first), kerr.TopicAuthorizationFailed, bill{requests: 1}},
+		{"unknown partition", "admin", "", produceTo(9, "t", 5, first), kerr.UnknownTopicOrPartition, bill{requests: 1}},
+		{"stored", "admin", "", produceTo(9, "t", 0, first), nil, bill{requests: 1, written: len(first)}},
+		{"duplicate", "admin", "", produceTo(9, "t", 0, first), nil, bill{requests: 1}},
+		{"out of order", "admin", "", produceTo(9, "t", 0, sequenced(9)), kerr.OutOfOrderSequenceNumber, bill{requests: 1}},
+		{"existing topic", "admin", "", creating("t", 9), kerr.TopicAlreadyExists, bill{requests: 1}},
+		{"creation over the quota", "admin", auth.ControllerMutationRate, creating("new", 1), kerr.ThrottlingQuotaExceeded, bill{}},
+		{"Metadata over the quota", "admin", auth.ControllerMutationRate, autoCreating("new"), kerr.LeaderNotAvailable, bill{requests: 1}},
+		{"Fetch over the quota", "admin", auth.ConsumerByteRate, fetchFrom("t", 0, 0), nil, bill{}},
+	} {
+		r := b.as(t, tt.user) // a throttled connection is not read for a while
+		g.change(func() { g.waits = map[string]time.Duration{tt.overdrawn: time.Minute} })
+		resp, got := billOf(g, r, tt.request)
+		var want int16
+		if tt.err != nil {
+			want = tt.err.Code
+		}
+		if code := slices.Max(codes(reflect.ValueOf(resp))); got != tt.want || code != want {
+			t.Errorf("%s: charged %+v, want %+v: %v", tt.name, got, tt.want, kerr.ErrorForCode(code))
+		}
+		if millis, _ := resp.(kmsg.ThrottleResponse).Throttle(); (millis > 0) != (tt.overdrawn != "") {
+			t.Errorf("%s: throttled for %d ms", tt.name, millis)
+		}
+	}
+	if _, err := b.Broker.Topic("new"); err == nil {
+		t.Error("a topic was created over the quota")
+	}
+}
