@@ -66,10 +66,13 @@ func (r Retry) patience(api *client.Client, out io.Writer, quiet bool) *patience
 // try: what was sent needs its answer. Who only reads takes its own.
 func (p *patience) insist(ctx context.Context, try func(context.Context) error) error {
 	var since time.Time
-	pause := firstPause
+	pause, throttled := firstPause, false
 	for {
 		at := p.api.Server()
-		err := p.learn(ctx)
+		var err error
+		if !throttled { // it would use up the request that the quota allows now
+			err = p.learn(ctx)
+		}
 		if err == nil {
 			err = try(context.WithoutCancel(ctx))
 		}
@@ -78,6 +81,9 @@ func (p *patience) insist(ctx context.Context, try func(context.Context) error) 
 				p.tell.resumed(err == nil)
 			}
 			return err
+		}
+		if throttled = overQuota(err); throttled {
+			pause = firstPause // or as long as the node asks
 		}
 		if since.IsZero() {
 			since = time.Now()
@@ -96,6 +102,9 @@ func (p *patience) insist(ctx context.Context, try func(context.Context) error) 
 			case <-ctx.Done():
 				p.tell.resumed(false)
 				return fmt.Errorf("interrupted while it waited (%w): %w", context.Cause(ctx), err)
+			}
+			if throttled { // the node is well
+				break
 			}
 			pause = min(2*pause, lastPause)
 			// A node that was set up anew has the address of the one that it replaces.

@@ -72,6 +72,7 @@ type writer struct {
 	sticky     int32 // where records without a key go now
 	batches    int   // that went there
 	sequences  map[int32]*sequence
+	size       batchSize
 }
 
 // sequence is where the writer stands in one partition.
@@ -321,7 +322,7 @@ func (w *writer) deliver(ctx context.Context, p int32, s *sequence, records []cl
 		}
 	}
 	for written < len(records) {
-		n, err := w.batch(ctx, p, s, firstBatch(records[written:]))
+		n, err := w.batch(ctx, p, s, firstBatch(records[written:], w.size.limit()))
 		written += n
 		if err != nil {
 			return written, err
@@ -356,12 +357,12 @@ func (w *writer) stream(ctx context.Context, p int32, s *sequence, records []cli
 			break
 		}
 	}
-	_ = stream.Close() // whatever broke it, the rest goes in batches, which tell
+	err = stream.Close() // whatever broke it, the rest goes in batches, which tell
 	cancel()
 	watching.Wait()
 	written := int(stream.Acknowledged())
 	s.advance(written)
-	if written == len(records) {
+	if written == len(records) || overQuota(err) {
 		return written, nil
 	}
 	return written, w.patience.insist(ctx, func(ctx context.Context) error { return foreign(w.api.Turn(ctx, at)) })
@@ -387,11 +388,11 @@ func cancelSilent(ctx context.Context, cancel func(), stream *client.Stream) {
 }
 
 // firstBatch are the records that go in one batch.
-func firstBatch(records []client.OutRecord) []client.OutRecord {
+func firstBatch(records []client.OutRecord, limit int) []client.OutRecord {
 	size := 0
 	for i := range records {
 		size += len(records[i].Key) + len(records[i].Value)
-		if i == batchRecords || i > 0 && size > batchBytes {
+		if i == batchRecords || i > 0 && size > limit {
 			return records[:i]
 		}
 	}
@@ -400,11 +401,14 @@ func firstBatch(records []client.OutRecord) []client.OutRecord {
 
 // patienceFor is how long one request with the records may take.
 func patienceFor(records []client.OutRecord) time.Duration {
-	size := 0
+	return tryTime + time.Duration(payloadBytes(records)/tryRate)*time.Second
+}
+
+func payloadBytes(records []client.OutRecord) (size int) {
 	for i := range records {
 		size += len(records[i].Key) + len(records[i].Value)
 	}
-	return tryTime + time.Duration(size/tryRate)*time.Second
+	return size
 }
 
 // batch writes records in one request, again until it is answered. Where a node
@@ -463,13 +467,15 @@ func advance(seq int32, count int) int32 { return int32((int64(seq) + int64(coun
 func (w *writer) send(
 	ctx context.Context, records []client.OutRecord, o client.ProduceOptions,
 ) (at client.Placed, err error) {
-	most := patienceFor(records)
+	most, throttled := patienceFor(records), false
 	err = w.patience.insist(ctx, func(ctx context.Context) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, most)
 		defer cancel()
 		at, err = w.api.AppendBatch(ctx, w.topic, records, o)
+		throttled = throttled || overByteQuota(err)
 		return err
 	})
+	w.size.observe(payloadBytes(records), throttled)
 	return at, err
 }
 

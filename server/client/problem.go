@@ -73,6 +73,12 @@ func readProblem(resp *http.Response) *Problem {
 	if seconds, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && seconds > 0 {
 		p.RetryAfter = time.Duration(seconds) * time.Second
 	}
+	var exact struct {
+		Millis int64 `json:"retry_after_ms"`
+	}
+	if p.Code == "quota_exceeded" && json.Unmarshal(text, &exact) == nil && exact.Millis > 0 {
+		p.RetryAfter = time.Duration(exact.Millis) * time.Millisecond // the header is rounded up to seconds
+	}
 	if p.Title == "" {
 		p.Title = resp.Status
 	}
