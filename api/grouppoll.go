@@ -59,6 +59,9 @@ func (s *Server) poll(w http.ResponseWriter, r *http.Request, p *pollParams) err
 	deadline := s.now().Add(p.wait)
 	acks, fresh := s.acked(p.ack), p.fresh
 	member := license{who: middleware.Identity(w), op: auth.Read, on: auth.Resource{Type: auth.Group, Name: p.group}}
+	if err := s.authorizeAcks(member.who, p, acks); err != nil {
+		return err
+	}
 	for {
 		if err := member.holds(s); err != nil {
 			return err
@@ -71,13 +74,16 @@ func (s *Server) poll(w http.ResponseWriter, r *http.Request, p *pollParams) err
 				Session: p.session, Topics: p.topics,
 			},
 		})
+		if err == nil {
+			p.committed = p.committed || len(acks) > 0
+			err = s.authorizeSeat(&member, p, &seat)
+		}
 		if err != nil && p.committed { // the next poll meets the error
 			return s.answerUnseated(w, p)
 		}
 		if err != nil {
 			return p.fenced(err)
 		}
-		p.committed = p.committed || len(acks) > 0
 		acks, fresh = nil, false
 		if seat.Generation == 0 && deadline.After(s.now()) && !s.drains() {
 			continue

@@ -191,6 +191,7 @@ func TestChangesDoNotRevealConfigs(t *testing.T) {
 	}{
 		{operator, "PUT " + topic, right, http.StatusForbidden},
 		{operator, "PUT " + topic, wrong, http.StatusForbidden},
+		{operator, "POST " + topic + "/partitions", `{"count":20}`, http.StatusOK},
 		{operator, "PATCH " + topic, `{"configs":{"max.message.bytes":"2000"}}`, http.StatusOK},
 		{creator, "PUT " + topic, right, http.StatusOK},
 		{creator, "PUT " + topic, wrong, http.StatusConflict},

@@ -282,7 +282,7 @@ func (t *transaction) acknowledge(ctx context.Context, s *Server, who *auth.Iden
 		return err
 	}
 	for i := range a.offsets {
-		if err := s.need(who, auth.Read, aTopic(a.offsets[i].Topic)); err != nil {
+		if err := s.needAcked(who, a.offsets[i].Topic); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,55 @@
+package api
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/coordinator"
+)
+
+// authorizeAcks checks the acknowledged topics that a poll no longer subscribes to. An ack
+// proves what was served, not that its holder may still commit it.
+func (s *Server) authorizeAcks(who *auth.Identity, p *pollParams, acks []coordinator.Acked) error {
+	for i := range acks {
+		if _, subscribed := slices.BinarySearch(p.topics, acks[i].Topic); subscribed {
+			continue // knownTopics has checked it
+		}
+		if err := s.needAcked(who, acks[i].Topic); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// needAcked requires Read on a topic of an ack. An ack contains topic ids, so the error
+// names the topic only to a caller who may describe it.
+func (s *Server) needAcked(who *auth.Identity, topic string) error {
+	err := s.need(who, auth.Read, aTopic(topic))
+	if denial, ok := errors.AsType[*Error](err); ok && !s.sees(who, auth.Topic, topic) {
+		denial.Detail = "the ack covers a topic that the caller may not read; nothing was committed: poll without ack"
+	}
+	return err
+}
+
+// authorizeSeat checks a poll again after it has waited for its assignment, and removes
+// partitions that the member may not read. The group's leader can be a Kafka client, which
+// may assign any topic.
+func (s *Server) authorizeSeat(member *license, p *pollParams, seat *coordinator.Seat) error {
+	if s.security == nil {
+		return nil
+	}
+	if err := member.holds(s); err != nil {
+		return err
+	}
+	for _, topic := range p.topics {
+		if err := s.need(member.who, auth.Read, aTopic(topic)); err != nil {
+			return err
+		}
+	}
+	seat.Assigned = slices.DeleteFunc(seat.Assigned, func(a coordinator.Assigned) bool {
+		_, subscribed := slices.BinarySearch(p.topics, a.Topic)
+		return !subscribed && !s.may(member.who, auth.Read, aTopic(a.Topic))
+	})
+	return nil
+}
