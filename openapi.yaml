@@ -2107,12 +2107,40 @@ paths:
       operationId: logOutEverywhere
       tags: [security]
       summary: End all logins of whoever asks
+      description: >-
+        This includes the console sessions of an identity provider's user, but not that provider's JWTs.
       responses:
         '204':
           description: They have ended.
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/logins/{user}:
+    delete:
+      operationId: logOutUser
+      tags: [security]
+      summary: End all logins of a user
+      description: >-
+        Requires the `admin` role. Passwords, API tokens and an identity provider's JWTs stay valid.
+      parameters:
+        - name: user
+          in: path
+          required: true
+          description: The user's name; `oidc:NAME` for a user of the identity provider.
+          schema: {type: string, minLength: 1, maxLength: 261}
+          example: oidc:carol
+      responses:
+        '204':
+          description: They have ended.
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
         '409': {$ref: '#/components/responses/Problem409'}
         '429': {$ref: '#/components/responses/Problem429'}
         '500': {$ref: '#/components/responses/Problem500'}

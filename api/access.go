@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net/http"
 	"net/netip"
 	"time"
@@ -157,7 +158,7 @@ func accessOf(route string) (access, bool) {
 	case "PATCH /v1/quotas":
 		return access{known: true, rights: []right{{auth.AlterConfigs, auth.Cluster, ""}}}, true
 	case "PUT /v1/users/{user}", "PATCH /v1/users/{user}", "DELETE /v1/users/{user}", "POST /v1/acls", "DELETE /v1/acls",
-		"PUT /v1/security":
+		"PUT /v1/security", "DELETE /v1/logins/{user}":
 		return access{known: true, admin: true}, true
 
 	case "GET /v1/cluster/backup", "GET /v1/cluster/backup/known", "POST /v1/cluster/restore", "DELETE /v1/cluster/restore",
@@ -196,7 +197,9 @@ func (s *Server) judge(a access) func(w http.ResponseWriter, r *http.Request) er
 			err = security.ErrUnauthenticated
 		}
 		if err != nil {
-			challenge(w, r)
+			if !errors.Is(err, auth.ErrRetryLogin) {
+				challenge(w, r)
+			}
 			return err
 		}
 		middleware.SetIdentity(w, who)

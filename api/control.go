@@ -85,7 +85,7 @@ func (s *Server) control(method, pattern string, h http.Handler) http.Handler {
 		"GET /v1/groups/{group}", "DELETE /v1/groups/{group}", "GET /v1/groups/{group}/lag",
 		"GET /v1/groups/{group}/offsets", "DELETE /v1/groups/{group}/members/{member}",
 		"GET /v1/login", "POST /v1/login", "DELETE /v1/login", "GET /v1/users", "GET /v1/users/{user}", "DELETE /v1/users/{user}",
-		"GET /v1/tokens", "DELETE /v1/tokens/{token}", "GET /v1/security", "GET /v1/quotas":
+		"GET /v1/tokens", "DELETE /v1/tokens/{token}", "GET /v1/security", "GET /v1/quotas", "DELETE /v1/logins/{user}":
 	default:
 		return h
 	}

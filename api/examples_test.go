@@ -124,7 +124,7 @@ func tryAll(t *testing.T, n *servertest.Node, ops map[string]map[string]describe
 		"PUT /v1/topics/{topic}/keys/{key}", "POST /v1/groups/{group}/poll", "POST /v1/transactions",
 		"PUT /v1/users/{user}", "PATCH /v1/users/{user}", "PUT /v1/users/{user}/password", "POST /v1/tokens", "POST /v1/acls",
 		"POST /v1/acls/check", "PUT /v1/security", "PATCH /v1/quotas", "POST /v1/login", "DELETE /v1/login",
-		"GET", "HEAD",
+		"DELETE /v1/logins/{user}", "GET", "HEAD",
 		"POST /v1/cluster/nodes/{node}/drain", "DELETE /v1/cluster/nodes/{node}/drain", "POST /v1/cluster/controller",
 		"POST /v1/cluster/elections", "PUT /v1/topics/{topic}/partitions/{partition}/replicas",
 		"DELETE /v1/topics/{topic}/partitions/{partition}/replicas",

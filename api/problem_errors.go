@@ -55,6 +55,7 @@ var sentinels = [...]mapping{
 	{security.ErrForbidden, CodeForbidden},
 	{security.ErrTooManyLogins, CodeTooManyLogins},
 	{security.ErrProvider, CodeIdentityProvider},
+	{auth.ErrRetryLogin, CodeTooManyLogins}, // after the two errors that wrap it
 	{security.ErrNoProvider, CodeNotFound},
 	{security.ErrUnknownUser, CodeUnknownUser},
 	{security.ErrExists, CodeUserExists},

@@ -135,6 +135,7 @@ func (s *Server) routes(r chi.Router, d Deps) {
 			RequestErrorHandlerFunc: writeProblem, ResponseErrorHandlerFunc: writeProblem,
 		}),
 		gen.ChiServerOptions{BaseRouter: r, ErrorHandlerFunc: bindingProblem})
+	r.Delete("/v1/logins/{user}", s.deleteLogins) // not generated: the released interfaces must not grow
 	s.dataRoutes(r)
 	r.Get("/openapi.json", s.openapi)
 	if !d.SplitOps {

@@ -4225,6 +4225,8 @@ type ClientInterface interface {
 
 	// LogOutEverywhere End all logins of whoever asks
 	//
+	// This includes the console sessions of an identity provider's user, but not that provider's JWTs.
+	//
 	// Corresponds with DELETE /v1/login (the `LogOutEverywhere` operationId).
 	LogOutEverywhere(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
@@ -5474,6 +5476,8 @@ func (c *Client) PollGroup(ctx context.Context, group GroupName, body PollGroupJ
 }
 
 // LogOutEverywhere End all logins of whoever asks
+//
+// This includes the console sessions of an identity provider's user, but not that provider's JWTs.
 //
 // Corresponds with DELETE /v1/login (the `LogOutEverywhere` operationId).
 func (c *Client) LogOutEverywhere(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -13013,6 +13017,8 @@ type ClientWithResponsesInterface interface {
 	PollGroupWithResponse(ctx context.Context, group GroupName, body PollGroupJSONRequestBody, reqEditors ...RequestEditorFn) (*PollGroupResponse, error)
 
 	// LogOutEverywhereWithResponse End all logins of whoever asks
+	//
+	// This includes the console sessions of an identity provider's user, but not that provider's JWTs.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -24622,6 +24628,8 @@ func (c *ClientWithResponses) PollGroupWithResponse(ctx context.Context, group G
 }
 
 // LogOutEverywhereWithResponse End all logins of whoever asks
+//
+// This includes the console sessions of an identity provider's user, but not that provider's JWTs.
 //
 // Returns a wrapper object for the known response body format(s).
 //

@@ -6,3 +6,5 @@ generate:
   client: true
 output-options:
   skip-prune: true # BatchDocument is released, but no operation refers to it
+  exclude-operation-ids:
+    - logOutUser # it would add methods to the released ClientInterface

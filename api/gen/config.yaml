@@ -42,3 +42,4 @@ output-options:
     - beginPartitionRestore
     - restoreBatches
     - endPartitionRestore
+    - logOutUser

@@ -18,6 +18,7 @@ type UserCmd struct {
 	Alter    UserAlterCmd    `cmd:"" help:"Give a user other roles, more rights or another password."`
 	List     UserListCmd     `cmd:"" aliases:"ls" help:"List users."`
 	Describe UserDescribeCmd `cmd:"" help:"Show a user with the rights and tokens."`
+	Logout   UserLogoutCmd   `cmd:"" help:"End all logins of a user."`
 	Delete   UserDeleteCmd   `cmd:"" aliases:"rm" help:"Delete users with their rights and tokens."`
 }
 

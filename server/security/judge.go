@@ -62,6 +62,9 @@ func (s *Service) renew(ctx context.Context, w *warrant, who *auth.Identity) (er
 		return errNobody
 	}
 	w.while = nil
+	if w.who.External && w.who.Epoch != 0 { // a session, which a logout ends
+		w.need(auth.LogoutSpace, w.who.Principal)
+	}
 	if w.who.Known() && !w.who.External && w.who.Principal != auth.RootPrincipal {
 		w.need(auth.UserSpace, w.who.User())
 		if w.who.Token != "" {

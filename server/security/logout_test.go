@@ -176,3 +176,18 @@ func TestProviderLogoutsAreBounded(t *testing.T) {
 	s.Reload()
 	s.wantBearer(t, "a newer session, after its user's entry was deleted", session, nil)
 }
+
+// A change that is on its way when its session is ended is not applied.
+func TestProviderLogoutOvertakesChange(t *testing.T) {
+	t.Parallel()
+	s, issuer := withProvider(t)
+	who := s.wantBearer(t, "before", s.consoleLogin(t, issuer, "carol", "groups", "ops"), nil)
+	s.log.before = func() {
+		if err := s.EndSessionsOf(t.Context(), s.root, "oidc:carol"); err != nil {
+			t.Error(err)
+		}
+	}
+	if _, err := s.CreateUser(t.Context(), who, UserSpec{Name: "mallory"}); !errors.Is(err, ErrExpired) {
+		t.Errorf("got %v", err)
+	}
+}

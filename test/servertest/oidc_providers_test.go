@@ -114,7 +114,7 @@ func TestDocumentedProviders(t *testing.T) {
 				call(t, n, "GET /v1/login/oidc", "").want(t, http.StatusNotFound)
 				return
 			}
-			shape.console.check(t, n, providerSession(t, n, issuer, shape.console.claimsFrom(t, issuer)))
+			shape.console.check(t, n, logInByProvider(t, n, issuer, shape.console.claimsFrom(t, issuer)))
 		})
 	}
 }
@@ -189,8 +189,8 @@ func (p providerToken) check(t *testing.T, n *Node, bearer string) {
 	}
 }
 
-// providerSession logs in like the console, and returns the session.
-func providerSession(t *testing.T, n *Node, issuer *oidctest.Issuer, claims map[string]any) string {
+// logInByProvider logs in like the console, and returns the session.
+func logInByProvider(t *testing.T, n *Node, issuer *oidctest.Issuer, claims map[string]any) string {
 	t.Helper()
 	const verifier, page = "0123456789012345678901234567890123456789012", "https://node/"
 	var told struct {

@@ -1,0 +1,40 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+)
+
+// UserLogoutCmd ends another user's logins.
+type UserLogoutCmd struct {
+	Remote `embed:""`
+	Name   string `arg:"" help:"Name of the user; oidc:NAME for a user of the identity provider."`
+}
+
+// Help shows examples.
+func (UserLogoutCmd) Help() string {
+	return `This ends the user's console and command line sessions on all nodes. Passwords, API tokens
+and the identity provider's JWTs stay valid. The cluster has no list of the provider's users,
+so it can't detect a misspelled oidc:NAME.
+
+Examples:
+
+    chronik user logout alice
+    chronik user logout oidc:carol@example.com`
+}
+
+// Run ends the logins.
+func (c UserLogoutCmd) Run(ctx context.Context, streams Streams) error {
+	api, err := c.client(ctx, streams)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	name := strings.TrimPrefix(c.Name, "User:")
+	if err := api.LogOutUser(ctx, name); err != nil {
+		return fmt.Errorf("log out user %s: %w", name, err)
+	}
+	fmt.Fprintf(streams.Err, "all logins of %s have ended\n", name)
+	return nil
+}
