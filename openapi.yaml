@@ -138,6 +138,7 @@ paths:
       description: >-
         What the body leaves out is not compared. When the topic exists with another partition count, replication
         factor or config value than the body states, the answer is 409 topic_exists and nothing is changed.
+        Comparing configs needs DescribeConfigs or Create on the topic; only DescribeConfigs shows the differing value.
       requestBody:
         required: false
         content:
@@ -1747,6 +1748,9 @@ paths:
       operationId: describeCluster
       tags: [cluster]
       summary: Nodes, controller, partition health, limits
+      description: >-
+        Without Describe on the cluster, the counts of topics, partitions, leaders and replicas include only the topics
+        that the caller may describe. Offline and under-replicated partitions are always counted for the whole cluster.
       responses:
         '200':
           description: The cluster as this node knows it.
@@ -3814,7 +3818,7 @@ components:
         roles: {type: array, items: {type: string}}
         token: {type: string, description: The id of the token that the request came with.}
         expires_at: {type: string, format: date-time}
-        enforced: {type: boolean, description: Who has not logged in may do nothing.}
+        enforced: {type: boolean, description: This node requires a login and applies ACLs.}
         accounts: {type: boolean, description: There are users as whom one can log in.}
     # In Go, openapi-generator names the constructor of Login NewLogin, so no schema can have that name. `title` and
     # `x-go-name` keep the released type names in other generators. The same goes for CreatedUser and IssuedToken.

@@ -2030,7 +2030,7 @@ type Login struct {
 	// Accounts There are users as whom one can log in.
 	Accounts bool `json:"accounts"`
 
-	// Enforced Who has not logged in may do nothing.
+	// Enforced This node requires a login and applies ACLs.
 	Enforced  bool       `json:"enforced"`
 	ExpiresAt *time.Time `json:"expires_at,omitempty"`
 
@@ -4009,6 +4009,8 @@ type ClientInterface interface {
 
 	// DescribeCluster Nodes, controller, partition health, limits
 	//
+	// Without Describe on the cluster, the counts of topics, partitions, leaders and replicas include only the topics that the caller may describe. Offline and under-replicated partitions are always counted for the whole cluster.
+	//
 	// Corresponds with GET /v1/cluster (the `DescribeCluster` operationId).
 	DescribeCluster(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
@@ -4403,7 +4405,7 @@ type ClientInterface interface {
 
 	// EnsureTopicWithBody Create the topic unless it exists
 	//
-	// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed.
+	// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed. Comparing configs needs DescribeConfigs or Create on the topic; only DescribeConfigs shows the differing value.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -4412,7 +4414,7 @@ type ClientInterface interface {
 
 	// EnsureTopic Create the topic unless it exists
 	//
-	// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed.
+	// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed. Comparing configs needs DescribeConfigs or Create on the topic; only DescribeConfigs shows the differing value.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -4980,6 +4982,8 @@ func (c *Client) CheckACL(ctx context.Context, body CheckACLJSONRequestBody, req
 }
 
 // DescribeCluster Nodes, controller, partition health, limits
+//
+// Without Describe on the cluster, the counts of topics, partitions, leaders and replicas include only the topics that the caller may describe. Offline and under-replicated partitions are always counted for the whole cluster.
 //
 // Corresponds with GET /v1/cluster (the `DescribeCluster` operationId).
 func (c *Client) DescribeCluster(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -5895,7 +5899,7 @@ func (c *Client) AlterTopicWithApplicationMergePatchPlusJSONBody(ctx context.Con
 
 // EnsureTopicWithBody Create the topic unless it exists
 //
-// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed.
+// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed. Comparing configs needs DescribeConfigs or Create on the topic; only DescribeConfigs shows the differing value.
 //
 // Takes any type of body and a specified content type.
 //
@@ -5914,7 +5918,7 @@ func (c *Client) EnsureTopicWithBody(ctx context.Context, topic TopicName, conte
 
 // EnsureTopic Create the topic unless it exists
 //
-// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed.
+// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed. Comparing configs needs DescribeConfigs or Create on the topic; only DescribeConfigs shows the differing value.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -12774,6 +12778,8 @@ type ClientWithResponsesInterface interface {
 
 	// DescribeClusterWithResponse Nodes, controller, partition health, limits
 	//
+	// Without Describe on the cluster, the counts of topics, partitions, leaders and replicas include only the topics that the caller may describe. Offline and under-replicated partitions are always counted for the whole cluster.
+	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /v1/cluster (the `DescribeCluster` operationId).
@@ -13220,7 +13226,7 @@ type ClientWithResponsesInterface interface {
 
 	// EnsureTopicWithBodyWithResponse Create the topic unless it exists
 	//
-	// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed.
+	// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed. Comparing configs needs DescribeConfigs or Create on the topic; only DescribeConfigs shows the differing value.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -13229,7 +13235,7 @@ type ClientWithResponsesInterface interface {
 
 	// EnsureTopicWithResponse Create the topic unless it exists
 	//
-	// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed.
+	// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed. Comparing configs needs DescribeConfigs or Create on the topic; only DescribeConfigs shows the differing value.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -24217,6 +24223,8 @@ func (c *ClientWithResponses) CheckACLWithResponse(ctx context.Context, body Che
 
 // DescribeClusterWithResponse Nodes, controller, partition health, limits
 //
+// Without Describe on the cluster, the counts of topics, partitions, leaders and replicas include only the topics that the caller may describe. Offline and under-replicated partitions are always counted for the whole cluster.
+//
 // Returns a wrapper object for the known response body format(s).
 //
 // Corresponds with GET /v1/cluster (the `DescribeCluster` operationId).
@@ -24975,7 +24983,7 @@ func (c *ClientWithResponses) AlterTopicWithApplicationMergePatchPlusJSONBodyWit
 
 // EnsureTopicWithBodyWithResponse Create the topic unless it exists
 //
-// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed.
+// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed. Comparing configs needs DescribeConfigs or Create on the topic; only DescribeConfigs shows the differing value.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -24990,7 +24998,7 @@ func (c *ClientWithResponses) EnsureTopicWithBodyWithResponse(ctx context.Contex
 
 // EnsureTopicWithResponse Create the topic unless it exists
 //
-// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed.
+// What the body leaves out is not compared. When the topic exists with another partition count, replication factor or config value than the body states, the answer is 409 topic_exists and nothing is changed. Comparing configs needs DescribeConfigs or Create on the topic; only DescribeConfigs shows the differing value.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //

@@ -871,7 +871,7 @@ type Login struct {
 	// Accounts There are users as whom one can log in.
 	Accounts bool `json:"accounts"`
 
-	// Enforced Who has not logged in may do nothing.
+	// Enforced This node requires a login and applies ACLs.
 	Enforced  bool       `json:"enforced"`
 	ExpiresAt *time.Time `json:"expires_at,omitempty"`
 
