@@ -180,7 +180,8 @@ func TestCountsAndPagesOmitHiddenTopics(t *testing.T) {
 func TestChangesDoNotRevealConfigs(t *testing.T) {
 	t.Parallel()
 	n := startSecured(t)
-	const topic, right, wrong = "/v1/topics/orders", `{"configs":{"retention.ms":"` + canaryConfig + `"}}`, `{"configs":{"retention.ms":"1000"}}`
+	const topic = "/v1/topics/orders"
+	const right, wrong = `{"configs":{"retention.ms":"` + canaryConfig + `"}}`, `{"configs":{"retention.ms":"1000"}}`
 	creator := n.user("creator", "allow create topic orders", "allow write topic orders")
 	operator := n.user("operator", "allow alter topic orders", "allow alterConfigs topic orders", "deny describeConfigs topic orders")
 	n.send(creator, "PUT "+topic, right).want(http.StatusCreated)

@@ -43,7 +43,8 @@ func eachRequest(visit func(key int16, n *needed)) {
 // No API mentions a hidden topic to a client that may use a group and a transaction with that topic.
 func TestNoResponseMentionsAHiddenTopic(t *testing.T) {
 	alice, id := hiddenFixture(t, newGuard(
-		allow(auth.Describe, auth.Topic, "mine"), allow(auth.All, auth.Group, theGroup), allow(auth.Describe, auth.TransactionalID, theTransaction),
+		allow(auth.Describe, auth.Topic, "mine"), allow(auth.All, auth.Group, theGroup),
+		allow(auth.Describe, auth.TransactionalID, theTransaction),
 	))
 	eachRequest(func(key int16, n *needed) {
 		named, all := n.request(key, "mine"), n.request(key, "mine")
