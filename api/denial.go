@@ -113,6 +113,19 @@ func (s *Server) preview(reason auth.Reason, who *auth.Identity, op auth.Operati
 // have begun before there were users, when previewRoute recorded nothing.
 func (s *Server) previewStream(who *auth.Identity, op auth.Operation, on auth.Resource) {
 	if audit := s.previewer(); audit != nil && !who.Known() {
-		audit.RecordDenial(auth.Denial{Who: who, Reason: auth.ReasonLogin, Operation: op, Resource: on, Protocol: protocolHTTP, Served: true})
+		audit.RecordDenial(auth.Denial{
+			Who: who, Reason: auth.ReasonLogin, Operation: op, Resource: on, Protocol: protocolHTTP, Served: true,
+		})
+	}
+}
+
+// previewConflict records an explicit request to create a topic that exists, which
+// needCreate leaves out. A client that tolerates today's 409 will get 403.
+func (s *Server) previewConflict(who *auth.Identity, topic string) {
+	if s.previewer() == nil {
+		return
+	}
+	if _, err := s.broker.Topic(topic); err == nil {
+		s.preview(auth.ReasonACL, who, auth.Create, aTopic(topic))
 	}
 }

@@ -115,6 +115,7 @@ func (s *Server) CreateTopic(
 	if err := s.needCreate(identityOf(ctx), spec.Name); err != nil {
 		return nil, err
 	}
+	s.previewConflict(identityOf(ctx), spec.Name)
 	if err := s.chargeCreation(ctx, spec.Partitions); err != nil {
 		return nil, err
 	}
@@ -192,6 +193,9 @@ func (s *Server) sameTopic(ctx context.Context, t server.Topic, spec server.Topi
 	visible := s.seesConfigs(who, t.Name)
 	if !visible && !s.may(who, auth.Create, aTopic(t.Name)) && !s.may(who, auth.Create, auth.TheCluster()) {
 		return s.need(who, auth.DescribeConfigs, aTopic(t.Name))
+	}
+	if s.previewer() != nil && !s.security.Accounts().Rules.Permits(who, auth.Create, aTopic(t.Name)) {
+		s.preview(auth.ReasonACL, who, auth.DescribeConfigs, aTopic(t.Name))
 	}
 	for _, entry := range s.broker.DescribeConfigs(t) {
 		// A value stored by an older release may differ from the effective one.

@@ -40,7 +40,8 @@ func (c *call) deny(r *refusal) error {
 // changeResult records the error of an operation on security data if it is a denial, and
 // returns it. The Security authorizes these operations itself.
 func (c *call) changeResult(err error) error {
-	if errors.Is(err, ErrForbidden) || errors.Is(err, ErrTokenRequest) || errors.Is(err, ErrTokenForbidden) || errors.Is(err, ErrTokenOwner) {
+	if errors.Is(err, ErrForbidden) || errors.Is(err, ErrTokenRequest) ||
+		errors.Is(err, ErrTokenForbidden) || errors.Is(err, ErrTokenOwner) {
 		c.denyOther(err.Error())
 	}
 	return err

@@ -379,7 +379,7 @@ type ACLCheckCmd struct {
 	User      string   `arg:"" name:"user" help:"Name of the user, or Role:NAME for a user with only that role."`
 	Operation string   `arg:"" help:"The operation, such as read."`
 	Resource  string   `arg:"" help:"One resource, such as topic:orders."`
-	Host      string   `name:"host" placeholder:"ADDRESS" help:"The address that the user calls from; without it, rules for one address are ignored."`
+	Host      string   `name:"host" placeholder:"ADDRESS" help:"The user's address; without it, rules for one address are ignored."`
 	Roles     []string `name:"role" placeholder:"ROLE" help:"A role that the user also has, such as oidc:GROUP. Repeatable."`
 }
 

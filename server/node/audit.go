@@ -132,6 +132,13 @@ func (a *auditor) close(ctx context.Context) {
 	a.stop()
 }
 
+// flushAudit audits the counts of events that rate limits have suppressed.
+func (n *Node) flushAudit() {
+	if a := n.accounts.Load(); a != nil {
+		a.FlushAudit()
+	}
+}
+
 // appendAudited writes to the topic of audited events, which is made on the way.
 func (n *Node) appendAudited(ctx context.Context, value []byte) error {
 	_, err := n.broker.EnsureInternalTopic(ctx, server.TopicSpec{

@@ -72,7 +72,8 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	n.groups.Close() // joins that wait are sent elsewhere
 	note("kafka", n.kafka.shutdown(ctx))
 	note("http", n.web.shutdown(ctx))
-	n.txns.Close()       // requests that were being carried out have ended
+	n.txns.Close() // requests that were being carried out have ended
+	n.flushAudit()
 	n.auditor.close(ctx) // nobody is left to cause events, and the broker still takes them
 	note("broker", n.broker.Close(ctx))
 	note("peers", n.peers.leave())

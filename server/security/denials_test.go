@@ -98,7 +98,8 @@ func TestRefusalsGiveCurrentAdvice(t *testing.T) {
 	admin := &auth.Identity{Principal: auth.RootPrincipal}
 	s.RecordDenial(readDenial("User:oidc:bob", here, "orders"))
 	rule := auth.ACL{
-		Pattern: auth.Pattern{Type: auth.Topic, Name: "ord", Kind: auth.Prefixed}, Principal: "User:oidc:bob", Host: "*", Operation: auth.Read,
+		Pattern:   auth.Pattern{Type: auth.Topic, Name: "ord", Kind: auth.Prefixed},
+		Principal: "User:oidc:bob", Host: "*", Operation: auth.Read,
 	}
 	if r := s.Refusals(); len(r) != 1 || r[0].Advice != "chronik acl allow User:oidc:bob read topic:orders" {
 		t.Errorf("without a rule: %+v", r)
@@ -132,7 +133,8 @@ func TestOnlyAppliedChangesAreAudited(t *testing.T) {
 	s := start(t)
 	s.user(t, "alice", auth.AdminRole)
 	ctx, admin := t.Context(), &auth.Identity{Principal: auth.RootPrincipal}
-	rule := auth.ACL{Pattern: auth.Pattern{Type: auth.Topic, Name: "t", Kind: auth.Literal}, Principal: "User:bob", Host: "*", Operation: auth.Read}
+	pattern := auth.Pattern{Type: auth.Topic, Name: "t", Kind: auth.Literal}
+	rule := auth.ACL{Pattern: pattern, Principal: "User:bob", Host: "*", Operation: auth.Read}
 	restore := func(err error) func() error {
 		return func() error {
 			if got := s.AsAdmin(ctx, admin, "restoring", func([]meta.EntryAt) error { return err }); !errors.Is(got, err) {

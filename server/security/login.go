@@ -107,9 +107,11 @@ func (s *Service) Password(ctx context.Context, name, password string, from neti
 		return nil, auth.ErrCredentials
 	}
 	if who.ExpiresMs != 0 && s.o.Now().UnixMilli() >= who.ExpiresMs {
+		s.failed(name, from)
 		return nil, ErrExpired
 	}
 	if who = s.Current(who); who == nil { // revoked while the login waited
+		s.failed(name, from)
 		return nil, auth.ErrCredentials
 	}
 	return who, nil
