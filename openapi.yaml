@@ -1528,6 +1528,13 @@ paths:
       summary: List transactional ids by name
       description: Those of Kafka producers, and of requests to this path, which begin with `http.`.
       parameters:
+        - name: owner
+          in: query
+          description: >-
+            Lists this user's HTTP transactions by their `id` instead, each with `request` but without its records. The value
+            is a user name or a principal; `ANONYMOUS` selects those without an owner. Users see all of their own. Of another
+            user's they see those whose id they may describe.
+          schema: {type: string, minLength: 1, maxLength: 4096}
         - name: prefix
           in: query
           description: Only ids that begin with this.
@@ -1566,7 +1573,7 @@ paths:
         All records are there and the group has moved on, or nothing has happened. Send the same request again until it is
         answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with
         `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this.
-        A retry may differ in whitespace, field order and string escapes.
+        A retry may differ in whitespace, field order and string escapes. Each user has their own ids.
 
 
         Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same
@@ -1607,6 +1614,13 @@ paths:
         description: A transactional id, or that of a request.
         schema: {type: string, minLength: 1, maxLength: 4096}
         example: billing-1
+      - name: owner
+        in: query
+        description: >-
+          Selects this user's HTTP transaction and nothing else. The value is a user name or a principal; `ANONYMOUS` selects
+          one without an owner. By default the caller's own is selected. If there is none, a caller with an ACL for the
+          transactional id gets another user's: one in progress, else the newest. Users need no ACL for their own.
+        schema: {type: string, minLength: 1, maxLength: 4096}
     get:
       operationId: describeTransaction
       tags: [transactions]
@@ -2895,12 +2909,13 @@ components:
         A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On
         `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at
         most: the last 100,000 of single records, and up to about 4 million records of batches. The metric
-        `chronik_idempotency_window_seconds` shows the current window.
+        `chronik_idempotency_window_seconds` shows the current window. Each user has their own keys, whichever credential
+        they use.
       schema: {type: string, minLength: 1, maxLength: 255}
     ProducerId:
       name: Producer-Id
       in: header
-      description: The name of an idempotent producer. Needs Producer-Epoch, Producer-Seq and a partition.
+      description: The name of an idempotent producer; each user has their own. Needs Producer-Epoch, Producer-Seq and a partition.
       schema: {type: string, minLength: 1, maxLength: 255}
     ProducerEpoch:
       name: Producer-Epoch
@@ -3682,7 +3697,7 @@ components:
           type: string
           minLength: 1
           maxLength: 249
-          description: Makes a repeat safe. Without it the request can't be repeated.
+          description: Makes a retry safe. Without it the request can't be retried. Each user has their own ids.
         produce:
           type: array
           minItems: 1
@@ -3751,6 +3766,9 @@ components:
           enum: [in_progress, committed]
           x-enum-varnames: [RequestInProgress, RequestCommitted]
         changed: {type: integer, format: int64, description: 'When it began, or was committed, Unix milliseconds.'}
+        owner:
+          type: string
+          description: The principal that sent it. Absent if it was anonymous, or began before all nodes stored owners.
         records:
           type: array
           description: Where the records are, once it is committed, in the order of the request.

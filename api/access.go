@@ -140,9 +140,9 @@ func accessOf(route string) (access, bool) {
 	case "POST /v1/transactions":
 		return access{more: "Write on the topics, Read on the group and its topics"}, true
 	case "GET /v1/transactions/{id}":
-		return access{rights: []right{{auth.Describe, auth.TransactionalID, "id"}}}, true
+		return access{more: "Describe TransactionalId, except for one's own"}, true
 	case "DELETE /v1/transactions/{id}":
-		return access{rights: []right{{auth.Write, auth.TransactionalID, "id"}}}, true
+		return access{more: "Write TransactionalId, except for one's own"}, true
 
 	case "GET /v1/login/oidc", "POST /v1/login/oidc":
 		return access{anybody: true, known: true}, true // there must be users at all

@@ -180,7 +180,7 @@ func (s *Server) writeKey(w http.ResponseWriter, r *http.Request, p *produce) er
 func (s *Server) storeKey(
 	w http.ResponseWriter, r *http.Request, p *produce, match *ifMatch, cond partition.Conditions,
 ) error {
-	number, err := s.broker.ChoosePartition(r.Context(), p.topic, p.key, p.idemKey)
+	number, err := p.choosePartition(r.Context(), s, p.key, p.idemKey)
 	if err != nil {
 		return err
 	}
@@ -248,7 +248,7 @@ func (s *Server) appendKey(
 ) (appended partition.Appended, err error) {
 	a := partition.RecordAppend{
 		Key: p.key, Value: p.body, Headers: p.headers, Timestamp: p.timestamp, Acks: p.acks, Cond: cond,
-		IdempotencyKey: p.idemKey, BodyHash: p.hash,
+		IdempotencyKey: p.idemKey, BodyHash: p.hash, Owner: p.owner,
 	}
 	begin := func() (*replica.Pending, error) { return s.broker.BeginRecord(ctx, p.topic.Name, number, a) }
 	p.payer.charge(auth.ProducerByteRate, p.cost)

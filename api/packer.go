@@ -83,7 +83,7 @@ func (s *Server) newPacker(ctx context.Context, p *produce, cond partition.Condi
 		k.seq = p.producer.Seq
 	}
 	if p.idemKey != "" {
-		k.sizeKey, k.reserved = partition.LineKey(p.idemKey, 0), partition.ManifestSize(p.idemKey)
+		k.sizeKey, k.reserved = partition.LineKey(p.idemKey, 0), partition.ManifestSize(p.scoped(p.idemKey))
 	}
 	return k
 }
@@ -110,7 +110,7 @@ func (p *produce) check(rec *batchRecord, idemKey string) error {
 	case p.limits.Compacted && rec.key == nil:
 		return badField("key", "is missing: topic %s is compacted and keeps the last record of each key", p.topic.Name)
 	}
-	a := partition.RecordAppend{Key: rec.key, Value: rec.value, Headers: rec.headers, IdempotencyKey: idemKey}
+	a := partition.RecordAppend{Key: rec.key, Value: rec.value, Headers: rec.headers, IdempotencyKey: idemKey, Owner: p.owner}
 	if size, most := a.Size(), p.limits.MaxMessageBytes; most > 0 && size > most {
 		return tooLarge("", "the record has %d bytes, the topic's max.message.bytes is %d", size, most)
 	}
@@ -132,7 +132,7 @@ func (k *packer) choose(rec *batchRecord, idemKey string) (p int32, err error) {
 	case rec.read && rec.key == nil: // those that shared a partition stay together, also in a repeat
 		return rec.source % k.p.topic.Partitions, nil
 	case rec.key != nil || idemKey != "":
-		return k.s.broker.ChoosePartition(k.ctx, k.p.topic, rec.key, idemKey)
+		return k.p.choosePartition(k.ctx, k.s, rec.key, idemKey)
 	}
 	if k.sticky == anyPartition {
 		if k.sticky, err = k.s.broker.ChoosePartition(k.ctx, k.p.topic, nil, ""); err != nil {
@@ -224,7 +224,7 @@ func (k *packer) addKeyed(rec *batchRecord, number int32, idemKey string) result
 	a := partition.RecordAppend{
 		Key: rec.key, Value: rec.value, Headers: rec.headers, // the broker adds the trace context
 		Timestamp: rec.timestamp, Acks: k.p.acks, Cond: k.cond,
-		IdempotencyKey: idemKey, BodyHash: hash,
+		IdempotencyKey: idemKey, BodyHash: hash, Owner: k.p.owner,
 	}
 	k.follow(1)
 	k.offer(o, func(pin partition.Pin) (*replica.Pending, error) {

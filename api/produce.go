@@ -41,6 +41,7 @@ type produce struct {
 	fence     *string
 	producer  *partition.ProducerSeq
 	idemKey   string
+	owner     partition.Owner // of idemKey
 	hash      [16]byte
 	headers   []record.HeaderKV
 	hopped    bool // it was forwarded, and is not again
@@ -287,7 +288,7 @@ func (p *produce) readHeaders(s *Server, r *http.Request) error {
 		if len(v) > 1 || v[0] == "" || len(v[0]) > partition.MaxIdempotencyKey {
 			return badParameter("Idempotency-Key", "want one value of 1 to %d bytes", partition.MaxIdempotencyKey)
 		}
-		p.idemKey = v[0]
+		p.setIdempotencyKey(s, v[0])
 	}
 	if err := p.readProducer(s, r); err != nil {
 		return err
@@ -350,7 +351,7 @@ func (p *produce) readProducer(s *Server, r *http.Request) error {
 			Detail: "sequence numbers count within a partition: add partition=N to the query",
 		}
 	}
-	pid, err := s.broker.ProducerID(r.Context(), id[0])
+	pid, err := p.producerID(r.Context(), s, id[0])
 	if err != nil {
 		return err
 	}

@@ -79,7 +79,7 @@ func (s *Server) directProduce(w http.ResponseWriter, r *http.Request, p *produc
 		return false, err
 	}
 	if p.partition == anyPartition {
-		number, err := s.broker.ChoosePartition(r.Context(), p.topic, p.key, p.idemKey)
+		number, err := p.choosePartition(r.Context(), s, p.key, p.idemKey)
 		if err != nil {
 			return false, err
 		}
@@ -112,7 +112,7 @@ func (s *Server) appendRecord(
 	ctx := r.Context()
 	a := partition.RecordAppend{
 		Key: p.key, Value: p.body, Headers: p.headers, Timestamp: p.time(), Acks: p.acks,
-		Cond: *cond, Producer: p.producer, IdempotencyKey: p.idemKey, BodyHash: p.hash,
+		Cond: *cond, Producer: p.producer, IdempotencyKey: p.idemKey, BodyHash: p.hash, Owner: p.owner,
 	}
 	at, pending, err := s.broker.Append(ctx, topic, p.partition, a)
 	if errors.Is(err, server.ErrUnknownTopic) || errors.Is(err, server.ErrUnknownPartition) {

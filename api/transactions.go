@@ -67,14 +67,15 @@ func (s *Server) transact(w http.ResponseWriter, r *http.Request) error {
 	if err := t.plan(ctx, s, middleware.Identity(w)); err != nil {
 		return err
 	}
-	request := transactions.Request{ID: t.id, Hash: t.hash, Partitions: t.partitions()}
+	t.owner = userOf(middleware.Identity(w))
+	request := transactions.Request{ID: t.id, Owner: t.owner, Hash: t.hash, Partitions: t.partitions()}
 	if t.id == "" {
 		t.id = rand.Text()
 		request.ID, request.Unnamed = t.id, true
 	} else {
 		request.Fingerprint = t.fingerprint()
 	}
-	begun, err := s.transactions.Begin(ctx, request)
+	begun, err := s.beginTransaction(ctx, t, request)
 	if err != nil {
 		return err
 	}
@@ -117,11 +118,12 @@ func (s *Server) carryOut(ctx context.Context, t *transaction, b *transactions.B
 		t.refundUnwritten()
 		gone, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
 		defer cancel()
-		_, _ = s.transactions.Finish(gone, transactions.Ending{ID: t.id, Producer: b.Producer}) // else its time ends it
+		_, _ = s.transactions.Finish(gone, transactions.Ending{ID: t.id, Owner: t.owner, Producer: b.Producer}) // else its time ends it
 		return nil, false, expired(err)
 	}
 	answer = t.answer()
-	visible, err = s.transactions.Finish(ctx, transactions.Ending{ID: t.id, Producer: b.Producer, Commit: true, Answer: answer})
+	commit := transactions.Ending{ID: t.id, Owner: t.owner, Producer: b.Producer, Commit: true, Answer: answer}
+	visible, err = s.transactions.Finish(ctx, commit)
 	switch {
 	case err == nil, errors.Is(err, server.ErrOutcomeUnknown):
 	case errors.Is(err, txn.ErrFenced): // the only proof that the commit was rejected
@@ -260,13 +262,16 @@ type shownPartition struct {
 type shownRequest struct {
 	State   string        `json:"state"`
 	Changed int64         `json:"changed"`
+	Owner   string        `json:"owner,omitempty"`
 	Records []shownRecord `json:"records,omitzero"`
 }
 
 func showRequest(t *transactions.Told) (*shownRequest, error) {
-	out := &shownRequest{State: "in_progress", Changed: t.Changed}
+	out := &shownRequest{State: "in_progress", Changed: t.Changed, Owner: t.Owner}
 	if t.Committed {
 		out.State = "committed"
+	}
+	if t.Answer != nil { // a list has none
 		if err := json.Unmarshal(t.Answer, &out.Records); err != nil {
 			return nil, &Error{Code: CodeInternal, Detail: internalDetail, Cause: err}
 		}
@@ -306,7 +311,7 @@ func (s *Server) listTransactions(w http.ResponseWriter, r *http.Request) error 
 	}
 	page.Transactions = []shownTransaction{}
 	who := middleware.Identity(w)
-	l := transactions.Listing{Prefix: q.prefix, After: q.after, Limit: q.limit + 1, Open: q.open}
+	l := transactions.Listing{Prefix: q.prefix, After: q.after, Limit: q.limit + 1, Open: q.open, Requests: q.requests, Owner: q.owner}
 	for {
 		list, err := s.transactions.List(r.Context(), l)
 		if err != nil {
@@ -314,14 +319,20 @@ func (s *Server) listTransactions(w http.ResponseWriter, r *http.Request) error 
 		}
 		for i := range list {
 			l.After = list[i].ID
-			if !s.sees(who, auth.TransactionalID, list[i].ID) {
+			if !s.isListed(who, &l, &list[i]) {
 				continue
 			}
 			if len(page.Transactions) == q.limit {
 				page.Next = pageToken(page.Transactions[q.limit-1].ID)
 				break
 			}
-			page.Transactions = append(page.Transactions, showTransaction(&list[i]))
+			shown := showTransaction(&list[i])
+			if l.Requests {
+				if shown.Request, err = showRequest(list[i].Request); err != nil {
+					return err
+				}
+			}
+			page.Transactions = append(page.Transactions, shown)
 		}
 		if page.Next != "" || len(list) < l.Limit {
 			return s.writeJSON(w, &page)
@@ -331,17 +342,24 @@ func (s *Server) listTransactions(w http.ResponseWriter, r *http.Request) error 
 
 type transactionsQuery struct {
 	listQuery
-	open bool
+	open     bool
+	requests bool // of owner, instead of transactional ids
+	owner    string
 }
 
-func (q *transactionsQuery) names() []string { return append(q.listQuery.names(), "open") }
+func (q *transactionsQuery) names() []string { return append(q.listQuery.names(), "open", ownerParam) }
 
 func (q *transactionsQuery) set(name, value string) (err error) {
-	if name == "open" {
+	switch name {
+	case "open":
 		q.open, err = parseBool(name, value)
-		return err
+	case ownerParam:
+		q.requests = true
+		q.owner, err = parseOwner(value)
+	default:
+		err = q.listQuery.set(name, value)
 	}
-	return q.listQuery.set(name, value)
+	return err
 }
 
 // getTransaction implements GET /v1/transactions/{id}.
@@ -352,11 +370,7 @@ func (s *Server) getTransaction(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) describeTransaction(w http.ResponseWriter, r *http.Request) error {
-	id, err := pathParam(r, "id")
-	if err != nil {
-		return err
-	}
-	d, err := s.transactions.Describe(r.Context(), id)
+	d, err := s.findTransaction(r, middleware.Identity(w))
 	if err != nil {
 		return err
 	}
@@ -375,10 +389,7 @@ func (s *Server) describeTransaction(w http.ResponseWriter, r *http.Request) err
 // deleteTransaction implements DELETE /v1/transactions/{id}: what is open is
 // aborted, and its producer fenced.
 func (s *Server) deleteTransaction(w http.ResponseWriter, r *http.Request) {
-	id, err := pathParam(r, "id")
-	if err == nil {
-		err = s.transactions.Abort(r.Context(), id)
-	}
+	err := s.abortTransaction(r, middleware.Identity(w))
 	if err != nil && !errors.Is(err, txn.ErrInvalidState) { // nothing was open
 		writeProblem(w, r, err)
 		return

@@ -24,6 +24,7 @@ const (
 // transaction is a request that is carried out as a whole, or not at all.
 type transaction struct {
 	id      string
+	owner   string   // see userOf
 	hash    [16]byte // of the body, byte for byte
 	records []batchRecord
 	commit  *commitBody

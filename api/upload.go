@@ -87,9 +87,13 @@ func (k *packer) planUpload() {
 		u.plan.ForgetErrors()
 	} else if b, ok := k.s.broker.(uploader); ok {
 		u.plan, u.err = b.PlanUpload(k.ctx, server.UploadRequest{
-			Topic: k.p.topic, Partition: k.p.partition, Key: k.p.idemKey,
+			Topic: k.p.topic, Partition: k.p.partition, Key: k.p.idemKey, User: userOf(k.p.who),
 			AwaitFormat: k.patient && u.accepted == 1, AwaitLeaders: u.err == nil,
 		})
+		if u.plan != nil { // the nodes may have agreed on owners since the request began
+			k.p.owner = u.plan.Owner
+			k.reserved = partition.ManifestSize(k.p.scoped(k.p.idemKey))
+		}
 	}
 }
 
@@ -170,7 +174,7 @@ func (u *upload) lineDigest(rec *batchRecord) uint32 {
 
 // seal appends the record that was held back, with the manifest of its batch.
 func (k *packer) seal(g *packed) *partition.Manifest {
-	m := g.lines.Build(k.p.idemKey, k.upload.plan.Layout, k.now)
+	m := g.lines.Build(k.p.scoped(k.p.idemKey), k.upload.plan.Layout, k.now)
 	headers := append([]record.HeaderKV{{Key: partition.IdempotencyHeader, Value: m.Bytes()}}, g.held.headers...)
 	g.builder.Append(g.held.timestamp, g.held.key, g.held.value, headers)
 	return m

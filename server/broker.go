@@ -126,7 +126,6 @@ type Broker struct {
 	replicates *telemetry.Replicates
 	counters   counters
 	pids       pidBlock
-	names      producerNames
 	touched    touched
 	observed   observed
 	// addresses of the nodes' APIs.
@@ -177,7 +176,7 @@ func New(o Options) *Broker {
 		},
 		drained: drained, drain: drain, draining: drained.Done(),
 		roles: newPartQueue(), isr: newPartQueue(), checks: newPartQueue(),
-		touched: newTouched(), reap: newReapQueue(), names: newProducerNames(),
+		touched: newTouched(), reap: newReapQueue(),
 		builders: new(replica.Builders), replaced: make(chan struct{}, 1), originsDue: make(chan struct{}, 1),
 		deleted: deletions{at: map[string]time.Time{}},
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -135,12 +134,12 @@ func homes(dst []int32, key string, n int32) []int32 {
 // wherever they are led, for as long as they may remember; a topic that never
 // grew has none. Errors are those of a partition that could not be asked:
 // nothing was applied.
-func (b *Broker) homeOf(ctx context.Context, e *entry, count int32, key []byte, idempotencyKey string) (int32, error) {
+func (b *Broker) homeOf(ctx context.Context, e *entry, count int32, key []byte, k partition.ScopedKey) (int32, error) {
 	var room [24]int32
-	list := b.recentHomes(room[:0], e, count, key, idempotencyKey)
+	list := b.recentHomes(room[:0], e, count, key, k.Key)
 	home := list[len(list)-1]
 	for _, p := range slices.Backward(list[:len(list)-1]) {
-		known, err := askAgain(ctx, b, e.topic.Name, p, "ask", &forward.Remembers, idempotencyKey)
+		known, err := b.remembers(ctx, e.topic.Name, p, k)
 		if err != nil {
 			return 0, fmt.Errorf("look for the Idempotency-Key in %s/%d: %w", e.topic.Name, p, err)
 		}

@@ -76,20 +76,16 @@ func (b *Broker) ResolveSpec(ctx context.Context, spec TopicSpec, autoCreate boo
 // An error, of a partition that had to be asked for the Idempotency-Key, is one
 // of a leader that is not there: nothing was applied.
 func (b *Broker) ChoosePartition(ctx context.Context, t Topic, key []byte, idempotencyKey string) (int32, error) {
-	e := b.dir.id(t.ID)
-	if e == nil { // deleted since: the append will say so
-		return 0, nil
-	}
-	return b.choose(ctx, e, t.Partitions, key, idempotencyKey)
+	return b.ChoosePartitionFor(ctx, t, key, partition.ScopedKey{Key: idempotencyKey})
 }
 
 // choose is ChoosePartition among the first count partitions of a topic.
-func (b *Broker) choose(ctx context.Context, e *entry, count int32, key []byte, idempotencyKey string) (int32, error) {
+func (b *Broker) choose(ctx context.Context, e *entry, count int32, key []byte, k partition.ScopedKey) (int32, error) {
 	switch {
 	case count <= 1:
 		return 0, nil
-	case idempotencyKey != "":
-		return b.homeOf(ctx, e, count, key, idempotencyKey)
+	case k.Key != "":
+		return b.homeOf(ctx, e, count, key, k)
 	case key != nil:
 		return e.partitioner().Partition(key, count), nil
 	}
@@ -115,7 +111,7 @@ func (b *Broker) Append(ctx context.Context, topic string, p int32, r partition.
 ) (Placed, *replica.Pending, error) {
 	e, err := b.dir.topic(topic)
 	if err == nil && p == AnyPartition {
-		p, err = b.choose(ctx, e, e.topic.Partitions, r.Key, r.IdempotencyKey)
+		p, err = b.choose(ctx, e, e.topic.Partitions, r.Key, partition.ScopedKey{Owner: r.Owner, Key: r.IdempotencyKey})
 	}
 	if err != nil {
 		return Placed{Partition: AnyPartition}, nil, err

@@ -2,13 +2,18 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/partition"
 )
 
 const (
@@ -19,8 +24,6 @@ const (
 	producerTTL = 7 * 24 * time.Hour
 	// MaxProducerName bounds an HTTP producer's name in bytes.
 	MaxProducerName = meta.MaxProducerName
-	// maxProducerNames bounds the names cached on this node.
-	maxProducerNames = 100_000
 )
 
 // pidBlock hands out producer ids from the block that this node allocated.
@@ -40,39 +43,6 @@ func (p *pidBlock) applied(events []meta.Event) {
 			p.stale.Store(true)
 		}
 	}
-}
-
-// producerNames caches the ids of HTTP producers' names; the metadata image is
-// the truth.
-type producerNames struct {
-	mu  sync.RWMutex
-	ids map[string]producerName
-}
-
-type producerName struct {
-	id    int64
-	renew int64 // Unix milliseconds from which a use renews the name
-}
-
-func newProducerNames() producerNames { return producerNames{ids: map[string]producerName{}} }
-
-func (n *producerNames) get(name string) (producerName, bool) {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	p, ok := n.ids[name]
-	return p, ok
-}
-
-func (n *producerNames) put(name string, p producerName) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if len(n.ids) >= maxProducerNames {
-		for old := range n.ids { // any: the image has it still
-			delete(n.ids, old)
-			break
-		}
-	}
-	n.ids[name] = p
 }
 
 // AllocateProducerID gives out a producer id that nobody else in the cluster
@@ -97,37 +67,65 @@ func (b *Broker) AllocateProducerID(ctx context.Context) (id int64, epoch int16,
 // producer id, which is the same on every node and for as long as the name is
 // used at least once in seven days.
 func (b *Broker) ProducerID(ctx context.Context, name string) (id int64, err error) {
+	return b.ProducerIDFor(ctx, "", name)
+}
+
+// ProducerIDFor is ProducerID for a user's producer; user is as for KeyOwner. Each user has
+// their own names. A name without an owner passes to the first user who sends it, so that
+// a producer keeps its sequence numbers through an upgrade or when it starts to log in.
+func (b *Broker) ProducerIDFor(ctx context.Context, user, name string) (id int64, err error) {
 	switch {
 	case name == "" || len(name) > MaxProducerName:
 		return 0, fmt.Errorf("%w: want 1 to %d bytes, got %d", ErrInvalidProducer, MaxProducerName, len(name))
 	case !utf8.ValidString(name):
 		return 0, fmt.Errorf("%w: not valid UTF-8", ErrInvalidProducer)
+	case strings.HasPrefix(name, ownedProducerPrefix):
+		return 0, fmt.Errorf("%w: must not begin with a NUL byte", ErrInvalidProducer)
 	}
-	now := b.o.Now().UnixMilli()
-	if p, ok := b.names.get(name); ok && now < p.renew {
-		return p.id, nil
+	// Even a single node needs the agreement: an older command can't rename.
+	scoped := func() bool { return user != "" && b.agreedOn(format.Owners) }
+	if !scoped() {
+		// If this node learns of the agreement only now, another may have scoped the name already.
+		if id, err = b.mapProducer(ctx, name, ""); err == nil && !scoped() {
+			return id, nil
+		}
 	}
-	if known, found := b.producer(name, now); found && now < known.renew {
-		b.names.put(name, known)
-		return known.id, nil
+	if err == nil {
+		id, err = b.mapProducer(ctx, ownedProducerName(user, name), name)
 	}
-	if err := b.roomForMetadata(); err != nil {
-		return 0, fmt.Errorf("map producer %q: %w", name, err)
-	}
-	res, err := b.propose(ctx, &meta.MapProducer{Name: name, TTLMs: producerTTL.Milliseconds()})
 	if err != nil {
 		return 0, fmt.Errorf("map producer %q: %w", name, err)
 	}
-	b.names.put(name, producerName{id: res.Value, renew: now + producerTTL.Milliseconds()/2})
-	return res.Value, nil
+	return id, nil
 }
 
-// producer looks a name up in the image.
-func (b *Broker) producer(name string, now int64) (p producerName, found bool) {
-	b.meta.View(func(img *meta.Image) {
-		if m, ok := img.Producer(name, now); ok {
-			p, found = producerName{id: m.ID, renew: m.ExpiresMs - producerTTL.Milliseconds()/2}, true
-		}
-	})
-	return p, found
+// ownedProducerPrefix begins the stored names of users' producers. No HTTP header can contain it.
+const ownedProducerPrefix = "\x00"
+
+// ownedProducerName is the stored name of a user's producer. It is a hash, because the
+// name alone may be as long as the limit.
+func ownedProducerName(user, name string) string {
+	owner := partition.OwnerOf(user)
+	sum := sha256.Sum256(append(owner[:], name...))
+	return ownedProducerPrefix + hex.EncodeToString(sum[:16])
+}
+
+// mapProducer returns the id of a stored name, and creates or renews it if necessary.
+// former is as in meta.MapProducer.
+func (b *Broker) mapProducer(ctx context.Context, name, former string) (int64, error) {
+	var known meta.Producer
+	var found bool
+	now := b.o.Now().UnixMilli()
+	b.meta.View(func(img *meta.Image) { known, found = img.Producer(name, now) })
+	if found && now < known.ExpiresMs-producerTTL.Milliseconds()/2 {
+		return known.ID, nil
+	}
+	if err := b.roomForMetadata(); err != nil {
+		return 0, err
+	}
+	res, err := b.propose(ctx, &meta.MapProducer{Name: name, Former: former, TTLMs: producerTTL.Milliseconds()})
+	if err == nil {
+		err = metadataError(b.meta.Await(ctx, res.Index))
+	}
+	return res.Value, err
 }

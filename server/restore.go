@@ -347,6 +347,9 @@ func endRestoreWrite(w outcome.Write, err *error) {
 // checkRestoredState rejects a partition snapshot that some node could not read.
 // Its first byte is its version.
 func (b *Broker) checkRestoredState(ctx context.Context, state []byte) error {
+	if len(state) > 0 && state[0] > 3 {
+		return b.checkRestoreAllowed(ctx, format.Owners, "Idempotency-Keys of users")
+	}
 	if len(state) > 0 && state[0] > 2 {
 		return b.checkRestoreAllowed(ctx, format.Uploads, "idempotent uploads")
 	}

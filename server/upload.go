@@ -25,6 +25,7 @@ type UploadRequest struct {
 	Topic     Topic
 	Partition int32 // or AnyPartition
 	Key       string
+	User      string // as for KeyOwner
 	// AwaitFormat gives a cluster that has just started a moment to agree on manifests.
 	AwaitFormat bool
 	// AwaitLeaders waits through the failover of a partition without which there is no plan.
@@ -36,6 +37,8 @@ type UploadRequest struct {
 type UploadPlan struct {
 	// Layout is that of the first attempt. It never changes.
 	partition.Layout
+	// Owner owns the upload's key.
+	Owner partition.Owner
 
 	b   *Broker
 	e   *entry
@@ -80,6 +83,7 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 	e, p := b.dir.id(req.Topic.ID), req.Partition
 	plan := &UploadPlan{
 		Layout: partition.Layout{Partitions: req.Topic.Partitions},
+		Owner:  b.KeyOwner(req.User),
 		b:      b, e: e, key: req.Key, lineKeys: map[int32]*lineKeyQuery{},
 	}
 	if e == nil { // deleted since: the append will say so
@@ -97,7 +101,7 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 	var (
 		g       errgroup.Group
 		mu      sync.Mutex
-		began   partition.Layout
+		began   partition.UploadInfo
 		missing error
 	)
 	g.SetLimit(describeParallel)
@@ -122,15 +126,15 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 			if err != nil && needed {
 				missing = err
 			}
-			if info.Partitions > began.Partitions {
-				began = info.Layout
+			if info.Owned && !began.Owned || info.Owned == began.Owned && info.Partitions > began.Partitions {
+				began = info
 			}
 			return nil
 		})
 	}
 	_ = g.Wait() // errors are in the plan
 	if began.Partitions > 0 {
-		plan.Layout = began
+		plan.Layout = began.Layout
 	} else if missing != nil {
 		return nil, missing
 	}
@@ -139,13 +143,13 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 
 // describe queries a partition, with wait through a failover.
 func (p *UploadPlan) describe(ctx context.Context, of *part, wait bool) (partition.UploadInfo, error) {
-	query := ask[string, partition.UploadInfo]
+	query := ask[partition.ScopedKey, partition.UploadInfo]
 	if wait {
-		query = askAgain[string, partition.UploadInfo]
+		query = askAgain[partition.ScopedKey, partition.UploadInfo]
 	}
 	ctx, cancel := context.WithTimeout(ctx, describeUploadTimeout)
 	defer cancel()
-	info, err := query(ctx, p.b, p.e.topic.Name, of.number, "query", &forward.DescribeUpload, p.key)
+	info, err := query(ctx, p.b, p.e.topic.Name, of.number, "query", &forward.DescribeUpload, partition.ScopedKey{Owner: p.Owner, Key: p.key})
 	switch {
 	case err == nil:
 		of.lineKeys.note(p.b.o.Now(), info)
@@ -219,7 +223,7 @@ func (p *UploadPlan) FindLineKey(ctx context.Context, number int32, recordKey []
 			continue
 		}
 		if ok, err = p.hasLineKeys(ctx, other); ok {
-			if ok, err = askAgain(ctx, p.b, p.e.topic.Name, other, "ask", &forward.Remembers, lineKey); err != nil {
+			if ok, err = p.b.remembers(ctx, p.e.topic.Name, other, partition.ScopedKey{Owner: p.Owner, Key: lineKey}); err != nil {
 				err = fmt.Errorf("look for the Idempotency-Key in %s/%d: %w", p.e.topic.Name, other, err)
 			}
 		}
@@ -239,7 +243,7 @@ func (p *UploadPlan) PartitionOfBlock(block string) int32 {
 }
 
 // DescribeUpload implements forward.UploadDescriber.
-func (l *Local) DescribeUpload(_ context.Context, id plog.ID, key string) (partition.UploadInfo, error) {
+func (l *Local) DescribeUpload(_ context.Context, id plog.ID, key partition.ScopedKey) (partition.UploadInfo, error) {
 	r, err := l.usedReplica(id)
 	if r == nil {
 		return partition.UploadInfo{}, err

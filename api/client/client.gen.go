@@ -2711,7 +2711,7 @@ type TransactionRequest struct {
 	// Commit The `ack` of a poll; or offsets of a group that has no members.
 	Commit *TransactionCommit `json:"commit,omitempty"`
 
-	// Id Makes a repeat safe. Without it the request can't be repeated.
+	// Id Makes a retry safe. Without it the request can't be retried. Each user has their own ids.
 	Id      *string              `json:"id,omitempty"`
 	Produce *[]TransactionRecord `json:"produce,omitempty"`
 }
@@ -2733,6 +2733,9 @@ type TransactionResult struct {
 type TransactionStatus struct {
 	// Changed When it began, or was committed, Unix milliseconds.
 	Changed int64 `json:"changed"`
+
+	// Owner The principal that sent it. Absent if it was anonymous, or began before all nodes stored owners.
+	Owner *string `json:"owner,omitempty"`
 
 	// Records Where the records are, once it is committed, in the order of the request.
 	Records *[]TransactionPlace    `json:"records,omitempty"`
@@ -3168,10 +3171,10 @@ type ProduceBatchParams struct {
 	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
 	LogHeader *LogHeader `json:"Log-Header,omitempty"`
 
-	// IdempotencyKey A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at most: the last 100,000 of single records, and up to about 4 million records of batches. The metric `chronik_idempotency_window_seconds` shows the current window.
+	// IdempotencyKey A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at most: the last 100,000 of single records, and up to about 4 million records of batches. The metric `chronik_idempotency_window_seconds` shows the current window. Each user has their own keys, whichever credential they use.
 	IdempotencyKey *IdempotencyKey `json:"Idempotency-Key,omitempty"`
 
-	// ProducerId The name of an idempotent producer. Needs Producer-Epoch, Producer-Seq and a partition.
+	// ProducerId The name of an idempotent producer; each user has their own. Needs Producer-Epoch, Producer-Seq and a partition.
 	ProducerId *ProducerId `json:"Producer-Id,omitempty"`
 
 	// ProducerEpoch The producer's instance; a higher one fences the lower ones off (403 stale_producer_epoch).
@@ -3327,7 +3330,7 @@ type PutKeyParams struct {
 	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
 	LogHeader *LogHeader `json:"Log-Header,omitempty"`
 
-	// IdempotencyKey A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at most: the last 100,000 of single records, and up to about 4 million records of batches. The metric `chronik_idempotency_window_seconds` shows the current window.
+	// IdempotencyKey A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at most: the last 100,000 of single records, and up to about 4 million records of batches. The metric `chronik_idempotency_window_seconds` shows the current window. Each user has their own keys, whichever credential they use.
 	IdempotencyKey *IdempotencyKey `json:"Idempotency-Key,omitempty"`
 
 	// LogHop Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader` by a node that does not lead.
@@ -3516,10 +3519,10 @@ type ProduceToPartitionParams struct {
 	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
 	LogHeader *LogHeader `json:"Log-Header,omitempty"`
 
-	// IdempotencyKey A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at most: the last 100,000 of single records, and up to about 4 million records of batches. The metric `chronik_idempotency_window_seconds` shows the current window.
+	// IdempotencyKey A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at most: the last 100,000 of single records, and up to about 4 million records of batches. The metric `chronik_idempotency_window_seconds` shows the current window. Each user has their own keys, whichever credential they use.
 	IdempotencyKey *IdempotencyKey `json:"Idempotency-Key,omitempty"`
 
-	// ProducerId The name of an idempotent producer. Needs Producer-Epoch, Producer-Seq and a partition.
+	// ProducerId The name of an idempotent producer; each user has their own. Needs Producer-Epoch, Producer-Seq and a partition.
 	ProducerId *ProducerId `json:"Producer-Id,omitempty"`
 
 	// ProducerEpoch The producer's instance; a higher one fences the lower ones off (403 stale_producer_epoch).
@@ -3744,10 +3747,10 @@ type ProduceRecordParams struct {
 	// LogHeader A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept. A comma-separated list is split only if all of its values are `:base64:`. With clients that join repeated lines, such as `fetch`, use that form or `header`.
 	LogHeader *LogHeader `json:"Log-Header,omitempty"`
 
-	// IdempotencyKey A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at most: the last 100,000 of single records, and up to about 4 million records of batches. The metric `chronik_idempotency_window_seconds` shows the current window.
+	// IdempotencyKey A retry with the same key returns the first request's offset (200, duplicate); with another body, 422. On `…/batches` this applies to each record by its position in the body. A partition remembers keys for 24 hours at most: the last 100,000 of single records, and up to about 4 million records of batches. The metric `chronik_idempotency_window_seconds` shows the current window. Each user has their own keys, whichever credential they use.
 	IdempotencyKey *IdempotencyKey `json:"Idempotency-Key,omitempty"`
 
-	// ProducerId The name of an idempotent producer. Needs Producer-Epoch, Producer-Seq and a partition.
+	// ProducerId The name of an idempotent producer; each user has their own. Needs Producer-Epoch, Producer-Seq and a partition.
 	ProducerId *ProducerId `json:"Producer-Id,omitempty"`
 
 	// ProducerEpoch The producer's instance; a higher one fences the lower ones off (403 stale_producer_epoch).
@@ -3771,6 +3774,9 @@ type ProduceRecordParamsLogHop string
 
 // ListTransactionsParams defines parameters for ListTransactions.
 type ListTransactionsParams struct {
+	// Owner Lists this user's HTTP transactions by their `id` instead, each with `request` but without its records. The value is a user name or a principal; `ANONYMOUS` selects those without an owner. Users see all of their own. Of another user's they see those whose id they may describe.
+	Owner *string `form:"owner,omitempty" json:"owner,omitempty"`
+
 	// Prefix Only ids that begin with this.
 	Prefix *string `form:"prefix,omitempty" json:"prefix,omitempty"`
 
@@ -4685,7 +4691,7 @@ type ClientInterface interface {
 
 	// RunTransactionWithBody Write to several topics, and acknowledge, as a whole
 	//
-	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
+	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes. Each user has their own ids.
 	//
 	// Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 	//
@@ -4696,7 +4702,7 @@ type ClientInterface interface {
 
 	// RunTransaction Write to several topics, and acknowledge, as a whole
 	//
-	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
+	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes. Each user has their own ids.
 	//
 	// Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 	//
@@ -6519,7 +6525,7 @@ func (c *Client) ListTransactions(ctx context.Context, params *ListTransactionsP
 
 // RunTransactionWithBody Write to several topics, and acknowledge, as a whole
 //
-// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
+// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes. Each user has their own ids.
 //
 // Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 //
@@ -6540,7 +6546,7 @@ func (c *Client) RunTransactionWithBody(ctx context.Context, contentType string,
 
 // RunTransaction Write to several topics, and acknowledge, as a whole
 //
-// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
+// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes. Each user has their own ids.
 //
 // Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 //
@@ -12236,6 +12242,18 @@ func NewListTransactionsRequest(server string, params *ListTransactionsParams) (
 		// per the OpenAPI spec (e.g. "color=blue,black,brown").
 		var rawQueryFragments []string
 
+		if params.Owner != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "owner", *params.Owner, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if params.Prefix != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "prefix", *params.Prefix, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
@@ -13542,7 +13560,7 @@ type ClientWithResponsesInterface interface {
 
 	// RunTransactionWithBodyWithResponse Write to several topics, and acknowledge, as a whole
 	//
-	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
+	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes. Each user has their own ids.
 	//
 	// Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 	//
@@ -13553,7 +13571,7 @@ type ClientWithResponsesInterface interface {
 
 	// RunTransactionWithResponse Write to several topics, and acknowledge, as a whole
 	//
-	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
+	// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes. Each user has their own ids.
 	//
 	// Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 	//
@@ -25503,7 +25521,7 @@ func (c *ClientWithResponses) ListTransactionsWithResponse(ctx context.Context, 
 
 // RunTransactionWithBodyWithResponse Write to several topics, and acknowledge, as a whole
 //
-// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
+// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes. Each user has their own ids.
 //
 // Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 //
@@ -25520,7 +25538,7 @@ func (c *ClientWithResponses) RunTransactionWithBodyWithResponse(ctx context.Con
 
 // RunTransactionWithResponse Write to several topics, and acknowledge, as a whole
 //
-// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes.
+// All records are there and the group has moved on, or nothing has happened. Send the same request again until it is answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this. A retry may differ in whitespace, field order and string escapes. Each user has their own ids.
 //
 // Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without `ack`.
 //

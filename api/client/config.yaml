@@ -5,6 +5,7 @@ generate:
   models: true
   client: true
 output-options:
+  overlay: {path: overlay.yaml}
   skip-prune: true # BatchDocument is released, but no operation refers to it
   exclude-operation-ids:
     - logOutUser # it would add methods to the released ClientInterface

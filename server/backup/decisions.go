@@ -93,15 +93,15 @@ func (t *taking) keepIDs(ctx context.Context, aborted map[decision]bool) error {
 // copyIDs copies the current records of committed requests. Transactional ids are left
 // out: their producers must start again, because their positions were reset.
 func (l *logTaking) copyIDs(to *logTaking, aborted map[decision]bool) error {
-	current := map[string]int64{}
+	current := map[string]int64{} // by record key
 	err := l.scan(func(batch []byte, h *record.Header) error {
 		return eachEntry(batch, h, func(e *txn.Entry, rec *record.Record) {
 			// The record of a committed request directly follows that of the decision.
 			number := txn.Number{Epoch: h.LeaderEpoch, Offset: rec.Offset}
 			if q := e.Request; q != nil && q.Committed && !q.Unnamed && !aborted[decision{q.Producer.ID, number}] {
-				current[e.ID] = rec.Offset
+				current[string(rec.Key)] = rec.Offset
 			} else if e.OfRequest {
-				delete(current, e.ID)
+				delete(current, string(rec.Key))
 			}
 		})
 	})
@@ -111,8 +111,8 @@ func (l *logTaking) copyIDs(to *logTaking, aborted map[decision]bool) error {
 	builder := record.NewBuilder(record.CodecNone)
 	err = l.scan(func(batch []byte, h *record.Header) error {
 		var batches []byte
-		err := eachEntry(batch, h, func(e *txn.Entry, rec *record.Record) {
-			if offset, ok := current[e.ID]; ok && offset == rec.Offset {
+		err := eachEntry(batch, h, func(_ *txn.Entry, rec *record.Record) {
+			if offset, ok := current[string(rec.Key)]; ok && offset == rec.Offset {
 				builder.Reset(to.log.End, 0)
 				builder.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)
 				batches = builder.Build(batches)

@@ -20,26 +20,29 @@ type TransactionCmd struct {
 type TransactionListCmd struct {
 	Remote `embed:""`
 	Prefix string `arg:"" optional:"" help:"Only ids that begin with this."`
+	Owner  string `placeholder:"USER" help:"List this user's HTTP transactions by their id instead."`
 }
 
 // Help shows examples.
 func (TransactionListCmd) Help() string {
 	return `Those of Kafka producers, and of requests to POST /v1/transactions, which begin
-with http. With --output json each line is one id.
+with http. With --output json each line is one id. You need no ACL to list your own
+HTTP transactions with --owner.
 
 Examples:
 
     chronik transaction list
+    chronik transaction list --owner alice
     chronik transaction list billing- --output json`
 }
 
 // Run lists the ids page by page.
 func (c TransactionListCmd) Run(ctx context.Context, streams Streams) error {
-	return listTransactions(ctx, streams, &c.Remote, c.Prefix, false, func(*client.Transaction) bool { return true })
+	return listTransactions(ctx, streams, &c.Remote, c.Owner, c.Prefix, false, func(*client.Transaction) bool { return true })
 }
 
 func listTransactions(
-	ctx context.Context, streams Streams, r *Remote, prefix string, open bool, wanted func(*client.Transaction) bool,
+	ctx context.Context, streams Streams, r *Remote, owner, prefix string, open bool, wanted func(*client.Transaction) bool,
 ) error {
 	api, err := r.client(ctx, streams)
 	if err != nil {
@@ -47,7 +50,7 @@ func listTransactions(
 	}
 	defer api.Close()
 	var rows [][]any
-	err = api.Transactions(ctx, prefix, open, func(t client.Transaction) error {
+	err = api.TransactionsOf(ctx, owner, prefix, open, func(t client.Transaction) error {
 		switch {
 		case !wanted(&t):
 			return nil
@@ -93,7 +96,7 @@ Examples:
 
 // Run lists them.
 func (c TransactionHangingCmd) Run(ctx context.Context, streams Streams) error {
-	return listTransactions(ctx, streams, &c.Remote, "", true, func(t *client.Transaction) bool {
+	return listTransactions(ctx, streams, &c.Remote, "", "", true, func(t *client.Transaction) bool {
 		return t.Started != nil && time.Since(time.UnixMilli(*t.Started)) >= c.Longer
 	})
 }
@@ -102,6 +105,7 @@ func (c TransactionHangingCmd) Run(ctx context.Context, streams Streams) error {
 type TransactionDescribeCmd struct {
 	Remote `embed:""`
 	ID     string `arg:"" name:"id" help:"A transactional id, or that of a request."`
+	Owner  string `placeholder:"USER" help:"Show this user's HTTP transaction; by default your own, if there is one."`
 }
 
 // Help shows examples.
@@ -112,7 +116,8 @@ committed, and where its records are.
 Examples:
 
     chronik transaction describe billing-1
-    chronik transaction describe order-17`
+    chronik transaction describe order-17
+    chronik transaction describe order-17 --owner alice`
 }
 
 // Run shows the id and the partitions of its open transaction.
@@ -122,7 +127,7 @@ func (c TransactionDescribeCmd) Run(ctx context.Context, streams Streams) error 
 		return err
 	}
 	defer api.Close()
-	t, err := api.Transaction(ctx, c.ID)
+	t, err := api.TransactionOf(ctx, c.Owner, c.ID)
 	if err != nil {
 		return err
 	}
@@ -140,6 +145,9 @@ func (c TransactionDescribeCmd) Run(ctx context.Context, streams Streams) error 
 		return err
 	}
 	fmt.Fprintf(streams.Out, "\nrequest      %s, %s\n", t.Request.State, time.UnixMilli(t.Request.Changed).Format(time.RFC3339))
+	if t.Request.Owner != "" {
+		fmt.Fprintf(streams.Out, "owner        %s\n", t.Request.Owner)
+	}
 	places = places[:0]
 	for _, r := range t.Request.Records {
 		places = append(places, []any{r.Topic, r.Partition, r.Offset})
@@ -160,6 +168,7 @@ func writePlaces(streams Streams, header string, places [][]any) error {
 type TransactionAbortCmd struct {
 	Remote `embed:""`
 	IDs    []string `arg:"" name:"id" help:"Transactional ids."`
+	Owner  string   `placeholder:"USER" help:"Abort this user's HTTP transactions; by default your own, if there are any."`
 }
 
 // Help shows examples.
@@ -180,7 +189,7 @@ func (c TransactionAbortCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	defer api.Close()
 	for _, id := range c.IDs {
-		if err := api.AbortTransaction(ctx, id); err != nil {
+		if err := api.AbortTransactionOf(ctx, c.Owner, id); err != nil {
 			return err
 		}
 	}

@@ -25,6 +25,14 @@ func TestDescribeRequest(t *testing.T) {
 	if got := must(t, "", "transaction", "describe", "order-17", "-o", "json"); !strings.Contains(got, `"request":{"state":"committed"`) {
 		t.Error(got)
 	}
+	if got := must(t, "", "transaction", "list", "--owner", "ANONYMOUS"); !strings.Contains(got, "order-17") {
+		t.Error(got)
+	}
+	for _, command := range []string{"describe", "abort"} {
+		if r := chronik(t, "", "transaction", command, "order-17", "--owner", "alice"); !strings.Contains(r.err, "unknown_transaction") {
+			t.Errorf("%s: %+v", command, r)
+		}
+	}
 	must(t, "", "transaction", "abort", "order-17") // nothing is open
 	if r := chronik(t, "", "transaction", "describe", "order-18"); r.code != exitFailed || !strings.Contains(r.err, "unknown_transaction") {
 		t.Errorf("%+v", r)

@@ -18,13 +18,14 @@ type Transaction struct {
 	Changed       int64            `json:"changed"`
 	Coordinator   int32            `json:"coordinator"`
 	Partitions    []TopicPartition `json:"partitions,omitempty"` // not in lists
-	Request       *Request         `json:"request,omitempty"`    // that has the id; not in lists
+	Request       *Request         `json:"request,omitempty"`    // that has the id; in lists only with an owner
 }
 
 // Request is what has become of a request to POST /v1/transactions.
 type Request struct {
-	State   string        `json:"state"`   // in_progress, committed
-	Changed int64         `json:"changed"` // Unix milliseconds
+	State   string        `json:"state"`           // in_progress, committed
+	Changed int64         `json:"changed"`         // Unix milliseconds
+	Owner   string        `json:"owner,omitempty"` // the principal that sent it, if known
 	Records []RecordPlace `json:"records,omitzero"`
 }
 
@@ -37,7 +38,16 @@ type RecordPlace struct {
 // Transactions calls each for every transactional id that begins with prefix, in
 // order; open leaves out those that have no transaction now.
 func (c *Client) Transactions(ctx context.Context, prefix string, open bool, each func(Transaction) error) error {
+	return c.TransactionsOf(ctx, "", prefix, open, each)
+}
+
+// TransactionsOf is Transactions for the HTTP transactions of owner, a user name or a
+// principal. With an empty owner it is Transactions.
+func (c *Client) TransactionsOf(ctx context.Context, owner, prefix string, open bool, each func(Transaction) error) error {
 	query := url.Values{"limit": {"1000"}, "open": {strconv.FormatBool(open)}}
+	if owner != "" {
+		query.Set("owner", owner)
+	}
 	if prefix != "" {
 		query.Set("prefix", prefix)
 	}
@@ -63,11 +73,28 @@ func (c *Client) Transactions(ctx context.Context, prefix string, open bool, eac
 
 // Transaction describes a transactional id, or a request.
 func (c *Client) Transaction(ctx context.Context, id string) (t Transaction, err error) {
-	err = c.Call(ctx, http.MethodGet, Path("transactions", id), nil, &t)
+	return c.TransactionOf(ctx, "", id)
+}
+
+// TransactionOf describes an HTTP transaction of owner. With an empty owner it is Transaction.
+func (c *Client) TransactionOf(ctx context.Context, owner, id string) (t Transaction, err error) {
+	err = c.Call(ctx, http.MethodGet, transactionPath(owner, id), nil, &t)
 	return t, err
 }
 
 // AbortTransaction aborts what a transactional id has open, and fences its producer.
 func (c *Client) AbortTransaction(ctx context.Context, id string) error {
-	return c.Call(ctx, http.MethodDelete, Path("transactions", id), nil, nil)
+	return c.AbortTransactionOf(ctx, "", id)
+}
+
+// AbortTransactionOf aborts an HTTP transaction of owner. With an empty owner it is AbortTransaction.
+func (c *Client) AbortTransactionOf(ctx context.Context, owner, id string) error {
+	return c.Call(ctx, http.MethodDelete, transactionPath(owner, id), nil, nil)
+}
+
+func transactionPath(owner, id string) string {
+	if owner == "" {
+		return Path("transactions", id)
+	}
+	return Path("transactions", id) + "?" + url.Values{"owner": {owner}}.Encode()
 }

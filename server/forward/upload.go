@@ -15,24 +15,25 @@ const methodUpload peer.Method = 81
 
 // UploadDescriber is a Local that describes uploads.
 type UploadDescriber interface {
-	DescribeUpload(ctx context.Context, id plog.ID, key string) (partition.UploadInfo, error)
+	DescribeUpload(ctx context.Context, id plog.ID, key partition.ScopedKey) (partition.UploadInfo, error)
 }
 
 // DescribeUpload asks what a partition remembers of an upload.
-var DescribeUpload = Method[string, partition.UploadInfo]{80, ErrUnreachable, text,
+var DescribeUpload = Method[partition.ScopedKey, partition.UploadInfo]{80, ErrUnreachable, scopedKeyField,
 	field[partition.UploadInfo]{
 		func(e *encoder, u partition.UploadInfo) {
 			e.i64(int64(u.Partitions))
 			e.str(string(u.Partitioner))
 			e.bool(u.LineKeys)
 			e.bool(u.AnyLineKeys)
+			e.bool(u.Owned)
 		},
 		func(d *decoder) partition.UploadInfo {
 			layout := partition.Layout{Partitions: int32(d.i64()), Partitioner: record.Partitioner(d.str())}
-			return partition.UploadInfo{Layout: layout, LineKeys: d.bool(), AnyLineKeys: d.bool()}
+			return partition.UploadInfo{Layout: layout, LineKeys: d.bool(), AnyLineKeys: d.bool(), Owned: d.bool()}
 		},
 	},
-	func(ctx context.Context, h *Handler, id plog.ID, key string) (partition.UploadInfo, error) {
+	func(ctx context.Context, h *Handler, id plog.ID, key partition.ScopedKey) (partition.UploadInfo, error) {
 		l, ok := h.Local.(UploadDescriber)
 		if !ok {
 			return partition.UploadInfo{}, errUnknownMethod

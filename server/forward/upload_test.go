@@ -10,8 +10,12 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-func (l *leader) DescribeUpload(ctx context.Context, id plog.ID, key string) (partition.UploadInfo, error) {
+func (l *leader) DescribeUpload(ctx context.Context, id plog.ID, key partition.ScopedKey) (partition.UploadInfo, error) {
 	return partition.UploadInfo{Layout: partition.Layout{Partitions: 3, Partitioner: "crc32"}, AnyLineKeys: true}, l.note(ctx, id, key)
+}
+
+func (l *leader) RemembersFor(ctx context.Context, id plog.ID, key partition.ScopedKey) (bool, error) {
+	return key.Owner == partition.OwnerOf("User:alice"), l.note(ctx, id, key)
 }
 
 func TestLineResultsOnTheWire(t *testing.T) {

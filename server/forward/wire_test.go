@@ -58,7 +58,7 @@ func TestWire(t *testing.T) {
 	b := record.NewBuilder(record.CodecNone)
 	b.Reset(0, 0)
 	b.Append(1, nil, []byte("x"), nil)
-	fence := "f"
+	fence, owned := "f", partition.ScopedKey{Owner: partition.OwnerOf("User:alice"), Key: "once"}
 	calls := []func(){
 		func() {
 			_, _ = c.Record(traced, someID, &partition.RecordAppend{
@@ -102,14 +102,21 @@ func TestWire(t *testing.T) {
 			_, _ = c.Trim(ctx, someID, 5)
 		},
 		func() { _, _ = c.DescribeLogs(ctx, []LogQuery{{ID: someID, LastEpoch: 3}, {LastEpoch: -1}}) },
-		func() { l.fails = nil; _, _ = DescribeUpload.There(ctx, c, someID, "file") },
+		func() { l.fails = nil; _, _ = DescribeUpload.There(ctx, c, someID, partition.ScopedKey{Key: "file"}) },
 		func() {
 			var lines partition.ManifestBuilder
 			lines.Add(4, 5)
 			_, _ = c.Batch(ctx, someID, &partition.BatchAppend{
-				Batch: b.Build(nil), Cond: partition.NoConditions, Upload: lines.Build("file", partition.Layout{Partitions: 2}, 3),
+				Batch: b.Build(nil), Cond: partition.NoConditions,
+				Upload: lines.Build(partition.ScopedKey{Key: "file"}, partition.Layout{Partitions: 2}, 3),
 			}, same).Wait(ctx)
 		},
+		func() {
+			a := partition.RecordAppend{Cond: partition.NoConditions, IdempotencyKey: owned.Key, Owner: owned.Owner}
+			_, _ = c.Record(ctx, someID, &a, same).Wait(ctx)
+		},
+		func() { _, _ = RemembersFor.There(ctx, c, someID, owned) },
+		func() { _, _ = DescribeUpload.There(ctx, c, someID, owned) },
 	}
 	for _, call := range calls {
 		call()

@@ -20,6 +20,7 @@ func (n *Node) openTransactions() {
 		Peer:   func(id server.NodeID) transactions.Peer { return n.peers.cluster.Leader(id) },
 		Logger: n.log.With("part", "transactions"), Ready: n.knowsTransactions(), Ended: n.groups.Ended,
 		Rules: txn.Rules{MaxTimeout: n.cfg.TransactionMaxTimeout}, Epoch: n.broker.Epoch, Gone: n.gone,
+		Owners: n.broker.StoresOwners,
 	})
 	n.front = transactions.NewFront(n.txns, n.broker)
 	n.broker.Coordinate(n.front)

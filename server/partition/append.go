@@ -137,7 +137,7 @@ func (s *State) validRecord(a *RecordAppend) error {
 func (a *RecordAppend) Size() int {
 	size := record.HeaderLen + record.RecordSize(a.Key, a.Value, a.Headers)
 	if a.IdempotencyKey != "" {
-		size += idempotencyHeaderSize(a.IdempotencyKey)
+		size += idempotencyHeaderSize(a.IdempotencyKey) + a.Owner.size()
 	}
 	return size
 }
@@ -226,7 +226,7 @@ func (s *State) StageRecord(now int64, a *RecordAppend, timestamp int64) (offset
 	}
 	if a.IdempotencyKey != "" {
 		s.idem.put(idemEntry{
-			key: a.IdempotencyKey, hash: a.BodyHash, offset: offset, timestamp: timestamp, at: now,
+			key: a.IdempotencyKey, owner: a.Owner.stored(), hash: a.BodyHash, offset: offset, timestamp: timestamp, at: now,
 		})
 	}
 	if s.keys.active && a.Key != nil {

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"encoding/binary"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,27 +16,41 @@ import (
 const IdempotencyHeader = "chronik-idempotency"
 
 // idempotencyVersion begins the header's value: version byte, 16 bytes of
-// hash, 8 bytes of big-endian Unix milliseconds, the key.
+// hash, 8 bytes of big-endian Unix milliseconds, the key. In ownedVersion, the
+// Owner precedes the key. Versions 2 and 4 are manifests.
 const (
 	idempotencyVersion = 1
+	ownedVersion       = 3
 	idempotencyPrefix  = 1 + 16 + 8
 )
 
 // AppendIdempotency appends the value of IdempotencyHeader for an append
 // accepted at time now.
 func AppendIdempotency(dst []byte, now int64, a *RecordAppend) []byte {
-	dst = append(dst, idempotencyVersion)
+	version := byte(idempotencyVersion)
+	if a.Owner.isUser() {
+		version = ownedVersion
+	}
+	dst = append(dst, version)
 	dst = append(dst, a.BodyHash[:]...)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(now))
+	dst = append(dst, a.Owner[:a.Owner.size()]...)
 	return append(dst, a.IdempotencyKey...)
 }
 
 // parseIdempotency reads a header value; the key aliases nothing.
 func parseIdempotency(v []byte) (idemEntry, bool) {
-	if len(v) <= idempotencyPrefix || v[0] != idempotencyVersion || len(v) > idempotencyPrefix+MaxIdempotencyKey {
+	if len(v) <= idempotencyPrefix || v[0] != idempotencyVersion && v[0] != ownedVersion {
 		return idemEntry{}, false
 	}
-	e := idemEntry{key: string(v[idempotencyPrefix:]), at: int64(binary.BigEndian.Uint64(v[17:]))}
+	e, key := idemEntry{at: int64(binary.BigEndian.Uint64(v[17:]))}, v[idempotencyPrefix:]
+	if v[0] == ownedVersion {
+		key = key[copy(e.owner[:], key):]
+	}
+	if len(key) == 0 || len(key) > MaxIdempotencyKey || v[0] == ownedVersion && !e.owner.isUser() {
+		return idemEntry{}, false
+	}
+	e.key = string(key)
 	copy(e.hash[:], v[1:17])
 	return e, true
 }
@@ -56,6 +71,13 @@ func HideIdempotency(h *record.Header, r *record.Record) {
 	if Marked(h) && len(r.Headers) > 0 && r.Headers[0].Key == IdempotencyHeader && (!InUpload(h) || r.Offset == h.LastOffset()) {
 		r.Headers = r.Headers[1:]
 	}
+}
+
+// ImitatesIdempotency reports whether a record without an Idempotency-Key has a header named
+// IdempotencyHeader. It must not be stored in a marked batch, where a replay would take the
+// header for the leader's: a client could create entries for any key and owner.
+func (a *RecordAppend) ImitatesIdempotency() bool {
+	return a.IdempotencyKey == "" && slices.ContainsFunc(a.Headers, func(h record.HeaderKV) bool { return h.Key == IdempotencyHeader })
 }
 
 // markIdempotency is a bit of the batch attributes that Kafka leaves unused.
@@ -88,6 +110,7 @@ func uploadOf(key string) (upload string, ok bool) {
 // idemEntry is one remembered append.
 type idemEntry struct {
 	key       string
+	owner     Owner // zero: none
 	hash      [16]byte
 	offset    int64
 	timestamp int64
@@ -101,11 +124,11 @@ type idempotency struct {
 	queue []idemEntry // a ring of a power of two
 	head  uint64      // number of the oldest
 	tail  uint64      // number after the newest
-	byKey map[string]uint64
+	byKey keyOwners
 	max   int
 	ttl   int64 // milliseconds
 
-	byUpload map[string]uint64 // the newest LineKey of each upload
+	byUpload map[ScopedKey]uint64 // the newest LineKey of each upload
 	uploads  uploadIndex
 }
 
@@ -115,9 +138,9 @@ func newIdempotency(limit int, ttl int64) idempotency {
 
 func (x *idempotency) slot(n uint64) *idemEntry { return &x.queue[n&uint64(len(x.queue)-1)] }
 
-// get finds a key that has not expired.
-func (x *idempotency) get(now int64, key string) *idemEntry {
-	n, ok := x.byKey[key]
+// get finds the unexpired entry of a key with the given stored owner.
+func (x *idempotency) get(now int64, k ScopedKey) *idemEntry {
+	n, ok := x.find(k)
 	if !ok {
 		return nil
 	}
@@ -136,17 +159,14 @@ func (x *idempotency) put(e idemEntry) {
 	if x.tail-x.head == uint64(len(x.queue)) {
 		x.grow()
 	}
-	if x.byKey == nil {
-		x.byKey = make(map[string]uint64)
-	}
 	e.key = strings.Clone(e.key) // the caller's may be a piece of a large buffer
 	*x.slot(x.tail) = e
-	x.byKey[e.key] = x.tail
+	x.index(x.tail)
 	if of, ok := uploadOf(e.key); ok {
 		if x.byUpload == nil {
-			x.byUpload = make(map[string]uint64)
+			x.byUpload = make(map[ScopedKey]uint64)
 		}
-		x.byUpload[of] = x.tail
+		x.byUpload[ScopedKey{e.owner, of}] = x.tail
 	}
 	x.tail++
 }
@@ -162,11 +182,9 @@ func (x *idempotency) expire(now int64) {
 // drop forgets the oldest.
 func (x *idempotency) drop() {
 	e := x.slot(x.head)
-	if x.byKey[e.key] == x.head {
-		delete(x.byKey, e.key)
-	}
-	if of, ok := uploadOf(e.key); ok && x.byUpload[of] == x.head {
-		delete(x.byUpload, of)
+	x.unindex(x.head)
+	if of, ok := uploadOf(e.key); ok && x.byUpload[ScopedKey{e.owner, of}] == x.head {
+		delete(x.byUpload, ScopedKey{e.owner, of})
 	}
 	*e = idemEntry{}
 	x.head++
@@ -182,7 +200,7 @@ func (x *idempotency) grow() {
 
 // checkIdempotency decides on a record that carries an Idempotency-Key.
 func (s *State) checkIdempotency(now int64, a *RecordAppend) Verdict {
-	e := s.idem.get(now, a.IdempotencyKey)
+	e := s.idem.earlierAttempt(now, a)
 	if e == nil {
 		return Verdict{}
 	}
@@ -193,9 +211,9 @@ func (s *State) checkIdempotency(now int64, a *RecordAppend) Verdict {
 	return Verdict{Duplicate: true, Answer: s.answer(&b), Cites: e.offset + 1}
 }
 
-// Remembers tells whether the Idempotency-Key was used here and is still
+// Remembers tells whether the Idempotency-Key was used here, by anyone, and is still
 // remembered at now (Unix milliseconds), be its record committed or not.
-func (s *State) Remembers(now int64, key string) bool { return s.idem.get(now, key) != nil }
+func (s *State) Remembers(now int64, key string) bool { return s.idem.ofAnyOwner(now, key, nil) != nil }
 
 // IdempotencyWindow is how far back from now (Unix milliseconds) every Idempotency-Key is
 // remembered: Limits.IdempotencyTTL, or less where keys are evicted for room.

@@ -4,13 +4,15 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/chroniklog/chronik/storage/record"
 )
 
 // snapshotVersion begins an encoded snapshot. Version 2 added transactions, version 3
-// uploads. The lowest one that holds the state is written, for nodes that read no later one.
-const snapshotVersion = 3
+// uploads, version 4 the owners of Idempotency-Keys. The lowest one that holds the state
+// is written, for nodes that read no later one.
+const snapshotVersion = 4
 
 // Snapshot is a copy of the derived state, made under the executor's lock and
 // encoded outside of it.
@@ -75,20 +77,27 @@ func (sn *Snapshot) Encode() []byte {
 	for i := range sn.idem {
 		e := &sn.idem[i]
 		b = appendString(b, e.key)
+		if version > 3 {
+			b = appendOwner(b, e.owner)
+		}
 		b = append(b, e.hash[:]...)
 		b = binary.AppendVarint(b, e.offset)
 		b = binary.AppendVarint(b, e.timestamp)
 		b = binary.AppendVarint(b, e.at)
 	}
 	if version > 2 {
-		b = sn.uploads.append(b)
+		b = sn.uploads.append(b, version)
 	}
 	return b
 }
 
 func (sn *Snapshot) version() byte {
+	if slices.ContainsFunc(sn.idem, func(e idemEntry) bool { return e.owner.isUser() }) ||
+		slices.ContainsFunc(sn.uploads.batches, func(b *uploadBatch) bool { return b.owner.isUser() }) {
+		return 4
+	}
 	if len(sn.uploads.batches) > 0 {
-		return snapshotVersion
+		return 3
 	}
 	for i := range sn.producers {
 		if p := &sn.producers[i]; p.first != NoOffset || p.n == 0 || p.transactional() {
@@ -126,6 +135,9 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
+// appendOwner appends the length of a stored owner, 0 if there is none, and its bytes.
+func appendOwner(b []byte, o Owner) []byte { return append(append(b, byte(o.size())), o[:o.size()]...) }
+
 // Restore replaces the derived state by an encoded snapshot, whose offset
 // becomes the log end: Replay goes on from there. On ErrSnapshot the derived
 // state is empty and the log end 0.
@@ -162,6 +174,9 @@ func (s *State) restore(d *decoder) {
 	}
 	for n := d.count(); n > 0 && !d.bad; n-- {
 		e := idemEntry{key: d.string(MaxIdempotencyKey)}
+		if version > 3 {
+			e.owner = d.optionalOwner()
+		}
 		copy(e.hash[:], d.take(len(e.hash)))
 		e.offset, e.timestamp, e.at = d.offset(), d.varint(), d.varint()
 		if !d.bad && e.key != "" {
@@ -169,7 +184,7 @@ func (s *State) restore(d *decoder) {
 		}
 	}
 	if version > 2 {
-		s.restoreUploads(d)
+		s.restoreUploads(d, version)
 	}
 }
 
@@ -251,6 +266,25 @@ func (d *decoder) between(low, high int64) int64 {
 		return 0
 	}
 	return v
+}
+
+func (d *decoder) owner() (o Owner) {
+	if copy(o[:], d.take(len(o))); !o.isUser() {
+		d.bad = true
+	}
+	return o
+}
+
+// optionalOwner reads what appendOwner wrote.
+func (d *decoder) optionalOwner() (o Owner) {
+	switch n := d.byte(); int(n) {
+	case 0:
+	case len(o):
+		o = d.owner()
+	default:
+		d.bad = true
+	}
+	return o
 }
 
 func (d *decoder) offset() int64 { return d.between(0, math.MaxInt64) }

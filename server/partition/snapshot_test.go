@@ -103,11 +103,11 @@ func TestIdempotencyQueueMayHoldAKeyTwice(t *testing.T) {
 	x.put(idemEntry{key: "a", offset: 2, at: 1_500})
 	x.put(idemEntry{key: "b", offset: 3, at: 1_501})
 	x.put(idemEntry{key: "c", offset: 4, at: 1_502}) // too many: the first goes
-	if e := x.get(1_600, "a"); e == nil || e.offset != 2 {
+	if e := x.get(1_600, ScopedKey{Key: "a"}); e == nil || e.offset != 2 {
 		t.Errorf("a: %+v", e)
 	}
 	x.put(idemEntry{key: "d", offset: 5, at: 1_503})
-	if e := x.get(1_600, "a"); e != nil {
+	if e := x.get(1_600, ScopedKey{Key: "a"}); e != nil {
 		t.Errorf("a: %+v", e)
 	}
 }

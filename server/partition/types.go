@@ -64,6 +64,7 @@ type RecordAppend struct {
 	// first append's offset; BodyHash tells a repeat from another body.
 	IdempotencyKey string
 	BodyHash       [16]byte
+	Owner          Owner // of IdempotencyKey
 	Pin            Pin
 	Trace          *TraceContext // nil: not sampled
 }

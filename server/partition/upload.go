@@ -12,7 +12,7 @@ import (
 // Each of its batches has a manifest that lists the number and a digest of every
 // line in it. The manifest is stored as IdempotencyHeader of the batch's last record:
 //
-//	byte     manifestVersion
+//	byte     manifestVersion, or ownedManifest and then the 16 bytes of its Owner
 //	uvarint  partitions of the topic when the upload began
 //	uvarint  length of the name of its partitioner then, and the name
 //	varint   timestamp of the records that have none of their own
@@ -20,6 +20,7 @@ import (
 //	for each record: uvarint lines skipped before it, then 4 bytes of digest, little-endian
 const (
 	manifestVersion = 2
+	ownedManifest   = 4
 	digestBytes     = 4
 	maxPartitioner  = 32 // bytes of its name
 	maxLine         = 1 << 53
@@ -44,6 +45,7 @@ type Layout struct {
 type Manifest struct {
 	encoded     []byte
 	key, lines  []byte // parts of encoded
+	owner       Owner  // zero: none
 	layout      Layout
 	count       int32
 	timestamp   int64
@@ -53,11 +55,19 @@ type Manifest struct {
 // Bytes is the encoded manifest. The caller must not change it.
 func (m *Manifest) Bytes() []byte { return m.encoded }
 
+func (m *Manifest) scopedKey() ScopedKey { return ScopedKey{m.owner, string(m.key)} }
+
 // ParseManifest decodes a manifest, which keeps b. The error is ErrInvalidAppend.
 func ParseManifest(b []byte) (*Manifest, error) {
 	d := decoder{b: b}
 	m := &Manifest{encoded: b, last: -1}
-	version := d.byte()
+	switch d.byte() {
+	case manifestVersion:
+	case ownedManifest:
+		m.owner = d.owner()
+	default:
+		d.bad = true
+	}
 	m.layout = Layout{Partitions: int32(d.uvarint(math.MaxInt32)), Partitioner: record.Partitioner(d.string(maxPartitioner))}
 	m.timestamp = d.varint()
 	m.key = d.take(int(d.uvarint(MaxIdempotencyKey)))
@@ -68,7 +78,7 @@ func ParseManifest(b []byte) (*Manifest, error) {
 			m.first = m.last
 		}
 	}
-	if d.bad || version != manifestVersion || m.layout.Partitions == 0 || len(m.key) == 0 || m.count == 0 || m.last >= maxLine {
+	if d.bad || m.layout.Partitions == 0 || len(m.key) == 0 || m.count == 0 || m.last >= maxLine {
 		return nil, fmt.Errorf("%w: malformed upload manifest of %d bytes", ErrInvalidAppend, len(b))
 	}
 	return m, nil
@@ -117,12 +127,17 @@ func (b *ManifestBuilder) Len() int { return len(b.lines) }
 
 // ManifestSize is the most that a manifest with one line adds to a record. Further
 // lines add ManifestBuilder.Len.
-func ManifestSize(key string) int { return idempotencyHeaderSize(key) + 2 }
+func ManifestSize(k ScopedKey) int { return idempotencyHeaderSize(k.Key) + k.Owner.size() + 2 }
 
 // Build returns the manifest of the lines that were added, and empties the builder.
-func (b *ManifestBuilder) Build(key string, layout Layout, timestamp int64) *Manifest {
-	m := &Manifest{layout: layout, count: b.count, timestamp: timestamp, first: b.first, last: b.next - 1}
-	e := append(make([]byte, 0, 32+len(key)+len(b.lines)), manifestVersion)
+func (b *ManifestBuilder) Build(k ScopedKey, layout Layout, timestamp int64) *Manifest {
+	key, version := k.Key, byte(manifestVersion)
+	if k.Owner.isUser() {
+		version = ownedManifest
+	}
+	m := &Manifest{owner: k.Owner.stored(), layout: layout, count: b.count, timestamp: timestamp, first: b.first, last: b.next - 1}
+	e := append(make([]byte, 0, 48+len(key)+len(b.lines)), version)
+	e = append(e, k.Owner[:k.Owner.size()]...)
 	e = appendString(binary.AppendUvarint(e, uint64(layout.Partitions)), string(layout.Partitioner))
 	e = appendString(binary.AppendVarint(e, timestamp), key)
 	at := len(e)
@@ -197,7 +212,7 @@ func (a *BatchAppend) KeepNew(results *LineResults, maxDecompressed int) error {
 			headers = headers[1:] // the manifest of the whole batch
 		}
 		if lines.Add(c.line, c.digest); lines.count == total {
-			manifest = lines.Build(string(a.Upload.key), a.Upload.layout, a.Upload.timestamp)
+			manifest = lines.Build(a.Upload.scopedKey(), a.Upload.layout, a.Upload.timestamp)
 			headers = append([]record.HeaderKV{{Key: IdempotencyHeader, Value: manifest.encoded}}, headers...)
 		}
 		out.Append(rec.Timestamp, rec.Key, rec.Value, headers)

@@ -18,6 +18,7 @@ type uploadLog struct {
 	*State
 	t       *testing.T
 	now     int64
+	owner   Owner
 	batches [][]byte
 }
 
@@ -35,7 +36,7 @@ func (l *uploadLog) send(key string, digest uint32, cond Conditions, lines ...in
 	for i, line := range lines {
 		headers := []record.HeaderKV{{Key: "own", Value: []byte("x")}}
 		if mb.Add(line, digest); i == len(lines)-1 {
-			a.Upload = mb.Build(key, Layout{3, "crc32"}, l.now)
+			a.Upload = mb.Build(ScopedKey{l.owner, key}, Layout{3, "crc32"}, l.now)
 			headers = slices.Insert(headers, 0, record.HeaderKV{Key: IdempotencyHeader, Value: a.Upload.Bytes()})
 		}
 		b.Append(l.now, nil, fmt.Append(nil, line), headers)
@@ -181,7 +182,8 @@ func TestWindowOfSingleKeys(t *testing.T) {
 			t.Errorf("after %d keys: %v, want %v", i+1, got, want)
 		}
 	}
-	if evicted, kept := s.DescribeUpload(3000, "u0"), s.DescribeUpload(3000, "u1"); evicted.LineKeys || !kept.LineKeys || !kept.AnyLineKeys {
+	evicted, kept := s.DescribeUpload(3000, ScopedKey{Key: "u0"}), s.DescribeUpload(3000, ScopedKey{Key: "u1"})
+	if evicted.LineKeys || !kept.LineKeys || !kept.AnyLineKeys {
 		t.Errorf("evicted %+v, kept %+v", evicted, kept)
 	}
 }
@@ -241,7 +243,9 @@ func FuzzParseManifest(f *testing.F) {
 	var b ManifestBuilder
 	b.Add(3, 1)
 	b.Add(400, 2)
-	f.Add(b.Build("key", Layout{2, "murmur2"}, 1000).Bytes())
+	f.Add(b.Build(ScopedKey{Key: "key"}, Layout{2, "murmur2"}, 1000).Bytes())
+	b.Add(3, 4)
+	f.Add(b.Build(ScopedKey{OwnerOf("User:a"), "key"}, Layout{2, "murmur2"}, 1000).Bytes())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		m, err := ParseManifest(data)
 		if err != nil {
@@ -251,7 +255,7 @@ func FuzzParseManifest(f *testing.F) {
 		for c := m.cursor(); c.next(); {
 			b.Add(c.line, c.digest)
 		}
-		again := b.Build(string(m.key), m.layout, m.timestamp)
+		again := b.Build(m.scopedKey(), m.layout, m.timestamp)
 		if again.count != m.count || again.first != m.first || again.last != m.last || !bytes.Equal(again.key, m.key) {
 			t.Errorf("%+v is built as %+v", m, again)
 		}

@@ -26,7 +26,7 @@ type uploadBatch struct {
 
 func (b *uploadBatch) size() int { return len(b.encoded) + uploadBatchOverhead }
 
-// upload is what a partition remembers of one Idempotency-Key.
+// upload is what a partition remembers of one Idempotency-Key of one owner.
 type upload struct {
 	batches []*uploadBatch // by first line; a retry fills gaps, so their ranges may overlap
 	widest  int64          // the most that last exceeds first in any of them
@@ -42,7 +42,7 @@ type eviction struct {
 // uploadIndex remembers the manifests of recent batches, oldest evicted first.
 type uploadIndex struct {
 	queue     []*uploadBatch // in log order
-	byKey     map[string]*upload
+	byKey     map[ScopedKey]*upload
 	bytes     int
 	evictedAt int64 // at of the latest batch that was evicted for room; 0: none
 }
@@ -54,13 +54,13 @@ func (u *upload) from(line int64) int {
 
 // put remembers b and evicts what exceeds limit bytes.
 func (x *uploadIndex) put(b *uploadBatch, limit int) {
-	u := x.byKey[string(b.key)]
+	u := x.byKey[b.scopedKey()]
 	if u == nil {
 		if x.byKey == nil {
-			x.byKey = make(map[string]*upload)
+			x.byKey = make(map[ScopedKey]*upload)
 		}
 		u = new(upload)
-		x.byKey[string(b.key)] = u
+		x.byKey[b.scopedKey()] = u
 	}
 	u.batches = slices.Insert(u.batches, u.from(b.first+1), b)
 	u.widest = max(u.widest, b.last-b.first)
@@ -77,12 +77,12 @@ func (x *uploadIndex) drop() (*uploadBatch, *upload) {
 	b := x.queue[0]
 	x.queue[0], x.queue = nil, x.queue[1:]
 	x.bytes -= b.size()
-	u := x.byKey[string(b.key)]
+	u := x.byKey[b.scopedKey()]
 	i := u.from(b.first) // of those with the same first line, the oldest comes first
 	copy(u.batches[1:], u.batches[:i])
 	u.batches[0], u.batches = nil, u.batches[1:]
 	if len(u.batches) == 0 {
-		delete(x.byKey, string(b.key))
+		delete(x.byKey, b.scopedKey())
 	}
 	return b, u
 }
@@ -136,19 +136,46 @@ func (u *upload) find(m *Manifest, horizon int64) (found []storedLine) {
 	return found
 }
 
+// lines is find for one owner's upload. Lines under below were evicted.
+func (x *uploadIndex) lines(owner Owner, m *Manifest, horizon int64) (found []storedLine, below int64) {
+	u := x.byKey[ScopedKey{owner, string(m.key)}]
+	if u == nil {
+		return nil, 0
+	}
+	if u.evicted.at > horizon {
+		below = u.evicted.below
+	}
+	return u.find(m, horizon), below
+}
+
+// earlierLines finds the lines of m that earlier attempts have stored. An upload without an
+// owner counts as an attempt of m's owner, unless one of its lines differs from m's.
+func (x *uploadIndex) earlierLines(m *Manifest, horizon int64) (found []storedLine, below int64) {
+	found, below = x.lines(m.owner, m, horizon)
+	if !m.owner.isUser() {
+		return found, below
+	}
+	unowned, unownedBelow := x.lines(Owner{}, m, horizon)
+	if slices.ContainsFunc(unowned, func(l storedLine) bool { return l.batch != nil && !l.same }) {
+		return found, below
+	}
+	if found == nil {
+		return unowned, max(below, unownedBelow)
+	}
+	for i := range unowned {
+		if found[i].batch == nil {
+			found[i] = unowned[i]
+		}
+	}
+	return found, max(below, unownedBelow)
+}
+
 // checkUpload decides on a batch of an upload, line by line. known is false if all its
 // lines are new. Otherwise the verdict has Answer.Lines, and is final unless some
 // line is to be appended.
 func (s *State) checkUpload(now int64, a *BatchAppend) (v Verdict, known bool) {
 	m, horizon := a.Upload, now-s.idem.ttl
-	u := s.idem.uploads.byKey[string(m.key)]
-	if u == nil {
-		return v, false
-	}
-	found, below := u.find(m, horizon), int64(0)
-	if u.evicted.at > horizon {
-		below = u.evicted.below
-	}
+	found, below := s.idem.uploads.earlierLines(m, horizon)
 	if found == nil && m.first >= below {
 		return v, false
 	}
@@ -238,21 +265,25 @@ func (s *State) replayUpload(now int64, batch []byte, h *record.Header, r *recor
 type UploadInfo struct {
 	// Layout is zero if no manifest of the upload is here.
 	Layout
+	// Owned reports that Layout is from the owner's own manifests, not from ones without an owner.
+	Owned bool
 	// LineKeys reports lines of this upload that have a key each, see LineKey, and
 	// AnyLineKeys such lines of any upload.
 	LineKeys, AnyLineKeys bool
 }
 
 // DescribeUpload reports what is remembered of an upload at now (Unix milliseconds).
-func (s *State) DescribeUpload(now int64, key string) (info UploadInfo) {
+func (s *State) DescribeUpload(now int64, k ScopedKey) (info UploadInfo) {
 	x, horizon := &s.idem, now-s.idem.ttl
-	if u := x.uploads.byKey[key]; u != nil {
-		if i := slices.IndexFunc(u.batches, func(b *uploadBatch) bool { return b.at > horizon }); i >= 0 {
-			info.Layout = u.batches[i].layout
+	for _, key := range [...]ScopedKey{{Key: k.Key}, k.stored()} {
+		if u := x.uploads.byKey[key]; u != nil {
+			if i := slices.IndexFunc(u.batches, func(b *uploadBatch) bool { return b.at > horizon }); i >= 0 {
+				info.Layout, info.Owned = u.batches[i].layout, key.Owner.isUser()
+			}
 		}
-	}
-	if n, ok := x.byUpload[key]; ok {
-		info.LineKeys = x.slot(n).at > horizon
+		if n, ok := x.byUpload[key]; ok && x.slot(n).at > horizon {
+			info.LineKeys = true
+		}
 	}
 	info.AnyLineKeys = len(x.byUpload) > 0
 	return info

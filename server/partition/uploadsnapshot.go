@@ -2,20 +2,21 @@ package partition
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"maps"
 	"slices"
 )
 
-// uploadSnapshot is a copy of an uploadIndex. It ends a snapshot of version 3.
+// uploadSnapshot is a copy of an uploadIndex. It ends a snapshot of version 3 or later.
 type uploadSnapshot struct {
 	batches   []*uploadBatch
-	evicted   map[string]eviction
+	evicted   map[ScopedKey]eviction
 	evictedAt int64
 }
 
 func (x *uploadIndex) snapshot() uploadSnapshot {
-	sn := uploadSnapshot{batches: slices.Clone(x.queue), evicted: map[string]eviction{}, evictedAt: x.evictedAt}
+	sn := uploadSnapshot{batches: slices.Clone(x.queue), evicted: map[ScopedKey]eviction{}, evictedAt: x.evictedAt}
 	for key, u := range x.byKey {
 		if u.evicted.below > 0 {
 			sn.evicted[key] = u.evicted
@@ -24,7 +25,7 @@ func (x *uploadIndex) snapshot() uploadSnapshot {
 	return sn
 }
 
-func (sn *uploadSnapshot) append(b []byte) []byte {
+func (sn *uploadSnapshot) append(b []byte, version byte) []byte {
 	size := 0
 	for _, u := range sn.batches {
 		size += len(u.encoded) + 4*binary.MaxVarintLen64
@@ -35,14 +36,20 @@ func (sn *uploadSnapshot) append(b []byte) []byte {
 		b = binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, u.base), u.appendTime), u.at)
 	}
 	b = binary.AppendUvarint(b, uint64(len(sn.evicted)))
-	for _, key := range slices.Sorted(maps.Keys(sn.evicted)) {
-		e := sn.evicted[key]
-		b = binary.AppendVarint(binary.AppendVarint(appendString(b, key), e.below), e.at)
+	order := func(a, b ScopedKey) int {
+		return cmp.Or(cmp.Compare(a.Key, b.Key), bytes.Compare(a.Owner[:], b.Owner[:]))
+	}
+	for _, k := range slices.SortedFunc(maps.Keys(sn.evicted), order) {
+		if b = appendString(b, k.Key); version > 3 {
+			b = appendOwner(b, k.Owner)
+		}
+		e := sn.evicted[k]
+		b = binary.AppendVarint(binary.AppendVarint(b, e.below), e.at)
 	}
 	return binary.AppendVarint(b, sn.evictedAt)
 }
 
-func (s *State) restoreUploads(d *decoder) {
+func (s *State) restoreUploads(d *decoder, version byte) {
 	x := &s.idem.uploads
 	for n := d.count(); n > 0 && !d.bad; n-- {
 		m, err := ParseManifest(bytes.Clone(d.take(int(d.count()))))
@@ -52,7 +59,11 @@ func (s *State) restoreUploads(d *decoder) {
 		}
 	}
 	for n := d.count(); n > 0 && !d.bad; n-- {
-		key, e := d.string(MaxIdempotencyKey), eviction{below: d.offset(), at: d.varint()}
+		key := ScopedKey{Key: d.string(MaxIdempotencyKey)}
+		if version > 3 {
+			key.Owner = d.optionalOwner()
+		}
+		e := eviction{below: d.offset(), at: d.varint()}
 		if u := x.byKey[key]; u != nil {
 			u.evicted = eviction{below: max(e.below, u.evicted.below), at: max(e.at, u.evicted.at)}
 		}

@@ -63,8 +63,8 @@ func (r *Replica) tryRecord(a *partition.RecordAppend, known *partition.KnownKey
 
 // stageRecord puts a record that was let pass into a batch.
 func (r *Replica) stageRecord(now moment, a *partition.RecordAppend, size int) *Pending {
-	k := &r.pack
-	if k.b != nil && (a.Producer != nil || k.b.Count() >= r.opts.PackRecords || !r.fits(a, size)) {
+	k, alone := &r.pack, a.Producer != nil || a.ImitatesIdempotency()
+	if k.b != nil && (alone || k.b.Count() >= r.opts.PackRecords || !r.fits(a, size)) {
 		r.seal()
 	}
 	if k.b == nil {
@@ -92,7 +92,7 @@ func (r *Replica) stageRecord(now moment, a *partition.RecordAppend, size int) *
 	offset := r.st.StageRecord(now.latest, a, ts)
 	r.note(offset, a.Trace)
 	p := r.pending(k.gate, a.Acks, partition.Appended{Offset: offset, LastOffset: offset, Timestamp: ts})
-	if a.Producer != nil {
+	if alone {
 		r.seal()
 	}
 	return p
@@ -101,7 +101,7 @@ func (r *Replica) stageRecord(now moment, a *partition.RecordAppend, size int) *
 // fits tells whether the open batch may take a record of that size.
 func (r *Replica) fits(a *partition.RecordAppend, size int) bool {
 	if a.IdempotencyKey != "" {
-		size += len(partition.IdempotencyHeader) + partition.MaxIdempotencyKey + 64
+		size += len(partition.IdempotencyHeader) + partition.MaxIdempotencyKey + len(a.Owner) + 64
 	}
 	return r.pack.b.Len()+size <= min(r.opts.PackBytes, r.st.Config().MaxMessageBytes)
 }
@@ -357,6 +357,14 @@ func (r *Replica) Remembers(key string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.st.Remembers(now, key)
+}
+
+// RemembersFor is Remembers for the entries that a request of k.Owner can match.
+func (r *Replica) RemembersFor(k partition.ScopedKey) bool {
+	now := r.earliest()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.st.RemembersFor(now, k)
 }
 
 // moment is the time, in milliseconds. Records are stamped by the wall clock,

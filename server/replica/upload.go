@@ -17,7 +17,7 @@ func (r *Replica) keepNew(a *partition.BatchAppend, lines *partition.LineResults
 }
 
 // DescribeUpload reports what the partition remembers of an upload.
-func (r *Replica) DescribeUpload(key string) partition.UploadInfo {
+func (r *Replica) DescribeUpload(key partition.ScopedKey) partition.UploadInfo {
 	now := r.earliest()
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -71,6 +71,8 @@ type Options struct {
 	Gone  func(epoch uint64) bool
 	// Ready tells whether every node knows transactions; nil: they do.
 	Ready func() bool
+	// Owners reports whether every node can read the owners of requests; nil: they can.
+	Owners func() bool
 	// Ended is told of each marker in the offsets' topic that is committed here,
 	// before its coordinator is: at is its offset. Nil: nobody wants to know.
 	Ended func(p int32, producerID int64, commit bool, at int64)
@@ -104,6 +106,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Ready == nil {
 		o.Ready = func() bool { return true }
+	}
+	if o.Owners == nil {
+		o.Owners = func() bool { return true }
 	}
 	if o.Ended == nil {
 		o.Ended = func(int32, int64, bool, int64) {}
@@ -324,19 +329,24 @@ func (c *Coordinator) ask(ctx context.Context, id string, e txn.Event) (txn.Prod
 // written. Its producer can't commit what is left of it. The id may be a request's, if
 // it is no producer's.
 func (c *Coordinator) Abort(ctx context.Context, id string) error {
+	return c.abort(ctx, Lookup{ID: id})
+}
+
+func (c *Coordinator) abort(ctx context.Context, l Lookup) error {
+	id := l.ID
 	s, err := c.shardOf(ctx, id)
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
-	e, q := s.ids[id], s.requests[id]
+	e, q := s.find(l)
 	s.mu.Unlock()
 	var d decision
 	switch {
 	case e != nil:
 		d, err = s.tell(ctx, id, txn.Abort{})
 	case q != nil:
-		d, err = s.finish(ctx, &Ending{ID: id, Producer: q.Producer, operator: true})
+		d, err = s.finish(ctx, &Ending{ID: id, Owner: q.Owner, Producer: q.Producer, operator: true})
 	default:
 		err = fmt.Errorf("%w: %q", txn.ErrUnknownID, id)
 	}

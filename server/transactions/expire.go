@@ -79,7 +79,7 @@ func (s *shard) expireRequests(before int64) (more bool, err error) {
 	w := turn{s: s}
 	for _, q := range s.order[:min(len(s.order), sweepSteps)] {
 		if q.Changed < before {
-			w.forget(q.ID)
+			w.forget(q.key())
 		}
 	}
 	return len(w.items) == sweepSteps, w.write()

@@ -107,7 +107,7 @@ func (f *Front) Begin(ctx context.Context, r Request) (Begun, error) {
 	}
 	b := *a.Begun
 	if b.Committed && !b.Visible { // it waits as the first attempt has, and is committed whatever comes
-		b.Visible, _ = f.Finish(ctx, Ending{ID: r.ID, Producer: b.Producer, Commit: true})
+		b.Visible, _ = f.Finish(ctx, Ending{ID: r.ID, Owner: r.Owner, Producer: b.Producer, Commit: true})
 	}
 	return b, nil
 }
@@ -157,18 +157,17 @@ func (f *Front) commit(ctx context.Context, q *call) (r reply, err error) {
 // Describe describes a transactional id, and the request with that id:
 // txn.ErrUnknownID if there is neither.
 func (f *Front) Describe(ctx context.Context, id string) (Description, error) {
-	if _, err := f.c.o.Topics.Topic(Topic); err != nil {
-		return Description{}, fmt.Errorf("%w: %q", txn.ErrUnknownID, id)
-	}
-	a, err := f.ask(ctx, id, &call{Op: opDescribe, ID: id})
-	if err != nil || len(a.List) != 1 {
-		return Description{}, err
-	}
-	return a.List[0], nil
+	return f.LookUp(ctx, Lookup{ID: id})
 }
 
 // Abort is Coordinator.Abort at the transaction's coordinator.
 func (f *Front) Abort(ctx context.Context, id string) error {
+	return f.AbortSelected(ctx, Lookup{ID: id})
+}
+
+// AbortSelected is Abort for what l selects.
+func (f *Front) AbortSelected(ctx context.Context, l Lookup) error {
+	id := l.ID
 	if _, err := f.c.o.Topics.Topic(Topic); err != nil {
 		return fmt.Errorf("%w: %q", txn.ErrUnknownID, id)
 	}
@@ -178,7 +177,7 @@ func (f *Front) Abort(ctx context.Context, id string) error {
 		ctx, cancel := context.WithTimeout(ctx, visibleTime)
 		defer cancel()
 		w := outcome.Start(ctx)
-		_, err := f.c.at(ctx, node, &call{Op: opAbort, ID: id})
+		_, err := f.c.at(ctx, node, &call{Op: opAbort, ID: id, Owner: l.Owner, Exact: l.Exact})
 		if errors.Is(err, forward.ErrUnreachable) || errors.Is(err, ErrLoading) || errors.Is(err, txn.ErrUnknownID) ||
 			errors.Is(err, txn.ErrInvalidID) || errors.Is(err, txn.ErrInvalidState) || errors.Is(err, ErrUnsupported) {
 			w.Rejected()

@@ -29,6 +29,7 @@ type Description struct {
 
 // Told is what is told of a request.
 type Told struct {
+	Owner     string `json:",omitempty"`
 	Committed bool
 	Changed   int64  // when it was, or else began
 	Answer    []byte // of a committed one
@@ -64,13 +65,15 @@ func (c *Coordinator) Describe(ctx context.Context, id string) (Description, err
 // lookUp describes a transactional id, and the request with that id. If there is no
 // such producer, the rest is of the request's transaction. All of it is certain, and so
 // is txn.ErrUnknownID: who asks may have lost the answer to the request.
-func (c *Coordinator) lookUp(ctx context.Context, id string) (d Description, err error) {
+func (c *Coordinator) lookUp(ctx context.Context, l Lookup) (d Description, err error) {
+	id := l.ID
 	s, err := c.shardOf(ctx, id)
 	if err != nil {
 		return d, err
 	}
 	s.mu.Lock()
-	e, q, newest := s.ids[id], s.requests[id], s.newest
+	e, q := s.find(l)
+	newest := s.newest
 	switch {
 	case e != nil:
 		d = s.describe(e.t)
@@ -84,7 +87,7 @@ func (c *Coordinator) lookUp(ctx context.Context, id string) (d Description, err
 		return d, err
 	}
 	if q != nil {
-		d.Request = &Told{Committed: q.Committed, Changed: q.Changed + s.c.clock.Read().Ahead}
+		d.Request = &Told{Owner: q.Owner, Committed: q.Committed, Changed: q.Changed + s.c.clock.Read().Ahead}
 		if q.Committed {
 			d.Request.Answer, err = s.answer(ctx, q)
 		}
@@ -111,11 +114,14 @@ type Listing struct {
 	Limit  int    `json:",omitempty"`
 	// Open leaves out those that have no transaction now.
 	Open bool `json:",omitempty"`
+	// Requests lists the requests of Owner instead of transactional ids.
+	Requests bool   `json:",omitempty"`
+	Owner    string `json:",omitempty"`
 }
 
-func (l *Listing) has(e *entry) bool {
-	return e.t.ID > l.After && strings.HasPrefix(e.t.ID, l.Prefix) && !(l.Open && e.t.State.Idle())
-}
+func (l *Listing) has(e *entry) bool { return l.hasID(e.t.ID) && !(l.Open && e.t.State.Idle()) }
+
+func (l *Listing) hasID(id string) bool { return id > l.After && strings.HasPrefix(id, l.Prefix) }
 
 func (l *Listing) cut(list []Description) []Description {
 	slices.SortFunc(list, func(a, b Description) int { return strings.Compare(a.ID, b.ID) })
@@ -140,6 +146,14 @@ func (c *Coordinator) List(ctx context.Context, l Listing) ([]Description, error
 		}
 		if err != nil {
 			return nil, fmt.Errorf("list transactions: %w", err)
+		}
+		if l.Requests {
+			requests, err := s.listRequests(ctx, &l)
+			if err != nil {
+				return nil, fmt.Errorf("list transactions: %w", err)
+			}
+			list = l.cut(append(list, requests...))
+			continue
 		}
 		s.mu.Lock()
 		for _, e := range s.ids {

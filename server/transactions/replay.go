@@ -25,9 +25,9 @@ func (r replayed) Batch(_ []byte, h *record.Header, reader *record.Reader) error
 			return err
 		case !ok:
 		case e.Request != nil:
-			r.s.requests[e.ID] = &request{Request: *e.Request, fingerprint: fingerprintOf(rec.Headers), place: rec.Offset}
+			r.s.requests[requestKey{e.Owner, e.ID}] = &request{Request: *e.Request, fingerprint: fingerprintOf(rec.Headers), place: rec.Offset}
 		case e.OfRequest:
-			delete(r.s.requests, e.ID)
+			delete(r.s.requests, requestKey{e.Owner, e.ID})
 		case e.Txn != nil:
 			e.Txn.Number = txn.Number{Epoch: h.LeaderEpoch, Offset: rec.Offset + 1}
 			r.s.ids[e.ID] = &entry{t: e.Txn}

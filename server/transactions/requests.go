@@ -44,6 +44,11 @@ type Request struct {
 	// means unknown. A retry must match it or Hash. Nodes of release 227633b neither
 	// send nor compare it, so Hash must remain that of the exact bytes.
 	Fingerprint [16]byte `json:",omitzero"`
+	// Owner is the principal whose id it is; empty for an anonymous client.
+	Owner string `json:",omitempty"`
+	// Distinct asserts that this is not a retry of a request with the same id that has
+	// neither an owner nor a fingerprint.
+	Distinct bool `json:",omitempty"`
 }
 
 // newAttempt makes the number of an attempt: half of it is chance, the other tells
@@ -79,6 +84,7 @@ type Begun struct {
 // Ending ends what Begin has begun.
 type Ending struct {
 	ID       string // of the request
+	Owner    string `json:",omitempty"` // of the request
 	Producer txn.Producer
 	Commit   bool
 	Answer   []byte // for those who repeat the request
@@ -172,7 +178,8 @@ func (c *Coordinator) begin(ctx context.Context, r *Request, wait time.Duration)
 func (s *shard) begin(r *Request, spare int64) (d decision, q *request, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if q = s.requests[r.ID]; q != nil {
+	q, owner := s.earlierAttempt(r)
+	if q != nil {
 		d.written = s.newest
 		switch e := s.ids[q.Name]; {
 		case !q.retriedBy(r):
@@ -199,12 +206,13 @@ func (s *shard) begin(r *Request, spare int64) (d decision, q *request, err erro
 	}
 	w.makeRoom()
 	q = w.remember(txn.Request{
-		ID: r.ID, Unnamed: r.Unnamed, Hash: r.Hash, Attempt: r.Attempt, Name: e.t.ID, Producer: o.Producer, Changed: e.t.Changed,
+		ID: r.ID, Owner: owner, Unnamed: r.Unnamed, Hash: r.Hash, Attempt: r.Attempt,
+		Name: e.t.ID, Producer: o.Producer, Changed: e.t.Changed,
 	}, r.Fingerprint, nil)
 	if err := w.write(); err != nil {
 		return d, nil, err
 	}
-	e.request = r.ID
+	e.request = q.key()
 	return e.decided(o), q, nil
 }
 
@@ -242,12 +250,12 @@ func (s *shard) free() *entry {
 func (w *turn) makeRoom() {
 	s := w.s
 	if len(s.order) >= s.c.o.MaxRequests {
-		w.forget(s.order[0].ID)
+		w.forget(s.order[0].key())
 	}
 	before := s.c.clock.Steady() - doubtTime.Milliseconds()
 	for i, q := range s.unnamed[:min(len(s.unnamed), 10)] {
 		if q.Changed < before || len(s.unnamed)-i >= s.c.o.MaxRequests {
-			w.forget(q.ID)
+			w.forget(q.key())
 		}
 	}
 }
@@ -269,7 +277,7 @@ func (w *turn) remember(r txn.Request, fingerprint [16]byte, answer []byte) *req
 		value:   func(ahead int64) []byte { return q.Value(ahead, answer) },
 		apply: func(at txn.Number, _ *write) {
 			q.place = at.Offset - 1
-			if s.requests[q.ID] = q; q.Committed {
+			if s.requests[q.key()] = q; q.Committed {
 				list := s.ended(q)
 				*list = append(*list, q)
 			}
@@ -279,9 +287,9 @@ func (w *turn) remember(r txn.Request, fingerprint [16]byte, answer []byte) *req
 }
 
 // forget deletes a request's record. Called with mu held.
-func (w *turn) forget(id string) {
-	s := w.s
-	w.items = append(w.items, item{key: txn.RequestKey(id), apply: func(txn.Number, *write) {
+func (w *turn) forget(id requestKey) {
+	s, r := w.s, txn.Request{ID: id.id, Owner: id.owner}
+	w.items = append(w.items, item{key: r.Key(), apply: func(txn.Number, *write) {
 		if q := s.requests[id]; q != nil && q.Committed { // it is one of the first
 			list := s.ended(q)
 			i := slices.Index(*list, q)
@@ -329,11 +337,11 @@ func (s *shard) finish(ctx context.Context, e *Ending) (decision, error) {
 func (s *shard) end(e *Ending, spare int64) (d decision, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	q := s.requests[e.ID]
+	q := s.ending(e)
 	switch {
-	case (q == nil || q.Producer != e.Producer) && !e.Commit:
+	case q == nil && !e.Commit:
 		return d, nil // it is aborted
-	case q == nil || q.Producer != e.Producer:
+	case q == nil:
 		d.written = s.newest // until the abort is committed, the next coordinator could still commit
 		d.Err = fmt.Errorf("%w: request %q was aborted: by somebody, or its node was gone or took longer than %s",
 			txn.ErrFenced, e.ID, requestTime)

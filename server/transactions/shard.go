@@ -23,7 +23,7 @@ type shard struct {
 	active   map[*entry]struct{} // that are open or whose markers are being written
 	counts   [txn.Dead + 1]int   // by state
 	newest   *write              // which every decision before it is committed with
-	requests map[string]*request
+	requests map[requestKey]*request
 	order    []*request // that are committed, the oldest first
 	unnamed  []*request // as order: those without an id of their client's
 	own      []*entry   // ids that carry requests out
@@ -35,7 +35,7 @@ type entry struct {
 	t       *txn.Txn
 	written *write        // the newest that answers wait for; nil: it is committed
 	changed chan struct{} // closed when t is another one; nil: nobody waits
-	request string        // of the server's own that is carried out in it
+	request requestKey    // of the server's own that is carried out in it
 	expires bool          // its timeout is being acted upon
 }
 
@@ -55,7 +55,7 @@ type write struct {
 
 func newShard(c *Coordinator, l *shards.Log) *shard {
 	return &shard{
-		Log: l, c: c, ids: map[string]*entry{}, active: map[*entry]struct{}{}, requests: map[string]*request{},
+		Log: l, c: c, ids: map[string]*entry{}, active: map[*entry]struct{}{}, requests: map[requestKey]*request{},
 	}
 }
 
@@ -120,7 +120,7 @@ func (w *turn) judge(e *entry, spare int64, ev txn.Event) txn.Outcome {
 	if o.Next.State.Preparing() {
 		w.ended = append(w.ended, o.Next)
 	}
-	if o.Next.State == txn.PrepareAbort && e.request != "" {
+	if o.Next.State == txn.PrepareAbort && e.request.id != "" {
 		w.forget(e.request) // a mended one may have its id
 	}
 	return o
@@ -139,7 +139,7 @@ func (s *shard) moved(e *entry, before txn.State) {
 		s.active[e] = struct{}{}
 	} else {
 		delete(s.active, e)
-		e.request = ""
+		e.request = requestKey{}
 	}
 	if e.changed != nil {
 		close(e.changed)
@@ -321,7 +321,7 @@ func (s *shard) Tick() {
 			if q == nil || q.Committed || !s.c.o.left(q.Attempt) {
 				continue
 			}
-			left := &Ending{ID: q.ID, Producer: q.Producer}
+			left := &Ending{ID: q.ID, Owner: q.Owner, Producer: q.Producer}
 			abort = func() error {
 				_, err := s.c.finish(s.c.shards.Context(), left, 0)
 				return err

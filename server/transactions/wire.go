@@ -36,6 +36,8 @@ const (
 type call struct {
 	Op         string
 	ID         string          `json:",omitempty"`
+	Owner      string          `json:",omitempty"` // as in Lookup
+	Exact      bool            `json:",omitempty"`
 	Admissions []txn.Admission `json:",omitempty"`
 	Request    *Request        `json:",omitempty"`
 	Ending     *Ending         `json:",omitempty"`
@@ -150,10 +152,10 @@ func (c *Coordinator) answer(ctx context.Context, q *call) (r reply) {
 		r.List, err = c.List(ctx, q.Listing)
 	case q.Op == opDescribe:
 		var d Description
-		d, err = c.lookUp(ctx, q.ID)
+		d, err = c.lookUp(ctx, Lookup{q.ID, q.Owner, q.Exact})
 		r.List = []Description{d}
 	case q.Op == opAbort:
-		err = c.Abort(ctx, q.ID)
+		err = c.abort(ctx, Lookup{q.ID, q.Owner, q.Exact})
 	default:
 		err = fmt.Errorf("%w: unknown operation %q", ErrUnavailable, q.Op)
 	}

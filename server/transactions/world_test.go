@@ -39,6 +39,8 @@ type world struct {
 	behind time.Duration
 	// epoch is the node's; the process of one that is lost is gone.
 	epoch, lost atomic.Uint64
+	// mixed is set while some node can't read owners.
+	mixed atomic.Bool
 }
 
 func newWorld(t testing.TB, opts ...servertest.Option) *world {
@@ -100,6 +102,7 @@ func (g *gate) set(shut bool) {
 func (w *world) open(marks transactions.Marks) *transactions.Coordinator {
 	began, behind := time.Now(), w.behind
 	c := transactions.New(transactions.Options{
+		Owners: func() bool { return !w.mixed.Load() },
 		Topics: w.n.Broker, Logs: w.n.Broker.LedLogs(), Marks: marks, Node: 1, Partitions: 2, MaxRequests: 16,
 		Epoch: w.epoch.Load, Gone: func(epoch uint64) bool { return epoch == w.lost.Load() },
 		Now: func() time.Time {

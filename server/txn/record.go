@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,12 +15,16 @@ import (
 const (
 	keyTxn     = 0
 	keyRequest = 0x4300
+	// keyOwned is keyRequest with the owner and a NUL byte before the id, which has none.
+	// Release 227633b skips it.
+	keyOwned = 0x4301
 )
 
 // Entry is a record of the transactions' log, decoded: a Txn, a Request, or the
 // end of the one with that ID.
 type Entry struct {
 	ID        string
+	Owner     string // of a request
 	OfRequest bool
 	Txn       *Txn
 	Request   *Request
@@ -44,10 +49,20 @@ func Parse(key, value []byte) (e Entry, ok bool, err error) {
 			e.Txn, err = parseTxn(e.ID, value)
 		}
 		return e, err == nil, err
-	case keyRequest:
+	case keyRequest, keyOwned:
 		e.ID, e.OfRequest = string(key[2:]), true
+		if binary.BigEndian.Uint16(key) == keyOwned {
+			end := strings.LastIndexByte(e.ID, 0)
+			if end < 1 {
+				return e, false, fmt.Errorf("%w: request %q has no owner", ErrCorrupt, e.ID)
+			}
+			e.Owner, e.ID = e.ID[:end], e.ID[end+1:]
+		}
 		if value != nil {
 			e.Request, e.Answer, err = parseRequest(e.ID, value)
+		}
+		if e.Request != nil {
+			e.Request.Owner = e.Owner
 		}
 		return e, err == nil, err
 	}
@@ -132,6 +147,7 @@ func (t *Txn) Resume(now, ahead int64) {
 // day after it was committed.
 type Request struct {
 	ID        string // the client's
+	Owner     string // the client's principal; empty: anonymous or unknown
 	Unnamed   bool   // the client gave none, and can't repeat it
 	Hash      [16]byte
 	Attempt   uint64 // by which the node that carries it out knows it again
@@ -142,9 +158,15 @@ type Request struct {
 }
 
 // Key is the key of the request's record.
-func (r *Request) Key() []byte { return RequestKey(r.ID) }
+func (r *Request) Key() []byte {
+	if r.Owner == "" {
+		return RequestKey(r.ID)
+	}
+	key := append(binary.BigEndian.AppendUint16(nil, keyOwned), r.Owner...)
+	return append(append(key, 0), r.ID...)
+}
 
-// RequestKey is the key of the record of the request with an id.
+// RequestKey is the key of the record of the request with an id and no owner.
 func RequestKey(id string) []byte {
 	return append(binary.BigEndian.AppendUint16(nil, keyRequest), id...)
 }

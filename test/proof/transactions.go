@@ -41,6 +41,11 @@ func (j *httpTransactions) Begin(ctx context.Context, r transactions.Request) (t
 func (j *httpTransactions) Describe(ctx context.Context, id string) (transactions.Description, error) {
 	j.book.touch(ctx, "Transactions.Describe", id)
 	d, err := j.Transactions.Describe(ctx, id)
+	j.described(ctx, id, &d)
+	return d, err
+}
+
+func (j *httpTransactions) described(ctx context.Context, id string, d *transactions.Description) {
 	j.book.joined(ctx, "Transactions.Describe", d.Partitions)
 	if d.Request != nil && d.Request.Committed {
 		var places []txn.Partition
@@ -49,12 +54,13 @@ func (j *httpTransactions) Describe(ctx context.Context, id string) (transaction
 		}
 		j.book.joined(ctx, "Transactions.Describe", places)
 	}
-	return d, err
 }
 
 func (j *httpTransactions) List(ctx context.Context, l transactions.Listing) ([]transactions.Description, error) {
 	list, err := j.Transactions.List(ctx, l)
-	j.book.listed(ctx, list)
+	if !l.Requests { // see LookUp
+		j.book.listed(ctx, list)
+	}
 	return list, err
 }
 

@@ -82,12 +82,13 @@ function Hanging({transaction, places}) {
 const mostLinked = 20;
 
 // Request is what became of the last request that had the id (POST /v1/transactions).
-function Request({request: {state, changed, records = []}}) {
-  if (state !== 'committed') return html`<p data-request=${state}>A request is under way since ${clock(changed)}.</p>`;
+function Request({request: {state, changed, owner, records = []}}) {
+  const of = owner ? ` of ${owner}` : '';
+  if (state !== 'committed') return html`<p data-request=${state}>A request${of} is under way since ${clock(changed)}.</p>`;
   const links = records.slice(0, mostLinked).map(({topic, partition, offset}, i) => html`${i > 0 && ', '}<a
     href=${href(['topics', topic], {partition, offset, open: offset})}>${topic} / ${partition}, ${count(offset)}</a>`);
   return html`
-    <p data-request=${state}>The request was committed at ${clock(changed)}${links.length > 0 && ': '}${links}${
+    <p data-request=${state}>The request${of} was committed at ${clock(changed)}${links.length > 0 && ': '}${links}${
       records.length > mostLinked && ` and ${count(records.length - mostLinked)} more`}.</p>`;
 }
 

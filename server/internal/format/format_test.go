@@ -42,7 +42,7 @@ func TestStoredFormatVersions(t *testing.T) {
 		{"server/backup/manifest.go", "Version", "1"},
 		{"server/node/datadir.go", "formatVersion", "1"},
 		{"server/partition/idempotency.go", "idempotencyVersion", "1"},
-		{"server/partition/snapshot.go", "snapshotVersion", "3"},
+		{"server/partition/snapshot.go", "snapshotVersion", "4"},
 		{"server/partition/upload.go", "manifestVersion", "2"},
 		{"server/txn/record.go", "requestVersion", "0"},
 		{"storage/journal/file.go", "version", "1"},

@@ -1,0 +1,7 @@
+# Changes to openapi.yaml that keep the released signatures of the Go client.
+overlay: 1.0.0
+info: {title: Released signatures of the Go client, version: 1.0.0}
+actions:
+  - description: These methods were released without a params argument. A RequestEditorFn can add the query.
+    target: $.paths['/v1/transactions/{id}'].parameters[?(@.name == 'owner')]
+    remove: true

@@ -1,0 +1,73 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+
+	"github.com/chroniklog/chronik/server/transactions"
+)
+
+// comparedRecords bounds the stored records that differsFromLegacy reads.
+const comparedRecords = 16
+
+// beginTransaction begins t, or finds its earlier attempt.
+//
+// Release 227633b stored neither an owner nor a fingerprint. A different body with the id of
+// such a transaction may be another user's request or a reformatted retry, which must not be
+// applied again. It is accepted only if the stored records show that it is not a retry.
+func (s *Server) beginTransaction(ctx context.Context, t *transaction, r transactions.Request) (transactions.Begun, error) {
+	begun, err := s.transactions.Begin(ctx, r)
+	if !errors.Is(err, transactions.ErrOtherRequest) || r.Owner == "" || !s.differsFromLegacy(ctx, t) {
+		return begun, err
+	}
+	r.Distinct = true
+	return s.transactions.Begin(ctx, r)
+}
+
+// differsFromLegacy reports whether a committed transaction without an owner has t's id and
+// provably other records.
+func (s *Server) differsFromLegacy(ctx context.Context, t *transaction) bool {
+	d, err := s.lookUp(ctx, transactions.Lookup{ID: t.id, Exact: true})
+	var stored []shownRecord
+	if err != nil || !d.Request.Committed || json.Unmarshal(d.Request.Answer, &stored) != nil {
+		return false
+	}
+	if len(stored) != len(t.records) {
+		return true
+	}
+	for i := range stored {
+		if rec := &t.records[i]; rec.topic != stored[i].Topic || rec.partition != anyPartition && rec.partition != stored[i].Partition {
+			return true
+		}
+	}
+	b, ok := s.broker.(keyScoper)
+	for i := 0; ok && i < min(len(stored), comparedRecords); i++ {
+		rec, at := &t.records[i], &stored[i]
+		same := func(key, value []byte) bool { return bytes.Equal(key, rec.key) && sameValue(value, rec.value) }
+		if b.RecordDiffers(ctx, at.Topic, at.Partition, at.Offset, same) {
+			return true
+		}
+	}
+	return false
+}
+
+// sameValue reports whether two values are equal, or are the same JSON document.
+func sameValue(a, b []byte) bool {
+	if bytes.Equal(a, b) {
+		return true
+	}
+	canonical := func(v []byte) []byte {
+		document, err := (&text{buf: v, anySurrogates: true}).document()
+		if err == nil {
+			document, err = appendCanonical(nil, &text{buf: document, anySurrogates: true})
+		}
+		if err != nil {
+			return nil
+		}
+		return document
+	}
+	c := canonical(a)
+	return c != nil && bytes.Equal(c, canonical(b))
+}

@@ -1,0 +1,177 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/transactions"
+	"github.com/chroniklog/chronik/server/txn"
+)
+
+// ownedTransactions are Transactions whose requests have owners; *transactions.Front is one.
+type ownedTransactions interface {
+	LookUp(ctx context.Context, l transactions.Lookup) (transactions.Description, error)
+	AbortSelected(ctx context.Context, l transactions.Lookup) error
+}
+
+var _ ownedTransactions = (*transactions.Front)(nil)
+
+// ownerParam selects whose transactions a request is about.
+const ownerParam = "owner"
+
+// maxOwnerBytes bounds the value of ownerParam.
+const maxOwnerBytes = 4096
+
+// parseOwner accepts a user name or a principal. It returns the principal, or "" for the
+// anonymous one, which stands for transactions without an owner.
+func parseOwner(value string) (string, error) {
+	if !plainText(value, maxOwnerBytes) {
+		return "", badParameter(ownerParam, "want a user name or a principal such as User:alice, have %s", quoted(value))
+	}
+	if value != auth.RootPrincipal && !strings.HasPrefix(value, "User:") {
+		value = "User:" + value
+	}
+	if value == auth.Anonymous {
+		return "", nil
+	}
+	return value, nil
+}
+
+// lookupOf reads which transaction a request is about. By default that is the caller's
+// own, if there is one. Other query parameters are ignored, as in earlier releases.
+func lookupOf(r *http.Request, who *auth.Identity) (l transactions.Lookup, err error) {
+	if l.ID, err = pathParam(r, "id"); err != nil {
+		return l, err
+	}
+	query, _ := url.ParseQuery(r.URL.RawQuery) // keeps the parameters that are well-formed
+	switch owners := query[ownerParam]; len(owners) {
+	case 0:
+		l.Owner = userOf(who)
+	case 1:
+		l.Owner, err = parseOwner(owners[0])
+		l.Exact = true
+	default:
+		err = badParameter(ownerParam, "give it once")
+	}
+	return l, err
+}
+
+// isOwn reports whether owner is the logged-in caller.
+func isOwn(who *auth.Identity, owner string) bool { return owner != "" && owner == userOf(who) }
+
+func aTransactionalID(id string) auth.Resource {
+	return auth.Resource{Type: auth.TransactionalID, Name: id}
+}
+
+// lookUp describes what l selects, without authorization.
+func (s *Server) lookUp(ctx context.Context, l transactions.Lookup) (transactions.Description, error) {
+	if t, ok := s.transactions.(ownedTransactions); ok {
+		return t.LookUp(ctx, l)
+	}
+	if l.Exact {
+		return transactions.Description{}, fmt.Errorf("%w: %q", txn.ErrUnknownID, l.ID)
+	}
+	return s.transactions.Describe(ctx, l.ID)
+}
+
+// findTransaction describes the transaction that a request is about. Users may see their
+// own; anything else needs Describe on the transactional id.
+func (s *Server) findTransaction(r *http.Request, who *auth.Identity) (d transactions.Description, err error) {
+	l, err := lookupOf(r, who)
+	if err != nil {
+		return d, err
+	}
+	ctx, id := r.Context(), aTransactionalID(l.ID)
+	if !isOwn(who, l.Owner) {
+		if err := s.need(who, auth.Describe, id); err != nil {
+			return d, err
+		}
+		return s.lookUp(ctx, l)
+	}
+	if !l.Exact && s.sees(who, auth.TransactionalID, l.ID) {
+		if d, err = s.lookUp(ctx, l); err == nil && (d.Request == nil || !isOwn(who, d.Request.Owner)) {
+			err = s.need(who, auth.Describe, id) // an open cluster records that the ACL is needed
+		}
+		return d, err
+	}
+	l.Exact = true
+	d, err = s.lookUp(ctx, l)
+	if !errors.Is(err, txn.ErrUnknownID) {
+		return d, err
+	}
+	// 404 promises that nothing is committed, but a request without an owner may be the caller's.
+	if d, err = s.lookUp(ctx, transactions.Lookup{ID: l.ID, Exact: true}); err == nil {
+		return d, s.need(who, auth.Describe, id)
+	}
+	if errors.Is(err, txn.ErrUnknownID) {
+		err = &Error{Code: CodeUnknownTransaction, Cause: err, Detail: fmt.Sprintf("%s has no transaction with the id %s; "+
+			"those of other users and of Kafka producers need Describe on the transactional id", l.Owner, quoted(l.ID))}
+	}
+	return d, err
+}
+
+// abortTransaction aborts the transaction that a request is about. Users may abort their
+// own; anything else needs Write on the transactional id.
+func (s *Server) abortTransaction(r *http.Request, who *auth.Identity) error {
+	l, err := lookupOf(r, who)
+	if err != nil {
+		return err
+	}
+	ctx, id := r.Context(), aTransactionalID(l.ID)
+	own := false
+	if isOwn(who, l.Owner) && (l.Exact || !s.security.Granted(who, auth.Write, id)) {
+		exact := transactions.Lookup{ID: l.ID, Owner: l.Owner, Exact: true}
+		switch d, err := s.lookUp(ctx, exact); {
+		case err == nil:
+			l, own = exact, s.inTokenScope(who, &d)
+		case !errors.Is(err, txn.ErrUnknownID) || l.Exact:
+			return err
+		}
+	}
+	if !own {
+		if err := s.need(who, auth.Write, id); err != nil {
+			return err
+		}
+	}
+	if l.Exact && !own { // a coordinator of release 227633b would ignore the owner
+		if _, err := s.lookUp(ctx, l); err != nil {
+			return err
+		}
+	}
+	if t, ok := s.transactions.(ownedTransactions); ok {
+		return t.AbortSelected(ctx, l)
+	}
+	return s.transactions.Abort(ctx, l.ID)
+}
+
+// inTokenScope reports whether the caller's token, if it has a scope, may abort its user's
+// transaction: it must be able to write to all of the transaction's topics.
+func (s *Server) inTokenScope(who *auth.Identity, d *transactions.Description) bool {
+	if len(who.Scope) == 0 || d.Request.Committed { // aborting a committed one changes nothing
+		return true
+	}
+	writes := false
+	for _, p := range d.Partitions {
+		if p.Topic == coordinator.Topic {
+			continue
+		}
+		if writes = s.security.AllowedQuietly(who, auth.Write, aTopic(p.Topic)); !writes {
+			break
+		}
+	}
+	return writes
+}
+
+// isListed reports whether the caller may see an item of the listing l.
+func (s *Server) isListed(who *auth.Identity, l *transactions.Listing, d *transactions.Description) bool {
+	if l.Requests && d.Request == nil { // a coordinator of release 227633b lists transactional ids instead
+		return false
+	}
+	return l.Requests && isOwn(who, l.Owner) || s.sees(who, auth.TransactionalID, d.ID)
+}

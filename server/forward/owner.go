@@ -1,0 +1,47 @@
+package forward
+
+import (
+	"context"
+
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// KeyScoper is a Local that scopes Idempotency-Keys by user.
+type KeyScoper interface {
+	RemembersFor(ctx context.Context, id plog.ID, k partition.ScopedKey) (bool, error)
+}
+
+// RemembersFor is Remembers for one owner. It is sent only after all nodes have agreed on
+// format.Owners.
+var RemembersFor = Method[partition.ScopedKey, bool]{82, ErrUnreachable, scopedKeyField, yes,
+	func(ctx context.Context, h *Handler, id plog.ID, k partition.ScopedKey) (bool, error) {
+		l, ok := h.Local.(KeyScoper)
+		if !ok {
+			return false, errUnknownMethod
+		}
+		return l.RemembersFor(ctx, id, k)
+	}, false}
+
+var scopedKeyField = field[partition.ScopedKey]{
+	func(e *encoder, k partition.ScopedKey) { e.str(k.Key); e.owner(k.Owner) },
+	func(d *decoder) partition.ScopedKey { return partition.ScopedKey{Key: d.str(), Owner: d.owner()} },
+}
+
+// owner is the optional last field of a message. Owners are unknown until all nodes have
+// agreed on format.Owners, so an older node never receives one.
+func (e *encoder) owner(o partition.Owner) {
+	if !o.Unknown() {
+		e.b = append(e.b, o[:]...)
+	}
+}
+
+func (d *decoder) owner() (o partition.Owner) {
+	if len(d.b) == 0 {
+		return o
+	}
+	if copy(o[:], d.take(len(o))); o.Unknown() {
+		d.fail("bad owner")
+	}
+	return o
+}
