@@ -69,7 +69,9 @@ func TestTemporaryExchangeErrors(t *testing.T) {
 		status int
 		code   string
 		want   bool
-	}{{400, "invalid_grant", false}, {401, "invalid_client", false}, {400, "temporarily_unavailable", true}, {429, "", true}, {503, "", true}} {
+	}{
+		{400, "invalid_grant", false}, {401, "invalid_client", false}, {400, "temporarily_unavailable", true}, {429, "", true}, {503, "", true},
+	} {
 		if temporary(&oauth2.RetrieveError{Response: &http.Response{StatusCode: tc.status}, ErrorCode: tc.code}) != tc.want {
 			t.Errorf("%+v", tc)
 		}

@@ -99,7 +99,8 @@ func TestProviderOutage(t *testing.T) {
 	jwt := issuer.Sign(issuer.Claims("alice", "chronik", s.Now()))
 	s.audited = nil
 	s.wantBearer(t, "HTTP", jwt, ErrProvider)
-	if _, _, err := s.SASL(oauthBearer, here).Next(t.Context(), []byte("n,,\x01auth=Bearer "+jwt+"\x01\x01")); !errors.Is(err, auth.ErrRetryLogin) {
+	_, _, err := s.SASL(oauthBearer, here).Next(t.Context(), []byte("n,,\x01auth=Bearer "+jwt+"\x01\x01"))
+	if !errors.Is(err, auth.ErrRetryLogin) {
 		t.Errorf("Kafka: %v", err)
 	}
 	if len(s.audited) > 0 {
