@@ -250,18 +250,10 @@ func (s *Server) ensureTopic(ctx context.Context, m *mutations, spec server.Topi
 
 // resolveTopic finds a topic, or creates it if the node and the caller's permissions allow that.
 func (s *Server) resolveTopic(ctx context.Context, m *mutations, name string, mayCreate bool) (server.Topic, error) {
-	t, err := s.broker.ResolveTopic(ctx, name, false)
-	if !mayCreate || !errors.Is(err, server.ErrUnknownTopic) {
+	t, err := s.broker.ResolveSpec(ctx, server.TopicSpec{Name: name, ValidateOnly: true}, mayCreate)
+	if err != nil || t.ID != (server.TopicID{}) {
 		return t, err
 	}
-	err = m.apply(ctx, 1, func() (_ int32, err error) {
-		t, err = s.broker.ResolveTopic(ctx, name, true)
-		return t.Partitions, err
-	})
+	t, _, err = s.ensureTopic(server.IgnoreWrites(ctx), m, server.TopicSpec{Name: name}, t.Partitions)
 	return t, err
-}
-
-// chargeCreation counts a topic that is about to be created, by its partitions.
-func (s *Server) chargeCreation(ctx context.Context, partitions int32) error {
-	return s.mutate(ctx, partitions, func() (int32, error) { return max(partitions, 1), nil })
 }

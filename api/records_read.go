@@ -70,7 +70,7 @@ func (s *Server) answerRead(w http.ResponseWriter, r *http.Request, p *readParam
 	// Under a quota, a page is kept small and a stream is paused. A closed range keeps its
 	// size, because it has an ETag.
 	f.payer = s.readerOf(r, middleware.Identity(w))
-	if pages := p.format == formatJSON || p.format == formatBatch && p.maxBytes >= 0; !pages {
+	if pages := p.format == formatJSON || p.format == formatBatch && p.maxBytes >= 0 && !p.closed(); !pages {
 		f.piece = f.payer.pieceSize(auth.ConsumerByteRate)
 	} else if size := f.payer.pageSize(p.byteBudget()); size < p.byteBudget() && !p.closed() {
 		p.maxBytes = size

@@ -116,10 +116,11 @@ func (s *Server) CreateTopic(
 		return nil, err
 	}
 	s.previewConflict(identityOf(ctx), spec.Name)
-	if err := s.chargeCreation(ctx, spec.Partitions); err != nil {
-		return nil, err
-	}
-	t, err := s.broker.CreateTopic(ctx, spec)
+	var t server.Topic
+	err = s.mutate(ctx, spec.Partitions, func() (_ int32, err error) {
+		t, err = s.broker.CreateTopic(ctx, spec)
+		return t.Partitions, err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -166,10 +167,7 @@ func (s *Server) ensureUnknown(ctx context.Context, spec server.TopicSpec) (t se
 	if err := s.needCreate(identityOf(ctx), spec.Name); err != nil {
 		return t, false, err
 	}
-	if err := s.chargeCreation(ctx, spec.Partitions); err != nil {
-		return t, false, err
-	}
-	return s.broker.EnsureTopic(ctx, spec)
+	return s.ensureTopic(ctx, &mutations{payer: s.payerIn(ctx)}, spec, spec.Partitions)
 }
 
 // sameTopic compares what a spec states with the topic that exists.
@@ -239,7 +237,8 @@ func (s *Server) AlterTopic(
 func (s *Server) DeleteTopic(
 	ctx context.Context, req gen.DeleteTopicRequestObject,
 ) (gen.DeleteTopicResponseObject, error) {
-	if err := s.broker.DeleteTopic(ctx, req.Topic); err != nil {
+	t, _ := s.broker.Topic(req.Topic) // DeleteTopic reports an unknown topic
+	if err := s.mutate(ctx, t.Partitions, func() (int32, error) { return t.Partitions, s.broker.DeleteTopic(ctx, req.Topic) }); err != nil {
 		return nil, err
 	}
 	return gen.DeleteTopic204Response{}, nil

@@ -49,6 +49,10 @@ func (s *Server) transact(w http.ResponseWriter, r *http.Request) error {
 	if bodyType(r) != typeJSON {
 		return unsupportedType(r, typeJSON+" (with curl, use --json)")
 	}
+	payer := s.payerOf(r, middleware.Identity(w))
+	if err := payer.admit(auth.ProducerByteRate); err != nil {
+		return err
+	}
 	body, err := readBody(w, r, nil, s.limits.MaxBatchBytes)
 	if err != nil {
 		return err
@@ -57,11 +61,7 @@ func (s *Server) transact(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if t.quota.payer = s.payerOf(r, middleware.Identity(w)); len(t.records) > 0 {
-		if err := t.quota.admit(auth.ProducerByteRate); err != nil {
-			return err
-		}
-	}
+	t.quota.payer = payer
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
 	if err := t.plan(ctx, s, middleware.Identity(w)); err != nil {

@@ -1,16 +1,21 @@
 package kafka_test
 
 import (
+	"encoding/json"
+	"log/slog"
 	"maps"
 	"reflect"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -47,6 +52,8 @@ func TestEveryAPIIsCharged(t *testing.T) {
 	}
 	r := b.as(t, "admin") // the guard counts for an administrator, too
 	r.put("r", 0, "x")
+	r.makeGroup("r") // some requests would wait for the coordinators
+	r.beginTransaction("w")
 	size := len(batch(record.CodecNone, "x"))
 	deletion, growth := kmsg.NewPtrDeleteTopicsRequest(), kmsg.NewPtrCreatePartitionsRequest()
 	deletion.Version, deletion.TopicNames = 5, []string{"doomed"}
@@ -154,5 +161,76 @@ func TestOnlyWhatIsServedIsCharged(t *testing.T) {
 	}
 	if _, err := b.Broker.Topic("new"); err == nil {
 		t.Error("a topic was created over the quota")
+	}
+}
+
+// rationed is a guard with the buckets of a real security service.
+type rationed struct {
+	*guard
+	quotas *security.Service
+}
+
+func (r rationed) Throttle(who *auth.Identity, client, kind string, n int) time.Duration {
+	return r.quotas.Throttle(who, client, kind, n)
+}
+
+func (r rationed) Allowance(who *auth.Identity, client, kind string) int {
+	return r.quotas.Allowance(who, client, kind)
+}
+
+// fixedMetadata is metadata that is only read.
+type fixedMetadata struct {
+	security.Metadata
+	image *meta.Image
+}
+
+func (m fixedMetadata) View(f func(*meta.Image)) { f(m.image) }
+
+// A producer at twice its quota, and a consumer, get their quota if they wait as told.
+func TestKafkaClientsGetTheirQuota(t *testing.T) {
+	const rate, size, seconds = 10_000, 5000, 30
+	quota := auth.Quota{User: "alice", Limits: map[string]float64{auth.ProducerByteRate: rate, auth.ConsumerByteRate: rate}}
+	value, err := json.Marshal(quota)
+	if err != nil {
+		t.Fatal(err)
+	}
+	image := meta.NewImage()
+	entry := &meta.SetEntry{Space: auth.QuotaSpace, Key: quota.Key(), Value: value}
+	if _, _, _, err := image.Apply(1, meta.Encode(meta.Request{ID: meta.ID{1}, Version: image.Version()}, entry)); err != nil {
+		t.Fatal(err)
+	}
+	var millis atomic.Int64
+	b := startWith(t, guarded(rationed{newGuard(allow(auth.All, auth.Topic, "t")), security.New(security.Options{
+		Metadata: fixedMetadata{image: image}, Logger: slog.New(slog.DiscardHandler),
+		Now: func() time.Time { return time.UnixMilli(millis.Load()) },
+	})}))
+	b.topic(t, "t", 1, nil)
+	records := batch(record.CodecNone, string(make([]byte, size)))
+	// Each request has a new connection: one that is held back waits by the real clock.
+	for _, client := range []struct {
+		name    string
+		request func(*raw) (bytes int, throttle int32)
+	}{
+		{"producer", func(r *raw) (int, int32) {
+			resp := r.ask(produceTo(9, "t", 0, records)).(*kmsg.ProduceResponse)
+			wantCode(t, resp.Topics[0].Partitions[0].ErrorCode, nil)
+			return len(records), resp.ThrottleMillis
+		}},
+		{"consumer", func(r *raw) (int, int32) {
+			fetch := fetchFrom("t", 0, 0)
+			fetch.Topics[0].Partitions[0].PartitionMaxBytes = 1 << 20
+			resp := r.ask(fetch).(*kmsg.FetchResponse)
+			return len(resp.Topics[0].Partitions[0].RecordBatches), resp.ThrottleMillis
+		}},
+	} {
+		served := 0
+		for end := millis.Load() + seconds*1000; millis.Load() < end; {
+			bytes, throttle := client.request(b.as(t, "alice"))
+			served += bytes
+			millis.Add(max(int64(throttle), 1000*size/(2*rate)))
+		}
+		if percent := 100 * served / (rate * seconds); percent < 90 || percent > 110 {
+			t.Errorf("the %s gets %d%% of its quota", client.name, percent)
+		}
 	}
 }

@@ -66,7 +66,7 @@ func methodRows() map[string]row {
 		"Broker.EnsureTopic":         topic(create, describe).or(create),
 		"Broker.ResolveTopic":        topic(describe, read, write),
 		"Broker.ResolveTopic/create": topic(create).or(create),
-		"Broker.ResolveSpec":         topic(write),
+		"Broker.ResolveSpec":         topic(read, write),
 		"Broker.ResolveSpec/create":  topic(create).or(create),
 		"Broker.DeleteTopic":         topic(remove).or(remove),
 		"Broker.AlterConfigs":        topic(setConfigs),
