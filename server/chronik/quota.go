@@ -39,8 +39,8 @@ type QuotaSetCmd struct {
 
 // Help shows examples.
 func (QuotaSetCmd) Help() string {
-	return `Limits are producer_byte_rate, consumer_byte_rate, controller_mutation_rate (topics and
-partitions) and request_rate (HTTP). Each node counts for itself, HTTP and Kafka together.
+	return `Limits are producer_byte_rate, consumer_byte_rate, controller_mutation_rate (partitions
+created or deleted) and request_rate. Each node counts for itself, HTTP and Kafka together.
 Administrators have none.
 
 Examples:
