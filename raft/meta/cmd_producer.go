@@ -46,7 +46,7 @@ type MapProducer struct {
 // renameVersion is the first version of commands that has MapProducer.Former.
 const renameVersion = 6
 
-func (*MapProducer) kind() kind          { return kindMapProducer }
+func (*MapProducer) kind() kind { return kindMapProducer }
 
 func (c *MapProducer) encode(e *encoder) {
 	e.str(c.Name)

@@ -35,7 +35,8 @@ func TestRequestsOfTwoOwnersEndIndependently(t *testing.T) {
 	w.reopen()
 	for owner := range begun {
 		d, err := w.f.LookUp(w.ctx, transactions.Lookup{ID: "1", Owner: owner, Exact: true})
-		if owner == "User:bob" && !errors.Is(err, txn.ErrUnknownID) || owner != "User:bob" && (err != nil || string(d.Request.Answer) != "of "+owner) {
+		aborted := owner == "User:bob"
+		if errors.Is(err, txn.ErrUnknownID) != aborted || !aborted && (err != nil || string(d.Request.Answer) != "of "+owner) {
 			t.Errorf("%q: %+v, %v", owner, d, err)
 		}
 	}

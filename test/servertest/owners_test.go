@@ -52,7 +52,9 @@ func loginAs(n *Node, name string, roles ...string) string {
 
 func createSales(t *testing.T, n *Node, admin string) {
 	t.Helper()
-	for _, spec := range []string{`{"name":"sales","partitions":3}`, `{"name":"table","partitions":1,"configs":{"cleanup.policy":"compact"}}`} {
+	for _, spec := range []string{
+		`{"name":"sales","partitions":3}`, `{"name":"table","partitions":1,"configs":{"cleanup.policy":"compact"}}`,
+	} {
 		call(t, n, "POST /v1/topics", spec, jsonType, admin).want(t, http.StatusCreated)
 	}
 	for _, topic := range []string{"sales", "table"} {
