@@ -94,7 +94,7 @@ func (s *Server) findTransaction(r *http.Request, who *auth.Identity) (d transac
 		}
 		return s.lookUp(ctx, l)
 	}
-	if !l.Exact && s.sees(who, auth.TransactionalID, l.ID) {
+	if !l.Exact && s.may(who, auth.Describe, id) {
 		if d, err = s.lookUp(ctx, l); err == nil && (d.Request == nil || !isOwn(who, d.Request.Owner)) {
 			err = s.need(who, auth.Describe, id) // an open cluster records that the ACL is needed
 		}
