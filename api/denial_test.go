@@ -68,6 +68,9 @@ func TestEveryRouteRecordsItsDenials(t *testing.T) {
 	err := chi.Walk(mux, func(method, pattern string, _ http.Handler, _ ...func(http.Handler) http.Handler) error {
 		routes++
 		a, _ := accessOf(strings.Replace(method, http.MethodHead, http.MethodGet, 1) + " " + pattern)
+		if method+" "+pattern == "DELETE /v1/transactions/{id}" { // its handler checks this, since the id is not alice's
+			a.rights = []right{{auth.Write, auth.TransactionalID, "id"}}
+		}
 		var lacks auth.Reason
 		switch {
 		case a.admin:

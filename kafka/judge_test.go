@@ -44,7 +44,7 @@ func TestJudgingAllocatesNothing(t *testing.T) {
 	}
 }
 
-// A refusal names who lacks what, and a command only where that is safe to paste.
+// A refusal names who lacks what, and a command that is safe to paste.
 func TestRefusals(t *testing.T) {
 	for _, tt := range []struct {
 		who  auth.Identity
@@ -55,8 +55,8 @@ func TestRefusals(t *testing.T) {
 		{auth.Identity{Principal: "User:alice"}, auth.Resource{Type: auth.Topic, Name: "t"}, codeTopicForbidden,
 			`User:alice lacks the right Read on topic "t": chronik acl allow alice read topic:t`},
 		{auth.Identity{Principal: "User:alice"}, auth.Resource{Type: auth.Group, Name: "g; rm x"}, codeGroupForbidden,
-			`on group "g; rm x"`},
-		{auth.Identity{Principal: "User:CN=a b"}, auth.TheCluster(), codeClusterForbidden, "Read on cluster"},
+			`on group "g; rm x": chronik acl allow alice read 'group:g; rm x'`},
+		{auth.Identity{Principal: "User:CN=a b"}, auth.TheCluster(), codeClusterForbidden, "chronik acl allow 'CN=a b' read cluster"},
 		{auth.Identity{Principal: "User:alice", Token: "x"}, auth.Resource{Type: auth.TransactionalID, Name: "x"},
 			codeTransactionForbidden, "or its token does"},
 		{auth.Identity{Principal: auth.Anonymous}, auth.TheCluster(), codeClusterForbidden, "log in"},
