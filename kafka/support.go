@@ -124,7 +124,7 @@ This page is generated from the code (kafka/support.go).
   ([TRACING.md](TRACING.md)). The record is stored unchanged.
 - In a secured cluster clients come by TLS and log in, with SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN:
   [settings to paste](SECURITY.md#settings-for-clients). Users, ACLs and quotas are those of the HTTP API. Kafka's own tools show and change
-  them, too (` + "`kafka-acls.sh`, `kafka-configs.sh`" + `).
+  them, too (` + "`kafka-acls.sh`, `kafka-configs.sh`" + `). A user has [one password for all mechanisms](SECURITY.md#passwords-set-with-kafkas-tools).
 
 ` + supportMoving + `## Supported APIs
 
