@@ -11,10 +11,10 @@ func TestTopicConflictHidesConfigValues(t *testing.T) {
 	t.Parallel()
 	d := openRelease(t, "227633b", "data")
 	call(t, d.Node, "PUT /v1/security", `{"enforced":true}`, jsonType, d.as("alice")).want(t, http.StatusOK)
-	for user, want := range map[string]bool{"alice": true, "bob": false} {
+	for user, status := range map[string]int{"alice": http.StatusConflict, "bob": http.StatusForbidden} {
 		a := call(t, d.Node, "PUT /v1/topics/lowest", `{"configs":{"segment.bytes":"70000"}}`, jsonType, d.as(user)).
-			want(t, http.StatusConflict)
-		if strings.Contains(string(a.body), "with segment.bytes 65536") != want {
+			want(t, status)
+		if strings.Contains(string(a.body), "65536") != (user == "alice") {
 			t.Errorf("%s gets %s", user, a.body)
 		}
 	}

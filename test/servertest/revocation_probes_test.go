@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -31,7 +32,9 @@ func (r *revocations) probes(c *credential) map[string]probe {
 			continue
 		}
 		probes[scheme+" new connection"] = func(marker string) error { return r.httpRequests(c, secure)(marker) }
-		probes[scheme+" open connection"] = r.httpRequests(c, secure)
+		// Dialed at its first use: the node closes a connection whose first request is late.
+		open := sync.OnceValue(func() probe { return r.httpRequests(c, secure) })
+		probes[scheme+" open connection"] = func(marker string) error { return open()(marker) }
 		probes[scheme+" read stream"] = r.readStream(c, secure)
 		probes[scheme+" write stream"] = r.writeStream(c, secure)
 	}

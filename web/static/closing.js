@@ -32,7 +32,8 @@ function State({state, change}) {
   return html`
     <p class=${'notice ' + (enforced ? 'good' : 'warn')} data-enforced=${enforced}>${enforced
       ? 'Enforced: who has not logged in may do nothing, and users what the rules allow.'
-      : 'Open: nodes on loopback or with --insecure serve anonymous clients and apply no ACLs. Other nodes require a login and apply them.'}</p>
+      : 'Open: nodes on loopback or with --insecure serve anonymous clients and apply no ACLs. ' +
+        'Other nodes require a login and apply them.'}</p>
     <dl class="facts">
       <div><dt>Users</dt><dd>${count(users)}</dd></div>
       <div><dt>Administrators</dt><dd>${administrators.join(', ') || 'none'}</dd></div>
@@ -43,7 +44,8 @@ function State({state, change}) {
 
 const anonymous = 'User:ANONYMOUS';
 
-const textOf = (r) => `${r.principal} ${r.operation ? `${r.operation.toLowerCase()} ${resourceText(r)}` : r.request ?? r.reason}`;
+const textOf = (r) =>
+  `${r.principal} ${r.operation ? `${r.operation.toLowerCase()} ${resourceText(r)}` : r.request ?? r.reason}`;
 
 // A rule helps only where one is missing. Older nodes send no reason.
 const needsRule = (r) => r.principal !== anonymous && [undefined, 'acl', 'filtered'].includes(r.reason);

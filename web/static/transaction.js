@@ -84,7 +84,9 @@ const mostLinked = 20;
 // Request is what became of the last request that had the id (POST /v1/transactions).
 function Request({request: {state, changed, owner, records = []}}) {
   const of = owner ? ` of ${owner}` : '';
-  if (state !== 'committed') return html`<p data-request=${state}>A request${of} is under way since ${clock(changed)}.</p>`;
+  if (state !== 'committed') {
+    return html`<p data-request=${state}>A request${of} is under way since ${clock(changed)}.</p>`;
+  }
   const links = records.slice(0, mostLinked).map(({topic, partition, offset}, i) => html`${i > 0 && ', '}<a
     href=${href(['topics', topic], {partition, offset, open: offset})}>${topic} / ${partition}, ${count(offset)}</a>`);
   return html`
