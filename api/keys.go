@@ -180,7 +180,7 @@ func (s *Server) writeKey(w http.ResponseWriter, r *http.Request, p *produce) er
 func (s *Server) storeKey(
 	w http.ResponseWriter, r *http.Request, p *produce, match *ifMatch, cond partition.Conditions,
 ) error {
-	number, err := p.choosePartition(r.Context(), s, p.key, p.idemKey)
+	number, err := p.choosePartition(r.Context(), s, p.key, p.idemKey, p.hash)
 	if err != nil {
 		return err
 	}

@@ -12,9 +12,9 @@ import (
 // *server.Broker is one.
 type keyScoper interface {
 	KeyOwner(user string) partition.Owner
-	ChoosePartitionFor(ctx context.Context, t server.Topic, key []byte, k partition.ScopedKey) (int32, error)
-	ProducerIDFor(ctx context.Context, user, name string) (int64, error)
-	RecordDiffers(ctx context.Context, topic string, p int32, offset int64, same func(key, value []byte) bool) bool
+	ChoosePartitionFor(ctx context.Context, t server.Topic, key []byte, k partition.Attempt) (int32, error)
+	ProducerIDFor(ctx context.Context, user, name string) (id int64, shared *int64, err error)
+	RecordDiffers(ctx context.Context, at server.TransactionRecord, same func(key, value []byte) bool) bool
 }
 
 var _ keyScoper = (*server.Broker)(nil)
@@ -41,20 +41,21 @@ func (p *produce) scoped(idemKey string) partition.ScopedKey {
 	return partition.ScopedKey{Owner: p.owner, Key: idemKey}
 }
 
-// choosePartition picks the partition of a record of the request.
-func (p *produce) choosePartition(ctx context.Context, s *Server, key []byte, idemKey string) (int32, error) {
+// choosePartition picks the partition of a record of the request. hash is its bodyHash.
+func (p *produce) choosePartition(ctx context.Context, s *Server, key []byte, idemKey string, hash [16]byte) (int32, error) {
 	if idemKey != "" {
 		if b, ok := s.broker.(keyScoper); ok {
-			return b.ChoosePartitionFor(ctx, p.topic, key, p.scoped(idemKey))
+			return b.ChoosePartitionFor(ctx, p.topic, key, partition.Attempt{ScopedKey: p.scoped(idemKey), BodyHash: hash})
 		}
 	}
 	return s.broker.ChoosePartition(ctx, p.topic, key, idemKey)
 }
 
-// producerID maps the request's Producer-Id header to a producer id.
-func (p *produce) producerID(ctx context.Context, s *Server, name string) (int64, error) {
+// producerID maps the request's Producer-Id header to a producer id, and sets p.sharedID.
+func (p *produce) producerID(ctx context.Context, s *Server, name string) (id int64, err error) {
 	if b, ok := s.broker.(keyScoper); ok {
-		return b.ProducerIDFor(ctx, userOf(p.who), name)
+		id, p.sharedID, err = b.ProducerIDFor(ctx, userOf(p.who), name)
+		return id, err
 	}
 	return s.broker.ProducerID(ctx, name)
 }

@@ -110,7 +110,7 @@ func (p *produce) check(rec *batchRecord, idemKey string) error {
 	case p.limits.Compacted && rec.key == nil:
 		return badField("key", "is missing: topic %s is compacted and keeps the last record of each key", p.topic.Name)
 	}
-	a := partition.RecordAppend{Key: rec.key, Value: rec.value, Headers: rec.headers, IdempotencyKey: idemKey, Owner: p.owner}
+	a := partition.RecordAppend{Key: rec.key, Value: rec.value, Headers: rec.headers, IdempotencyKey: idemKey}
 	if size, most := a.Size(), p.limits.MaxMessageBytes; most > 0 && size > most {
 		return tooLarge("", "the record has %d bytes, the topic's max.message.bytes is %d", size, most)
 	}
@@ -123,7 +123,7 @@ func (p *produce) check(rec *batchRecord, idemKey string) error {
 
 // choose is the partition of a record. Records that may go anywhere stay
 // together, so that they share a batch.
-func (k *packer) choose(rec *batchRecord, idemKey string) (p int32, err error) {
+func (k *packer) choose(rec *batchRecord, idemKey string, hash [16]byte) (p int32, err error) {
 	switch {
 	case rec.partition != anyPartition:
 		return rec.partition, nil
@@ -132,7 +132,7 @@ func (k *packer) choose(rec *batchRecord, idemKey string) (p int32, err error) {
 	case rec.read && rec.key == nil: // those that shared a partition stay together, also in a repeat
 		return rec.source % k.p.topic.Partitions, nil
 	case rec.key != nil || idemKey != "":
-		return k.p.choosePartition(k.ctx, k.s, rec.key, idemKey)
+		return k.p.choosePartition(k.ctx, k.s, rec.key, idemKey, hash)
 	}
 	if k.sticky == anyPartition {
 		if k.sticky, err = k.s.broker.ChoosePartition(k.ctx, k.p.topic, nil, ""); err != nil {
@@ -145,7 +145,7 @@ func (k *packer) choose(rec *batchRecord, idemKey string) (p int32, err error) {
 // add takes a record that check has let pass.
 func (k *packer) add(rec *batchRecord) result {
 	k.complete(rec)
-	number, err := k.choose(rec, "")
+	number, err := k.choose(rec, "", [16]byte{})
 	if err != nil {
 		return result{outcome: &outcome{err: err}, timestamp: rec.timestamp}
 	}
@@ -216,8 +216,7 @@ func (k *packer) full(g *packed, rec *batchRecord) bool {
 // addKeyed appends a record under its own Idempotency-Key. It is no part of a
 // batch of ours: the broker packs it. A repeat has its first answer, whatever
 // the conditions; what is new is judged by them, each record at its own place.
-func (k *packer) addKeyed(rec *batchRecord, number int32, idemKey string) result {
-	hash := bodyHash(rec.key, rec.value, rec.headers, rec.timestamp)
+func (k *packer) addKeyed(rec *batchRecord, number int32, idemKey string, hash [16]byte) result {
 	rec.timestamp = rec.time()
 	k.own(rec)
 	o := &outcome{partition: number, safe: true}
@@ -306,7 +305,7 @@ func (k *packer) sendBatch(g *packed, o *outcome, manifest *partition.Manifest) 
 		return
 	}
 	o.safe = k.p.producer != nil || manifest != nil
-	a := partition.BatchAppend{Batch: batch, Header: h, Acks: k.p.acks, Cond: k.cond, Upload: manifest}
+	a := partition.BatchAppend{Batch: batch, Header: h, Acks: k.p.acks, Cond: k.cond, Upload: manifest, SharedID: k.p.sharedID}
 	k.offer(o, k.s.sender(k.ctx, k.p.topic.Name, o.partition, a))
 }
 

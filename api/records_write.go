@@ -78,14 +78,17 @@ func (s *Server) directProduce(w http.ResponseWriter, r *http.Request, p *produc
 	if err := p.resolve(r.Context(), s, name); err != nil || p.isNew() {
 		return false, err
 	}
-	if p.partition == anyPartition {
-		number, err := p.choosePartition(r.Context(), s, p.key, p.idemKey)
-		if err != nil {
-			return false, err
-		}
+	if p.partition != anyPartition {
+		return s.direct(w, r, p.topic.Name, p.partition)
+	}
+	number, err := p.choosePartition(r.Context(), s, p.key, p.idemKey, p.hash)
+	if err != nil {
+		return false, err
+	}
+	if p.idemKey == "" { // else the append chooses again: an earlier attempt without an owner is known by its body
 		p.partition = number
 	}
-	return s.direct(w, r, p.topic.Name, p.partition)
+	return s.direct(w, r, p.topic.Name, number)
 }
 
 // createFor creates the topic for the record that p holds, if it can be stored
@@ -112,7 +115,7 @@ func (s *Server) appendRecord(
 	ctx := r.Context()
 	a := partition.RecordAppend{
 		Key: p.key, Value: p.body, Headers: p.headers, Timestamp: p.time(), Acks: p.acks,
-		Cond: *cond, Producer: p.producer, IdempotencyKey: p.idemKey, BodyHash: p.hash, Owner: p.owner,
+		Cond: *cond, Producer: p.producer, SharedID: p.sharedID, IdempotencyKey: p.idemKey, BodyHash: p.hash, Owner: p.owner,
 	}
 	at, pending, err := s.broker.Append(ctx, topic, p.partition, a)
 	if errors.Is(err, server.ErrUnknownTopic) || errors.Is(err, server.ErrUnknownPartition) {

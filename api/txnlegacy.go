@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/transactions"
 )
 
@@ -44,9 +45,12 @@ func (s *Server) differsFromLegacy(ctx context.Context, t *transaction) bool {
 	}
 	b, ok := s.broker.(keyScoper)
 	for i := 0; ok && i < min(len(stored), comparedRecords); i++ {
-		rec, at := &t.records[i], &stored[i]
+		rec, at := &t.records[i], server.TransactionRecord{
+			Topic: stored[i].Topic, Partition: stored[i].Partition, Offset: stored[i].Offset,
+			ProducerID: d.Producer.ID, ProducerEpoch: d.Producer.Epoch,
+		}
 		same := func(key, value []byte) bool { return bytes.Equal(key, rec.key) && sameValue(value, rec.value) }
-		if b.RecordDiffers(ctx, at.Topic, at.Partition, at.Offset, same) {
+		if b.RecordDiffers(ctx, at, same) {
 			return true
 		}
 	}

@@ -100,10 +100,13 @@ func (s *Server) findTransaction(r *http.Request, who *auth.Identity) (d transac
 		}
 		return d, err
 	}
-	l.Exact = true
-	d, err = s.lookUp(ctx, l)
+	d, err = s.lookUp(ctx, transactions.Lookup{ID: l.ID, Owner: l.Owner, Exact: true})
 	if !errors.Is(err, txn.ErrUnknownID) {
 		return d, err
+	}
+	if l.Exact {
+		return d, &Error{Code: CodeUnknownTransaction, Cause: err, Detail: fmt.Sprintf("%s has no transaction with the id %s; "+
+			"one that was anonymous or began before the upgrade has owner=ANONYMOUS", l.Owner, quoted(l.ID))}
 	}
 	// 404 promises that nothing is committed, but a request without an owner may be the caller's.
 	if d, err = s.lookUp(ctx, transactions.Lookup{ID: l.ID, Exact: true}); err == nil {

@@ -101,11 +101,12 @@ func (k *packer) planUpload() {
 // attempt of that kind has reached its partition.
 func (k *packer) addByLineKey(rec *batchRecord) (res result, ok bool) {
 	key := partition.LineKey(k.p.idemKey, k.upload.accepted-1)
+	line := partition.Attempt{ScopedKey: k.p.scoped(key), BodyHash: bodyHash(rec.key, rec.value, rec.headers, rec.timestamp)}
 	var number int32
 	var err error
 	if plan := k.upload.plan; plan == nil {
-		number, err = k.choose(rec, key)
-	} else if number, ok, err = plan.FindLineKey(k.ctx, k.assigned(rec), rec.key, key); !ok && err == nil {
+		number, err = k.choose(rec, key, line.BodyHash)
+	} else if number, ok, err = plan.FindLineKey(k.ctx, k.assigned(rec), rec.key, line); !ok && err == nil {
 		return res, false
 	}
 	if err != nil {
@@ -114,7 +115,7 @@ func (k *packer) addByLineKey(rec *batchRecord) (res result, ok bool) {
 	if g := k.groups[number]; g != nil && g.open != nil {
 		k.send(g) // earlier lines first
 	}
-	return k.addKeyed(rec, number, key), true
+	return k.addKeyed(rec, number, key, line.BodyHash), true
 }
 
 // assigned is the partition of a line if no hash decides it, else anyPartition.

@@ -134,7 +134,7 @@ func homes(dst []int32, key string, n int32) []int32 {
 // wherever they are led, for as long as they may remember; a topic that never
 // grew has none. Errors are those of a partition that could not be asked:
 // nothing was applied.
-func (b *Broker) homeOf(ctx context.Context, e *entry, count int32, key []byte, k partition.ScopedKey) (int32, error) {
+func (b *Broker) homeOf(ctx context.Context, e *entry, count int32, key []byte, k partition.Attempt) (int32, error) {
 	var room [24]int32
 	list := b.recentHomes(room[:0], e, count, key, k.Key)
 	home := list[len(list)-1]

@@ -26,7 +26,7 @@ func (b *Broker) KeyOwner(user string) partition.Owner {
 }
 
 // ChoosePartitionFor is ChoosePartition for an Idempotency-Key that has an owner.
-func (b *Broker) ChoosePartitionFor(ctx context.Context, t Topic, key []byte, k partition.ScopedKey) (int32, error) {
+func (b *Broker) ChoosePartitionFor(ctx context.Context, t Topic, key []byte, k partition.Attempt) (int32, error) {
 	e := b.dir.id(t.ID)
 	if e == nil { // deleted since: the append will say so
 		return 0, nil
@@ -35,26 +35,37 @@ func (b *Broker) ChoosePartitionFor(ctx context.Context, t Topic, key []byte, k 
 }
 
 // remembers asks a partition's leader for an Idempotency-Key, and waits through a failover.
-func (b *Broker) remembers(ctx context.Context, topic string, p int32, k partition.ScopedKey) (bool, error) {
+func (b *Broker) remembers(ctx context.Context, topic string, p int32, k partition.Attempt) (bool, error) {
 	if k.Owner.Unknown() { // the leader may be of an older release
 		return askAgain(ctx, b, topic, p, "ask", &forward.Remembers, k.Key)
 	}
 	return askAgain(ctx, b, topic, p, "ask", &forward.RemembersFor, k)
 }
 
+// TransactionRecord is where a transaction has stored a record.
+type TransactionRecord struct {
+	Topic         string
+	Partition     int32
+	Offset        int64
+	ProducerID    int64
+	ProducerEpoch int16
+}
+
 // RecordDiffers compares a transaction's stored record with that of a possible retry. It is
-// false if same accepts the record, or if the record can't be read.
-func (b *Broker) RecordDiffers(ctx context.Context, topic string, p int32, offset int64, same func(key, value []byte) bool) bool {
-	res, err := b.Read(ctx, ReadRequest{Topic: topic, Partition: p, Offset: offset, MaxBytes: 1})
+// false if same accepts the record, or if the record can't be read. That includes an offset
+// that holds another writer's record, as it may after the topic was deleted and created again.
+func (b *Broker) RecordDiffers(ctx context.Context, at TransactionRecord, same func(key, value []byte) bool) bool {
+	res, err := b.Read(ctx, ReadRequest{Topic: at.Topic, Partition: at.Partition, Offset: at.Offset, MaxBytes: 1})
 	if err != nil {
 		return false
 	}
 	var reader record.Reader
-	if h, err := reader.Reset(res.Batches, 0); err != nil || h.Control() {
+	h, err := reader.Reset(res.Batches, 0)
+	if err != nil || h.Control() || h.ProducerID != at.ProducerID || h.ProducerEpoch != at.ProducerEpoch {
 		return false
 	}
 	for stored := (record.Record{}); reader.Next(&stored); {
-		if stored.Offset == offset {
+		if stored.Offset == at.Offset {
 			return !same(stored.Key, stored.Value)
 		}
 	}
@@ -62,7 +73,7 @@ func (b *Broker) RecordDiffers(ctx context.Context, topic string, p int32, offse
 }
 
 // RemembersFor implements forward.KeyScoper.
-func (l *Local) RemembersFor(_ context.Context, id plog.ID, k partition.ScopedKey) (bool, error) {
+func (l *Local) RemembersFor(_ context.Context, id plog.ID, k partition.Attempt) (bool, error) {
 	r, err := l.usedReplica(id)
 	return r != nil && r.RemembersFor(k), err
 }

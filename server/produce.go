@@ -76,11 +76,11 @@ func (b *Broker) ResolveSpec(ctx context.Context, spec TopicSpec, autoCreate boo
 // An error, of a partition that had to be asked for the Idempotency-Key, is one
 // of a leader that is not there: nothing was applied.
 func (b *Broker) ChoosePartition(ctx context.Context, t Topic, key []byte, idempotencyKey string) (int32, error) {
-	return b.ChoosePartitionFor(ctx, t, key, partition.ScopedKey{Key: idempotencyKey})
+	return b.ChoosePartitionFor(ctx, t, key, partition.Attempt{ScopedKey: partition.ScopedKey{Key: idempotencyKey}})
 }
 
 // choose is ChoosePartition among the first count partitions of a topic.
-func (b *Broker) choose(ctx context.Context, e *entry, count int32, key []byte, k partition.ScopedKey) (int32, error) {
+func (b *Broker) choose(ctx context.Context, e *entry, count int32, key []byte, k partition.Attempt) (int32, error) {
 	switch {
 	case count <= 1:
 		return 0, nil
@@ -111,7 +111,7 @@ func (b *Broker) Append(ctx context.Context, topic string, p int32, r partition.
 ) (Placed, *replica.Pending, error) {
 	e, err := b.dir.topic(topic)
 	if err == nil && p == AnyPartition {
-		p, err = b.choose(ctx, e, e.topic.Partitions, r.Key, partition.ScopedKey{Owner: r.Owner, Key: r.IdempotencyKey})
+		p, err = b.choose(ctx, e, e.topic.Partitions, r.Key, r.Attempt())
 	}
 	if err != nil {
 		return Placed{Partition: AnyPartition}, nil, err

@@ -12,7 +12,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -67,52 +66,56 @@ func (b *Broker) AllocateProducerID(ctx context.Context) (id int64, epoch int16,
 // producer id, which is the same on every node and for as long as the name is
 // used at least once in seven days.
 func (b *Broker) ProducerID(ctx context.Context, name string) (id int64, err error) {
-	return b.ProducerIDFor(ctx, "", name)
+	id, _, err = b.ProducerIDFor(ctx, "", name)
+	return id, err
 }
 
 // ProducerIDFor is ProducerID for a user's producer; user is as for KeyOwner. Each user has
-// their own names. A name without an owner passes to the first user who sends it, so that
-// a producer keeps its sequence numbers through an upgrade or when it starts to log in.
-func (b *Broker) ProducerIDFor(ctx context.Context, user, name string) (id int64, err error) {
+// their own names, and so have anonymous callers together. shared is the id that the name had
+// before names had owners, see partition.BatchAppend.SharedID. That mapping is only read from
+// then on, so no caller can change what it means to another.
+func (b *Broker) ProducerIDFor(ctx context.Context, user, name string) (id int64, shared *int64, err error) {
 	switch {
 	case name == "" || len(name) > MaxProducerName:
-		return 0, fmt.Errorf("%w: want 1 to %d bytes, got %d", ErrInvalidProducer, MaxProducerName, len(name))
+		return 0, nil, fmt.Errorf("%w: want 1 to %d bytes, got %d", ErrInvalidProducer, MaxProducerName, len(name))
 	case !utf8.ValidString(name):
-		return 0, fmt.Errorf("%w: not valid UTF-8", ErrInvalidProducer)
+		return 0, nil, fmt.Errorf("%w: not valid UTF-8", ErrInvalidProducer)
 	case strings.HasPrefix(name, ownedProducerPrefix):
-		return 0, fmt.Errorf("%w: must not begin with a NUL byte", ErrInvalidProducer)
+		return 0, nil, fmt.Errorf("%w: must not begin with a NUL byte", ErrInvalidProducer)
 	}
-	// Even a single node needs the agreement: an older command can't rename.
-	scoped := func() bool { return user != "" && b.agreedOn(format.Owners) }
-	if !scoped() {
-		// If this node learns of the agreement only now, another may have scoped the name already.
-		if id, err = b.mapProducer(ctx, name, ""); err == nil && !scoped() {
-			return id, nil
-		}
+	owner := b.KeyOwner(user)
+	if owner.Unknown() {
+		id, err = b.mapProducer(ctx, name)
+		owner = b.KeyOwner(user) // if this node learns of the agreement only now, another may have scoped the name already
 	}
-	if err == nil {
-		id, err = b.mapProducer(ctx, ownedProducerName(user, name), name)
+	if err == nil && !owner.Unknown() {
+		id, err = b.mapProducer(ctx, ownedProducerName(owner, name))
+		now := b.o.Now().UnixMilli()
+		b.meta.View(func(img *meta.Image) {
+			if p, ok := img.Producer(name, now); ok {
+				shared = new(int64)
+				*shared = p.ID
+			}
+		})
 	}
 	if err != nil {
-		return 0, fmt.Errorf("map producer %q: %w", name, err)
+		return 0, nil, fmt.Errorf("map producer %q: %w", name, err)
 	}
-	return id, nil
+	return id, shared, nil
 }
 
-// ownedProducerPrefix begins the stored names of users' producers. No HTTP header can contain it.
+// ownedProducerPrefix begins the stored names of producers that have an owner. No HTTP header can contain it.
 const ownedProducerPrefix = "\x00"
 
-// ownedProducerName is the stored name of a user's producer. It is a hash, because the
+// ownedProducerName is the stored name of an owner's producer. It is a hash, because the
 // name alone may be as long as the limit.
-func ownedProducerName(user, name string) string {
-	owner := partition.OwnerOf(user)
+func ownedProducerName(owner partition.Owner, name string) string {
 	sum := sha256.Sum256(append(owner[:], name...))
 	return ownedProducerPrefix + hex.EncodeToString(sum[:16])
 }
 
 // mapProducer returns the id of a stored name, and creates or renews it if necessary.
-// former is as in meta.MapProducer.
-func (b *Broker) mapProducer(ctx context.Context, name, former string) (int64, error) {
+func (b *Broker) mapProducer(ctx context.Context, name string) (int64, error) {
 	var known meta.Producer
 	var found bool
 	now := b.o.Now().UnixMilli()
@@ -123,7 +126,7 @@ func (b *Broker) mapProducer(ctx context.Context, name, former string) (int64, e
 	if err := b.roomForMetadata(); err != nil {
 		return 0, err
 	}
-	res, err := b.propose(ctx, &meta.MapProducer{Name: name, Former: former, TTLMs: producerTTL.Milliseconds()})
+	res, err := b.propose(ctx, &meta.MapProducer{Name: name, TTLMs: producerTTL.Milliseconds()})
 	if err == nil {
 		err = metadataError(b.meta.Await(ctx, res.Index))
 	}

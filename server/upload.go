@@ -126,7 +126,7 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 			if err != nil && needed {
 				missing = err
 			}
-			if info.Owned && !began.Owned || info.Owned == began.Owned && info.Partitions > began.Partitions {
+			if info.Partitions > began.Partitions {
 				began = info
 			}
 			return nil
@@ -207,15 +207,15 @@ func (p *UploadPlan) hasLineKeys(ctx context.Context, number int32) (bool, error
 //
 // All attempts decide alike, because a line key that is not stored yet goes only to its
 // partition in the plan's layout, and only if that one has line keys already.
-func (p *UploadPlan) FindLineKey(ctx context.Context, number int32, recordKey []byte, lineKey string) (at int32, ok bool, err error) {
+func (p *UploadPlan) FindLineKey(ctx context.Context, number int32, recordKey []byte, line partition.Attempt) (at int32, ok bool, err error) {
 	var room [24]int32
 	var others []int32
 	if number == AnyPartition {
-		others = p.b.recentHomes(room[:0], p.e, int32(len(p.e.parts)), recordKey, lineKey)
+		others = p.b.recentHomes(room[:0], p.e, int32(len(p.e.parts)), recordKey, line.Key)
 		if recordKey != nil {
 			number = p.Partitioner.Partition(recordKey, p.Partitions)
 		} else {
-			number = p.PartitionOfBlock(lineKey)
+			number = p.PartitionOfBlock(line.Key)
 		}
 	}
 	for _, other := range slices.Backward(others) {
@@ -223,7 +223,7 @@ func (p *UploadPlan) FindLineKey(ctx context.Context, number int32, recordKey []
 			continue
 		}
 		if ok, err = p.hasLineKeys(ctx, other); ok {
-			if ok, err = p.b.remembers(ctx, p.e.topic.Name, other, partition.ScopedKey{Owner: p.Owner, Key: lineKey}); err != nil {
+			if ok, err = p.b.remembers(ctx, p.e.topic.Name, other, line); err != nil {
 				err = fmt.Errorf("look for the Idempotency-Key in %s/%d: %w", p.e.topic.Name, other, err)
 			}
 		}

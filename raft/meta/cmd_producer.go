@@ -39,29 +39,11 @@ func (c *AllocateProducerIDs) apply(s *step) Result {
 type MapProducer struct {
 	Name  string
 	TTLMs int64
-	// Former, if it is mapped and Name is not, is renamed: Name takes over its id.
-	Former string
 }
 
-// renameVersion is the first version of commands that has MapProducer.Former.
-const renameVersion = 6
-
-func (*MapProducer) kind() kind { return kindMapProducer }
-
-func (c *MapProducer) encode(e *encoder) {
-	e.str(c.Name)
-	e.i64(c.TTLMs)
-	if e.version >= renameVersion {
-		e.str(c.Former)
-	}
-}
-
-func (c *MapProducer) decode(d *decoder) {
-	c.Name, c.TTLMs = d.str(), d.i64()
-	if d.version >= renameVersion {
-		c.Former = d.str()
-	}
-}
+func (*MapProducer) kind() kind          { return kindMapProducer }
+func (c *MapProducer) encode(e *encoder) { e.str(c.Name); e.i64(c.TTLMs) }
+func (c *MapProducer) decode(d *decoder) { c.Name, c.TTLMs = d.str(), d.i64() }
 
 func (c *MapProducer) apply(s *step) Result {
 	if c.Name == "" || len(c.Name) > MaxProducerName || c.TTLMs < 1 {
@@ -69,13 +51,7 @@ func (c *MapProducer) apply(s *step) Result {
 	}
 	s.expireProducers()
 	p, ok := s.producers[c.Name]
-	switch former, renamed := s.producers[c.Former]; {
-	case ok && p.ExpiresMs > s.now:
-	case renamed && former.ExpiresMs > s.now:
-		p = Producer{Name: c.Name, ID: former.ID}
-		delete(s.producers, former.Name)
-		s.del(producerKey(former.Name))
-	default:
+	if !ok || p.ExpiresMs <= s.now {
 		p = Producer{Name: c.Name, ID: s.nextProducer}
 		s.nextProducer++
 		s.put([]byte{keyCounter}, encodeCounter(s.nextProducer))

@@ -4,18 +4,26 @@ import (
 	"context"
 
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// These are methodRecord and methodBatch for an append with a SharedID, which precedes the
+// other fields. They are sent only after all nodes have agreed on format.Owners.
+const (
+	methodSharedRecord peer.Method = 83
+	methodSharedBatch  peer.Method = 84
 )
 
 // KeyScoper is a Local that scopes Idempotency-Keys by user.
 type KeyScoper interface {
-	RemembersFor(ctx context.Context, id plog.ID, k partition.ScopedKey) (bool, error)
+	RemembersFor(ctx context.Context, id plog.ID, k partition.Attempt) (bool, error)
 }
 
-// RemembersFor is Remembers for one owner. It is sent only after all nodes have agreed on
+// RemembersFor is Remembers for one owner and body. It is sent only after all nodes have agreed on
 // format.Owners.
-var RemembersFor = Method[partition.ScopedKey, bool]{82, ErrUnreachable, scopedKeyField, yes,
-	func(ctx context.Context, h *Handler, id plog.ID, k partition.ScopedKey) (bool, error) {
+var RemembersFor = Method[partition.Attempt, bool]{82, ErrUnreachable, attemptField, yes,
+	func(ctx context.Context, h *Handler, id plog.ID, k partition.Attempt) (bool, error) {
 		l, ok := h.Local.(KeyScoper)
 		if !ok {
 			return false, errUnknownMethod
@@ -26,6 +34,35 @@ var RemembersFor = Method[partition.ScopedKey, bool]{82, ErrUnreachable, scopedK
 var scopedKeyField = field[partition.ScopedKey]{
 	func(e *encoder, k partition.ScopedKey) { e.str(k.Key); e.owner(k.Owner) },
 	func(d *decoder) partition.ScopedKey { return partition.ScopedKey{Key: d.str(), Owner: d.owner()} },
+}
+
+var attemptField = field[partition.Attempt]{
+	func(e *encoder, k partition.Attempt) {
+		e.b = append(e.b, k.BodyHash[:]...)
+		scopedKeyField.put(e, k.ScopedKey)
+	},
+	func(d *decoder) (k partition.Attempt) {
+		copy(k.BodyHash[:], d.take(len(k.BodyHash)))
+		k.ScopedKey = scopedKeyField.get(d)
+		return k
+	},
+}
+
+// sharedID writes id unless it is nil, and returns the method that the append needs.
+func (e *encoder) sharedID(id *int64, without, with peer.Method) peer.Method {
+	if id == nil {
+		return without
+	}
+	e.i64(*id)
+	return with
+}
+
+func (d *decoder) sharedID(m peer.Method) *int64 {
+	if m != methodSharedRecord && m != methodSharedBatch {
+		return nil
+	}
+	id := d.i64()
+	return &id
 }
 
 // owner is the optional last field of a message. Owners are unknown until all nodes have

@@ -26,11 +26,10 @@ var DescribeUpload = Method[partition.ScopedKey, partition.UploadInfo]{80, ErrUn
 			e.str(string(u.Partitioner))
 			e.bool(u.LineKeys)
 			e.bool(u.AnyLineKeys)
-			e.bool(u.Owned)
 		},
 		func(d *decoder) partition.UploadInfo {
 			layout := partition.Layout{Partitions: int32(d.i64()), Partitioner: record.Partitioner(d.str())}
-			return partition.UploadInfo{Layout: layout, LineKeys: d.bool(), AnyLineKeys: d.bool(), Owned: d.bool()}
+			return partition.UploadInfo{Layout: layout, LineKeys: d.bool(), AnyLineKeys: d.bool()}
 		},
 	},
 	func(ctx context.Context, h *Handler, id plog.ID, key partition.ScopedKey) (partition.UploadInfo, error) {

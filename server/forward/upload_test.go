@@ -14,7 +14,7 @@ func (l *leader) DescribeUpload(ctx context.Context, id plog.ID, key partition.S
 	return partition.UploadInfo{Layout: partition.Layout{Partitions: 3, Partitioner: "crc32"}, AnyLineKeys: true}, l.note(ctx, id, key)
 }
 
-func (l *leader) RemembersFor(ctx context.Context, id plog.ID, key partition.ScopedKey) (bool, error) {
+func (l *leader) RemembersFor(ctx context.Context, id plog.ID, key partition.Attempt) (bool, error) {
 	return key.Owner == partition.OwnerOf("User:alice"), l.note(ctx, id, key)
 }
 

@@ -27,14 +27,14 @@ const (
 // AppendIdempotency appends the value of IdempotencyHeader for an append
 // accepted at time now.
 func AppendIdempotency(dst []byte, now int64, a *RecordAppend) []byte {
-	version := byte(idempotencyVersion)
-	if a.Owner.isUser() {
+	version, owner := byte(idempotencyVersion), a.entryOwner()
+	if !owner.Unknown() {
 		version = ownedVersion
 	}
 	dst = append(dst, version)
 	dst = append(dst, a.BodyHash[:]...)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(now))
-	dst = append(dst, a.Owner[:a.Owner.size()]...)
+	dst = append(dst, owner[:owner.size()]...)
 	return append(dst, a.IdempotencyKey...)
 }
 
@@ -47,7 +47,7 @@ func parseIdempotency(v []byte) (idemEntry, bool) {
 	if v[0] == ownedVersion {
 		key = key[copy(e.owner[:], key):]
 	}
-	if len(key) == 0 || len(key) > MaxIdempotencyKey || v[0] == ownedVersion && !e.owner.isUser() {
+	if len(key) == 0 || len(key) > MaxIdempotencyKey || v[0] == ownedVersion && e.owner.Unknown() {
 		return idemEntry{}, false
 	}
 	e.key = string(key)

@@ -35,9 +35,9 @@ func (o Owner) stored() Owner {
 	return Owner{}
 }
 
-// size is the number of bytes that o adds to a stored key.
+// size is the number of bytes that a stored owner adds to its key.
 func (o Owner) size() int {
-	if o.isUser() {
+	if !o.Unknown() {
 		return len(o)
 	}
 	return 0
@@ -52,6 +52,16 @@ type ScopedKey struct {
 
 // stored is k as it is in an index.
 func (k ScopedKey) stored() ScopedKey { return ScopedKey{k.Owner.stored(), k.Key} }
+
+// entryOwner is the stored owner of a's entry. An anonymous key in the form of a LineKey is
+// stored as Anonymous: without an owner, it would pass for a line of an upload from before
+// the upgrade, and change where the retry of a user's upload goes.
+func (a *RecordAppend) entryOwner() Owner {
+	if _, ok := uploadOf(a.IdempotencyKey); ok {
+		return a.Owner
+	}
+	return a.Owner.stored()
+}
 
 // keyOwners maps keys and their owners to entry numbers. Few keys have more than one
 // owner, so the others take a single map slot.
@@ -120,25 +130,34 @@ func (x *idempotency) ofAnyOwner(now int64, key string, hash *[16]byte) (newest 
 
 // earlierAttempt returns the entry that decides an append, or nil if the append is new.
 func (x *idempotency) earlierAttempt(now int64, a *RecordAppend) *idemEntry {
-	own := x.get(now, ScopedKey{a.Owner.stored(), a.IdempotencyKey})
-	switch {
-	case own != nil && own.hash == a.BodyHash:
-	case a.Owner.Unknown():
+	own := x.get(now, ScopedKey{a.entryOwner(), a.IdempotencyKey})
+	if a.Owner.Unknown() && (own == nil || own.hash != a.BodyHash) {
 		if e := x.ofAnyOwner(now, a.IdempotencyKey, &a.BodyHash); e != nil {
 			return e
 		}
-	case own == nil && a.Owner.isUser():
-		if e := x.get(now, ScopedKey{Key: a.IdempotencyKey}); e != nil && e.hash == a.BodyHash {
-			return e
+	}
+	if own == nil {
+		for _, owner := range [...]Owner{{}, Anonymous()} {
+			if e := x.get(now, ScopedKey{owner, a.IdempotencyKey}); e != nil && (e.hash == a.BodyHash || !a.Owner.isUser()) {
+				return e
+			}
 		}
 	}
 	return own
 }
 
-// RemembersFor is Remembers for the entries that a request of k.Owner can match.
-func (s *State) RemembersFor(now int64, k ScopedKey) bool {
-	if k.Owner.Unknown() {
-		return s.Remembers(now, k.Key)
-	}
-	return s.idem.get(now, k.stored()) != nil || s.idem.get(now, ScopedKey{Key: k.Key}) != nil
+// Attempt is what a partition needs to recognize the retry of a record.
+type Attempt struct {
+	ScopedKey
+	BodyHash [16]byte
+}
+
+// Attempt returns the Idempotency-Key of a, with its owner and body hash.
+func (a *RecordAppend) Attempt() Attempt {
+	return Attempt{ScopedKey{a.Owner, a.IdempotencyKey}, a.BodyHash}
+}
+
+// RemembersFor reports whether an append of k would be a duplicate or a mismatch here.
+func (s *State) RemembersFor(now int64, k Attempt) bool {
+	return s.idem.earlierAttempt(now, &RecordAppend{IdempotencyKey: k.Key, Owner: k.Owner, BodyHash: k.BodyHash}) != nil
 }

@@ -38,18 +38,20 @@ func TestKeysAreScopedByOwner(t *testing.T) {
 		{"unknown", "anonymous", "duplicate", "mismatch"},
 		{"unknown", "unknown", "duplicate", "mismatch"},
 	} {
-		for content, want := range []string{tc.same, tc.other} {
+		for i := range 4 {
+			content, key := i%2, []string{"1", "file#1"}[i/2]
+			want := []string{tc.same, tc.other}[content]
 			l := newUploadLog(t, Limits{})
-			sendKeyed(l.State, owners[tc.first], "1", 0)
+			sendKeyed(l.State, owners[tc.first], key, 0)
 			l.reopen(true)
-			if got := sendKeyed(l.State, owners[tc.second], "1", byte(content)); got != want {
+			if got := sendKeyed(l.State, owners[tc.second], key, byte(content)); got != want {
 				t.Errorf("%+v, content %d: %s", tc, content, got)
 			}
 			l.reopen(true)
-			if got := sendKeyed(l.State, owners[tc.first], "1", 0); got != "duplicate" {
+			if got := sendKeyed(l.State, owners[tc.first], key, 0); got != "duplicate" {
 				t.Errorf("%+v, content %d: the first request's retry is %s", tc, content, got)
 			}
-			if got := sendKeyed(l.State, owners[tc.second], "1", byte(content)); want == "stored" && got != "duplicate" {
+			if got := sendKeyed(l.State, owners[tc.second], key, byte(content)); want == "stored" && got != "duplicate" {
 				t.Errorf("%+v, content %d: the second request's retry is %s", tc, content, got)
 			}
 		}
@@ -109,7 +111,8 @@ func TestUploadsAreScopedByOwner(t *testing.T) {
 		l.send("private", 1, NoConditions, 0)
 		sendKeyed(l.State, alice, "private#0", 0)
 		own, other := l.DescribeUpload(l.now, ScopedKey{alice, "private"}), l.DescribeUpload(l.now, ScopedKey{bob, "private"})
-		if !own.Owned || !own.LineKeys || other.Partitions != 0 || other.LineKeys || l.RemembersFor(l.now, ScopedKey{bob, "private#0"}) {
+		line := Attempt{ScopedKey: ScopedKey{bob, "private#0"}}
+		if own.Partitions == 0 || !own.LineKeys || other.Partitions != 0 || other.LineKeys || l.RemembersFor(l.now, line) {
 			t.Errorf("the owner is told %+v, another user %+v", own, other)
 		}
 	}
@@ -123,6 +126,32 @@ func TestAnonymousUploadWithACommonLineIsNoAttempt(t *testing.T) {
 	l.owner = OwnerOf("User:alice")
 	if got := l.send("file", 1, NoConditions, 0, 1); !got[0].isNew() || !got[1].isNew() {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestEvictedAnonymousUploadRejectsNoLineOfAUser(t *testing.T) {
+	l := newUploadLog(t, Limits{UploadBytes: 1})
+	l.send("file", 1, NoConditions, 0)
+	l.send("file", 1, NoConditions, 1)
+	l.owner = OwnerOf("User:alice")
+	if got := l.send("file", 2, NoConditions, 0); !got[0].isNew() {
+		t.Errorf("%+v", got)
+	}
+}
+
+// Only a line key from before the upgrade can be part of a user's upload.
+func TestAnonymousKeyIsNoLineOfAUser(t *testing.T) {
+	l := newUploadLog(t, Limits{})
+	sendKeyed(l.State, Anonymous(), "new#0", 0)
+	sendKeyed(l.State, Owner{}, "old#0", 0)
+	l.reopen(true)
+	has := func(o Owner, key string) bool { return l.DescribeUpload(l.now, ScopedKey{o, key}).LineKeys }
+	if alice := OwnerOf("User:alice"); has(alice, "new") || !has(alice, "old") || !has(Anonymous(), "new") || !has(Anonymous(), "old") {
+		t.Error("wrong line keys")
+	}
+	header := AppendIdempotency(nil, 1000, &RecordAppend{IdempotencyKey: "new#0", Owner: Anonymous()})
+	if e, ok := parseIdempotency(header); !ok || e.owner != Anonymous() {
+		t.Errorf("header %x is read as %+v", header, e)
 	}
 }
 

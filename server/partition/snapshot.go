@@ -92,7 +92,7 @@ func (sn *Snapshot) Encode() []byte {
 }
 
 func (sn *Snapshot) version() byte {
-	if slices.ContainsFunc(sn.idem, func(e idemEntry) bool { return e.owner.isUser() }) ||
+	if slices.ContainsFunc(sn.idem, func(e idemEntry) bool { return !e.owner.Unknown() }) ||
 		slices.ContainsFunc(sn.uploads.batches, func(b *uploadBatch) bool { return b.owner.isUser() }) {
 		return 4
 	}
@@ -269,7 +269,7 @@ func (d *decoder) between(low, high int64) int64 {
 }
 
 func (d *decoder) owner() (o Owner) {
-	if copy(o[:], d.take(len(o))); !o.isUser() {
+	if copy(o[:], d.take(len(o))); o.Unknown() {
 		d.bad = true
 	}
 	return o

@@ -127,7 +127,7 @@ func (b *ManifestBuilder) Len() int { return len(b.lines) }
 
 // ManifestSize is the most that a manifest with one line adds to a record. Further
 // lines add ManifestBuilder.Len.
-func ManifestSize(k ScopedKey) int { return idempotencyHeaderSize(k.Key) + k.Owner.size() + 2 }
+func ManifestSize(k ScopedKey) int { return idempotencyHeaderSize(k.Key) + k.Owner.stored().size() + 2 }
 
 // Build returns the manifest of the lines that were added, and empties the builder.
 func (b *ManifestBuilder) Build(k ScopedKey, layout Layout, timestamp int64) *Manifest {
@@ -137,7 +137,7 @@ func (b *ManifestBuilder) Build(k ScopedKey, layout Layout, timestamp int64) *Ma
 	}
 	m := &Manifest{owner: k.Owner.stored(), layout: layout, count: b.count, timestamp: timestamp, first: b.first, last: b.next - 1}
 	e := append(make([]byte, 0, 48+len(key)+len(b.lines)), version)
-	e = append(e, k.Owner[:k.Owner.size()]...)
+	e = append(e, m.owner[:m.owner.size()]...)
 	e = appendString(binary.AppendUvarint(e, uint64(layout.Partitions)), string(layout.Partitioner))
 	e = appendString(binary.AppendVarint(e, timestamp), key)
 	at := len(e)

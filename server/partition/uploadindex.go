@@ -149,25 +149,26 @@ func (x *uploadIndex) lines(owner Owner, m *Manifest, horizon int64) (found []st
 }
 
 // earlierLines finds the lines of m that earlier attempts have stored. An upload without an
-// owner counts as an attempt of m's owner, unless one of its lines differs from m's.
+// owner counts as an attempt of m's owner, unless one of its lines differs from m's. Its
+// evicted lines can't be compared, so they don't count.
 func (x *uploadIndex) earlierLines(m *Manifest, horizon int64) (found []storedLine, below int64) {
 	found, below = x.lines(m.owner, m, horizon)
 	if !m.owner.isUser() {
 		return found, below
 	}
-	unowned, unownedBelow := x.lines(Owner{}, m, horizon)
+	unowned, _ := x.lines(Owner{}, m, horizon)
 	if slices.ContainsFunc(unowned, func(l storedLine) bool { return l.batch != nil && !l.same }) {
 		return found, below
 	}
 	if found == nil {
-		return unowned, max(below, unownedBelow)
+		return unowned, below
 	}
 	for i := range unowned {
 		if found[i].batch == nil {
 			found[i] = unowned[i]
 		}
 	}
-	return found, max(below, unownedBelow)
+	return found, below
 }
 
 // checkUpload decides on a batch of an upload, line by line. known is false if all its
@@ -263,10 +264,9 @@ func (s *State) replayUpload(now int64, batch []byte, h *record.Header, r *recor
 
 // UploadInfo is what a partition remembers of an upload.
 type UploadInfo struct {
-	// Layout is zero if no manifest of the upload is here.
+	// Layout is zero if no manifest of the upload is here. Other owners' manifests don't
+	// count, nor do anonymous ones for a user.
 	Layout
-	// Owned reports that Layout is from the owner's own manifests, not from ones without an owner.
-	Owned bool
 	// LineKeys reports lines of this upload that have a key each, see LineKey, and
 	// AnyLineKeys such lines of any upload.
 	LineKeys, AnyLineKeys bool
@@ -275,12 +275,12 @@ type UploadInfo struct {
 // DescribeUpload reports what is remembered of an upload at now (Unix milliseconds).
 func (s *State) DescribeUpload(now int64, k ScopedKey) (info UploadInfo) {
 	x, horizon := &s.idem, now-s.idem.ttl
-	for _, key := range [...]ScopedKey{{Key: k.Key}, k.stored()} {
-		if u := x.uploads.byKey[key]; u != nil {
-			if i := slices.IndexFunc(u.batches, func(b *uploadBatch) bool { return b.at > horizon }); i >= 0 {
-				info.Layout, info.Owned = u.batches[i].layout, key.Owner.isUser()
-			}
+	if u := x.uploads.byKey[k.stored()]; u != nil {
+		if i := slices.IndexFunc(u.batches, func(b *uploadBatch) bool { return b.at > horizon }); i >= 0 {
+			info.Layout = u.batches[i].layout
 		}
+	}
+	for _, key := range [...]ScopedKey{{Key: k.Key}, k} {
 		if n, ok := x.byUpload[key]; ok && x.slot(n).at > horizon {
 			info.LineKeys = true
 		}

@@ -173,6 +173,7 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partitio
 		record.StampAppendTime(a.Batch, now.wall)
 	}
 	base := r.st.StageBatch(now.latest, &a.Header, stored, keys)
+	r.st.Supersede(now.latest, a.SharedID)
 	if a.Upload != nil {
 		r.st.StageUpload(now.latest, a.Upload, base, answer)
 		setAttribute(a.Batch, partition.MarkUpload)
@@ -359,8 +360,8 @@ func (r *Replica) Remembers(key string) bool {
 	return r.st.Remembers(now, key)
 }
 
-// RemembersFor is Remembers for the entries that a request of k.Owner can match.
-func (r *Replica) RemembersFor(k partition.ScopedKey) bool {
+// RemembersFor reports whether an append of k would be a duplicate or a mismatch here.
+func (r *Replica) RemembersFor(k partition.Attempt) bool {
 	now := r.earliest()
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,9 +13,9 @@ import (
 
 type keyScoper interface {
 	KeyOwner(user string) partition.Owner
-	ChoosePartitionFor(ctx context.Context, t server.Topic, key []byte, k partition.ScopedKey) (int32, error)
-	ProducerIDFor(ctx context.Context, user, name string) (int64, error)
-	RecordDiffers(ctx context.Context, topic string, p int32, offset int64, same func(key, value []byte) bool) bool
+	ChoosePartitionFor(ctx context.Context, t server.Topic, key []byte, k partition.Attempt) (int32, error)
+	ProducerIDFor(ctx context.Context, user, name string) (id int64, shared *int64, err error)
+	RecordDiffers(ctx context.Context, at server.TransactionRecord, same func(key, value []byte) bool) bool
 }
 
 func (j *httpBroker) KeyOwner(user string) partition.Owner {
@@ -25,7 +25,7 @@ func (j *httpBroker) KeyOwner(user string) partition.Owner {
 	return partition.Owner{}
 }
 
-func (j *httpBroker) ChoosePartitionFor(ctx context.Context, t server.Topic, key []byte, k partition.ScopedKey) (int32, error) {
+func (j *httpBroker) ChoosePartitionFor(ctx context.Context, t server.Topic, key []byte, k partition.Attempt) (int32, error) {
 	j.touch(ctx, "Broker.ChoosePartition", t.Name)
 	if b, ok := j.Broker.(keyScoper); ok {
 		return b.ChoosePartitionFor(ctx, t, key, k)
@@ -33,18 +33,19 @@ func (j *httpBroker) ChoosePartitionFor(ctx context.Context, t server.Topic, key
 	return j.Broker.ChoosePartition(ctx, t, key, k.Key)
 }
 
-func (j *httpBroker) ProducerIDFor(ctx context.Context, user, name string) (int64, error) {
+func (j *httpBroker) ProducerIDFor(ctx context.Context, user, name string) (id int64, shared *int64, err error) {
 	if b, ok := j.Broker.(keyScoper); ok {
 		return b.ProducerIDFor(ctx, user, name)
 	}
-	return j.Broker.ProducerID(ctx, name)
+	id, err = j.Broker.ProducerID(ctx, name)
+	return id, nil, err
 }
 
 // RecordDiffers is part of deduplicating a write.
-func (j *httpBroker) RecordDiffers(ctx context.Context, topic string, p int32, offset int64, same func(key, value []byte) bool) bool {
-	j.touch(ctx, "Broker.Append", topic)
+func (j *httpBroker) RecordDiffers(ctx context.Context, at server.TransactionRecord, same func(key, value []byte) bool) bool {
+	j.touch(ctx, "Broker.Append", at.Topic)
 	b, ok := j.Broker.(keyScoper)
-	return ok && b.RecordDiffers(ctx, topic, p, offset, same)
+	return ok && b.RecordDiffers(ctx, at, same)
 }
 
 // LookUp needs no ACL if it is exact, because the owner may be the caller.
