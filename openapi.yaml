@@ -4017,6 +4017,7 @@ components:
         refusals: {type: array, items: {$ref: '#/components/schemas/Refusal'}}
         refusals_dropped: {type: integer, format: int64, description: Entries of `refusals` that were dropped for lack of room.}
         node_id: {type: integer, format: int32, description: The node whose refusals these are.}
+        warnings: {type: array, items: {type: string}, description: 'Problems that need an administrator, each with its remedy.'}
     Refusal:
       type: object
       required: [principal, operation, type, name, host, last_at, count]

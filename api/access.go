@@ -202,6 +202,7 @@ func (s *Server) judge(a access) func(w http.ResponseWriter, r *http.Request) er
 			}
 			return err
 		}
+		who = s.tallied(r, who)
 		middleware.SetIdentity(w, who)
 		if a.admin && !who.Admin() {
 			if err := s.needAdmin(r, who, &a); err != nil {

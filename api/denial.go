@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/auth"
@@ -78,6 +79,16 @@ func (s *Server) previewer() auth.Auditor {
 	return nil
 }
 
+// tallied returns a copy of who with a Tally for this request, if it may need one.
+func (s *Server) tallied(r *http.Request, who *auth.Identity) *auth.Identity {
+	if s.previewer() == nil || who.Admin() || !who.Known() && authorization(r) == "" {
+		return who
+	}
+	own := *who
+	own.Tally = &auth.Tally{WrongCredentials: !who.Known()}
+	return &own
+}
+
 // previewRoute records a request that passed its route's checks only because the node is
 // open. first is the resource of the route's first permission.
 func (s *Server) previewRoute(w http.ResponseWriter, r *http.Request, who *auth.Identity, a *access, first auth.Resource) {
@@ -106,17 +117,36 @@ func (s *Server) preview(reason auth.Reason, who *auth.Identity, op auth.Operati
 		op == auth.Create && s.security.Granted(who, op, auth.TheCluster()) {
 		return
 	}
-	audit.RecordDenial(auth.Denial{Who: who, Reason: reason, Operation: op, Resource: on, Protocol: protocolHTTP, Served: true})
+	d := auth.Denial{Who: who, Reason: reason, Operation: op, Resource: on, Protocol: protocolHTTP, Served: true}
+	d.Repeat = who.Tally.Repeats(&d)
+	audit.RecordDenial(d)
 }
 
-// previewStream records an anonymous stream after a change of the security data. It may
-// have begun before there were users, when previewRoute recorded nothing.
-func (s *Server) previewStream(who *auth.Identity, op auth.Operation, on auth.Resource) {
-	if audit := s.previewer(); audit != nil && !who.Known() {
-		audit.RecordDenial(auth.Denial{
-			Who: who, Reason: auth.ReasonLogin, Operation: op, Resource: on, Protocol: protocolHTTP, Served: true,
-		})
+// previewInterval is how often a running request updates its time in the security status.
+const previewInterval = time.Second
+
+// previewStream records that a request which enforcing would end is still running. It may
+// have begun before there were users, when nothing was recorded.
+func (s *Server) previewStream(l *license) {
+	audit := s.previewer()
+	if audit == nil {
+		return
 	}
+	now := s.now()
+	if age := now.Sub(l.previewed); age >= 0 && age < previewInterval {
+		return
+	}
+	l.previewed = now
+	d := auth.Denial{Who: l.who, Reason: auth.ReasonLogin, Operation: l.op, Resource: l.on, Protocol: protocolHTTP, Served: true, Repeat: true}
+	switch {
+	case l.who.Known() && s.security.Granted(l.who, l.op, l.on):
+		return
+	case l.who.Known():
+		d.Reason = auth.ReasonACL
+	case l.who.Tally != nil && l.who.Tally.WrongCredentials:
+		d.Reason = auth.ReasonCredentials
+	}
+	audit.RecordDenial(d)
 }
 
 // previewConflict records an explicit request to create a topic that exists, which

@@ -9,7 +9,9 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -177,5 +179,34 @@ func TestOpenNodeListsWhatWillBreak(t *testing.T) {
 	}
 	if got := listed(); !slices.Equal(got, want) {
 		t.Errorf("listed:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+// The status counts requests, not permission checks, and a running stream keeps its time current.
+func TestStatusCountsRequestsAndFollowsStreams(t *testing.T) {
+	t.Parallel()
+	var ahead atomic.Int64
+	now := func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithClock(now), servertest.Unchecked())
+	admin, billing := header{"Authorization", n.Administrator()}, header{"Authorization", n.Login("billing")}
+	call(t, n, "POST /v1/topics/orders/records", []byte("hello"), admin).want(201)
+	call(t, n, "POST /v1/topics/bills/records", []byte("hello"), admin).want(201)
+	call(t, n, "POST /v1/groups/billing/poll", []byte(`{"topics":["bills"]}`), asJSON, billing).want(200)
+	call(t, n, "GET /v1/topics", nil, billing).want(200)
+	for _, authorization := range []string{"", "Bearer wrong", billing[1]} {
+		openTail(t, n, authorization)
+	}
+	ahead.Add(int64(2 * time.Second))
+	since := now()
+	call(t, n, "POST /v1/topics/orders/records", []byte("more"), admin).want(201)
+	wait.Until(t, "the time of three streams to move", func() bool {
+		return len(slices.DeleteFunc(n.Node().Security().Refusals(), func(r security.Refusal) bool {
+			return r.Resource.Name != "orders" || r.Last.Before(since)
+		})) == 3
+	})
+	for _, r := range n.Node().Security().Refusals() {
+		if r.Count != 1 {
+			t.Errorf("one request is counted as %+v", r)
+		}
 	}
 }

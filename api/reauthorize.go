@@ -14,6 +14,8 @@ type license struct {
 	op   auth.Operation
 	on   auth.Resource
 	asOf uint64 // the version of the security data by which it holds
+
+	previewed time.Time // when previewStream last recorded it
 }
 
 // holds is an error if it holds no more.
@@ -23,15 +25,19 @@ func (l *license) holds(s *Server) error {
 	}
 	version, ends := s.security.Version(), l.who.ExpiresMs
 	if version == l.asOf && (ends == 0 || s.now().UnixMilli() < ends) {
+		s.previewStream(l)
 		return nil
 	}
 	now := s.security.Current(l.who)
 	if now == nil {
 		return badRequest(CodeCredentialsExpired, "the user, the password or the token that this began with holds no more")
 	}
-	l.who, l.asOf = now, version
-	s.previewStream(now, l.op, l.on)
-	return s.need(now, l.op, l.on)
+	l.who, l.asOf, l.previewed = now, version, time.Time{}
+	if !s.security.Allowed(now, l.op, l.on) {
+		return s.forbid(now, l.op, l.on)
+	}
+	s.previewStream(l)
+	return nil
 }
 
 // pause has who is over a quota wait: an error if he loses his right meanwhile. A

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -19,6 +20,12 @@ func (s *Server) securityState() gen.SecurityState {
 	}
 	if table, ok := s.security.(interface{ RefusalsDropped() int }); ok {
 		out.RefusalsDropped = new(int64(table.RefusalsDropped()))
+	}
+	if t, err := s.broker.Topic(server.AuditTopic); err == nil && !t.Internal {
+		out.Warnings = &[]string{
+			"audit events are only in the nodes' logs, because a client created the topic __audit; " +
+				"copy its records if you need them, then run: chronik topic delete __audit",
+		}
 	}
 	for _, r := range s.security.Refusals() {
 		row := gen.Refusal{

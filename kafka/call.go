@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/chroniklog/chronik/server/auth"
 )
 
 // call is one request, from its frame to its answer.
@@ -25,6 +27,7 @@ type call struct {
 	wait        time.Duration // that the client is told
 	denied      *refusal      // the last one that was recorded
 	recorded    bool          // a denial of this call, real or previewed
+	tally       *auth.Tally   // nil until the first denial
 	// rejected and served record that a quota has rejected a part of the request, or let one pass.
 	rejected, served bool
 	// unsupported is set for a version of ApiVersions that is not spoken: its

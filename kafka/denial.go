@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"errors"
 
 	"github.com/chroniklog/chronik/server/auth"
@@ -19,6 +20,22 @@ func (p *client) record(d auth.Denial) {
 	p.audit.RecordDenial(d)
 }
 
+// record is client.record, which counts the request once for each kind of denial.
+func (c *call) record(d auth.Denial) {
+	if c.tally == nil {
+		c.tally = &auth.Tally{}
+	}
+	c.recorded, d.Repeat = true, c.tally.Repeats(&d)
+	c.frame.c.client.record(d)
+}
+
+// recordFailedLogin records an error of a SASL exchange, unless the credentials may be valid.
+func (p *client) recordFailedLogin(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, auth.ErrRetryLogin) {
+		p.record(auth.Denial{Reason: auth.ReasonCredentials, Request: "SaslAuthenticate"})
+	}
+}
+
 // previewing reports whether the node serves requests that "security enforce" would deny.
 func (p *client) previewing() bool { return p != nil && p.audit != nil && p.audit.Previewing() }
 
@@ -28,12 +45,12 @@ func (c *call) deny(r *refusal) error {
 	if last := c.denied; r.who == nil || last != nil && last.op == r.op && last.on == r.on {
 		return r // without an identity, recordEnd reports the revocation
 	}
-	c.denied, c.recorded = r, true
+	c.denied = r
 	d := auth.Denial{Who: r.who, Reason: auth.ReasonACL, Operation: r.op, Resource: r.on, Request: c.api.name}
 	if r.admin {
 		d = auth.Denial{Who: r.who, Reason: auth.ReasonAdmin, Request: c.api.name}
 	}
-	c.frame.c.client.record(d)
+	c.record(d)
 	return r
 }
 
@@ -50,8 +67,7 @@ func (c *call) changeResult(err error) error {
 // denyOther records a denial that no permission would prevent, once for each request.
 func (c *call) denyOther(detail string) {
 	if who := c.who(); who != nil && !c.recorded {
-		c.recorded = true
-		c.frame.c.client.record(auth.Denial{Who: who, Reason: auth.ReasonOther, Request: c.api.name, Detail: detail})
+		c.record(auth.Denial{Who: who, Reason: auth.ReasonOther, Request: c.api.name, Detail: detail})
 	}
 }
 
@@ -65,8 +81,7 @@ func (c *call) granted(op auth.Operation, on auth.Resource) bool {
 // caller has checked previewing, and that the permission is not granted.
 func (c *call) preview(reason auth.Reason, op auth.Operation, on auth.Resource) {
 	if who := c.who(); who != nil && (who.Known() || reason != auth.ReasonFiltered) {
-		c.recorded = true
-		c.frame.c.client.record(auth.Denial{Who: who, Reason: reason, Operation: op, Resource: on, Request: c.api.name, Served: true})
+		c.record(auth.Denial{Who: who, Reason: reason, Operation: op, Resource: on, Request: c.api.name, Served: true})
 	}
 }
 

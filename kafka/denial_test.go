@@ -140,8 +140,26 @@ func TestClosedConnectionsAreRecorded(t *testing.T) {
 	stranger.send(kmsg.NewPtrMetadataRequest())
 	stranger.closed()
 	want(auth.Anonymous, auth.ReasonLogin, "Metadata")
+	guesser := b.raw(t)
+	guesser.ask(handshake(1, "PLAIN"))
+	guesser.ask(authenticate(password("nobody")))
+	guesser.closed()
+	want(auth.Anonymous, auth.ReasonCredentials, "SaslAuthenticate")
 	idle := b.as(t, "alice")
 	g.change(func() { delete(g.users, "alice") })
 	idle.closed()
 	want("User:alice", auth.ReasonRevoked, "")
+}
+
+func TestRequestForSeveralTopicsCountsOnce(t *testing.T) {
+	g := &auditedGuard{guard: newGuard()}
+	g.open = true
+	g.lenient.Store(true)
+	b := startWith(t, guarded(g))
+	req := kmsg.NewPtrMetadataRequest()
+	req.Version, req.Topics = 9, []kmsg.MetadataRequestTopic{{Topic: new("a")}, {Topic: new("b")}}
+	b.raw(t).ask(req)
+	if counted := slices.DeleteFunc(g.take(), func(d auth.Denial) bool { return d.Repeat }); len(counted) != 1 {
+		t.Errorf("counted %+v", counted)
+	}
 }

@@ -157,7 +157,10 @@ func (c *conn) authenticate(message []byte) (answer []byte, lifetime time.Durati
 	// What changes from here on is noticed by the next request.
 	version, began := p.security.Version(), time.Now()
 	next := &standing{version: version, proved: true}
-	c.attended(func(ctx context.Context) { answer, next.who, err = l.exchange.Next(ctx, message) })
+	c.attended(func(ctx context.Context) {
+		answer, next.who, err = l.exchange.Next(ctx, message)
+		p.recordFailedLogin(ctx, err)
+	})
 	l.due = l.due.Add(time.Since(began)) // the client did not hold it up
 	if err != nil || next.who == nil {
 		return answer, 0, err

@@ -2494,6 +2494,9 @@ type SecurityState struct {
 	// RefusalsDropped Entries of `refusals` that were dropped for lack of room.
 	RefusalsDropped *int64 `json:"refusals_dropped,omitempty"`
 	Users           int32  `json:"users"`
+
+	// Warnings Problems that need an administrator, each with its remedy.
+	Warnings *[]string `json:"warnings,omitempty"`
 }
 
 // Throttle What each node sends at most, in bytes per second, to replicas that are being moved to, until they are in sync; without it there is no bound. In-sync replicas are never throttled. All partitions that are being moved share a node's bytes; where their bounds differ, the highest counts. A repeat of the request with another number changes it. It has to exceed what producers write to the partitions, or they never catch up.

@@ -37,6 +37,8 @@ type Denial struct {
 	Detail    string // never a secret
 	// Served is set if the node served the request because it is open.
 	Served bool
+	// Repeat is set if the request has been counted already. It updates only the time.
+	Repeat bool
 }
 
 // Auditor records denials. Permission checks have no side effects, so the protocol that

@@ -39,6 +39,8 @@ type Identity struct {
 	// Trusted reports whether the node still accepts the certificate or signing key
 	// behind the credential. It is nil for credentials that are in the metadata.
 	Trusted func() bool `json:"-"`
+	// Tally is set on a copy that belongs to one HTTP request to an open node.
+	Tally *Tally `json:"-"`
 }
 
 // Grant is a part of a token's scope: operations on the resources of a pattern.

@@ -52,14 +52,11 @@ type ACL struct {
 
 // String is the rule in words.
 func (a ACL) String() string {
-	verb, star := "allow", ""
+	verb := "allow"
 	if a.Deny {
 		verb = "deny"
 	}
-	if a.Kind == Prefixed {
-		star = everything
-	}
-	return fmt.Sprintf("%s %s %s %s:%s%s from %s", verb, a.Principal, a.Operation, a.Type, a.Name, star, a.Host)
+	return fmt.Sprintf("%s %s %s %s:%s from %s", verb, a.Principal, a.Operation, a.Type, NameText(a.Name, a.Kind), a.Host)
 }
 
 // Check tells what is wrong with a rule that somebody wants to add: ErrInvalid.

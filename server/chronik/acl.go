@@ -48,6 +48,9 @@ func warnUnknown(ctx context.Context, streams Streams, api *client.Client, princ
 	if principal == "User:*" || principal == "Role:"+auth.AdminRole || strings.HasPrefix(name, "oidc:") || strings.Contains(name, "=") {
 		return
 	}
+	if !mayListUsers(ctx, api) {
+		return
+	}
 	users, err := api.Users(ctx)
 	switch {
 	case err != nil:
@@ -59,15 +62,27 @@ func warnUnknown(ctx context.Context, streams Streams, api *client.Client, princ
 	}
 }
 
+// mayListUsers asks instead of trying, because a denial would be audited, and the security
+// status would advise granting the permission.
+func mayListUsers(ctx context.Context, api *client.Client) bool {
+	me, err := api.WhoAmI(ctx)
+	if err != nil || me.Principal == auth.Anonymous {
+		return false
+	}
+	allowed, err := api.Allowed(ctx, me.Principal, auth.Describe.String(), auth.Cluster.String(), auth.ClusterName)
+	return err == nil && allowed
+}
+
 // pattern is a name as people write it: orders, orders* for all that begin so, and *
 // for all.
-func pattern(kind auth.ResourceType, name string) (client.Pattern, error) {
+func pattern(kind auth.ResourceType, text string) (client.Pattern, error) {
+	name, match, ok := auth.ParseNameText(text)
 	p := client.Pattern{Type: kind.String(), Name: name, Kind: "literal"}
-	if prefix, ok := strings.CutSuffix(name, "*"); ok && prefix != "" {
-		p.Name, p.Kind = prefix, "prefixed"
+	if !ok {
+		return p, usagef(`%q: write a name, one with * at its end for all that begin so, or * for all; \* is a * within a name`, text)
 	}
-	if p.Name == "" || p.Name != "*" && strings.Contains(p.Name, "*") {
-		return p, usagef("%q: write a name, one with * at its end for all that begin so, or * for all", name)
+	if match == auth.Prefixed {
+		p.Kind = "prefixed"
 	}
 	return p, nil
 }
@@ -107,9 +122,9 @@ func resourceText(p client.Pattern) string {
 		kind = "transactional-id"
 	}
 	if p.Kind == "prefixed" {
-		return kind + ":" + p.Name + "*"
+		return kind + ":" + auth.NameText(p.Name, auth.Prefixed)
 	}
-	return kind + ":" + p.Name
+	return kind + ":" + auth.NameText(p.Name, auth.Literal)
 }
 
 // aclText is a rule as the command that makes it.
@@ -393,6 +408,22 @@ Examples:
     chronik acl check oidc:bob read topic:orders --role oidc:support --host 10.0.0.7`
 }
 
+// checkACL is CheckACL, but never returns the wrong answers of an older release.
+func checkACL(ctx context.Context, api *client.Client, q client.ACLQuestion) (client.ACLAnswer, error) {
+	if role, ok := strings.CutPrefix(q.Principal, "Role:"); ok {
+		q.Roles = append(slices.Clip(q.Roles), role) // an older node rejects this, instead of ignoring the role's rules
+	}
+	answer, err := api.CheckACL(ctx, q)
+	switch older := !answer.Allowed && answer.Reason == ""; {
+	case isCode(err, "unknown_field"):
+		return answer, fmt.Errorf("%s runs an older release, which cannot check a role or --host: give --server an upgraded node", api.Server())
+	case err == nil && older && q.Operation == auth.Create.String() && q.Type == auth.Topic.String():
+		q.Type, q.Name = auth.Cluster.String(), auth.ClusterName // which covers every topic
+		return api.CheckACL(ctx, q)
+	}
+	return answer, err
+}
+
 // Run asks a node.
 func (c ACLCheckCmd) Run(ctx context.Context, streams Streams) error {
 	names, err := operations(c.Operation)
@@ -412,7 +443,7 @@ func (c ACLCheckCmd) Run(ctx context.Context, streams Streams) error {
 	}
 	defer api.Close()
 	rule := client.ACL{Principal: principal(c.User), Operation: names[0], Pattern: on}
-	answer, err := api.CheckACL(ctx, client.ACLQuestion{
+	answer, err := checkACL(ctx, api, client.ACLQuestion{
 		Principal: rule.Principal, Operation: rule.Operation, Type: on.Type, Name: on.Name, Host: c.Host, Roles: c.Roles,
 	})
 	if err != nil {

@@ -50,11 +50,11 @@ func terminalText(s string) string {
 
 // showDenials prints a table of the requests that were served only because a node is open,
 // or of those that were denied. It prints nothing if there are none.
-func showDenials(w io.Writer, refusals []client.Refusal, served bool) error {
+func showDenials(w io.Writer, s *client.ClusterSecurity, served bool) error {
 	var lines []denialLine
 	totals := map[denialLine]*denialTotal{}
-	for i := range refusals {
-		r := &refusals[i]
+	for i := range s.Refusals {
+		r := &s.Refusals[i]
 		if r.Served != served {
 			continue
 		}
@@ -81,10 +81,13 @@ func showDenials(w io.Writer, refusals []client.Refusal, served bool) error {
 			terminalText(line.advice),
 		}
 	}
-	if served {
-		fmt.Fprint(w, "\nthese were served, and would be refused when enforced:\n")
-	} else {
+	switch {
+	case !served:
 		fmt.Fprint(w, "\nthese were refused:\n")
+	case s.Enforced:
+		fmt.Fprint(w, "\nthese were served only while the cluster was open:\n")
+	default:
+		fmt.Fprint(w, "\nthese were served, and would be refused when enforced:\n")
 	}
 	return writeTable(w, "WHO FROM PROTOCOL NODES TIMES LAST GRANT", rows)
 }
@@ -94,18 +97,31 @@ func showGaps(w io.Writer, s *client.ClusterSecurity) bool {
 	for _, n := range s.Unreachable {
 		fmt.Fprintf(w, "incomplete      node %d could not be asked: %s\n", n.Node, n.Error)
 	}
+	for _, node := range s.Older {
+		fmt.Fprintf(w, "incomplete      node %d runs an older release, which lists only some of its clients: upgrade it\n", node)
+	}
+	if len(s.Older) > 0 && !s.Enforced {
+		fmt.Fprintln(w, "warning         while the cluster is open, older nodes ignore ACLs and token scopes, also for the topic __audit")
+	}
 	if s.RefusalsDropped > 0 {
 		fmt.Fprintf(w, "incomplete      %d older entries of the clients with the most were dropped\n", s.RefusalsDropped)
 	}
-	return len(s.Unreachable) > 0 || s.RefusalsDropped > 0
+	return len(s.Unreachable) > 0 || len(s.Older) > 0 || s.RefusalsDropped > 0
+}
+
+func showWarnings(w io.Writer, s *client.ClusterSecurity) {
+	for _, warning := range s.Warnings {
+		fmt.Fprintf(w, "warning         %s\n", terminalText(warning))
+	}
 }
 
 // showBreakage prints the clients that "security enforce" will break, and reports whether
 // there may be any.
 func showBreakage(w io.Writer, s *client.ClusterSecurity) (bool, error) {
+	showWarnings(w, s)
 	if s.Enforced {
 		return false, nil
 	}
 	incomplete := showGaps(w, s)
-	return incomplete || slices.ContainsFunc(s.Refusals, func(r client.Refusal) bool { return r.Served }), showDenials(w, s.Refusals, true)
+	return incomplete || slices.ContainsFunc(s.Refusals, func(r client.Refusal) bool { return r.Served }), showDenials(w, s, true)
 }

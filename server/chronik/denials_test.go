@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -134,9 +135,72 @@ func TestStatusCoversAllNodes(t *testing.T) {
 	for _, want := range []string{
 		`User:ANONYMOUS +10.0.0.7 +kafka +1,2 +4 .* it has to log in`, `User:bob +10.0.0.8 +3 +1 .* chronik acl allow bob read topic:t`,
 		`node 4 could not be asked: node 1 responded`, `node 5 could not be asked`, `7 older entries`,
+		`incomplete +node 3 runs an older release`, `older nodes ignore ACLs and token scopes`,
 	} {
 		if !regexp.MustCompile(want).MatchString(out.String()) {
 			t.Errorf("no %q in:\n%s", want, &out)
 		}
+	}
+	out.Reset()
+	s.Enforced = true
+	if err := showDenials(&out, &s, true); err != nil || !strings.Contains(out.String(), "only while the cluster was open") {
+		t.Errorf("once enforced: %v\n%s", err, &out)
+	}
+}
+
+func TestPermittedCommandsCauseNoDenial(t *testing.T) {
+	node, secretFile := withSecured(t)
+	password := must(t, "", "user", "create", "bob", "--produce", "t", "--consume", "t", "--group", "g", "--secret-file", secretFile)
+	passwordFile := writeTemp(t, password)
+	for _, command := range []string{
+		"acl check bob read topic:t", "produce t", "consume t", "consume t --group g --from earliest --limit 1", "topic list",
+		"topic describe t", "group list", "group describe g", "transaction list", "cluster status", "token list", "whoami",
+	} {
+		must(t, "x\n", append(strings.Fields(command), "--user", "bob", "--password-file", passwordFile, "--ca", beside(secretFile))...)
+		if denied := node.Node().Security().Refusals(); len(denied) > 0 {
+			t.Fatalf("%s: %+v", command, denied)
+		}
+	}
+}
+
+func TestListedRulesKeepTheirPattern(t *testing.T) {
+	node, secretFile := withSecured(t)
+	asAdmin(t, secretFile)
+	must(t, "", "acl", "allow", "bob", "read", `group:a\*`)
+	if rules := node.Node().Security().Accounts().ACLs(); len(rules) != 1 || rules[0].Name != "a*" || rules[0].Kind != auth.Literal {
+		t.Errorf("stored %v", rules)
+	}
+	if got := must(t, "", "acl", "list"); got != `chronik acl allow bob read 'group:a\*'`+"\n" {
+		t.Error(got)
+	}
+	must(t, "", "acl", "delete", "bob", "read", `group:a\*`)
+}
+
+// The mock answers as 227633b, for a user who has Create on the cluster.
+func TestACLCheckThroughAnOlderNode(t *testing.T) {
+	t.Parallel()
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var q client.ACLQuestion
+		if json.NewDecoder(r.Body).Decode(&q) != nil || q.Roles != nil || q.Host != "" {
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.WriteHeader(http.StatusBadRequest)
+			fmt.Fprint(w, `{"code":"unknown_field","title":"Unknown field"}`)
+			return
+		}
+		fmt.Fprintf(w, `{"allowed":%t}`, q.Type == "Cluster")
+	}))
+	defer node.Close()
+	api, err := client.New(node.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer api.Close()
+	q := client.ACLQuestion{Principal: "User:bob", Operation: "Create", Type: "Topic", Name: "t"}
+	if a, err := checkACL(t.Context(), api, q); err != nil || !a.Allowed {
+		t.Errorf("Create: %+v, %v", a, err)
+	}
+	q.Principal = "Role:support"
+	if a, err := checkACL(t.Context(), api, q); err == nil || !strings.Contains(err.Error(), "older release") {
+		t.Errorf("a role: %+v, %v", a, err)
 	}
 }

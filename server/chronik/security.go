@@ -53,11 +53,12 @@ func (c SecurityStatusCmd) Run(ctx context.Context, streams Streams) error {
 		state = "enforced: who has not logged in may do nothing"
 	}
 	fmt.Fprintf(streams.Out, "logins          %s\nusers           %d\nadministrators  %s\n", state, s.Users, list(s.Administrators))
+	showWarnings(streams.Out, &s)
 	showGaps(streams.Out, &s)
-	if err := showDenials(streams.Out, s.Refusals, true); err != nil {
+	if err := showDenials(streams.Out, &s, true); err != nil {
 		return err
 	}
-	return showDenials(streams.Out, s.Refusals, false)
+	return showDenials(streams.Out, &s, false)
 }
 
 // SecurityEnforceCmd closes the cluster.

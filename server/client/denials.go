@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ type ClusterSecurity struct {
 	Security
 	// Unreachable are the nodes that could not be asked.
 	Unreachable []NodeError `json:"unreachable_nodes,omitempty"`
+	// Older are the nodes of an older release, whose lists lack clients.
+	Older []int32 `json:"older_nodes,omitempty"`
 }
 
 // maxParallelNodes bounds the nodes that are asked at once.
@@ -37,14 +40,12 @@ func (c *Client) ClusterSecurity(ctx context.Context) (ClusterSecurity, error) {
 	if err != nil {
 		return ClusterSecurity{}, err
 	}
-	if first.NodeID == 0 { // an older release
-		first.NodeID = cluster.NodeID
-	}
+	asked := cmp.Or(first.NodeID, cluster.NodeID) // an older release sends none
 	states, errs := make([]Security, len(cluster.Nodes)), make([]error, len(cluster.Nodes))
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxParallelNodes)
 	for i := range cluster.Nodes {
-		if cluster.Nodes[i].ID == first.NodeID {
+		if cluster.Nodes[i].ID == asked {
 			states[i] = first
 			continue
 		}
@@ -56,11 +57,19 @@ func (c *Client) ClusterSecurity(ctx context.Context) (ClusterSecurity, error) {
 	}
 	wg.Wait()
 	all := ClusterSecurity{Security: first}
-	all.Refusals, all.RefusalsDropped = []Refusal{}, 0
+	all.NodeID, all.Refusals, all.RefusalsDropped, all.Warnings = asked, []Refusal{}, 0, nil
 	for i, s := range states {
 		if errs[i] != nil {
 			all.Unreachable = append(all.Unreachable, NodeError{Node: cluster.Nodes[i].ID, Error: errs[i].Error()})
 			continue
+		}
+		if s.NodeID == 0 {
+			all.Older = append(all.Older, cluster.Nodes[i].ID)
+		}
+		for _, warning := range s.Warnings {
+			if !slices.Contains(all.Warnings, warning) {
+				all.Warnings = append(all.Warnings, warning)
+			}
 		}
 		all.RefusalsDropped += s.RefusalsDropped
 		for _, r := range s.Refusals {

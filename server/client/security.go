@@ -269,6 +269,8 @@ type Security struct {
 	NodeID         int32     `json:"node_id,omitempty"` // of the node that responded; 0 from older releases
 	// RefusalsDropped counts entries of Refusals that were dropped for lack of room.
 	RefusalsDropped int64 `json:"refusals_dropped,omitempty"`
+	// Warnings are problems that need an administrator, each with its remedy.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Refusal is what somebody was not allowed, or would not be.

@@ -25,6 +25,8 @@ const (
 	auditPause = 100 * time.Millisecond
 	// auditEnd bounds the writing of what waits when the node shuts down.
 	auditEnd = 5 * time.Second
+	// auditWarnInterval is the least time between two warnings about dropped events.
+	auditWarnInterval = 10 * time.Minute
 )
 
 // auditor writes events to the log and to a topic. Nobody waits for it: what it
@@ -81,9 +83,22 @@ func (a *auditor) note(e security.Event) {
 // run writes events once the broker works.
 func (a *auditor) run() {
 	a.wg.Go(func() {
+		var warned time.Time
 		for e := range a.events {
-			if a.write(e) != nil { // the log has the event
-				a.dropped.Inc()
+			err := a.write(e)
+			if err == nil {
+				continue
+			}
+			a.dropped.Inc() // the log has the event
+			if time.Since(warned) < auditWarnInterval {
+				continue
+			}
+			warned = time.Now()
+			if errors.Is(err, server.ErrTopicExists) {
+				a.log.Warn("audit events are only in this log, because a client created the topic; "+
+					"copy its records if you need them, then delete it", "topic", server.AuditTopic)
+			} else if a.ctx.Err() == nil {
+				a.log.Warn("audit events cannot be written to their topic, and are only in this log", "topic", server.AuditTopic, "error", err)
 			}
 		}
 	})

@@ -20,7 +20,7 @@ type Refusal struct {
 	Resource  auth.Resource
 	Host      netip.Addr
 	Last      time.Time
-	Count     int
+	Count     int // of requests
 
 	Reason   auth.Reason
 	Token    string // the ID of the client's token
@@ -93,7 +93,7 @@ func (s *Service) RefusalsDropped() int { return s.denials.droppedRows() }
 // explain evaluates a denial against the current accounts. open is false if the request
 // would now be allowed.
 func explain(a *auth.Accounts, row *denialRow) (r Refusal, open bool) {
-	who := *row.Who
+	who := row.who
 	if u := a.User(who.User()); u != nil && !who.External {
 		who.Roles = u.Roles
 	}
@@ -111,8 +111,10 @@ func explain(a *auth.Accounts, row *denialRow) (r Refusal, open bool) {
 	case auth.ReasonAdmin:
 		r.Advice = adminAdvice(&who, row.Request)
 		return r, !who.Admin()
-	case auth.ReasonACL, auth.ReasonFiltered:
+	case auth.ReasonACL:
 		return r, r.explainPermission(a.Rules, &who)
+	case auth.ReasonFiltered:
+		return r, r.explainOmissions(a.Rules, &who, &row.omitted)
 	default:
 		r.Advice = row.Detail
 	}
@@ -145,13 +147,35 @@ func (r *Refusal) explainPermission(rules *auth.Rules, who *auth.Identity) bool 
 	default:
 		r.Advice = auth.AllowCommand(who.Principal, r.Operation, r.Resource)
 	}
-	if r.Reason != auth.ReasonFiltered {
-		r.Reason = reason
-		return true
+	r.Reason = reason
+	return true
+}
+
+// explainOmissions sets an example and the advice, and reports whether a list may still omit
+// anything. An omission that an ACL or a scope asks for is intended.
+func (r *Refusal) explainOmissions(rules *auth.Rules, who *auth.Identity, omitted *omittedNames) bool {
+	if r.Protocol == "kafka" && r.Resource.Type == auth.Group && rules.Allowed(who, auth.Describe, auth.TheCluster()) {
+		return false // that completes ListGroups
 	}
-	r.Advice = "its lists omit what it may not describe, for example: " + r.Advice
-	// An omission that an ACL or a scope asks for is intended. So is one from a list that
-	// the permission on the cluster completes.
-	return reason == auth.ReasonACL &&
-		(r.Protocol != "kafka" || r.Resource.Type != auth.Group || !rules.Allowed(who, auth.Describe, auth.TheCluster()))
+	lacks := func(who *auth.Identity, name string) bool {
+		on := auth.Resource{Type: r.Resource.Type, Name: name}
+		if rules.Permits(who, r.Operation, on) {
+			return false
+		}
+		reason, _ := rules.Explain(who, r.Operation, on)
+		return reason == auth.ReasonACL
+	}
+	// The latest example may be among the names that did not fit.
+	for _, name := range append(omitted.names, r.Resource.Name) {
+		if lacks(who, name) {
+			r.Resource.Name = name
+			r.Advice = "its lists omit what it may not describe, for example: " + auth.AllowCommand(who.Principal, r.Operation, r.Resource)
+			return true
+		}
+	}
+	r.Resource.Name = ""
+	r.Advice = "its lists may omit more than the status can keep; allow a prefix: " + auth.AllowCommand(who.Principal, r.Operation, r.Resource)
+	unscoped := *who // the prefix may be shorter than those of the scope
+	unscoped.Scope = nil
+	return omitted.overflow && lacks(&unscoped, omitted.prefix+"\x00")
 }

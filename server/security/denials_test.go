@@ -169,3 +169,56 @@ func TestOnlyAppliedChangesAreAudited(t *testing.T) {
 		}
 	}
 }
+
+// An anonymous client has one remedy, so its resources do not displace other clients.
+func TestAnonymousResourcesShareARow(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	s.RecordDenial(readDenial(auth.Anonymous, here, "nightly"))
+	for i := range 2 * maxClientRows {
+		d := readDenial(auth.Anonymous, here, fmt.Sprint("t", i))
+		d.Protocol = "kafka"
+		s.RecordDenial(d)
+	}
+	if r := s.Refusals(); len(r) != 2 || s.RefusalsDropped() != 0 {
+		t.Errorf("%d are listed and %d dropped", len(r), s.RefusalsDropped())
+	}
+}
+
+func TestListStaysUntilItIsComplete(t *testing.T) {
+	t.Parallel()
+	for _, topics := range []int{3, maxOmittedBytes} {
+		s := start(t)
+		s.user(t, "alice", auth.AdminRole)
+		add := func(name string, kind auth.PatternType, deny bool) []Refusal {
+			pattern := auth.Pattern{Type: auth.Topic, Name: name, Kind: kind}
+			rule := auth.ACL{Pattern: pattern, Principal: "User:monitor", Host: "*", Operation: auth.Describe, Deny: deny}
+			if err := s.AddACL(t.Context(), s.root, rule); err != nil {
+				t.Fatal(err)
+			}
+			return s.Refusals()
+		}
+		omit := func(name string) {
+			d := readDenial("User:monitor", here, name)
+			d.Reason, d.Operation, d.Served = auth.ReasonFiltered, auth.Describe, true
+			s.RecordDenial(d)
+		}
+		for i := range topics {
+			omit(fmt.Sprint("app.a", i))
+		}
+		omit("app.b")
+		omit("app.c")
+		omit("app.secret")
+		add("app.secret", auth.Literal, true)
+		if r := add("app.a0", auth.Literal, false); len(r) != 1 || !strings.HasSuffix(r[0].Advice, "describe topic:app.a1") {
+			t.Errorf("%d topics, the first allowed and the last denied: %+v", topics, r)
+		}
+		add("app.c", auth.Literal, false)
+		if r := add("app.a", auth.Prefixed, false); len(r) != 1 {
+			t.Errorf("%d topics, all but one allowed: %+v", topics, r)
+		}
+		if r := add("app.", auth.Prefixed, false); len(r) != 0 {
+			t.Errorf("%d topics, all allowed: %+v", topics, r)
+		}
+	}
+}

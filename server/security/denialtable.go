@@ -12,26 +12,37 @@ import (
 
 // Limits of the denial table. A client is a principal at one address.
 const (
-	maxDenialRows    = 5000
-	maxClientRows    = 100
-	maxAnonymousRows = 10 // of one address: a login is the remedy for all of them
+	maxDenialRows = 5000
+	maxClientRows = 100
 	// evictionSample is how many of a principal's addresses are compared to make room.
 	evictionSample = 10
 )
 
-// denialRow counts denials of one kind. Denial is the latest of them.
+// denialRow counts the requests with denials of one kind. Denial is the latest of them.
 type denialRow struct {
-	auth.Denial
-	last  time.Time
-	count int
+	auth.Denial               // without Who
+	who         auth.Identity // a copy, so that the row does not keep a request's Tally alive
+	kind        auth.DenialKind
+	omitted     omittedNames // of ReasonFiltered
+	last        time.Time
+	count       int
 }
 
-// same reports whether a denial of the same client belongs in this row.
-func (r *denialRow) same(d *auth.Denial) bool {
-	return r.Reason == d.Reason && r.Served == d.Served && r.Operation == d.Operation && r.Resource.Type == d.Resource.Type &&
-		(r.Resource.Name == d.Resource.Name || d.Reason == auth.ReasonFiltered) && // one row for a whole list
-		r.Protocol == d.Protocol && r.Who.Token == d.Who.Token && r.Detail == d.Detail &&
-		(r.Request == d.Request || d.Reason != auth.ReasonAdmin)
+// note adds a denial of the row's kind.
+func (r *denialRow) note(d *auth.Denial, now time.Time) {
+	r.last = now
+	if d.Reason == auth.ReasonFiltered {
+		r.omitted.add(d.Resource.Name)
+	}
+	if d.Repeat && r.count > 0 {
+		return
+	}
+	if r.Resource.Name != d.Resource.Name {
+		r.Resource.Name = strings.Clone(d.Resource.Name)
+	}
+	r.who, r.Operation, r.Resource.Type, r.Request = *d.Who, d.Operation, d.Resource.Type, d.Request
+	r.who.Tally = nil
+	r.count++
 }
 
 // principalRows are the rows of one principal, by address.
@@ -50,7 +61,7 @@ type denialTable struct {
 	dropped    int
 }
 
-// add counts a denial. It allocates only for the first of its kind.
+// add counts a denial. It allocates only for a new kind or resource.
 func (t *denialTable) add(d *auth.Denial, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -59,18 +70,15 @@ func (t *denialTable) add(d *auth.Denial, now time.Time) {
 	if p := t.principals[principal]; p != nil {
 		rows = p.hosts[host]
 	}
+	kind := d.Kind()
 	for i := range rows {
-		if r := &rows[i]; r.same(d) {
-			if r.Resource.Name != d.Resource.Name {
-				r.Resource.Name = strings.Clone(d.Resource.Name)
-			}
-			r.Who, r.Request, r.last = d.Who, d.Request, now
-			r.count++
+		if rows[i].kind == kind {
+			rows[i].note(d, now)
 			return
 		}
 	}
 	switch {
-	case len(rows) >= maxClientRows, len(rows) >= maxAnonymousRows && !d.Who.Known():
+	case len(rows) >= maxClientRows:
 		t.dropOldest(principal, host)
 	case t.rows >= maxDenialRows:
 		t.dropOldest(t.largest())
@@ -83,8 +91,10 @@ func (t *denialTable) add(d *auth.Denial, now time.Time) {
 		p = &principalRows{hosts: map[netip.Addr][]denialRow{}}
 		t.principals[principal] = p
 	}
-	row := denialRow{Denial: *d, last: now, count: 1}
+	row := denialRow{Denial: *d}
 	row.Resource.Name, row.Detail = strings.Clone(d.Resource.Name), strings.Clone(d.Detail) // they may be parts of a request
+	row.kind, row.Who = row.Kind(), nil
+	row.note(d, now)
 	p.hosts[host] = append(p.hosts[host], row)
 	p.rows++
 	t.rows++
@@ -141,6 +151,9 @@ func (t *denialTable) snapshot() []denialRow {
 		for _, rows := range p.hosts {
 			out = append(out, rows...)
 		}
+	}
+	for i := range out {
+		out[i].omitted.names = slices.Clone(out[i].omitted.names)
 	}
 	return out
 }

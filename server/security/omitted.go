@@ -1,0 +1,36 @@
+package security
+
+import (
+	"slices"
+	"strings"
+)
+
+// Limits of the names that one row keeps, in bytes.
+const (
+	maxOmittedBytes = 4 << 10
+	nameOverhead    = 16
+)
+
+// omittedNames are the resources that a client's lists will omit. Of the names that do not
+// fit, only their common prefix is kept.
+type omittedNames struct {
+	names    []string // sorted
+	bytes    int
+	overflow bool
+	prefix   string
+}
+
+func (o *omittedNames) add(name string) {
+	at, found := slices.BinarySearch(o.names, name)
+	switch size := len(name) + nameOverhead; {
+	case found:
+	case o.bytes+size <= maxOmittedBytes:
+		o.names, o.bytes = slices.Insert(o.names, at, strings.Clone(name)), o.bytes+size
+	case !o.overflow:
+		o.overflow, o.prefix = true, strings.Clone(name)
+	default:
+		for !strings.HasPrefix(name, o.prefix) {
+			o.prefix = o.prefix[:len(o.prefix)-1]
+		}
+	}
+}
