@@ -286,6 +286,16 @@ func (s *secured) little() {
 	s.show("")
 	s.enter("mallory", s.password(little))
 	const refused = "You may not see this"
+	// The console makes no request that it could know will be denied.
+	for _, view := range []string{"", "topics/known", "access/quotas"} {
+		s.show(view)
+		s.awaitText(refused)
+	}
+	for _, r := range s.node.Node().Security().Refusals() {
+		if r.Principal == "User:mallory" {
+			s.t.Errorf("the console caused a denial: %+v", r)
+		}
+	}
 	for _, width := range []int64{1280, 375} {
 		s.do(chromedp.EmulateViewport(width, 900))
 		for view, text := range map[string]string{

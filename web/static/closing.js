@@ -28,12 +28,13 @@ export function Closing() {
 }
 
 function State({state, change}) {
-  const {enforced, users, administrators} = state;
+  const {enforced, users, administrators, warnings = []} = state;
   return html`
     <p class=${'notice ' + (enforced ? 'good' : 'warn')} data-enforced=${enforced}>${enforced
       ? 'Enforced: who has not logged in may do nothing, and users what the rules allow.'
       : 'Open: nodes on loopback or with --insecure serve anonymous clients and apply no ACLs. ' +
         'Other nodes require a login and apply them.'}</p>
+    ${warnings.map((text) => html`<p class="notice warn">${text}</p>`)}
     <dl class="facts">
       <div><dt>Users</dt><dd>${count(users)}</dd></div>
       <div><dt>Administrators</dt><dd>${administrators.join(', ') || 'none'}</dd></div>
@@ -59,7 +60,8 @@ function Refusals({state: {enforced, refusals}, allow}) {
         ${refusals.map((r) => html`
           <tr key=${[textOf(r), r.host, r.protocol, r.token, r.served, r.advice].join()} data-refusal=${textOf(r)}>
             <th scope="row">${r.principal === anonymous ? 'without a login' : r.principal}</th>
-            <td>${r.operation || r.request}${r.reason === 'filtered' && ' (in a list)'}</td>
+            <td>${r.operation || r.request}${r.reason === 'filtered' && ' (in a list)'}${
+              enforced && r.served && ' (served while open)'}</td>
             <td>${r.operation && html`<code>${resourceText(r)}</code>`}</td>
             <td>${r.host}</td>
             <td class="number">${count(r.count)}</td>

@@ -6,6 +6,7 @@ import {html} from './html.js';
 import {placeIn} from './place.js';
 import {go} from './route.js';
 import {kindOf, kinds, wantedOf} from './wanted.js';
+import {demand} from './who.js';
 
 // looked is how many records are looked at for their fields.
 const looked = 20;
@@ -101,7 +102,8 @@ function useFields(topic) {
     if (known) return;
     setKnown([]);
     const options = {vars: {topic: topic.name}, query: {order: 'newest', limit: looked}, quiet: true};
-    const page = await get('/v1/topics/{topic}/records', options).catch(() => ({records: []}));
+    const page = await demand(['Read', 'Topic', topic.name], {unlessOpen: true})
+      .then(() => get('/v1/topics/{topic}/records', options)).catch(() => ({records: []}));
     setKnown(fieldsOf(page.records));
   };
   return {known: known ?? [], read};

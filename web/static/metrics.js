@@ -1,6 +1,7 @@
 // Rates of every node, from two readings of what each has done.
 import {get} from './api.js';
 import {note} from './since.js';
+import {demand, ofCluster} from './who.js';
 
 // points is how many readings a plot shows, interval the ms between two.
 export const points = 150;
@@ -48,6 +49,7 @@ export class Rates {
 
   // read takes one more reading. It answers {columns, nodes: [{id, answered, disk_full}]}.
   async read(signal) {
+    await demand(ofCluster('Describe'));
     const {nodes, bucket_seconds: bounds} = await get('/v1/cluster/load', {signal});
     note({disk: nodes.some((node) => node.disk_full)});
     const at = now(), seconds = at - this.#at;

@@ -6,7 +6,7 @@ import {bytes, count} from './format.js';
 import {html} from './html.js';
 import {useAct, useLoad} from './load.js';
 import {Field, Loaded, Modal, Notice, Table} from './ui.js';
-import {Guarded, ofCluster} from './who.js';
+import {demand, Guarded, ofCluster} from './who.js';
 
 // limits are all there are: name, label, how a value is shown.
 const limits = [
@@ -21,7 +21,10 @@ const whose = (name) => (name === '<default>' ? 'each other' : name ?? 'any');
 
 // Quotas is a part of the page for administrators.
 export function Quotas() {
-  const load = useLoad((signal) => get('/v1/quotas', {signal}), [], 10_000);
+  const load = useLoad(async (signal) => {
+    await demand(ofCluster('DescribeConfigs'));
+    return get('/v1/quotas', {signal});
+  }, [], 10_000);
   const [open, setOpen] = useState();
   const close = () => { setOpen(undefined); load.reload(); };
   const needs = ofCluster('AlterConfigs');

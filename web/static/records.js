@@ -17,6 +17,7 @@ import {mostPartitions} from './toolbar.js';
 import {Tools} from './tools.js';
 import {Loaded, To} from './ui.js';
 import {wantedOf} from './wanted.js';
+import {demand} from './who.js';
 
 // emptyEvery is the ms until a page without records is read again.
 const emptyEvery = 2000;
@@ -70,7 +71,11 @@ const none = new Set();
 
 function Page({topic, partition, query, to, turn}) {
   const [path, options] = pageOf(topic, partition, query);
-  const load = useLoad((signal) => readPage(path, options, query, signal).then((page) => ({page, partition, query})),
+  const read = async (signal) => {
+    await demand(['Read', 'Topic', topic.name], {unlessOpen: true}); // every link to a topic leads here
+    return {page: await readPage(path, options, query, signal), partition, query};
+  };
+  const load = useLoad(read,
     [path, JSON.stringify(options), query.back, turn], (data) => (data?.page.records.length === 0 ? emptyEvery : 0));
   const address = kafkaAddress(useCluster()), begin = kcatPlace(query);
   const commands = begin ? kcat('The same', address, ['-C', '-t', topic.name, '-e',

@@ -47,16 +47,25 @@ function Row({token, end}) {
 
 // resourceText is what a rule is about, as the command line has it: topic:orders*.
 export const resourceText = ({type, name, pattern}) =>
-  (type === 'Cluster' ? 'cluster' : `${type.toLowerCase()}:${name}${pattern === 'prefixed' ? '*' : ''}`);
+  (type === 'Cluster' ? 'cluster' : `${type.toLowerCase()}:${nameText(name, pattern === 'prefixed')}`);
+
+// nameText writes a * that is part of a name as \*, and doubles the backslashes before any *.
+function nameText(name, prefixed) {
+  if (name === '*' && !prefixed) return name;
+  const text = name.replace(/(\\*)\*/g, '$1$1\\*');
+  return prefixed ? text.replace(/\\*$/, '$&$&*') : text;
+}
 
 const grantText = (grant) => `${grant.operations.join(',').toLowerCase()} ${resourceText(grant)}`;
 
 // resourceOf reads the same; undefined if it is none. A lone * is every name.
 export function resourceOf(text) {
   if (text === 'cluster') return {type: 'Cluster', name: 'kafka-cluster'};
-  const [, type, name, star] = /^([\w-]+):(.+?)(\*?)$/.exec(text) ?? [];
-  if (!type) return undefined;
-  return star ? {type, name, pattern: 'prefixed'} : {type, name};
+  const [, type, written] = /^([\w-]+):(.+)$/.exec(text) ?? [];
+  if (!type || written === '\\*') return undefined;
+  const prefixed = written !== '*' && /(^|[^\\])(\\\\)*\*$/.test(written);
+  const name = written.replace(/(\\*)\*/g, (_, run) => run.slice(0, Math.floor(run.length / 2)) + '*');
+  return prefixed ? {type, name: name.slice(0, -1), pattern: 'prefixed'} : {type, name};
 }
 
 // scopeOf reads lines such as "read,write topic:orders*". A wrong one throws.

@@ -4,6 +4,7 @@ import {eachOf} from './allgroups.js';
 import {get} from './api.js';
 import {clock} from './format.js';
 import {html} from './html.js';
+import {demand} from './who.js';
 
 // nextOf is the partition in which a group has the most to read, undefined if there is none.
 export const nextOf = ({partitions}) =>
@@ -44,6 +45,7 @@ export class Waiting {
 async function timeOf(p, signal) {
   const vars = {topic: p.topic, partition: p.partition}, query = {offset: placeOf(p), clamp: true, limit: 1};
   try {
+    await demand(['Read', 'Topic', p.topic]);
     const page = await get('/v1/topics/{topic}/partitions/{partition}/records', {vars, query, signal});
     return page.records[0]?.timestamp;
   } catch (error) {

@@ -2,8 +2,9 @@
 // is for buttons that say beforehand what it would.
 import {createContext} from 'preact';
 import {useContext, useEffect, useState} from 'preact/hooks';
-import {get, post} from './api.js';
+import {get, post, Problem} from './api.js';
 import {html} from './html.js';
+import {login} from './login.js';
 import {quoted} from './shell.js';
 import {Advice, Modal, Notice} from './ui.js';
 
@@ -85,6 +86,31 @@ async function scoped(token) {
   } catch {
     return true;
   }
+}
+
+// askedFor is the ms for which demand relies on a login and the rights that it has.
+const askedFor = 30_000;
+
+let latest; // {sent, until, who, rights}: who and the values of rights are promises
+
+// demand rejects as the API would if the user lacks a right. Call it before a request that
+// the user has not asked for: its denial would be audited, and the security status would advise
+// granting the right. An open node would serve the request, but list the user; with
+// unlessOpen, that is accepted.
+export async function demand(needs, {unlessOpen = false} = {}) {
+  if (!latest || latest.sent !== login() || latest.until < performance.now()) {
+    latest = {sent: login(), until: performance.now() + askedFor, who: get('/v1/login'), rights: new Map()};
+  }
+  const mine = latest, question = String(needs);
+  const who = await mine.who.catch((error) => {
+    mine.until = 0;
+    throw error;
+  });
+  if (!known(who) || unlessOpen && !who.enforced) return;
+  if (!mine.rights.has(question)) mine.rights.set(question, may(who, needs));
+  if (await mine.rights.get(question)) return;
+  mine.rights.delete(question); // it may be granted at any time
+  throw new Problem({code: 'forbidden', reads: true, detail: await lacking(who, needs)});
 }
 
 // Lacking stands where something would be that one may not see.
