@@ -3,7 +3,9 @@ package oidc
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -36,16 +38,14 @@ func (p *Provider) identity(token *oidc.IDToken, audiences []string) (*auth.Iden
 		return nil, errors.New("its email address is not verified")
 	}
 	who := &auth.Identity{Principal: "User:" + Prefix + name, External: true, ExpiresMs: ends.UnixMilli()}
-	for _, group := range texts(claim(claims, p.o.GroupsClaim)) {
-		if !nameable(group) {
-			continue // no rule can be about it
-		}
+	groups, complete := groupNames(claim(claims, p.o.GroupsClaim))
+	for _, group := range groups {
 		who.Roles = append(who.Roles, Prefix+group)
 		if group == p.o.AdminGroup {
 			who.Roles = append(who.Roles, auth.AdminRole)
 		}
 	}
-	if groupsOmitted(claims, p.o.GroupsClaim) {
+	if !complete || groupsOmitted(claims, p.o.GroupsClaim) {
 		who.Roles = append(who.Roles, auth.GroupsOmittedRole)
 	}
 	return who, nil
@@ -65,6 +65,36 @@ func (p *Provider) checkAudience(claims map[string]any, audiences []string) erro
 		return fmt.Errorf("its %s is %.60q, want one of %q; --oidc-extra-audiences adds more", name, have, audiences)
 	}
 	return nil
+}
+
+// groupNames returns the groups in a claim, which is one group or a list. complete is
+// false if it has one that cannot be a role's name: a deny rule may still be meant for it.
+func groupNames(v any) (names []string, complete bool) {
+	list, ok := v.([]any)
+	if !ok {
+		list = []any{v}
+	}
+	complete = true
+	for _, group := range list {
+		switch group := group.(type) {
+		case nil:
+		case string:
+			if len(group) > maxGroup || strings.ContainsFunc(group, unicode.IsControl) {
+				complete = false
+			} else if group != "" {
+				names = append(names, group)
+			}
+		case float64:
+			if group != math.Trunc(group) || math.Abs(group) >= 1<<53 { // decoding may have rounded it
+				complete = false
+			} else {
+				names = append(names, strconv.FormatInt(int64(group), 10))
+			}
+		default:
+			complete = false
+		}
+	}
+	return names, complete
 }
 
 // groupsOmitted reports whether the provider says that the user has groups that the JWT

@@ -82,3 +82,31 @@ func TestOmittedGroups(t *testing.T) {
 		}
 	}
 }
+
+// A group becomes a role, or the user's groups count as omitted. None is dropped silently.
+func TestNoGroupEscapesDenyRules(t *testing.T) {
+	t.Parallel()
+	s := start(t, nil)
+	const omitted = auth.GroupsOmittedRole
+	longest := strings.Repeat("x", maxGroup)
+	for _, c := range []struct {
+		groups any
+		want   []string
+	}{
+		{[]any{"a\u3000b", "a\u00a0b", "a\u200cb"}, []string{"oidc:a\u3000b", "oidc:a\u00a0b", "oidc:a\u200cb"}},
+		{longest, []string{Prefix + longest}},
+		{1234, []string{"oidc:1234"}},
+		{[]any{1<<53 - 1}, []string{"oidc:9007199254740991"}},
+		{[]any{"", nil}, nil},
+		{[]any{"dev", longest + "x"}, []string{"oidc:dev", omitted}},
+		{[]any{"a\nb"}, []string{omitted}},
+		{[]any{1<<53 + 1}, []string{omitted}},
+		{[]any{1.5}, []string{omitted}},
+		{[]any{[]any{"dev"}}, []string{omitted}},
+		{map[string]any{"dev": true}, []string{omitted}},
+	} {
+		if who, err := s.Verify(t.Context(), s.jwt("groups", c.groups)); err != nil || !slices.Equal(who.Roles, c.want) {
+			t.Errorf("%.40v: %+v, %v", c.groups, who, err)
+		}
+	}
+}

@@ -50,8 +50,11 @@ const Prefix = auth.ProviderPrefix
 // skew is how far the provider's clock and ours may be apart.
 const skew = time.Minute
 
-// maxName bounds the names of users and groups.
-const maxName = 256
+// maxName and maxGroup bound the names of users and groups, in bytes.
+const (
+	maxName  = 256
+	maxGroup = 1024
+)
 
 // Options of a Provider; all are required but those that say so.
 type Options struct {
@@ -172,7 +175,8 @@ func (p *Provider) verify(ctx context.Context, jwt string, audiences []string, d
 	}
 	if slices.Contains(who.Roles, auth.GroupsOmittedRole) {
 		p.complain("the identity provider omitted a user's groups, so every group's deny rules apply to the user",
-			fmt.Errorf("%s: the claim %q is missing; have the provider send fewer groups", who.Principal, p.o.GroupsClaim))
+			fmt.Errorf("%s: the claim %q is missing or has an unusable group; have the provider send fewer groups, "+
+				"each an integer or a string of up to %d bytes without control characters", who.Principal, p.o.GroupsClaim, maxGroup))
 	}
 	return who, nil
 }
