@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/hmac"
 	"crypto/pbkdf2"
 	"crypto/sha256"
@@ -111,6 +112,8 @@ type Credentials struct {
 	// Latest is the mechanism whose verifier a Kafka client has set last, by itself. The
 	// other verifier may be of an older password, so Prove ignores it. 0: both count.
 	Latest Mechanism `json:"latest,omitempty"`
+	// Retained is the verifier of Latest after that mechanism was deleted. Only Prove uses it.
+	Retained *Verifier `json:"retained,omitempty"`
 }
 
 // RandomSize is how many random bytes a made password and a token have.
@@ -219,7 +222,7 @@ func (c *Credentials) Prove(password string) bool {
 	if proved, known := c.Quick(password); known {
 		return proved
 	}
-	if v := c.Verifier(c.Latest); c.Latest != 0 && v != nil {
+	if v := cmp.Or(c.Verifier(c.Latest), c.Retained); c.Latest != 0 && v != nil {
 		return v.Proves(c.Latest, password)
 	}
 	if c.SHA256 != nil && c.SHA256.Proves(SCRAMSHA256, password) {

@@ -104,6 +104,9 @@ func (s *Service) Password(ctx context.Context, name, password string, from neti
 	}
 	if !proved || who == nil {
 		s.failed(name, from)
+		if a.Populated() {
+			s.logins.awaitRejection(ctx, guessOf(name, from), s.proof(name, password, credentials))
+		}
 		return nil, auth.ErrCredentials
 	}
 	if who.ExpiresMs != 0 && s.o.Now().UnixMilli() >= who.ExpiresMs {

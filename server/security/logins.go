@@ -26,6 +26,9 @@ const (
 	// and guesses at somebody's password must not keep him out.
 	guessPause = time.Second
 	maxGuessed = 10_000
+	// maxRejectWait bounds how long a rejection is withheld. With guessPause it stays below
+	// the ten seconds after which some Kafka clients report a timeout instead of the cause.
+	maxRejectWait = 8 * time.Second
 	// maxGuessName bounds the remembered part of a name, in bytes. No user's is longer.
 	maxGuessName = 256
 )
@@ -39,7 +42,7 @@ func (s *Service) proof(name, password string, c *auth.Credentials) proof {
 	h.Write([]byte{0})
 	h.Write([]byte(password))
 	h.Write([]byte{0})
-	for _, v := range [...]*auth.Verifier{c.SHA256, c.SHA512} { // another password of his has others
+	for _, v := range [...]*auth.Verifier{c.SHA256, c.SHA512, c.Retained} { // another password of his has others
 		if v != nil {
 			h.Write(v.StoredKey)
 		}
@@ -60,6 +63,14 @@ type logins struct {
 	proven  map[proof]time.Time // until when
 	running map[proof]*derivation
 	guessed map[guess]time.Time // until when logins wait
+	// rejected is guessPause after the turn of a wrong password. Under the zero proof it is
+	// that of the last one for the name and address.
+	rejected map[wrongPassword]time.Time
+}
+
+type wrongPassword struct {
+	guess
+	id proof
 }
 
 // guess is who tries to be whom.
@@ -83,6 +94,7 @@ type derivation struct {
 func newLogins(atOnce int, now func() time.Time) *logins {
 	return &logins{
 		now: now, free: atOnce, proven: map[proof]time.Time{}, running: map[proof]*derivation{}, guessed: map[guess]time.Time{},
+		rejected: map[wrongPassword]time.Time{},
 	}
 }
 
@@ -158,6 +170,27 @@ func (l *logins) attempt(ctx context.Context, who guess, proved bool) error {
 		remember(l.guessed, who, l.now(), guessPause, maxGuessed)
 	}
 	return nil
+}
+
+// awaitRejection spaces the rejections for one name and address by guessPause, so that
+// parallel guesses take turns. Correct passwords never join this queue. Attempts with
+// the same password share a turn; id is zero where that cannot be told, as in SCRAM.
+func (l *logins) awaitRejection(ctx context.Context, who guess, id proof) {
+	last, own := wrongPassword{guess: who}, wrongPassword{who, id}
+	l.mu.Lock()
+	now := l.now()
+	wait := min(max(l.rejected[last].Sub(now), 0), maxRejectWait)
+	if until := l.rejected[own]; own != last && now.Before(until) {
+		wait = min(until.Sub(now)-guessPause, maxRejectWait)
+	} else {
+		remember(l.rejected, last, now, wait+guessPause, maxGuessed)
+		remember(l.rejected, own, now, wait+guessPause, maxGuessed)
+	}
+	l.mu.Unlock()
+	if wait > 0 {
+		http1.Leave(ctx)
+		_ = sleep(ctx, wait) // the login is rejected either way
+	}
 }
 
 // remember keeps a key for a while; where there is no room, some other goes.

@@ -85,6 +85,7 @@ func (e *Exchange) Next(ctx context.Context, message []byte) (answer []byte, who
 	}
 	if err != nil {
 		e.s.failed(e.scram.User, e.from)
+		e.s.logins.awaitRejection(ctx, guessOf(e.scram.User, e.from), proof{})
 		return nil, nil, err
 	}
 	return answer, e.who, nil

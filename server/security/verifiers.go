@@ -66,7 +66,12 @@ func withVerifiers(old *auth.Credentials, changes map[auth.Mechanism]*auth.Verif
 		}
 	case old != nil:
 		c = *old
-		c.Latest = 0 // what a deletion leaves is not the first half of a pair
+		if _, deleted := changes[c.Latest]; deleted && c.Retained == nil {
+			c.Retained = c.Verifier(c.Latest) // the verifier that is left may be of a replaced password
+		}
+		if c.Retained == nil {
+			c.Latest = 0 // what a deletion leaves is not the first half of a pair
+		}
 	}
 	for m, v := range changes {
 		if m == auth.SCRAMSHA512 {

@@ -63,16 +63,25 @@ func TestKafkaClientsReplacePasswords(t *testing.T) {
 		{"256=old; 256=new 512=new", "", all},
 		{"256=old; later; 512=new", "", only512},
 		{"256=old; 512=new", "256", only512}, // looks like a pair of requests with one password
+		{"256=old; 512=new; 512=", "256", "HTTP PLAIN"},
+		{"512=old; 256=new; 256=; 256=", "512", "HTTP PLAIN"},
+		{"256=old; 512=new; 256=", "", only512},
+		{"256=old; 512=new; 512=; 256=", "", ""},
+		{"256=old; 512=old; 512=; 512=new", "", only512},
+		{"256=old; 512=old; 512=; 256=new", "", only256},
+		{"256=new; 512=new; 512=", "", only256},
 	} {
 		t.Run(c.steps, func(t *testing.T) {
 			t.Parallel()
 			s := start(t)
 			s.user(t, "admin", auth.AdminRole)
 			s.enforce(t)
+			from := here
 			for step := range strings.SplitSeq(c.steps, "; ") {
 				s.applyStep(t, step)
+				from = from.Next()
+				_ = s.tryPassword(t.Context(), "HTTP", "bob", "the password old", from) // the node remembers it while it is valid
 			}
-			from := here
 			for password, want := range map[string]string{"old": c.old, "new": c.new} {
 				var works []string
 				for _, how := range []string{"HTTP", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"} {
@@ -190,6 +199,13 @@ func TestStoredLatestMechanism(t *testing.T) {
 	}
 	if !c.Prove("new") || c.Prove("old") {
 		t.Error("the password of SCRAM-SHA-512 must be the only one")
+	}
+	var deleted auth.Credentials
+	if err := json.Unmarshal([]byte(strings.Replace(stored, "scram_sha_512", "retained", 1)), &deleted); err != nil {
+		t.Fatal(err)
+	}
+	if !deleted.Prove("new") || deleted.Prove("old") || deleted.Verifier(auth.SCRAMSHA512) != nil {
+		t.Error("the retained password must be the only one, and not work for SCRAM")
 	}
 	if c.Latest = 0; !c.Prove("new") || !c.Prove("old") {
 		t.Error("without the field, as 227633b stores it, both passwords are valid")
