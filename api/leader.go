@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -152,6 +153,9 @@ func prefers(r *http.Request, wanted string) bool {
 
 // redirect sends the client to the same path and query at another node.
 func redirect(w http.ResponseWriter, r *http.Request, base string) {
+	if middleware.SchemeHidden(r) {
+		base = strings.TrimPrefix(base, "http:") // //host:port keeps the client's scheme
+	}
 	h := w.Header()
 	h["Location"] = []string{base + r.URL.RequestURI()}
 	h["Preference-Applied"] = []string{preferRedirect}

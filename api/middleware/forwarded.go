@@ -32,6 +32,21 @@ func ForwardedTLS(h http.Header) bool {
 	return false
 }
 
+// SchemeHidden reports whether a request seems to come through a proxy that may have
+// terminated TLS without saying so. nginx by default adds no header, but uses HTTP/1.0.
+func SchemeHidden(r *http.Request) bool {
+	h := r.Header
+	if h["X-Forwarded-Proto"] != nil || strings.Contains(strings.ToLower(h.Get("Forwarded")), "proto=") {
+		return false
+	}
+	for _, name := range [...]string{"Via", "Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip"} {
+		if h[name] != nil {
+			return true
+		}
+	}
+	return !r.ProtoAtLeast(1, 1)
+}
+
 func meansTLS(value string) bool {
 	value = strings.Trim(value, " \t\"")
 	return strings.EqualFold(value, "https") || strings.EqualFold(value, "on") || strings.EqualFold(value, "ssl")
