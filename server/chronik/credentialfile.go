@@ -3,6 +3,10 @@ package main
 import (
 	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
 	"os"
 	"sync"
 	"time"
@@ -24,20 +28,23 @@ const (
 type credentialFile struct {
 	flag, name  string
 	credentials func(secret string) client.Credentials
+	warnings    io.Writer
 
 	mu       sync.Mutex
 	secret   string // the last usable content
 	read     time.Time
 	rejected string // the header whose grace has been used up
+	problem  error  // of the last read
+	warned   string // the problem that was reported last
 }
 
 // reread makes w follow changes of a file whose content is secret. A pipe can be read only once.
-func (w *way) reread(flag, name, secret string, credentials func(secret string) client.Credentials) {
+func (w *way) reread(warnings io.Writer, flag, name, secret string, credentials func(secret string) client.Credentials) {
 	w.Credentials = credentials(secret)
 	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
 		return
 	}
-	f := &credentialFile{flag: flag, name: name, credentials: credentials, secret: secret, read: time.Now()}
+	f := &credentialFile{flag: flag, name: name, credentials: credentials, warnings: warnings, secret: secret, read: time.Now()}
 	w.Renewal = f.renewed
 	w.Credentials = func(*tls.ConnectionState) (string, error) { return f.header(rereadEvery) }
 }
@@ -49,11 +56,23 @@ func (f *credentialFile) header(maxAge time.Duration) (string, error) {
 	defer f.mu.Unlock()
 	if time.Since(f.read) >= maxAge {
 		f.read = time.Now()
-		if secret, err := readSecret(f.flag, f.name); err == nil {
-			f.secret = secret
+		secret, err := readSecret(f.flag, f.name)
+		switch f.problem = err; {
+		case err == nil:
+			f.secret, f.warned = secret, ""
+		case !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errNoSecret): // those are normal during a renewal
+			f.warn()
 		}
 	}
 	return f.credentials(f.secret)(nil)
+}
+
+// warn says once why the file is not used. The caller holds mu.
+func (f *credentialFile) warn() {
+	if f.problem != nil && f.problem.Error() != f.warned {
+		f.warned = f.problem.Error()
+		fmt.Fprintf(f.warnings, "warning: still using the file's earlier content: %v\n", f.problem)
+	}
 }
 
 // renewed implements client.Renewal.
@@ -72,6 +91,7 @@ func (f *credentialFile) renewed(ctx context.Context, rejected string, running b
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			f.rejected = rejected
+			f.warn()
 			return false
 		}
 		select {

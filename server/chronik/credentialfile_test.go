@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -66,7 +67,7 @@ func TestCredentialFile(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		var w way
-		w.reread("--token-file", link, "first", client.Bearer)
+		w.reread(io.Discard, "--token-file", link, "first", client.Bearer)
 		for _, step := range []struct {
 			name, want string
 			change     func() error
@@ -96,6 +97,34 @@ func TestCredentialFile(t *testing.T) {
 			began := time.Now()
 			if got := w.Renewal(t.Context(), "Bearer "+c.rejected, true); got != c.want || time.Since(began) != c.waits {
 				t.Errorf("%+v: %v after %v", c, got, time.Since(began))
+			}
+		}
+	})
+}
+
+func TestUnusableCredentialFileIsReported(t *testing.T) {
+	t.Parallel()
+	file := writeTemp(t, "first")
+	synctest.Test(t, func(t *testing.T) {
+		var w way
+		var warnings strings.Builder
+		w.reread(&warnings, "--token-file", file, "first", client.Bearer)
+		for _, step := range []struct {
+			change          func() error
+			cause           string
+			atOnce, finally int // warnings before and after a node has rejected the earlier content
+		}{
+			{func() error { return os.Chmod(file, 0o644) }, "chmod 600", 1, 1},
+			{func() error { return os.Remove(file) }, "no such file", 0, 1},
+		} {
+			if err := step.change(); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(rereadEvery)
+			header, _ := w.Credentials(nil)
+			atOnce := strings.Count(warnings.String(), step.cause)
+			if w.Renewal(t.Context(), header, true) || atOnce != step.atOnce || strings.Count(warnings.String(), step.cause) != step.finally {
+				t.Errorf("%s: %d warnings at once, then %q", step.cause, atOnce, warnings.String())
 			}
 		}
 	})

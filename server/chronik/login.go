@@ -20,7 +20,7 @@ type LoginCmd struct {
 func (LoginCmd) Help() string {
 	return `It asks for a name and a password and keeps the login, not the password, for as long
 as it lasts: 12 hours. Until then other commands with the same --server need no
-credentials, and know the nodes by the --ca that was given here. The login is in a file
+credentials, and read the --ca file that was given here. The login is in a file
 of yours (~/.config/chronik on Linux) that nobody else can read.
 
 Examples:
@@ -59,6 +59,7 @@ func (c LoginCmd) Run(ctx context.Context, streams Streams) error {
 			address = "http://" + address
 		}
 		l := login{Server: strings.TrimSuffix(address, "/"), User: c.User, Token: token, ExpiresAt: expires, CA: string(way.ca)}
+		l.CAFile = rereadable(c.caFile())
 		if err := l.keep(); err != nil {
 			return fmt.Errorf("keep the login: %w", err)
 		}
@@ -80,7 +81,8 @@ type LogoutCmd struct {
 func (LogoutCmd) Help() string {
 	return `Without --everywhere the login is deleted here, and no node is asked: a copy of it
 would hold until it ends by itself. --everywhere needs a valid login or the password,
-which is asked for if the login has expired. It does not end tokens.
+which is asked for if the login has expired. It does not end tokens. It also closes the
+Kafka connections and HTTP streams that used the password; those clients can reconnect.
 
 Examples:
 
@@ -124,12 +126,20 @@ func (c LogoutCmd) endSessions(ctx context.Context, streams Streams, kept *login
 		return "", err
 	}
 	if kept != nil && len(w.ca) == 0 && strings.HasPrefix(kept.Server, "https://") { // with --user, too
-		w.ca = []byte(kept.CA)
+		if w.ca, w.copiedCA, err = kept.authorities(); err != nil {
+			return "", err
+		}
 		w.know()
 		w.server = addresses(c.Server, true, true)
 	}
+	if w.copiedCA && w.by != byLogin {
+		return "", errCopiedCA
+	}
 	user, err = logOutEverywhere(ctx, w)
 	if w.by == byLogin && client.IsStatus(err, http.StatusUnauthorized) {
+		if w.copiedCA {
+			return "", errCopiedCA
+		}
 		fmt.Fprintln(streams.Err, "the login on this machine has ended; ending the others takes the password")
 		c.User = kept.User
 		password, perr := c.password(ctx, streams)
@@ -144,6 +154,11 @@ func (c LogoutCmd) endSessions(ctx context.Context, streams Streams, kept *login
 	}
 	return user, err
 }
+
+// errCopiedCA keeps a password from whoever has a retired secret file. They can pose as a
+// node to a client that still trusts its CA, and reject the login to get the password.
+var errCopiedCA = errors.New("no login was ended: name the cluster's current ca.crt with --ca. " +
+	"The kept login has only a copy, which may be outdated, so no other credentials are sent under it")
 
 func logOutEverywhere(ctx context.Context, w *way) (user string, err error) {
 	api, err := w.client(w.server)

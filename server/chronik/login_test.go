@@ -7,9 +7,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/secret"
 )
 
 // withPassword makes a user by the secret file, and a file with his password.
@@ -144,4 +146,36 @@ func TestLoginForSeveralAddresses(t *testing.T) {
 	must(t, "", "whoami", "--server", "127.0.0.1:1,"+server)
 	must(t, "", "logout")
 	refused(t, "no login is kept", "logout", "--server", other)
+}
+
+// The node stands for somebody who has the secret file that a rotation has retired.
+func TestKeptLoginDoesNotTrustARetiredCA(t *testing.T) {
+	_, retired := withSecured(t)
+	password, current := withPassword(t, retired, "alice"), filepath.Join(t.TempDir(), "chronik.secret")
+	old, err := os.ReadFile(beside(retired))
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	check(err)
+	ca := writeTemp(t, string(old))
+	must(t, "", "login", "--ca", ca, "--user", "alice", "--password-file", password)
+	check(secret.New(current, time.Now()))
+	check(os.Rename(beside(current), ca))
+	refused(t, "certificate is not accepted", "whoami")
+	refused(t, "certificate is not accepted", "logout", "--everywhere", "--user", "alice", "--password-file", password)
+
+	// Without the file, the copy serves for the login alone, until that expires.
+	check(os.Remove(ca))
+	must(t, "", "whoami")
+	refused(t, "current ca.crt with --ca", "logout", "--everywhere", "--user", "alice", "--password-file", password)
+	must(t, "", "user", "logout", "alice", "--secret-file", retired)
+	refused(t, "current ca.crt with --ca", "logout", "--everywhere", "--password-file", password)
+	kept := findLogin(os.Getenv("CHRONIK_SERVER"))
+	kept.ExpiresAt = time.Now().Add(-time.Second)
+	check(kept.keep())
+	refused(t, "certificate is not accepted", "whoami")
+	must(t, "", "logout", "--everywhere", "--ca", beside(retired), "--password-file", password)
 }

@@ -20,6 +20,35 @@ type login struct {
 	Token     string    `json:"token"`
 	ExpiresAt time.Time `json:"expires_at"`
 	CA        string    `json:"ca,omitempty"` // PEM that its nodes are known by
+	// CAFile is the absolute path that CA was read from; empty for a pipe, and in logins kept by 227633b.
+	CAFile string `json:"ca_file,omitempty"`
+}
+
+// rereadable returns the absolute path of a file that later commands can read again, or "".
+func rereadable(file string) string {
+	path, err := filepath.Abs(file)
+	if info, serr := os.Stat(file); err != nil || serr != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	if path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") {
+		return ""
+	}
+	return path
+}
+
+// authorities are the CA certificates for a login's nodes. They come from the file, which
+// a rotation replaces. If it is gone, the login's copy is used until the login expires.
+func (l login) authorities() (ca []byte, copied bool, err error) {
+	if _, err := os.Stat(l.CAFile); err == nil {
+		if ca, err = (Remote{CA: l.CAFile}).authorities(); err != nil {
+			return nil, false, fmt.Errorf("read the CA file of the kept login: %w", err)
+		}
+		return ca, false, nil
+	}
+	if time.Now().Before(l.ExpiresAt) {
+		ca = []byte(l.CA)
+	}
+	return ca, l.CA != "", nil
 }
 
 // loginFile is where the login for an address is kept.

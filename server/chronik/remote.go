@@ -81,6 +81,7 @@ type way struct {
 	client.Options
 	by       credential
 	ca       []byte // PEM that nodes are known by; empty: the system's
+	copiedCA bool   // ca is a kept login's copy, which a rotation may have retired
 	password string // of byPassword
 }
 
@@ -138,7 +139,9 @@ func (r Remote) way(ctx context.Context, streams Streams) (*way, error) {
 			secure = strings.HasPrefix(kept.Server, "https://")
 			w.by, w.Credentials = byLogin, client.Bearer(kept.Token)
 			if len(w.ca) == 0 {
-				w.ca = []byte(kept.CA)
+				if w.ca, w.copiedCA, err = kept.authorities(); err != nil {
+					return nil, err
+				}
 				w.know()
 			}
 		}
@@ -151,14 +154,15 @@ func (r Remote) way(ctx context.Context, streams Streams) (*way, error) {
 		}
 		w.Credentials = client.Basic(r.User, w.password)
 		if r.hasPasswordFile() {
-			w.reread("--password-file", r.PasswordFile, w.password, func(p string) client.Credentials { return client.Basic(r.User, p) })
+			basic := func(password string) client.Credentials { return client.Basic(r.User, password) }
+			w.reread(streams.Err, "--password-file", r.PasswordFile, w.password, basic)
 		}
 	case byToken:
 		token, err := readSecret("--token-file", r.TokenFile)
 		if err != nil {
 			return nil, err
 		}
-		w.reread("--token-file", r.TokenFile, token, client.Bearer)
+		w.reread(streams.Err, "--token-file", r.TokenFile, token, client.Bearer)
 	case bySecret:
 		return w, w.root(r.SecretFile)
 	}
@@ -194,13 +198,18 @@ func (w *way) root(file string) error {
 	return nil
 }
 
+// caFile is the file of CA certificates; empty if the flags name none.
+func (r Remote) caFile() string {
+	if r.CA == "" && r.SecretFile != "" {
+		return beside(r.SecretFile)
+	}
+	return r.CA
+}
+
 // authorities are the CA certificates that nodes are known by, and nothing else of
 // their file; none: the system's.
 func (r Remote) authorities() ([]byte, error) {
-	file := r.CA
-	if file == "" && r.SecretFile != "" {
-		file = beside(r.SecretFile)
-	}
+	file := r.caFile()
 	if file == "" {
 		return nil, nil
 	}
@@ -279,6 +288,8 @@ func (r Remote) advise(err error) string {
 	switch untrusted := errors.As(err, &stranger); {
 	case untrusted && by == bySecret:
 		return r.SecretFile + " is not the secret file of that cluster, or something between ends TLS: name a node itself"
+	case untrusted && r.CA == "" && by == byLogin:
+		return "the login that was kept has ended, or the cluster has another CA: log in again with \"chronik login --ca ca.crt\""
 	case untrusted && r.CA == "":
 		return "name the cluster's ca.crt with --ca or CHRONIK_CA; it is beside the secret file of its nodes"
 	case untrusted:

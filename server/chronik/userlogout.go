@@ -14,9 +14,10 @@ type UserLogoutCmd struct {
 
 // Help shows examples.
 func (UserLogoutCmd) Help() string {
-	return `This ends the user's console and command line sessions on all nodes. Passwords, API tokens
-and the identity provider's JWTs stay valid. The cluster has no list of the provider's users,
-so it can't detect a misspelled oidc:NAME.
+	return `This ends the user's console and command line sessions on all nodes. It also closes the Kafka
+connections and HTTP streams that were authenticated with the user's password; those clients
+can reconnect. Passwords, API tokens and the identity provider's JWTs stay valid. The cluster
+has no list of the provider's users, so it can't detect a misspelled oidc:NAME.
 
 Examples:
 
