@@ -104,7 +104,7 @@ func (c *control) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(withIdentity(r.Context(), middleware.Identity(w), r.Header.Get(logClientID)), c.timeout)
 	defer cancel()
-	c.next.ServeHTTP(w, r.WithContext(ctx))
+	c.next.ServeHTTP(w, r.WithContext(reportUnconfirmed(ctx, w)))
 }
 
 // knownQuery is a sink that only has readQuery check the names.

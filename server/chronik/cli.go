@@ -10,6 +10,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
 )
 
@@ -103,9 +104,11 @@ func run(ctx context.Context, args []string, streams Streams) (code int) {
 	if far, ok := target.(interface{ remote() *Remote }); ok {
 		far.remote().given = givenFlags(kctx)
 	}
-	kctx.BindTo(ctx, (*context.Context)(nil))
+	var unconfirmed unconfirmedNodes
+	kctx.BindTo(client.OnUnconfirmed(ctx, unconfirmed.add), (*context.Context)(nil))
 	kctx.Bind(streams, parser, strange)
 	err = kctx.Run()
+	unconfirmed.warn(streams.Err)
 	code = complain(streams, err)
 	if far, ok := target.(interface{ advise(error) string }); ok && err != nil {
 		if advice := far.advise(err); advice != "" {

@@ -153,6 +153,7 @@ func (c *Client) do(req *http.Request) (*http.Response, error) {
 		}
 	}
 	if resp.StatusCode < http.StatusBadRequest {
+		reportUnconfirmed(req.Context(), resp)
 		return resp, nil
 	}
 	defer resp.Body.Close()

@@ -65,7 +65,7 @@ func (n *Node) openAccounts() error {
 func (n *Node) securityOptions() (o security.Options, provider *oidc.Provider, err error) {
 	o = security.Options{
 		Metadata: n.raft, Now: n.o.Now, Logger: n.log.With("part", "security"), Lenient: n.lenient(),
-		Derivations: max(runtime.GOMAXPROCS(0)/2, 1), SecurePeers: n.securePeersFor,
+		Derivations: max(runtime.GOMAXPROCS(0)/2, 1), SecurePeers: n.securePeersFor, Confirm: n.confirmApplied,
 	}
 	if n.secured == nil {
 		return o, nil, nil
@@ -80,6 +80,19 @@ func (n *Node) securityOptions() (o security.Options, provider *oidc.Provider, e
 	provider, err = n.newProvider()
 	o.Provider = provider
 	return o, provider, err
+}
+
+// confirmApplied returns nil once a node authorizes by the metadata up to index. A node
+// makes an entry visible only after its accounts have it (see Node.applied).
+func (n *Node) confirmApplied(ctx context.Context, node raft.NodeID, index uint64) error {
+	if node == n.cfg.NodeID {
+		return nil // a change has waited for this node already
+	}
+	c := n.joined.Load()
+	if c == nil {
+		return errOpening
+	}
+	return c.Leader(node).Visible(ctx, index)
 }
 
 // checkAccounts returns an error if this node's flags do not allow it to serve

@@ -1,8 +1,10 @@
 package security
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -105,22 +107,29 @@ func TestTokensDieWithTheirOwner(t *testing.T) {
 }
 
 // A change is answered once the nodes that are alive know it: a new user can log in, and
-// a right is there or gone, at each of them. Nodes that are away keep nobody waiting, and
-// slow ones not for long.
+// a right is there or gone, at each of them. The caller is told of fenced nodes, and of
+// slow ones after a limit.
 func TestChangesAreKnownEverywhere(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t)
 		ctx := t.Context()
 		var begun time.Time
-		slow := time.Second
-		s.log.quorum = func() raft.Quorum {
-			members := []raft.QuorumMember{{Node: 1, Match: 1 << 40, Active: true}, {Node: 2}, {Node: 3, Active: true}}
-			if time.Since(begun) >= slow {
-				members[2].Match = 1 << 40
+		slow := 2500 * time.Millisecond
+		for _, cmd := range []meta.Command{
+			&meta.RegisterBroker{ID: 1, Incarnation: meta.ID{1}, Directory: meta.ID{1}},
+			&meta.RegisterBroker{ID: 2, Incarnation: meta.ID{2}, Directory: meta.ID{2}}, &meta.FenceBroker{ID: 2},
+			&meta.RegisterBroker{ID: 3, Incarnation: meta.ID{3}, Directory: meta.ID{3}},
+		} {
+			if res, err := s.log.Propose(ctx, cmd); err != nil || res.Err() != nil {
+				t.Fatal(err, res.Err())
 			}
-			return raft.Quorum{Members: members}
 		}
+		s.o.Confirm = func(ctx context.Context, node raft.NodeID, _ uint64) error {
+			return sleep(ctx, map[raft.NodeID]time.Duration{2: time.Hour, 3: slow - time.Since(begun)}[node])
+		}
+		var unconfirmed []raft.NodeID
+		ctx = OnUnconfirmed(ctx, func(nodes []raft.NodeID) { unconfirmed = nodes })
 		var rules []auth.ACL
 		for _, name := range []string{"orders", "bills", "payments"} {
 			rules = append(rules, auth.ACL{
@@ -146,18 +155,18 @@ func TestChangesAreKnownEverywhere(t *testing.T) {
 			}},
 			{"user's end", func() error { return s.DeleteUser(ctx, s.root, "alice") }},
 		} {
-			begun = time.Now()
+			begun, unconfirmed = time.Now(), nil
 			if err := step.do(); err != nil {
 				t.Fatalf("%s: %v", step.name, err)
 			}
-			if took := time.Since(begun); took <= slow || took > 2*slow {
-				t.Errorf("%s: answered after %v", step.name, took)
+			if took := time.Since(begun); took != slow || !slices.Equal(unconfirmed, []raft.NodeID{2}) {
+				t.Errorf("%s: answered after %v, without %v", step.name, took, unconfirmed)
 			}
 		}
 		begun, slow = time.Now(), time.Hour
-		s.user(t, "bob")
-		if took := time.Since(begun); took != spreadTime {
-			t.Errorf("with a node that hangs, answered after %v", took)
+		_, err := s.CreateUser(ctx, s.root, UserSpec{Name: "bob"})
+		if took := time.Since(begun); err != nil || took != spreadTime || !slices.Equal(unconfirmed, []raft.NodeID{2, 3}) {
+			t.Errorf("with a node that hangs: %v after %v, without %v", err, took, unconfirmed)
 		}
 	})
 }

@@ -67,6 +67,9 @@ type Options struct {
 	// stored: ErrNotReady. It sets the policies on the way. Nil: they do, or there
 	// are no others.
 	SecurePeers func(ctx context.Context, set func(auth.PeerPolicy) error) error
+	// Confirm returns nil once a node has applied the metadata up to an index. It
+	// makes one attempt. Nil: this is the only node.
+	Confirm func(ctx context.Context, node raft.NodeID, index uint64) error
 	// Audit is told what happened; it must not block. Nil: nobody is.
 	Audit func(Event)
 	// Certificate names the client of a TLS connection by the certificate that it has

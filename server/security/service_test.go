@@ -25,7 +25,6 @@ type soleLog struct {
 	image   *meta.Image
 	index   uint64
 	applied func(uint64, []meta.Event)
-	quorum  func() raft.Quorum
 	late    []func() // what is told only to who awaits it; nil: all is told at once
 	before  func()   // what others do while the next command is on its way; nil: nothing
 }
@@ -63,12 +62,7 @@ func (l *soleLog) Propose(_ context.Context, cmd meta.Command) (meta.Result, err
 	return res, err
 }
 
-func (l *soleLog) Quorum(context.Context) (raft.Quorum, error) {
-	if l.quorum == nil {
-		return raft.Quorum{}, nil
-	}
-	return l.quorum(), nil
-}
+func (l *soleLog) Quorum(context.Context) (raft.Quorum, error) { return raft.Quorum{}, nil }
 
 func (l *soleLog) Await(context.Context, uint64) error {
 	for _, tell := range l.late {

@@ -45,6 +45,9 @@ func (s *Service) set(ctx context.Context, w *warrant, cmd *meta.SetEntry) error
 	if err == nil {
 		w.index = res.Index
 		err = s.o.Metadata.Await(ctx, res.Index)
+		if same { // nodes only confirm an index that changed something
+			w.index = s.accounts.Load().Index
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("change the security data: %w", err)
@@ -75,9 +78,7 @@ const (
 	// agreeTime is how long a change waits for a cluster that was just founded, or just
 	// upgraded: its nodes tell the controller with each heartbeat what they can read.
 	agreeTime = 10 * time.Second
-	// spreadTime is how long a change waits for nodes that are slow.
-	spreadTime = 5 * time.Second
-	// lookPause is the time between two looks at either.
+	// lookPause is the time between two checks of a condition.
 	lookPause = 20 * time.Millisecond
 )
 
@@ -116,38 +117,6 @@ func (s *Service) behind() string {
 			"that are gone for good (chronik cluster remove NODE)", away)
 	}
 	return "some node has the last release still: upgrade all nodes, then change users and rights"
-}
-
-// spread waits until the nodes that are alive hold the change at an index, and have
-// heard that it is committed, which the controller tells with each tick: clients give
-// up on a login that is refused.
-func (s *Service) spread(ctx context.Context, index uint64) {
-	ctx, cancel := context.WithTimeout(ctx, spreadTime)
-	defer cancel()
-	for {
-		q, err := s.o.Metadata.Quorum(ctx)
-		if err != nil {
-			return // the change holds all the same
-		}
-		var behind []raft.NodeID
-		for _, m := range q.Members {
-			if m.Active && m.Match < index {
-				behind = append(behind, m.Node)
-			}
-		}
-		switch {
-		case len(behind) > 0:
-		case len(q.Members) > 1:
-			_ = sleep(ctx, 2*raft.TickInterval)
-			return
-		default:
-			return
-		}
-		if sleep(ctx, lookPause) != nil {
-			s.o.Logger.Warn("some nodes don't know a change of the security data yet", "nodes", behind)
-			return
-		}
-	}
 }
 
 // stored reads an entity together with its version, 0 if there is none. It has fields

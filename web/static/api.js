@@ -2,6 +2,7 @@
 // openapi.yaml has them, with {names} to be filled in: a test compares the two.
 import {askFor, login} from './login.js';
 import {heard} from './reach.js';
+import {reportUnconfirmed} from './unconfirmed.js';
 
 // requestTimeout in ms bounds every request but the live streams.
 const requestTimeout = 40_000;
@@ -65,6 +66,7 @@ async function request(method, path, options = {}) {
     throw slow ? late(method) : unreachable(method, error);
   }
   heard(true);
+  reportUnconfirmed(response);
   if (!response.ok) throw Object.assign(problemOf(response, text), {reads: method === 'GET'});
   return /[/+]json\b/.test(typeOf(response)) ? JSON.parse(text) : text;
 }

@@ -18,6 +18,7 @@ import {back} from './provider.js';
 import {Lost, useLost} from './reach.js';
 import {href, useRoute} from './route.js';
 import {nextTheme, showTheme, theme} from './theme.js';
+import {Unconfirmed} from './unconfirmed.js';
 import {Topic} from './topic.js';
 import {Topics} from './topics.js';
 import {Transaction} from './transaction.js';
@@ -151,6 +152,7 @@ function Console() {
       <main id="main" ref=${main} tabindex="-1"
         class=${`${section === 'topics' && path[1] ? 'wide' : ''} ${lost ? 'old' : ''}`}>
         ${lost && html`<${Lost} since=${lost} cluster=${cluster.data} />`}
+        <${Unconfirmed} />
         ${cluster.data && ['topics', 'groups'].includes(section) && html`<${Leaderless} cluster=${cluster.data} />`}
         <${View} key=${section} path=${path} query=${query} />
       </main>

@@ -1,0 +1,29 @@
+// The warning that some nodes have not confirmed a change of users, tokens or ACLs.
+import {useEffect, useState} from 'preact/hooks';
+import {html} from './html.js';
+
+/**
+ * reportUnconfirmed shows the warning if a response names such nodes.
+ * @param {Response} response
+ */
+export function reportUnconfirmed(response) {
+  const nodes = response.headers.get('Log-Unconfirmed-Nodes');
+  if (nodes) dispatchEvent(new CustomEvent('unconfirmed', {detail: nodes}));
+}
+
+/** Unconfirmed shows the latest warning until it is dismissed. */
+export function Unconfirmed() {
+  const [nodes, setNodes] = useState('');
+  useEffect(() => {
+    const show = (/** @type {CustomEvent<string>} */ event) => setNodes(event.detail);
+    addEventListener('unconfirmed', show);
+    return () => removeEventListener('unconfirmed', show);
+  }, []);
+  if (!nodes) return null;
+  return html`
+    <div class="notice warn" role="alert" data-unconfirmed>
+      <strong>The change is stored, but not confirmed by ${nodes.includes(',') ? 'nodes' : 'node'} ${nodes}</strong>
+      <p>A node that is running but cut off uses the old credentials and rules until it catches up. Reconnect or stop it.</p>
+      <p><button type="button" onClick=${() => setNodes('')}>Dismiss</button></p>
+    </div>`;
+}
