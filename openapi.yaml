@@ -42,7 +42,10 @@ tags:
   - name: transactions
     description: Several writes as one.
   - name: security
-    description: Users, tokens and what they may do.
+    description: >-
+      Users, tokens and what they may do. A change waits up to five seconds for all live nodes. Its successful response
+      has the header `Log-Unconfirmed-Nodes` (node ids, such as `2, 3`) if some nodes, alive or down, have not confirmed it.
+      Those may still accept the old credentials and rules.
   - name: cluster
     description: The cluster and this node's health.
 
@@ -3129,8 +3132,8 @@ components:
     Log-Leader:
       description: >-
         The node that leads the partition, `2;url="https://host:port"` (RFC 9651): requests that are sent there need
-        not be forwarded. A hint; without the url where that is not known. A client that uses TLS, also to a proxy,
-        never gets an `http://` url.
+        not be forwarded. A hint; without the url where that is not known. A client that uses TLS, also to a proxy
+        that says so, never gets an `http://` url.
       schema: {type: string, pattern: '^[0-9]+(;url="https?://[^"]+")?$'}
     Retry-After:
       description: Seconds after which a retry is worth while.
