@@ -2,6 +2,7 @@ package partition
 
 import (
 	"errors"
+	"math"
 	"time"
 )
 
@@ -42,4 +43,19 @@ func (s *State) Supersede(now int64, shared *int64) {
 		ps.superseded = make(map[int64]int64)
 	}
 	ps.superseded[*shared] = now
+}
+
+// OffsetOfSequence returns where a producer's record is, if it is in the producer's window.
+func (s *State) OffsetOfSequence(now int64, seq ProducerSeq) (offset int64, ok bool) {
+	p := s.producers.get(now, seq.ID)
+	if p == nil || p.epoch != seq.Epoch {
+		return 0, false
+	}
+	for i := range p.n {
+		b := p.at(i)
+		if delta := (seq.Seq - b.seq) & math.MaxInt32; delta < b.count {
+			return b.base + int64(delta), true
+		}
+	}
+	return 0, false
 }

@@ -368,6 +368,14 @@ func (r *Replica) RemembersFor(k partition.Attempt) bool {
 	return r.st.RemembersFor(now, k)
 }
 
+// OffsetOfSequence returns where a producer's record is, if it is in the producer's window.
+func (r *Replica) OffsetOfSequence(seq partition.ProducerSeq) (offset int64, ok bool) {
+	now := r.earliest()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.st.OffsetOfSequence(now, seq)
+}
+
 // moment is the time, in milliseconds. Records are stamped by the wall clock,
 // which may be set at any time. Durations go by the monotonic one. Producers
 // and idempotency keys are remembered for a day: as of the latest that the time

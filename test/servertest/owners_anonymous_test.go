@@ -19,21 +19,26 @@ func TestProducerOfAReleaseContinues(t *testing.T) {
 	unpack(t, "testdata/datadir-v1.tar.gz", dir)
 	n := Start(t, WithSecret(t), WithClock(clockFrom(madeAt)), WithConfig(func(c *config.Config) { c.DataDir = filepath.Join(dir, "data") }))
 	alice, bob := loginAs(n, "alice", "admin"), loginAs(n, "bob", "admin")
-	send := func(who, route string, seq int, duplicate bool) {
+	send := func(who, route string, seq int, value string, duplicate bool) {
 		t.Helper()
-		headers := []string{"Producer-Id: writer", "Producer-Epoch: 3", fmt.Sprint("Producer-Seq: ", seq), ndjsonLines}
-		w := namedWrite{fmt.Sprint(route, " ", seq), "POST /v1/topics/" + route + "?partition=0", `{"value":"%s"}`, headers}
-		w.want(t, n, who, "x", duplicate)
+		headers, body := []string{"Producer-Id: writer", "Producer-Epoch: 3", fmt.Sprint("Producer-Seq: ", seq)}, "%s"
+		if strings.HasSuffix(route, "batches") {
+			headers, body = append(headers, ndjsonLines), `{"value":"%s"}`
+		}
+		namedWrite{route + " " + value, "POST /v1/topics/" + route + "?partition=0", body, headers}.want(t, n, who, value, duplicate)
 	}
-	send(bob, "other/records", 2, false)
-	send(alice, "retried/records", 2, true)
-	send("", "retried/records", 3, false)
-	send(alice, "retried/batches", 3, false)
+	send(bob, "other/records", 2, "seq 2", false)
+	send(bob, "retried/records", 0, "bob's", false)
+	send("", "retried/batches", 2, "anonymous", false)
+	send("", "retried/records", 3, "seq 3", false)
+	send(alice, "retried/records", 2, "seq 2", true)
+	send(alice, "retried/batches", 3, "seq 3", false)
 	n.Kill()
 	n.Restart()
-	send(alice, "retried/batches", 2, true)
-	send(alice, "retried/records", 3, true)
-	send(bob, "other/records", 2, true)
+	send(alice, "retried/batches", 2, "seq 2", true)
+	send(alice, "retried/records", 3, "seq 3", true)
+	send(bob, "retried/records", 0, "bob's", true)
+	send(bob, "other/records", 2, "seq 2", true)
 }
 
 // In a topic that has grown, an anonymous client's keys don't decide where a user's records go.

@@ -86,7 +86,7 @@ func TestNamedWritesAreScopedByUser(t *testing.T) {
 			w.want(t, n, who, "one coffee", false)
 		}
 		w.want(t, n, token, "one coffee", true)
-		// The anonymous client has begun to log in. A producer's content is not compared, so it starts anew.
+		// The anonymous client has begun to log in. That makes it a new producer.
 		w.want(t, n, loginAs(n, "late-"+w.name), "one coffee", w.name != "producer")
 		w.want(t, n, admin, "one tea", false)
 	}
