@@ -3429,6 +3429,15 @@ components:
           type: array
           description: Every config with its value; only when one topic is described.
           items: {$ref: '#/components/schemas/ConfigEntry'}
+        write_rules: {$ref: '#/components/schemas/WriteRules'}
+    WriteRules:
+      type: object
+      description: Replaces effective_configs for a caller who has Write on the topic, but not DescribeConfigs.
+      required: [partitioner, max_message_bytes, compacted]
+      properties:
+        partitioner: {type: string, description: The value of chronik.partitioner.}
+        max_message_bytes: {type: integer, format: int64, description: The size limit of a record batch.}
+        compacted: {type: boolean, description: Every record needs a key.}
     ConfigEntry:
       type: object
       required: [name, value, default, is_default]

@@ -284,7 +284,12 @@ func topicJSON(t server.Topic) gen.Topic {
 func (s *Server) described(who *auth.Identity, t server.Topic) gen.Topic {
 	if !s.seesConfigs(who, t.Name) {
 		t.Configs = nil
-		return topicJSON(t)
+		out := topicJSON(t)
+		if s.may(who, auth.Write, aTopic(t.Name)) { // a writer needs these, and can find them out by writing
+			l := s.broker.TopicLimits(t)
+			out.WriteRules = &gen.WriteRules{Partitioner: string(l.Partitioner), MaxMessageBytes: int64(l.MaxMessageBytes), Compacted: l.Compacted}
+		}
+		return out
 	}
 	out := topicJSON(t)
 	entries := s.broker.DescribeConfigs(t)

@@ -32,8 +32,8 @@ func (b *Broker) newEntry(t *meta.Topic) *entry {
 		limits: TopicLimits{
 			MaxMessageBytes: min(values.MaxMessageBytes, b.store.MaxBatchBytes()), MaxDecompressed: b.o.MaxDecompressed,
 			MaxBatchRecords: b.o.MaxBatchRecords, Compacted: values.Compact, Deletes: values.Delete, LogAppendTime: values.LogAppendTime,
-			Compression: partitionConfig(&values).Compression,
-			CheckTimes:  func(t record.Times) error { return b.checkTimes(&values, t) },
+			Compression: partitionConfig(&values).Compression, Partitioner: record.Partitioner(values.Partitioner),
+			CheckTimes: func(t record.Times) error { return b.checkTimes(&values, t) },
 		},
 		parts: make([]*part, len(t.Partitions)), born: t.Born, former: b.formerLayouts(t),
 	}

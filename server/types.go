@@ -160,6 +160,8 @@ type TopicLimits struct {
 	// Compression is the codec of the batches that are packed from records
 	// (compression.type); CodecNone where producers choose.
 	Compression record.Codec
+	// Partitioner maps keys to partitions (chronik.partitioner).
+	Partitioner record.Partitioner
 }
 
 // MaxOffset bounds offsets that clients send: JSON numbers are exact below.

@@ -2549,6 +2549,9 @@ type Topic struct {
 	Name              string `json:"name"`
 	Partitions        int32  `json:"partitions"`
 	ReplicationFactor int32  `json:"replication_factor"`
+
+	// WriteRules Replaces effective_configs for a caller who has Write on the topic, but not DescribeConfigs.
+	WriteRules *WriteRules `json:"write_rules,omitempty"`
 }
 
 // TopicBackup defines model for TopicBackup.
@@ -2777,6 +2780,18 @@ type UserSpec struct {
 	// Password Twelve characters at least.
 	Password *string   `json:"password,omitempty"`
 	Roles    *[]string `json:"roles,omitempty"`
+}
+
+// WriteRules Replaces effective_configs for a caller who has Write on the topic, but not DescribeConfigs.
+type WriteRules struct {
+	// Compacted Every record needs a key.
+	Compacted bool `json:"compacted"`
+
+	// MaxMessageBytes The size limit of a record batch.
+	MaxMessageBytes int64 `json:"max_message_bytes"`
+
+	// Partitioner The value of chronik.partitioner.
+	Partitioner string `json:"partitioner"`
 }
 
 // Acks defines model for Acks.

@@ -157,6 +157,9 @@ func (w *writer) describe(ctx context.Context) error {
 		return err
 	}
 	w.partitions, w.most, w.described = t.Partitions, math.MaxInt, time.Now()
+	if r := t.WriteRules; r != nil {
+		w.hash, w.most, w.compacted = record.Partitioner(r.Partitioner), r.MaxMessageBytes, r.Compacted
+	}
 	for _, c := range t.EffectiveConfigs {
 		switch n, err := strconv.Atoi(c.Value); {
 		case c.Name == "cleanup.policy":

@@ -22,6 +22,15 @@ type Topic struct {
 	// EffectiveConfigs is every config with its value, when one topic is
 	// described.
 	EffectiveConfigs []ConfigEntry `json:"effective_configs,omitempty"`
+	// WriteRules replaces EffectiveConfigs for a caller who may write, but not see the configs.
+	WriteRules *WriteRules `json:"write_rules,omitempty"`
+}
+
+// WriteRules are the configs that a writer needs to place and size its records.
+type WriteRules struct {
+	Partitioner     string `json:"partitioner"`
+	MaxMessageBytes int    `json:"max_message_bytes"`
+	Compacted       bool   `json:"compacted"`
 }
 
 // ConfigEntry is one config of a topic.
