@@ -40,6 +40,11 @@ type conn struct {
 	writers sync.WaitGroup
 	failed  bool // an answer was not written
 
+	unanswered sync.WaitGroup // queued calls
+	rested     bool           // a quota has delayed the request that is being read
+	produced   bool           // a Produce request has been read
+	clientID   string         // of the last request
+
 	deadline sync.Mutex // of reads: none is set once draining is
 	draining atomic.Bool
 }
@@ -145,13 +150,15 @@ func (c *conn) read() error {
 			return err
 		}
 		c.busy.Store(call.received.Sub(c.last) < c.k.limits.Rest)
-		c.last = call.received
+		c.last, c.clientID = call.received, call.clientID
+		c.unanswered.Add(1)
 		select {
 		case c.queue <- call:
 			if c.writing.CompareAndSwap(false, true) {
 				c.writers.Go(c.write)
 			}
 		case <-c.ctx.Done():
+			c.unanswered.Done()
 			call.frame.release()
 			return context.Cause(c.ctx)
 		}
@@ -272,6 +279,7 @@ func (c *conn) resign() bool {
 
 // reply answers a call. After a failure the rest is dropped.
 func (c *conn) reply(call *call) {
+	defer c.unanswered.Done()
 	defer call.frame.release()
 	if c.failed {
 		return
@@ -311,7 +319,7 @@ func (c *conn) answer(call *call) error {
 	if err := c.account(out); err != nil {
 		return err
 	}
-	return c.send(out)
+	return c.send(out, call.produce != nil && call.produce.probed)
 }
 
 // account counts an answer that was built beside the log. One that fits into
@@ -329,8 +337,13 @@ func (c *conn) account(out *output) error {
 }
 
 // send writes an answer. A client that does not take it in time is cut off.
-func (c *conn) send(out *output) error {
+func (c *conn) send(out *output, probed bool) error {
 	size := out.finish()
+	if probed {
+		if err := out.skipProbe(); err != nil {
+			return err
+		}
+	}
 	c.out.begin()
 	defer c.out.end()
 	end := time.Now().Add(c.transferTime(size))

@@ -40,3 +40,10 @@ func (k *Listener) Around(f func(context.Context) (context.Context, func())) {
 		}
 	}
 }
+
+// Connections is how many connections are being served.
+func (k *Listener) Connections() int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.conns)
+}

@@ -44,7 +44,7 @@ func (c *conn) readFrame() (*frame, error) {
 		return nil, c.gone(err)
 	}
 	if c.client != nil {
-		if err := c.client.rest(c.ctx); err != nil {
+		if c.rested, err = c.client.rest(c.ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -70,6 +70,12 @@ func (c *conn) readFrame() (*frame, error) {
 	}
 	if int(size) > most {
 		return nil, fmt.Errorf("%w: a request of %d bytes with key %d, at most %d are allowed", errProtocol, size, key, most)
+	}
+	if key == keyProduce && c.client != nil && !c.produced {
+		c.produced = true
+		if err := c.awaitOverdraft(); err != nil {
+			return nil, err
+		}
 	}
 	f := &frame{c: c, key: key}
 	if err := f.read(int(size)); err != nil {

@@ -24,6 +24,7 @@ type produce struct {
 	timeout time.Duration
 	topics  []produceTopic
 	txn     string // the producer's transactional id
+	probed  bool   // the first byte of the response has been sent
 }
 
 type produceTopic struct {
@@ -105,6 +106,11 @@ func beginProduce(c *conn, call *call, body []byte) error {
 		return fmt.Errorf("%w: Produce version %d is cut short", errProtocol, call.version)
 	case places > min(len(body)/record.HeaderLen+barePlaces, maxPlaces):
 		return fmt.Errorf("%w: a Produce request of %d topics and partitions in %d bytes", errProtocol, places, len(body))
+	}
+	if c.rested && p.acks != partition.AcksNone && places <= maxProbedPlaces {
+		if err := c.probe(call); err != nil {
+			return err
+		}
 	}
 	a := &appender{c: c, call: call, p: p, refusal: refusal, expires: time.Now().Add(p.timeout)}
 	walkProduce(&r, call.version, a.topic, a.batch)

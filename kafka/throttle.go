@@ -116,13 +116,16 @@ func (c *call) throttle() int32 {
 
 // hold stops reading the connection for a while, and returns the milliseconds.
 func (c *call) hold(wait time.Duration) int32 {
-	p := c.frame.c.client
+	return c.frame.c.client.hold(wait, c.produce != nil)
+}
+
+func (p *client) hold(wait time.Duration, produce bool) int32 {
 	switch {
 	case p == nil || wait <= 0:
 		return 0
 	case p.member.Load():
 		wait = min(wait, longestMemberWait)
-	case c.produce != nil:
+	case produce:
 		wait = min(wait, longestProduceWait)
 	default:
 		wait = min(wait, longestWait)
@@ -134,22 +137,39 @@ func (c *call) hold(wait time.Duration) int32 {
 	return int32(max(wait.Milliseconds(), 1))
 }
 
-// rest waits until the client may send again.
-func (p *client) rest(ctx context.Context) error {
-	for {
+// awaitOverdraft delays a connection's first Produce request while its quota is far overdrawn.
+// Otherwise each reconnect after a timeout would store a request ahead of the quota. It waits
+// before the request is read, which takes no memory, and so uses the previous request's client id.
+func (c *conn) awaitOverdraft() error {
+	now, err := c.client.current()
+	if err != nil {
+		return err
+	}
+	wait := c.client.security.Throttle(now.who, c.clientID, producerByteRate, 0)
+	if wait <= longestMemberWait {
+		return nil
+	}
+	c.client.hold(wait, true)
+	c.rested, err = c.client.rest(c.ctx)
+	return err
+}
+
+// rest waits until the client may send again, and reports whether it had to.
+func (p *client) rest(ctx context.Context) (waited bool, err error) {
+	for ; ; waited = true {
 		wait := time.Until(time.Unix(0, p.rests.Load()))
 		if wait <= 0 {
-			return nil
+			return waited, nil
 		}
 		t := time.NewTimer(wait)
 		select {
 		case <-t.C:
 		case <-p.drained:
 			t.Stop()
-			return errDrained
+			return true, errDrained
 		case <-ctx.Done():
 			t.Stop()
-			return context.Cause(ctx)
+			return true, context.Cause(ctx)
 		}
 	}
 }

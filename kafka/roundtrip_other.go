@@ -1,0 +1,10 @@
+//go:build !linux
+
+package kafka
+
+import (
+	"net"
+	"time"
+)
+
+func roundTrip(net.Conn) time.Duration { return assumedRoundTrip }
