@@ -124,7 +124,8 @@ func (c *Chain) finish(resp *Response, r *http.Request) {
 	if err := resp.endEncoding(abort); err != nil && resp.err == nil {
 		resp.err = err
 	}
-	if resp.duplex {
+	// HTTP/2 resets a stream whose body is unread, and curl 7.88 then drops the redirect.
+	if resp.duplex || r.ProtoMajor == 2 && resp.status == http.StatusTemporaryRedirect {
 		resp.settle(r)
 	}
 	if resp.body.src != nil {
