@@ -4395,6 +4395,12 @@ components:
           type: array
           items: {$ref: '#/components/schemas/GroupRecord'}
         ack: {type: string, description: 'For the next poll, once the records are dealt with; absent without records.'}
+        retry_after_ms:
+          type: integer
+          format: int64
+          description: >-
+            Present if nothing was read because `consumer_byte_rate` is overdrawn: for how much longer. Records may be waiting.
+            The next poll may be sent immediately, and waits for the quota.
     Assigned:
       type: object
       required: [topic, partition]

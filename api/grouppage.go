@@ -34,6 +34,8 @@ type groupPage struct {
 	skipped error   // why partitions are passed over; nil: none is
 	// unplaced is why the latest records of some partitions can't begin; nil: all have.
 	unplaced error
+	// throttled is how much longer than the poll's wait the quota is overdrawn; nothing was read then.
+	throttled time.Duration
 }
 
 func newGroupPage(s *Server, w http.ResponseWriter, p *pollParams, seat *coordinator.Seat) *groupPage {
@@ -387,6 +389,10 @@ func (g *groupPage) finish() {
 		b = append(b, `,"ack":"`...)
 		b = append(b, g.ack()...)
 		b = append(b, '"')
+	}
+	if g.throttled > 0 {
+		b = append(b, `,"retry_after_ms":`...)
+		b = strconv.AppendInt(b, (g.throttled + time.Millisecond - 1).Milliseconds(), 10)
 	}
 	g.out.buf.b = append(b, "}\n"...)
 	g.out.finish()

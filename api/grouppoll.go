@@ -16,9 +16,17 @@ import (
 
 // postPoll implements POST /v1/groups/{group}/poll.
 func (s *Server) postPoll(w http.ResponseWriter, r *http.Request) {
+	quota := s.payerOf(r, middleware.Identity(w))
+	rejection := quota.admitRequest("")
 	p, err := s.readPoll(w, r)
+	if rejection != nil {
+		if err == nil {
+			s.keepMember(r.Context(), middleware.Identity(w), p)
+		}
+		err = rejection
+	}
 	if err == nil {
-		p.maxBytes = s.payerOf(r, middleware.Identity(w)).pageSize(p.maxBytes)
+		p.maxBytes = quota.pageSize(p.maxBytes)
 		err = s.knownTopics(r, middleware.Identity(w), p.topics)
 	}
 	if err == nil {
@@ -26,6 +34,38 @@ func (s *Server) postPoll(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil {
 		writeProblem(w, r, err)
+	}
+}
+
+// keepMember renews the session of a member whose poll a quota rejects, as Kafka's heartbeats
+// are exempt from quotas. It commits nothing and adds no member. Errors are left to the next poll.
+func (s *Server) keepMember(ctx context.Context, who *auth.Identity, p *pollParams) {
+	if p.fresh {
+		return
+	}
+	ctx, cancel := context.WithTimeout(server.IgnoreWrites(ctx), maxSeatWait)
+	defer cancel()
+	err := s.groups.Watch(ctx, p.group, group.Heartbeat{MemberID: p.member, Generation: p.generation()}, 0)
+	// Only an ack names the generation. Without one, this error says that the member exists, and
+	// it may attend: it has no records in progress that joining the next generation would fence.
+	if p.ack != nil || !errors.Is(err, group.ErrIllegalGeneration) {
+		return
+	}
+	for _, name := range p.topics {
+		if s.need(who, auth.Read, aTopic(name)) != nil {
+			return
+		}
+		if t, err := s.broker.Topic(name); err != nil || t.Internal {
+			return
+		}
+	}
+	_, _ = s.groups.Attend(ctx, coordinator.Attendance{Group: p.group, Generation: p.generation(), Attend: p.attend(false)})
+}
+
+// attend is what a poll tells its group.
+func (p *pollParams) attend(fresh bool) group.Attend {
+	return group.Attend{
+		MemberID: p.member, New: fresh, Instance: p.instance, ClientID: p.clientID, Host: p.host, Session: p.session, Topics: p.topics,
 	}
 }
 
@@ -68,11 +108,7 @@ func (s *Server) poll(w http.ResponseWriter, r *http.Request, p *pollParams) err
 		}
 		seat, err := s.groups.Attend(ctx, coordinator.Attendance{
 			Group: p.group, Acks: acks, Generation: p.generation(),
-			Wait: min(max(deadline.Sub(s.now()), 0), maxSeatWait),
-			Attend: group.Attend{
-				MemberID: p.member, New: fresh, Instance: p.instance, ClientID: p.clientID, Host: p.host,
-				Session: p.session, Topics: p.topics,
-			},
+			Wait: min(max(deadline.Sub(s.now()), 0), maxSeatWait), Attend: p.attend(fresh),
 		})
 		if err == nil {
 			p.committed = p.committed || len(acks) > 0
@@ -217,14 +253,17 @@ func (g *groupPage) fill(ctx context.Context, deadline time.Time) error {
 // rest waits while what the member has read is over its quota, and tells whether it
 // still is when the time of the poll is up. The member stays in its group.
 func (g *groupPage) rest(ctx context.Context, deadline time.Time) (over bool, err error) {
-	wait := g.feed.payer.charge(auth.ConsumerByteRate, 0)
-	if wait == 0 {
-		return false, nil
+	if wait := g.feed.payer.queue(auth.ConsumerByteRate); wait > 0 {
+		moved := g.s.watchSeat(ctx, g.p, g.seat)
+		defer moved.stop()
+		left := max(deadline.Sub(g.s.now()), 0)
+		g.throttled = max(wait-left, 0)
+		if err := moved.why(g.license.pause(ctx, g.s, min(wait, left), moved.seat)); err != nil || wait > left {
+			return wait > left, err
+		}
 	}
-	moved := g.s.watchSeat(ctx, g.p, g.seat)
-	defer moved.stop()
-	left := max(deadline.Sub(g.s.now()), 0)
-	return wait > left, moved.why(g.license.pause(ctx, g.s, min(wait, left), moved.seat))
+	g.feed.payer.takeTurn(auth.ConsumerByteRate)
+	return false, nil
 }
 
 // wait waits for records and takes them.

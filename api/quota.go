@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -74,6 +75,27 @@ func (p payer) charge(kind string, n int) time.Duration {
 	return p.security.Throttle(p.who, p.client, kind, n)
 }
 
+// quotaQueue is implemented by a Security that gives rejected requests a turn, so that Kafka
+// clients and streams on the same quota do not starve them; *security.Service does.
+type quotaQueue interface {
+	Queue(who *auth.Identity, clientID, kind string) time.Duration
+	TakeTurn(who *auth.Identity, clientID, kind string)
+}
+
+// queue returns how long a request has to wait for a quota. One that is served calls takeTurn.
+func (p payer) queue(kind string) time.Duration {
+	if q, ok := p.security.(quotaQueue); ok {
+		return q.Queue(p.who, p.client, kind)
+	}
+	return p.charge(kind, 0)
+}
+
+func (p payer) takeTurn(kind string) {
+	if q, ok := p.security.(quotaQueue); ok {
+		q.TakeTurn(p.who, p.client, kind)
+	}
+}
+
 // rate is the quota per second; 0 if there is none.
 func (p payer) rate(kind string) int {
 	if p.security == nil {
@@ -98,8 +120,9 @@ func (p payer) pageSize(wanted int64) int64 {
 
 // admit checks a quota that only the handler knows to be needed. A rejection refunds the request.
 func (p payer) admit(kind string) error {
-	wait := p.charge(kind, 0)
+	wait := p.queue(kind)
 	if wait == 0 {
+		p.takeTurn(kind)
 		return nil
 	}
 	p.charge(auth.RequestRate, -1)
@@ -108,16 +131,27 @@ func (p payer) admit(kind string) error {
 
 // charge admits and counts a request before any of its body is read.
 func (s *Server) charge(r *http.Request, who *auth.Identity, a *access) error {
-	p := s.payerOf(r, who)
-	kind, wait := auth.RequestRate, p.charge(auth.RequestRate, 0)
-	if bytes := byteQuota(r, a); bytes != "" {
-		if longer := p.charge(bytes, 0); longer > wait {
+	if r.Method == http.MethodPost && len(a.rights) > 0 && a.rights[0].on == auth.Group && strings.HasSuffix(r.URL.Path, "/poll") {
+		return nil // postPoll does it: a rejected poll is still a heartbeat
+	}
+	return s.payerOf(r, who).admitRequest(byteQuota(r, a))
+}
+
+// admitRequest admits and counts a request that also needs the quota bytes, unless that is empty.
+func (p payer) admitRequest(bytes string) error {
+	kind, wait := auth.RequestRate, p.queue(auth.RequestRate)
+	if bytes != "" {
+		if longer := p.queue(bytes); longer > wait {
 			kind, wait = bytes, longer
 		}
 	}
 	if wait > 0 {
 		return overdrawn(kind, wait)
 	}
+	if bytes != "" {
+		p.takeTurn(bytes)
+	}
+	p.takeTurn(auth.RequestRate)
 	p.charge(auth.RequestRate, 1)
 	return nil
 }

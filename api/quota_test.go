@@ -82,10 +82,21 @@ func (l *limited) Allowance(who *auth.Identity, client, kind string) int {
 	return l.quotas.Allowance(who, client, kind)
 }
 
+func (l *limited) Queue(who *auth.Identity, client, kind string) time.Duration {
+	return l.quotas.Queue(who, client, kind)
+}
+
+func (l *limited) TakeTurn(who *auth.Identity, client, kind string) {
+	l.quotas.TakeTurn(who, client, kind)
+}
+
+var _ quotaQueue = (*security.Service)(nil)
+
 // quotaNode serves topic t to alice, who has one quota. It runs on synctest's clock.
 type quotaNode struct {
 	*logBroker
 	handler http.Handler
+	quotas  *security.Service
 }
 
 func withQuota(t *testing.T, kind string, rate float64, test func(*testing.T, quotaNode)) {
@@ -99,7 +110,7 @@ func withQuota(t *testing.T, kind string, rate float64, test func(*testing.T, qu
 		l.rights = map[right]bool{{op: auth.Read, on: auth.Topic}: true, {op: auth.Write, on: auth.Topic}: true}
 		broker := newLogBroker(t)
 		broker.add("t", 1)
-		test(t, quotaNode{broker, testHandler(t, broker, func(d *Deps) { d.Security = l })})
+		test(t, quotaNode{broker, testHandler(t, broker, func(d *Deps) { d.Security = l }), l.quotas})
 	})
 }
 
@@ -164,6 +175,46 @@ func TestTwiceTheQuotaGetsTheQuota(t *testing.T) {
 					}
 					clients.Wait()
 					wantRate(t, served.Load(), seconds*time.Second, load.perSecond*load.cost)
+				})
+			})
+		}
+	}
+}
+
+// Kafka clients and streams resume the moment that a quota allows it. Requests beside them get
+// a share, and together they get the quota.
+func TestRequestsGetATurnBesideDelayedClients(t *testing.T) {
+	const size, seconds = 1000, 60
+	for _, load := range []struct {
+		kind, route, body string
+		rate, cost        int
+	}{
+		{auth.RequestRate, "POST /v1/topics/t/records", "x", 10, 1},
+		{auth.ProducerByteRate, "POST /v1/topics/t/records", strings.Repeat("v", size), 2 * size, size},
+		{auth.ConsumerByteRate, "GET " + recordsPath + "?offset=0&limit=1", "", 2 * size, size},
+	} {
+		for _, pause := range []time.Duration{10 * time.Millisecond, time.Second} {
+			t.Run(load.kind+"/every "+pause.String(), func(t *testing.T) {
+				withQuota(t, load.kind, float64(load.rate), func(t *testing.T, n quotaNode) {
+					n.fill("t", 1, size, size)
+					end, alice := time.Now().Add(seconds*time.Second), &auth.Identity{Principal: "User:alice"}
+					var delayed sync.WaitGroup
+					used, served := 0, 0
+					delayed.Go(func() {
+						for ; time.Now().Before(end); used += load.rate {
+							time.Sleep(n.quotas.Throttle(alice, "", load.kind, load.rate))
+						}
+					})
+					for time.Sleep(time.Millisecond); time.Now().Before(end); time.Sleep(pause) {
+						if n.do(t.Context(), load.route, load.body).Code < http.StatusMultipleChoices {
+							served++
+						}
+					}
+					delayed.Wait()
+					if served < seconds/4 || used < load.rate*seconds/4 {
+						t.Errorf("%d requests were served, and the delayed client got %d", served, used)
+					}
+					wantRate(t, int64(used+served*load.cost), seconds*time.Second, float64(load.rate))
 				})
 			})
 		}

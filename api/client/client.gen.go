@@ -1841,6 +1841,9 @@ type GroupPage struct {
 	// Member For the next poll.
 	Member  string        `json:"member"`
 	Records []GroupRecord `json:"records"`
+
+	// RetryAfterMs Present if nothing was read because `consumer_byte_rate` is overdrawn: for how much longer. Records may be waiting. The next poll may be sent immediately, and waits for the quota.
+	RetryAfterMs *int64 `json:"retry_after_ms,omitempty"`
 }
 
 // GroupPartition defines model for GroupPartition.

@@ -27,6 +27,7 @@ type bucket struct {
 	at          time.Time
 	creator     string // the user whose limit it counts against, if limited
 	limited     bool
+	turn        time.Time // see queue; zero if nobody was rejected
 }
 
 func (b *bucket) drain(now time.Time) {
@@ -43,6 +44,32 @@ func (b *bucket) use(n, rate float64, now time.Time) time.Duration {
 		return 0
 	}
 	return time.Duration(min((b.level-rate)/rate, maxWait.Seconds()) * float64(time.Second))
+}
+
+// queue is for clients that are rejected instead of delayed. Delayed clients resume the moment
+// that the bucket stops overflowing and fill it again, so a rejected one would never find room.
+// It gets a turn instead: once the overflow that it met has drained, one request passes, whatever
+// was added since. The next turn comes only after that request is paid for, so the rate holds.
+// queue returns the time until the turn, or until the overflow ends if that is sooner.
+func (b *bucket) queue(rate float64, now time.Time) time.Duration {
+	wait := b.use(0, rate, now)
+	if wait == 0 {
+		return 0
+	}
+	if b.turn.IsZero() {
+		if wait >= maxWait { // the real wait is longer
+			return wait
+		}
+		b.turn = now.Add(wait)
+	}
+	return max(min(wait, b.turn.Sub(now)), 0)
+}
+
+// takeTurn records that a request has passed.
+func (b *bucket) takeTurn(rate float64, now time.Time) {
+	if b.use(0, rate, now) == 0 || !b.turn.After(now) {
+		b.turn = time.Time{}
+	}
 }
 
 // spender is what a quota applies to: a user, a client id, or the pair.
@@ -73,6 +100,31 @@ type buckets struct {
 func (b *buckets) use(who spender, n, rate float64, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if found := b.find(who, n > 0, now); found != nil {
+		return found.use(n, rate, now)
+	}
+	return 0
+}
+
+func (b *buckets) queue(who spender, rate float64, now time.Time) time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if found := b.find(who, false, now); found != nil {
+		return found.queue(rate, now)
+	}
+	return 0
+}
+
+func (b *buckets) takeTurn(who spender, rate float64, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if found := b.find(who, false, now); found != nil {
+		found.takeTurn(rate, now)
+	}
+}
+
+// find returns the bucket of who, or nil if there is none and create is false. The caller holds mu.
+func (b *buckets) find(who spender, create bool, now time.Time) *bucket {
 	if b.all == nil {
 		b.seed, b.all, b.created = maphash.MakeSeed(), map[bucketKey]*bucket{}, map[string]int{}
 	}
@@ -87,16 +139,13 @@ func (b *buckets) use(who spender, n, rate float64, now time.Time) time.Duration
 			found = b.all[key]
 		}
 	}
-	if found == nil {
-		if n <= 0 {
-			return 0
-		}
+	if found == nil && create {
 		found = &bucket{at: now, creator: who.creator, limited: who.anyID && !key.overflow}
 		if b.all[key] = found; found.limited {
 			b.created[who.creator]++
 		}
 	}
-	return found.use(n, rate, now)
+	return found
 }
 
 // full reports whether a new bucket for who would exceed a limit. The buckets of users and of

@@ -45,6 +45,24 @@ func (s *Service) Throttle(who *auth.Identity, clientID, kind string, n int) tim
 	return s.used.use(counted, float64(n), rate, s.o.Now())
 }
 
+// Queue returns how long a client has to wait before a request that would be rejected, not
+// delayed. Unlike with Throttle, what others use meanwhile does not prolong the wait. A caller
+// that then serves the request calls TakeTurn.
+func (s *Service) Queue(who *auth.Identity, clientID, kind string) time.Duration {
+	rate, counted := s.quota(who, clientID, kind)
+	if rate == 0 {
+		return 0
+	}
+	return s.used.queue(counted, rate, s.o.Now())
+}
+
+// TakeTurn ends the wait that Queue has begun.
+func (s *Service) TakeTurn(who *auth.Identity, clientID, kind string) {
+	if rate, counted := s.quota(who, clientID, kind); rate != 0 {
+		s.used.takeTurn(counted, rate, s.o.Now())
+	}
+}
+
 // EachQuota visits all quotas.
 func (s *Service) EachQuota(visit func(user, clientID string, limits map[string]float64)) {
 	for _, q := range s.accounts.Load().Quotas() {
