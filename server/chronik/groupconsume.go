@@ -109,13 +109,8 @@ func (m *member) read(ctx context.Context) error {
 			return err
 		}
 		m.poll.Ack = page.Ack
-		if page.Ack == "" && page.Generation > 0 && !m.r.cmd.Follow {
-			var done bool
-			err := m.r.patience.insist(ctx, func(context.Context) (err error) {
-				done, err = m.caughtUp(ctx, page.Assignment)
-				return err
-			})
-			if done || err != nil {
+		if page.Ack == "" && page.Generation > 0 && page.RetryAfterMs == 0 && !m.r.cmd.Follow {
+			if done, err := m.caughtUp(ctx, page.Assignment); done || err != nil {
 				return err
 			}
 		}
@@ -125,9 +120,14 @@ func (m *member) read(ctx context.Context) error {
 
 // caughtUp reports whether the partitions have no record after the group's offsets. An empty
 // poll does not prove that: it is also the response when a partition has no leader, or when a
-// read fails after the ack was committed.
+// read fails after the ack was committed. Each request is retried on its own, because a quota
+// may not allow all of them in a row.
 func (m *member) caughtUp(ctx context.Context, assigned []client.TopicPartition) (bool, error) {
-	offsets, err := m.r.api.GroupOffsets(ctx, m.r.cmd.Group)
+	var offsets []client.GroupOffset
+	err := m.r.patience.insist(ctx, func(context.Context) (err error) {
+		offsets, err = m.r.api.GroupOffsets(ctx, m.r.cmd.Group)
+		return err
+	})
 	if err != nil {
 		return false, err
 	}
@@ -142,10 +142,13 @@ func (m *member) caughtUp(ctx context.Context, assigned []client.TopicPartition)
 		} else {
 			query.Set("from", m.poll.From)
 		}
-		atTail := true
-		err := m.r.api.Lines(ctx, []string{p.Topic}, p.Partition, query, func(l *client.Line) error {
-			atTail = atTail && l.End != nil && l.End.Reason == "tail"
-			return nil
+		var atTail bool
+		err := m.r.patience.insist(ctx, func(context.Context) error {
+			atTail = true
+			return m.r.api.Lines(ctx, []string{p.Topic}, p.Partition, query, func(l *client.Line) error {
+				atTail = atTail && l.End != nil && l.End.Reason == "tail"
+				return nil
+			})
 		})
 		if isCode(err, "unknown_topic") {
 			continue // deleted since the poll
@@ -187,7 +190,11 @@ func (m *member) leave(ctx context.Context) error {
 			return fmt.Errorf("the last records were not acknowledged and will be served again: %w", err)
 		}
 	}
-	err := m.r.api.LeaveGroup(ctx, m.r.cmd.Group, m.poll.Member)
+	leave := func(context.Context) error { return m.r.api.LeaveGroup(ctx, m.r.cmd.Group, m.poll.Member) }
+	err := leave(ctx)
+	if overQuota(err) {
+		err = m.r.patience.insist(ctx, leave)
+	}
 	if client.IsStatus(err, 404) {
 		return nil
 	}

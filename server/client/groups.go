@@ -147,6 +147,8 @@ type GroupPage struct {
 	Assignment []TopicPartition `json:"assignment"`
 	Records    []GroupRecord    `json:"records"`
 	Ack        string           `json:"ack"` // for the next poll; empty without records
+	// RetryAfterMs is set if the page is empty because of a quota: records may be waiting.
+	RetryAfterMs int64 `json:"retry_after_ms,omitempty"`
 }
 
 // NewMember makes an id that nobody has.
