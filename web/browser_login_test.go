@@ -37,6 +37,7 @@ func TestBrowserLogin(t *testing.T) {
 		{"users", (*secured).users},
 		{"own password", (*secured).ownPassword},
 		{"tokens", (*secured).tokens},
+		{"unconfirmed", (*secured).unconfirmed},
 		{"rules", (*secured).rules},
 		{"quotas", (*secured).quotas},
 		{"looks", (*secured).looks},

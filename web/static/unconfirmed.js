@@ -2,16 +2,15 @@
 import {useEffect, useState} from 'preact/hooks';
 import {html} from './html.js';
 
-/**
- * reportUnconfirmed shows the warning if a response names such nodes.
- * @param {Response} response
- */
-export function reportUnconfirmed(response) {
-  const nodes = response.headers.get('Log-Unconfirmed-Nodes');
+const unconfirmedNodes = 'Log-Unconfirmed-Nodes';
+
+// reportUnconfirmed shows the warning if a response names such nodes.
+export function reportUnconfirmed(/** @type {Response} */ response) {
+  const nodes = response.headers.get(unconfirmedNodes);
   if (nodes) dispatchEvent(new CustomEvent('unconfirmed', {detail: nodes}));
 }
 
-/** Unconfirmed shows the latest warning until it is dismissed. */
+// Unconfirmed shows the latest warning until it is dismissed.
 export function Unconfirmed() {
   const [nodes, setNodes] = useState('');
   useEffect(() => {
@@ -23,7 +22,8 @@ export function Unconfirmed() {
   return html`
     <div class="notice warn" role="alert" data-unconfirmed>
       <strong>The change is stored, but not confirmed by ${nodes.includes(',') ? 'nodes' : 'node'} ${nodes}</strong>
-      <p>A node that is running but cut off uses the old credentials and rules until it catches up. Reconnect or stop it.</p>
+      <p>A node that is running but cut off uses the old credentials and rules until it catches up.
+        Reconnect or stop it.</p>
       <p><button type="button" onClick=${() => setNodes('')}>Dismiss</button></p>
     </div>`;
 }
