@@ -13,7 +13,7 @@ import (
 type keyScoper interface {
 	KeyOwner(user string) partition.Owner
 	ChoosePartitionFor(ctx context.Context, t server.Topic, key []byte, k partition.Attempt) (int32, error)
-	ProducerIDFor(ctx context.Context, user, name string) (id int64, shared *int64, err error)
+	ProducerIDFor(ctx context.Context, user, name string) (int64, error)
 	RecordDiffers(ctx context.Context, at server.TransactionRecord, same func(key, value []byte) bool) bool
 }
 
@@ -51,11 +51,10 @@ func (p *produce) choosePartition(ctx context.Context, s *Server, key []byte, id
 	return s.broker.ChoosePartition(ctx, p.topic, key, idemKey)
 }
 
-// producerID maps the request's Producer-Id header to a producer id, and sets p.sharedID.
-func (p *produce) producerID(ctx context.Context, s *Server, name string) (id int64, err error) {
+// producerID maps the request's Producer-Id header to a producer id.
+func (p *produce) producerID(ctx context.Context, s *Server, name string) (int64, error) {
 	if b, ok := s.broker.(keyScoper); ok {
-		id, p.sharedID, err = b.ProducerIDFor(ctx, userOf(p.who), name)
-		return id, err
+		return b.ProducerIDFor(ctx, userOf(p.who), name)
 	}
 	return s.broker.ProducerID(ctx, name)
 }

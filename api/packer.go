@@ -305,7 +305,7 @@ func (k *packer) sendBatch(g *packed, o *outcome, manifest *partition.Manifest) 
 		return
 	}
 	o.safe = k.p.producer != nil || manifest != nil
-	a := partition.BatchAppend{Batch: batch, Header: h, Acks: k.p.acks, Cond: k.cond, Upload: manifest, SharedID: k.p.sharedID}
+	a := partition.BatchAppend{Batch: batch, Header: h, Acks: k.p.acks, Cond: k.cond, Upload: manifest}
 	k.offer(o, k.s.sender(k.ctx, k.p.topic.Name, o.partition, a))
 }
 

@@ -40,7 +40,6 @@ type produce struct {
 	expect    int64
 	fence     *string
 	producer  *partition.ProducerSeq
-	sharedID  *int64 // of producer, see partition.BatchAppend
 	idemKey   string
 	owner     partition.Owner // of idemKey
 	hash      [16]byte

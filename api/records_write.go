@@ -115,7 +115,7 @@ func (s *Server) appendRecord(
 	ctx := r.Context()
 	a := partition.RecordAppend{
 		Key: p.key, Value: p.body, Headers: p.headers, Timestamp: p.time(), Acks: p.acks,
-		Cond: *cond, Producer: p.producer, SharedID: p.sharedID, IdempotencyKey: p.idemKey, BodyHash: p.hash, Owner: p.owner,
+		Cond: *cond, Producer: p.producer, IdempotencyKey: p.idemKey, BodyHash: p.hash, Owner: p.owner,
 	}
 	at, pending, err := s.broker.Append(ctx, topic, p.partition, a)
 	if errors.Is(err, server.ErrUnknownTopic) || errors.Is(err, server.ErrUnknownPartition) {

@@ -205,7 +205,6 @@ func (b *Broker) stageRecord(ctx context.Context, e *entry, part *part, r *parti
 	if err != nil {
 		return nil, err
 	}
-	sharedCheck{b, e, p, rep}.record(ctx, r)
 	span := b.appends.Start(ctx, topic, p, 1)
 	if span != nil {
 		ctx = span.Context()
@@ -278,7 +277,6 @@ func (b *Broker) stageBatch(ctx context.Context, e *entry, part *part, r partiti
 	if err := e.recode(&r); err != nil {
 		return nil, fmt.Errorf("append %s/%d: %w", topic, p, err)
 	}
-	sharedCheck{b, e, p, rep}.batch(ctx, &r)
 	size := len(r.Batch)
 	span := b.appends.Start(ctx, topic, p, r.Header.Count)
 	r.Trace = span.Trace()

@@ -66,42 +66,47 @@ func (b *Broker) AllocateProducerID(ctx context.Context) (id int64, epoch int16,
 // producer id, which is the same on every node and for as long as the name is
 // used at least once in seven days.
 func (b *Broker) ProducerID(ctx context.Context, name string) (id int64, err error) {
-	id, _, err = b.ProducerIDFor(ctx, "", name)
-	return id, err
+	return b.ProducerIDFor(ctx, "", name)
 }
 
-// ProducerIDFor is ProducerID for a user's producer; user is as for KeyOwner. Each user has
-// their own names, and so have anonymous callers together. shared is the id that the name had
-// before names had owners, see partition.BatchAppend.SharedID. That mapping is only read from
-// then on, so no caller can change what it means to another.
-func (b *Broker) ProducerIDFor(ctx context.Context, user, name string) (id int64, shared *int64, err error) {
+// ProducerIDFor is ProducerID for a user's producer; user is as for KeyOwner.
+func (b *Broker) ProducerIDFor(ctx context.Context, user, name string) (int64, error) {
 	switch {
 	case name == "" || len(name) > MaxProducerName:
-		return 0, nil, fmt.Errorf("%w: want 1 to %d bytes, got %d", ErrInvalidProducer, MaxProducerName, len(name))
+		return 0, fmt.Errorf("%w: want 1 to %d bytes, got %d", ErrInvalidProducer, MaxProducerName, len(name))
 	case !utf8.ValidString(name):
-		return 0, nil, fmt.Errorf("%w: not valid UTF-8", ErrInvalidProducer)
+		return 0, fmt.Errorf("%w: not valid UTF-8", ErrInvalidProducer)
 	case strings.HasPrefix(name, ownedProducerPrefix):
-		return 0, nil, fmt.Errorf("%w: must not begin with a NUL byte", ErrInvalidProducer)
+		return 0, fmt.Errorf("%w: must not begin with a NUL byte", ErrInvalidProducer)
 	}
-	owner := b.KeyOwner(user)
-	if owner.Unknown() {
-		id, err = b.mapProducer(ctx, name)
-		owner = b.KeyOwner(user) // if this node learns of the agreement only now, another may have scoped the name already
-	}
-	if err == nil && !owner.Unknown() {
-		id, err = b.mapProducer(ctx, ownedProducerName(owner, name))
-		now := b.o.Now().UnixMilli()
-		b.meta.View(func(img *meta.Image) {
-			if p, ok := img.Producer(name, now); ok {
-				shared = new(int64)
-				*shared = p.ID
-			}
-		})
+	stored := b.storedProducerName(user, name)
+	id, err := b.mapProducer(ctx, stored)
+	// Creating a mapping brings this node up to date, which may reveal an older one.
+	if older := b.storedProducerName(user, name); err == nil && older != stored {
+		id, err = b.mapProducer(ctx, older)
 	}
 	if err != nil {
-		return 0, nil, fmt.Errorf("map producer %q: %w", name, err)
+		return 0, fmt.Errorf("map producer %q: %w", name, err)
 	}
-	return id, shared, nil
+	return id, nil
+}
+
+// storedProducerName chooses between the user's own mapping of a name and the one without
+// an owner, which anonymous callers and earlier releases create. The older one wins. Ids
+// grow along the metadata log, so a node that lags chooses the same, and a running
+// producer never changes its id.
+func (b *Broker) storedProducerName(user, name string) string {
+	if user == "" || !b.StoresOwners() {
+		return name
+	}
+	stored, now := ownedProducerName(partition.OwnerOf(user), name), b.o.Now().UnixMilli()
+	b.meta.View(func(img *meta.Image) {
+		own, hasOwn := img.Producer(stored, now)
+		if shared, ok := img.Producer(name, now); ok && (!hasOwn || shared.ID < own.ID) {
+			stored = name
+		}
+	})
+	return stored
 }
 
 // ownedProducerPrefix begins the stored names of producers that have an owner. No HTTP header can contain it.

@@ -28,14 +28,12 @@ func (h *Handler) Begin(ctx context.Context, m peer.Method, payload []byte, repl
 	var pending *replica.Pending
 	var err error
 	switch m {
-	case methodRecord, methodSharedRecord:
-		shared := d.sharedID(m)
+	case methodRecord:
 		r := d.record()
-		r.SharedID = shared
 		if err = d.end(); err == nil {
 			pending, err = h.Local.BeginRecord(ctx, id, r)
 		}
-	case methodBatch, methodUpload, methodSharedBatch:
+	case methodBatch, methodUpload:
 		pending, err = h.batch(ctx, m, id, d)
 	default:
 		return h.ask(ctx, m, id, &decoder{b: bytes.Clone(d.b), err: d.err}, reply)
@@ -60,7 +58,7 @@ func (h *Handler) Begin(ctx context.Context, m peer.Method, payload []byte, repl
 }
 
 func (h *Handler) batch(ctx context.Context, m peer.Method, id plog.ID, d *decoder) (*replica.Pending, error) {
-	a := partition.BatchAppend{SharedID: d.sharedID(m), Acks: partition.Acks(d.i64()), Cond: d.conditions()}
+	a := partition.BatchAppend{Acks: partition.Acks(d.i64()), Cond: d.conditions()}
 	a.Batch = bytes.Clone(d.bytes())
 	a.Pin = partition.Pin(d.i64())
 	var err error

@@ -4,15 +4,7 @@ import (
 	"context"
 
 	"github.com/chroniklog/chronik/server/partition"
-	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/storage/plog"
-)
-
-// These are methodRecord and methodBatch for an append with a SharedID, which precedes the
-// other fields. They are sent only after all nodes have agreed on format.Owners.
-const (
-	methodSharedRecord peer.Method = 83
-	methodSharedBatch  peer.Method = 84
 )
 
 // KeyScoper is a Local that scopes Idempotency-Keys by user.
@@ -46,23 +38,6 @@ var attemptField = field[partition.Attempt]{
 		k.ScopedKey = scopedKeyField.get(d)
 		return k
 	},
-}
-
-// sharedID writes id unless it is nil, and returns the method that the append needs.
-func (e *encoder) sharedID(id *int64, without, with peer.Method) peer.Method {
-	if id == nil {
-		return without
-	}
-	e.i64(*id)
-	return with
-}
-
-func (d *decoder) sharedID(m peer.Method) *int64 {
-	if m != methodSharedRecord && m != methodSharedBatch {
-		return nil
-	}
-	id := d.i64()
-	return &id
 }
 
 // owner is the optional last field of a message. Owners are unknown until all nodes have

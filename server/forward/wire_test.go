@@ -119,14 +119,6 @@ func TestWire(t *testing.T) {
 			_, _ = RemembersFor.There(ctx, c, someID, partition.Attempt{ScopedKey: owned, BodyHash: [16]byte{5}})
 		},
 		func() { _, _ = DescribeUpload.There(ctx, c, someID, owned) },
-		func() {
-			a := partition.RecordAppend{Cond: partition.NoConditions, Producer: &partition.ProducerSeq{ID: 7}, SharedID: new(int64)}
-			_, _ = c.Record(ctx, someID, &a, same).Wait(ctx)
-		},
-		func() {
-			a := partition.BatchAppend{Batch: b.Build(nil), Cond: partition.NoConditions, SharedID: new(int64)}
-			_, _ = c.Batch(ctx, someID, &a, same).Wait(ctx)
-		},
 	}
 	for _, call := range calls {
 		call()

@@ -48,7 +48,7 @@ func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict
 		return refuse(err, 0)
 	}
 	if a.Producer != nil {
-		if v := s.checkProducer(now, a.Producer, a.SharedID, 1, a.Rejected); v.Final() {
+		if v := s.checkSequence(now, a.Producer, 1, a.Rejected); v.Final() {
 			return v
 		}
 		if p := s.producers.byID[a.Producer.ID]; p != nil && p.first != NoOffset {
@@ -88,7 +88,7 @@ func (s *State) CheckBatch(now int64, a *BatchAppend) Verdict {
 	}
 	if h := &a.Header; h.ProducerID >= 0 {
 		seq := ProducerSeq{ID: h.ProducerID, Epoch: h.ProducerEpoch, Seq: h.BaseSequence}
-		v := s.checkProducer(now, &seq, a.SharedID, h.Count, a.Rejected)
+		v := s.checkSequence(now, &seq, h.Count, a.Rejected)
 		if !s.cfg.LogAppendTime {
 			v.Answer.Timestamp = -1
 		}
@@ -224,7 +224,6 @@ func (s *State) StageRecord(now int64, a *RecordAppend, timestamp int64) (offset
 	s.end++
 	if a.Producer != nil {
 		s.producers.append(now, a.Producer, span{base: offset, count: 1, timestamp: timestamp})
-		s.Supersede(now, a.SharedID)
 	}
 	if a.IdempotencyKey != "" {
 		s.idem.put(idemEntry{

@@ -2,7 +2,6 @@ package partition
 
 import (
 	"cmp"
-	"maps"
 	"math"
 	"slices"
 
@@ -72,8 +71,6 @@ type producers struct {
 	root *producer
 	max  int
 	idle int64 // milliseconds
-	// superseded has the time of the last Supersede of each shared id.
-	superseded map[int64]int64
 }
 
 func newProducers(limit int, idle int64) producers {
@@ -152,7 +149,6 @@ func (ps *producers) evict(now int64) {
 
 // expire forgets the producers that are idle at now.
 func (ps *producers) expire(now int64) {
-	maps.DeleteFunc(ps.superseded, func(_, at int64) bool { return at <= now-ps.idle })
 	for p := ps.root.next; p != ps.root; {
 		next := p.next
 		if p.first == NoOffset && p.seen <= now-ps.idle {

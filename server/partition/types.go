@@ -58,7 +58,6 @@ type RecordAppend struct {
 	Acks       Acks
 	Cond       Conditions
 	Producer   *ProducerSeq
-	SharedID   *int64 // as in BatchAppend
 	// Rejected is as in BatchAppend.
 	Rejected *ProducerSeq
 	// IdempotencyKey, when not empty, makes a repeat within 24 h answer the
@@ -82,8 +81,6 @@ type BatchAppend struct {
 	// Upload is set for a batch of an upload. Its last record has the manifest as its
 	// first header, named IdempotencyHeader.
 	Upload *Manifest
-	// SharedID is the id that the name of an HTTP producer had before names had owners, or nil.
-	SharedID *int64
 	// Rejected is the producer's earliest append to this partition that this node
 	// rejected recently, or nil. A producer without a sequence here must not skip it.
 	// The leader sets it; it is not forwarded.

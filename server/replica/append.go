@@ -173,7 +173,6 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partitio
 		record.StampAppendTime(a.Batch, now.wall)
 	}
 	base := r.st.StageBatch(now.latest, &a.Header, stored, keys)
-	r.st.Supersede(now.latest, a.SharedID)
 	if a.Upload != nil {
 		r.st.StageUpload(now.latest, a.Upload, base, answer)
 		setAttribute(a.Batch, partition.MarkUpload)
@@ -366,14 +365,6 @@ func (r *Replica) RemembersFor(k partition.Attempt) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.st.RemembersFor(now, k)
-}
-
-// OffsetOfSequence returns where a producer's record is, if it is in the producer's window.
-func (r *Replica) OffsetOfSequence(seq partition.ProducerSeq) (offset int64, ok bool) {
-	now := r.earliest()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.st.OffsetOfSequence(now, seq)
 }
 
 // moment is the time, in milliseconds. Records are stamped by the wall clock,

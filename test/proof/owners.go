@@ -14,7 +14,7 @@ import (
 type keyScoper interface {
 	KeyOwner(user string) partition.Owner
 	ChoosePartitionFor(ctx context.Context, t server.Topic, key []byte, k partition.Attempt) (int32, error)
-	ProducerIDFor(ctx context.Context, user, name string) (id int64, shared *int64, err error)
+	ProducerIDFor(ctx context.Context, user, name string) (int64, error)
 	RecordDiffers(ctx context.Context, at server.TransactionRecord, same func(key, value []byte) bool) bool
 }
 
@@ -33,12 +33,11 @@ func (j *httpBroker) ChoosePartitionFor(ctx context.Context, t server.Topic, key
 	return j.Broker.ChoosePartition(ctx, t, key, k.Key)
 }
 
-func (j *httpBroker) ProducerIDFor(ctx context.Context, user, name string) (id int64, shared *int64, err error) {
+func (j *httpBroker) ProducerIDFor(ctx context.Context, user, name string) (int64, error) {
 	if b, ok := j.Broker.(keyScoper); ok {
 		return b.ProducerIDFor(ctx, user, name)
 	}
-	id, err = j.Broker.ProducerID(ctx, name)
-	return id, nil, err
+	return j.Broker.ProducerID(ctx, name)
 }
 
 // RecordDiffers is part of deduplicating a write.

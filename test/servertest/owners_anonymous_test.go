@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/chroniklog/chronik/server/config"
@@ -28,17 +29,42 @@ func TestProducerOfAReleaseContinues(t *testing.T) {
 		namedWrite{route + " " + value, "POST /v1/topics/" + route + "?partition=0", body, headers}.want(t, n, who, value, duplicate)
 	}
 	send(bob, "other/records", 2, "seq 2", false)
-	send(bob, "retried/records", 0, "bob's", false)
-	send("", "retried/batches", 2, "anonymous", false)
-	send("", "retried/records", 3, "seq 3", false)
 	send(alice, "retried/records", 2, "seq 2", true)
-	send(alice, "retried/batches", 3, "seq 3", false)
+	send("", "retried/records", 3, "seq 3", false)
+	send(alice, "retried/batches", 3, "seq 3", true)
 	n.Kill()
 	n.Restart()
 	send(alice, "retried/batches", 2, "seq 2", true)
-	send(alice, "retried/records", 3, "seq 3", true)
-	send(bob, "retried/records", 0, "bob's", true)
+	send(alice, "retried/records", 4, "seq 4", false)
 	send(bob, "other/records", 2, "seq 2", true)
+}
+
+// However first uses of a name race, each caller gets one id, and keeps it.
+func TestRacingCallersKeepTheirProducerIDs(t *testing.T) {
+	t.Parallel()
+	n := Start(t, NoSync())
+	users := []string{"", "User:alice", "User:alice", "User:bob"}
+	for round := range 50 {
+		name, ids := fmt.Sprint("worker-", round), make([]int64, len(users))
+		resolve := func(user string) int64 {
+			id, err := n.Broker.ProducerIDFor(t.Context(), user, name)
+			if err != nil {
+				t.Error(err)
+			}
+			return id
+		}
+		var wg sync.WaitGroup
+		for i := range users {
+			i := (i + round) % len(users)
+			wg.Go(func() { ids[i] = resolve(users[i]) })
+		}
+		wg.Wait()
+		for i, user := range users {
+			if id := resolve(user); id != ids[i] {
+				t.Errorf("%s of %q: first id %d, then %d", name, user, ids[i], id)
+			}
+		}
+	}
 }
 
 // In a topic that has grown, an anonymous client's keys don't decide where a user's records go.

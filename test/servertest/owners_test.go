@@ -7,11 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/partition"
-	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
 	"github.com/chroniklog/chronik/storage/record"
@@ -82,13 +80,16 @@ func TestNamedWritesAreScopedByUser(t *testing.T) {
 	createSales(t, n, admin)
 	token := newToken(t, n, alice, `{}`)
 	for _, w := range namedWrites() {
+		if w.name == "producer" { // a name belongs to a user only if it has no earlier anonymous use
+			w.want(t, n, admin, "one tea", false)
+		}
 		for _, who := range []string{alice, bob, ""} {
 			w.want(t, n, who, "one coffee", false)
 		}
 		w.want(t, n, token, "one coffee", true)
-		// The anonymous client has begun to log in. That makes it a new producer.
-		w.want(t, n, loginAs(n, "late-"+w.name), "one coffee", w.name != "producer")
-		w.want(t, n, admin, "one tea", false)
+		// The anonymous client has begun to log in.
+		w.want(t, n, loginAs(n, "late-"+w.name), "one coffee", true)
+		w.want(t, n, admin, "one tea", w.name == "producer")
 	}
 	retry := func(n *Node) {
 		t.Helper()
@@ -144,37 +145,7 @@ func TestOwnersSurviveAChangeOfLeader(t *testing.T) {
 				w.want(t, n, who, "one coffee", round > 0)
 			}
 		}
-		checkSharedIDReachesTheLeader(t, n, int64(1000+round))
 	}
-}
-
-// checkSharedIDReachesTheLeader appends under a shared producer id, and retries under another.
-func checkSharedIDReachesTheLeader(t *testing.T, n *Node, shared int64) {
-	t.Helper()
-	want := func(duplicate bool, pending *replica.Pending, err error) {
-		t.Helper()
-		var got partition.Appended
-		if err == nil {
-			got, err = pending.Wait(t.Context())
-		}
-		if err != nil || got.Duplicate != duplicate {
-			t.Errorf("want duplicate %v, have %+v, %v", duplicate, got, err)
-		}
-	}
-	a := partition.RecordAppend{Timestamp: -1, Cond: partition.NoConditions, Producer: &partition.ProducerSeq{ID: shared}}
-	pending, err := n.Broker.BeginRecord(t.Context(), "sales", 0, a)
-	want(false, pending, err)
-	a.Producer, a.SharedID = &partition.ProducerSeq{ID: 2 * shared}, &shared
-	pending, err = n.Broker.BeginRecord(t.Context(), "sales", 0, a)
-	want(true, pending, err)
-
-	b := record.NewBuilder(record.CodecNone)
-	b.SetProducer(2*shared, 0, 0)
-	b.Append(time.Now().UnixMilli(), nil, nil, nil)
-	batch := partition.BatchAppend{Batch: b.Build(nil), Cond: partition.NoConditions, SharedID: &shared}
-	batch.Header, _ = record.ParseHeader(batch.Batch)
-	pending, err = n.Broker.BeginBatch(t.Context(), "sales", 0, batch)
-	want(true, pending, err)
 }
 
 // A record may have any header, but that must not create an entry when the log is replayed.
