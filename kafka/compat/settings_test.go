@@ -105,7 +105,11 @@ func TestDocumentedSettings(t *testing.T) {
 	t.Run("quotas", func(t *testing.T) {
 		lib := jars(t)
 		write(t, "client.properties", settings(t, "properties"))
-		_, line, found := strings.Cut(string(page), "\n    kafka-configs.sh ")
+		quotas, err := os.ReadFile("../../docs/QUOTAS.md")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, line, found := strings.Cut(string(quotas), "\n    kafka-configs.sh ")
 		line, _, _ = strings.Cut(line, "\n\n")
 		if !found {
 			t.Fatal("there is no kafka-configs.sh")
