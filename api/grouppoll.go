@@ -59,7 +59,9 @@ func (s *Server) keepMember(ctx context.Context, who *auth.Identity, p *pollPara
 			return
 		}
 	}
-	_, _ = s.groups.Attend(ctx, coordinator.Attendance{Group: p.group, Generation: p.generation(), Attend: p.attend(false)})
+	renew := p.attend(false)
+	renew.Renew = true
+	_, _ = s.groups.Attend(ctx, coordinator.Attendance{Group: p.group, Generation: p.generation(), Attend: renew})
 }
 
 // attend is what a poll tells its group.

@@ -65,6 +65,14 @@ func TestPollsOverAQuota(t *testing.T) {
 			t.Errorf("%s: %d renewals, want %d; charged %+v", fields, got, want, paid)
 		}
 	}
+	call(t, n, "POST /v1/topics/other/records", []byte("x")).want(http.StatusCreated)
+	before := call(t, n, "GET /v1/groups/g", nil).want(http.StatusOK).body
+	l.during(auth.RequestRate, func() {
+		call(t, n, "POST /v1/groups/g/poll", []byte(`{"topics":["other"],`+member+`}`), asJSON).want(http.StatusTooManyRequests)
+	})
+	if after := call(t, n, "GET /v1/groups/g", nil).want(http.StatusOK).body; string(after) != string(before) {
+		t.Errorf("a rejected poll changed the group from %s to %s", before, after)
+	}
 	l.during(auth.ConsumerByteRate, func() { poll(member + `,"wait_ms":0`).want(http.StatusOK).decode(&throttled) })
 	if len(throttled.Records) != 0 || throttled.RetryAfter != time.Minute.Milliseconds() {
 		t.Errorf("over consumer_byte_rate: %+v", throttled)

@@ -41,6 +41,9 @@ type Attend struct {
 	// generations.
 	Session time.Duration
 	Topics  []string
+	// Renew only keeps an existing member in the group, with the topics and the
+	// session that it has. An older coordinator ignores it.
+	Renew bool `json:",omitempty"`
 }
 
 // Reshare asks for a new generation because what there is to share out has
@@ -68,8 +71,12 @@ func (Assign) effect() {}
 
 // onAttend seats a hosted member, takes it in, or has it join again.
 func (g *Group) onAttend(now int64, e *Attend) {
-	join := e.join()
 	m := g.members[e.MemberID]
+	if e.Renew && m != nil {
+		e.Topics, _ = m.topics()
+		e.Session = m.session
+	}
+	join := e.join()
 	owner := g.static[e.Instance]
 	err := g.mayAttend(e, m, owner)
 	switch {
@@ -116,7 +123,7 @@ func hostedProtocols(subscription []byte) (list []Protocol) {
 // holds the instance.
 func (g *Group) mayAttend(e *Attend, m *member, owner string) error {
 	switch {
-	case !Hosted(e.MemberID) || m != nil && !m.hosted():
+	case !Hosted(e.MemberID) || m != nil && !m.hosted() || m == nil && e.Renew:
 		return ErrUnknownMember
 	case !g.cfg.allowsSession(e.Session, true):
 		return ErrInvalidSession
