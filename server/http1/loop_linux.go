@@ -500,6 +500,10 @@ func (c *loopConn) restore() {
 
 // end is for a connection that has ended here.
 func (c *loopConn) end() {
-	_ = unix.Close(c.takeFD())
-	c.loop.l.attend(c.conn, nil, false)
+	l := c.loop.l
+	l.mu.Lock() // rescue may still be removing the descriptor from the loop
+	fd := c.takeFD()
+	l.mu.Unlock()
+	_ = unix.Close(fd)
+	l.attend(c.conn, nil, false)
 }
