@@ -306,7 +306,7 @@ func (s *Server) need(who *auth.Identity, op auth.Operation, on auth.Resource) e
 	return s.forbid(who, op, on)
 }
 
-// needCreate is an error unless somebody may create a topic. Callers also use it to decide
+// needCreate returns an error unless who may create a topic. Callers also use it to decide
 // whether a missing topic may be created on the way.
 func (s *Server) needCreate(who *auth.Identity, topic string) error {
 	if s.security == nil {
@@ -323,7 +323,7 @@ func (s *Server) needCreate(who *auth.Identity, topic string) error {
 	return nil
 }
 
-// sees tells whether somebody may know of a topic or group.
+// sees reports whether who may describe a topic or group.
 func (s *Server) sees(who *auth.Identity, kind auth.ResourceType, name string) bool {
 	if s.security == nil {
 		return true

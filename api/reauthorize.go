@@ -7,8 +7,8 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// license is what a request that lasts goes on by: it is judged anew when the
-// security data have changed, or the login has ended.
+// license is the permission of a long-running request. It is checked again when the
+// security data change or the credentials expire.
 type license struct {
 	who  *auth.Identity // nil: nobody asks
 	op   auth.Operation
@@ -18,7 +18,7 @@ type license struct {
 	previewed time.Time // when previewStream last recorded it
 }
 
-// holds is an error if it holds no more.
+// holds returns an error if the permission or the credentials are no longer valid.
 func (l *license) holds(s *Server) error {
 	if s.security == nil || l.who == nil {
 		return nil
@@ -40,8 +40,8 @@ func (l *license) holds(s *Server) error {
 	return nil
 }
 
-// pause has who is over a quota wait: an error if he loses his right meanwhile. A
-// node that shuts down waits for nobody. moved, which may be nil, ends the wait with
+// pause delays a client that is over a quota, and fails if the permission is revoked
+// meanwhile. It returns early at shutdown. moved, which may be nil, ends the wait with
 // errSeatMoved.
 func (l *license) pause(ctx context.Context, s *Server, wait time.Duration, moved <-chan struct{}) error {
 	for ; wait > 0; wait -= time.Second {

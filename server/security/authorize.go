@@ -16,7 +16,7 @@ func (s *Service) LoginRequired() bool { return s.loginRequired(s.accounts.Load(
 
 func (s *Service) loginRequired(a *auth.Accounts) bool { return a.Policy.Enforced || !s.o.Lenient }
 
-// Anonymous is who somebody is that has not logged in; nil: he has to.
+// Anonymous returns the identity of an unauthenticated client, or nil if a login is required.
 func (s *Service) Anonymous(from netip.Addr) *auth.Identity {
 	if s.LoginRequired() {
 		return nil
@@ -73,13 +73,12 @@ func (s *Service) isAuditLog(on auth.Resource) bool {
 	return audit
 }
 
-// Granted tells whether somebody may do something in an enforced cluster.
+// Granted reports whether an enforced cluster would allow the operation.
 func (s *Service) Granted(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
 	return s.accounts.Load().Rules.Allowed(who, op, on)
 }
 
-// AllowedAny tells whether there may be a resource of a type on which somebody is
-// allowed an operation.
+// AllowedAny reports whether the operation may be allowed on some resource of a type.
 func (s *Service) AllowedAny(who *auth.Identity, op auth.Operation, on auth.ResourceType) bool {
 	a := s.accounts.Load()
 	if s.loginRequired(a) {

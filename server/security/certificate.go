@@ -8,8 +8,8 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Connected is who somebody is that has not logged in: whom his certificate names,
-// or anonymous; nil: he has to. state is nil without TLS.
+// Connected returns the identity of a client before a login: its certificate's, or
+// anonymous, or nil if a login is required. state is nil without TLS.
 func (s *Service) Connected(from netip.Addr, state *tls.ConnectionState) *auth.Identity {
 	if who := s.certified(from, state); who != nil {
 		return who
@@ -17,7 +17,7 @@ func (s *Service) Connected(from netip.Addr, state *tls.ConnectionState) *auth.I
 	return s.Anonymous(from)
 }
 
-// certified is whom a certificate names; nil: nobody.
+// certified returns the identity in a client certificate, or nil.
 func (s *Service) certified(from netip.Addr, state *tls.ConnectionState) *auth.Identity {
 	if s.o.Certificate == nil || state == nil || len(state.PeerCertificates) == 0 {
 		return nil
@@ -55,7 +55,7 @@ func (s *Service) unauthenticated(state *tls.ConnectionState) error {
 	return ErrUnauthenticated
 }
 
-// noteEnd has Expire tell when a certificate ends.
+// noteEnd makes Expire notify the watchers at a certificate's expiry.
 func (s *Service) noteEnd(ms int64) {
 	for {
 		first := s.ends.Load()

@@ -31,10 +31,10 @@ var errNobody = fmt.Errorf("%w, or was taken back", ErrExpired)
 // judged at the same time.
 const judgements = 10
 
-// change has do change something for somebody, and returns when the other nodes have
-// applied it or were reported (see spread). do judges by the warrant that it gets. If
-// that is outdated by the time that a change is applied, do is called again with another,
-// so that the answer is what holds now: it must bear to be repeated.
+// change runs do on behalf of who, and returns when the other nodes have applied the
+// change or were reported (see spread). do authorizes by the warrant that it gets. If that
+// is outdated when the change is applied, do is called again with a new one, so it must be
+// safe to repeat.
 func (s *Service) change(ctx context.Context, who *auth.Identity, what string, do func(*warrant) error) error {
 	w := &warrant{what: what}
 	var err error

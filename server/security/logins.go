@@ -42,7 +42,7 @@ func (s *Service) proof(name, password string, c *auth.Credentials) proof {
 	h.Write([]byte{0})
 	h.Write([]byte(password))
 	h.Write([]byte{0})
-	for _, v := range [...]*auth.Verifier{c.SHA256, c.SHA512, c.Retained} { // another password of his has others
+	for _, v := range [...]*auth.Verifier{c.SHA256, c.SHA512, c.Retained} { // a new password has new verifiers
 		if v != nil {
 			h.Write(v.StoredKey)
 		}

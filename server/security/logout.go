@@ -21,7 +21,7 @@ const (
 	prunedPerLogout = 8
 )
 
-// EndSessions ends all logins of whoever asks.
+// EndSessions ends all of the caller's sessions.
 func (s *Service) EndSessions(ctx context.Context, who *auth.Identity) error {
 	if who.User() == "" || who.Token != "" || who.External && !oidc.IsUser(who.User()) {
 		return fmt.Errorf("%w: only a user has logins to end", ErrForbidden)

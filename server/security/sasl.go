@@ -40,8 +40,8 @@ func (s *Service) SASL(mechanism string, from netip.Addr) *Exchange {
 	return &Exchange{s: s, from: from, mechanism: m, jwt: strings.EqualFold(mechanism, oauthBearer)}
 }
 
-// Lifetime is how long a login holds that was proved; 0: until it is revoked, which
-// is told at once. Only a JWT ends without anybody telling.
+// Lifetime is how long a successful login is valid, or 0 if it lasts until it is
+// revoked. Only a JWT has one, because nodes get no notification when it expires.
 func (e *Exchange) Lifetime() time.Duration {
 	if !e.jwt || e.who == nil {
 		return 0
@@ -49,7 +49,7 @@ func (e *Exchange) Lifetime() time.Duration {
 	return max(time.UnixMilli(e.who.ExpiresMs).Sub(e.s.o.Now()), time.Millisecond)
 }
 
-// Next takes the client's message: who is set once he has proved who he is.
+// Next handles the client's message. who is set once the client is authenticated.
 func (e *Exchange) Next(ctx context.Context, message []byte) (answer []byte, who *auth.Identity, err error) {
 	if e.jwt {
 		e.who, err = e.s.byBearer(ctx, message, e.from)
@@ -70,7 +70,7 @@ func (e *Exchange) Next(ctx context.Context, message []byte) (answer []byte, who
 			if v := c.Verifier(e.mechanism); v != nil && wanted {
 				return v
 			}
-			e.who = nil // nor has he a password, if that was set for the other mechanism alone
+			e.who = nil // the password was set only for the other mechanism
 			return auth.Pretended(e.s.clusterSecret(), name).Verifier(e.mechanism)
 		})
 		return answer, nil, err

@@ -24,7 +24,7 @@ type sessionClaims struct {
 	User    string `json:"u,omitempty"`
 	Epoch   uint64 `json:"e,omitempty"`
 	Expires int64  `json:"x"` // Unix seconds
-	// Principal and Roles are in place of User where somebody else knows him.
+	// Principal and Roles replace User for an identity provider's user.
 	Principal string   `json:"p,omitempty"`
 	Roles     []string `json:"r,omitempty"`
 	// Provider is the fingerprint of the identity provider's settings. Sessions issued
@@ -32,17 +32,17 @@ type sessionClaims struct {
 	Provider string `json:"i,omitempty"`
 }
 
-// Session makes a login for somebody who has proved his password. It is signed,
-// not stored. ErrForbidden for those who have no password to change.
+// Session creates a session for a user who authenticated with a password. It is signed,
+// not stored. Other callers get ErrForbidden.
 func (s *Service) Session(who *auth.Identity) (token string, expires time.Time, err error) {
-	// A login makes no other, or a stolen one would never end.
+	// A session must not create another, or a stolen one would never expire.
 	if who.User() == "" || who.Token != "" || who.External || who.ExpiresMs != 0 {
 		return "", expires, fmt.Errorf("%w: only a user with a password can log in", ErrForbidden)
 	}
 	return s.signed(sessionClaims{User: who.User(), Epoch: who.Epoch}, SessionTime)
 }
 
-// session proves a login.
+// session authenticates a session token.
 func (s *Service) session(token string, from netip.Addr) (*auth.Identity, error) {
 	claims, mac, _ := strings.Cut(strings.TrimPrefix(token, sessionPrefix), ".")
 	sum, err := base64.RawURLEncoding.DecodeString(mac)
