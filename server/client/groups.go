@@ -64,28 +64,7 @@ type GroupSummary struct {
 
 // Groups calls each for every group whose name begins with prefix, in order.
 func (c *Client) Groups(ctx context.Context, prefix string, each func(GroupSummary) error) error {
-	query := url.Values{"limit": {"1000"}}
-	if prefix != "" {
-		query.Set("prefix", prefix)
-	}
-	for {
-		var page struct {
-			Groups []GroupSummary `json:"groups"`
-			Next   string         `json:"next_page_token"`
-		}
-		if err := c.Call(ctx, http.MethodGet, Path("groups")+"?"+query.Encode(), nil, &page); err != nil {
-			return err
-		}
-		for _, g := range page.Groups {
-			if err := each(g); err != nil {
-				return err
-			}
-		}
-		if page.Next == "" {
-			return nil
-		}
-		query.Set("page_token", page.Next)
-	}
+	return eachItem(ctx, c, "groups", prefix, url.Values{"limit": {"1000"}}, each)
 }
 
 // Group describes a group.
@@ -131,7 +110,7 @@ func (c *Client) ResetGroup(ctx context.Context, group string, r OffsetReset) ([
 	return answer.Offsets, err
 }
 
-// Poll asks for records as a member of a group.
+// Poll is a request for records as a group member. Its Ack, taken from the previous page, commits that page.
 type Poll struct {
 	Topics []string `json:"topics"`
 	Member string   `json:"member"` // as NewMember makes it
@@ -151,7 +130,7 @@ type GroupPage struct {
 	RetryAfterMs int64 `json:"retry_after_ms,omitempty"`
 }
 
-// NewMember makes an id that nobody has.
+// NewMember returns a random member id.
 func NewMember() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails (crypto/rand since Go 1.24)

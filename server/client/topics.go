@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"strconv"
 	"time"
 )
 
@@ -155,27 +154,5 @@ func (c *Client) DeleteTopic(ctx context.Context, name string) error {
 // Topics calls yield with every topic whose name begins with prefix, in order
 // of name, page by page, until it returns an error.
 func (c *Client) Topics(ctx context.Context, prefix string, yield func(Topic) error) error {
-	const page = 500
-	query := url.Values{"limit": {strconv.Itoa(page)}}
-	if prefix != "" {
-		query.Set("prefix", prefix)
-	}
-	for {
-		var answer struct {
-			Topics []Topic `json:"topics"`
-			Next   string  `json:"next_page_token"`
-		}
-		if err := c.Call(ctx, http.MethodGet, Path("topics")+"?"+query.Encode(), nil, &answer); err != nil {
-			return err
-		}
-		for _, t := range answer.Topics {
-			if err := yield(t); err != nil {
-				return err
-			}
-		}
-		if answer.Next == "" {
-			return nil
-		}
-		query.Set("page_token", answer.Next)
-	}
+	return eachItem(ctx, c, "topics", prefix, url.Values{"limit": {"500"}}, yield)
 }

@@ -48,27 +48,7 @@ func (c *Client) TransactionsOf(ctx context.Context, owner, prefix string, open 
 	if owner != "" {
 		query.Set("owner", owner)
 	}
-	if prefix != "" {
-		query.Set("prefix", prefix)
-	}
-	for {
-		var page struct {
-			Transactions []Transaction `json:"transactions"`
-			Next         string        `json:"next_page_token"`
-		}
-		if err := c.Call(ctx, http.MethodGet, Path("transactions")+"?"+query.Encode(), nil, &page); err != nil {
-			return err
-		}
-		for _, t := range page.Transactions {
-			if err := each(t); err != nil {
-				return err
-			}
-		}
-		if page.Next == "" {
-			return nil
-		}
-		query.Set("page_token", page.Next)
-	}
+	return eachItem(ctx, c, "transactions", prefix, query, each)
 }
 
 // Transaction describes a transactional id, or a request.
