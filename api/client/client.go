@@ -1,6 +1,5 @@
-// Package client is a client for the whole HTTP API, generated from openapi.yaml.
-// Tests use it to check that the spec yields a working client. The command line
-// has its own client (server/client), which reads records faster.
+// Package client is generated from openapi.yaml. It is kept for existing programs and gains no new operations.
+// New programs should use [github.com/chroniklog/chronik/server/client].
 package client
 
 //go:generate go run github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.8.2 -config config.yaml ../../openapi.yaml

@@ -29,13 +29,11 @@ var (
 	ErrNoTLS = errors.New("the address does not accept TLS")
 )
 
-// Options say how a Client comes to nodes, and as whom. The zero value is nobody
-// in particular, who trusts the system's CAs.
+// Options configure TLS and authentication. The zero value is anonymous and trusts the system's CAs.
 type Options struct {
-	// TLS judges the nodes at https addresses; nil: as the system does.
+	// TLS verifies the nodes at https addresses; nil uses the system's CAs.
 	TLS *tls.Config
-	// Credentials say who asks. They go to no other machine over plaintext, and to
-	// none that a node redirects to.
+	// Credentials are never sent to another machine in plaintext, or to the target of a redirect.
 	Credentials Credentials
 	// Renewal, if set, lets a request be repeated with changed Credentials after a 401.
 	Renewal Renewal
@@ -45,20 +43,19 @@ type Options struct {
 // state is nil without TLS: a proof may hold on that connection alone.
 type Credentials func(state *tls.ConnectionState) (header string, err error)
 
-// Basic is a user with his password.
+// Basic authenticates with a user name and password.
 func Basic(user, password string) Credentials {
 	header := "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
 	return func(*tls.ConnectionState) (string, error) { return header, nil }
 }
 
-// Bearer is a token or a login.
+// Bearer authenticates with an API token, a session token or a JWT.
 func Bearer(token string) Credentials {
 	return func(*tls.ConnectionState) (string, error) { return "Bearer " + token, nil }
 }
 
-// Connect is New with TLS and credentials. Addresses are all http or all https: a
-// client that tried the one after the other would send in plaintext what somebody
-// between wants to read.
+// Connect is [New] with TLS and credentials. The addresses must be all http or all https, so that an attacker cannot
+// force a fallback to plaintext.
 func Connect(server string, o Options) (*Client, error) {
 	c, err := New(server)
 	if err != nil {

@@ -1,17 +1,13 @@
-// Package client is the HTTP API client that the command line and tools use. It
-// imports no server package except the record batch codec, so it has the same view
-// as any other client.
+// Package client is the recommended Go client for Chronik's HTTP API. The chronik command uses it.
 //
-// Create one Client per node address. It is safe for concurrent use:
+// [New] creates a [Client] for one cluster, and [Connect] adds TLS and credentials. A Client is safe for concurrent use.
 //
-//	c, err := client.New("127.0.0.1:8080")
-//	stream, err := c.Produce(ctx, "orders", client.ProduceOptions{})
-//	batches, err := c.Fetch(ctx, client.FetchRequest{Topic: "orders"})
+//   - Write with [Client.Append], [Client.AppendBatch] or [Client.Stream].
+//   - Read as a group member with [Client.Poll], without a group with [Client.Lines], or as stored batches with [Client.Fetch].
+//   - [Client.Call] sends any JSON operation that has no method of its own.
 //
-// Connect creates a Client that verifies TLS certificates and sends credentials.
-//
-// An error response is returned as a *Problem, which says what went wrong, whether
-// a retry may succeed and whether anything was applied.
+// An error response is returned as a [*Problem], which says whether a retry may succeed and whether anything was
+// applied. The client does not retry it. It only tries the next address when a node refuses the connection.
 package client
 
 import (
@@ -28,7 +24,7 @@ import (
 	"strings"
 )
 
-// DefaultServer is where a node listens that was told nothing else.
+// DefaultServer is a node's default HTTP address.
 const DefaultServer = "http://127.0.0.1:8080"
 
 // maxAnswerBytes bounds what is read of an answer that is held in memory.
@@ -41,16 +37,15 @@ var (
 	ErrNoNode = errors.New("no node is reachable")
 )
 
-// Client is a cluster as seen over HTTP, through one node at a time.
+// Client sends requests to a cluster, through one node at a time.
 type Client struct {
 	nodes *nodes
 	http  *http.Client
 }
 
-// New returns a client of the node at server: HOST:PORT or an http(s) URL, or
-// several of them with commas between; empty is DefaultServer. Nothing is
-// dialled yet. A request that nobody takes at one address goes to the next; a
-// caller who has a bad answer, or none, can Turn to another node.
+// New returns a client for server, a comma-separated list of HOST:PORT addresses or http(s) URLs. An empty server means
+// [DefaultServer]. New does not connect. If a node refuses the connection, the request goes to the next address. After
+// other failures, call [Client.Turn] to switch nodes.
 func New(server string) (*Client, error) {
 	if server == "" {
 		server = DefaultServer
@@ -84,9 +79,8 @@ func Path(segments ...string) string {
 	return b.String()
 }
 
-// Call sends in as JSON (nil: no body) and decodes the answer into out (nil:
-// the body is dropped). path is an escaped path as Path makes it, with a query
-// where there is one.
+// Call sends in as JSON and decodes the response into out. Either may be nil. Build path with [Path], and append
+// the query, if any.
 func (c *Client) Call(ctx context.Context, method, path string, in, out any) error {
 	contentType := "application/json"
 	if method == http.MethodPatch {

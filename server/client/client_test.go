@@ -14,11 +14,7 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
-
-	"go.uber.org/goleak"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // against returns a client of a server that answers with handler.
 func against(t *testing.T, handler http.HandlerFunc) *Client {

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Line is one of a read in lines: a record, or where the read is.
+// Line is one line of an NDJSON read: a record, unless Heartbeat or End is set.
 type Line struct {
 	GroupRecord
 	Heartbeat *Place   `json:"heartbeat"`
@@ -19,7 +19,7 @@ type Line struct {
 	Error     *Problem `json:"error"`
 }
 
-// Place tells how far a read is, and where another one goes on.
+// Place is the position of a read, from which another read can resume.
 type Place struct {
 	Reason     string   `json:"reason"`      // of the end: tail, end, limit, or one to come back after
 	Cursor     string   `json:"cursor"`      // of a topic
@@ -36,9 +36,9 @@ type Searched struct {
 	FirstFailure string `json:"first_failure"`
 }
 
-// Lines reads topics, or of a single one only a partition that is not negative, as the
-// query says, and calls each for every line. It returns nil after the last one, io.ErrUnexpectedEOF
-// when the answer ends before it, and at once what each returns.
+// Lines reads topics and calls each for every line. With one topic and a partition that is not negative, it reads only
+// that partition. The query has the read parameters of the HTTP API, such as from, where and follow. Lines returns the
+// first error of each, or io.ErrUnexpectedEOF if the response is cut off.
 func (c *Client) Lines(
 	ctx context.Context, topics []string, partition int32, query url.Values, each func(*Line) error,
 ) error {

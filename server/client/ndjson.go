@@ -12,7 +12,7 @@ type Header struct {
 	Value []byte
 }
 
-// OutRecord is one record on its way to a node. A nil Key or Value is null.
+// OutRecord is a record to write. A nil Key or Value is null.
 type OutRecord struct {
 	Key, Value []byte
 	Headers    []Header

@@ -97,9 +97,8 @@ func (n *nodes) answered(at *url.URL, c Cluster) error {
 	return nil
 }
 
-// Turn goes on at the next node that answers, and learns from it which others
-// there are; of a single one it learns whether it is back. failed is the Server
-// that gave no good answer: if the client has left it since, Turn does nothing.
+// Turn switches to the next node that responds, and learns the other nodes' addresses from it. failed is the result of
+// [Client.Server] when the request failed. If the client has switched since then, Turn does nothing.
 func (c *Client) Turn(ctx context.Context, failed string) error {
 	if c.Server() != failed {
 		return nil

@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// Problem is an error as the server describes it (RFC 9457 with Chronik's own
-// members).
+// Problem is an error response: RFC 9457 with Chronik's extension fields.
 type Problem struct {
 	Status    int    `json:"status"`
 	Title     string `json:"title"`

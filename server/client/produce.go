@@ -31,10 +31,9 @@ type ProduceOptions struct {
 	// choose, by key where there is one.
 	Partition int32
 	Acks      string // "all", "leader" or "none"; empty is "all"
-	// IdempotencyKey makes a repeat of Append or AppendBatch answer the first
-	// one's place.
+	// IdempotencyKey makes a retry of Append or AppendBatch return the first attempt's result.
 	IdempotencyKey string
-	// Producer does that for AppendBatch and streams; it needs a partition.
+	// Producer deduplicates retries of AppendBatch and streams by sequence number. It needs a partition.
 	Producer *Producer
 }
 
@@ -50,9 +49,8 @@ func (o *ProduceOptions) name(h http.Header) {
 	}
 }
 
-// Producer names the records of a batch: those of one producer and epoch count
-// from 0 in each partition, and the partition takes each number once. A higher
-// epoch begins anew at 0.
+// Producer numbers the records of a batch. Sequences start at 0 for each producer, epoch and partition, and the
+// partition accepts each number once.
 type Producer struct {
 	Name       string
 	Epoch, Seq int32 // of the first record
@@ -69,9 +67,8 @@ func (o ProduceOptions) query() url.Values {
 	return query
 }
 
-// Stream appends records of one topic over one request: records go out while
-// answers to earlier ones come in, and records of one partition keep their
-// order. One goroutine may append; Acknowledged may be called by any.
+// Stream writes records to one topic in one request, without waiting for each acknowledgment. Records of one partition
+// keep their order. Only Acknowledged may be called concurrently.
 type Stream struct {
 	topic   string
 	pipe    *io.PipeWriter
@@ -244,10 +241,8 @@ type Placed struct {
 	Duplicate bool  `json:"duplicate"`
 }
 
-// AppendBatch writes records of one topic in one request and returns where the
-// first one went; with acks=none only its partition is known. An error may
-// leave some of them written: a repeat is safe with a Producer or an
-// IdempotencyKey.
+// AppendBatch writes records to one topic in one request and returns the position of the first. With acks=none, only
+// its partition is known. After an error some records may be written: a retry is safe with a Producer or an IdempotencyKey.
 func (c *Client) AppendBatch(
 	ctx context.Context, topic string, records []OutRecord, o ProduceOptions,
 ) (first Placed, err error) {
