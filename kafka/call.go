@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/storage/binread"
 )
 
 // call is one request, from its frame to its answer.
@@ -63,20 +64,20 @@ func (c *conn) receive(f *frame) (*call, error) {
 			p.member.Store(true)
 		}
 	}
-	r := reader{b: f.b[8:]}
+	r := reader{binread.New(f.b[8:])}
 	call.clientID = r.nullableString(false)
 	if version >= call.api.flexible {
 		r.tags()
 	}
-	if r.bad {
+	if r.Failed() {
 		return nil, fmt.Errorf("%w: the header of %s is truncated", errProtocol, call.api.name)
 	}
 	if call.api.begin != nil {
-		return call, call.api.begin(c, call, r.b)
+		return call, call.api.begin(c, call, r.Rest())
 	}
 	call.req = kmsg.RequestForKey(key)
 	call.req.SetVersion(version)
-	if err := f.decode(func() error { return call.req.ReadFrom(r.b) }); err != nil {
+	if err := f.decode(func() error { return call.req.ReadFrom(r.Rest()) }); err != nil {
 		return nil, fmt.Errorf("%w: %s version %d: %w", errProtocol, call.api.name, version, err)
 	}
 	return call, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/storage/binread"
 )
 
 // sampleProduce is a request with two topics and three partitions.
@@ -30,19 +31,19 @@ func sampleProduce(version int16) *kmsg.ProduceRequest {
 
 // walked collects what the hand-written decoder finds.
 func walked(body []byte, version int16) (topics []produceTopic, batches [][]byte, bad bool) {
-	r := reader{b: body}
+	r := reader{binread.New(body)}
 	if n := r.length(version >= produceFlexible, false); n >= 0 {
-		r.take(n)
+		r.Take(n)
 	}
-	r.int16()
-	r.int32()
+	r.Int16()
+	r.Int32()
 	walkProduce(&r, version, func(t *produceTopic) { topics = append(topics, *t) },
 		func(_ *produceTopic, index int32, records []byte) {
 			t := &topics[len(topics)-1]
 			t.parts = append(t.parts, producePart{index: index})
 			batches = append(batches, records)
 		})
-	return topics, batches, r.bad
+	return topics, batches, r.Failed()
 }
 
 // The hand-written decoder of produce requests finds what kmsg encoded, at

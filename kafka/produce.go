@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
+	"github.com/chroniklog/chronik/storage/binread"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -79,16 +80,16 @@ const (
 func beginProduce(c *conn, call *call, body []byte) error {
 	p := &produce{}
 	call.produce = p
-	r := reader{b: body}
+	r := reader{binread.New(body)}
 	compact := call.version >= produceFlexible
 	txn := r.length(compact, false)
 	var notHis error
 	if txn >= 0 {
-		p.txn = string(r.take(txn))
+		p.txn = string(r.Take(txn))
 		notHis = call.judge(auth.TransactionalID, p.txn)
 	}
-	p.acks = partition.Acks(r.int16())
-	p.timeout = min(time.Duration(max(r.int32(), 0))*time.Millisecond, maxTimeout)
+	p.acks = partition.Acks(r.Int16())
+	p.timeout = min(time.Duration(max(r.Int32(), 0))*time.Millisecond, maxTimeout)
 	var refusal error
 	switch {
 	case notHis != nil:
@@ -102,7 +103,7 @@ func beginProduce(c *conn, call *call, body []byte) error {
 	whole, places := r, 0
 	walkProduce(&whole, call.version, func(*produceTopic) { places++ }, func(*produceTopic, int32, []byte) { places++ })
 	switch {
-	case whole.bad:
+	case whole.Failed():
 		return fmt.Errorf("%w: Produce version %d is truncated", errProtocol, call.version)
 	case places > min(len(body)/record.HeaderLen+barePlaces, maxPlaces):
 		return fmt.Errorf("%w: a Produce request of %d topics and partitions in %d bytes", errProtocol, places, len(body))
@@ -125,22 +126,22 @@ func walkProduce(r *reader, version int16, topic func(*produceTopic), batch func
 	for range r.count(compact, 3) {
 		var t produceTopic
 		if version >= produceTopicIDs {
-			copy(t.id[:], r.take(len(t.id)))
+			r.Fill(t.id[:])
 		} else {
 			t.name = r.nullableString(compact)
 		}
 		n := r.count(compact, 5)
-		if r.bad {
+		if r.Failed() {
 			return
 		}
 		topic(&t)
 		for range n {
-			index := r.int32()
+			index := r.Int32()
 			records := r.nullableBytes(compact)
 			if compact {
 				r.tags()
 			}
-			if r.bad {
+			if r.Failed() {
 				return
 			}
 			batch(&t, index, records)

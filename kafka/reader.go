@@ -1,96 +1,55 @@
 package kafka
 
-import "encoding/binary"
+import "github.com/chroniklog/chronik/storage/binread"
 
-// reader decodes the protocol's primitives from b. After a fault it is bad,
-// empty, and everything reads as zero. It allocates nothing that a number on
-// the wire asks for.
-type reader struct {
-	b   []byte
-	bad bool
-}
+// reader decodes the primitive types of the Kafka protocol. It never allocates
+// according to a length on the wire that it has not checked.
+type reader struct{ binread.Reader }
 
-func (r *reader) fail() {
-	r.b, r.bad = nil, true
-}
-
-// take cuts n bytes off; nil if there are fewer.
-func (r *reader) take(n int) []byte {
-	if n < 0 || n > len(r.b) {
-		r.fail()
-		return nil
-	}
-	b := r.b[:n:n]
-	r.b = r.b[n:]
-	return b
-}
-
-func (r *reader) int16() int16 {
-	if b := r.take(2); b != nil {
-		return int16(binary.BigEndian.Uint16(b))
-	}
-	return 0
-}
-
-func (r *reader) int32() int32 {
-	if b := r.take(4); b != nil {
-		return int32(binary.BigEndian.Uint32(b))
-	}
-	return 0
-}
-
+// uvarint reads an unsigned varint of at most five bytes.
 func (r *reader) uvarint() int {
-	n, size := binary.Uvarint(r.b)
-	if size <= 0 || size > 5 || n > 1<<31 {
-		r.fail()
+	before := r.Len()
+	n := r.UvarintMax(1 << 31)
+	if before-r.Len() > 5 {
+		r.Fail("bad varint")
 		return 0
 	}
-	r.b = r.b[size:]
 	return int(n)
 }
 
-// length reads the length of a string, bytes or array; -1 is null. wide says
-// that the old form has four bytes.
+// length reads the length of a string, bytes or array; -1 is null. wide means
+// that the non-compact form has four bytes instead of two.
 func (r *reader) length(compact, wide bool) int {
 	switch {
 	case compact:
 		return r.uvarint() - 1
 	case wide:
-		return int(r.int32())
+		return int(r.Int32())
 	}
-	return int(r.int16())
+	return int(r.Int16())
 }
 
 // nullableString reads a string; null reads as empty.
 func (r *reader) nullableString(compact bool) string {
-	n := r.length(compact, false)
-	if n < 0 {
-		if n < -1 {
-			r.fail()
-		}
-		return ""
-	}
-	return string(r.take(n))
+	return string(r.nullable(r.length(compact, false)))
 }
 
 // nullableBytes reads bytes, which alias the input; nil is null.
-func (r *reader) nullableBytes(compact bool) []byte {
-	n := r.length(compact, true)
-	if n < 0 {
-		if n < -1 {
-			r.fail()
-		}
+func (r *reader) nullableBytes(compact bool) []byte { return r.nullable(r.length(compact, true)) }
+
+func (r *reader) nullable(length int) []byte {
+	if length == -1 {
 		return nil
 	}
-	return r.take(n)
+	return r.Take(length)
 }
 
-// count reads an array's length: null counts as none, and each element has
-// least bytes at the least.
-func (r *reader) count(compact bool, least int) int {
+// count reads an array's length: null counts as 0, and each element takes at
+// least minSize bytes.
+func (r *reader) count(compact bool, minSize int) int {
 	n := r.length(compact, true)
-	if n < -1 || n > len(r.b)/least {
-		r.fail()
+	if n < -1 || n > r.Len()/minSize {
+		r.Fail("bad array length")
 		return 0
 	}
 	return max(n, 0)
@@ -98,21 +57,8 @@ func (r *reader) count(compact bool, least int) int {
 
 // tags skips tagged fields (KIP-482): none has a meaning here.
 func (r *reader) tags() {
-	for range r.count32() {
+	for n := r.uvarint(); n > 0 && !r.Failed(); n-- {
 		r.uvarint()
-		r.take(r.uvarint())
-		if r.bad {
-			return
-		}
+		r.Take(r.uvarint())
 	}
-}
-
-// count32 is a number of tags, each of which has two bytes at the least.
-func (r *reader) count32() int {
-	n := r.uvarint()
-	if n > len(r.b)/2 {
-		r.fail()
-		return 0
-	}
-	return n
 }

@@ -13,6 +13,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/chroniklog/chronik/storage/binread"
 )
 
 // A snapshot is the state's keys and values as a stream, on the wire and in a
@@ -205,17 +207,10 @@ func short(err error) error {
 }
 
 func cutPair(b []byte) (k, v, rest []byte, err error) {
-	nk, a := binary.Uvarint(b)
-	if a <= 0 {
+	r := binread.New(b)
+	nk, nv := r.Count(1), r.Count(1)
+	if k, v = r.Take(nk), r.Take(nv); r.Failed() {
 		return nil, nil, nil, corruptSnapshot("pair")
 	}
-	nv, c := binary.Uvarint(b[a:])
-	if c <= 0 {
-		return nil, nil, nil, corruptSnapshot("pair")
-	}
-	b = b[a+c:]
-	if nk > uint64(len(b)) || nv > uint64(len(b))-nk {
-		return nil, nil, nil, corruptSnapshot("pair")
-	}
-	return b[:nk], b[nk : nk+nv], b[nk+nv:], nil
+	return k, v, r.Rest(), nil
 }

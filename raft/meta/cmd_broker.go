@@ -123,7 +123,7 @@ type FenceBroker struct {
 
 func (*FenceBroker) kind() kind          { return kindFenceBroker }
 func (c *FenceBroker) encode(e *encoder) { e.i32(c.ID); e.u64(c.Epoch) }
-func (c *FenceBroker) decode(d *decoder) { c.ID, c.Epoch = d.i32(), d.u64() }
+func (c *FenceBroker) decode(d *decoder) { c.ID, c.Epoch = d.i32(), d.Uvarint() }
 
 func (c *FenceBroker) apply(s *step) Result {
 	b, r := s.broker(c.ID, c.Epoch)
@@ -161,7 +161,7 @@ type UnfenceBroker struct {
 
 func (*UnfenceBroker) kind() kind          { return kindUnfenceBroker }
 func (c *UnfenceBroker) encode(e *encoder) { e.i32(c.ID); e.u64(c.Epoch) }
-func (c *UnfenceBroker) decode(d *decoder) { c.ID, c.Epoch = d.i32(), d.u64() }
+func (c *UnfenceBroker) decode(d *decoder) { c.ID, c.Epoch = d.i32(), d.Uvarint() }
 
 func (c *UnfenceBroker) apply(s *step) Result {
 	b, r := s.broker(c.ID, c.Epoch)
@@ -197,7 +197,7 @@ type DrainBroker struct {
 
 func (*DrainBroker) kind() kind          { return kindDrainBroker }
 func (c *DrainBroker) encode(e *encoder) { e.i32(c.ID); e.bool(c.Draining) }
-func (c *DrainBroker) decode(d *decoder) { c.ID, c.Draining = d.i32(), d.bool() }
+func (c *DrainBroker) decode(d *decoder) { c.ID, c.Draining = d.i32(), d.Bool() }
 
 func (c *DrainBroker) apply(s *step) Result {
 	b, r := s.broker(c.ID, 0)

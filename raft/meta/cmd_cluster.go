@@ -77,17 +77,17 @@ func (c *SetEntry) encode(e *encoder) {
 
 func (c *SetEntry) decode(d *decoder) {
 	c.Space, c.Key, c.Value = d.str(), d.str(), d.bytes()
-	c.Delete, c.Check, c.IfVersion = d.bool(), d.bool(), d.u64()
+	c.Delete, c.Check, c.IfVersion = d.Bool(), d.Bool(), d.Uvarint()
 	if d.version < ConditionsVersion {
 		return
 	}
-	n := d.count()
+	n := d.Count(1)
 	if n > MaxConditions {
-		d.fail("too many conditions")
+		d.Fail("too many conditions")
 		return
 	}
 	for range n {
-		c.While = append(c.While, EntryAt{Space: d.str(), Key: d.str(), Version: d.u64()})
+		c.While = append(c.While, EntryAt{Space: d.str(), Key: d.str(), Version: d.Uvarint()})
 	}
 }
 

@@ -51,10 +51,10 @@ func (c *AlterPartition) encode(e *encoder) {
 
 func (c *AlterPartition) decode(d *decoder) {
 	c.TopicID, c.Partition, c.Leader = d.id(), d.i32(), d.i32()
-	c.BrokerEpoch, c.LeaderEpoch, c.PartitionEpoch = d.u64(), d.i32(), d.i32()
+	c.BrokerEpoch, c.LeaderEpoch, c.PartitionEpoch = d.Uvarint(), d.i32(), d.i32()
 	c.ISR = d.nodes()
-	for range d.count() {
-		c.ISREpochs = append(c.ISREpochs, d.u64())
+	for range d.Count(1) {
+		c.ISREpochs = append(c.ISREpochs, d.Uvarint())
 	}
 	if d.version >= EligibleVersion {
 		c.MinISR, c.Trim = d.i32(), d.trim()
@@ -129,7 +129,7 @@ func (c *LeaveISR) encode(e *encoder) {
 }
 
 func (c *LeaveISR) decode(d *decoder) {
-	c.TopicID, c.Partition, c.Broker, c.BrokerEpoch = d.id(), d.i32(), d.i32(), d.u64()
+	c.TopicID, c.Partition, c.Broker, c.BrokerEpoch = d.id(), d.i32(), d.i32(), d.Uvarint()
 }
 
 func (c *LeaveISR) apply(s *step) Result {

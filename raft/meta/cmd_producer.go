@@ -43,7 +43,7 @@ type MapProducer struct {
 
 func (*MapProducer) kind() kind          { return kindMapProducer }
 func (c *MapProducer) encode(e *encoder) { e.str(c.Name); e.i64(c.TTLMs) }
-func (c *MapProducer) decode(d *decoder) { c.Name, c.TTLMs = d.str(), d.i64() }
+func (c *MapProducer) decode(d *decoder) { c.Name, c.TTLMs = d.str(), d.Varint() }
 
 func (c *MapProducer) apply(s *step) Result {
 	if c.Name == "" || len(c.Name) > MaxProducerName || c.TTLMs < 1 {

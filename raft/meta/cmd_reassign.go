@@ -29,7 +29,7 @@ func (c *ReassignPartition) encode(e *encoder) {
 func (c *ReassignPartition) decode(d *decoder) {
 	c.TopicID, c.Partition, c.Target = d.id(), d.i32(), d.nodes()
 	if d.version >= 2 {
-		c.Throttle = d.i64()
+		c.Throttle = d.Varint()
 	}
 }
 
@@ -141,7 +141,7 @@ func (c *ElectLeaders) encode(e *encoder) {
 }
 
 func (c *ElectLeaders) decode(d *decoder) {
-	c.TopicID, c.Partition, c.Unclean, c.Leader = d.id(), d.i32(), d.bool(), d.i32()
+	c.TopicID, c.Partition, c.Unclean, c.Leader = d.id(), d.i32(), d.Bool(), d.i32()
 }
 
 func (c *ElectLeaders) apply(s *step) Result {

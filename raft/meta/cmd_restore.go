@@ -28,10 +28,10 @@ func (c *RestoreTopic) encode(e *encoder) {
 
 func (c *RestoreTopic) decode(d *decoder) {
 	c.Topic.decode(d)
-	for range d.count() {
+	for range d.Count(1) {
 		c.Epochs = append(c.Epochs, d.i32())
 	}
-	c.CreatedMs, c.Born = d.i64(), d.i32()
+	c.CreatedMs, c.Born = d.Varint(), d.i32()
 }
 
 // maxRestoredEpoch leaves room for elections.
@@ -86,9 +86,9 @@ func (c *RestoreProducers) encode(e *encoder) {
 }
 
 func (c *RestoreProducers) decode(d *decoder) {
-	c.Next = d.i64()
-	for range d.count() {
-		c.Names = append(c.Names, Producer{Name: d.str(), ID: d.i64(), ExpiresMs: d.i64()})
+	c.Next = d.Varint()
+	for range d.Count(1) {
+		c.Names = append(c.Names, Producer{Name: d.str(), ID: d.Varint(), ExpiresMs: d.Varint()})
 	}
 }
 

@@ -29,7 +29,7 @@ func (c *CreateTopic) encode(e *encoder) {
 
 func (c *CreateTopic) decode(d *decoder) {
 	c.ID, c.Name, c.Configs, c.Assignments = d.id(), d.str(), d.strMap(), d.assignment()
-	c.RFExplicit, c.Internal = d.bool(), d.bool()
+	c.RFExplicit, c.Internal = d.Bool(), d.Bool()
 }
 
 func (c *CreateTopic) apply(s *step) Result {

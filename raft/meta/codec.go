@@ -4,7 +4,10 @@ import (
 	"encoding/binary"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
+
+	"github.com/chroniklog/chronik/storage/binread"
 )
 
 // encoder appends fields; the order is the format. Integers are varints.
@@ -59,116 +62,27 @@ func (e *encoder) strMap(m map[string]string) {
 	}
 }
 
-// decoder reads fields; the first error sticks and later reads return zeros.
-// Counts are bounded by the bytes that are left, so a short input can't make
-// it allocate much.
+// decoder reads what encoder wrote. Its own methods copy, so that results do not alias the input.
 type decoder struct {
-	b       []byte
-	err     error
+	binread.Reader
 	version byte // of a command
 }
 
-func (d *decoder) fail(what string) {
-	if d.err == nil {
-		d.err = fmt.Errorf("%w: %s", ErrCorrupt, what)
-	}
-	d.b = nil
-}
-
-func (d *decoder) u64() uint64 {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 {
-		d.fail("bad varint")
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
-
-func (d *decoder) i64() int64 {
-	v, n := binary.Varint(d.b)
-	if n <= 0 {
-		d.fail("bad varint")
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
-
-func (d *decoder) i32() int32 {
-	v := d.i64()
-	if int64(int32(v)) != v {
-		d.fail("number out of range")
-		return 0
-	}
-	return int32(v)
-}
-
-func (d *decoder) u32() uint32 {
-	v := d.u64()
-	if uint64(uint32(v)) != v {
-		d.fail("number out of range")
-		return 0
-	}
-	return uint32(v)
-}
-
-func (d *decoder) byte() byte {
-	if len(d.b) == 0 {
-		d.fail("short")
-		return 0
-	}
-	v := d.b[0]
-	d.b = d.b[1:]
-	return v
-}
-
-func (d *decoder) bool() bool {
-	v := d.byte()
-	if v > 1 {
-		d.fail("bad bool")
-	}
-	return v == 1
-}
+func (d *decoder) i32() int32  { return int32(d.VarintIn(math.MinInt32, math.MaxInt32)) }
+func (d *decoder) u32() uint32 { return uint32(d.UvarintMax(math.MaxUint32)) }
 
 func (d *decoder) id() (v ID) {
-	if len(d.b) < len(v) {
-		d.fail("short id")
-		return v
-	}
-	d.b = d.b[copy(v[:], d.b):]
+	d.Fill(v[:])
 	return v
 }
 
-// take returns the next length-prefixed bytes, shared with the input.
-func (d *decoder) take() []byte {
-	n := d.u64()
-	if n > uint64(len(d.b)) {
-		d.fail("length exceeds the remaining bytes")
-		return nil
-	}
-	v := d.b[:n]
-	d.b = d.b[n:]
-	return v
-}
-
-func (d *decoder) bytes() []byte { return slices.Clone(d.take()) }
-func (d *decoder) str() string   { return string(d.take()) }
-
-// count reads the number of items that follow, each of at least one byte.
-func (d *decoder) count() int {
-	n := d.u64()
-	if n > uint64(len(d.b)) {
-		d.fail("count exceeds the remaining bytes")
-		return 0
-	}
-	return int(n)
-}
+func (d *decoder) bytes() []byte { return slices.Clone(d.Bytes()) }
+func (d *decoder) str() string   { return string(d.Bytes()) }
 
 func (d *decoder) nodes() []NodeID {
-	n := d.count()
+	n := d.Count(1)
 	if n > MaxReplicas {
-		d.fail("too many replicas")
+		d.Fail("too many replicas")
 		return nil
 	}
 	if n == 0 {
@@ -182,9 +96,9 @@ func (d *decoder) nodes() []NodeID {
 }
 
 func (d *decoder) assignment() [][]NodeID {
-	n := d.count()
+	n := d.Count(1)
 	if n > MaxPartitions {
-		d.fail("too many partitions")
+		d.Fail("too many partitions")
 		return nil
 	}
 	if n == 0 {
@@ -198,7 +112,7 @@ func (d *decoder) assignment() [][]NodeID {
 }
 
 func (d *decoder) strs() []string {
-	n := d.count()
+	n := d.Count(1)
 	if n == 0 {
 		return nil
 	}
@@ -210,7 +124,7 @@ func (d *decoder) strs() []string {
 }
 
 func (d *decoder) strMap() map[string]string {
-	n := d.count()
+	n := d.Count(1)
 	if n == 0 {
 		return nil
 	}
@@ -219,7 +133,7 @@ func (d *decoder) strMap() map[string]string {
 	for i := range n {
 		k := d.str()
 		if i > 0 && k <= last {
-			d.fail("keys out of order")
+			d.Fail("keys out of order")
 			return nil
 		}
 		last = k
@@ -228,10 +142,10 @@ func (d *decoder) strMap() map[string]string {
 	return m
 }
 
-// end is the verdict: everything was read, and well.
+// end returns ErrCorrupt after a failure, and ErrVersion for unread bytes: a newer release may have added fields.
 func (d *decoder) end() error {
-	if d.err == nil && len(d.b) > 0 {
-		return fmt.Errorf("%w: %d unexpected trailing bytes", ErrVersion, len(d.b))
+	if d.Len() > 0 {
+		return fmt.Errorf("%w: %d unexpected trailing bytes", ErrVersion, d.Len())
 	}
-	return d.err
+	return d.Err(ErrCorrupt)
 }

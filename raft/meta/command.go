@@ -1,6 +1,10 @@
 package meta
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/chroniklog/chronik/storage/binread"
+)
 
 // Command is something to change. The types of this package are the only
 // commands; use pointers.
@@ -89,11 +93,11 @@ func Decode(b []byte) (Request, Command, error) {
 	if len(b) > MaxCommand {
 		return Request{}, nil, fmt.Errorf("%w: command of %d bytes", ErrCorrupt, len(b))
 	}
-	d := decoder{b: b}
-	version, k := d.byte(), kind(d.byte())
+	d := decoder{Reader: binread.New(b)}
+	version, k := d.Byte(), kind(d.Byte())
 	switch {
-	case d.err != nil:
-		return Request{}, nil, d.err
+	case d.Failed():
+		return Request{}, nil, d.Err(ErrCorrupt)
 	case version > commandVersion:
 		return Request{}, nil, fmt.Errorf("%w: command version %d, this release reads up to %d; upgrade this node",
 			ErrVersion, version, commandVersion)
@@ -104,7 +108,7 @@ func Decode(b []byte) (Request, Command, error) {
 			ErrVersion, k, kindEnd-1)
 	}
 	d.version = version
-	r := Request{Version: version, ID: d.id(), TimeMs: d.i64(), Seq: d.u64()}
+	r := Request{Version: version, ID: d.id(), TimeMs: d.Varint(), Seq: d.Uvarint()}
 	c := newCommand[k]()
 	c.decode(&d)
 	if err := d.end(); err != nil {

@@ -1,6 +1,10 @@
 package meta
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/chroniklog/chronik/storage/binread"
+)
 
 // dedup remembers the results of the last DedupWindow requests. Slot i of the
 // ring has the key for i in the store: the window costs one write per command
@@ -60,7 +64,7 @@ func encodeDedup(it dedupItem) []byte {
 }
 
 func decodeDedup(d *decoder) dedupItem {
-	return dedupItem{seq: d.u64(), id: d.id(), result: decodeResult(d)}
+	return dedupItem{seq: d.Uvarint(), id: d.id(), result: decodeResult(d)}
 }
 
 func encodeResult(e *encoder, r Result) {
@@ -74,8 +78,8 @@ func encodeResult(e *encoder, r Result) {
 
 func decodeResult(d *decoder) Result {
 	return Result{
-		Code: Code(d.byte()), Detail: d.str(), Value: d.i64(),
-		Changed: d.i32(), More: d.bool(), Index: d.u64(),
+		Code: Code(d.Byte()), Detail: d.str(), Value: d.Varint(),
+		Changed: d.i32(), More: d.Bool(), Index: d.Uvarint(),
 	}
 }
 
@@ -89,8 +93,8 @@ func AppendResult(dst []byte, r Result) []byte {
 
 // ParseResult reads what AppendResult wrote.
 func ParseResult(b []byte) (Result, error) {
-	d := decoder{b: b}
+	d := decoder{Reader: binread.New(b)}
 	r := decodeResult(&d)
-	r.Duplicate = d.bool()
+	r.Duplicate = d.Bool()
 	return r, d.end()
 }

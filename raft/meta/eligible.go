@@ -123,7 +123,7 @@ func (c *DemoteReplica) encode(e *encoder) {
 
 func (c *DemoteReplica) decode(d *decoder) {
 	c.TopicID, c.Partition, c.PartitionEpoch = d.id(), d.i32(), d.i32()
-	c.Broker, c.BrokerEpoch, c.Successor, c.SuccessorEpoch = d.i32(), d.u64(), d.i32(), d.u64()
+	c.Broker, c.BrokerEpoch, c.Successor, c.SuccessorEpoch = d.i32(), d.Uvarint(), d.i32(), d.Uvarint()
 	c.Trim = d.trim()
 }
 

@@ -4,6 +4,8 @@ import (
 	"encoding/hex"
 	"reflect"
 	"testing"
+
+	"github.com/chroniklog/chronik/storage/binread"
 )
 
 // A node of 227633b would apply these commands without eligible replicas.
@@ -76,8 +78,8 @@ func TestReadsCommandVersion6(t *testing.T) {
 			t.Errorf("decoded %+v, want %+v: %v", got, want, err)
 		}
 	}
-	d := decoder{b: unhex("040302040601020002080e010000000104010a06")}
-	p := decodePartition(&d, d.byte())
+	d := decoder{Reader: binread.New(unhex("040302040601020002080e010000000104010a06"))}
+	p := decodePartition(&d, d.Byte())
 	const want = "leader=1/4 epoch=7 replicas=[1 2 3] isr=[1] eligible=[2]"
 	if got := state(&p); d.end() != nil || !reflect.DeepEqual(p.Trims, []Trim{{Offset: 5, Epoch: 3}}) || got != want {
 		t.Errorf("the partition is %s with trims %v: %v", got, p.Trims, d.end())

@@ -68,8 +68,8 @@ func encodeTopic(t *Topic) []byte {
 // whether partitions were added.
 func decodeTopic(d *decoder, id ID, version byte) (*Topic, uint64) {
 	t := &Topic{ID: id, Name: d.str(), Configs: d.strMap()}
-	n := d.u64()
-	t.RFExplicit, t.Internal, t.CreatedMs = d.bool(), d.bool(), d.i64()
+	n := d.Uvarint()
+	t.RFExplicit, t.Internal, t.CreatedMs = d.Bool(), d.Bool(), d.Varint()
 	t.Born = int32(min(n, MaxPartitions))
 	if version >= 2 {
 		t.Born = d.i32()
@@ -113,17 +113,17 @@ func decodePartition(d *decoder, version byte) Partition {
 	p := Partition{
 		Replicas: d.nodes(), ISR: d.nodes(), Target: d.nodes(),
 		Leader: d.i32(), LeaderEpoch: d.i32(), PartitionEpoch: d.i32(),
-		Incarnation: d.u32(), Lost: d.bool(),
+		Incarnation: d.u32(), Lost: d.Bool(),
 	}
 	if version >= 2 {
-		p.Throttle = d.i64()
+		p.Throttle = d.Varint()
 	}
 	if version >= movedVersion {
 		p.Former = d.nodes()
 	}
 	if version >= eligibleVersion {
 		p.Eligible = d.nodes()
-		for range d.count() {
+		for range d.Count(1) {
 			p.Trims = append(p.Trims, d.trim())
 		}
 	}
@@ -150,10 +150,10 @@ func encodeBroker(b *Broker) []byte {
 
 func decodeBroker(d *decoder, id NodeID) *Broker {
 	return &Broker{
-		ID: id, Epoch: d.u64(), Incarnation: d.id(), Directory: d.id(),
+		ID: id, Epoch: d.Uvarint(), Incarnation: d.id(), Directory: d.id(),
 		HTTP: d.str(), Kafka: d.str(), Peer: d.str(),
-		Fenced: d.bool(), Draining: d.bool(),
-		sweep: sweep{active: d.bool(), lost: d.bool(), topic: d.str(), partition: d.i32()},
+		Fenced: d.Bool(), Draining: d.Bool(),
+		sweep: sweep{active: d.Bool(), lost: d.Bool(), topic: d.str(), partition: d.i32()},
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"iter"
 	"strings"
+
+	"github.com/chroniklog/chronik/storage/binread"
 )
 
 // Load makes the image that wrote the given keys and values, in any order.
@@ -36,14 +38,14 @@ func (l *loader) pair(k, v []byte) error {
 	if len(k) == 0 {
 		return fmt.Errorf("%w: empty key", ErrCorrupt)
 	}
-	d := decoder{b: v}
-	version, newest := d.byte(), byte(recordVersion)
+	d := decoder{Reader: binread.New(v)}
+	version, newest := d.Byte(), byte(recordVersion)
 	if k[0] == keyPartition {
 		newest = eligibleVersion
 	}
 	switch {
-	case d.err != nil:
-		return d.err
+	case d.Failed():
+		return d.Err(ErrCorrupt)
 	case version > newest:
 		return fmt.Errorf("%w: record version %d, this release reads up to %d; upgrade this node",
 			ErrVersion, version, newest)
@@ -68,9 +70,9 @@ func (l *loader) value(class byte, k []byte, d *decoder) error {
 			l.configs = m
 		}
 	case keyCounter:
-		l.nextProducer = d.i64()
+		l.nextProducer = d.Varint()
 	case keyProducer:
-		p := Producer{Name: string(k), ID: d.i64(), ExpiresMs: d.i64()}
+		p := Producer{Name: string(k), ID: d.Varint(), ExpiresMs: d.Varint()}
 		l.producers[p.Name] = p
 		l.expiry.push(p)
 	case keyEntry:
@@ -78,7 +80,7 @@ func (l *loader) value(class byte, k []byte, d *decoder) error {
 		if !ok {
 			return fmt.Errorf("%w: entry key", ErrCorrupt)
 		}
-		l.setEntry(Entry{Space: space, Key: key, Version: d.u64(), Value: d.bytes()})
+		l.setEntry(Entry{Space: space, Key: key, Version: d.Uvarint(), Value: d.bytes()})
 	default:
 		return fmt.Errorf("%w: key class %q; upgrade this node", ErrVersion, class)
 	}

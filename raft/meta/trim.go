@@ -31,4 +31,4 @@ func (e *encoder) trim(t Trim) {
 	e.i32(t.Epoch)
 }
 
-func (d *decoder) trim() Trim { return Trim{Offset: d.i64(), Epoch: d.i32()} }
+func (d *decoder) trim() Trim { return Trim{Offset: d.Varint(), Epoch: d.i32()} }

@@ -60,12 +60,12 @@ func (c *Client) append(ctx context.Context, m peer.Method, e *encoder, lines in
 		if err != nil {
 			err = c.failed(err, partition.ErrOutcomeUnknown)
 		} else {
-			d := decoder{b: answer}
+			d := newDecoder(answer)
 			a = d.appended()
-			if lines > 0 && len(d.b) > 0 {
+			if lines > 0 && d.Len() > 0 {
 				a.Lines = d.lineResults(lines, c.Errors)
 			}
-			if bad := d.end(); bad != nil {
+			if bad := d.End(ErrMalformed); bad != nil {
 				err = fmt.Errorf("%w: %w", partition.ErrOutcomeUnknown, bad)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
+	"github.com/chroniklog/chronik/storage/binread"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -129,87 +130,39 @@ func (e *encoder) record(r *partition.RecordAppend) {
 	e.owner(r.Owner)
 }
 
-// decoder reads fields; after the first error everything is zero.
-type decoder struct {
-	b   []byte
-	err error
-}
+// decoder reads what encoder wrote.
+type decoder struct{ binread.Reader }
 
-// fail notes an error and stops.
-func (d *decoder) fail(what string) {
-	if d.err == nil {
-		d.err = fmt.Errorf("%w: %s", ErrMalformed, what)
-	}
-	d.b = nil
-}
+func newDecoder(b []byte) *decoder { return &decoder{binread.New(b)} }
 
 // called reads what call wrote.
 func (d *decoder) called(ctx context.Context) (context.Context, plog.ID) {
 	var id plog.ID
-	copy(id.Topic[:], d.take(16))
-	id.Partition = int32(d.i64())
-	if !d.bool() {
+	d.Fill(id.Topic[:])
+	id.Partition = int32(d.Varint())
+	if !d.Bool() {
 		return ctx, id
 	}
 	var c trace.SpanContextConfig
-	copy(c.TraceID[:], d.take(16))
-	copy(c.SpanID[:], d.take(8))
-	if f := d.take(1); f != nil {
-		c.TraceFlags = trace.TraceFlags(f[0])
-	}
-	c.Remote = true
+	d.Fill(c.TraceID[:])
+	d.Fill(c.SpanID[:])
+	c.TraceFlags, c.Remote = trace.TraceFlags(d.Byte()), true
 	return trace.ContextWithRemoteSpanContext(ctx, trace.NewSpanContext(c)), id
-}
-
-func (d *decoder) take(n int) []byte {
-	if n < 0 || len(d.b) < n {
-		d.fail("truncated message")
-		return nil
-	}
-	out := d.b[:n:n]
-	d.b = d.b[n:]
-	return out
-}
-
-func (d *decoder) i64() int64 {
-	v, n := binary.Varint(d.b)
-	if n <= 0 {
-		d.fail("bad number")
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
-
-func (d *decoder) bool() bool {
-	b := d.take(1)
-	if b == nil {
-		return false
-	}
-	if b[0] > 1 {
-		d.fail("bad flag")
-	}
-	return b[0] == 1
 }
 
 // bytes aliases the message.
 func (d *decoder) bytes() []byte {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 || v > uint64(len(d.b)-n)+1 {
-		d.fail("bad length")
+	n := d.UvarintMax(uint64(d.Len()))
+	if n == 0 {
 		return nil
 	}
-	d.b = d.b[n:]
-	if v == 0 {
-		return nil
-	}
-	return d.take(int(v - 1))
+	return d.Take(int(n - 1))
 }
 
 func (d *decoder) str() string { return string(d.bytes()) }
 
 func (d *decoder) opt() *string {
-	if !d.bool() {
+	if !d.Bool() {
 		return nil
 	}
 	s := d.str()
@@ -217,49 +170,44 @@ func (d *decoder) opt() *string {
 }
 
 func (d *decoder) conditions() partition.Conditions {
-	if d.bool() {
+	if d.Bool() {
 		return partition.NoConditions
 	}
 	return partition.Conditions{
-		ExpectOffset: d.i64(), IfKeyOffset: d.i64(), IfKeyAbsent: d.bool(), Fence: d.opt(),
+		ExpectOffset: d.Varint(), IfKeyOffset: d.Varint(), IfKeyAbsent: d.Bool(), Fence: d.opt(),
 	}
 }
 
 func (d *decoder) offsets() partition.Offsets {
 	return partition.Offsets{
-		LogStart: d.i64(), HighWatermark: d.i64(), LastStable: d.i64(), LogEnd: d.i64(),
-		LeaderEpoch: int32(d.i64()),
+		LogStart: d.Varint(), HighWatermark: d.Varint(), LastStable: d.Varint(), LogEnd: d.Varint(),
+		LeaderEpoch: int32(d.Varint()),
 	}
 }
 
 func (d *decoder) appended() partition.Appended {
 	return partition.Appended{
-		Offset: d.i64(), LastOffset: d.i64(), Timestamp: d.i64(), Duplicate: d.bool(),
-		LeaderEpoch: int32(d.i64()), LogStart: d.i64(),
+		Offset: d.Varint(), LastOffset: d.Varint(), Timestamp: d.Varint(), Duplicate: d.Bool(),
+		LeaderEpoch: int32(d.Varint()), LogStart: d.Varint(),
 	}
 }
 
 // record aliases the message.
 func (d *decoder) record() (r partition.RecordAppend) {
 	r.Key, r.Value = d.bytes(), d.bytes()
-	n := d.i64()
-	if n < 0 || n > maxHeaders || n > int64(len(d.b)) {
-		d.fail("too many headers")
-		return r
-	}
-	if n > 0 {
+	if n := d.VarintIn(0, int64(min(maxHeaders, d.Len()))); n > 0 {
 		r.Headers = make([]record.HeaderKV, n)
 	}
 	for i := range r.Headers {
 		r.Headers[i] = record.HeaderKV{Key: d.str(), Value: d.bytes()}
 	}
-	r.Timestamp, r.Acks, r.Cond = d.i64(), partition.Acks(d.i64()), d.conditions()
-	if d.bool() {
-		r.Producer = &partition.ProducerSeq{ID: d.i64(), Epoch: int16(d.i64()), Seq: int32(d.i64())}
+	r.Timestamp, r.Acks, r.Cond = d.Varint(), partition.Acks(d.Varint()), d.conditions()
+	if d.Bool() {
+		r.Producer = &partition.ProducerSeq{ID: d.Varint(), Epoch: int16(d.Varint()), Seq: int32(d.Varint())}
 	}
 	r.IdempotencyKey = d.str()
-	copy(r.BodyHash[:], d.take(len(r.BodyHash)))
-	r.Pin = partition.Pin(d.i64())
+	d.Fill(r.BodyHash[:])
+	r.Pin = partition.Pin(d.Varint())
 	r.Owner = d.owner()
 	return r
 }
@@ -275,19 +223,11 @@ func (e *encoder) transaction(t *partition.Transaction) {
 }
 
 func (d *decoder) transaction() *partition.Transaction {
-	t := &partition.Transaction{ID: d.str(), Fresh: d.bool()}
-	if d.bool() {
-		t.Number = &record.TxnNumber{Epoch: int32(d.i64()), Offset: d.i64()}
+	t := &partition.Transaction{ID: d.str(), Fresh: d.Bool()}
+	if d.Bool() {
+		t.Number = &record.TxnNumber{Epoch: int32(d.Varint()), Offset: d.Varint()}
 	}
 	return t
-}
-
-// end requires that nothing is left.
-func (d *decoder) end() error {
-	if d.err == nil && len(d.b) != 0 {
-		d.fail("trailing bytes")
-	}
-	return d.err
 }
 
 // field is how a question or an answer travels.
@@ -298,8 +238,8 @@ type field[T any] struct {
 
 var (
 	nothing = field[struct{}]{func(*encoder, struct{}) {}, func(*decoder) (none struct{}) { return none }}
-	number  = field[int64]{(*encoder).i64, (*decoder).i64}
-	yes     = field[bool]{(*encoder).bool, (*decoder).bool}
+	number  = field[int64]{(*encoder).i64, (*decoder).Varint}
+	yes     = field[bool]{(*encoder).bool, (*decoder).Bool}
 	blob    = field[[]byte]{(*encoder).bytes, (*decoder).bytes} // aliases the message
 	text    = field[string]{(*encoder).str, (*decoder).str}
 
@@ -313,7 +253,7 @@ var (
 		},
 		func(d *decoder) Read {
 			return Read{
-				Offset: d.i64(), MaxBytes: int(d.i64()), Isolation: partition.Isolation(d.i64()), Wait: time.Duration(d.i64()),
+				Offset: d.Varint(), MaxBytes: int(d.Varint()), Isolation: partition.Isolation(d.Varint()), Wait: time.Duration(d.Varint()),
 			}
 		},
 	}
@@ -323,7 +263,7 @@ var (
 	}
 	atTimeField = field[AtTime]{
 		func(e *encoder, a AtTime) { e.i64(a.Offset); e.i64(a.Timestamp); e.bool(a.OK) },
-		func(d *decoder) AtTime { return AtTime{Offset: d.i64(), Timestamp: d.i64(), OK: d.bool()} },
+		func(d *decoder) AtTime { return AtTime{Offset: d.Varint(), Timestamp: d.Varint(), OK: d.Bool()} },
 	}
 	fenceField = field[Fence]{
 		func(e *encoder, f Fence) { e.str(f.Token); e.opt(f.Expect) },
@@ -331,11 +271,11 @@ var (
 	}
 	keyAtField = field[KeyAt]{
 		func(e *encoder, k KeyAt) { e.i64(k.Offset); e.bool(k.Live) },
-		func(d *decoder) KeyAt { return KeyAt{Offset: d.i64(), Live: d.bool()} },
+		func(d *decoder) KeyAt { return KeyAt{Offset: d.Varint(), Live: d.Bool()} },
 	}
 	keysField = field[Keys]{
 		func(e *encoder, k Keys) { e.i64(k.From); e.blobs(k.Keys) },
-		func(d *decoder) Keys { return Keys{From: d.i64(), Keys: d.blobs()} },
+		func(d *decoder) Keys { return Keys{From: d.Varint(), Keys: d.blobs()} },
 	}
 	keyStatesField = field[[]partition.KeyState]{(*encoder).keyStates, (*decoder).keyStates}
 	pointField     = field[replica.Point]{
@@ -346,12 +286,12 @@ var (
 			e.bytes(p.State)
 		},
 		func(d *decoder) replica.Point {
-			return replica.Point{LogStart: d.i64(), End: d.i64(), LeaderEpoch: int32(d.i64()), State: d.bytes()}
+			return replica.Point{LogStart: d.Varint(), End: d.Varint(), LeaderEpoch: int32(d.Varint()), State: d.bytes()}
 		},
 	}
 	restoringField = field[Restoring]{
 		func(e *encoder, r Restoring) { e.i64(r.Start); e.bytes(r.State) },
-		func(d *decoder) Restoring { return Restoring{Start: d.i64(), State: d.bytes()} },
+		func(d *decoder) Restoring { return Restoring{Start: d.Varint(), State: d.bytes()} },
 	}
 	idsField  = field[[]plog.ID]{(*encoder).ids, (*decoder).ids}
 	loadField = field[telemetry.Load]{(*encoder).load, (*decoder).load}
@@ -382,20 +322,13 @@ func (e *encoder) keyStates(list []partition.KeyState) {
 
 func (d *decoder) keyStates() (list []partition.KeyState) {
 	for range d.count() {
-		list = append(list, partition.KeyState{Offset: d.i64(), Live: d.bool()})
+		list = append(list, partition.KeyState{Offset: d.Varint(), Live: d.Bool()})
 	}
 	return list
 }
 
-// count reads the length of a list, each of whose parts takes a byte or more.
-func (d *decoder) count() int64 {
-	n := d.i64()
-	if n < 0 || n > int64(len(d.b)) {
-		d.fail("invalid list length")
-		return 0
-	}
-	return n
-}
+// count reads the length of a list whose elements take at least one byte each.
+func (d *decoder) count() int64 { return d.VarintIn(0, int64(d.Len())) }
 
 func (e *encoder) ids(ids []plog.ID) {
 	e.i64(int64(len(ids)))
@@ -407,15 +340,10 @@ func (e *encoder) ids(ids []plog.ID) {
 
 // ids are partitions; each takes 17 bytes at least.
 func (d *decoder) ids() []plog.ID {
-	n := d.i64()
-	if n < 0 || n > MaxYield || n > int64(len(d.b)/17) {
-		d.fail("too many partitions")
-		return nil
-	}
-	ids := make([]plog.ID, n)
+	ids := make([]plog.ID, d.VarintIn(0, int64(min(MaxYield, d.Len()/17))))
 	for i := range ids {
-		copy(ids[i].Topic[:], d.take(16))
-		ids[i].Partition = int32(d.i64())
+		d.Fill(ids[i].Topic[:])
+		ids[i].Partition = int32(d.Varint())
 	}
 	return ids
 }
@@ -432,16 +360,11 @@ func (e *encoder) load(l telemetry.Load) {
 }
 
 func (d *decoder) load() telemetry.Load {
-	l := telemetry.Load{Records: d.i64(), Bytes: d.i64(), Read: d.i64()}
-	n := d.i64()
-	if n < 0 || n > maxCycles {
-		d.fail("too many buckets")
-		return telemetry.Load{}
-	}
-	l.Cycles = make([]int64, n)
+	l := telemetry.Load{Records: d.Varint(), Bytes: d.Varint(), Read: d.Varint()}
+	l.Cycles = make([]int64, d.VarintIn(0, maxCycles))
 	for i := range l.Cycles {
-		l.Cycles[i] = d.i64()
+		l.Cycles[i] = d.Varint()
 	}
-	l.Free, l.Full = d.i64(), d.bool()
+	l.Free, l.Full = d.Varint(), d.Bool()
 	return l
 }

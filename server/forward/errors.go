@@ -48,14 +48,14 @@ func (t Errors) number(err error) uint8 {
 // decode makes the error that a refusal describes. An error that is not in the
 // table matches unlisted.
 func (t Errors) decode(b []byte, unlisted error) error {
-	d := decoder{b: b}
-	n := d.take(1)
-	x, y := d.i64(), d.i64()
+	d := newDecoder(b)
+	n := d.Byte()
+	x, y := d.Varint(), d.Varint()
 	text := d.str()
-	if err := d.end(); err != nil {
+	if err := d.End(ErrMalformed); err != nil {
 		return err
 	}
-	sentinel, ok := t[n[0]]
+	sentinel, ok := t[n]
 	if !ok {
 		return &remoteError{text: "leader: " + text, cause: unlisted}
 	}

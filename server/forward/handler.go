@@ -7,6 +7,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/storage/binread"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -23,20 +24,24 @@ var _ peer.Handler = (*Handler)(nil)
 // Begin implements peer.Handler. Appends are staged before it returns, so the
 // order of a front node's appends is kept.
 func (h *Handler) Begin(ctx context.Context, m peer.Method, payload []byte, reply peer.Reply) func() {
-	d := &decoder{b: payload}
+	d := newDecoder(payload)
 	ctx, id := d.called(ctx)
 	var pending *replica.Pending
 	var err error
 	switch m {
 	case methodRecord:
 		r := d.record()
-		if err = d.end(); err == nil {
+		if err = d.End(ErrMalformed); err == nil {
 			pending, err = h.Local.BeginRecord(ctx, id, r)
 		}
 	case methodBatch, methodUpload:
 		pending, err = h.batch(ctx, m, id, d)
 	default:
-		return h.ask(ctx, m, id, &decoder{b: bytes.Clone(d.b), err: d.err}, reply)
+		rest := *d // d itself stays on the stack
+		if !d.Failed() {
+			rest.Reader = binread.New(bytes.Clone(d.Rest()))
+		}
+		return h.ask(ctx, m, id, &rest, reply)
 	}
 	if err != nil {
 		reply(h.Errors.encode(err), true)
@@ -58,18 +63,18 @@ func (h *Handler) Begin(ctx context.Context, m peer.Method, payload []byte, repl
 }
 
 func (h *Handler) batch(ctx context.Context, m peer.Method, id plog.ID, d *decoder) (*replica.Pending, error) {
-	a := partition.BatchAppend{Acks: partition.Acks(d.i64()), Cond: d.conditions()}
+	a := partition.BatchAppend{Acks: partition.Acks(d.Varint()), Cond: d.conditions()}
 	a.Batch = bytes.Clone(d.bytes())
-	a.Pin = partition.Pin(d.i64())
+	a.Pin = partition.Pin(d.Varint())
 	var err error
 	if m == methodUpload {
 		if a.Upload, err = partition.ParseManifest(bytes.Clone(d.bytes())); err != nil {
-			d.fail("bad manifest")
+			d.Fail("bad manifest")
 		}
-	} else if d.err == nil && len(d.b) > 0 {
+	} else if d.Len() > 0 {
 		a.Transaction = d.transaction()
 	}
-	if err := d.end(); err != nil {
+	if err := d.End(ErrMalformed); err != nil {
 		return nil, err
 	}
 	// The front node has validated the records; the bytes may have suffered

@@ -55,10 +55,10 @@ func (e *encoder) logQueries(queries []LogQuery) {
 }
 
 func (d *decoder) logQueries() (queries []LogQuery) {
-	for n := d.count(); n > 0 && d.err == nil; n-- {
+	for n := d.count(); n > 0 && !d.Failed(); n-- {
 		var q LogQuery
-		copy(q.ID.Topic[:], d.take(len(q.ID.Topic)))
-		q.ID.Partition, q.LastEpoch = int32(d.i64()), int32(d.i64())
+		d.Fill(q.ID.Topic[:])
+		q.ID.Partition, q.LastEpoch = int32(d.Varint()), int32(d.Varint())
 		queries = append(queries, q)
 	}
 	return queries
@@ -77,12 +77,12 @@ func (e *encoder) logs(logs []*election.Log) {
 }
 
 func (d *decoder) logs() (logs []*election.Log) {
-	for n := d.count(); n > 0 && d.err == nil; n-- {
+	for n := d.count(); n > 0 && !d.Failed(); n-- {
 		var l *election.Log
-		if d.bool() {
+		if d.Bool() {
 			l = &election.Log{
-				Start: d.i64(), End: d.i64(), Committed: d.i64(), LastEpoch: int32(d.i64()),
-				Common: partition.EpochEnd{Epoch: int32(d.i64()), End: d.i64()},
+				Start: d.Varint(), End: d.Varint(), Committed: d.Varint(), LastEpoch: int32(d.Varint()),
+				Common: partition.EpochEnd{Epoch: int32(d.Varint()), End: d.Varint()},
 			}
 		}
 		logs = append(logs, l)

@@ -34,7 +34,7 @@ var attemptField = field[partition.Attempt]{
 		scopedKeyField.put(e, k.ScopedKey)
 	},
 	func(d *decoder) (k partition.Attempt) {
-		copy(k.BodyHash[:], d.take(len(k.BodyHash)))
+		d.Fill(k.BodyHash[:])
 		k.ScopedKey = scopedKeyField.get(d)
 		return k
 	},
@@ -49,11 +49,11 @@ func (e *encoder) owner(o partition.Owner) {
 }
 
 func (d *decoder) owner() (o partition.Owner) {
-	if len(d.b) == 0 {
+	if d.Len() == 0 {
 		return o
 	}
-	if copy(o[:], d.take(len(o))); o.Unknown() {
-		d.fail("bad owner")
+	if d.Fill(o[:]); o.Unknown() {
+		d.Fail("bad owner")
 	}
 	return o
 }

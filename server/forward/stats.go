@@ -54,8 +54,8 @@ func (e *encoder) logStats(stats []LogStats) {
 }
 
 func (d *decoder) logStats() (stats []LogStats) {
-	for n := d.count(); n > 0 && d.err == nil; n-- {
-		stats = append(stats, LogStats{Known: d.bool(), Records: d.i64(), Bytes: d.i64()})
+	for n := d.count(); n > 0 && !d.Failed(); n-- {
+		stats = append(stats, LogStats{Known: d.Bool(), Records: d.Varint(), Bytes: d.Varint()})
 	}
 	return stats
 }

@@ -40,14 +40,14 @@ func (m *Method[Q, A]) There(ctx context.Context, c *Client, id plog.ID, q Q) (a
 	if err != nil {
 		return a, c.failed(err, m.lost)
 	}
-	d := decoder{b: answer}
-	a = m.answer.get(&d)
-	return a, d.end()
+	d := newDecoder(answer)
+	a = m.answer.get(d)
+	return a, d.End(ErrMalformed)
 }
 
 func (m *Method[Q, A]) handle(ctx context.Context, h *Handler, id plog.ID, d *decoder, e *encoder) error {
 	q := m.question.get(d)
-	if err := d.end(); err != nil {
+	if err := d.End(ErrMalformed); err != nil {
 		return err
 	}
 	a, err := m.carryOut(ctx, h, id, q)

@@ -28,8 +28,8 @@ var DescribeUpload = Method[partition.ScopedKey, partition.UploadInfo]{80, ErrUn
 			e.bool(u.AnyLineKeys)
 		},
 		func(d *decoder) partition.UploadInfo {
-			layout := partition.Layout{Partitions: int32(d.i64()), Partitioner: record.Partitioner(d.str())}
-			return partition.UploadInfo{Layout: layout, LineKeys: d.bool(), AnyLineKeys: d.bool()}
+			layout := partition.Layout{Partitions: int32(d.Varint()), Partitioner: record.Partitioner(d.str())}
+			return partition.UploadInfo{Layout: layout, LineKeys: d.Bool(), AnyLineKeys: d.Bool()}
 		},
 	},
 	func(ctx context.Context, h *Handler, id plog.ID, key partition.ScopedKey) (partition.UploadInfo, error) {
@@ -63,20 +63,20 @@ func (d *decoder) lineResults(count int32, t Errors) *partition.LineResults {
 	r := new(partition.LineResults)
 	var index int32
 	for range d.count() {
-		sp := partition.LineSpan{Index: index, Count: int32(d.i64())}
+		sp := partition.LineSpan{Index: index, Count: int32(d.Varint())}
 		if sp.Count <= 0 || sp.Count > count-index {
-			d.fail("bad span of lines")
+			d.Fail("bad span of lines")
 			return nil
 		}
 		if refusal := d.bytes(); refusal != nil {
 			sp.Err = t.decode(refusal, partition.ErrInvalidAppend)
 		} else {
-			sp.Duplicate, sp.Offset, sp.Timestamp, sp.AppendTime = d.bool(), d.i64(), d.i64(), d.bool()
+			sp.Duplicate, sp.Offset, sp.Timestamp, sp.AppendTime = d.Bool(), d.Varint(), d.Varint(), d.Bool()
 		}
 		r.Spans, index = append(r.Spans, sp), index+sp.Count
 	}
 	if index != count {
-		d.fail("lines without a result")
+		d.Fail("lines without a result")
 		return nil
 	}
 	return r

@@ -30,13 +30,13 @@ func TestLineResultsOnTheWire(t *testing.T) {
 	if got := hex.EncodeToString(e.b); got != "060400010e120102061500000278080000280000" {
 		t.Errorf("nodes of other releases would not understand %s", got)
 	}
-	d := decoder{b: e.b}
+	d := newDecoder(e.b)
 	got := d.lineResults(7, table)
-	if d.end() != nil || got.Spans[0] != sent[0] || got.Spans[2] != sent[2] || !errors.Is(got.Spans[1].Err, table[21]) {
-		t.Errorf("%+v, %v", got, d.err)
+	if d.End(ErrMalformed) != nil || got.Spans[0] != sent[0] || got.Spans[2] != sent[2] || !errors.Is(got.Spans[1].Err, table[21]) {
+		t.Errorf("%+v, %v", got, d.Err(ErrMalformed))
 	}
 	for _, count := range []int32{6, 8} {
-		if d := (decoder{b: e.b}); d.lineResults(count, table) != nil || d.end() == nil {
+		if d := newDecoder(e.b); d.lineResults(count, table) != nil || d.End(ErrMalformed) == nil {
 			t.Errorf("results of 7 lines are accepted for %d", count)
 		}
 	}

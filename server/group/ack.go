@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/chroniklog/chronik/storage/binread"
 )
 
 // Conditions of an ack token.
@@ -171,67 +173,39 @@ func decodeAck(b []byte) (a Ack, ok bool) {
 	if b[0] != ackUnordered && b[0] != ackOrdered {
 		return a, false
 	}
-	r := ackReader{b: b[1:]}
-	a.Group, a.MemberID, a.Generation = r.text(), r.text(), int32(r.number(1<<31-1))
-	n := r.number(MaxAckPartitions)
-	if r.bad || n > uint64(len(r.b)/ackEntry) {
+	r := binread.New(b[1:])
+	a.Group, a.MemberID, a.Generation = string(r.Bytes()), string(r.Bytes()), int32(r.UvarintMax(1<<31-1))
+	n := r.UvarintMax(MaxAckPartitions)
+	if r.Failed() || n > uint64(r.Len()/ackEntry) {
 		return a, false
 	}
 	a.Next = slices.Grow(a.Next, int(n))
 	for range n {
 		var x Next
-		copy(x.Topic[:], r.take(len(x.Topic)))
-		x.Partition, x.From = int32(r.number(1<<31-1)), int64(r.number(1<<63-1))-1
-		x.Offset = int64(r.number(1<<63 - 1))
+		r.Fill(x.Topic[:])
+		x.Partition, x.From = int32(r.UvarintMax(1<<31-1)), int64(r.UvarintMax(1<<63-1))-1
+		x.Offset = int64(r.UvarintMax(1<<63 - 1))
 		a.Next = append(a.Next, x)
 	}
 	if b[0] == ackOrdered {
-		a.Runs = r.runs(len(a.Next))
+		a.Runs = readRuns(&r, len(a.Next))
 	}
-	return a, !r.bad && len(r.b) == 0
+	return a, !r.Failed() && r.Len() == 0
 }
 
-// ackReader reads fields; after the first that is missing everything is zero.
-type ackReader struct {
-	b   []byte
-	bad bool
-}
-
-func (r *ackReader) take(n int) []byte {
-	if r.bad || n > len(r.b) {
-		r.bad = true
-		return nil
-	}
-	out := r.b[:n]
-	r.b = r.b[n:]
-	return out
-}
-
-// runs reads runs of so many partitions.
-func (r *ackReader) runs(partitions int) []Run {
-	n := r.number(MaxAckPartitions)
-	if n == 0 || partitions == 0 || n > uint64(len(r.b)/ackRun) {
-		r.bad = true
+// readRuns reads the runs of a token that has the given number of partitions.
+func readRuns(r *binread.Reader, partitions int) []Run {
+	n := r.UvarintMax(MaxAckPartitions)
+	if n == 0 || partitions == 0 || n > uint64(r.Len()/ackRun) {
+		r.Fail("invalid number of runs")
 		return nil
 	}
 	runs := make([]Run, n)
 	for i := range runs {
-		runs[i] = Run{int(r.number(uint64(partitions - 1))), int64(r.number(1<<62 - 1)), int64(r.number(1<<62 - 1))}
+		runs[i] = Run{int(r.UvarintMax(uint64(partitions - 1))), int64(r.UvarintMax(1<<62 - 1)), int64(r.UvarintMax(1<<62 - 1))}
 	}
 	return runs
 }
-
-func (r *ackReader) number(limit uint64) uint64 {
-	v, n := binary.Uvarint(r.b)
-	if r.bad || n <= 0 || v > limit {
-		r.bad = true
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-func (r *ackReader) text() string { return string(r.take(int(r.number(uint64(len(r.b)))))) }
 
 func appendText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/chroniklog/chronik/storage/binread"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -143,11 +144,11 @@ func appendOwner(b []byte, o Owner) []byte { return append(append(b, byte(o.size
 // state is empty and the log end 0.
 func (s *State) Restore(b []byte) error {
 	s.clearDerived(0)
-	d := decoder{b: b}
+	d := decoder{binread.New(b)}
 	s.restore(&d)
-	if d.bad || len(d.b) > 0 {
+	if err := d.End(ErrSnapshot); err != nil {
 		s.clearDerived(0)
-		return fmt.Errorf("%w: %d bytes, undecoded %d", ErrSnapshot, len(b), len(d.b))
+		return fmt.Errorf("%w (%d bytes)", err, len(b))
 	}
 	return nil
 }
@@ -157,29 +158,29 @@ func (s *State) Restore(b []byte) error {
 func (s *State) ResetDerived(offset int64) { s.clearDerived(offset) }
 
 func (s *State) restore(d *decoder) {
-	version := d.byte()
+	version := d.Byte()
 	if version < 1 || version > snapshotVersion {
-		d.bad = true
+		d.Fail("unknown version")
 		return
 	}
 	s.end = d.offset()
 	s.covered = s.end
-	s.fence.offset = d.between(NoOffset, math.MaxInt64)
+	s.fence.offset = d.VarintIn(NoOffset, math.MaxInt64)
 	s.fence.token = d.string(MaxFenceToken)
-	for n := d.count(); n > 0 && !d.bad; n-- {
+	for n := d.Count(1); n > 0 && !d.Failed(); n-- {
 		s.restoreProducer(d, version)
 	}
 	if !s.restoreUndecided() {
-		d.bad = true
+		d.Fail("invalid open transactions")
 	}
-	for n := d.count(); n > 0 && !d.bad; n-- {
+	for n := d.Count(1); n > 0 && !d.Failed(); n-- {
 		e := idemEntry{key: d.string(MaxIdempotencyKey)}
 		if version > 3 {
 			e.owner = d.optionalOwner()
 		}
-		copy(e.hash[:], d.take(len(e.hash)))
-		e.offset, e.timestamp, e.at = d.offset(), d.varint(), d.varint()
-		if !d.bad && e.key != "" {
+		d.Fill(e.hash[:])
+		e.offset, e.timestamp, e.at = d.offset(), d.Varint(), d.Varint()
+		if !d.Failed() && e.key != "" {
 			s.idem.put(e)
 		}
 	}
@@ -189,114 +190,51 @@ func (s *State) restore(d *decoder) {
 }
 
 func (s *State) restoreProducer(d *decoder, version byte) {
-	seq := ProducerSeq{ID: d.between(0, math.MaxInt64), Epoch: int16(d.between(0, math.MaxInt16))}
-	seen, n := d.varint(), d.byte()
+	seq := ProducerSeq{ID: d.VarintIn(0, math.MaxInt64), Epoch: int16(d.VarintIn(0, math.MaxInt16))}
+	seen, n := d.Varint(), d.Byte()
 	if n == 0 && version == 1 || n > windowBatches {
-		d.bad = true
+		d.Fail("invalid number of batches")
 	}
-	if d.bad {
+	if d.Failed() {
 		return
 	}
 	p := s.producers.touch(seen, seq.ID, seq.Epoch)
-	for ; n > 0 && !d.bad; n-- {
-		seq.Seq = int32(d.between(0, math.MaxInt32))
-		w := span{count: int32(d.between(1, math.MaxInt32)), base: d.offset(), timestamp: d.varint()}
-		if !d.bad {
+	for ; n > 0 && !d.Failed(); n-- {
+		seq.Seq = int32(d.VarintIn(0, math.MaxInt32))
+		w := span{count: int32(d.VarintIn(1, math.MaxInt32)), base: d.offset(), timestamp: d.Varint()}
+		if !d.Failed() {
 			s.producers.put(seen, &seq, w)
 		}
 	}
 	if version > 1 {
-		p.first = d.between(NoOffset, math.MaxInt64)
-		p.number = record.TxnNumber{Epoch: int32(d.between(0, math.MaxInt32)), Offset: d.offset()}
+		p.first = d.VarintIn(NoOffset, math.MaxInt64)
+		p.number = record.TxnNumber{Epoch: int32(d.VarintIn(0, math.MaxInt32)), Offset: d.offset()}
 		p.decided = d.offset()
 	}
 }
 
-// decoder reads a snapshot; after the first fault it yields zeros.
-type decoder struct {
-	b   []byte
-	bad bool
-}
-
-func (d *decoder) take(n int) []byte {
-	if d.bad || n > len(d.b) {
-		d.bad = true
-		return nil
-	}
-	v := d.b[:n]
-	d.b = d.b[n:]
-	return v
-}
-
-func (d *decoder) byte() byte {
-	if v := d.take(1); v != nil {
-		return v[0]
-	}
-	return 0
-}
-
-func (d *decoder) varint() int64 {
-	v, n := binary.Varint(d.b)
-	if n <= 0 {
-		d.bad = true
-	}
-	if d.bad {
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
-
-func (d *decoder) uvarint(most uint64) uint64 {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 || v > most {
-		d.bad = true
-	}
-	if d.bad {
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
-
-func (d *decoder) between(low, high int64) int64 {
-	v := d.varint()
-	if v < low || v > high {
-		d.bad = true
-		return 0
-	}
-	return v
-}
+// decoder reads the fields of a snapshot or an upload manifest.
+type decoder struct{ binread.Reader }
 
 func (d *decoder) owner() (o Owner) {
-	if copy(o[:], d.take(len(o))); o.Unknown() {
-		d.bad = true
+	if d.Fill(o[:]); o.Unknown() {
+		d.Fail("bad owner")
 	}
 	return o
 }
 
 // optionalOwner reads what appendOwner wrote.
 func (d *decoder) optionalOwner() (o Owner) {
-	switch n := d.byte(); int(n) {
+	switch n := d.Byte(); int(n) {
 	case 0:
 	case len(o):
 		o = d.owner()
 	default:
-		d.bad = true
+		d.Fail("bad owner length")
 	}
 	return o
 }
 
-func (d *decoder) offset() int64 { return d.between(0, math.MaxInt64) }
+func (d *decoder) offset() int64 { return d.VarintIn(0, math.MaxInt64) }
 
-// count reads a list's length; every element takes a byte at least.
-func (d *decoder) count() uint64 { return d.uvarint(uint64(len(d.b))) }
-
-func (d *decoder) string(limit int) string {
-	n := d.count()
-	if n > uint64(limit) {
-		d.bad = true
-		return ""
-	}
-	return string(d.take(int(n)))
-}
+func (d *decoder) string(limit uint64) string { return string(d.Take(int(d.UvarintMax(limit)))) }

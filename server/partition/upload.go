@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/chroniklog/chronik/storage/binread"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -59,26 +60,26 @@ func (m *Manifest) scopedKey() ScopedKey { return ScopedKey{m.owner, string(m.ke
 
 // ParseManifest decodes a manifest, which keeps b. The error is ErrInvalidAppend.
 func ParseManifest(b []byte) (*Manifest, error) {
-	d := decoder{b: b}
+	d := decoder{binread.New(b)}
 	m := &Manifest{encoded: b, last: -1}
-	switch d.byte() {
+	switch d.Byte() {
 	case manifestVersion:
 	case ownedManifest:
 		m.owner = d.owner()
 	default:
-		d.bad = true
+		d.Fail("unknown version")
 	}
-	m.layout = Layout{Partitions: int32(d.uvarint(math.MaxInt32)), Partitioner: record.Partitioner(d.string(maxPartitioner))}
-	m.timestamp = d.varint()
-	m.key = d.take(int(d.uvarint(MaxIdempotencyKey)))
-	for m.lines = d.b; len(d.b) > 0 && !d.bad && m.last < maxLine; m.count++ {
-		m.last += int64(d.uvarint(maxLine)) + 1
-		d.take(digestBytes)
+	m.layout = Layout{Partitions: int32(d.UvarintMax(math.MaxInt32)), Partitioner: record.Partitioner(d.string(maxPartitioner))}
+	m.timestamp = d.Varint()
+	m.key = d.Take(int(d.UvarintMax(MaxIdempotencyKey)))
+	for m.lines = d.Rest(); d.Len() > 0 && m.last < maxLine; m.count++ {
+		m.last += int64(d.UvarintMax(maxLine)) + 1
+		d.Take(digestBytes)
 		if m.count == 0 {
 			m.first = m.last
 		}
 	}
-	if d.bad || m.layout.Partitions == 0 || len(m.key) == 0 || m.count == 0 || m.last >= maxLine {
+	if d.Failed() || m.layout.Partitions == 0 || len(m.key) == 0 || m.count == 0 || m.last >= maxLine {
 		return nil, fmt.Errorf("%w: malformed upload manifest of %d bytes", ErrInvalidAppend, len(b))
 	}
 	return m, nil

@@ -51,22 +51,24 @@ func (sn *uploadSnapshot) append(b []byte, version byte) []byte {
 
 func (s *State) restoreUploads(d *decoder, version byte) {
 	x := &s.idem.uploads
-	for n := d.count(); n > 0 && !d.bad; n-- {
-		m, err := ParseManifest(bytes.Clone(d.take(int(d.count()))))
-		base, appendTime, at := d.offset(), d.varint(), d.varint()
-		if d.bad = d.bad || err != nil; !d.bad {
+	for n := d.Count(1); n > 0 && !d.Failed(); n-- {
+		m, err := ParseManifest(bytes.Clone(d.Bytes()))
+		base, appendTime, at := d.offset(), d.Varint(), d.Varint()
+		if err != nil {
+			d.Fail("bad manifest")
+		} else if !d.Failed() {
 			s.StageUpload(at, m, base, appendTime)
 		}
 	}
-	for n := d.count(); n > 0 && !d.bad; n-- {
+	for n := d.Count(1); n > 0 && !d.Failed(); n-- {
 		key := ScopedKey{Key: d.string(MaxIdempotencyKey)}
 		if version > 3 {
 			key.Owner = d.optionalOwner()
 		}
-		e := eviction{below: d.offset(), at: d.varint()}
+		e := eviction{below: d.offset(), at: d.Varint()}
 		if u := x.byKey[key]; u != nil {
 			u.evicted = eviction{below: max(e.below, u.evicted.below), at: max(e.at, u.evicted.at)}
 		}
 	}
-	x.evictedAt = max(x.evictedAt, d.varint())
+	x.evictedAt = max(x.evictedAt, d.Varint())
 }

@@ -2,9 +2,10 @@ package peer
 
 import (
 	"encoding/binary"
-	"fmt"
 	"math"
 	"time"
+
+	"github.com/chroniklog/chronik/storage/binread"
 )
 
 // kind is what a frame is. A message is a concatenation of frames:
@@ -48,35 +49,18 @@ func (f *frame) append(dst []byte) []byte {
 
 // decode reads the first frame of b and returns the rest.
 func (f *frame) decode(b []byte) (rest []byte, err error) {
-	bad := func(what string) ([]byte, error) { return nil, fmt.Errorf("%w: %s", ErrFrame, what) }
-	*f = frame{kind: kind(b[0])}
+	r := binread.New(b)
+	*f = frame{kind: kind(r.Byte())}
 	if f.kind < kindCall || f.kind > kindCancel {
-		return bad("unknown kind")
+		r.Fail("unknown kind")
 	}
-	var n int
-	if f.id, n = binary.Uvarint(b[1:]); n <= 0 {
-		return bad("id")
-	}
-	b = b[1+n:]
-	if f.kind == kindCancel {
-		return b, nil
-	}
+	f.id = r.Uvarint()
 	if f.kind == kindCall {
-		if len(b) == 0 {
-			return bad("method")
-		}
-		f.method = Method(b[0])
-		left, n := binary.Uvarint(b[1:])
-		if n <= 0 || left > math.MaxInt32 {
-			return bad("time left")
-		}
-		f.left = time.Duration(left) * time.Millisecond
-		b = b[1+n:]
+		f.method = Method(r.Byte())
+		f.left = time.Duration(r.UvarintMax(math.MaxInt32)) * time.Millisecond
 	}
-	size, n := binary.Uvarint(b)
-	if n <= 0 || size > maxPayload || size > uint64(len(b)-n) {
-		return bad("payload")
+	if f.kind != kindCancel {
+		f.payload = r.Take(int(r.UvarintMax(maxPayload)))
 	}
-	f.payload = b[n : n+int(size) : n+int(size)]
-	return b[n+int(size):], nil
+	return r.Rest(), r.Err(ErrFrame)
 }

@@ -3,10 +3,10 @@ package replication
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"math"
 
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/binread"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
@@ -140,30 +140,32 @@ func AppendFetch(dst []byte, f *Fetch) []byte {
 
 // DecodeFetch decodes a message into f, whose Positions are reused.
 func DecodeFetch(b []byte, f *Fetch) error {
-	d := decoder{b: b}
-	f.BrokerEpoch = d.uint64()
-	n := d.count(minPosition)
+	d := decoder{binread.New(b)}
+	var epoch [8]byte
+	d.Fill(epoch[:])
+	f.BrokerEpoch = binary.BigEndian.Uint64(epoch[:])
+	n := d.UvarintMax(uint64(min(MaxPartitions, d.Len()/minPosition)))
 	f.Positions = f.Positions[:0]
 	for range n {
 		p := Position{ID: d.id()}
-		switch kind := d.byte(); kind {
+		switch kind := d.Byte(); kind {
 		case kindWants, kindProgress:
 			p.Wants = kind == kindWants
-			p.LeaderEpoch = d.int32()
+			p.LeaderEpoch = d.epoch()
 			p.Offset = d.offset()
 			p.Flushed = d.offset()
-			p.LastEpoch = d.int32()
+			p.LastEpoch = d.epoch()
 		case kindGone:
 			p.Gone = true
 		default:
-			d.fail("unknown kind of position")
+			d.Fail("unknown kind of position")
 		}
-		if d.err != nil {
-			return d.err
+		if d.Failed() {
+			return d.Err(ErrMessage)
 		}
 		f.Positions = append(f.Positions, p)
 	}
-	return d.end()
+	return d.End(ErrMessage)
 }
 
 // AppendData appends one partition of an answer to dst. A message is a
@@ -195,22 +197,22 @@ func AppendData(dst []byte, x *Data) []byte {
 
 // DecodeData decodes the first partition of an answer and returns the rest.
 func DecodeData(b []byte, x *Data) (rest []byte, err error) {
-	d := decoder{b: b}
+	d := decoder{binread.New(b)}
 	*x = Data{ID: d.id()}
-	code := d.byte()
-	x.Code, x.LeaderEpoch = Code(code&^codeTraced), d.int32()
+	code := d.Byte()
+	x.Code, x.LeaderEpoch = Code(code&^codeTraced), d.epoch()
 	x.HighWatermark, x.LogStart = d.offset(), d.offset()
 	if x.Code >= codes {
-		d.fail("unknown code")
+		d.Fail("unknown code")
 	}
 	if x.Code == CodeDiverging {
-		x.DivergingEpoch, x.DivergingEnd = d.int32(), d.offset()
+		x.DivergingEpoch, x.DivergingEnd = d.epoch(), d.offset()
 	}
 	if code&codeTraced != 0 {
 		x.Traced = d.traced()
 	}
-	x.Batches = d.bytes()
-	return d.b, d.err
+	x.Batches = d.Bytes()
+	return d.Rest(), d.Err(ErrMessage)
 }
 
 // minPosition is the least size of an encoded position: it bounds a count
@@ -222,125 +224,31 @@ func appendID(dst []byte, id plog.ID) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(id.Partition))
 }
 
-// decoder reads a message; after the first error everything is zero.
-type decoder struct {
-	b   []byte
-	err error
-}
-
-func (d *decoder) fail(what string) {
-	if d.err == nil {
-		d.err = fmt.Errorf("%w: %s", ErrMessage, what)
-	}
-	d.b = nil
-}
-
-func (d *decoder) take(n int) []byte {
-	if d.err != nil || len(d.b) < n {
-		d.fail("truncated message")
-		return nil
-	}
-	out := d.b[:n:n]
-	d.b = d.b[n:]
-	return out
-}
-
-func (d *decoder) byte() byte {
-	if b := d.take(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (d *decoder) uint64() uint64 {
-	if b := d.take(8); b != nil {
-		return binary.BigEndian.Uint64(b)
-	}
-	return 0
-}
+// decoder reads the fields of a message.
+type decoder struct{ binread.Reader }
 
 func (d *decoder) id() (id plog.ID) {
-	b := d.take(20)
-	if b == nil {
-		return id
-	}
-	copy(id.Topic[:], b)
-	id.Partition = int32(binary.BigEndian.Uint32(b[16:]))
-	if id.Partition < 0 {
-		d.fail("negative partition")
+	d.Fill(id.Topic[:])
+	if id.Partition = d.Int32(); id.Partition < 0 {
+		d.Fail("negative partition")
 	}
 	return id
 }
 
-func (d *decoder) varint() int64 {
-	v, n := binary.Varint(d.b)
-	if n <= 0 {
-		d.fail("bad varint")
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
-
-// int32 reads an epoch, which is at least -1.
-func (d *decoder) int32() int32 {
-	v := d.varint()
-	if v < -1 || v > math.MaxInt32 {
-		d.fail("epoch out of range")
-		return 0
-	}
-	return int32(v)
-}
-
-func (d *decoder) offset() int64 {
-	v := d.varint()
-	if v < 0 {
-		d.fail("negative offset")
-		return 0
-	}
-	return v
-}
+func (d *decoder) epoch() int32  { return int32(d.VarintIn(-1, math.MaxInt32)) }
+func (d *decoder) offset() int64 { return d.VarintIn(0, math.MaxInt64) }
 
 // traced reads the sampled appends.
 func (d *decoder) traced() []partition.Traced {
-	n := int(d.byte())
-	if n == 0 || n > partition.MaxTraced || n*(1+len(partition.TraceContext{})) > len(d.b) {
-		d.fail("number of traces out of range")
+	n := int(d.Byte())
+	if n == 0 || n > partition.MaxTraced || n*(1+len(partition.TraceContext{})) > d.Len() {
+		d.Fail("number of traces out of range")
 		return nil
 	}
 	list := make([]partition.Traced, n)
 	for i := range list {
 		list[i].Offset = d.offset()
-		copy(list[i].Context[:], d.take(len(list[i].Context)))
+		d.Fill(list[i].Context[:])
 	}
 	return list
-}
-
-// count reads a number of things of at least size bytes each.
-func (d *decoder) count(size int) int {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 || v > MaxPartitions || v > uint64(len(d.b)/size) {
-		d.fail("count out of range")
-		return 0
-	}
-	d.b = d.b[n:]
-	return int(v)
-}
-
-func (d *decoder) bytes() []byte {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 || v > uint64(len(d.b)-n) {
-		d.fail("length out of range")
-		return nil
-	}
-	d.b = d.b[n:]
-	return d.take(int(v))
-}
-
-// end requires that nothing is left.
-func (d *decoder) end() error {
-	if d.err == nil && len(d.b) != 0 {
-		d.fail("trailing bytes")
-	}
-	return d.err
 }

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/chroniklog/chronik/storage/binread"
 	"github.com/chroniklog/chronik/storage/journal"
 	"github.com/chroniklog/chronik/storage/segment"
 	"github.com/chroniklog/chronik/storage/vfs"
@@ -356,15 +357,15 @@ func decodeCheckpoint(b []byte, store [16]byte) (c checkpoint, err error) {
 	if count > len(body) {
 		return c, errors.New("bad count")
 	}
-	d := decoder{b: body}
+	d := binread.New(body)
 	c.Logs = make([]logEntry, 0, count)
 	for range count {
-		c.Logs = append(c.Logs, d.logEntry(version))
-		if d.bad {
+		c.Logs = append(c.Logs, readLogEntry(&d, version))
+		if d.Failed() {
 			return c, errors.New("malformed entry")
 		}
 	}
-	if len(d.b) != 0 {
+	if d.Len() != 0 {
 		return c, errors.New("bytes after the last entry")
 	}
 	return c, nil

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/chroniklog/chronik/storage/binread"
 	"github.com/chroniklog/chronik/storage/journal"
 	"github.com/chroniklog/chronik/storage/segment"
 )
@@ -70,13 +71,13 @@ func FuzzCheckpointEntries(f *testing.F) {
 		f.Add(c.Logs[i].append(nil, checkpointVersion))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		d := decoder{b: b}
-		e := d.logEntry(checkpointVersion)
-		if d.bad {
+		d := binread.New(b)
+		e := readLogEntry(&d, checkpointVersion)
+		if d.Failed() {
 			return
 		}
-		d = decoder{b: e.append(nil, checkpointVersion)}
-		if again := d.logEntry(checkpointVersion); d.bad || !reflect.DeepEqual(e, again) {
+		d = binread.New(e.append(nil, checkpointVersion))
+		if again := readLogEntry(&d, checkpointVersion); d.Failed() || !reflect.DeepEqual(e, again) {
 			t.Fatalf("%+v\n%+v", e, again)
 		}
 	})

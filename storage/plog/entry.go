@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"github.com/chroniklog/chronik/storage/binread"
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
@@ -72,91 +73,46 @@ func (e *segEntry) append(b []byte) []byte {
 	return b
 }
 
-// decoder reads entries. Once something is wrong, bad stays set and every
-// number is 0.
-type decoder struct {
-	b   []byte
-	bad bool
-}
-
-func (d *decoder) fail() { d.b, d.bad = nil, true }
-
-func (d *decoder) bytes(n uint64) []byte {
-	if n > uint64(len(d.b)) {
-		d.fail()
-		return nil
-	}
-	x := d.b[:n]
-	d.b = d.b[n:]
-	return x
-}
-
-func (d *decoder) uvarint(most uint64) uint64 {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 || v > most {
-		d.fail()
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
-
-func (d *decoder) varint() int64 {
-	v, n := binary.Varint(d.b)
-	if n <= 0 {
-		d.fail()
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
-
-// count reads a number of things that take at least size bytes each.
-func (d *decoder) count(size int) int { return int(d.uvarint(uint64(len(d.b) / size))) }
-
-func (d *decoder) logEntry(version uint32) (e logEntry) {
-	copy(e.ID.Topic[:], d.bytes(16))
-	e.ID.Partition = int32(d.uvarint(math.MaxInt32))
-	e.Incarnation = uint32(d.uvarint(math.MaxUint32))
-	e.LSN = d.uvarint(math.MaxUint64)
+func readLogEntry(d *binread.Reader, version uint32) (e logEntry) {
+	d.Fill(e.ID.Topic[:])
+	e.ID.Partition = int32(d.UvarintMax(math.MaxInt32))
+	e.Incarnation = uint32(d.UvarintMax(math.MaxUint32))
+	e.LSN = d.Uvarint()
 	for _, v := range []*int64{&e.Start, &e.Empty, &e.HW, &e.Cleaned} {
-		*v = d.varint()
+		*v = d.Varint()
 	}
 	e.Purged = e.Cleaned // what an older version implies: nothing above was compacted
 	if version >= purgedVersion {
-		e.Purged = d.varint()
+		e.Purged = d.Varint()
 	}
-	e.Broken = string(d.bytes(uint64(d.count(1))))
-	for range d.count(2) {
-		e.Epochs = append(e.Epochs, epochStart{epoch: int32(d.varint()), start: d.varint()})
+	e.Broken = string(d.Bytes())
+	for range d.Count(2) {
+		e.Epochs = append(e.Epochs, epochStart{epoch: int32(d.Varint()), start: d.Varint()})
 	}
-	for range d.count(11) {
-		e.Segs = append(e.Segs, d.segEntry())
+	for range d.Count(11) {
+		e.Segs = append(e.Segs, readSegEntry(d))
 	}
 	if e.Start < 0 || e.Empty < 0 {
-		d.fail()
+		d.Fail("negative offset")
 	}
 	return e
 }
 
-func (d *decoder) segEntry() (e segEntry) {
-	flags := d.bytes(1)
-	if d.bad {
-		return e
-	}
-	e.Sealed, e.Sparse = flags[0]&flagSealed != 0, flags[0]&flagSparse != 0
-	e.Tombstones, e.Aborts = flags[0]&flagTombstones != 0, flags[0]&flagAborts != 0
-	e.Number, e.Index = d.uvarint(math.MaxUint64), d.uvarint(math.MaxUint64)
-	e.Pages = int(d.uvarint(math.MaxInt32))
+func readSegEntry(d *binread.Reader) (e segEntry) {
+	flags := d.Byte()
+	e.Sealed, e.Sparse = flags&flagSealed != 0, flags&flagSparse != 0
+	e.Tombstones, e.Aborts = flags&flagTombstones != 0, flags&flagAborts != 0
+	e.Number, e.Index = d.Uvarint(), d.Uvarint()
+	e.Pages = int(d.UvarintMax(math.MaxInt32))
 	for _, v := range []*int64{&e.Base, &e.End.Pos, &e.End.Next, &e.End.MaxTs, &e.Cleaned, &e.Created, &e.Scrubbed} {
-		*v = d.varint()
+		*v = d.Varint()
 	}
-	if !d.bad && flags[0]&flagLate != 0 {
-		e.Late = d.varint()
+	if flags&flagLate != 0 {
+		e.Late = d.Varint()
 	}
 	if e.Base < 0 || e.End.Pos < segment.HeaderBytes || e.End.Next < e.Base ||
-		flags[0]&^(flagSealed|flagSparse|flagTombstones|flagLate|flagAborts) != 0 {
-		d.fail()
+		flags&^(flagSealed|flagSparse|flagTombstones|flagLate|flagAborts) != 0 {
+		d.Fail("invalid segment")
 	}
 	return e
 }

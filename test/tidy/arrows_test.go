@@ -21,8 +21,9 @@ type arrow struct {
 var arrows = []arrow{
 	// Pure cores know next to nothing.
 	{"storage/record", nil},
-	{"raft/meta", nil},
-	{"server/partition", []string{"storage/record"}},
+	{"storage/binread", nil},
+	{"raft/meta", []string{"storage/binread"}},
+	{"server/partition", []string{"storage/binread", "storage/record"}},
 	{"server/internal/election", []string{"server/partition"}},
 	{"server/search", []string{"storage/record"}},
 	{"server/txn", []string{"storage/record"}},
