@@ -21,6 +21,7 @@ const (
 	typeJSON   = "application/json"
 	typeNDJSON = "application/x-ndjson"
 	typeText   = "text/plain"
+	octetStream = "application/octet-stream"
 	typeSSE    = "text/event-stream"
 	typeBatch  = "application/vnd.kafka.recordbatch.v2"
 

@@ -16,7 +16,8 @@ const writeTimeout = 2
 // holds a bounded buffer for a bounded time. An answer that fits one piece is
 // sent with its length.
 type answer struct {
-	s      *Server
+	now func() time.Time
+	timeout time.Duration // of each write
 	w      http.ResponseWriter
 	ctrl   *http.ResponseController
 	buf    *buffer
@@ -27,8 +28,9 @@ type answer struct {
 	slow   time.Duration // that the last write took
 }
 
-func (s *Server) newAnswer(w http.ResponseWriter, f format) *answer {
-	return &answer{s: s, w: w, ctrl: http.NewResponseController(w), buf: getBuffer(), format: f, status: http.StatusOK}
+// newWriter returns a Writer of a 200 response in format f. Each write may take up to timeout.
+func newWriter(w http.ResponseWriter, f format, timeout time.Duration, now func() time.Time) *answer {
+	return &answer{now: now, timeout: timeout, w: w, ctrl: http.NewResponseController(w), buf: getBuffer(), format: f, status: http.StatusOK}
 }
 
 // release gives the buffer back.
@@ -61,10 +63,10 @@ func (a *answer) send(b []byte) {
 	if len(b) == 0 || a.err != nil {
 		return
 	}
-	start := a.s.now()
+	start := a.now()
 	a.deadline()
 	_, a.err = a.w.Write(b)
-	a.slow = a.s.now().Sub(start)
+	a.slow = a.now().Sub(start)
 }
 
 // flush makes the client see what was written.
@@ -72,18 +74,18 @@ func (a *answer) flush() {
 	if a.err != nil {
 		return
 	}
-	start := a.s.now()
+	start := a.now()
 	a.deadline()
 	if err := a.ctrl.Flush(); !errors.Is(err, http.ErrNotSupported) {
 		a.err = err
 	}
-	a.slow += a.s.now().Sub(start)
+	a.slow += a.now().Sub(start)
 }
 
 // deadline bounds the next write. The server takes it away after the request.
 func (a *answer) deadline() {
 	// Fails on writers without deadlines, which are tests' recorders.
-	_ = a.ctrl.SetWriteDeadline(time.Now().Add(writeTimeout * a.s.limits.Heartbeat))
+	_ = a.ctrl.SetWriteDeadline(time.Now().Add(a.timeout))
 }
 
 // rest takes the deadline away until the next write: HTTP/2 ends a request whose

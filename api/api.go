@@ -117,3 +117,8 @@ func newServer(d Deps) *Server {
 		security: d.Security, loadHistory: d.LoadHistory,
 	}
 }
+
+// newResponse returns a buffered writer with this node's write timeout.
+func (s *Server) newAnswer(w http.ResponseWriter, f format) *answer {
+	return newWriter(w, f, writeTimeout*s.limits.Heartbeat, s.now)
+}

@@ -154,7 +154,7 @@ func (s *Server) packBatch(
 	if traced(r) {
 		k.traceWith(r.Context())
 	}
-	costs := p.payer.chargeRecords(len(records), func(i int) int { return records[i].cost() })
+	costs := p.payer.chargeRecords(len(records), func(i int) int { return recordCost(&records[i]) })
 	k.begin()
 	results := make([]result, len(records))
 	for i := range records {
@@ -164,7 +164,7 @@ func (s *Server) packBatch(
 	for i := range results {
 		results[i].wait(ctx, s)
 	}
-	p.payer.settleRecords(costs, results)
+	settleRecords(p.payer, costs, results)
 	return s.answerBatch(w, r, p, results)
 }
 
@@ -177,7 +177,7 @@ func (s *Server) scanBatch(body []byte) ([]batchRecord, error) {
 	if err != nil {
 		return nil, err
 	}
-	scan := newRecordScanner(&s.limits)
+	scan := newRecordScanner(s.limits.record())
 	scan.buf = body
 	if scan.peek() == '[' {
 		return nil, badRequest(CodeInvalidField, `expected an object, got an array; the body must be {"records":[…]}`)
@@ -289,8 +289,8 @@ func (s *Server) hintBatch(w http.ResponseWriter, r *http.Request, p *produce, r
 }
 
 func outcomeOf(err error) Outcome {
-	problem, _ := problemOf(err)
-	return problem.Outcome
+	prob, _ := problemOf(err)
+	return prob.Outcome
 }
 
 // appendResult appends one result as schema BatchResultItem.

@@ -93,7 +93,7 @@ const maxAlike = 64
 func (s *Server) streamBatches(w http.ResponseWriter, r *http.Request, p *produce, cond partition.Conditions) error {
 	st := &lineStream{
 		s: s, r: r, p: p, ctrl: http.NewResponseController(w),
-		pack: s.newPacker(r.Context(), p, cond), scan: newRecordScanner(&s.limits), alike: map[string]*outcome{},
+		pack: s.newPacker(r.Context(), p, cond), scan: newRecordScanner(s.limits.record()), alike: map[string]*outcome{},
 		buf: make([]byte, pieceBytes), pieces: make(chan *piece, piecesInFlight), freed: make(chan struct{}, 1),
 		load: lineLoad{w: w, most: s.limits.MaxBatchBytes}, license: license{who: p.who, op: auth.Write, on: aTopic(p.topic.Name)},
 	}
@@ -374,7 +374,7 @@ func (st *lineStream) takeLine(line []byte) (res result, cost int, ok bool) {
 	if err != nil {
 		return result{outcome: st.refused(err), line: st.line}, 0, true
 	}
-	cost = rec.cost()
+	cost = recordCost(&rec)
 	res = st.pack.addLine(&rec, st.index-1)
 	res.line = st.line
 	return res, cost, true
@@ -445,7 +445,7 @@ func (st *lineStream) answered(pc *piece) {
 
 // settle refunds the lines of a piece that were not stored, once.
 func (st *lineStream) settle(pc *piece) {
-	st.p.payer.settleRecords(pc.costs, pc.results)
+	settleRecords(st.p.payer, pc.costs, pc.results)
 	pc.costs = pc.costs[:0]
 }
 

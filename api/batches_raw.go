@@ -63,7 +63,7 @@ func (s *Server) storeBatches(
 	for i := range results {
 		results[i].wait(ctx, s)
 	}
-	p.payer.settleRecords(costs, results)
+	settleRecords(p.payer, costs, results)
 	return s.answerBatch(w, r, p, results)
 }
 

@@ -45,7 +45,7 @@ func BenchmarkRecordScanner(b *testing.B) {
 		"headers": fmt.Sprintf(`{"value":%q,"headers":[{"name":"source","value":"x"}]}`, value),
 	} {
 		b.Run(name, func(b *testing.B) {
-			s := newRecordScanner(&limits)
+			s := newRecordScanner(limits.record())
 			text := []byte(line)
 			var rec batchRecord
 			b.SetBytes(int64(len(text)))

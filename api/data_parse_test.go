@@ -285,7 +285,7 @@ func TestRecordJSONRoundTrip(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got batchRecord
-		if err := newRecordScanner(&limits).line(again, &got); err != nil {
+		if err := newRecordScanner(limits.record()).line(again, &got); err != nil {
 			t.Fatalf("%q: %v", again, err)
 		}
 		want := batchRecord{key: rec.Key, value: rec.Value, headers: rec.Headers, timestamp: rec.Timestamp, partition: 7}

@@ -12,7 +12,7 @@ import (
 func scanOne(text string) (batchRecord, error) {
 	limits := DefaultLimits()
 	var rec batchRecord
-	err := newRecordScanner(&limits).line([]byte(text), &rec)
+	err := newRecordScanner(limits.record()).line([]byte(text), &rec)
 	return rec, err
 }
 

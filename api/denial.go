@@ -22,10 +22,9 @@ type denial struct {
 // Error implements error.
 func (d *denial) Error() string { return "denied: " + string(d.reason) }
 
-// because attaches the reason for a denial to its error.
-func (e *Error) because(reason auth.Reason, op auth.Operation, on auth.Resource) *Error {
-	e.Cause = &denial{reason: reason, op: op, on: on}
-	return e
+// forbidden returns a 403 that recordDenial records with its reason.
+func forbidden(detail string, reason auth.Reason, op auth.Operation, on auth.Resource) *Error {
+	return &Error{Code: CodeForbidden, Detail: detail, Cause: &denial{reason: reason, op: op, on: on}}
 }
 
 // recordDenial is called with every error that is sent to a client, as a response or

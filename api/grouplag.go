@@ -60,8 +60,8 @@ func groupRows(d *coordinator.Description) []gen.GroupPartition {
 func (s *Server) lagOf(ctx context.Context, p *gen.GroupPartition) {
 	o, err := s.extent(ctx, p.Topic, p.Partition)
 	if err != nil {
-		problem, _ := problemOf(err)
-		p.Error = &problem.Code
+		prob, _ := problemOf(err)
+		p.Error = &prob.Code
 		return
 	}
 	lag := lagAt(&o, deref(p.Committed))
@@ -118,8 +118,8 @@ func (s *Server) summarize(ctx context.Context, list []gen.GroupSummary) {
 				}
 				e := known[p]
 				if e.err != nil {
-					problem, _ := problemOf(e.err)
-					g.Error = &problem.Code
+					prob, _ := problemOf(e.err)
+					g.Error = &prob.Code
 					continue
 				}
 				lag += lagAt(&e.Offsets, t.Offsets[i])

@@ -309,8 +309,8 @@ func (g *groupPage) pass(sp *span, err error) bool {
 }
 
 func retryable(err error) bool {
-	problem, _ := problemOf(err)
-	return problem.Retryable
+	prob, _ := problemOf(err)
+	return prob.Retryable
 }
 
 // last is the span that round has looked at.

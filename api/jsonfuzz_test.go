@@ -149,7 +149,7 @@ func (r *reference) record(raw []byte, routed bool) batchRecord {
 	}
 	r.require(rec.read || f["timestamp"] == nil || rec.timestamp >= 0)
 	limits := DefaultLimits()
-	r.require(limits.checkKeyAndHeaders("", rec.key, rec.headers) == nil)
+	r.require(limits.record().checkKeyAndHeaders("", rec.key, rec.headers) == nil)
 	return rec
 }
 

@@ -21,7 +21,7 @@ type text struct {
 // syntax is the error for text that is not JSON.
 func (t *text) syntax(format string, args ...any) error {
 	e := badRequest(CodeInvalidJSON, format, args...)
-	e.Detail += " (byte " + itoa(int64(t.pos)) + ")"
+	e.Detail += " (byte " + strconv.Itoa(t.pos) + ")"
 	return e
 }
 

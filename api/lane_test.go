@@ -465,7 +465,7 @@ func TestLaneEndsWithItsRequest(t *testing.T) {
 	if err := list[0].err; !unknown(err) {
 		t.Errorf("under way when the request ended: %v", err)
 	}
-	if problem, _ := problemOf(list[1].err); problem.Outcome != NotApplied || unknown(list[1].err) {
+	if prob, _ := problemOf(list[1].err); prob.Outcome != NotApplied || unknown(list[1].err) {
 		t.Errorf("not sent when the request ended: %v", list[1].err)
 	}
 }

@@ -100,3 +100,15 @@ func orDefault[T comparable](v *T, d T) {
 		*v = d
 	}
 }
+
+// recordLimits limit a record's key and headers.
+type recordLimits struct {
+	MaxKeyBytes    int
+	MaxHeaders     int
+	MaxHeaderBytes int // names and values
+}
+
+// record returns the limits of a record's key and headers.
+func (l *Limits) record() recordLimits {
+	return recordLimits{MaxKeyBytes: l.MaxKeyBytes, MaxHeaders: l.MaxHeaders, MaxHeaderBytes: l.MaxHeaderBytes}
+}

@@ -38,7 +38,7 @@ func newLineAnswer(st *lineStream, w http.ResponseWriter) *lineAnswer {
 // run takes the pieces until the last one. It writes when no further answer is
 // there yet: under load a write carries many lines.
 func (a *lineAnswer) run() {
-	draining := a.s.broker.Draining()
+	draining := a.st.s.broker.Draining()
 	for {
 		var patience <-chan time.Time
 		if a.patience != nil {
@@ -66,7 +66,7 @@ func (a *lineAnswer) take(pc *piece) {
 	if a.short != nil {
 		for i := range pc.results {
 			res := &pc.results[i]
-			res.wait(a.st.r.Context(), a.s)
+			res.wait(a.st.r.Context(), a.st.s)
 			for ; res.also >= 0; res.also-- {
 				a.short.add(res, "line", res.line)
 				res.line++
@@ -106,7 +106,7 @@ func (a *lineAnswer) allRefused(pc *piece) bool {
 		if !a.awaits(res.outcome) {
 			return false
 		}
-		res.wait(a.st.r.Context(), a.s)
+		res.wait(a.st.r.Context(), a.st.s)
 		if res.err == nil {
 			return false
 		}
@@ -141,7 +141,7 @@ func (a *lineAnswer) tell(pc *piece) {
 		if !res.waited && !ready(res.outcome) && len(a.buf.b) > 0 {
 			a.write() // the client need not wait for what is not there yet
 		}
-		res.wait(a.st.r.Context(), a.s)
+		res.wait(a.st.r.Context(), a.st.s)
 		for ; res.also >= 0; res.also-- {
 			a.buf.b = append(appendResult(a.buf.b, a.w, a.st.r, a.st.p, res), '\n')
 			if len(a.buf.b) >= flushAt {

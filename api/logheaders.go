@@ -23,12 +23,10 @@ import (
 //
 // The repeatable query parameter header takes the same forms, except for the list.
 const (
-	headerParam  = "header"
 	logKey       = "Log-Key"
 	logHeader    = "Log-Header"
 	contentType  = "content-type" // the record header that keeps a request's Content-Type
 	defaultForm  = "application/x-www-form-urlencoded"
-	octetStream  = "application/octet-stream"
 	maxMediaType = 256
 )
 

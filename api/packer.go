@@ -360,8 +360,8 @@ func (k *packer) insist(pin partition.Pin, begin func(partition.Pin) (*replica.P
 		if err == nil || try == throttleTries {
 			return pending, err
 		}
-		problem, after := problemOf(err)
-		if problem.Code != CodeThrottled {
+		prob, after := problemOf(err)
+		if prob.Code != CodeThrottled {
 			return nil, err
 		}
 		k.pause(min(after, throttleWait))

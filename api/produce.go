@@ -206,7 +206,7 @@ func decodeBase64(dst, src []byte) ([]byte, error) {
 			return dst, base64.CorruptInputError(0)
 		}
 	}
-	return strictBase64.AppendDecode(dst, src)
+	return base64Strict.AppendDecode(dst, src)
 }
 
 // appendPartition appends schema Accepted: acks=none tells no offset.
@@ -293,12 +293,12 @@ func (p *produce) readHeaders(s *Server, r *http.Request) error {
 	if err := p.readProducer(s, r); err != nil {
 		return err
 	}
-	return s.limits.checkKeyAndHeaders("", p.key, p.headers)
+	return s.limits.record().checkKeyAndHeaders("", p.key, p.headers)
 }
 
 // checkKeyAndHeaders holds a record against the limits. prefix names the
 // record in a JSON body ("records[3]."); it is empty elsewhere.
-func (l *Limits) checkKeyAndHeaders(prefix string, key []byte, headers []record.HeaderKV) error {
+func (l recordLimits) checkKeyAndHeaders(prefix string, key []byte, headers []record.HeaderKV) error {
 	if len(key) > l.MaxKeyBytes {
 		return tooLarge(prefix+"key", "the key has %d bytes, at most %d are allowed", len(key), l.MaxKeyBytes)
 	}
@@ -380,3 +380,6 @@ func (p *produce) conditions() (partition.Conditions, error) {
 	cond.ExpectOffset, cond.Fence = p.expect, p.fence
 	return cond, nil
 }
+
+// base64Strict rejects non-zero trailing bits.
+var base64Strict = base64.StdEncoding.Strict()

@@ -32,7 +32,7 @@ const (
 
 // payer is the client that a request is charged to. The zero value has no quotas.
 type payer struct {
-	security Security
+	security limiter
 	who      *auth.Identity
 	client   string
 }
@@ -41,8 +41,19 @@ func (s *Server) payer(who *auth.Identity, client string) payer {
 	if s.security == nil || who == nil {
 		return payer{}
 	}
-	return payer{s.security, who, client}
+	return newPayer(s.security, who, client)
 }
+
+// limiter keeps the quotas; *security.Service does.
+type limiter interface {
+	// Throttle counts n against a quota and returns how long it is overdrawn.
+	Throttle(who *auth.Identity, clientID, kind string, n int) time.Duration
+	// Allowance is a quota per second; 0 if there is none.
+	Allowance(who *auth.Identity, clientID, kind string) int
+}
+
+// newPayer returns the account of a user and client id.
+func newPayer(l limiter, who *auth.Identity, clientID string) payer { return payer{l, who, clientID} }
 
 func (s *Server) payerOf(r *http.Request, who *auth.Identity) payer {
 	if v := r.Header[logClientID]; len(v) > 0 {
@@ -182,7 +193,7 @@ func recordBytes(key, value []byte, headers []record.HeaderKV) int {
 	return max(n, 1)
 }
 
-func (rec *batchRecord) cost() int { return recordBytes(rec.key, rec.value, rec.headers) }
+func recordCost(rec *batchRecord) int { return recordBytes(rec.key, rec.value, rec.headers) }
 
 // notStored reports whether an append has certainly stored nothing. An unknown outcome is
 // charged: otherwise a client could write for free by disconnecting early.
@@ -215,7 +226,7 @@ func (p payer) chargeRecords(n int, cost func(i int) int) []int {
 }
 
 // settleRecords refunds the records that were not stored. Their results must be complete.
-func (p payer) settleRecords(costs []int, results []result) {
+func settleRecords(p payer, costs []int, results []result) {
 	var last *outcome
 	refund, free := 0, false
 	for i, cost := range costs {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -15,7 +16,7 @@ func (s *recordScanner) headerList() ([]record.HeaderKV, error) {
 		}
 		var h record.HeaderKV
 		if err := s.header(&h); err != nil {
-			return prefixed(err, "["+itoa(int64(i))+"]")
+			return prefixed(err, "["+strconv.Itoa(i)+"]")
 		}
 		s.headers = append(s.headers, h)
 		return nil

@@ -170,8 +170,8 @@ func (s *Server) failRead(w http.ResponseWriter, r *http.Request, p *readParams,
 	if !p.format.events() {
 		return err
 	}
-	problem, _ := problemOf(err)
-	if !problem.Retryable {
+	prob, _ := problemOf(err)
+	if !prob.Retryable {
 		return err
 	}
 	st := s.newStream(w, r, p, nil)

@@ -18,7 +18,7 @@ type batchRecord struct {
 	key, value []byte // nil: null
 	headers    []record.HeaderKV
 	timestamp  int64 // as it was sent, see time; -1: not given
-	partition  int32 // anyPartition: not given
+	partition  int32 // server.AnyPartition: not given
 	document   bool  // value is the text of a nested JSON value
 	// read: the record has an offset, so it was read somewhere, from partition
 	// source. It says where it comes from, not where it goes.
@@ -42,7 +42,7 @@ func (r *batchRecord) time() int64 {
 // escapes are not copied, and a record without headers costs no allocation.
 type recordScanner struct {
 	text
-	limits  *Limits
+	limits recordLimits
 	headers []record.HeaderKV // of all records since reset; each has its part
 	names   map[string]string // header names seen, so that each is one string
 	routed  bool              // each record says which topic it goes to
@@ -51,7 +51,7 @@ type recordScanner struct {
 // maxNames bounds the header names that a scanner remembers.
 const maxNames = 64
 
-func newRecordScanner(limits *Limits) *recordScanner {
+func newRecordScanner(limits recordLimits) *recordScanner {
 	return &recordScanner{
 		text:   text{arena: make([]byte, 0, smallBuffer)},
 		limits: limits, names: map[string]string{},
@@ -180,7 +180,7 @@ func earlyEnd(notice []byte) string {
 
 // record reads the object at the position.
 func (s *recordScanner) record(rec *batchRecord) error {
-	*rec = batchRecord{timestamp: -1, partition: anyPartition}
+	*rec = batchRecord{timestamp: -1, partition: server.AnyPartition}
 	var base64Key, base64Value, undated bool
 	var doc []byte // of the field json
 	seen := 0
@@ -250,7 +250,7 @@ func (s *recordScanner) record(rec *batchRecord) error {
 	case rec.document && base64Value:
 		return badField("encoding", "only a string can be base64")
 	case seen&seenOffset != 0:
-		rec.read, rec.source, rec.partition = true, max(rec.partition, 0), anyPartition
+		rec.read, rec.source, rec.partition = true, max(rec.partition, 0), server.AnyPartition
 	case seen&seenTopic != 0 && !s.routed:
 		return badField("topic", "is already given by the path; omit it")
 	case undated:

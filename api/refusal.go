@@ -10,7 +10,7 @@ import (
 // forbid says what somebody lacks, and who can help: an administrator by a rule, or
 // the owner by another token, if it is the token's scope that keeps him out.
 func (s *Server) forbid(who *auth.Identity, op auth.Operation, on auth.Resource) error {
-	return badRequest(CodeForbidden, "%s", s.missing(who, op, on)).because(auth.ReasonACL, op, on)
+	return forbidden(s.missing(who, op, on), auth.ReasonACL, op, on)
 }
 
 // missing is the detail of forbid's error.
@@ -54,7 +54,7 @@ func forbidAdmin(who *auth.Identity) error {
 	} else if command := auth.AdminCommand(who); command != "" {
 		text += "; an administrator can grant it with: " + command
 	}
-	return badRequest(CodeForbidden, "%s", text).because(auth.ReasonAdmin, 0, auth.Resource{})
+	return forbidden(text, auth.ReasonAdmin, 0, auth.Resource{})
 }
 
 // tokenCommand makes a token for one thing. The command line has no scopes for the

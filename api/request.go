@@ -134,6 +134,9 @@ type paramSink interface {
 	set(name, value string) error
 }
 
+// headerParam is the only query parameter that may be repeated.
+const headerParam = "header"
+
 // headerSink is a sink that takes the only repeatable parameter, header.
 type headerSink interface{ addHeader(value string) error }
 

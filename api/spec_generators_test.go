@@ -105,13 +105,13 @@ func TestUnsetValueOrJSON(t *testing.T) {
 		{`{"value":[1],"json":null}`, `[1]`, true},
 	} {
 		var rec batchRecord
-		err := newRecordScanner(&limits).line([]byte(tc.line), &rec)
+		err := newRecordScanner(limits.record()).line([]byte(tc.line), &rec)
 		if err != nil || rec.value == nil || string(rec.value) != tc.want || rec.document != tc.document {
 			t.Errorf("%s: value %q, document %v, error %v; want %q, %v", tc.line, rec.value, rec.document, err, tc.want, tc.document)
 		}
 	}
 	// It could be a tombstone, the document null, or a misspelled field.
-	if err := newRecordScanner(&limits).line([]byte(`{"value":null,"json":null}`), new(batchRecord)); err == nil {
+	if err := newRecordScanner(limits.record()).line([]byte(`{"value":null,"json":null}`), new(batchRecord)); err == nil {
 		t.Error("a record whose value and json are both null was accepted")
 	}
 }

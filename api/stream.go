@@ -26,6 +26,7 @@ import (
 // A strict stream does both: it reports why it ends early, then aborts.
 type stream struct {
 	*answer
+	s *Server
 	r     *http.Request
 	feed  *feed // nil: only an error is to be told
 	live  bool
@@ -49,8 +50,12 @@ const (
 	endTail     = "tail"        // all that there was has been sent
 	endRange    = "end"         // the offset end was reached
 	endLimit    = "limit"       // limit or max_bytes was reached
+)
+
+// Reasons in the end line of a read that stopped before it was complete.
+const (
 	endShutdown = "shutdown"    // reconnect now: another node, or this one soon
-	endSlow     = "slow_reader" // the client was too slow; go on from here
+	endSlow     = "slow_reader" // the client was too slow; resume from here
 )
 
 // growthChecks is how often, per heartbeat, an idle stream looks whether its
@@ -59,7 +64,7 @@ const growthChecks = 4
 
 func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams, f *feed) *stream {
 	st := &stream{
-		answer: s.newAnswer(w, p.format), r: r, feed: f, live: p.live(), embed: p.embed,
+		answer: s.newAnswer(w, p.format), s: s, r: r, feed: f, live: p.live(), embed: p.embed,
 		left: p.budget(), room: p.byteBudget(), bound: p.limit >= 0, last: s.now(),
 	}
 	h := w.Header()

@@ -111,7 +111,7 @@ func appendBool(dst []byte, v bool) []byte {
 func (s *Server) carryOut(ctx context.Context, t *transaction, b *transactions.Begun) (answer []byte, visible bool, err error) {
 	cost := 0
 	for i := range t.records {
-		cost += t.records[i].cost()
+		cost += recordCost(&t.records[i])
 	}
 	t.quota.charge(auth.ProducerByteRate, cost)
 	if err := s.writeAll(ctx, t, b); err != nil {
@@ -140,7 +140,7 @@ func (t *transaction) refundUnwritten() {
 	refund := 0
 	for i, p := range t.places {
 		if u := p.unit; u.lane == nil || u.err != nil && outcomeOf(u.err) != Unknown {
-			refund += t.records[i].cost()
+			refund += recordCost(&t.records[i])
 		}
 	}
 	t.quota.charge(auth.ProducerByteRate, -refund)

@@ -84,7 +84,7 @@ func (s *Server) scanTransaction(body []byte) (*transaction, error) {
 	if err != nil {
 		return nil, err
 	}
-	scan := newRecordScanner(&s.limits)
+	scan := newRecordScanner(s.limits.record())
 	scan.buf, scan.routed = body, true
 	seen := map[string]bool{}
 	err = scan.object(func(name []byte) (err error) {
