@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -180,7 +182,7 @@ func (s *Server) guard(method, pattern string) func(w http.ResponseWriter, r *ht
 	}
 	if s.security == nil && a.known {
 		return func(http.ResponseWriter, *http.Request) error {
-			return badRequest(CodeNotFound,
+			return problem.New(problem.CodeNotFound,
 				`authentication is not enabled; create a secret file with "chronik secret new" and start every node with --secret-file`)
 		}
 	}
@@ -214,7 +216,7 @@ func (s *Server) judge(a access) func(w http.ResponseWriter, r *http.Request) er
 		for i := range a.rights {
 			on := auth.TheCluster()
 			if a.rights[i].in != "" {
-				name, err := pathParam(r, a.rights[i].in)
+				name, err := request.PathParam(r, a.rights[i].in)
 				if err != nil {
 					return err
 				}
@@ -242,7 +244,7 @@ func (s *Server) needAdmin(r *http.Request, who *auth.Identity, a *access) error
 	if a.known || s.loginRequired() || len(who.Scope) > 0 {
 		return forbidAdmin(who)
 	}
-	if name, _ := pathParam(r, "topic"); name == server.AuditTopic { // the handler reports a malformed name
+	if name, _ := request.PathParam(r, "topic"); name == server.AuditTopic { // the handler reports a malformed name
 		if r.Method == http.MethodGet || r.Method == http.MethodHead {
 			return s.need(who, auth.Read, aTopic(name))
 		}
@@ -264,7 +266,7 @@ func (s *Server) loginRequired() bool {
 
 // RefuseFraming answers a request whose end is in doubt.
 func RefuseFraming(w http.ResponseWriter, r *http.Request, why error) {
-	writeProblem(w, r, badRequest(CodeBadRequest, "the request's framing is ambiguous: %v", why))
+	problem.Write(w, r, problem.New(problem.CodeBadRequest, "the request's framing is ambiguous: %v", why))
 }
 
 // RefusePlaintext answers a request that came without TLS where that is needed.
@@ -273,7 +275,7 @@ func RefusePlaintext(w http.ResponseWriter, r *http.Request) {
 	if authorization(r) != "" {
 		detail += ". The credentials in this request were sent unencrypted: change them"
 	}
-	writeProblem(w, r, badRequest(CodeTLSRequired, "%s", detail))
+	problem.Write(w, r, problem.New(problem.CodeTLSRequired, "%s", detail))
 }
 
 func authorization(r *http.Request) string {

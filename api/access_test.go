@@ -16,6 +16,7 @@ import (
 	"github.com/go-chi/chi/v5"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/security"
 )
@@ -82,7 +83,7 @@ func TestReboundNamesHaveNoCertificates(t *testing.T) {
 		}
 		w := httptest.NewRecorder()
 		handler.ServeHTTP(w, r)
-		if got := strings.Contains(w.Body.String(), CodeHostNotAllowed); got != c.refused {
+		if got := strings.Contains(w.Body.String(), problem.CodeHostNotAllowed); got != c.refused {
 			t.Errorf("%s: %s: refused %v: %s", c.header, c.value, got, w.Body)
 		}
 	}
@@ -146,7 +147,7 @@ func TestEveryRouteAsksWhoCalls(t *testing.T) {
 		if code := w.Header().Get("Content-Type"); !strings.Contains(code, "problem") {
 			return ""
 		}
-		for _, code := range []string{CodeUnauthenticated, CodeForbidden} {
+		for _, code := range []string{problem.CodeUnauthenticated, problem.CodeForbidden} {
 			if strings.Contains(w.Body.String(), `"code":"`+code+`"`) {
 				return code
 			}
@@ -172,11 +173,11 @@ func TestEveryRouteAsksWhoCalls(t *testing.T) {
 			return nil
 		}
 		g.rights, g.roles = nil, nil
-		if got := refused(route, ""); got != CodeUnauthenticated {
+		if got := refused(route, ""); got != problem.CodeUnauthenticated {
 			t.Errorf("%s without a login: %q", route, got)
 		}
 		if a.admin || len(a.rights) > 0 {
-			if got := refused(route, "Bearer alice"); got != CodeForbidden {
+			if got := refused(route, "Bearer alice"); got != problem.CodeForbidden {
 				t.Errorf("%s without a right: %q", route, got)
 			}
 		}

@@ -5,8 +5,8 @@
 // that api/gen generates from openapi.yaml; topics.go and cluster.go implement it.
 // The data plane (records, batches, keys, fence, offsets) is not generated, for
 // speed. It shares the router and the spec, and dataRoutes registers it. Every
-// error goes through writeProblem, where one table (problem_codes.go,
-// problem_errors.go) gives it a status, code, retryability and outcome.
+// error goes through problem.Write, where one table (package internal/problem)
+// gives it a status, code, retryability and outcome.
 //
 // A request passes through, in order: the response wrapper (metrics and panic
 // recovery), the Host and Origin checks, routing, admission by size, the span,
@@ -21,6 +21,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/chroniklog/chronik/api/internal/response"
 )
 
 // Deps is what the API is built from. Broker, Groups, Logger, Registry and Gatherer
@@ -119,6 +121,10 @@ func newServer(d Deps) *Server {
 }
 
 // newResponse returns a buffered writer with this node's write timeout.
-func (s *Server) newAnswer(w http.ResponseWriter, f format) *answer {
-	return newWriter(w, f, writeTimeout*s.limits.Heartbeat, s.now)
+func (s *Server) newResponse(w http.ResponseWriter, f response.Format) *response.Writer {
+	return response.NewWriter(w, f, writeTimeout*s.limits.Heartbeat, s.now)
 }
+
+// writeTimeout is how long a client may leave a write of an answer pending
+// before its connection is cut, in heartbeats.
+const writeTimeout = 2

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -111,7 +114,7 @@ func (s *Server) BeginRestore(
 ) (gen.BeginRestoreResponseObject, error) {
 	body := req.Body
 	if !plainText(body.BackupId, server.MaxBackupID) {
-		return nil, badField("backup_id", "expected 1 to %d bytes of UTF-8 without control characters", server.MaxBackupID)
+		return nil, problem.InvalidField("backup_id", "expected 1 to %d bytes of UTF-8 without control characters", server.MaxBackupID)
 	}
 	m := server.BackupMetadata{Configs: body.Configs, NextProducer: body.NextProducerId}
 	for _, e := range body.Entries {
@@ -155,9 +158,9 @@ func (s *Server) RestoreTopic(
 	rf, epochs := deref(body.ReplicationFactor), deref(body.LeaderEpochs)
 	switch {
 	case rf < 0 || rf > 1<<15-1:
-		return nil, badField("replication_factor", "expected 1 or more, got %d", rf)
+		return nil, problem.InvalidField("replication_factor", "expected 1 or more, got %d", rf)
 	case len(epochs) != int(body.Partitions):
-		return nil, badField("leader_epochs", "expected one for each of the %d partitions, got %d", body.Partitions, len(epochs))
+		return nil, problem.InvalidField("leader_epochs", "expected one for each of the %d partitions, got %d", body.Partitions, len(epochs))
 	}
 	t, err := s.broker.RestoreTopic(ctx, server.BackupTopic{
 		ID: server.TopicID(body.Id), Name: body.Name, Partitions: body.Partitions, Replication: int16(rf),
@@ -189,12 +192,12 @@ func (s *Server) getBackupPoint(w http.ResponseWriter, r *http.Request) {
 		at, err = s.broker.BackupPoint(ctx, t.Name, number)
 	}
 	if err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 		return
 	}
 	h := w.Header()
 	h["Cache-Control"] = []string{cacheNever}
-	h["Content-Type"] = []string{octetStream}
+	h["Content-Type"] = []string{response.TypeOctetStream}
 	h["Content-Length"] = []string{itoa(int64(len(at.State)))}
 	h["Log-Start-Offset"] = []string{itoa(at.LogStart)}
 	h["Log-High-Watermark"] = []string{itoa(at.End)}
@@ -209,16 +212,16 @@ const copyBytes = 8 << 20
 func (s *Server) getCopy(w http.ResponseWriter, r *http.Request) { s.writeCopy(w, r, s.broker) }
 
 func (s *Server) readCopy(r *http.Request, data LocalData) (c server.Copy, err error) {
-	name, err := pathTopic(r)
+	name, err := request.PathTopic(r)
 	if err != nil {
 		return c, err
 	}
-	number, err := pathPartition(r)
+	number, err := request.PathPartition(r)
 	if err != nil {
 		return c, err
 	}
 	p := opParams{known: []string{"offset"}, n: partition.NoOffset, now: s.now}
-	if err := readQuery(r.URL.RawQuery, &p); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, &p); err != nil {
 		return c, err
 	}
 	return data.Copy(name, number, p.n, copyBytes)
@@ -227,12 +230,12 @@ func (s *Server) readCopy(r *http.Request, data LocalData) (c server.Copy, err e
 func (s *Server) writeCopy(w http.ResponseWriter, r *http.Request, data LocalData) {
 	c, err := s.readCopy(r, data)
 	if err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 		return
 	}
 	h := w.Header()
 	h["Cache-Control"] = []string{cacheNever}
-	h["Content-Type"] = []string{typeBatch}
+	h["Content-Type"] = []string{response.TypeRecordBatch}
 	h["Content-Length"] = []string{itoa(int64(len(c.Batches)))}
 	h["Log-Start-Offset"] = []string{itoa(c.Start)}
 	h["Log-End-Offset"] = []string{itoa(c.End)}
@@ -243,10 +246,10 @@ func (s *Server) writeCopy(w http.ResponseWriter, r *http.Request, data LocalDat
 // putRestore prepares a partition for its records.
 func (s *Server) putRestore(w http.ResponseWriter, r *http.Request) {
 	s.restore(w, r, "start", func(ctx context.Context, t string, p int32, start int64) (int64, error) {
-		if media := bodyType(r); media != octetStream && r.ContentLength != 0 {
-			return 0, unsupportedType(r, octetStream)
+		if media := bodyType(r); media != response.TypeOctetStream && r.ContentLength != 0 {
+			return 0, unsupportedType(r, response.TypeOctetStream)
 		}
-		state, err := readBody(w, r, nil, maxRestoreBytes)
+		state, err := request.ReadBody(w, r, nil, maxRestoreBytes)
 		if err != nil {
 			return 0, err
 		}
@@ -257,10 +260,10 @@ func (s *Server) putRestore(w http.ResponseWriter, r *http.Request) {
 // postRestore appends batches of a backup.
 func (s *Server) postRestore(w http.ResponseWriter, r *http.Request) {
 	s.restore(w, r, "", func(ctx context.Context, t string, p int32, _ int64) (int64, error) {
-		if bodyType(r) != typeBatch {
-			return 0, unsupportedType(r, typeBatch)
+		if bodyType(r) != response.TypeRecordBatch {
+			return 0, unsupportedType(r, response.TypeRecordBatch)
 		}
-		batches, err := readBody(w, r, nil, maxRestoreBytes) // the log keeps them
+		batches, err := request.ReadBody(w, r, nil, maxRestoreBytes) // the log keeps them
 		if err != nil {
 			return 0, err
 		}
@@ -288,14 +291,14 @@ func (s *Server) restore(w http.ResponseWriter, r *http.Request, param string,
 	}
 	t, number, p, err := s.partitionOf(r, known)
 	if err == nil && param != "" && p.n < 0 {
-		err = badParameter(param, "is required")
+		err = problem.InvalidParameter(param, "is required")
 	}
 	next := int64(partition.NoOffset)
 	if err == nil {
 		next, err = step(ctx, t.Name, number, p.n)
 	}
 	if err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 		return
 	}
 	if next >= 0 {

@@ -6,6 +6,10 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/partition"
 )
@@ -13,7 +17,7 @@ import (
 var (
 	batchParams = []string{"partition", "acks", "expect_offset", "fence"}
 	// textParams are those of lines of text, which have a key in common.
-	textParams = []string{"key", "partition", "acks", "expect_offset", "fence", headerParam}
+	textParams = []string{"key", "partition", "acks", "expect_offset", "fence", request.HeaderParam}
 )
 
 // postBatches appends many records, in one of four forms.
@@ -21,12 +25,12 @@ func (s *Server) postBatches(w http.ResponseWriter, r *http.Request) {
 	p := s.getProduce(r, batchParams, middleware.Identity(w))
 	defer putProduce(p)
 	if err := s.produceBatches(w, r, p); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
 func (s *Server) produceBatches(w http.ResponseWriter, r *http.Request, p *produce) error {
-	name, err := pathTopic(r)
+	name, err := request.PathTopic(r)
 	if err != nil {
 		return err
 	}
@@ -34,15 +38,15 @@ func (s *Server) produceBatches(w http.ResponseWriter, r *http.Request, p *produ
 	if err != nil {
 		return err
 	}
-	if p.text = form == formatValue; p.text {
+	if p.text = form == response.Value; p.text {
 		p.known = textParams
 	}
-	if err := readQuery(r.URL.RawQuery, p); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, p); err != nil {
 		return err
 	}
 	for _, h := range [...]string{logKey, logHeader} {
 		if r.Header[h] != nil && !p.text {
-			return badParameter(h, "applies only to POST …/records and to batches of "+typeText+"; in this format, "+ownKeys)
+			return problem.InvalidParameter(h, "applies only to POST …/records and to batches of "+response.TypeText+"; in this format, "+ownKeys)
 		}
 	}
 	if err := p.readHeaders(s, r); err != nil {
@@ -58,7 +62,7 @@ func (s *Server) produceBatches(w http.ResponseWriter, r *http.Request, p *produ
 			return err
 		}
 	}
-	if form == formatNDJSON || p.text {
+	if form == response.NDJSON || p.text {
 		if err := p.resolve(r.Context(), s, name); err != nil {
 			return err
 		}
@@ -67,7 +71,7 @@ func (s *Server) produceBatches(w http.ResponseWriter, r *http.Request, p *produ
 		}
 		return s.streamBatches(w, r, p, cond)
 	}
-	if form == formatBatch {
+	if form == response.RecordBatch {
 		return s.storeBatches(w, r, p, name, cond)
 	}
 	return s.packBatch(w, r, p, name, cond)
@@ -99,25 +103,25 @@ func (s *Server) createForBatch(w http.ResponseWriter, r *http.Request, p *produ
 
 var (
 	// lineTypes are the names of NDJSON.
-	lineTypes = []string{typeNDJSON, "application/ndjson", "application/jsonl"}
+	lineTypes = []string{response.TypeNDJSON, "application/ndjson", "application/jsonl"}
 	// streamTypes are all whose lines are appended while they come.
-	streamTypes = []string{typeText, typeNDJSON, "application/ndjson", "application/jsonl"}
+	streamTypes = []string{response.TypeText, response.TypeNDJSON, "application/ndjson", "application/jsonl"}
 )
 
 // batchForm tells the form of the body by its Content-Type.
-func batchForm(r *http.Request) (format, error) {
+func batchForm(r *http.Request) (response.Format, error) {
 	switch t := bodyType(r); {
-	case t == typeJSON:
-		return formatJSON, nil
+	case t == response.TypeJSON:
+		return response.JSON, nil
 	case slices.Contains(lineTypes, t):
-		return formatNDJSON, nil
-	case t == typeText:
-		return formatValue, nil
-	case t == typeBatch:
-		return formatBatch, nil
+		return response.NDJSON, nil
+	case t == response.TypeText:
+		return response.Value, nil
+	case t == response.TypeRecordBatch:
+		return response.RecordBatch, nil
 	}
-	return 0, unsupportedType(r, typeJSON+" (with curl, use --json)", typeNDJSON,
-		typeText+" (one record per line: --data-binary @FILE -H 'Content-Type: "+typeText+"')", typeBatch)
+	return 0, unsupportedType(r, response.TypeJSON+" (with curl, use --json)", response.TypeNDJSON,
+		response.TypeText+" (one record per line: --data-binary @FILE -H 'Content-Type: "+response.TypeText+"')", response.TypeRecordBatch)
 }
 
 // ownKeys is why a request with many records has no key.
@@ -128,7 +132,7 @@ const ownKeys = "each record has its own key and headers"
 func (s *Server) packBatch(
 	w http.ResponseWriter, r *http.Request, p *produce, name string, cond partition.Conditions,
 ) (err error) {
-	if p.body, err = readBody(w, r, p.body, s.limits.MaxBatchBytes); err != nil {
+	if p.body, err = request.ReadBody(w, r, p.body, s.limits.MaxBatchBytes); err != nil {
 		return err
 	}
 	records, err := s.scanBatch(p.body)
@@ -143,7 +147,7 @@ func (s *Server) packBatch(
 	k := s.newPacker(ctx, p, cond)
 	for i := range records {
 		if err := p.check(&records[i], k.sizeKey); err != nil {
-			return prefixed(err, "records["+itoa(int64(i))+"]")
+			return problem.InField(err, "records["+itoa(int64(i))+"]")
 		}
 	}
 	if p.isNew() {
@@ -154,7 +158,7 @@ func (s *Server) packBatch(
 	if traced(r) {
 		k.traceWith(r.Context())
 	}
-	costs := p.payer.chargeRecords(len(records), func(i int) int { return recordCost(&records[i]) })
+	costs := p.account.ChargeRecords(len(records), func(i int) int { return recordCost(&records[i]) })
 	k.begin()
 	results := make([]result, len(records))
 	for i := range records {
@@ -164,59 +168,59 @@ func (s *Server) packBatch(
 	for i := range results {
 		results[i].wait(ctx, s)
 	}
-	settleRecords(p.payer, costs, results)
+	settleRecords(p.account, costs, results)
 	return s.answerBatch(w, r, p, results)
 }
 
 // scanBatch reads the document {"records":[…]}.
-func (s *Server) scanBatch(body []byte) ([]batchRecord, error) {
+func (s *Server) scanBatch(body []byte) ([]recordjson.Record, error) {
 	if len(body) == 0 {
-		return nil, badRequest(CodeInvalidJSON, `the body is empty; send {"records":[…]}`)
+		return nil, problem.New(problem.CodeInvalidJSON, `the body is empty; send {"records":[…]}`)
 	}
-	body, err := plainJSON(body)
+	body, err := recordjson.TrimJSONBOM(body)
 	if err != nil {
 		return nil, err
 	}
-	scan := newRecordScanner(s.limits.record())
-	scan.buf = body
-	if scan.peek() == '[' {
-		return nil, badRequest(CodeInvalidField, `expected an object, got an array; the body must be {"records":[…]}`)
+	scan := recordjson.NewScanner(s.limits.record())
+	scan.Buf = body
+	if scan.Peek() == '[' {
+		return nil, problem.New(problem.CodeInvalidField, `expected an object, got an array; the body must be {"records":[…]}`)
 	}
-	var records []batchRecord
+	var records []recordjson.Record
 	seen := false
-	err = scan.object(func(name []byte) error {
+	err = scan.Object(func(name []byte) error {
 		if string(name) != "records" {
-			shown := clip(string(name))
-			return &Error{
-				Code: CodeUnknownField, Members: Members{Field: shown},
+			shown := problem.Clip(string(name))
+			return &problem.Error{
+				Code: problem.CodeUnknownField, Members: problem.Members{Field: shown},
 				Detail: shown + `: unknown field; the body must be {"records":[…]}`,
 			}
 		}
 		if seen {
-			return badField("records", "duplicate field")
+			return problem.InvalidField("records", "duplicate field")
 		}
 		seen = true
-		return prefixed(scan.array(func(i int) error {
+		return problem.InField(scan.Array(func(i int) error {
 			if i >= s.limits.MaxBatchRecords {
-				return tooLarge("", "the request has at least %d records, and the limit is %d; split it into several requests",
+				return problem.RecordTooLarge("", "the request has at least %d records, and the limit is %d; split it into several requests",
 					i+1, s.limits.MaxBatchRecords)
 			}
-			var rec batchRecord
-			if err := scan.record(&rec); err != nil {
-				return prefixed(err, "["+itoa(int64(i))+"]")
+			var rec recordjson.Record
+			if err := scan.Record(&rec); err != nil {
+				return problem.InField(err, "["+itoa(int64(i))+"]")
 			}
 			records = append(records, rec)
 			return nil
 		}), "records")
 	})
 	if err != nil {
-		return nil, withSyntaxRemedy(err, body)
+		return nil, recordjson.WithSyntaxRemedy(err, body)
 	}
-	if scan.space(); scan.pos != len(body) {
-		return nil, scan.syntax("unexpected data after the JSON document")
+	if scan.Space(); scan.Pos != len(body) {
+		return nil, scan.Syntax("unexpected data after the JSON document")
 	}
 	if len(records) == 0 {
-		return nil, badField("records", "must contain at least one record")
+		return nil, problem.InvalidField("records", "must contain at least one record")
 	}
 	return records, nil
 }
@@ -240,15 +244,15 @@ func (s *Server) answerBatch(w http.ResponseWriter, r *http.Request, p *produce,
 	if failed == len(results) {
 		return worst.err
 	}
-	out := s.newAnswer(w, formatJSON)
-	defer out.release()
+	out := s.newResponse(w, response.JSON)
+	defer out.Release()
 	switch {
 	case failed > 0:
-		out.status = http.StatusMultiStatus
+		out.Status = http.StatusMultiStatus
 	case p.acks == partition.AcksNone:
-		out.status = http.StatusAccepted
+		out.Status = http.StatusAccepted
 	}
-	b := append(out.buf.b, `{"results":[`...)
+	b := append(out.Buf.B, `{"results":[`...)
 	for i := range results {
 		if i > 0 {
 			b = append(b, ',')
@@ -257,8 +261,8 @@ func (s *Server) answerBatch(w http.ResponseWriter, r *http.Request, p *produce,
 	}
 	b = append(b, `],"failed":`...)
 	b = strconv.AppendInt(b, int64(failed), 10)
-	out.buf.b = append(b, "}\n"...)
-	out.finish()
+	out.Buf.B = append(b, "}\n"...)
+	out.Finish()
 	return nil
 }
 
@@ -271,8 +275,8 @@ func (s *Server) answerShort(w http.ResponseWriter, r *http.Request, p *produce,
 	if err := t.problem(); err != nil {
 		return err
 	}
-	out := s.newAnswer(w, formatJSON)
-	defer out.release()
+	out := s.newResponse(w, response.JSON)
+	defer out.Release()
 	t.tell(out)
 	return nil
 }
@@ -288,16 +292,11 @@ func (s *Server) hintBatch(w http.ResponseWriter, r *http.Request, p *produce, r
 	s.hint(w, r, p.topic.Name, results[0].partition)
 }
 
-func outcomeOf(err error) Outcome {
-	prob, _ := problemOf(err)
-	return prob.Outcome
-}
-
 // appendResult appends one result as schema BatchResultItem.
 func appendResult(dst []byte, w http.ResponseWriter, r *http.Request, p *produce, res *result) []byte {
 	if res.err != nil {
 		dst = append(dst, `{"error":`...)
-		dst = appendProblem(dst, w, r, inLine(res.err, res.line))
+		dst = problem.AppendJSON(dst, w, r, inLine(res.err, res.line))
 		if res.line > 0 {
 			dst = append(dst, `,"line":`...)
 			dst = strconv.AppendInt(dst, res.line, 10)
@@ -314,10 +313,4 @@ func appendResult(dst []byte, w http.ResponseWriter, r *http.Request, p *produce
 		dst = append(strconv.AppendInt(dst, a.LastOffset, 10), '}')
 	}
 	return dst
-}
-
-// appendProblem appends a problem as JSON.
-func appendProblem(dst []byte, w http.ResponseWriter, r *http.Request, err error) []byte {
-	p := problemFor(w, r, err)
-	return append(dst, p.json()...)
 }

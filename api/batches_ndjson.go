@@ -9,6 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -64,7 +68,7 @@ type lineStream struct {
 	p    *produce
 	ctrl *http.ResponseController
 	pack *packer
-	scan *recordScanner
+	scan *recordjson.Scanner
 
 	license license
 
@@ -93,7 +97,7 @@ const maxAlike = 64
 func (s *Server) streamBatches(w http.ResponseWriter, r *http.Request, p *produce, cond partition.Conditions) error {
 	st := &lineStream{
 		s: s, r: r, p: p, ctrl: http.NewResponseController(w),
-		pack: s.newPacker(r.Context(), p, cond), scan: newRecordScanner(s.limits.record()), alike: map[string]*outcome{},
+		pack: s.newPacker(r.Context(), p, cond), scan: recordjson.NewScanner(s.limits.record()), alike: map[string]*outcome{},
 		buf: make([]byte, pieceBytes), pieces: make(chan *piece, piecesInFlight), freed: make(chan struct{}, 1),
 		load: lineLoad{w: w, most: s.limits.MaxBatchBytes}, license: license{who: p.who, op: auth.Write, on: aTopic(p.topic.Name)},
 	}
@@ -106,7 +110,7 @@ func (s *Server) streamBatches(w http.ResponseWriter, r *http.Request, p *produc
 		st.pack.traceWith(r.Context())
 	}
 	a := newLineAnswer(st, w)
-	defer a.release()
+	defer a.Release()
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
@@ -146,9 +150,6 @@ func (st *lineStream) maxLine() int {
 	return 2*max(int(l.MaxRecordBytes), st.p.limits.MaxMessageBytes) + 2*l.MaxKeyBytes + 4*l.MaxHeaderBytes
 }
 
-// escapeBytes is the length of \u0061, which counts as one byte of its line.
-const escapeBytes = 6
-
 // room is how many bytes more the line may have that fills the buffer. It is as
 // long as its record, not as its text.
 func (st *lineStream) room() int {
@@ -156,8 +157,8 @@ func (st *lineStream) room() int {
 	if st.p.text {
 		return most - len(st.buf)
 	}
-	short := (escapeBytes - 1) * bytes.Count(st.buf, []byte(`\u`))
-	return min(most-(len(st.buf)-short), escapeBytes*most-len(st.buf)) // a \\u is none: no more than all could be
+	short := (recordjson.EscapeBytes - 1) * bytes.Count(st.buf, []byte(`\u`))
+	return min(most-(len(st.buf)-short), recordjson.EscapeBytes*most-len(st.buf)) // a \\u is none: no more than all could be
 }
 
 // readLines reads to the end of the body, or to what ends the stream.
@@ -192,14 +193,14 @@ const longestPause = 5 * time.Minute
 // slow pauses a stream that has overdrawn its quota: there is no next request to reject.
 // A stream that would wait too long ends with the rejection.
 func (st *lineStream) slow() error {
-	wait := st.p.payer.charge(auth.ProducerByteRate, 0)
+	wait := st.p.account.Charge(auth.ProducerByteRate, 0)
 	switch {
 	case wait == 0:
 		return nil
 	case wait > longestPause:
-		return overdrawn(auth.ProducerByteRate, wait)
+		return quota.Exceeded(auth.ProducerByteRate, wait)
 	}
-	return st.license.pause(st.r.Context(), st.s, wait+streamYield, nil)
+	return st.license.pause(st.r.Context(), st.s, wait+quota.StreamYield, nil)
 }
 
 // read reads into the free part of the buffer, which it makes first. A line
@@ -219,8 +220,8 @@ func (st *lineStream) read() (int, error) {
 		room := st.room()
 		if room <= 0 {
 			most := int64(st.maxLine())
-			return 0, &Error{
-				Code: CodeBodyTooLarge, Members: Members{Limit: &most},
+			return 0, &problem.Error{
+				Code: problem.CodeBodyTooLarge, Members: problem.Members{Limit: &most},
 				Detail: "line " + itoa(st.line+1) + " exceeds the record size limit (--max-record-bytes)",
 			}
 		}
@@ -249,14 +250,14 @@ func (st *lineStream) grow(more int) error {
 
 // readError says why the body ended early.
 func (st *lineStream) readError(err error) error {
-	var own *Error
+	var own *problem.Error
 	switch {
 	case st.stop.Load():
 		return server.ErrShuttingDown
 	case errors.As(err, &own):
 		return own
 	}
-	return bodyError(err)
+	return request.BodyError(err)
 }
 
 // takeLines takes the complete lines of the buffer.
@@ -287,16 +288,16 @@ func (st *lineStream) take(lines []byte) (err error) {
 		return err
 	}
 	if st.line == 0 {
-		plain := plainJSON
+		plain := recordjson.TrimJSONBOM
 		if st.p.text {
-			plain = plainLines
+			plain = recordjson.TrimLinesBOM
 		}
 		if lines, err = plain(lines); err != nil {
 			return err
 		}
 	}
 	for len(lines) > 0 {
-		most, cost := st.p.payer.pieceSize(auth.ProducerByteRate), 0
+		most, cost := st.p.account.ChunkSize(auth.ProducerByteRate), 0
 		if most > 0 {
 			if err := st.slow(); err != nil {
 				return err
@@ -304,7 +305,7 @@ func (st *lineStream) take(lines []byte) (err error) {
 		}
 		pc, _ := pieces.Get().(*piece)
 		pc.bytes = 0
-		st.scan.reset(nil)
+		st.scan.Reset(nil)
 		st.pack.begin()
 		for len(lines) > 0 && len(pc.results) < pieceLines && (most == 0 || cost < most) {
 			line := lines
@@ -324,7 +325,7 @@ func (st *lineStream) take(lines []byte) (err error) {
 				}
 			}
 		}
-		st.p.payer.charge(auth.ProducerByteRate, cost)
+		st.p.account.Charge(auth.ProducerByteRate, cost)
 		st.pack.flush()
 		if err := st.hand(pc); err != nil {
 			return err
@@ -354,14 +355,14 @@ func blank(line []byte) bool { return line[0] <= ' ' && len(bytes.TrimSpace(line
 
 // takeLine scans one line and returns what it costs. An error is its result; a notice has none.
 func (st *lineStream) takeLine(line []byte) (res result, cost int, ok bool) {
-	var rec batchRecord
+	var rec recordjson.Record
 	var err error
 	if st.p.text {
-		rec = batchRecord{key: st.p.key, value: line, headers: st.p.headers, timestamp: -1, partition: anyPartition}
+		rec = recordjson.Record{Key: st.p.key, Value: line, Headers: st.p.headers, Timestamp: -1, Partition: anyPartition}
 	} else {
-		err = st.scan.line(line, &rec)
+		err = st.scan.Line(line, &rec)
 	}
-	if err == errNotice { // never wrapped
+	if err == recordjson.ErrStatusLine { // never wrapped
 		return res, 0, false
 	}
 	st.index++
@@ -383,7 +384,7 @@ func (st *lineStream) takeLine(line []byte) (res result, cost int, ok bool) {
 // refused is the outcome of a line that is not appended. Lines that fail alike
 // share one.
 func (st *lineStream) refused(err error) *outcome {
-	e, ok := err.(*Error) // the scanner's own, never wrapped
+	e, ok := err.(*problem.Error) // the scanner's own, never wrapped
 	if !ok {
 		return &outcome{err: err, waited: true}
 	}
@@ -445,7 +446,7 @@ func (st *lineStream) answered(pc *piece) {
 
 // settle refunds the lines of a piece that were not stored, once.
 func (st *lineStream) settle(pc *piece) {
-	settleRecords(st.p.payer, pc.costs, pc.results)
+	settleRecords(st.p.account, pc.costs, pc.results)
 	pc.costs = pc.costs[:0]
 }
 

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -19,15 +21,15 @@ func (s *Server) storeBatches(
 ) error {
 	switch {
 	case p.partition == anyPartition:
-		return &Error{
-			Code: CodePartitionRequired, Members: Members{Parameter: "partition"},
+		return &problem.Error{
+			Code: problem.CodePartitionRequired, Members: problem.Members{Parameter: "partition"},
 			Detail: "record batches are written to one partition: add partition=N to the query",
 		}
 	case p.producer != nil || p.idemKey != "":
-		return badRequest(CodeInvalidProducer, "a record batch carries its own producer id; omit this header")
+		return problem.New(problem.CodeInvalidProducer, "a record batch carries its own producer id; omit this header")
 	}
 	// Not pooled: the partition owns the bytes.
-	body, err := readBody(w, r, nil, s.limits.MaxBatchBytes)
+	body, err := request.ReadBody(w, r, nil, s.limits.MaxBatchBytes)
 	if err != nil {
 		return err
 	}
@@ -46,7 +48,7 @@ func (s *Server) storeBatches(
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
 	results := make([]result, len(appends))
-	costs := p.payer.chargeRecords(len(appends), func(i int) int { return len(appends[i].Batch) })
+	costs := p.account.ChargeRecords(len(appends), func(i int) int { return len(appends[i].Batch) })
 	l := s.newLane(p.topic.Name, p.partition)
 	for i := range appends {
 		a := &appends[i]
@@ -63,7 +65,7 @@ func (s *Server) storeBatches(
 	for i := range results {
 		results[i].wait(ctx, s)
 	}
-	settleRecords(p.payer, costs, results)
+	settleRecords(p.account, costs, results)
 	return s.answerBatch(w, r, p, results)
 }
 
@@ -75,7 +77,7 @@ func (s *Server) judgeBatches(body []byte, topic *server.TopicLimits) ([]partiti
 	}
 	where := func(i int, err error) error {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
-			return badRequest(CodeCorruptBatch, "batch %d of the body is truncated", i)
+			return problem.New(problem.CodeCorruptBatch, "batch %d of the body is truncated", i)
 		}
 		return fmt.Errorf("batch %d of the body: %w", i, err)
 	}
@@ -104,7 +106,7 @@ func (s *Server) judgeBatches(body []byte, topic *server.TopicLimits) ([]partiti
 		rest = tail
 	}
 	if len(appends) == 0 {
-		return nil, badRequest(CodeInvalidBatch, "the body is empty; send record batches in format version 2")
+		return nil, problem.New(problem.CodeInvalidBatch, "the body is empty; send record batches in format version 2")
 	}
 	return appends, nil
 }

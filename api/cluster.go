@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -85,7 +86,7 @@ func (s *Server) MoveController(
 	ctx context.Context, req gen.MoveControllerRequestObject,
 ) (gen.MoveControllerResponseObject, error) {
 	if req.Body.Node < 1 {
-		return nil, badField("node", "expected a node id of 1 or more, got %d", req.Body.Node)
+		return nil, problem.InvalidField("node", "expected a node id of 1 or more, got %d", req.Body.Node)
 	}
 	if err := s.broker.MoveController(ctx, req.Body.Node); err != nil {
 		return nil, err
@@ -101,11 +102,11 @@ func (s *Server) ElectLeaders(
 	topic := ""
 	if req.Body != nil && req.Body.Topic != nil {
 		if topic = *req.Body.Topic; topic == "" {
-			return nil, badField("topic", "is empty; omit it to select all topics")
+			return nil, problem.InvalidField("topic", "is empty; omit it to select all topics")
 		}
 	}
 	if req.Body != nil && deref(req.Body.DryRun) && !deref(req.Body.Unclean) {
-		return nil, badField("dry_run", "applies only to unclean elections; other elections lose no records")
+		return nil, problem.InvalidField("dry_run", "applies only to unclean elections; other elections lose no records")
 	}
 	if req.Body != nil && (req.Body.Partition != nil || deref(req.Body.Unclean) || req.Body.Leader != nil) {
 		return s.electOne(ctx, topic, req.Body)
@@ -123,11 +124,11 @@ func (s *Server) electOne(ctx context.Context, topic string, e *gen.Election,
 	unclean := deref(e.Unclean)
 	switch {
 	case topic == "":
-		return nil, badField("topic", "is required for an unclean election and for an election of one partition")
+		return nil, problem.InvalidField("topic", "is required for an unclean election and for an election of one partition")
 	case e.Partition == nil:
-		return nil, badField("partition", "is required: an unclean election applies to one partition")
+		return nil, problem.InvalidField("partition", "is required: an unclean election applies to one partition")
 	case e.Leader != nil && !unclean:
-		return nil, badField("leader", "applies only to unclean elections; the preferred leader is always the first replica")
+		return nil, problem.InvalidField("leader", "applies only to unclean elections; the preferred leader is always the first replica")
 	case deref(e.DryRun):
 		return s.planUnclean(ctx, topic, *e.Partition, deref(e.Leader))
 	}
@@ -179,7 +180,7 @@ func throttleOf(given *int64) (int64, error) {
 		return 0, nil
 	}
 	if *given < leastThrottle {
-		return 0, badField("throttle_bytes_per_second",
+		return 0, problem.InvalidField("throttle_bytes_per_second",
 			"expected %d or more, got %d; omit it to move replicas without a throttle", leastThrottle, *given)
 	}
 	return *given, nil

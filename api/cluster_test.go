@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
@@ -148,10 +149,10 @@ func TestClusterAdminRefusals(t *testing.T) {
 		status int
 		code   string
 	}{
-		{fmt.Errorf("%w: %w: broker 3 has a replica of t/0", server.ErrNodeState, meta.ErrConflict), http.StatusConflict, CodeNodeState},
-		{fmt.Errorf("%w: %w: t/0", server.ErrNotEnoughBrokers, meta.ErrNotEnoughBrokers), 503, CodeNotEnoughBrokers},
-		{fmt.Errorf("transfer: %w", raft.ErrNoController), 503, CodeNoController},
-		{fmt.Errorf("remove: %w", raft.ErrLastVoter), http.StatusConflict, CodeNodeState},
+		{fmt.Errorf("%w: %w: broker 3 has a replica of t/0", server.ErrNodeState, meta.ErrConflict), http.StatusConflict, problem.CodeNodeState},
+		{fmt.Errorf("%w: %w: t/0", server.ErrNotEnoughBrokers, meta.ErrNotEnoughBrokers), 503, problem.CodeNotEnoughBrokers},
+		{fmt.Errorf("transfer: %w", raft.ErrNoController), 503, problem.CodeNoController},
+		{fmt.Errorf("remove: %w", raft.ErrLastVoter), http.StatusConflict, problem.CodeNodeState},
 	} {
 		h := New(testDeps(t, &fakeBroker{err: c.err}))
 		for _, e := range []exchange{

@@ -10,7 +10,12 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server"
 )
 
 // control is what the generated server does not check: unknown query
@@ -30,7 +35,7 @@ const typeMergePatch = "application/merge-patch+json"
 // control wraps the control plane's handlers, and has writes tracked.
 func (s *Server) control(method, pattern string, h http.Handler) http.Handler {
 	h = trackWrites(method, pattern, h)
-	c := &control{next: h, mediaType: typeJSON, timeout: s.limits.AppendTimeout}
+	c := &control{next: h, mediaType: response.TypeJSON, timeout: s.limits.AppendTimeout}
 	switch method + " " + pattern {
 	case "GET /v1/topics":
 		c.query = []string{"prefix", "limit", "page_token", "stats"}
@@ -94,12 +99,12 @@ func (s *Server) control(method, pattern string, h http.Handler) http.Handler {
 
 // ServeHTTP implements http.Handler.
 func (c *control) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	err := readQuery(r.URL.RawQuery, knownQuery(c.query))
+	err := request.ParseQuery(r.URL.RawQuery, request.KnownParams(c.query))
 	if err == nil && c.body != nil {
 		err = c.checkBody(w, r)
 	}
 	if err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 		return
 	}
 	ctx, cancel := context.WithTimeout(withIdentity(r.Context(), middleware.Identity(w), r.Header.Get(logClientID)), c.timeout)
@@ -107,16 +112,10 @@ func (c *control) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.next.ServeHTTP(w, r.WithContext(reportUnconfirmed(ctx, w)))
 }
 
-// knownQuery is a sink that only has readQuery check the names.
-type knownQuery []string
-
-func (k knownQuery) names() []string          { return k }
-func (k knownQuery) set(string, string) error { return nil }
-
 // checkBody reads the whole body, which the middleware has bounded, judges it
 // strictly, and puts it back for the generated code.
 func (c *control) checkBody(w http.ResponseWriter, r *http.Request) error {
-	data, err := readBody(w, r, nil, math.MaxInt64)
+	data, err := request.ReadBody(w, r, nil, math.MaxInt64)
 	if err != nil {
 		return err
 	}
@@ -127,7 +126,7 @@ func (c *control) checkBody(w http.ResponseWriter, r *http.Request) error {
 	if err := c.checkType(r.Header.Get("Content-Type")); err != nil {
 		return err
 	}
-	if data, err = decodeJSON(data, c.body()); err != nil {
+	if data, err = recordjson.Decode(data, c.body()); err != nil {
 		return err
 	}
 	r.Body = io.NopCloser(strings.NewReader(string(data)))
@@ -137,14 +136,14 @@ func (c *control) checkBody(w http.ResponseWriter, r *http.Request) error {
 func (c *control) checkType(contentType string) error {
 	mediaType, _, _ := strings.Cut(contentType, ";")
 	mediaType = strings.TrimSpace(mediaType)
-	if strings.EqualFold(mediaType, c.mediaType) || strings.EqualFold(mediaType, typeJSON) { // a patch is JSON, too
+	if strings.EqualFold(mediaType, c.mediaType) || strings.EqualFold(mediaType, response.TypeJSON) { // a patch is JSON, too
 		return nil
 	}
 	have := "no Content-Type"
 	if contentType != "" {
-		have = "Content-Type " + clip(contentType)
+		have = "Content-Type " + problem.Clip(contentType)
 	}
-	return badRequest(CodeUnsupportedMediaType, "this operation requires %s, but the request has %s (with curl, use --json)",
+	return problem.New(problem.CodeUnsupportedMediaType, "this operation requires %s, but the request has %s (with curl, use --json)",
 		c.mediaType, have)
 }
 
@@ -152,9 +151,9 @@ func (c *control) checkType(contentType string) error {
 func bindingProblem(w http.ResponseWriter, r *http.Request, err error) {
 	var format *gen.InvalidParamFormatError
 	if errors.As(err, &format) {
-		err = badParameter(format.ParamName, "%s", bindingDetail(format.ParamName))
+		err = problem.InvalidParameter(format.ParamName, "%s", bindingDetail(format.ParamName))
 	}
-	writeProblem(w, r, err)
+	problem.Write(w, r, err)
 }
 
 func bindingDetail(name string) string {
@@ -167,4 +166,18 @@ func bindingDetail(name string) string {
 		return "expected an integer from 0 to 2147483647"
 	}
 	return "invalid value"
+}
+
+// trackWrites lets problem.ForRequest see whether a request has started a write. Every
+// route that may write is tracked, except those that append records: there each append
+// has an outcome of its own, which is unknown once it is staged or forwarded.
+func trackWrites(method, pattern string, h http.Handler) http.Handler {
+	appends := method == http.MethodPost && (strings.HasSuffix(pattern, "/records") || strings.HasSuffix(pattern, "/batches")) ||
+		strings.HasSuffix(pattern, "/keys/{key}")
+	if method == http.MethodGet || method == http.MethodHead || appends {
+		return h
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h.ServeHTTP(w, r.WithContext(server.TrackWrites(r.Context())))
+	})
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -113,73 +115,73 @@ func TestBadControlRequests(t *testing.T) {
 		status                   int
 		code, detail             string
 	}{
-		{"no body", "POST", "/v1/topics", "", nil, 415, CodeUnsupportedMediaType, "application/json"},
-		{"not JSON", "POST", "/v1/topics", "name=t", nil, 400, CodeInvalidJSON, "byte"},
-		{"cut JSON", "POST", "/v1/topics", `{"name":"t"`, nil, 400, CodeInvalidJSON, "truncated"},
-		{"blank", "POST", "/v1/topics", "  ", nil, 400, CodeInvalidJSON, "empty"},
-		{"two documents", "POST", "/v1/topics", `{"name":"t"} {}`, nil, 400, CodeInvalidJSON, "unexpected data"},
-		{"broken UTF-8", "POST", "/v1/topics", "{\"name\":\"\xff\"}", nil, 400, CodeInvalidJSON, "UTF-8"},
-		{"deep", "POST", "/v1/topics", strings.Repeat("[", 40), nil, 400, CodeInvalidJSON, "deeper"},
-		{"array", "POST", "/v1/topics", `[]`, nil, 400, CodeInvalidField, "an object"},
-		{"wrong type", "POST", "/v1/topics", `{"name":7}`, nil, 400, CodeInvalidField, "name: expected a string, got number"},
-		{"nested type", "POST", "/v1/topics", `{"name":"t","configs":{"a":7}}`, nil, 400, CodeInvalidField, "configs"},
-		{"fraction", "POST", "/v1/topics", `{"name":"t","partitions":1.5}`, nil, 400, CodeInvalidField, "partitions"},
-		{"overflow", "POST", "/v1/topics", `{"name":"t","partitions":3000000000}`, nil, 400, CodeInvalidField, "an integer"},
-		{"negative", "POST", "/v1/topics", `{"name":"t","partitions":-1}`, nil, 400, CodeInvalidField, "1 or more"},
-		{"zero", "POST", "/v1/topics", `{"name":"t","partitions":0}`, nil, 400, CodeInvalidField, "1 or more"},
-		{"replication", "POST", "/v1/topics", `{"name":"t","replication_factor":40000}`, nil, 400, CodeInvalidField, "32767"},
-		{"unknown member", "POST", "/v1/topics", `{"name":"t","partition":1}`, nil, 400, CodeUnknownField, "did you mean partitions?"},
-		{"in other letters", "POST", "/v1/topics", `{"name":"t","partitions":1,"Partitions":2}`, nil, 400, CodeInvalidField, "as partitions)"},
-		{"twice", "POST", "/v1/topics", `{"name":"t","name":"u"}`, nil, 400, CodeInvalidField, "duplicate"},
-		{"form", "POST", "/v1/topics", `{"name":"t"}`, form, 415, CodeUnsupportedMediaType, "--json"},
-		{"empty name", "POST", "/v1/topics", `{"name":""}`, nil, 400, CodeInvalidTopic, ""},
-		{"no name", "POST", "/v1/topics", `{}`, nil, 400, CodeInvalidTopic, ""},
-		{"dots", "POST", "/v1/topics", `{"name":".."}`, nil, 400, CodeInvalidTopic, ""},
-		{"long name", "POST", "/v1/topics", `{"name":"` + long + `"}`, nil, 400, CodeInvalidTopic, ""},
-		{"control character", "POST", "/v1/topics", `{"name":"a\u0007"}`, nil, 400, CodeInvalidTopic, ""},
-		{"reserved", "POST", "/v1/topics", `{"name":"__x"}`, nil, 403, CodeReservedTopic, ""},
-		{"escaped slash", "PUT", "/v1/topics/a%2Fb", "", nil, 400, CodeInvalidTopic, "a/b"},
-		{"escaped space", "GET", "/v1/topics/a%20b", "", nil, 404, CodeUnknownTopic, `"a b"`},
-		{"escaped twice", "GET", "/v1/topics/a%2520b", "", nil, 404, CodeUnknownTopic, `"a%20b"`},
-		{"escaped percent", "PUT", "/v1/topics/100%25", "", nil, 400, CodeInvalidTopic, "100%"},
-		{"dots in path", "PUT", "/v1/topics/..", "", nil, 400, CodeInvalidTopic, ""},
-		{"put type", "PUT", "/v1/topics/t", `{"partitions":"3"}`, nil, 400, CodeInvalidField, "partitions"},
-		{"patch as a form", "PATCH", "/v1/topics/t", `{"configs":{}}`, form, 415, CodeUnsupportedMediaType, "--json"},
-		{"patch nothing", "PATCH", "/v1/topics/t", `{}`, merge, 400, CodeInvalidField, "configs"},
-		{"patch null", "PATCH", "/v1/topics/t", `{"configs":null}`, merge, 400, CodeInvalidField, "configs"},
-		{"patch number", "PATCH", "/v1/topics/t", `{"configs":{"retention.ms":5}}`, merge, 400, CodeInvalidField, "put it in quotes"},
-		{"patch name", "PATCH", "/v1/topics/t", `{"name":"u"}`, merge, 400, CodeUnknownField, "name"},
-		{"count", "POST", "/v1/topics/t/partitions", `{}`, nil, 400, CodeInvalidField, "count"},
-		{"partition", "GET", "/v1/topics/t/partitions/-1", "", nil, 400, CodeInvalidParameter, "partition"},
-		{"partition word", "GET", "/v1/topics/t/partitions/x", "", nil, 400, CodeInvalidParameter, "an integer"},
-		{"partition overflow", "GET", "/v1/topics/t/partitions/2147483648", "", nil, 400, CodeInvalidParameter, "an integer"},
-		{"limit", "GET", "/v1/topics?limit=0", "", nil, 400, CodeInvalidParameter, "1 to 1000"},
-		{"limit too large", "GET", "/v1/topics?limit=1001", "", nil, 400, CodeInvalidParameter, "1 to 1000"},
-		{"limit overflow", "GET", "/v1/topics?limit=99999999999", "", nil, 400, CodeInvalidParameter, "limit"},
-		{"limit word", "GET", "/v1/topics?limit=ten", "", nil, 400, CodeInvalidParameter, "limit"},
-		{"limit twice", "GET", "/v1/topics?limit=1&limit=2", "", nil, 400, CodeInvalidParameter, "twice"},
-		{"unknown query", "GET", "/v1/topics?prefx=a", "", nil, 400, CodeUnknownParameter, "prefix"},
-		{"query of none", "GET", "/v1/cluster?a=1", "", nil, 400, CodeUnknownParameter, "none"},
-		{"bad escape", "GET", "/v1/topics?prefix=%zz", "", nil, 400, CodeInvalidParameter, "encoding"},
-		{"token", "GET", "/v1/topics?page_token=xyz", "", nil, 400, CodeInvalidPageToken, "next_page_token"},
-		{"token base64", "GET", "/v1/topics?page_token=YWJj", "", nil, 400, CodeInvalidPageToken, ""},
-		{"method", "POST", "/v1/cluster", `{}`, nil, 405, CodeMethodNotAllowed, "GET"},
-		{"method of curl -T", "PUT", "/v1/topics/t/batches", `{}`, nil, 405, CodeMethodNotAllowed, "-X POST"},
-		{"path", "GET", "/v1/topic", "", nil, 404, CodeNotFound, "/openapi.json"},
-		{"no topic", "GET", "/v1/topics/", "", nil, 404, CodeNotFound, ""},
+		{"no body", "POST", "/v1/topics", "", nil, 415, problem.CodeUnsupportedMediaType, "application/json"},
+		{"not JSON", "POST", "/v1/topics", "name=t", nil, 400, problem.CodeInvalidJSON, "byte"},
+		{"cut JSON", "POST", "/v1/topics", `{"name":"t"`, nil, 400, problem.CodeInvalidJSON, "truncated"},
+		{"blank", "POST", "/v1/topics", "  ", nil, 400, problem.CodeInvalidJSON, "empty"},
+		{"two documents", "POST", "/v1/topics", `{"name":"t"} {}`, nil, 400, problem.CodeInvalidJSON, "unexpected data"},
+		{"broken UTF-8", "POST", "/v1/topics", "{\"name\":\"\xff\"}", nil, 400, problem.CodeInvalidJSON, "UTF-8"},
+		{"deep", "POST", "/v1/topics", strings.Repeat("[", 40), nil, 400, problem.CodeInvalidJSON, "deeper"},
+		{"array", "POST", "/v1/topics", `[]`, nil, 400, problem.CodeInvalidField, "an object"},
+		{"wrong type", "POST", "/v1/topics", `{"name":7}`, nil, 400, problem.CodeInvalidField, "name: expected a string, got number"},
+		{"nested type", "POST", "/v1/topics", `{"name":"t","configs":{"a":7}}`, nil, 400, problem.CodeInvalidField, "configs"},
+		{"fraction", "POST", "/v1/topics", `{"name":"t","partitions":1.5}`, nil, 400, problem.CodeInvalidField, "partitions"},
+		{"overflow", "POST", "/v1/topics", `{"name":"t","partitions":3000000000}`, nil, 400, problem.CodeInvalidField, "an integer"},
+		{"negative", "POST", "/v1/topics", `{"name":"t","partitions":-1}`, nil, 400, problem.CodeInvalidField, "1 or more"},
+		{"zero", "POST", "/v1/topics", `{"name":"t","partitions":0}`, nil, 400, problem.CodeInvalidField, "1 or more"},
+		{"replication", "POST", "/v1/topics", `{"name":"t","replication_factor":40000}`, nil, 400, problem.CodeInvalidField, "32767"},
+		{"unknown member", "POST", "/v1/topics", `{"name":"t","partition":1}`, nil, 400, problem.CodeUnknownField, "did you mean partitions?"},
+		{"in other letters", "POST", "/v1/topics", `{"name":"t","partitions":1,"Partitions":2}`, nil, 400, problem.CodeInvalidField, "as partitions)"},
+		{"twice", "POST", "/v1/topics", `{"name":"t","name":"u"}`, nil, 400, problem.CodeInvalidField, "duplicate"},
+		{"form", "POST", "/v1/topics", `{"name":"t"}`, form, 415, problem.CodeUnsupportedMediaType, "--json"},
+		{"empty name", "POST", "/v1/topics", `{"name":""}`, nil, 400, problem.CodeInvalidTopic, ""},
+		{"no name", "POST", "/v1/topics", `{}`, nil, 400, problem.CodeInvalidTopic, ""},
+		{"dots", "POST", "/v1/topics", `{"name":".."}`, nil, 400, problem.CodeInvalidTopic, ""},
+		{"long name", "POST", "/v1/topics", `{"name":"` + long + `"}`, nil, 400, problem.CodeInvalidTopic, ""},
+		{"control character", "POST", "/v1/topics", `{"name":"a\u0007"}`, nil, 400, problem.CodeInvalidTopic, ""},
+		{"reserved", "POST", "/v1/topics", `{"name":"__x"}`, nil, 403, problem.CodeReservedTopic, ""},
+		{"escaped slash", "PUT", "/v1/topics/a%2Fb", "", nil, 400, problem.CodeInvalidTopic, "a/b"},
+		{"escaped space", "GET", "/v1/topics/a%20b", "", nil, 404, problem.CodeUnknownTopic, `"a b"`},
+		{"escaped twice", "GET", "/v1/topics/a%2520b", "", nil, 404, problem.CodeUnknownTopic, `"a%20b"`},
+		{"escaped percent", "PUT", "/v1/topics/100%25", "", nil, 400, problem.CodeInvalidTopic, "100%"},
+		{"dots in path", "PUT", "/v1/topics/..", "", nil, 400, problem.CodeInvalidTopic, ""},
+		{"put type", "PUT", "/v1/topics/t", `{"partitions":"3"}`, nil, 400, problem.CodeInvalidField, "partitions"},
+		{"patch as a form", "PATCH", "/v1/topics/t", `{"configs":{}}`, form, 415, problem.CodeUnsupportedMediaType, "--json"},
+		{"patch nothing", "PATCH", "/v1/topics/t", `{}`, merge, 400, problem.CodeInvalidField, "configs"},
+		{"patch null", "PATCH", "/v1/topics/t", `{"configs":null}`, merge, 400, problem.CodeInvalidField, "configs"},
+		{"patch number", "PATCH", "/v1/topics/t", `{"configs":{"retention.ms":5}}`, merge, 400, problem.CodeInvalidField, "put it in quotes"},
+		{"patch name", "PATCH", "/v1/topics/t", `{"name":"u"}`, merge, 400, problem.CodeUnknownField, "name"},
+		{"count", "POST", "/v1/topics/t/partitions", `{}`, nil, 400, problem.CodeInvalidField, "count"},
+		{"partition", "GET", "/v1/topics/t/partitions/-1", "", nil, 400, problem.CodeInvalidParameter, "partition"},
+		{"partition word", "GET", "/v1/topics/t/partitions/x", "", nil, 400, problem.CodeInvalidParameter, "an integer"},
+		{"partition overflow", "GET", "/v1/topics/t/partitions/2147483648", "", nil, 400, problem.CodeInvalidParameter, "an integer"},
+		{"limit", "GET", "/v1/topics?limit=0", "", nil, 400, problem.CodeInvalidParameter, "1 to 1000"},
+		{"limit too large", "GET", "/v1/topics?limit=1001", "", nil, 400, problem.CodeInvalidParameter, "1 to 1000"},
+		{"limit overflow", "GET", "/v1/topics?limit=99999999999", "", nil, 400, problem.CodeInvalidParameter, "limit"},
+		{"limit word", "GET", "/v1/topics?limit=ten", "", nil, 400, problem.CodeInvalidParameter, "limit"},
+		{"limit twice", "GET", "/v1/topics?limit=1&limit=2", "", nil, 400, problem.CodeInvalidParameter, "twice"},
+		{"unknown query", "GET", "/v1/topics?prefx=a", "", nil, 400, problem.CodeUnknownParameter, "prefix"},
+		{"query of none", "GET", "/v1/cluster?a=1", "", nil, 400, problem.CodeUnknownParameter, "none"},
+		{"bad escape", "GET", "/v1/topics?prefix=%zz", "", nil, 400, problem.CodeInvalidParameter, "encoding"},
+		{"token", "GET", "/v1/topics?page_token=xyz", "", nil, 400, problem.CodeInvalidPageToken, "next_page_token"},
+		{"token base64", "GET", "/v1/topics?page_token=YWJj", "", nil, 400, problem.CodeInvalidPageToken, ""},
+		{"method", "POST", "/v1/cluster", `{}`, nil, 405, problem.CodeMethodNotAllowed, "GET"},
+		{"method of curl -T", "PUT", "/v1/topics/t/batches", `{}`, nil, 405, problem.CodeMethodNotAllowed, "-X POST"},
+		{"path", "GET", "/v1/topic", "", nil, 404, problem.CodeNotFound, "/openapi.json"},
+		{"no topic", "GET", "/v1/topics/", "", nil, 404, problem.CodeNotFound, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			b := &fakeBroker{}
 			e := exchange{method: tc.method, path: tc.path, body: tc.body, header: tc.header, bad: true}
 			w := e.do(t, New(testDeps(t, b)))
-			var p Problem
+			var p problem.Problem
 			if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil {
 				t.Fatalf("%d %s: %v", w.Code, w.Body, err)
 			}
 			if w.Code != tc.status || p.Code != tc.code || !strings.Contains(p.Detail, tc.detail) {
 				t.Errorf("%d %+v, want %d %s with %q", w.Code, p, tc.status, tc.code, tc.detail)
 			}
-			if p.Outcome != NotApplied || p.Retryable || len(b.topics) > 0 {
+			if p.Outcome != problem.NotApplied || p.Retryable || len(b.topics) > 0 {
 				t.Errorf("%+v; topics %v", p, b.topics)
 			}
 		})
@@ -212,16 +214,16 @@ func TestBrokerErrors(t *testing.T) {
 		code       string
 		retryAfter bool
 	}{
-		{server.ErrUnavailable, 503, CodeNoController, true},
-		{server.ErrNotEnoughBrokers, 503, CodeNotEnoughBrokers, true},
-		{server.ErrOutcomeUnknown, 504, CodeOutcomeUnknown, false},
-		{server.ErrDiskFull, 507, CodeDiskFull, false},
-		{&server.ThrottledError{RetryAfter: time.Second}, 429, CodeThrottled, true},
-		{http.ErrHandlerTimeout, 500, CodeInternal, false},
+		{server.ErrUnavailable, 503, problem.CodeNoController, true},
+		{server.ErrNotEnoughBrokers, 503, problem.CodeNotEnoughBrokers, true},
+		{server.ErrOutcomeUnknown, 504, problem.CodeOutcomeUnknown, false},
+		{server.ErrDiskFull, 507, problem.CodeDiskFull, false},
+		{&server.ThrottledError{RetryAfter: time.Second}, 429, problem.CodeThrottled, true},
+		{http.ErrHandlerTimeout, 500, problem.CodeInternal, false},
 	} {
 		h := New(testDeps(t, &fakeBroker{err: tc.err}))
 		w := exchange{method: "POST", path: "/v1/topics", body: `{"name":"t"}`}.do(t, h)
-		var p Problem
+		var p problem.Problem
 		if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil {
 			t.Fatal(err)
 		}
@@ -237,11 +239,11 @@ func TestControlPlaneTimesOut(t *testing.T) {
 	d := testDeps(t, &fakeBroker{hang: true})
 	d.Limits.AppendTimeout = time.Millisecond
 	w := exchange{method: "POST", path: "/v1/topics", body: `{"name":"t"}`}.do(t, New(d))
-	var p Problem
+	var p problem.Problem
 	if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil {
 		t.Fatal(err)
 	}
-	if w.Code != http.StatusGatewayTimeout || p.Code != CodeOutcomeUnknown || p.Outcome != Unknown || !p.Retryable {
+	if w.Code != http.StatusGatewayTimeout || p.Code != problem.CodeOutcomeUnknown || p.Outcome != problem.Unknown || !p.Retryable {
 		t.Errorf("%d %+v", w.Code, p)
 	}
 }
@@ -263,11 +265,11 @@ func FuzzStrictJSON(f *testing.F) {
 			Count   int32             `json:"count"`
 			Configs map[string]string `json:"configs"`
 		}
-		err := strictJSON(data, &v)
+		err := recordjson.StrictJSON(data, &v)
 		if err == nil && !json.Valid(data) {
 			t.Errorf("accepted %q, which is not JSON", data)
 		}
-		if p, _ := problemOf(err); err != nil && p.Status != http.StatusBadRequest {
+		if p, _ := problem.From(err); err != nil && p.Status != http.StatusBadRequest {
 			t.Errorf("%q: %v is no bad request", data, err)
 		}
 	})
@@ -307,7 +309,7 @@ func TestNotReady(t *testing.T) {
 	for name, h := range map[string]http.Handler{"http": New(d), "ops": NewOps(d)} {
 		w := exchange{method: "GET", path: "/readyz"}.do(t, h)
 		body := w.Body.String()
-		if w.Code != 503 || w.Header().Get("Retry-After") == "" || !strings.Contains(body, CodeNotReady) ||
+		if w.Code != 503 || w.Header().Get("Retry-After") == "" || !strings.Contains(body, problem.CodeNotReady) ||
 			!strings.Contains(body, "[-]disk: disk is full") || !strings.Contains(body, "[-]serving") {
 			t.Errorf("%s: %d %s", name, w.Code, body)
 		}
@@ -338,11 +340,11 @@ func TestConsolePaths(t *testing.T) {
 	}{
 		{method: "GET", url: "http://localhost/", status: 418},
 		{method: "HEAD", url: "http://127.0.0.1:8080/", status: 418},
-		{method: "GET", url: "http://localhost/assets/none.js", status: 404, code: CodeNotFound},
-		{method: "GET", url: "http://localhost/index.html", status: 404, code: CodeNotFound},
-		{method: "POST", url: "http://localhost/", status: 405, code: CodeMethodNotAllowed, allow: "GET, HEAD"},
-		{method: "GET", url: "http://evil.example/", status: 403, code: CodeHostNotAllowed},
-		{method: "POST", url: "http://localhost/", origin: "http://evil.example", status: 403, code: CodeCrossOrigin},
+		{method: "GET", url: "http://localhost/assets/none.js", status: 404, code: problem.CodeNotFound},
+		{method: "GET", url: "http://localhost/index.html", status: 404, code: problem.CodeNotFound},
+		{method: "POST", url: "http://localhost/", status: 405, code: problem.CodeMethodNotAllowed, allow: "GET, HEAD"},
+		{method: "GET", url: "http://evil.example/", status: 403, code: problem.CodeHostNotAllowed},
+		{method: "POST", url: "http://localhost/", origin: "http://evil.example", status: 403, code: problem.CodeCrossOrigin},
 	} {
 		r := httptest.NewRequest(tc.method, tc.url, nil)
 		if tc.origin != "" {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -200,8 +201,8 @@ func (f *feed) appendOffsets(b []byte, src *source) []byte {
 // parseCursor decodes a cursor. Whether it fits the read is fits's to say.
 func parseCursor(name, text string) (cursor, error) {
 	bad := func(why string) (cursor, error) {
-		return cursor{}, &Error{
-			Code: CodeInvalidCursor, Members: Members{Parameter: name},
+		return cursor{}, &problem.Error{
+			Code: problem.CodeInvalidCursor, Members: problem.Members{Parameter: name},
 			Detail: name + ": " + why + "; pass a cursor exactly as the API returned it",
 		}
 	}
@@ -436,7 +437,7 @@ func (c *cursor) fits(name string, f *feed) error {
 			return nil
 		}
 	}
-	return &Error{Code: CodeInvalidCursor, Detail: name + ": " + what, Members: Members{Parameter: name}}
+	return &problem.Error{Code: problem.CodeInvalidCursor, Detail: name + ": " + what, Members: problem.Members{Parameter: name}}
 }
 
 // ordered judges the cursor by the order of the read that it is to go on with.
@@ -452,5 +453,5 @@ func (c *cursor) ordered(name string, f *feed) error {
 	default:
 		what = "it belongs to a read with order=" + c.order.String() + ": pass the same order again"
 	}
-	return &Error{Code: CodeInvalidCursor, Detail: name + ": " + what, Members: Members{Parameter: name}}
+	return &problem.Error{Code: problem.CodeInvalidCursor, Detail: name + ": " + what, Members: problem.Members{Parameter: name}}
 }

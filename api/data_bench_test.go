@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -28,7 +30,7 @@ func BenchmarkAppendRecordJSON(b *testing.B) {
 			b.SetBytes(int64(len(value)))
 			b.ReportAllocs()
 			for b.Loop() {
-				dst = appendRecordJSON(dst[:0], 3, &rec, false)
+				dst = recordjson.AppendRecord(dst[:0], 3, &rec, false)
 			}
 		})
 	}
@@ -45,14 +47,14 @@ func BenchmarkRecordScanner(b *testing.B) {
 		"headers": fmt.Sprintf(`{"value":%q,"headers":[{"name":"source","value":"x"}]}`, value),
 	} {
 		b.Run(name, func(b *testing.B) {
-			s := newRecordScanner(limits.record())
+			s := recordjson.NewScanner(limits.record())
 			text := []byte(line)
-			var rec batchRecord
+			var rec recordjson.Record
 			b.SetBytes(int64(len(text)))
 			b.ReportAllocs()
 			for b.Loop() {
-				s.reset(nil)
-				if err := s.line(text, &rec); err != nil {
+				s.Reset(nil)
+				if err := s.Line(text, &rec); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -148,7 +150,7 @@ func BenchmarkLines(b *testing.B) {
 		}
 		r := httptest.NewRequest(http.MethodPost, "/v1/topics/t/batches", bytes.NewReader(body))
 		r.Host = "127.0.0.1:8080"
-		r.Header.Set("Content-Type", typeNDJSON)
+		r.Header.Set("Content-Type", response.TypeNDJSON)
 		w := &discard{h: http.Header{}}
 		h.ServeHTTP(w, r)
 		if w.n < 50*100_000 {

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -106,7 +107,7 @@ func TestReadsGetPastHoles(t *testing.T) {
 					Records []struct{ Offset int64 }
 					Next    int64 `json:"next_offset"`
 				}
-				body := text(ask(fmt.Sprintf("?offset=%d&limit=%d", next, 1+r.IntN(9)), typeJSON))
+				body := text(ask(fmt.Sprintf("?offset=%d&limit=%d", next, 1+r.IntN(9)), response.TypeJSON))
 				if err := json.Unmarshal([]byte(body), &pg); err != nil {
 					t.Fatal(err)
 				}
@@ -122,14 +123,14 @@ func TestReadsGetPastHoles(t *testing.T) {
 			if from == count {
 				continue
 			}
-			lines := text(ask(start, typeNDJSON))
-			events := text(ask(fmt.Sprintf("%s&end=%d", start, count), typeSSE))
+			lines := text(ask(start, response.TypeNDJSON))
+			events := text(ask(fmt.Sprintf("%s&end=%d", start, count), response.TypeSSE))
 			for what, body := range map[string]string{"lines": lines, "events": events} {
 				if n := strings.Count(body, `"value":`); n != len(want) || !strings.Contains(body, `"next_offset":40`) {
 					t.Fatalf("seed %d, %s from %d: %d of %d records: %s", seed, what, from, n, len(want), body)
 				}
 			}
-			for _, accept := range []string{octetStream, typeBatch} {
+			for _, accept := range []string{response.TypeOctetStream, response.TypeRecordBatch} {
 				resp := ask(start, accept)
 				_ = text(resp)
 				if end := resp.Header.Get("Log-Next-Offset") + resp.Trailer.Get("Log-Next-Offset"); end != "40" {
@@ -162,7 +163,7 @@ func TestWaitIsForARecord(t *testing.T) {
 	broker.add("t", 1)
 	b := &watched{logBroker: broker, subscribed: make(chan struct{}, 1)}
 	h := testHandler(t, b, nil)
-	for i, accept := range []string{typeJSON, typeNDJSON, octetStream} {
+	for i, accept := range []string{response.TypeJSON, response.TypeNDJSON, response.TypeOctetStream} {
 		answer := make(chan string, 1)
 		go func() {
 			w := httptest.NewRecorder()

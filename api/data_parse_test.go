@@ -11,6 +11,9 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -21,9 +24,9 @@ type collected struct {
 	values map[string]string
 }
 
-func (c *collected) names() []string { return c.known }
+func (c *collected) Names() []string { return c.known }
 
-func (c *collected) set(name, value string) error {
+func (c *collected) Set(name, value string) error {
 	c.values[name] = value
 	return nil
 }
@@ -41,7 +44,7 @@ func FuzzQuery(f *testing.F) {
 		if len(got.known) > 32 {
 			t.Fatal("the sink has too many names")
 		}
-		if err := readQuery(raw, &got); err != nil {
+		if err := request.ParseQuery(raw, &got); err != nil {
 			return
 		}
 		want, err := url.ParseQuery(raw)
@@ -61,7 +64,7 @@ func TestReadQueryOfTopicHints(t *testing.T) {
 	s := &Server{limits: DefaultLimits(), now: time.Now}
 	for _, raw := range []string{"offset=3", "end=3", "partition=0", "from=3"} {
 		_, err := s.readReadParams(getRequest("/?"+raw), topicReadParamNames)
-		var e *Error
+		var e *problem.Error
 		if !errors.As(err, &e) || !strings.Contains(e.Detail, "/partitions/{partition}/records?offset=") {
 			t.Errorf("%s: %v", raw, err)
 		}
@@ -70,97 +73,46 @@ func TestReadQueryOfTopicHints(t *testing.T) {
 
 func TestReadQueryRefuses(t *testing.T) {
 	tests := []struct{ raw, code, parameter, detail string }{
-		{"ofset=1", CodeUnknownParameter, "ofset", "did you mean offset?"},
-		{"offset=1&offset=2", CodeInvalidParameter, "offset", "twice"},
-		{"offset=-1", CodeInvalidParameter, "offset", "from 0 to 9007199254740991"},
-		{"offset=9007199254740992", CodeInvalidParameter, "offset", "from 0 to 9007199254740991"},
-		{"offset=99999999999999999999999", CodeInvalidParameter, "offset", "an integer"},
-		{"offset=+1", CodeInvalidParameter, "offset", "an integer"},
-		{"offset=%2B1", CodeInvalidParameter, "offset", "an integer"},
-		{"offset=1.0", CodeInvalidParameter, "offset", "an integer"},
-		{"offset=", CodeInvalidParameter, "offset", "an integer"},
-		{"offset=%zz", CodeInvalidParameter, "offset", "percent-encoding"},
-		{"offset=1&from=latest", CodeInvalidParameter, "from", "either offset or from"},
-		{"from=now", CodeInvalidParameter, "from", "write latest"},
-		{"from=7", CodeInvalidParameter, "from", "for a number use offset"},
-		{"limit=0", CodeInvalidParameter, "limit", "from 1"},
-		{"limit=1001", CodeInvalidParameter, "limit", "at most 1000"},
-		{"max_bytes=10485761", CodeInvalidParameter, "max_bytes", "10485760"},
-		{"wait=61", CodeInvalidParameter, "wait", "1m0s"},
-		{"wait=NaN", CodeInvalidParameter, "wait", "seconds"},
-		{"wait=-1s", CodeInvalidParameter, "wait", "seconds"},
-		{"isolation=dirty", CodeInvalidParameter, "isolation", "read_committed"},
-		{"clamp=yes", CodeInvalidParameter, "clamp", "true or false"},
-		{"format=xml", CodeInvalidParameter, "format", "ndjson"},
-		{"value=xml", CodeInvalidParameter, "value", "json"},
-		{"topic_id=1", CodeInvalidParameter, "topic_id", "UUID"},
-		{"topic_id=zzzzzzzz-zzzz-zzzz-zzzz-zzzzzzzzzzzz", CodeInvalidParameter, "topic_id", "UUID"},
-		{"offset=5&end=4", CodeInvalidParameter, "end", "less than offset"},
-		{"follow=true&format=json", CodeInvalidParameter, "follow", "ndjson"},
-		{"value=json&format=value", CodeInvalidParameter, "value", "cannot be used"},
-		{"cursor=", CodeInvalidCursor, "cursor", "omit it"},
+		{"ofset=1", problem.CodeUnknownParameter, "ofset", "did you mean offset?"},
+		{"offset=1&offset=2", problem.CodeInvalidParameter, "offset", "twice"},
+		{"offset=-1", problem.CodeInvalidParameter, "offset", "from 0 to 9007199254740991"},
+		{"offset=9007199254740992", problem.CodeInvalidParameter, "offset", "from 0 to 9007199254740991"},
+		{"offset=99999999999999999999999", problem.CodeInvalidParameter, "offset", "an integer"},
+		{"offset=+1", problem.CodeInvalidParameter, "offset", "an integer"},
+		{"offset=%2B1", problem.CodeInvalidParameter, "offset", "an integer"},
+		{"offset=1.0", problem.CodeInvalidParameter, "offset", "an integer"},
+		{"offset=", problem.CodeInvalidParameter, "offset", "an integer"},
+		{"offset=%zz", problem.CodeInvalidParameter, "offset", "percent-encoding"},
+		{"offset=1&from=latest", problem.CodeInvalidParameter, "from", "either offset or from"},
+		{"from=now", problem.CodeInvalidParameter, "from", "write latest"},
+		{"from=7", problem.CodeInvalidParameter, "from", "for a number use offset"},
+		{"limit=0", problem.CodeInvalidParameter, "limit", "from 1"},
+		{"limit=1001", problem.CodeInvalidParameter, "limit", "at most 1000"},
+		{"max_bytes=10485761", problem.CodeInvalidParameter, "max_bytes", "10485760"},
+		{"wait=61", problem.CodeInvalidParameter, "wait", "1m0s"},
+		{"wait=NaN", problem.CodeInvalidParameter, "wait", "seconds"},
+		{"wait=-1s", problem.CodeInvalidParameter, "wait", "seconds"},
+		{"isolation=dirty", problem.CodeInvalidParameter, "isolation", "read_committed"},
+		{"clamp=yes", problem.CodeInvalidParameter, "clamp", "true or false"},
+		{"format=xml", problem.CodeInvalidParameter, "format", "ndjson"},
+		{"value=xml", problem.CodeInvalidParameter, "value", "json"},
+		{"topic_id=1", problem.CodeInvalidParameter, "topic_id", "UUID"},
+		{"topic_id=zzzzzzzz-zzzz-zzzz-zzzz-zzzzzzzzzzzz", problem.CodeInvalidParameter, "topic_id", "UUID"},
+		{"offset=5&end=4", problem.CodeInvalidParameter, "end", "less than offset"},
+		{"follow=true&format=json", problem.CodeInvalidParameter, "follow", "ndjson"},
+		{"value=json&format=value", problem.CodeInvalidParameter, "value", "cannot be used"},
+		{"cursor=", problem.CodeInvalidCursor, "cursor", "omit it"},
 	}
 	s := &Server{limits: DefaultLimits(), now: time.Now}
 	for _, tt := range tests {
 		_, err := s.readReadParams(getRequest("/?"+tt.raw), readParamNames)
-		var e *Error
+		var e *problem.Error
 		if !errors.As(err, &e) {
 			t.Errorf("%s: %v", tt.raw, err)
 			continue
 		}
 		if e.Code != tt.code || e.Members.Parameter != tt.parameter || !strings.Contains(e.Detail, tt.detail) {
 			t.Errorf("%s: %s %q %q", tt.raw, e.Code, e.Members.Parameter, e.Detail)
-		}
-	}
-}
-
-func TestParseWait(t *testing.T) {
-	for text, want := range map[string]time.Duration{
-		"0": 0, "2.5": 2500 * time.Millisecond, "60": time.Minute, "500ms": 500 * time.Millisecond, "1m": time.Minute, "0s": 0,
-	} {
-		if got, err := parseWait("wait", text, time.Minute); err != nil || got != want {
-			t.Errorf("%s: %v, %v", text, got, err)
-		}
-	}
-}
-
-func TestAcceptFormat(t *testing.T) {
-	tests := []struct {
-		lines []string
-		want  string // a format, or the code of the refusal
-	}{
-		{nil, "json"},
-		{[]string{"*/*"}, "json"},
-		{[]string{"application/json"}, "json"},
-		{[]string{"text/event-stream"}, "sse"},
-		{[]string{"application/x-ndjson"}, "ndjson"},
-		{[]string{"application/ndjson"}, "ndjson"},
-		{[]string{"application/vnd.kafka.recordbatch.v2"}, "recordbatch"},
-		{[]string{"application/octet-stream"}, "value"},
-		{[]string{"APPLICATION/X-NDJSON"}, "ndjson"},
-		{[]string{"text/html,application/xhtml+xml,*/*;q=0.8"}, "json"},
-		{[]string{"application/json;q=0.5, application/x-ndjson"}, "ndjson"},
-		{[]string{"application/json;q=0.5", "application/x-ndjson;q=0.4"}, "json"},
-		{[]string{"application/x-ndjson;q=0, */*"}, "json"},
-		{[]string{"text/event-stream;q=0.2, application/x-ndjson;q=0.3"}, "ndjson"},
-		{[]string{"application/*"}, "json"},
-		{[]string{"text/*"}, "sse"},
-		{[]string{"application/json;q=0, application/x-ndjson"}, "ndjson"},
-		{[]string{"application/json; charset=utf-8; q=0.9"}, "json"},
-		{[]string{"text/html"}, CodeNotAcceptable},
-		{[]string{"application/json;q=0"}, CodeNotAcceptable},
-		{[]string{"application/json;q=nonsense"}, CodeNotAcceptable},
-		{[]string{"image/png, text/plain"}, CodeNotAcceptable},
-	}
-	for _, tt := range tests {
-		f, err := acceptFormat(tt.lines)
-		got := f.String()
-		var e *Error
-		if errors.As(err, &e) {
-			got = e.Code
-		}
-		if got != tt.want {
-			t.Errorf("%q: %s, want %s", tt.lines, got, tt.want)
 		}
 	}
 }
@@ -202,18 +154,6 @@ func TestLogHeaders(t *testing.T) {
 	}
 }
 
-// What an error repeats is what was typed.
-func TestQuoted(t *testing.T) {
-	for text, want := range map[string]string{
-		`a"b\n&<ü😀>`: `"a"b\n&<ü😀>"`, "a\x00\n\xff": `"a\x00\n\xff"`, strings.Repeat("é", 40): `"` + strings.Repeat("é", 32) + `…"`,
-		"x" + strings.Repeat("é", 40): `"x` + strings.Repeat("é", 31) + `…"`,
-	} {
-		if got := quoted(text); got != want {
-			t.Errorf("%s, want %s", got, want)
-		}
-	}
-}
-
 // Whole numbers are whole in each spelling, and nothing else is changed.
 func TestWholeNumbers(t *testing.T) {
 	for doc, want := range map[string]string{
@@ -222,7 +162,7 @@ func TestWholeNumbers(t *testing.T) {
 		`7.0`:                                                `7`, `"7.0`: `"7.0`, `[01.0]`: `[01.0]`, `9223372036854775807.0`: `9223372036854775807`,
 		`9223372036854775808.0`: `9223372036854775808.0`,
 	} {
-		if got := string(wholeNumbers([]byte(doc))); got != want {
+		if got := string(recordjson.WholeNumbers([]byte(doc))); got != want {
 			t.Errorf("%s became %s, want %s", doc, got, want)
 		}
 	}
@@ -268,7 +208,7 @@ func TestRecordJSONRoundTrip(t *testing.T) {
 			Timestamp: rapid.Int64Range(0, server.MaxOffset).Draw(t, "timestamp"),
 			Key:       anyBytes(t, "key"), Value: anyBytes(t, "value"), Headers: anyHeaders(t),
 		}
-		text := appendRecordJSON(nil, 7, &rec, false)
+		text := recordjson.AppendRecord(nil, 7, &rec, false)
 		if strings.ContainsAny(string(text), "\r\n") {
 			t.Fatalf("%q is not one line", text)
 		}
@@ -284,11 +224,11 @@ func TestRecordJSONRoundTrip(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var got batchRecord
-		if err := newRecordScanner(limits.record()).line(again, &got); err != nil {
+		var got recordjson.Record
+		if err := recordjson.NewScanner(limits.record()).Line(again, &got); err != nil {
 			t.Fatalf("%q: %v", again, err)
 		}
-		want := batchRecord{key: rec.Key, value: rec.Value, headers: rec.Headers, timestamp: rec.Timestamp, partition: 7}
+		want := recordjson.Record{Key: rec.Key, Value: rec.Value, Headers: rec.Headers, Timestamp: rec.Timestamp, Partition: 7}
 		if !sameRecord(&got, &want) {
 			t.Fatalf("%q: got %+v, want %+v", text, got, want)
 		}
@@ -306,11 +246,11 @@ func TestEmbeddedDocuments(t *testing.T) {
 		`{"a":1} x`:         `"value":"{\"a\":1} x"`,
 	} {
 		rec := record.Record{Value: []byte(value)}
-		if got := string(appendRecordJSON(nil, 0, &rec, true)); !strings.Contains(got, want) || !json.Valid([]byte(got)) {
+		if got := string(recordjson.AppendRecord(nil, 0, &rec, true)); !strings.Contains(got, want) || !json.Valid([]byte(got)) {
 			t.Errorf("%q: %s", value, got)
 		}
 	}
-	if got := string(appendRecordJSON(nil, 0, &record.Record{}, true)); !strings.Contains(got, `"value":null,"headers"`) {
+	if got := string(recordjson.AppendRecord(nil, 0, &record.Record{}, true)); !strings.Contains(got, `"value":null,"headers"`) {
 		t.Errorf("tombstone: %s", got)
 	}
 }
@@ -390,20 +330,20 @@ func TestCursorFits(t *testing.T) {
 		{whole, feedOf(1, 3, anyPartition), ""},
 		{single, single, ""},
 		{several, several, ""},
-		{whole, feedOf(2, 2, anyPartition), CodeTopicIDMismatch},
-		{whole, feedOf(1, 1, anyPartition), CodeInvalidCursor},
-		{whole, single, CodeInvalidCursor},
-		{single, whole, CodeInvalidCursor},
-		{single, feedOf(1, 2, 1), CodeInvalidCursor},
-		{several, whole, CodeInvalidCursor},
-		{whole, several, CodeInvalidCursor},
-		{several, others, CodeInvalidCursor},
+		{whole, feedOf(2, 2, anyPartition), problem.CodeTopicIDMismatch},
+		{whole, feedOf(1, 1, anyPartition), problem.CodeInvalidCursor},
+		{whole, single, problem.CodeInvalidCursor},
+		{single, whole, problem.CodeInvalidCursor},
+		{single, feedOf(1, 2, 1), problem.CodeInvalidCursor},
+		{several, whole, problem.CodeInvalidCursor},
+		{whole, several, problem.CodeInvalidCursor},
+		{several, others, problem.CodeInvalidCursor},
 	} {
 		c, err := parseCursor("cursor", string(appendCursor(nil, tt.of)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		var e *Error
+		var e *problem.Error
 		got := ""
 		if errors.As(c.fits("cursor", tt.read), &e) {
 			got = e.Code

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -53,13 +55,13 @@ func TestStreamFailsAtStart(t *testing.T) {
 		status int
 		body   string
 	}{
-		{server.ErrNoLeader, typeSSE, 200, "event: error\ndata: {\"type\""},
-		{&server.OffsetTrimmedError{LogStart: 5}, typeSSE, 410, CodeOffsetTrimmed},
-		{server.ErrNoLeader, typeNDJSON, 503, CodeNoLeader},
-		{server.ErrNoLeader, typeBatch, 503, CodeNoLeader},
-		{server.ErrNoLeader, octetStream, 503, CodeNoLeader},
-		{server.ErrNoLeader, typeJSON, 503, CodeNoLeader},
-		{errors.New("a secret"), typeJSON, 500, CodeInternal},
+		{server.ErrNoLeader, response.TypeSSE, 200, "event: error\ndata: {\"type\""},
+		{&server.OffsetTrimmedError{LogStart: 5}, response.TypeSSE, 410, problem.CodeOffsetTrimmed},
+		{server.ErrNoLeader, response.TypeNDJSON, 503, problem.CodeNoLeader},
+		{server.ErrNoLeader, response.TypeRecordBatch, 503, problem.CodeNoLeader},
+		{server.ErrNoLeader, response.TypeOctetStream, 503, problem.CodeNoLeader},
+		{server.ErrNoLeader, response.TypeJSON, 503, problem.CodeNoLeader},
+		{errors.New("a secret"), response.TypeJSON, 500, problem.CodeInternal},
 	} {
 		broker.failReads(0, tt.err)
 		w := httptest.NewRecorder()
@@ -84,7 +86,7 @@ func TestStreamFailsLater(t *testing.T) {
 	srv := httptest.NewServer(testHandler(t, broker, nil))
 	defer srv.Close()
 	for accept, last := range map[string]string{
-		typeNDJSON: `{"error":{"type":`, typeSSE: "event: error\ndata: {", octetStream: "", typeBatch: "",
+		response.TypeNDJSON: `{"error":{"type":`, response.TypeSSE: "event: error\ndata: {", response.TypeOctetStream: "", response.TypeRecordBatch: "",
 	} {
 		broker.failReads(2, server.ErrNoLeader)
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, srv.URL+recordsPath, nil)
@@ -107,7 +109,7 @@ func TestStreamFailsLater(t *testing.T) {
 			}
 			continue
 		}
-		if i := bytes.LastIndex(body, []byte(last)); err != nil || i < 0 || !bytes.Contains(body[i:], []byte(CodeNoLeader)) {
+		if i := bytes.LastIndex(body, []byte(last)); err != nil || i < 0 || !bytes.Contains(body[i:], []byte(problem.CodeNoLeader)) {
 			t.Errorf("%s: %v, ends with %.100q", accept, err, body[max(0, len(body)-500):])
 		}
 	}
@@ -147,7 +149,7 @@ func TestSlowReader(t *testing.T) {
 	c := newClock()
 	h := testHandler(t, broker, func(d *Deps) { d.Now = c.now })
 	w := &slowWriter{ResponseRecorder: *httptest.NewRecorder(), clock: c, takes: 16 * time.Second}
-	h.ServeHTTP(w, get(recordsPath, "Accept", typeSSE))
+	h.ServeHTTP(w, get(recordsPath, "Accept", response.TypeSSE))
 	body := w.Body.String()
 	i := strings.LastIndex(body, "event: ")
 	if !strings.HasPrefix(body[i:], "event: end\ndata: {\"reason\":\"slow_reader\"") || !strings.Contains(body[i:], "\nid: ") {
@@ -158,7 +160,7 @@ func TestSlowReader(t *testing.T) {
 	}
 	// One that is slow, but not that slow, gets all.
 	w = &slowWriter{ResponseRecorder: *httptest.NewRecorder(), clock: c, takes: 14 * time.Second}
-	h.ServeHTTP(w, get(recordsPath+"?end=10000", "Accept", typeSSE))
+	h.ServeHTTP(w, get(recordsPath+"?end=10000", "Accept", response.TypeSSE))
 	if got := strings.Count(w.Body.String(), `"offset":`); got != 10_000 || !strings.Contains(w.Body.String(), `"reason":"end"`) {
 		t.Errorf("%d records", got)
 	}
@@ -201,7 +203,7 @@ func TestHeartbeats(t *testing.T) {
 	broker.add("t", 3)
 	h := testHandler(t, broker, func(d *Deps) { d.Limits.Heartbeat = 40 * time.Millisecond })
 	for path, accept := range map[string]string{
-		recordsPath: typeSSE, recordsPath + "?follow": typeNDJSON, "/v1/topics/t/records?from=latest": typeSSE,
+		recordsPath: response.TypeSSE, recordsPath + "?follow": response.TypeNDJSON, "/v1/topics/t/records?from=latest": response.TypeSSE,
 		recordsPath + "?format=messages": "*/*",
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -240,8 +242,8 @@ func TestAppendTimeout(t *testing.T) {
 	defer resume()
 	for _, r := range []*http.Request{
 		post("/v1/topics/t/records", "text/plain", []byte("a")),
-		post("/v1/topics/t/batches", typeJSON, []byte(`{"records":[{"value":"a"},{"value":"b"}]}`)),
-		post("/v1/topics/t/batches", typeNDJSON, []byte(`{"value":"a"}`)),
+		post("/v1/topics/t/batches", response.TypeJSON, []byte(`{"records":[{"value":"a"},{"value":"b"}]}`)),
+		post("/v1/topics/t/batches", response.TypeNDJSON, []byte(`{"value":"a"}`)),
 	} {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
@@ -249,7 +251,7 @@ func TestAppendTimeout(t *testing.T) {
 		if !strings.Contains(body, `"code":"outcome_unknown"`) || !strings.Contains(body, `"outcome":"unknown"`) {
 			t.Errorf("%s: %d %s", r.Header.Get("Content-Type"), w.Code, body)
 		}
-		if r.Header.Get("Content-Type") != typeNDJSON && w.Code != http.StatusGatewayTimeout {
+		if r.Header.Get("Content-Type") != response.TypeNDJSON && w.Code != http.StatusGatewayTimeout {
 			t.Errorf("%s: %d", r.Header.Get("Content-Type"), w.Code)
 		}
 	}
@@ -266,7 +268,7 @@ func TestThrottledLines(t *testing.T) {
 	answered := make(chan *httptest.ResponseRecorder)
 	go func() {
 		w := httptest.NewRecorder()
-		h.ServeHTTP(w, post("/v1/topics/t/batches", typeNDJSON, []byte(strings.Repeat(line, 300))))
+		h.ServeHTTP(w, post("/v1/topics/t/batches", response.TypeNDJSON, []byte(strings.Repeat(line, 300))))
 		answered <- w
 	}()
 	for { // until there is no room
@@ -303,7 +305,7 @@ func TestBatchSplits(t *testing.T) {
 		if i == 0 {
 			path += "&expect_offset=0"
 		}
-		h.ServeHTTP(w, post(path, typeJSON, body, "Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", "0"))
+		h.ServeHTTP(w, post(path, response.TypeJSON, body, "Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", "0"))
 		if err := json.Unmarshal(w.Body.Bytes(), &answer); err != nil || w.Code != http.StatusOK {
 			t.Fatalf("%d %.300s", w.Code, w.Body)
 		}

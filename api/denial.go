@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -23,8 +24,8 @@ type denial struct {
 func (d *denial) Error() string { return "denied: " + string(d.reason) }
 
 // forbidden returns a 403 that recordDenial records with its reason.
-func forbidden(detail string, reason auth.Reason, op auth.Operation, on auth.Resource) *Error {
-	return &Error{Code: CodeForbidden, Detail: detail, Cause: &denial{reason: reason, op: op, on: on}}
+func forbidden(detail string, reason auth.Reason, op auth.Operation, on auth.Resource) *problem.Error {
+	return &problem.Error{Code: problem.CodeForbidden, Detail: detail, Cause: &denial{reason: reason, op: op, on: on}}
 }
 
 // recordDenial is called with every error that is sent to a client, as a response or
@@ -36,14 +37,14 @@ func (s *Server) recordDenial(w http.ResponseWriter, r *http.Request, err error)
 	}
 	d := auth.Denial{Who: middleware.Identity(w), Protocol: protocolHTTP, Request: middleware.RouteName(w)}
 	var cause *denial
-	switch p, _ := problemOf(err); {
+	switch p, _ := problem.From(err); {
 	case errors.As(err, &cause):
 		d.Reason, d.Operation, d.Resource = cause.reason, cause.op, cause.on
-	case p.Code == CodeForbidden:
+	case p.Code == problem.CodeForbidden:
 		d.Reason, d.Detail = auth.ReasonOther, p.Detail
-	case p.Code == CodeCredentialsExpired && d.Who != nil:
+	case p.Code == problem.CodeCredentialsExpired && d.Who != nil:
 		d.Reason = auth.ReasonRevoked
-	case p.Status != http.StatusUnauthorized, p.Code == CodeInvalidCredentials && d.Who != nil: // a wrong old password is a failed login
+	case p.Status != http.StatusUnauthorized, p.Code == problem.CodeInvalidCredentials && d.Who != nil: // a wrong old password is a failed login
 		return false
 	default:
 		d.Reason = anonymousReason(r)

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/go-chi/chi/v5"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
 )
 
 // A browser saves a file of any size only where it navigates to it, and sends no login
@@ -26,14 +28,14 @@ func download(routes http.Handler, w http.ResponseWriter, r *http.Request) {
 	// An error is no page, either: the one that asked stays.
 	h.Set("Content-Disposition", "attachment")
 	if r.Method != http.MethodPost {
-		e := badRequest(CodeMethodNotAllowed, "this path supports POST, not %s", clip(r.Method))
+		e := problem.New(problem.CodeMethodNotAllowed, "this path supports POST, not %s", problem.Clip(r.Method))
 		e.Allow = http.MethodPost
-		writeProblem(w, r, e)
+		problem.Write(w, r, e)
 		return
 	}
 	asked, name, err := downloaded(w, r)
 	if err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 		return
 	}
 	if header := mime.FormatMediaType("attachment", map[string]string{"filename": name}); header != "" {
@@ -46,12 +48,12 @@ func download(routes http.Handler, w http.ResponseWriter, r *http.Request) {
 func downloaded(w http.ResponseWriter, r *http.Request) (asked *http.Request, name string, err error) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	if err := r.ParseForm(); err != nil {
-		return nil, "", badRequest(CodeBadRequest, "expected a form of at most %d bytes", maxForm)
+		return nil, "", problem.New(problem.CodeBadRequest, "expected a form of at most %d bytes", maxForm)
 	}
 	login := r.PostForm.Get("login")
 	to, err := url.ParseRequestURI(r.PostForm.Get("path"))
 	if err != nil || to.Host != "" || !strings.HasPrefix(to.Path, "/v1/topics/") || login == "" {
-		return nil, "", badRequest(CodeBadRequest, "expected a form with a records path and a session token")
+		return nil, "", problem.New(problem.CodeBadRequest, "expected a form with a records path and a session token")
 	}
 	// The router would take its own context for that of a router around it.
 	asked = r.Clone(context.WithValue(r.Context(), chi.RouteCtxKey, nil))

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -17,7 +18,7 @@ func (s *Server) planUnclean(ctx context.Context, topic string, p int32, leader 
 ) (gen.ElectLeadersResponseObject, error) {
 	planner, ok := s.broker.(electionPlanner)
 	if !ok {
-		return nil, badField("dry_run", "is not supported by this node")
+		return nil, problem.InvalidField("dry_run", "is not supported by this node")
 	}
 	plan, err := planner.PlanUnclean(ctx, topic, p, leader)
 	if err != nil {

@@ -10,10 +10,11 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/test/manual"
 )
 
-// docs/reference/ERRORS.md lists every code of problemTable with its description from openapi.yaml.
+// docs/reference/ERRORS.md lists every code of problem.Table with its description from openapi.yaml.
 func TestReferenceErrors(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../openapi.yaml")
@@ -28,24 +29,24 @@ func TestReferenceErrors(t *testing.T) {
 	if err := yaml.Unmarshal(text, &spec); err != nil {
 		t.Fatal(err)
 	}
-	rows := slices.SortedFunc(slices.Values(problemTable[:]), func(a, b row) int {
-		return cmp.Or(cmp.Compare(a.status, b.status), cmp.Compare(a.code, b.code))
+	rows := slices.SortedFunc(slices.Values(problem.Table[:]), func(a, b problem.Row) int {
+		return cmp.Or(cmp.Compare(a.Status, b.Status), cmp.Compare(a.Code, b.Code))
 	})
 	var table strings.Builder
 	table.WriteString("| Code | Status | Title | Retryable | Cause and remedy |\n|-|-|-|-|-|\n")
 	for _, r := range rows {
-		remedy := spec.Components.Problems[r.code].Description
+		remedy := spec.Components.Problems[r.Code].Description
 		if remedy == "" || strings.ContainsAny(remedy, "|\n") {
-			t.Errorf("openapi.yaml: components.x-problems.%s needs a description that fits a table cell, has %q", r.code, remedy)
+			t.Errorf("openapi.yaml: components.x-problems.%s needs a description that fits a table cell, has %q", r.Code, remedy)
 		}
 		retryable := "no"
-		if r.retryable {
+		if r.Retryable {
 			retryable = "yes"
 		}
-		if r.outcome == Unknown {
+		if r.Outcome == problem.Unknown {
 			retryable += ", outcome `unknown`"
 		}
-		fmt.Fprintf(&table, "| `%s` | %d | %s | %s | %s |\n", r.code, r.status, r.title, retryable, remedy)
+		fmt.Fprintf(&table, "| `%s` | %d | %s | %s | %s |\n", r.Code, r.Status, r.Title, retryable, remedy)
 	}
 	manual.CheckSection(t, "../docs/reference/ERRORS.md", "codes", table.String())
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/test/apispec"
 	"github.com/chroniklog/chronik/test/jsontest"
@@ -53,7 +54,7 @@ func (b *fakeBroker) create(spec server.TopicSpec) (server.Topic, error) {
 	case b.err != nil:
 		return server.Topic{}, b.err
 	case spec.Name == "" || spec.Name == ".." || len(spec.Name) > 249 || strings.ContainsAny(spec.Name, "/% \x00\x07"):
-		return server.Topic{}, fmt.Errorf("topic %q: %w", clip(spec.Name), server.ErrInvalidTopic)
+		return server.Topic{}, fmt.Errorf("topic %q: %w", problem.Clip(spec.Name), server.ErrInvalidTopic)
 	case strings.HasPrefix(spec.Name, "__"):
 		return server.Topic{}, fmt.Errorf("topic %s: %w", spec.Name, server.ErrReservedTopic)
 	case exists:
@@ -139,7 +140,7 @@ func (b *fakeBroker) Topic(name string) (server.Topic, error) {
 	case b.err != nil:
 		return t, b.err
 	case !ok:
-		return t, fmt.Errorf("topic %q: %w", clip(name), server.ErrUnknownTopic)
+		return t, fmt.Errorf("topic %q: %w", problem.Clip(name), server.ErrUnknownTopic)
 	}
 	return t, nil
 }

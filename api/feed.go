@@ -7,6 +7,9 @@ import (
 	"math"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
@@ -99,7 +102,7 @@ type feed struct {
 	missed    []miss      // that the client was not told of
 	onMiss    func()      // is called for each, before the records that follow; nil: nobody waits for it
 
-	payer     payer
+	payer     quota.Account
 	given     int           // bytes that were emitted and not charged yet
 	piece     int           // bytes after which a stream's round ends, to pause; 0: no limit
 	overdrawn time.Duration // as of the last charge
@@ -220,7 +223,7 @@ func (f *feed) pull(ctx context.Context, sp *span, maxBytes int, to emitter) (n 
 		if err == nil {
 			n, err = f.bounded(ctx, func() (int, error) {
 				n, err := f.decode(sp, batches, to)
-				return n, unreadable(err)
+				return n, problem.CorruptLog(err)
 			})
 		}
 		if f.keys {
@@ -298,27 +301,27 @@ func (f *feed) look(ctx context.Context, sp *span, maxBytes int) ([]byte, error)
 
 // give emits a record and counts it for the quota. It returns false to end the round.
 func (f *feed) give(to emitter, sp *span, r *record.Record) bool {
-	f.given += recordBytes(r.Key, r.Value, r.Headers)
+	f.given += quota.RecordBytes(r.Key, r.Value, r.Headers)
 	return to.emit(sp, r) && (f.piece == 0 || f.given < f.piece)
 }
 
 // charge counts bytes that are returned to the reader.
 func (f *feed) charge(n int) {
 	if n > 0 {
-		f.overdrawn = f.payer.charge(auth.ConsumerByteRate, n)
+		f.overdrawn = f.payer.Charge(auth.ConsumerByteRate, n)
 	}
 }
 
 // throttle pauses a stream that has overdrawn its quota, after sending what it has.
 // heartbeat, which may be nil, is called at intervals during a long pause.
-func (f *feed) throttle(ctx context.Context, out *answer, heartbeat func()) error {
-	wait := f.overdrawn + streamYield
+func (f *feed) throttle(ctx context.Context, out *response.Writer, heartbeat func()) error {
+	wait := f.overdrawn + quota.StreamYield
 	f.overdrawn = 0
 	for {
-		out.write()
-		out.flush()
-		out.rest()
-		if out.err != nil || f.s.drains() {
+		out.Drain()
+		out.Flush()
+		out.ClearDeadline()
+		if out.Err != nil || f.s.drains() {
 			return nil
 		}
 		step := min(wait, f.s.limits.Heartbeat/2)
@@ -445,11 +448,11 @@ func corruptLog(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &Error{Code: CodeCorruptLog, Cause: err}
+	return &problem.Error{Code: problem.CodeCorruptLog, Cause: err}
 }
 
 func topicIDMismatch(topic string) error {
-	return badRequest(CodeTopicIDMismatch,
+	return problem.New(problem.CodeTopicIDMismatch,
 		"topic %s was deleted and re-created: start over without cursor and topic_id", topic)
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/coordinator"
 )
@@ -26,7 +27,7 @@ func (s *Server) authorizeAcks(who *auth.Identity, p *pollParams, acks []coordin
 // names the topic only to a caller who may describe it.
 func (s *Server) needAcked(who *auth.Identity, topic string) error {
 	err := s.need(who, auth.Read, aTopic(topic))
-	if denial, ok := errors.AsType[*Error](err); ok && !s.sees(who, auth.Topic, topic) {
+	if denial, ok := errors.AsType[*problem.Error](err); ok && !s.sees(who, auth.Topic, topic) {
 		denial.Detail = "the ack covers a topic that you are not allowed to read; nothing was committed: poll without ack"
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/coordinator"
@@ -60,7 +61,7 @@ func groupRows(d *coordinator.Description) []gen.GroupPartition {
 func (s *Server) lagOf(ctx context.Context, p *gen.GroupPartition) {
 	o, err := s.extent(ctx, p.Topic, p.Partition)
 	if err != nil {
-		prob, _ := problemOf(err)
+		prob, _ := problem.From(err)
 		p.Error = &prob.Code
 		return
 	}
@@ -118,7 +119,7 @@ func (s *Server) summarize(ctx context.Context, list []gen.GroupSummary) {
 				}
 				e := known[p]
 				if e.err != nil {
-					prob, _ := problemOf(e.err)
+					prob, _ := problem.From(e.err)
 					g.Error = &prob.Code
 					continue
 				}

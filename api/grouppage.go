@@ -8,6 +8,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -22,7 +25,7 @@ type groupPage struct {
 	s       *Server
 	p       *pollParams
 	seat    *coordinator.Seat
-	out     *answer
+	out     *response.Writer
 	license license // to belong to the group
 	feed    *feed   // all of the seat's partitions
 	runs    []run   // of records, in their order
@@ -41,16 +44,16 @@ type groupPage struct {
 func newGroupPage(s *Server, w http.ResponseWriter, p *pollParams, seat *coordinator.Seat) *groupPage {
 	setReadHeaders(w.Header())
 	g := &groupPage{
-		s: s, p: p, seat: seat, out: s.newAnswer(w, formatJSON), left: p.limit, room: p.maxBytes,
+		s: s, p: p, seat: seat, out: s.newResponse(w, response.JSON), left: p.limit, room: p.maxBytes,
 		feed: &feed{
-			s: s, isolation: partition.ReadCommitted, several: true, group: p.group, payer: s.payer(middleware.Identity(w), p.spender),
+			s: s, isolation: partition.ReadCommitted, several: true, group: p.group, payer: s.account(middleware.Identity(w), p.spender),
 		},
 		license: license{
 			who: middleware.Identity(w), op: auth.Read, on: auth.Resource{Type: auth.Group, Name: p.group},
 		},
 	}
-	b := append(g.out.buf.b, `{"member":`...)
-	b = appendText(b, p.member)
+	b := append(g.out.Buf.B, `{"member":`...)
+	b = recordjson.AppendText(b, p.member)
 	if seat.Generation > 0 {
 		b = append(b, `,"generation":`...)
 		b = strconv.AppendInt(b, int64(seat.Generation), 10)
@@ -62,13 +65,13 @@ func newGroupPage(s *Server, w http.ResponseWriter, p *pollParams, seat *coordin
 		}
 		b = appendAssigned(b, &seat.Assigned[i])
 	}
-	g.out.buf.b = append(b, `],"records":[`...)
+	g.out.Buf.B = append(b, `],"records":[`...)
 	return g
 }
 
 func appendAssigned(b []byte, a *coordinator.Assigned) []byte {
 	b = append(b, `{"topic":`...)
-	b = appendText(b, a.Topic)
+	b = recordjson.AppendText(b, a.Topic)
 	b = append(b, `,"partition":`...)
 	b = strconv.AppendInt(b, int64(a.Partition), 10)
 	if a.Offset >= 0 {
@@ -81,7 +84,7 @@ func appendAssigned(b []byte, a *coordinator.Assigned) []byte {
 // release gives back what the page holds.
 func (g *groupPage) release() {
 	g.feed.close()
-	g.out.release()
+	g.out.Release()
 }
 
 // open prepares the reading. A topic that was made anew is read from its start:
@@ -174,22 +177,22 @@ func committed(sp *span, offset int64) coordinator.Committed {
 
 // emit implements emitter.
 func (g *groupPage) emit(sp *span, r *record.Record) bool {
-	before := len(g.out.buf.b)
-	b := g.out.buf.b
+	before := len(g.out.Buf.B)
+	b := g.out.Buf.B
 	if g.started {
 		b = append(b, ',')
 	}
 	b = g.feed.appendRecord(b, sp, r, g.p.embed)
-	g.out.buf.b = b
+	g.out.Buf.B = b
 	g.started = true
 	g.note(sp, r.Offset)
 	g.left--
 	g.quota--
 	g.room -= int64(len(b) - before)
 	if len(b) >= flushAt {
-		g.out.write()
+		g.out.Drain()
 	}
-	return g.left > 0 && g.room > 0 && g.quota > 0 && g.out.err == nil
+	return g.left > 0 && g.room > 0 && g.quota > 0 && g.out.Err == nil
 }
 
 // gather takes records until the page is full or nothing is left. Partitions
@@ -206,7 +209,7 @@ func (g *groupPage) gather(ctx context.Context) error {
 		}
 	}
 	var deal shares
-	for f.wet() > 0 && g.left > 0 && g.room > 0 && g.out.err == nil && ctx.Err() == nil {
+	for f.wet() > 0 && g.left > 0 && g.room > 0 && g.out.Err == nil && ctx.Err() == nil {
 		g.quota = deal.next(g.left, f.wet())
 		_, n, err := f.round(ctx, int(min(g.room, readChunk)), g)
 		if err != nil && n == 0 && (f.rewind(err) || g.pass(f.last(), err)) {
@@ -309,7 +312,7 @@ func (g *groupPage) pass(sp *span, err error) bool {
 }
 
 func retryable(err error) bool {
-	prob, _ := problemOf(err)
+	prob, _ := problem.From(err)
 	return prob.Retryable
 }
 
@@ -384,7 +387,7 @@ func (g *groupPage) await(ctx context.Context, d time.Duration, moved <-chan str
 
 // finish ends the answer.
 func (g *groupPage) finish() {
-	b := append(g.out.buf.b, ']')
+	b := append(g.out.Buf.B, ']')
 	if g.started {
 		b = append(b, `,"ack":"`...)
 		b = append(b, g.ack()...)
@@ -394,8 +397,8 @@ func (g *groupPage) finish() {
 		b = append(b, `,"retry_after_ms":`...)
 		b = strconv.AppendInt(b, (g.throttled + time.Millisecond - 1).Milliseconds(), 10)
 	}
-	g.out.buf.b = append(b, "}\n"...)
-	g.out.finish()
+	g.out.Buf.B = append(b, "}\n"...)
+	g.out.Finish()
 }
 
 // ack is the token that acknowledges the page.

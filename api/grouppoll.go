@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -16,8 +18,8 @@ import (
 
 // postPoll implements POST /v1/groups/{group}/poll.
 func (s *Server) postPoll(w http.ResponseWriter, r *http.Request) {
-	quota := s.payerOf(r, middleware.Identity(w))
-	rejection := quota.admitRequest("")
+	quota := s.accountOf(r, middleware.Identity(w))
+	rejection := quota.AdmitRequest("")
 	p, err := s.readPoll(w, r)
 	if rejection != nil {
 		if err == nil {
@@ -26,14 +28,14 @@ func (s *Server) postPoll(w http.ResponseWriter, r *http.Request) {
 		err = rejection
 	}
 	if err == nil {
-		p.maxBytes = quota.pageSize(p.maxBytes)
+		p.maxBytes = quota.PageSize(p.maxBytes)
 		err = s.knownTopics(r, middleware.Identity(w), p.topics)
 	}
 	if err == nil {
 		err = s.poll(w, r, p)
 	}
 	if err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
@@ -75,14 +77,14 @@ func (p *pollParams) attend(fresh bool) group.Attend {
 func (s *Server) knownTopics(r *http.Request, who *auth.Identity, names []string) error {
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
-	quota := mutations{payer: s.payerOf(r, who)}
+	quota := quota.Mutations{Account: s.accountOf(r, who)}
 	for _, name := range names {
 		if err := s.need(who, auth.Read, auth.Resource{Type: auth.Topic, Name: name}); err != nil {
 			return err
 		}
 		t, err := s.resolveTopic(ctx, &quota, name, s.needCreate(who, name) == nil)
 		if err == nil && t.Internal {
-			err = badRequest(CodeReservedTopic, "topic %s is internal and cannot be consumed by a group", clip(name))
+			err = problem.New(problem.CodeReservedTopic, "topic %s is internal and cannot be consumed by a group", problem.Clip(name))
 		}
 		if err != nil {
 			return err
@@ -153,7 +155,7 @@ func (p *pollParams) generation() int32 {
 // same whether the group knows it no more or only has moved on.
 func (p *pollParams) fenced(err error) error {
 	if p.ack != nil && (errors.Is(err, group.ErrIllegalGeneration) || errors.Is(err, group.ErrUnknownMember)) {
-		return &Error{Code: CodeFencedGeneration, Cause: err, Detail: "the ack belongs to generation " +
+		return &problem.Error{Code: problem.CodeFencedGeneration, Cause: err, Detail: "the ack belongs to generation " +
 			strconv.Itoa(int(p.ack.Generation)) + " and the group has rebalanced since: poll without ack; " +
 			"unacknowledged records are redelivered to the partition's new owner"}
 	}
@@ -241,8 +243,8 @@ func (g *groupPage) fill(ctx context.Context, deadline time.Time) error {
 	if deadline.After(g.s.now()) {
 		moved := g.s.watchSeat(ctx, g.p, g.seat)
 		defer moved.stop()
-		g.out.rest()
-		if err := g.wait(ctx, deadline, moved); err != nil && !g.out.begun {
+		g.out.ClearDeadline()
+		if err := g.wait(ctx, deadline, moved); err != nil && !g.out.Started {
 			return moved.why(err)
 		}
 	}
@@ -255,7 +257,7 @@ func (g *groupPage) fill(ctx context.Context, deadline time.Time) error {
 // rest waits while what the member has read is over its quota, and tells whether it
 // still is when the time of the poll is up. The member stays in its group.
 func (g *groupPage) rest(ctx context.Context, deadline time.Time) (over bool, err error) {
-	if wait := g.feed.payer.queue(auth.ConsumerByteRate); wait > 0 {
+	if wait := g.feed.payer.Wait(auth.ConsumerByteRate); wait > 0 {
 		moved := g.s.watchSeat(ctx, g.p, g.seat)
 		defer moved.stop()
 		left := max(deadline.Sub(g.s.now()), 0)
@@ -264,7 +266,7 @@ func (g *groupPage) rest(ctx context.Context, deadline time.Time) (over bool, er
 			return wait > left, err
 		}
 	}
-	g.feed.payer.takeTurn(auth.ConsumerByteRate)
+	g.feed.payer.TakeTurn(auth.ConsumerByteRate)
 	return false, nil
 }
 

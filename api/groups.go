@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/coordinator"
@@ -77,8 +78,8 @@ const maxCommitMetadata = 4096
 // checkGroup judges a group id.
 func checkGroup(id string) error {
 	if !plainText(id, maxGroupID) {
-		return badRequest(CodeInvalidGroup, "group %s: expected 1 to %d bytes of UTF-8 without control characters",
-			quoted(id), maxGroupID)
+		return problem.New(problem.CodeInvalidGroup, "group %s: expected 1 to %d bytes of UTF-8 without control characters",
+			problem.Quote(id), maxGroupID)
 	}
 	return nil
 }
@@ -94,7 +95,7 @@ func (s *Server) ListGroups(
 	limit := int32(defaultPage)
 	if l := req.Params.Limit; l != nil {
 		if *l < 1 || int(*l) > s.limits.MaxPage {
-			return nil, badParameter("limit", "expected an integer from 1 to %d, got %d", s.limits.MaxPage, *l)
+			return nil, problem.InvalidParameter("limit", "expected an integer from 1 to %d, got %d", s.limits.MaxPage, *l)
 		}
 		limit = *l
 	}
@@ -325,11 +326,11 @@ func (s *Server) resetPartitions(body *gen.OffsetReset) ([]int32, server.Topic, 
 	list = slices.Compact(list)
 	for _, p := range list {
 		if p < 0 || p >= t.Partitions {
-			return nil, t, badField("partitions", "topic %s has partitions 0 to %d, not %d", t.Name, t.Partitions-1, p)
+			return nil, t, problem.InvalidField("partitions", "topic %s has partitions 0 to %d, not %d", t.Name, t.Partitions-1, p)
 		}
 	}
 	if len(list) == 0 {
-		return nil, t, badField("partitions", "is empty; list at least one partition, or omit the field to select all")
+		return nil, t, problem.InvalidField("partitions", "is empty; list at least one partition, or omit the field to select all")
 	}
 	return list, t, nil
 }
@@ -339,18 +340,18 @@ func (s *Server) checkReset(body *gen.OffsetReset) error {
 	inRange := func(v *int64) bool { return v != nil && *v >= 0 && *v <= server.MaxOffset }
 	switch to := body.To; {
 	case len(deref(body.Metadata)) > maxCommitMetadata:
-		return badField("metadata", "has %d bytes, and the limit is %d", len(*body.Metadata), maxCommitMetadata)
+		return problem.InvalidField("metadata", "has %d bytes, and the limit is %d", len(*body.Metadata), maxCommitMetadata)
 	case body.Offset != nil && to != gen.OffsetResetToOffset, to == gen.OffsetResetToOffset && !inRange(body.Offset):
-		return badField("offset", `must be used with "to":"offset" and be an integer from 0 to %d`, server.MaxOffset)
+		return problem.InvalidField("offset", `must be used with "to":"offset" and be an integer from 0 to %d`, server.MaxOffset)
 	case body.Timestamp != nil && to != gen.OffsetResetToTimestamp, to == gen.OffsetResetToTimestamp && !inRange(body.Timestamp):
-		return badField("timestamp", `must be used with "to":"timestamp" and be Unix milliseconds from 0 to %d`,
+		return problem.InvalidField("timestamp", `must be used with "to":"timestamp" and be Unix milliseconds from 0 to %d`,
 			server.MaxOffset)
 	case to == gen.OffsetResetToTimestamp:
 		*body.Timestamp = when.Millis(*body.Timestamp)
 	case to != gen.OffsetResetToEarliest && to != gen.OffsetResetToLatest && to != gen.OffsetResetToOffset:
 		at, err := when.Parse(string(to), s.now().UTC())
 		if err != nil {
-			return badField("to", "expected earliest, latest, offset, timestamp or a time, got %s; %v", quoted(string(to)), err)
+			return problem.InvalidField("to", "expected earliest, latest, offset, timestamp or a time, got %s; %v", problem.Quote(string(to)), err)
 		}
 		ms := at.UnixMilli()
 		body.To, body.Timestamp = gen.OffsetResetToTimestamp, &ms

@@ -10,6 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -25,7 +27,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	verbose := r.URL.Query().Has("verbose")
 	if verbose && s.security != nil {
 		if err := s.judge(clusterRight(auth.Describe))(w, r); err != nil {
-			writeProblem(w, r, err)
+			problem.Write(w, r, err)
 			return
 		}
 	}
@@ -42,10 +44,10 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case len(failed) > 0 && !verbose && s.loginRequired():
 		// Strangers need not know of disks and peers.
-		writeProblem(w, r, badRequest(CodeNotReady, "%s; add ?verbose for the reasons (requires Describe on the cluster)",
+		problem.Write(w, r, problem.New(problem.CodeNotReady, "%s; add ?verbose for the reasons (requires Describe on the cluster)",
 			strings.Join(failed, ", ")))
 	case len(failed) > 0:
-		writeProblem(w, r, badRequest(CodeNotReady, "%s", strings.TrimSuffix(list.String(), "\n")))
+		problem.Write(w, r, problem.New(problem.CodeNotReady, "%s", strings.TrimSuffix(list.String(), "\n")))
 	case verbose:
 		writeText(w, list.String()+"ok\n")
 	default:
@@ -95,7 +97,7 @@ func (s *Server) openapi(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
-	h.Set("Content-Type", typeJSON)
+	h.Set("Content-Type", response.TypeJSON)
 	_, _ = w.Write(gen.Spec) // a client that left does not care
 }
 

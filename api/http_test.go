@@ -17,12 +17,13 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 )
 
 // talk sends raw bytes to a real server, half-closes if told so, and reads the
 // answer.
-func talk(t *testing.T, h http.Handler, text string, halfClose bool) (*http.Response, Problem) {
+func talk(t *testing.T, h http.Handler, text string, halfClose bool) (*http.Response, problem.Problem) {
 	t.Helper()
 	srv := httptest.NewUnstartedServer(h)
 	srv.Config.MaxHeaderBytes = 16 << 10
@@ -52,7 +53,7 @@ func talk(t *testing.T, h http.Handler, text string, halfClose bool) (*http.Resp
 	if err != nil {
 		t.Fatal(err)
 	}
-	var p Problem
+	var p problem.Problem
 	if resp.Header.Get("Content-Type") == "application/problem+json" {
 		if err := json.Unmarshal(body, &p); err != nil {
 			t.Fatalf("%v in %s", err, body)
@@ -72,25 +73,25 @@ func TestRawRequests(t *testing.T) {
 		code       string
 		closed     bool
 	}{
-		{"cut body", postTopic + "Content-Length: 50\r\n\r\n{\"name\":", true, 400, CodeTruncatedBody, false},
-		{"cut chunk", postTopic + "Transfer-Encoding: chunked\r\n\r\n20\r\n{\"name\":", true, 400, CodeTruncatedBody, false},
-		{"slow body", postTopic + "Content-Length: 50\r\n\r\n{\"name\":", false, 408, CodeRequestTimeout, true},
-		{"slow chunk", postTopic + "Transfer-Encoding: chunked\r\n\r\n5\r\n{", false, 408, CodeRequestTimeout, true},
-		{"promises too much", postTopic + "Content-Length: 99999999999\r\n\r\n{", false, 413, CodeBodyTooLarge, true},
+		{"cut body", postTopic + "Content-Length: 50\r\n\r\n{\"name\":", true, 400, problem.CodeTruncatedBody, false},
+		{"cut chunk", postTopic + "Transfer-Encoding: chunked\r\n\r\n20\r\n{\"name\":", true, 400, problem.CodeTruncatedBody, false},
+		{"slow body", postTopic + "Content-Length: 50\r\n\r\n{\"name\":", false, 408, problem.CodeRequestTimeout, true},
+		{"slow chunk", postTopic + "Transfer-Encoding: chunked\r\n\r\n5\r\n{", false, 408, problem.CodeRequestTimeout, true},
+		{"promises too much", postTopic + "Content-Length: 99999999999\r\n\r\n{", false, 413, problem.CodeBodyTooLarge, true},
 		{
 			"expects too much", postTopic + "Expect: 100-continue\r\nContent-Length: 99999999999\r\n\r\n", false, 413,
-			CodeBodyTooLarge, true,
+			problem.CodeBodyTooLarge, true,
 		},
 		{"chunks too much", postTopic + "Transfer-Encoding: chunked\r\n\r\n200000\r\n" + strings.Repeat(" ", 1<<21) +
-			"\r\n0\r\n\r\n", false, 413, CodeBodyTooLarge, true},
+			"\r\n0\r\n\r\n", false, 413, problem.CodeBodyTooLarge, true},
 		{"large headers", postTopic + "X: " + strings.Repeat("x", 40<<10) + "\r\n\r\n", false, 431, "", true},
 		{"no host", "GET /v1/cluster HTTP/1.1\r\n\r\n", false, 400, "", true},
-		{"evil host", "GET /v1/cluster HTTP/1.1\r\nHost: evil.example\r\n\r\n", false, 403, CodeHostNotAllowed, false},
+		{"evil host", "GET /v1/cluster HTTP/1.1\r\nHost: evil.example\r\n\r\n", false, 403, problem.CodeHostNotAllowed, false},
 		{
 			"foreign page", postTopic + "Origin: http://evil.example\r\nContent-Length: 12\r\n\r\n{\"name\":\"t\"}", false, 403,
-			CodeCrossOrigin, false,
+			problem.CodeCrossOrigin, false,
 		},
-		{"strange method", "BREW /v1/topics HTTP/1.1\r\nHost: localhost\r\n\r\n", false, 405, CodeMethodNotAllowed, false},
+		{"strange method", "BREW /v1/topics HTTP/1.1\r\nHost: localhost\r\n\r\n", false, 405, problem.CodeMethodNotAllowed, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			b := &fakeBroker{}

@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/when"
 	"github.com/chroniklog/chronik/storage/record"
@@ -110,13 +111,13 @@ func (r *reference) timestamp(raw []byte) int64 {
 	return r.integer(raw, -1, server.MaxOffset)
 }
 
-func (r *reference) record(raw []byte, routed bool) batchRecord {
-	f := r.object(raw, recordMembers...)
-	rec := batchRecord{
-		key:       r.bytes(f["key"], f["key_encoding"]),
-		timestamp: r.timestamp(f["timestamp"]),
-		partition: int32(r.integer(f["partition"], 0, math.MaxInt32)),
-		read:      r.integer(f["offset"], 0, server.MaxOffset) >= 0,
+func (r *reference) record(raw []byte, routed bool) recordjson.Record {
+	f := r.object(raw, recordjson.RecordMembers...)
+	rec := recordjson.Record{
+		Key:       r.bytes(f["key"], f["key_encoding"]),
+		Timestamp: r.timestamp(f["timestamp"]),
+		Partition: int32(r.integer(f["partition"], 0, math.MaxInt32)),
+		HasOffset: r.integer(f["offset"], 0, server.MaxOffset) >= 0,
 	}
 	for _, pair := range [][2]string{{"value", "json"}, {"json", "value"}} {
 		if other := f[pair[1]]; string(f[pair[0]]) == "null" && other != nil && string(other) != "null" {
@@ -125,35 +126,35 @@ func (r *reference) record(raw []byte, routed bool) batchRecord {
 	}
 	r.require((f["value"] == nil) != (f["json"] == nil))
 	if v := f["value"]; v != nil && (v[0] == '"' || v[0] == 'n') {
-		rec.value = r.bytes(v, f["encoding"])
+		rec.Value = r.bytes(v, f["encoding"])
 	} else {
 		var compact bytes.Buffer
 		r.require(json.Compact(&compact, slices.Concat(v, f["json"])) == nil)
 		r.require(f["encoding"] == nil || r.str(f["encoding"]) == "utf8")
-		rec.value, rec.document = compact.Bytes(), true
+		rec.Value, rec.Document = compact.Bytes(), true
 	}
 	for _, header := range r.array(f["headers"]) {
-		h := r.object(header, headerMembers...)
+		h := r.object(header, recordjson.HeaderMembers...)
 		r.require(h["value"] != nil)
-		rec.headers = append(rec.headers, record.HeaderKV{Key: r.str(h["name"]), Value: r.bytes(h["value"], h["encoding"])})
+		rec.Headers = append(rec.Headers, record.HeaderKV{Key: r.str(h["name"]), Value: r.bytes(h["value"], h["encoding"])})
 	}
 	if routed {
-		rec.topic = r.str(f["topic"])
-		r.require(rec.topic != "" && !rec.read)
+		rec.Topic = r.str(f["topic"])
+		r.require(rec.Topic != "" && !rec.HasOffset)
 	} else if f["topic"] != nil {
 		r.str(f["topic"])
-		r.require(rec.read)
+		r.require(rec.HasOffset)
 	}
-	if rec.read {
-		rec.source, rec.partition = max(rec.partition, 0), anyPartition
+	if rec.HasOffset {
+		rec.SourcePartition, rec.Partition = max(rec.Partition, 0), anyPartition
 	}
-	r.require(rec.read || f["timestamp"] == nil || rec.timestamp >= 0)
+	r.require(rec.HasOffset || f["timestamp"] == nil || rec.Timestamp >= 0)
 	limits := DefaultLimits()
-	r.require(limits.record().checkKeyAndHeaders("", rec.key, rec.headers) == nil)
+	r.require(limits.record().Check("", rec.Key, rec.Headers) == nil)
 	return rec
 }
 
-func (r *reference) records(raw []byte, routed bool) (list []batchRecord) {
+func (r *reference) records(raw []byte, routed bool) (list []recordjson.Record) {
 	for _, one := range r.array(raw) {
 		list = append(list, r.record(one, routed))
 	}
@@ -190,7 +191,7 @@ func (r *reference) tree(raw []byte) any {
 	return json.RawMessage(raw)
 }
 
-// decode is the reference for decodeJSON.
+// decode is the reference for recordjson.Decode.
 func (r *reference) decode(raw []byte, v any) {
 	if r.require(json.Valid(raw) && utf8.Valid(raw)); r.rejected {
 		return
@@ -229,7 +230,7 @@ func FuzzRecordJSON(f *testing.F) {
 		got, err := scanOne(string(doc))
 		fields, _ := jsontest.Fields(doc)
 		notice := len(fields) == 1 && (fields[0].Name == "heartbeat" || fields[0].Name == "end") && fields[0].Value[0] == '{' && utf8.Valid(doc)
-		if notice != (err == errNotice) {
+		if notice != (err == recordjson.ErrStatusLine) {
 			t.Fatalf("%q: %v, but a notice with encoding/json: %v", doc, err, notice)
 		}
 		if want := ref.record(doc, false); ref.accepted(t, doc, err) && !reflect.DeepEqual(got, want) {
@@ -278,7 +279,7 @@ func FuzzTransactionJSON(f *testing.F) {
 	})
 }
 
-// decodeJSON rewrites numbers and escapes, and looks for repeated fields.
+// recordjson.Decode rewrites numbers and escapes, and looks for repeated fields.
 func FuzzControlJSON(f *testing.F) {
 	fuzzBodies(f, []string{
 		`{"name":"1.0\"2.0\\","count":3.0}`, `{"configs":{"a":"b","b":null},"count":-1e2}`, `{"name":"a","Name":"b"}`,
@@ -292,7 +293,7 @@ func FuzzControlJSON(f *testing.F) {
 			Configs map[string]*string
 			Offsets []committedBody
 		}
-		_, err := decodeJSON(doc, &got)
+		_, err := recordjson.Decode(doc, &got)
 		if ref.decode(withoutBOM(doc), &want); ref.accepted(t, doc, err) && !reflect.DeepEqual(got, want) {
 			t.Fatalf("%q: got %+v, want %+v", doc, got, want)
 		}

@@ -8,6 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -15,7 +18,7 @@ import (
 	"github.com/chroniklog/chronik/server/replica"
 )
 
-var keyPutParams = []string{"acks", headerParam}
+var keyPutParams = []string{"acks", request.HeaderParam}
 
 // keyTries bounds how often an operation on a key begins anew because another
 // request changed the key meanwhile.
@@ -24,15 +27,15 @@ const keyTries = 5
 // keyOf reads the topic and the key of the path. Keys may hold any bytes,
 // percent-encoded.
 func (s *Server) keyOf(r *http.Request) (name string, key []byte, err error) {
-	if name, err = pathTopic(r); err != nil {
+	if name, err = request.PathTopic(r); err != nil {
 		return "", nil, err
 	}
-	text, err := pathParam(r, "key")
+	text, err := request.PathParam(r, "key")
 	if err != nil {
 		return "", nil, err
 	}
 	if len(text) == 0 || len(text) > s.limits.MaxKeyBytes {
-		return "", nil, badParameter("key", "expected 1 to %d bytes, got %d", s.limits.MaxKeyBytes, len(text))
+		return "", nil, problem.InvalidParameter("key", "expected 1 to %d bytes, got %d", s.limits.MaxKeyBytes, len(text))
 	}
 	return name, []byte(text), nil
 }
@@ -48,7 +51,7 @@ func keyTag(offset int64) string { return `"` + itoa(offset) + `"` }
 // getKey answers with a key's latest value.
 func (s *Server) getKey(w http.ResponseWriter, r *http.Request) {
 	if err := s.readKey(w, r); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
@@ -58,7 +61,7 @@ func (s *Server) readKey(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var params keyGet
-	if err := readQuery(r.URL.RawQuery, &params); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, &params); err != nil {
 		return err
 	}
 	if err := params.form.check(); err != nil {
@@ -103,7 +106,7 @@ func (s *Server) readKey(w http.ResponseWriter, r *http.Request) error {
 			return nil
 		}
 	}
-	return badRequest(CodeConflict, "the key is being overwritten faster than it can be read; retry")
+	return problem.New(problem.CodeConflict, "the key is being overwritten faster than it can be read; retry")
 }
 
 // keyOffset is the offset of a key's live value, NoOffset when it has none.
@@ -126,7 +129,7 @@ func (s *Server) putKey(w http.ResponseWriter, r *http.Request) {
 	p := s.getProduce(r, keyPutParams, middleware.Identity(w))
 	defer putProduce(p)
 	if err := s.writeKey(w, r, p); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
@@ -136,11 +139,11 @@ func (s *Server) writeKey(w http.ResponseWriter, r *http.Request, p *produce) er
 		return err
 	}
 	p.key = key
-	if err := readQuery(r.URL.RawQuery, p); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, p); err != nil {
 		return err
 	}
 	if r.Header[logKey] != nil {
-		return badParameter(logKey, "the key is already given in the path; remove this one")
+		return problem.InvalidParameter(logKey, "the key is already given in the path; remove this one")
 	}
 	if err := p.readHeaders(s, r); err != nil {
 		return err
@@ -159,7 +162,7 @@ func (s *Server) writeKey(w http.ResponseWriter, r *http.Request, p *produce) er
 			return err
 		}
 	}
-	if p.body, err = readBody(w, r, p.body, s.limits.MaxRecordBytes); err != nil {
+	if p.body, err = request.ReadBody(w, r, p.body, s.limits.MaxRecordBytes); err != nil {
 		return err
 	}
 	if err := p.resolve(r.Context(), s, name); err != nil {
@@ -239,7 +242,7 @@ func (s *Server) changeKey(
 		}
 		return live || match != nil, appended, err
 	}
-	return false, appended, badRequest(CodeConflict, "the key is being written concurrently; retry")
+	return false, appended, problem.New(problem.CodeConflict, "the key is being written concurrently; retry")
 }
 
 // appendKey appends a key's record, also through a change of the leader. The
@@ -252,7 +255,7 @@ func (s *Server) appendKey(
 		IdempotencyKey: p.idemKey, BodyHash: p.hash, Owner: p.owner,
 	}
 	begin := func() (*replica.Pending, error) { return s.broker.BeginRecord(ctx, p.topic.Name, number, a) }
-	p.payer.charge(auth.ProducerByteRate, p.cost)
+	p.account.Charge(auth.ProducerByteRate, p.cost)
 	pending, err := begin()
 	if err == nil {
 		appended, err = s.await(ctx, pending)
@@ -260,14 +263,14 @@ func (s *Server) appendKey(
 	if safe := a.IdempotencyKey != ""; repeatable(err, safe) {
 		appended, err = s.repeat(ctx, safe, err, begin)
 	}
-	p.payer.settleWrite(p.cost, &appended, err)
+	p.account.SettleWrite(p.cost, &appended, err)
 	return appended, err
 }
 
 // deleteKey writes a tombstone.
 func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) {
 	if err := s.eraseKey(w, r); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
@@ -276,7 +279,7 @@ func (s *Server) eraseKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := readQuery(r.URL.RawQuery, noParams{}); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, request.NoParams{}); err != nil {
 		return err
 	}
 	match, err := parseIfMatch(r)
@@ -290,7 +293,7 @@ func (s *Server) eraseKey(w http.ResponseWriter, r *http.Request) error {
 	p := s.getProduce(r, nil, middleware.Identity(w))
 	defer putProduce(p)
 	body := p.body
-	p.topic, p.key, p.body, p.cost = t, key, nil, recordBytes(key, nil, nil)
+	p.topic, p.key, p.body, p.cost = t, key, nil, quota.RecordBytes(key, nil, nil)
 	number, err := s.keyPartition(r.Context(), t, key)
 	var appended partition.Appended
 	answered := false
@@ -360,7 +363,7 @@ func parseIfMatch(r *http.Request) (*ifMatch, error) {
 			}
 			tag, weak := strings.CutPrefix(part, "W/")
 			if len(tag) < 2 || tag[0] != '"' || tag[len(tag)-1] != '"' {
-				return nil, badParameter("If-Match", `expected * or ETags such as "42", got %s`, quoted(part))
+				return nil, problem.InvalidParameter("If-Match", `expected * or ETags such as "42", got %s`, problem.Quote(part))
 			}
 			offset, err := strconv.ParseInt(tag[1:len(tag)-1], 10, 64)
 			if err != nil || offset < 0 || offset > server.MaxOffset || weak {
@@ -379,10 +382,10 @@ func wantsAbsent(r *http.Request) (bool, error) {
 		return false, nil
 	}
 	if len(lines) != 1 || strings.TrimSpace(lines[0]) != "*" {
-		return false, badParameter("If-None-Match", "a write supports only *, which requires that the key has no value")
+		return false, problem.InvalidParameter("If-None-Match", "a write supports only *, which requires that the key has no value")
 	}
 	if r.Header["If-Match"] != nil {
-		return false, badParameter("If-None-Match", "conflicts with If-Match; send only one of them")
+		return false, problem.InvalidParameter("If-None-Match", "conflicts with If-Match; send only one of them")
 	}
 	return true, nil
 }
@@ -395,12 +398,12 @@ type keyGet struct {
 
 var keyGetParams = []string{"format", "value", linearizable}
 
-func (*keyGet) names() []string { return keyGetParams }
+func (*keyGet) Names() []string { return keyGetParams }
 
-func (p *keyGet) set(name, v string) (err error) {
+func (p *keyGet) Set(name, v string) (err error) {
 	if name != linearizable {
 		return p.form.set(name, v)
 	}
-	p.linearizable, err = parseBool(name, v)
+	p.linearizable, err = request.ParseBool(name, v)
 	return err
 }

@@ -6,6 +6,9 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -18,7 +21,7 @@ var keysParamNames = []string{
 // getKeys lists the keys of a compacted topic, each with its latest record.
 func (s *Server) getKeys(w http.ResponseWriter, r *http.Request) {
 	if err := s.listKeys(w, r); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
@@ -26,7 +29,7 @@ func (s *Server) getKeys(w http.ResponseWriter, r *http.Request) {
 // records that nothing has overwritten yet. keySweep describes how it reaches the keys
 // that are overwritten meanwhile.
 func (s *Server) listKeys(w http.ResponseWriter, r *http.Request) error {
-	name, err := pathTopic(r)
+	name, err := request.PathTopic(r)
 	if err != nil {
 		return err
 	}
@@ -34,8 +37,8 @@ func (s *Server) listKeys(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if p.format != formatJSON && p.format != formatNDJSON {
-		return badRequest(CodeNotAcceptable, "keys are listed as %s or %s, not %s", typeJSON, typeNDJSON, p.format)
+	if p.format != response.JSON && p.format != response.NDJSON {
+		return problem.New(problem.CodeNotAcceptable, "keys are listed as %s or %s, not %s", response.TypeJSON, response.TypeNDJSON, p.format)
 	}
 	t, err := p.topic(s, name)
 	if err != nil {
@@ -45,7 +48,7 @@ func (s *Server) listKeys(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !s.broker.TopicLimits(t).Compacted {
-		return badRequest(CodeNotCompacted,
+		return problem.New(problem.CodeNotCompacted,
 			"topic %s is not compacted, so it has no key index; search by key with /v1/topics/%s/records?key=…", t.Name, t.Name)
 	}
 	f, err := s.topicFeed(r.Context(), p, t)
@@ -120,7 +123,7 @@ func (k *liveKeys) find(ctx context.Context, f *feed, sp *span, batches []byte) 
 	clear(k.at)
 	if _, err := f.bounded(ctx, func() (_ int, err error) {
 		sp.end, err = k.read(sp, batches)
-		return 0, unreadable(err)
+		return 0, problem.CorruptLog(err)
 	}); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -188,11 +189,11 @@ func (f *feed) walk(ctx context.Context, sp *span, maxBytes int, visit func(*rec
 		for len(batches) > 0 {
 			batch, rest, err := record.Split(batches)
 			if err != nil {
-				return 0, unreadable(err)
+				return 0, problem.CorruptLog(err)
 			}
 			h, err := f.reader.Reset(batch, sp.limits.MaxDecompressed)
 			if err != nil {
-				return 0, unreadable(err)
+				return 0, problem.CorruptLog(err)
 			}
 			for f.reader.Next(&f.rec) {
 				if f.rec.Offset >= sp.next {
@@ -200,7 +201,7 @@ func (f *feed) walk(ctx context.Context, sp *span, maxBytes int, visit func(*rec
 				}
 			}
 			if err := f.reader.Err(); err != nil {
-				return 0, unreadable(err)
+				return 0, problem.CorruptLog(err)
 			}
 			f.scan.passed(&h, sp.next, h.NextOffset())
 			batches, sp.next = rest, max(sp.next, h.NextOffset())

@@ -13,6 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
@@ -465,7 +466,7 @@ func TestLaneEndsWithItsRequest(t *testing.T) {
 	if err := list[0].err; !unknown(err) {
 		t.Errorf("under way when the request ended: %v", err)
 	}
-	if prob, _ := problemOf(list[1].err); prob.Outcome != NotApplied || unknown(list[1].err) {
+	if prob, _ := problem.From(list[1].err); prob.Outcome != problem.NotApplied || unknown(list[1].err) {
 		t.Errorf("not sent when the request ended: %v", list[1].err)
 	}
 }

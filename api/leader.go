@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/chroniklog/chronik/api/internal/nodeurl"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 )
@@ -31,7 +32,7 @@ type hints struct {
 // told is a node with the address that the client was told.
 type told struct {
 	node server.NodeID
-	target
+	nodeurl.Target
 }
 
 // leaderHint is a leader's base URL, empty if it has none for the client, and the
@@ -54,7 +55,7 @@ func (h *hints) of(leader told) leaderHint {
 		return hint
 	}
 	text := strconv.FormatInt(int64(leader.node), 10)
-	if hint.url = leader.url(); hint.url != "" {
+	if hint.url = leader.URL(); hint.url != "" {
 		text += `;url="` + hint.url + `"`
 	}
 	hint.header = []string{text}
@@ -117,7 +118,7 @@ func (s *Server) directTopic(r *http.Request, t server.Topic) error {
 	for p := range t.Partitions {
 		if l, err := s.broker.Leader(t.Name, p); err != nil || !l.Here {
 			l.HTTP = l.HTTPFor(server.ViaOf(r.Context()))
-			return notHereAt(&l, s.targetOf(r, &l).url())
+			return notHereAt(&l, s.targetOf(r, &l).URL())
 		}
 	}
 	return nil
@@ -162,4 +163,14 @@ func redirect(w http.ResponseWriter, r *http.Request, base string) {
 	h["Cache-Control"] = []string{cacheNever}
 	h["Content-Length"] = []string{"0"}
 	w.WriteHeader(http.StatusTemporaryRedirect)
+}
+
+// targetOf describes a leader whose HTTP field is the address for this request.
+func (s *Server) targetOf(r *http.Request, l *server.Leader) nodeurl.Target {
+	t := nodeurl.Target{Addr: l.HTTP, TLS: l.TLSAt(l.HTTP), ClientTLS: nodeurl.OverTLS(r)}
+	// Earlier releases do not publish their mode, but in an enforced cluster every node has TLS.
+	if t.ClientTLS && t.TLS == server.TLSUnknown && s.security != nil && s.security.Accounts().Policy.Enforced {
+		t.TLS = server.TLSOptional
+	}
+	return t
 }

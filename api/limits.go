@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+)
 
 // Limits bound what a client can make the node hold. GET /v1/cluster declares
 // them. Zero fields take the defaults of DefaultLimits.
@@ -101,14 +105,7 @@ func orDefault[T comparable](v *T, d T) {
 	}
 }
 
-// recordLimits limit a record's key and headers.
-type recordLimits struct {
-	MaxKeyBytes    int
-	MaxHeaders     int
-	MaxHeaderBytes int // names and values
-}
-
 // record returns the limits of a record's key and headers.
-func (l *Limits) record() recordLimits {
-	return recordLimits{MaxKeyBytes: l.MaxKeyBytes, MaxHeaders: l.MaxHeaders, MaxHeaderBytes: l.MaxHeaderBytes}
+func (l *Limits) record() recordjson.Limits {
+	return recordjson.Limits{MaxKeyBytes: l.MaxKeyBytes, MaxHeaders: l.MaxHeaders, MaxHeaderBytes: l.MaxHeaderBytes}
 }

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"net/http"
 	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/response"
 )
 
 // refusalsWait is how long an answer that begins with refused lines waits for one
@@ -14,7 +17,7 @@ const refusalsWait = time.Second
 // lineAnswer answers the lines of a stream in order, a line for each, or all of
 // them together at the end.
 type lineAnswer struct {
-	*answer
+	*response.Writer
 	st    *lineStream
 	short *tally // nil: a line for each
 
@@ -29,10 +32,10 @@ type lineAnswer struct {
 func newLineAnswer(st *lineStream, w http.ResponseWriter) *lineAnswer {
 	_ = st.ctrl.SetWriteDeadline(time.Time{}) // the body may have no end
 	if st.p.short {
-		return &lineAnswer{answer: st.s.newAnswer(w, formatJSON), st: st, short: &tally{w: w, r: st.r, p: st.p}}
+		return &lineAnswer{Writer: st.s.newResponse(w, response.JSON), st: st, short: &tally{w: w, r: st.r, p: st.p}}
 	}
 	st.spool = newLineSpool(w, st.r, &st.load, writeTimeout*st.s.limits.Heartbeat)
-	return &lineAnswer{answer: st.s.newAnswer(st.spool, formatNDJSON), st: st, silent: true}
+	return &lineAnswer{Writer: st.s.newResponse(st.spool, response.NDJSON), st: st, silent: true}
 }
 
 // run takes the pieces until the last one. It writes when no further answer is
@@ -56,7 +59,7 @@ func (a *lineAnswer) run() {
 			draining = nil
 			a.st.interrupt()
 		}
-		if a.err != nil && !a.st.stop.Load() {
+		if a.Err != nil && !a.st.stop.Load() {
 			a.st.interrupt() // nobody reads the answers
 		}
 	}
@@ -138,20 +141,20 @@ func (a *lineAnswer) awaits(o *outcome) bool {
 func (a *lineAnswer) tell(pc *piece) {
 	for i := range pc.results {
 		res := &pc.results[i]
-		if !res.waited && !ready(res.outcome) && len(a.buf.b) > 0 {
-			a.write() // the client need not wait for what is not there yet
+		if !res.waited && !ready(res.outcome) && len(a.Buf.B) > 0 {
+			a.Drain() // the client need not wait for what is not there yet
 		}
 		res.wait(a.st.r.Context(), a.st.s)
 		for ; res.also >= 0; res.also-- {
-			a.buf.b = append(appendResult(a.buf.b, a.w, a.st.r, a.st.p, res), '\n')
-			if len(a.buf.b) >= flushAt {
-				a.write()
+			a.Buf.B = append(appendResult(a.Buf.B, a.W, a.st.r, a.st.p, res), '\n')
+			if len(a.Buf.B) >= flushAt {
+				a.Drain()
 			}
 			res.line++
 		}
 	}
 	if len(a.st.pieces) == 0 {
-		a.write()
+		a.Drain()
 	}
 	a.st.answered(pc)
 }
@@ -159,9 +162,9 @@ func (a *lineAnswer) tell(pc *piece) {
 // end ends the answer. cut is why the body was not read to its end; nil: it was.
 func (a *lineAnswer) end(cut error) {
 	if sp := a.st.spool; sp != nil {
-		a.w, a.ctrl, a.err = sp.ResponseWriter, sp.ctrl, sp.close()
+		a.W, a.Ctrl, a.Err = sp.ResponseWriter, sp.ctrl, sp.close()
 	}
-	a.deadline()
+	a.Deadline()
 	if a.short != nil {
 		a.endShort(cut)
 		return
@@ -176,13 +179,13 @@ func (a *lineAnswer) end(cut error) {
 		}
 	}
 	if cut != nil {
-		a.buf.b = append(a.buf.b, `{"error":`...)
-		a.buf.b = appendProblem(a.buf.b, a.w, a.st.r, cut)
-		a.buf.b = append(a.buf.b, "}\n"...)
+		a.Buf.B = append(a.Buf.B, `{"error":`...)
+		a.Buf.B = problem.AppendJSON(a.Buf.B, a.W, a.st.r, cut)
+		a.Buf.B = append(a.Buf.B, "}\n"...)
 	}
-	a.finish()
+	a.Finish()
 	if cut != nil {
-		a.flush()
+		a.Flush()
 	}
 }
 
@@ -194,20 +197,20 @@ func (a *lineAnswer) endShort(cut error) {
 		a.fail(err, cut != nil)
 		return
 	}
-	a.short.tell(a.answer)
+	a.short.tell(a.Writer)
 	if cut != nil {
-		a.flush()
+		a.Flush()
 	}
 }
 
 // fail responds with a problem instead of results.
 func (a *lineAnswer) fail(err error, unread bool) {
 	if unread && a.st.r.ProtoMajor == 1 {
-		a.w.Header()["Connection"] = []string{"close"} // what is left of the body is no request
+		a.W.Header()["Connection"] = []string{"close"} // what is left of the body is no request
 	}
-	writeProblem(a.w, a.st.r, err)
+	problem.Write(a.W, a.st.r, err)
 	if unread {
-		a.flush()
+		a.Flush()
 	}
 }
 
@@ -227,14 +230,14 @@ func (e *worstError) add(res *result) {
 }
 
 func (e *worstError) next(err error, line int64) {
-	if e.err == nil || outcomeOf(e.err) == NotApplied && outcomeOf(err) == Unknown {
+	if e.err == nil || problem.OutcomeOf(e.err) == problem.NotApplied && problem.OutcomeOf(err) == problem.Unknown {
 		e.err = atLine(err, line)
 	}
 }
 
 // first puts an error before those that were added.
 func (e *worstError) first(err error) {
-	if e.err == nil || outcomeOf(e.err) == NotApplied {
+	if e.err == nil || problem.OutcomeOf(e.err) == problem.NotApplied {
 		e.err = err
 	}
 }
@@ -244,9 +247,9 @@ func atLine(err error, line int64) error {
 	if line == 0 {
 		return err
 	}
-	var e *Error
+	var e *problem.Error
 	if !errors.As(err, &e) {
-		e = translate(err)
+		e = problem.Translate(err)
 	}
 	own := *e
 	own.Members.Line, own.Cause = line, err
@@ -255,7 +258,7 @@ func atLine(err error, line int64) error {
 
 // inLine names the line in an error's detail.
 func inLine(err error, line int64) error {
-	var e *Error
+	var e *problem.Error
 	if !errors.As(err, &e) || line == 0 {
 		return err
 	}

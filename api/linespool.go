@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/s2"
+
+	"github.com/chroniklog/chronik/api/internal/bufpool"
+	"github.com/chroniklog/chronik/api/internal/problem"
 )
 
 const (
@@ -92,13 +95,13 @@ func (sp *lineSpool) Write(b []byte) (int, error) {
 
 // compress turns the tail into a block if there is room for it.
 func (sp *lineSpool) compress() bool {
-	buf := getBuffer()
-	defer putBuffer(buf)
-	buf.b = s2.Encode(buf.b[:cap(buf.b)], sp.tail)
-	if sp.bytes+len(buf.b) > spoolBytes || !sp.load.spare(len(buf.b)) {
+	buf := bufpool.Get()
+	defer bufpool.Put(buf)
+	buf.B = s2.Encode(buf.B[:cap(buf.B)], sp.tail)
+	if sp.bytes+len(buf.B) > spoolBytes || !sp.load.spare(len(buf.B)) {
 		return false
 	}
-	sp.blocks, sp.bytes = append(sp.blocks, append([]byte(nil), buf.b...)), sp.bytes+len(buf.b)
+	sp.blocks, sp.bytes = append(sp.blocks, append([]byte(nil), buf.B...)), sp.bytes+len(buf.B)
 	sp.tail = sp.tail[:0]
 	return true
 }
@@ -110,8 +113,8 @@ func (sp *lineSpool) overflow() error {
 	if !sp.full {
 		return nil
 	}
-	return &Error{
-		Code:   CodeBodyTooLarge,
+	return &problem.Error{
+		Code:   problem.CodeBodyTooLarge,
 		Detail: "the node cannot buffer more results until the body ends; send Prefer: " + preferMinimal + ", or fewer lines per request",
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/telemetry"
 )
@@ -44,7 +45,7 @@ func (s *Server) describeLoadHistory(w http.ResponseWriter, _ *http.Request) {
 			history.Samples = append(history.Samples, loadSampleJSON{AgeSeconds: age.Seconds(), Nodes: loadsJSON(sample.Nodes)})
 		}
 	}
-	w.Header().Set("Content-Type", typeJSON)
+	w.Header().Set("Content-Type", response.TypeJSON)
 	_ = json.NewEncoder(w).Encode(history) // fails only if the client has disconnected
 }
 

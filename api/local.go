@@ -6,6 +6,7 @@ import (
 
 	"github.com/go-chi/chi/v5"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -24,12 +25,12 @@ func NewLocal(d Deps, data LocalData) http.Handler {
 	s := newServer(d)
 	chain, mux := s.newChain(d, nil), chi.NewRouter()
 	mux.NotFound(func(w http.ResponseWriter, r *http.Request) {
-		writeProblem(w, r, badRequest(CodeNotReady, "the node has not finished starting"))
+		problem.Write(w, r, problem.New(problem.CodeNotReady, "the node has not finished starting"))
 	})
 	r := router{Router: mux, server: s, chain: chain}
 	r.Get(knownPath, func(w http.ResponseWriter, r *http.Request) {
 		if err := s.writeJSON(w, s.knownCluster(r.Context(), data)); err != nil {
-			writeProblem(w, r, err)
+			problem.Write(w, r, err)
 		}
 	})
 	r.Get("/v1/topics/{topic}/partitions/{partition}/copy", func(w http.ResponseWriter, r *http.Request) {

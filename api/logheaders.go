@@ -6,6 +6,9 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -41,8 +44,8 @@ func decodeBytes(name, v string) ([]byte, error) {
 	}
 	b, err := strictBase64.DecodeString(v[1 : len(v)-1])
 	if err != nil {
-		return nil, &Error{
-			Code: CodeInvalidEncoding, Members: Members{Parameter: name},
+		return nil, &problem.Error{
+			Code: problem.CodeInvalidEncoding, Members: problem.Members{Parameter: name},
 			Detail: name + ": the text between colons must be base64; text that begins and ends with a colon must also be sent as base64",
 		}
 	}
@@ -86,12 +89,12 @@ func joined(line string) bool {
 
 func betweenColons(v string) bool { return len(v) >= 2 && v[0] == ':' && v[len(v)-1] == ':' }
 
-// addHeader implements headerSink.
-func (p *produce) addHeader(v string) error {
+// AddHeader implements request.HeaderParams.
+func (p *produce) AddHeader(v string) error {
 	if v == "" {
-		return badParameter(headerParam, "is empty: use header=name=value, or omit it")
+		return problem.InvalidParameter(request.HeaderParam, "is empty: use header=name=value, or omit it")
 	}
-	kv, err := decodeHeaderOf(headerParam, v)
+	kv, err := decodeHeaderOf(request.HeaderParam, v)
 	p.headers = append(p.headers, kv)
 	return err
 }
@@ -103,8 +106,8 @@ func decodeHeader(line string) (record.HeaderKV, error) { return decodeHeaderOf(
 func decodeHeaderOf(param, line string) (record.HeaderKV, error) {
 	name, value, found := cutHeader(line)
 	if head, rest, ok := strings.Cut(name, ": "); ok && head != "" {
-		return record.HeaderKV{}, badParameter(param, "must have the form Name=value: write %s",
-			clip(head+"="+strings.TrimLeft(rest, " ")+line[len(name):]))
+		return record.HeaderKV{}, problem.InvalidParameter(param, "must have the form Name=value: write %s",
+			problem.Clip(head+"="+strings.TrimLeft(rest, " ")+line[len(name):]))
 	}
 	n, err := decodeBytes(param, name)
 	if err != nil {
@@ -145,7 +148,7 @@ type logRoom struct{ bytes, lines int }
 
 // has takes a line of name with a value of n bytes, if it fits.
 func (l *logRoom) has(name string, n int) bool {
-	n = lineBytes(name, n)
+	n = response.HeaderLineBytes(name, n)
 	if n > l.bytes || l.lines == 0 {
 		return false
 	}
@@ -236,11 +239,11 @@ func recordHeader(headers []record.HeaderKV, name string) ([]byte, bool) {
 func mediaTypeOf(headers []record.HeaderKV) string {
 	v, ok := recordHeader(headers, contentType)
 	if !ok || len(v) == 0 || len(v) > maxMediaType || bytes.IndexByte(v, '/') < 1 {
-		return octetStream
+		return response.TypeOctetStream
 	}
 	for _, c := range v {
 		if c < ' ' || c > '~' {
-			return octetStream
+			return response.TypeOctetStream
 		}
 	}
 	return string(v)

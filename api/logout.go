@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/security"
 )
@@ -19,15 +21,15 @@ var _ sessionEnder = (*security.Service)(nil)
 func (s *Server) deleteLogins(w http.ResponseWriter, r *http.Request) {
 	ender, ok := s.security.(sessionEnder)
 	if !ok {
-		writeProblem(w, r, badRequest(CodeNotFound, "this node does not support revoking other users' sessions"))
+		problem.Write(w, r, problem.New(problem.CodeNotFound, "this node does not support revoking other users' sessions"))
 		return
 	}
-	name, err := pathParam(r, "user")
+	name, err := request.PathParam(r, "user")
 	if err == nil {
 		err = ender.EndSessionsOf(r.Context(), identityOf(r.Context()), name)
 	}
 	if err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -34,7 +35,7 @@ func parseOrder(v string) (order, error) {
 	case "desc", "latest":
 		hint = "write order=newest"
 	}
-	return 0, badParameter("order", "%s, got %s", hint, quoted(v))
+	return 0, problem.InvalidParameter("order", "%s, got %s", hint, problem.Quote(v))
 }
 
 const (
@@ -254,7 +255,7 @@ func (w *ahead) advance(ctx context.Context) (bool, error) {
 	for !sp.done() {
 		if at.open {
 			if found, err := w.record(); found || err != nil || sp.done() {
-				return found, unreadable(err)
+				return found, problem.CorruptLog(err)
 			}
 			w.leave()
 			continue
@@ -267,7 +268,7 @@ func (w *ahead) advance(ctx context.Context) (bool, error) {
 			at.rest, at.bytes = batches, len(batches)
 		}
 		if skip, err := w.enter(); skip || err != nil {
-			return skip, unreadable(err)
+			return skip, problem.CorruptLog(err)
 		}
 	}
 	return false, nil

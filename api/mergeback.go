@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -80,7 +81,7 @@ func (w *back) find(ctx context.Context) (bool, error) {
 			b := at.batches[last]
 			at.batches = at.batches[:last]
 			if err := w.open(&b); err != nil {
-				return false, unreadable(err)
+				return false, problem.CorruptLog(err)
 			}
 		default:
 			sp.next = min(sp.next, at.begin)
@@ -105,7 +106,7 @@ func (w *back) load(ctx context.Context) error {
 		at := &backAt{begin: probe.next, bytes: len(chunk)}
 		end, err := at.split(chunk, sp.next)
 		if err != nil {
-			return unreadable(err)
+			return problem.CorruptLog(err)
 		}
 		if len(at.batches) > 0 && end < sp.next {
 			start = end
@@ -160,7 +161,7 @@ func (w *back) date(ctx context.Context) error {
 		}
 		first, newest, ok, err := w.times(b.batch)
 		if err != nil {
-			return unreadable(err)
+			return problem.CorruptLog(err)
 		}
 		if ok && w.f.mark != nil {
 			if b.before, err = w.f.highestBefore(ctx, w.sp, b.h.BaseOffset, first); err != nil {

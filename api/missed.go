@@ -3,6 +3,8 @@ package api
 import (
 	"net/http"
 	"strconv"
+
+	"github.com/chroniklog/chronik/api/internal/response"
 )
 
 // miss is what a read has missed of a partition: retention had deleted it before the
@@ -69,12 +71,12 @@ func (f *feed) headMissed(h http.Header, gone bool) {
 	f.missed = f.missed[:0]
 }
 
-// fitMissed omits Log-Missed lines until the response headers fit, see headRoom.
+// fitMissed omits Log-Missed lines until the response headers fit, see response.HeaderRoom.
 func fitMissed(r *http.Request, h http.Header) {
 	lines := h[logMissed]
 	keep := len(lines)
-	for room := headRoom(r, h); room < 0 && keep > 0; keep-- {
-		room += lineBytes(logMissed, len(lines[keep-1]))
+	for room := response.HeaderRoom(r, h); room < 0 && keep > 0; keep-- {
+		room += response.HeaderLineBytes(logMissed, len(lines[keep-1]))
 	}
 	if keep < len(lines) {
 		before, _ := strconv.Atoi(h.Get(logMissedOmitted)) // empty: none

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
@@ -70,8 +72,8 @@ const (
 type packed struct {
 	partition int32
 	builder   *record.Builder
-	held      batchRecord // the first record; of an upload the last, which is not in builder yet
-	open      *outcome    // what the records of the batch will share; nil: none yet
+	held      recordjson.Record // the first record; of an upload the last, which is not in builder yet
+	open      *outcome          // what the records of the batch will share; nil: none yet
 	lines     partition.ManifestBuilder
 }
 
@@ -100,22 +102,22 @@ func (k *packer) begin() {
 
 // check judges a record, which is to have an Idempotency-Key or none, by the
 // topic.
-func (p *produce) check(rec *batchRecord, idemKey string) error {
+func (p *produce) check(rec *recordjson.Record, idemKey string) error {
 	switch {
-	case rec.partition >= p.topic.Partitions:
-		err := unknownPartition(p.topic.Name, rec.partition, p.topic.Partitions)
-		return prefixed(err, "partition")
-	case p.partition != anyPartition && rec.partition != anyPartition && rec.partition != p.partition:
-		return badField("partition", "is %d, but the query has partition=%d", rec.partition, p.partition)
-	case p.limits.Compacted && rec.key == nil:
-		return badField("key", "is required because topic %s is compacted", p.topic.Name)
+	case rec.Partition >= p.topic.Partitions:
+		err := unknownPartition(p.topic.Name, rec.Partition, p.topic.Partitions)
+		return problem.InField(err, "partition")
+	case p.partition != anyPartition && rec.Partition != anyPartition && rec.Partition != p.partition:
+		return problem.InvalidField("partition", "is %d, but the query has partition=%d", rec.Partition, p.partition)
+	case p.limits.Compacted && rec.Key == nil:
+		return problem.InvalidField("key", "is required because topic %s is compacted", p.topic.Name)
 	}
-	a := partition.RecordAppend{Key: rec.key, Value: rec.value, Headers: rec.headers, IdempotencyKey: idemKey}
+	a := partition.RecordAppend{Key: rec.Key, Value: rec.Value, Headers: rec.Headers, IdempotencyKey: idemKey}
 	if size, most := a.Size(), p.limits.MaxMessageBytes; most > 0 && size > most {
-		return tooLarge("", "the record has %d bytes, but the topic's max.message.bytes is %d", size, most)
+		return problem.RecordTooLarge("", "the record has %d bytes, but the topic's max.message.bytes is %d", size, most)
 	}
-	if check := p.limits.CheckTimes; check != nil && rec.timestamp >= 0 {
-		t := rec.time()
+	if check := p.limits.CheckTimes; check != nil && rec.Timestamp >= 0 {
+		t := rec.Millis()
 		return check(record.Times{First: t, Last: t})
 	}
 	return nil
@@ -123,16 +125,16 @@ func (p *produce) check(rec *batchRecord, idemKey string) error {
 
 // choose is the partition of a record. Records that may go anywhere stay
 // together, so that they share a batch.
-func (k *packer) choose(rec *batchRecord, idemKey string, hash [16]byte) (p int32, err error) {
+func (k *packer) choose(rec *recordjson.Record, idemKey string, hash [16]byte) (p int32, err error) {
 	switch {
-	case rec.partition != anyPartition:
-		return rec.partition, nil
+	case rec.Partition != anyPartition:
+		return rec.Partition, nil
 	case k.p.partition != anyPartition:
 		return k.p.partition, nil
-	case rec.read && rec.key == nil: // those that shared a partition stay together, also in a repeat
-		return rec.source % k.p.topic.Partitions, nil
-	case rec.key != nil || idemKey != "":
-		return k.p.choosePartition(k.ctx, k.s, rec.key, idemKey, hash)
+	case rec.HasOffset && rec.Key == nil: // those that shared a partition stay together, also in a repeat
+		return rec.SourcePartition % k.p.topic.Partitions, nil
+	case rec.Key != nil || idemKey != "":
+		return k.p.choosePartition(k.ctx, k.s, rec.Key, idemKey, hash)
 	}
 	if k.sticky == anyPartition {
 		if k.sticky, err = k.s.broker.ChoosePartition(k.ctx, k.p.topic, nil, ""); err != nil {
@@ -143,11 +145,11 @@ func (k *packer) choose(rec *batchRecord, idemKey string, hash [16]byte) (p int3
 }
 
 // add takes a record that check has let pass.
-func (k *packer) add(rec *batchRecord) result {
+func (k *packer) add(rec *recordjson.Record) result {
 	k.complete(rec)
 	number, err := k.choose(rec, "", [16]byte{})
 	if err != nil {
-		return result{outcome: &outcome{err: err}, timestamp: rec.timestamp}
+		return result{outcome: &outcome{err: err}, timestamp: rec.Timestamp}
 	}
 	g := k.group(number)
 	if g.open != nil && k.full(g, rec) {
@@ -157,14 +159,14 @@ func (k *packer) add(rec *batchRecord) result {
 		k.open(g)
 		g.held = *rec
 	}
-	delta := g.builder.Append(rec.timestamp, rec.key, rec.value, rec.headers)
-	return result{outcome: g.open, delta: delta, timestamp: rec.timestamp}
+	delta := g.builder.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)
+	return result{outcome: g.open, delta: delta, timestamp: rec.Timestamp}
 }
 
 // complete gives a record its timestamp and the request's trace context.
-func (k *packer) complete(rec *batchRecord) {
-	if rec.timestamp = rec.time(); rec.timestamp < 0 {
-		rec.timestamp = k.now
+func (k *packer) complete(rec *recordjson.Record) {
+	if rec.Timestamp = rec.Millis(); rec.Timestamp < 0 {
+		rec.Timestamp = k.now
 	}
 	if k.trace != nil {
 		k.addTrace(rec)
@@ -180,14 +182,14 @@ func (k *packer) open(g *packed) {
 
 // addTrace gives a record the trace context, unless it has its own, or would be
 // too large with it.
-func (k *packer) addTrace(rec *batchRecord) {
-	if _, own := recordHeader(rec.headers, telemetry.TraceparentHeader); own {
+func (k *packer) addTrace(rec *recordjson.Record) {
+	if _, own := recordHeader(rec.Headers, telemetry.TraceparentHeader); own {
 		return
 	}
-	headers := append(rec.headers[:len(rec.headers):len(rec.headers)], k.trace...)
-	size, most := record.HeaderLen+record.RecordSize(rec.key, rec.value, headers), k.p.limits.MaxMessageBytes
+	headers := append(rec.Headers[:len(rec.Headers):len(rec.Headers)], k.trace...)
+	size, most := record.HeaderLen+record.RecordSize(rec.Key, rec.Value, headers), k.p.limits.MaxMessageBytes
 	if most <= 0 || size+k.reserved <= most {
-		rec.headers = headers
+		rec.Headers = headers
 	}
 }
 
@@ -200,12 +202,12 @@ func (k *packer) group(p int32) *packed {
 	return g
 }
 
-func (k *packer) full(g *packed, rec *batchRecord) bool {
-	size, count := g.builder.Len()+record.RecordSize(rec.key, rec.value, rec.headers), g.builder.Count()
+func (k *packer) full(g *packed, rec *recordjson.Record) bool {
+	size, count := g.builder.Len()+record.RecordSize(rec.Key, rec.Value, rec.Headers), g.builder.Count()
 	if lines := g.lines.Len(); lines >= maxManifestBytes {
 		return true
 	} else if lines > 0 {
-		size += record.RecordSize(g.held.key, g.held.value, g.held.headers) + k.reserved + lines
+		size += record.RecordSize(g.held.Key, g.held.Value, g.held.Headers) + k.reserved + lines
 		count++
 	}
 	lim := &k.p.limits
@@ -216,13 +218,13 @@ func (k *packer) full(g *packed, rec *batchRecord) bool {
 // addKeyed appends a record under its own Idempotency-Key. It is no part of a
 // batch of ours: the broker packs it. A repeat has its first answer, whatever
 // the conditions; what is new is judged by them, each record at its own place.
-func (k *packer) addKeyed(rec *batchRecord, number int32, idemKey string, hash [16]byte) result {
-	rec.timestamp = rec.time()
+func (k *packer) addKeyed(rec *recordjson.Record, number int32, idemKey string, hash [16]byte) result {
+	rec.Timestamp = rec.Millis()
 	k.own(rec)
 	o := &outcome{partition: number, safe: true}
 	a := partition.RecordAppend{
-		Key: rec.key, Value: rec.value, Headers: rec.headers, // the broker adds the trace context
-		Timestamp: rec.timestamp, Acks: k.p.acks, Cond: k.cond,
+		Key: rec.Key, Value: rec.Value, Headers: rec.Headers, // the broker adds the trace context
+		Timestamp: rec.Timestamp, Acks: k.p.acks, Cond: k.cond,
 		IdempotencyKey: idemKey, BodyHash: hash, Owner: k.p.owner,
 	}
 	k.follow(1)
@@ -230,7 +232,7 @@ func (k *packer) addKeyed(rec *batchRecord, number int32, idemKey string, hash [
 		a.Pin = pin
 		return k.s.broker.BeginRecord(k.ctx, k.p.topic.Name, o.partition, a)
 	})
-	return result{outcome: o, timestamp: rec.timestamp, alone: true}
+	return result{outcome: o, timestamp: rec.Timestamp, alone: true}
 }
 
 // flush begins what has been gathered.
@@ -257,8 +259,8 @@ func (k *packer) send(g *packed) {
 		rec := &g.held
 		k.own(rec)
 		a := partition.RecordAppend{
-			Key: rec.key, Value: rec.value, Headers: rec.headers,
-			Timestamp: rec.timestamp, Acks: k.p.acks, Cond: k.cond,
+			Key: rec.Key, Value: rec.Value, Headers: rec.Headers,
+			Timestamp: rec.Timestamp, Acks: k.p.acks, Cond: k.cond,
 		}
 		k.offer(o, func(pin partition.Pin) (*replica.Pending, error) {
 			a.Pin = pin
@@ -267,7 +269,7 @@ func (k *packer) send(g *packed) {
 	} else {
 		k.sendBatch(g, o, manifest)
 	}
-	g.held = batchRecord{}
+	g.held = recordjson.Record{}
 	k.follow(count)
 }
 
@@ -282,14 +284,14 @@ func (k *packer) follow(count int64) {
 // own gives a record of a stream bytes of its own: they may be wanted again, for
 // another leader, when the stream's buffer holds the next lines. A body outlives
 // its packer.
-func (k *packer) own(rec *batchRecord) {
+func (k *packer) own(rec *recordjson.Record) {
 	if !k.patient {
 		return
 	}
-	rec.key, rec.value = bytes.Clone(rec.key), bytes.Clone(rec.value)
-	rec.headers = slices.Clone(rec.headers)
-	for i := range rec.headers {
-		rec.headers[i].Value = bytes.Clone(rec.headers[i].Value)
+	rec.Key, rec.Value = bytes.Clone(rec.Key), bytes.Clone(rec.Value)
+	rec.Headers = slices.Clone(rec.Headers)
+	for i := range rec.Headers {
+		rec.Headers[i].Value = bytes.Clone(rec.Headers[i].Value)
 	}
 }
 
@@ -360,8 +362,8 @@ func (k *packer) insist(pin partition.Pin, begin func(partition.Pin) (*replica.P
 		if err == nil || try == throttleTries {
 			return pending, err
 		}
-		prob, after := problemOf(err)
-		if prob.Code != CodeThrottled {
+		prob, after := problem.From(err)
+		if prob.Code != problem.CodeThrottled {
 			return nil, err
 		}
 		k.pause(min(after, throttleWait))

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -16,7 +18,7 @@ const flushAt = 128 << 10
 
 // page is the JSON answer of a read: one object with an array of records.
 type page struct {
-	out     *answer
+	out     *response.Writer
 	feed    *feed
 	embed   bool
 	left    int64 // records
@@ -31,47 +33,47 @@ type page struct {
 
 // emit implements emitter.
 func (pg *page) emit(sp *span, r *record.Record) bool {
-	before := len(pg.out.buf.b)
+	before := len(pg.out.Buf.B)
 	if pg.started {
-		pg.out.buf.b = append(pg.out.buf.b, ',')
+		pg.out.Buf.B = append(pg.out.Buf.B, ',')
 	}
-	pg.out.buf.b = pg.feed.appendRecord(pg.out.buf.b, sp, r, pg.embed)
+	pg.out.Buf.B = pg.feed.appendRecord(pg.out.Buf.B, sp, r, pg.embed)
 	pg.started = true
 	pg.left--
 	pg.quota--
-	pg.room -= int64(len(pg.out.buf.b) - before)
-	full := len(pg.out.buf.b) >= flushAt
+	pg.room -= int64(len(pg.out.Buf.B) - before)
+	full := len(pg.out.Buf.B) >= flushAt
 	if full && pg.feed.scan == nil { // a search writes between two looks: it holds a processor
-		pg.out.write()
+		pg.out.Drain()
 		full = false
 	}
-	return pg.left > 0 && pg.room > 0 && pg.quota > 0 && pg.out.err == nil && !full
+	return pg.left > 0 && pg.room > 0 && pg.quota > 0 && pg.out.Err == nil && !full
 }
 
 // writePage answers with what is there now, or, when that is nothing, with
 // what comes within the time to wait. An error after the first record ends the
 // page early: its next offset leads to the error again, as a problem.
 func (s *Server) writePage(w http.ResponseWriter, r *http.Request, p *readParams, f *feed) error {
-	out := s.newAnswer(w, formatJSON)
-	defer out.release()
+	out := s.newResponse(w, response.JSON)
+	defer out.Release()
 	pg := &page{out: out, feed: f, embed: p.embed, left: p.budget(), room: p.byteBudget()}
-	out.buf.b = append(out.buf.b, `{"records":[`...)
+	out.Buf.B = append(out.Buf.B, `{"records":[`...)
 	if err := pg.fill(r, p); err != nil && !pg.started {
 		return err
 	}
-	out.buf.b = append(out.buf.b, "],"...)
+	out.Buf.B = append(out.Buf.B, "],"...)
 	if f.whole {
-		out.buf.b = f.appendTopicPosition(out.buf.b, -1)
+		out.Buf.B = f.appendTopicPosition(out.Buf.B, -1)
 	} else {
-		out.buf.b = f.spans[0].appendPosition(out.buf.b)
-		out.buf.b = append(out.buf.b, `,"cursor":"`...)
-		out.buf.b = append(appendCursor(out.buf.b, f), '"')
+		out.Buf.B = f.spans[0].appendPosition(out.Buf.B)
+		out.Buf.B = append(out.Buf.B, `,"cursor":"`...)
+		out.Buf.B = append(appendCursor(out.Buf.B, f), '"')
 	}
-	out.buf.b = append(out.buf.b, `,"more":`...)
-	out.buf.b = strconv.AppendBool(out.buf.b, f.left() > 0)
-	out.buf.b = f.appendMissed(f.appendSearch(out.buf.b))
-	out.buf.b = append(out.buf.b, "}\n"...)
-	out.finish()
+	out.Buf.B = append(out.Buf.B, `,"more":`...)
+	out.Buf.B = strconv.AppendBool(out.Buf.B, f.left() > 0)
+	out.Buf.B = f.appendMissed(f.appendSearch(out.Buf.B))
+	out.Buf.B = append(out.Buf.B, "}\n"...)
+	out.Finish()
 	return nil
 }
 
@@ -81,7 +83,7 @@ func (pg *page) fill(r *http.Request, p *readParams) error {
 		if err := pg.gather(r); err != nil || pg.enough(p) || pg.over || pg.feed.done() {
 			return err
 		}
-		pg.out.rest()
+		pg.out.ClearDeadline()
 		more, err := pg.feed.await(ctx, deadline.Sub(pg.feed.s.now()))
 		if err != nil || !more {
 			return err
@@ -102,7 +104,7 @@ func (pg *page) gather(r *http.Request) error {
 	pg.feed.turnPage()
 	pg.stop = pg.feed.s.now().Add(pg.feed.s.limits.ScanTime)
 	var deal shares
-	for pg.left > 0 && pg.room > 0 && pg.out.err == nil && ctx.Err() == nil {
+	for pg.left > 0 && pg.room > 0 && pg.out.Err == nil && ctx.Err() == nil {
 		pg.quota = deal.next(pg.left, pg.feed.wet())
 		if pg.feed.merge != nil || pg.feed.keys {
 			pg.quota = pg.left
@@ -135,8 +137,8 @@ func (pg *page) pick(ctx context.Context) (more bool, err error) {
 	if err != nil || n == 0 && !pg.feed.moved {
 		return false, err
 	}
-	if len(pg.out.buf.b) >= flushAt {
-		pg.out.write()
+	if len(pg.out.Buf.B) >= flushAt {
+		pg.out.Drain()
 	}
 	now := pg.feed.s.now()
 	if pg.started && !before {
@@ -149,15 +151,15 @@ func (pg *page) pick(ctx context.Context) (more bool, err error) {
 // appendRecord appends a record, with its topic where there are several.
 func (f *feed) appendRecord(dst []byte, sp *span, r *record.Record, embed bool) []byte {
 	if f.several {
-		return appendTopicRecordJSON(dst, sp.topic.Name, sp.partition, r, embed)
+		return recordjson.AppendTopicRecord(dst, sp.topic.Name, sp.partition, r, embed)
 	}
-	return appendRecordJSON(dst, sp.partition, r, embed)
+	return recordjson.AppendRecord(dst, sp.partition, r, embed)
 }
 
 // appendPartition appends the members that name a partition.
 func (f *feed) appendPartition(dst []byte, sp *span) []byte {
 	if f.several {
-		dst = append(appendText(append(dst, `"topic":`...), sp.topic.Name), ',')
+		dst = append(recordjson.AppendText(append(dst, `"topic":`...), sp.topic.Name), ',')
 	}
 	return strconv.AppendInt(append(dst, `"partition":`...), int64(sp.partition), 10)
 }

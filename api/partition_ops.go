@@ -7,6 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 )
@@ -21,17 +25,17 @@ type opParams struct {
 	linearizable bool
 }
 
-func (p *opParams) names() []string { return p.known }
+func (p *opParams) Names() []string { return p.known }
 
-func (p *opParams) set(name, v string) (err error) {
+func (p *opParams) Set(name, v string) (err error) {
 	if name == linearizable {
-		p.linearizable, err = parseBool(name, v)
+		p.linearizable, err = request.ParseBool(name, v)
 		return err
 	}
 	if name == "timestamp" {
-		p.n, err = parseMillis(name, v, p.now)
+		p.n, err = request.ParseMillis(name, v, p.now)
 	} else {
-		p.n, err = parseOffset(name, v)
+		p.n, err = request.ParseOffset(name, v)
 	}
 	return err
 }
@@ -45,14 +49,14 @@ var (
 // the topic. The broker judges the partition.
 func (s *Server) partitionOf(r *http.Request, known []string) (t server.Topic, number int32, p opParams, err error) {
 	p = opParams{known: known, n: -1, now: s.now}
-	name, err := pathTopic(r)
+	name, err := request.PathTopic(r)
 	if err != nil {
 		return t, 0, p, err
 	}
-	if number, err = pathPartition(r); err != nil {
+	if number, err = request.PathPartition(r); err != nil {
 		return t, 0, p, err
 	}
-	if err = readQuery(r.URL.RawQuery, &p); err != nil {
+	if err = request.ParseQuery(r.URL.RawQuery, &p); err != nil {
 		return t, 0, p, err
 	}
 	if t, err = s.broker.Topic(name); err != nil {
@@ -78,7 +82,7 @@ func (s *Server) getOffsets(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err != nil:
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 		return
 	case answered:
 		return
@@ -128,7 +132,7 @@ func (s *Server) offsetsJSON(ctx context.Context, t server.Topic, number int32, 
 func (s *Server) deleteRecords(w http.ResponseWriter, r *http.Request) {
 	t, number, p, err := s.partitionOf(r, trimParams)
 	if err == nil && p.n < 0 {
-		err = badParameter("before", "is required: pass the new log start offset")
+		err = problem.InvalidParameter("before", "is required: pass the new log start offset")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
@@ -142,7 +146,7 @@ func (s *Server) deleteRecords(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err != nil:
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 		return
 	case answered:
 		return
@@ -170,7 +174,7 @@ func (s *Server) putFence(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err != nil:
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 		return
 	case answered:
 		return
@@ -180,22 +184,22 @@ func (s *Server) putFence(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) setFence(w http.ResponseWriter, r *http.Request, t server.Topic, number int32) (int64, error) {
-	if media := bodyType(r); media != typeJSON {
-		return 0, unsupportedType(r, typeJSON)
+	if media := bodyType(r); media != response.TypeJSON {
+		return 0, unsupportedType(r, response.TypeJSON)
 	}
-	data, err := readBody(w, r, nil, s.limits.MaxControlBytes)
+	data, err := request.ReadBody(w, r, nil, s.limits.MaxControlBytes)
 	if err != nil {
 		return 0, err
 	}
 	var body fenceBody
-	if _, err := decodeJSON(data, &body); err != nil {
+	if _, err := recordjson.Decode(data, &body); err != nil {
 		return 0, err
 	}
 	switch {
 	case body.Token == nil:
-		return 0, badField("token", "is required; an empty string removes the fence")
+		return 0, problem.InvalidField("token", "is required; an empty string removes the fence")
 	case len(*body.Token) > partition.MaxFenceToken:
-		return 0, badField("token", "has %d bytes, at most %d are allowed", len(*body.Token), partition.MaxFenceToken)
+		return 0, problem.InvalidField("token", "has %d bytes, at most %d are allowed", len(*body.Token), partition.MaxFenceToken)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
@@ -211,8 +215,8 @@ func bodyType(r *http.Request) string {
 func unsupportedType(r *http.Request, types ...string) error {
 	have := "no Content-Type"
 	if v := r.Header.Get("Content-Type"); v != "" {
-		have = "Content-Type " + clip(v)
+		have = "Content-Type " + problem.Clip(v)
 	}
-	return badRequest(CodeUnsupportedMediaType, "this operation requires %s, but the request has %s",
+	return problem.New(problem.CodeUnsupportedMediaType, "this operation requires %s, but the request has %s",
 		strings.Join(types, ", "), have)
 }

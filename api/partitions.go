@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -27,7 +28,7 @@ func (s *Server) AddPartitions(
 	ctx context.Context, req gen.AddPartitionsRequestObject,
 ) (gen.AddPartitionsResponseObject, error) {
 	if req.Body.Count < 1 {
-		return nil, badField("count", "expected the total number of partitions, 1 or more, got %d", req.Body.Count)
+		return nil, problem.InvalidField("count", "expected the total number of partitions, 1 or more, got %d", req.Body.Count)
 	}
 	t, _ := s.broker.Topic(req.Topic) // AddPartitions reports an unknown topic
 	added := req.Body.Count - t.Partitions
@@ -72,7 +73,7 @@ func (s *Server) HeadPartition(
 
 func (s *Server) partition(ctx context.Context, topic string, p int32) (server.PartitionInfo, error) {
 	if p < 0 {
-		return server.PartitionInfo{}, badParameter("partition", "expected an integer of 0 or more, got %d", p)
+		return server.PartitionInfo{}, problem.InvalidParameter("partition", "expected an integer of 0 or more, got %d", p)
 	}
 	return s.broker.Partition(ctx, topic, p)
 }

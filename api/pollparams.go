@@ -11,6 +11,10 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/when"
 )
@@ -65,25 +69,25 @@ type pollParams struct {
 
 // readPoll reads and judges a poll.
 func (s *Server) readPoll(w http.ResponseWriter, r *http.Request) (*pollParams, error) {
-	id, err := pathParam(r, "group")
+	id, err := request.PathParam(r, "group")
 	if err == nil {
 		err = checkGroup(id)
 	}
 	if err == nil {
-		err = readQuery(r.URL.RawQuery, knownQuery(nil))
+		err = request.ParseQuery(r.URL.RawQuery, request.KnownParams(nil))
 	}
 	if err != nil {
 		return nil, err
 	}
-	if t, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); t != typeJSON {
-		return nil, badRequest(CodeUnsupportedMediaType, "a poll requires application/json (with curl, use --json)")
+	if t, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); t != response.TypeJSON {
+		return nil, problem.New(problem.CodeUnsupportedMediaType, "a poll requires application/json (with curl, use --json)")
 	}
-	data, err := readBody(w, r, nil, pollContentMax)
+	data, err := request.ReadBody(w, r, nil, pollContentMax)
 	if err != nil {
 		return nil, err
 	}
 	var b pollBody
-	if _, err := decodeJSON(data, &b); err != nil {
+	if _, err := recordjson.Decode(data, &b); err != nil {
 		return nil, err
 	}
 	p := &pollParams{
@@ -117,16 +121,16 @@ func (p *pollParams) set(s *Server, b *pollBody) error {
 			continue
 		}
 		if *n.from < n.low || *n.from > n.high {
-			return badField(n.name, "expected an integer from %d to %d, got %d", n.low, n.high, *n.from)
+			return problem.InvalidField(n.name, "expected an integer from %d to %d, got %d", n.low, n.high, *n.from)
 		}
 		*n.to = *n.from
 	}
 	p.wait, p.session = time.Duration(waitMs)*time.Millisecond, time.Duration(sessionMs)*time.Millisecond
 	if p.minBytes > p.maxBytes {
-		return badField("min_bytes", "must not exceed max_bytes, which is %d", p.maxBytes)
+		return problem.InvalidField("min_bytes", "must not exceed max_bytes, which is %d", p.maxBytes)
 	}
 	if p.embed = b.Value != nil; p.embed && *b.Value != "json" {
-		return badField("value", "expected json, got %s", quoted(*b.Value))
+		return problem.InvalidField("value", "expected json, got %s", problem.Quote(*b.Value))
 	}
 	switch from := deref(b.From); {
 	case b.From == nil, from == fromEarliest:
@@ -135,7 +139,7 @@ func (p *pollParams) set(s *Server, b *pollBody) error {
 	default:
 		at, err := when.Parse(from, s.now().UTC())
 		if err != nil {
-			return badField("from", "expected earliest, latest or a time, got %s; %v", quoted(from), err)
+			return problem.InvalidField("from", "expected earliest, latest or a time, got %s; %v", problem.Quote(from), err)
 		}
 		p.since = at.UnixMilli()
 	}
@@ -144,7 +148,7 @@ func (p *pollParams) set(s *Server, b *pollBody) error {
 
 func (p *pollParams) setTopics(topics []string) error {
 	if len(topics) == 0 || len(topics) > maxTopics {
-		return badField("topics", "expected 1 to %d topic names, got %d", maxTopics, len(topics))
+		return problem.InvalidField("topics", "expected 1 to %d topic names, got %d", maxTopics, len(topics))
 	}
 	p.topics = slices.Clone(topics)
 	slices.Sort(p.topics)
@@ -156,22 +160,22 @@ func (p *pollParams) setTopics(topics []string) error {
 func (p *pollParams) setMember(s *Server, b *pollBody) error {
 	p.member, p.fresh = deref(b.Member), b.Member == nil
 	if p.instance = deref(b.Instance); b.Instance != nil && !plainText(p.instance, maxGroupID) {
-		return badField("instance", "expected 1 to %d bytes without control characters", maxGroupID)
+		return problem.InvalidField("instance", "expected 1 to %d bytes without control characters", maxGroupID)
 	}
 	if p.fresh {
 		p.member = newMemberID()
 	} else if !group.Hosted(p.member) {
-		return badField("member", "expected the member from the previous response, got %s; omit it to join as a new member",
-			quoted(p.member))
+		return problem.InvalidField("member", "expected the member from the previous response, got %s; omit it to join as a new member",
+			problem.Quote(p.member))
 	}
 	if b.Ack == nil {
 		if b.AckRecords != nil {
-			return badField("ack_records", "requires the ack from the same response")
+			return problem.InvalidField("ack_records", "requires the ack from the same response")
 		}
 		return nil
 	}
 	if p.fresh {
-		return badField("ack", "requires the member from the same response")
+		return problem.InvalidField("ack", "requires the member from the same response")
 	}
 	ack, err := group.ParseAck(s.groups.Secret(), *b.Ack)
 	if err == nil {
@@ -182,7 +186,7 @@ func (p *pollParams) setMember(s *Server, b *pollBody) error {
 	}
 	done, rest, ok := ack.First(max(*b.AckRecords, 0))
 	if *b.AckRecords < 0 || !ok {
-		return badField("ack_records", "must be between 0 and the number of records in the response that returned the ack, got %d",
+		return problem.InvalidField("ack_records", "must be between 0 and the number of records in the response that returned the ack, got %d",
 			*b.AckRecords)
 	}
 	p.given, ack.Next, p.again = ack.Next, done, rest

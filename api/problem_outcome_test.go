@@ -9,9 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
 )
@@ -33,17 +35,17 @@ func (f failingCommits) Finish(context.Context, transactions.Ending) (bool, erro
 func TestFailedCommitHasAnUnknownOutcomeUnlessItWasAborted(t *testing.T) {
 	for _, tt := range []struct {
 		err  error
-		want Outcome
+		want problem.Outcome
 	}{
-		{transactions.ErrUnavailable, Unknown},
-		{transactions.ErrNotCoordinator, Unknown},
-		{txn.ErrConcurrent, Unknown},
-		{fmt.Errorf("%w: %w", server.ErrOutcomeUnknown, txn.ErrFenced), Unknown},
-		{txn.ErrFenced, NotApplied},
+		{transactions.ErrUnavailable, problem.Unknown},
+		{transactions.ErrNotCoordinator, problem.Unknown},
+		{txn.ErrConcurrent, problem.Unknown},
+		{fmt.Errorf("%w: %w", server.ErrOutcomeUnknown, txn.ErrFenced), problem.Unknown},
+		{txn.ErrFenced, problem.NotApplied},
 	} {
 		s := &Server{transactions: failingCommits{err: tt.err}}
-		if _, _, err := s.carryOut(t.Context(), &transaction{}, &transactions.Begun{}); outcomeOf(err) != tt.want {
-			t.Errorf("%v: outcome %s, want %s", tt.err, outcomeOf(err), tt.want)
+		if _, _, err := s.carryOut(t.Context(), &transaction{}, &transactions.Begun{}); problem.OutcomeOf(err) != tt.want {
+			t.Errorf("%v: outcome %s, want %s", tt.err, problem.OutcomeOf(err), tt.want)
 		}
 	}
 }
@@ -92,13 +94,13 @@ func TestOutcomeStaysUnknownAfterAWriteHasStarted(t *testing.T) {
 	for _, tt := range []struct {
 		errs    []error
 		code    string
-		outcome Outcome
+		outcome problem.Outcome
 	}{
-		{[]error{group.ErrNotEmpty}, CodeGroupNotEmpty, NotApplied},
-		{[]error{coordinator.ErrLoading, group.ErrNotEmpty}, CodeGroupNotEmpty, NotApplied},
-		{[]error{coordinator.ErrNotCoordinator}, CodeNoCoordinator, NotApplied},
-		{[]error{server.ErrOutcomeUnknown, group.ErrNotEmpty}, CodeGroupNotEmpty, Unknown},
-		{[]error{server.ErrOutcomeUnknown, group.ErrRebalance}, CodeOutcomeUnknown, Unknown},
+		{[]error{group.ErrNotEmpty}, problem.CodeGroupNotEmpty, problem.NotApplied},
+		{[]error{coordinator.ErrLoading, group.ErrNotEmpty}, problem.CodeGroupNotEmpty, problem.NotApplied},
+		{[]error{coordinator.ErrNotCoordinator}, problem.CodeNoCoordinator, problem.NotApplied},
+		{[]error{server.ErrOutcomeUnknown, group.ErrNotEmpty}, problem.CodeGroupNotEmpty, problem.Unknown},
+		{[]error{server.ErrOutcomeUnknown, group.ErrRebalance}, problem.CodeOutcomeUnknown, problem.Unknown},
 	} {
 		remote := &remoteCoordinator{errs: tt.errs}
 		d := testDeps(t, &fakeBroker{})
@@ -111,11 +113,26 @@ func TestOutcomeStaysUnknownAfterAWriteHasStarted(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Test(t, func(t *testing.T) {
-			var p Problem
+			var p problem.Problem
 			w := exchange{method: http.MethodDelete, path: "/v1/groups/g"}.do(t, h)
 			if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil || p.Code != tt.code || p.Outcome != tt.outcome {
 				t.Errorf("%v: %s, want %s and %s", tt.errs, w.Body, tt.code, tt.outcome)
 			}
 		})
+	}
+}
+
+// A transaction that was aborted meanwhile is to be sent again, whoever tells so first:
+// the coordinator, or a partition that has seen the producer's next epoch.
+func TestAbortedRequestsAreSentAgain(t *testing.T) {
+	for _, why := range []error{txn.ErrFenced, server.ErrNotAdmitted, partition.ErrStaleEpoch, &partition.SequenceGapError{Expected: 1}} {
+		told := fmt.Errorf("append paid/2: %w", why)
+		p, _ := problem.From(expired(&problem.Error{Code: problemCode(told), Cause: told, Detail: "nothing was applied: " + told.Error()}))
+		if !p.Retryable || p.Status != http.StatusTooManyRequests {
+			t.Errorf("%v: %d, retryable %v", why, p.Status, p.Retryable)
+		}
+	}
+	if p, _ := problem.From(expired(partition.ErrInvalidAppend)); p.Retryable {
+		t.Error("a bad record is to be sent again")
 	}
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/base64"
 	"math"
 	"net/http"
 	"slices"
@@ -12,6 +11,11 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/chroniklog/chronik/api/internal/bufpool"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
@@ -27,7 +31,7 @@ const anyPartition = server.AnyPartition
 type produce struct {
 	known     []string
 	who       *auth.Identity // that sends it
-	payer     payer
+	account   quota.Account
 	cost      int // of the single record, for the quota
 	topic     server.Topic
 	limits    server.TopicLimits
@@ -58,12 +62,12 @@ type produce struct {
 // produces keeps the requests; the body and the answer of a 100-byte record
 // then cost no allocation.
 var produces = sync.Pool{New: func() any {
-	return &produce{body: make([]byte, 0, smallBuffer), out: make([]byte, 0, 256)}
+	return &produce{body: make([]byte, 0, bufpool.InitialSize), out: make([]byte, 0, 256)}
 }}
 
 func (s *Server) getProduce(r *http.Request, known []string, who *auth.Identity) *produce {
 	p, _ := produces.Get().(*produce)
-	p.who, p.payer, p.now = who, s.payerOf(r, who), s.now
+	p.who, p.account, p.now = who, s.accountOf(r, who), s.now
 	p.known, p.partition, p.timestamp = known, anyPartition, -1
 	p.acks, p.expect = partition.AcksAll, partition.NoOffset
 	return p
@@ -72,7 +76,7 @@ func (s *Server) getProduce(r *http.Request, known []string, who *auth.Identity)
 func putProduce(p *produce) {
 	clear(p.headers)
 	*p = produce{headers: p.headers[:0], body: p.body[:0], out: p.out[:0]}
-	if cap(p.body) <= pooledMost {
+	if cap(p.body) <= bufpool.MaxSize {
 		produces.Put(p)
 	}
 }
@@ -105,7 +109,7 @@ func (p *produce) create(r *http.Request, s *Server, cond *partition.Conditions)
 		return err
 	}
 	spec := p.spec(p.topic.Name, false)
-	if _, _, err := s.ensureTopic(server.IgnoreWrites(r.Context()), &mutations{payer: p.payer}, spec, p.topic.Partitions); err != nil {
+	if _, _, err := s.ensureTopic(server.IgnoreWrites(r.Context()), &quota.Mutations{Account: p.account}, spec, p.topic.Partitions); err != nil {
 		return err
 	}
 	return p.resolve(r.Context(), s, spec.Name)
@@ -124,13 +128,13 @@ func (p *produce) spec(name string, validateOnly bool) server.TopicSpec {
 var keyTopic = map[string]string{"cleanup.policy": "compact"}
 
 func unknownPartition(topic string, p, count int32) error {
-	return badRequest(CodeUnknownPartition, "topic %s has no partition %d: it has %d, numbered from 0", topic, p, count)
+	return problem.New(problem.CodeUnknownPartition, "topic %s has no partition %d: it has %d, numbered from 0", topic, p, count)
 }
 
 // complete hashes what the client sent, and then adds the header that the
 // request gives the record. The broker adds the trace context of its span.
 func (p *produce) complete(r *http.Request) {
-	p.cost = recordBytes(p.key, p.body, p.headers)
+	p.cost = quota.RecordBytes(p.key, p.body, p.headers)
 	if p.idemKey != "" {
 		p.hash = bodyHash(p.key, p.body, p.headers, p.timestamp)
 	}
@@ -183,7 +187,7 @@ func appendProduced(dst []byte, p int32, a *partition.Appended) []byte {
 }
 
 // jsonType is shared by all answers: net/http reads header values only.
-var jsonType = slices.Clip([]string{typeJSON})
+var jsonType = slices.Clip([]string{response.TypeJSON})
 
 // writeSmall answers with a body that is all there, in one write. An empty
 // location sends no Location.
@@ -197,16 +201,6 @@ func writeSmall(w http.ResponseWriter, status int, location string, body []byte)
 	}
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // a client that left has no use for the error
-}
-
-// decodeBase64 appends the decoded form of src to dst.
-func decodeBase64(dst, src []byte) ([]byte, error) {
-	for _, c := range src {
-		if c == '\n' || c == '\r' {
-			return dst, base64.CorruptInputError(0)
-		}
-	}
-	return base64Strict.AppendDecode(dst, src)
 }
 
 // appendPartition appends schema Accepted: acks=none tells no offset.
@@ -224,30 +218,30 @@ func (p *produce) time() int64 {
 	return when.Millis(p.timestamp)
 }
 
-func (p *produce) names() []string { return p.known }
+func (p *produce) Names() []string { return p.known }
 
-func (p *produce) hint(name string) string {
-	if name == "key" || name == headerParam && slices.Equal(p.known, batchParams) {
+func (p *produce) Hint(name string) string {
+	if name == "key" || name == request.HeaderParam && slices.Equal(p.known, batchParams) {
 		return ownKeys
 	}
 	return ""
 }
 
-func (p *produce) set(name, v string) (err error) {
+func (p *produce) Set(name, v string) (err error) {
 	switch name {
 	case "key":
 		p.key = []byte(v)
 	case "partition":
-		p.partition, err = parsePartition(v)
+		p.partition, err = request.ParsePartition(v)
 	case "timestamp":
-		p.timestamp, p.exact, err = parseTime(name, v, p.now)
+		p.timestamp, p.exact, err = request.ParseTime(name, v, p.now)
 	case "acks":
 		p.acks, err = parseAcks(v)
 	case "expect_offset":
-		p.expect, err = parseOffset(name, v)
+		p.expect, err = request.ParseOffset(name, v)
 	case "fence":
 		if len(v) > partition.MaxFenceToken {
-			return badParameter(name, "a fence token must not exceed %d bytes", partition.MaxFenceToken)
+			return problem.InvalidParameter(name, "a fence token must not exceed %d bytes", partition.MaxFenceToken)
 		}
 		p.fence = &v
 	}
@@ -263,7 +257,7 @@ func parseAcks(v string) (partition.Acks, error) {
 	case "none":
 		return partition.AcksNone, nil
 	}
-	return 0, badParameter("acks", "expected all, leader or none, got %s", quoted(v))
+	return 0, problem.InvalidParameter("acks", "expected all, leader or none, got %s", problem.Quote(v))
 }
 
 // readHeaders takes what the request's headers say. Header names are looked up
@@ -272,7 +266,7 @@ func (p *produce) readHeaders(s *Server, r *http.Request) error {
 	h := r.Header
 	if v := h[logKey]; len(v) > 0 {
 		if p.key != nil || len(v) > 1 {
-			return badParameter(logKey, "pass the key either as the query parameter key or as the Log-Key header, not both")
+			return problem.InvalidParameter(logKey, "pass the key either as the query parameter key or as the Log-Key header, not both")
 		}
 		key, err := decodeBytes(logKey, v[0])
 		if err != nil {
@@ -286,43 +280,14 @@ func (p *produce) readHeaders(s *Server, r *http.Request) error {
 	}
 	if v := h["Idempotency-Key"]; len(v) > 0 {
 		if len(v) > 1 || v[0] == "" || len(v[0]) > partition.MaxIdempotencyKey {
-			return badParameter("Idempotency-Key", "expected one value of 1 to %d bytes", partition.MaxIdempotencyKey)
+			return problem.InvalidParameter("Idempotency-Key", "expected one value of 1 to %d bytes", partition.MaxIdempotencyKey)
 		}
 		p.setIdempotencyKey(s, v[0])
 	}
 	if err := p.readProducer(s, r); err != nil {
 		return err
 	}
-	return s.limits.record().checkKeyAndHeaders("", p.key, p.headers)
-}
-
-// checkKeyAndHeaders holds a record against the limits. prefix names the
-// record in a JSON body ("records[3]."); it is empty elsewhere.
-func (l recordLimits) checkKeyAndHeaders(prefix string, key []byte, headers []record.HeaderKV) error {
-	if len(key) > l.MaxKeyBytes {
-		return tooLarge(prefix+"key", "the key has %d bytes, at most %d are allowed", len(key), l.MaxKeyBytes)
-	}
-	if len(headers) > l.MaxHeaders {
-		return tooLarge(prefix+"headers", "the record has %d headers, at most %d are allowed", len(headers), l.MaxHeaders)
-	}
-	size := 0
-	for i := range headers {
-		size += len(headers[i].Key) + len(headers[i].Value)
-	}
-	if size > l.MaxHeaderBytes {
-		return tooLarge(prefix+"headers", "the record headers have %d bytes, at most %d are allowed", size, l.MaxHeaderBytes)
-	}
-	return nil
-}
-
-func tooLarge(field, format string, have, limit int) error {
-	e := badRequest(CodeRecordTooLarge, format, have, limit)
-	if field != "" {
-		e.Detail = field + ": " + e.Detail
-	}
-	most := int64(limit)
-	e.Members = Members{Field: field, Limit: &most}
-	return e
+	return s.limits.record().Check("", p.key, p.headers)
 }
 
 // readProducer takes the Producer-* headers: all three or none.
@@ -332,22 +297,22 @@ func (p *produce) readProducer(s *Server, r *http.Request) error {
 		return nil
 	}
 	if len(id) != 1 || len(epoch) != 1 || len(seq) != 1 {
-		return badRequest(CodeInvalidProducer, "send Producer-Id, Producer-Epoch and Producer-Seq together, once each")
+		return problem.New(problem.CodeInvalidProducer, "send Producer-Id, Producer-Epoch and Producer-Seq together, once each")
 	}
 	if p.idemKey != "" {
-		return badRequest(CodeInvalidProducer, "send Producer-* headers or an Idempotency-Key, not both")
+		return problem.New(problem.CodeInvalidProducer, "send Producer-* headers or an Idempotency-Key, not both")
 	}
-	e, err := parseDigits("Producer-Epoch", epoch[0], math.MaxInt16)
+	e, err := request.ParseDigits("Producer-Epoch", epoch[0], math.MaxInt16)
 	if err != nil {
 		return err
 	}
-	n, err := parseDigits("Producer-Seq", seq[0], math.MaxInt32)
+	n, err := request.ParseDigits("Producer-Seq", seq[0], math.MaxInt32)
 	if err != nil {
 		return err
 	}
 	if p.partition == anyPartition {
-		return &Error{
-			Code: CodePartitionRequired, Members: Members{Parameter: "Producer-Seq"},
+		return &problem.Error{
+			Code: problem.CodePartitionRequired, Members: problem.Members{Parameter: "Producer-Seq"},
 			Detail: "sequence numbers are per partition: add partition=N to the query",
 		}
 	}
@@ -372,14 +337,11 @@ func (p *produce) conditions() (partition.Conditions, error) {
 		if p.expect == partition.NoOffset {
 			name = "fence"
 		}
-		return cond, &Error{
-			Code: CodePartitionRequired, Members: Members{Parameter: name},
+		return cond, &problem.Error{
+			Code: problem.CodePartitionRequired, Members: problem.Members{Parameter: name},
 			Detail: name + " is a condition on one partition: add partition=N to the query",
 		}
 	}
 	cond.ExpectOffset, cond.Fence = p.expect, p.fence
 	return cond, nil
 }
-
-// base64Strict rejects non-zero trailing bits.
-var base64Strict = base64.StdEncoding.Strict()

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/chroniklog/chronik/api/internal/response"
 )
 
 func TestStreamHeaders(t *testing.T) {
@@ -18,9 +20,9 @@ func TestStreamHeaders(t *testing.T) {
 	for query, want := range map[string][2]string{
 		"format=sse":               {"text/event-stream; charset=utf-8", "no"},
 		"format=messages":          {"text/event-stream; charset=utf-8", "no"},
-		"follow":                   {typeNDJSON, "no"},
-		"format=ndjson&where=true": {typeNDJSON, "no"},
-		"format=ndjson":            {typeNDJSON, ""},
+		"follow":                   {response.TypeNDJSON, "no"},
+		"format=ndjson&where=true": {response.TypeNDJSON, "no"},
+		"format=ndjson":            {response.TypeNDJSON, ""},
 	} {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, get(recordsPath+"?limit=1&"+query))
@@ -48,7 +50,7 @@ func TestHTTP10HeadersFitOnePage(t *testing.T) {
 		head, err := httputil.DumpResponse(w.Result(), false)
 		omitted, _ := strconv.Atoi(w.Header().Get("Log-Headers-Omitted"))
 		if err != nil || w.Header().Get(logKey) == "" || len(w.Header()[logHeader])+omitted != count+1 || // and content-type
-			(omitted > 0) != (minor == 0) || minor == 0 && len(head) > proxyHeadBytes-100 {
+			(omitted > 0) != (minor == 0) || minor == 0 && len(head) > response.ProxyHeadBytes-100 {
 			t.Errorf("HTTP/1.%d: %d bytes, %v:\n%s", minor, len(head), err, head)
 		}
 	}
@@ -60,7 +62,7 @@ func TestHTTP10HeadersFitOnePage(t *testing.T) {
 	}
 	f.headMissed(head, false)
 	fitMissed(r, head)
-	if omitted, _ := strconv.Atoi(head.Get(logMissedOmitted)); headRoom(r, head) < 0 || len(head[logMissed])+omitted != count {
+	if omitted, _ := strconv.Atoi(head.Get(logMissedOmitted)); response.HeaderRoom(r, head) < 0 || len(head[logMissed])+omitted != count {
 		t.Errorf("%v", head)
 	}
 }

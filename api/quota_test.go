@@ -17,6 +17,9 @@ import (
 
 	"github.com/go-chi/chi/v5"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
@@ -90,7 +93,7 @@ func (l *limited) TakeTurn(who *auth.Identity, client, kind string) {
 	l.quotas.TakeTurn(who, client, kind)
 }
 
-var _ quotaQueue = (*security.Service)(nil)
+var _ quota.Queue = (*security.Service)(nil)
 
 // quotaNode serves topic t to alice, who has one quota. It runs on synctest's clock.
 type quotaNode struct {
@@ -225,7 +228,7 @@ func TestRequestsGetATurnBesideDelayedClients(t *testing.T) {
 func TestStreamsAreSlowedToTheQuota(t *testing.T) {
 	const size, count, rate = 100, 600, 2000
 	value := strings.Repeat("v", size)
-	for media, line := range map[string]string{typeText: value + "\n", typeNDJSON: `{"value":"` + value + `"}` + "\n"} {
+	for media, line := range map[string]string{response.TypeText: value + "\n", response.TypeNDJSON: `{"value":"` + value + `"}` + "\n"} {
 		t.Run("upload "+media, func(t *testing.T) {
 			withQuota(t, auth.ProducerByteRate, rate, func(t *testing.T, n quotaNode) {
 				began := time.Now()
@@ -237,7 +240,7 @@ func TestStreamsAreSlowedToTheQuota(t *testing.T) {
 			})
 		})
 	}
-	for _, media := range []string{typeNDJSON, typeSSE, octetStream, typeBatch} {
+	for _, media := range []string{response.TypeNDJSON, response.TypeSSE, response.TypeOctetStream, response.TypeRecordBatch} {
 		t.Run("download "+media, func(t *testing.T) {
 			withQuota(t, auth.ConsumerByteRate, rate, func(t *testing.T, n quotaNode) {
 				n.fill("t", count, size, 10*size)
@@ -247,7 +250,7 @@ func TestStreamsAreSlowedToTheQuota(t *testing.T) {
 					t.Fatalf("%d records: %d %.200s", got, w.Code, w.Body)
 				}
 				served := size * count
-				if media == typeBatch {
+				if media == response.TypeRecordBatch {
 					served = w.Body.Len()
 				}
 				wantRate(t, int64(served), time.Since(began), rate)
@@ -282,8 +285,8 @@ func TestPagesFollowTheQuota(t *testing.T) {
 func TestUploadFarBeyondItsQuotaEnds(t *testing.T) {
 	withQuota(t, auth.ProducerByteRate, 1, func(t *testing.T, n quotaNode) {
 		body := `{"value":"` + strings.Repeat("v", 1000) + `"}` + "\n" + `{"value":"late"}` + "\n"
-		w := n.do(t.Context(), "POST /v1/topics/t/batches", body, "Content-Type", typeNDJSON)
-		if o, err := n.Offsets(t.Context(), "t", 0); err != nil || o.HighWatermark != 1 || !strings.Contains(w.Body.String(), CodeQuotaExceeded) {
+		w := n.do(t.Context(), "POST /v1/topics/t/batches", body, "Content-Type", response.TypeNDJSON)
+		if o, err := n.Offsets(t.Context(), "t", 0); err != nil || o.HighWatermark != 1 || !strings.Contains(w.Body.String(), problem.CodeQuotaExceeded) {
 			t.Errorf("%+v, %v: %s", o, err, w.Body)
 		}
 	})
@@ -300,9 +303,9 @@ func TestChargingAllocatesNothing(t *testing.T) {
 			if err := s.charge(r, who, &a); err != nil {
 				t.Error(err)
 			}
-			p, appended := s.payerOf(r, who), partition.Appended{}
-			p.charge(auth.ProducerByteRate, 100)
-			p.settleWrite(100, &appended, nil)
+			p, appended := s.accountOf(r, who), partition.Appended{}
+			p.Charge(auth.ProducerByteRate, 100)
+			p.SettleWrite(100, &appended, nil)
 		}); n != 0 {
 			t.Errorf("with a %s: %v allocations", kind, n)
 		}

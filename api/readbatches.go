@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -17,8 +19,8 @@ const batchChunk = 1 << 20
 // last end after limit or end, as in a Kafka fetch. Nothing is decoded but the
 // headers, and nothing is copied.
 func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readParams, f *feed) error {
-	out := s.newAnswer(w, formatBatch)
-	defer out.release()
+	out := s.newResponse(w, response.RecordBatch)
+	defer out.Release()
 	sp, ctx := &f.spans[0], r.Context()
 	left, room := p.budget(), p.byteBudget()
 	batches, err := f.look(ctx, sp, f.chunkOf(room))
@@ -56,7 +58,7 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 		room -= int64(len(keep))
 		cut := kerr != nil || err != nil
 		last := cut || len(keep) == 0 || left <= 0 || room <= 0 || sp.done()
-		if last && !out.begun && !r.ProtoAtLeast(1, 1) { // HTTP/1.0 has no trailers
+		if last && !out.Started && !r.ProtoAtLeast(1, 1) { // HTTP/1.0 has no trailers
 			h["Log-Next-Offset"] = []string{itoa(sp.next)}
 		}
 		var ahead chan struct{}
@@ -67,15 +69,15 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 				batches, err = nextBatches(ctx, f, room)
 			}()
 		}
-		out.begin()
-		out.send(keep)
+		out.Start()
+		out.Send(keep)
 		if ahead != nil {
 			<-ahead
 		}
 		if cut || !last && ctx.Err() != nil {
 			panic(http.ErrAbortHandler) // the client must not take a part for the whole
 		}
-		if last || out.err != nil {
+		if last || out.Err != nil {
 			break
 		}
 		if ahead == nil {
@@ -105,7 +107,7 @@ func (sp *span) passBatches(batches []byte, left *int64, room int64) ([]byte, er
 	for rest := batches; len(rest) > 0; {
 		h, err := record.ParseHeader(rest)
 		if err != nil {
-			return batches[:size], unreadable(err)
+			return batches[:size], problem.CorruptLog(err)
 		}
 		if h.BaseOffset >= sp.end || h.Size() > len(rest) || *left <= 0 ||
 			size > 0 && int64(size+h.Size()) > room {

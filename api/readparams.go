@@ -10,6 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/search"
@@ -61,7 +64,7 @@ type readParams struct {
 	follow    bool
 	strict    bool // a stream that ends early aborts its connection
 	embed     bool
-	format    format
+	format    response.Format
 	formatSet bool
 	topicID   *server.TopicID
 	topics    []string // of a read of several
@@ -77,19 +80,19 @@ func (s *Server) readReadParams(r *http.Request, known []string) (*readParams, e
 		known: known, limits: &s.limits, now: s.now, isolation: partition.ReadCommitted,
 		offset: -1, timestamp: -1, tail: -1, end: -1, until: -1, limit: -1, maxBytes: -1, minBytes: -1,
 	}
-	if err := readQuery(r.URL.RawQuery, p); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, p); err != nil {
 		return nil, err
 	}
 	if !p.formatSet {
-		f, err := acceptFormat(r.Header["Accept"])
+		f, err := response.Negotiate(r.Header["Accept"])
 		if err != nil {
 			return nil, err
 		}
-		if p.format = f; p.follow && f == formatJSON { // a page can't be followed
-			p.format = formatNDJSON
+		if p.format = f; p.follow && f == response.JSON { // a page can't be followed
+			p.format = response.NDJSON
 		}
 	}
-	if p.format.events() {
+	if p.format.IsEventStream() {
 		// EventSource sends it when it reconnects, with the first URL: where it
 		// stopped goes before where it started.
 		if id := r.Header.Get(lastEventID); id != "" {
@@ -101,41 +104,41 @@ func (s *Server) readReadParams(r *http.Request, known []string) (*readParams, e
 
 func (p *readParams) check() error {
 	switch {
-	case p.follow && p.format != formatNDJSON && !p.format.events():
-		return badParameter("follow", "requires format=ndjson (application/x-ndjson); text/event-stream always follows")
-	case p.format == formatJSON && p.limit > int64(p.limits.MaxReadRecords):
-		return badParameter("limit", "a JSON page has at most %d records; use NDJSON for more", p.limits.MaxReadRecords)
-	case p.embed && (p.format == formatBatch || p.format == formatValue):
-		return badParameter("value", "value=json cannot be used with format=%s", p.format)
-	case p.searches() && p.format == formatBatch:
+	case p.follow && p.format != response.NDJSON && !p.format.IsEventStream():
+		return problem.InvalidParameter("follow", "requires format=ndjson (application/x-ndjson); text/event-stream always follows")
+	case p.format == response.JSON && p.limit > int64(p.limits.MaxReadRecords):
+		return problem.InvalidParameter("limit", "a JSON page has at most %d records; use NDJSON for more", p.limits.MaxReadRecords)
+	case p.embed && (p.format == response.RecordBatch || p.format == response.Value):
+		return problem.InvalidParameter("value", "value=json cannot be used with format=%s", p.format)
+	case p.searches() && p.format == response.RecordBatch:
 		name := "where"
 		if p.query.Where == nil {
 			name = "key"
 		}
-		return badParameter(name, "format=recordbatch returns batches as stored and cannot be searched: use another format")
-	case p.minBytes >= 0 && p.format != formatJSON:
-		return badParameter("min_bytes", "does not apply to a stream, which sends records immediately: omit it, or use format=json")
+		return problem.InvalidParameter(name, "format=recordbatch returns batches as stored and cannot be searched: use another format")
+	case p.minBytes >= 0 && p.format != response.JSON:
+		return problem.InvalidParameter("min_bytes", "does not apply to a stream, which sends records immediately: omit it, or use format=json")
 	case p.minBytes >= 0 && p.wait == 0:
-		return badParameter("min_bytes", "requires a wait time, such as wait=5")
+		return problem.InvalidParameter("min_bytes", "requires a wait time, such as wait=5")
 	case p.minBytes > p.byteBudget():
-		return badParameter("min_bytes", "must not exceed max_bytes")
+		return problem.InvalidParameter("min_bytes", "must not exceed max_bytes")
 	case p.order == orderNewest && p.live():
-		return badParameter("order", "newest reads backward from the end and cannot be combined with follow: omit one of them")
+		return problem.InvalidParameter("order", "newest reads backward from the end and cannot be combined with follow: omit one of them")
 	case p.order == orderNewest && p.wait > 0:
-		return badParameter("order", "newest reads backward from the end and cannot be combined with wait: omit wait")
-	case p.order == orderNewest && p.format == formatBatch:
-		return badParameter("order", "record batches are always returned in log order: use another format")
+		return problem.InvalidParameter("order", "newest reads backward from the end and cannot be combined with wait: omit wait")
+	case p.order == orderNewest && p.format == response.RecordBatch:
+		return problem.InvalidParameter("order", "record batches are always returned in log order: use another format")
 	case p.offset >= 0 && p.end >= 0 && p.end < p.offset && p.cursor == "":
-		return badParameter("end", "must not be less than offset")
+		return problem.InvalidParameter("end", "must not be less than offset")
 	case p.until >= 0 && p.until < p.timestamp && p.cursor == "":
-		return badParameter("until", "must not be before the start time")
+		return problem.InvalidParameter("until", "must not be before the start time")
 	case p.until >= 0 && p.live() && p.until > p.now().UnixMilli():
-		return badParameter("until", "is in the future, which follow does not support: omit it, or read without follow")
+		return problem.InvalidParameter("until", "is in the future, which follow does not support: omit it, or read without follow")
 	}
 	return nil
 }
 
-func (p *readParams) live() bool { return p.format.events() || p.follow }
+func (p *readParams) live() bool { return p.format.IsEventStream() || p.follow }
 
 // searches tells whether only some records are asked for.
 func (p *readParams) searches() bool { return p.query.HasKey || p.query.Where != nil || p.listsKeys() }
@@ -143,13 +146,13 @@ func (p *readParams) searches() bool { return p.query.HasKey || p.query.Where !=
 // listsKeys tells whether only the latest record of each key is asked for.
 func (p *readParams) listsKeys() bool { return slices.Contains(p.known, "prefix") }
 
-func (p *readParams) names() []string { return p.known }
+func (p *readParams) Names() []string { return p.known }
 
 // onePartition is where offsets have a meaning.
 const onePartition = "read one partition at /v1/topics/{topic}/partitions/{partition}/records?offset=N"
 
-// hint is for those who read a topic as they would one of its partitions.
-func (p *readParams) hint(name string) string {
+// Hint is for those who read a topic as they would one of its partitions.
+func (p *readParams) Hint(name string) string {
 	switch {
 	case p.listsKeys() && name == "follow":
 		return "to follow changes, pass the last cursor to /v1/topics/{topic}/records?follow&cursor=…"
@@ -161,20 +164,20 @@ func (p *readParams) hint(name string) string {
 	return ""
 }
 
-func (p *readParams) set(name, v string) (err error) {
+func (p *readParams) Set(name, v string) (err error) {
 	switch name {
 	case "offset", "from", "timestamp", "tail":
 		return p.setStart(name, v)
 	case "cursor":
 		if v == "" { // of a loop that has none yet: to begin anew silently would be worse
-			return &Error{
-				Code: CodeInvalidCursor, Detail: "cursor: is empty; omit it on the first request", Members: Members{Parameter: name},
+			return &problem.Error{
+				Code: problem.CodeInvalidCursor, Detail: "cursor: is empty; omit it on the first request", Members: problem.Members{Parameter: name},
 			}
 		}
 		p.cursor, p.resume = v, name
 	case "key":
 		if len(v) > p.limits.MaxKeyBytes {
-			return badParameter(name, "has %d bytes, but a key has at most %d", len(v), p.limits.MaxKeyBytes)
+			return problem.InvalidParameter(name, "has %d bytes, but a key has at most %d", len(v), p.limits.MaxKeyBytes)
 		}
 		p.query.HasKey, p.query.Key = true, []byte(v)
 	case "order":
@@ -184,14 +187,14 @@ func (p *readParams) set(name, v string) (err error) {
 	case "where":
 		var wrong *search.SyntaxError
 		if p.query.Where, err = search.Compile(v); errors.As(err, &wrong) {
-			return badParameter(name, "%v", err)
+			return problem.InvalidParameter(name, "%v", err)
 		}
 	case "end":
-		p.end, err = parseOffset(name, v)
+		p.end, err = request.ParseOffset(name, v)
 	case "until":
 		var at time.Time
 		if at, err = when.Parse(v, p.now().UTC()); err != nil {
-			return badParameter(name, "expected a time, got %s; %v", quoted(v), err)
+			return problem.InvalidParameter(name, "expected a time, got %s; %v", problem.Quote(v), err)
 		}
 		p.until = at.UnixMilli()
 	case "limit":
@@ -201,21 +204,21 @@ func (p *readParams) set(name, v string) (err error) {
 	case "min_bytes":
 		p.minBytes, err = parseCount(name, v, p.limits.MaxReadBytes)
 	case "wait":
-		p.wait, err = parseWait(name, v, p.limits.MaxWait)
+		p.wait, err = request.ParseWait(name, v, p.limits.MaxWait)
 	case "isolation":
 		p.isolation, err = parseIsolation(v)
 	case "clamp":
-		p.clamp, err = parseBool(name, v)
+		p.clamp, err = request.ParseBool(name, v)
 	case "follow":
-		p.follow, err = parseBool(name, v)
+		p.follow, err = request.ParseBool(name, v)
 	case "strict":
-		p.strict, err = parseBool(name, v)
+		p.strict, err = request.ParseBool(name, v)
 	case "format":
-		p.format, err = parseFormat(v)
+		p.format, err = response.ParseFormat(v)
 		p.formatSet = true
 	case "value":
 		if v != "json" {
-			return badParameter(name, "expected json, got %s", quoted(v))
+			return problem.InvalidParameter(name, "expected json, got %s", problem.Quote(v))
 		}
 		p.embed = true
 	case "topics":
@@ -223,7 +226,7 @@ func (p *readParams) set(name, v string) (err error) {
 	case "topic_id":
 		p.topicID, err = parseTopicID(name, v)
 	case linearizable:
-		p.linearizable, err = parseBool(name, v)
+		p.linearizable, err = request.ParseBool(name, v)
 	}
 	return err
 }
@@ -231,16 +234,16 @@ func (p *readParams) set(name, v string) (err error) {
 // setStart takes the starting point, of which there is one at most.
 func (p *readParams) setStart(name, v string) (err error) {
 	if p.start != "" {
-		return badParameter(name, "set the start position with either %s or %s, not both", p.start, name)
+		return problem.InvalidParameter(name, "set the start position with either %s or %s, not both", p.start, name)
 	}
 	p.start = name
 	switch name {
 	case "offset":
-		p.offset, err = parseOffset(name, v)
+		p.offset, err = request.ParseOffset(name, v)
 	case "timestamp":
-		p.timestamp, err = parseMillis(name, v, p.now)
+		p.timestamp, err = request.ParseMillis(name, v, p.now)
 	case "tail":
-		p.tail, err = parseOffset(name, v)
+		p.tail, err = request.ParseOffset(name, v)
 	case "from":
 		if v == fromEarliest || v == fromLatest {
 			p.from = v
@@ -248,7 +251,7 @@ func (p *readParams) setStart(name, v string) (err error) {
 		}
 		at, err := when.Parse(v, p.now().UTC())
 		if err != nil {
-			return badParameter(name, "expected earliest, latest or a time, got %s; %s", quoted(v), p.meant(v, err))
+			return problem.InvalidParameter(name, "expected earliest, latest or a time, got %s; %s", problem.Quote(v), p.meant(v, err))
 		}
 		p.timestamp = at.UnixMilli()
 	}
@@ -285,14 +288,14 @@ func parseIsolation(v string) (partition.Isolation, error) {
 	case "read_uncommitted":
 		return partition.ReadUncommitted, nil
 	}
-	return partition.ReadCommitted, badParameter("isolation", "expected read_committed or read_uncommitted, got %s", quoted(v))
+	return partition.ReadCommitted, problem.InvalidParameter("isolation", "expected read_committed or read_uncommitted, got %s", problem.Quote(v))
 }
 
 // parseCount reads a number from 1 to limit.
 func parseCount(name, v string, limit int64) (int64, error) {
-	n, err := parseDigits(name, v, limit)
+	n, err := request.ParseDigits(name, v, limit)
 	if err != nil || n == 0 {
-		return 0, badParameter(name, "expected an integer from 1 to %d, got %s", limit, quoted(v))
+		return 0, problem.InvalidParameter(name, "expected an integer from 1 to %d, got %s", limit, problem.Quote(v))
 	}
 	return n, nil
 }
@@ -302,10 +305,10 @@ func parseTopicID(name, v string) (*server.TopicID, error) {
 	var id server.TopicID
 	plain := strings.ReplaceAll(v, "-", "")
 	if len(v) != 36 || len(plain) != 32 || v[8] != '-' || v[13] != '-' || v[18] != '-' || v[23] != '-' {
-		return nil, badParameter(name, "expected a topic id (a UUID), got %s", quoted(v))
+		return nil, problem.InvalidParameter(name, "expected a topic id (a UUID), got %s", problem.Quote(v))
 	}
 	if _, err := hex.Decode(id[:], []byte(plain)); err != nil {
-		return nil, badParameter(name, "expected a topic id (a UUID), got %s", quoted(v))
+		return nil, problem.InvalidParameter(name, "expected a topic id (a UUID), got %s", problem.Quote(v))
 	}
 	return &id, nil
 }
@@ -332,7 +335,7 @@ func (p *readParams) budget() int64 {
 	switch {
 	case p.limit >= 0:
 		return p.limit
-	case p.format == formatJSON:
+	case p.format == response.JSON:
 		return int64(p.limits.MaxReadRecords)
 	}
 	return math.MaxInt64
@@ -343,7 +346,7 @@ func (p *readParams) byteBudget() int64 {
 	switch {
 	case p.maxBytes >= 0:
 		return p.maxBytes
-	case p.format == formatJSON:
+	case p.format == response.JSON:
 		return p.limits.MaxReadBytes
 	}
 	return math.MaxInt64

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 )
@@ -195,11 +196,11 @@ func (s *Server) newFeed(p *readParams, topics ...server.Topic) *feed {
 // tooMany refuses to follow more partitions than a cursor has room for.
 func (f *feed) tooMany() error {
 	if f.several {
-		return badRequest(CodeInvalidPartitions, "the topics have more than %d partitions in total: read fewer topics, "+
+		return problem.New(problem.CodeInvalidPartitions, "the topics have more than %d partitions in total: read fewer topics, "+
 			"or use a consumer group (POST /v1/groups/{group}/poll)", maxMerged)
 	}
 	t := &f.sources[0].topic
-	return badRequest(CodeInvalidPartitions,
+	return problem.New(problem.CodeInvalidPartitions,
 		"topic %s has %d partitions, and one request can follow at most %d: use a consumer group (POST /v1/groups/{group}/poll)",
 		t.Name, t.Partitions, maxMerged)
 }

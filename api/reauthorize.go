@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -30,7 +31,7 @@ func (l *license) holds(s *Server) error {
 	}
 	now := s.security.Current(l.who)
 	if now == nil {
-		return badRequest(CodeCredentialsExpired,
+		return problem.New(problem.CodeCredentialsExpired,
 			"the credentials that started this request were revoked or have expired; authenticate again")
 	}
 	l.who, l.asOf, l.previewed = now, version, time.Time{}

@@ -4,6 +4,11 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -31,16 +36,16 @@ type oneRecord struct {
 
 var recordGetParams = []string{"isolation", "format", "value", "topic_id", linearizable}
 
-func (o *oneRecord) names() []string { return o.known }
+func (o *oneRecord) Names() []string { return o.known }
 
-func (o *oneRecord) set(name, v string) (err error) {
+func (o *oneRecord) Set(name, v string) (err error) {
 	switch name {
 	case "isolation":
 		var isolation partition.Isolation
 		isolation, err = parseIsolation(v)
 		o.uncommitted = isolation == partition.ReadUncommitted
 	case linearizable:
-		o.linearizable, err = parseBool(name, v)
+		o.linearizable, err = request.ParseBool(name, v)
 	case "topic_id":
 		o.topicID, err = parseTopicID(name, v)
 	default:
@@ -56,7 +61,7 @@ type recordForm struct{ whole, embed bool }
 
 func (f *recordForm) set(name, v string) error {
 	if v != "json" {
-		return badParameter(name, "expected json, got %s; omit it to get the record's raw value", quoted(v))
+		return problem.InvalidParameter(name, "expected json, got %s; omit it to get the record's raw value", problem.Quote(v))
 	}
 	if name == "value" {
 		f.embed = true
@@ -68,7 +73,7 @@ func (f *recordForm) set(name, v string) error {
 
 func (f recordForm) check() error {
 	if f.embed && !f.whole {
-		return badParameter("value", "value=json requires format=json")
+		return problem.InvalidParameter("value", "value=json requires format=json")
 	}
 	return nil
 }
@@ -83,29 +88,29 @@ func (o *oneRecord) emit(_ *span, r *record.Record) bool {
 // getRecord answers with one record's exact bytes.
 func (s *Server) getRecord(w http.ResponseWriter, r *http.Request) {
 	if err := s.readRecord(w, r); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
 func (s *Server) readRecord(w http.ResponseWriter, r *http.Request) error {
-	name, err := pathTopic(r)
+	name, err := request.PathTopic(r)
 	if err != nil {
 		return err
 	}
-	number, err := pathPartition(r)
+	number, err := request.PathPartition(r)
 	if err != nil {
 		return err
 	}
-	text, err := pathParam(r, "offset")
+	text, err := request.PathParam(r, "offset")
 	if err != nil {
 		return err
 	}
-	offset, err := parseOffset("offset", text)
+	offset, err := request.ParseOffset("offset", text)
 	if err != nil {
 		return err
 	}
 	one := oneRecord{known: recordGetParams}
-	if err := readQuery(r.URL.RawQuery, &one); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, &one); err != nil {
 		return err
 	}
 	if err := one.form.check(); err != nil {
@@ -131,7 +136,7 @@ func (s *Server) readRecord(w http.ResponseWriter, r *http.Request) error {
 	if !one.found {
 		return s.hiddenRecord(r.Context(), t, number, offset, one, f.spans[0].offsets)
 	}
-	tag := rangeTag(t.ID, number, itoa(offset), formatJSON)
+	tag := rangeTag(t.ID, number, itoa(offset), response.JSON)
 	setReadHeaders(w.Header())
 	if one.topicID != nil {
 		cache := cacheForever
@@ -185,7 +190,7 @@ func (s *Server) hiddenRecord(
 		return err
 	}
 	if one.found {
-		return badRequest(CodeRecordAborted, "the transaction that wrote %s/%d, offset %d, was aborted; "+
+		return problem.New(problem.CodeRecordAborted, "the transaction that wrote %s/%d, offset %d, was aborted; "+
 			"use isolation=read_uncommitted to read the record anyway", t.Name, number, offset)
 	}
 	return e
@@ -193,8 +198,8 @@ func (s *Server) hiddenRecord(
 
 // unknownRecord: nothing was written there yet, or what was is of no consumer's
 // concern, or compacted away.
-func unknownRecord(topic string, p int32, offset, hw int64) *Error {
-	e := badRequest(CodeUnknownRecord, "%s/%d has no record at offset %d", topic, p, offset)
+func unknownRecord(topic string, p int32, offset, hw int64) *problem.Error {
+	e := problem.New(problem.CodeUnknownRecord, "%s/%d has no record at offset %d", topic, p, offset)
 	e.Members.HighWatermark = &hw
 	return e
 }
@@ -211,12 +216,12 @@ func (s *Server) writeRecord(
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
-	s.readerOf(r, middleware.Identity(w)).charge(auth.ConsumerByteRate, recordBytes(rec.Key, rec.Value, rec.Headers))
+	s.readAccountOf(r, middleware.Identity(w)).Charge(auth.ConsumerByteRate, quota.RecordBytes(rec.Key, rec.Value, rec.Headers))
 	if form.whole {
-		out := s.newAnswer(w, formatJSON)
-		defer out.release()
-		out.buf.b = append(appendRecordJSON(out.buf.b, p, rec, form.embed), '\n')
-		out.finish()
+		out := s.newResponse(w, response.JSON)
+		defer out.Release()
+		out.Buf.B = append(recordjson.AppendRecord(out.Buf.B, p, rec, form.embed), '\n')
+		out.Finish()
 		return
 	}
 	h["Log-Partition"] = []string{itoa(int64(p))}
@@ -227,17 +232,17 @@ func (s *Server) writeRecord(
 	if rec.Value != nil {
 		h["Content-Type"] = []string{mediaTypeOf(rec.Headers)}
 	}
-	setLogHeaders(h, rec, min(maxLogBytes, headRoom(r, h)))
+	setLogHeaders(h, rec, min(maxLogBytes, response.HeaderRoom(r, h)))
 	if rec.Value == nil {
 		w.WriteHeader(http.StatusNoContent) // a tombstone is not an empty value
 		return
 	}
 	h["Content-Length"] = []string{itoa(int64(len(rec.Value)))}
-	out := s.newAnswer(w, formatValue)
-	defer out.release()
-	out.begun = true
+	out := s.newResponse(w, response.Value)
+	defer out.Release()
+	out.Started = true
 	w.WriteHeader(http.StatusOK)
 	if r.Method != http.MethodHead {
-		out.send(rec.Value)
+		out.Send(rec.Value)
 	}
 }

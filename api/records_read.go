@@ -6,6 +6,9 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -21,16 +24,16 @@ const (
 // for.
 func (s *Server) getPartitionRecords(w http.ResponseWriter, r *http.Request) {
 	if err := s.readPartition(w, r); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
 func (s *Server) readPartition(w http.ResponseWriter, r *http.Request) error {
-	name, err := pathTopic(r)
+	name, err := request.PathTopic(r)
 	if err != nil {
 		return err
 	}
-	number, err := pathPartition(r)
+	number, err := request.PathPartition(r)
 	if err != nil {
 		return err
 	}
@@ -69,10 +72,10 @@ func (s *Server) answerRead(w http.ResponseWriter, r *http.Request, p *readParam
 	}
 	// Under a quota, a page is kept small and a stream is paused. A closed range keeps its
 	// size, because it has an ETag.
-	f.payer = s.readerOf(r, middleware.Identity(w))
-	if pages := p.format == formatJSON || p.format == formatBatch && p.maxBytes >= 0 && !p.closed(); !pages {
-		f.piece = f.payer.pieceSize(auth.ConsumerByteRate)
-	} else if size := f.payer.pageSize(p.byteBudget()); size < p.byteBudget() && !p.closed() {
+	f.payer = s.readAccountOf(r, middleware.Identity(w))
+	if pages := p.format == response.JSON || p.format == response.RecordBatch && p.maxBytes >= 0 && !p.closed(); !pages {
+		f.piece = f.payer.ChunkSize(auth.ConsumerByteRate)
+	} else if size := f.payer.PageSize(p.byteBudget()); size < p.byteBudget() && !p.closed() {
 		p.maxBytes = size
 	}
 	if f.over() {
@@ -85,9 +88,9 @@ func (s *Server) answerRead(w http.ResponseWriter, r *http.Request, p *readParam
 		}
 	}
 	switch {
-	case p.format == formatJSON:
+	case p.format == response.JSON:
 		return s.writePage(w, r, p, f)
-	case p.format == formatBatch:
+	case p.format == response.RecordBatch:
 		return s.writeBatches(w, r, p, f)
 	}
 	return s.writeStream(w, r, p, f)
@@ -137,7 +140,7 @@ func (s *Server) closedRange(w http.ResponseWriter, r *http.Request, p *readPara
 }
 
 // rangeTag is the ETag of what a partition holds in a range, or at an offset.
-func rangeTag(id server.TopicID, p int32, what string, f format) string {
+func rangeTag(id server.TopicID, p int32, what string, f response.Format) string {
 	b := make([]byte, 0, 96)
 	b = append(b, '"')
 	b = hex.AppendEncode(b, id[:])
@@ -145,7 +148,7 @@ func rangeTag(id server.TopicID, p int32, what string, f format) string {
 	b = append(b, itoa(int64(p))...)
 	b = append(b, '.')
 	b = append(b, what...)
-	b = append(b, f.tag()...)
+	b = append(b, f.ETagSuffix()...)
 	return string(append(b, '"'))
 }
 
@@ -167,15 +170,15 @@ func matchTag(lines []string, tag string) bool {
 // stream's retryable ones are events of a 200: EventSource gives up for ever on
 // any other status.
 func (s *Server) failRead(w http.ResponseWriter, r *http.Request, p *readParams, err error) error {
-	if !p.format.events() {
+	if !p.format.IsEventStream() {
 		return err
 	}
-	prob, _ := problemOf(err)
+	prob, _ := problem.From(err)
 	if !prob.Retryable {
 		return err
 	}
 	st := s.newStream(w, r, p, nil)
-	defer st.release()
+	defer st.Release()
 	st.fail(err)
 	return nil
 }
@@ -184,12 +187,12 @@ func (s *Server) failRead(w http.ResponseWriter, r *http.Request, p *readParams,
 // of its offsets.
 func (s *Server) getTopicRecords(w http.ResponseWriter, r *http.Request) {
 	if err := s.readTopic(w, r); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
 func (s *Server) readTopic(w http.ResponseWriter, r *http.Request) error {
-	name, err := pathTopic(r)
+	name, err := request.PathTopic(r)
 	if err != nil {
 		return err
 	}
@@ -197,9 +200,9 @@ func (s *Server) readTopic(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if p.format == formatBatch {
-		return badRequest(CodeNotAcceptable,
-			"record batches do not carry their partition: read /v1/topics/%s/partitions/N/records", clip(name))
+	if p.format == response.RecordBatch {
+		return problem.New(problem.CodeNotAcceptable,
+			"record batches do not carry their partition: read /v1/topics/%s/partitions/N/records", problem.Clip(name))
 	}
 	t, err := p.topic(s, name)
 	if err != nil {

@@ -6,6 +6,9 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -15,9 +18,9 @@ import (
 )
 
 var (
-	recordParams = []string{"key", "partition", "timestamp", "acks", "expect_offset", "fence", headerParam}
+	recordParams = []string{"key", "partition", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam}
 	// partitionRecordParams are those of a path that names the partition.
-	partitionRecordParams = []string{"key", "timestamp", "acks", "expect_offset", "fence", headerParam}
+	partitionRecordParams = []string{"key", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam}
 )
 
 // postRecord appends one record whose value is the body, whatever its type.
@@ -27,7 +30,7 @@ func (s *Server) postRecord(w http.ResponseWriter, r *http.Request) {
 	p := s.getProduce(r, recordParams, middleware.Identity(w))
 	defer putProduce(p)
 	if err := s.produceRecord(w, r, p); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
@@ -35,22 +38,22 @@ func (s *Server) postRecord(w http.ResponseWriter, r *http.Request) {
 func (s *Server) postPartitionRecord(w http.ResponseWriter, r *http.Request) {
 	p := s.getProduce(r, partitionRecordParams, middleware.Identity(w))
 	defer putProduce(p)
-	number, err := pathPartition(r)
+	number, err := request.PathPartition(r)
 	if err == nil {
 		p.partition = number
 		err = s.produceRecord(w, r, p)
 	}
 	if err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
 func (s *Server) produceRecord(w http.ResponseWriter, r *http.Request, p *produce) error {
-	name, err := pathTopic(r)
+	name, err := request.PathTopic(r)
 	if err != nil {
 		return err
 	}
-	if err := readQuery(r.URL.RawQuery, p); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, p); err != nil {
 		return err
 	}
 	if err := p.readHeaders(s, r); err != nil {
@@ -65,7 +68,7 @@ func (s *Server) produceRecord(w http.ResponseWriter, r *http.Request, p *produc
 			return err
 		}
 	}
-	if p.body, err = readBody(w, r, p.body, s.limits.MaxRecordBytes); err != nil {
+	if p.body, err = request.ReadBody(w, r, p.body, s.limits.MaxRecordBytes); err != nil {
 		return err
 	}
 	p.complete(r)
@@ -96,7 +99,7 @@ func (s *Server) directProduce(w http.ResponseWriter, r *http.Request, p *produc
 func (s *Server) createFor(w http.ResponseWriter, r *http.Request, p *produce, cond *partition.Conditions) (
 	answered bool, err error,
 ) {
-	rec := batchRecord{partition: anyPartition, key: p.key, value: p.body, headers: p.headers, timestamp: p.timestamp}
+	rec := recordjson.Record{Partition: anyPartition, Key: p.key, Value: p.body, Headers: p.headers, Timestamp: p.timestamp}
 	if err := p.check(&rec, p.idemKey); err != nil {
 		return false, err
 	}
@@ -132,7 +135,7 @@ func (s *Server) appendRecord(
 	if at.Partition == anyPartition {
 		return err
 	}
-	p.payer.charge(auth.ProducerByteRate, p.cost)
+	p.account.Charge(auth.ProducerByteRate, p.cost)
 	var appended partition.Appended
 	if err == nil {
 		appended, err = s.await(ctx, pending)
@@ -147,7 +150,7 @@ func (s *Server) appendRecord(
 		}
 		s.hint(w, r, topic, at.Partition) // it may be led by another node now
 	}
-	p.payer.settleWrite(p.cost, &appended, err)
+	p.account.SettleWrite(p.cost, &appended, err)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -17,7 +18,7 @@ func (s *Server) forbid(who *auth.Identity, op auth.Operation, on auth.Resource)
 func (s *Server) missing(who *auth.Identity, op auth.Operation, on auth.Resource) string {
 	what := op.String() + " on " + strings.ToLower(on.Type.String())
 	if on.Type != auth.Cluster {
-		what += " " + quoted(on.Name)
+		what += " " + problem.Quote(on.Name)
 	}
 	lacks := fmt.Sprintf("%s lacks %s; an administrator can grant it with: %s",
 		who.Principal, what, auth.AllowCommand(who.Principal, op, on))

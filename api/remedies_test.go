@@ -6,12 +6,15 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 )
 
 func detailOf(t *testing.T, h http.Handler, method, path, body string) string {
 	t.Helper()
 	w := exchange{method: method, path: path, body: body, bad: true}.do(t, h)
-	var p Problem
+	var p problem.Problem
 	if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil {
 		t.Fatalf("%s %s: %d %s: %v", method, path, w.Code, w.Body, err)
 	}
@@ -114,7 +117,7 @@ func TestFieldAtAnotherLevel(t *testing.T) {
 		`{"offsets":[{"group":"g"}]}`: "group: unknown field; a field of that name exists at another level of the document",
 		`{"offsets":[{"topc":"t"}]}`:  "topc: unknown field; did you mean topic?",
 	} {
-		if p, _ := problemOf(strictJSON([]byte(body), &v)); p.Code != CodeUnknownField || p.Detail != want {
+		if p, _ := problem.From(recordjson.StrictJSON([]byte(body), &v)); p.Code != problem.CodeUnknownField || p.Detail != want {
 			t.Errorf("%s: %s: %s; want %s", body, p.Code, p.Detail, want)
 		}
 	}

@@ -2,11 +2,15 @@ package api
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/go-chi/chi/v5"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/suggest"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/telemetry"
 )
@@ -81,19 +85,8 @@ func WritesRecord(r *http.Request) bool {
 	if r.Method != http.MethodPost || r.URL.RawPath != "" {
 		return false
 	}
-	_, ok := producePath(r.URL.Path)
+	_, ok := request.ProducePath(r.URL.Path)
 	return ok
-}
-
-// producePath is the topic of a path that producePattern matches.
-func producePath(path string) (topic string, ok bool) {
-	const prefix, suffix = "/v1/topics/", "/records"
-	if len(path) <= len(prefix)+len(suffix) || path[:len(prefix)] != prefix ||
-		path[len(path)-len(suffix):] != suffix {
-		return "", false
-	}
-	topic = path[len(prefix) : len(path)-len(suffix)]
-	return topic, strings.IndexByte(topic, '/') < 0
 }
 
 // spec gives each route its limits.
@@ -131,7 +124,7 @@ func opsPath(path string) bool {
 func (s *Server) routes(r chi.Router, d Deps) {
 	gen.HandlerWithOptions(
 		gen.NewStrictHandlerWithOptions(s, nil, gen.StrictHTTPServerOptions{
-			RequestErrorHandlerFunc: writeProblem, ResponseErrorHandlerFunc: writeProblem,
+			RequestErrorHandlerFunc: problem.Write, ResponseErrorHandlerFunc: problem.Write,
 		}),
 		gen.ChiServerOptions{BaseRouter: r, ErrorHandlerFunc: bindingProblem})
 	// Not generated: the released interfaces must not grow.
@@ -173,7 +166,7 @@ func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
 		Logger: s.logger, Now: s.now, Registry: d.Registry, Buckets: telemetry.Buckets(), Tracer: s.tracer,
 		Draining: draining, AllowedHosts: d.AllowedHosts, AllowedOrigins: d.AllowedOrigins,
 		MaxInFlightBytes: s.limits.MaxInFlightBytes, MaxRatio: s.limits.MaxRatio,
-		BodyTimeout: s.limits.BodyTimeout, Fail: writeProblem, AnyHost: s.anyHost, Audit: s.recordDenial,
+		BodyTimeout: s.limits.BodyTimeout, Fail: problem.Write, AnyHost: s.anyHost, Audit: s.recordDenial,
 	})
 	if err != nil {
 		// server/config has checked the origins: this is a mistake of the caller.
@@ -197,7 +190,7 @@ func (s *Server) router(d Deps) (http.Handler, *chi.Mux) {
 			download(mux, w, r)
 			return
 		}
-		writeProblem(w, r, pathProblem(r.Method, r.URL.Path, patterns))
+		problem.Write(w, r, suggest.NotFound(r.Method, r.URL.Path, patterns))
 	})
 	mux.MethodNotAllowed(func(w http.ResponseWriter, r *http.Request) { methodProblem(mux, w, r) })
 	front := &shortcut{router: mux}
@@ -212,9 +205,9 @@ func servePage(pages http.Handler, w http.ResponseWriter, r *http.Request) {
 		pages.ServeHTTP(w, r)
 		return
 	}
-	e := badRequest(CodeMethodNotAllowed, "this path supports GET, HEAD, not %s", clip(r.Method))
+	e := problem.New(problem.CodeMethodNotAllowed, "this path supports GET, HEAD, not %s", problem.Clip(r.Method))
 	e.Allow = "GET, HEAD"
-	writeProblem(w, r, e)
+	problem.Write(w, r, e)
 }
 
 // NewOps makes the handler of the operations address: health and metrics, for whoever
@@ -224,7 +217,7 @@ func NewOps(d Deps) http.Handler {
 	s := newServer(d)
 	mux := chi.NewRouter()
 	mux.NotFound(func(w http.ResponseWriter, r *http.Request) {
-		writeProblem(w, r, badRequest(CodeNotFound,
+		problem.Write(w, r, problem.New(problem.CodeNotFound,
 			"this address serves only /livez, /readyz and /metrics; the API is on the node's --http address"))
 	})
 	mux.MethodNotAllowed(func(w http.ResponseWriter, r *http.Request) { methodProblem(mux, w, r) })
@@ -245,13 +238,13 @@ func methodProblem(mux *chi.Mux, w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if len(allow) == 0 {
-		writeProblem(w, r, badRequest(CodeNotFound, "no operation has the path %s", clip(r.URL.Path)))
+		problem.Write(w, r, problem.New(problem.CodeNotFound, "no operation has the path %s", problem.Clip(r.URL.Path)))
 		return
 	}
-	e := badRequest(CodeMethodNotAllowed, "this path supports %s, not %s", strings.Join(allow, ", "), clip(r.Method))
-	e.Detail += methodRemedy(r.Method, mux.Find(chi.NewRouteContext(), allow[0], path), allow)
+	e := problem.New(problem.CodeMethodNotAllowed, "this path supports %s, not %s", strings.Join(allow, ", "), problem.Clip(r.Method))
+	e.Detail += suggest.Method(r.Method, mux.Find(chi.NewRouteContext(), allow[0], path), allow)
 	e.Allow = strings.Join(allow, ", ")
-	writeProblem(w, r, e)
+	problem.Write(w, r, e)
 }
 
 // dataRoutes registers the data plane: what writes and reads records. Its
@@ -294,4 +287,14 @@ func (s *Server) dataRoutes(r chi.Router) {
 	r.Head(key, s.getKey)
 	r.Put(key, s.putKey)
 	r.Delete(key, s.deleteKey)
+}
+
+// routePatterns lists the router's paths, sorted.
+func routePatterns(mux *chi.Mux) []string {
+	var patterns []string
+	for _, route := range mux.Routes() {
+		patterns = append(patterns, route.Pattern)
+	}
+	slices.Sort(patterns)
+	return patterns
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/go-chi/chi/v5"
+
+	"github.com/chroniklog/chronik/api/internal/request"
 )
 
 // The shortcut takes exactly what the router would route to the same handler,
@@ -31,7 +33,7 @@ func TestShortcutAgreesWithTheRouter(t *testing.T) {
 		front := &shortcut{
 			router: mux,
 			produce: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-				topic, err := pathTopic(r)
+				topic, err := request.PathTopic(r)
 				if err != nil {
 					t.Errorf("%s: %v", path, err)
 				}

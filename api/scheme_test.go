@@ -5,34 +5,14 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 )
-
-func TestTargetURL(t *testing.T) {
-	t.Parallel()
-	for given, want := range map[target]string{
-		{"", server.TLSRemote, true}:                "",
-		{"n2:8080", server.TLSUnknown, false}:       "http://n2:8080",
-		{"n2:8080", server.TLSUnknown, true}:        "",
-		{"n2:443", server.TLSUnknown, true}:         "https://n2:443",
-		{"n2:8080", server.TLSOptional, false}:      "http://n2:8080",
-		{"n2:8080", server.TLSOptional, true}:       "https://n2:8080",
-		{"n2:8080", server.TLSRemote, false}:        "https://n2:8080",
-		{"[::1]:8080", server.TLSRemote, false}:     "http://[::1]:8080",
-		{"localhost:8080", server.TLSRemote, false}: "http://localhost:8080",
-		{"localhost:8080", server.TLSRemote, true}:  "https://localhost:8080",
-		{"localhost:8443", server.TLSOnly, false}:   "https://localhost:8443",
-	} {
-		if got := given.url(); got != want {
-			t.Errorf("%+v: got %q, want %q", given, got, want)
-		}
-	}
-}
 
 func TestProblemKeepsTLS(t *testing.T) {
 	t.Parallel()
 	for url, want := range map[string]string{"http://n1/": "n2:8080", "https://n1/": "https://n2:8080"} {
-		p, _ := requestProblem(httptest.NewRequest("POST", url, nil), &server.NotLeaderError{Leader: 2, Addr: "n2:8080"})
+		p, _ := problem.ForRequest(httptest.NewRequest("POST", url, nil), &server.NotLeaderError{Leader: 2, Addr: "n2:8080"})
 		if p.LeaderURL != want {
 			t.Errorf("%s: leader_url is %q, want %q", url, p.LeaderURL, want)
 		}

@@ -11,6 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chroniklog/chronik/api/internal/cpuload"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -101,7 +103,7 @@ func (sc *scan) enter(ctx context.Context) error {
 	select {
 	case sc.s.scans.places <- struct{}{}:
 	case <-t.C:
-		return badRequest(CodeThrottled, "this node is already running %d searches, which is its limit: retry later, or use another node",
+		return problem.New(problem.CodeThrottled, "this node is already running %d searches, which is its limit: retry later, or use another node",
 			cap(sc.s.scans.places))
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -240,7 +242,7 @@ func (f *feed) appendSearch(dst []byte) []byte {
 		dst = append(append(dst, m.name...), itoa(m.n)...)
 	}
 	if sc.failed > 0 {
-		dst = appendText(append(dst, `,"first_failure":`...), sc.failure)
+		dst = recordjson.AppendText(append(dst, `,"first_failure":`...), sc.failure)
 	}
 	return append(dst, '}')
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
 )
 
 // searchServer has 20,000 records in one partition, and a clock that each look at
@@ -115,7 +117,7 @@ func TestSearchPlaces(t *testing.T) {
 	s, h := searchServer(t, Limits{MaxScans: 1, ScanWait: time.Millisecond})
 	s.scans.places <- struct{}{}
 	w := httptest.NewRecorder()
-	if h.ServeHTTP(w, get(recordsPath+"?"+lastOf)); w.Code != http.StatusTooManyRequests || !strings.Contains(w.Body.String(), CodeThrottled) {
+	if h.ServeHTTP(w, get(recordsPath+"?"+lastOf)); w.Code != http.StatusTooManyRequests || !strings.Contains(w.Body.String(), problem.CodeThrottled) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 	w = httptest.NewRecorder()

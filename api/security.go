@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/security"
@@ -95,7 +96,7 @@ func (s *Server) ListUsers(context.Context, gen.ListUsersRequestObject) (gen.Lis
 func (s *Server) user(name string) (gen.User, error) {
 	u := s.security.Accounts().User(name)
 	if u == nil {
-		return gen.User{}, badRequest(CodeUnknownUser, "user %s does not exist", quoted(name))
+		return gen.User{}, problem.New(problem.CodeUnknownUser, "user %s does not exist", problem.Quote(name))
 	}
 	return userJSON(u), nil
 }
@@ -173,7 +174,7 @@ func patternJSON(k auth.PatternType) *gen.PatternType {
 func pattern(kind, name string, p *gen.PatternType) (out auth.Pattern, err error) {
 	out = auth.Pattern{Name: name, Kind: auth.Literal}
 	if out.Type, err = auth.ParseResourceType(kind); err != nil {
-		return out, badField("type", "%s", err)
+		return out, problem.InvalidField("type", "%s", err)
 	}
 	if p != nil && *p == gen.Prefixed {
 		out.Kind = auth.Prefixed
@@ -212,7 +213,7 @@ func (s *Server) CreateToken(ctx context.Context, req gen.CreateTokenRequestObje
 		for _, name := range g.Operations {
 			op, err := auth.ParseOperation(name)
 			if err != nil {
-				return nil, badField("scope.operations", "%s", err)
+				return nil, problem.InvalidField("scope.operations", "%s", err)
 			}
 			grant.Operations = append(grant.Operations, op)
 		}
@@ -223,7 +224,7 @@ func (s *Server) CreateToken(ctx context.Context, req gen.CreateTokenRequestObje
 	case *seconds == 0:
 		spec.Expires = security.Never
 	case *seconds > maxTokenSeconds:
-		return nil, badField("expires_in_seconds", "expected at most %d, or 0 for a token that never expires", maxTokenSeconds)
+		return nil, problem.InvalidField("expires_in_seconds", "expected at most %d, or 0 for a token that never expires", maxTokenSeconds)
 	default:
 		spec.Expires = time.Duration(*seconds) * time.Second
 	}
@@ -269,16 +270,16 @@ func aclFilter(p gen.ListACLsParams) (match func(auth.ACL) bool, named bool, err
 	var on auth.ResourceType
 	if p.Operation != nil {
 		if op, err = auth.ParseOperation(*p.Operation); err != nil {
-			return nil, false, badParameter("operation", "%s", err)
+			return nil, false, problem.InvalidParameter("operation", "%s", err)
 		}
 	}
 	if p.Type != nil {
 		if on, err = auth.ParseResourceType(*p.Type); err != nil {
-			return nil, false, badParameter("type", "%s", err)
+			return nil, false, problem.InvalidParameter("type", "%s", err)
 		}
 	}
 	if p.Pattern != nil && !p.Pattern.Valid() {
-		return nil, false, badParameter("pattern", "expected literal or prefixed, got %s", quoted(string(*p.Pattern)))
+		return nil, false, problem.InvalidParameter("pattern", "expected literal or prefixed, got %s", problem.Quote(string(*p.Pattern)))
 	}
 	return func(a auth.ACL) bool {
 		return is(p.Principal, a.Principal) && (op == 0 || a.Operation == op) && (on == 0 || a.Type == on) &&
@@ -308,7 +309,7 @@ func (s *Server) CreateACL(ctx context.Context, req gen.CreateACLRequestObject) 
 	}
 	op, err := auth.ParseOperation(b.Operation)
 	if err != nil {
-		return nil, badField("operation", "%s", err)
+		return nil, problem.InvalidField("operation", "%s", err)
 	}
 	rule := auth.ACL{Pattern: p, Principal: b.Principal, Host: "*", Operation: op, Deny: deref(b.Deny)}
 	if b.Host != nil {
@@ -324,7 +325,7 @@ func (s *Server) CreateACL(ctx context.Context, req gen.CreateACLRequestObject) 
 func (s *Server) DeleteACLs(ctx context.Context, req gen.DeleteACLsRequestObject) (gen.DeleteACLsResponseObject, error) {
 	match, named, err := aclFilter(gen.ListACLsParams(req.Params))
 	if err == nil && !named {
-		err = badRequest(CodeBadRequest, "select the ACLs with at least one of principal, operation, type and name")
+		err = problem.New(problem.CodeBadRequest, "select the ACLs with at least one of principal, operation, type and name")
 	}
 	if err != nil {
 		return nil, err
@@ -351,7 +352,7 @@ func (s *Server) AlterQuota(ctx context.Context, req gen.AlterQuotaRequestObject
 	q := auth.Quota{User: deref(req.Body.User), ClientID: deref(req.Body.ClientId), Limits: map[string]float64{}}
 	for name, limit := range req.Body.Limits {
 		if limit != nil && *limit <= 0 {
-			return nil, badField("limits."+clip(name), "expected a number above 0, or null for no limit, got %v", *limit)
+			return nil, problem.InvalidField("limits."+problem.Clip(name), "expected a number above 0, or null for no limit, got %v", *limit)
 		}
 		q.Limits[name] = deref(limit)
 	}

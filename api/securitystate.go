@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -57,7 +58,7 @@ func (s *Server) CheckACL(ctx context.Context, req gen.CheckACLRequestObject) (g
 	}
 	op, err := auth.ParseOperation(b.Operation)
 	if err != nil {
-		return nil, badField("operation", "%s", err)
+		return nil, problem.InvalidField("operation", "%s", err)
 	}
 	asked := who // within the scope of the token, from the caller's address
 	if !own {
@@ -94,7 +95,7 @@ func askedIdentity(a *auth.Accounts, q *gen.ACLQuestion) (*auth.Identity, error)
 	if q.Host != nil {
 		host, err := netip.ParseAddr(strings.TrimSpace(*q.Host))
 		if err != nil {
-			return nil, badField("host", "%s is not an IP address", quoted(*q.Host))
+			return nil, problem.InvalidField("host", "%s is not an IP address", problem.Quote(*q.Host))
 		}
 		who.Host = host.Unmap()
 	}

@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 )
 
 // The tests in this file check what openapi-generator needs. "make clients" runs the generator itself.
@@ -104,14 +105,14 @@ func TestUnsetValueOrJSON(t *testing.T) {
 		{`{"json":null,"value":"eA==","encoding":"base64"}`, `x`, false},
 		{`{"value":[1],"json":null}`, `[1]`, true},
 	} {
-		var rec batchRecord
-		err := newRecordScanner(limits.record()).line([]byte(tc.line), &rec)
-		if err != nil || rec.value == nil || string(rec.value) != tc.want || rec.document != tc.document {
-			t.Errorf("%s: value %q, document %v, error %v; want %q, %v", tc.line, rec.value, rec.document, err, tc.want, tc.document)
+		var rec recordjson.Record
+		err := recordjson.NewScanner(limits.record()).Line([]byte(tc.line), &rec)
+		if err != nil || rec.Value == nil || string(rec.Value) != tc.want || rec.Document != tc.document {
+			t.Errorf("%s: value %q, document %v, error %v; want %q, %v", tc.line, rec.Value, rec.Document, err, tc.want, tc.document)
 		}
 	}
 	// It could be a tombstone, the document null, or a misspelled field.
-	if err := newRecordScanner(limits.record()).line([]byte(`{"value":null,"json":null}`), new(batchRecord)); err == nil {
+	if err := recordjson.NewScanner(limits.record()).Line([]byte(`{"value":null,"json":null}`), new(recordjson.Record)); err == nil {
 		t.Error("a record whose value and json are both null was accepted")
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
 )
 
 // description is what the tests look at of openapi.yaml.
@@ -31,7 +32,7 @@ type problemDoc struct {
 	Status    int
 	Title     string
 	Retryable bool
-	Outcome   Outcome
+	Outcome   problem.Outcome
 }
 
 type operation struct {
@@ -110,9 +111,9 @@ func TestCodesAreDescribed(t *testing.T) {
 	}
 	var codes []string
 	table := make(map[string]problemDoc)
-	for _, r := range problemTable {
-		codes = append(codes, r.code)
-		table[r.code] = problemDoc{r.status, r.title, r.retryable, r.outcome}
+	for _, r := range problem.Table {
+		codes = append(codes, r.Code)
+		table[r.Code] = problemDoc{r.Status, r.Title, r.Retryable, r.Outcome}
 	}
 	slices.Sort(codes)
 	slices.Sort(schema.Enum)
@@ -259,9 +260,9 @@ func TestGeneratedCodeIsCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range problemTable {
-		if !strings.Contains(string(text), fmt.Sprintf("ErrorCode = %q", r.code)) {
-			t.Errorf("api/gen/control.gen.go lacks the code %s: run make gen", r.code)
+	for _, r := range problem.Table {
+		if !strings.Contains(string(text), fmt.Sprintf("ErrorCode = %q", r.Code)) {
+			t.Errorf("api/gen/control.gen.go lacks the code %s: run make gen", r.Code)
 		}
 	}
 }

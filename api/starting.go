@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
 )
 
 // startWait is how long a request waits for a node that starts. Most starts are
@@ -79,5 +81,5 @@ func (s *Starting) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Starting) refuse(w http.ResponseWriter, r *http.Request) {
-	writeProblem(w, r, badRequest(CodeNotReady, "[-]started: %v", s.reason()))
+	problem.Write(w, r, problem.New(problem.CodeNotReady, "[-]started: %v", s.reason()))
 }

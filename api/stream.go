@@ -3,6 +3,10 @@ package api
 import (
 	"net/http"
 	"time"
+
+	"github.com/chroniklog/chronik/api/internal/bufpool"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/response"
 )
 
 // A stream is the answer of a read that is not one page: NDJSON, server-sent
@@ -25,8 +29,8 @@ import (
 // shutdown aborts the connection, so that a partial result never looks complete.
 // A strict stream does both: it reports why it ends early, then aborts.
 type stream struct {
-	*answer
-	s *Server
+	*response.Writer
+	s     *Server
 	r     *http.Request
 	feed  *feed // nil: only an error is to be told
 	live  bool
@@ -47,15 +51,9 @@ type stream struct {
 
 // Reasons for the end of a stream.
 const (
-	endTail     = "tail"        // all that there was has been sent
-	endRange    = "end"         // the offset end was reached
-	endLimit    = "limit"       // limit or max_bytes was reached
-)
-
-// Reasons in the end line of a read that stopped before it was complete.
-const (
-	endShutdown = "shutdown"    // reconnect now: another node, or this one soon
-	endSlow     = "slow_reader" // the client was too slow; resume from here
+	endTail  = "tail"  // all that there was has been sent
+	endRange = "end"   // the offset end was reached
+	endLimit = "limit" // limit or max_bytes was reached
 )
 
 // growthChecks is how often, per heartbeat, an idle stream looks whether its
@@ -64,12 +62,12 @@ const growthChecks = 4
 
 func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams, f *feed) *stream {
 	st := &stream{
-		answer: s.newAnswer(w, p.format), s: s, r: r, feed: f, live: p.live(), embed: p.embed,
+		Writer: s.newResponse(w, p.format), s: s, r: r, feed: f, live: p.live(), embed: p.embed,
 		left: p.budget(), room: p.byteBudget(), bound: p.limit >= 0, last: s.now(),
 	}
 	h := w.Header()
 	// A browser saves a download, and a cache stores a closed range, whatever its last line says.
-	st.strict = p.strict || p.format == formatValue || h["Content-Disposition"] != nil || h.Get("Cache-Control") == cacheMinute ||
+	st.strict = p.strict || p.format == response.Value || h["Content-Disposition"] != nil || h.Get("Cache-Control") == cacheMinute ||
 		h.Get("Cache-Control") == cacheForever
 	if f != nil && f.resumed != nil && f.resumed.left != unlimited {
 		st.left, st.bound = f.resumed.left, true
@@ -78,10 +76,10 @@ func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams
 	case f == nil:
 	case st.live:
 		f.onMiss = st.miss
-	case p.format == formatValue:
+	case p.format == response.Value:
 		f.onMiss = func() {
-			f.headMissed(h, st.begun)
-			if !st.begun {
+			f.headMissed(h, st.Started)
+			if !st.Started {
 				fitMissed(r, h)
 			}
 		}
@@ -93,8 +91,8 @@ func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams
 		h["Cache-Control"] = []string{"no-store, no-transform"}
 		h["X-Accel-Buffering"] = []string{"no"} // nginx
 	}
-	if p.format.events() {
-		st.buf.b = appendRetry(st.buf.b)
+	if p.format.IsEventStream() {
+		st.Buf.B = appendRetry(st.Buf.B)
 	}
 	return st
 }
@@ -103,13 +101,13 @@ func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams
 // anything was sent.
 func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, p *readParams, f *feed) error {
 	st := s.newStream(w, r, p, f)
-	defer st.release()
-	if p.format == formatValue {
+	defer st.Release()
+	if p.format == response.Value {
 		w.Header()["Trailer"] = []string{st.trailer()}
 	}
 	n, err := st.turn()
 	if r.Method == http.MethodHead && (n > 0 || err == nil) {
-		st.begin() // who wants the head only does not wait for records
+		st.Start() // who wants the head only does not wait for records
 		return nil
 	}
 	// What comes first may be no record: a fence, say. The wait goes on then.
@@ -160,7 +158,7 @@ func (st *stream) run(err error) {
 		case err != nil:
 			st.fail(err)
 			return
-		case st.err != nil || st.r.Context().Err() != nil:
+		case st.Err != nil || st.r.Context().Err() != nil:
 			st.abortIfStrict() // the client has gone, or has only closed its sending side
 			return
 		case st.left <= 0 || st.room <= 0:
@@ -174,11 +172,11 @@ func (st *stream) run(err error) {
 			}
 			st.end(st.doneReason())
 			return
-		case st.live && st.slow > st.s.limits.Heartbeat:
-			st.end(endSlow)
+		case st.live && st.LastWrite > st.s.limits.Heartbeat:
+			st.end(recordjson.EndSlowReader)
 			return
 		case st.draining():
-			st.end(endShutdown)
+			st.end(recordjson.EndShutdown)
 			return
 		case st.feed.overdrawn > 0:
 			err = st.throttle()
@@ -187,8 +185,8 @@ func (st *stream) run(err error) {
 		var n int
 		if n, err = st.turn(); n > 0 || err != nil {
 			st.last = st.s.now()
-			if len(st.buf.b) >= flushAt {
-				st.write()
+			if len(st.Buf.B) >= flushAt {
+				st.Drain()
 			}
 			if st.feed.scan != nil {
 				st.progress()
@@ -213,7 +211,7 @@ func (st *stream) throttle() error {
 	if st.live {
 		heartbeat = st.heartbeat
 	}
-	if err := st.feed.throttle(st.r.Context(), st.answer, heartbeat); st.r.Context().Err() == nil {
+	if err := st.feed.throttle(st.r.Context(), st.Writer, heartbeat); st.r.Context().Err() == nil {
 		return err
 	}
 	return nil // run sees that the client has gone
@@ -223,15 +221,15 @@ func (st *stream) throttle() error {
 func (st *stream) progress() {
 	now := st.s.now()
 	switch {
-	case st.format != formatValue && now.Sub(st.told) >= searchBeat:
+	case st.Format != response.Value && now.Sub(st.told) >= searchBeat:
 		st.heartbeat()
 		st.told = now
-	case len(st.buf.b) == 0 || now.Sub(st.shown) < searchShow:
+	case len(st.Buf.B) == 0 || now.Sub(st.shown) < searchShow:
 		return
 	}
 	st.shown = now
-	st.write()
-	st.flush()
+	st.Drain()
+	st.Flush()
 }
 
 // await has a finite search that found nothing up to the tail wait for more.
@@ -265,9 +263,9 @@ func (st *stream) draining() bool {
 // idle sends what was gathered and waits for a reason to look again. The
 // subscription comes before the look that finds nothing, so no signal is lost.
 func (st *stream) idle() error {
-	if len(st.buf.b) > 0 || !st.begun {
-		st.write()
-		st.flush()
+	if len(st.Buf.B) > 0 || !st.Started {
+		st.Drain()
+		st.Flush()
 		return nil
 	}
 	if st.feed.wake == nil {
@@ -275,8 +273,8 @@ func (st *stream) idle() error {
 	}
 	st.feed.scan.leave()
 	beat := st.s.limits.Heartbeat
-	putBuffer(st.buf) // thousands of idle streams hold none
-	st.buf = nil
+	bufpool.Put(st.Buf) // thousands of idle streams hold none
+	st.Buf = nil
 	t := getTimer(beat / growthChecks)
 	select {
 	case <-st.feed.wake:
@@ -285,7 +283,7 @@ func (st *stream) idle() error {
 	case <-t.C:
 	}
 	putTimer(t)
-	st.buf = getBuffer()
+	st.Buf = bufpool.Get()
 	err := st.feed.grow()
 	if err == nil && st.s.now().Sub(st.last) >= beat-beat/growthChecks {
 		st.heartbeat()

@@ -5,6 +5,9 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/storage/record"
@@ -19,53 +22,53 @@ func appendRetry(dst []byte) []byte {
 
 // emit implements emitter.
 func (st *stream) emit(sp *span, r *record.Record) bool {
-	before := len(st.buf.b)
+	before := len(st.Buf.B)
 	st.left--
-	switch st.format {
-	case formatValue:
+	switch st.Format {
+	case response.Value:
 		if r.Value != nil {
-			st.buf.b = append(append(st.buf.b, r.Value...), '\n')
+			st.Buf.B = append(append(st.Buf.B, r.Value...), '\n')
 		}
-	case formatSSE:
+	case response.SSE:
 		if st.open {
-			st.buf.b = append(st.buf.b, ',')
+			st.Buf.B = append(st.Buf.B, ',')
 		} else {
 			st.open = true
-			st.buf.b = append(st.buf.b, "event: records\ndata: {\"records\":["...)
+			st.Buf.B = append(st.Buf.B, "event: records\ndata: {\"records\":["...)
 		}
-		st.buf.b = st.feed.appendRecord(st.buf.b, sp, r, st.embed)
-	case formatMessages:
-		st.buf.b = append(st.buf.b, "data: "...)
-		st.buf.b = st.feed.appendRecord(st.buf.b, sp, r, st.embed)
+		st.Buf.B = st.feed.appendRecord(st.Buf.B, sp, r, st.embed)
+	case response.Messages:
+		st.Buf.B = append(st.Buf.B, "data: "...)
+		st.Buf.B = st.feed.appendRecord(st.Buf.B, sp, r, st.embed)
 		st.closeData()
 	default:
-		st.buf.b = append(st.feed.appendRecord(st.buf.b, sp, r, st.embed), '\n')
+		st.Buf.B = append(st.feed.appendRecord(st.Buf.B, sp, r, st.embed), '\n')
 	}
-	st.room -= int64(len(st.buf.b) - before)
-	if len(st.buf.b) >= flushAt && st.format != formatSSE && st.feed.scan == nil { // a search holds a processor
-		st.write()
+	st.room -= int64(len(st.Buf.B) - before)
+	if len(st.Buf.B) >= flushAt && st.Format != response.SSE && st.feed.scan == nil { // a search holds a processor
+		st.Drain()
 	}
-	return st.left > 0 && st.room > 0 && st.err == nil && len(st.buf.b) < readChunk
+	return st.left > 0 && st.room > 0 && st.Err == nil && len(st.Buf.B) < readChunk
 }
 
 // closeEvent ends the event records, whose id is where to resume after it.
 func (st *stream) closeEvent(index int) {
 	st.open = false
-	st.buf.b = append(st.buf.b, "],"...)
-	st.buf.b = st.appendPlace(st.buf.b, index)
-	st.buf.b = append(st.buf.b, '}')
+	st.Buf.B = append(st.Buf.B, "],"...)
+	st.Buf.B = st.appendPlace(st.Buf.B, index)
+	st.Buf.B = append(st.Buf.B, '}')
 	st.closeData()
 }
 
 // closeData ends an event with its id.
 func (st *stream) closeData() {
-	st.buf.b = append(st.buf.b, "\nid: "...)
+	st.Buf.B = append(st.Buf.B, "\nid: "...)
 	left := int64(unlimited)
 	if st.bound {
 		left = st.left
 	}
-	st.buf.b = appendEventID(st.buf.b, st.feed, left)
-	st.buf.b = append(st.buf.b, "\n\n"...)
+	st.Buf.B = appendEventID(st.Buf.B, st.feed, left)
+	st.Buf.B = append(st.Buf.B, "\n\n"...)
 }
 
 // appendPlace appends the members that tell where the stream is.
@@ -92,22 +95,22 @@ func (st *stream) heartbeat() {
 
 // end tells that the stream is over and why.
 func (st *stream) end(reason string) {
-	early := reason == endShutdown || reason == endSlow
+	early := reason == recordjson.EndShutdown || reason == recordjson.EndSlowReader
 	switch {
-	case st.format == formatValue && early:
+	case st.Format == response.Value && early:
 		st.fail(server.ErrShuttingDown) // values are never live, so no reader is too slow
 		return
-	case st.format == formatValue:
+	case st.Format == response.Value:
 		st.endValues()
 		return
 	}
 	st.control("end", reason)
 	if !st.live && !(early && st.strict) {
-		st.finish()
+		st.Finish()
 		return
 	}
-	st.write()
-	st.flush()
+	st.Drain()
+	st.Flush()
 	if early {
 		st.abortIfStrict()
 	}
@@ -115,15 +118,15 @@ func (st *stream) end(reason string) {
 
 // endValues completes bare values. Their position is a header if nothing was sent yet.
 func (st *stream) endValues() {
-	h := st.w.Header()
+	h := st.W.Header()
 	h[st.trailer()] = []string{st.trailerValue()}
-	if !st.begun {
+	if !st.Started {
 		delete(h, "Trailer")
-		if fitMissed(st.r, h); headRoom(st.r, h) < 0 { // a cursor of very many topics
+		if fitMissed(st.r, h); response.HeaderRoom(st.r, h) < 0 { // a cursor of very many topics
 			delete(h, st.trailer())
 		}
 	}
-	st.finish()
+	st.Finish()
 }
 
 // abortIfStrict ends a strict stream without the end of its body, which every HTTP client
@@ -136,8 +139,8 @@ func (st *stream) abortIfStrict() {
 
 // control gathers an event, or a line, without records.
 func (st *stream) control(name, reason string) {
-	b := st.buf.b
-	if st.format.events() {
+	b := st.Buf.B
+	if st.Format.IsEventStream() {
 		b = append(append(append(b, "event: "...), name...), "\ndata: {"...)
 	} else {
 		b = append(append(append(b, `{"`...), name...), `":{`...)
@@ -149,35 +152,35 @@ func (st *stream) control(name, reason string) {
 	if st.live || name == "end" {
 		b = st.feed.appendMissed(b)
 	}
-	st.buf.b = append(b, '}')
-	if st.format.events() {
+	st.Buf.B = append(b, '}')
+	if st.Format.IsEventStream() {
 		st.closeData()
 		return
 	}
-	st.buf.b = append(st.buf.b, "}\n"...)
+	st.Buf.B = append(st.Buf.B, "}\n"...)
 }
 
 // fail tells that the stream is over because of err.
 func (st *stream) fail(err error) {
 	switch {
-	case st.format == formatValue && !st.begun:
-		delete(st.w.Header(), "Trailer")
-		writeProblem(st.w, st.r, err)
+	case st.Format == response.Value && !st.Started:
+		delete(st.W.Header(), "Trailer")
+		problem.Write(st.W, st.r, err)
 		return
-	case st.format == formatValue:
-		middleware.NoteError(st.w, err) // the body has no room for it
-		middleware.ReportError(st.w, st.r, err)
-	case st.format.events():
-		st.buf.b = append(st.buf.b, "event: error\ndata: "...)
-		st.buf.b = appendProblem(st.buf.b, st.w, st.r, err)
-		st.buf.b = append(st.buf.b, "\n\n"...)
+	case st.Format == response.Value:
+		middleware.NoteError(st.W, err) // the body has no room for it
+		middleware.ReportError(st.W, st.r, err)
+	case st.Format.IsEventStream():
+		st.Buf.B = append(st.Buf.B, "event: error\ndata: "...)
+		st.Buf.B = problem.AppendJSON(st.Buf.B, st.W, st.r, err)
+		st.Buf.B = append(st.Buf.B, "\n\n"...)
 	default:
-		st.buf.b = append(st.buf.b, `{"error":`...)
-		st.buf.b = appendProblem(st.buf.b, st.w, st.r, err)
-		st.buf.b = append(st.buf.b, "}\n"...)
+		st.Buf.B = append(st.Buf.B, `{"error":`...)
+		st.Buf.B = problem.AppendJSON(st.Buf.B, st.W, st.r, err)
+		st.Buf.B = append(st.Buf.B, "}\n"...)
 	}
-	st.write()
-	st.flush()
+	st.Drain()
+	st.Flush()
 	st.abortIfStrict()
 }
 

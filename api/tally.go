@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -38,7 +40,7 @@ func (t *tally) add(res *result, place string, n int64) {
 		return
 	}
 	t.shown = append(t.shown, `{"error":`...)
-	t.shown = appendProblem(t.shown, t.w, t.r, inLine(res.err, res.line))
+	t.shown = problem.AppendJSON(t.shown, t.w, t.r, inLine(res.err, res.line))
 	t.shown = append(append(append(t.shown, `,"`...), place...), `":`...)
 	t.shown = append(strconv.AppendInt(t.shown, n, 10), "},"...)
 }
@@ -49,7 +51,7 @@ func (t *tally) cut(err error) {
 	t.worst.first(err)
 	t.failed++
 	t.shown = append(t.shown, `{"error":`...)
-	t.shown = appendProblem(t.shown, t.w, t.r, err)
+	t.shown = problem.AppendJSON(t.shown, t.w, t.r, err)
 	t.shown = append(t.shown, "},"...)
 }
 
@@ -57,7 +59,7 @@ func (t *tally) noteTemporary(err error) {
 	if t.temporary != nil || t.p.idemKey == "" {
 		return
 	}
-	if p, _ := problemOf(err); p.Retryable || p.Code == CodeOutcomeUnknown {
+	if p, _ := problem.From(err); p.Retryable || p.Code == problem.CodeOutcomeUnknown {
 		t.temporary = err
 	}
 }
@@ -71,9 +73,9 @@ func (t *tally) problem() error {
 	case t.temporary == nil:
 		return nil
 	}
-	p, _ := problemOf(t.temporary)
-	return &Error{
-		Code: CodeOutcomeUnknown, Cause: t.temporary,
+	p, _ := problem.From(t.temporary)
+	return &problem.Error{
+		Code: problem.CodeOutcomeUnknown, Cause: t.temporary,
 		Detail: itoa(t.written) + " lines were written, others failed with " + p.Code + "; retry the upload with the same Idempotency-Key",
 	}
 }
@@ -83,14 +85,14 @@ func (t *tally) problem() error {
 func (t *tally) none() bool { return t.written == 0 && t.failed > 0 }
 
 // tell writes the answer.
-func (t *tally) tell(out *answer) {
+func (t *tally) tell(out *response.Writer) {
 	switch {
 	case t.failed > 0:
-		out.status = http.StatusMultiStatus
+		out.Status = http.StatusMultiStatus
 	case t.p.acks == partition.AcksNone:
-		out.status = http.StatusAccepted
+		out.Status = http.StatusAccepted
 	}
-	b := append(out.buf.b, `{"results":[`...)
+	b := append(out.Buf.B, `{"results":[`...)
 	if len(t.shown) > 0 {
 		b = append(b, t.shown[:len(t.shown)-1]...)
 	}
@@ -98,6 +100,6 @@ func (t *tally) tell(out *answer) {
 	b = strconv.AppendInt(b, t.failed, 10)
 	b = append(b, `,"written":`...)
 	b = strconv.AppendInt(b, t.written, 10)
-	out.buf.b = append(b, "}\n"...)
-	out.finish()
+	out.Buf.B = append(b, "}\n"...)
+	out.Finish()
 }

@@ -5,21 +5,22 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 )
 
 func TestShortResponseAsksForARetryOnlyWhereThatIsSafeAndHelps(t *testing.T) {
-	rejected := badField("value", "is missing")
+	rejected := problem.InvalidField("value", "is missing")
 	for _, c := range []struct {
 		name, key string
 		errs      []error
 		want      string // the code; empty: 207
 	}{
-		{"temporary failure", "k", []error{nil, rejected, server.ErrNoLeader}, CodeOutcomeUnknown},
-		{"unknown outcome", "k", []error{nil, server.ErrOutcomeUnknown}, CodeOutcomeUnknown},
+		{"temporary failure", "k", []error{nil, rejected, server.ErrNoLeader}, problem.CodeOutcomeUnknown},
+		{"unknown outcome", "k", []error{nil, server.ErrOutcomeUnknown}, problem.CodeOutcomeUnknown},
 		{"rejected line", "k", []error{nil, rejected}, ""},
 		{"without a key", "", []error{nil, server.ErrNoLeader}, ""},
-		{"nothing written", "k", []error{server.ErrNoLeader}, CodeNoLeader},
+		{"nothing written", "k", []error{server.ErrNoLeader}, problem.CodeNoLeader},
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody)
 		short := tally{w: httptest.NewRecorder(), r: r, p: &produce{idemKey: c.key}}
@@ -28,7 +29,7 @@ func TestShortResponseAsksForARetryOnlyWhereThatIsSafeAndHelps(t *testing.T) {
 		}
 		got := ""
 		if err := short.problem(); err != nil {
-			p, _ := problemOf(err)
+			p, _ := problem.From(err)
 			got = p.Code
 		}
 		if got != c.want {

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -25,7 +27,7 @@ func (s *Server) ListTopics(
 	limit := int32(defaultPage)
 	if l := req.Params.Limit; l != nil {
 		if *l < 1 || int(*l) > s.limits.MaxPage {
-			return nil, badParameter("limit", "expected an integer from 1 to %d, got %d", s.limits.MaxPage, *l)
+			return nil, problem.InvalidParameter("limit", "expected an integer from 1 to %d, got %d", s.limits.MaxPage, *l)
 		}
 		limit = *l
 	}
@@ -99,9 +101,9 @@ func parsePageToken(token string) (string, error) {
 	text, err := base64.RawURLEncoding.DecodeString(token)
 	name, ok := strings.CutPrefix(string(text), pagePrefix)
 	if err != nil || !ok {
-		return "", &Error{
-			Code: CodeInvalidPageToken, Detail: "page_token: pass the next_page_token of the previous page unchanged",
-			Members: Members{Parameter: "page_token"},
+		return "", &problem.Error{
+			Code: problem.CodeInvalidPageToken, Detail: "page_token: pass the next_page_token of the previous page unchanged",
+			Members: problem.Members{Parameter: "page_token"},
 		}
 	}
 	return name, nil
@@ -170,13 +172,13 @@ func (s *Server) ensureUnknown(ctx context.Context, spec server.TopicSpec) (t se
 	if err := s.needCreate(identityOf(ctx), spec.Name); err != nil {
 		return t, false, err
 	}
-	return s.ensureTopic(ctx, &mutations{payer: s.payerIn(ctx)}, spec, spec.Partitions)
+	return s.ensureTopic(ctx, &quota.Mutations{Account: s.accountIn(ctx)}, spec, spec.Partitions)
 }
 
 // sameTopic compares what a spec states with the topic that exists.
 func (s *Server) sameTopic(ctx context.Context, t server.Topic, spec server.TopicSpec) error {
 	differs := func(what string, have, want any) error {
-		return badRequest(CodeTopicExists, "topic %s exists with %s %v, not %v; PATCH changes configs, "+
+		return problem.New(problem.CodeTopicExists, "topic %s exists with %s %v, not %v; PATCH changes configs, "+
 			"POST …/partitions adds partitions", t.Name, what, have, want)
 	}
 	if spec.Partitions != 0 && spec.Partitions != t.Partitions {
@@ -203,7 +205,7 @@ func (s *Server) sameTopic(ctx context.Context, t server.Topic, spec server.Topi
 		stored, set := t.Configs[entry.Name]
 		if want, stated := spec.Configs[entry.Name]; stated && want != entry.Value && (!set || want != stored) {
 			if !visible {
-				return badRequest(CodeTopicExists,
+				return problem.New(problem.CodeTopicExists,
 					"topic %s exists with different configs; viewing them requires DescribeConfigs on the topic", t.Name)
 			}
 			return differs(entry.Name, entry.Value, want)
@@ -228,7 +230,7 @@ func (s *Server) AlterTopic(
 	ctx context.Context, req gen.AlterTopicRequestObject,
 ) (gen.AlterTopicResponseObject, error) {
 	if req.Body.Configs == nil {
-		return nil, badField("configs", `expected an object such as {"retention.ms": "3600000"}`)
+		return nil, problem.InvalidField("configs", `expected an object such as {"retention.ms": "3600000"}`)
 	}
 	t, err := s.broker.AlterConfigs(ctx, req.Topic, req.Body.Configs)
 	if err != nil {
@@ -253,13 +255,13 @@ func topicSpec(name string, partitions, replication *int32, configs *gen.Configs
 	spec := server.TopicSpec{Name: name}
 	if partitions != nil {
 		if *partitions < 1 {
-			return spec, badField("partitions", "expected 1 or more, got %d", *partitions)
+			return spec, problem.InvalidField("partitions", "expected 1 or more, got %d", *partitions)
 		}
 		spec.Partitions = *partitions
 	}
 	if replication != nil {
 		if *replication < 1 || *replication > math.MaxInt16 {
-			return spec, badField("replication_factor", "expected an integer from 1 to %d, got %d",
+			return spec, problem.InvalidField("replication_factor", "expected an integer from 1 to %d, got %d",
 				math.MaxInt16, *replication)
 		}
 		spec.ReplicationFactor = int16(*replication)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -18,7 +20,7 @@ var topicsReadParamNames = []string{
 // getRecords reads several topics as one.
 func (s *Server) getRecords(w http.ResponseWriter, r *http.Request) {
 	if err := s.readTopics(w, r); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
@@ -28,14 +30,14 @@ func (s *Server) readTopics(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if len(p.topics) == 0 {
-		return badParameter("topics", "is required, as in topics=orders,payments; GET /v1/topics lists the topics")
+		return problem.InvalidParameter("topics", "is required, as in topics=orders,payments; GET /v1/topics lists the topics")
 	}
-	if p.format == formatBatch {
-		return badRequest(CodeNotAcceptable,
+	if p.format == response.RecordBatch {
+		return problem.New(problem.CodeNotAcceptable,
 			"record batches do not carry their topic: read /v1/topics/{topic}/partitions/{partition}/records")
 	}
 	who := middleware.Identity(w)
-	if err := s.readerOf(r, who).admit(auth.ConsumerByteRate); err != nil {
+	if err := s.readAccountOf(r, who).Admit(auth.ConsumerByteRate); err != nil {
 		return err
 	}
 	topics := make([]server.Topic, len(p.topics))
@@ -65,12 +67,12 @@ func parseTopics(name, v string) ([]string, error) {
 	list := strings.Split(v, ",")
 	for i := range list {
 		if list[i] = strings.TrimSpace(list[i]); list[i] == "" {
-			return nil, badParameter(name, "expected comma-separated topic names, got %s", quoted(v))
+			return nil, problem.InvalidParameter(name, "expected comma-separated topic names, got %s", problem.Quote(v))
 		}
 	}
 	slices.Sort(list)
 	if list = slices.Compact(list); len(list) > maxTopics {
-		return nil, badParameter(name, "expected 1 to %d names, got %d", maxTopics, len(list))
+		return nil, problem.InvalidParameter(name, "expected 1 to %d names, got %d", maxTopics, len(list))
 	}
 	return list, nil
 }

@@ -11,6 +11,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -38,22 +41,22 @@ const abortTime = 5 * time.Second
 // what a group has read, are applied together or not at all.
 func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) {
 	if err := s.transact(w, r); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
 func (s *Server) transact(w http.ResponseWriter, r *http.Request) error {
-	if err := readQuery(r.URL.RawQuery, knownQuery(nil)); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, request.KnownParams(nil)); err != nil {
 		return err
 	}
-	if bodyType(r) != typeJSON {
-		return unsupportedType(r, typeJSON+" (with curl, use --json)")
+	if bodyType(r) != response.TypeJSON {
+		return unsupportedType(r, response.TypeJSON+" (with curl, use --json)")
 	}
-	payer := s.payerOf(r, middleware.Identity(w))
-	if err := payer.admit(auth.ProducerByteRate); err != nil {
+	payer := s.accountOf(r, middleware.Identity(w))
+	if err := payer.Admit(auth.ProducerByteRate); err != nil {
 		return err
 	}
-	body, err := readBody(w, r, nil, s.limits.MaxBatchBytes)
+	body, err := request.ReadBody(w, r, nil, s.limits.MaxBatchBytes)
 	if err != nil {
 		return err
 	}
@@ -61,7 +64,7 @@ func (s *Server) transact(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	t.quota.payer = payer
+	t.quota.Account = payer
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
 	if err := t.plan(ctx, s, middleware.Identity(w)); err != nil {
@@ -113,7 +116,7 @@ func (s *Server) carryOut(ctx context.Context, t *transaction, b *transactions.B
 	for i := range t.records {
 		cost += recordCost(&t.records[i])
 	}
-	t.quota.charge(auth.ProducerByteRate, cost)
+	t.quota.Charge(auth.ProducerByteRate, cost)
 	if err := s.writeAll(ctx, t, b); err != nil {
 		t.refundUnwritten()
 		gone, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
@@ -139,11 +142,11 @@ func (s *Server) carryOut(ctx context.Context, t *transaction, b *transactions.B
 func (t *transaction) refundUnwritten() {
 	refund := 0
 	for i, p := range t.places {
-		if u := p.unit; u.lane == nil || u.err != nil && outcomeOf(u.err) != Unknown {
+		if u := p.unit; u.lane == nil || u.err != nil && problem.OutcomeOf(u.err) != problem.Unknown {
 			refund += recordCost(&t.records[i])
 		}
 	}
-	t.quota.charge(auth.ProducerByteRate, -refund)
+	t.quota.Charge(auth.ProducerByteRate, -refund)
 }
 
 // expired names the errors of a transaction that was aborted for its time, or by
@@ -155,7 +158,7 @@ func expired(err error) error {
 		partition.ErrStaleEpoch, partition.ErrSequenceGap, partition.ErrDuplicateSequence, partition.ErrInTransaction,
 	} {
 		if errors.Is(err, sentinel) {
-			return &Error{Code: CodeThrottled, Cause: err, Detail: "the transaction timed out or was aborted by another request; " +
+			return &problem.Error{Code: problem.CodeThrottled, Cause: err, Detail: "the transaction timed out or was aborted by another request; " +
 				"send it again"}
 		}
 	}
@@ -193,7 +196,7 @@ func (s *Server) writeAll(ctx context.Context, t *transaction, b *transactions.B
 			u.wait(ctx, s)
 		}
 		if failed == nil && u.err != nil {
-			failed = &Error{Code: problemCode(u.err), Cause: u.err, Detail: "nothing was applied: " + u.err.Error()}
+			failed = &problem.Error{Code: problemCode(u.err), Cause: u.err, Detail: "nothing was applied: " + u.err.Error()}
 		}
 	}
 	if err := <-offsets; err != nil {
@@ -205,16 +208,16 @@ func (s *Server) writeAll(ctx context.Context, t *transaction, b *transactions.B
 // problemCode is the code of an error after which everything is aborted: that it may
 // have been applied does not matter any more.
 func problemCode(err error) string {
-	if p, _ := problemOf(err); p.Outcome != Unknown {
+	if p, _ := problem.From(err); p.Outcome != problem.Unknown {
 		return p.Code
 	}
-	return CodeNotEnoughReplicas
+	return problem.CodeNotEnoughReplicas
 }
 
 // late says what an ack means that comes too late.
 func late(err error) error {
 	if errors.Is(err, group.ErrIllegalGeneration) || errors.Is(err, group.ErrUnknownMember) {
-		return &Error{Code: CodeFencedGeneration, Cause: err, Detail: "the group has rebalanced since the poll that returned this ack: " +
+		return &problem.Error{Code: problem.CodeFencedGeneration, Cause: err, Detail: "the group has rebalanced since the poll that returned this ack: " +
 			"poll without ack and process those records instead; nothing was applied"}
 	}
 	return err
@@ -274,7 +277,7 @@ func showRequest(t *transactions.Told) (*shownRequest, error) {
 	}
 	if t.Answer != nil { // a list has none
 		if err := json.Unmarshal(t.Answer, &out.Records); err != nil {
-			return nil, &Error{Code: CodeInternal, Detail: internalDetail, Cause: err}
+			return nil, &problem.Error{Code: problem.CodeInternal, Detail: problem.InternalDetail, Cause: err}
 		}
 	}
 	return out, nil
@@ -297,13 +300,13 @@ func showTransaction(d *transactions.Description) shownTransaction {
 // getTransactions implements GET /v1/transactions.
 func (s *Server) getTransactions(w http.ResponseWriter, r *http.Request) {
 	if err := s.listTransactions(w, r); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
 func (s *Server) listTransactions(w http.ResponseWriter, r *http.Request) error {
 	q := transactionsQuery{listQuery: listQuery{limit: defaultPage, most: s.limits.MaxPage}}
-	if err := readQuery(r.URL.RawQuery, &q); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, &q); err != nil {
 		return err
 	}
 	var page struct {
@@ -348,17 +351,17 @@ type transactionsQuery struct {
 	owner    string
 }
 
-func (q *transactionsQuery) names() []string { return append(q.listQuery.names(), "open", ownerParam) }
+func (q *transactionsQuery) Names() []string { return append(q.listQuery.Names(), "open", ownerParam) }
 
-func (q *transactionsQuery) set(name, value string) (err error) {
+func (q *transactionsQuery) Set(name, value string) (err error) {
 	switch name {
 	case "open":
-		q.open, err = parseBool(name, value)
+		q.open, err = request.ParseBool(name, value)
 	case ownerParam:
 		q.requests = true
 		q.owner, err = parseOwner(value)
 	default:
-		err = q.listQuery.set(name, value)
+		err = q.listQuery.Set(name, value)
 	}
 	return err
 }
@@ -366,7 +369,7 @@ func (q *transactionsQuery) set(name, value string) (err error) {
 // getTransaction implements GET /v1/transactions/{id}.
 func (s *Server) getTransaction(w http.ResponseWriter, r *http.Request) {
 	if err := s.describeTransaction(w, r); err != nil {
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 	}
 }
 
@@ -392,7 +395,7 @@ func (s *Server) describeTransaction(w http.ResponseWriter, r *http.Request) err
 func (s *Server) deleteTransaction(w http.ResponseWriter, r *http.Request) {
 	err := s.abortTransaction(r, middleware.Identity(w))
 	if err != nil && !errors.Is(err, txn.ErrInvalidState) { // nothing was open
-		writeProblem(w, r, err)
+		problem.Write(w, r, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
@@ -413,9 +416,9 @@ type listQuery struct {
 	limit, most   int
 }
 
-func (q *listQuery) names() []string { return []string{"prefix", "limit", "page_token"} }
+func (q *listQuery) Names() []string { return []string{"prefix", "limit", "page_token"} }
 
-func (q *listQuery) set(name, value string) (err error) {
+func (q *listQuery) Set(name, value string) (err error) {
 	switch name {
 	case "prefix":
 		q.prefix = value
@@ -423,7 +426,7 @@ func (q *listQuery) set(name, value string) (err error) {
 		q.after, err = parsePageToken(value)
 	case "limit":
 		if q.limit, err = strconv.Atoi(value); err != nil || q.limit < 1 || q.limit > q.most {
-			return badParameter("limit", "expected an integer from 1 to %d, got %s", q.most, quoted(value))
+			return problem.InvalidParameter("limit", "expected an integer from 1 to %d, got %s", q.most, problem.Quote(value))
 		}
 	}
 	return err

@@ -6,6 +6,9 @@ import (
 	"crypto/sha256"
 	"slices"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/coordinator"
@@ -26,14 +29,14 @@ type transaction struct {
 	id      string
 	owner   string   // see userOf
 	hash    [16]byte // of the body, byte for byte
-	records []batchRecord
+	records []recordjson.Record
 	commit  *commitBody
 
 	topics map[string]*produce // that are written to
 	units  []*unit             // in the order of their first record
 	places []spot              // of each record
 	group  *acknowledged       // nil: no offsets
-	quota  mutations
+	quota  quota.Mutations
 }
 
 // unit is what goes to one partition.
@@ -75,72 +78,72 @@ type acknowledged struct {
 // scanTransaction reads the body.
 func (s *Server) scanTransaction(body []byte) (*transaction, error) {
 	if len(body) == 0 {
-		return nil, badRequest(CodeInvalidJSON,
+		return nil, problem.New(problem.CodeInvalidJSON,
 			`the body is empty; send a transaction such as {"id":"order-1","produce":[{"topic":"paid","value":"19.90"}]}`)
 	}
 	sum := sha256.Sum256(body)
 	t := &transaction{hash: [16]byte(sum[:16]), topics: map[string]*produce{}}
-	body, err := plainJSON(body)
+	body, err := recordjson.TrimJSONBOM(body)
 	if err != nil {
 		return nil, err
 	}
-	scan := newRecordScanner(s.limits.record())
-	scan.buf, scan.routed = body, true
+	scan := recordjson.NewScanner(s.limits.record())
+	scan.Buf, scan.Routed = body, true
 	seen := map[string]bool{}
-	err = scan.object(func(name []byte) (err error) {
+	err = scan.Object(func(name []byte) (err error) {
 		if seen[string(name)] {
-			return badField(clip(string(name)), "duplicate field")
+			return problem.InvalidField(problem.Clip(string(name)), "duplicate field")
 		}
 		seen[string(name)] = true
 		switch string(name) {
 		case "id":
 			var b []byte
-			b, err = scan.str()
+			b, err = scan.ReadString()
 			t.id = string(b)
 			if err == nil && !plainText(t.id, maxTransactionID) {
-				err = badRequest(CodeInvalidField, "expected 1 to %d bytes without control characters", maxTransactionID)
+				err = problem.New(problem.CodeInvalidField, "expected 1 to %d bytes without control characters", maxTransactionID)
 			}
 		case "produce":
 			err = t.scanRecords(s, scan)
 		case "commit":
 			var b []byte
-			if b, err = scan.document(); err == nil {
+			if b, err = scan.Document(); err == nil {
 				t.commit = new(commitBody)
-				_, err = decodeJSON(b, t.commit)
+				_, err = recordjson.Decode(b, t.commit)
 			}
 		default:
-			return unknownMember(name, []string{"id", "produce", "commit"})
+			return recordjson.UnknownField(name, []string{"id", "produce", "commit"})
 		}
-		return prefixed(err, string(name))
+		return problem.InField(err, string(name))
 	})
 	switch {
 	case err != nil:
 		return nil, err
 	case len(t.records) == 0 && t.commit == nil:
-		return nil, badField("produce", "is required: the transaction is empty")
+		return nil, problem.InvalidField("produce", "is required: the transaction is empty")
 	}
-	if scan.space(); scan.pos != len(body) {
-		return nil, scan.syntax("unexpected data after the JSON document")
+	if scan.Space(); scan.Pos != len(body) {
+		return nil, scan.Syntax("unexpected data after the JSON document")
 	}
 	return t, nil
 }
 
-func (t *transaction) scanRecords(s *Server, scan *recordScanner) error {
-	return scan.array(func(i int) error {
+func (t *transaction) scanRecords(s *Server, scan *recordjson.Scanner) error {
+	return scan.Array(func(i int) error {
 		if i >= s.limits.MaxBatchRecords {
-			return tooLarge("", "the transaction has at least %d records, and the limit is %d", i+1, s.limits.MaxBatchRecords)
+			return problem.RecordTooLarge("", "the transaction has at least %d records, and the limit is %d", i+1, s.limits.MaxBatchRecords)
 		}
-		var rec batchRecord
-		err := scan.record(&rec)
+		var rec recordjson.Record
+		err := scan.Record(&rec)
 		switch {
 		case err != nil:
-		case rec.read:
-			err = badField("offset", "is assigned when the record is written; omit it")
-		case rec.topic == "":
-			err = badField("topic", "is required")
+		case rec.HasOffset:
+			err = problem.InvalidField("offset", "is assigned when the record is written; omit it")
+		case rec.Topic == "":
+			err = problem.InvalidField("topic", "is required")
 		}
 		t.records = append(t.records, rec)
-		return prefixed(err, "["+itoa(int64(i))+"]")
+		return problem.InField(err, "["+itoa(int64(i))+"]")
 	})
 }
 
@@ -151,56 +154,56 @@ func (t *transaction) plan(ctx context.Context, s *Server, who *auth.Identity) e
 	for i := range t.records {
 		rec := t.records[i] // a copy: the fingerprint is of the record as it was sent
 		at := "produce[" + itoa(int64(i)) + "]"
-		p, err := t.topic(ctx, s, who, rec.topic)
+		p, err := t.topic(ctx, s, who, rec.Topic)
 		if err == nil {
 			err = p.check(&rec, "")
 		}
 		if err != nil {
-			return indexed(prefixed(err, at), i)
+			return indexed(problem.InField(err, at), i)
 		}
-		number := rec.partition
-		if last, ok := sticky[rec.topic]; number == anyPartition && rec.key == nil && ok {
+		number := rec.Partition
+		if last, ok := sticky[rec.Topic]; number == anyPartition && rec.Key == nil && ok {
 			number = last
 		}
 		if number == anyPartition {
-			if number, err = s.broker.ChoosePartition(ctx, p.topic, rec.key, ""); err != nil {
+			if number, err = s.broker.ChoosePartition(ctx, p.topic, rec.Key, ""); err != nil {
 				return err
 			}
-			if rec.key == nil {
-				sticky[rec.topic] = number
+			if rec.Key == nil {
+				sticky[rec.Topic] = number
 			}
 		}
-		if rec.timestamp = rec.time(); rec.timestamp < 0 {
-			rec.timestamp = now
+		if rec.Timestamp = rec.Millis(); rec.Timestamp < 0 {
+			rec.Timestamp = now
 		}
-		to := txn.Partition{Topic: rec.topic, Partition: number}
+		to := txn.Partition{Topic: rec.Topic, Partition: number}
 		u := units[to]
-		if most := p.limits.MaxMessageBytes; u != nil && most > 0 && u.builder.Len()+record.RecordSize(rec.key, rec.value, rec.headers) > most {
-			return indexed(badRequest(CodeRecordTooLarge,
+		if most := p.limits.MaxMessageBytes; u != nil && most > 0 && u.builder.Len()+record.RecordSize(rec.Key, rec.Value, rec.Headers) > most {
+			return indexed(problem.New(problem.CodeRecordTooLarge,
 				"%s: the total size of the records for %s/%d exceeds the topic's max.message.bytes, %d",
-				at, clip(rec.topic), number, most), i)
+				at, problem.Clip(rec.Topic), number, most), i)
 		}
 		if u == nil {
 			if len(units) == maxTransactionPartitions {
-				return indexed(badRequest(CodeBodyTooLarge, "%s: a transaction can write to at most %d partitions",
+				return indexed(problem.New(problem.CodeBodyTooLarge, "%s: a transaction can write to at most %d partitions",
 					at, maxTransactionPartitions), i)
 			}
-			u = &unit{topic: rec.topic, builder: record.NewBuilder(p.limits.Compression)}
+			u = &unit{topic: rec.Topic, builder: record.NewBuilder(p.limits.Compression)}
 			u.partition, u.safe = number, true
 			u.builder.Reset(0, 0)
 			units[to] = u
 			t.units = append(t.units, u)
 		}
-		t.places = append(t.places, spot{u, u.builder.Append(rec.timestamp, rec.key, rec.value, rec.headers)})
+		t.places = append(t.places, spot{u, u.builder.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)})
 	}
 	return t.acknowledge(ctx, s, who)
 }
 
 // indexed says which record is to blame.
 func indexed(err error, i int) error {
-	e, ok := err.(*Error) // the request's own, never wrapped
+	e, ok := err.(*problem.Error) // the request's own, never wrapped
 	if !ok {
-		e = translate(err)
+		e = problem.Translate(err)
 	}
 	out, index := *e, int64(i)
 	out.Members.Index = &index
@@ -216,7 +219,7 @@ func (t *transaction) topic(ctx context.Context, s *Server, who *auth.Identity, 
 	}
 	found, err := s.resolveTopic(ctx, &t.quota, name, s.needCreate(who, name) == nil)
 	if err == nil && found.Internal {
-		err = badRequest(CodeReservedTopic, "topic %s is internal", clip(name))
+		err = problem.New(problem.CodeReservedTopic, "topic %s is internal", problem.Clip(name))
 	}
 	if err != nil {
 		return nil, err
@@ -243,7 +246,7 @@ func (t *transaction) acknowledge(ctx context.Context, s *Server, who *auth.Iden
 		if c.Records != nil {
 			done, _, ok := ack.First(*c.Records)
 			if *c.Records < 0 || !ok || len(ack.Runs) == 0 {
-				return badField("commit.ack_records",
+				return problem.InvalidField("commit.ack_records",
 					"must be between 0 and the number of records in the response that returned the ack, got %d", *c.Records)
 			}
 			ack.Next = done
@@ -270,10 +273,10 @@ func (t *transaction) acknowledge(ctx context.Context, s *Server, who *auth.Iden
 				err = unknownPartition(o.Topic, o.Partition, known.Partitions)
 			}
 			if err == nil && (o.Offset < 0 || o.Offset > server.MaxOffset) {
-				err = badField("offset", "expected an integer from 0 to %d, got %d", server.MaxOffset, o.Offset)
+				err = problem.InvalidField("offset", "expected an integer from 0 to %d, got %d", server.MaxOffset, o.Offset)
 			}
 			if err != nil {
-				return prefixed(err, "commit.offsets["+itoa(int64(i))+"]")
+				return problem.InField(err, "commit.offsets["+itoa(int64(i))+"]")
 			}
 			a.offsets = append(a.offsets, coordinator.Committed{
 				TopicPartition: group.TopicPartition{Topic: o.Topic, Partition: o.Partition},
@@ -281,7 +284,7 @@ func (t *transaction) acknowledge(ctx context.Context, s *Server, who *auth.Iden
 			})
 		}
 	default:
-		return badField("commit", `expected {"ack":"…"} from a poll, or {"group":"…","offsets":[…]} for a group without members`)
+		return problem.InvalidField("commit", `expected {"ack":"…"} from a poll, or {"group":"…","offsets":[…]} for a group without members`)
 	}
 	if err := s.need(who, auth.Read, auth.Resource{Type: auth.Group, Name: a.who.Group}); err != nil {
 		return err

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
+
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 )
 
 // fingerprint identifies the content of a transaction regardless of whitespace, field
@@ -13,15 +15,15 @@ func (t *transaction) fingerprint() [16]byte {
 	b := binary.AppendVarint(nil, int64(len(t.records)))
 	for i := range t.records {
 		rec := &t.records[i]
-		kind, value := byte('b'), rec.value
-		if rec.document {
-			if canonical, err := appendCanonical(nil, &text{buf: value, anySurrogates: true}); err == nil {
+		kind, value := byte('b'), rec.Value
+		if rec.Document {
+			if canonical, err := appendCanonical(nil, &recordjson.Text{Buf: value, AnySurrogates: true}); err == nil {
 				kind, value = 'j', canonical
 			}
 		}
-		sum := bodyHash(rec.key, value, rec.headers, -1)
-		b = appendSized(append(append(b, kind), sum[:]...), rec.topic)
-		b = binary.AppendVarint(binary.AppendVarint(b, int64(rec.partition)), rec.timestamp)
+		sum := bodyHash(rec.Key, value, rec.Headers, -1)
+		b = appendSized(append(append(b, kind), sum[:]...), rec.Topic)
+		b = binary.AppendVarint(binary.AppendVarint(b, int64(rec.Partition)), rec.Timestamp)
 	}
 	if c := t.commit; c != nil {
 		if c.Ack != nil {
@@ -50,33 +52,33 @@ func appendSized[S string | []byte](dst []byte, s S) []byte {
 // formatting. The text comes from text.document, which validates it and limits its depth.
 // Decoding with encoding/json instead would equate documents that differ in a repeated
 // field or a lone surrogate. Numbers stay as written: consumers may tell 1 from 1.0.
-func appendCanonical(dst []byte, t *text) ([]byte, error) {
-	switch t.peek() {
+func appendCanonical(dst []byte, t *recordjson.Text) ([]byte, error) {
+	switch t.Peek() {
 	case '{':
 		return appendCanonicalObject(dst, t)
 	case '[':
 		dst = append(dst, '[')
-		err := t.array(func(int) (err error) {
+		err := t.Array(func(int) (err error) {
 			dst, err = appendCanonical(dst, t)
 			return err
 		})
 		return append(dst, ']'), err
 	case '"':
-		s, err := t.str()
+		s, err := t.ReadString()
 		return appendSized(append(dst, '"'), s), err
 	}
-	start := t.pos
-	t.pos = t.valueEnd()
-	return appendSized(append(dst, '='), t.buf[start:t.pos]), nil
+	start := t.Pos
+	t.Pos = t.ValueEnd()
+	return appendSized(append(dst, '='), t.Buf[start:t.Pos]), nil
 }
 
 // appendCanonicalObject appends a hash of the fields in the order of their names. Appending
 // the fields themselves would copy a nested value once for each level around it.
-func appendCanonicalObject(dst []byte, t *text) ([]byte, error) {
+func appendCanonicalObject(dst []byte, t *recordjson.Text) ([]byte, error) {
 	type field struct{ name, value, end int } // positions in dst
 	var fields []field
 	start := len(dst)
-	err := t.object(func(name []byte) (err error) {
+	err := t.Object(func(name []byte) (err error) {
 		f := field{name: len(dst)}
 		dst = appendSized(dst, name)
 		f.value = len(dst)

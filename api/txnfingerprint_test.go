@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/test/jsontest"
 )
 
@@ -68,7 +69,7 @@ func FuzzCanonicalJSON(f *testing.F) {
 		if json.Unmarshal(doc, &decoded) != nil {
 			return
 		}
-		got, err := appendCanonical(nil, &text{buf: doc})
+		got, err := appendCanonical(nil, &recordjson.Text{Buf: doc})
 		if err != nil {
 			if !strings.Contains(err.Error(), "surrogate") && !strings.Contains(err.Error(), "UTF-8") {
 				t.Fatalf("%q: %v", doc, err)
@@ -76,7 +77,7 @@ func FuzzCanonicalJSON(f *testing.F) {
 			return
 		}
 		other := jsontest.Reformat(string(doc), doc)
-		if again, err := appendCanonical(nil, &text{buf: other}); err != nil || !bytes.Equal(got, again) {
+		if again, err := appendCanonical(nil, &recordjson.Text{Buf: other}); err != nil || !bytes.Equal(got, again) {
 			t.Fatalf("%q and %q differ: %v", doc, other, err)
 		}
 		if earlier, ok := seen[string(got)]; ok && !reflect.DeepEqual(earlier, decoded) {

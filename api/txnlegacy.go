@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/transactions"
 )
@@ -39,7 +40,7 @@ func (s *Server) differsFromLegacy(ctx context.Context, t *transaction) bool {
 		return true
 	}
 	for i := range stored {
-		if rec := &t.records[i]; rec.topic != stored[i].Topic || rec.partition != anyPartition && rec.partition != stored[i].Partition {
+		if rec := &t.records[i]; rec.Topic != stored[i].Topic || rec.Partition != anyPartition && rec.Partition != stored[i].Partition {
 			return true
 		}
 	}
@@ -49,7 +50,7 @@ func (s *Server) differsFromLegacy(ctx context.Context, t *transaction) bool {
 			Topic: stored[i].Topic, Partition: stored[i].Partition, Offset: stored[i].Offset,
 			ProducerID: d.Producer.ID, ProducerEpoch: d.Producer.Epoch,
 		}
-		same := func(key, value []byte) bool { return bytes.Equal(key, rec.key) && sameValue(value, rec.value) }
+		same := func(key, value []byte) bool { return bytes.Equal(key, rec.Key) && sameValue(value, rec.Value) }
 		if b.RecordDiffers(ctx, at, same) {
 			return true
 		}
@@ -63,9 +64,9 @@ func sameValue(a, b []byte) bool {
 		return true
 	}
 	canonical := func(v []byte) []byte {
-		document, err := (&text{buf: v, anySurrogates: true}).document()
+		document, err := (&recordjson.Text{Buf: v, AnySurrogates: true}).Document()
 		if err == nil {
-			document, err = appendCanonical(nil, &text{buf: document, anySurrogates: true})
+			document, err = appendCanonical(nil, &recordjson.Text{Buf: document, AnySurrogates: true})
 		}
 		if err != nil {
 			return nil

@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/transactions"
@@ -32,7 +34,7 @@ const maxOwnerBytes = 4096
 // anonymous one, which stands for transactions without an owner.
 func parseOwner(value string) (string, error) {
 	if !plainText(value, maxOwnerBytes) {
-		return "", badParameter(ownerParam, "expected a user name or a principal such as User:alice, got %s", quoted(value))
+		return "", problem.InvalidParameter(ownerParam, "expected a user name or a principal such as User:alice, got %s", problem.Quote(value))
 	}
 	if value != auth.RootPrincipal && !strings.HasPrefix(value, "User:") {
 		value = "User:" + value
@@ -46,7 +48,7 @@ func parseOwner(value string) (string, error) {
 // lookupOf reads which transaction a request is about. By default that is the caller's
 // own, if there is one. Other query parameters are ignored, as in earlier releases.
 func lookupOf(r *http.Request, who *auth.Identity) (l transactions.Lookup, err error) {
-	if l.ID, err = pathParam(r, "id"); err != nil {
+	if l.ID, err = request.PathParam(r, "id"); err != nil {
 		return l, err
 	}
 	query, _ := url.ParseQuery(r.URL.RawQuery) // keeps the parameters that are well-formed
@@ -57,7 +59,7 @@ func lookupOf(r *http.Request, who *auth.Identity) (l transactions.Lookup, err e
 		l.Owner, err = parseOwner(owners[0])
 		l.Exact = true
 	default:
-		err = badParameter(ownerParam, "is given twice")
+		err = problem.InvalidParameter(ownerParam, "is given twice")
 	}
 	return l, err
 }
@@ -105,16 +107,16 @@ func (s *Server) findTransaction(r *http.Request, who *auth.Identity) (d transac
 		return d, err
 	}
 	if l.Exact {
-		return d, &Error{Code: CodeUnknownTransaction, Cause: err, Detail: fmt.Sprintf("%s has no transaction with the id %s; "+
-			"for one that was anonymous or began before the upgrade, add owner=ANONYMOUS", l.Owner, quoted(l.ID))}
+		return d, &problem.Error{Code: problem.CodeUnknownTransaction, Cause: err, Detail: fmt.Sprintf("%s has no transaction with the id %s; "+
+			"for one that was anonymous or began before the upgrade, add owner=ANONYMOUS", l.Owner, problem.Quote(l.ID))}
 	}
 	// 404 promises that nothing is committed, but a request without an owner may be the caller's.
 	if d, err = s.lookUp(ctx, transactions.Lookup{ID: l.ID, Exact: true}); err == nil {
 		return d, s.need(who, auth.Describe, id)
 	}
 	if errors.Is(err, txn.ErrUnknownID) {
-		err = &Error{Code: CodeUnknownTransaction, Cause: err, Detail: fmt.Sprintf("%s has no transaction with the id %s; "+
-			"transactions of other users and of Kafka producers require Describe on the transactional id", l.Owner, quoted(l.ID))}
+		err = &problem.Error{Code: problem.CodeUnknownTransaction, Cause: err, Detail: fmt.Sprintf("%s has no transaction with the id %s; "+
+			"transactions of other users and of Kafka producers require Describe on the transactional id", l.Owner, problem.Quote(l.ID))}
 	}
 	return d, err
 }

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"sort"
 
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -42,7 +43,7 @@ type upload struct {
 
 // addLine takes a record that check has let pass. line counts the records of the request
 // from 0, rejected ones too, so correcting one does not renumber the others.
-func (k *packer) addLine(rec *batchRecord, line int64) result {
+func (k *packer) addLine(rec *recordjson.Record, line int64) result {
 	if k.p.idemKey == "" {
 		return k.add(rec)
 	}
@@ -59,7 +60,7 @@ func (k *packer) addLine(rec *batchRecord, line int64) result {
 			return res
 		}
 	}
-	digest, ownTime := u.lineDigest(rec), rec.timestamp >= 0
+	digest, ownTime := u.lineDigest(rec), rec.Timestamp >= 0
 	k.complete(rec)
 	g := k.group(k.place(rec, line))
 	if g.open != nil {
@@ -67,7 +68,7 @@ func (k *packer) addLine(rec *batchRecord, line int64) result {
 		if k.full(g, rec) {
 			k.send(g)
 		} else {
-			g.builder.Append(g.held.timestamp, g.held.key, g.held.value, g.held.headers)
+			g.builder.Append(g.held.Timestamp, g.held.Key, g.held.Value, g.held.Headers)
 		}
 	}
 	if g.open == nil {
@@ -75,7 +76,7 @@ func (k *packer) addLine(rec *batchRecord, line int64) result {
 	}
 	g.held = *rec
 	g.lines.Add(line, digest)
-	return result{outcome: g.open, delta: int32(g.builder.Count()), timestamp: rec.timestamp, ownTime: ownTime}
+	return result{outcome: g.open, delta: int32(g.builder.Count()), timestamp: rec.Timestamp, ownTime: ownTime}
 }
 
 // planUpload repeats, once per piece, whatever part of the planning has failed. A plan is
@@ -99,14 +100,14 @@ func (k *packer) planUpload() {
 
 // addByLineKey appends a record as earlier releases do, unless the plan shows that no
 // attempt of that kind has reached its partition.
-func (k *packer) addByLineKey(rec *batchRecord) (res result, ok bool) {
+func (k *packer) addByLineKey(rec *recordjson.Record) (res result, ok bool) {
 	key := partition.LineKey(k.p.idemKey, k.upload.accepted-1)
-	line := partition.Attempt{ScopedKey: k.p.scoped(key), BodyHash: bodyHash(rec.key, rec.value, rec.headers, rec.timestamp)}
+	line := partition.Attempt{ScopedKey: k.p.scoped(key), BodyHash: bodyHash(rec.Key, rec.Value, rec.Headers, rec.Timestamp)}
 	var number int32
 	var err error
 	if plan := k.upload.plan; plan == nil {
 		number, err = k.choose(rec, key, line.BodyHash)
-	} else if number, ok, err = plan.FindLineKey(k.ctx, k.assigned(rec), rec.key, line); !ok && err == nil {
+	} else if number, ok, err = plan.FindLineKey(k.ctx, k.assigned(rec), rec.Key, line); !ok && err == nil {
 		return res, false
 	}
 	if err != nil {
@@ -119,26 +120,26 @@ func (k *packer) addByLineKey(rec *batchRecord) (res result, ok bool) {
 }
 
 // assigned is the partition of a line if no hash decides it, else anyPartition.
-func (k *packer) assigned(rec *batchRecord) int32 {
+func (k *packer) assigned(rec *recordjson.Record) int32 {
 	switch {
-	case rec.partition != anyPartition:
-		return rec.partition
-	case k.p.partition == anyPartition && rec.read && rec.key == nil:
-		return rec.source % k.upload.plan.Partitions
+	case rec.Partition != anyPartition:
+		return rec.Partition
+	case k.p.partition == anyPartition && rec.HasOffset && rec.Key == nil:
+		return rec.SourcePartition % k.upload.plan.Partitions
 	}
 	return k.p.partition
 }
 
 // place is the partition of a line, the same in every attempt.
-func (k *packer) place(rec *batchRecord, line int64) int32 {
+func (k *packer) place(rec *recordjson.Record, line int64) int32 {
 	u := &k.upload
 	switch number := k.assigned(rec); {
 	case number != anyPartition:
 		return number
 	case u.plan.Partitions == 1:
 		return 0
-	case rec.key != nil:
-		return u.plan.Partitioner.Partition(rec.key, u.plan.Partitions)
+	case rec.Key != nil:
+		return u.plan.Partitioner.Partition(rec.Key, u.plan.Partitions)
 	}
 	if block := line / blockLines; u.block != block+1 {
 		u.block, u.placed = block+1, u.plan.PartitionOfBlock(partition.LineKey(k.p.idemKey, block))
@@ -148,36 +149,36 @@ func (k *packer) place(rec *batchRecord, line int64) int32 {
 
 // lineDigest is a checksum of a record as the client sent it. It only detects that a retry
 // has changed a line; the line's identity is its number.
-func (u *upload) lineDigest(rec *batchRecord) uint32 {
+func (u *upload) lineDigest(rec *recordjson.Record) uint32 {
 	size := func(b []byte) uint64 {
 		if b == nil {
 			return 0
 		}
 		return uint64(len(b)) + 1
 	}
-	b := append(binary.AppendUvarint(u.scratch[:0], size(rec.key)), rec.key...)
-	b = binary.AppendUvarint(b, uint64(rec.timestamp+1))
-	b = binary.AppendUvarint(b, uint64(len(rec.headers)))
-	for i := range rec.headers {
-		h := &rec.headers[i]
+	b := append(binary.AppendUvarint(u.scratch[:0], size(rec.Key)), rec.Key...)
+	b = binary.AppendUvarint(b, uint64(rec.Timestamp+1))
+	b = binary.AppendUvarint(b, uint64(len(rec.Headers)))
+	for i := range rec.Headers {
+		h := &rec.Headers[i]
 		b = append(binary.AppendUvarint(b, uint64(len(h.Key))), h.Key...)
 		b = append(binary.AppendUvarint(b, size(h.Value)), h.Value...)
 	}
-	b = binary.AppendUvarint(b, size(rec.value))
+	b = binary.AppendUvarint(b, size(rec.Value))
 	const copyBelow = 128 // bytes that are copied faster than a second call takes
-	if len(rec.value) < copyBelow {
-		u.scratch = append(b, rec.value...)
+	if len(rec.Value) < copyBelow {
+		u.scratch = append(b, rec.Value...)
 		return crc32.Checksum(u.scratch, castagnoli)
 	}
 	u.scratch = b
-	return crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, rec.value)
+	return crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, rec.Value)
 }
 
 // seal appends the record that was held back, with the manifest of its batch.
 func (k *packer) seal(g *packed) *partition.Manifest {
 	m := g.lines.Build(k.p.scoped(k.p.idemKey), k.upload.plan.Layout, k.now)
-	headers := append([]record.HeaderKV{{Key: partition.IdempotencyHeader, Value: m.Bytes()}}, g.held.headers...)
-	g.builder.Append(g.held.timestamp, g.held.key, g.held.value, headers)
+	headers := append([]record.HeaderKV{{Key: partition.IdempotencyHeader, Value: m.Bytes()}}, g.held.Headers...)
+	g.builder.Append(g.held.Timestamp, g.held.Key, g.held.Value, headers)
 	return m
 }
 

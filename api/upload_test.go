@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 )
@@ -36,7 +37,7 @@ func TestUploadPlansAgainAfterAnError(t *testing.T) {
 		b.err = want
 		k.begin()
 		for i := range 2 {
-			rec := batchRecord{value: []byte("v"), timestamp: -1, partition: anyPartition}
+			rec := recordjson.Record{Value: []byte("v"), Timestamp: -1, Partition: anyPartition}
 			if res := k.addLine(&rec, int64(2*piece+i)); !errors.Is(res.err, want) {
 				t.Fatalf("piece %d: %v, want %v", piece, res.err, want)
 			}

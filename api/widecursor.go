@@ -6,6 +6,8 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -90,7 +92,7 @@ func (f *feed) beginWide(p *readParams, at *cursor) {
 		return
 	default:
 		room, sums := maxOffsetBytes, maxTailSums
-		if p.format == formatValue && f.order == orderTime { // the cursor is a response header, see proxyHeadBytes
+		if p.format == response.Value && f.order == orderTime { // the cursor is a response header, see response.ProxyHeadBytes
 			room, sums = room/2, sums/2
 		}
 		f.wide = &wideCursor{partitions: len(f.spans), exact: f.order == orderTime && f.offsetBytes() <= room}
@@ -171,7 +173,7 @@ func (f *feed) checkPlaces(ctx context.Context) error {
 			case f.clamp:
 				f.miss(sp, sp.offsets.LogStart)
 			default:
-				return &Error{Code: CodeOffsetTrimmed, Detail: "topic " + sp.topic.Name + " was trimmed since the previous page, " +
+				return &problem.Error{Code: problem.CodeOffsetTrimmed, Detail: "topic " + sp.topic.Name + " was trimmed since the previous page, " +
 					"and its cursor has no room for an offset per partition, so records could be skipped: " +
 					"start again with format=ndjson, which has no pages, or continue with clamp=true"}
 			}

@@ -1,4 +1,5 @@
-package api
+// Package problem turns errors into the error responses of the HTTP API (RFC 9457).
+package problem
 
 import (
 	"bytes"
@@ -11,7 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/nodeurl"
 	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server"
 )
 
 // Outcome says whether a failed request changed anything. A client that reads
@@ -91,50 +94,50 @@ func (e *Error) Error() string { return e.Code + ": " + e.Detail }
 // Unwrap gives the cause to errors.Is.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// badRequest makes an error of any code that needs no further members; the
+// New makes an error of any code that needs no further members; the
 // status comes from the table.
-func badRequest(code, format string, args ...any) *Error {
+func New(code, format string, args ...any) *Error {
 	return &Error{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
-// badField is the error for a wrong member of a JSON body.
-func badField(field, format string, args ...any) *Error {
+// InvalidField is the error for a wrong member of a JSON body.
+func InvalidField(field, format string, args ...any) *Error {
 	return &Error{
 		Code: CodeInvalidField, Detail: field + ": " + fmt.Sprintf(format, args...),
 		Members: Members{Field: field},
 	}
 }
 
-// badParameter is the error for a wrong query, path or header parameter.
-func badParameter(name, format string, args ...any) *Error {
+// InvalidParameter is the error for a wrong query, path or header parameter.
+func InvalidParameter(name, format string, args ...any) *Error {
 	return &Error{
 		Code: CodeInvalidParameter, Detail: name + ": " + fmt.Sprintf(format, args...),
 		Members: Members{Parameter: name},
 	}
 }
 
-// problemOf turns any error into the problem that describes it. Errors that no
+// From turns any error into the problem that describes it. Errors that no
 // row covers are "internal": their text stays out of the answer.
-func problemOf(err error) (Problem, time.Duration) {
+func From(err error) (Problem, time.Duration) {
 	var e *Error
 	if !errors.As(err, &e) {
-		e = translate(err)
+		e = Translate(err)
 	}
-	row, ok := problemRow(e.Code)
+	row, ok := lookup(e.Code)
 	if !ok {
-		row, _ = problemRow(CodeInternal)
-		e = &Error{Code: CodeInternal, Detail: internalDetail}
+		row, _ = lookup(CodeInternal)
+		e = &Error{Code: CodeInternal, Detail: InternalDetail}
 	}
 	p := Problem{
-		Type: problemType + row.code, Title: row.title, Status: row.status, Detail: e.Detail,
-		Code: row.code, Retryable: row.retryable, Outcome: row.outcome, Members: e.Members,
+		Type: problemType + row.Code, Title: row.Title, Status: row.Status, Detail: e.Detail,
+		Code: row.Code, Retryable: row.Retryable, Outcome: row.Outcome, Members: e.Members,
 	}
 	if p.Detail == "" {
-		p.Detail = row.title
+		p.Detail = row.Title
 	}
 	after := e.RetryAfter
 	if after <= 0 {
-		after = row.retryAfter
+		after = row.RetryAfter
 	}
 	if after > 0 {
 		ms := after.Milliseconds()
@@ -143,21 +146,21 @@ func problemOf(err error) (Problem, time.Duration) {
 	return p, after
 }
 
-// problemFor is problemOf with the trace id of the request that failed, for
+// Report is From with the trace id of the request that failed, for
 // problems that are written into a stream or a 207 answer.
-func problemFor(w http.ResponseWriter, r *http.Request, err error) Problem {
+func Report(w http.ResponseWriter, r *http.Request, err error) Problem {
 	middleware.ReportError(w, r, err)
-	p, _ := problemOf(err)
+	p, _ := From(err)
 	p.TraceID = middleware.TraceID(w, r)
 	return p
 }
 
-// writeProblem answers the request with the problem that describes err. It is
+// Write answers the request with the problem that describes err. It is
 // the only way out for errors: it notes err for the access log and the span,
 // which is why a handler that calls it must not log err too. Nothing may have
 // been written before.
-func writeProblem(w http.ResponseWriter, r *http.Request, err error) {
-	p, after := requestProblem(r, err)
+func Write(w http.ResponseWriter, r *http.Request, err error) {
+	p, after := ForRequest(r, err)
 	p.Detail += limitFlag(&p, r)
 	p.TraceID = middleware.TraceID(w, r)
 	middleware.NoteError(w, err)
@@ -185,11 +188,11 @@ func writeProblem(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Method == http.MethodHead {
 		return
 	}
-	_, _ = w.Write(append(p.json(), '\n')) // a client that left has no use for the error
+	_, _ = w.Write(append(p.JSON(), '\n')) // a client that left has no use for the error
 }
 
-// json is the problem in one line. People read it: < and & stay as they are.
-func (p *Problem) json() []byte {
+// JSON is the problem in one line. People read it: < and & stay as they are.
+func (p *Problem) JSON() []byte {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
@@ -214,4 +217,68 @@ func limitFlag(p *Problem, r *http.Request) string {
 		return "; the node's --max-batch-bytes sets this limit"
 	}
 	return ""
+}
+
+func OutcomeOf(err error) Outcome {
+	prob, _ := From(err)
+	return prob.Outcome
+}
+
+// AppendJSON appends a problem as JSON.
+func AppendJSON(dst []byte, w http.ResponseWriter, r *http.Request, err error) []byte {
+	p := Report(w, r, err)
+	return append(dst, p.JSON()...)
+}
+
+// ForRequest is From for a whole request. Once a write has started, the
+// outcome is unknown whatever the last error says. A temporary error then becomes
+// outcome_unknown; a permanent one keeps its code, because a retry would not help.
+func ForRequest(r *http.Request, err error) (Problem, time.Duration) {
+	p, after := From(err)
+	p.LeaderURL = nodeurl.Leader(r, p.LeaderURL)
+	switch {
+	case p.Outcome == Unknown || !server.MayHaveWritten(r.Context()):
+	case p.Retryable:
+		return From(&Error{Code: CodeOutcomeUnknown, Detail: "the request may have been applied; it failed with: " + p.Detail})
+	default:
+		p.Outcome = Unknown
+		p.Detail = strings.TrimSuffix(p.Detail, "; nothing was applied") + "; part of the request may already have been applied"
+	}
+	return p, after
+}
+
+func RecordTooLarge(field, format string, have, limit int) error {
+	e := New(CodeRecordTooLarge, format, have, limit)
+	if field != "" {
+		e.Detail = field + ": " + e.Detail
+	}
+	most := int64(limit)
+	e.Members = Members{Field: field, Limit: &most}
+	return e
+}
+
+// InField puts a member's name, or an index, before the place that an error
+// names.
+func InField(err error, name string) error {
+	e, ok := err.(*Error) // the scanner's own, never wrapped
+	if !ok || name == "" {
+		return err
+	}
+	own := e.Members.Field
+	joined := name
+	switch {
+	case own != "" && own[0] == '[':
+		joined = name + own
+	case own != "":
+		joined = name + "." + own
+	}
+	detail := e.Detail
+	if own != "" && len(detail) > len(own) && detail[:len(own)] == own {
+		detail = detail[len(own):]
+	} else {
+		detail = ": " + detail
+	}
+	out := *e
+	out.Detail, out.Members.Field = joined+detail, joined
+	return &out
 }

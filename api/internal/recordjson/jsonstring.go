@@ -1,4 +1,4 @@
-package api
+package recordjson
 
 import (
 	"encoding/binary"
@@ -8,13 +8,13 @@ import (
 	"unicode/utf8"
 )
 
-// str reads the next value, which must be a string. The result aliases the text,
+// ReadString reads the next value, which must be a string. The result aliases the text,
 // or the arena when something had to be decoded; it is never nil.
-func (t *text) str() ([]byte, error) {
-	if t.peek() != '"' {
+func (t *Text) ReadString() ([]byte, error) {
+	if t.Peek() != '"' {
 		return nil, t.want("a string")
 	}
-	b, start, ascii := t.buf, t.pos+1, true
+	b, start, ascii := t.Buf, t.Pos+1, true
 	for i := start; ; {
 		for i+8 <= len(b) {
 			m := special(binary.LittleEndian.Uint64(b[i:]))
@@ -25,12 +25,12 @@ func (t *text) str() ([]byte, error) {
 			i += 8
 		}
 		if i >= len(b) {
-			t.pos = len(b)
-			return nil, t.syntax("unterminated string")
+			t.Pos = len(b)
+			return nil, t.Syntax("unterminated string")
 		}
 		switch c := b[i]; {
 		case c == '"':
-			t.pos = i + 1
+			t.Pos = i + 1
 			if !ascii && !utf8.Valid(b[start:i]) {
 				return nil, t.notUTF8()
 			}
@@ -38,8 +38,8 @@ func (t *text) str() ([]byte, error) {
 		case c == '\\':
 			return t.escaped(start, i)
 		case c < ' ':
-			t.pos = i
-			return nil, t.syntax("a control character in a string must be escaped")
+			t.Pos = i
+			return nil, t.Syntax("a control character in a string must be escaped")
 		default:
 			ascii = ascii && c < utf8.RuneSelf
 			i++
@@ -47,29 +47,29 @@ func (t *text) str() ([]byte, error) {
 	}
 }
 
-func (t *text) notUTF8() error {
-	return t.syntax(`is not valid UTF-8: send binary data as base64 with "encoding":"base64"`)
+func (t *Text) notUTF8() error {
+	return t.Syntax(`is not valid UTF-8: send binary data as base64 with "encoding":"base64"`)
 }
 
 // escaped reads on at the first backslash, i, of the string that begins at
 // start.
-func (t *text) escaped(start, i int) ([]byte, error) {
-	b, begin := t.buf, len(t.arena)
+func (t *Text) escaped(start, i int) ([]byte, error) {
+	b, begin := t.Buf, len(t.arena)
 	for {
 		t.arena = append(t.arena, b[start:i]...)
 		switch {
 		case i >= len(b):
-			t.pos = len(b)
-			return nil, t.syntax("unterminated string")
+			t.Pos = len(b)
+			return nil, t.Syntax("unterminated string")
 		case b[i] == '"':
-			t.pos = i + 1
-			if !t.anySurrogates && !utf8.Valid(t.arena[begin:]) {
+			t.Pos = i + 1
+			if !t.AnySurrogates && !utf8.Valid(t.arena[begin:]) {
 				return nil, t.notUTF8()
 			}
 			return slices.Clip(t.arena[begin:]), nil
 		case b[i] < ' ':
-			t.pos = i
-			return nil, t.syntax("a control character in a string must be escaped")
+			t.Pos = i
+			return nil, t.Syntax("a control character in a string must be escaped")
 		}
 		var err error
 		if start, err = t.escape(i); err != nil {
@@ -83,11 +83,11 @@ func (t *text) escaped(start, i int) ([]byte, error) {
 
 // escape decodes the escape sequence at i into the arena and returns where it
 // ends.
-func (t *text) escape(i int) (int, error) {
-	b := t.buf
-	t.pos = i
+func (t *Text) escape(i int) (int, error) {
+	b := t.Buf
+	t.Pos = i
 	if i+1 >= len(b) {
-		return 0, t.syntax("unterminated string")
+		return 0, t.Syntax("unterminated string")
 	}
 	switch c := b[i+1]; c {
 	case '"', '\\', '/':
@@ -105,31 +105,31 @@ func (t *text) escape(i int) (int, error) {
 	case 'u':
 		return t.unicode(i)
 	default:
-		return 0, t.syntax("a string has an unknown escape sequence")
+		return 0, t.Syntax("a string has an unknown escape sequence")
 	}
 	return i + 2, nil
 }
 
 // unicode decodes \uXXXX, or a pair of surrogates; half of a pair has no
 // UTF-8, and a replacement character would not be what the client sent.
-func (t *text) unicode(i int) (int, error) {
-	r, ok := hex4(t.buf, i+2)
+func (t *Text) unicode(i int) (int, error) {
+	r, ok := hex4(t.Buf, i+2)
 	if !ok {
-		return 0, t.syntax("\\u must be followed by four hexadecimal digits")
+		return 0, t.Syntax("\\u must be followed by four hexadecimal digits")
 	}
 	i += 6
 	if utf16.IsSurrogate(r) {
 		low, ok := rune(0), false
-		if i+1 < len(t.buf) && t.buf[i] == '\\' && t.buf[i+1] == 'u' {
-			low, ok = hex4(t.buf, i+2)
+		if i+1 < len(t.Buf) && t.Buf[i] == '\\' && t.Buf[i+1] == 'u' {
+			low, ok = hex4(t.Buf, i+2)
 		}
 		half := r
 		if r = utf16.DecodeRune(r, low); !ok || r == utf8.RuneError {
-			if t.anySurrogates {
+			if t.AnySurrogates {
 				t.arena = append(t.arena, 0xff, byte(half>>8), byte(half))
 				return i, nil
 			}
-			return 0, t.syntax("unpaired UTF-16 surrogate: send binary data as base64")
+			return 0, t.Syntax("unpaired UTF-16 surrogate: send binary data as base64")
 		}
 		i += 6
 	}
@@ -156,3 +156,6 @@ func hex4(b []byte, i int) (r rune, ok bool) {
 	}
 	return r, true
 }
+
+// EscapeBytes is the length of \u0061, which counts as one byte of its line.
+const EscapeBytes = 6

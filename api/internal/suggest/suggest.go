@@ -1,4 +1,5 @@
-package api
+// Package suggest guesses what a client meant by a wrong name, path, method or body, for the detail of a problem.
+package suggest
 
 import (
 	"bytes"
@@ -7,8 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/go-chi/chi/v5"
-
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/config"
 )
 
@@ -67,16 +67,16 @@ func intended(name string, known []string) string {
 	return ""
 }
 
-// nameRemedy proposes the intended name, or else lists the known ones.
-func nameRemedy(name string, known []string) string {
+// Name proposes the intended name, or else lists the known ones.
+func Name(name string, known []string) string {
 	if near := intended(name, known); near != "" {
-		return "; did you mean " + near + "?" + unitRemedy(near)
+		return "; did you mean " + near + "?" + unit(near)
 	}
 	return "; the known ones are " + strings.Join(slices.Compact(slices.Sorted(slices.Values(known))), ", ")
 }
 
-// unitRemedy names the unit of a duration, which may differ from that of the wrong name.
-func unitRemedy(name string) string {
+// unit names the unit of a duration, which may differ from that of the wrong name.
+func unit(name string) string {
 	switch {
 	case name == "wait":
 		return " It takes seconds, or a duration such as 500ms"
@@ -88,26 +88,16 @@ func unitRemedy(name string) string {
 	return ""
 }
 
-// routePatterns lists the router's paths, sorted.
-func routePatterns(mux *chi.Mux) []string {
-	var patterns []string
-	for _, route := range mux.Routes() {
-		patterns = append(patterns, route.Pattern)
-	}
-	slices.Sort(patterns)
-	return patterns
-}
-
 var (
 	pathPrefix = regexp.MustCompile(`^(?:/+api\b)?(?:/+v\d+\b)?/*`)
 	configPath = regexp.MustCompile(`/topics/[^/]+/config`)
 	formBody   = regexp.MustCompile(`^\w[\w.%-]*=`)
 )
 
-// pathProblem is the 404 for a path without a route. Released clients match the first
+// NotFound is the 404 for a path without a route. Released clients match the first
 // words of its detail. A DELETE gets no guess, because a wrong one would delete something else.
-func pathProblem(method, path string, patterns []string) *Error {
-	e := badRequest(CodeNotFound, "no operation has the path %s; ", clip(path))
+func NotFound(method, path string, patterns []string) *problem.Error {
+	e := problem.New(problem.CodeNotFound, "no operation has the path %s; ", problem.Clip(path))
 	if configPath.MatchString(path) {
 		e.Detail += "a topic's configs are read with GET and changed with PATCH /v1/topics/{topic}; "
 	} else if near := intendedPath(path, patterns); near != "" && method != http.MethodDelete {
@@ -156,8 +146,8 @@ func misspellings(have, want []string) (n int, ok bool) {
 	return n, true
 }
 
-// methodRemedy names the operation that a request with the wrong method probably wanted.
-func methodRemedy(method, pattern string, allow []string) string {
+// Method names the operation that a request with the wrong method probably wanted.
+func Method(method, pattern string, allow []string) string {
 	const topic = "/v1/topics/{topic}"
 	switch method + " " + pattern {
 	case "POST " + topic:
@@ -180,8 +170,8 @@ func methodRemedy(method, pattern string, allow []string) string {
 	return ""
 }
 
-// syntaxRemedy names the likely reason why a body is not JSON.
-func syntaxRemedy(body []byte) string {
+// JSONSyntax names the likely reason why a body is not JSON.
+func JSONSyntax(body []byte) string {
 	switch body = bytes.TrimSpace(body); {
 	case formBody.Match(body):
 		return `; the body is form-encoded: send JSON, such as {"field":"value"}`

@@ -1,4 +1,4 @@
-package api
+package problem
 
 import (
 	"context"
@@ -215,9 +215,9 @@ var sentinels = [...]mapping{
 	{context.Canceled, CodeCanceled},
 }
 
-// unreadable is the error of a stored batch that can't be decoded: the codec's
+// CorruptLog is the error of a stored batch that can't be decoded: the codec's
 // error means the log's corruption here, not the client's.
-func unreadable(err error) error {
+func CorruptLog(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -227,8 +227,8 @@ func unreadable(err error) error {
 	}
 }
 
-// translate turns an error of the layers below into an Error.
-func translate(err error) *Error {
+// Translate turns an error of the layers below into an Error.
+func Translate(err error) *Error {
 	for i := range sentinels {
 		if !errors.Is(err, sentinels[i].sentinel) {
 			continue
@@ -236,11 +236,11 @@ func translate(err error) *Error {
 		e := &Error{Code: sentinels[i].code, Detail: err.Error(), Cause: err}
 		fillMembers(e, err)
 		if e.Code == CodeInternal {
-			e.Detail = internalDetail
+			e.Detail = InternalDetail
 		}
 		return e
 	}
-	return &Error{Code: CodeInternal, Detail: internalDetail, Cause: err}
+	return &Error{Code: CodeInternal, Detail: InternalDetail, Cause: err}
 }
 
 // fillMembers copies what typed errors know into the problem's members.

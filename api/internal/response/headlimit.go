@@ -1,4 +1,4 @@
-package api
+package response
 
 import (
 	"math"
@@ -9,26 +9,26 @@ import (
 // exceed one memory page. For HTTP/1.0 requests, headers of variable size are therefore
 // omitted until the response fits.
 const (
-	proxyHeadBytes = 4 << 10
+	ProxyHeadBytes = 4 << 10
 	// laterHeadBytes is reserved for what is added afterwards: the status line, Date,
 	// Connection, Content-Type, the length or encoding, and the counts of what was omitted.
 	laterHeadBytes = 320
 )
 
-// headRoom returns how many more bytes of header lines the response may have. It is negative
+// HeaderRoom returns how many more bytes of header lines the response may have. It is negative
 // if h is too large already.
-func headRoom(r *http.Request, h http.Header) int {
+func HeaderRoom(r *http.Request, h http.Header) int {
 	if r.ProtoAtLeast(1, 1) {
 		return math.MaxInt
 	}
-	room := proxyHeadBytes - laterHeadBytes
+	room := ProxyHeadBytes - laterHeadBytes
 	for name, values := range h {
 		for _, v := range values {
-			room -= lineBytes(name, len(v))
+			room -= HeaderLineBytes(name, len(v))
 		}
 	}
 	return room
 }
 
-// lineBytes is the size of a header line whose value has n bytes.
-func lineBytes(name string, n int) int { return len(name) + len(": \r\n") + n }
+// HeaderLineBytes is the size of a header line whose value has n bytes.
+func HeaderLineBytes(name string, n int) int { return len(name) + len(": \r\n") + n }

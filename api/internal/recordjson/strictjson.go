@@ -1,4 +1,4 @@
-package api
+package recordjson
 
 import (
 	"bytes"
@@ -11,6 +11,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/suggest"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
@@ -18,15 +20,15 @@ import (
 // deepest that it knows is 2.
 const maxJSONDepth = 32
 
-// decodeJSON is strictJSON for a body as it came. It returns it as encoding/json
+// Decode is StrictJSON for a body as it came. It returns it as encoding/json
 // reads it.
-func decodeJSON(data []byte, v any) ([]byte, error) {
-	data, err := plainJSON(data)
+func Decode(data []byte, v any) ([]byte, error) {
+	data, err := TrimJSONBOM(data)
 	if err != nil {
 		return nil, err
 	}
-	data = wholeNumbers(unescapeASCII(data))
-	return data, strictJSON(data, v)
+	data = WholeNumbers(unescapeASCII(data))
+	return data, StrictJSON(data, v)
 }
 
 // unescapeASCII removes the \u escapes that printable ASCII does not need. Some encoders
@@ -41,7 +43,7 @@ func unescapeASCII(doc []byte) []byte {
 			out = append(out, doc[i])
 		} else if r, _ := hex4(doc, i+2); doc[i+1] == 'u' && ' ' <= r && r <= '~' && r != '"' && r != '\\' {
 			out = append(out, byte(r))
-			i += escapeBytes - 1
+			i += EscapeBytes - 1
 		} else {
 			out = append(out, doc[i], doc[i+1])
 			i++
@@ -50,18 +52,18 @@ func unescapeASCII(doc []byte) []byte {
 	return out
 }
 
-// strictJSON decodes one document into v and refuses what encoding/json lets
+// StrictJSON decodes one document into v and refuses what encoding/json lets
 // pass: unknown members, repeated ones, text after the document, broken UTF-8.
 // The problem names the member that is wrong.
-func strictJSON(data []byte, v any) error {
+func StrictJSON(data []byte, v any) error {
 	if len(bytes.TrimSpace(data)) == 0 {
-		return badRequest(CodeInvalidJSON, "the body is empty; send a JSON object")
+		return problem.New(problem.CodeInvalidJSON, "the body is empty; send a JSON object")
 	}
 	if !utf8.Valid(data) {
-		return badRequest(CodeInvalidJSON, "the body is not valid UTF-8")
+		return problem.New(problem.CodeInvalidJSON, "the body is not valid UTF-8")
 	}
 	if err := checkMembers(data); err != nil {
-		return withSyntaxRemedy(err, data)
+		return WithSyntaxRemedy(err, data)
 	}
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
@@ -69,7 +71,7 @@ func strictJSON(data []byte, v any) error {
 		return nearMember(jsonProblem(err), reflect.TypeOf(v))
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return badRequest(CodeInvalidJSON, "unexpected data after the JSON document")
+		return problem.New(problem.CodeInvalidJSON, "unexpected data after the JSON document")
 	}
 	return nil
 }
@@ -77,8 +79,8 @@ func strictJSON(data []byte, v any) error {
 // nearMember adds a remedy to the problem of an unknown field. It considers the names of
 // all levels, of which there are few.
 func nearMember(err error, t reflect.Type) error {
-	var p *Error
-	if !errors.As(err, &p) || p.Code != CodeUnknownField {
+	var p *problem.Error
+	if !errors.As(err, &p) || p.Code != problem.CodeUnknownField {
 		return err
 	}
 	switch field, known := p.Members.Field, memberNames(nil, t); {
@@ -87,15 +89,15 @@ func nearMember(err error, t reflect.Type) error {
 	case slices.Contains(known, "configs") && topicconfig.Known(field):
 		p.Detail += `; topic configs belong in configs, as in {"configs":{"` + field + `":"…"}}`
 	case len(known) > 0:
-		p.Detail += nameRemedy(field, known)
+		p.Detail += suggest.Name(field, known)
 	}
 	return p
 }
 
-// withSyntaxRemedy adds the likely cause to the problem of a body that is not JSON.
-func withSyntaxRemedy(err error, body []byte) error {
-	if p, ok := errors.AsType[*Error](err); ok && p.Code == CodeInvalidJSON {
-		p.Detail += syntaxRemedy(body)
+// WithSyntaxRemedy adds the likely cause to the problem of a body that is not JSON.
+func WithSyntaxRemedy(err error, body []byte) error {
+	if p, ok := errors.AsType[*problem.Error](err); ok && p.Code == problem.CodeInvalidJSON {
+		p.Detail += suggest.JSONSyntax(body)
 	}
 	return err
 }
@@ -123,13 +125,13 @@ func jsonProblem(err error) error {
 	)
 	switch {
 	case errors.As(err, &syntax):
-		return badRequest(CodeInvalidJSON, "at byte %d: %s", syntax.Offset, syntax.Error())
+		return problem.New(problem.CodeInvalidJSON, "at byte %d: %s", syntax.Offset, syntax.Error())
 	case errors.As(err, &typ):
 		field := typ.Field
 		if field == "" {
-			return badRequest(CodeInvalidField, "the body must be %s, not %s", kindName(typ.Type), typ.Value)
+			return problem.New(problem.CodeInvalidField, "the body must be %s, not %s", kindName(typ.Type), typ.Value)
 		}
-		have := clip(typ.Value)
+		have := problem.Clip(typ.Value)
 		switch kind := typ.Type.Kind(); {
 		case kind == reflect.String && (typ.Value == "number" || typ.Value == "bool"):
 			have += ": put it in quotes"
@@ -138,18 +140,18 @@ func jsonProblem(err error) error {
 		case typ.Value == "string" && kind >= reflect.Bool && kind <= reflect.Float64:
 			have += ": remove the quotes"
 		}
-		return badField(field, "expected %s, got %s", kindName(typ.Type), have)
+		return problem.InvalidField(field, "expected %s, got %s", kindName(typ.Type), have)
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
-		return badRequest(CodeInvalidJSON, "the JSON document is truncated")
+		return problem.New(problem.CodeInvalidJSON, "the JSON document is truncated")
 	}
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		name = strings.Trim(name, `"`)
-		return &Error{
-			Code: CodeUnknownField, Detail: clip(name) + ": unknown field",
-			Members: Members{Field: clip(name)},
+		return &problem.Error{
+			Code: problem.CodeUnknownField, Detail: problem.Clip(name) + ": unknown field",
+			Members: problem.Members{Field: problem.Clip(name)},
 		}
 	}
-	return &Error{Code: CodeInvalidJSON, Detail: "the body cannot be decoded", Cause: err}
+	return &problem.Error{Code: problem.CodeInvalidJSON, Detail: "the body cannot be decoded", Cause: err}
 }
 
 // kindName says what JSON a Go type wants.
@@ -203,7 +205,7 @@ func step(open []level, token json.Token) ([]level, error) {
 	switch token {
 	case json.Delim('{'), json.Delim('['):
 		if len(open) == maxJSONDepth {
-			return nil, badRequest(CodeInvalidJSON, "the document nests deeper than %d levels", maxJSONDepth)
+			return nil, problem.New(problem.CodeInvalidJSON, "the document nests deeper than %d levels", maxJSONDepth)
 		}
 		next := level{}
 		if token == json.Delim('{') {
@@ -219,10 +221,10 @@ func step(open []level, token json.Token) ([]level, error) {
 			if other, there := open[top].members[folded]; there {
 				detail := ": duplicate field"
 				if other != name {
-					detail += " (also given as " + clip(other) + ")"
+					detail += " (also given as " + problem.Clip(other) + ")"
 				}
-				return nil, &Error{
-					Code: CodeInvalidField, Detail: clip(name) + detail, Members: Members{Field: clip(name)},
+				return nil, &problem.Error{
+					Code: problem.CodeInvalidField, Detail: problem.Clip(name) + detail, Members: problem.Members{Field: problem.Clip(name)},
 				}
 			}
 			open[top].members[folded], open[top].name = name, false

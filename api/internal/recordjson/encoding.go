@@ -1,20 +1,25 @@
-package api
+package recordjson
 
-import "bytes"
+import (
+	"bytes"
+	"encoding/base64"
 
-// plainJSON is a body of JSON without the byte-order mark that some editors put
+	"github.com/chroniklog/chronik/api/internal/problem"
+)
+
+// TrimJSONBOM is a body of JSON without the byte-order mark that some editors put
 // before it. UTF-16, which they write too, would fail at its first byte with an
 // error about JSON: it is named instead.
-func plainJSON(b []byte) ([]byte, error) {
+func TrimJSONBOM(b []byte) ([]byte, error) {
 	if text, err := unmarked(b); err != nil || len(text) < 2 || text[0] != 0 && text[1] != 0 {
 		return text, err
 	}
 	return nil, errUTF16() // no JSON begins with a null, or has one behind its first letter
 }
 
-// plainLines is plainJSON for lines of text. Of UTF-16, each second byte of the
+// TrimLinesBOM is TrimJSONBOM for lines of text. Of UTF-16, each second byte of the
 // first line is null, unless it is written in another alphabet.
-func plainLines(b []byte) ([]byte, error) {
+func TrimLinesBOM(b []byte) ([]byte, error) {
 	text, err := unmarked(b)
 	if err != nil {
 		return nil, err
@@ -44,5 +49,18 @@ func unmarked(b []byte) ([]byte, error) {
 }
 
 func errUTF16() error {
-	return badRequest(CodeInvalidEncoding, "the body is UTF-16: send UTF-8 (iconv -f UTF-16 -t UTF-8)")
+	return problem.New(problem.CodeInvalidEncoding, "the body is UTF-16: send UTF-8 (iconv -f UTF-16 -t UTF-8)")
 }
+
+// decodeBase64 appends the decoded form of src to dst.
+func decodeBase64(dst, src []byte) ([]byte, error) {
+	for _, c := range src {
+		if c == '\n' || c == '\r' {
+			return dst, base64.CorruptInputError(0)
+		}
+	}
+	return base64Strict.AppendDecode(dst, src)
+}
+
+// base64Strict rejects non-zero trailing bits.
+var base64Strict = base64.StdEncoding.Strict()

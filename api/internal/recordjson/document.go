@@ -1,4 +1,4 @@
-package api
+package recordjson
 
 import (
 	"bytes"
@@ -8,13 +8,13 @@ import (
 	"unicode/utf8"
 )
 
-// document reads any value and returns its text: numbers and strings as they were
+// Document reads any value and returns its text: numbers and strings as they were
 // written, without spaces between the tokens.
-func (t *text) document() ([]byte, error) {
-	if t.peek() == 0 {
+func (t *Text) Document() ([]byte, error) {
+	if t.Peek() == 0 {
 		return nil, t.want("a value")
 	}
-	raw, begin := t.buf[t.pos:t.valueEnd()], len(t.arena)
+	raw, begin := t.Buf[t.Pos:t.ValueEnd()], len(t.arena)
 	if !utf8.Valid(raw) {
 		return nil, t.notUTF8()
 	}
@@ -22,20 +22,20 @@ func (t *text) document() ([]byte, error) {
 	if err := json.Compact(out, raw); err != nil {
 		var at *json.SyntaxError
 		if errors.As(err, &at) {
-			t.pos += int(at.Offset)
+			t.Pos += int(at.Offset)
 		}
-		return nil, t.syntax("%s", err)
+		return nil, t.Syntax("%s", err)
 	}
-	t.pos += len(raw)
+	t.Pos += len(raw)
 	t.arena = out.Bytes()
 	return slices.Clip(t.arena[begin:]), nil
 }
 
-// valueEnd is where the value at the position ends, if it is one.
-func (t *text) valueEnd() int {
+// ValueEnd is where the value at the position ends, if it is one.
+func (t *Text) ValueEnd() int {
 	depth, quoted := 0, false
-	for i := t.pos; i < len(t.buf); i++ {
-		c := t.buf[i]
+	for i := t.Pos; i < len(t.Buf); i++ {
+		c := t.Buf[i]
 		switch {
 		case quoted && c == '\\':
 			i++
@@ -57,5 +57,5 @@ func (t *text) valueEnd() int {
 			return i
 		}
 	}
-	return len(t.buf)
+	return len(t.Buf)
 }

@@ -1,4 +1,4 @@
-package api
+package recordjson
 
 import (
 	"bytes"
@@ -6,115 +6,116 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/when"
 )
 
-// text is JSON text under the hands of a scanner.
-type text struct {
-	buf   []byte
-	pos   int
+// Text is JSON text under the hands of a scanner.
+type Text struct {
+	Buf   []byte
+	Pos   int
 	arena []byte // what had to be decoded
-	// anySurrogates decodes a lone surrogate to bytes that no character has, for comparing strings.
-	anySurrogates bool
+	// AnySurrogates decodes a lone surrogate to bytes that no character has, for comparing strings.
+	AnySurrogates bool
 }
 
-// syntax is the error for text that is not JSON.
-func (t *text) syntax(format string, args ...any) error {
-	e := badRequest(CodeInvalidJSON, format, args...)
-	e.Detail += " (byte " + strconv.Itoa(t.pos) + ")"
+// Syntax is the error for text that is not JSON.
+func (t *Text) Syntax(format string, args ...any) error {
+	e := problem.New(problem.CodeInvalidJSON, format, args...)
+	e.Detail += " (byte " + strconv.Itoa(t.Pos) + ")"
 	return e
 }
 
-// space skips white space.
-func (t *text) space() {
-	for t.pos < len(t.buf) {
-		switch t.buf[t.pos] {
+// Space skips white space.
+func (t *Text) Space() {
+	for t.Pos < len(t.Buf) {
+		switch t.Buf[t.Pos] {
 		case ' ', '\t', '\n', '\r':
-			t.pos++
+			t.Pos++
 		default:
 			return
 		}
 	}
 }
 
-// peek is the next byte that is not white space, 0 at the end.
-func (t *text) peek() byte {
-	t.space()
-	if t.pos == len(t.buf) {
+// Peek is the next byte that is not white space, 0 at the end.
+func (t *Text) Peek() byte {
+	t.Space()
+	if t.Pos == len(t.Buf) {
 		return 0
 	}
-	return t.buf[t.pos]
+	return t.Buf[t.Pos]
 }
 
-// object reads an object and calls member at each member's value, with its
+// Object reads an object and calls member at each member's value, with its
 // name, which is valid until then only.
-func (t *text) object(member func(name []byte) error) error {
-	if t.peek() != '{' {
+func (t *Text) Object(member func(name []byte) error) error {
+	if t.Peek() != '{' {
 		return t.want("an object")
 	}
-	t.pos++
-	if t.peek() == '}' {
-		t.pos++
+	t.Pos++
+	if t.Peek() == '}' {
+		t.Pos++
 		return nil
 	}
 	for {
-		if t.peek() != '"' {
-			return t.syntax("expected a field name in double quotes, got %s", t.have())
+		if t.Peek() != '"' {
+			return t.Syntax("expected a field name in double quotes, got %s", t.have())
 		}
-		name, err := t.str()
+		name, err := t.ReadString()
 		if err != nil {
 			return err
 		}
-		if t.peek() != ':' {
-			return t.syntax("expected a colon after the field name, got %s", t.have())
+		if t.Peek() != ':' {
+			return t.Syntax("expected a colon after the field name, got %s", t.have())
 		}
-		t.pos++
+		t.Pos++
 		if err := member(name); err != nil {
 			return err
 		}
-		switch t.peek() {
+		switch t.Peek() {
 		case ',':
-			t.pos++
+			t.Pos++
 		case '}':
-			t.pos++
+			t.Pos++
 			return nil
 		default:
-			return t.syntax("expected a comma or the end of the object, got %s", t.have())
+			return t.Syntax("expected a comma or the end of the object, got %s", t.have())
 		}
 	}
 }
 
-// array reads an array and calls element at each element.
-func (t *text) array(element func(i int) error) error {
-	if t.peek() != '[' {
+// Array reads an array and calls element at each element.
+func (t *Text) Array(element func(i int) error) error {
+	if t.Peek() != '[' {
 		return t.want("an array")
 	}
-	t.pos++
-	if t.peek() == ']' {
-		t.pos++
+	t.Pos++
+	if t.Peek() == ']' {
+		t.Pos++
 		return nil
 	}
 	for i := 0; ; i++ {
 		if err := element(i); err != nil {
 			return err
 		}
-		switch t.peek() {
+		switch t.Peek() {
 		case ',':
-			t.pos++
+			t.Pos++
 		case ']':
-			t.pos++
+			t.Pos++
 			return nil
 		default:
-			return t.syntax("expected a comma or the end of the array, got %s", t.have())
+			return t.Syntax("expected a comma or the end of the array, got %s", t.have())
 		}
 	}
 }
 
 // stringOrNull reads a string, or null as nil.
-func (t *text) stringOrNull() ([]byte, error) {
-	switch t.peek() {
+func (t *Text) stringOrNull() ([]byte, error) {
+	switch t.Peek() {
 	case '"':
-		return t.str()
+		return t.ReadString()
 	case 'n':
 		if t.literal("null") {
 			return nil, nil
@@ -123,69 +124,69 @@ func (t *text) stringOrNull() ([]byte, error) {
 	return nil, t.want("a string or null")
 }
 
-func (t *text) literal(word string) bool {
-	if len(t.buf)-t.pos < len(word) || string(t.buf[t.pos:t.pos+len(word)]) != word {
+func (t *Text) literal(word string) bool {
+	if len(t.Buf)-t.Pos < len(word) || string(t.Buf[t.Pos:t.Pos+len(word)]) != word {
 		return false
 	}
-	t.pos += len(word)
+	t.Pos += len(word)
 	return true
 }
 
 // integer reads a whole number from 0 to limit, which 10.0 and 1e3 are, too.
-func (t *text) integer(limit int64) (int64, error) {
-	c := t.peek()
+func (t *Text) integer(limit int64) (int64, error) {
+	c := t.Peek()
 	if c == '-' {
 		if t.negative(0) {
 			return 0, nil
 		}
-		return 0, badRequest(CodeInvalidField, "expected an integer from 0 to %d, got a negative number", limit)
+		return 0, problem.New(problem.CodeInvalidField, "expected an integer from 0 to %d, got a negative number", limit)
 	}
 	if c < '0' || c > '9' {
 		return 0, t.want("an integer")
 	}
-	start := t.pos
+	start := t.Pos
 	n := int64(0)
-	for ; t.pos < len(t.buf) && t.buf[t.pos] >= '0' && t.buf[t.pos] <= '9'; t.pos++ {
+	for ; t.Pos < len(t.Buf) && t.Buf[t.Pos] >= '0' && t.Buf[t.Pos] <= '9'; t.Pos++ {
 		if n > limit {
 			continue // stays above: the digits are only passed over
 		}
-		n = n*10 + int64(t.buf[t.pos]-'0') // limit < 2⁵³: no overflow
+		n = n*10 + int64(t.Buf[t.Pos]-'0') // limit < 2⁵³: no overflow
 	}
-	if t.pos < len(t.buf) && (t.buf[t.pos] == '.' || t.buf[t.pos] == 'e' || t.buf[t.pos] == 'E') {
+	if t.Pos < len(t.Buf) && (t.Buf[t.Pos] == '.' || t.Buf[t.Pos] == 'e' || t.Buf[t.Pos] == 'E') {
 		return t.fraction(start, limit)
 	}
-	if c == '0' && t.pos > start+1 {
-		return 0, t.syntax("a number must not have a leading zero")
+	if c == '0' && t.Pos > start+1 {
+		return 0, t.Syntax("a number must not have a leading zero")
 	}
 	if n > limit {
-		return 0, badRequest(CodeInvalidField, "expected an integer from 0 to %d", limit)
+		return 0, problem.New(problem.CodeInvalidField, "expected an integer from 0 to %d", limit)
 	}
 	return n, nil
 }
 
 // negative skips the next value if it is a number with a minus sign that equals n.
-func (t *text) negative(n int64) bool {
-	if t.peek() != '-' {
+func (t *Text) negative(n int64) bool {
+	if t.Peek() != '-' {
 		return false
 	}
-	number := t.buf[t.pos : t.pos+numberLen(t.buf[t.pos:])]
+	number := t.Buf[t.Pos : t.Pos+numberLen(t.Buf[t.Pos:])]
 	if have, ok := whole(number); !ok || have != n || !json.Valid(number) {
 		return false
 	}
-	t.pos += len(number)
+	t.Pos += len(number)
 	return true
 }
 
 // fraction reads the number that began at start, at its point or exponent.
-func (t *text) fraction(start int, limit int64) (int64, error) {
-	end := start + numberLen(t.buf[start:])
-	if !json.Valid(t.buf[start:end]) {
-		return 0, t.syntax("malformed number")
+func (t *Text) fraction(start int, limit int64) (int64, error) {
+	end := start + numberLen(t.Buf[start:])
+	if !json.Valid(t.Buf[start:end]) {
+		return 0, t.Syntax("malformed number")
 	}
-	t.pos = end
-	n, ok := whole(t.buf[start:end])
+	t.Pos = end
+	n, ok := whole(t.Buf[start:end])
 	if !ok || n > limit {
-		return 0, badRequest(CodeInvalidField, "expected an integer from 0 to %d", limit)
+		return 0, problem.New(problem.CodeInvalidField, "expected an integer from 0 to %d", limit)
 	}
 	return n, nil
 }
@@ -227,10 +228,10 @@ func whole(number []byte) (int64, bool) {
 	return n, err == nil
 }
 
-// wholeNumbers writes the numbers of a document without fraction and exponent
+// WholeNumbers writes the numbers of a document without fraction and exponent
 // where they are whole: some languages write 10.0, which encoding/json takes for
 // no integer. A fractional timestamp becomes milliseconds. What is not JSON stays so.
-func wholeNumbers(doc []byte) []byte {
+func WholeNumbers(doc []byte) []byte {
 	var out []byte
 	done := 0
 	for i := 0; i < len(doc); i++ {
@@ -268,18 +269,18 @@ func isValueOf(before []byte, name string) bool {
 }
 
 // want is the error for a value of another kind, if it is a value at all.
-func (t *text) want(kind string) error {
-	c := t.peek()
+func (t *Text) want(kind string) error {
+	c := t.Peek()
 	if strings.IndexByte(`"{[-0123456789`, c) >= 0 || t.word() != "" {
-		return badRequest(CodeInvalidField, "expected %s, got %s", kind, t.have())
+		return problem.New(problem.CodeInvalidField, "expected %s, got %s", kind, t.have())
 	}
-	return t.syntax("expected %s, got %s", kind, t.have())
+	return t.Syntax("expected %s, got %s", kind, t.have())
 }
 
 // word is the word of JSON that stands at the position, if one does.
-func (t *text) word() string {
+func (t *Text) word() string {
 	for _, w := range []string{"true", "false", "null"} {
-		if bytes.HasPrefix(t.buf[t.pos:], []byte(w)) {
+		if bytes.HasPrefix(t.Buf[t.Pos:], []byte(w)) {
 			return w
 		}
 	}
@@ -287,9 +288,9 @@ func (t *text) word() string {
 }
 
 // have says what stands at the position.
-func (t *text) have() string {
-	switch c := t.peek(); {
-	case c == 0 && t.pos == len(t.buf):
+func (t *Text) have() string {
+	switch c := t.Peek(); {
+	case c == 0 && t.Pos == len(t.Buf):
 		return "the end of the input"
 	case c == '"':
 		return "a string"

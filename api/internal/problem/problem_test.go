@@ -1,4 +1,4 @@
-package api
+package problem
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -20,7 +19,6 @@ import (
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
-	"github.com/chroniklog/chronik/server/txn"
 )
 
 // surface are the packages whose errors can reach the API.
@@ -34,7 +32,7 @@ var surface = []string{
 func TestEverySentinelIsMapped(t *testing.T) {
 	mapped := mappedSentinels(t)
 	for _, dir := range surface {
-		for name := range exportedSentinels(t, filepath.Join("..", dir)) {
+		for name := range exportedSentinels(t, filepath.Join("../../..", dir)) {
 			if !mapped[dir+"."+name] {
 				t.Errorf("%s.%s has no problem code: add it to sentinels", dir, name)
 			}
@@ -90,7 +88,7 @@ func addSentinels(names map[string]bool, decl ast.Decl) {
 // mappedSentinels reads the sentinels table as "dir.Name".
 func mappedSentinels(t *testing.T) map[string]bool {
 	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), "problem_errors.go", nil, 0)
+	file, err := parser.ParseFile(token.NewFileSet(), "sentinels.go", nil, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +117,7 @@ func mappedSentinels(t *testing.T) map[string]bool {
 // only internal errors hide their text.
 func TestSentinelsBecomeProblems(t *testing.T) {
 	for _, m := range sentinels {
-		p, _ := problemOf(fmt.Errorf("append orders/3: %w", m.sentinel))
+		p, _ := From(fmt.Errorf("append orders/3: %w", m.sentinel))
 		if p.Code != m.code {
 			t.Errorf("%v: code %s, want %s", m.sentinel, p.Code, m.code)
 		}
@@ -132,36 +130,38 @@ func TestSentinelsBecomeProblems(t *testing.T) {
 
 func TestProblemTable(t *testing.T) {
 	seen := make(map[string]bool)
-	for _, r := range problemTable {
-		if seen[r.code] {
-			t.Errorf("%s: two rows", r.code)
+	for _, r := range Table {
+		if seen[r.Code] {
+			t.Errorf("%s: two rows", r.Code)
 		}
-		seen[r.code] = true
-		if http.StatusText(r.status) == "" || r.status < 400 {
-			t.Errorf("%s: status %d", r.code, r.status)
+		seen[r.Code] = true
+		if http.StatusText(r.Status) == "" || r.Status < 400 {
+			t.Errorf("%s: status %d", r.Code, r.Status)
 		}
-		waits := r.status == http.StatusTooManyRequests || r.status == http.StatusServiceUnavailable
-		if waits && r.retryAfter <= 0 {
-			t.Errorf("%s: a %d without Retry-After", r.code, r.status)
+		waits := r.Status == http.StatusTooManyRequests || r.Status == http.StatusServiceUnavailable
+		if waits && r.RetryAfter <= 0 {
+			t.Errorf("%s: a %d without Retry-After", r.Code, r.Status)
 		}
-		if waits && !r.retryable {
-			t.Errorf("%s: a %d that is not retryable", r.code, r.status)
+		if waits && !r.Retryable {
+			t.Errorf("%s: a %d that is not retryable", r.Code, r.Status)
 		}
-		if r.status < 500 && r.outcome != NotApplied {
-			t.Errorf("%s: a %d with outcome %s", r.code, r.status, r.outcome)
+		if r.Status < 500 && r.Outcome != NotApplied {
+			t.Errorf("%s: a %d with outcome %s", r.Code, r.Status, r.Outcome)
 		}
 	}
 }
 
 // Every code is used somewhere: a code that nothing raises is a false promise.
 func TestEveryCodeIsRaised(t *testing.T) {
-	files, err := filepath.Glob("*.go")
+	files, err := filepath.Glob("../*/*.go")
+	handlers, _ := filepath.Glob("../../*.go")
+	files = append(files, handlers...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var text strings.Builder
 	for _, name := range files {
-		if strings.HasSuffix(name, "_test.go") || name == "problem_codes.go" {
+		if strings.HasSuffix(name, "_test.go") || name == "../../problems.go" || name == "../problem/codes.go" {
 			continue
 		}
 		b, err := os.ReadFile(name)
@@ -170,7 +170,7 @@ func TestEveryCodeIsRaised(t *testing.T) {
 		}
 		text.Write(b)
 	}
-	names, err := os.ReadFile("problem_codes.go")
+	names, err := os.ReadFile("codes.go")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -201,14 +201,14 @@ func TestProblemMembers(t *testing.T) {
 		{"leader url", &server.NotLeaderError{Leader: 2, Addr: "h:1"}, `"leader":2,"leader_url":"h:1"`, CodeNotLeader},
 		{"throttled", &partition.ThrottledError{RetryAfter: 2500 * time.Millisecond}, `"retry_after_ms":2500`, CodeThrottled},
 		{"body", &middleware.BodyTooLargeError{Limit: 10}, `"limit":10`, CodeBodyTooLarge},
-		{"field", badField("records[3].key", "want a string"), `"field":"records[3].key"`, CodeInvalidField},
-		{"parameter", badParameter("limit", "too large"), `"parameter":"limit"`, CodeInvalidParameter},
+		{"field", InvalidField("records[3].key", "want a string"), `"field":"records[3].key"`, CodeInvalidField},
+		{"parameter", InvalidParameter("limit", "too large"), `"parameter":"limit"`, CodeInvalidParameter},
 		{"unknown", errors.New("disk sector 7"), ``, CodeInternal},
 		{"unknown wins", fmt.Errorf("%w: %w", partition.ErrOutcomeUnknown, context.Canceled), ``, CodeOutcomeUnknown},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w := httptest.NewRecorder()
-			writeProblem(w, httptest.NewRequest("GET", "/x", nil), tc.err)
+			Write(w, httptest.NewRequest("GET", "/x", nil), tc.err)
 			var p Problem
 			if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil {
 				t.Fatalf("%v in %s", err, w.Body)
@@ -226,45 +226,22 @@ func TestProblemMembers(t *testing.T) {
 	}
 }
 
-// A transaction that was aborted meanwhile is to be sent again, whoever tells so first:
-// the coordinator, or a partition that has seen the producer's next epoch.
-func TestAbortedRequestsAreSentAgain(t *testing.T) {
-	for _, why := range []error{txn.ErrFenced, server.ErrNotAdmitted, partition.ErrStaleEpoch, &partition.SequenceGapError{Expected: 1}} {
-		told := fmt.Errorf("append paid/2: %w", why)
-		p, _ := problemOf(expired(&Error{Code: problemCode(told), Cause: told, Detail: "nothing was applied: " + told.Error()}))
-		if !p.Retryable || p.Status != http.StatusTooManyRequests {
-			t.Errorf("%v: %d, retryable %v", why, p.Status, p.Retryable)
-		}
-	}
-	if p, _ := problemOf(expired(partition.ErrInvalidAppend)); p.Retryable {
-		t.Error("a bad record is to be sent again")
-	}
-}
-
 func TestRetryAfterIsRoundedUp(t *testing.T) {
 	w := httptest.NewRecorder()
-	writeProblem(w, httptest.NewRequest("GET", "/x", nil), &partition.ThrottledError{RetryAfter: 2100 * time.Millisecond})
+	Write(w, httptest.NewRequest("GET", "/x", nil), &partition.ThrottledError{RetryAfter: 2100 * time.Millisecond})
 	if got := w.Header().Get("Retry-After"); got != "3" {
 		t.Errorf("Retry-After %q, want 3", got)
 	}
 }
 
-func TestBodyError(t *testing.T) {
-	for _, tc := range []struct {
-		err  error
-		want string
-	}{
-		{io.ErrUnexpectedEOF, CodeTruncatedBody},
-		{os.ErrDeadlineExceeded, CodeRequestTimeout},
-		{&http.MaxBytesError{Limit: 5}, CodeBodyTooLarge},
-		{&middleware.DecompressedTooLargeError{Limit: 5}, CodeDecompressedTooLarge},
-		{fmt.Errorf("%w: gzip: x", middleware.ErrInvalidCompression), CodeInvalidCompression},
+// What an error repeats is what was typed.
+func TestQuoted(t *testing.T) {
+	for text, want := range map[string]string{
+		`a"b\n&<ü😀>`: `"a"b\n&<ü😀>"`, "a\x00\n\xff": `"a\x00\n\xff"`, strings.Repeat("é", 40): `"` + strings.Repeat("é", 32) + `…"`,
+		"x" + strings.Repeat("é", 40): `"x` + strings.Repeat("é", 31) + `…"`,
 	} {
-		if p, _ := problemOf(bodyError(tc.err)); p.Code != tc.want {
-			t.Errorf("%v: %s, want %s", tc.err, p.Code, tc.want)
+		if got := Quote(text); got != want {
+			t.Errorf("%s, want %s", got, want)
 		}
-	}
-	if bodyError(nil) != nil {
-		t.Error("bodyError(nil) is an error")
 	}
 }

@@ -1,4 +1,5 @@
-package api
+// Package recordjson reads and writes records as JSON, and decodes other JSON bodies strictly.
+package recordjson
 
 import (
 	"bytes"
@@ -14,17 +15,17 @@ import (
 // The appender of record objects. encoding/json would cost twenty times as
 // much; a test holds its output against encoding/json's reading.
 
-// appendRecordJSON appends r of partition p as an object in one line. Bytes
+// AppendRecord appends r of partition p as an object in one line. Bytes
 // that are not UTF-8 are written as base64 and marked, so that reading is
 // always exact. With embed, a value that is a JSON document becomes the member
 // json instead of value and encoding.
-func appendRecordJSON(dst []byte, p int32, r *record.Record, embed bool) []byte {
+func AppendRecord(dst []byte, p int32, r *record.Record, embed bool) []byte {
 	return appendRecordMembers(append(dst, '{'), p, r, embed)
 }
 
-// appendTopicRecordJSON is appendRecordJSON with the record's topic.
-func appendTopicRecordJSON(dst []byte, topic string, p int32, r *record.Record, embed bool) []byte {
-	dst = appendText(append(dst, `{"topic":`...), topic)
+// AppendTopicRecord is AppendRecord with the record's topic.
+func AppendTopicRecord(dst []byte, topic string, p int32, r *record.Record, embed bool) []byte {
+	dst = AppendText(append(dst, `{"topic":`...), topic)
 	return appendRecordMembers(append(dst, ','), p, r, embed)
 }
 
@@ -63,7 +64,7 @@ func appendRecordMembers(dst []byte, p int32, r *record.Record, embed bool) []by
 // client shows it.
 func appendHeaderJSON(dst []byte, h *record.HeaderKV) []byte {
 	dst = append(dst, `{"name":`...)
-	dst = appendText(dst, h.Key)
+	dst = AppendText(dst, h.Key)
 	dst = append(dst, `,"value":`...)
 	dst = appendMember(dst, h.Value, `,"encoding":"utf8"`, `,"encoding":"base64"`)
 	return append(dst, '}')
@@ -84,8 +85,8 @@ func appendMember(dst, b []byte, text, binary string) []byte {
 	return append(dst, binary...)
 }
 
-// appendText appends s as a JSON string, with U+FFFD for what is not UTF-8.
-func appendText(dst []byte, s string) []byte {
+// AppendText appends s as a JSON string, with U+FFFD for what is not UTF-8.
+func AppendText(dst []byte, s string) []byte {
 	out, ok := appendString(dst, []byte(s)) // does not escape: no allocation for short names
 	if ok {
 		return out

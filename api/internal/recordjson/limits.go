@@ -1,0 +1,32 @@
+package recordjson
+
+import (
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// Limits limit a record's key and headers.
+type Limits struct {
+	MaxKeyBytes    int
+	MaxHeaders     int
+	MaxHeaderBytes int // names and values
+}
+
+// Check holds a record against the limits. prefix names the
+// record in a JSON body ("records[3]."); it is empty elsewhere.
+func (l Limits) Check(prefix string, key []byte, headers []record.HeaderKV) error {
+	if len(key) > l.MaxKeyBytes {
+		return problem.RecordTooLarge(prefix+"key", "the key has %d bytes, at most %d are allowed", len(key), l.MaxKeyBytes)
+	}
+	if len(headers) > l.MaxHeaders {
+		return problem.RecordTooLarge(prefix+"headers", "the record has %d headers, at most %d are allowed", len(headers), l.MaxHeaders)
+	}
+	size := 0
+	for i := range headers {
+		size += len(headers[i].Key) + len(headers[i].Value)
+	}
+	if size > l.MaxHeaderBytes {
+		return problem.RecordTooLarge(prefix+"headers", "the record headers have %d bytes, at most %d are allowed", size, l.MaxHeaderBytes)
+	}
+	return nil
+}

@@ -1,0 +1,287 @@
+package recordjson
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"math"
+	"strings"
+
+	"github.com/chroniklog/chronik/api/internal/bufpool"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/when"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// Record is one record of a JSON or NDJSON body, schema BatchRecord. Its
+// slices alias the body or the scanner's arena.
+type Record struct {
+	Key, Value []byte // nil: null
+	Headers    []record.HeaderKV
+	Timestamp  int64 // as it was sent, see time; -1: not given
+	Partition  int32 // server.AnyPartition: not given
+	Document   bool  // value is the text of a nested JSON value
+	// HasOffset: the record has an offset, so it was read somewhere, from partition
+	// source. It says where it comes from, not where it goes.
+	HasOffset       bool
+	SourcePartition int32
+	Topic           string // where it goes, see Scanner.routed
+}
+
+// Millis is the record's timestamp in milliseconds. One that was read is exact.
+func (r *Record) Millis() int64 {
+	if r.HasOffset {
+		return r.Timestamp
+	}
+	return when.Millis(r.Timestamp)
+}
+
+// Scanner reads record objects from JSON text. It is strict where
+// encoding/json is not: unknown and repeated members, names in another case,
+// lone surrogates and broken UTF-8 are errors that name the member, since each
+// would otherwise store something else than the client meant. Strings without
+// escapes are not copied, and a record without headers costs no allocation.
+type Scanner struct {
+	Text
+	limits  Limits
+	headers []record.HeaderKV // of all records since reset; each has its part
+	names   map[string]string // header names seen, so that each is one string
+	Routed  bool              // each record says which topic it goes to
+}
+
+// maxNames bounds the header names that a scanner remembers.
+const maxNames = 64
+
+func NewScanner(limits Limits) *Scanner {
+	return &Scanner{
+		Text:   Text{arena: make([]byte, 0, bufpool.InitialSize)},
+		limits: limits, names: map[string]string{},
+	}
+}
+
+// Reset begins a new text; what earlier records alias becomes invalid.
+func (s *Scanner) Reset(b []byte) {
+	s.Buf, s.Pos = b, 0
+	s.arena = s.arena[:0]
+	if cap(s.arena) > bufpool.MaxSize {
+		s.arena = make([]byte, 0, bufpool.InitialSize)
+	}
+	clear(s.headers)
+	s.headers = s.headers[:0]
+}
+
+// The members of a record object.
+const (
+	seenKey = 1 << iota
+	seenKeyEncoding
+	seenValue
+	seenEncoding
+	seenHeaders
+	seenTimestamp
+	seenPartition
+	seenJSON
+	seenOffset
+	seenTopic
+	seenName
+)
+
+var (
+	RecordMembers = []string{
+		"key", "key_encoding", "value", "encoding", "headers", "timestamp", "partition", "json", "offset", "topic",
+	}
+	HeaderMembers = []string{"name", "value", "encoding"}
+)
+
+// ErrStatusLine is a line that tells how a read went on or ended: no record.
+var ErrStatusLine = errors.New("the line is a read status, not a record")
+
+// Line reads the one object of an NDJSON line.
+func (s *Scanner) Line(b []byte, rec *Record) error {
+	s.Buf, s.Pos = b, 0
+	err := s.Record(rec)
+	if err != nil {
+		if err = s.notice(err); err != ErrStatusLine { // never wrapped
+			return err
+		}
+	}
+	switch s.Peek() {
+	case 0:
+		if s.Pos == len(s.Buf) {
+			return err
+		}
+	case '{':
+		return s.Syntax("the line has more than one object; curl keeps line breaks with --data-binary, not with -d")
+	}
+	return s.Syntax("unexpected data after the object")
+}
+
+// timestamp reads a Unix time: a whole number as it was sent, or a fractional one in milliseconds.
+func (s *Scanner) timestamp() (int64, error) {
+	s.Peek()
+	start := s.Pos
+	t, err := s.integer(server.MaxOffset)
+	if err == nil {
+		return t, nil
+	}
+	number := s.Buf[start : start+numberLen(s.Buf[start:])]
+	if ms, ok := when.Fractional(string(number)); ok && json.Valid(number) {
+		s.Pos = start + len(number)
+		return ms, nil
+	}
+	return 0, ofTime(err)
+}
+
+// ofTime says of what kind the number is that was wanted.
+func ofTime(err error) error {
+	if e, ok := err.(*problem.Error); ok && e.Code == problem.CodeInvalidField { // the scanner's own, never wrapped
+		e.Detail = strings.Replace(e.Detail, "expected an integer", "expected Unix milliseconds, an integer", 1)
+	}
+	return err
+}
+
+// notice rereads a line that is not a record. A read puts notices between its records
+// and at their end: each has one field, whose value is an object. Other lines keep
+// their error, because skipping one could lose a record.
+func (s *Scanner) notice(recordErr error) error {
+	if s.Pos = 0; s.Peek() != '{' {
+		return recordErr
+	}
+	s.Pos++
+	name, err := s.ReadString()
+	failed := string(name) == "error"
+	if err != nil || !failed && string(name) != "heartbeat" && string(name) != "end" {
+		return recordErr
+	}
+	s.Pos = 0
+	doc, err := s.Document()
+	if err != nil {
+		return err
+	}
+	value := Text{Buf: doc, Pos: bytes.IndexByte(doc, ':') + 1} // doc is compact, and the name has no colon
+	if value.Peek() != '{' || value.ValueEnd() != len(doc)-1 {
+		return recordErr
+	}
+	if failed {
+		return problem.InvalidField("error", "this line is the error of a read that failed, so later records are missing")
+	}
+	if reason := earlyEnd(doc); reason != "" {
+		return problem.InvalidField("end", "the read stopped early (%s), so records are missing: resume it from its cursor", reason)
+	}
+	return ErrStatusLine
+}
+
+// earlyEnd returns the reason of an end notice if its read was incomplete, and otherwise "".
+func earlyEnd(notice []byte) string {
+	var line struct{ End struct{ Reason string } }
+	if json.Unmarshal(notice, &line) == nil && (line.End.Reason == EndShutdown || line.End.Reason == EndSlowReader) {
+		return line.End.Reason
+	}
+	return ""
+}
+
+// Record reads the object at the position.
+func (s *Scanner) Record(rec *Record) error {
+	*rec = Record{Timestamp: -1, Partition: server.AnyPartition}
+	var base64Key, base64Value, undated bool
+	var doc []byte // of the field json
+	seen := 0
+	err := s.Object(func(name []byte) (err error) {
+		bit := 0
+		switch string(name) {
+		case "key":
+			bit = seenKey
+			rec.Key, err = s.stringOrNull()
+		case "key_encoding":
+			bit = seenKeyEncoding
+			base64Key, err = s.encoding()
+		case "value":
+			bit = seenValue
+			if c := s.Peek(); c == '"' || c == 'n' {
+				rec.Value, err = s.stringOrNull()
+				break
+			}
+			rec.Document = true
+			rec.Value, err = s.Document()
+		case "json":
+			bit = seenJSON
+			doc, err = s.Document()
+		case "encoding":
+			bit = seenEncoding
+			base64Value, err = s.encoding()
+		case "headers":
+			bit = seenHeaders
+			rec.Headers, err = s.headerList()
+		case "timestamp":
+			bit = seenTimestamp
+			if undated = s.negative(-1); !undated { // Kafka's "none"
+				rec.Timestamp, err = s.timestamp()
+			}
+		case "offset":
+			bit = seenOffset
+			_, err = s.integer(server.MaxOffset)
+		case "topic":
+			bit = seenTopic
+			var b []byte
+			if b, err = s.ReadString(); s.Routed {
+				rec.Topic = s.name(b)
+			}
+		case "partition":
+			bit = seenPartition
+			var n int64
+			n, err = s.integer(math.MaxInt32)
+			rec.Partition = int32(n)
+		default:
+			return UnknownField(name, RecordMembers)
+		}
+		return s.member(&seen, bit, err)
+	})
+	if err != nil {
+		return err
+	}
+	if seen&seenJSON != 0 {
+		// Generated clients send null for the one of value and json that was not set.
+		if seen&seenValue != 0 && (rec.Value == nil) == (string(doc) == "null") {
+			return problem.InvalidField("json", "cannot be combined with value: send one of them")
+		}
+		if rec.Value == nil {
+			rec.Value, rec.Document = doc, true
+		}
+	}
+	switch {
+	case rec.Document && base64Value:
+		return problem.InvalidField("encoding", "only a string can be base64")
+	case seen&seenOffset != 0:
+		rec.HasOffset, rec.SourcePartition, rec.Partition = true, max(rec.Partition, 0), server.AnyPartition
+	case seen&seenTopic != 0 && !s.Routed:
+		return problem.InvalidField("topic", "is already given by the path; omit it")
+	case undated:
+		return problem.InvalidField("timestamp", "expected Unix milliseconds, got a negative number")
+	}
+	return s.complete(rec, seen, base64Key, base64Value)
+}
+
+// complete judges the members of a record together and decodes base64, whose
+// mark may come after it.
+func (s *Scanner) complete(rec *Record, seen int, base64Key, base64Value bool) (err error) {
+	if seen&(seenValue|seenJSON) == 0 {
+		return problem.InvalidField("value", "is required: send null for a tombstone")
+	}
+	if base64Key && rec.Key != nil {
+		if rec.Key, err = s.base64(rec.Key); err != nil {
+			return problem.InField(err, "key")
+		}
+	}
+	if base64Value && rec.Value != nil {
+		if rec.Value, err = s.base64(rec.Value); err != nil {
+			return problem.InField(err, "value")
+		}
+	}
+	return s.limits.Check("", rec.Key, rec.Headers)
+}
+
+// Reasons in the end line of a read that stopped before it was complete.
+const (
+	EndShutdown   = "shutdown"    // reconnect now: another node, or this one soon
+	EndSlowReader = "slow_reader" // the client was too slow; resume from here
+)
