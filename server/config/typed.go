@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -11,6 +10,8 @@ import (
 	"time"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/chroniklog/chronik/server/internal/duration"
 )
 
 // Typed has a kong parser read numbers and durations as people write them: 010
@@ -65,40 +66,17 @@ func decodeSpan(ctx *kong.DecodeContext, target reflect.Value) error {
 }
 
 // ParseSpan reads a duration that may begin with weeks and days: 90s, 1h30m,
-// 7d, 1w2d12h. A number alone is refused, but for 0: nobody can tell its unit.
+// 7d, 1w2d12h. A number without a unit is rejected, except for 0.
 func ParseSpan(text string) (time.Duration, error) {
-	const day = 24 * time.Hour
-	sign, rest := time.Duration(1), strings.TrimSpace(text)
-	if after, negative := strings.CutPrefix(rest, "-"); negative {
-		sign, rest = -1, after
+	unsigned, negative := strings.CutPrefix(strings.TrimSpace(text), "-")
+	d, err := duration.Parse(unsigned)
+	if err != nil {
+		return 0, fmt.Errorf("%q is not a duration: use a number with a unit, such as 90s, 12h or 7d", text)
 	}
-	bad := fmt.Errorf("%q is not a duration: use a number with a unit, such as 90s, 12h or 7d", text)
-	if rest == "" || strings.HasPrefix(rest, "-") {
-		return 0, bad
+	if negative {
+		d = -d
 	}
-	var span time.Duration
-	for _, unit := range []struct {
-		name  string
-		whole time.Duration
-	}{{"w", 7 * day}, {"d", day}} {
-		number, after, found := strings.Cut(rest, unit.name)
-		if !found {
-			continue
-		}
-		n, err := strconv.ParseUint(number, 10, 63)
-		if err != nil || n > uint64((math.MaxInt64-span)/unit.whole) {
-			return 0, bad
-		}
-		span, rest = span+time.Duration(n)*unit.whole, after
-	}
-	if rest == "" {
-		return sign * span, nil
-	}
-	d, err := time.ParseDuration(rest)
-	if err != nil || span+d < 0 {
-		return 0, bad
-	}
-	return sign * (span + d), nil
+	return d, nil
 }
 
 // AfterApply gives a ~ at the start of the data directory's name its meaning:

@@ -6,10 +6,13 @@
 package when
 
 import (
+	"errors"
 	"math"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/chroniklog/chronik/server/internal/duration"
 )
 
 // Error is a text that is no time. Its text says what to write.
@@ -24,13 +27,6 @@ func (e *Error) Error() string {
 	}
 	return "write a time such as 2026-01-31T12:00:00Z, 2026-01-31 or -1h"
 }
-
-const (
-	day = 24 * time.Hour
-	// most is longer ago than 1970: each part of a longer time is this long, so
-	// that their sum has room.
-	most = 90 * 365 * day
-)
 
 // clocks are the layouts of a time of day, without a zone and with one.
 var clocks = [...]string{
@@ -85,34 +81,15 @@ func parse(text string, now time.Time) (t time.Time, ok bool) {
 	return t, false
 }
 
-// ago reads -1w2d3h4m5s; each part may be missing.
+// ago reads a time in the past, such as -1w2d3h4m5s. It rejects a second sign. A
+// duration that overflows reads as the longest one, which reaches back before 1970.
 func ago(text string) (back time.Duration, ok bool) {
 	rest, ok := strings.CutPrefix(text, "-")
-	if !ok || rest == "" || rest[0] < '0' || rest[0] > '9' {
+	if !ok || rest == "" || rest[0] < '0' || rest[0] > '9' || strings.ContainsAny(rest, "+-") {
 		return 0, false
 	}
-	for _, u := range [...]struct {
-		name string
-		is   time.Duration
-	}{{"w", 7 * day}, {"d", day}} {
-		number, after, found := strings.Cut(rest, u.name)
-		if !found {
-			continue
-		}
-		n, err := strconv.ParseUint(number, 10, 32)
-		if err != nil {
-			return 0, false
-		}
-		back += time.Duration(min(n, uint64(most/u.is))) * u.is
-		if rest = after; rest == "" {
-			return back, true
-		}
-	}
-	if rest[0] < '0' || rest[0] > '9' {
-		return 0, false
-	}
-	d, err := time.ParseDuration(rest)
-	return back + min(d, most), err == nil
+	back, err := duration.Parse(rest)
+	return back, !errors.Is(err, strconv.ErrSyntax)
 }
 
 // Millis is a number that stands for a time, in Unix milliseconds: ten digits are
