@@ -7,6 +7,8 @@ import (
 
 	"cel.dev/cel-go/common"
 	"cel.dev/cel-go/common/operators"
+
+	"github.com/chroniklog/chronik/server/internal/suggest"
 )
 
 // SyntaxError tells the user what is wrong with an expression, and how it is
@@ -154,36 +156,16 @@ func misread(read, rest, syntax string) string {
 	return fmt.Sprintf("unexpected %.40q", word)
 }
 
-// nearest is the candidate that name was probably meant to be, or empty.
+// nearest returns the candidate that name abbreviates or misspells, ignoring case, or "".
 func nearest(name string, candidates []string) string {
-	best, fewest := "", 3
+	lower := strings.ToLower(name)
 	for _, c := range candidates {
-		if len(name) > 2 && strings.HasPrefix(strings.ToLower(c), strings.ToLower(name)) {
+		if len(name) > 2 && strings.HasPrefix(strings.ToLower(c), lower) {
 			return c
 		}
-		if d := edits(strings.ToLower(name), strings.ToLower(c)); d < fewest && 2*d < len(name) {
-			best, fewest = c, d
-		}
 	}
-	return best
-}
-
-// edits is Levenshtein's distance, over bytes.
-func edits(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
+	if c, edits := suggest.Closest(lower, candidates, strings.ToLower); edits <= 2 && 2*edits < len(name) {
+		return c
 	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			changed := 1
-			if a[i] == b[j] {
-				changed = 0
-			}
-			diagonal, row[j+1] = row[j+1], min(row[j]+1, row[j+1]+1, diagonal+changed)
-		}
-	}
-	return row[len(b)]
+	return ""
 }

@@ -7,6 +7,8 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+
+	"github.com/chroniklog/chronik/server/internal/suggest"
 )
 
 // Kind is the type of a config's value.
@@ -314,13 +316,8 @@ func lookup(name string) (*definition, error) {
 	}
 	// Kafka's broker configs also have forms such as log.retention.hours.
 	like, conversion := inBaseUnit(strings.TrimPrefix(clip(name), "log."))
-	near, distance := "", math.MaxInt
-	for i := range definitions {
-		if n := editDistance(like, definitions[i].name); n < distance {
-			near, distance = definitions[i].name, n
-		}
-	}
-	unit := ""
+	closest, _ := suggest.Closest(like, definitions[:], func(d definition) string { return d.name })
+	near, unit := closest.name, ""
 	if strings.HasSuffix(near, ".ms") {
 		unit = ", in milliseconds"
 	} else if strings.HasSuffix(near, ".bytes") {
@@ -330,26 +327,6 @@ func lookup(name string) (*definition, error) {
 		unit += conversion
 	}
 	return nil, fmt.Errorf("%w: unknown config %q; the closest known config is %q%s", ErrInvalid, clip(name), near, unit)
-}
-
-// editDistance is Levenshtein's: insertions, deletions and replacements.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		diagonal := row[0]
-		row[0] = i
-		for j := 1; j <= len(b); j++ {
-			cost := diagonal
-			if a[i-1] != b[j-1] {
-				cost = 1 + min(diagonal, row[j], row[j-1])
-			}
-			diagonal, row[j] = row[j], cost
-		}
-	}
-	return row[len(b)]
 }
 
 // clip bounds what a client's text may add to an error.

@@ -25,7 +25,7 @@ var arrows = []arrow{
 	{"raft/meta", []string{"storage/binread"}},
 	{"server/partition", []string{"storage/binread", "storage/record"}},
 	{"server/internal/election", []string{"server/partition"}},
-	{"server/search", []string{"storage/record"}},
+	{"server/search", []string{"server/internal/suggest", "storage/record"}},
 	{"server/txn", []string{"storage/record"}},
 
 	{"storage/...", []string{"storage/..."}},
@@ -35,7 +35,7 @@ var arrows = []arrow{
 	{"server/client", []string{"storage/record"}},
 	{"server/loadgen", nil},
 	{"server/backup", []string{"server/client", "server/partition", "server/txn", "storage/record"}}, // and the stored formats
-	{"server/config", nil},
+	{"server/config", []string{"server/internal/duration", "server/internal/suggest"}},
 
 	// Wiring and commands stand on top of everything.
 	{"server/chronik", []string{"server/...", "api/...", "kafka/...", "web", "storage/record"}},
