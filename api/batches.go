@@ -135,7 +135,7 @@ func (s *Server) packBatch(
 	if p.body, err = request.ReadBody(w, r, p.body, s.limits.MaxBatchBytes); err != nil {
 		return err
 	}
-	records, err := s.scanBatch(p.body)
+	records, err := recordjson.ParseBatch(p.body, s.limits.record())
 	if err != nil {
 		return err
 	}
@@ -170,59 +170,6 @@ func (s *Server) packBatch(
 	}
 	settleRecords(p.account, costs, results)
 	return s.answerBatch(w, r, p, results)
-}
-
-// scanBatch reads the document {"records":[…]}.
-func (s *Server) scanBatch(body []byte) ([]recordjson.Record, error) {
-	if len(body) == 0 {
-		return nil, problem.New(problem.CodeInvalidJSON, `the body is empty; send {"records":[…]}`)
-	}
-	body, err := recordjson.TrimJSONBOM(body)
-	if err != nil {
-		return nil, err
-	}
-	scan := recordjson.NewScanner(s.limits.record())
-	scan.Buf = body
-	if scan.Peek() == '[' {
-		return nil, problem.New(problem.CodeInvalidField, `expected an object, got an array; the body must be {"records":[…]}`)
-	}
-	var records []recordjson.Record
-	seen := false
-	err = scan.Object(func(name []byte) error {
-		if string(name) != "records" {
-			shown := problem.Clip(string(name))
-			return &problem.Error{
-				Code: problem.CodeUnknownField, Members: problem.Members{Field: shown},
-				Detail: shown + `: unknown field; the body must be {"records":[…]}`,
-			}
-		}
-		if seen {
-			return problem.InvalidField("records", "duplicate field")
-		}
-		seen = true
-		return problem.InField(scan.Array(func(i int) error {
-			if i >= s.limits.MaxBatchRecords {
-				return problem.RecordTooLarge("", "the request has at least %d records, and the limit is %d; split it into several requests",
-					i+1, s.limits.MaxBatchRecords)
-			}
-			var rec recordjson.Record
-			if err := scan.Record(&rec); err != nil {
-				return problem.InField(err, "["+itoa(int64(i))+"]")
-			}
-			records = append(records, rec)
-			return nil
-		}), "records")
-	})
-	if err != nil {
-		return nil, recordjson.WithSyntaxRemedy(err, body)
-	}
-	if scan.Space(); scan.Pos != len(body) {
-		return nil, scan.Syntax("unexpected data after the JSON document")
-	}
-	if len(records) == 0 {
-		return nil, problem.InvalidField("records", "must contain at least one record")
-	}
-	return records, nil
 }
 
 // answerBatch answers with each record's result in the order of the request:

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -253,26 +252,6 @@ func TestPanicIsA500(t *testing.T) {
 	if w.Code != 500 || strings.Contains(w.Body.String(), "secret") || !strings.Contains(w.Body.String(), `"trace_id":"`) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
-}
-
-func FuzzStrictJSON(f *testing.F) {
-	for _, s := range []string{`{"name":"t"}`, `{"a":{"b":[1,{"c":null}]}}`, `[[`, `{"a":1,"a":2}`, "\xff", `{"x":1e999}`} {
-		f.Add([]byte(s))
-	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		var v struct {
-			Name    string            `json:"name"`
-			Count   int32             `json:"count"`
-			Configs map[string]string `json:"configs"`
-		}
-		err := recordjson.StrictJSON(data, &v)
-		if err == nil && !json.Valid(data) {
-			t.Errorf("accepted %q, which is not JSON", data)
-		}
-		if p, _ := problem.From(err); err != nil && p.Status != http.StatusBadRequest {
-			t.Errorf("%q: %v is no bad request", data, err)
-		}
-	})
 }
 
 func TestHealth(t *testing.T) {

@@ -1,10 +1,10 @@
 package api
 
 import (
-	"encoding/json"
 	"errors"
 	"maps"
 	"net/url"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +12,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/storage/record"
@@ -136,7 +135,7 @@ func TestLogHeaders(t *testing.T) {
 	}
 	for _, tt := range tests {
 		got, err := decodeHeader(tt.line)
-		if err != nil || got.Key != tt.want.Key || !sameBytes(got.Value, tt.want.Value) {
+		if err != nil || !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%q: %q, %v", tt.line, got, err)
 		}
 	}
@@ -150,20 +149,6 @@ func TestLogHeaders(t *testing.T) {
 	} {
 		if _, err := decodeHeader(line); err == nil || !strings.HasSuffix(err.Error(), hint) {
 			t.Errorf("%q: %v, want %s", line, err, hint)
-		}
-	}
-}
-
-// Whole numbers are whole in each spelling, and nothing else is changed.
-func TestWholeNumbers(t *testing.T) {
-	for doc, want := range map[string]string{
-		`{"a":10.0,"b":[1e3,-2.50E+1,0.0],"c":"1.0 \" 2.0"}`: `{"a":10,"b":[1000,-25,0],"c":"1.0 \" 2.0"}`,
-		`[1.5,1e-1,1e99,1.,10e-1, 5]`:                        `[1.5,1e-1,1e99,1.,1, 5]`,
-		`7.0`:                                                `7`, `"7.0`: `"7.0`, `[01.0]`: `[01.0]`, `9223372036854775807.0`: `9223372036854775807`,
-		`9223372036854775808.0`: `9223372036854775808.0`,
-	} {
-		if got := string(recordjson.WholeNumbers([]byte(doc))); got != want {
-			t.Errorf("%s became %s, want %s", doc, got, want)
 		}
 	}
 }
@@ -192,67 +177,11 @@ func TestLogHeadersRoundTrip(t *testing.T) {
 				t.Fatalf("%q can't be a header", line)
 			}
 			got, err := decodeHeader(line)
-			if err != nil || got.Key != h.Key || !sameBytes(got.Value, h.Value) {
+			if err != nil || !reflect.DeepEqual(got, h) {
 				t.Fatalf("%q became %q as %q: %v", h, got, line, err)
 			}
 		}
 	})
-}
-
-// What the appender writes, encoding/json and the scanner read as it was.
-func TestRecordJSONRoundTrip(t *testing.T) {
-	limits := DefaultLimits()
-	rapid.Check(t, func(t *rapid.T) {
-		rec := record.Record{
-			Offset:    rapid.Int64Range(0, server.MaxOffset).Draw(t, "offset"),
-			Timestamp: rapid.Int64Range(0, server.MaxOffset).Draw(t, "timestamp"),
-			Key:       anyBytes(t, "key"), Value: anyBytes(t, "value"), Headers: anyHeaders(t),
-		}
-		text := recordjson.AppendRecord(nil, 7, &rec, false)
-		if strings.ContainsAny(string(text), "\r\n") {
-			t.Fatalf("%q is not one line", text)
-		}
-		var members map[string]json.RawMessage
-		if err := json.Unmarshal(text, &members); err != nil {
-			t.Fatalf("%q: %v", text, err)
-		}
-		if string(members["offset"]) != itoa(rec.Offset) || string(members["partition"]) != "7" {
-			t.Fatalf("%q", text)
-		}
-		delete(members, "offset") // what is read is not what can be written
-		again, err := json.Marshal(members)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var got recordjson.Record
-		if err := recordjson.NewScanner(limits.record()).Line(again, &got); err != nil {
-			t.Fatalf("%q: %v", again, err)
-		}
-		want := recordjson.Record{Key: rec.Key, Value: rec.Value, Headers: rec.Headers, Timestamp: rec.Timestamp, Partition: 7}
-		if !sameRecord(&got, &want) {
-			t.Fatalf("%q: got %+v, want %+v", text, got, want)
-		}
-	})
-}
-
-func TestEmbeddedDocuments(t *testing.T) {
-	for value, want := range map[string]string{
-		`{"a":1}`:           `"json":{"a":1},"headers"`,
-		"{\n \"a\": 1\r\n}": `"json":{"a":1},"headers"`,
-		`"x"`:               `"json":"x","headers"`,
-		`plain`:             `"value":"plain","encoding":"utf8"`,
-		``:                  `"value":"","encoding":"utf8"`,
-		"\"\xff\"":          `"encoding":"base64"`,
-		`{"a":1} x`:         `"value":"{\"a\":1} x"`,
-	} {
-		rec := record.Record{Value: []byte(value)}
-		if got := string(recordjson.AppendRecord(nil, 0, &rec, true)); !strings.Contains(got, want) || !json.Valid([]byte(got)) {
-			t.Errorf("%q: %s", value, got)
-		}
-	}
-	if got := string(recordjson.AppendRecord(nil, 0, &record.Record{}, true)); !strings.Contains(got, `"value":null,"headers"`) {
-		t.Errorf("tombstone: %s", got)
-	}
 }
 
 func testFeed(whole bool, next ...int64) *feed {

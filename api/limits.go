@@ -107,5 +107,7 @@ func orDefault[T comparable](v *T, d T) {
 
 // record returns the limits of a record's key and headers.
 func (l *Limits) record() recordjson.Limits {
-	return recordjson.Limits{MaxKeyBytes: l.MaxKeyBytes, MaxHeaders: l.MaxHeaders, MaxHeaderBytes: l.MaxHeaderBytes}
+	return recordjson.Limits{
+		MaxKeyBytes: l.MaxKeyBytes, MaxHeaders: l.MaxHeaders, MaxHeaderBytes: l.MaxHeaderBytes, MaxRecords: l.MaxBatchRecords,
+	}
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"testing"
 
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/group"
@@ -42,7 +43,7 @@ func TestReferenceLimits(t *testing.T) {
 		{Name: "Records per group poll", Value: manual.Count(min(l.MaxReadRecords, group.MaxAckPartitions))},
 		{Name: "Session timeout of a group member", Value: manual.Duration(minSession) + " to " + manual.Duration(maxSession)},
 		{Name: "Metadata of a committed offset", Value: manual.Size(maxCommitMetadata)},
-		{Name: "Transaction id", Value: manual.Size(maxTransactionID)},
+		{Name: "Transaction id", Value: manual.Size(recordjson.MaxTransactionID)},
 		{Name: "Partitions per transaction", Value: manual.Count(maxTransactionPartitions)},
 	}))
 	manual.CheckSection(t, page, "cluster", manual.LimitTable([]manual.Limit{

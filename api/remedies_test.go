@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/api/internal/recordjson"
 )
 
 func detailOf(t *testing.T, h http.Handler, method, path, body string) string {
@@ -87,38 +86,6 @@ func TestMistakesNameTheRemedy(t *testing.T) {
 	} {
 		if detail := detailOf(t, h, tc.method, tc.path, tc.body); !strings.Contains(detail, tc.want) {
 			t.Errorf("%s %s %s: %s; want %s", tc.method, tc.path, tc.body, detail, tc.want)
-		}
-	}
-}
-
-func TestBatchBodiesNameTheRemedy(t *testing.T) {
-	s := &Server{limits: DefaultLimits()}
-	for body, want := range map[string]string{
-		`[{"value":"a"}]`:               `the body must be {"records":[…]}`,
-		`value=a`:                       "form-encoded",
-		`{records:[]}`:                  "double quotes",
-		`{"records":[{"payload":"a"}]}`: "did you mean value?",
-	} {
-		if _, err := s.scanBatch([]byte(body)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v; want %s", body, err, want)
-		}
-	}
-}
-
-func TestFieldAtAnotherLevel(t *testing.T) {
-	var v struct {
-		Group   string `json:"group"`
-		Offsets []struct {
-			Topic string `json:"topic"`
-		} `json:"offsets"`
-	}
-	for body, want := range map[string]string{
-		`{"topic":"t"}`:               "topic: unknown field; a field of that name exists at another level of the document",
-		`{"offsets":[{"group":"g"}]}`: "group: unknown field; a field of that name exists at another level of the document",
-		`{"offsets":[{"topc":"t"}]}`:  "topc: unknown field; did you mean topic?",
-	} {
-		if p, _ := problem.From(recordjson.StrictJSON([]byte(body), &v)); p.Code != problem.CodeUnknownField || p.Detail != want {
-			t.Errorf("%s: %s: %s; want %s", body, p.Code, p.Detail, want)
 		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/chroniklog/chronik/api/gen"
-	"github.com/chroniklog/chronik/api/internal/recordjson"
 )
 
 // The tests in this file check what openapi-generator needs. "make clients" runs the generator itself.
@@ -89,30 +88,4 @@ func TestSpecHasNoUnions(t *testing.T) {
 			t.Errorf("type list at column %d of openapi.json: only [T, 'null'] is safe", n.Column)
 		}
 	})
-}
-
-// Python's from_dict sends null for each nullable field that the caller left out.
-func TestUnsetValueOrJSON(t *testing.T) {
-	limits := DefaultLimits()
-	for _, tc := range []struct {
-		line, want string
-		document   bool
-	}{
-		{`{"key":null,"value":null,"json":{"a": 1}}`, `{"a":1}`, true},
-		{`{"json":"x","value":null}`, `"x"`, true},
-		{`{"value":"x","json":null}`, `x`, false},
-		{`{"json":null,"value":""}`, ``, false},
-		{`{"json":null,"value":"eA==","encoding":"base64"}`, `x`, false},
-		{`{"value":[1],"json":null}`, `[1]`, true},
-	} {
-		var rec recordjson.Record
-		err := recordjson.NewScanner(limits.record()).Line([]byte(tc.line), &rec)
-		if err != nil || rec.Value == nil || string(rec.Value) != tc.want || rec.Document != tc.document {
-			t.Errorf("%s: value %q, document %v, error %v; want %q, %v", tc.line, rec.Value, rec.Document, err, tc.want, tc.document)
-		}
-	}
-	// It could be a tombstone, the document null, or a misspelled field.
-	if err := recordjson.NewScanner(limits.record()).Line([]byte(`{"value":null,"json":null}`), new(recordjson.Record)); err == nil {
-		t.Error("a record whose value and json are both null was accepted")
-	}
 }

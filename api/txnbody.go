@@ -18,8 +18,6 @@ import (
 )
 
 const (
-	// maxTransactionID bounds the id of a request, in bytes.
-	maxTransactionID = 249
 	// maxTransactionPartitions bounds what one request writes to.
 	maxTransactionPartitions = 100
 )
@@ -30,7 +28,7 @@ type transaction struct {
 	owner   string   // see userOf
 	hash    [16]byte // of the body, byte for byte
 	records []recordjson.Record
-	commit  *commitBody
+	commit  *recordjson.Commit
 
 	topics map[string]*produce // that are written to
 	units  []*unit             // in the order of their first record
@@ -52,20 +50,6 @@ type spot struct {
 	delta int32
 }
 
-// commitBody is schema TransactionCommit.
-type commitBody struct {
-	Ack     *string         `json:"ack"`
-	Records *int64          `json:"ack_records"`
-	Group   *string         `json:"group"`
-	Offsets []committedBody `json:"offsets"`
-}
-
-type committedBody struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`
-}
-
 // acknowledged is what a transaction commits of a group.
 type acknowledged struct {
 	who       coordinator.Committer
@@ -77,74 +61,14 @@ type acknowledged struct {
 
 // scanTransaction reads the body.
 func (s *Server) scanTransaction(body []byte) (*transaction, error) {
-	if len(body) == 0 {
-		return nil, problem.New(problem.CodeInvalidJSON,
-			`the body is empty; send a transaction such as {"id":"order-1","produce":[{"topic":"paid","value":"19.90"}]}`)
-	}
-	sum := sha256.Sum256(body)
-	t := &transaction{hash: [16]byte(sum[:16]), topics: map[string]*produce{}}
-	body, err := recordjson.TrimJSONBOM(body)
+	parsed, err := recordjson.ParseTransaction(body, s.limits.record())
 	if err != nil {
 		return nil, err
 	}
-	scan := recordjson.NewScanner(s.limits.record())
-	scan.Buf, scan.Routed = body, true
-	seen := map[string]bool{}
-	err = scan.Object(func(name []byte) (err error) {
-		if seen[string(name)] {
-			return problem.InvalidField(problem.Clip(string(name)), "duplicate field")
-		}
-		seen[string(name)] = true
-		switch string(name) {
-		case "id":
-			var b []byte
-			b, err = scan.ReadString()
-			t.id = string(b)
-			if err == nil && !plainText(t.id, maxTransactionID) {
-				err = problem.New(problem.CodeInvalidField, "expected 1 to %d bytes without control characters", maxTransactionID)
-			}
-		case "produce":
-			err = t.scanRecords(s, scan)
-		case "commit":
-			var b []byte
-			if b, err = scan.Document(); err == nil {
-				t.commit = new(commitBody)
-				_, err = recordjson.Decode(b, t.commit)
-			}
-		default:
-			return recordjson.UnknownField(name, []string{"id", "produce", "commit"})
-		}
-		return problem.InField(err, string(name))
-	})
-	switch {
-	case err != nil:
-		return nil, err
-	case len(t.records) == 0 && t.commit == nil:
-		return nil, problem.InvalidField("produce", "is required: the transaction is empty")
-	}
-	if scan.Space(); scan.Pos != len(body) {
-		return nil, scan.Syntax("unexpected data after the JSON document")
-	}
-	return t, nil
-}
-
-func (t *transaction) scanRecords(s *Server, scan *recordjson.Scanner) error {
-	return scan.Array(func(i int) error {
-		if i >= s.limits.MaxBatchRecords {
-			return problem.RecordTooLarge("", "the transaction has at least %d records, and the limit is %d", i+1, s.limits.MaxBatchRecords)
-		}
-		var rec recordjson.Record
-		err := scan.Record(&rec)
-		switch {
-		case err != nil:
-		case rec.HasOffset:
-			err = problem.InvalidField("offset", "is assigned when the record is written; omit it")
-		case rec.Topic == "":
-			err = problem.InvalidField("topic", "is required")
-		}
-		t.records = append(t.records, rec)
-		return problem.InField(err, "["+itoa(int64(i))+"]")
-	})
+	sum := sha256.Sum256(body)
+	return &transaction{
+		id: parsed.ID, hash: [16]byte(sum[:16]), records: parsed.Records, commit: parsed.Commit, topics: map[string]*produce{},
+	}, nil
 }
 
 // plan judges the records and finds where they go. Nothing is applied yet.

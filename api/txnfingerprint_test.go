@@ -1,15 +1,11 @@
 package api
 
 import (
-	"bytes"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
-	"reflect"
 	"strings"
 	"testing"
 
-	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/test/jsontest"
 )
 
@@ -58,33 +54,4 @@ func TestFingerprintCoversContentOnly(t *testing.T) {
 		}
 		seen[changed(c)] = c
 	}
-}
-
-// Reformatting keeps the canonical form, and documents that share one are equal for
-// encoding/json.
-func FuzzCanonicalJSON(f *testing.F) {
-	seen := map[string]any{}
-	jsontest.Fuzz(f, []string{`{"a":[1,"é",{}],"b":{"c":null,"d":"\n"}}`, `[[1],2,"3"]`, `{"a":1,"a":2}`}, func(t testing.TB, doc []byte) {
-		var decoded any
-		if json.Unmarshal(doc, &decoded) != nil {
-			return
-		}
-		got, err := appendCanonical(nil, &recordjson.Text{Buf: doc})
-		if err != nil {
-			if !strings.Contains(err.Error(), "surrogate") && !strings.Contains(err.Error(), "UTF-8") {
-				t.Fatalf("%q: %v", doc, err)
-			}
-			return
-		}
-		other := jsontest.Reformat(string(doc), doc)
-		if again, err := appendCanonical(nil, &recordjson.Text{Buf: other}); err != nil || !bytes.Equal(got, again) {
-			t.Fatalf("%q and %q differ: %v", doc, other, err)
-		}
-		if earlier, ok := seen[string(got)]; ok && !reflect.DeepEqual(earlier, decoded) {
-			t.Fatalf("%q has the canonical form of %v", doc, earlier)
-		}
-		if len(seen) < 10_000 {
-			seen[string(got)] = decoded
-		}
-	})
 }

@@ -50,29 +50,12 @@ func (s *Server) differsFromLegacy(ctx context.Context, t *transaction) bool {
 			Topic: stored[i].Topic, Partition: stored[i].Partition, Offset: stored[i].Offset,
 			ProducerID: d.Producer.ID, ProducerEpoch: d.Producer.Epoch,
 		}
-		same := func(key, value []byte) bool { return bytes.Equal(key, rec.Key) && sameValue(value, rec.Value) }
+		same := func(key, value []byte) bool {
+			return bytes.Equal(key, rec.Key) && recordjson.SameValue(value, rec.Value)
+		}
 		if b.RecordDiffers(ctx, at, same) {
 			return true
 		}
 	}
 	return false
-}
-
-// sameValue reports whether two values are equal, or are the same JSON document.
-func sameValue(a, b []byte) bool {
-	if bytes.Equal(a, b) {
-		return true
-	}
-	canonical := func(v []byte) []byte {
-		document, err := (&recordjson.Text{Buf: v, AnySurrogates: true}).Document()
-		if err == nil {
-			document, err = appendCanonical(nil, &recordjson.Text{Buf: document, AnySurrogates: true})
-		}
-		if err != nil {
-			return nil
-		}
-		return document
-	}
-	c := canonical(a)
-	return c != nil && bytes.Equal(c, canonical(b))
 }

@@ -47,6 +47,14 @@ func (t *Text) Peek() byte {
 	return t.Buf[t.Pos]
 }
 
+// end returns an error unless only white space is left.
+func (t *Text) end() error {
+	if t.Space(); t.Pos != len(t.Buf) {
+		return t.Syntax("unexpected data after the JSON document")
+	}
+	return nil
+}
+
 // Object reads an object and calls member at each member's value, with its
 // name, which is valid until then only.
 func (t *Text) Object(member func(name []byte) error) error {

@@ -5,11 +5,12 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Limits limit a record's key and headers.
+// Limits are the size limits that parsing enforces.
 type Limits struct {
 	MaxKeyBytes    int
 	MaxHeaders     int
 	MaxHeaderBytes int // names and values
+	MaxRecords     int // in a batch or a transaction
 }
 
 // Check holds a record against the limits. prefix names the

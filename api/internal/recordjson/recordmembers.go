@@ -2,7 +2,6 @@ package recordjson
 
 import (
 	"slices"
-	"strconv"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/suggest"
@@ -18,7 +17,7 @@ func (s *Scanner) headerList() ([]record.HeaderKV, error) {
 		}
 		var h record.HeaderKV
 		if err := s.header(&h); err != nil {
-			return problem.InField(err, "["+strconv.Itoa(i)+"]")
+			return inElement(err, i)
 		}
 		s.headers = append(s.headers, h)
 		return nil
@@ -49,7 +48,7 @@ func (s *Scanner) header(h *record.HeaderKV) error {
 			bit = seenEncoding
 			binary, err = s.encoding()
 		default:
-			return UnknownField(name, HeaderMembers)
+			return unknownRecordField(name, HeaderMembers)
 		}
 		return s.member(&seen, bit, err)
 	})
@@ -129,8 +128,11 @@ func (s *Scanner) base64(b []byte) ([]byte, error) {
 	return slices.Clip(out[start:]), nil
 }
 
-func UnknownField(name []byte, known []string) error {
-	shown := problem.Clip(string(name))
-	detail := shown + ": unknown record field" + suggest.Name(string(name), known)
-	return &problem.Error{Code: problem.CodeUnknownField, Detail: detail, Members: problem.Members{Field: shown}}
+func unknownRecordField(name []byte, known []string) error {
+	return unknownField(string(name), "unknown record field"+suggest.Name(string(name), known))
+}
+
+func unknownField(name, detail string) error {
+	name = problem.Clip(name)
+	return &problem.Error{Code: problem.CodeUnknownField, Detail: name + ": " + detail, Members: problem.Members{Field: name}}
 }

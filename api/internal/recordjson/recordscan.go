@@ -232,7 +232,7 @@ func (s *Scanner) Record(rec *Record) error {
 			n, err = s.integer(math.MaxInt32)
 			rec.Partition = int32(n)
 		default:
-			return UnknownField(name, RecordMembers)
+			return unknownRecordField(name, RecordMembers)
 		}
 		return s.member(&seen, bit, err)
 	})

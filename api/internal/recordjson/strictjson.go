@@ -145,11 +145,7 @@ func jsonProblem(err error) error {
 		return problem.New(problem.CodeInvalidJSON, "the JSON document is truncated")
 	}
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
-		name = strings.Trim(name, `"`)
-		return &problem.Error{
-			Code: problem.CodeUnknownField, Detail: problem.Clip(name) + ": unknown field",
-			Members: problem.Members{Field: problem.Clip(name)},
-		}
+		return unknownField(strings.Trim(name, `"`), "unknown field")
 	}
 	return &problem.Error{Code: problem.CodeInvalidJSON, Detail: "the body cannot be decoded", Cause: err}
 }

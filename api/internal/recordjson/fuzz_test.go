@@ -1,4 +1,4 @@
-package api
+package recordjson
 
 import (
 	"bytes"
@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
-	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/when"
 	"github.com/chroniklog/chronik/storage/record"
@@ -111,9 +111,9 @@ func (r *reference) timestamp(raw []byte) int64 {
 	return r.integer(raw, -1, server.MaxOffset)
 }
 
-func (r *reference) record(raw []byte, routed bool) recordjson.Record {
-	f := r.object(raw, recordjson.RecordMembers...)
-	rec := recordjson.Record{
+func (r *reference) record(raw []byte, routed bool) Record {
+	f := r.object(raw, RecordMembers...)
+	rec := Record{
 		Key:       r.bytes(f["key"], f["key_encoding"]),
 		Timestamp: r.timestamp(f["timestamp"]),
 		Partition: int32(r.integer(f["partition"], 0, math.MaxInt32)),
@@ -134,7 +134,7 @@ func (r *reference) record(raw []byte, routed bool) recordjson.Record {
 		rec.Value, rec.Document = compact.Bytes(), true
 	}
 	for _, header := range r.array(f["headers"]) {
-		h := r.object(header, recordjson.HeaderMembers...)
+		h := r.object(header, HeaderMembers...)
 		r.require(h["value"] != nil)
 		rec.Headers = append(rec.Headers, record.HeaderKV{Key: r.str(h["name"]), Value: r.bytes(h["value"], h["encoding"])})
 	}
@@ -146,15 +146,14 @@ func (r *reference) record(raw []byte, routed bool) recordjson.Record {
 		r.require(rec.HasOffset)
 	}
 	if rec.HasOffset {
-		rec.SourcePartition, rec.Partition = max(rec.Partition, 0), anyPartition
+		rec.SourcePartition, rec.Partition = max(rec.Partition, 0), server.AnyPartition
 	}
 	r.require(rec.HasOffset || f["timestamp"] == nil || rec.Timestamp >= 0)
-	limits := DefaultLimits()
-	r.require(limits.record().Check("", rec.Key, rec.Headers) == nil)
+	r.require(testLimits.Check("", rec.Key, rec.Headers) == nil)
 	return rec
 }
 
-func (r *reference) records(raw []byte, routed bool) (list []recordjson.Record) {
+func (r *reference) records(raw []byte, routed bool) (list []Record) {
 	for _, one := range r.array(raw) {
 		list = append(list, r.record(one, routed))
 	}
@@ -191,7 +190,7 @@ func (r *reference) tree(raw []byte) any {
 	return json.RawMessage(raw)
 }
 
-// decode is the reference for recordjson.Decode.
+// decode is the reference for Decode.
 func (r *reference) decode(raw []byte, v any) {
 	if r.require(json.Valid(raw) && utf8.Valid(raw)); r.rejected {
 		return
@@ -230,7 +229,7 @@ func FuzzRecordJSON(f *testing.F) {
 		got, err := scanOne(string(doc))
 		fields, _ := jsontest.Fields(doc)
 		notice := len(fields) == 1 && (fields[0].Name == "heartbeat" || fields[0].Name == "end") && fields[0].Value[0] == '{' && utf8.Valid(doc)
-		if notice != (err == recordjson.ErrStatusLine) {
+		if notice != (err == ErrStatusLine) {
 			t.Fatalf("%q: %v, but a notice with encoding/json: %v", doc, err, notice)
 		}
 		if want := ref.record(doc, false); ref.accepted(t, doc, err) && !reflect.DeepEqual(got, want) {
@@ -240,12 +239,11 @@ func FuzzRecordJSON(f *testing.F) {
 }
 
 func FuzzBatchJSON(f *testing.F) {
-	s := &Server{limits: DefaultLimits()}
 	fuzzBodies(f, []string{
 		`{"records":[{"value":"a\n","headers":[{"name":"h","value":null}]},{"json":[1,{}],"key":"é"}]}`,
 		`{"records": [{"topic": "t", "offset": 0, "value": true}]}`, `{"records":[]}`, "\ufeff" + `{"records":[{"value":1}]}`,
 	}, func(t testing.TB, doc []byte, ref *reference) {
-		got, err := s.scanBatch(doc)
+		got, err := ParseBatch(doc, testLimits)
 		want := ref.records(ref.object(withoutBOM(doc), "records")["records"], false)
 		if ref.require(len(want) > 0); ref.accepted(t, doc, err) && !reflect.DeepEqual(got, want) {
 			t.Fatalf("%q: got %+v, want %+v", doc, got, want)
@@ -254,32 +252,30 @@ func FuzzBatchJSON(f *testing.F) {
 }
 
 func FuzzTransactionJSON(f *testing.F) {
-	s := &Server{limits: DefaultLimits()}
 	fuzzBodies(f, []string{
 		`{"id": "order-17", "produce": [{"topic": "parcels", "value": "pack it"}, {"topic": "mail", "json": {"a": "é"}}]}`,
 		`{"produce":[{"topic":xmail","value":"v"}]}`, `{"id":1a","commit":{}}`, `{"id":"a","commit":{"ack":"x","ack_records":2.0}}`,
 		`{"produce":[],"commit":{"group":"g","offsets":[{"topic":"t","partition":0,"offset":1}]}}`,
 	}, func(t testing.TB, doc []byte, ref *reference) {
 		fields := ref.object(withoutBOM(doc), "id", "produce", "commit")
-		want := transaction{records: ref.records(fields["produce"], true)}
+		want := Transaction{Records: ref.records(fields["produce"], true)}
 		if raw := fields["id"]; raw != nil {
-			want.id = ref.str(raw)
-			ref.require(plainText(want.id, maxTransactionID))
+			want.ID = ref.str(raw)
+			ref.require(want.ID != "" && len(want.ID) <= MaxTransactionID && !strings.ContainsFunc(want.ID, unicode.IsControl))
 		}
 		if raw := fields["commit"]; raw != nil {
-			want.commit = new(commitBody)
-			ref.decode(raw, want.commit)
+			want.Commit = new(Commit)
+			ref.decode(raw, want.Commit)
 		}
-		ref.require(want.records != nil || want.commit != nil)
-		got, err := s.scanTransaction(doc)
-		if ref.accepted(t, doc, err) &&
-			(got.id != want.id || !reflect.DeepEqual(got.records, want.records) || !reflect.DeepEqual(got.commit, want.commit)) {
+		ref.require(want.Records != nil || want.Commit != nil)
+		got, err := ParseTransaction(doc, testLimits)
+		if ref.accepted(t, doc, err) && !reflect.DeepEqual(*got, want) {
 			t.Fatalf("%q: got %+v, want %+v", doc, got, want)
 		}
 	})
 }
 
-// recordjson.Decode rewrites numbers and escapes, and looks for repeated fields.
+// Decode rewrites numbers and escapes, and looks for repeated fields.
 func FuzzControlJSON(f *testing.F) {
 	fuzzBodies(f, []string{
 		`{"name":"1.0\"2.0\\","count":3.0}`, `{"configs":{"a":"b","b":null},"count":-1e2}`, `{"name":"a","Name":"b"}`,
@@ -291,11 +287,40 @@ func FuzzControlJSON(f *testing.F) {
 			Count   int32
 			At      time.Time
 			Configs map[string]*string
-			Offsets []committedBody
+			Offsets []CommitOffset
 		}
-		_, err := recordjson.Decode(doc, &got)
+		_, err := Decode(doc, &got)
 		if ref.decode(withoutBOM(doc), &want); ref.accepted(t, doc, err) && !reflect.DeepEqual(got, want) {
 			t.Fatalf("%q: got %+v, want %+v", doc, got, want)
+		}
+	})
+}
+
+// Reformatting keeps the canonical form, and documents that share one are equal for
+// encoding/json.
+func FuzzCanonicalJSON(f *testing.F) {
+	seen := map[string]any{}
+	jsontest.Fuzz(f, []string{`{"a":[1,"é",{}],"b":{"c":null,"d":"\n"}}`, `[[1],2,"3"]`, `{"a":1,"a":2}`}, func(t testing.TB, doc []byte) {
+		var decoded any
+		if json.Unmarshal(doc, &decoded) != nil {
+			return
+		}
+		got, err := Canonical(doc)
+		if err != nil {
+			if utf8.Valid(doc) {
+				t.Fatalf("%q: %v", doc, err)
+			}
+			return
+		}
+		other := jsontest.Reformat(string(doc), doc)
+		if again, err := Canonical(other); err != nil || !bytes.Equal(got, again) {
+			t.Fatalf("%q and %q differ: %v", doc, other, err)
+		}
+		if earlier, ok := seen[string(got)]; ok && !reflect.DeepEqual(earlier, decoded) {
+			t.Fatalf("%q has the canonical form of %v", doc, earlier)
+		}
+		if len(seen) < 10_000 {
+			seen[string(got)] = decoded
 		}
 	})
 }

@@ -1,60 +1,61 @@
-package api
+package recordjson
 
 import (
-	"bytes"
 	"errors"
+	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-func scanOne(text string) (recordjson.Record, error) {
-	limits := DefaultLimits()
-	var rec recordjson.Record
-	err := recordjson.NewScanner(limits.record()).Line([]byte(text), &rec)
+var testLimits = Limits{MaxKeyBytes: 32 << 10, MaxHeaders: 100, MaxHeaderBytes: 32 << 10, MaxRecords: 10_000}
+
+func scanOne(text string) (Record, error) {
+	var rec Record
+	err := NewScanner(testLimits).Line([]byte(text), &rec)
 	return rec, err
 }
 
 func TestRecordScannerAccepts(t *testing.T) {
 	tests := []struct {
 		text string
-		want recordjson.Record
+		want Record
 	}{
-		{`{"value":"hello"}`, recordjson.Record{Value: []byte("hello"), Timestamp: -1, Partition: -1}},
-		{` { "value" : null , "key" : "" } `, recordjson.Record{Key: []byte{}, Timestamp: -1, Partition: -1}},
-		{`{"value":"AAEC","encoding":"base64"}`, recordjson.Record{Value: []byte{0, 1, 2}, Timestamp: -1, Partition: -1}},
-		{`{"encoding":"base64","value":""}`, recordjson.Record{Value: []byte{}, Timestamp: -1, Partition: -1}},
+		{`{"value":"hello"}`, Record{Value: []byte("hello"), Timestamp: -1, Partition: -1}},
+		{` { "value" : null , "key" : "" } `, Record{Key: []byte{}, Timestamp: -1, Partition: -1}},
+		{`{"value":"AAEC","encoding":"base64"}`, Record{Value: []byte{0, 1, 2}, Timestamp: -1, Partition: -1}},
+		{`{"encoding":"base64","value":""}`, Record{Value: []byte{}, Timestamp: -1, Partition: -1}},
 		{
 			`{"key":"/w==","key_encoding":"base64","value":"x","timestamp":9007199254740991,"partition":2147483647}`,
-			recordjson.Record{Key: []byte{255}, Value: []byte("x"), Timestamp: 1<<53 - 1, Partition: 1<<31 - 1},
+			Record{Key: []byte{255}, Value: []byte("x"), Timestamp: 1<<53 - 1, Partition: 1<<31 - 1},
 		},
 		{
 			`{"value":"\u0041\ud83d\ude00\n\"\\\/\b\f\r\t"}`,
-			recordjson.Record{Value: []byte("A😀\n\"\\/\b\f\r\t"), Timestamp: -1, Partition: -1},
+			Record{Value: []byte("A😀\n\"\\/\b\f\r\t"), Timestamp: -1, Partition: -1},
 		},
-		{`{"v\u0061lue":"grün"}`, recordjson.Record{Value: []byte("grün"), Timestamp: -1, Partition: -1}},
+		{`{"v\u0061lue":"grün"}`, Record{Value: []byte("grün"), Timestamp: -1, Partition: -1}},
 		{
 			`{"value":"","headers":[{"name":"a","value":"1"},{"value":null,"name":"a"},` +
 				`{"name":"","value":"/w==","encoding":"base64"}]}`,
-			recordjson.Record{Value: []byte{}, Timestamp: -1, Partition: -1, Headers: []record.HeaderKV{
+			Record{Value: []byte{}, Timestamp: -1, Partition: -1, Headers: []record.HeaderKV{
 				{Key: "a", Value: []byte("1")}, {Key: "a"}, {Key: "", Value: []byte{255}},
 			}},
 		},
-		{`{"value":"","headers":[]}`, recordjson.Record{Value: []byte{}, Timestamp: -1, Partition: -1}},
-		{`{"value":{ "b" : [1.50, "\u00e4 \\\" x"] },"partition":1}`, recordjson.Record{Value: []byte(`{"b":[1.50,"\u00e4 \\\" x"]}`), Timestamp: -1, Partition: 1}},
-		{`{"value":1e3 ,"encoding":"utf8"}`, recordjson.Record{Value: []byte(`1e3`), Timestamp: -1, Partition: -1}},
-		{`{"value":"a","timestamp":1.0e3,"partition":10.00}`, recordjson.Record{Value: []byte("a"), Timestamp: 1000, Partition: 10}},
-		{`{"value": true}`, recordjson.Record{Value: []byte(`true`), Timestamp: -1, Partition: -1}},
-		{`{"json":"x y"}`, recordjson.Record{Value: []byte(`"x y"`), Timestamp: -1, Partition: -1}},
-		{`{"json":null,"key":"k"}`, recordjson.Record{Key: []byte("k"), Value: []byte(`null`), Timestamp: -1, Partition: -1}},
+		{`{"value":"","headers":[]}`, Record{Value: []byte{}, Timestamp: -1, Partition: -1}},
+		{`{"value":{ "b" : [1.50, "\u00e4 \\\" x"] },"partition":1}`, Record{Value: []byte(`{"b":[1.50,"\u00e4 \\\" x"]}`), Timestamp: -1, Partition: 1}},
+		{`{"value":1e3 ,"encoding":"utf8"}`, Record{Value: []byte(`1e3`), Timestamp: -1, Partition: -1}},
+		{`{"value":"a","timestamp":1.0e3,"partition":10.00}`, Record{Value: []byte("a"), Timestamp: 1000, Partition: 10}},
+		{`{"value": true}`, Record{Value: []byte(`true`), Timestamp: -1, Partition: -1}},
+		{`{"json":"x y"}`, Record{Value: []byte(`"x y"`), Timestamp: -1, Partition: -1}},
+		{`{"json":null,"key":"k"}`, Record{Key: []byte("k"), Value: []byte(`null`), Timestamp: -1, Partition: -1}},
 		{
 			`{"topic":"t","partition":7,"offset":3,"timestamp":1234567890,"value":"a"}`,
-			recordjson.Record{Value: []byte("a"), Timestamp: 1234567890, Partition: -1, HasOffset: true, SourcePartition: 7},
+			Record{Value: []byte("a"), Timestamp: 1234567890, Partition: -1, HasOffset: true, SourcePartition: 7},
 		},
-		{`{"offset":3,"timestamp":-1,"value":"a"}`, recordjson.Record{Value: []byte("a"), Timestamp: -1, Partition: -1, HasOffset: true}},
+		{`{"offset":3,"timestamp":-1,"value":"a"}`, Record{Value: []byte("a"), Timestamp: -1, Partition: -1, HasOffset: true}},
 	}
 	for _, tt := range tests {
 		got, err := scanOne(tt.text)
@@ -62,37 +63,15 @@ func TestRecordScannerAccepts(t *testing.T) {
 			t.Errorf("%s: %v", tt.text, err)
 			continue
 		}
-		if !sameRecord(&got, &tt.want) {
+		got.Document = false // TestUnsetValueOrJSON checks it
+		if !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%s: got %+v, want %+v", tt.text, got, tt.want)
 		}
 	}
 }
 
-func sameRecord(a, b *recordjson.Record) bool {
-	if !sameBytes(a.Key, b.Key) || !sameBytes(a.Value, b.Value) || a.Timestamp != b.Timestamp ||
-		a.Partition != b.Partition || a.HasOffset != b.HasOffset || a.SourcePartition != b.SourcePartition {
-		return false
-	}
-	return sameHeaders(a.Headers, b.Headers)
-}
-
-func sameHeaders(a, b []record.HeaderKV) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if a[i].Key != b[i].Key || !sameBytes(a[i].Value, b[i].Value) {
-			return false
-		}
-	}
-	return true
-}
-
-// sameBytes tells nil from empty: null is not the empty string.
-func sameBytes(a, b []byte) bool { return bytes.Equal(a, b) && (a == nil) == (b == nil) }
-
 func TestRecordScannerRefuses(t *testing.T) {
-	big := strings.Repeat("k", DefaultLimits().MaxKeyBytes+1)
+	big := strings.Repeat("k", testLimits.MaxKeyBytes+1)
 	tests := []struct{ text, code, field, detail string }{
 		{``, problem.CodeInvalidJSON, "", "expected an object, got the end"},
 		{`[]`, problem.CodeInvalidField, "", "expected an object, got an array"},
@@ -173,5 +152,68 @@ func TestRecordScannerRefuses(t *testing.T) {
 			t.Errorf("%.80s: got %s field %q detail %q; want %s field %q with %q",
 				tt.text, e.Code, e.Members.Field, e.Detail, tt.code, tt.field, tt.detail)
 		}
+	}
+}
+
+// Python's from_dict sends null for each nullable field that the caller left out.
+func TestUnsetValueOrJSON(t *testing.T) {
+	for _, tc := range []struct {
+		line, want string
+		document   bool
+	}{
+		{`{"key":null,"value":null,"json":{"a": 1}}`, `{"a":1}`, true},
+		{`{"json":"x","value":null}`, `"x"`, true},
+		{`{"value":"x","json":null}`, `x`, false},
+		{`{"json":null,"value":""}`, ``, false},
+		{`{"json":null,"value":"eA==","encoding":"base64"}`, `x`, false},
+		{`{"value":[1],"json":null}`, `[1]`, true},
+	} {
+		var rec Record
+		err := NewScanner(testLimits).Line([]byte(tc.line), &rec)
+		if err != nil || rec.Value == nil || string(rec.Value) != tc.want || rec.Document != tc.document {
+			t.Errorf("%s: value %q, document %v, error %v; want %q, %v", tc.line, rec.Value, rec.Document, err, tc.want, tc.document)
+		}
+	}
+	// It could be a tombstone, the document null, or a misspelled field.
+	if err := NewScanner(testLimits).Line([]byte(`{"value":null,"json":null}`), new(Record)); err == nil {
+		t.Error("a record whose value and json are both null was accepted")
+	}
+}
+
+func TestBatchBodiesNameTheRemedy(t *testing.T) {
+	for body, want := range map[string]string{
+		`[{"value":"a"}]`:               `the body must be {"records":[…]}`,
+		`value=a`:                       "form-encoded",
+		`{records:[]}`:                  "double quotes",
+		`{"records":[{"payload":"a"}]}`: "did you mean value?",
+	} {
+		if _, err := ParseBatch([]byte(body), testLimits); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v; want %s", body, err, want)
+		}
+	}
+}
+
+// BenchmarkRecordScanner is the cost of one line of NDJSON.
+func BenchmarkRecordScanner(b *testing.B) {
+	value := "a value of one hundred bytes that needs no escapes at all, as most lines of text don't, whatever it is."
+	for name, line := range map[string]string{
+		"plain":   fmt.Sprintf(`{"value":%q}`, value),
+		"keyed":   fmt.Sprintf(`{"key":"user-17","value":%q}`, value),
+		"escaped": `{"value":"\tif err := f(\"a\"); err != nil {\n\t\treturn fmt.Errorf(\"b: %w\", err)\n\t}"}`,
+		"headers": fmt.Sprintf(`{"value":%q,"headers":[{"name":"source","value":"x"}]}`, value),
+	} {
+		b.Run(name, func(b *testing.B) {
+			s := NewScanner(testLimits)
+			text := []byte(line)
+			var rec Record
+			b.SetBytes(int64(len(text)))
+			b.ReportAllocs()
+			for b.Loop() {
+				s.Reset(nil)
+				if err := s.Line(text, &rec); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
 	}
 }

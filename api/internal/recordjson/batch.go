@@ -1,0 +1,59 @@
+package recordjson
+
+import (
+	"strconv"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+)
+
+// ParseBatch parses the body {"records":[…]}. The records alias body.
+func ParseBatch(body []byte, limits Limits) ([]Record, error) {
+	if len(body) == 0 {
+		return nil, problem.New(problem.CodeInvalidJSON, `the body is empty; send {"records":[…]}`)
+	}
+	body, err := TrimJSONBOM(body)
+	if err != nil {
+		return nil, err
+	}
+	s := NewScanner(limits)
+	s.Buf = body
+	if s.Peek() == '[' {
+		return nil, problem.New(problem.CodeInvalidField, `expected an object, got an array; the body must be {"records":[…]}`)
+	}
+	var records []Record
+	seen := false
+	err = s.Object(func(name []byte) error {
+		if string(name) != "records" {
+			return unknownField(string(name), `unknown field; the body must be {"records":[…]}`)
+		}
+		if seen {
+			return problem.InvalidField("records", "duplicate field")
+		}
+		seen = true
+		return problem.InField(s.Array(func(i int) error {
+			if i >= limits.MaxRecords {
+				return problem.RecordTooLarge("", "the request has at least %d records, and the limit is %d; split it into several requests",
+					i+1, limits.MaxRecords)
+			}
+			var rec Record
+			if err := s.Record(&rec); err != nil {
+				return inElement(err, i)
+			}
+			records = append(records, rec)
+			return nil
+		}), "records")
+	})
+	if err != nil {
+		return nil, WithSyntaxRemedy(err, body)
+	}
+	if err := s.end(); err != nil {
+		return nil, err
+	}
+	if len(records) == 0 {
+		return nil, problem.InvalidField("records", "must contain at least one record")
+	}
+	return records, nil
+}
+
+// inElement prefixes the field that err names with an array index.
+func inElement(err error, i int) error { return problem.InField(err, "["+strconv.Itoa(i)+"]") }

@@ -1,0 +1,83 @@
+package recordjson
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+)
+
+// Canonical returns a binary form of a JSON document that does not depend on white space,
+// field order or escapes. Stored transaction fingerprints are hashes of it, so it must
+// not change between releases.
+//
+// Decoding with encoding/json instead would equate documents that differ in a duplicate
+// field or a lone surrogate. Numbers stay as written: consumers may tell 1 from 1.0.
+func Canonical(doc []byte) ([]byte, error) {
+	doc, err := (&Text{Buf: doc}).Document() // validates it and limits its depth
+	if err != nil {
+		return nil, err
+	}
+	return appendCanonical(nil, &Text{Buf: doc, AnySurrogates: true})
+}
+
+// SameValue reports whether two record values are equal, or are the same JSON document.
+func SameValue(a, b []byte) bool {
+	if bytes.Equal(a, b) {
+		return true
+	}
+	a, errA := Canonical(a)
+	b, errB := Canonical(b)
+	return errA == nil && errB == nil && bytes.Equal(a, b)
+}
+
+// appendCanonical appends the canonical form of the next value, which must be valid.
+func appendCanonical(dst []byte, t *Text) ([]byte, error) {
+	switch t.Peek() {
+	case '{':
+		return appendCanonicalObject(dst, t)
+	case '[':
+		dst = append(dst, '[')
+		err := t.Array(func(int) (err error) {
+			dst, err = appendCanonical(dst, t)
+			return err
+		})
+		return append(dst, ']'), err
+	case '"':
+		s, err := t.ReadString()
+		return appendSized(append(dst, '"'), s), err
+	}
+	start := t.Pos
+	t.Pos = t.ValueEnd()
+	return appendSized(append(dst, '='), t.Buf[start:t.Pos]), nil
+}
+
+// appendCanonicalObject appends a hash of the fields in the order of their names. Appending
+// the fields themselves would copy a nested value once for each level around it.
+func appendCanonicalObject(dst []byte, t *Text) ([]byte, error) {
+	type field struct{ name, value, end int } // positions in dst
+	var fields []field
+	start := len(dst)
+	err := t.Object(func(name []byte) (err error) {
+		f := field{name: len(dst)}
+		dst = appendSized(dst, name)
+		f.value = len(dst)
+		dst, err = appendCanonical(dst, t)
+		f.end = len(dst)
+		fields = append(fields, f)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(fields, func(a, b field) int { return bytes.Compare(dst[a.name:a.value], dst[b.name:b.value]) })
+	h := sha256.New()
+	for _, f := range fields {
+		h.Write(dst[f.name:f.end])
+	}
+	return h.Sum(append(dst[:start], '{')), nil
+}
+
+func appendSized(dst, b []byte) []byte {
+	return append(binary.AppendVarint(dst, int64(len(b))), b...)
+}
