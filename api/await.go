@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/timerpool"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/http1"
 	"github.com/chroniklog/chronik/server/partition"
@@ -83,8 +83,8 @@ func (s *Server) await(ctx context.Context, pending *replica.Pending) (partition
 		return pending.Wait(ctx)
 	default:
 	}
-	t := getTimer(s.limits.AppendTimeout)
-	defer putTimer(t)
+	t := timerpool.Get(s.limits.AppendTimeout)
+	defer timerpool.Put(t)
 	select {
 	case <-pending.Done():
 		return pending.Wait(ctx)
@@ -93,23 +93,4 @@ func (s *Server) await(ctx context.Context, pending *replica.Pending) (partition
 	case <-t.C:
 		return partition.Appended{}, errTimeUp
 	}
-}
-
-// timers are stopped ones, for waits that rarely run out.
-var timers = sync.Pool{New: func() any {
-	t := time.NewTimer(time.Hour)
-	t.Stop()
-	return t
-}}
-
-func getTimer(d time.Duration) *time.Timer {
-	t, _ := timers.Get().(*time.Timer)
-	t.Reset(d)
-	return t
-}
-
-// putTimer stops t. Since Go 1.23 no stale tick can remain in its channel.
-func putTimer(t *time.Timer) {
-	t.Stop()
-	timers.Put(t)
 }

@@ -113,7 +113,7 @@ func (s *Server) BeginRestore(
 	ctx context.Context, req gen.BeginRestoreRequestObject,
 ) (gen.BeginRestoreResponseObject, error) {
 	body := req.Body
-	if !plainText(body.BackupId, server.MaxBackupID) {
+	if !request.IsPlainText(body.BackupId, server.MaxBackupID) {
 		return nil, problem.InvalidField("backup_id", "expected 1 to %d bytes of UTF-8 without control characters", server.MaxBackupID)
 	}
 	m := server.BackupMetadata{Configs: body.Configs, NextProducer: body.NextProducerId}
@@ -246,8 +246,8 @@ func (s *Server) writeCopy(w http.ResponseWriter, r *http.Request, data LocalDat
 // putRestore prepares a partition for its records.
 func (s *Server) putRestore(w http.ResponseWriter, r *http.Request) {
 	s.restore(w, r, "start", func(ctx context.Context, t string, p int32, start int64) (int64, error) {
-		if media := bodyType(r); media != response.TypeOctetStream && r.ContentLength != 0 {
-			return 0, unsupportedType(r, response.TypeOctetStream)
+		if media := request.BodyType(r); media != response.TypeOctetStream && r.ContentLength != 0 {
+			return 0, request.UnsupportedType(r, response.TypeOctetStream)
 		}
 		state, err := request.ReadBody(w, r, nil, maxRestoreBytes)
 		if err != nil {
@@ -260,8 +260,8 @@ func (s *Server) putRestore(w http.ResponseWriter, r *http.Request) {
 // postRestore appends batches of a backup.
 func (s *Server) postRestore(w http.ResponseWriter, r *http.Request) {
 	s.restore(w, r, "", func(ctx context.Context, t string, p int32, _ int64) (int64, error) {
-		if bodyType(r) != response.TypeRecordBatch {
-			return 0, unsupportedType(r, response.TypeRecordBatch)
+		if request.BodyType(r) != response.TypeRecordBatch {
+			return 0, request.UnsupportedType(r, response.TypeRecordBatch)
 		}
 		batches, err := request.ReadBody(w, r, nil, maxRestoreBytes) // the log keeps them
 		if err != nil {

@@ -56,7 +56,7 @@ func (s *Server) produceBatches(w http.ResponseWriter, r *http.Request, p *produ
 	if err != nil {
 		return err
 	}
-	p.short = p.text || prefers(r, preferMinimal)
+	p.short = p.text || request.Prefers(r, preferMinimal)
 	if directed(r) {
 		if answered, err := s.directBatches(w, r, p, name); answered || err != nil {
 			return err
@@ -110,7 +110,7 @@ var (
 
 // batchForm tells the form of the body by its Content-Type.
 func batchForm(r *http.Request) (response.Format, error) {
-	switch t := bodyType(r); {
+	switch t := request.BodyType(r); {
 	case t == response.TypeJSON:
 		return response.JSON, nil
 	case slices.Contains(lineTypes, t):
@@ -120,7 +120,7 @@ func batchForm(r *http.Request) (response.Format, error) {
 	case t == response.TypeRecordBatch:
 		return response.RecordBatch, nil
 	}
-	return 0, unsupportedType(r, response.TypeJSON+" (with curl, use --json)", response.TypeNDJSON,
+	return 0, request.UnsupportedType(r, response.TypeJSON+" (with curl, use --json)", response.TypeNDJSON,
 		response.TypeText+" (one record per line: --data-binary @FILE -H 'Content-Type: "+response.TypeText+"')", response.TypeRecordBatch)
 }
 

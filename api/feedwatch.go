@@ -3,6 +3,8 @@ package api
 import (
 	"context"
 	"time"
+
+	"github.com/chroniklog/chronik/api/internal/timerpool"
 )
 
 func (sp *span) done() bool {
@@ -120,8 +122,8 @@ func (f *feed) await(ctx context.Context, d time.Duration) (bool, error) {
 	if err := f.watch(); err != nil {
 		return false, err
 	}
-	t := getTimer(d)
-	defer putTimer(t)
+	t := timerpool.Get(d)
+	defer timerpool.Put(t)
 	for {
 		if ok, err := f.readable(ctx); ok || err != nil {
 			return ok, err

@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/timerpool"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -189,7 +190,7 @@ func (g *groupPage) emit(sp *span, r *record.Record) bool {
 	g.left--
 	g.quota--
 	g.room -= int64(len(b) - before)
-	if len(b) >= flushAt {
+	if len(b) >= response.FlushSize {
 		g.out.Drain()
 	}
 	return g.left > 0 && g.room > 0 && g.quota > 0 && g.out.Err == nil
@@ -359,8 +360,8 @@ func (g *groupPage) await(ctx context.Context, d time.Duration, moved <-chan str
 	if err := g.feed.watch(); err != nil {
 		return false, err
 	}
-	t := getTimer(d)
-	defer putTimer(t)
+	t := timerpool.Get(d)
+	defer timerpool.Put(t)
 	for {
 		if ok, err := g.readable(ctx); ok || err != nil {
 			return ok, err

@@ -5,11 +5,10 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/coordinator"
@@ -77,15 +76,11 @@ const maxCommitMetadata = 4096
 
 // checkGroup judges a group id.
 func checkGroup(id string) error {
-	if !plainText(id, maxGroupID) {
+	if !request.IsPlainText(id, maxGroupID) {
 		return problem.New(problem.CodeInvalidGroup, "group %s: expected 1 to %d bytes of UTF-8 without control characters",
 			problem.Quote(id), maxGroupID)
 	}
 	return nil
-}
-
-func plainText(s string, most int) bool {
-	return s != "" && len(s) <= most && utf8.ValidString(s) && strings.IndexFunc(s, unicode.IsControl) < 0
 }
 
 // ListGroups implements GET /v1/groups.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -93,7 +94,7 @@ func (s *Server) openapi(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("ETag", s.specTag)
 	h.Set("Cache-Control", "no-cache")
-	if matchTag(r.Header["If-None-Match"], s.specTag) {
+	if request.MatchesETag(r.Header["If-None-Match"], s.specTag) {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}

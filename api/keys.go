@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -194,7 +195,7 @@ func (s *Server) storeKey(
 		return err
 	}
 	if p.acks == partition.AcksNone {
-		writeSmall(w, http.StatusAccepted, "", append(appendPartition(nil, number), '\n'))
+		response.WriteSmall(w, http.StatusAccepted, "", append(appendPartition(nil, number), '\n'))
 		return nil
 	}
 	w.Header()["Etag"] = []string{keyTag(appended.Offset)}
@@ -203,7 +204,7 @@ func (s *Server) storeKey(
 		status, where = http.StatusCreated, location(p.topic.Name, number, appended.Offset)
 	}
 	p.out = append(appendProduced(p.out, number, &appended), '\n')
-	writeSmall(w, status, where, p.out)
+	response.WriteSmall(w, status, where, p.out)
 	return nil
 }
 

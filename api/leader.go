@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/chroniklog/chronik/api/internal/nodeurl"
+	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 )
@@ -102,7 +103,7 @@ func (s *Server) direct(w http.ResponseWriter, r *http.Request, topic string, p 
 	case !directed(r) || l.Here:
 	case r.Header[logHop] != nil:
 		return false, notHereAt(&l, url)
-	case url != "" && prefers(r, preferRedirect):
+	case url != "" && request.Prefers(r, preferRedirect):
 		redirect(w, r, url)
 		return true, nil
 	}
@@ -133,23 +134,6 @@ func notHereAt(l *server.Leader, url string) error {
 		return server.ErrNoLeader
 	}
 	return &server.NotLeaderError{Leader: l.Node, Addr: strings.TrimPrefix(url, "http://")}
-}
-
-// prefers looks for a preference among those of the request.
-func prefers(r *http.Request, wanted string) bool {
-	for _, line := range r.Header[prefer] {
-		for part := range strings.SplitSeq(line, ",") {
-			part, _, _ = strings.Cut(part, ";")
-			name, value, _ := strings.Cut(part, "=")
-			if value = strings.Trim(value, ` \t"`); value != "" {
-				value = "=" + value
-			}
-			if strings.EqualFold(strings.TrimSpace(name)+value, wanted) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // redirect sends the client to the same path and query at another node.

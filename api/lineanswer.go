@@ -147,7 +147,7 @@ func (a *lineAnswer) tell(pc *piece) {
 		res.wait(a.st.r.Context(), a.st.s)
 		for ; res.also >= 0; res.also-- {
 			a.Buf.B = append(appendResult(a.Buf.B, a.W, a.st.r, a.st.p, res), '\n')
-			if len(a.Buf.B) >= flushAt {
+			if len(a.Buf.B) >= response.FlushSize {
 				a.Drain()
 			}
 			res.line++

@@ -11,6 +11,8 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/bufpool"
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 )
 
 const (
@@ -59,7 +61,7 @@ type lineSpool struct {
 func newLineSpool(w http.ResponseWriter, r *http.Request, load *lineLoad, timeout time.Duration) *lineSpool {
 	sp := &lineSpool{
 		ResponseWriter: w, ctrl: http.NewResponseController(w), load: load, timeout: timeout, done: make(chan struct{}),
-		halfDuplex: !r.ProtoAtLeast(1, 1) || prefers(r, preferAfterBody) || strings.EqualFold(r.Header.Get(logHalfDuplex), "true"),
+		halfDuplex: !r.ProtoAtLeast(1, 1) || request.Prefers(r, preferAfterBody) || strings.EqualFold(r.Header.Get(logHalfDuplex), "true"),
 	}
 	sp.held = sp.halfDuplex || r.Header["Content-Length"] != nil || r.ContentLength >= 0
 	sp.changed.L = &sp.mu
@@ -183,7 +185,7 @@ func (sp *lineSpool) run() {
 // send writes b to the client, without holding mu.
 func (sp *lineSpool) send(b []byte) {
 	for len(b) > 0 && sp.err == nil {
-		n := min(len(b), flushAt)
+		n := min(len(b), response.FlushSize)
 		last := n == len(b) && len(sp.blocks) == 0 && len(sp.tail) == 0
 		sp.writing = true
 		sp.setDeadline()

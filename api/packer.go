@@ -8,6 +8,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/timerpool"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
@@ -105,7 +106,7 @@ func (k *packer) begin() {
 func (p *produce) check(rec *recordjson.Record, idemKey string) error {
 	switch {
 	case rec.Partition >= p.topic.Partitions:
-		err := unknownPartition(p.topic.Name, rec.Partition, p.topic.Partitions)
+		err := problem.UnknownPartition(p.topic.Name, rec.Partition, p.topic.Partitions)
 		return problem.InField(err, "partition")
 	case p.partition != anyPartition && rec.Partition != anyPartition && rec.Partition != p.partition:
 		return problem.InvalidField("partition", "is %d, but the query has partition=%d", rec.Partition, p.partition)
@@ -372,8 +373,8 @@ func (k *packer) insist(pin partition.Pin, begin func(partition.Pin) (*replica.P
 
 // pause waits, at most until the request ends.
 func (k *packer) pause(d time.Duration) {
-	t := getTimer(d)
-	defer putTimer(t)
+	t := timerpool.Get(d)
+	defer timerpool.Put(t)
 	select {
 	case <-t.C:
 	case <-k.ctx.Done():

@@ -11,11 +11,6 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// flushAt is the size at which what was gathered of an answer is written:
-// large enough that the system call and the chunk's frame cost nothing beside
-// it, small enough to stay in the cache.
-const flushAt = 128 << 10
-
 // page is the JSON answer of a read: one object with an array of records.
 type page struct {
 	out     *response.Writer
@@ -42,7 +37,7 @@ func (pg *page) emit(sp *span, r *record.Record) bool {
 	pg.left--
 	pg.quota--
 	pg.room -= int64(len(pg.out.Buf.B) - before)
-	full := len(pg.out.Buf.B) >= flushAt
+	full := len(pg.out.Buf.B) >= response.FlushSize
 	if full && pg.feed.scan == nil { // a search writes between two looks: it holds a processor
 		pg.out.Drain()
 		full = false
@@ -137,7 +132,7 @@ func (pg *page) pick(ctx context.Context) (more bool, err error) {
 	if err != nil || n == 0 && !pg.feed.moved {
 		return false, err
 	}
-	if len(pg.out.Buf.B) >= flushAt {
+	if len(pg.out.Buf.B) >= response.FlushSize {
 		pg.out.Drain()
 	}
 	now := pg.feed.s.now()

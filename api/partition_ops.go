@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -63,7 +62,7 @@ func (s *Server) partitionOf(r *http.Request, known []string) (t server.Topic, n
 		return t, 0, p, err
 	}
 	if number >= t.Partitions {
-		return t, 0, p, unknownPartition(name, number, t.Partitions)
+		return t, 0, p, problem.UnknownPartition(name, number, t.Partitions)
 	}
 	return t, number, p, nil
 }
@@ -88,7 +87,7 @@ func (s *Server) getOffsets(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header()["Cache-Control"] = []string{cacheNever}
-	writeSmall(w, http.StatusOK, "", body)
+	response.WriteSmall(w, http.StatusOK, "", body)
 }
 
 func (s *Server) offsetsJSON(ctx context.Context, t server.Topic, number int32, p *opParams) ([]byte, error) {
@@ -184,8 +183,8 @@ func (s *Server) putFence(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) setFence(w http.ResponseWriter, r *http.Request, t server.Topic, number int32) (int64, error) {
-	if media := bodyType(r); media != response.TypeJSON {
-		return 0, unsupportedType(r, response.TypeJSON)
+	if media := request.BodyType(r); media != response.TypeJSON {
+		return 0, request.UnsupportedType(r, response.TypeJSON)
 	}
 	data, err := request.ReadBody(w, r, nil, s.limits.MaxControlBytes)
 	if err != nil {
@@ -204,19 +203,4 @@ func (s *Server) setFence(w http.ResponseWriter, r *http.Request, t server.Topic
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
 	return s.broker.SetFence(ctx, t.Name, number, *body.Token, body.Expect)
-}
-
-// bodyType is the media type of the request's body, in lower case.
-func bodyType(r *http.Request) string {
-	v, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
-	return strings.ToLower(strings.TrimSpace(v))
-}
-
-func unsupportedType(r *http.Request, types ...string) error {
-	have := "no Content-Type"
-	if v := r.Header.Get("Content-Type"); v != "" {
-		have = "Content-Type " + problem.Clip(v)
-	}
-	return problem.New(problem.CodeUnsupportedMediaType, "this operation requires %s, but the request has %s",
-		strings.Join(types, ", "), have)
 }

@@ -159,7 +159,7 @@ func (p *pollParams) setTopics(topics []string) error {
 // setMember takes over who polls, and holds the ack against it.
 func (p *pollParams) setMember(s *Server, b *pollBody) error {
 	p.member, p.fresh = deref(b.Member), b.Member == nil
-	if p.instance = deref(b.Instance); b.Instance != nil && !plainText(p.instance, maxGroupID) {
+	if p.instance = deref(b.Instance); b.Instance != nil && !request.IsPlainText(p.instance, maxGroupID) {
 		return problem.InvalidField("instance", "expected 1 to %d bytes without control characters", maxGroupID)
 	}
 	if p.fresh {

@@ -15,7 +15,6 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/request"
-	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
@@ -91,7 +90,7 @@ func (p *produce) resolve(ctx context.Context, s *Server, name string) error {
 	p.topic = t
 	p.limits = s.broker.TopicLimits(p.topic)
 	if p.partition >= p.topic.Partitions {
-		return unknownPartition(p.topic.Name, p.partition, p.topic.Partitions)
+		return problem.UnknownPartition(p.topic.Name, p.partition, p.topic.Partitions)
 	}
 	return nil
 }
@@ -126,10 +125,6 @@ func (p *produce) spec(name string, validateOnly bool) server.TopicSpec {
 
 // keyTopic is what the values of keys need of their topic.
 var keyTopic = map[string]string{"cleanup.policy": "compact"}
-
-func unknownPartition(topic string, p, count int32) error {
-	return problem.New(problem.CodeUnknownPartition, "topic %s has no partition %d: it has %d, numbered from 0", topic, p, count)
-}
 
 // complete hashes what the client sent, and then adds the header that the
 // request gives the record. The broker adds the trace context of its span.
@@ -184,23 +179,6 @@ func appendProduced(dst []byte, p int32, a *partition.Appended) []byte {
 		return append(dst, `,"duplicate":true}`...)
 	}
 	return append(dst, `,"duplicate":false}`...)
-}
-
-// jsonType is shared by all answers: net/http reads header values only.
-var jsonType = slices.Clip([]string{response.TypeJSON})
-
-// writeSmall answers with a body that is all there, in one write. An empty
-// location sends no Location.
-func writeSmall(w http.ResponseWriter, status int, location string, body []byte) {
-	h := w.Header()
-	values := []string{strconv.Itoa(len(body)), location} // one allocation for both
-	h["Content-Type"] = jsonType
-	h["Content-Length"] = values[:1:1]
-	if location != "" {
-		h["Location"] = values[1:]
-	}
-	w.WriteHeader(status)
-	_, _ = w.Write(body) // a client that left has no use for the error
 }
 
 // appendPartition appends schema Accepted: acks=none tells no offset.

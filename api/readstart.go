@@ -11,7 +11,7 @@ import (
 // partitionFeed makes the feed of a read of one partition.
 func (s *Server) partitionFeed(ctx context.Context, p *readParams, t server.Topic, number int32) (*feed, error) {
 	if number >= t.Partitions {
-		return nil, unknownPartition(t.Name, number, t.Partitions)
+		return nil, problem.UnknownPartition(t.Name, number, t.Partitions)
 	}
 	f := s.newFeed(p, t)
 	sp := span{source: f.sources[0], partition: number, end: noEnd}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/timerpool"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -61,8 +62,8 @@ func (l *license) pause(ctx context.Context, s *Server, wait time.Duration, move
 }
 
 func pauseFor(ctx context.Context, d time.Duration, draining, moved <-chan struct{}) error {
-	t := getTimer(d)
-	defer putTimer(t)
+	t := timerpool.Get(d)
+	defer timerpool.Put(t)
 	select {
 	case <-t.C:
 	case <-draining:

@@ -154,7 +154,7 @@ func (s *Server) fetchRecord(
 	ctx context.Context, t server.Topic, number int32, offset int64, one *oneRecord,
 ) (*feed, error) {
 	if number >= t.Partitions {
-		return nil, unknownPartition(t.Name, number, t.Partitions)
+		return nil, problem.UnknownPartition(t.Name, number, t.Partitions)
 	}
 	isolation := partition.ReadCommitted
 	if one.uncommitted {
@@ -212,7 +212,7 @@ func (s *Server) writeRecord(
 ) {
 	h := w.Header()
 	h["Etag"] = []string{tag}
-	if matchTag(r.Header["If-None-Match"], tag) {
+	if request.MatchesETag(r.Header["If-None-Match"], tag) {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}

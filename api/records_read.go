@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/hex"
 	"net/http"
-	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
@@ -132,7 +131,7 @@ func (s *Server) closedRange(w http.ResponseWriter, r *http.Request, p *readPara
 	if p.topicID != nil {
 		h["Cache-Control"] = []string{cacheForever}
 	}
-	if matchTag(r.Header["If-None-Match"], tag) {
+	if request.MatchesETag(r.Header["If-None-Match"], tag) {
 		w.WriteHeader(http.StatusNotModified)
 		return true, nil
 	}
@@ -150,20 +149,6 @@ func rangeTag(id server.TopicID, p int32, what string, f response.Format) string
 	b = append(b, what...)
 	b = append(b, f.ETagSuffix()...)
 	return string(append(b, '"'))
-}
-
-// matchTag tells whether If-None-Match lines hold a tag. The comparison is the
-// weak one (RFC 9110, 13.1.2).
-func matchTag(lines []string, tag string) bool {
-	for _, line := range lines {
-		for part := range strings.SplitSeq(line, ",") {
-			part = strings.TrimPrefix(strings.TrimSpace(part), "W/")
-			if part == tag || part == "*" {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // failRead answers an error that came before the first record. An event

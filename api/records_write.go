@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -156,7 +157,7 @@ func (s *Server) appendRecord(
 	}
 	if a.Acks == partition.AcksNone {
 		p.out = append(appendPartition(p.out, at.Partition), '\n')
-		writeSmall(w, http.StatusAccepted, "", p.out)
+		response.WriteSmall(w, http.StatusAccepted, "", p.out)
 		return nil
 	}
 	p.out = append(appendProduced(p.out, at.Partition, &appended), '\n')
@@ -164,7 +165,7 @@ func (s *Server) appendRecord(
 	if appended.Duplicate {
 		status = http.StatusOK
 	}
-	writeSmall(w, status, location(topic, at.Partition, appended.Offset), p.out)
+	response.WriteSmall(w, status, location(topic, at.Partition, appended.Offset), p.out)
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/cpuload"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/timerpool"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -98,8 +99,8 @@ func (f *feed) search(ctx context.Context, p *readParams) error {
 
 // enter waits for a place.
 func (sc *scan) enter(ctx context.Context) error {
-	t := getTimer(sc.s.limits.ScanWait)
-	defer putTimer(t)
+	t := timerpool.Get(sc.s.limits.ScanWait)
+	defer timerpool.Put(t)
 	select {
 	case sc.s.scans.places <- struct{}{}:
 	case <-t.C:
@@ -158,8 +159,8 @@ func (sc *scan) work(ctx context.Context, judge func() (int, error)) (int, error
 	if !sc.crowd.needy(worked) {
 		return n, err
 	}
-	t := getTimer(min(4*worked.Sub(began), maxRest))
-	defer putTimer(t)
+	t := timerpool.Get(min(4*worked.Sub(began), maxRest))
+	defer timerpool.Put(t)
 	select {
 	case <-t.C:
 	case <-ctx.Done():

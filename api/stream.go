@@ -7,13 +7,14 @@ import (
 	"github.com/chroniklog/chronik/api/internal/bufpool"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/timerpool"
 )
 
 // A stream is the answer of a read that is not one page: NDJSON, server-sent
 // events, or bare values; until the tail, or live.
 //
 // It never queues: records are read from the log at the pace at which the
-// client takes them, so a slow client costs one piece of flushAt bytes, and
+// client takes them, so a slow client costs one piece of response.FlushSize bytes, and
 // nothing is ever dropped. A client that takes longer than a heartbeat for one
 // piece is told to come back (event end, reason slow_reader); one that takes
 // twice as long is cut off.
@@ -185,7 +186,7 @@ func (st *stream) run(err error) {
 		var n int
 		if n, err = st.turn(); n > 0 || err != nil {
 			st.last = st.s.now()
-			if len(st.Buf.B) >= flushAt {
+			if len(st.Buf.B) >= response.FlushSize {
 				st.Drain()
 			}
 			if st.feed.scan != nil {
@@ -275,14 +276,14 @@ func (st *stream) idle() error {
 	beat := st.s.limits.Heartbeat
 	bufpool.Put(st.Buf) // thousands of idle streams hold none
 	st.Buf = nil
-	t := getTimer(beat / growthChecks)
+	t := timerpool.Get(beat / growthChecks)
 	select {
 	case <-st.feed.wake:
 	case <-st.r.Context().Done():
 	case <-st.s.broker.Draining():
 	case <-t.C:
 	}
-	putTimer(t)
+	timerpool.Put(t)
 	st.Buf = bufpool.Get()
 	err := st.feed.grow()
 	if err == nil && st.s.now().Sub(st.last) >= beat-beat/growthChecks {

@@ -45,7 +45,7 @@ func (st *stream) emit(sp *span, r *record.Record) bool {
 		st.Buf.B = append(st.feed.appendRecord(st.Buf.B, sp, r, st.embed), '\n')
 	}
 	st.room -= int64(len(st.Buf.B) - before)
-	if len(st.Buf.B) >= flushAt && st.Format != response.SSE && st.feed.scan == nil { // a search holds a processor
+	if len(st.Buf.B) >= response.FlushSize && st.Format != response.SSE && st.feed.scan == nil { // a search holds a processor
 		st.Drain()
 	}
 	return st.left > 0 && st.room > 0 && st.Err == nil && len(st.Buf.B) < readChunk

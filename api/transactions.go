@@ -49,8 +49,8 @@ func (s *Server) transact(w http.ResponseWriter, r *http.Request) error {
 	if err := request.ParseQuery(r.URL.RawQuery, request.KnownParams(nil)); err != nil {
 		return err
 	}
-	if bodyType(r) != response.TypeJSON {
-		return unsupportedType(r, response.TypeJSON+" (with curl, use --json)")
+	if request.BodyType(r) != response.TypeJSON {
+		return request.UnsupportedType(r, response.TypeJSON+" (with curl, use --json)")
 	}
 	payer := s.accountOf(r, middleware.Identity(w))
 	if err := payer.Admit(auth.ProducerByteRate); err != nil {
@@ -98,7 +98,7 @@ func (s *Server) transact(w http.ResponseWriter, r *http.Request) error {
 	out = append(out, `,"visible":`...)
 	out = appendBool(out, visible)
 	out = append(append(out, `,"records":`...), records...)
-	writeSmall(w, http.StatusOK, "", append(out, "}\n"...))
+	response.WriteSmall(w, http.StatusOK, "", append(out, "}\n"...))
 	return nil
 }
 
@@ -406,7 +406,7 @@ func (s *Server) writeJSON(w http.ResponseWriter, v any) error {
 	if err != nil {
 		return err
 	}
-	writeSmall(w, http.StatusOK, "", append(b, '\n'))
+	response.WriteSmall(w, http.StatusOK, "", append(b, '\n'))
 	return nil
 }
 

@@ -194,7 +194,7 @@ func (t *transaction) acknowledge(ctx context.Context, s *Server, who *auth.Iden
 				known, err = s.broker.Topic(o.Topic)
 			}
 			if err == nil && (o.Partition < 0 || o.Partition >= known.Partitions) {
-				err = unknownPartition(o.Topic, o.Partition, known.Partitions)
+				err = problem.UnknownPartition(o.Topic, o.Partition, known.Partitions)
 			}
 			if err == nil && (o.Offset < 0 || o.Offset > server.MaxOffset) {
 				err = problem.InvalidField("offset", "expected an integer from 0 to %d, got %d", server.MaxOffset, o.Offset)

@@ -33,7 +33,7 @@ const maxOwnerBytes = 4096
 // parseOwner accepts a user name or a principal. It returns the principal, or "" for the
 // anonymous one, which stands for transactions without an owner.
 func parseOwner(value string) (string, error) {
-	if !plainText(value, maxOwnerBytes) {
+	if !request.IsPlainText(value, maxOwnerBytes) {
 		return "", problem.InvalidParameter(ownerParam, "expected a user name or a principal such as User:alice, got %s", problem.Quote(value))
 	}
 	if value != auth.RootPrincipal && !strings.HasPrefix(value, "User:") {

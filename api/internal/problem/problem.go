@@ -282,3 +282,7 @@ func InField(err error, name string) error {
 	out.Detail, out.Members.Field = joined+detail, joined
 	return &out
 }
+
+func UnknownPartition(topic string, p, count int32) error {
+	return New(CodeUnknownPartition, "topic %s has no partition %d: it has %d, numbered from 0", topic, p, count)
+}

@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/go-chi/chi/v5"
 
@@ -312,4 +314,54 @@ func ProducePath(path string) (topic string, ok bool) {
 	}
 	topic = path[len(prefix) : len(path)-len(suffix)]
 	return topic, strings.IndexByte(topic, '/') < 0
+}
+
+func IsPlainText(s string, most int) bool {
+	return s != "" && len(s) <= most && utf8.ValidString(s) && strings.IndexFunc(s, unicode.IsControl) < 0
+}
+
+// Prefers looks for a preference among those of the request.
+func Prefers(r *http.Request, wanted string) bool {
+	for _, line := range r.Header["Prefer"] {
+		for part := range strings.SplitSeq(line, ",") {
+			part, _, _ = strings.Cut(part, ";")
+			name, value, _ := strings.Cut(part, "=")
+			if value = strings.Trim(value, ` \t"`); value != "" {
+				value = "=" + value
+			}
+			if strings.EqualFold(strings.TrimSpace(name)+value, wanted) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// BodyType is the media type of the request's body, in lower case.
+func BodyType(r *http.Request) string {
+	v, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
+	return strings.ToLower(strings.TrimSpace(v))
+}
+
+func UnsupportedType(r *http.Request, types ...string) error {
+	have := "no Content-Type"
+	if v := r.Header.Get("Content-Type"); v != "" {
+		have = "Content-Type " + problem.Clip(v)
+	}
+	return problem.New(problem.CodeUnsupportedMediaType, "this operation requires %s, but the request has %s",
+		strings.Join(types, ", "), have)
+}
+
+// MatchesETag tells whether If-None-Match lines hold a tag. The comparison is the
+// weak one (RFC 9110, 13.1.2).
+func MatchesETag(lines []string, tag string) bool {
+	for _, line := range lines {
+		for part := range strings.SplitSeq(line, ",") {
+			part = strings.TrimPrefix(strings.TrimSpace(part), "W/")
+			if part == tag || part == "*" {
+				return true
+			}
+		}
+	}
+	return false
 }

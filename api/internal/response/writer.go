@@ -4,6 +4,7 @@ package response
 import (
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -97,4 +98,26 @@ func (a *Writer) Finish() {
 		a.W.Header()["Content-Length"] = []string{strconv.Itoa(len(a.Buf.B))}
 	}
 	a.Drain()
+}
+
+// FlushSize is the size at which what was gathered of an answer is written:
+// large enough that the system call and the chunk's frame cost nothing beside
+// it, small enough to stay in the cache.
+const FlushSize = 128 << 10
+
+// jsonType is shared by all answers: net/http reads header values only.
+var jsonType = slices.Clip([]string{TypeJSON})
+
+// WriteSmall answers with a body that is all there, in one write. An empty
+// location sends no Location.
+func WriteSmall(w http.ResponseWriter, status int, location string, body []byte) {
+	h := w.Header()
+	values := []string{strconv.Itoa(len(body)), location} // one allocation for both
+	h["Content-Type"] = jsonType
+	h["Content-Length"] = values[:1:1]
+	if location != "" {
+		h["Location"] = values[1:]
+	}
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // a client that left has no use for the error
 }

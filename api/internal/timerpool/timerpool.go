@@ -1,0 +1,26 @@
+// Package timerpool recycles timers, for waits on hot paths that rarely time out.
+package timerpool
+
+import (
+	"sync"
+	"time"
+)
+
+// timers are stopped ones, for waits that rarely run out.
+var timers = sync.Pool{New: func() any {
+	t := time.NewTimer(time.Hour)
+	t.Stop()
+	return t
+}}
+
+func Get(d time.Duration) *time.Timer {
+	t, _ := timers.Get().(*time.Timer)
+	t.Reset(d)
+	return t
+}
+
+// Put stops t. Since Go 1.23 no stale tick can remain in its channel.
+func Put(t *time.Timer) {
+	t.Stop()
+	timers.Put(t)
+}
