@@ -77,6 +77,9 @@ func TestLZ4FrameOptions(t *testing.T) {
 				t.Fatal(err)
 			}
 			got, err := unlz4(nil, buf.Bytes(), 1<<20)
+			if cap(got) > 2*maxLZ4Ratio*buf.Len() { // whatever block size it declares; growing doubles
+				t.Errorf("options %v: a frame of %d bytes allocates %d", opts, buf.Len(), cap(got))
+			}
 			if err != nil || !bytes.Equal(got, want) {
 				t.Fatalf("%d bytes, options %v: %d bytes, %v", len(want), opts, len(got), err)
 			}
@@ -129,6 +132,8 @@ func TestDamagedFrames(t *testing.T) {
 		"lz4 version":  {0x04, 0x22, 0x4d, 0x18, 0x20, 0x40, 0, 0, 0, 0, 0},
 		"lz4 empty":    {},
 		"lz4 no block": frame[:7],
+		"lz4 twice":    bytes.Repeat(frame, 2),
+		"lz4 legacy":   {0x02, 0x21, 0x4c, 0x18, 2, 0, 0, 0, 0x10, 'a'},
 	} {
 		if _, err := unlz4(nil, src, 1<<20); !errors.Is(err, ErrDecompress) {
 			t.Errorf("%s: %v", name, err)

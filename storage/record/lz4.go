@@ -10,9 +10,11 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// LZ4 frames (format version 1). The frame is parsed here, block by block
-// straight into the output, so that memory follows the data; the library
-// decodes the blocks.
+// LZ4 frames (format version 1). The library codes the blocks, but not the frames.
+// Its Reader takes twice the declared block size (up to 8 MiB) for a frame of any
+// length, accepts concatenated and legacy frames, and keeps its match history across
+// Reset. Its Writer lacks the search depths of levels 1 to 8. Here blocks are decoded
+// straight into the output, so that memory follows the data.
 const (
 	lz4Magic = 0x184d2204
 
