@@ -33,13 +33,11 @@ package server
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
@@ -63,47 +61,6 @@ type Metadata interface {
 	// Ready is closed once a leader is known and the image has caught up.
 	Ready() <-chan struct{}
 	Members
-}
-
-// Options configure a Broker. Node, Now, Logger and Metrics are required.
-type Options struct {
-	Node NodeID
-	// Incarnation is random, made anew by each start of the process;
-	// Directory by each creation of the data directory.
-	Incarnation, Directory [16]byte
-	// HTTP, Kafka and Peer are the advertised addresses, host:port.
-	HTTP, Kafka, Peer string
-	// Listeners are those of all listeners that have names.
-	Listeners Listeners
-
-	Now     func() time.Time
-	Logger  *slog.Logger
-	Metrics *telemetry.Metrics
-	Tracer  trace.Tracer // nil: no spans
-
-	// Audited reserves AuditTopic.
-	Audited bool
-	// AutoCreate lets ResolveTopic create topics.
-	AutoCreate bool
-	// Partitions, Replication and MinInsync are the defaults of new topics.
-	// Replication 0 is min(3, members); MinInsync 0 follows the replication.
-	Partitions  int32
-	Replication int16
-	MinInsync   int16
-	// MaxPartitions bounds the partitions of all topics together.
-	MaxPartitions int
-	// MaxBatchRecords and MaxDecompressed bound one batch.
-	MaxBatchRecords, MaxDecompressed int
-
-	// OrphanAge is for how long a transaction is open before its partition's leader
-	// asks whether it still has a coordinator. Default 16 minutes: none may take so
-	// long.
-	OrphanAge time.Duration
-
-	// Mutation is for tests of the tests.
-	Mutation Mutation
-	// Tuning is for tests that exceed internal limits.
-	Tuning Tuning
 }
 
 // Broker is one node's view of the cluster and its own partitions. Its methods
@@ -234,4 +191,15 @@ func (b *Broker) Close(ctx context.Context) error {
 	b.appends.Wait()
 	b.replicates.Wait()
 	return err
+}
+
+func sleepFor(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }

@@ -1,132 +1,18 @@
 package server
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
+	"sync"
 	"time"
+
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/telemetry"
 )
-
-// register announces this process to the cluster. The command visits every
-// partition that the node led, which may take several rounds.
-func (b *Broker) register(ctx context.Context) error {
-	for {
-		var res meta.Result
-		err := b.nameListeners(ctx)
-		if err == nil {
-			res, err = b.propose(ctx, &meta.RegisterBroker{
-				ID: b.o.Node, Incarnation: b.o.Incarnation, Directory: b.o.Directory,
-				HTTP: b.o.HTTP, Kafka: b.o.Kafka, Peer: b.o.Peer,
-			})
-		}
-		if (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown)) && sleepFor(ctx, proposalPause) {
-			continue // no majority for now, or no answer: repeating it is harmless
-		}
-		if err != nil {
-			return fmt.Errorf("register broker: %w", err)
-		}
-		b.epoch.Store(uint64(res.Value))
-		if !res.More {
-			// Only then the image has the partitions' new epochs: in the old
-			// ones this process must not append.
-			return b.meta.Await(ctx, res.Index)
-		}
-	}
-}
-
-// registerPause lies between two registrations of a process that runs: were
-// there another one that lives, they would take turns.
-const registerPause = time.Second
-
-// staysRegistered registers this process anew, until Close, when another one
-// has taken its place. That can only be one that has ended, whose registration
-// was on its way for longer: the directory, and the member of the metadata
-// group, are this one's. The controller would ignore the heartbeats of this
-// process for ever.
-func (b *Broker) staysRegistered() {
-	for {
-		select {
-		case <-b.replaced:
-		case <-b.drained.Done():
-			return
-		}
-		var n meta.Broker
-		known := false
-		b.meta.View(func(img *meta.Image) { n, known = img.Broker(b.o.Node) })
-		if !known || n.Incarnation == b.o.Incarnation {
-			continue
-		}
-		b.o.Logger.Warn("registering anew: the registration of another process of this node came later",
-			"broker_epoch", b.Epoch(), "later_epoch", n.Epoch)
-		err := b.register(b.drained)
-		if b.drained.Err() != nil {
-			return
-		}
-		if err != nil {
-			b.o.Logger.Error("registering anew failed; it is tried again", "error", err)
-			b.checkRegistration()
-		}
-		sleepFor(b.drained, registerPause)
-	}
-}
-
-// checkRegistration has staysRegistered look. It does not block.
-func (b *Broker) checkRegistration() {
-	select {
-	case b.replaced <- struct{}{}:
-	default:
-	}
-}
-
-// propose sends a command to the metadata log and waits until it is applied,
-// here or at the controller. Refusals and the log's own errors come back as this package's
-// sentinels where it has one, with the cause.
-func (b *Broker) propose(ctx context.Context, cmd meta.Command) (meta.Result, error) {
-	res, err := b.proposeTracked(ctx, cmd)
-	return res, metadataError(err)
-}
-
-// metadataError adds this package's sentinel to an error of the metadata log
-// where there is one.
-func metadataError(err error) error {
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, raft.ErrOutcomeUnknown):
-		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
-	case errors.Is(err, raft.ErrNotController), errors.Is(err, raft.ErrNoController), errors.Is(err, raft.ErrBusy):
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
-	case errors.Is(err, raft.ErrDiskFull):
-		return fmt.Errorf("%w: %w", ErrDiskFull, err)
-	case errors.Is(err, raft.ErrClosed):
-		return fmt.Errorf("%w: %w", ErrShuttingDown, err)
-	case errors.Is(err, meta.ErrTopicExists):
-		return fmt.Errorf("%w: %w", ErrTopicExists, err)
-	case errors.Is(err, meta.ErrUnknownTopic):
-		return fmt.Errorf("%w: %w", ErrUnknownTopic, err)
-	case errors.Is(err, meta.ErrNotEnoughBrokers):
-		return fmt.Errorf("%w: %w", ErrNotEnoughBrokers, err)
-	case errors.Is(err, meta.ErrUnknownBroker):
-		return fmt.Errorf("%w: %w", ErrUnknownNode, err)
-	}
-	return err
-}
-
-// nodeAddress is where a node is reached; empty if unknown.
-func (b *Broker) nodeAddress(id NodeID) (addr address) {
-	b.meta.View(func(img *meta.Image) {
-		if n, ok := img.Broker(id); ok {
-			addr = address{http: n.HTTP, listeners: listenersOf(img, &n)}
-			addr.packedHTTP = packListeners(addr.listeners.HTTP)
-		}
-	})
-	return addr
-}
 
 // Cluster describes the cluster as this node knows it.
 func (b *Broker) Cluster() ClusterInfo {
@@ -168,12 +54,65 @@ func (b *Broker) Quorum(ctx context.Context) (raft.Quorum, error) {
 	return q, metadataError(err)
 }
 
-// Upgraded tells whether no node of the cluster has the last release any more.
-func (b *Broker) Upgraded() (yes bool) { return b.allows(format.OrderedAcks) }
-
 // Secret is the cluster's secret, which signs what nodes hand to clients and
 // take back. Read-only.
 func (b *Broker) Secret() (secret []byte) {
 	b.meta.View(func(img *meta.Image) { secret = img.ClusterInfo().Secret })
 	return secret
+}
+
+// loadTime bounds the question for other nodes' counters: who looks at rates
+// asks anew every few seconds, and a node that is away must not hold that up.
+const loadTime = time.Second
+
+var _ forward.Loader = (*Local)(nil)
+
+// Load implements forward.Loader.
+func (l *Local) Load() telemetry.Load {
+	load := l.b.o.Metrics.Load()
+	load.Free, _ = l.b.store.Free()
+	load.Full = l.b.store.DiskFull()
+	return load
+}
+
+// NodeLoad is what one node has done; without Answered the rest is nothing.
+type NodeLoad struct {
+	Node     NodeID
+	Answered bool
+	telemetry.Load
+}
+
+// Load is what each node has done, in the order of their ids. All are asked at
+// the same time; those that are fenced are not asked.
+func (b *Broker) Load(ctx context.Context) []NodeLoad {
+	ctx, cancel := context.WithTimeout(ctx, loadTime)
+	defer cancel()
+	var all []NodeLoad
+	fenced := make(map[NodeID]bool)
+	b.meta.View(func(img *meta.Image) {
+		for _, n := range img.Brokers() {
+			all = append(all, NodeLoad{Node: n.ID})
+			fenced[n.ID] = n.Fenced
+		}
+	})
+	slices.SortFunc(all, func(x, y NodeLoad) int { return cmp.Compare(x.Node, y.Node) })
+	var wg sync.WaitGroup
+	for i := range all {
+		n := &all[i]
+		if n.Node == b.o.Node {
+			n.Load, n.Answered = b.Local().Load(), true
+			continue
+		}
+		if b.peers == nil || fenced[n.Node] {
+			continue
+		}
+		wg.Go(func() {
+			load, err := b.peers.Leader(n.Node).Load(ctx)
+			if err == nil { // else it is away: the answer says that
+				n.Load, n.Answered = load, true
+			}
+		})
+	}
+	wg.Wait()
+	return all
 }

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
@@ -251,44 +254,81 @@ func (b *Broker) checkTarget(e *entry, p *part, replicas []NodeID) error {
 	return nil
 }
 
-// ElectPreferred gives leadership back to the first replica of each partition,
-// of one topic or, when the name is empty, of all, where that replica is live,
-// in sync and not draining. It returns how many leaders changed.
-func (b *Broker) ElectPreferred(ctx context.Context, topic string) (int, error) {
-	cmd := &meta.ElectLeaders{Partition: -1}
-	if topic != "" {
-		e, err := b.dir.topic(topic)
-		if err != nil {
-			return 0, err
+// movingTime bounds the question for what is left: nodes that don't answer in
+// time are as good as none.
+const movingTime = 2 * time.Second
+
+var _ forward.Mover = (*Local)(nil)
+
+// Moving implements forward.Mover. Bytes are estimated from offsets and the
+// log's size; of several new replicas each counts.
+func (l *Local) Moving(_ context.Context, leaving int32) (bytes int64) {
+	for _, e := range l.b.dir.all() {
+		for _, n := range e.led {
+			p := e.parts[n]
+			s := p.state.Load()
+			r := p.replica.Load()
+			log, ok := l.b.store.Log(logID(e.topic.ID, n))
+			if r == nil || !ok || len(s.Target) == 0 || !leaves(s, leaving) {
+				continue
+			}
+			for _, id := range s.Target {
+				if missing, total := r.Missing(id); total > 0 && !slices.Contains(s.ISR, id) {
+					bytes += int64(float64(log.Size()) * float64(missing) / float64(total))
+				}
+			}
 		}
-		cmd.TopicID = e.topic.ID
 	}
-	n, err := b.sweep(ctx, cmd)
-	if err != nil {
-		return n, fmt.Errorf("elect preferred leaders: %w", err)
-	}
-	return n, nil
+	return bytes
 }
 
-// sweep proposes a command that may visit partitions until it is through, and
-// waits until this node shows the result. It counts what changed.
-func (b *Broker) sweep(ctx context.Context, cmd meta.Command) (changed int, err error) {
-	var res meta.Result
-	var last uint64 // that changed partitions; the directory is told of no other
-	for more := true; more; more = res.More {
-		b.Yield(ctx, cmd)
-		if res, err = b.propose(ctx, cmd); err != nil {
-			return changed, err
+// leaves tells whether a node holds a replica that goes when the partition has
+// moved.
+func leaves(s *meta.Partition, id NodeID) bool {
+	return slices.Contains(s.Replicas, id) && !slices.Contains(s.Assigned(), id)
+}
+
+// Moving is about how many bytes are still to be copied before a node gives up
+// the replicas that leave it. Every leader is asked; an error tells that one
+// did not answer.
+func (b *Broker) Moving(ctx context.Context, leaving NodeID) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, movingTime)
+	defer cancel()
+	var total atomic.Int64
+	g, ctx := errgroup.WithContext(ctx)
+	for _, leader := range b.leadersOf(leaving) {
+		g.Go(func() error {
+			if leader == b.o.Node {
+				total.Add(b.Local().Moving(ctx, leaving))
+				return nil
+			}
+			if b.peers == nil {
+				return errors.ErrUnsupported
+			}
+			n, err := b.peers.Leader(leader).Moving(ctx, leaving)
+			total.Add(n)
+			return err
+		})
+	}
+	err := g.Wait()
+	return total.Load(), err
+}
+
+// leadersOf are the nodes that lead what leaves a node.
+func (b *Broker) leadersOf(leaving NodeID) (leaders []NodeID) {
+	b.meta.View(func(img *meta.Image) {
+		if img.Tally(leaving).Leaving == 0 {
+			return
 		}
-		if changed += int(res.Changed); res.Changed > 0 {
-			last = res.Index
+		topics, _ := img.Topics("", "", 0)
+		for _, t := range topics {
+			for i := range t.Partitions {
+				p := &t.Partitions[i]
+				if p.Leader != 0 && leaves(p, leaving) && !slices.Contains(leaders, p.Leader) {
+					leaders = append(leaders, p.Leader)
+				}
+			}
 		}
-	}
-	if err = b.meta.Await(ctx, res.Index); err == nil {
-		err = b.dir.awaitIndex(ctx, last)
-	}
-	if err != nil {
-		return changed, fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
-	}
-	return changed, nil
+	})
+	return leaders
 }

@@ -51,6 +51,15 @@ func (b *Broker) awaitAllowed(ctx context.Context, f format.Feature) bool {
 	return err == nil
 }
 
+// Upgraded tells whether no node of the cluster has the last release any more.
+func (b *Broker) Upgraded() (yes bool) { return b.allows(format.OrderedAcks) }
+
+// ExtendedCursors reports whether every node of the cluster accepts read cursors of version 2.
+func (b *Broker) ExtendedCursors() bool { return b.allows(format.ExtendedCursors) }
+
+// StoresOwners reports whether every node can read the owners of keys and transactions.
+func (b *Broker) StoresOwners() bool { return b.allows(format.Owners) }
+
 // CheckConfigChanges returns ErrInvalidConfig if AlterConfigs would reject the changes
 // because a node of an older release could not read them.
 func (b *Broker) CheckConfigChanges(ctx context.Context, changes map[string]*string) error {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
-	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/replication"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -45,6 +44,21 @@ func ForwardedErrors() forward.Errors {
 // Join gives the broker its peers, before Start. Without them the node is
 // alone.
 func (b *Broker) Join(p Peers) { b.peers = p }
+
+// remote is the leader of a partition where that is another node, nil where
+// this node leads. A request that came from a peer is never handed on.
+func (b *Broker) remote(p *part) (*forward.Client, error) {
+	s := p.state.Load()
+	switch {
+	case s.Leader == b.o.Node:
+		return nil, nil
+	case s.Leader == 0:
+		return nil, ErrNoLeader
+	case b.peers == nil:
+		return nil, b.leaderError(s.Leader)
+	}
+	return b.peers.Leader(s.Leader), nil
+}
 
 // relayed explains the error of a leader that was asked.
 func (b *Broker) relayed(e *entry, p int32, err error) error {
@@ -153,43 +167,4 @@ func failure(err error) error {
 		return nil
 	}
 	return err
-}
-
-// followed is a replica as its fetcher sees it.
-type followed struct {
-	*replica.Replica
-	id      plog.ID
-	topic   string
-	traces  *telemetry.Replicates
-	metrics *telemetry.Metrics
-	// committed is told the leader's high watermark.
-	committed func(hw int64)
-}
-
-// Follow takes over batches, and has the traces show it that they belong to.
-func (f followed) Follow(ctx context.Context, epoch int32, a partition.FetchAnswer, batches []byte) error {
-	f.committed(a.HighWatermark)
-	spans := f.traces.Start(f.topic, f.id.Partition, a.Traced)
-	err := f.Replica.Follow(ctx, epoch, a, batches)
-	if err == nil {
-		f.metrics.ReplicaReceived.Add(float64(len(batches)))
-	}
-	if spans != nil {
-		spans.End(err, func(offset int64) telemetry.Pending { return f.Synced(offset) })
-	}
-	return err
-}
-
-// Diverged implements replication.Followed.
-func (f followed) Diverged(ctx context.Context, epoch int32, d partition.EpochEnd) error {
-	f.metrics.Diverged.Inc()
-	return f.Replica.Diverged(ctx, epoch, d)
-}
-
-// Position implements replication.Followed.
-func (f followed) Position() (replication.Position, bool) {
-	p, ok := f.Replica.Position()
-	return replication.Position{
-		ID: f.id, LeaderEpoch: p.LeaderEpoch, Offset: p.Offset, Flushed: p.Flushed, LastEpoch: p.LastEpoch,
-	}, ok
 }

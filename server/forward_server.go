@@ -3,10 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"slices"
-	"sync/atomic"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
@@ -43,56 +39,6 @@ func (l *Local) part(id plog.ID) (*entry, *part, error) {
 		return nil, nil, fmt.Errorf("%w: %s/%d is not visible on this node yet", ErrNoLeader, e.topic.Name, id.Partition)
 	}
 	return e, e.parts[id.Partition], nil
-}
-
-// Led implements replication.Leaders.
-func (l *Local) Led(id plog.ID) (replication.Led, bool) {
-	e, p, err := l.part(id)
-	if err != nil || p.state.Load().Leader != l.b.o.Node {
-		return nil, false
-	}
-	r, err := l.b.replicaOf(e, p)
-	if err != nil {
-		return nil, false
-	}
-	return led{
-		Replica: r, b: l.b, topic: id.Topic, part: p, pace: l.pace, configs: &l.b.nodeConfigs, sent: l.b.o.Metrics.ReplicaSent,
-	}, true
-}
-
-// led is a replica as its followers' sessions see it.
-type led struct {
-	*replica.Replica
-	b     *Broker
-	topic TopicID
-	part  *part
-	pace  *replication.Pace
-	sent  prometheus.Counter
-	// configs are the node's own, as they are now.
-	configs *atomic.Pointer[nodeConfigs]
-}
-
-// Staged implements replication.Led. What is read is sent.
-func (l led) Staged(epoch int32, from int64, maxBytes int) ([]byte, partition.FetchAnswer, error) {
-	batches, a, err := l.Replica.Staged(epoch, from, maxBytes)
-	if len(batches) > 0 {
-		l.sent.Add(float64(len(batches)))
-	}
-	return batches, a, err
-}
-
-// Throttle implements replication.Throttled: the reassignment's bound or the
-// node's, whichever is lower.
-func (l led) Throttle(follower int32) (*replication.Pace, int64) {
-	s := l.part.state.Load()
-	rate := s.Throttle
-	if n := l.configs.Load(); n != nil && n.throttle > 0 && (rate == 0 || n.throttle < rate) {
-		rate = n.throttle
-	}
-	if rate == 0 || slices.Contains(s.ISR, follower) || !slices.Contains(s.Target, follower) {
-		return nil, 0
-	}
-	return l.pace, rate
 }
 
 // BeginRecord implements forward.Local.
@@ -167,44 +113,6 @@ func (l *Local) OffsetForTime(ctx context.Context, id plog.ID, ts int64) (offset
 	}
 	end(err)
 	return offset, at, ok, err
-}
-
-// Trim implements forward.Local.
-func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart int64, err error) {
-	e, p, err := l.part(id)
-	if err != nil {
-		return 0, err
-	}
-	if err := l.b.checkNotInternal(e.topic.Name, "trim"); err != nil { // an older node forwards it unchecked
-		return 0, err
-	}
-	end := l.serving(ctx, telemetry.ServedTrim, e, p)
-	rep, err := l.b.replicaOf(e, p)
-	if err == nil {
-		logStart, err = rep.Trim(ctx, before)
-		if err != nil && !LeaderMoved(err) && !tellsState(err) { // only these are rejected before anything is deleted
-			err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
-		}
-		err = l.explained("trim", e, p, l.b.final(ctx, e, rep, err))
-	}
-	if err == nil {
-		err = l.explained("trim the other replicas of", e, p, l.b.trimFollowers(ctx, e, p, logStart))
-	}
-	end(err)
-	return logStart, err
-}
-
-// Trimmed implements forward.Trimmer.
-func (l *Local) Trimmed(ctx context.Context, id plog.ID, start int64) error {
-	e, p, err := l.part(id)
-	if err != nil {
-		return err
-	}
-	rep, err := l.b.replicaOf(e, p)
-	if err != nil {
-		return err
-	}
-	return rep.Trimmed(ctx, start)
 }
 
 // SetFence implements forward.Local.

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
@@ -51,6 +52,34 @@ func (b *Broker) askEpoch(ctx context.Context, e *entry, rep *replica.Replica, e
 		})
 	}
 	return g.Wait()
+}
+
+// Eligible replicas (meta.Partition.Eligible) can be elected, but are usually offline.
+// What a leader otherwise asks of every electable replica goes through the metadata.
+
+// barrierSpace never has an entry. Deleting one is a write that changes nothing.
+const barrierSpace = "barrier"
+
+// confirmByMetadata is nil if the partition was still in a leader epoch when it was called.
+func (b *Broker) confirmByMetadata(ctx context.Context, e *entry, p, epoch int32) error {
+	ctx, cancel := context.WithTimeout(ctx, confirmTime)
+	defer cancel()
+	res, err := b.propose(ctx, &meta.SetEntry{Space: barrierSpace, Key: barrierSpace, Delete: true})
+	if err == nil {
+		err = b.meta.Await(ctx, res.Index)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: no controller confirmed this node's leadership: %v", partition.ErrOffsetNotAvailable, err)
+	}
+	current := false
+	b.meta.View(func(img *meta.Image) {
+		t, ok := img.TopicByID(e.topic.ID)
+		current = ok && t.Partitions[p].LeaderEpoch == epoch
+	})
+	if !current {
+		return fmt.Errorf("%w: another leader was elected", partition.ErrOffsetNotAvailable)
+	}
+	return nil
 }
 
 // tellsState: the refusal is true of the log as it is now, and may be of a

@@ -2,13 +2,135 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/election"
+	"github.com/chroniklog/chronik/storage/plog"
 )
+
+// ElectPreferred gives leadership back to the first replica of each partition,
+// of one topic or, when the name is empty, of all, where that replica is live,
+// in sync and not draining. It returns how many leaders changed.
+func (b *Broker) ElectPreferred(ctx context.Context, topic string) (int, error) {
+	cmd := &meta.ElectLeaders{Partition: -1}
+	if topic != "" {
+		e, err := b.dir.topic(topic)
+		if err != nil {
+			return 0, err
+		}
+		cmd.TopicID = e.topic.ID
+	}
+	n, err := b.sweep(ctx, cmd)
+	if err != nil {
+		return n, fmt.Errorf("elect preferred leaders: %w", err)
+	}
+	return n, nil
+}
+
+// ElectLeader gives the leadership of one partition back to its first replica
+// and returns when that shows here. meta.ErrNoElection if that replica leads
+// already, is not alive, not in sync or draining.
+func (b *Broker) ElectLeader(ctx context.Context, topic string, p int32) error {
+	e, part, err := b.dir.part(topic, p)
+	if err != nil {
+		return err
+	}
+	op := fmt.Sprintf("elect preferred leader of %s/%d", topic, p)
+	cmd := &meta.ElectLeaders{TopicID: e.topic.ID, Partition: p}
+	b.Yield(ctx, cmd)
+	if err = b.change(ctx, op, cmd); errors.Is(err, meta.ErrNoElection) {
+		b.awaitLatest(ctx, e, part) // the controller may just have elected it: the caller can see why
+	}
+	return err
+}
+
+// awaitLatest tries to wait until this node shows a partition's newest committed state.
+func (b *Broker) awaitLatest(ctx context.Context, e *entry, p *part) {
+	ctx, cancel := context.WithTimeout(ctx, confirmTime)
+	defer cancel()
+	if b.awaitCommitted(ctx) != nil {
+		return
+	}
+	var epoch int32
+	b.meta.View(func(img *meta.Image) {
+		if t, ok := img.TopicByID(e.topic.ID); ok {
+			epoch = t.Partitions[p.number].PartitionEpoch
+		}
+	})
+	_ = b.dir.await(ctx, func() bool { return p.state.Load().PartitionEpoch >= epoch })
+}
+
+const (
+	// yieldTime is how long a leader that is to be replaced may take for the
+	// appends that it has in hand.
+	yieldTime = time.Second
+	// yieldHold is how long it refuses new ones, unless it is replaced before:
+	// yieldTime, and the time that a command takes.
+	yieldHold = 3 * time.Second
+)
+
+// Yield implements forward.Leadership.
+func (l *Local) Yield(ctx context.Context, ids []plog.ID) {
+	ctx, cancel := context.WithTimeout(ctx, yieldTime)
+	defer cancel()
+	inHand := make([]<-chan struct{}, 0, len(ids))
+	for _, id := range ids {
+		_, p, err := l.part(id)
+		if err != nil || p.state.Load().Leader != l.b.o.Node {
+			continue
+		}
+		if r := p.replica.Load(); r != nil {
+			inHand = append(inHand, r.Yield(yieldHold))
+		}
+	}
+	for _, done := range inHand {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Yield has the leaders that a command will replace finish what they have in
+// hand, so that no append ends with an unknown outcome for it. Call it just
+// before the command is proposed.
+func (b *Broker) Yield(ctx context.Context, cmd meta.Command) {
+	if b.peers == nil {
+		return
+	}
+	var list []forward.Handover
+	b.meta.View(func(img *meta.Image) {
+		for _, h := range meta.Handovers(img, cmd) {
+			list = append(list, forward.Handover{ID: logID(h.TopicID, h.Partition), Leader: h.Leader})
+		}
+	})
+	ctx, cancel := context.WithTimeout(ctx, yieldTime+failoverPause)
+	defer cancel()
+	forward.Prepare(ctx, list, b.o.Node, b.Local(), b.peers.Leader)
+}
+
+// Leave gives up, in good order, what this node leads and its places in ISRs,
+// before it stops, and waits until the other nodes show that. What fails here
+// is what the cluster does by itself when this node is gone.
+func (b *Broker) Leave(ctx context.Context) error {
+	cmd := &meta.FenceBroker{ID: b.o.Node, Epoch: b.Epoch()}
+	for {
+		b.Yield(ctx, cmd)
+		res, err := b.propose(ctx, cmd)
+		if err != nil {
+			return err
+		}
+		if !res.More {
+			return b.awaitEverywhere(ctx, res.Index)
+		}
+	}
+}
 
 // UncleanPlan is what an unclean election would do.
 type UncleanPlan struct {

@@ -2,10 +2,124 @@ package server
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/outcome"
 )
+
+// propose sends a command to the metadata log and waits until it is applied,
+// here or at the controller. Refusals and the log's own errors come back as this package's
+// sentinels where it has one, with the cause.
+func (b *Broker) propose(ctx context.Context, cmd meta.Command) (meta.Result, error) {
+	res, err := b.proposeTracked(ctx, cmd)
+	return res, metadataError(err)
+}
+
+// metadataError adds this package's sentinel to an error of the metadata log
+// where there is one.
+func metadataError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, raft.ErrOutcomeUnknown):
+		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+	case errors.Is(err, raft.ErrNotController), errors.Is(err, raft.ErrNoController), errors.Is(err, raft.ErrBusy):
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	case errors.Is(err, raft.ErrDiskFull):
+		return fmt.Errorf("%w: %w", ErrDiskFull, err)
+	case errors.Is(err, raft.ErrClosed):
+		return fmt.Errorf("%w: %w", ErrShuttingDown, err)
+	case errors.Is(err, meta.ErrTopicExists):
+		return fmt.Errorf("%w: %w", ErrTopicExists, err)
+	case errors.Is(err, meta.ErrUnknownTopic):
+		return fmt.Errorf("%w: %w", ErrUnknownTopic, err)
+	case errors.Is(err, meta.ErrNotEnoughBrokers):
+		return fmt.Errorf("%w: %w", ErrNotEnoughBrokers, err)
+	case errors.Is(err, meta.ErrUnknownBroker):
+		return fmt.Errorf("%w: %w", ErrUnknownNode, err)
+	}
+	return err
+}
+
+// change proposes a command and waits until the directory shows it.
+func (b *Broker) change(ctx context.Context, op string, cmd meta.Command) error {
+	res, err := b.propose(ctx, cmd)
+	if err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	if err := b.dir.awaitIndex(ctx, res.Index); err != nil {
+		return fmt.Errorf("%s: %w: %w", op, ErrOutcomeUnknown, err)
+	}
+	return nil
+}
+
+// sweep proposes a command that may visit partitions until it is through, and
+// waits until this node shows the result. It counts what changed.
+func (b *Broker) sweep(ctx context.Context, cmd meta.Command) (changed int, err error) {
+	var res meta.Result
+	var last uint64 // that changed partitions; the directory is told of no other
+	for more := true; more; more = res.More {
+		b.Yield(ctx, cmd)
+		if res, err = b.propose(ctx, cmd); err != nil {
+			return changed, err
+		}
+		if changed += int(res.Changed); res.Changed > 0 {
+			last = res.Index
+		}
+	}
+	if err = b.meta.Await(ctx, res.Index); err == nil {
+		err = b.dir.awaitIndex(ctx, last)
+	}
+	if err != nil {
+		return changed, fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+	}
+	return changed, nil
+}
+
+// awaitEverywhere returns when every live node shows the metadata up to index:
+// a topic that was created is there wherever it is asked for. Nodes that are
+// taken for dead meanwhile are not waited for.
+func (b *Broker) awaitEverywhere(ctx context.Context, index uint64) error {
+	if b.peers == nil {
+		return nil
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	for _, id := range b.registered() {
+		if id == b.o.Node {
+			continue
+		}
+		g.Go(func() error {
+			for !b.fenced(id) {
+				try, cancel := context.WithTimeout(ctx, time.Second)
+				err := b.peers.Leader(id).Visible(try, index)
+				cancel()
+				if err == nil {
+					return nil
+				}
+				if !sleepFor(ctx, failoverPause) {
+					return fmt.Errorf("%w: node %d has not applied the change yet: %w", ErrOutcomeUnknown, id, err)
+				}
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+// awaitCommitted waits until this node shows what was committed before.
+func (b *Broker) awaitCommitted(ctx context.Context) error {
+	quorum, err := b.meta.Quorum(ctx)
+	if err == nil {
+		err = b.meta.Await(ctx, quorum.Commit)
+	}
+	return metadataError(err)
+}
 
 // TrackWrites returns a context in which the broker and the coordinators record the
 // changes that they start: metadata commands, group changes, ends of transactions and restores.

@@ -4,7 +4,11 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
+	"maps"
+	"slices"
 	"strconv"
+	"strings"
+	"sync"
 
 	"github.com/chroniklog/chronik/raft/meta"
 )
@@ -142,4 +146,97 @@ func listenersOf(img *meta.Image, n *meta.Broker) (l Listeners) {
 		l = said.Listeners
 	}
 	return l
+}
+
+// packedListeners holds addresses by listener name in a form that == compares by
+// content, which keeps Leader comparable. Names and addresses alternate, sorted by
+// name, and each ends with a NUL.
+type packedListeners string
+
+func packListeners(byName map[string]string) packedListeners {
+	var b strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		b.WriteString(name + "\x00" + byName[name] + "\x00")
+	}
+	return packedListeners(b.String())
+}
+
+func (p packedListeners) lookup(listener string) (string, bool) {
+	for rest := string(p); rest != ""; {
+		var name, addr string
+		name, rest, _ = strings.Cut(rest, "\x00")
+		addr, rest, _ = strings.Cut(rest, "\x00")
+		if name == listener {
+			return addr, true
+		}
+	}
+	return "", false
+}
+
+// addresses remembers where nodes are reached, so that a request does not
+// contend for the metadata image.
+type addresses struct {
+	mu    sync.RWMutex
+	known map[NodeID]address
+	age   uint64 // grows when what is known is forgotten
+}
+
+// address is where a node's API is reached, and all that it advertises by name.
+type address struct {
+	http       string
+	listeners  Listeners
+	packedHTTP packedListeners // listeners.HTTP
+}
+
+// of is the address of a node; find looks one up that is not remembered.
+func (a *addresses) of(id NodeID, find func(NodeID) address) address {
+	a.mu.RLock()
+	addr, ok := a.known[id]
+	age := a.age
+	a.mu.RUnlock()
+	if ok {
+		return addr
+	}
+	addr = find(id)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.age == age { // else it may be what has just been forgotten
+		if a.known == nil {
+			a.known = map[NodeID]address{}
+		}
+		a.known[id] = addr
+	}
+	return addr
+}
+
+// applied forgets what events of the metadata log may have changed. The image
+// shows them already.
+func (a *addresses) applied(events []meta.Event) {
+	for _, e := range events {
+		switch e := e.(type) {
+		case meta.EntryChanged:
+			if e.Space != listenersSpace {
+				continue
+			}
+		case meta.BrokerChanged, meta.BrokerRemoved, meta.ImageReplaced:
+		default:
+			continue
+		}
+		a.mu.Lock()
+		clear(a.known)
+		a.age++
+		a.mu.Unlock()
+		return
+	}
+}
+
+// nodeAddress is where a node is reached; empty if unknown.
+func (b *Broker) nodeAddress(id NodeID) (addr address) {
+	b.meta.View(func(img *meta.Image) {
+		if n, ok := img.Broker(id); ok {
+			addr = address{http: n.HTTP, listeners: listenersOf(img, &n)}
+			addr.packedHTTP = packListeners(addr.listeners.HTTP)
+		}
+	})
+	return addr
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
-	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -16,32 +14,6 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/record"
 )
-
-// Records without a key go to one partition until the next one's turn comes:
-// enough of them to be packed into few batches, few enough to spread.
-const (
-	stickiness = 64                     // records
-	stickyTime = 100 * time.Millisecond // of few records, each consumer gets some, too
-)
-
-// sticky is whose turn it is.
-type sticky struct {
-	records atomic.Uint32
-	since   atomic.Int64 // when the clock last ended a turn, in ns
-}
-
-// turn is the next record's.
-func (s *sticky) turn(now time.Time) uint32 {
-	if at, since := now.UnixNano(), s.since.Load(); at-since > int64(stickyTime) && s.since.CompareAndSwap(since, at) {
-		for {
-			n := s.records.Load()
-			if s.records.CompareAndSwap(n, n-n%stickiness+stickiness) {
-				break
-			}
-		}
-	}
-	return (s.records.Add(1) - 1) / stickiness
-}
 
 // ResolveTopic is Topic for producers: with autoCreate, and if the node is
 // configured to, it creates a topic that does not exist. Two producers that
@@ -67,33 +39,6 @@ func (b *Broker) ResolveSpec(ctx context.Context, spec TopicSpec, autoCreate boo
 	}
 	t, _, err := b.EnsureTopic(IgnoreWrites(ctx), spec) // the outcome is that of the request's records
 	return t, err
-}
-
-// ChoosePartition picks the partition of a record that names none: by the key
-// with the topic's partitioner, else by the Idempotency-Key, so that
-// a retry through any node meets the first attempt, even where partitions were
-// added between the two; else one that this node leads, the same for a while.
-// An error, of a partition that had to be asked for the Idempotency-Key, is one
-// of a leader that is not there: nothing was applied.
-func (b *Broker) ChoosePartition(ctx context.Context, t Topic, key []byte, idempotencyKey string) (int32, error) {
-	return b.ChoosePartitionFor(ctx, t, key, partition.Attempt{ScopedKey: partition.ScopedKey{Key: idempotencyKey}})
-}
-
-// choose is ChoosePartition among the first count partitions of a topic.
-func (b *Broker) choose(ctx context.Context, e *entry, count int32, key []byte, k partition.Attempt) (int32, error) {
-	switch {
-	case count <= 1:
-		return 0, nil
-	case k.Key != "":
-		return b.homeOf(ctx, e, count, key, k)
-	case key != nil:
-		return e.partitioner().Partition(key, count), nil
-	}
-	turn := e.sticky.turn(b.o.Now())
-	if len(e.led) > 0 {
-		return e.led[turn%uint32(len(e.led))], nil
-	}
-	return int32(turn % uint32(len(e.parts))), nil
 }
 
 // AnyPartition leaves it to the broker which partition a record goes to.
@@ -303,15 +248,6 @@ func (b *Broker) SetFence(ctx context.Context, topic string, p int32, token stri
 		return 0, err
 	}
 	return ask(ctx, b, topic, p, "set fence of", &forward.SetFence, forward.Fence{Token: token, Expect: expect})
-}
-
-// Trim removes the records below before and returns the log's new start. It is
-// durable when it returns.
-func (b *Broker) Trim(ctx context.Context, topic string, p int32, before int64) (logStart int64, err error) {
-	if err := b.checkNotInternal(topic, "trim"); err != nil {
-		return 0, err
-	}
-	return ask(ctx, b, topic, p, "trim", &forward.Trim, before)
 }
 
 // checkTimes judges the clients' timestamps by message.timestamp.before.max.ms

@@ -137,3 +137,15 @@ func (b *Broker) mapProducer(ctx context.Context, name string) (int64, error) {
 	}
 	return res.Value, err
 }
+
+// KeyOwner returns the owner of a user's Idempotency-Keys. user is a principal, or empty
+// for an anonymous caller. The owner is unknown while some node can't store it.
+func (b *Broker) KeyOwner(user string) partition.Owner {
+	switch {
+	case !b.StoresOwners():
+		return partition.Owner{}
+	case user == "":
+		return partition.Anonymous()
+	}
+	return partition.OwnerOf(user)
+}

@@ -7,14 +7,78 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
+
+// ChoosePartition picks the partition of a record that names none: by the key
+// with the topic's partitioner, else by the Idempotency-Key, so that
+// a retry through any node meets the first attempt, even where partitions were
+// added between the two; else one that this node leads, the same for a while.
+// An error, of a partition that had to be asked for the Idempotency-Key, is one
+// of a leader that is not there: nothing was applied.
+func (b *Broker) ChoosePartition(ctx context.Context, t Topic, key []byte, idempotencyKey string) (int32, error) {
+	return b.ChoosePartitionFor(ctx, t, key, partition.Attempt{ScopedKey: partition.ScopedKey{Key: idempotencyKey}})
+}
+
+// ChoosePartitionFor is ChoosePartition for an Idempotency-Key that has an owner.
+func (b *Broker) ChoosePartitionFor(ctx context.Context, t Topic, key []byte, k partition.Attempt) (int32, error) {
+	e := b.dir.id(t.ID)
+	if e == nil { // deleted since: the append will say so
+		return 0, nil
+	}
+	return b.choose(ctx, e, t.Partitions, key, k)
+}
+
+// choose is ChoosePartition among the first count partitions of a topic.
+func (b *Broker) choose(ctx context.Context, e *entry, count int32, key []byte, k partition.Attempt) (int32, error) {
+	switch {
+	case count <= 1:
+		return 0, nil
+	case k.Key != "":
+		return b.homeOf(ctx, e, count, key, k)
+	case key != nil:
+		return e.partitioner().Partition(key, count), nil
+	}
+	turn := e.sticky.turn(b.o.Now())
+	if len(e.led) > 0 {
+		return e.led[turn%uint32(len(e.led))], nil
+	}
+	return int32(turn % uint32(len(e.parts))), nil
+}
+
+// Records without a key go to one partition until the next one's turn comes:
+// enough of them to be packed into few batches, few enough to spread.
+const (
+	stickiness = 64                     // records
+	stickyTime = 100 * time.Millisecond // of few records, each consumer gets some, too
+)
+
+// sticky is whose turn it is.
+type sticky struct {
+	records atomic.Uint32
+	since   atomic.Int64 // when the clock last ended a turn, in ns
+}
+
+// turn is the next record's.
+func (s *sticky) turn(now time.Time) uint32 {
+	if at, since := now.UnixNano(), s.since.Load(); at-since > int64(stickyTime) && s.since.CompareAndSwap(since, at) {
+		for {
+			n := s.records.Load()
+			if s.records.CompareAndSwap(n, n-n%stickiness+stickiness) {
+				break
+			}
+		}
+	}
+	return (s.records.Add(1) - 1) / stickiness
+}
 
 const (
 	// askFormerHomes is how long after a topic grew its partitions are asked for
@@ -167,10 +231,24 @@ func (b *Broker) recentHomes(dst []int32, e *entry, count int32, key []byte, ide
 	return list
 }
 
+// remembers asks a partition's leader for an Idempotency-Key, and waits through a failover.
+func (b *Broker) remembers(ctx context.Context, topic string, p int32, k partition.Attempt) (bool, error) {
+	if k.Owner.Unknown() { // the leader may be of an older release
+		return askAgain(ctx, b, topic, p, "ask", &forward.Remembers, k.Key)
+	}
+	return askAgain(ctx, b, topic, p, "ask", &forward.RemembersFor, k)
+}
+
 // Remembers implements forward.Local.
 func (l *Local) Remembers(_ context.Context, id plog.ID, key string) (bool, error) {
 	r, err := l.usedReplica(id)
 	return r != nil && r.Remembers(key), err
+}
+
+// RemembersFor implements forward.KeyScoper.
+func (l *Local) RemembersFor(_ context.Context, id plog.ID, k partition.Attempt) (bool, error) {
+	r, err := l.usedReplica(id)
+	return r != nil && r.RemembersFor(k), err
 }
 
 // usedReplica is the replica of a partition that this node leads. It is nil for one that

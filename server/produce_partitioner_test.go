@@ -1,10 +1,14 @@
 package server
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -56,5 +60,112 @@ func TestHomesOfKey(t *testing.T) {
 		if slices.Sort(list); len(slices.Compact(list)) != len(list) {
 			t.Fatalf("%s: one home is there twice", key)
 		}
+	}
+}
+
+// The repeat of a request meets the first attempt though partitions were added
+// between the two, more than once; also when the record has a key of its own.
+func TestIdempotencyKeyKeepsItsHome(t *testing.T) {
+	for _, keyed := range []bool{false, true} {
+		b := newBroker(t, nil)
+		topic := mustCreate(t, b, TopicSpec{Name: "t", Partitions: 2})
+		first := map[string]int32{}
+		send := func(name string) (int32, partition.Appended) {
+			r := plain("x")
+			if keyed {
+				r.Key = []byte("user of " + name)
+			}
+			p := mustChoose(t, b, topic, r.Key, name)
+			r.IdempotencyKey, r.BodyHash = name, [16]byte{1}
+			res, err := appendOne(t, b, "t", p, r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return p, res
+		}
+		fresh := map[int32]bool{}
+		for _, total := range []int32{2, 5, 16} {
+			var err error
+			if topic, err = b.AddPartitions(t.Context(), "t", Growth{Total: total}); err != nil {
+				t.Fatal(err)
+			}
+			for name, p := range first {
+				if again, res := send(name); again != p || !res.Duplicate {
+					t.Errorf("keyed %v, %s of %d: in %d, then %d: %+v", keyed, name, total, p, again, res)
+				}
+			}
+			clear(fresh)
+			for i := range 100 {
+				name := fmt.Sprint(total, " ", i)
+				first[name], _ = send(name)
+				fresh[first[name]] = true
+			}
+		}
+		if len(fresh) < 12 {
+			t.Errorf("new keys went to %d of 16 partitions", len(fresh))
+		}
+		if err := b.DeleteTopic(t.Context(), "t"); err != nil {
+			t.Fatal(err)
+		}
+		b.meta.View(func(img *meta.Image) {
+			if left := img.Entries(countsSpace); len(left) > 0 {
+				t.Errorf("of the deleted topic is left: %v", left)
+			}
+		})
+	}
+}
+
+func mustChoose(t *testing.T, b *Broker, topic Topic, key []byte, idempotencyKey string) int32 {
+	p, err := b.ChoosePartition(t.Context(), topic, key, idempotencyKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// Few records are spread, too.
+func TestStickyTurnsEnd(t *testing.T) {
+	now := time.Unix(1, 0)
+	var s sticky
+	turns := map[uint32]int{}
+	for range 10 {
+		turns[s.turn(now)]++
+		now = now.Add(stickyTime / 2)
+	}
+	if len(turns) != 4 {
+		t.Errorf("turns of %v records", turns)
+	}
+	first := s.turn(now)
+	for range stickiness - 1 {
+		s.turn(now)
+	}
+	if next := s.turn(now); next-first > 1 {
+		t.Errorf("turn %d follows %d", next, first)
+	}
+}
+
+func TestChoosePartition(t *testing.T) {
+	now := time.Now()
+	b := newBroker(t, func(o *Options) { o.Now = func() time.Time { return now } })
+	topic := mustCreate(t, b, TopicSpec{Name: "t", Partitions: 4})
+	key := []byte("some key")
+	if got, want := mustChoose(t, b, topic, key, "idem"), record.PartitionForKey(key, 4); got != want {
+		t.Errorf("a keyed record went to %d, not %d", got, want)
+	}
+	counts := map[int32]int{}
+	runs, last := 0, int32(-1)
+	for range 4 * 4 * stickiness {
+		p := mustChoose(t, b, topic, nil, "")
+		counts[p]++
+		if p != last {
+			runs++
+		}
+		last = p
+	}
+	if len(counts) != 4 || counts[0] != 4*stickiness || runs != 16 {
+		t.Errorf("spread %v in %d runs", counts, runs)
+	}
+	if n := testing.AllocsPerRun(100, func() { mustChoose(t, b, topic, key, "") }); n != 0 {
+		t.Errorf("%v allocations", n)
 	}
 }

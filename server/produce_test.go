@@ -1,10 +1,127 @@
 package server
 
 import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
 )
+
+func TestAppendAndRead(t *testing.T) {
+	b := newBroker(t, nil)
+	mustCreate(t, b, TopicSpec{Name: "t", Partitions: 2})
+	for i := range 5 {
+		if res, err := appendOne(t, b, "t", 1, plain(fmt.Sprint("v", i))); err != nil || res.Offset != int64(i) {
+			t.Fatalf("append %d: %+v %v", i, res, err)
+		}
+	}
+	res, err := b.Read(t.Context(), ReadRequest{Topic: "t", Partition: 1, Offset: 2, MaxBytes: 1 << 20})
+	if err != nil || res.Offsets.HighWatermark != 5 {
+		t.Fatalf("read: %+v %v", res.Offsets, err)
+	}
+	if got := valuesOf(t, res.Batches, 2); got != "v2 v3 v4" {
+		t.Errorf("values %q", got)
+	}
+	for _, tt := range []struct {
+		topic  string
+		p      int32
+		offset int64
+		want   error
+	}{{"x", 0, 0, ErrUnknownTopic}, {"t", 2, 0, ErrUnknownPartition}, {"t", 1, 6, ErrOffsetBeyondEnd}} {
+		_, err := b.Read(t.Context(), ReadRequest{Topic: tt.topic, Partition: tt.p, Offset: tt.offset, MaxBytes: 1})
+		if !errors.Is(err, tt.want) {
+			t.Errorf("read %s/%d at %d: %v, want %v", tt.topic, tt.p, tt.offset, err, tt.want)
+		}
+	}
+	if start, err := b.Trim(t.Context(), "t", 1, 3); err != nil || start != 3 {
+		t.Errorf("trim: %d %v", start, err)
+	}
+	_, err = b.Read(t.Context(), ReadRequest{Topic: "t", Partition: 1, Offset: 2, MaxBytes: 1})
+	var trimmed *OffsetTrimmedError
+	if !errors.As(err, &trimmed) || trimmed.LogStart != 3 {
+		t.Errorf("read what was trimmed: %v", err)
+	}
+}
+
+// valuesOf joins the values of records from an offset on.
+func valuesOf(t testing.TB, batches []byte, from int64) string {
+	t.Helper()
+	var out []string
+	for len(batches) > 0 {
+		batch, rest, err := record.Split(batches)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var r record.Reader
+		var rec record.Record
+		if _, err := r.Reset(batch, 1<<20); err != nil {
+			t.Fatal(err)
+		}
+		for r.Next(&rec) {
+			if rec.Offset >= from {
+				out = append(out, string(rec.Value))
+			}
+		}
+		batches = rest
+	}
+	return strings.Join(out, " ")
+}
+
+func TestTimestampsAreJudged(t *testing.T) {
+	now := time.UnixMilli(1_000_000_000)
+	b := newBroker(t, func(o *Options) { o.Now = func() time.Time { return now } })
+	mustCreate(t, b, TopicSpec{Name: "t", Configs: map[string]string{
+		"message.timestamp.before.max.ms": "1000", "message.timestamp.after.max.ms": "2000",
+	}})
+	for delta, ok := range map[int64]bool{-1001: false, -1000: true, 2000: true, 2001: false} {
+		r := plain("x")
+		r.Timestamp = now.UnixMilli() + delta
+		if _, err := appendOne(t, b, "t", 0, r); (err == nil) != ok || err != nil && !errors.Is(err, partition.ErrInvalidAppend) {
+			t.Errorf("%+d ms: %v", delta, err)
+		}
+	}
+}
+
+func TestProducerIDs(t *testing.T) {
+	var now atomic.Int64
+	now.Store(1_000_000_000)
+	b := newBroker(t, func(o *Options) { o.Now = func() time.Time { return time.UnixMilli(now.Load()) } })
+	seen := map[int64]bool{}
+	for range 2*pidBlockSize + 1 {
+		id, epoch, err := b.AllocateProducerID(t.Context())
+		if err != nil || epoch != 0 || seen[id] {
+			t.Fatalf("id %d epoch %d: %v", id, epoch, err)
+		}
+		seen[id] = true
+	}
+	a, err := b.ProducerID(t.Context(), "a")
+	if err != nil || seen[a] {
+		t.Fatal(a, err)
+	}
+	if other, err := b.ProducerID(t.Context(), "b"); err != nil || other == a {
+		t.Errorf("another name: %d %v", other, err)
+	}
+	for range 5 { // used now and then, it lives on
+		now.Add(producerTTL.Milliseconds() * 3 / 4)
+		if again, err := b.ProducerID(t.Context(), "a"); err != nil || again != a {
+			t.Errorf("id %d became %d: %v", a, again, err)
+		}
+	}
+	now.Add(producerTTL.Milliseconds() + 1)
+	if again, err := b.ProducerID(t.Context(), "a"); err != nil || again == a {
+		t.Errorf("an expired name kept its id %d: %v", again, err)
+	}
+	for _, bad := range []string{"", strings.Repeat("x", MaxProducerName+1), "\xff"} {
+		if _, err := b.ProducerID(t.Context(), bad); !errors.Is(err, ErrInvalidProducer) {
+			t.Errorf("%.10q: %v", bad, err)
+		}
+	}
+}
 
 // BenchmarkBeginRecord is the broker's part of one acknowledged record, 64
 // producers at once; the disk is memory.

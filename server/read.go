@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
+	"github.com/chroniklog/chronik/storage/record"
 )
 
 // maxReadBytes bounds the batches of one read.
@@ -241,6 +242,36 @@ func (b *Broker) keyByKey(ctx context.Context, topic string, p int32, keys [][]b
 		list[i] = partition.KeyState{Offset: offset, Live: live}
 	}
 	return list, nil
+}
+
+// TransactionRecord is where a transaction has stored a record.
+type TransactionRecord struct {
+	Topic         string
+	Partition     int32
+	Offset        int64
+	ProducerID    int64
+	ProducerEpoch int16
+}
+
+// RecordDiffers compares a transaction's stored record with that of a possible retry. It is
+// false if same accepts the record, or if the record can't be read. That includes an offset
+// that holds another writer's record, as it may after the topic was deleted and created again.
+func (b *Broker) RecordDiffers(ctx context.Context, at TransactionRecord, same func(key, value []byte) bool) bool {
+	res, err := b.Read(ctx, ReadRequest{Topic: at.Topic, Partition: at.Partition, Offset: at.Offset, MaxBytes: 1})
+	if err != nil {
+		return false
+	}
+	var reader record.Reader
+	h, err := reader.Reset(res.Batches, 0)
+	if err != nil || h.Control() || h.ProducerID != at.ProducerID || h.ProducerEpoch != at.ProducerEpoch {
+		return false
+	}
+	for stored := (record.Record{}); reader.Next(&stored); {
+		if stored.Offset == at.Offset {
+			return !same(stored.Key, stored.Value)
+		}
+	}
+	return false
 }
 
 // open finds a partition and its replica on this node.

@@ -72,24 +72,3 @@ func (b *Broker) replace(e *entry, p *part) (done bool, err error) {
 		"leader", s.Leader)
 	return true, nil
 }
-
-// retire closes a partition's replica, which may be opened again.
-func (b *Broker) retire(p *part) error {
-	p.mu.Lock()
-	r := p.replica.Swap(nil)
-	p.assumed = nil
-	p.mu.Unlock()
-	if r == nil {
-		return nil
-	}
-	return r.Close(b.ctx)
-}
-
-// incarnation is which life of a replica's log to open: that of the log that
-// is there. The metadata's counts for all replicas together.
-func (b *Broker) incarnation(id plog.ID, s *meta.Partition) uint32 {
-	if log, ok := b.store.Log(id); ok {
-		return log.Incarnation()
-	}
-	return s.Incarnation
-}

@@ -1,10 +1,14 @@
 package server
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/partition"
@@ -98,6 +102,15 @@ func (b *Broker) openReplica(e *entry, p *part) (*replica.Replica, error) {
 	return r, nil
 }
 
+// incarnation is which life of a replica's log to open: that of the log that
+// is there. The metadata's counts for all replicas together.
+func (b *Broker) incarnation(id plog.ID, s *meta.Partition) uint32 {
+	if log, ok := b.store.Log(id); ok {
+		return log.Incarnation()
+	}
+	return s.Incarnation
+}
+
 // assume puts the replica into the role that the metadata gives it; p.mu held.
 func (b *Broker) assume(p *part, r *replica.Replica, s *meta.Partition) {
 	if p.assumed == s {
@@ -162,3 +175,103 @@ func (b *Broker) inSync(s *meta.Partition) bool { return slices.Contains(s.ISR, 
 
 // holds tells whether it is one copy of several.
 func (b *Broker) holds(s *meta.Partition) bool { return len(s.Replicas) > 1 && b.assigned(s) }
+
+// adoptLogs gives every log on disk the configs of its topic, so that
+// retention goes on without anybody using it, and removes the logs of topics
+// that were deleted, and of replicas that were moved, while this node was away.
+// The image has caught up: a topic that it does not know is gone.
+func (b *Broker) adoptLogs(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(closeParallel)
+	for _, id := range b.store.IDs() {
+		e := b.dir.id(id.Topic)
+		if e == nil || int(id.Partition) >= len(e.parts) {
+			g.Go(func() error {
+				b.o.Logger.Info("removing the log of a deleted topic", "topic_id", fmt.Sprintf("%x", id.Topic),
+					"partition", id.Partition)
+				return b.store.Delete(ctx, id)
+			})
+			continue
+		}
+		p := e.parts[id.Partition]
+		state := p.state.Load()
+		if !b.assigned(state) {
+			g.Go(func() error { return b.discard(e, p) })
+			continue
+		}
+		_, err := b.store.Create(id, logConfig(&e.values), b.incarnation(id, state))
+		if errors.Is(err, plog.ErrCorrupt) && b.holds(state) {
+			b.Corrupt(id, err)
+			continue
+		}
+		if err != nil {
+			return errors.Join(fmt.Errorf("adopt log of %s/%d: %w", e.topic.Name, id.Partition, err), g.Wait())
+		}
+	}
+	return g.Wait()
+}
+
+// resumeCleanup opens the single-replica partitions whose retention or compaction
+// would otherwise wait for their first use: a log is cleaned only up to the watermark
+// that its replica last reported. They are opened one at a time, behind requests.
+func (b *Broker) resumeCleanup() {
+	for _, id := range b.store.IDs() {
+		e, p, err := b.local.part(id)
+		log, ok := b.store.Log(id)
+		if err != nil || !ok || log.HighWatermark() >= log.EndOffset() {
+			continue
+		}
+		if s := p.state.Load(); s.Leader != b.o.Node || b.holds(s) {
+			continue
+		}
+		r, err := b.replicaOf(e, p)
+		if err == nil {
+			err = r.SaveSnapshot(b.ctx)
+		}
+		if b.ctx.Err() != nil {
+			return
+		}
+		if err != nil && b.dir.id(id.Topic) != nil {
+			b.o.Logger.Warn("retention and compaction wait for the next use of a partition",
+				"topic", e.topic.Name, "partition", p.number, "error", err)
+		}
+	}
+}
+
+// recoveryBytes is the replay above which a partition is opened at the start instead of
+// on first use. A clean shutdown leaves less, and less takes a few milliseconds.
+const recoveryBytes = 1 << 20
+
+// recoverPartitions opens, in the background, the replicas whose first request would wait
+// for a long replay.
+func (b *Broker) recoverPartitions() {
+	var opens []func() error
+	for _, e := range b.dir.all() {
+		for _, p := range e.parts {
+			log, ok := b.store.Log(logID(e.topic.ID, p.number))
+			if !ok || !b.assigned(p.state.Load()) || log.BytesAfterState() < recoveryBytes {
+				continue
+			}
+			opens = append(opens, func() error {
+				// One broken partition must not keep the node unready. Its requests try again.
+				defer b.recovering.Add(-1)
+				if _, err := b.replicaOf(e, p); err != nil && b.ctx.Err() == nil {
+					b.o.Logger.Warn("partition recovery failed", "topic", e.topic.Name, "partition", p.number, "error", err)
+				}
+				return nil
+			})
+		}
+	}
+	b.recovering.Store(int64(len(opens)))
+	b.wg.Go(func() {
+		var g errgroup.Group
+		g.SetLimit(rolesParallel)
+		for _, open := range opens {
+			g.Go(open)
+		}
+		_ = g.Wait() // errors are logged
+	})
+}
+
+// Recovering is the number of partitions whose logs are still being replayed after the start.
+func (b *Broker) Recovering() int { return int(b.recovering.Load()) }

@@ -2,80 +2,17 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/raft/meta"
 )
 
 // closeParallel is how many replicas are closed, or logs deleted, at once:
 // enough that they share commit cycles.
 const closeParallel = 64
-
-// adoptLogs gives every log on disk the configs of its topic, so that
-// retention goes on without anybody using it, and removes the logs of topics
-// that were deleted, and of replicas that were moved, while this node was away.
-// The image has caught up: a topic that it does not know is gone.
-func (b *Broker) adoptLogs(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(closeParallel)
-	for _, id := range b.store.IDs() {
-		e := b.dir.id(id.Topic)
-		if e == nil || int(id.Partition) >= len(e.parts) {
-			g.Go(func() error {
-				b.o.Logger.Info("removing the log of a deleted topic", "topic_id", fmt.Sprintf("%x", id.Topic),
-					"partition", id.Partition)
-				return b.store.Delete(ctx, id)
-			})
-			continue
-		}
-		p := e.parts[id.Partition]
-		state := p.state.Load()
-		if !b.assigned(state) {
-			g.Go(func() error { return b.discard(e, p) })
-			continue
-		}
-		_, err := b.store.Create(id, logConfig(&e.values), b.incarnation(id, state))
-		if errors.Is(err, plog.ErrCorrupt) && b.holds(state) {
-			b.Corrupt(id, err)
-			continue
-		}
-		if err != nil {
-			return errors.Join(fmt.Errorf("adopt log of %s/%d: %w", e.topic.Name, id.Partition, err), g.Wait())
-		}
-	}
-	return g.Wait()
-}
-
-// resumeCleanup opens the single-replica partitions whose retention or compaction
-// would otherwise wait for their first use: a log is cleaned only up to the watermark
-// that its replica last reported. They are opened one at a time, behind requests.
-func (b *Broker) resumeCleanup() {
-	for _, id := range b.store.IDs() {
-		e, p, err := b.local.part(id)
-		log, ok := b.store.Log(id)
-		if err != nil || !ok || log.HighWatermark() >= log.EndOffset() {
-			continue
-		}
-		if s := p.state.Load(); s.Leader != b.o.Node || b.holds(s) {
-			continue
-		}
-		r, err := b.replicaOf(e, p)
-		if err == nil {
-			err = r.SaveSnapshot(b.ctx)
-		}
-		if b.ctx.Err() != nil {
-			return
-		}
-		if err != nil && b.dir.id(id.Topic) != nil {
-			b.o.Logger.Warn("retention and compaction wait for the next use of a partition",
-				"topic", e.topic.Name, "partition", p.number, "error", err)
-		}
-	}
-}
 
 // reapQueue holds deleted topics until their logs are removed.
 type reapQueue struct {
@@ -169,4 +106,52 @@ func closePart(ctx context.Context, p *part) error {
 		return nil
 	}
 	return r.Close(ctx)
+}
+
+// discard closes and deletes a replica that this node is not assigned any
+// more, and does not follow.
+func (b *Broker) discard(e *entry, p *part) error {
+	p.discarding.Store(true) // nobody opens the log that goes
+	defer p.discarding.Store(false)
+	if err := b.retire(p); err != nil {
+		return err
+	}
+	id := logID(e.topic.ID, p.number)
+	if _, ok := b.store.Log(id); !ok {
+		return nil
+	}
+	b.o.Logger.Info("removing a replica that is assigned elsewhere", "topic", e.topic.Name, "partition", p.number)
+	return b.store.Delete(b.ctx, id)
+}
+
+// assignedAgain tells whether the newest metadata assign a partition to this
+// node, which shows that they don't: then the leader may have heard enough of
+// the log since to count on it.
+func (b *Broker) assignedAgain(e *entry, p *part) (again bool, err error) {
+	if _, ok := b.store.Log(logID(e.topic.ID, p.number)); !ok || b.o.Mutation.OldAssignment {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(b.ctx, leaveTime)
+	defer cancel()
+	if err := b.awaitCommitted(ctx); err != nil {
+		return false, fmt.Errorf("see whether the replica is assigned again: %w", err)
+	}
+	b.meta.View(func(img *meta.Image) {
+		if t, ok := img.TopicByID(e.topic.ID); ok && int(p.number) < len(t.Partitions) {
+			again = b.assigned(&t.Partitions[p.number])
+		}
+	})
+	return again, nil
+}
+
+// retire closes a partition's replica, which may be opened again.
+func (b *Broker) retire(p *part) error {
+	p.mu.Lock()
+	r := p.replica.Swap(nil)
+	p.assumed = nil
+	p.mu.Unlock()
+	if r == nil {
+		return nil
+	}
+	return r.Close(b.ctx)
 }

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"errors"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -86,5 +88,26 @@ func TestDeletedTopicsAreNotFollowed(t *testing.T) {
 	case <-peers.ended:
 	case <-time.After(10 * time.Second):
 		t.Fatal("a deleted topic is followed for ever")
+	}
+}
+
+// A deleted topic's waiting readers are told.
+func TestDeleteWakesReaders(t *testing.T) {
+	b := newBroker(t, nil)
+	mustCreate(t, b, TopicSpec{Name: "t"})
+	done := make(chan error)
+	go func() {
+		_, err := b.Read(t.Context(), ReadRequest{Topic: "t", MaxBytes: 1, Wait: time.Minute})
+		done <- err
+	}()
+	for rep := (*part)(nil); rep == nil || rep.replica.Load() == nil; { // until the reader has opened it
+		_, rep, _ = b.dir.part("t", 0)
+		runtime.Gosched()
+	}
+	if err := b.DeleteTopic(t.Context(), "t"); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-done; !errors.Is(err, ErrUnknownTopic) {
+		t.Errorf("the waiting reader got %v", err)
 	}
 }

@@ -2,18 +2,19 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/server/replication"
+	"github.com/chroniklog/chronik/server/telemetry"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 const (
@@ -159,249 +160,91 @@ type following struct {
 	replica *replica.Replica
 }
 
-// discard closes and deletes a replica that this node is not assigned any
-// more, and does not follow.
-func (b *Broker) discard(e *entry, p *part) error {
-	p.discarding.Store(true) // nobody opens the log that goes
-	defer p.discarding.Store(false)
-	if err := b.retire(p); err != nil {
-		return err
-	}
-	id := logID(e.topic.ID, p.number)
-	if _, ok := b.store.Log(id); !ok {
-		return nil
-	}
-	b.o.Logger.Info("removing a replica that is assigned elsewhere", "topic", e.topic.Name, "partition", p.number)
-	return b.store.Delete(b.ctx, id)
+// followed is a replica as its fetcher sees it.
+type followed struct {
+	*replica.Replica
+	id      plog.ID
+	topic   string
+	traces  *telemetry.Replicates
+	metrics *telemetry.Metrics
+	// committed is told the leader's high watermark.
+	committed func(hw int64)
 }
 
-// assignedAgain tells whether the newest metadata assign a partition to this
-// node, which shows that they don't: then the leader may have heard enough of
-// the log since to count on it.
-func (b *Broker) assignedAgain(e *entry, p *part) (again bool, err error) {
-	if _, ok := b.store.Log(logID(e.topic.ID, p.number)); !ok || b.o.Mutation.OldAssignment {
-		return false, nil
+// Follow takes over batches, and has the traces show it that they belong to.
+func (f followed) Follow(ctx context.Context, epoch int32, a partition.FetchAnswer, batches []byte) error {
+	f.committed(a.HighWatermark)
+	spans := f.traces.Start(f.topic, f.id.Partition, a.Traced)
+	err := f.Replica.Follow(ctx, epoch, a, batches)
+	if err == nil {
+		f.metrics.ReplicaReceived.Add(float64(len(batches)))
 	}
-	ctx, cancel := context.WithTimeout(b.ctx, leaveTime)
-	defer cancel()
-	if err := b.awaitCommitted(ctx); err != nil {
-		return false, fmt.Errorf("see whether the replica is assigned again: %w", err)
+	if spans != nil {
+		spans.End(err, func(offset int64) telemetry.Pending { return f.Synced(offset) })
 	}
-	b.meta.View(func(img *meta.Image) {
-		if t, ok := img.TopicByID(e.topic.ID); ok && int(p.number) < len(t.Partitions) {
-			again = b.assigned(&t.Partitions[p.number])
-		}
-	})
-	return again, nil
+	return err
 }
 
-// proposing carries replicas' proposals to the controller until Close.
-func (b *Broker) proposing() {
-	t := time.NewTicker(isrTick)
-	defer t.Stop()
-	for {
-		select {
-		case <-b.isr.wake:
-			var g errgroup.Group
-			g.SetLimit(rolesParallel)
-			for p, e := range b.isr.take() {
-				g.Go(func() error { b.proposeISR(e, p); return nil })
-			}
-			_ = g.Wait()
-		case <-t.C:
-			full := b.fullNodes()
-			b.tickLed(full)
-			if len(full) > 0 {
-				t.Reset(fullTick)
-			} else {
-				t.Reset(isrTick)
-			}
-		case <-b.ctx.Done():
-			return
-		}
-	}
+// Diverged implements replication.Followed.
+func (f followed) Diverged(ctx context.Context, epoch int32, d partition.EpochEnd) error {
+	f.metrics.Diverged.Inc()
+	return f.Replica.Diverged(ctx, epoch, d)
 }
 
-// fullNodes are the nodes that the controller has drained because their disks are full.
-func (b *Broker) fullNodes() (full []NodeID) {
-	b.meta.View(func(img *meta.Image) {
-		for _, n := range img.Brokers() {
-			if _, valid := img.Full(&n); valid {
-				full = append(full, n.ID)
-			}
-		}
-	})
-	return full
+// Position implements replication.Followed.
+func (f followed) Position() (replication.Position, bool) {
+	p, ok := f.Replica.Position()
+	return replication.Position{
+		ID: f.id, LeaderEpoch: p.LeaderEpoch, Offset: p.Offset, Flushed: p.Flushed, LastEpoch: p.LastEpoch,
+	}, ok
 }
 
-// tickLed has every leader of more than one replica look for laggards.
-func (b *Broker) tickLed(full []NodeID) {
-	for _, e := range b.dir.all() {
-		for _, n := range e.led {
-			p := e.parts[n]
-			if r := p.replica.Load(); r != nil && b.holds(p.state.Load()) {
-				r.SetFullNodes(full)
-				r.Tick()
-			}
-		}
+// Led implements replication.Leaders.
+func (l *Local) Led(id plog.ID) (replication.Led, bool) {
+	e, p, err := l.part(id)
+	if err != nil || p.state.Load().Leader != l.b.o.Node {
+		return nil, false
 	}
+	r, err := l.b.replicaOf(e, p)
+	if err != nil {
+		return nil, false
+	}
+	return led{
+		Replica: r, b: l.b, topic: id.Topic, part: p, pace: l.pace, configs: &l.b.nodeConfigs, sent: l.b.o.Metrics.ReplicaSent,
+	}, true
 }
 
-// proposeISR asks the controller for the change of the ISR that a replica wants.
-// It is repeated until the outcome is known: what it would add counts until
-// then, and no acknowledgement waits for less.
-func (b *Broker) proposeISR(e *entry, p *part) {
-	r := p.replica.Load()
-	if r == nil {
-		return
-	}
-	proposal := b.admissible(r, p)
-	if proposal == nil {
-		return
-	}
-	cmd := &meta.AlterPartition{
-		TopicID: e.topic.ID, Partition: p.number, Leader: b.o.Node, BrokerEpoch: b.Epoch(),
-		LeaderEpoch: proposal.LeaderEpoch, PartitionEpoch: proposal.PartitionEpoch, MinISR: proposal.MinISR,
-	}
-	for _, m := range proposal.ISR {
-		cmd.ISR = append(cmd.ISR, m.Node)
-		cmd.ISREpochs = append(cmd.ISREpochs, m.BrokerEpoch)
-	}
-	isr := p.state.Load().ISR // read before it changes
-	b.Yield(b.ctx, cmd)
-	_, err := b.propose(b.ctx, cmd)
-	switch {
-	case err == nil:
-		r.ProposalStands(proposal) // until the metadata shows it here
-		b.countISR(len(isr), len(cmd.ISR))
-		b.o.Logger.Info("in-sync replicas changed", "topic", e.topic.Name, "partition", p.number,
-			"isr", cmd.ISR, "epoch", cmd.LeaderEpoch)
-		return
-	case errors.Is(err, ErrOutcomeUnknown):
-		r.ProposalStands(proposal)
-	default:
-		b.o.Logger.Debug("change of in-sync replicas refused", "topic", e.topic.Name,
-			"partition", p.number, "isr", cmd.ISR, "error", err)
-		r.ProposalFailed(proposal)
-	}
-	if r.PendingISR() == nil {
-		return
-	}
-	b.wg.Go(func() {
-		if sleepFor(b.ctx, proposalPause) && b.dir.id(e.topic.ID) != nil {
-			b.isr.add(e, p)
-		}
-	})
+// led is a replica as its followers' sessions see it.
+type led struct {
+	*replica.Replica
+	b     *Broker
+	topic TopicID
+	part  *part
+	pace  *replication.Pace
+	sent  prometheus.Counter
+	// configs are the node's own, as they are now.
+	configs *atomic.Pointer[nodeConfigs]
 }
 
-// admissible is the change that a replica wants, without the replicas that the
-// controller would refuse, and all else with them: those taken for dead, and
-// incarnations that are no longer registered. It adds none while the leader has yet to see
-// a member's log. Nil if nothing is to be asked for.
-func (b *Broker) admissible(r *replica.Replica, of *part) *partition.Proposal {
-	p := r.PendingISR()
-	if p == nil {
-		return nil
+// Staged implements replication.Led. What is read is sent.
+func (l led) Staged(epoch int32, from int64, maxBytes int) ([]byte, partition.FetchAnswer, error) {
+	batches, a, err := l.Replica.Staged(epoch, from, maxBytes)
+	if len(batches) > 0 {
+		l.sent.Add(float64(len(batches)))
 	}
-	var absent []NodeID
-	anew := map[NodeID]uint64{} // live ones, and their broker epochs
-	b.meta.View(func(img *meta.Image) {
-		for _, m := range p.ISR {
-			n, ok := img.Broker(m.Node)
-			registered := ok && m.BrokerEpoch != 0 && m.BrokerEpoch != n.Epoch
-			if !ok || n.Fenced || registered {
-				absent = append(absent, m.Node)
-			}
-			if registered && !n.Fenced {
-				anew[m.Node] = n.Epoch
-			}
-		}
-	})
-	for id, epoch := range anew {
-		r.Registered(id, epoch)
-	}
-	if of.check.awaitsMember(b.o.Node, of.state.Load()) {
-		absent = of.state.Load().Replicas
-	}
-	if len(absent) == 0 {
-		return p
-	}
-	return r.Exclude(p, absent)
+	return batches, a, err
 }
 
-func sleepFor(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
+// Throttle implements replication.Throttled: the reassignment's bound or the
+// node's, whichever is lower.
+func (l led) Throttle(follower int32) (*replication.Pace, int64) {
+	s := l.part.state.Load()
+	rate := s.Throttle
+	if n := l.configs.Load(); n != nil && n.throttle > 0 && (rate == 0 || n.throttle < rate) {
+		rate = n.throttle
 	}
+	if rate == 0 || slices.Contains(s.ISR, follower) || !slices.Contains(s.Target, follower) {
+		return nil, 0
+	}
+	return l.pace, rate
 }
-
-// awaitEverywhere returns when every live node shows the metadata up to index:
-// a topic that was created is there wherever it is asked for. Nodes that are
-// taken for dead meanwhile are not waited for.
-func (b *Broker) awaitEverywhere(ctx context.Context, index uint64) error {
-	if b.peers == nil {
-		return nil
-	}
-	g, ctx := errgroup.WithContext(ctx)
-	for _, id := range b.registered() {
-		if id == b.o.Node {
-			continue
-		}
-		g.Go(func() error {
-			for !b.fenced(id) {
-				try, cancel := context.WithTimeout(ctx, time.Second)
-				err := b.peers.Leader(id).Visible(try, index)
-				cancel()
-				if err == nil {
-					return nil
-				}
-				if !sleepFor(ctx, failoverPause) {
-					return fmt.Errorf("%w: node %d has not applied the change yet: %w", ErrOutcomeUnknown, id, err)
-				}
-			}
-			return nil
-		})
-	}
-	return g.Wait()
-}
-
-// trimFollowers returns when no electable replica would serve records below start:
-// one of them may lead next, and what was deleted would be back.
-func (b *Broker) trimFollowers(ctx context.Context, e *entry, p *part, start int64) error {
-	if err := b.trimISR(ctx, e, p, start); err != nil {
-		return err
-	}
-	return b.recordTrim(ctx, e, p, start)
-}
-
-func (b *Broker) trimISR(ctx context.Context, e *entry, p *part, start int64) error {
-	g, ctx := errgroup.WithContext(ctx)
-	for _, id := range p.state.Load().ISR {
-		if id == b.o.Node {
-			continue
-		}
-		g.Go(func() error {
-			for slices.Contains(p.state.Load().ISR, id) && b.dir.id(e.topic.ID) != nil { // deleted: nothing comes back
-				try, cancel := context.WithTimeout(ctx, time.Second)
-				err := b.peers.Leader(id).Trimmed(try, logID(e.topic.ID, p.number), start)
-				cancel()
-				if err == nil || errors.Is(err, forward.ErrMalformed) { // an older node learns of it as it follows
-					return nil
-				}
-				if !sleepFor(ctx, failoverPause) {
-					return fmt.Errorf("%w: node %d still has the records: %w", ErrOutcomeUnknown, id, err)
-				}
-			}
-			return nil
-		})
-	}
-	return g.Wait()
-}
-
-// Epoch is this process's broker epoch, 0 before it registered.
-func (b *Broker) Epoch() uint64 { return b.epoch.Load() }

@@ -132,15 +132,6 @@ func (b *Broker) markRestore(ctx context.Context, id string) (resumed bool, err 
 	return false, err
 }
 
-// awaitCommitted waits until this node shows what was committed before.
-func (b *Broker) awaitCommitted(ctx context.Context) error {
-	quorum, err := b.meta.Quorum(ctx)
-	if err == nil {
-		err = b.meta.Await(ctx, quorum.Commit)
-	}
-	return metadataError(err)
-}
-
 // restoreCluster takes over configs, entries and producers; repeating it is
 // harmless.
 func (b *Broker) restoreCluster(ctx context.Context, m BackupMetadata) error {

@@ -389,18 +389,6 @@ func (b *Broker) AddPartitions(ctx context.Context, name string, g Growth) (Topi
 	return b.TopicByID(e.topic.ID)
 }
 
-// change proposes a command and waits until the directory shows it.
-func (b *Broker) change(ctx context.Context, op string, cmd meta.Command) error {
-	res, err := b.propose(ctx, cmd)
-	if err != nil {
-		return fmt.Errorf("%s: %w", op, err)
-	}
-	if err := b.dir.awaitIndex(ctx, res.Index); err != nil {
-		return fmt.Errorf("%s: %w: %w", op, ErrOutcomeUnknown, err)
-	}
-	return nil
-}
-
 // newTopicID makes a random UUID (version 4).
 func newTopicID() (id TopicID) {
 	_, _ = rand.Read(id[:]) // never fails (crypto/rand since Go 1.24)
