@@ -64,10 +64,10 @@ func (b *Broker) BackupMetadata(ctx context.Context) (m BackupMetadata, err erro
 	}
 	m = b.KnownMetadata()
 	// A backup would take a listed topic that this node does not serve yet for deleted.
-	b.touched.mu.Lock()
-	index := b.touched.index
-	b.touched.mu.Unlock()
-	if err := b.dir.awaitIndex(ctx, index); err != nil {
+	b.pending.mu.Lock()
+	index := b.pending.index
+	b.pending.mu.Unlock()
+	if err := b.cache.awaitIndex(ctx, index); err != nil {
 		return m, fmt.Errorf("back up the metadata: %w", err)
 	}
 	return m, nil
@@ -187,12 +187,12 @@ func backupTopic(t *meta.Topic) BackupTopic {
 // BackupPoint is where a partition's log ends now, committed: a backup has the
 // records below. Errors as of Offsets.
 func (b *Broker) BackupPoint(ctx context.Context, topic string, p int32) (replica.Point, error) {
-	return askAgain(ctx, b, topic, p, "back up", &forward.Point, struct{}{})
+	return callLeaderWithRetry(ctx, b, topic, p, "back up", &forward.Point, struct{}{})
 }
 
 // Point implements forward.Backups.
 func (l *Local) Point(ctx context.Context, id plog.ID) (replica.Point, error) {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return replica.Point{}, err
 	}
@@ -202,7 +202,7 @@ func (l *Local) Point(ctx context.Context, id plog.ID) (replica.Point, error) {
 	}
 	at, err := r.Point(ctx)
 	if err == nil { // the end of a deposed leader may lack parts of committed transactions
-		err = l.b.confirm(ctx, e, r)
+		err = l.b.confirmLeadership(ctx, e, r)
 	}
 	return at, l.b.explain(e, p.number, err)
 }

@@ -47,7 +47,7 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// Metadata is what the broker asks of the metadata log; *raft.Node is one.
+// Metadata is the broker's view of the metadata log; *raft.Node implements it.
 type Metadata interface {
 	// Propose waits until the command is applied, here or at the controller.
 	Propose(ctx context.Context, cmd meta.Command) (meta.Result, error)
@@ -69,39 +69,39 @@ type Broker struct {
 	o          Options
 	meta       Metadata
 	store      *plog.Store
-	peers      Peers // nil: alone
+	peers      Peers // nil: a single node
 	local      *Local
 	epoch      atomic.Uint64
-	roles      partQueue
-	isr        partQueue
-	checks     partQueue   // of logs that predate this process
-	compared   atomic.Bool // see LogsCompared
-	dir        *directory
+	roles      partitionQueue
+	isr        partitionQueue
+	checks     partitionQueue // of logs that predate this process
+	compared   atomic.Bool    // see LogsCompared
+	cache      *metadataCache
 	appends    *telemetry.Appends
 	replicates *telemetry.Replicates
 	counters   counters
 	pids       pidBlock
-	touched    touched
-	observed   observed
+	pending    pendingChanges
+	scans      scanCache
 	// addresses of the nodes' APIs.
-	addresses addresses
+	addresses addressCache
 
 	ctx      context.Context // ends with Close
 	cancel   context.CancelFunc
-	wg       sync.WaitGroup  // what Start began
+	wg       sync.WaitGroup  // the background goroutines
 	drained  context.Context // ends with Drain
 	drain    context.CancelFunc
 	draining <-chan struct{}
-	reap     reapQueue
-	deleted  deletions
+	removals removalQueue
+	deleted  recentDeletions
 	// nodeConfigs is nil until the metadata was read.
 	nodeConfigs atomic.Pointer[nodeConfigs]
 	replaced    chan struct{}          // this node's registration may be another process's
 	originsDue  chan struct{}          // wakes originReviewer
 	nodeChanges atomic.Uint64          // registrations, fencings and removals so far
 	mixedAt     atomic.Pointer[uint64] // nodeChanges when awaitAllowed last timed out
-	lobby       lobby
-	orphanage   orphanage
+	admission   admissionQueue
+	orphans     orphanChecks
 	builders    *replica.Builders
 	recovering  atomic.Int64 // partitions that recoverPartitions has yet to open
 }
@@ -119,21 +119,21 @@ func New(o Options) *Broker {
 		o.OrphanAge = 16 * time.Minute
 	}
 	if o.Tuning.OrphanInterval <= 0 {
-		o.Tuning.OrphanInterval = orphansEvery
+		o.Tuning.OrphanInterval = orphanInterval
 	}
 	m := o.Metrics
 	b := &Broker{
-		o: o, dir: newDirectory(), appends: telemetry.NewAppends(o.Tracer, m.Traced),
+		o: o, cache: newMetadataCache(), appends: telemetry.NewAppends(o.Tracer, m.Traced),
 		replicates: telemetry.NewReplicates(o.Tracer), ctx: ctx, cancel: cancel,
 		counters: counters{
 			records: m.Records.WithLabelValues("record"), recordBytes: m.Bytes.WithLabelValues("record"),
 			batchRecords: m.Records.WithLabelValues("batch"), batchBytes: m.Bytes.WithLabelValues("batch"),
 		},
 		drained: drained, drain: drain, draining: drained.Done(),
-		roles: newPartQueue(), isr: newPartQueue(), checks: newPartQueue(),
-		touched: newTouched(), reap: newReapQueue(),
+		roles: newPartitionQueue(), isr: newPartitionQueue(), checks: newPartitionQueue(),
+		pending: newPendingChanges(), removals: newRemovalQueue(),
 		builders: new(replica.Builders), replaced: make(chan struct{}, 1), originsDue: make(chan struct{}, 1),
-		deleted: deletions{at: map[string]time.Time{}},
+		deleted: recentDeletions{at: map[string]time.Time{}},
 	}
 	b.local = &Local{b: b, pace: replication.NewPace(o.Now)}
 	return b
@@ -153,20 +153,20 @@ func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error
 		return fmt.Errorf("start broker: %w", err)
 	}
 	b.reconcileAll()
-	if err := b.adoptLogs(ctx); err != nil {
+	if err := b.reconcileLogs(ctx); err != nil {
 		return fmt.Errorf("start broker: %w", err)
 	}
 	b.recoverPartitions()
 	b.wg.Go(b.reconciler)
-	b.wg.Go(b.casting)
-	b.wg.Go(b.proposing)
+	b.wg.Go(b.roleLoop)
+	b.wg.Go(b.isrLoop)
 	b.compared.Store(b.checks.empty())
 	b.wg.Go(b.checkLogs)
 	b.wg.Go(b.resumeCleanup)
-	b.wg.Go(b.reaper)
-	b.wg.Go(b.orphans)
+	b.wg.Go(b.removalLoop)
+	b.wg.Go(b.orphanLoop)
 	b.wg.Go(b.originReviewer)
-	b.wg.Go(b.staysRegistered)
+	b.wg.Go(b.registrationLoop)
 	b.checkRegistration() // since the registration, too
 	return nil
 }

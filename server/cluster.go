@@ -7,14 +7,13 @@ import (
 	"sync"
 	"time"
 
-
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/telemetry"
 )
 
-// Cluster describes the cluster as this node knows it.
+// Cluster describes the cluster from this node's metadata.
 func (b *Broker) Cluster() ClusterInfo {
 	status := b.meta.Status()
 	info := ClusterInfo{
@@ -41,29 +40,29 @@ func (b *Broker) Cluster() ClusterInfo {
 	return info
 }
 
-// counts are the topics and partitions of the cluster.
+// counts returns the number of topics and partitions in the cluster.
 func (b *Broker) counts() (topics, partitions int) {
 	b.meta.View(func(img *meta.Image) { topics, partitions = img.Counts() })
 	return topics, partitions
 }
 
-// Quorum is the metadata group as its controller sees it. ErrUnavailable if
-// there is no controller that answers.
+// Quorum returns the controller's view of the metadata group, or ErrUnavailable if no
+// controller responds.
 func (b *Broker) Quorum(ctx context.Context) (raft.Quorum, error) {
 	q, err := b.meta.Quorum(ctx)
 	return q, metadataError(err)
 }
 
-// Secret is the cluster's secret, which signs what nodes hand to clients and
-// take back. Read-only.
+// Secret returns the key that signs the values that nodes give to clients and accept back. The
+// caller must not modify it.
 func (b *Broker) Secret() (secret []byte) {
 	b.meta.View(func(img *meta.Image) { secret = img.ClusterInfo().Secret })
 	return secret
 }
 
-// loadTime bounds the question for other nodes' counters: who looks at rates
-// asks anew every few seconds, and a node that is away must not hold that up.
-const loadTime = time.Second
+// loadTimeout limits the request for other nodes' counters. Clients poll them every few
+// seconds, and an unreachable node must not delay that.
+const loadTimeout = time.Second
 
 var _ forward.Loader = (*Local)(nil)
 
@@ -75,17 +74,17 @@ func (l *Local) Load() telemetry.Load {
 	return load
 }
 
-// NodeLoad is what one node has done; without Answered the rest is nothing.
+// NodeLoad holds the counters of one node. They are zero unless Answered is set.
 type NodeLoad struct {
 	Node     NodeID
 	Answered bool
 	telemetry.Load
 }
 
-// Load is what each node has done, in the order of their ids. All are asked at
-// the same time; those that are fenced are not asked.
+// Load returns the counters of every node, sorted by id. It queries all nodes that are not
+// fenced, concurrently.
 func (b *Broker) Load(ctx context.Context) []NodeLoad {
-	ctx, cancel := context.WithTimeout(ctx, loadTime)
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	var all []NodeLoad
 	fenced := make(map[NodeID]bool)
@@ -108,7 +107,7 @@ func (b *Broker) Load(ctx context.Context) []NodeLoad {
 		}
 		wg.Go(func() {
 			load, err := b.peers.Leader(n.Node).Load(ctx)
-			if err == nil { // else it is away: the answer says that
+			if err == nil { // otherwise Answered stays false
 				n.Load, n.Answered = load, true
 			}
 		})

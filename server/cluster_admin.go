@@ -16,19 +16,19 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// reassignParallel is how many reassignments are proposed at once.
+// reassignParallel is how many reassignments are proposed concurrently.
 const reassignParallel = 16
 
-// Members changes who belongs to the metadata group; *raft.Node does. Both work
-// from any node, and both may be repeated.
+// Members changes the membership of the metadata group; *raft.Node implements it. Both methods
+// work on any node and are safe to retry.
 type Members interface {
-	// RemoveNode takes a node out of the group.
+	// RemoveNode removes a node from the group.
 	RemoveNode(ctx context.Context, node NodeID) error
 	// TransferController makes a voter the controller and waits until it is.
 	TransferController(ctx context.Context, node NodeID) error
 }
 
-// Node describes one member of the cluster. ErrUnknownNode.
+// Node describes one node of the cluster, or returns ErrUnknownNode.
 func (b *Broker) Node(id NodeID) (NodeInfo, error) {
 	for _, n := range b.Cluster().Nodes {
 		if n.ID == id {
@@ -38,18 +38,17 @@ func (b *Broker) Node(id NodeID) (NodeInfo, error) {
 	return NodeInfo{}, fmt.Errorf("%w: %d", ErrUnknownNode, id)
 }
 
-// DrainNode moves the leadership of partitions away from a node, which gets
-// none until the draining ends; with replicas, its replicas are reassigned to
-// other live nodes too, each node sending at most throttle bytes per second for
-// that, 0: as fast as it goes. It returns when everything is under way: NodeInfo
-// shows what is left. Repeating it goes on where a failure stopped it. A
-// partition without another in-sync replica stays led until there is one.
+// DrainNode moves partition leadership away from a node, which gets none until EndDrain. With
+// replicas set, it also reassigns the node's replicas to other live nodes, and each node sends
+// at most throttle bytes per second for that (0: no limit). It returns once everything has
+// started; NodeInfo shows what remains. A retry resumes after a failure. The node keeps
+// leading a partition until that has another in-sync replica.
 //
-// ErrUnknownNode; ErrNotEnoughBrokers, with nothing changed, when a replica has
-// no place to go.
+// It returns ErrUnknownNode, or ErrNotEnoughBrokers if no node can take one of the replicas.
+// Nothing has changed then.
 func (b *Broker) DrainNode(ctx context.Context, id NodeID, replicas bool, throttle int64) (NodeInfo, error) {
 	op := fmt.Sprintf("drain node %d", id)
-	b.awaitNamed(ctx, []NodeID{id})
+	b.awaitRegistered(ctx, []NodeID{id})
 	if _, err := b.Node(id); err != nil {
 		return NodeInfo{}, fmt.Errorf("%s: %w", op, err)
 	}
@@ -58,10 +57,10 @@ func (b *Broker) DrainNode(ctx context.Context, id NodeID, replicas bool, thrott
 			return NodeInfo{}, fmt.Errorf("%s: %w", op, err)
 		}
 	}
-	if err := b.forgetFull(ctx, id); err != nil {
+	if err := b.clearDiskFull(ctx, id); err != nil {
 		return NodeInfo{}, fmt.Errorf("%s: %w", op, err)
 	}
-	if _, err := b.sweep(ctx, &meta.DrainBroker{ID: id, Draining: true}); err != nil {
+	if _, err := b.proposeInChunks(ctx, &meta.DrainBroker{ID: id, Draining: true}); err != nil {
 		return NodeInfo{}, fmt.Errorf("%s: %w", op, err)
 	}
 	if replicas {
@@ -72,9 +71,9 @@ func (b *Broker) DrainNode(ctx context.Context, id NodeID, replicas bool, thrott
 	return b.Node(id)
 }
 
-// forgetFull takes a draining for the operator's that the controller began for
-// a full disk: it does not end by itself when there is space.
-func (b *Broker) forgetFull(ctx context.Context, id NodeID) error {
+// clearDiskFull turns a drain that the controller started for a full disk into an operator's
+// drain, which does not stop when space is freed.
+func (b *Broker) clearDiskFull(ctx context.Context, id NodeID) error {
 	noted := false
 	b.meta.View(func(img *meta.Image) { noted, _ = img.Full(&meta.Broker{ID: id}) })
 	if !noted {
@@ -84,10 +83,10 @@ func (b *Broker) forgetFull(ctx context.Context, id NodeID) error {
 	return err
 }
 
-// EndDrain lets a node lead again. Reassignments that the draining began go on.
-// One whose disk is full is drained again while others have space.
+// EndDrain lets a node lead again. Reassignments that the drain started continue. A node with
+// a full disk is drained again as long as others have space.
 func (b *Broker) EndDrain(ctx context.Context, id NodeID) (NodeInfo, error) {
-	if _, err := b.sweep(ctx, &meta.DrainBroker{ID: id}); err != nil {
+	if _, err := b.proposeInChunks(ctx, &meta.DrainBroker{ID: id}); err != nil {
 		return NodeInfo{}, fmt.Errorf("stop draining node %d: %w", id, err)
 	}
 	return b.Node(id)
@@ -99,10 +98,10 @@ func (b *Broker) planDrain(id NodeID) (moves []meta.Move, err error) {
 	return moves, metadataError(err)
 }
 
-// moveReplicas proposes the reassignments and waits until they show here.
-// Topics that are deleted meanwhile have nothing left to move.
+// moveReplicas proposes the reassignments and waits until they are visible on this node. It
+// skips topics that are deleted meanwhile.
 func (b *Broker) moveReplicas(ctx context.Context, id NodeID, throttle int64) error {
-	moves, err := b.planDrain(id) // anew: what changed since the draining began counts
+	moves, err := b.planDrain(id) // again, because the metadata may have changed since the drain started
 	if err != nil {
 		return err
 	}
@@ -114,7 +113,7 @@ func (b *Broker) moveReplicas(ctx context.Context, id NodeID, throttle int64) er
 			cmd := &meta.ReassignPartition{
 				TopicID: m.TopicID, Partition: m.Partition, Target: m.Target, Throttle: throttle,
 			}
-			if err := b.change(ctx, op, cmd); err != nil && !errors.Is(err, ErrUnknownTopic) {
+			if err := b.proposeAndAwait(ctx, op, cmd); err != nil && !errors.Is(err, ErrUnknownTopic) {
 				return err
 			}
 			return nil
@@ -123,17 +122,16 @@ func (b *Broker) moveReplicas(ctx context.Context, id NodeID, throttle int64) er
 	return g.Wait()
 }
 
-// RemoveNode forgets a node: as a broker and as a member of the metadata group.
-// It must be stopped and hold no replica: drain it with its replicas, stop it,
-// remove it. ErrUnknownNode, ErrNodeState. Repeating it finishes a removal that
-// failed half-way.
+// RemoveNode unregisters a node and removes it from the metadata group. The node must be
+// stopped and hold no replica, so drain it with its replicas first. It returns ErrUnknownNode
+// or ErrNodeState. A retry completes a removal that failed halfway.
 func (b *Broker) RemoveNode(ctx context.Context, id NodeID) error {
 	op := fmt.Sprintf("remove node %d", id)
 	_, err := b.Node(id)
 	switch {
 	case err == nil:
-		_, err := b.sweep(ctx, &meta.RemoveBroker{ID: id})
-		if errors.Is(err, meta.ErrConflict) { // it lives, or has replicas
+		_, err := b.proposeInChunks(ctx, &meta.RemoveBroker{ID: id})
+		if errors.Is(err, meta.ErrConflict) { // it is alive, or has replicas
 			err = fmt.Errorf("%w: %w", ErrNodeState, err)
 		}
 		if err != nil {
@@ -154,17 +152,17 @@ func (b *Broker) RemoveNode(ctx context.Context, id NodeID) error {
 	return nil
 }
 
-// member tells whether a node belongs to the metadata group.
+// member reports whether a node belongs to the metadata group.
 func (b *Broker) member(id NodeID) bool {
 	s := b.meta.Status()
 	return slices.Contains(s.Voters, id) || slices.Contains(s.Learners, id)
 }
 
-// MoveController makes a node the controller and returns when it is, as this
-// node sees it. ErrUnknownNode; ErrNodeState if it is no voter or not alive.
+// MoveController makes a node the controller, and returns once this node sees the change. It
+// returns ErrUnknownNode, or ErrNodeState if the node is down or not a voter.
 func (b *Broker) MoveController(ctx context.Context, id NodeID) error {
 	op := fmt.Sprintf("make node %d the controller", id)
-	b.awaitNamed(ctx, []NodeID{id})
+	b.awaitRegistered(ctx, []NodeID{id})
 	n, err := b.Node(id)
 	switch {
 	case err != nil:
@@ -180,43 +178,43 @@ func (b *Broker) MoveController(ctx context.Context, id NodeID) error {
 	return nil
 }
 
-// Reassign leads a partition to other replicas, the preferred leader first: the
-// new ones are added at once, the old ones leave when the new ones are in sync.
-// It returns when that has begun and shows here. ErrUnknownNode, ErrNodeState
-// for a node that is not alive and holds no replica, ErrInvalidReplication.
+// Reassign moves a partition to other replicas, listed with the preferred leader first. The
+// new replicas are added immediately, and the old ones are removed once the new ones are in
+// sync. It returns when the start of the move is visible on this node. Its errors are
+// ErrUnknownNode, ErrInvalidReplication, and ErrNodeState for a new replica on a node that is
+// down.
 func (b *Broker) Reassign(ctx context.Context, topic string, p int32, replicas []NodeID) (PartitionInfo, error) {
 	return b.ReassignThrottled(ctx, topic, p, replicas, 0)
 }
 
-// ReassignThrottled is Reassign with a bound on the bytes per second that a
-// node sends to new replicas until they are in sync; 0: none. All partitions
-// that are being moved share it. Repeating it changes the bound.
+// ReassignThrottled is Reassign with a limit on the bytes per second that a node sends to new
+// replicas until they are in sync (0: no limit). All partitions that are being moved share the
+// limit. Calling it again changes the limit.
 func (b *Broker) ReassignThrottled(
 	ctx context.Context, topic string, p int32, replicas []NodeID, throttle int64,
 ) (PartitionInfo, error) {
 	op := fmt.Sprintf("reassign %s/%d", topic, p)
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return PartitionInfo{}, err
 	}
-	b.awaitNamed(ctx, replicas)
+	b.awaitRegistered(ctx, replicas)
 	if err := b.checkTarget(e, part, replicas); err != nil {
 		return PartitionInfo{}, fmt.Errorf("%s: %w", op, err)
 	}
 	cmd := &meta.ReassignPartition{TopicID: e.topic.ID, Partition: p, Target: replicas, Throttle: throttle}
 	b.Yield(ctx, cmd)
-	if err := b.change(ctx, op, cmd); err != nil {
+	if err := b.proposeAndAwait(ctx, op, cmd); err != nil {
 		return PartitionInfo{}, err
 	}
 	return b.Partition(ctx, topic, p)
 }
 
-// CancelReassign takes back a reassignment that has not come to its end: the
-// partition has its former replicas again, live or not. What was added leaves,
-// unless it is in sync and a former replica is not. No error if none is under
-// way.
+// CancelReassign reverts a reassignment that is in progress, and does nothing if there is
+// none. The partition gets its former replicas back, whether or not they are alive. An added
+// replica is removed, unless it is in sync and a former replica is not.
 func (b *Broker) CancelReassign(ctx context.Context, topic string, p int32) (PartitionInfo, error) {
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return PartitionInfo{}, err
 	}
@@ -224,16 +222,16 @@ func (b *Broker) CancelReassign(ctx context.Context, topic string, p int32) (Par
 		op := fmt.Sprintf("cancel reassignment of %s/%d", topic, p)
 		cmd := &meta.ReassignPartition{TopicID: e.topic.ID, Partition: p}
 		b.Yield(ctx, cmd)
-		err := b.change(ctx, op, cmd)
-		if err != nil && !errors.Is(err, meta.ErrConflict) { // it came to its end just now
+		err := b.proposeAndAwait(ctx, op, cmd)
+		if err != nil && !errors.Is(err, meta.ErrConflict) { // a conflict: it has just completed
 			return PartitionInfo{}, err
 		}
 	}
 	return b.Partition(ctx, topic, p)
 }
 
-// checkTarget judges the replicas that a partition shall get.
-func (b *Broker) checkTarget(e *entry, p *part, replicas []NodeID) error {
+// checkTarget validates the target replicas of a reassignment.
+func (b *Broker) checkTarget(e *topicEntry, p *partitionEntry, replicas []NodeID) error {
 	if len(replicas) == 0 || len(replicas) > meta.MaxReplicas {
 		return fmt.Errorf("%w: %d replicas: expected 1 to %d", ErrInvalidReplication, len(replicas), meta.MaxReplicas)
 	}
@@ -254,22 +252,21 @@ func (b *Broker) checkTarget(e *entry, p *part, replicas []NodeID) error {
 	return nil
 }
 
-// movingTime bounds the question for what is left: nodes that don't answer in
-// time are as good as none.
-const movingTime = 2 * time.Second
+// movingTimeout limits Moving's requests to the leaders.
+const movingTimeout = 2 * time.Second
 
 var _ forward.Mover = (*Local)(nil)
 
-// Moving implements forward.Mover. Bytes are estimated from offsets and the
-// log's size; of several new replicas each counts.
+// Moving implements forward.Mover. It estimates the bytes from the offsets and the log's size,
+// and counts them once for each new replica.
 func (l *Local) Moving(_ context.Context, leaving int32) (bytes int64) {
-	for _, e := range l.b.dir.all() {
+	for _, e := range l.b.cache.all() {
 		for _, n := range e.led {
-			p := e.parts[n]
+			p := e.partitions[n]
 			s := p.state.Load()
 			r := p.replica.Load()
 			log, ok := l.b.store.Log(logID(e.topic.ID, n))
-			if r == nil || !ok || len(s.Target) == 0 || !leaves(s, leaving) {
+			if r == nil || !ok || len(s.Target) == 0 || !losesReplica(s, leaving) {
 				continue
 			}
 			for _, id := range s.Target {
@@ -282,21 +279,19 @@ func (l *Local) Moving(_ context.Context, leaving int32) (bytes int64) {
 	return bytes
 }
 
-// leaves tells whether a node holds a replica that goes when the partition has
-// moved.
-func leaves(s *meta.Partition, id NodeID) bool {
+// losesReplica reports whether a reassignment in progress removes the node's replica.
+func losesReplica(s *meta.Partition, id NodeID) bool {
 	return slices.Contains(s.Replicas, id) && !slices.Contains(s.Assigned(), id)
 }
 
-// Moving is about how many bytes are still to be copied before a node gives up
-// the replicas that leave it. Every leader is asked; an error tells that one
-// did not answer.
+// Moving estimates how many bytes must still be replicated before a node can drop the replicas
+// that are being moved off it. It queries their leaders, and fails if one does not respond.
 func (b *Broker) Moving(ctx context.Context, leaving NodeID) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, movingTime)
+	ctx, cancel := context.WithTimeout(ctx, movingTimeout)
 	defer cancel()
 	var total atomic.Int64
 	g, ctx := errgroup.WithContext(ctx)
-	for _, leader := range b.leadersOf(leaving) {
+	for _, leader := range b.leadersMovingFrom(leaving) {
 		g.Go(func() error {
 			if leader == b.o.Node {
 				total.Add(b.Local().Moving(ctx, leaving))
@@ -314,8 +309,8 @@ func (b *Broker) Moving(ctx context.Context, leaving NodeID) (int64, error) {
 	return total.Load(), err
 }
 
-// leadersOf are the nodes that lead what leaves a node.
-func (b *Broker) leadersOf(leaving NodeID) (leaders []NodeID) {
+// leadersMovingFrom lists the leaders of the partitions that are being moved off a node.
+func (b *Broker) leadersMovingFrom(leaving NodeID) (leaders []NodeID) {
 	b.meta.View(func(img *meta.Image) {
 		if img.Tally(leaving).Leaving == 0 {
 			return
@@ -324,7 +319,7 @@ func (b *Broker) leadersOf(leaving NodeID) (leaders []NodeID) {
 		for _, t := range topics {
 			for i := range t.Partitions {
 				p := &t.Partitions[i]
-				if p.Leader != 0 && leaves(p, leaving) && !slices.Contains(leaders, p.Leader) {
+				if p.Leader != 0 && losesReplica(p, leaving) && !slices.Contains(leaders, p.Leader) {
 					leaders = append(leaders, p.Leader)
 				}
 			}

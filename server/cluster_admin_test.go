@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// newMembers is a broker of a cluster of n, of which only the first is real.
+// newMembers starts node 1 of a cluster of n. The others are only registered.
 func newMembers(t *testing.T, n int) (*Broker, *soleMeta) {
 	t.Helper()
 	b := newBroker(t, nil)
@@ -30,7 +30,7 @@ func newMembers(t *testing.T, n int) (*Broker, *soleMeta) {
 
 func command(t *testing.T, b *Broker, c meta.Command) {
 	t.Helper()
-	if err := b.change(t.Context(), fmt.Sprintf("%T", c), c); err != nil {
+	if err := b.proposeAndAwait(t.Context(), fmt.Sprintf("%T", c), c); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -109,14 +109,14 @@ func TestDrainAndRemove(t *testing.T) {
 	}
 }
 
-// A cluster shrinks below the replication factor that nobody chose:
-// min.insync.replicas follows, and both come back with another node.
+// A cluster shrinks below the default replication factor, and min.insync.replicas shrinks with
+// it. Both recover when another node joins.
 func TestDrainShrinksReplication(t *testing.T) {
 	b, _ := newMembers(t, 3)
 	mustCreate(t, b, TopicSpec{Name: "t", Partitions: 2})
 	minISR := func() string {
 		t.Helper()
-		e, err := b.dir.topic("t")
+		e, err := b.cache.topic("t")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -149,7 +149,7 @@ func TestDrainShrinksReplication(t *testing.T) {
 	}
 }
 
-// Nothing is changed when the replicas have no place to go.
+// A drain changes nothing if no node can take the replicas.
 func TestDrainNeedsBrokers(t *testing.T) {
 	b, _ := newMembers(t, 3)
 	mustCreate(t, b, TopicSpec{Name: "t", ReplicationFactor: 3})
@@ -248,7 +248,7 @@ func TestMoveController(t *testing.T) {
 	}
 }
 
-// What is served while a partition moves stays what it was.
+// A partition serves the same records while it is being moved.
 func TestReassignKeepsRecords(t *testing.T) {
 	b, _ := newMembers(t, 2)
 	mustCreate(t, b, TopicSpec{Name: "t", ReplicationFactor: 1, Assignment: [][]NodeID{{1}}})
@@ -264,7 +264,7 @@ func TestReassignKeepsRecords(t *testing.T) {
 	}
 }
 
-// A member that has registered, but not yet as far as this node knows, can be named.
+// A request may name a node whose registration this node has not seen yet.
 func TestNamedBeforeRegistered(t *testing.T) {
 	t.Parallel()
 	for name, use := range map[string]func(*Broker) error{
@@ -286,7 +286,7 @@ func TestNamedBeforeRegistered(t *testing.T) {
 		},
 		"configure": func(b *Broker) error { return b.AlterNodeConfigs(t.Context(), 2, nil, true) },
 		"make it the controller": func(b *Broker) error {
-			if err := b.MoveController(t.Context(), 2); !errors.Is(err, ErrNodeState) { // it is no voter
+			if err := b.MoveController(t.Context(), 2); !errors.Is(err, ErrNodeState) { // not a voter
 				return fmt.Errorf("got %w", err)
 			}
 			return nil

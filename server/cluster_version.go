@@ -44,14 +44,14 @@ func (b *Broker) awaitAllowed(ctx context.Context, f format.Feature) bool {
 	}
 	limited, cancel := context.WithTimeout(ctx, agreementTimeout)
 	defer cancel()
-	err := b.dir.await(limited, func() bool { return b.allows(f) })
+	err := b.cache.await(limited, func() bool { return b.allows(f) })
 	if err != nil && ctx.Err() == nil {
 		b.mixedAt.Store(&changes)
 	}
 	return err == nil
 }
 
-// Upgraded tells whether no node of the cluster has the last release any more.
+// Upgraded reports whether every node of the cluster accepts ack tokens of version 2.
 func (b *Broker) Upgraded() (yes bool) { return b.allows(format.OrderedAcks) }
 
 // ExtendedCursors reports whether every node of the cluster accepts read cursors of version 2.

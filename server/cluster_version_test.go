@@ -17,7 +17,7 @@ func mixedBroker(t *testing.T) (b *Broker, agree func()) {
 	t.Helper()
 	b = newBroker(t, nil)
 	apply := func(cmd meta.Command) {
-		if err := b.change(t.Context(), "set up", cmd); err != nil {
+		if err := b.proposeAndAwait(t.Context(), "set up", cmd); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -97,7 +97,7 @@ func TestZeroRetentionIsUnlimitedUntilSetAfterAgreement(t *testing.T) {
 			if _, err := b.AlterConfigs(t.Context(), "t", map[string]*string{name: &value}); err != nil {
 				t.Fatal(err)
 			}
-			if got := logConfig(&b.dir.id(topic.ID).values).Retention; got < 0 != unlimited {
+			if got := logConfig(&b.cache.topicByID(topic.ID).values).Retention; got < 0 != unlimited {
 				t.Errorf("after %s=%s the log's retention is %v", name, value, got)
 			}
 		}
@@ -127,7 +127,7 @@ func TestOriginRestoredByOlderReleaseDeletesNothing(t *testing.T) {
 	if len(entries) != 1 || entries[0].Key != originKey(topic.ID, "retention.ms") {
 		t.Fatalf("the backup has %+v, want only the origin of the remaining zero", entries)
 	}
-	if err := b.change(ctx, "restore", &meta.SetEntry{Space: originSpace, Key: entries[0].Key, Value: entries[0].Value}); err != nil {
+	if err := b.proposeAndAwait(ctx, "restore", &meta.SetEntry{Space: originSpace, Key: entries[0].Key, Value: entries[0].Value}); err != nil {
 		t.Fatal(err)
 	}
 	if got := b.effectiveConfigs(topic.ID, zeros)["retention.ms"]; got != "-1" {
@@ -142,14 +142,15 @@ func TestOriginRestoredByOlderReleaseDeletesNothing(t *testing.T) {
 func TestOriginOfAnotherClusterDeletesNothing(t *testing.T) {
 	zero := map[string]string{"retention.ms": "0"}
 	from, to := newBroker(t, nil), newBroker(t, nil)
-	if err := errors.Join(from.change(t.Context(), "set up", &meta.SetClusterInfo{ID: "from"}),
-		to.change(t.Context(), "set up", &meta.SetClusterInfo{ID: "to"})); err != nil {
+	if err := errors.Join(from.proposeAndAwait(t.Context(), "set up", &meta.SetClusterInfo{ID: "from"}),
+		to.proposeAndAwait(t.Context(), "set up", &meta.SetClusterInfo{ID: "to"})); err != nil {
 		t.Fatal(err)
 	}
 	topic := mustCreate(t, from, TopicSpec{Name: "t", Configs: zero})
 	var stored []Entry
 	from.meta.View(func(img *meta.Image) { stored = img.Entries(originSpace) })
-	if err := to.change(t.Context(), "restore", &meta.SetEntry{Space: originSpace, Key: stored[0].Key, Value: stored[0].Value}); err != nil {
+	restore := &meta.SetEntry{Space: originSpace, Key: stored[0].Key, Value: stored[0].Value}
+	if err := to.proposeAndAwait(t.Context(), "restore", restore); err != nil {
 		t.Fatal(err)
 	}
 	here, there := from.effectiveConfigs(topic.ID, zero)["retention.ms"], to.effectiveConfigs(topic.ID, zero)["retention.ms"]
@@ -161,7 +162,7 @@ func TestOriginOfAnotherClusterDeletesNothing(t *testing.T) {
 func TestRestoredTopicInheritsNoOrigin(t *testing.T) {
 	b, ctx := newBroker(t, nil), t.Context()
 	topic := mustCreate(t, b, TopicSpec{Name: "t", Configs: map[string]string{"retention.ms": "0"}})
-	if err := b.change(ctx, "delete as 227633b does", &meta.DeleteTopic{ID: topic.ID}); err != nil {
+	if err := b.proposeAndAwait(ctx, "delete as 227633b does", &meta.DeleteTopic{ID: topic.ID}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := b.BeginRestore(ctx, "id", BackupMetadata{}); err != nil {
@@ -176,7 +177,7 @@ func TestRestoredTopicInheritsNoOrigin(t *testing.T) {
 func TestPartitionerWaitsForVersion6(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := mixedBroker(t)
-		if err := b.change(t.Context(), "set up", meta.AgreeOn(5)); err != nil {
+		if err := b.proposeAndAwait(t.Context(), "set up", meta.AgreeOn(5)); err != nil {
 			t.Fatal(err)
 		}
 		spec := TopicSpec{Name: "t", Assignment: [][]NodeID{{1}}, Configs: map[string]string{"chronik.partitioner": "crc32"}}

@@ -130,7 +130,7 @@ func timestampError(format string, args ...any) error {
 
 // explain adds what the partition can't know to its error: where the leader
 // can be reached, and why its replica was closed.
-func (b *Broker) explain(e *entry, p int32, err error) error {
+func (b *Broker) explain(e *topicEntry, p int32, err error) error {
 	var notLeader *partition.NotLeaderError
 	switch {
 	case errors.Is(err, ErrOutcomeUnknown): // the errors below say that nothing was applied
@@ -155,8 +155,8 @@ func (b *Broker) leaderError(leader NodeID) error {
 
 // goneError tells why a replica is closed: its topic was deleted, or the
 // broker closes.
-func (b *Broker) goneError(e *entry) error {
-	if b.dir.id(e.topic.ID) == nil {
+func (b *Broker) goneError(e *topicEntry) error {
+	if b.cache.topicByID(e.topic.ID) == nil {
 		return fmt.Errorf("%w: %q was deleted", ErrUnknownTopic, e.topic.Name)
 	}
 	return ErrShuttingDown

@@ -13,18 +13,18 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Peers is how a broker reaches the other nodes; *cluster.Cluster is one.
+// Peers connects a broker to the other nodes; *cluster.Cluster implements it.
 type Peers interface {
-	// Leader asks a node about partitions that it leads.
+	// Leader returns the client for requests to a node.
 	Leader(node NodeID) *forward.Client
-	// Follow copies a partition from its leader from now on.
+	// Follow starts replicating a partition from its leader.
 	Follow(id plog.ID, leader NodeID, f replication.Followed)
-	// Unfollow stops that.
+	// Unfollow stops replicating a partition.
 	Unfollow(id plog.ID)
 }
 
-// ForwardedErrors are the errors that travel between nodes. Numbers are never
-// reused: a node may talk to one of the release before.
+// ForwardedErrors numbers the errors that nodes send to each other. A number is never reused,
+// because the other node may run an earlier release.
 func ForwardedErrors() forward.Errors {
 	return forward.Errors{
 		1: partition.ErrNotLeader, 2: ErrUnknownTopic, 3: ErrUnknownPartition, 4: partition.ErrOffsetTrimmed,
@@ -41,13 +41,12 @@ func ForwardedErrors() forward.Errors {
 	}
 }
 
-// Join gives the broker its peers, before Start. Without them the node is
-// alone.
+// Join connects the broker to its peers. Call it before Start, or not at all for a single node.
 func (b *Broker) Join(p Peers) { b.peers = p }
 
-// remote is the leader of a partition where that is another node, nil where
-// this node leads. A request that came from a peer is never handed on.
-func (b *Broker) remote(p *part) (*forward.Client, error) {
+// remoteLeader returns the client for a partition's leader, or nil if this node is the leader.
+// Requests from peers do not use it, so they are never forwarded twice.
+func (b *Broker) remoteLeader(p *partitionEntry) (*forward.Client, error) {
 	s := p.state.Load()
 	switch {
 	case s.Leader == b.o.Node:
@@ -60,109 +59,108 @@ func (b *Broker) remote(p *part) (*forward.Client, error) {
 	return b.peers.Leader(s.Leader), nil
 }
 
-// relayed explains the error of a leader that was asked.
-func (b *Broker) relayed(e *entry, p int32, err error) error {
+// remoteError translates the error of a forwarded request for this node's client.
+func (b *Broker) remoteError(e *topicEntry, p int32, err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case LeaderMoved(err) && b.dir.id(e.topic.ID) == nil:
+	case LeaderMoved(err) && b.cache.topicByID(e.topic.ID) == nil:
 		return b.goneError(e)
 	case errors.Is(err, forward.ErrUnreachable):
 		return fmt.Errorf("%s/%d: %w: %w", e.topic.Name, p, ErrNoLeader, err)
 	case errors.Is(err, partition.ErrClosed), errors.Is(err, ErrShuttingDown):
-		// The leader goes, this node stays: its client may wait for the next.
+		// Only the leader is shutting down, so the client can wait here for the next one.
 		return fmt.Errorf("%s/%d: %w: its leader is shutting down", e.topic.Name, p, ErrNoLeader)
 	}
 	return b.explain(e, p, err)
 }
 
-// ask has the leader of a partition carry out a method: this node or another,
-// which makes no difference. doing is for errors.
-func ask[Q, A any](
-	ctx context.Context, b *Broker, topic string, p int32, doing string, m *forward.Method[Q, A], q Q,
+// callLeader runs a method on the leader of a partition, which may be this node. op names the
+// operation in errors.
+func callLeader[Q, A any](
+	ctx context.Context, b *Broker, topic string, p int32, op string, m *forward.Method[Q, A], q Q,
 ) (a A, err error) {
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return a, err
 	}
-	return askLeader(ctx, b, e, part, doing, m, q)
+	return callLeaderOf(ctx, b, e, part, op, m, q)
 }
 
-func askLeader[Q, A any](
-	ctx context.Context, b *Broker, e *entry, part *part, doing string, m *forward.Method[Q, A], q Q,
+func callLeaderOf[Q, A any](
+	ctx context.Context, b *Broker, e *topicEntry, part *partitionEntry, op string, m *forward.Method[Q, A], q Q,
 ) (a A, err error) {
 	p := part.number
-	leader, err := b.remote(part)
+	leader, err := b.remoteLeader(part)
 	switch {
 	case err != nil:
-		return a, fmt.Errorf("%s %s/%d: %w", doing, e.topic.Name, p, err)
+		return a, fmt.Errorf("%s %s/%d: %w", op, e.topic.Name, p, err)
 	case leader == nil:
-		return askHere(ctx, b, e, p, m, q)
+		return callLocal(ctx, b, e, p, m, q)
 	case !m.Traced:
 		a, err = m.There(ctx, leader, logID(e.topic.ID, p), q)
-		return a, b.relayed(e, p, err)
+		return a, b.remoteError(e, p, err)
 	}
-	ctx, answered := b.asking(ctx, e, p)
+	ctx, done := b.startForwardedCall(ctx, e, p)
 	a, err = m.There(ctx, leader, logID(e.topic.ID, p), q)
-	return a, answered(err)
+	return a, done(err)
 }
 
-// askAgain is ask for a method that changes nothing: while the partition changes
-// its leader it waits for the next one, up to FailoverTime. A topic that is made
-// anew meanwhile is another one.
-func askAgain[Q, A any](
-	ctx context.Context, b *Broker, topic string, p int32, doing string, m *forward.Method[Q, A], q Q,
+// callLeaderWithRetry is callLeader for a read-only method. During a failover, it waits up to
+// FailoverTime for the next leader. It does not switch to a topic that is created with the
+// same name meanwhile.
+func callLeaderWithRetry[Q, A any](
+	ctx context.Context, b *Broker, topic string, p int32, op string, m *forward.Method[Q, A], q Q,
 ) (a A, err error) {
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return a, err
 	}
-	err = b.throughFailover(ctx, func() (err error) {
-		a, err = askLeader(ctx, b, e, part, doing, m, q)
+	err = b.retryOnFailover(ctx, func() (err error) {
+		a, err = callLeaderOf(ctx, b, e, part, op, m, q)
 		return err
 	})
 	return a, err
 }
 
-// askHere has this node carry a method out, whoever leads.
-func askHere[Q, A any](ctx context.Context, b *Broker, e *entry, p int32, m *forward.Method[Q, A], q Q) (A, error) {
+// callLocal runs a method on this node, whether or not it is the leader.
+func callLocal[Q, A any](ctx context.Context, b *Broker, e *topicEntry, p int32, m *forward.Method[Q, A], q Q) (A, error) {
 	a, err := m.Here(ctx, b.local, logID(e.topic.ID, p), q)
-	if err != nil && b.dir.id(e.topic.ID) == nil {
+	if err != nil && b.cache.topicByID(e.topic.ID) == nil {
 		err = b.goneError(e)
 	}
 	return a, err
 }
 
-// forwarding begins the span of a request that is handed on, and translates
-// its error.
-func (b *Broker) forwarding(ctx context.Context, e *entry, p int32) (context.Context, forward.Answered) {
+// startForwardedAppend starts the span of a forwarded append. The returned callback ends it,
+// records what the response shows about the leader, and translates the error.
+func (b *Broker) startForwardedAppend(ctx context.Context, e *topicEntry, p int32) (context.Context, forward.Answered) {
 	ctx, end := telemetry.StartForward(ctx, b.o.Tracer, e.topic.Name, p)
 	return ctx, func(a *partition.Appended, err error) error {
 		if err == nil {
-			e.parts[p].prove(a.LeaderEpoch)
+			e.partitions[p].noteAccepted(a.LeaderEpoch)
 		} else {
-			e.parts[p].turnedDown(err)
+			e.partitions[p].noteResumed(err)
 		}
-		err = b.relayed(e, p, err)
+		err = b.remoteError(e, p, err)
 		end(err)
 		return err
 	}
 }
 
-// asking begins the span of a question that the leader answers; answered ends
-// it and explains the leader's error.
-func (b *Broker) asking(ctx context.Context, e *entry, p int32) (out context.Context, answered func(error) error) {
+// startForwardedCall starts the span of any other forwarded request. done ends it and
+// translates the error.
+func (b *Broker) startForwardedCall(ctx context.Context, e *topicEntry, p int32) (out context.Context, done func(error) error) {
 	ctx, end := telemetry.StartForward(ctx, b.o.Tracer, e.topic.Name, p)
 	return ctx, func(err error) error {
-		err = b.relayed(e, p, err)
-		end(failure(err))
+		err = b.remoteError(e, p, err)
+		end(spanError(err))
 		return err
 	}
 }
 
-// failure is what makes a span one of an error: that a key has no value is an
-// answer.
-func failure(err error) error {
+// spanError is the error to record in a span. A missing key is a normal result.
+func spanError(err error) error {
 	if errors.Is(err, ErrUnknownKey) {
 		return nil
 	}

@@ -12,14 +12,14 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// Local is this node's partitions, as its peers ask for them.
+// Local returns the handler for requests from other nodes.
 func (b *Broker) Local() *Local { return b.local }
 
-// Local serves peers from the partitions that this node holds. It never asks
-// another node: a loop can't be.
+// Local serves other nodes' requests from the partitions on this node. It never forwards them,
+// so a request cannot loop.
 type Local struct {
 	b    *Broker
-	pace *replication.Pace // of all that is sent to where replicas are moved
+	pace *replication.Pace // shared by all replication to the targets of reassignments
 }
 
 var (
@@ -27,23 +27,22 @@ var (
 	_ replication.Leaders = (*Local)(nil)
 )
 
-// part finds a partition. A topic that this node does not show is one that it
-// does not lead, yet or any more: the front node, which does show it, knows
-// best whether it exists.
-func (l *Local) part(id plog.ID) (*entry, *part, error) {
-	e := l.b.dir.id(id.Topic)
+// partition finds a partition by log id. An unknown topic or partition is ErrNoLeader: this
+// node's metadata may lag, so the forwarding node decides whether it exists.
+func (l *Local) partition(id plog.ID) (*topicEntry, *partitionEntry, error) {
+	e := l.b.cache.topicByID(id.Topic)
 	if e == nil {
 		return nil, nil, fmt.Errorf("%w: topic %x is not visible on this node yet", ErrNoLeader, id.Topic)
 	}
-	if id.Partition < 0 || int(id.Partition) >= len(e.parts) {
+	if id.Partition < 0 || int(id.Partition) >= len(e.partitions) {
 		return nil, nil, fmt.Errorf("%w: %s/%d is not visible on this node yet", ErrNoLeader, e.topic.Name, id.Partition)
 	}
-	return e, e.parts[id.Partition], nil
+	return e, e.partitions[id.Partition], nil
 }
 
 // BeginRecord implements forward.Local.
 func (l *Local) BeginRecord(ctx context.Context, id plog.ID, r partition.RecordAppend) (*replica.Pending, error) {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +51,7 @@ func (l *Local) BeginRecord(ctx context.Context, id plog.ID, r partition.RecordA
 
 // BeginBatch implements forward.Local.
 func (l *Local) BeginBatch(ctx context.Context, id plog.ID, r partition.BatchAppend) (*replica.Pending, error) {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return nil, err
 	}
@@ -61,11 +60,11 @@ func (l *Local) BeginBatch(ctx context.Context, id plog.ID, r partition.BatchApp
 
 // Read implements forward.Local.
 func (l *Local) Read(ctx context.Context, id plog.ID, r forward.Read) ([]byte, partition.Offsets, error) {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return nil, partition.Offsets{}, err
 	}
-	end := l.serving(ctx, telemetry.ServedRead, e, p)
+	end := l.startSpan(ctx, telemetry.ServedRead, e, p)
 	res, err := l.b.read(ctx, e, p, ReadRequest{
 		Topic: e.topic.Name, Partition: p.number, Offset: r.Offset, MaxBytes: r.MaxBytes,
 		Isolation: r.Isolation, Wait: r.Wait,
@@ -76,14 +75,14 @@ func (l *Local) Read(ctx context.Context, id plog.ID, r forward.Read) ([]byte, p
 	return res.Batches, res.Offsets, err
 }
 
-// serving begins this node's span of what a peer asks.
-func (l *Local) serving(ctx context.Context, method string, e *entry, p *part) (end func(error)) {
+// startSpan starts this node's span of a forwarded request.
+func (l *Local) startSpan(ctx context.Context, method string, e *topicEntry, p *partitionEntry) (end func(error)) {
 	return telemetry.StartServed(ctx, l.b.o.Tracer, method, e.topic.Name, p.number)
 }
 
 // Offsets implements forward.Local.
 func (l *Local) Offsets(_ context.Context, id plog.ID) (partition.Offsets, error) {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return partition.Offsets{}, err
 	}
@@ -92,7 +91,7 @@ func (l *Local) Offsets(_ context.Context, id plog.ID) (partition.Offsets, error
 
 // Await implements forward.Local.
 func (l *Local) Await(ctx context.Context, id plog.ID, known partition.Offsets) (partition.Offsets, error) {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return partition.Offsets{}, err
 	}
@@ -101,15 +100,15 @@ func (l *Local) Await(ctx context.Context, id plog.ID, known partition.Offsets) 
 
 // OffsetForTime implements forward.Local.
 func (l *Local) OffsetForTime(ctx context.Context, id plog.ID, ts int64) (offset, at int64, ok bool, err error) {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return 0, 0, false, err
 	}
-	end := l.serving(ctx, telemetry.ServedTime, e, p)
+	end := l.startSpan(ctx, telemetry.ServedTime, e, p)
 	rep, err := l.b.replicaOf(e, p)
 	if err == nil {
 		offset, at, ok, err = rep.OffsetForTime(ts)
-		err = l.explained("offset for time in", e, p, err)
+		err = l.wrapError("offset for time in", e, p, err)
 	}
 	end(err)
 	return offset, at, ok, err
@@ -117,18 +116,18 @@ func (l *Local) OffsetForTime(ctx context.Context, id plog.ID, ts int64) (offset
 
 // SetFence implements forward.Local.
 func (l *Local) SetFence(ctx context.Context, id plog.ID, token string, expect *string) (offset int64, err error) {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return 0, err
 	}
 	if err := l.b.checkNotInternal(e.topic.Name, "set fence of"); err != nil {
 		return 0, err
 	}
-	end := l.serving(ctx, telemetry.ServedFence, e, p)
+	end := l.startSpan(ctx, telemetry.ServedFence, e, p)
 	rep, err := l.b.replicaOf(e, p)
 	if err == nil {
 		offset, err = rep.SetFence(ctx, token, expect)
-		err = l.explained("set fence of", e, p, l.b.final(ctx, e, rep, err))
+		err = l.wrapError("set fence of", e, p, l.b.confirmRejection(ctx, e, rep, err))
 	}
 	end(err)
 	return offset, err
@@ -136,51 +135,50 @@ func (l *Local) SetFence(ctx context.Context, id plog.ID, token string, expect *
 
 // KeyOffset implements forward.Local.
 func (l *Local) KeyOffset(ctx context.Context, id plog.ID, key []byte) (offset int64, live bool, err error) {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return 0, false, err
 	}
-	end := l.serving(ctx, telemetry.ServedKey, e, p)
+	end := l.startSpan(ctx, telemetry.ServedKey, e, p)
 	rep, err := l.b.replicaOf(e, p)
 	if err == nil {
 		offset, live, err = rep.Key(ctx, key)
-		err = l.explained("key in", e, p, err)
+		err = l.wrapError("key in", e, p, err)
 	}
 	if err == nil && offset < 0 {
 		err = fmt.Errorf("%w in %s/%d", ErrUnknownKey, e.topic.Name, p.number)
 	}
-	end(failure(err))
+	end(spanError(err))
 	return offset, live, err
 }
 
 // KeyOffsets implements forward.KeyFinder.
 func (l *Local) KeyOffsets(ctx context.Context, id plog.ID, k forward.Keys) (found []partition.KeyState, err error) {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return nil, err
 	}
-	end := l.serving(ctx, telemetry.ServedKey, e, p)
+	end := l.startSpan(ctx, telemetry.ServedKey, e, p)
 	rep, err := l.b.replicaOf(e, p)
 	if err == nil {
 		found, err = rep.KeysFrom(ctx, k.From, k.Keys)
-		err = l.explained("keys in", e, p, err)
+		err = l.wrapError("keys in", e, p, err)
 	}
 	end(err)
 	return found, err
 }
 
-// explained is the error of what was being done to a partition, nil if there is
-// none.
-func (l *Local) explained(doing string, e *entry, p *part, err error) error {
+// wrapError adds the operation and the partition to an error. It returns nil for nil.
+func (l *Local) wrapError(op string, e *topicEntry, p *partitionEntry, err error) error {
 	if err == nil {
 		return nil
 	}
-	return l.b.explain(e, p.number, fmt.Errorf("%s %s/%d: %w", doing, e.topic.Name, p.number, err))
+	return l.b.explain(e, p.number, fmt.Errorf("%s %s/%d: %w", op, e.topic.Name, p.number, err))
 }
 
 // Confirm implements forward.Local.
 func (l *Local) Confirm(_ context.Context, id plog.ID, epoch int32) error {
-	_, p, err := l.part(id)
+	_, p, err := l.partition(id)
 	if err != nil {
 		return err
 	}
@@ -192,5 +190,5 @@ func (l *Local) Confirm(_ context.Context, id plog.ID, epoch int32) error {
 
 // Visible implements forward.Local.
 func (l *Local) Visible(ctx context.Context, index uint64) error {
-	return l.b.dir.awaitIndex(ctx, index)
+	return l.b.cache.awaitIndex(ctx, index)
 }

@@ -6,40 +6,38 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// Leader is who leads a partition, as far as this node knows.
+// Leader describes the leader of a partition, as far as this node knows.
 type Leader struct {
-	Node  NodeID // 0: nobody
+	Node  NodeID // 0: no leader
 	Epoch int32
 	// HTTP is the address that the node advertises for its API, host:port;
 	// empty if it is not known.
 	HTTP      string
 	listeners packedListeners // see HTTPFor
 	tls       TLSMode         // see TLSAt
-	// Here: it is this node.
+	// Here is set if this node is the leader.
 	Here bool
-	// Proven: it is known to take appends in this epoch, since it is this node
-	// or has answered one. Another node may be named before it knows of that
-	// itself: it then refuses what comes first and takes what comes next.
+	// Proven is set if the leader is known to accept appends in this epoch, because it is this
+	// node or has accepted one. Another node may not know yet that it was elected. It could then
+	// reject one append and accept the next.
 	Proven bool
-	// Resumed is how often it went on in this epoch after it had yielded, as far as
-	// this node knows.
+	// Resumed is how often the leader is known to have resumed in this epoch after yielding.
 	Resumed int32
 }
 
-// Pin is the partition.Pin to this leadership, as it is known.
+// Pin returns the partition.Pin for this leadership.
 func (l *Leader) Pin() partition.Pin { return partition.PinSince(l.Epoch, l.Resumed) }
 
-// Leader tells who leads a partition. It is cheap: the answers of the data
-// plane name the leader.
+// Leader returns the leader of a partition. It is cheap enough to call for every response.
 func (b *Broker) Leader(topic string, p int32) (Leader, error) {
-	_, part, err := b.dir.part(topic, p)
+	_, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return Leader{}, err
 	}
 	return b.leaderOf(part), nil
 }
 
-func (b *Broker) leaderOf(part *part) Leader {
+func (b *Broker) leaderOf(part *partitionEntry) Leader {
 	s := part.state.Load()
 	l := Leader{Node: s.Leader, Epoch: s.LeaderEpoch, Here: s.Leader == b.o.Node}
 	l.Proven = l.Here || part.proven.Load() == int64(l.Epoch)+1
@@ -51,16 +49,15 @@ func (b *Broker) leaderOf(part *part) Leader {
 	return l
 }
 
-// prove notes that the leader of an epoch takes appends.
-func (p *part) prove(epoch int32) {
+// noteAccepted records that the leader of an epoch accepts appends.
+func (p *partitionEntry) noteAccepted(epoch int32) {
 	if next := int64(epoch) + 1; p.proven.Load() < next {
 		p.proven.Store(next)
 	}
 }
 
-// turnedDown notes how often the leader that refused an append has gone on after
-// it had yielded.
-func (p *part) turnedDown(err error) {
+// noteResumed records the resume count that a leader reports when it rejects an append.
+func (p *partitionEntry) noteResumed(err error) {
 	var by *partition.NotLeaderError
 	if !errors.As(err, &by) || by.Resumed == 0 {
 		return
@@ -71,9 +68,8 @@ func (p *part) turnedDown(err error) {
 	}
 }
 
-// resumedIn is how often the leader of an epoch has gone on after it had yielded,
-// as far as it is known.
-func (p *part) resumedIn(epoch int32) int32 {
+// resumedIn returns the highest resume count that the leader of an epoch has reported.
+func (p *partitionEntry) resumedIn(epoch int32) int32 {
 	if last := p.resumed.Load(); int32(last>>32) == epoch {
 		return int32(last)
 	}

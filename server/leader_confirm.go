@@ -16,37 +16,36 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// confirmTime bounds the question to one replica.
-const confirmTime = time.Second
+// confirmTimeout limits the request to one replica.
+const confirmTimeout = time.Second
 
-// confirm is nil if this node led the partition when confirm was called: it
-// asks every node that may have been elected instead. A node that was cut off
-// does not know that it is deposed; what it says of the log's state is then
-// old.
-func (b *Broker) confirm(ctx context.Context, e *entry, rep *replica.Replica) error {
+// confirmLeadership returns nil if this node was the partition's leader at the time of the
+// call. It queries every node that could have been elected instead. A leader that is cut off
+// does not know that it has been replaced, and would report a stale log state.
+func (b *Broker) confirmLeadership(ctx context.Context, e *topicEntry, rep *replica.Replica) error {
 	epoch, nodes, err := rep.Electable()
 	if err != nil {
 		return err
 	}
-	return b.askEpoch(ctx, e, rep, epoch, nodes)
+	return b.confirmEpoch(ctx, e, rep, epoch, nodes)
 }
 
-// askEpoch is nil if none of the nodes knows of a later epoch.
-func (b *Broker) askEpoch(ctx context.Context, e *entry, rep *replica.Replica, epoch int32, nodes []NodeID) error {
+// confirmEpoch returns nil if none of the nodes knows a later leader epoch.
+func (b *Broker) confirmEpoch(ctx context.Context, e *topicEntry, rep *replica.Replica, epoch int32, nodes []NodeID) error {
 	if b.o.Mutation.Unconfirmed {
 		return nil
 	}
-	if p := rep.ID().Partition; len(e.parts[p].state.Load().Eligible) > 0 {
+	if p := rep.ID().Partition; len(e.partitions[p].state.Load().Eligible) > 0 {
 		return b.confirmByMetadata(ctx, e, p, epoch)
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for _, id := range nodes {
 		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, confirmTime)
+			ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 			defer cancel()
 			if err := b.peers.Leader(id).Confirm(ctx, rep.ID(), epoch); err != nil {
 				return fmt.Errorf("%w: node %d did not confirm this node's leadership: %w",
-					partition.ErrOffsetNotAvailable, id, b.relayed(e, rep.ID().Partition, err))
+					partition.ErrOffsetNotAvailable, id, b.remoteError(e, rep.ID().Partition, err))
 			}
 			return nil
 		})
@@ -54,15 +53,14 @@ func (b *Broker) askEpoch(ctx context.Context, e *entry, rep *replica.Replica, e
 	return g.Wait()
 }
 
-// Eligible replicas (meta.Partition.Eligible) can be elected, but are usually offline.
-// What a leader otherwise asks of every electable replica goes through the metadata.
-
-// barrierSpace never has an entry. Deleting one is a write that changes nothing.
+// barrierSpace never has an entry. Deleting one is a metadata write that changes nothing.
 const barrierSpace = "barrier"
 
-// confirmByMetadata is nil if the partition was still in a leader epoch when it was called.
-func (b *Broker) confirmByMetadata(ctx context.Context, e *entry, p, epoch int32) error {
-	ctx, cancel := context.WithTimeout(ctx, confirmTime)
+// confirmByMetadata returns nil if the partition still had the leader epoch at the time of the
+// call. It replaces the requests to the replicas when some are eligible
+// (meta.Partition.Eligible), because those can be elected but are usually offline.
+func (b *Broker) confirmByMetadata(ctx context.Context, e *topicEntry, p, epoch int32) error {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	res, err := b.propose(ctx, &meta.SetEntry{Space: barrierSpace, Key: barrierSpace, Delete: true})
 	if err == nil {
@@ -82,112 +80,112 @@ func (b *Broker) confirmByMetadata(ctx context.Context, e *entry, p, epoch int32
 	return nil
 }
 
-// tellsState: the refusal is true of the log as it is now, and may be of a
-// later one no more. Whoever gets it takes it as final.
-func tellsState(refused error) bool {
-	return errors.Is(refused, partition.ErrOffsetBeyondEnd) || errors.Is(refused, partition.ErrOffsetConflict) ||
-		errors.Is(refused, partition.ErrFenced) || errors.Is(refused, partition.ErrKeyPrecondition) ||
-		errors.Is(refused, partition.ErrSequenceGap)
+// dependsOnLogState reports whether a rejection describes the current state of the log.
+// Clients treat it as final, so it must not come from a replaced leader.
+func dependsOnLogState(cause error) bool {
+	return errors.Is(cause, partition.ErrOffsetBeyondEnd) || errors.Is(cause, partition.ErrOffsetConflict) ||
+		errors.Is(cause, partition.ErrFenced) || errors.Is(cause, partition.ErrKeyPrecondition) ||
+		errors.Is(cause, partition.ErrSequenceGap)
 }
 
-// final is the refusal, if it holds: a leader's own, and no deposed one's.
-func (b *Broker) final(ctx context.Context, e *entry, rep *replica.Replica, refused error) error {
-	if tellsState(refused) {
-		if err := b.confirm(ctx, e, rep); err != nil {
+// confirmRejection returns the rejection, unless it depends on the log's state and this node
+// cannot confirm that it is still the leader.
+func (b *Broker) confirmRejection(ctx context.Context, e *topicEntry, rep *replica.Replica, cause error) error {
+	if dependsOnLogState(cause) {
+		if err := b.confirmLeadership(ctx, e, rep); err != nil {
 			return err
 		}
 	}
-	return refused
+	return cause
 }
 
-// finalAppend is final for an append, which must not block where it begins:
-// the refusal comes when the others have confirmed it.
-func (b *Broker) finalAppend(ctx context.Context, e *entry, rep *replica.Replica, refused error,
+// confirmAppendRejection is confirmRejection for an append, which must not block. The Pending
+// fails with the rejection once the other replicas have responded.
+func (b *Broker) confirmAppendRejection(ctx context.Context, e *topicEntry, rep *replica.Replica, cause error,
 ) (*replica.Pending, error) {
-	if !tellsState(refused) {
-		return nil, refused
+	if !dependsOnLogState(cause) {
+		return nil, cause
 	}
 	epoch, nodes, err := rep.Electable()
 	if err != nil {
 		return nil, err
 	}
 	if len(nodes) == 0 {
-		return nil, refused
+		return nil, cause
 	}
 	p, resolve := replica.NewRelayed()
 	b.wg.Go(func() {
-		if err := b.askEpoch(ctx, e, rep, epoch, nodes); err != nil {
-			refused = fmt.Errorf("%w: %v", partition.ErrNotLeader, err)
+		if err := b.confirmEpoch(ctx, e, rep, epoch, nodes); err != nil {
+			cause = fmt.Errorf("%w: %v", partition.ErrNotLeader, err)
 		}
-		resolve(partition.Appended{}, refused)
+		resolve(partition.Appended{}, cause)
 	})
 	return p, nil
 }
 
-// rounds shares confirmations of a leadership among the requests that wait for
-// one. A confirmation counts for whoever asked before it began: those that
-// come while one is under way share the next.
-type rounds struct {
+// confirmRounds lets concurrent requests share a leadership confirmation. A round is valid
+// only for requests that arrived before it started, so those that arrive during a round share
+// the next one.
+type confirmRounds struct {
 	mu            sync.Mutex
-	running, next *round
+	running, next *confirmRound
 }
 
-type round struct {
+type confirmRound struct {
 	done chan struct{}
 	err  error // once done is closed
 }
 
-// join waits for a confirmation that begins after the call; confirm makes one.
-// The first of those that share a round runs it, to its end.
-func (q *rounds) join(ctx context.Context, confirm func() error) error {
+// join waits for a call of confirm that starts after join was called. The first request of a
+// round makes that call and waits for it, even if its context is canceled.
+func (q *confirmRounds) join(ctx context.Context, confirm func() error) error {
 	q.mu.Lock()
-	mine := q.next
-	if mine != nil {
+	round := q.next
+	if round != nil {
 		q.mu.Unlock()
 		select {
-		case <-mine.done:
-			return mine.err
+		case <-round.done:
+			return round.err
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", partition.ErrOffsetNotAvailable, context.Cause(ctx))
 		}
 	}
-	mine = &round{done: make(chan struct{})}
+	round = &confirmRound{done: make(chan struct{})}
 	if before := q.running; before != nil {
-		q.next = mine
+		q.next = round
 		q.mu.Unlock()
-		<-before.done // its time is bounded
+		<-before.done // confirm has a timeout
 		q.mu.Lock()
 		q.next = nil
 	}
-	q.running = mine
+	q.running = round
 	q.mu.Unlock()
-	mine.err = confirm()
+	round.err = confirm()
 	q.mu.Lock()
-	if q.running == mine {
+	if q.running == round {
 		q.running = nil
 	}
 	q.mu.Unlock()
-	close(mine.done)
-	return mine.err
+	close(round.done)
+	return round.err
 }
 
-// Confirmed is Offsets, of a leader that makes sure that it is one before it
-// answers: every node that may have been elected instead says that it knows of
-// no later epoch. Whatever was acknowledged before the call is below the high
-// watermark that it tells. While the leader can't be sure, it waits for the
-// next one, up to FailoverTime.
+// Confirmed is Offsets from a leader that first confirms its leadership: every node that could
+// have been elected instead must know no later epoch. Every record that was acknowledged
+// before the call is therefore below the returned high watermark. If the leader cannot
+// confirm, the call waits up to FailoverTime for the next one.
 //
-// All of the ISR is asked, and not only as many as min.insync.replicas: whoever
-// is elected belongs to it, but may acknowledge with replicas that enter it
-// later. An append waits for the same nodes.
+// The whole ISR is queried, not just min.insync.replicas of it. A new leader comes from the
+// ISR, but may acknowledge writes together with replicas that join later. An append waits for
+// the same nodes.
 func (b *Broker) Confirmed(ctx context.Context, topic string, p int32) (partition.Offsets, error) {
-	return askAgain(ctx, b, topic, p, "confirm the leader of", &forward.Confirmed, struct{}{})
+	return callLeaderWithRetry(ctx, b, topic, p, "confirm the leader of", &forward.Confirmed, struct{}{})
 }
 
 // Confirmed implements forward.Local.
 func (l *Local) Confirmed(ctx context.Context, id plog.ID) (partition.Offsets, error) {
 	b := l.b
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return partition.Offsets{}, err
 	}
@@ -196,9 +194,9 @@ func (l *Local) Confirmed(ctx context.Context, id plog.ID) (partition.Offsets, e
 		return partition.Offsets{}, err
 	}
 	err = p.rounds.join(ctx, func() error {
-		ctx, cancel := context.WithTimeout(b.ctx, confirmTime)
+		ctx, cancel := context.WithTimeout(b.ctx, confirmTimeout)
 		defer cancel()
-		return b.confirm(ctx, e, rep)
+		return b.confirmLeadership(ctx, e, rep)
 	})
 	if err != nil {
 		err = fmt.Errorf("confirm the leader of %s/%d: %w", e.topic.Name, p.number, err)

@@ -7,12 +7,11 @@ import (
 	"testing/synctest"
 )
 
-// A round that began before a request does not count for it, and those that
-// come meanwhile share the next.
+// A round is not valid for a request that arrives after its start. Such requests share the next one.
 func TestRoundsAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var q rounds
-		begun := 0 // rounds follow each other
+		var q confirmRounds
+		begun := 0 // rounds never overlap
 		gates := []chan struct{}{make(chan struct{}), make(chan struct{})}
 		failed := errors.New("failed")
 		confirm := func() error {

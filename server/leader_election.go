@@ -13,45 +13,45 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// ElectPreferred gives leadership back to the first replica of each partition,
-// of one topic or, when the name is empty, of all, where that replica is live,
-// in sync and not draining. It returns how many leaders changed.
+// ElectPreferred moves the leadership of each partition to its first replica, if that is
+// alive, in sync and not draining. An empty topic name selects all topics. It returns the
+// number of leaders that changed.
 func (b *Broker) ElectPreferred(ctx context.Context, topic string) (int, error) {
 	cmd := &meta.ElectLeaders{Partition: -1}
 	if topic != "" {
-		e, err := b.dir.topic(topic)
+		e, err := b.cache.topic(topic)
 		if err != nil {
 			return 0, err
 		}
 		cmd.TopicID = e.topic.ID
 	}
-	n, err := b.sweep(ctx, cmd)
+	n, err := b.proposeInChunks(ctx, cmd)
 	if err != nil {
 		return n, fmt.Errorf("elect preferred leaders: %w", err)
 	}
 	return n, nil
 }
 
-// ElectLeader gives the leadership of one partition back to its first replica
-// and returns when that shows here. meta.ErrNoElection if that replica leads
-// already, is not alive, not in sync or draining.
+// ElectLeader moves the leadership of one partition to its first replica, and waits until that
+// is visible on this node. It returns meta.ErrNoElection if the replica already leads, or is
+// down, out of sync or draining.
 func (b *Broker) ElectLeader(ctx context.Context, topic string, p int32) error {
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return err
 	}
 	op := fmt.Sprintf("elect preferred leader of %s/%d", topic, p)
 	cmd := &meta.ElectLeaders{TopicID: e.topic.ID, Partition: p}
 	b.Yield(ctx, cmd)
-	if err = b.change(ctx, op, cmd); errors.Is(err, meta.ErrNoElection) {
-		b.awaitLatest(ctx, e, part) // the controller may just have elected it: the caller can see why
+	if err = b.proposeAndAwait(ctx, op, cmd); errors.Is(err, meta.ErrNoElection) {
+		b.awaitLatest(ctx, e, part) // the controller may have just elected it; let the caller see that
 	}
 	return err
 }
 
-// awaitLatest tries to wait until this node shows a partition's newest committed state.
-func (b *Broker) awaitLatest(ctx context.Context, e *entry, p *part) {
-	ctx, cancel := context.WithTimeout(ctx, confirmTime)
+// awaitLatest tries to wait until the cache has a partition's latest committed state.
+func (b *Broker) awaitLatest(ctx context.Context, e *topicEntry, p *partitionEntry) {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	if b.awaitCommitted(ctx) != nil {
 		return
@@ -62,33 +62,32 @@ func (b *Broker) awaitLatest(ctx context.Context, e *entry, p *part) {
 			epoch = t.Partitions[p.number].PartitionEpoch
 		}
 	})
-	_ = b.dir.await(ctx, func() bool { return p.state.Load().PartitionEpoch >= epoch })
+	_ = b.cache.await(ctx, func() bool { return p.state.Load().PartitionEpoch >= epoch })
 }
 
 const (
-	// yieldTime is how long a leader that is to be replaced may take for the
-	// appends that it has in hand.
-	yieldTime = time.Second
-	// yieldHold is how long it refuses new ones, unless it is replaced before:
-	// yieldTime, and the time that a command takes.
+	// yieldTimeout is how long a leader that is being replaced may take to finish the appends in flight.
+	yieldTimeout = time.Second
+	// yieldHold is how long it rejects new appends if it is not replaced. It covers yieldTimeout
+	// and the time to commit a command.
 	yieldHold = 3 * time.Second
 )
 
 // Yield implements forward.Leadership.
 func (l *Local) Yield(ctx context.Context, ids []plog.ID) {
-	ctx, cancel := context.WithTimeout(ctx, yieldTime)
+	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()
-	inHand := make([]<-chan struct{}, 0, len(ids))
+	inFlight := make([]<-chan struct{}, 0, len(ids))
 	for _, id := range ids {
-		_, p, err := l.part(id)
+		_, p, err := l.partition(id)
 		if err != nil || p.state.Load().Leader != l.b.o.Node {
 			continue
 		}
 		if r := p.replica.Load(); r != nil {
-			inHand = append(inHand, r.Yield(yieldHold))
+			inFlight = append(inFlight, r.Yield(yieldHold))
 		}
 	}
-	for _, done := range inHand {
+	for _, done := range inFlight {
 		select {
 		case <-done:
 		case <-ctx.Done():
@@ -97,9 +96,8 @@ func (l *Local) Yield(ctx context.Context, ids []plog.ID) {
 	}
 }
 
-// Yield has the leaders that a command will replace finish what they have in
-// hand, so that no append ends with an unknown outcome for it. Call it just
-// before the command is proposed.
+// Yield lets the leaders that a command will replace finish their appends in flight, so that
+// none of those has an unknown outcome. Call it just before proposing the command.
 func (b *Broker) Yield(ctx context.Context, cmd meta.Command) {
 	if b.peers == nil {
 		return
@@ -110,14 +108,14 @@ func (b *Broker) Yield(ctx context.Context, cmd meta.Command) {
 			list = append(list, forward.Handover{ID: logID(h.TopicID, h.Partition), Leader: h.Leader})
 		}
 	})
-	ctx, cancel := context.WithTimeout(ctx, yieldTime+failoverPause)
+	ctx, cancel := context.WithTimeout(ctx, yieldTimeout+failoverPause)
 	defer cancel()
 	forward.Prepare(ctx, list, b.o.Node, b.Local(), b.peers.Leader)
 }
 
-// Leave gives up, in good order, what this node leads and its places in ISRs,
-// before it stops, and waits until the other nodes show that. What fails here
-// is what the cluster does by itself when this node is gone.
+// Leave hands over this node's leaderships and removes it from all ISRs before a shutdown, and
+// waits until the other nodes have seen that. If it fails, the controller does the same once
+// it detects that the node is down.
 func (b *Broker) Leave(ctx context.Context) error {
 	cmd := &meta.FenceBroker{ID: b.o.Node, Epoch: b.Epoch()}
 	for {
@@ -127,7 +125,7 @@ func (b *Broker) Leave(ctx context.Context) error {
 			return err
 		}
 		if !res.More {
-			return b.awaitEverywhere(ctx, res.Index)
+			return b.awaitAllNodes(ctx, res.Index)
 		}
 	}
 }
@@ -153,10 +151,9 @@ type ReplicaLog struct {
 	Truncated int64
 }
 
-// PlanUnclean describes the election that ElectUnclean would hold, and changes nothing.
-// It fails as that would.
+// PlanUnclean describes what ElectUnclean would do, and returns the same errors. It changes nothing.
 func (b *Broker) PlanUnclean(ctx context.Context, topic string, p int32, leader NodeID) (UncleanPlan, error) {
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return UncleanPlan{}, err
 	}
@@ -227,13 +224,12 @@ func (b *Broker) truncatedBy(ctx context.Context, query forward.LogQuery, replic
 	return max(own.End-max(common, own.Start), 0)
 }
 
-// ElectUnclean makes a live replica lead a partition that has no leader,
-// whatever its log lacks: acknowledged records may be lost, and the operator
-// who asks for it accepts that. Leader 0 takes the live replica with the highest
-// epoch, then the longest log. It is logged as a warning. meta.ErrNoElection if the
-// partition has a leader, meta.ErrIneligibleReplica if there is no such live replica.
+// ElectUnclean makes a live replica the leader of a partition that has none, even if its log
+// is incomplete. Acknowledged records may be lost, so it logs a warning. Leader 0 selects the
+// live replica with the highest epoch, then the longest log. It returns meta.ErrNoElection if
+// the partition has a leader, and meta.ErrIneligibleReplica if there is no such live replica.
 func (b *Broker) ElectUnclean(ctx context.Context, topic string, p int32, leader NodeID) error {
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return err
 	}
@@ -244,7 +240,7 @@ func (b *Broker) ElectUnclean(ctx context.Context, topic string, p int32, leader
 			return fmt.Errorf("%s: %w", op, err)
 		}
 	}
-	err = b.change(ctx, op, &meta.ElectLeaders{TopicID: e.topic.ID, Partition: p, Unclean: true, Leader: leader})
+	err = b.proposeAndAwait(ctx, op, &meta.ElectLeaders{TopicID: e.topic.ID, Partition: p, Unclean: true, Leader: leader})
 	if err == nil {
 		b.o.Logger.WarnContext(ctx, "unclean election: acknowledged records may be lost",
 			"topic", topic, "partition", p, "leader", leader, "isr", state.ISR)

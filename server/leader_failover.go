@@ -8,31 +8,31 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// FailoverTime is how long a request waits for a partition that changes its
-// leader: the detection of a dead one, its election, and some.
+// FailoverTime is how long a request waits for a partition's next leader. It covers the
+// detection of the failure and the election, with a margin.
 const FailoverTime = 5 * time.Second
 
-// failoverPause is the wait between two attempts when no change of metadata
-// ends it before: a leader may be known and not be ready yet.
+// failoverPause is the longest wait between two attempts. A metadata change ends it early, but
+// a known leader can also become ready without one.
 const failoverPause = 50 * time.Millisecond
 
-// throughFailover repeats ask, which must change nothing, while it fails for
-// want of a leader.
-func (b *Broker) throughFailover(ctx context.Context, ask func() error) error {
-	err := ask()
+// retryOnFailover retries call, which must be read-only, while the partition has no usable
+// leader, for up to FailoverTime.
+func (b *Broker) retryOnFailover(ctx context.Context, call func() error) error {
+	err := call()
 	if !LeaderMoved(err) {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, FailoverTime)
 	defer cancel()
 	for LeaderMoved(err) && b.AwaitLeader(ctx) {
-		err = ask()
+		err = call()
 	}
 	return err
 }
 
-// LeaderMoved tells that an error is one of a partition between two leaders,
-// that nothing was applied, and that a later attempt may succeed.
+// LeaderMoved reports whether an error was caused by a change of leader. Nothing was applied
+// then, and a retry may succeed.
 func LeaderMoved(err error) bool {
 	if err == nil || errors.Is(err, ErrOutcomeUnknown) {
 		return false
@@ -42,12 +42,12 @@ func LeaderMoved(err error) bool {
 		errors.Is(err, partition.ErrStaleLeaderEpoch) || errors.Is(err, partition.ErrUnknownLeaderEpoch)
 }
 
-// awaitChange waits until the directory changes or a pause is over; false when
-// ctx ended.
+// awaitChange waits until the cache changes, for at most failoverPause. It returns false if
+// ctx is done.
 func (b *Broker) awaitChange(ctx context.Context) bool {
-	b.dir.mu.RLock()
-	changed := b.dir.changed
-	b.dir.mu.RUnlock()
+	b.cache.mu.RLock()
+	changed := b.cache.changed
+	b.cache.mu.RUnlock()
 	t := time.NewTimer(failoverPause)
 	defer t.Stop()
 	select {
@@ -60,18 +60,18 @@ func (b *Broker) awaitChange(ctx context.Context) bool {
 	}
 }
 
-// AwaitLeader waits a moment for a partition that has lost its leader, so that
-// what was not applied can be tried again. It reports whether that is worth
-// while: false once ctx ended, or the node shuts down.
+// AwaitLeader waits briefly before a request that failed with LeaderMoved is retried. It
+// returns false if the caller should give up, because ctx is done or the node is shutting
+// down.
 func (b *Broker) AwaitLeader(ctx context.Context) bool {
 	return b.drained.Err() == nil && b.awaitChange(ctx)
 }
 
-// Subscribe signals ch, without ever blocking on it, when the partition's
-// watermark, start or leadership changes, until cancel. Where this node has no
-// replica, the leader is asked.
+// Subscribe signals ch, without blocking, whenever the partition's high watermark, log start
+// or leader changes, until cancel is called. If this node has no replica, it watches the
+// leader.
 func (b *Broker) Subscribe(topic string, p int32, ch chan<- struct{}) (cancel func(), err error) {
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return nil, err
 	}
@@ -83,15 +83,15 @@ func (b *Broker) Subscribe(topic string, p int32, ch chan<- struct{}) (cancel fu
 		return rep.Subscribe(ch), nil
 	}
 	ctx, cancel := context.WithCancel(b.drained)
-	b.wg.Go(func() { b.listen(ctx, e, part, ch) })
+	b.wg.Go(func() { b.watchRemote(ctx, e, part, ch) })
 	return cancel, nil
 }
 
-// listen asks a partition's leader for changes and passes them on.
-func (b *Broker) listen(ctx context.Context, e *entry, p *part, ch chan<- struct{}) {
+// watchRemote long-polls a partition's leader and signals ch after each response.
+func (b *Broker) watchRemote(ctx context.Context, e *topicEntry, p *partitionEntry, ch chan<- struct{}) {
 	var known partition.Offsets
 	for ctx.Err() == nil {
-		leader, err := b.remote(p)
+		leader, err := b.remoteLeader(p)
 		if leader != nil {
 			known, err = leader.Await(ctx, logID(e.topic.ID, p.number), known)
 		}

@@ -10,8 +10,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// A partition whose leader dies goes on here, and the log tells it in the words
-// that operators look for.
+// This node takes over a partition whose leader dies, and logs the messages that operators search for.
 func TestFailoverHere(t *testing.T) {
 	var log bytes.Buffer
 	b := newBroker(t, func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
@@ -28,7 +27,7 @@ func TestFailoverHere(t *testing.T) {
 	if !errors.As(err, &notLeader) || notLeader.Leader != 2 || notLeader.Addr != "two:1" {
 		t.Fatalf("append while node 2 leads: %v", err)
 	}
-	if err := b.change(t.Context(), "fence", &meta.FenceBroker{ID: 2}); err != nil {
+	if err := b.proposeAndAwait(t.Context(), "fence", &meta.FenceBroker{ID: 2}); err != nil {
 		t.Fatal(err)
 	}
 	if res, err := appendOne(t, b, "t", 0, plain("x")); err != nil || res.Offset != 0 || res.LeaderEpoch != 1 {

@@ -11,19 +11,19 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// LedLogs are the logs of the partitions that this node leads, by topic name
-// and partition. Unlike the broker's own methods these never ask another node,
-// nor wait for a leader: ErrNotLeader, or ErrNoLeader, comes back at once. The
-// Kafka listener stands on them, whose clients go to each leader themselves.
+// LedLogs gives access to the partitions that this node leads, by topic name and partition
+// number. Unlike the Broker's methods, its methods neither forward a request nor wait for a
+// leader: they return ErrNotLeader or ErrNoLeader immediately. The Kafka listener uses them,
+// because Kafka clients connect to each leader themselves.
 type LedLogs struct{ b *Broker }
 
-// LedLogs are the logs that this node leads.
+// LedLogs returns the partitions that this node leads.
 func (b *Broker) LedLogs() *LedLogs { return &LedLogs{b: b} }
 
 // BeginBatch is Broker.BeginBatch.
 func (l *LedLogs) BeginBatch(ctx context.Context, topic string, p int32, r partition.BatchAppend,
 ) (*replica.Pending, error) {
-	e, part, err := l.b.dir.part(topic, p)
+	e, part, err := l.b.cache.partition(topic, p)
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +32,7 @@ func (l *LedLogs) BeginBatch(ctx context.Context, topic string, p int32, r parti
 
 // Read is Broker.Read.
 func (l *LedLogs) Read(ctx context.Context, req ReadRequest) (ReadResult, error) {
-	e, part, err := l.b.dir.part(req.Topic, req.Partition)
+	e, part, err := l.b.cache.partition(req.Topic, req.Partition)
 	if err != nil {
 		return ReadResult{}, err
 	}
@@ -44,7 +44,7 @@ func (l *LedLogs) Read(ctx context.Context, req ReadRequest) (ReadResult, error)
 }
 
 // fetch is read with the options that Kafka's Fetch needs: ReadRequest.Stream and ListAborted.
-func (b *Broker) fetch(ctx context.Context, e *entry, part *part, req ReadRequest) (ReadResult, error) {
+func (b *Broker) fetch(ctx context.Context, e *topicEntry, part *partitionEntry, req ReadRequest) (ReadResult, error) {
 	rep, err := b.replicaOf(e, part)
 	if err != nil {
 		return ReadResult{}, err
@@ -61,7 +61,7 @@ func (b *Broker) fetch(ctx context.Context, e *entry, part *part, req ReadReques
 		}
 	}
 	res.Batches, res.Aborted, res.Offsets, err = rep.ReadWithAborted(req.Offset, req.MaxBytes)
-	if err = b.final(ctx, e, rep, err); err != nil {
+	if err = b.confirmRejection(ctx, e, rep, err); err != nil {
 		return ReadResult{}, b.explain(e, req.Partition, fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, err))
 	}
 	b.o.Metrics.Read.Add(float64(len(res.Batches)))
@@ -70,17 +70,16 @@ func (b *Broker) fetch(ctx context.Context, e *entry, part *part, req ReadReques
 
 // Offsets is Broker.Offsets.
 func (l *LedLogs) Offsets(topic string, p int32) (partition.Offsets, error) {
-	return askLed(context.Background(), l.b, topic, p, &forward.Offsets, struct{}{})
+	return callLocalByName(context.Background(), l.b, topic, p, &forward.Offsets, struct{}{})
 }
 
 // OffsetForTime is Broker.OffsetForTime.
 func (l *LedLogs) OffsetForTime(topic string, p int32, ts int64) (offset, timestamp int64, ok bool, err error) {
-	at, err := askLed(context.Background(), l.b, topic, p, &forward.OffsetForTime, ts)
+	at, err := callLocalByName(context.Background(), l.b, topic, p, &forward.OffsetForTime, ts)
 	return at.Offset, at.Timestamp, at.OK, err
 }
 
-// Subscribe signals ch, without ever blocking on it, when the partition's
-// watermark, start or leadership changes, until cancel.
+// Subscribe is Broker.Subscribe for a partition with a replica on this node.
 func (l *LedLogs) Subscribe(topic string, p int32, ch chan<- struct{}) (cancel func(), err error) {
 	_, rep, err := l.b.open(topic, p)
 	if err != nil {
@@ -91,20 +90,20 @@ func (l *LedLogs) Subscribe(topic string, p int32, ch chan<- struct{}) (cancel f
 
 // Trim is Broker.Trim.
 func (l *LedLogs) Trim(ctx context.Context, topic string, p int32, before int64) (logStart int64, err error) {
-	return askLed(ctx, l.b, topic, p, &forward.Trim, before)
+	return callLocalByName(ctx, l.b, topic, p, &forward.Trim, before)
 }
 
-func askLed[Q, A any](ctx context.Context, b *Broker, topic string, p int32, m *forward.Method[Q, A], q Q) (a A, err error) {
-	e, _, err := b.dir.part(topic, p)
+func callLocalByName[Q, A any](ctx context.Context, b *Broker, topic string, p int32, m *forward.Method[Q, A], q Q) (a A, err error) {
+	e, _, err := b.cache.partition(topic, p)
 	if err != nil {
 		return a, err
 	}
-	return askHere(ctx, b, e, p, m, q)
+	return callLocal(ctx, b, e, p, m, q)
 }
 
-// LeaderEpochEnd tells where a leader epoch of a partition ended, for
-// consumers that look whether their position survived a change of leader
-// (KIP-320). Epoch -1: the partition has not had that epoch yet.
+// LeaderEpochEnd returns the offset at which a leader epoch ended. Consumers use it to detect
+// truncation after a change of leader (KIP-320). The result has epoch -1 if the partition has
+// not reached that epoch.
 func (l *LedLogs) LeaderEpochEnd(topic string, p, epoch int32) (partition.EpochEnd, error) {
 	e, rep, err := l.b.open(topic, p)
 	if err != nil {
@@ -117,8 +116,8 @@ func (l *LedLogs) LeaderEpochEnd(topic string, p, epoch int32) (partition.EpochE
 	return end, nil
 }
 
-// EpochAt is the leader epoch that the record at an offset was appended in, -1
-// if there is no such record yet.
+// EpochAt returns the leader epoch in which the record at an offset was appended, or -1 if
+// there is no such record yet.
 func (l *LedLogs) EpochAt(topic string, p int32, offset int64) (int32, error) {
 	e, rep, err := l.b.open(topic, p)
 	if err != nil {
@@ -131,11 +130,9 @@ func (l *LedLogs) EpochAt(topic string, p int32, offset int64) (int32, error) {
 	return epoch, nil
 }
 
-// MaxTimestamp finds the first record that has the partition's largest
-// timestamp (Unix milliseconds), among those below the high watermark; ok is
-// false if there is none. It searches with the time index: each probe tells a
-// record at or after a time, and the largest time that still has one is the
-// answer.
+// MaxTimestamp finds the first record with the largest timestamp (Unix milliseconds) below the
+// high watermark; ok is false if there is none. It does an exponential and then a binary
+// search for the largest time for which OffsetForTime finds a record.
 func (l *LedLogs) MaxTimestamp(topic string, p int32) (offset, timestamp int64, ok bool, err error) {
 	offset, timestamp, ok, err = l.OffsetForTime(topic, p, 0)
 	if err != nil || !ok {
@@ -151,7 +148,7 @@ func (l *LedLogs) MaxTimestamp(topic string, p int32) (offset, timestamp int64, 
 		offset, timestamp = o, t
 		return true
 	}
-	var above int64 // some time at which there is nothing, once found
+	var above int64 // a time with no record at or after it
 	for step := int64(1); ; step *= 2 {
 		if above = timestamp + step; above <= 0 || !probe(above) {
 			break
@@ -176,13 +173,12 @@ func (l *LedLogs) Mark(ctx context.Context, topic string, p int32, m record.Mark
 	}
 	pending, err := rep.Mark(m)
 	if err != nil {
-		return l.b.finalAppend(ctx, e, rep, l.b.explain(e, p, fmt.Errorf("end a transaction in %s/%d: %w", topic, p, err)))
+		return l.b.confirmAppendRejection(ctx, e, rep, l.b.explain(e, p, fmt.Errorf("end a transaction in %s/%d: %w", topic, p, err)))
 	}
 	return pending, nil
 }
 
-// OpenTransactions are the oldest transactions that have written to a partition and
-// have not ended.
+// OpenTransactions lists a partition's oldest open transactions.
 func (l *LedLogs) OpenTransactions(topic string, p int32, limit int) ([]partition.OpenTransaction, error) {
 	e, rep, err := l.b.open(topic, p)
 	if err != nil {
@@ -195,8 +191,8 @@ func (l *LedLogs) OpenTransactions(topic string, p int32, limit int) ([]partitio
 	return list, nil
 }
 
-// Abandon aborts what a producer has open in a partition, of which no coordinator
-// knows.
+// Abandon aborts a producer's open transaction in a partition, without its coordinator. It is
+// for transactions that no coordinator knows.
 func (l *LedLogs) Abandon(ctx context.Context, topic string, p int32, producer int64) error {
 	e, rep, err := l.b.open(topic, p)
 	if err != nil {
@@ -219,7 +215,7 @@ func (l *LedLogs) Abandon(ctx context.Context, topic string, p int32, producer i
 	return nil
 }
 
-// ActiveProducers are the idempotent producers that a partition remembers.
+// ActiveProducers lists the idempotent producers whose state a partition keeps.
 func (l *LedLogs) ActiveProducers(topic string, p int32) ([]partition.ActiveProducer, error) {
 	e, rep, err := l.b.open(topic, p)
 	if err != nil {

@@ -12,42 +12,43 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// directory is the topics as this node serves them, derived from the metadata
-// image by the reconciler, its only writer. Look-ups take a read lock and
-// don't allocate: they are on the path of every request.
-type directory struct {
+// metadataCache holds the topics that this node serves. The reconciler derives it from the
+// metadata image and is its only writer. Every request does a lookup, so lookups take only a
+// read lock and do not allocate.
+type metadataCache struct {
 	mu      sync.RWMutex
-	byName  map[string]*entry
-	byID    map[TopicID]*entry
+	byName  map[string]*topicEntry
+	byID    map[TopicID]*topicEntry
 	names   []string      // sorted
-	index   uint64        // of the metadata log, up to which it is complete
+	index   uint64        // the cache reflects the metadata log up to this index
 	version uint64        // counts changes of topics
 	changed chan struct{} // closed and replaced by each change
 }
 
-// entry is one topic. It is replaced, never changed, when configs or the
-// number of partitions change; the parts live on in its successor.
-type entry struct {
-	topic  Topic
-	values topicconfig.Values
-	limits TopicLimits
-	parts  []*part
-	led    []int32   // partitions that this node leads
-	born   int32     // how many partitions the topic was created with
-	former layouts   // how keys were mapped to partitions before
-	since  time.Time // when this process learned how they are mapped now
-	sticky *sticky
-	times  *timeCaches
+// topicEntry is one topic in the cache. It is immutable: a change to the configs, the
+// partition count or the led partitions replaces it. The new entry shares the partitionEntry
+// values.
+type topicEntry struct {
+	topic        Topic
+	values       topicconfig.Values
+	limits       TopicLimits
+	partitions   []*partitionEntry
+	led          []int32   // partitions that this node leads
+	initialCount int32     // how many partitions the topic was created with
+	former       layouts   // how keys were mapped to partitions before
+	layoutSince  time.Time // when this process learned the current mapping
+	sticky       *stickyCounter
+	times        *timeCaches
 }
 
-func newDirectory() *directory {
-	return &directory{
-		byName: map[string]*entry{}, byID: map[TopicID]*entry{}, changed: make(chan struct{}),
+func newMetadataCache() *metadataCache {
+	return &metadataCache{
+		byName: map[string]*topicEntry{}, byID: map[TopicID]*topicEntry{}, changed: make(chan struct{}),
 	}
 }
 
 // topic finds a topic by name.
-func (d *directory) topic(name string) (*entry, error) {
+func (d *metadataCache) topic(name string) (*topicEntry, error) {
 	d.mu.RLock()
 	e := d.byName[name]
 	d.mu.RUnlock()
@@ -57,32 +58,32 @@ func (d *directory) topic(name string) (*entry, error) {
 	return e, nil
 }
 
-// id finds a topic by id; nil if there is none.
-func (d *directory) id(id TopicID) *entry {
+// topicByID finds a topic by id, or returns nil.
+func (d *metadataCache) topicByID(id TopicID) *topicEntry {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return d.byID[id]
 }
 
-// part finds a partition.
-func (d *directory) part(name string, p int32) (*entry, *part, error) {
+// partition finds a partition by topic name and number.
+func (d *metadataCache) partition(name string, p int32) (*topicEntry, *partitionEntry, error) {
 	e, err := d.topic(name)
 	if err != nil {
 		return nil, nil, err
 	}
-	part, err := e.part(p)
+	part, err := e.partition(p)
 	return e, part, err
 }
 
-func (e *entry) part(p int32) (*part, error) {
-	if p < 0 || int(p) >= len(e.parts) {
-		return nil, fmt.Errorf("%w: %s/%d: the topic has %d partitions", ErrUnknownPartition, e.topic.Name, p, len(e.parts))
+func (e *topicEntry) partition(p int32) (*partitionEntry, error) {
+	if p < 0 || int(p) >= len(e.partitions) {
+		return nil, fmt.Errorf("%w: %s/%d: the topic has %d partitions", ErrUnknownPartition, e.topic.Name, p, len(e.partitions))
 	}
-	return e.parts[p], nil
+	return e.partitions[p], nil
 }
 
 // list returns at most limit topics, by name, after the given one.
-func (d *directory) list(prefix, after string, limit int) (list []*entry, more bool) {
+func (d *metadataCache) list(prefix, after string, limit int) (list []*topicEntry, more bool) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	from := sort.SearchStrings(d.names, prefix)
@@ -102,19 +103,18 @@ func (d *directory) list(prefix, after string, limit int) (list []*entry, more b
 }
 
 // all returns every topic in no order.
-func (d *directory) all() []*entry {
+func (d *metadataCache) all() []*topicEntry {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	list := make([]*entry, 0, len(d.byID))
+	list := make([]*topicEntry, 0, len(d.byID))
 	for _, e := range d.byID {
 		list = append(list, e)
 	}
 	return list
 }
 
-// apply replaces and removes topics in one step and wakes those who wait.
-// It returns the removed entries.
-func (d *directory) apply(set []*entry, gone []TopicID) (removed []*entry) {
+// apply replaces and removes topics atomically, and wakes the waiters. It returns the removed entries.
+func (d *metadataCache) apply(set []*topicEntry, gone []TopicID) (removed []*topicEntry) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, id := range gone {
@@ -138,25 +138,25 @@ func (d *directory) apply(set []*entry, gone []TopicID) (removed []*entry) {
 		d.byName[e.topic.Name], d.byID[e.topic.ID] = e, e
 	}
 	d.version++
-	d.announce()
+	d.wakeWaiters()
 	return removed
 }
 
-// reached notes the index up to which the directory shows the metadata.
-func (d *directory) reached(index uint64) {
+// advance records that the cache reflects the metadata log up to index, and wakes the waiters.
+func (d *metadataCache) advance(index uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.index = max(d.index, index)
-	d.announce()
+	d.wakeWaiters()
 }
 
-func (d *directory) announce() {
+func (d *metadataCache) wakeWaiters() {
 	close(d.changed)
 	d.changed = make(chan struct{})
 }
 
-// awaitIndex returns when the directory shows the metadata up to index.
-func (d *directory) awaitIndex(ctx context.Context, index uint64) error {
+// awaitIndex waits until the cache reflects the metadata log up to index.
+func (d *metadataCache) awaitIndex(ctx context.Context, index uint64) error {
 	return d.await(ctx, func() bool {
 		d.mu.RLock()
 		defer d.mu.RUnlock()
@@ -164,9 +164,8 @@ func (d *directory) awaitIndex(ctx context.Context, index uint64) error {
 	})
 }
 
-// await returns when cond holds; cond is called without the lock, after every
-// change. The error is ctx's.
-func (d *directory) await(ctx context.Context, cond func() bool) error {
+// await waits until cond holds or ctx is done. It calls cond after every change, without the lock.
+func (d *metadataCache) await(ctx context.Context, cond func() bool) error {
 	for {
 		d.mu.RLock()
 		changed := d.changed
@@ -182,40 +181,38 @@ func (d *directory) await(ctx context.Context, cond func() bool) error {
 	}
 }
 
-// deletedFor is how long a topic counts as just deleted: longer than a client
-// that was reading it takes to ask where it is, shorter than one that means to
-// write to it gives up.
-const deletedFor = time.Second
+// recentDeletionTTL is how long a topic counts as just deleted. It is longer than a consumer
+// takes to refresh its metadata, and shorter than a producer keeps retrying.
+const recentDeletionTTL = time.Second
 
-// deletions are the names of topics that were just deleted.
-type deletions struct {
+// recentDeletions holds the deletion times of topics, by name.
+type recentDeletions struct {
 	mu sync.Mutex
 	at map[string]time.Time
 }
 
-// noteDeleted is told the topics that the directory is about to lose.
+// noteDeleted records the topics that are about to be removed from the cache.
 func (b *Broker) noteDeleted(gone []TopicID) {
 	d, now := &b.deleted, b.o.Now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for name, at := range d.at {
-		if now.Sub(at) >= deletedFor {
+		if now.Sub(at) >= recentDeletionTTL {
 			delete(d.at, name)
 		}
 	}
 	for _, id := range gone {
-		if e := b.dir.id(id); e != nil {
+		if e := b.cache.topicByID(id); e != nil {
 			d.at[e.topic.Name] = now
 		}
 	}
 }
 
-// JustDeleted tells whether a topic of that name was deleted a moment ago, as
-// this node saw it. Asking where it is, which makes a topic for Kafka clients,
-// should not bring it back.
+// JustDeleted reports whether this node has just seen the deletion of a topic. A Kafka
+// Metadata request for it must not auto-create it again.
 func (b *Broker) JustDeleted(name string) bool {
 	b.deleted.mu.Lock()
 	at, ok := b.deleted.at[name]
 	b.deleted.mu.Unlock()
-	return ok && b.o.Now().Sub(at) < deletedFor
+	return ok && b.o.Now().Sub(at) < recentDeletionTTL
 }

@@ -6,13 +6,13 @@ import (
 	"testing"
 )
 
-func testEntry(name string, id byte) *entry {
-	return &entry{topic: Topic{Name: name, ID: TopicID{id}}, parts: []*part{{}}}
+func testEntry(name string, id byte) *topicEntry {
+	return &topicEntry{topic: Topic{Name: name, ID: TopicID{id}}, partitions: []*partitionEntry{{}}}
 }
 
-func TestDirectoryList(t *testing.T) {
-	d := newDirectory()
-	d.apply([]*entry{testEntry("b2", 1), testEntry("a", 2), testEntry("b1", 3), testEntry("c", 4), testEntry("b3", 5)}, nil)
+func TestCacheList(t *testing.T) {
+	d := newMetadataCache()
+	d.apply([]*topicEntry{testEntry("b2", 1), testEntry("a", 2), testEntry("b1", 3), testEntry("c", 4), testEntry("b3", 5)}, nil)
 	tests := []struct {
 		prefix, after string
 		limit         int
@@ -45,10 +45,10 @@ func TestDirectoryList(t *testing.T) {
 
 // A name that was deleted and created anew is another topic: removing the old
 // one, which may come later, does not remove the new one.
-func TestDirectoryNameReuse(t *testing.T) {
-	d := newDirectory()
-	d.apply([]*entry{testEntry("t", 1)}, nil)
-	d.apply([]*entry{testEntry("t", 2)}, nil)
+func TestCacheNameReuse(t *testing.T) {
+	d := newMetadataCache()
+	d.apply([]*topicEntry{testEntry("t", 1)}, nil)
+	d.apply([]*topicEntry{testEntry("t", 2)}, nil)
 	if removed := d.apply(nil, []TopicID{{1}}); len(removed) != 1 {
 		t.Fatalf("removed %d", len(removed))
 	}
@@ -56,7 +56,7 @@ func TestDirectoryNameReuse(t *testing.T) {
 	if err != nil || e.topic.ID != (TopicID{2}) {
 		t.Fatalf("topic: %v, %v", e, err)
 	}
-	if d.id(TopicID{1}) != nil || d.id(TopicID{2}) == nil {
+	if d.topicByID(TopicID{1}) != nil || d.topicByID(TopicID{2}) == nil {
 		t.Error("ids")
 	}
 	d.apply(nil, []TopicID{{2}})
@@ -68,26 +68,26 @@ func TestDirectoryNameReuse(t *testing.T) {
 	}
 }
 
-func TestDirectoryPart(t *testing.T) {
-	d := newDirectory()
-	d.apply([]*entry{testEntry("t", 1)}, nil)
+func TestCachePartition(t *testing.T) {
+	d := newMetadataCache()
+	d.apply([]*topicEntry{testEntry("t", 1)}, nil)
 	for _, p := range []int32{-1, 1} {
-		if _, _, err := d.part("t", p); !errors.Is(err, ErrUnknownPartition) {
+		if _, _, err := d.partition("t", p); !errors.Is(err, ErrUnknownPartition) {
 			t.Errorf("partition %d: %v", p, err)
 		}
 	}
-	if n := testing.AllocsPerRun(100, func() { _, _, _ = d.part("t", 0) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { _, _, _ = d.partition("t", 0) }); n != 0 {
 		t.Errorf("a look-up makes %v allocations", n)
 	}
 }
 
-func TestDirectoryAwait(t *testing.T) {
-	d := newDirectory()
+func TestCacheAwait(t *testing.T) {
+	d := newMetadataCache()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
-	go func() { done <- d.await(ctx, func() bool { return d.id(TopicID{7}) != nil }) }()
-	d.apply([]*entry{testEntry("x", 1)}, nil)
-	d.apply([]*entry{testEntry("y", 7)}, nil)
+	go func() { done <- d.await(ctx, func() bool { return d.topicByID(TopicID{7}) != nil }) }()
+	d.apply([]*topicEntry{testEntry("x", 1)}, nil)
+	d.apply([]*topicEntry{testEntry("y", 7)}, nil)
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}

@@ -13,9 +13,8 @@ import (
 	"github.com/chroniklog/chronik/server/internal/outcome"
 )
 
-// propose sends a command to the metadata log and waits until it is applied,
-// here or at the controller. Refusals and the log's own errors come back as this package's
-// sentinels where it has one, with the cause.
+// propose sends a command to the metadata log and waits until it is applied, on this node or
+// on the controller. Errors also match this package's sentinel, if it has one for them.
 func (b *Broker) propose(ctx context.Context, cmd meta.Command) (meta.Result, error) {
 	res, err := b.proposeTracked(ctx, cmd)
 	return res, metadataError(err)
@@ -47,23 +46,23 @@ func metadataError(err error) error {
 	return err
 }
 
-// change proposes a command and waits until the directory shows it.
-func (b *Broker) change(ctx context.Context, op string, cmd meta.Command) error {
+// proposeAndAwait proposes a command and waits until the cache reflects it.
+func (b *Broker) proposeAndAwait(ctx context.Context, op string, cmd meta.Command) error {
 	res, err := b.propose(ctx, cmd)
 	if err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	if err := b.dir.awaitIndex(ctx, res.Index); err != nil {
+	if err := b.cache.awaitIndex(ctx, res.Index); err != nil {
 		return fmt.Errorf("%s: %w: %w", op, ErrOutcomeUnknown, err)
 	}
 	return nil
 }
 
-// sweep proposes a command that may visit partitions until it is through, and
-// waits until this node shows the result. It counts what changed.
-func (b *Broker) sweep(ctx context.Context, cmd meta.Command) (changed int, err error) {
+// proposeInChunks proposes a command again as long as its result has More set, and waits until
+// the cache reflects it. It returns the number of changed partitions.
+func (b *Broker) proposeInChunks(ctx context.Context, cmd meta.Command) (changed int, err error) {
 	var res meta.Result
-	var last uint64 // that changed partitions; the directory is told of no other
+	var last uint64 // the last index that changed partitions; only those reach the cache
 	for more := true; more; more = res.More {
 		b.Yield(ctx, cmd)
 		if res, err = b.propose(ctx, cmd); err != nil {
@@ -74,7 +73,7 @@ func (b *Broker) sweep(ctx context.Context, cmd meta.Command) (changed int, err 
 		}
 	}
 	if err = b.meta.Await(ctx, res.Index); err == nil {
-		err = b.dir.awaitIndex(ctx, last)
+		err = b.cache.awaitIndex(ctx, last)
 	}
 	if err != nil {
 		return changed, fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
@@ -82,10 +81,10 @@ func (b *Broker) sweep(ctx context.Context, cmd meta.Command) (changed int, err 
 	return changed, nil
 }
 
-// awaitEverywhere returns when every live node shows the metadata up to index:
-// a topic that was created is there wherever it is asked for. Nodes that are
-// taken for dead meanwhile are not waited for.
-func (b *Broker) awaitEverywhere(ctx context.Context, index uint64) error {
+// awaitAllNodes waits until the cache of every live node reflects the metadata log up to
+// index, so that a new topic is visible through any node. It stops waiting for a node that
+// becomes fenced.
+func (b *Broker) awaitAllNodes(ctx context.Context, index uint64) error {
 	if b.peers == nil {
 		return nil
 	}
@@ -112,7 +111,7 @@ func (b *Broker) awaitEverywhere(ctx context.Context, index uint64) error {
 	return g.Wait()
 }
 
-// awaitCommitted waits until this node shows what was committed before.
+// awaitCommitted waits until this node's image has everything that was committed before the call.
 func (b *Broker) awaitCommitted(ctx context.Context) error {
 	quorum, err := b.meta.Quorum(ctx)
 	if err == nil {
@@ -143,7 +142,7 @@ func (b *Broker) proposeTracked(ctx context.Context, cmd meta.Command) (meta.Res
 	case *meta.CreateTopic:
 		bookkeeping = cmd.Internal
 	case *meta.SetEntry:
-		bookkeeping = cmd.Space == originSpace || cmd.Space == countsSpace || cmd.Space == barrierSpace
+		bookkeeping = cmd.Space == originSpace || cmd.Space == layoutsSpace || cmd.Space == barrierSpace
 	}
 	if bookkeeping {
 		ctx = outcome.Ignore(ctx)

@@ -8,34 +8,34 @@ import (
 	"github.com/chroniklog/chronik/server/internal/format"
 )
 
-// touched collects what the metadata log changed until the reconciler takes
-// it. It never blocks the raft loop.
-type touched struct {
+// pendingChanges collects metadata changes until the reconciler takes them. It never blocks
+// the raft loop.
+type pendingChanges struct {
 	mu sync.Mutex
-	changes
+	metadataChanges
 	wake chan struct{}
 }
 
-// changes are topics to read anew, partitions with their new state in the
-// order of the log, and the index up to which that is complete.
-type changes struct {
-	all        bool // the image was replaced: look at every topic
+// metadataChanges lists the topics to reload and the new states of partitions, in log order,
+// up to an index of the metadata log.
+type metadataChanges struct {
+	all        bool // the image was replaced: reload every topic
 	first      bool // the node is starting
-	nodes      bool // configs of nodes, which may be topics' defaults
+	nodes      bool // node configs changed, which may be defaults for topics
 	topics     map[TopicID]struct{}
 	partitions []meta.PartitionChanged
 	index      uint64
 }
 
-func newTouched() touched {
-	return touched{changes: changes{topics: map[TopicID]struct{}{}}, wake: make(chan struct{}, 1)}
+func newPendingChanges() pendingChanges {
+	return pendingChanges{metadataChanges: metadataChanges{topics: map[TopicID]struct{}{}}, wake: make(chan struct{}, 1)}
 }
 
-// Applied is told by the metadata log, in order, what each entry changed.
+// Applied receives the events of each applied entry of the metadata log, in order.
 func (b *Broker) Applied(index uint64, events []meta.Event) {
 	b.addresses.applied(events)
 	b.pids.applied(events)
-	t := &b.touched
+	t := &b.pending
 	t.mu.Lock()
 	for _, event := range events {
 		switch e := event.(type) {
@@ -78,48 +78,47 @@ func (b *Broker) Applied(index uint64, events []meta.Event) {
 	}
 }
 
-func (t *touched) take() changes {
+func (t *pendingChanges) take() metadataChanges {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := t.changes
-	t.changes = changes{topics: map[TopicID]struct{}{}, index: c.index}
+	c := t.metadataChanges
+	t.metadataChanges = metadataChanges{topics: map[TopicID]struct{}{}, index: c.index}
 	return c
 }
 
-// reconciler brings the directory up to date with the image until Close.
+// reconciler keeps the cache up to date with the image until Close.
 func (b *Broker) reconciler() {
 	for {
 		select {
-		case <-b.touched.wake:
-			b.reconcile(b.touched.take())
+		case <-b.pending.wake:
+			b.reconcile(b.pending.take())
 		case <-b.ctx.Done():
 			return
 		}
 	}
 }
 
-// reconcileAll reads the whole image.
+// reconcileAll fills the cache from the whole image at startup.
 func (b *Broker) reconcileAll() {
-	c := b.touched.take() // the image is at least there
+	c := b.pending.take() // the image has reached at least c.index
 	c.all, c.first = true, true
 	topics, partitions := b.counts()
 	b.o.Logger.Info("initializing partition metadata", "topics", topics, "partitions", partitions)
 	b.reconcile(c)
 }
 
-// reconcile reads the changed topics from the image and serves them from then
-// on. What the image shows may be newer than the changes, never older; a
-// partition's epoch tells which state is.
-func (b *Broker) reconcile(c changes) {
+// reconcile reloads the changed topics from the image into the cache. The image may be newer
+// than the changes, but never older. The partition epoch decides which state is newer.
+func (b *Broker) reconcile(c metadataChanges) {
 	b.store.PersistArrivalTimes(b.allows(format.ArrivalTimes))
 	b.store.PersistPurgedOffsets(b.allows(format.PurgedOffsets))
 	if (c.all || c.nodes) && b.readNodeConfigs() || c.all {
-		b.touchAll(&c)
+		b.addAllTopics(&c)
 	}
-	b.touchResized(&c)
-	var set []*entry
+	b.addResizedTopics(&c)
+	var set []*topicEntry
 	var gone []TopicID
-	fresh := map[*part]*entry{}
+	fresh := map[*partitionEntry]*topicEntry{}
 	for id := range c.topics {
 		var t meta.Topic
 		found := false
@@ -129,82 +128,81 @@ func (b *Broker) reconcile(c changes) {
 			}
 		})
 		if found {
-			if !c.all && b.dir.id(id) == nil {
+			if !c.all && b.cache.topicByID(id) == nil {
 				b.o.Logger.Info("initializing partition metadata", "topic", t.Name, "partitions", len(t.Partitions))
 			}
-			set = append(set, b.serve(&t, fresh, c.first))
+			set = append(set, b.updateTopic(&t, fresh, c.first))
 		} else {
 			gone = append(gone, id)
 		}
 	}
 	if len(set)+len(gone) > 0 {
-		b.noteDeleted(gone) // before they are gone: nobody may make one anew in between
-		for _, e := range b.dir.apply(set, gone) {
-			b.reap.add(e)
+		b.noteDeleted(gone) // first, so that no request auto-creates one in between
+		for _, e := range b.cache.apply(set, gone) {
+			b.removals.add(e)
 		}
 	}
-	for p, e := range fresh { // who casts a partition finds its topic
+	for p, e := range fresh { // only now, so that applyRole finds the topic in the cache
 		b.roles.add(e, p)
 		b.queueCheck(e, p)
 	}
-	b.followPartitions(c.partitions)
+	b.updatePartitions(c.partitions)
 	b.reviewOrigins(set)
-	b.dir.reached(c.index)
+	b.cache.advance(c.index)
 }
 
-// touchAll adds every topic that the image has, or the directory still shows.
-func (b *Broker) touchAll(c *changes) {
+// addAllTopics adds every topic of the image and of the cache to c.
+func (b *Broker) addAllTopics(c *metadataChanges) {
 	b.meta.View(func(img *meta.Image) {
 		list, _ := img.Topics("", "", 0)
 		for _, t := range list {
 			c.topics[t.ID] = struct{}{}
 		}
 	})
-	for _, e := range b.dir.all() {
+	for _, e := range b.cache.all() {
 		c.topics[e.topic.ID] = struct{}{}
 	}
 }
 
-// touchResized adds the topics that have more or fewer replicas than before:
-// min.insync.replicas may follow.
-func (b *Broker) touchResized(c *changes) {
+// addResizedTopics adds the topics whose replication factor has changed to c, because the
+// default of min.insync.replicas depends on it.
+func (b *Broker) addResizedTopics(c *metadataChanges) {
 	for i := range c.partitions {
 		p := &c.partitions[i]
-		e := b.dir.id(p.TopicID)
+		e := b.cache.topicByID(p.TopicID)
 		if e != nil && p.Partition == 0 && int(e.topic.ReplicationFactor) != len(p.New.Assigned()) {
 			c.topics[p.TopicID] = struct{}{}
 		}
 	}
 }
 
-// followPartitions gives partitions their new states, and topics their new
-// lists of what is led here.
-func (b *Broker) followPartitions(list []meta.PartitionChanged) {
-	moved := map[TopicID]*entry{}
+// updatePartitions applies new partition states, and updates each topic's list of led partitions.
+func (b *Broker) updatePartitions(list []meta.PartitionChanged) {
+	moved := map[TopicID]*topicEntry{}
 	for i := range list {
 		c := &list[i]
-		e := b.dir.id(c.TopicID)
-		if e == nil || int(c.Partition) >= len(e.parts) {
+		e := b.cache.topicByID(c.TopicID)
+		if e == nil || int(c.Partition) >= len(e.partitions) {
 			continue // deleted since
 		}
-		if b.renew(e, e.parts[c.Partition], &c.New) {
+		if b.updatePartition(e, e.partitions[c.Partition], &c.New) {
 			moved[c.TopicID] = e
 		}
 	}
-	set := make([]*entry, 0, len(moved))
+	set := make([]*topicEntry, 0, len(moved))
 	for _, e := range moved {
 		next := *e
-		next.led = b.ledOf(e.parts)
+		next.led = b.ledPartitions(e.partitions)
 		set = append(set, &next)
 	}
 	if len(set) > 0 {
-		b.dir.apply(set, nil)
+		b.cache.apply(set, nil)
 	}
 }
 
-// renew gives a partition a newer state and tells whether this node began or
-// ceased to lead it.
-func (b *Broker) renew(e *entry, p *part, s *meta.Partition) (moved bool) {
+// updatePartition applies a partition's state if it is newer, and reports whether this node
+// gained or lost the leadership.
+func (b *Broker) updatePartition(e *topicEntry, p *partitionEntry, s *meta.Partition) (moved bool) {
 	was := p.state.Load()
 	if s.PartitionEpoch <= was.PartitionEpoch {
 		return false
@@ -213,21 +211,21 @@ func (b *Broker) renew(e *entry, p *part, s *meta.Partition) (moved bool) {
 	if s.Leader == b.o.Node && was.Leader != s.Leader {
 		b.countElection(was.Leader == 0 || b.fenced(was.Leader))
 	}
-	fresh := *s // of its own, so that one change doesn't keep a whole topic's clone
+	fresh := *s // a copy, so that it does not keep the clone of the whole topic alive
 	p.check.noteState(b.o.Node, was, s)
-	b.update(p, &fresh)
+	b.setState(p, &fresh)
 	b.queueCheck(e, p)
-	if len(was.Former) != len(s.Former) { // min.insync.replicas may follow
+	if len(was.Former) != len(s.Former) { // the default of min.insync.replicas depends on it
 		b.reconfigure(e, p)
 	}
-	if b.holds(was) || b.holds(s) {
+	if b.replicatedHere(was) || b.replicatedHere(s) {
 		b.roles.add(e, p)
 	}
 	return (was.Leader == b.o.Node) != (s.Leader == b.o.Node)
 }
 
-// ledOf lists the partitions that this node leads.
-func (b *Broker) ledOf(parts []*part) (led []int32) {
+// ledPartitions lists the partitions that this node leads.
+func (b *Broker) ledPartitions(parts []*partitionEntry) (led []int32) {
 	for _, p := range parts {
 		if p.state.Load().Leader == b.o.Node {
 			led = append(led, p.number)
@@ -236,50 +234,49 @@ func (b *Broker) ledOf(parts []*part) (led []int32) {
 	return led
 }
 
-// serve makes the directory's entry of a topic, tells its open replicas what
-// is new, and keeps the parts that exist. New ones that this node holds are
-// added to fresh. Those of a node that is starting have unconfirmed logs.
-func (b *Broker) serve(t *meta.Topic, fresh map[*part]*entry, starting bool) *entry {
-	old := b.dir.id(t.ID)
-	e := b.newEntry(t)
+// updateTopic builds a topic's new cache entry. It keeps the existing partitions and updates
+// their open replicas. New partitions that are replicated on this node are added to fresh.
+// While the node is starting, their logs are unconfirmed (see replica_logcheck.go).
+func (b *Broker) updateTopic(t *meta.Topic, fresh map[*partitionEntry]*topicEntry, starting bool) *topicEntry {
+	old := b.cache.topicByID(t.ID)
+	e := b.newTopicEntry(t)
 	reconfigured := false
-	e.since = b.o.Now()
+	e.layoutSince = b.o.Now()
 	if old != nil {
-		copy(e.parts, old.parts)
+		copy(e.partitions, old.partitions)
 		e.sticky = old.sticky
-		if len(old.parts) == len(e.parts) && old.partitioner() == e.partitioner() {
-			e.since = old.since
+		if len(old.partitions) == len(e.partitions) && old.partitioner() == e.partitioner() {
+			e.layoutSince = old.layoutSince
 		}
 		reconfigured = !maps.Equal(old.topic.Configs, t.Configs) || old.values != e.values
 	} else {
-		e.sticky = new(sticky)
+		e.sticky = new(stickyCounter)
 	}
 	for i := range t.Partitions {
 		s := &t.Partitions[i] // the clone is ours
-		p := e.parts[i]
+		p := e.partitions[i]
 		if p == nil {
-			p = &part{number: int32(i)}
+			p = &partitionEntry{number: int32(i)}
 			p.state.Store(s)
 			inherited := starting && !(s.Leader == b.o.Node && len(s.Replicas) == 1)
 			p.check.unconfirmed.Store(inherited)
 			p.check.contestable.Store(inherited)
-			e.parts[i] = p
-			if b.holds(s) {
+			e.partitions[i] = p
+			if b.replicatedHere(s) {
 				fresh[p] = e
 			}
 			continue
 		}
-		b.renew(e, p, s)
+		b.updatePartition(e, p, s)
 		if reconfigured {
 			b.reconfigure(e, p)
 		}
 	}
-	e.led = b.ledOf(e.parts)
+	e.led = b.ledPartitions(e.partitions)
 	return e
 }
 
-// logLeadership tells operators of a failover: on the controller, which
-// decided it, and on the replicas, whose leader is another one now.
+// logLeadership logs a change of leader, on the controller and on the partition's replicas.
 func (b *Broker) logLeadership(topic string, p int32, was, is *meta.Partition) {
 	if was.Leader == is.Leader || !b.assigned(is) && b.meta.Status().Leader != b.o.Node {
 		return
@@ -293,7 +290,7 @@ func (b *Broker) logLeadership(topic string, p int32, was, is *meta.Partition) {
 	}
 }
 
-// fenced tells whether the cluster takes a node for dead.
+// fenced reports whether the cluster considers a node down.
 func (b *Broker) fenced(id NodeID) (fenced bool) {
 	b.meta.View(func(img *meta.Image) {
 		n, ok := img.Broker(id)
@@ -302,9 +299,8 @@ func (b *Broker) fenced(id NodeID) (fenced bool) {
 	return fenced
 }
 
-// reconfigure gives new configs to a partition's replica and log, as far as
-// they exist.
-func (b *Broker) reconfigure(e *entry, p *part) {
+// reconfigure applies the topic's configs to a partition's replica and log, if they exist.
+func (b *Broker) reconfigure(e *topicEntry, p *partitionEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r := p.replica.Load(); r != nil {

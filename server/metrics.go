@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/telemetry"
 )
 
-// State is what a metrics scrape shows of the broker.
+// State returns the broker's gauges for a metrics scrape.
 func (b *Broker) State() telemetry.State {
 	status := b.meta.Status()
 	free, reserve := b.store.Free()
@@ -34,52 +34,51 @@ func (b *Broker) State() telemetry.State {
 			}
 		}
 	})
-	b.observed.add(&s, b.o.Now, func(s *telemetry.State) {
+	b.scans.add(&s, b.o.Now, func(s *telemetry.State) {
 		s.LogBytes = b.store.Size()
 		b.observeLed(s)
 	})
 	return s
 }
 
-// observedRest is how long the result of a walk over all partitions serves
-// further scrapes, in times of what the walk took.
-const observedRest = 20
+// scanReuseFactor is how long later scrapes reuse the result of a scan of all partitions, as a
+// multiple of the scan's duration.
+const scanReuseFactor = 20
 
-// observed keeps what a scrape finds by walking over all partitions. One walks
-// at a time, and walking has at most a twentieth of one CPU, however many scrape
-// and however many partitions there are: 1,000 of them are looked at anew each
-// time, and what is shown of 100,000 may be a second old.
-type observed struct {
+// scanCache caches the result of a scan of all partitions. Only one scan runs at a time, so
+// scans use at most a twentieth of one CPU, whatever the number of scrapes and partitions.
+// With 1,000 partitions every scrape scans, and with 100,000 the result may be a second old.
+type scanCache struct {
 	mu    sync.Mutex
 	until time.Time
 	state telemetry.State
 }
 
-// add adds what a walk finds to s.
-func (o *observed) add(s *telemetry.State, now func() time.Time, walk func(*telemetry.State)) {
+// add copies the result of a scan to s, and scans first if the cached one has expired.
+func (o *scanCache) add(s *telemetry.State, now func() time.Time, scan func(*telemetry.State)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if begin := now(); !begin.Before(o.until) {
 		o.state = telemetry.State{}
-		walk(&o.state)
+		scan(&o.state)
 		end := now()
-		o.until = end.Add(observedRest * end.Sub(begin))
+		o.until = end.Add(scanReuseFactor * end.Sub(begin))
 	}
 	s.LogBytes, s.Led, s.UnderMinISR = o.state.LogBytes, o.state.Led, o.state.UnderMinISR
 	s.OldestTransaction, s.Undecided = o.state.OldestTransaction, o.state.Undecided
 	s.Held, s.Lags, s.IdempotencyWindow = o.state.Held, o.state.Lags, o.state.IdempotencyWindow
 }
 
-// observeLed adds what only leaders know.
+// observeLed adds the metrics of the partitions that this node leads.
 func (b *Broker) observeLed(s *telemetry.State) {
 	worst := map[NodeID]*telemetry.Lag{}
 	var lags []partition.Lag
 	s.IdempotencyWindow = cmp.Or(b.o.Tuning.Partition.IdempotencyTTL, partition.DefaultIdempotencyTTL)
-	for _, e := range b.dir.all() {
+	for _, e := range b.cache.all() {
 		s.Led += len(e.led)
 		held := telemetry.Held{Topic: e.topic.Name}
 		for _, n := range e.led {
-			p := e.parts[n]
+			p := e.partitions[n]
 			if is := p.state.Load(); len(is.ISR) < b.partitionConfig(e, is).MinISR {
 				s.UnderMinISR++
 			}
@@ -127,7 +126,7 @@ func keepWorst(worst map[NodeID]*telemetry.Lag, l *partition.Lag) {
 	w.Behind = max(w.Behind, time.Duration(l.Ms)*time.Millisecond)
 }
 
-// countISR counts a change of the in-sync replicas from one number to another.
+// countISR counts a change of the ISR's size.
 func (b *Broker) countISR(from, to int) {
 	if to < from {
 		b.o.Metrics.ISRShrunk.Inc()
@@ -136,8 +135,8 @@ func (b *Broker) countISR(from, to int) {
 	}
 }
 
-// countElection counts a leadership that came here; failover: the last leader
-// is dead, or there was none.
+// countElection counts an election of this node. failover means that the previous leader is
+// down, or that there was none.
 func (b *Broker) countElection(failover bool) {
 	if failover {
 		b.o.Metrics.Elected.Failover.Inc()
@@ -151,15 +150,14 @@ type LogSize struct {
 	Topic     string
 	Partition int32
 	Bytes     int64
-	// Lag is how many records below the watermark are not on this node yet.
+	// Lag is the number of records below the high watermark that this node still lacks.
 	Lag int64
 }
 
-// LogSizes are the logs that this node holds, by topic and partition.
-// Partitions that were never written to have none.
+// LogSizes lists the logs on this node. A partition that was never written to has none.
 func (b *Broker) LogSizes() (list []LogSize) {
-	for _, e := range b.dir.all() {
-		for _, p := range e.parts {
+	for _, e := range b.cache.all() {
+		for _, p := range e.partitions {
 			log, used := b.store.Log(logID(e.topic.ID, p.number))
 			if !used {
 				continue
@@ -175,6 +173,5 @@ func (b *Broker) LogSizes() (list []LogSize) {
 	return list
 }
 
-// DiskSpace is the size of the volume that the data directory is on, and how
-// much of it is free, in bytes.
+// DiskSpace returns the total and free bytes of the data directory's volume.
 func (b *Broker) DiskSpace() (total, free int64, err error) { return b.store.Volume() }

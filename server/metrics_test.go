@@ -7,15 +7,15 @@ import (
 	"github.com/chroniklog/chronik/server/telemetry"
 )
 
-// Scrapes share a walk for twenty times as long as it took.
-func TestScrapesShareAWalk(t *testing.T) {
-	now, walks := time.Unix(0, 0), 0
-	var o observed
+// Scrapes reuse a scan for twenty times as long as it took.
+func TestScrapesShareAScan(t *testing.T) {
+	now, scans := time.Unix(0, 0), 0
+	var o scanCache
 	scrape := func() (s telemetry.State) {
 		o.add(&s, func() time.Time { return now }, func(s *telemetry.State) {
-			walks++
+			scans++
 			now = now.Add(50 * time.Millisecond)
-			s.LogBytes, s.Led, s.UnderMinISR = int64(walks), 3, 1
+			s.LogBytes, s.Led, s.UnderMinISR = int64(scans), 3, 1
 			s.Lags = []telemetry.Lag{{Node: 2, Records: 7}}
 		})
 		return s

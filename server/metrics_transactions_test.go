@@ -12,8 +12,8 @@ import (
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
-// Metrics name the topics whose readers wait for a transaction, those first that wait
-// for longest, as long as they do.
+// Metrics list the topics whose readers are blocked by an open transaction, oldest first,
+// until it ends.
 func TestHeldTopics(t *testing.T) {
 	n := servertest.Start(t)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka), kgo.TransactionalID("open"))
@@ -51,7 +51,7 @@ func TestHeldTopics(t *testing.T) {
 		t.Fatal(err)
 	}
 	for deadline := time.Now().Add(10 * time.Second); len(n.Broker.State().Held) > 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) { // the last partition knows it by then, and scrapes look anew
+		if time.Now().After(deadline) { // by then every partition has its marker, and the cached scan has expired
 			t.Fatalf("of an aborted transaction: %+v", n.Broker.State().Held)
 		}
 	}

@@ -12,18 +12,16 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// AllNodes stands for the nodes' common configs, which each may have its own
-// value of.
+// AllNodes selects the configs that apply to every node. A node's own value overrides them.
 const AllNodes NodeID = 0
 
-// nodeConfigs is what the configs of the cluster's nodes mean to this one.
+// nodeConfigs holds the effective node configs of this node.
 type nodeConfigs struct {
-	defaults map[string]string // of topic configs, by the topics' names for them
+	defaults map[string]string // of topic configs, by topic config name
 	throttle int64             // bytes per second; 0: none
 }
 
-// nodePrefix begins the names that the configs of one node are stored under;
-// those of all nodes have none.
+// nodePrefix is the prefix of the stored names of a node's configs. AllNodes has none.
 func nodePrefix(id NodeID) string {
 	if id == AllNodes {
 		return ""
@@ -31,11 +29,11 @@ func nodePrefix(id NodeID) string {
 	return strconv.Itoa(int(id)) + "/"
 }
 
-// ofOneNode tells whether a config of the cluster is one node's own.
+// ofOneNode reports whether a stored cluster config belongs to a single node.
 func ofOneNode(stored, _ string) bool { return strings.Contains(stored, "/") }
 
-// NodeConfigs are the configs that were set for a node, or for AllNodes, while
-// they ran. Its flags are not among them.
+// NodeConfigs returns the configs that were set at run time for a node or for AllNodes. Flags
+// are not included.
 func (b *Broker) NodeConfigs(id NodeID) map[string]string {
 	found, prefix := map[string]string{}, nodePrefix(id)
 	b.meta.View(func(img *meta.Image) {
@@ -48,15 +46,15 @@ func (b *Broker) NodeConfigs(id NodeID) map[string]string {
 	return found
 }
 
-// AlterNodeConfigs changes configs of a node, or of AllNodes, while they run;
-// nil takes one back, set or not. The default of a topic config holds at once
-// for all topics that have no value of their own. ErrUnknownNode,
-// ErrInvalidConfig. With validateOnly it only judges.
+// AlterNodeConfigs changes the configs of a node, or of AllNodes, at run time. A nil value
+// resets a config, whether or not it is set. A new default for a topic config applies
+// immediately to all topics that do not set it. With validateOnly, nothing is changed. It
+// returns ErrUnknownNode or ErrInvalidConfig.
 func (b *Broker) AlterNodeConfigs(ctx context.Context, id NodeID, changes map[string]*string, validateOnly bool) error {
 	op := "alter configs of all nodes"
 	if id != AllNodes {
 		op = fmt.Sprintf("alter configs of node %d", id)
-		b.awaitNamed(ctx, []NodeID{id})
+		b.awaitRegistered(ctx, []NodeID{id})
 		if _, err := b.Node(id); err != nil {
 			return fmt.Errorf("%s: %w", op, err)
 		}
@@ -68,14 +66,14 @@ func (b *Broker) AlterNodeConfigs(ctx context.Context, id NodeID, changes map[st
 				return fmt.Errorf("%s: %w", op, err)
 			}
 		}
-		if !ofOneNode(name, "") { // no config has such a name: there is nothing to take back
+		if !ofOneNode(name, "") { // no config has a slash in its name, so there is nothing to reset
 			stored[nodePrefix(id)+name] = value
 		}
 	}
 	if validateOnly || len(stored) == 0 {
 		return nil
 	}
-	return b.change(ctx, op, alterConfig(TopicID{}, stored))
+	return b.proposeAndAwait(ctx, op, alterConfig(TopicID{}, stored))
 }
 
 func (b *Broker) checkNodeConfig(name, value string) error {
@@ -90,14 +88,14 @@ func (b *Broker) checkNodeConfig(name, value string) error {
 	return nil
 }
 
-// readNodeConfigs looks what the configs of nodes mean here now, and tells
-// whether topics have other defaults than before.
+// readNodeConfigs reloads this node's effective configs from the metadata, and reports whether
+// the defaults for topics have changed.
 func (b *Broker) readNodeConfigs() (changed bool) {
 	next := nodeConfigs{defaults: map[string]string{}}
-	for _, id := range []NodeID{AllNodes, b.o.Node} { // its own win
+	for _, id := range []NodeID{AllNodes, b.o.Node} { // the node's own values take precedence
 		for name, value := range b.NodeConfigs(id) {
 			if topicconfig.CheckNode(name, value) != nil {
-				continue // of a newer release
+				continue // stored by a newer release
 			}
 			if name == topicconfig.Throttle {
 				next.throttle, _ = strconv.ParseInt(value, 10, 64) // checked above
@@ -111,8 +109,7 @@ func (b *Broker) readNodeConfigs() (changed bool) {
 	return was == nil || !maps.Equal(was.defaults, next.defaults)
 }
 
-// withDefaults are a topic's configs on top of the defaults that were set for
-// nodes. The broker's own topics don't follow these.
+// withDefaults adds the node-level defaults to a topic's configs. Internal topics ignore them.
 func (b *Broker) withDefaults(configs map[string]string, internal bool) map[string]string {
 	n := b.nodeConfigs.Load()
 	if n == nil || internal || len(n.defaults) == 0 {
@@ -132,5 +129,5 @@ func (b *Broker) forgetNodeConfigs(ctx context.Context, id NodeID) error {
 	if len(stored) == 0 {
 		return nil
 	}
-	return b.change(ctx, fmt.Sprintf("forget configs of node %d", id), alterConfig(TopicID{}, stored))
+	return b.proposeAndAwait(ctx, fmt.Sprintf("forget configs of node %d", id), alterConfig(TopicID{}, stored))
 }

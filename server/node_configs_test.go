@@ -16,8 +16,8 @@ func alterNode(b *Broker, id NodeID, name string, value *string) error {
 	return b.AlterNodeConfigs(b.ctx, id, map[string]*string{name: value}, false)
 }
 
-// Defaults hold for what a topic leaves open: a node's own before those of all
-// nodes, and never for the broker's own topics.
+// Node-level defaults apply to the configs that a topic does not set, but not to internal
+// topics. A node's own default overrides that of all nodes.
 func TestNodesSetDefaultsOfTopics(t *testing.T) {
 	b := newBroker(t, nil)
 	command(t, b, &meta.RegisterBroker{ID: 2, Incarnation: meta.ID{2}, Directory: meta.ID{2}, Peer: "p"})
@@ -27,7 +27,7 @@ func TestNodesSetDefaultsOfTopics(t *testing.T) {
 		t.Fatal(err)
 	}
 	const name = "message.max.bytes"
-	most := b.TopicLimits(own).MaxMessageBytes // the built-in default, or what the log takes
+	most := b.TopicLimits(own).MaxMessageBytes // the built-in default, or the log's limit
 	if err := alterNode(b, AllNodes, name, text("1000")); !errors.Is(err, ErrInvalidConfig) {
 		t.Errorf("nodes of the last release would take other records than this one: %v", err)
 	}
@@ -43,7 +43,7 @@ func TestNodesSetDefaultsOfTopics(t *testing.T) {
 		if err := alterNode(b, step.node, name, step.value); err != nil {
 			t.Fatal(err)
 		}
-		e, err := b.dir.topic("t")
+		e, err := b.cache.topic("t")
 		if err != nil || e.limits.MaxMessageBytes != step.want {
 			t.Errorf("%+v: %d, %v", step, e.limits.MaxMessageBytes, err)
 		}
@@ -61,7 +61,7 @@ func TestNodesSetDefaultsOfTopics(t *testing.T) {
 	}
 }
 
-// What is a node's own is in no backup, and goes with the node.
+// A node's own configs are not backed up, and are removed with the node.
 func TestNodesConfigsGoWithIt(t *testing.T) {
 	b := newBroker(t, nil)
 	command(t, b, &meta.RegisterBroker{ID: 2, Incarnation: meta.ID{2}, Directory: meta.ID{2}, Peer: "p"})
@@ -83,8 +83,8 @@ func TestNodesConfigsGoWithIt(t *testing.T) {
 	}
 }
 
-// A node sends to where replicas are moved at its own rate or at the
-// reassignment's, whichever is lower, and to others as fast as it goes.
+// Replication to a reassignment's targets is limited by the lower of the node's and the
+// reassignment's throttle. Other replication is not limited.
 func TestThrottleOfNode(t *testing.T) {
 	b := newBroker(t, nil)
 	topic := mustCreate(t, b, TopicSpec{Name: "t"})
@@ -102,10 +102,10 @@ func TestThrottleOfNode(t *testing.T) {
 		if !ok {
 			t.Fatal("the node doesn't lead")
 		}
-		if _, rate := found.(led).Throttle(2); rate != tt.want {
+		if _, rate := found.(leaderReplica).Throttle(2); rate != tt.want {
 			t.Errorf("%+v: %d", tt, rate)
 		}
-		if _, rate := found.(led).Throttle(1); rate != 0 {
+		if _, rate := found.(leaderReplica).Throttle(1); rate != 0 {
 			t.Errorf("%+v: %d for one that is in sync", tt, rate)
 		}
 	}

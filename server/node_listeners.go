@@ -13,21 +13,20 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// Via is the listener that a client came in by. Nodes are told to it by the
-// addresses that they advertise for listeners of this name: those it can reach.
-// The zero Via is that of a node whose only listener has no name.
+// Via identifies the listener that a client connected to. The client is given the addresses
+// that other nodes advertise for listeners of the same name, because it can reach those. The
+// zero Via is the only, unnamed listener of a node.
 type Via struct {
 	Name string
-	// First: it is its node's first. Nodes without a listener of this name are
-	// known there by their own first, so that names can be given while a cluster
-	// runs.
+	// First is set for a node's first listener. Its clients are given the first listener of any
+	// node that has none of this name, so listeners can be named while the cluster runs.
 	First bool
 }
 
 // viaKey is the context's key for a Via.
 type viaKey struct{}
 
-// WithVia notes the listener that requests came in by.
+// WithVia records the listener that a context's requests arrived on.
 func WithVia(ctx context.Context, v Via) context.Context {
 	if v == (Via{}) {
 		return ctx
@@ -35,7 +34,7 @@ func WithVia(ctx context.Context, v Via) context.Context {
 	return context.WithValue(ctx, viaKey{}, v)
 }
 
-// ViaOf is the listener that a request came in by.
+// ViaOf returns the listener that a request arrived on.
 func ViaOf(ctx context.Context) Via {
 	v, _ := ctx.Value(viaKey{}).(Via)
 	return v
@@ -75,37 +74,36 @@ func (l *Leader) TLSAt(addr string) TLSMode {
 	return l.tls
 }
 
-// reached is a node's address for those who came in by a listener, empty if it
-// has none for them. first is that of its first listener.
-func (v Via) reached(byName map[string]string, first string) string {
+// address selects a node's address for the clients of this listener, or "" if there is none.
+// first is the address of the node's first listener.
+func (v Via) address(byName map[string]string, first string) string {
 	if addr, ok := byName[v.Name]; ok || v.Name != "" && !v.First {
 		return addr
 	}
 	return first
 }
 
-// KafkaFor is where a client that came in by a listener reaches the node's
-// Kafka listener; empty: nowhere.
-func (n *NodeInfo) KafkaFor(v Via) string { return v.reached(n.Listeners.Kafka, n.Kafka) }
+// KafkaFor returns the node's Kafka address for the clients of a listener, or "" if it has none.
+func (n *NodeInfo) KafkaFor(v Via) string { return v.address(n.Listeners.Kafka, n.Kafka) }
 
 // HTTPFor is the same for the HTTP API.
-func (n *NodeInfo) HTTPFor(v Via) string { return v.reached(n.Listeners.HTTP, n.HTTP) }
+func (n *NodeInfo) HTTPFor(v Via) string { return v.address(n.Listeners.HTTP, n.HTTP) }
 
-// HTTPFor is HTTP for a client that came in by a listener.
+// HTTPFor returns the leader's HTTP address for the clients of a listener.
 func (l *Leader) HTTPFor(v Via) string {
 	if addr, ok := l.listeners.lookup(v.Name); ok {
 		return addr
 	}
-	return v.reached(nil, l.HTTP)
+	return v.address(nil, l.HTTP)
 }
 
-// listenersSpace has an entry for each node whose listeners have names or TLS. It
-// is an entry and no part of the registration because releases before there were
-// names read those, and keep what they don't know.
+// listenersSpace has a metadata entry for each node whose listeners have names or TLS. They
+// are not part of the registration, which older releases must be able to decode. Those
+// releases keep entries that they do not know.
 const listenersSpace = "listeners"
 
-// listenersEntry is what a process of a node says in it. Of another process it
-// says nothing: that may be one of an older release.
+// listenersEntry is the value of such an entry. It is valid only for the process that wrote
+// it, because the next process may be of an older release.
 type listenersEntry struct {
 	Incarnation string // hexadecimal
 	Listeners
@@ -113,9 +111,9 @@ type listenersEntry struct {
 
 func listenersKey(id NodeID) string { return strconv.Itoa(int(id)) }
 
-// nameListeners tells the cluster the names of this node's listeners. It comes
-// before the registration: who is alive is never known without them.
-func (b *Broker) nameListeners(ctx context.Context) error {
+// publishListeners stores this node's listeners in the metadata. It runs before the
+// registration, so that the listeners of a live node are always known.
+func (b *Broker) publishListeners(ctx context.Context) error {
 	cmd := &meta.SetEntry{Space: listenersSpace, Key: listenersKey(b.o.Node)}
 	if len(b.o.Listeners.HTTP)+len(b.o.Listeners.Kafka) > 0 || b.o.Listeners.TLS != TLSUnknown {
 		value, err := json.Marshal(listenersEntry{hex.EncodeToString(b.o.Incarnation[:]), b.o.Listeners})
@@ -138,12 +136,12 @@ func (b *Broker) nameListeners(ctx context.Context) error {
 	return err
 }
 
-// listenersOf are the names that the present process of a node has given.
+// listenersOf returns the listeners that a node's current process has published.
 func listenersOf(img *meta.Image, n *meta.Broker) (l Listeners) {
 	e, ok := img.Entry(listenersSpace, listenersKey(n.ID))
-	var said listenersEntry
-	if ok && json.Unmarshal(e.Value, &said) == nil && said.Incarnation == hex.EncodeToString(n.Incarnation[:]) {
-		l = said.Listeners
+	var stored listenersEntry
+	if ok && json.Unmarshal(e.Value, &stored) == nil && stored.Incarnation == hex.EncodeToString(n.Incarnation[:]) {
+		l = stored.Listeners
 	}
 	return l
 }
@@ -173,26 +171,26 @@ func (p packedListeners) lookup(listener string) (string, bool) {
 	return "", false
 }
 
-// addresses remembers where nodes are reached, so that a request does not
-// contend for the metadata image.
-type addresses struct {
-	mu    sync.RWMutex
-	known map[NodeID]address
-	age   uint64 // grows when what is known is forgotten
+// addressCache caches the addresses of nodes, so that requests do not contend for the lock of
+// the metadata image.
+type addressCache struct {
+	mu         sync.RWMutex
+	known      map[NodeID]address
+	generation uint64 // incremented when the cache is cleared
 }
 
-// address is where a node's API is reached, and all that it advertises by name.
+// address holds a node's first HTTP address and those of its named listeners.
 type address struct {
 	http       string
 	listeners  Listeners
 	packedHTTP packedListeners // listeners.HTTP
 }
 
-// of is the address of a node; find looks one up that is not remembered.
-func (a *addresses) of(id NodeID, find func(NodeID) address) address {
+// of returns the address of a node, and calls find on a cache miss.
+func (a *addressCache) of(id NodeID, find func(NodeID) address) address {
 	a.mu.RLock()
 	addr, ok := a.known[id]
-	age := a.age
+	age := a.generation
 	a.mu.RUnlock()
 	if ok {
 		return addr
@@ -200,7 +198,7 @@ func (a *addresses) of(id NodeID, find func(NodeID) address) address {
 	addr = find(id)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.age == age { // else it may be what has just been forgotten
+	if a.generation == age { // otherwise addr may predate the change that cleared the cache
 		if a.known == nil {
 			a.known = map[NodeID]address{}
 		}
@@ -209,9 +207,8 @@ func (a *addresses) of(id NodeID, find func(NodeID) address) address {
 	return addr
 }
 
-// applied forgets what events of the metadata log may have changed. The image
-// shows them already.
-func (a *addresses) applied(events []meta.Event) {
+// applied clears the cache if the events may have changed an address. The image already reflects them.
+func (a *addressCache) applied(events []meta.Event) {
 	for _, e := range events {
 		switch e := e.(type) {
 		case meta.EntryChanged:
@@ -224,13 +221,13 @@ func (a *addresses) applied(events []meta.Event) {
 		}
 		a.mu.Lock()
 		clear(a.known)
-		a.age++
+		a.generation++
 		a.mu.Unlock()
 		return
 	}
 }
 
-// nodeAddress is where a node is reached; empty if unknown.
+// nodeAddress reads a node's addresses from the metadata. They are empty for an unknown node.
 func (b *Broker) nodeAddress(id NodeID) (addr address) {
 	b.meta.View(func(img *meta.Image) {
 		if n, ok := img.Broker(id); ok {

@@ -9,46 +9,44 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// register announces this process to the cluster. The command visits every
-// partition that the node led, which may take several rounds.
+// register registers this process with the cluster. The command updates every partition that
+// the node led, so it may have to be proposed several times.
 func (b *Broker) register(ctx context.Context) error {
 	for {
 		var res meta.Result
-		err := b.nameListeners(ctx)
+		err := b.publishListeners(ctx)
 		if err == nil {
 			res, err = b.propose(ctx, &meta.RegisterBroker{
 				ID: b.o.Node, Incarnation: b.o.Incarnation, Directory: b.o.Directory,
 				HTTP: b.o.HTTP, Kafka: b.o.Kafka, Peer: b.o.Peer,
 			})
 		}
-		if (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown)) && sleepFor(ctx, proposalPause) {
-			continue // no majority for now, or no answer: repeating it is harmless
+		if (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown)) && sleepFor(ctx, proposalRetryDelay) {
+			continue // no quorum or no response; a retry is harmless
 		}
 		if err != nil {
 			return fmt.Errorf("register broker: %w", err)
 		}
 		b.epoch.Store(uint64(res.Value))
 		if !res.More {
-			// Only then the image has the partitions' new epochs: in the old
-			// ones this process must not append.
+			// Wait until the image has the partitions' new epochs. This process must not append in the old ones.
 			return b.meta.Await(ctx, res.Index)
 		}
 	}
 }
 
-// Epoch is this process's broker epoch, 0 before it registered.
+// Epoch returns this process's broker epoch, or 0 before it has registered.
 func (b *Broker) Epoch() uint64 { return b.epoch.Load() }
 
-// registerPause lies between two registrations of a process that runs: were
-// there another one that lives, they would take turns.
+// registerPause is the minimum time between two registrations. It slows down two live
+// processes with the same node id, which would keep replacing each other.
 const registerPause = time.Second
 
-// staysRegistered registers this process anew, until Close, when another one
-// has taken its place. That can only be one that has ended, whose registration
-// was on its way for longer: the directory, and the member of the metadata
-// group, are this one's. The controller would ignore the heartbeats of this
-// process for ever.
-func (b *Broker) staysRegistered() {
+// registrationLoop registers this process again whenever another one has replaced it, until
+// Drain. The other process must have exited with its registration in flight, because this one
+// holds the data directory and the membership in the metadata group. Without a new
+// registration, the controller would ignore this process's heartbeats forever.
+func (b *Broker) registrationLoop() {
 	for {
 		select {
 		case <-b.replaced:
@@ -75,7 +73,7 @@ func (b *Broker) staysRegistered() {
 	}
 }
 
-// checkRegistration has staysRegistered look. It does not block.
+// checkRegistration wakes registrationLoop without blocking.
 func (b *Broker) checkRegistration() {
 	select {
 	case b.replaced <- struct{}{}:

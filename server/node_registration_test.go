@@ -16,7 +16,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// registeredEpoch is the epoch that the metadata has of this node.
+// registeredEpoch returns this node's broker epoch in the metadata.
 func registeredEpoch(b *Broker) (epoch uint64) {
 	b.meta.View(func(img *meta.Image) {
 		n, _ := img.Broker(b.o.Node)
@@ -25,8 +25,8 @@ func registeredEpoch(b *Broker) (epoch uint64) {
 	return epoch
 }
 
-// The registration of a node's last process, which died with it on the way, is
-// applied after that of the present one: the process that lives registers anew.
+// The registration of a node's previous process is applied after that of the current one,
+// which then registers again.
 func TestLateRegistrationOfTheLastProcess(t *testing.T) {
 	b := newBroker(t, nil)
 	topic := mustCreate(t, b, TopicSpec{Name: "t"})
@@ -39,13 +39,13 @@ func TestLateRegistrationOfTheLastProcess(t *testing.T) {
 	}
 }
 
-// unsureMeta loses the answers to the first registrations, applied or not.
-type unsureMeta struct {
+// lossyMeta loses the responses to the first registrations, and applies every second one.
+type lossyMeta struct {
 	*soleMeta
 	lost int
 }
 
-func (m *unsureMeta) Propose(ctx context.Context, c meta.Command) (meta.Result, error) {
+func (m *lossyMeta) Propose(ctx context.Context, c meta.Command) (meta.Result, error) {
 	if _, ok := c.(*meta.RegisterBroker); !ok || m.lost == 0 {
 		return m.soleMeta.Propose(ctx, c)
 	}
@@ -58,8 +58,7 @@ func (m *unsureMeta) Propose(ctx context.Context, c meta.Command) (meta.Result, 
 	return meta.Result{}, fmt.Errorf("propose: %w", raft.ErrOutcomeUnknown)
 }
 
-// The controller dies with the registration of a starting node in hand: the
-// node asks again.
+// A starting node retries if the controller dies while its registration is in flight.
 func TestStartOutlivesAnUnknownRegistration(t *testing.T) {
 	store, err := plog.Open(t.Context(), plog.Options{
 		FS: vfs.NewMem(), Dir: "logs", JournalFileBytes: 1 << 20, MaintenanceInterval: -1, ReserveBytes: -1,
@@ -72,7 +71,7 @@ func TestStartOutlivesAnUnknownRegistration(t *testing.T) {
 		Node: 1, Incarnation: [16]byte{1}, Directory: [16]byte{2}, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 		Metrics: telemetry.NewMetrics(telemetry.NewRegistry("test")), Partitions: 1, MaxPartitions: 10,
 	})
-	m := &unsureMeta{soleMeta: &soleMeta{image: meta.NewImage(), applied: b.Applied, now: time.Now}, lost: 2}
+	m := &lossyMeta{soleMeta: &soleMeta{image: meta.NewImage(), applied: b.Applied, now: time.Now}, lost: 2}
 	if err := b.Start(t.Context(), m, store); err != nil {
 		t.Errorf("start: %v", err)
 	} else if registeredEpoch(b) != b.Epoch() {

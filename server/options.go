@@ -13,12 +13,11 @@ import (
 // Options configure a Broker. Node, Now, Logger and Metrics are required.
 type Options struct {
 	Node NodeID
-	// Incarnation is random, made anew by each start of the process;
-	// Directory by each creation of the data directory.
+	// Incarnation is a random id of this process, and Directory one of the data directory.
 	Incarnation, Directory [16]byte
 	// HTTP, Kafka and Peer are the advertised addresses, host:port.
 	HTTP, Kafka, Peer string
-	// Listeners are those of all listeners that have names.
+	// Listeners are the advertised addresses of the named listeners.
 	Listeners Listeners
 
 	Now     func() time.Time
@@ -35,32 +34,29 @@ type Options struct {
 	Partitions  int32
 	Replication int16
 	MinInsync   int16
-	// MaxPartitions bounds the partitions of all topics together.
+	// MaxPartitions limits the partitions of all topics together.
 	MaxPartitions int
-	// MaxBatchRecords and MaxDecompressed bound one batch.
+	// MaxBatchRecords and MaxDecompressed limit one batch.
 	MaxBatchRecords, MaxDecompressed int
 
-	// OrphanAge is for how long a transaction is open before its partition's leader
-	// asks whether it still has a coordinator. Default 16 minutes: none may take so
-	// long.
+	// OrphanAge is how long a transaction may be open before the partition's leader checks that it
+	// still has a coordinator. The default of 16 minutes exceeds the longest transaction timeout.
 	OrphanAge time.Duration
 
-	// Mutation is for tests of the tests.
+	// Mutation is for tests that check that other tests detect a bug.
 	Mutation Mutation
 	// Tuning is for tests that exceed internal limits.
 	Tuning Tuning
 }
 
-// Mutation switches safeguards of a broker off, for tests that must fail then.
-// The zero value is the real broker; no flag, variable or file of a node makes
-// another.
+// Mutation disables safeguards of a broker, to check that tests then fail. The zero value is
+// the production broker, and no flag, variable or file of a node changes it.
 type Mutation struct {
-	// Unconfirmed lets a leader answer finally without asking whether another
-	// was elected.
+	// Unconfirmed lets a leader skip the check that no other leader has been elected.
 	Unconfirmed bool
-	// OldAssignment deletes a replica by what this node shows, which may be old.
+	// OldAssignment deletes a replica based on this node's metadata, which may be stale.
 	OldAssignment bool
-	// Partition is that of every partition.
+	// Partition applies to every partition.
 	Partition partition.Mutation
 }
 

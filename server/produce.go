@@ -27,7 +27,7 @@ func (b *Broker) ResolveTopic(ctx context.Context, name string, autoCreate bool)
 // has no ID.
 func (b *Broker) ResolveSpec(ctx context.Context, spec TopicSpec, autoCreate bool) (Topic, error) {
 	name := spec.Name
-	e, err := b.dir.topic(name)
+	e, err := b.cache.topic(name)
 	if err == nil {
 		return e.topic, nil
 	}
@@ -54,14 +54,14 @@ type Placed struct {
 // p, or to one that ChoosePartition picks.
 func (b *Broker) Append(ctx context.Context, topic string, p int32, r partition.RecordAppend,
 ) (Placed, *replica.Pending, error) {
-	e, err := b.dir.topic(topic)
+	e, err := b.cache.topic(topic)
 	if err == nil && p == AnyPartition {
-		p, err = b.choose(ctx, e, e.topic.Partitions, r.Key, r.Attempt())
+		p, err = b.choosePartition(ctx, e, e.topic.Partitions, r.Key, r.Attempt())
 	}
 	if err != nil {
 		return Placed{Partition: AnyPartition}, nil, err
 	}
-	part, err := e.part(p)
+	part, err := e.partition(p)
 	if err != nil {
 		return Placed{Partition: AnyPartition}, nil, err
 	}
@@ -75,16 +75,16 @@ func (b *Broker) Append(ctx context.Context, topic string, p int32, r partition.
 // was applied.
 func (b *Broker) BeginRecord(ctx context.Context, topic string, p int32, r partition.RecordAppend,
 ) (*replica.Pending, error) {
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return nil, err
 	}
 	return b.appendTo(ctx, e, part, r)
 }
 
-func (b *Broker) appendTo(ctx context.Context, e *entry, part *part, r partition.RecordAppend,
+func (b *Broker) appendTo(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.RecordAppend,
 ) (*replica.Pending, error) {
-	if err := e.open(part.number); err != nil {
+	if err := e.checkWritable(part.number); err != nil {
 		return nil, err
 	}
 	return b.send(ctx, e, part, r)
@@ -93,7 +93,7 @@ func (b *Broker) appendTo(ctx context.Context, e *entry, part *part, r partition
 // AppendInternal appends a record to partition 0 of a topic of the broker's own,
 // as EnsureInternalTopic makes them, and waits until it is safe.
 func (b *Broker) AppendInternal(ctx context.Context, topic string, value []byte) error {
-	e, part, err := b.dir.part(topic, 0)
+	e, part, err := b.cache.partition(topic, 0)
 	if err != nil {
 		return err
 	}
@@ -108,37 +108,37 @@ func (b *Broker) AppendInternal(ctx context.Context, topic string, value []byte)
 }
 
 // send appends one record where its partition is led.
-func (b *Broker) send(ctx context.Context, e *entry, part *part, r partition.RecordAppend) (*replica.Pending, error) {
+func (b *Broker) send(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.RecordAppend) (*replica.Pending, error) {
 	topic, p := e.topic.Name, part.number
-	leader, err := b.remote(part)
+	leader, err := b.remoteLeader(part)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("append %s/%d: %w", topic, p, err)
 	case leader == nil:
 		return b.beginRecord(ctx, e, part, r)
 	}
-	ctx, done := b.forwarding(ctx, e, p)
+	ctx, done := b.startForwardedAppend(ctx, e, p)
 	return leader.Record(ctx, logID(e.topic.ID, p), &r, done), nil
 }
 
 // beginRecord appends one record to a partition that this node leads.
-func (b *Broker) beginRecord(ctx context.Context, e *entry, part *part, r partition.RecordAppend,
+func (b *Broker) beginRecord(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.RecordAppend,
 ) (*replica.Pending, error) {
 	if r.Producer == nil {
 		return b.stageRecord(ctx, e, part, &r)
 	}
 	log := logID(e.topic.ID, part.number)
-	r.Rejected = b.lobby.rejected.find(b.o.Now, log, e.topic.Name, r.Producer.ID)
+	r.Rejected = b.admission.rejected.find(b.o.Now, log, e.topic.Name, r.Producer.ID)
 	pending, err := b.stageRecord(ctx, e, part, &r)
 	if err != nil {
 		b.noteRejected(log, e.topic.Name, *r.Producer, 1, err)
 	} else if r.Rejected != nil && !r.Producer.Follows(r.Rejected) {
-		b.lobby.rejected.forget(log, e.topic.Name, r.Producer.ID)
+		b.admission.rejected.forget(log, e.topic.Name, r.Producer.ID)
 	}
 	return pending, err
 }
 
-func (b *Broker) stageRecord(ctx context.Context, e *entry, part *part, r *partition.RecordAppend,
+func (b *Broker) stageRecord(ctx context.Context, e *topicEntry, part *partitionEntry, r *partition.RecordAppend,
 ) (*replica.Pending, error) {
 	topic, p := e.topic.Name, part.number
 	if r.Timestamp >= 0 {
@@ -166,7 +166,7 @@ func (b *Broker) stageRecord(ctx context.Context, e *entry, part *part, r *parti
 		pending, err = rep.BeginRecord(*r)
 	}
 	if err != nil {
-		return b.finalAppend(ctx, e, rep, b.refused(span, e, p, err))
+		return b.confirmAppendRejection(ctx, e, rep, b.refused(span, e, p, err))
 	}
 	b.counters.records.Inc()
 	b.counters.recordBytes.Add(float64(len(r.Key) + len(r.Value)))
@@ -179,26 +179,26 @@ func (b *Broker) stageRecord(ctx context.Context, e *entry, part *part, r *parti
 // now: nothing was applied.
 func (b *Broker) BeginBatch(ctx context.Context, topic string, p int32, r partition.BatchAppend,
 ) (*replica.Pending, error) {
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err == nil {
-		err = e.open(p)
+		err = e.checkWritable(p)
 	}
 	if err != nil {
 		return nil, err
 	}
-	leader, err := b.remote(part)
+	leader, err := b.remoteLeader(part)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("append %s/%d: %w", topic, p, err)
 	case leader == nil:
 		return b.beginBatch(ctx, e, part, r)
 	}
-	ctx, done := b.forwarding(ctx, e, p)
+	ctx, done := b.startForwardedAppend(ctx, e, p)
 	return leader.Batch(ctx, logID(e.topic.ID, p), &r, done), nil
 }
 
 // beginBatch appends one record batch to a partition that this node leads.
-func (b *Broker) beginBatch(ctx context.Context, e *entry, part *part, r partition.BatchAppend,
+func (b *Broker) beginBatch(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.BatchAppend,
 ) (*replica.Pending, error) {
 	pending, err := b.stageBatch(ctx, e, part, r)
 	if err != nil {
@@ -207,7 +207,7 @@ func (b *Broker) beginBatch(ctx context.Context, e *entry, part *part, r partiti
 	return pending, err
 }
 
-func (b *Broker) stageBatch(ctx context.Context, e *entry, part *part, r partition.BatchAppend,
+func (b *Broker) stageBatch(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.BatchAppend,
 ) (*replica.Pending, error) {
 	topic, p := e.topic.Name, part.number
 	// Each record was judged where the batch came in; only the highest time is in the header.
@@ -232,7 +232,7 @@ func (b *Broker) stageBatch(ctx context.Context, e *entry, part *part, r partiti
 		pending, err = b.beginTransactional(ctx, e, rep, r)
 	}
 	if err != nil {
-		return b.finalAppend(ctx, e, rep, b.refused(span, e, p, err))
+		return b.confirmAppendRejection(ctx, e, rep, b.refused(span, e, p, err))
 	}
 	b.counters.batchRecords.Add(float64(r.Header.Count))
 	b.counters.batchBytes.Add(float64(size))
@@ -247,7 +247,7 @@ func (b *Broker) SetFence(ctx context.Context, topic string, p int32, token stri
 	if err := b.checkNotInternal(topic, "set fence of"); err != nil {
 		return 0, err
 	}
-	return ask(ctx, b, topic, p, "set fence of", &forward.SetFence, forward.Fence{Token: token, Expect: expect})
+	return callLeader(ctx, b, topic, p, "set fence of", &forward.SetFence, forward.Fence{Token: token, Expect: expect})
 }
 
 // checkTimes judges the clients' timestamps by message.timestamp.before.max.ms
@@ -270,14 +270,14 @@ func (b *Broker) checkTimes(v *topicconfig.Values, t record.Times) error {
 }
 
 // refused explains and counts an append that did not begin.
-func (b *Broker) refused(span *telemetry.Append, e *entry, p int32, err error) error {
+func (b *Broker) refused(span *telemetry.Append, e *topicEntry, p int32, err error) error {
 	switch {
 	case errors.Is(err, partition.ErrThrottled):
 		b.o.Metrics.Rejected.WithLabelValues("throttled").Inc()
 	case errors.Is(err, partition.ErrDiskFull):
 		b.o.Metrics.Rejected.WithLabelValues("disk_full").Inc()
 	}
-	e.parts[p].turnedDown(err)
+	e.partitions[p].noteResumed(err)
 	err = b.explain(e, p, fmt.Errorf("append %s/%d: %w", e.topic.Name, p, err))
 	if span != nil {
 		span.Fail(err)
@@ -291,8 +291,8 @@ func follow(span *telemetry.Append, pending *replica.Pending) {
 	}
 }
 
-// open refuses clients' appends to the broker's own topics.
-func (e *entry) open(p int32) error {
+// checkWritable refuses clients' appends to the broker's own topics.
+func (e *topicEntry) checkWritable(p int32) error {
 	if e.topic.Internal {
 		return fmt.Errorf("append %s/%d: %w", e.topic.Name, p, ErrReservedTopic)
 	}

@@ -21,7 +21,7 @@ const (
 	// producerTTL is how long an HTTP producer's name keeps its id without
 	// use; a use after half of it renews it.
 	producerTTL = 7 * 24 * time.Hour
-	// MaxProducerName bounds an HTTP producer's name in bytes.
+	// MaxProducerName limits an HTTP producer's name in bytes.
 	MaxProducerName = meta.MaxProducerName
 )
 
@@ -33,8 +33,7 @@ type pidBlock struct {
 	stale atomic.Bool
 }
 
-// applied gives the block up where events of the metadata log say that its ids
-// may be others'.
+// applied marks the block as stale if the events show that its ids may be in use elsewhere.
 func (p *pidBlock) applied(events []meta.Event) {
 	for _, e := range events {
 		switch e.(type) {
@@ -44,9 +43,8 @@ func (p *pidBlock) applied(events []meta.Event) {
 	}
 }
 
-// AllocateProducerID gives out a producer id that nobody else in the cluster
-// has or had (Kafka's InitProducerId without a transactional id). The epoch of
-// a new id is 0.
+// AllocateProducerID returns a producer id that has never been used in the cluster (Kafka's
+// InitProducerId without a transactional id). The epoch of a new id is 0.
 func (b *Broker) AllocateProducerID(ctx context.Context) (id int64, epoch int16, err error) {
 	p := &b.pids
 	p.mu.Lock()
@@ -128,7 +126,7 @@ func (b *Broker) mapProducer(ctx context.Context, name string) (int64, error) {
 	if found && now < known.ExpiresMs-producerTTL.Milliseconds()/2 {
 		return known.ID, nil
 	}
-	if err := b.roomForMetadata(); err != nil {
+	if err := b.checkDiskSpace(); err != nil {
 		return 0, err
 	}
 	res, err := b.propose(ctx, &meta.MapProducer{Name: name, TTLMs: producerTTL.Milliseconds()})

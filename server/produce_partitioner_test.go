@@ -12,28 +12,28 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// While a topic grows, a key's home stays or becomes a new partition, and every
-// former home is in the list.
-func TestHomes(t *testing.T) {
+// As a topic grows, a key keeps its partition or moves to a new one, and the list has all its
+// former partitions.
+func TestJumpHashPartitions(t *testing.T) {
 	const most = 64
 	counts := make([]int, most)
 	for k := range 2000 {
 		key := "key-" + strconv.Itoa(k)
-		full := homes(nil, key, most)
+		full := jumpHashPartitions(nil, key, most)
 		was := int32(-1)
 		for n := int32(1); n <= most; n++ {
-			list := homes(nil, key, n)
-			home := list[len(list)-1]
-			if home >= n || home < 0 {
-				t.Fatalf("%s: home %d of %d", key, home, n)
+			list := jumpHashPartitions(nil, key, n)
+			current := list[len(list)-1]
+			if current >= n || current < 0 {
+				t.Fatalf("%s: home %d of %d", key, current, n)
 			}
-			if home != was && home != n-1 {
-				t.Fatalf("%s: from %d to %d when partition %d came", key, was, home, n-1)
+			if current != was && current != n-1 {
+				t.Fatalf("%s: from %d to %d when partition %d came", key, was, current, n-1)
 			}
-			if !slices.Contains(full, home) {
-				t.Fatalf("%s: former home %d is not in %v", key, home, full)
+			if !slices.Contains(full, current) {
+				t.Fatalf("%s: former home %d is not in %v", key, current, full)
 			}
-			was = home
+			was = current
 		}
 		counts[was]++
 	}
@@ -44,13 +44,13 @@ func TestHomes(t *testing.T) {
 	}
 }
 
-// A record's key has one home for each number of partitions that its topic had.
-func TestHomesOfKey(t *testing.T) {
+// The list has a record key's partition for each partition count that the topic has had.
+func TestKeyPartitions(t *testing.T) {
 	for k := range 200 {
 		key := []byte("key-" + strconv.Itoa(k))
-		list := homesOfKey(nil, key, layouts{counts: []int32{1, 4, 6}}, record.PartitionerMurmur2, 12)
-		if home := list[len(list)-1]; home != record.PartitionForKey(key, 12) {
-			t.Fatalf("%s: home %d", key, home)
+		list := keyPartitions(nil, key, layouts{counts: []int32{1, 4, 6}}, record.PartitionerMurmur2, 12)
+		if current := list[len(list)-1]; current != record.PartitionForKey(key, 12) {
+			t.Fatalf("%s: home %d", key, current)
 		}
 		for _, n := range []int32{1, 4, 6} {
 			if !slices.Contains(list, record.PartitionForKey(key, n)) {
@@ -63,9 +63,9 @@ func TestHomesOfKey(t *testing.T) {
 	}
 }
 
-// The repeat of a request meets the first attempt though partitions were added
-// between the two, more than once; also when the record has a key of its own.
-func TestIdempotencyKeyKeepsItsHome(t *testing.T) {
+// A retry reaches the partition of the first attempt although the topic has grown several
+// times in between, also if the record has a key.
+func TestIdempotencyKeyKeepsItsPartition(t *testing.T) {
 	for _, keyed := range []bool{false, true} {
 		b := newBroker(t, nil)
 		topic := mustCreate(t, b, TopicSpec{Name: "t", Partitions: 2})
@@ -108,7 +108,7 @@ func TestIdempotencyKeyKeepsItsHome(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.meta.View(func(img *meta.Image) {
-			if left := img.Entries(countsSpace); len(left) > 0 {
+			if left := img.Entries(layoutsSpace); len(left) > 0 {
 				t.Errorf("of the deleted topic is left: %v", left)
 			}
 		})
@@ -123,10 +123,10 @@ func mustChoose(t *testing.T, b *Broker, topic Topic, key []byte, idempotencyKey
 	return p
 }
 
-// Few records are spread, too.
+// Records are also spread at a low rate.
 func TestStickyTurnsEnd(t *testing.T) {
 	now := time.Unix(1, 0)
-	var s sticky
+	var s stickyCounter
 	turns := map[uint32]int{}
 	for range 10 {
 		turns[s.turn(now)]++

@@ -189,7 +189,7 @@ func (b *Broker) noteRejected(log plog.ID, topic string, seq partition.ProducerS
 	if seq.ID < 0 || seq.Seq < 0 {
 		return
 	}
-	r, now, keys := &b.lobby.rejected, b.o.Now(), sequenceKeys(log, topic, seq.ID)
+	r, now, keys := &b.admission.rejected, b.o.Now(), sequenceKeys(log, topic, seq.ID)
 	key := keys[0]
 	if log.Topic == (TopicID{}) {
 		key = keys[1]
@@ -212,14 +212,14 @@ func (b *Broker) noteRejected(log plog.ID, topic string, seq partition.ProducerS
 }
 
 // appendBatch passes a batch to its replica, with the rejected append that it must not skip.
-func (b *Broker) appendBatch(e *entry, rep *replica.Replica, r partition.BatchAppend) (*replica.Pending, error) {
+func (b *Broker) appendBatch(e *topicEntry, rep *replica.Replica, r partition.BatchAppend) (*replica.Pending, error) {
 	seq := batchSequence(&r.Header)
 	if seq.ID >= 0 {
-		r.Rejected = b.lobby.rejected.find(b.o.Now, rep.ID(), e.topic.Name, seq.ID)
+		r.Rejected = b.admission.rejected.find(b.o.Now, rep.ID(), e.topic.Name, seq.ID)
 	}
 	pending, err := rep.BeginBatch(r)
 	if err == nil && r.Rejected != nil {
-		b.lobby.rejected.forget(rep.ID(), e.topic.Name, seq.ID)
+		b.admission.rejected.forget(rep.ID(), e.topic.Name, seq.ID)
 	}
 	return pending, err
 }

@@ -106,7 +106,7 @@ func TestProducerIDs(t *testing.T) {
 	if other, err := b.ProducerID(t.Context(), "b"); err != nil || other == a {
 		t.Errorf("another name: %d %v", other, err)
 	}
-	for range 5 { // used now and then, it lives on
+	for range 5 { // occasional use keeps the mapping alive
 		now.Add(producerTTL.Milliseconds() * 3 / 4)
 		if again, err := b.ProducerID(t.Context(), "a"); err != nil || again != a {
 			t.Errorf("id %d became %d: %v", a, again, err)
@@ -123,8 +123,8 @@ func TestProducerIDs(t *testing.T) {
 	}
 }
 
-// BenchmarkBeginRecord is the broker's part of one acknowledged record, 64
-// producers at once; the disk is memory.
+// BenchmarkBeginRecord measures the broker's share of one acknowledged record, with 64
+// concurrent producers and an in-memory disk.
 func BenchmarkBeginRecord(b *testing.B) {
 	broker := newBroker(b, nil)
 	mustCreate(b, broker, TopicSpec{Name: "t"})

@@ -41,7 +41,7 @@ type UploadPlan struct {
 	Owner partition.Owner
 
 	b   *Broker
-	e   *entry
+	e   *topicEntry
 	key string
 	// lineKeys has the partitions that hold lines of an attempt made without manifests,
 	// and those that have not responded yet.
@@ -80,7 +80,7 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 	if !b.allows(format.Uploads) && (!req.AwaitFormat || !b.awaitAllowed(ctx, format.Uploads)) {
 		return nil, nil
 	}
-	e, p := b.dir.id(req.Topic.ID), req.Partition
+	e, p := b.cache.topicByID(req.Topic.ID), req.Partition
 	plan := &UploadPlan{
 		Layout: partition.Layout{Partitions: req.Topic.Partitions},
 		Owner:  b.KeyOwner(req.User),
@@ -92,9 +92,9 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 	plan.Partitioner = e.partitioner()
 	var former int32 // the partitions below it may know an attempt with another layout
 	switch {
-	case p != AnyPartition || b.o.Now().Sub(e.since) > askFormerHomes:
+	case p != AnyPartition || b.o.Now().Sub(e.layoutSince) > formerLayoutTTL:
 	case len(e.former.partitioners) > 0:
-		former = int32(len(e.parts))
+		former = int32(len(e.partitions))
 	case len(e.former.counts) > 0:
 		former = slices.Max(e.former.counts)
 	}
@@ -107,7 +107,7 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 	g.SetLimit(describeParallel)
 	brief, cancel := context.WithTimeout(ctx, describeAheadTimeout)
 	defer cancel()
-	for _, part := range e.parts {
+	for _, part := range e.partitions {
 		needed := part.number < former
 		if p != AnyPartition && p != part.number || !needed && part.lineKeys.settled.Load() {
 			continue
@@ -142,10 +142,10 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 }
 
 // describe queries a partition, with wait through a failover.
-func (p *UploadPlan) describe(ctx context.Context, of *part, wait bool) (partition.UploadInfo, error) {
-	query := ask[partition.ScopedKey, partition.UploadInfo]
+func (p *UploadPlan) describe(ctx context.Context, of *partitionEntry, wait bool) (partition.UploadInfo, error) {
+	query := callLeader[partition.ScopedKey, partition.UploadInfo]
 	if wait {
-		query = askAgain[partition.ScopedKey, partition.UploadInfo]
+		query = callLeaderWithRetry[partition.ScopedKey, partition.UploadInfo]
 	}
 	ctx, cancel := context.WithTimeout(ctx, describeUploadTimeout)
 	defer cancel()
@@ -187,7 +187,7 @@ func (p *UploadPlan) hasLineKeys(ctx context.Context, number int32) (bool, error
 	if q.found || q.err != nil {
 		return q.found, q.err
 	}
-	of := p.e.parts[number]
+	of := p.e.partitions[number]
 	hadNone := of.lineKeys.since.Load() != 0
 	info, err := p.describe(ctx, of, !q.waited && !hadNone)
 	switch q.waited = true; {
@@ -208,10 +208,10 @@ func (p *UploadPlan) hasLineKeys(ctx context.Context, number int32) (bool, error
 // All attempts decide alike, because a line key that is not stored yet goes only to its
 // partition in the plan's layout, and only if that one has line keys already.
 func (p *UploadPlan) FindLineKey(ctx context.Context, number int32, recordKey []byte, line partition.Attempt) (at int32, ok bool, err error) {
-	var room [24]int32
+	var buf [24]int32
 	var others []int32
 	if number == AnyPartition {
-		others = p.b.recentHomes(room[:0], p.e, int32(len(p.e.parts)), recordKey, line.Key)
+		others = p.b.candidatePartitions(buf[:0], p.e, int32(len(p.e.partitions)), recordKey, line.Key)
 		if recordKey != nil {
 			number = p.Partitioner.Partition(recordKey, p.Partitions)
 		} else {
@@ -237,8 +237,8 @@ func (p *UploadPlan) FindLineKey(ctx context.Context, number int32, recordKey []
 
 // PartitionOfBlock is the partition of the lines of a named block that have no record key.
 func (p *UploadPlan) PartitionOfBlock(block string) int32 {
-	var room [24]int32
-	list := homes(room[:0], block, p.Partitions)
+	var buf [24]int32
+	list := jumpHashPartitions(buf[:0], block, p.Partitions)
 	return list[len(list)-1]
 }
 

@@ -20,16 +20,16 @@ const maxReadBytes = 64 << 20
 // waits up to req.Wait, woken by the partition's watermark; the result is then
 // empty, not an error. It returns early, empty, when the node begins to shut
 // down. While the partition changes its leader it waits for the next one, up
-// to failoverTime.
+// to FailoverTime.
 func (b *Broker) Read(ctx context.Context, req ReadRequest) (ReadResult, error) {
-	e, part, err := b.dir.part(req.Topic, req.Partition)
+	e, part, err := b.cache.partition(req.Topic, req.Partition)
 	if err != nil {
 		return ReadResult{}, err
 	}
 	req.MaxBytes, req.Stream = min(max(req.MaxBytes, 1), maxReadBytes), false
 	var res ReadResult
-	err = b.throughFailover(ctx, func() error {
-		leader, err := b.remote(part)
+	err = b.retryOnFailover(ctx, func() error {
+		leader, err := b.remoteLeader(part)
 		switch {
 		case err != nil:
 			return fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, err)
@@ -49,10 +49,10 @@ func (b *Broker) Read(ctx context.Context, req ReadRequest) (ReadResult, error) 
 // readThere reads from the node that leads. When this node begins to shut down
 // it asks again without waiting: what it says must be the leader's answer.
 // Looks that find nothing leave no spans: streams look for ever.
-func (b *Broker) readThere(ctx context.Context, leader *forward.Client, e *entry, req ReadRequest) (ReadResult, error) {
+func (b *Broker) readThere(ctx context.Context, leader *forward.Client, e *topicEntry, req ReadRequest) (ReadResult, error) {
 	there := forward.Read{Offset: req.Offset, MaxBytes: req.MaxBytes, Isolation: req.Isolation, Wait: req.Wait}
 	ctx, end := telemetry.StartForward(ctx, b.o.Tracer, e.topic.Name, req.Partition)
-	ask := func(ctx context.Context) ([]byte, partition.Offsets, error) {
+	call := func(ctx context.Context) ([]byte, partition.Offsets, error) {
 		return leader.Read(ctx, logID(e.topic.ID, req.Partition), there)
 	}
 	patient := there.Wait > 0 && b.drained.Err() == nil
@@ -63,16 +63,16 @@ func (b *Broker) readThere(ctx context.Context, leader *forward.Client, e *entry
 	} else {
 		there.Wait = 0
 	}
-	batches, offsets, err := ask(waiting)
+	batches, offsets, err := call(waiting)
 	if err != nil && patient && waiting.Err() != nil && ctx.Err() == nil {
 		there.Wait = 0
-		batches, offsets, err = ask(ctx)
+		batches, offsets, err = call(ctx)
 	}
 	if worthSpan(batches, err) {
 		end(err)
 	}
 	if err != nil {
-		return ReadResult{}, b.relayed(e, req.Partition, err)
+		return ReadResult{}, b.remoteError(e, req.Partition, err)
 	}
 	b.o.Metrics.Read.Add(float64(len(batches)))
 	return ReadResult{TopicID: e.topic.ID, Batches: batches, Offsets: offsets}, nil
@@ -85,7 +85,7 @@ func worthSpan(batches []byte, err error) bool {
 }
 
 // read reads from a partition that this node leads.
-func (b *Broker) read(ctx context.Context, e *entry, part *part, req ReadRequest) (ReadResult, error) {
+func (b *Broker) read(ctx context.Context, e *topicEntry, part *partitionEntry, req ReadRequest) (ReadResult, error) {
 	rep, err := b.replicaOf(e, part)
 	if err != nil {
 		return ReadResult{}, err
@@ -117,7 +117,7 @@ func (b *Broker) read(ctx context.Context, e *entry, part *part, req ReadRequest
 	}
 }
 
-func (b *Broker) readOnce(ctx context.Context, e *entry, rep *replica.Replica, req ReadRequest) (ReadResult, error) {
+func (b *Broker) readOnce(ctx context.Context, e *topicEntry, rep *replica.Replica, req ReadRequest) (ReadResult, error) {
 	if req.Stream {
 		if s, offsets := rep.Stream(req.Offset, req.MaxBytes, req.Isolation); s != nil {
 			b.o.Metrics.Read.Add(float64(s.Size()))
@@ -125,7 +125,7 @@ func (b *Broker) readOnce(ctx context.Context, e *entry, rep *replica.Replica, r
 		}
 	}
 	batches, offsets, err := rep.Read(req.Offset, req.MaxBytes, req.Isolation)
-	if err = b.final(ctx, e, rep, err); err != nil {
+	if err = b.confirmRejection(ctx, e, rep, err); err != nil {
 		return ReadResult{}, b.explain(e, req.Partition, fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, err))
 	}
 	b.o.Metrics.Read.Add(float64(len(batches)))
@@ -135,10 +135,10 @@ func (b *Broker) readOnce(ctx context.Context, e *entry, rep *replica.Replica, r
 // Offsets tells a partition's offsets. A leader that does not know yet where
 // the committed log ends answers ErrOffsetNotAvailable of package partition.
 func (b *Broker) Offsets(ctx context.Context, topic string, p int32) (partition.Offsets, error) {
-	return askAgain(ctx, b, topic, p, "offsets of", &forward.Offsets, struct{}{})
+	return callLeaderWithRetry(ctx, b, topic, p, "offsets of", &forward.Offsets, struct{}{})
 }
 
-func (b *Broker) offsets(e *entry, part *part) (partition.Offsets, error) {
+func (b *Broker) offsets(e *topicEntry, part *partitionEntry) (partition.Offsets, error) {
 	rep, err := b.replicaOf(e, part)
 	if err != nil {
 		return partition.Offsets{}, err
@@ -152,7 +152,7 @@ func (b *Broker) offsets(e *entry, part *part) (partition.Offsets, error) {
 
 // await waits until a partition that this node leads has other offsets than
 // known, or is not led here any more.
-func (b *Broker) await(ctx context.Context, e *entry, part *part, known partition.Offsets) (partition.Offsets, error) {
+func (b *Broker) await(ctx context.Context, e *topicEntry, part *partitionEntry, known partition.Offsets) (partition.Offsets, error) {
 	rep, err := b.replicaOf(e, part)
 	if err != nil {
 		return partition.Offsets{}, err
@@ -184,7 +184,7 @@ func sameToReaders(a, b partition.Offsets) bool {
 // at or after ts; ok is false if there is none.
 func (b *Broker) OffsetForTime(ctx context.Context, topic string, p int32, ts int64,
 ) (offset, timestamp int64, ok bool, err error) {
-	at, err := askAgain(ctx, b, topic, p, "offset for time in", &forward.OffsetForTime, ts)
+	at, err := callLeaderWithRetry(ctx, b, topic, p, "offset for time in", &forward.OffsetForTime, ts)
 	return at.Offset, at.Timestamp, at.OK, err
 }
 
@@ -192,7 +192,7 @@ func (b *Broker) OffsetForTime(ctx context.Context, topic string, p int32, ts in
 // at; live is false when that was a tombstone. ErrUnknownKey if it never was.
 func (b *Broker) KeyOffset(ctx context.Context, topic string, p int32, key []byte,
 ) (offset int64, live bool, err error) {
-	at, err := askAgain(ctx, b, topic, p, "key in", &forward.KeyOffset, key)
+	at, err := callLeaderWithRetry(ctx, b, topic, p, "key in", &forward.KeyOffset, key)
 	return at.Offset, at.Live, err
 }
 
@@ -214,7 +214,7 @@ func (b *Broker) KeyOffsets(ctx context.Context, topic string, p int32, from int
 				break
 			}
 		}
-		list, err := askAgain(ctx, b, topic, p, "keys in", &forward.KeyOffsets, forward.Keys{From: from, Keys: part})
+		list, err := callLeaderWithRetry(ctx, b, topic, p, "keys in", &forward.KeyOffsets, forward.Keys{From: from, Keys: part})
 		if errors.Is(err, forward.ErrMalformed) { // an older node knows one at a time
 			list, err = b.keyByKey(ctx, topic, p, part)
 		}
@@ -275,8 +275,8 @@ func (b *Broker) RecordDiffers(ctx context.Context, at TransactionRecord, same f
 }
 
 // open finds a partition and its replica on this node.
-func (b *Broker) open(topic string, p int32) (*entry, *replica.Replica, error) {
-	e, part, err := b.dir.part(topic, p)
+func (b *Broker) open(topic string, p int32) (*topicEntry, *replica.Replica, error) {
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -35,7 +35,7 @@ type TimeQuery struct {
 // bound, from which this reads the log. That needs neither another stored index nor
 // support from the leader.
 func (b *Broker) RecordForTime(ctx context.Context, topic string, p int32, q TimeQuery) (offset, timestamp int64, ok bool, err error) {
-	e, _, err := b.dir.part(topic, p)
+	e, _, err := b.cache.partition(topic, p)
 	if err != nil {
 		return 0, 0, false, err
 	}

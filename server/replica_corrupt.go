@@ -9,47 +9,47 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// leaveTime bounds one attempt to leave the in-sync replicas: other partitions
-// wait for their roles meanwhile.
-const leaveTime = 2 * time.Second
+// roleRequestTimeout limits one metadata request during a role change, because the role
+// changes of other partitions wait for it.
+const roleRequestTimeout = 2 * time.Second
 
-// Corrupt is told by the store of a log whose durable bytes can't be read. It
-// does not block. A replica of several is replaced: it leaves the in-sync
-// replicas, and is copied anew from its leader. What the store found when it
-// was opened is found again by adoptLogs.
+// Corrupt is the store's callback for a log whose synced data is unreadable. It does not
+// block. If the partition has other replicas, this one leaves the ISR and is replicated again
+// from the leader. reconcileLogs reports the logs that were already corrupt when the store was
+// opened.
 func (b *Broker) Corrupt(id plog.ID, _ error) {
-	e := b.dir.id(id.Topic)
-	if e == nil || int(id.Partition) >= len(e.parts) {
+	e := b.cache.topicByID(id.Topic)
+	if e == nil || int(id.Partition) >= len(e.partitions) {
 		return
 	}
-	if p := e.parts[id.Partition]; b.holds(p.state.Load()) && !p.corrupt.Swap(true) {
+	if p := e.partitions[id.Partition]; b.replicatedHere(p.state.Load()) && !p.corrupt.Swap(true) {
 		b.roles.add(e, p)
 	}
 }
 
-// replace gives up a corrupt replica. Its log is moved aside only when the
-// metadata say that this node is not in sync: the last copy is never touched.
-// done is false if the partition has to stay as it is: for good, or, with an
-// error, until it is cast again.
-func (b *Broker) replace(e *entry, p *part) (done bool, err error) {
+// replaceCorrupt replaces a corrupt replica with an empty one. It moves the log aside only
+// after this node has left the ISR, so the last in-sync replica is never touched. done is
+// false if the partition stays as it is: permanently, or until the next attempt if there is an
+// error.
+func (b *Broker) replaceCorrupt(e *topicEntry, p *partitionEntry) (done bool, err error) {
 	if s := p.state.Load(); s.Lost && b.inSync(s) && p.replica.Load() == nil && p.reportedLost {
 		return false, nil // leaving again would only trigger another role change
 	}
 	id := logID(e.topic.ID, p.number)
 	b.peers.Unfollow(id)
 	p.following = nil
-	if err := b.retire(p); err != nil {
-		// A log that can't be read need not take a last snapshot, either.
+	if err := b.closeReplica(p); err != nil {
+		// The final snapshot of an unreadable log may fail too, which does no harm.
 		b.o.Logger.Warn("a corrupt replica did not close in order", "topic", e.topic.Name,
 			"partition", p.number, "error", err)
 	}
-	ctx, cancel := context.WithTimeout(b.ctx, leaveTime)
+	ctx, cancel := context.WithTimeout(b.ctx, roleRequestTimeout)
 	defer cancel()
 	res, err := b.propose(ctx, &meta.LeaveISR{
 		TopicID: e.topic.ID, Partition: p.number, Broker: b.o.Node, BrokerEpoch: b.Epoch(),
 	})
 	if err == nil {
-		err = b.dir.awaitIndex(ctx, res.Index)
+		err = b.cache.awaitIndex(ctx, res.Index)
 	}
 	if err != nil {
 		return false, fmt.Errorf("leave the in-sync replicas: %w", err)

@@ -17,32 +17,32 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// lonely are peers that are not there.
-type lonely struct{ follows atomic.Int32 }
+// stubPeers counts the calls of Follow and reaches no node.
+type stubPeers struct{ follows atomic.Int32 }
 
-func (*lonely) Leader(NodeID) *forward.Client { return nil }
-func (l *lonely) Follow(plog.ID, NodeID, replication.Followed) {
+func (*stubPeers) Leader(NodeID) *forward.Client { return nil }
+func (l *stubPeers) Follow(plog.ID, NodeID, replication.Followed) {
 	l.follows.Add(1)
 }
-func (*lonely) Unfollow(plog.ID) {}
+func (*stubPeers) Unfollow(plog.ID) {}
 
-// reluctant is metadata that does not take the first admissions of damage.
-type reluctant struct {
+// failingLeaveMeta fails the first LeaveISR commands.
+type failingLeaveMeta struct {
 	*soleMeta
 	refusals atomic.Int32
 }
 
 var errNotNow = errors.New("no controller")
 
-func (m *reluctant) Propose(ctx context.Context, c meta.Command) (meta.Result, error) {
+func (m *failingLeaveMeta) Propose(ctx context.Context, c meta.Command) (meta.Result, error) {
 	if _, ok := c.(*meta.LeaveISR); ok && m.refusals.Add(-1) >= 0 {
 		return meta.Result{}, errNotNow
 	}
 	return m.soleMeta.Propose(ctx, c)
 }
 
-// A corrupt replica is replaced though the first attempts fail, and nothing but
-// time passes between them; it follows its leader then.
+// The replacement of a corrupt replica is retried without any further event, and the replica
+// then follows its leader.
 func TestReplacingACorruptReplicaIsRepeated(t *testing.T) {
 	store, err := plog.Open(t.Context(), plog.Options{
 		FS: vfs.NewMem(), Dir: "logs", JournalFileBytes: 1 << 20, MaintenanceInterval: -1, ReserveBytes: -1,
@@ -56,9 +56,9 @@ func TestReplacingACorruptReplicaIsRepeated(t *testing.T) {
 		Metrics:    telemetry.NewMetrics(telemetry.NewRegistry("test")),
 		Partitions: 1, MaxPartitions: 100, MaxBatchRecords: 100, MaxDecompressed: 1 << 20,
 	})
-	peers := &lonely{}
+	peers := &stubPeers{}
 	b.Join(peers)
-	m := &reluctant{soleMeta: &soleMeta{image: meta.NewImage(), applied: b.Applied, now: time.Now}}
+	m := &failingLeaveMeta{soleMeta: &soleMeta{image: meta.NewImage(), applied: b.Applied, now: time.Now}}
 	m.refusals.Store(2)
 	if err := b.Start(t.Context(), m, store); err != nil {
 		t.Fatal(err)

@@ -26,8 +26,8 @@ var _ forward.LogDescriber = (*Local)(nil)
 func (l *Local) DescribeLogs(queries []forward.LogQuery) []*election.Log {
 	logs := make([]*election.Log, len(queries))
 	for i, q := range queries {
-		switch _, p, err := l.part(q.ID); {
-		case err != nil || p.discarding.Load():
+		switch _, p, err := l.partition(q.ID); {
+		case err != nil || p.removing.Load():
 		case p.corrupt.Load():
 			logs[i] = election.Corrupt()
 		default:
@@ -37,7 +37,7 @@ func (l *Local) DescribeLogs(queries []forward.LogQuery) []*election.Log {
 	return logs
 }
 
-func (b *Broker) describeLog(p *part, q forward.LogQuery) *election.Log {
+func (b *Broker) describeLog(p *partitionEntry, q forward.LogQuery) *election.Log {
 	d := &election.Log{LastEpoch: -1, Committed: p.check.committed.Load(), Common: partition.EpochEnd{Epoch: -1}}
 	log, ok := b.store.Log(q.ID)
 	if !ok {

@@ -11,8 +11,9 @@ import (
 	"github.com/chroniklog/chronik/server/replica"
 )
 
-// proposing carries replicas' proposals to the controller until Close.
-func (b *Broker) proposing() {
+// isrLoop sends the leaders' ISR changes to the controller, and has them check for lagging
+// followers, until Close.
+func (b *Broker) isrLoop() {
 	t := time.NewTicker(isrTick)
 	defer t.Stop()
 	for {
@@ -26,7 +27,7 @@ func (b *Broker) proposing() {
 			_ = g.Wait()
 		case <-t.C:
 			full := b.fullNodes()
-			b.tickLed(full)
+			b.tickLeaders(full)
 			if len(full) > 0 {
 				t.Reset(fullTick)
 			} else {
@@ -50,12 +51,12 @@ func (b *Broker) fullNodes() (full []NodeID) {
 	return full
 }
 
-// tickLed has every leader of more than one replica look for laggards.
-func (b *Broker) tickLed(full []NodeID) {
-	for _, e := range b.dir.all() {
+// tickLeaders has each replicated partition that this node leads check for lagging followers.
+func (b *Broker) tickLeaders(full []NodeID) {
+	for _, e := range b.cache.all() {
 		for _, n := range e.led {
-			p := e.parts[n]
-			if r := p.replica.Load(); r != nil && b.holds(p.state.Load()) {
+			p := e.partitions[n]
+			if r := p.replica.Load(); r != nil && b.replicatedHere(p.state.Load()) {
 				r.SetFullNodes(full)
 				r.Tick()
 			}
@@ -63,15 +64,14 @@ func (b *Broker) tickLed(full []NodeID) {
 	}
 }
 
-// proposeISR asks the controller for the change of the ISR that a replica wants.
-// It is repeated until the outcome is known: what it would add counts until
-// then, and no acknowledgement waits for less.
-func (b *Broker) proposeISR(e *entry, p *part) {
+// proposeISR proposes a leader's pending ISR change, and retries until the outcome is known.
+// Until then, acknowledgments also wait for the replicas that the change would add.
+func (b *Broker) proposeISR(e *topicEntry, p *partitionEntry) {
 	r := p.replica.Load()
 	if r == nil {
 		return
 	}
-	proposal := b.admissible(r, p)
+	proposal := b.admissibleProposal(r, p)
 	if proposal == nil {
 		return
 	}
@@ -88,7 +88,7 @@ func (b *Broker) proposeISR(e *entry, p *part) {
 	_, err := b.propose(b.ctx, cmd)
 	switch {
 	case err == nil:
-		r.ProposalStands(proposal) // until the metadata shows it here
+		r.ProposalStands(proposal) // until the cache reflects it
 		b.countISR(len(isr), len(cmd.ISR))
 		b.o.Logger.Info("in-sync replicas changed", "topic", e.topic.Name, "partition", p.number,
 			"isr", cmd.ISR, "epoch", cmd.LeaderEpoch)
@@ -104,23 +104,23 @@ func (b *Broker) proposeISR(e *entry, p *part) {
 		return
 	}
 	b.wg.Go(func() {
-		if sleepFor(b.ctx, proposalPause) && b.dir.id(e.topic.ID) != nil {
+		if sleepFor(b.ctx, proposalRetryDelay) && b.cache.topicByID(e.topic.ID) != nil {
 			b.isr.add(e, p)
 		}
 	})
 }
 
-// admissible is the change that a replica wants, without the replicas that the
-// controller would refuse, and all else with them: those taken for dead, and
-// incarnations that are no longer registered. It adds none while the leader has yet to see
-// a member's log. Nil if nothing is to be asked for.
-func (b *Broker) admissible(r *replica.Replica, of *part) *partition.Proposal {
+// admissibleProposal returns a leader's pending ISR change, or nil if there is nothing to
+// propose. It leaves out fenced replicas and those with a stale broker epoch, for which the
+// controller would reject the whole change. It adds no replica while an unconfirmed leader has
+// not seen the log of every ISR member.
+func (b *Broker) admissibleProposal(r *replica.Replica, of *partitionEntry) *partition.Proposal {
 	p := r.PendingISR()
 	if p == nil {
 		return nil
 	}
 	var absent []NodeID
-	anew := map[NodeID]uint64{} // live ones, and their broker epochs
+	restarted := map[NodeID]uint64{} // the broker epochs of live nodes that have registered again
 	b.meta.View(func(img *meta.Image) {
 		for _, m := range p.ISR {
 			n, ok := img.Broker(m.Node)
@@ -129,11 +129,11 @@ func (b *Broker) admissible(r *replica.Replica, of *part) *partition.Proposal {
 				absent = append(absent, m.Node)
 			}
 			if registered && !n.Fenced {
-				anew[m.Node] = n.Epoch
+				restarted[m.Node] = n.Epoch
 			}
 		}
 	})
-	for id, epoch := range anew {
+	for id, epoch := range restarted {
 		r.Registered(id, epoch)
 	}
 	if of.check.awaitsMember(b.o.Node, of.state.Load()) {

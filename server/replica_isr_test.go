@@ -19,15 +19,15 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// altering is metadata whose answers to changes of ISRs a test decides.
-type altering struct {
+// scriptedISRMeta lets a test decide the outcome of each ISR change.
+type scriptedISRMeta struct {
 	*soleMeta
 	mu     sync.Mutex
 	asked  []*meta.AlterPartition
 	answer func(nth int, c *meta.AlterPartition, apply func() error) error // nil: applies all
 }
 
-func (m *altering) Propose(ctx context.Context, c meta.Command) (meta.Result, error) {
+func (m *scriptedISRMeta) Propose(ctx context.Context, c meta.Command) (meta.Result, error) {
 	a, ok := c.(*meta.AlterPartition)
 	if !ok {
 		return m.soleMeta.Propose(ctx, c)
@@ -47,21 +47,21 @@ func (m *altering) Propose(ctx context.Context, c meta.Command) (meta.Result, er
 	return r, err
 }
 
-func (m *altering) answers(f func(nth int, c *meta.AlterPartition, apply func() error) error) {
+func (m *scriptedISRMeta) answers(f func(nth int, c *meta.AlterPartition, apply func() error) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.answer = f
 }
 
-func (m *altering) count() int {
+func (m *scriptedISRMeta) count() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.asked)
 }
 
-// replicatingBroker is node 1 of a cluster whose other nodes, 2 to nodes, are
-// what the test says of them.
-func replicatingBroker(t *testing.T, nodes NodeID, peers Peers, mutation Mutation) (*Broker, *altering) {
+// replicatingBroker starts node 1 of a cluster. The nodes from 2 to nodes are only registered;
+// the test acts for them.
+func replicatingBroker(t *testing.T, nodes NodeID, peers Peers, mutation Mutation) (*Broker, *scriptedISRMeta) {
 	t.Helper()
 	store, err := plog.Open(t.Context(), plog.Options{
 		FS: vfs.NewMem(), Dir: "logs", JournalFileBytes: 1 << 20, MaintenanceInterval: -1, ReserveBytes: -1,
@@ -78,7 +78,7 @@ func replicatingBroker(t *testing.T, nodes NodeID, peers Peers, mutation Mutatio
 	if peers != nil {
 		b.Join(peers)
 	}
-	m := &altering{soleMeta: &soleMeta{image: meta.NewImage(), applied: b.Applied, now: time.Now}}
+	m := &scriptedISRMeta{soleMeta: &soleMeta{image: meta.NewImage(), applied: b.Applied, now: time.Now}}
 	if err := b.Start(t.Context(), m, store); err != nil {
 		t.Fatal(err)
 	}
@@ -93,8 +93,8 @@ func replicatingBroker(t *testing.T, nodes NodeID, peers Peers, mutation Mutatio
 	return b, m
 }
 
-// ledAlone makes a topic of one partition that node 1 leads with nobody else in
-// sync: the others have come back a moment ago.
+// ledAlone creates a topic with one partition whose ISR is only its leader, node 1. The other
+// replicas have just been unfenced.
 func ledAlone(t *testing.T, b *Broker, id TopicID, replicas ...NodeID) {
 	t.Helper()
 	command(t, b, &meta.CreateTopic{
@@ -106,12 +106,12 @@ func ledAlone(t *testing.T, b *Broker, id TopicID, replicas ...NodeID) {
 		command(t, b, &meta.UnfenceBroker{ID: n})
 	}
 	wait.Until(t, "node 1 leads alone", func() bool {
-		e := b.dir.id(id)
-		return e != nil && slices.Equal(e.parts[0].state.Load().ISR, []NodeID{1})
+		e := b.cache.topicByID(id)
+		return e != nil && slices.Equal(e.partitions[0].state.Load().ISR, []NodeID{1})
 	})
 }
 
-// decided is what the metadata says of a topic's only partition.
+// decided returns a partition's state in the metadata.
 func decided(b *Broker, id TopicID, number int32) (p meta.Partition) {
 	b.meta.View(func(img *meta.Image) {
 		topic, _ := img.TopicByID(id)
@@ -120,7 +120,7 @@ func decided(b *Broker, id TopicID, number int32) (p meta.Partition) {
 	return p
 }
 
-// fetches is a follower that tells that it has synced everything up to end.
+// fetches simulates the fetch of a follower that has synced everything up to end.
 func fetches(t *testing.T, b *Broker, id TopicID, node NodeID, end int64) {
 	t.Helper()
 	var epoch uint64
@@ -142,9 +142,9 @@ func fetches(t *testing.T, b *Broker, id TopicID, node NodeID, end int64) {
 	}
 }
 
-// The request to take a replica into the ISR goes unanswered, and later ones
-// reach nobody. The first may be applied all the same, and that replica be
-// elected: nothing is acknowledged without it.
+// A proposal to add a replica to the ISR gets no response, and retries reach no controller.
+// The first may still be applied and the replica elected, so no write is acknowledged without
+// it.
 func TestUnansweredChangeOfISRCounts(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -182,8 +182,8 @@ func TestUnansweredChangeOfISRCounts(t *testing.T) {
 			if c.acked {
 				return
 			}
-			// The controller is back. The replica can't join any more: the
-			// leader goes on without it as soon as that is certain.
+			// The controller is back. The replica can no longer join, and the leader continues without it
+			// once that is certain.
 			command(t, b, &meta.FenceBroker{ID: 2})
 			m.answers(nil)
 			if _, err := p.Wait(t.Context()); err != nil {
@@ -196,8 +196,8 @@ func TestUnansweredChangeOfISRCounts(t *testing.T) {
 	}
 }
 
-// A change of the ISR is applied and its answer lost. While the broker waits to
-// ask again the next change becomes due: it is asked for, not the old one.
+// An ISR change is applied, but its response is lost. The next change becomes due before the
+// retry, and is proposed instead of the old one.
 func TestNextChangeOfISRIsAskedFor(t *testing.T) {
 	b, m := replicatingBroker(t, 3, nil, Mutation{})
 	id, other := TopicID{7}, TopicID{8}
@@ -209,7 +209,7 @@ func TestNextChangeOfISRIsAskedFor(t *testing.T) {
 		if nth == 0 {
 			return errors.Join(apply(), raft.ErrOutcomeUnknown)
 		}
-		if c.TopicID == other { // what is due meanwhile has to queue
+		if c.TopicID == other { // changes that become due meanwhile are queued
 			once.Do(func() { close(busy) })
 			<-release
 		}
@@ -217,18 +217,18 @@ func TestNextChangeOfISRIsAskedFor(t *testing.T) {
 	})
 	fetches(t, b, id, 2, 0)
 	wait.Until(t, "node 2 is in sync", func() bool {
-		return slices.Equal(b.dir.id(id).parts[0].state.Load().ISR, []NodeID{1, 2})
+		return slices.Equal(b.cache.topicByID(id).partitions[0].state.Load().ISR, []NodeID{1, 2})
 	})
 	fetches(t, b, other, 2, 0)
 	<-busy
 	fetches(t, b, id, 3, 0)
-	time.Sleep(2 * proposalPause) // the old one's repetition is due, too
+	time.Sleep(2 * proposalRetryDelay) // the retry of the old one is due, too
 	close(release)
 	wait.Until(t, "node 3 is in sync", func() bool { return slices.Equal(decided(b, id, 0).ISR, []NodeID{1, 2, 3}) })
 }
 
-// A replica finds its log corrupt, leaves the ISR, and copies the log anew. Its
-// leader does not take it back for what it had before.
+// A replica with a corrupt log leaves the ISR and starts over. The leader does not add it
+// again based on its earlier progress.
 func TestReplicaThatLeftIsNotTakenBackUnheard(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -244,7 +244,7 @@ func TestReplicaThatLeftIsNotTakenBackUnheard(t *testing.T) {
 			command(t, b, &meta.CreateTopic{
 				ID: id, Name: "t", Assignments: [][]NodeID{{1, 2}}, Configs: map[string]string{"min.insync.replicas": "1"},
 			})
-			wait.Until(t, "node 1 leads", func() bool { e := b.dir.id(id); return e != nil && len(e.led) == 1 })
+			wait.Until(t, "node 1 leads", func() bool { e := b.cache.topicByID(id); return e != nil && len(e.led) == 1 })
 			p, err := b.BeginRecord(t.Context(), "t", 0, plain("precious"))
 			if err != nil {
 				t.Fatal(err)
@@ -258,7 +258,7 @@ func TestReplicaThatLeftIsNotTakenBackUnheard(t *testing.T) {
 				t.Fatal(err)
 			}
 			command(t, b, &meta.LeaveISR{TopicID: id, Broker: 2})
-			r := b.dir.id(id).parts[0].replica.Load()
+			r := b.cache.topicByID(id).partitions[0].replica.Load()
 			wait.Until(t, "the leader knows", func() bool { return slices.Equal(r.ISR(), []NodeID{1}) })
 			r.Tick()
 			if asked := r.PendingISR() != nil; asked != c.back {

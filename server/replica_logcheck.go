@@ -29,7 +29,7 @@ const (
 	// checkGrace is how long after its start a node waits for replicas that are offline,
 	// if it could commit without them.
 	checkGrace = 5 * time.Second
-	// checkPause lies between two attempts to compare a log.
+	// checkPause is the wait between two attempts to compare a log.
 	checkPause = 50 * time.Millisecond
 )
 
@@ -125,7 +125,7 @@ func (c *logCheck) noteResponse(node NodeID) {
 func (b *Broker) checkGrace() time.Duration { return cmp.Or(b.o.Tuning.LogCheckGrace, checkGrace) }
 
 // queueCheck has an unconfirmed log compared if this node is to lead it.
-func (b *Broker) queueCheck(e *entry, p *part) {
+func (b *Broker) queueCheck(e *topicEntry, p *partitionEntry) {
 	if p.check.unconfirmed.Load() && p.state.Load().Leader == b.o.Node {
 		b.checks.add(e, p)
 	}
@@ -158,16 +158,16 @@ func (b *Broker) checkLogs() {
 // comparison is one partition of a round.
 type comparison struct {
 	election.Comparison
-	entry *entry
-	part  *part
+	entry *topicEntry
+	part  *partitionEntry
 	state *meta.Partition
 }
 
 // checkRound compares logs once, and reports whether it has queued any of them again.
-func (b *Broker) checkRound(parts map[*part]*entry, expired bool) (again bool) {
+func (b *Broker) checkRound(parts map[*partitionEntry]*topicEntry, expired bool) (again bool) {
 	var list []*comparison
 	var requests []logRequest
-	probes := map[*election.Peer]*part{}
+	probes := map[*election.Peer]*partitionEntry{}
 	for p, e := range parts {
 		c := b.newComparison(e, p, expired)
 		if c == nil {
@@ -206,15 +206,15 @@ func (b *Broker) checkRound(parts map[*part]*entry, expired bool) (again bool) {
 		})
 	}
 	_ = g.Wait()
-	b.dir.reached(0) // requests that wait for a leader try again
+	b.cache.advance(0) // requests that wait for a leader try again
 	return waiting.Load() > 0
 }
 
 // newComparison is nil if there is nothing to do. That of a follower which knows that
 // it is incomplete has no peers.
-func (b *Broker) newComparison(e *entry, p *part, expired bool) *comparison {
+func (b *Broker) newComparison(e *topicEntry, p *partitionEntry, expired bool) *comparison {
 	s := p.state.Load()
-	if e = b.dir.id(e.topic.ID); e == nil || !p.check.unconfirmed.Load() || !s.Complete(b.o.Node) || p.corrupt.Load() {
+	if e = b.cache.topicByID(e.topic.ID); e == nil || !p.check.unconfirmed.Load() || !s.Complete(b.o.Node) || p.corrupt.Load() {
 		return nil
 	}
 	c := &comparison{entry: e, part: p, state: s}
@@ -260,7 +260,7 @@ func (b *Broker) conclude(c *comparison, epochs map[NodeID]uint64) (finished boo
 			"topic", c.entry.topic.Name, "partition", c.part.number, "log_end", c.Own.End, "eligible", c.state.Eligible)
 		check.allow(c)
 	}
-	b.reassume(c.part)
+	b.reapplyState(c.part)
 	b.adoptLogStart(c)
 	return true
 }
@@ -295,9 +295,9 @@ func (b *Broker) demote(c *comparison, successor NodeID, successorEpoch uint64) 
 	check.mu.Lock()
 	check.ended = int64(c.state.LeaderEpoch) + 1 // it may be applied even if it times out
 	check.mu.Unlock()
-	ctx, cancel := context.WithTimeout(b.ctx, leaveTime)
+	ctx, cancel := context.WithTimeout(b.ctx, roleRequestTimeout)
 	defer cancel()
-	if err := b.change(ctx, "demote a replica", cmd); err != nil {
+	if err := b.proposeAndAwait(ctx, "demote a replica", cmd); err != nil {
 		b.o.Logger.Debug("a replica was not demoted yet", "topic", c.entry.topic.Name, "partition", c.part.number, "error", err)
 		return false
 	}
@@ -345,8 +345,8 @@ func (c *comparison) missedTrim(successor NodeID) meta.Trim {
 
 // challenge reports whether a follower that was not compared is ahead of the
 // contestable log. The leader then steps down and compares again.
-func (b *Broker) challenge(topic TopicID, p *part, f *partition.Fetch, lastEpoch int32) bool {
-	e, s, check := b.dir.id(topic), p.state.Load(), &p.check
+func (b *Broker) challenge(topic TopicID, p *partitionEntry, f *partition.Fetch, lastEpoch int32) bool {
+	e, s, check := b.cache.topicByID(topic), p.state.Load(), &p.check
 	if e == nil {
 		return false
 	}
@@ -375,13 +375,13 @@ func (b *Broker) challenge(topic TopicID, p *part, f *partition.Fetch, lastEpoch
 	check.ended, check.allowed, check.challenged = int64(s.LeaderEpoch)+1, 0, b.o.Now()
 	check.unconfirmed.Store(true)
 	check.mu.Unlock()
-	b.reassume(p)
+	b.reapplyState(p)
 	b.checks.add(e, p)
 	return true
 }
 
 // Fetched implements replication.Led.
-func (l led) Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAnswer, error) {
+func (l leaderReplica) Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAnswer, error) {
 	if l.part.check.contestable.Load() && l.b.challenge(l.topic, l.part, &f, lastEpoch) {
 		return partition.FetchAnswer{}, partition.ErrNotLeader
 	}
@@ -390,7 +390,7 @@ func (l led) Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAnswer,
 
 // noteCommitted takes the watermark that a leader reports to an unconfirmed follower.
 // A replica that counts as complete has everything below it, unless its disk is stale.
-func (b *Broker) noteCommitted(e *entry, p *part, hw int64) {
+func (b *Broker) noteCommitted(e *topicEntry, p *partitionEntry, hw int64) {
 	if !p.check.unconfirmed.Load() {
 		return
 	}

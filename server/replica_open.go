@@ -16,40 +16,40 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// part is one partition on this node: what the metadata says of it and, from
-// its first use on, its replica. Until then it is this struct only.
-type part struct {
+// partitionEntry is one partition in the cache: its metadata and, from its first use, its
+// replica on this node. An unused partition costs only this struct.
+type partitionEntry struct {
 	number  int32
 	state   atomic.Pointer[meta.Partition]
 	replica atomic.Pointer[replica.Replica]
 
 	mu      sync.Mutex      // held while the replica opens, changes its role or closes
-	gone    bool            // the topic was deleted or the broker is closed
-	assumed *meta.Partition // the state whose role the replica has
+	closed  bool            // the topic was deleted or the broker is closed
+	applied *meta.Partition // the state that was last applied to the replica
 
 	check logCheck
 
 	lineKeys lineKeyCheck
 
-	corrupt atomic.Bool // the log can't be used; casting replaces it
+	corrupt atomic.Bool // the log is unusable; roleLoop replaces it
 
-	discarding atomic.Bool // the log is being deleted: it is not opened
+	removing atomic.Bool // the log is being deleted and must not be opened
 
-	following    *following // whom the partition is copied from; casting's alone
-	reportedLost bool       // this corrupt copy was the last complete one; only casting uses it
+	following    *fetchSource // set while the replica follows; only roleLoop uses it
+	reportedLost bool         // this corrupt replica was the last complete one; only roleLoop uses it
 
-	rounds rounds // of confirmations that this node leads
+	rounds confirmRounds // of this node's leadership
 
-	proven atomic.Int64 // one more than the last epoch whose leader answered an append from here
+	proven atomic.Int64 // one more than the last epoch whose leader accepted a forwarded append
 
-	// resumed is how often the leader said that it went on after it had yielded; the
-	// epoch is the upper half.
+	// resumed is the resume count that the leader last reported (see Leader.Resumed). The upper 32
+	// bits hold its epoch.
 	resumed atomic.Int64
 }
 
-// replicaOf returns the partition's replica, opening it on first use: its log
-// is made (in memory; files appear with the first record) and its state read.
-func (b *Broker) replicaOf(e *entry, p *part) (*replica.Replica, error) {
+// replicaOf returns the partition's replica, and opens it on first use. That creates the log,
+// which has no files until the first record, and loads the partition's state.
+func (b *Broker) replicaOf(e *topicEntry, p *partitionEntry) (*replica.Replica, error) {
 	if r := p.replica.Load(); r != nil {
 		return r, nil
 	}
@@ -59,16 +59,16 @@ func (b *Broker) replicaOf(e *entry, p *part) (*replica.Replica, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open %s/%d: %w", e.topic.Name, p.number, err)
 	}
-	b.settle(p)
+	b.applyLatestState(p)
 	return r, nil
 }
 
 // openReplica is called with p.mu held.
-func (b *Broker) openReplica(e *entry, p *part) (*replica.Replica, error) {
+func (b *Broker) openReplica(e *topicEntry, p *partitionEntry) (*replica.Replica, error) {
 	if r := p.replica.Load(); r != nil {
 		return r, nil
 	}
-	if p.gone {
+	if p.closed {
 		return nil, b.goneError(e)
 	}
 	state := p.state.Load()
@@ -78,7 +78,7 @@ func (b *Broker) openReplica(e *entry, p *part) (*replica.Replica, error) {
 	if p.corrupt.Load() {
 		return nil, fmt.Errorf("%w: the replica on this node is corrupt", ErrNoLeader)
 	}
-	if p.discarding.Load() {
+	if p.removing.Load() {
 		return nil, fmt.Errorf("%w: the replica on this node is being removed", ErrNoLeader)
 	}
 	id := logID(e.topic.ID, p.number)
@@ -97,13 +97,13 @@ func (b *Broker) openReplica(e *entry, p *part) (*replica.Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.assume(p, r, state)
+	b.applyState(p, r, state)
 	p.replica.Store(r)
 	return r, nil
 }
 
-// incarnation is which life of a replica's log to open: that of the log that
-// is there. The metadata's counts for all replicas together.
+// incarnation returns the incarnation with which to open a replica's log. An existing log
+// keeps its own, because the one in the metadata is shared by all replicas.
 func (b *Broker) incarnation(id plog.ID, s *meta.Partition) uint32 {
 	if log, ok := b.store.Log(id); ok {
 		return log.Incarnation()
@@ -111,12 +111,12 @@ func (b *Broker) incarnation(id plog.ID, s *meta.Partition) uint32 {
 	return s.Incarnation
 }
 
-// assume puts the replica into the role that the metadata gives it; p.mu held.
-func (b *Broker) assume(p *part, r *replica.Replica, s *meta.Partition) {
-	if p.assumed == s {
+// applyState gives the replica the role that the metadata assigns to it. p.mu must be held.
+func (b *Broker) applyState(p *partitionEntry, r *replica.Replica, s *meta.Partition) {
+	if p.applied == s {
 		return
 	}
-	p.assumed = s
+	p.applied = s
 	leader := s.Leader
 	if leader == b.o.Node && !p.check.mayLead(s) {
 		leader = 0
@@ -131,32 +131,31 @@ func (b *Broker) assume(p *part, r *replica.Replica, s *meta.Partition) {
 	})
 }
 
-// reassume is settle after the result of mayLead has changed.
-func (b *Broker) reassume(p *part) {
+// reapplyState is applyLatestState after the result of mayLead has changed.
+func (b *Broker) reapplyState(p *partitionEntry) {
 	p.mu.Lock()
-	p.assumed = nil
-	if r := p.replica.Load(); r != nil && !p.gone {
-		b.assume(p, r, p.state.Load())
+	p.applied = nil
+	if r := p.replica.Load(); r != nil && !p.closed {
+		b.applyState(p, r, p.state.Load())
 	}
 	p.mu.Unlock()
-	b.settle(p)
+	b.applyLatestState(p)
 }
 
-// update stores new metadata of a partition and, if its replica is open, puts
-// it into its new role. It does not wait for a replica that is being opened:
-// whoever opens it settles it afterwards.
-func (b *Broker) update(p *part, s *meta.Partition) {
+// setState stores a partition's new metadata and applies it to the replica, if that is open.
+// It does not wait for a replica that is being opened; replicaOf applies the state afterwards.
+func (b *Broker) setState(p *partitionEntry, s *meta.Partition) {
 	p.state.Store(s)
-	b.settle(p)
+	b.applyLatestState(p)
 }
 
-// settle applies the latest metadata to an open replica. Whoever holds p.mu
-// settles after it has released it, so a failed TryLock loses nothing.
-func (b *Broker) settle(p *part) {
+// applyLatestState applies the latest metadata to an open replica. The holder of p.mu calls it
+// after unlocking, so a failed TryLock loses no update.
+func (b *Broker) applyLatestState(p *partitionEntry) {
 	for p.mu.TryLock() {
 		s, r := p.state.Load(), p.replica.Load()
-		if r != nil && !p.gone {
-			b.assume(p, r, s)
+		if r != nil && !p.closed {
+			b.applyState(p, r, s)
 		}
 		p.mu.Unlock()
 		if p.state.Load() == s {
@@ -167,25 +166,25 @@ func (b *Broker) settle(p *part) {
 
 func logID(topic TopicID, p int32) plog.ID { return plog.ID{Topic: topic, Partition: p} }
 
-// assigned tells whether this node is to keep a copy of a partition.
+// assigned reports whether this node is one of the partition's replicas.
 func (b *Broker) assigned(s *meta.Partition) bool { return slices.Contains(s.Replicas, b.o.Node) }
 
-// inSync tells whether this node's copy counts as one that has everything.
+// inSync reports whether this node is in the partition's ISR.
 func (b *Broker) inSync(s *meta.Partition) bool { return slices.Contains(s.ISR, b.o.Node) }
 
-// holds tells whether it is one copy of several.
-func (b *Broker) holds(s *meta.Partition) bool { return len(s.Replicas) > 1 && b.assigned(s) }
+// replicatedHere reports whether the partition has several replicas and this node is one of them.
+func (b *Broker) replicatedHere(s *meta.Partition) bool { return len(s.Replicas) > 1 && b.assigned(s) }
 
-// adoptLogs gives every log on disk the configs of its topic, so that
-// retention goes on without anybody using it, and removes the logs of topics
-// that were deleted, and of replicas that were moved, while this node was away.
-// The image has caught up: a topic that it does not know is gone.
-func (b *Broker) adoptLogs(ctx context.Context) error {
+// reconcileLogs runs at startup. It applies each topic's configs to its logs on disk, so that
+// retention also works for unused partitions. It removes the logs of topics that were deleted,
+// and of replicas that were moved, while this node was down. The image must have caught up,
+// because a topic that it lacks counts as deleted.
+func (b *Broker) reconcileLogs(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(closeParallel)
 	for _, id := range b.store.IDs() {
-		e := b.dir.id(id.Topic)
-		if e == nil || int(id.Partition) >= len(e.parts) {
+		e := b.cache.topicByID(id.Topic)
+		if e == nil || int(id.Partition) >= len(e.partitions) {
 			g.Go(func() error {
 				b.o.Logger.Info("removing the log of a deleted topic", "topic_id", fmt.Sprintf("%x", id.Topic),
 					"partition", id.Partition)
@@ -193,14 +192,14 @@ func (b *Broker) adoptLogs(ctx context.Context) error {
 			})
 			continue
 		}
-		p := e.parts[id.Partition]
+		p := e.partitions[id.Partition]
 		state := p.state.Load()
 		if !b.assigned(state) {
-			g.Go(func() error { return b.discard(e, p) })
+			g.Go(func() error { return b.removeReplica(e, p) })
 			continue
 		}
 		_, err := b.store.Create(id, logConfig(&e.values), b.incarnation(id, state))
-		if errors.Is(err, plog.ErrCorrupt) && b.holds(state) {
+		if errors.Is(err, plog.ErrCorrupt) && b.replicatedHere(state) {
 			b.Corrupt(id, err)
 			continue
 		}
@@ -216,12 +215,12 @@ func (b *Broker) adoptLogs(ctx context.Context) error {
 // that its replica last reported. They are opened one at a time, behind requests.
 func (b *Broker) resumeCleanup() {
 	for _, id := range b.store.IDs() {
-		e, p, err := b.local.part(id)
+		e, p, err := b.local.partition(id)
 		log, ok := b.store.Log(id)
 		if err != nil || !ok || log.HighWatermark() >= log.EndOffset() {
 			continue
 		}
-		if s := p.state.Load(); s.Leader != b.o.Node || b.holds(s) {
+		if s := p.state.Load(); s.Leader != b.o.Node || b.replicatedHere(s) {
 			continue
 		}
 		r, err := b.replicaOf(e, p)
@@ -231,7 +230,7 @@ func (b *Broker) resumeCleanup() {
 		if b.ctx.Err() != nil {
 			return
 		}
-		if err != nil && b.dir.id(id.Topic) != nil {
+		if err != nil && b.cache.topicByID(id.Topic) != nil {
 			b.o.Logger.Warn("retention and compaction wait for the next use of a partition",
 				"topic", e.topic.Name, "partition", p.number, "error", err)
 		}
@@ -246,8 +245,8 @@ const recoveryBytes = 1 << 20
 // for a long replay.
 func (b *Broker) recoverPartitions() {
 	var opens []func() error
-	for _, e := range b.dir.all() {
-		for _, p := range e.parts {
+	for _, e := range b.cache.all() {
+		for _, p := range e.partitions {
 			log, ok := b.store.Log(logID(e.topic.ID, p.number))
 			if !ok || !b.assigned(p.state.Load()) || log.BytesAfterState() < recoveryBytes {
 				continue

@@ -10,20 +10,20 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// closeParallel is how many replicas are closed, or logs deleted, at once:
-// enough that they share commit cycles.
+// closeParallel is how many replicas are closed, or logs deleted, concurrently. It is high
+// enough for them to share commit cycles.
 const closeParallel = 64
 
-// reapQueue holds deleted topics until their logs are removed.
-type reapQueue struct {
+// removalQueue holds deleted topics until their logs are removed.
+type removalQueue struct {
 	mu     sync.Mutex
-	queued []*entry
+	queued []*topicEntry
 	wake   chan struct{}
 }
 
-func newReapQueue() reapQueue { return reapQueue{wake: make(chan struct{}, 1)} }
+func newRemovalQueue() removalQueue { return removalQueue{wake: make(chan struct{}, 1)} }
 
-func (q *reapQueue) add(e *entry) {
+func (q *removalQueue) add(e *topicEntry) {
 	q.mu.Lock()
 	q.queued = append(q.queued, e)
 	q.mu.Unlock()
@@ -33,7 +33,7 @@ func (q *reapQueue) add(e *entry) {
 	}
 }
 
-func (q *reapQueue) take() []*entry {
+func (q *removalQueue) take() []*topicEntry {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	queued := q.queued
@@ -41,14 +41,14 @@ func (q *reapQueue) take() []*entry {
 	return queued
 }
 
-// reaper removes the logs of deleted topics until Close; what it leaves is
-// removed by the next start's adoptLogs.
-func (b *Broker) reaper() {
+// removalLoop removes the logs of deleted topics until Close. At the next start, reconcileLogs
+// removes those that it did not get to.
+func (b *Broker) removalLoop() {
 	for {
 		select {
-		case <-b.reap.wake:
-			for _, e := range b.reap.take() {
-				if err := b.remove(e); err != nil && b.ctx.Err() == nil {
+		case <-b.removals.wake:
+			for _, e := range b.removals.take() {
+				if err := b.removeTopicLogs(e); err != nil && b.ctx.Err() == nil {
 					b.o.Logger.Error("removing the logs of a deleted topic failed; the next start tries again",
 						"topic", e.topic.Name, "error", err)
 				}
@@ -59,20 +59,20 @@ func (b *Broker) reaper() {
 	}
 }
 
-// remove closes the replicas of a deleted topic and deletes their logs.
-func (b *Broker) remove(e *entry) error {
+// removeTopicLogs closes the replicas of a deleted topic and deletes their logs.
+func (b *Broker) removeTopicLogs(e *topicEntry) error {
 	g, ctx := errgroup.WithContext(b.ctx)
 	g.SetLimit(closeParallel)
-	for _, p := range e.parts {
+	for _, p := range e.partitions {
 		g.Go(func() error {
 			id := logID(e.topic.ID, p.number)
 			p.mu.Lock()
-			p.gone = true
+			p.closed = true
 			p.mu.Unlock()
-			if b.peers != nil { // now that whoever begins to follow it sees that it is gone
+			if b.peers != nil { // after setting closed, which a concurrent applyRole checks after Follow
 				b.peers.Unfollow(id)
 			}
-			if err := closePart(ctx, p); err != nil {
+			if err := closePartition(ctx, p); err != nil {
 				return err
 			}
 			if _, ok := b.store.Log(id); !ok {
@@ -88,18 +88,18 @@ func (b *Broker) remove(e *entry) error {
 func (b *Broker) closeReplicas(ctx context.Context) error {
 	var g errgroup.Group
 	g.SetLimit(closeParallel)
-	for _, e := range b.dir.all() {
-		for _, p := range e.parts {
-			g.Go(func() error { return closePart(ctx, p) })
+	for _, e := range b.cache.all() {
+		for _, p := range e.partitions {
+			g.Go(func() error { return closePartition(ctx, p) })
 		}
 	}
 	return g.Wait()
 }
 
-// closePart closes a partition's replica, if it is open, for good.
-func closePart(ctx context.Context, p *part) error {
+// closePartition closes a partition's replica, if it is open, and prevents it from reopening.
+func closePartition(ctx context.Context, p *partitionEntry) error {
 	p.mu.Lock()
-	p.gone = true
+	p.closed = true
 	r := p.replica.Load()
 	p.mu.Unlock()
 	if r == nil {
@@ -108,12 +108,12 @@ func closePart(ctx context.Context, p *part) error {
 	return r.Close(ctx)
 }
 
-// discard closes and deletes a replica that this node is not assigned any
-// more, and does not follow.
-func (b *Broker) discard(e *entry, p *part) error {
-	p.discarding.Store(true) // nobody opens the log that goes
-	defer p.discarding.Store(false)
-	if err := b.retire(p); err != nil {
+// removeReplica closes and deletes a replica that is no longer assigned to this node. It must
+// not be following a leader.
+func (b *Broker) removeReplica(e *topicEntry, p *partitionEntry) error {
+	p.removing.Store(true) // keeps requests from reopening the log
+	defer p.removing.Store(false)
+	if err := b.closeReplica(p); err != nil {
 		return err
 	}
 	id := logID(e.topic.ID, p.number)
@@ -124,14 +124,14 @@ func (b *Broker) discard(e *entry, p *part) error {
 	return b.store.Delete(b.ctx, id)
 }
 
-// assignedAgain tells whether the newest metadata assign a partition to this
-// node, which shows that they don't: then the leader may have heard enough of
-// the log since to count on it.
-func (b *Broker) assignedAgain(e *entry, p *part) (again bool, err error) {
+// assignedAgain reports whether the latest committed metadata assigns a partition to this node
+// although the cache does not. The leader may then already rely on this node's log, so it must
+// not be deleted.
+func (b *Broker) assignedAgain(e *topicEntry, p *partitionEntry) (again bool, err error) {
 	if _, ok := b.store.Log(logID(e.topic.ID, p.number)); !ok || b.o.Mutation.OldAssignment {
 		return false, nil
 	}
-	ctx, cancel := context.WithTimeout(b.ctx, leaveTime)
+	ctx, cancel := context.WithTimeout(b.ctx, roleRequestTimeout)
 	defer cancel()
 	if err := b.awaitCommitted(ctx); err != nil {
 		return false, fmt.Errorf("see whether the replica is assigned again: %w", err)
@@ -144,11 +144,11 @@ func (b *Broker) assignedAgain(e *entry, p *part) (again bool, err error) {
 	return again, nil
 }
 
-// retire closes a partition's replica, which may be opened again.
-func (b *Broker) retire(p *part) error {
+// closeReplica closes a partition's replica, which may be opened again.
+func (b *Broker) closeReplica(p *partitionEntry) error {
 	p.mu.Lock()
 	r := p.replica.Swap(nil)
-	p.assumed = nil
+	p.applied = nil
 	p.mu.Unlock()
 	if r == nil {
 		return nil

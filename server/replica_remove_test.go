@@ -14,8 +14,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// A replica that was moved to another node while this one was away is removed
-// when it starts.
+// A replica that was moved to another node while this one was down is removed at startup.
 func TestStartRemovesReplicasThatWereMoved(t *testing.T) {
 	b := newBroker(t, nil)
 	topic := mustCreate(t, b, TopicSpec{Name: "t"})
@@ -29,7 +28,7 @@ func TestStartRemovesReplicasThatWereMoved(t *testing.T) {
 	command(t, b, &meta.RegisterBroker{ID: 2, Incarnation: meta.ID{2}, Directory: meta.ID{2}})
 	command(t, b, &meta.ReassignPartition{TopicID: topic.ID, Target: []NodeID{2}})
 	command(t, b, &meta.AlterPartition{TopicID: topic.ID, Leader: 1, PartitionEpoch: 1, ISR: []NodeID{1, 2}})
-	if err := b.adoptLogs(t.Context()); err != nil {
+	if err := b.reconcileLogs(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if ids := b.store.IDs(); len(ids) != 1 || ids[0].Topic == topic.ID {
@@ -37,25 +36,24 @@ func TestStartRemovesReplicasThatWereMoved(t *testing.T) {
 	}
 }
 
-// lateFollowing is peers through whom the following of a partition begins late:
-// what before does comes first.
-type lateFollowing struct {
+// delayedPeers calls before at the start of Follow.
+type delayedPeers struct {
 	mu        sync.Mutex
 	before    func()
 	following map[plog.ID]bool
-	ended     chan struct{} // closed by the first end of a following that began
+	ended     chan struct{} // closed by the first Unfollow after a Follow
 }
 
-func (*lateFollowing) Leader(NodeID) *forward.Client { return nil }
+func (*delayedPeers) Leader(NodeID) *forward.Client { return nil }
 
-func (l *lateFollowing) Follow(id plog.ID, _ NodeID, _ replication.Followed) {
+func (l *delayedPeers) Follow(id plog.ID, _ NodeID, _ replication.Followed) {
 	l.before()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.following[id] = true
 }
 
-func (l *lateFollowing) Unfollow(id plog.ID) {
+func (l *delayedPeers) Unfollow(id plog.ID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.following[id] {
@@ -64,22 +62,21 @@ func (l *lateFollowing) Unfollow(id plog.ID) {
 	}
 }
 
-// A topic is deleted while its first replica begins to follow: nothing follows
-// it afterwards.
+// A topic that is deleted while its replica starts to follow is not followed afterwards.
 func TestDeletedTopicsAreNotFollowed(t *testing.T) {
-	peers := &lateFollowing{following: map[plog.ID]bool{}, ended: make(chan struct{})}
+	peers := &delayedPeers{following: map[plog.ID]bool{}, ended: make(chan struct{})}
 	id := TopicID{7}
 	var b *Broker
 	peers.before = func() {
-		e := b.dir.id(id)
+		e := b.cache.topicByID(id)
 		if _, err := b.propose(b.ctx, &meta.DeleteTopic{ID: id}); err != nil {
 			t.Error(err)
 		}
 		wait.Until(t, "the replica is closed", func() bool {
-			e.parts[0].mu.Lock()
-			defer e.parts[0].mu.Unlock()
+			e.partitions[0].mu.Lock()
+			defer e.partitions[0].mu.Unlock()
 			_, there := b.store.Log(logID(id, 0))
-			return e.parts[0].gone && !there
+			return e.partitions[0].closed && !there
 		})
 	}
 	b, _ = replicatingBroker(t, 2, peers, Mutation{})
@@ -91,7 +88,7 @@ func TestDeletedTopicsAreNotFollowed(t *testing.T) {
 	}
 }
 
-// A deleted topic's waiting readers are told.
+// Deleting a topic wakes its waiting readers with an error.
 func TestDeleteWakesReaders(t *testing.T) {
 	b := newBroker(t, nil)
 	mustCreate(t, b, TopicSpec{Name: "t"})
@@ -100,8 +97,8 @@ func TestDeleteWakesReaders(t *testing.T) {
 		_, err := b.Read(t.Context(), ReadRequest{Topic: "t", MaxBytes: 1, Wait: time.Minute})
 		done <- err
 	}()
-	for rep := (*part)(nil); rep == nil || rep.replica.Load() == nil; { // until the reader has opened it
-		_, rep, _ = b.dir.part("t", 0)
+	for rep := (*partitionEntry)(nil); rep == nil || rep.replica.Load() == nil; { // until the reader has opened it
+		_, rep, _ = b.cache.partition("t", 0)
 		runtime.Gosched()
 	}
 	if err := b.DeleteTopic(t.Context(), "t"); err != nil {

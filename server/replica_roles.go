@@ -18,34 +18,33 @@ import (
 )
 
 const (
-	// rolesParallel is how many replicas take up a role at once: opening one
-	// reads its log's tail.
+	// rolesParallel is how many replicas change their role concurrently. Opening one reads the
+	// tail of its log.
 	rolesParallel = 16
-	// isrTick is how often leaders look for followers that lag.
+	// isrTick is how often leaders check for lagging followers.
 	isrTick = time.Second
 	// fullTick replaces it while a node's disk is full.
 	fullTick = 200 * time.Millisecond
-	// castPause is the wait before a role that could not be taken is tried
-	// again.
-	castPause = time.Second
-	// proposalPause is the wait before a proposal is repeated.
-	proposalPause = 100 * time.Millisecond
+	// roleRetryDelay is the wait before a failed role change is retried.
+	roleRetryDelay = time.Second
+	// proposalRetryDelay is the wait before a proposal is retried.
+	proposalRetryDelay = 100 * time.Millisecond
 )
 
-// partQueue holds partitions that need a look, each at most once: what is to be
-// done is seen then, so that nothing old is done.
-type partQueue struct {
+// partitionQueue is a set of partitions that need work. It stores no task: the worker reads
+// the partition's current state, so it never acts on a stale one.
+type partitionQueue struct {
 	mu     sync.Mutex
-	queued map[*part]*entry
+	queued map[*partitionEntry]*topicEntry
 	wake   chan struct{}
 }
 
-func newPartQueue() partQueue {
-	return partQueue{queued: map[*part]*entry{}, wake: make(chan struct{}, 1)}
+func newPartitionQueue() partitionQueue {
+	return partitionQueue{queued: map[*partitionEntry]*topicEntry{}, wake: make(chan struct{}, 1)}
 }
 
 // add never blocks: replicas call it under their lock.
-func (q *partQueue) add(e *entry, p *part) {
+func (q *partitionQueue) add(e *topicEntry, p *partitionEntry) {
 	q.mu.Lock()
 	q.queued[p] = e
 	q.mu.Unlock()
@@ -55,23 +54,23 @@ func (q *partQueue) add(e *entry, p *part) {
 	}
 }
 
-func (q *partQueue) empty() bool {
+func (q *partitionQueue) empty() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.queued) == 0
 }
 
-func (q *partQueue) take() map[*part]*entry {
+func (q *partitionQueue) take() map[*partitionEntry]*topicEntry {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	queued := q.queued
-	q.queued = map[*part]*entry{}
+	q.queued = map[*partitionEntry]*topicEntry{}
 	return queued
 }
 
-// casting gives partitions their roles in replication until Close. Rounds
-// follow each other, so that one partition's changes are never concurrent.
-func (b *Broker) casting() {
+// roleLoop applies the roles of the queued partitions until Close. One round finishes before
+// the next starts, so the role changes of a partition never run concurrently.
+func (b *Broker) roleLoop() {
 	for {
 		select {
 		case <-b.roles.wake:
@@ -79,7 +78,7 @@ func (b *Broker) casting() {
 			g.SetLimit(rolesParallel)
 			for p, e := range b.roles.take() {
 				g.Go(func() error {
-					if err := b.cast(e, p); err != nil && b.ctx.Err() == nil {
+					if err := b.applyRole(e, p); err != nil && b.ctx.Err() == nil {
 						b.o.Logger.Warn("a replica can't take its role yet", "topic", e.topic.Name,
 							"partition", p.number, "error", err)
 						b.castAgain(e, p)
@@ -96,17 +95,17 @@ func (b *Broker) casting() {
 
 // castAgain has a partition cast once more in a while: no event may come that
 // would.
-func (b *Broker) castAgain(e *entry, p *part) {
+func (b *Broker) castAgain(e *topicEntry, p *partitionEntry) {
 	b.wg.Go(func() {
-		if sleepFor(b.ctx, castPause) && b.dir.id(e.topic.ID) != nil {
+		if sleepFor(b.ctx, roleRetryDelay) && b.cache.topicByID(e.topic.ID) != nil {
 			b.roles.add(e, p)
 		}
 	})
 }
 
-// cast follows the leader that the metadata names, or nobody, and removes a
-// replica that is assigned elsewhere.
-func (b *Broker) cast(e *entry, p *part) error {
+// applyRole starts or stops following a leader as the metadata says. It also replaces a
+// corrupt replica, and removes one that is no longer assigned to this node.
+func (b *Broker) applyRole(e *topicEntry, p *partitionEntry) error {
 	s, id := p.state.Load(), logID(e.topic.ID, p.number)
 	if b.peers == nil {
 		return nil
@@ -115,17 +114,17 @@ func (b *Broker) cast(e *entry, p *part) error {
 		b.peers.Unfollow(id)
 		p.following = nil
 		if again, err := b.assignedAgain(e, p); again || err != nil {
-			return err // what the metadata have and this node does not show yet has it cast once more
+			return err // if assigned again, the partition is requeued when the cache catches up
 		}
-		return b.discard(e, p)
+		return b.removeReplica(e, p)
 	}
 	if p.corrupt.Load() {
-		if done, err := b.replace(e, p); !done {
+		if done, err := b.replaceCorrupt(e, p); !done {
 			return err
 		}
 		s = p.state.Load()
 	}
-	if !b.holds(s) && p.following == nil {
+	if !b.replicatedHere(s) && p.following == nil {
 		return nil // the only replica: opened when it is first used
 	}
 	r, err := b.replicaOf(e, p)
@@ -140,39 +139,39 @@ func (b *Broker) cast(e *entry, p *part) error {
 	if f := p.following; f != nil && f.leader == s.Leader && f.replica == r {
 		return nil
 	}
-	p.following = &following{leader: s.Leader, replica: r}
-	b.peers.Follow(id, s.Leader, followed{
+	p.following = &fetchSource{leader: s.Leader, replica: r}
+	b.peers.Follow(id, s.Leader, followerReplica{
 		Replica: r, id: id, topic: e.topic.Name, traces: b.replicates, metrics: b.o.Metrics,
 		committed: func(hw int64) { b.noteCommitted(e, p, hw) },
 	})
 	p.mu.Lock()
-	gone := p.gone
+	gone := p.closed
 	p.mu.Unlock()
-	if gone { // deleted meanwhile, by somebody who may have ended the following before it began
+	if gone { // deleted meanwhile; removeTopicLogs may have called Unfollow before this Follow
 		b.peers.Unfollow(id)
 	}
 	return nil
 }
 
-// following is whom a partition is copied from, and into what.
-type following struct {
+// fetchSource is the leader that a partition is replicated from, and the replica that receives it.
+type fetchSource struct {
 	leader  NodeID
 	replica *replica.Replica
 }
 
-// followed is a replica as its fetcher sees it.
-type followed struct {
+// followerReplica adapts a follower's replica to replication.Followed.
+type followerReplica struct {
 	*replica.Replica
 	id      plog.ID
 	topic   string
 	traces  *telemetry.Replicates
 	metrics *telemetry.Metrics
-	// committed is told the leader's high watermark.
+	// committed receives the leader's high watermark.
 	committed func(hw int64)
 }
 
-// Follow takes over batches, and has the traces show it that they belong to.
-func (f followed) Follow(ctx context.Context, epoch int32, a partition.FetchAnswer, batches []byte) error {
+// Follow appends fetched batches, and adds a span to the traces that they belong to.
+func (f followerReplica) Follow(ctx context.Context, epoch int32, a partition.FetchAnswer, batches []byte) error {
 	f.committed(a.HighWatermark)
 	spans := f.traces.Start(f.topic, f.id.Partition, a.Traced)
 	err := f.Replica.Follow(ctx, epoch, a, batches)
@@ -186,13 +185,13 @@ func (f followed) Follow(ctx context.Context, epoch int32, a partition.FetchAnsw
 }
 
 // Diverged implements replication.Followed.
-func (f followed) Diverged(ctx context.Context, epoch int32, d partition.EpochEnd) error {
+func (f followerReplica) Diverged(ctx context.Context, epoch int32, d partition.EpochEnd) error {
 	f.metrics.Diverged.Inc()
 	return f.Replica.Diverged(ctx, epoch, d)
 }
 
 // Position implements replication.Followed.
-func (f followed) Position() (replication.Position, bool) {
+func (f followerReplica) Position() (replication.Position, bool) {
 	p, ok := f.Replica.Position()
 	return replication.Position{
 		ID: f.id, LeaderEpoch: p.LeaderEpoch, Offset: p.Offset, Flushed: p.Flushed, LastEpoch: p.LastEpoch,
@@ -201,7 +200,7 @@ func (f followed) Position() (replication.Position, bool) {
 
 // Led implements replication.Leaders.
 func (l *Local) Led(id plog.ID) (replication.Led, bool) {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil || p.state.Load().Leader != l.b.o.Node {
 		return nil, false
 	}
@@ -209,25 +208,25 @@ func (l *Local) Led(id plog.ID) (replication.Led, bool) {
 	if err != nil {
 		return nil, false
 	}
-	return led{
+	return leaderReplica{
 		Replica: r, b: l.b, topic: id.Topic, part: p, pace: l.pace, configs: &l.b.nodeConfigs, sent: l.b.o.Metrics.ReplicaSent,
 	}, true
 }
 
-// led is a replica as its followers' sessions see it.
-type led struct {
+// leaderReplica adapts a leader's replica to replication.Led.
+type leaderReplica struct {
 	*replica.Replica
 	b     *Broker
 	topic TopicID
-	part  *part
+	part  *partitionEntry
 	pace  *replication.Pace
 	sent  prometheus.Counter
-	// configs are the node's own, as they are now.
+	// configs points to this node's current configs.
 	configs *atomic.Pointer[nodeConfigs]
 }
 
-// Staged implements replication.Led. What is read is sent.
-func (l led) Staged(epoch int32, from int64, maxBytes int) ([]byte, partition.FetchAnswer, error) {
+// Staged implements replication.Led. It counts the batches as sent.
+func (l leaderReplica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partition.FetchAnswer, error) {
 	batches, a, err := l.Replica.Staged(epoch, from, maxBytes)
 	if len(batches) > 0 {
 		l.sent.Add(float64(len(batches)))
@@ -235,9 +234,9 @@ func (l led) Staged(epoch int32, from int64, maxBytes int) ([]byte, partition.Fe
 	return batches, a, err
 }
 
-// Throttle implements replication.Throttled: the reassignment's bound or the
-// node's, whichever is lower.
-func (l led) Throttle(follower int32) (*replication.Pace, int64) {
+// Throttle implements replication.Throttled. The lower of the reassignment's and the node's
+// limit applies.
+func (l leaderReplica) Throttle(follower int32) (*replication.Pace, int64) {
 	s := l.part.state.Load()
 	rate := s.Throttle
 	if n := l.configs.Load(); n != nil && n.throttle > 0 && (rate == 0 || n.throttle < rate) {

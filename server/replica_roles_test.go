@@ -13,53 +13,51 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// copying are peers that note what is copied.
-type copying struct {
-	lonely
-	ended atomic.Int32 // followings
+// recordingPeers records the calls of Follow and Unfollow.
+type recordingPeers struct {
+	stubPeers
+	ended atomic.Int32 // calls of Unfollow
 	mu    sync.Mutex
 	last  replication.Followed
 }
 
-func (c *copying) Unfollow(plog.ID) { c.ended.Add(1) }
+func (c *recordingPeers) Unfollow(plog.ID) { c.ended.Add(1) }
 
-func (c *copying) Follow(id plog.ID, leader NodeID, f replication.Followed) {
+func (c *recordingPeers) Follow(id plog.ID, leader NodeID, f replication.Followed) {
 	c.mu.Lock()
 	c.last = f
 	c.mu.Unlock()
-	c.lonely.Follow(id, leader, f)
+	c.stubPeers.Follow(id, leader, f)
 }
 
-// alive tells whether the replica that is copied into has a log that can be
-// written.
-func (c *copying) alive(t *testing.T, epoch int32) error {
+// alive returns an error unless the log of the last followed replica is writable.
+func (c *recordingPeers) alive(t *testing.T, epoch int32) error {
 	t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.last.Reset(t.Context(), epoch, 5)
 }
 
-// moved is the partition that tests take from node 1 and give back. (Changes of
-// the first one have the whole topic looked at again.)
+// moved is the partition that tests move off node 1 and back. A change to partition 0 would
+// reload the whole topic.
 const moved = 1
 
-// followsNode2 makes a topic of which node 1 follows one partition that node 2
-// leads.
-func followsNode2(t *testing.T, b *Broker, peers *copying, id TopicID) (epoch int32) {
+// followsNode2 creates a topic with one partition that node 2 leads and node 1 follows.
+func followsNode2(t *testing.T, b *Broker, peers *recordingPeers, id TopicID) (epoch int32) {
 	t.Helper()
 	command(t, b, &meta.CreateTopic{ID: id, Name: "t", Assignments: [][]NodeID{{2, 3, 4}, {2, 1, 3}}})
 	wait.Until(t, "the replica follows", func() bool { return peers.follows.Load() == 1 })
 	return decided(b, id, moved).LeaderEpoch
 }
 
-// assign gives a partition to others, at once: no replica has to be copied.
+// assign reassigns the partition. That completes immediately, because no replica has to catch up.
 func assign(t *testing.T, b *Broker, id TopicID, target ...NodeID) {
 	t.Helper()
 	command(t, b, &meta.ReassignPartition{TopicID: id, Partition: moved, Target: target})
 }
 
-// A replica is taken from node 1 and given back. Node 1 learns of it late, when
-// the leader may count on its log again already: it keeps it.
+// A replica is moved off node 1 and back. Node 1 sees this late, when the leader may already
+// rely on its log again, so it keeps the log.
 func TestReplicaThatIsAssignedAgainIsKept(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -70,7 +68,7 @@ func TestReplicaThatIsAssignedAgainIsKept(t *testing.T) {
 		{"what is shown counts", Mutation{OldAssignment: true}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			peers, id := &copying{}, TopicID{7}
+			peers, id := &recordingPeers{}, TopicID{7}
 			b, m := replicatingBroker(t, 4, peers, c.mutation)
 			followsNode2(t, b, peers, id)
 			log, ok := b.store.Log(plog.ID{Topic: id, Partition: moved})
@@ -106,14 +104,13 @@ func TestReplicaThatIsAssignedAgainIsKept(t *testing.T) {
 	}
 }
 
-// A replica is assigned again, and asked for, while its log is being deleted: it
-// comes back with another log, not with the one that goes.
+// A replica that is assigned again and requested while its log is being deleted gets a new log.
 func TestReplicaComesBackAlive(t *testing.T) {
-	peers, id := &copying{}, TopicID{7}
+	peers, id := &recordingPeers{}, TopicID{7}
 	b, _ := replicatingBroker(t, 4, peers, Mutation{})
 	epoch := followsNode2(t, b, peers, id)
-	e := b.dir.id(id)
-	part := e.parts[moved]
+	e := b.cache.topicByID(id)
+	part := e.partitions[moved]
 	var back sync.Once
 	cancel := part.replica.Load().Watch(func() {
 		if part.replica.Load() != nil {

@@ -199,16 +199,16 @@ func (b *Broker) RestoreTopic(ctx context.Context, t BackupTopic) (Topic, error)
 			return Topic{}, fmt.Errorf("%s: %w", op, err)
 		}
 		t.CreatedAt = b.o.Now() // older markers are not from this cluster's coordinators
-	} else if err := b.checkNew(ctx, t.Name); err != nil {
+	} else if err := b.checkNewName(ctx, t.Name); err != nil {
 		return Topic{}, err
 	}
 	if err := b.restoring(ctx); err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
-	if e := b.dir.id(t.ID); e != nil && e.topic.Name == t.Name && e.topic.Partitions == t.Partitions {
+	if e := b.cache.topicByID(t.ID); e != nil && e.topic.Name == t.Name && e.topic.Partitions == t.Partitions {
 		return e.topic, nil
 	}
-	assignment, err := b.awaitBrokers(ctx, TopicSpec{
+	assignment, err := b.assignWhenRegistered(ctx, TopicSpec{
 		Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.Replication,
 	})
 	if err == nil {
@@ -218,7 +218,7 @@ func (b *Broker) RestoreTopic(ctx context.Context, t BackupTopic) (Topic, error)
 		err = b.checkConfigsAllowed(ctx, t.Configs)
 	}
 	if err == nil {
-		err = b.roomForMetadata()
+		err = b.checkDiskSpace()
 	}
 	if err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)
@@ -231,10 +231,10 @@ func (b *Broker) RestoreTopic(ctx context.Context, t BackupTopic) (Topic, error)
 		Epochs: t.Epochs, CreatedMs: t.CreatedAt.UnixMilli(), Born: t.Born,
 	})
 	if err == nil {
-		err = b.dir.awaitIndex(ctx, res.Index)
+		err = b.cache.awaitIndex(ctx, res.Index)
 	}
 	if err == nil {
-		err = b.awaitEverywhere(ctx, res.Index)
+		err = b.awaitAllNodes(ctx, res.Index)
 	}
 	if err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)
@@ -258,7 +258,7 @@ func (b *Broker) EndRestore(ctx context.Context) error {
 func (b *Broker) BeginRestorePartition(
 	ctx context.Context, topic string, p int32, start int64, state []byte,
 ) (end int64, err error) {
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return 0, err
 	}
@@ -276,14 +276,14 @@ func (b *Broker) BeginRestorePartition(
 		return b.Local().BeginRestore(ctx, logID(e.topic.ID, p), start, state)
 	}
 	end, err = node.BeginRestore(ctx, logID(e.topic.ID, p), start, state)
-	return end, b.relayed(e, p, err)
+	return end, b.remoteError(e, p, err)
 }
 
 // RestorePartition appends batches of a backup, as they are, and tells where
 // the log ends when they are on disk. partition.OffsetConflictError if they do
 // not follow the end; what is there already is passed over.
 func (b *Broker) RestorePartition(ctx context.Context, topic string, p int32, batches []byte) (end int64, err error) {
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return 0, err
 	}
@@ -302,7 +302,7 @@ func (b *Broker) RestorePartition(ctx context.Context, topic string, p int32, ba
 		return b.Local().Restore(ctx, logID(e.topic.ID, p), batches)
 	}
 	end, err = node.Restore(ctx, logID(e.topic.ID, p), batches)
-	return end, b.relayed(e, p, err)
+	return end, b.remoteError(e, p, err)
 }
 
 // checkContiguous rejects an upload that is cut off or skips offsets, before any of it is written.
@@ -384,7 +384,7 @@ func (b *Broker) EndRestorePartition(ctx context.Context, topic string, p int32,
 	if have != end {
 		return fmt.Errorf("%s: %w", op, &partition.OffsetConflictError{Expected: end, Current: have})
 	}
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return err
 	}
@@ -392,12 +392,12 @@ func (b *Broker) EndRestorePartition(ctx context.Context, topic string, p int32,
 	if len(s.ISR) != 1 {
 		return fmt.Errorf("%s: %w", op, ErrNotRestoring)
 	}
-	return b.change(ctx, op, &meta.ElectLeaders{TopicID: e.topic.ID, Partition: p, Unclean: true, Leader: s.ISR[0]})
+	return b.proposeAndAwait(ctx, op, &meta.ElectLeaders{TopicID: e.topic.ID, Partition: p, Unclean: true, Leader: s.ISR[0]})
 }
 
 // restorer is the node that is given a partition's records, nil if it is this
 // one.
-func (b *Broker) restorer(e *entry, p *part) (*forward.Client, error) {
+func (b *Broker) restorer(e *topicEntry, p *partitionEntry) (*forward.Client, error) {
 	s := p.state.Load()
 	switch {
 	case s.Leader != 0 || !s.Lost || len(s.ISR) != 1:
@@ -418,8 +418,8 @@ type restoredReplica struct {
 }
 
 // restored finds the replica that is given records here, and its epoch.
-func (l *Local) restored(id plog.ID) (e *entry, r restoredReplica, err error) {
-	e, p, err := l.part(id)
+func (l *Local) restored(id plog.ID) (e *topicEntry, r restoredReplica, err error) {
+	e, p, err := l.partition(id)
 	if err != nil {
 		return nil, r, err
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// CreateTopic makes a topic and returns when it is visible on this node and
-// every partition has a leader. With spec.ValidateOnly it only judges.
+// CreateTopic creates a topic, and waits until it is visible on every live node and all its
+// partitions have a leader. With spec.ValidateOnly, it only validates.
 func (b *Broker) CreateTopic(ctx context.Context, spec TopicSpec) (Topic, error) {
-	if err := b.checkNew(ctx, spec.Name); err != nil {
+	if err := b.checkNewName(ctx, spec.Name); err != nil {
 		return Topic{}, err
 	}
 	t, err := b.createTopic(ctx, spec, false)
@@ -27,18 +27,17 @@ func (b *Broker) CreateTopic(ctx context.Context, spec TopicSpec) (Topic, error)
 	return t, nil
 }
 
-// EnsureTopic is CreateTopic, except that a topic which has the name already
-// is returned as it is, with created false.
+// EnsureTopic is CreateTopic, except that it returns an existing topic unchanged, with created false.
 func (b *Broker) EnsureTopic(ctx context.Context, spec TopicSpec) (t Topic, created bool, err error) {
-	if e, err := b.dir.topic(spec.Name); err == nil {
+	if e, err := b.cache.topic(spec.Name); err == nil {
 		return e.topic, false, nil
 	}
 	t, err = b.CreateTopic(ctx, spec)
 	if !errors.Is(err, ErrTopicExists) {
 		return t, err == nil, err
 	}
-	// Somebody was faster, perhaps through another node: wait until it shows.
-	if err := b.awaitLed(ctx, func() *entry { e, _ := b.dir.topic(spec.Name); return e }); err != nil {
+	// A concurrent request has created it, possibly through another node. Wait until it is visible.
+	if err := b.awaitLeaders(ctx, func() *topicEntry { e, _ := b.cache.topic(spec.Name); return e }); err != nil {
 		return Topic{}, false, fmt.Errorf("create topic %q: %w", spec.Name, err)
 	}
 	t, err = b.Topic(spec.Name)
@@ -46,10 +45,10 @@ func (b *Broker) EnsureTopic(ctx context.Context, spec TopicSpec) (t Topic, crea
 }
 
 func (b *Broker) createTopic(ctx context.Context, spec TopicSpec, internal bool) (Topic, error) {
-	if _, err := b.dir.topic(spec.Name); err == nil {
+	if _, err := b.cache.topic(spec.Name); err == nil {
 		return Topic{}, ErrTopicExists
 	}
-	assignment, err := b.awaitBrokers(ctx, spec)
+	assignment, err := b.assignWhenRegistered(ctx, spec)
 	if err != nil {
 		return Topic{}, err
 	}
@@ -69,7 +68,7 @@ func (b *Broker) createTopic(ctx context.Context, spec TopicSpec, internal bool)
 			Name: spec.Name, Partitions: int32(len(assignment)), ReplicationFactor: int16(rf), Configs: cmd.Configs,
 		}, nil
 	}
-	if err := b.roomForMetadata(); err != nil {
+	if err := b.checkDiskSpace(); err != nil {
 		return Topic{}, err
 	}
 	if err := b.confirmConfigs(ctx, cmd.ID, cmd.Configs); err != nil {
@@ -82,26 +81,26 @@ func (b *Broker) createTopic(ctx context.Context, spec TopicSpec, internal bool)
 		}
 		return Topic{}, err
 	}
-	if err := b.awaitLed(ctx, func() *entry { return b.dir.id(cmd.ID) }); err != nil {
+	if err := b.awaitLeaders(ctx, func() *topicEntry { return b.cache.topicByID(cmd.ID) }); err != nil {
 		return Topic{}, err
 	}
-	if err := b.awaitEverywhere(ctx, res.Index); err != nil {
+	if err := b.awaitAllNodes(ctx, res.Index); err != nil {
 		return Topic{}, err
 	}
 	return b.TopicByID(cmd.ID)
 }
 
-// brokersTime is how long a creation waits for members that start.
-const brokersTime = 5 * time.Second
+// registrationTimeout is how long a request waits for nodes that are still starting.
+const registrationTimeout = 5 * time.Second
 
-// awaitBrokers assigns partitions. While members of the cluster have not
-// registered it waits for them, up to brokersTime.
-func (b *Broker) awaitBrokers(ctx context.Context, spec TopicSpec) ([][]NodeID, error) {
-	b.awaitNamed(ctx, spec.Assignment...)
-	ctx, cancel := context.WithTimeout(ctx, brokersTime)
+// assignWhenRegistered assigns a new topic's replicas. If there are too few nodes because some
+// have not registered yet, it waits up to registrationTimeout.
+func (b *Broker) assignWhenRegistered(ctx context.Context, spec TopicSpec) ([][]NodeID, error) {
+	b.awaitRegistered(ctx, spec.Assignment...)
+	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
 	defer cancel()
 	for {
-		starting := len(b.memberIDs()) > len(b.registered()) // before they are counted
+		starting := len(b.memberIDs()) > len(b.registered()) // read before assign counts the nodes
 		assignment, err := b.assign(spec)
 		if !errors.Is(err, ErrNotEnoughBrokers) || !starting {
 			return assignment, err
@@ -110,18 +109,18 @@ func (b *Broker) awaitBrokers(ctx context.Context, spec TopicSpec) ([][]NodeID, 
 			continue
 		}
 		if known := len(b.registered()); spec.ReplicationFactor == 0 && b.o.Replication == 0 && known > 0 {
-			spec.ReplicationFactor = int16(known) // raised when the others come
+			spec.ReplicationFactor = int16(known) // the controller raises it when the others register
 			return b.assign(spec)
 		}
 		return assignment, err
 	}
 }
 
-// awaitNamed waits, up to brokersTime, for members of the cluster that a request
-// names and that have not registered, as far as this node knows: one that is ready
-// itself may show here a moment later.
-func (b *Broker) awaitNamed(ctx context.Context, assignment ...[]NodeID) {
-	ctx, cancel := context.WithTimeout(ctx, brokersTime)
+// awaitRegistered waits up to registrationTimeout for the listed nodes that are in the
+// metadata group but not registered. A node can be ready shortly before this node sees its
+// registration.
+func (b *Broker) awaitRegistered(ctx context.Context, assignment ...[]NodeID) {
+	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
 	defer cancel()
 	starting := func(id NodeID) bool {
 		return slices.Contains(b.memberIDs(), id) && !slices.Contains(b.registered(), id)
@@ -132,7 +131,7 @@ func (b *Broker) awaitNamed(ctx context.Context, assignment ...[]NodeID) {
 	}
 }
 
-// distinct are the nodes that an assignment names, each once.
+// distinct lists the nodes of an assignment, each once.
 func distinct(assignment [][]NodeID) []NodeID {
 	ids := slices.Concat(assignment...)
 	slices.Sort(ids)
@@ -151,7 +150,7 @@ func (b *Broker) memberIDs() (ids []NodeID) {
 	return ids
 }
 
-// assign decides how many partitions a topic gets and where they live.
+// assign decides how many partitions a topic gets and which nodes hold them.
 func (b *Broker) assign(spec TopicSpec) ([][]NodeID, error) {
 	n := spec.Partitions
 	if n == 0 {
@@ -176,8 +175,8 @@ func (b *Broker) assign(spec TopicSpec) ([][]NodeID, error) {
 		rf = int(b.o.Replication)
 	}
 	if rf == 0 {
-		// Founders that start count. Who joins may never arrive, if others can't
-		// reach it; when it does, the replicas are raised.
+		// Voters count even if they are still starting. A joining node does not, because it may be
+		// unreachable. The replication factor is raised once it has registered.
 		rf = min(3, max(len(brokers), len(b.meta.Status().Voters)))
 	}
 	if rf < 0 || rf > meta.MaxReplicas {
@@ -186,8 +185,8 @@ func (b *Broker) assign(spec TopicSpec) ([][]NodeID, error) {
 	return b.place(n, rf)
 }
 
-// place chooses replicas for n new partitions. Brokers that are registered but
-// away count: one that restarts is not passed over.
+// place chooses replicas for n new partitions. It includes registered nodes that are down, so
+// that a restart does not skew the assignment.
 func (b *Broker) place(n int32, rf int) (assignment [][]NodeID, err error) {
 	b.meta.View(func(img *meta.Image) { assignment, err = meta.Assign(img, int(n), max(rf, 1)) })
 	if errors.Is(err, meta.ErrNotEnoughBrokers) {
@@ -196,8 +195,7 @@ func (b *Broker) place(n int32, rf int) (assignment [][]NodeID, err error) {
 	return assignment, err
 }
 
-// placeMore chooses, or judges, the replicas of the partitions that a topic is
-// to grow by.
+// placeMore chooses the replicas of a topic's additional partitions, or validates the given ones.
 func (b *Broker) placeMore(t Topic, g Growth) ([][]NodeID, error) {
 	more := g.Total - t.Partitions
 	switch {
@@ -213,8 +211,7 @@ func (b *Broker) placeMore(t Topic, g Growth) ([][]NodeID, error) {
 	return g.Assignment, checkAssignment(g.Assignment, b.registered())
 }
 
-// checkPartitions judges growing a topic from one number of partitions to
-// another.
+// checkPartitions validates a change of a topic's partition count.
 func (b *Broker) checkPartitions(from, to int32) error {
 	switch {
 	case to < 1 || to > meta.MaxPartitions:
@@ -229,7 +226,7 @@ func (b *Broker) checkPartitions(from, to int32) error {
 	return nil
 }
 
-// registered are the brokers of the cluster.
+// registered lists the registered nodes.
 func (b *Broker) registered() (ids []NodeID) {
 	b.meta.View(func(img *meta.Image) {
 		for _, n := range img.Brokers() {
@@ -239,23 +236,23 @@ func (b *Broker) registered() (ids []NodeID) {
 	return ids
 }
 
-// roomForMetadata refuses what makes the metadata grow while the disk is full.
-// Deleting topics and altering configs, which can make room, stay possible.
-func (b *Broker) roomForMetadata() error {
+// checkDiskSpace rejects operations that grow the metadata while the disk is full. Deleting a
+// topic and altering configs can free space, so they do not call it.
+func (b *Broker) checkDiskSpace() error {
 	if b.store.DiskFull() {
 		return ErrDiskFull
 	}
 	return nil
 }
 
-// awaitLed waits until find finds a topic whose partitions all have leaders.
-func (b *Broker) awaitLed(ctx context.Context, find func() *entry) error {
-	err := b.dir.await(ctx, func() bool {
+// awaitLeaders waits until find returns a topic whose partitions all have leaders.
+func (b *Broker) awaitLeaders(ctx context.Context, find func() *topicEntry) error {
+	err := b.cache.await(ctx, func() bool {
 		e := find()
 		if e == nil {
 			return false
 		}
-		for _, p := range e.parts {
+		for _, p := range e.partitions {
 			if p.state.Load().Leader == 0 {
 				return false
 			}
@@ -268,28 +265,27 @@ func (b *Broker) awaitLed(ctx context.Context, find func() *entry) error {
 	return nil
 }
 
-// DeleteTopic removes a topic. It returns when the name is free on this node;
-// the logs are removed behind it.
+// DeleteTopic deletes a topic. It returns when the name is free on this node. The logs are
+// removed in the background.
 func (b *Broker) DeleteTopic(ctx context.Context, name string) error {
-	e, err := b.dir.topic(name)
+	e, err := b.cache.topic(name)
 	if err != nil {
 		return err
 	}
 	if e.topic.Internal || ReservedTopic(name) {
 		return fmt.Errorf("delete topic %q: %w", name, ErrReservedTopic)
 	}
-	if err := b.change(ctx, fmt.Sprintf("delete topic %q", name), &meta.DeleteTopic{ID: e.topic.ID}); err != nil {
+	if err := b.proposeAndAwait(ctx, fmt.Sprintf("delete topic %q", name), &meta.DeleteTopic{ID: e.topic.ID}); err != nil {
 		return err
 	}
-	b.forgetCounts(ctx, e)
+	b.deleteLayouts(ctx, e)
 	b.forgetOrigins(ctx, e.topic.ID, name)
 	return nil
 }
 
-// AlterConfigs merges configs into a topic's: a nil value takes the config
-// back to its default.
+// AlterConfigs merges configs into a topic's. A nil value resets a config to its default.
 func (b *Broker) AlterConfigs(ctx context.Context, name string, configs map[string]*string) (Topic, error) {
-	e, err := b.dir.topic(name)
+	e, err := b.cache.topic(name)
 	if err != nil {
 		return Topic{}, err
 	}
@@ -308,11 +304,11 @@ func (b *Broker) AlterConfigs(ctx context.Context, name string, configs map[stri
 	values, _ := topicconfig.Parse(next, int32(e.topic.ReplicationFactor)) // fails only for a newer release's values
 	rehashes := values.Partitioner != e.values.Partitioner
 	if rehashes {
-		if err := b.noteLayout(ctx, e.topic.ID, e.values.Partitioner); err != nil {
+		if err := b.storeLayout(ctx, e.topic.ID, e.values.Partitioner); err != nil {
 			return Topic{}, fmt.Errorf("%s: %w", op, err)
 		}
 	}
-	if err := b.change(ctx, op, cmd); err != nil {
+	if err := b.proposeAndAwait(ctx, op, cmd); err != nil {
 		return Topic{}, err
 	}
 	// Only now: a change that fails must not give an old zero its new meaning.
@@ -322,8 +318,8 @@ func (b *Broker) AlterConfigs(ctx context.Context, name string, configs map[stri
 	return b.TopicByID(e.topic.ID)
 }
 
-// alterConfig is the command that sets configs of a topic, or of the cluster
-// with no id, and removes those that are nil.
+// alterConfig builds the command that sets configs, or removes those that are nil. The zero id
+// selects the cluster's configs.
 func alterConfig(id TopicID, configs map[string]*string) *meta.AlterConfig {
 	cmd := &meta.AlterConfig{ID: id, Set: map[string]string{}}
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
@@ -336,16 +332,15 @@ func alterConfig(id TopicID, configs map[string]*string) *meta.AlterConfig {
 	return cmd
 }
 
-// AddPartitions raises a topic's partition count. On a compacted topic that
-// moves keys to other partitions, away from their last values: it is refused
-// unless forced.
+// AddPartitions raises a topic's partition count. For a compacted topic this maps keys away
+// from their latest values, so it requires g.Force.
 func (b *Broker) AddPartitions(ctx context.Context, name string, g Growth) (Topic, error) {
-	e, err := b.dir.topic(name)
+	e, err := b.cache.topic(name)
 	if err != nil {
 		return Topic{}, err
 	}
 	op := fmt.Sprintf("add partitions to %q", name)
-	if e.topic.Internal { // where its keys live would change
+	if e.topic.Internal { // its keys would map to other partitions
 		return Topic{}, fmt.Errorf("%s: %w", op, ErrReservedTopic)
 	}
 	if err := b.checkPartitions(e.topic.Partitions, g.Total); err != nil {
@@ -358,13 +353,13 @@ func (b *Broker) AddPartitions(ctx context.Context, name string, g Growth) (Topi
 		return Topic{}, fmt.Errorf("%s: %w: the topic is compacted, and adding partitions would map keys away from their current "+
 			"values; use force to add them anyway", op, ErrInvalidPartitions)
 	}
-	if err := b.roomForMetadata(); err != nil {
+	if err := b.checkDiskSpace(); err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)
 	}
-	b.awaitNamed(ctx, g.Assignment...)
+	b.awaitRegistered(ctx, g.Assignment...)
 	assignments, err := b.placeMore(e.topic, g)
 	if err == nil {
-		err = b.noteLayout(ctx, e.topic.ID, strconv.Itoa(int(e.topic.Partitions)))
+		err = b.storeLayout(ctx, e.topic.ID, strconv.Itoa(int(e.topic.Partitions)))
 	}
 	if err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)
@@ -373,15 +368,15 @@ func (b *Broker) AddPartitions(ctx context.Context, name string, g Growth) (Topi
 		ID: e.topic.ID, From: e.topic.Partitions, Assignments: assignments,
 	})
 	if err == nil {
-		if err = b.dir.awaitIndex(ctx, res.Index); err != nil {
+		if err = b.cache.awaitIndex(ctx, res.Index); err != nil {
 			err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 		}
 	}
 	if err == nil {
-		err = b.awaitLed(ctx, func() *entry { return b.dir.id(e.topic.ID) })
+		err = b.awaitLeaders(ctx, func() *topicEntry { return b.cache.topicByID(e.topic.ID) })
 	}
-	if err == nil { // so that whichever node is asked next knows them
-		err = b.awaitEverywhere(ctx, res.Index)
+	if err == nil { // so that the next request sees them on any node
+		err = b.awaitAllNodes(ctx, res.Index)
 	}
 	if err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)
@@ -389,18 +384,17 @@ func (b *Broker) AddPartitions(ctx context.Context, name string, g Growth) (Topi
 	return b.TopicByID(e.topic.ID)
 }
 
-// newTopicID makes a random UUID (version 4).
+// newTopicID generates a random UUID (version 4).
 func newTopicID() (id TopicID) {
 	_, _ = rand.Read(id[:]) // never fails (crypto/rand since Go 1.24)
 	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
 	return id
 }
 
-// EnsureInternalTopic returns a topic of the broker's own, whose name must be
-// reserved, and creates it if it does not exist. It returns when every
-// partition is led.
+// EnsureInternalTopic returns an internal topic, and creates it if it does not exist. The name
+// must be reserved. It waits until every partition of a new topic has a leader.
 func (b *Broker) EnsureInternalTopic(ctx context.Context, spec TopicSpec) (Topic, error) {
-	if e, err := b.dir.topic(spec.Name); err == nil {
+	if e, err := b.cache.topic(spec.Name); err == nil {
 		return e.topic, nil
 	}
 	if err := CheckTopicName(spec.Name); err != nil {
@@ -414,14 +408,14 @@ func (b *Broker) EnsureInternalTopic(ctx context.Context, spec TopicSpec) (Topic
 		return t, err
 	}
 	// Another request, perhaps on another node, was faster: wait until it shows.
-	if err := b.awaitLed(ctx, func() *entry { e, _ := b.dir.topic(spec.Name); return e }); err != nil {
+	if err := b.awaitLeaders(ctx, func() *topicEntry { e, _ := b.cache.topic(spec.Name); return e }); err != nil {
 		return Topic{}, fmt.Errorf("create topic %q: %w", spec.Name, err)
 	}
 	return b.Topic(spec.Name)
 }
 
-// checkAssignment judges an explicit assignment: every partition the same
-// number of distinct, registered brokers.
+// checkAssignment validates an explicit assignment. Every partition needs the same number of
+// distinct, registered nodes.
 func checkAssignment(assignment [][]NodeID, brokers []NodeID) error {
 	rf := len(assignment[0])
 	if rf == 0 {

@@ -12,17 +12,17 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// newEntry makes a topic's entry, without parts.
-func (b *Broker) newEntry(t *meta.Topic) *entry {
+// newTopicEntry builds a topic's cache entry. The caller fills in the partitions.
+func (b *Broker) newTopicEntry(t *meta.Topic) *topicEntry {
 	rf := int32(t.ReplicationFactor())
 	values, err := topicconfig.Parse(b.withDefaults(b.effectiveConfigs(t.ID, t.Configs), t.Internal), rf)
-	if err != nil { // stored by a newer release: what can't be read has its default
+	if err != nil { // stored by a newer release; unreadable values get their defaults
 		b.o.Logger.Warn("topic config can't be read", "topic", t.Name, "error", err)
 	}
 	if _, set := t.Configs["min.insync.replicas"]; !set {
 		values.MinInsyncReplicas = b.defaultMinInsync(rf)
 	}
-	return &entry{
+	return &topicEntry{
 		times: new(timeCaches),
 		topic: Topic{
 			ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)), ReplicationFactor: int16(rf),
@@ -35,15 +35,17 @@ func (b *Broker) newEntry(t *meta.Topic) *entry {
 			Compression: partitionConfig(&values).Compression, Partitioner: record.Partitioner(values.Partitioner),
 			CheckTimes: func(t record.Times) error { return b.checkTimes(&values, t) },
 		},
-		parts: make([]*part, len(t.Partitions)), born: t.Born, former: b.formerLayouts(t),
+		partitions: make([]*partitionEntry, len(t.Partitions)), initialCount: t.Born, former: b.formerLayouts(t),
 	}
 }
 
-func (e *entry) partitioner() record.Partitioner { return record.Partitioner(e.values.Partitioner) }
+func (e *topicEntry) partitioner() record.Partitioner {
+	return record.Partitioner(e.values.Partitioner)
+}
 
-// logConfig is what a topic's configs mean to its logs, where 0 is "not set". A
-// retention of 0 keeps nothing, as the least one does. A log is compacted when
-// more than the ratio is new: with 0 whatever is, with 1 never.
+// logConfig translates a topic's configs for its logs, for which 0 means "not set". So a
+// retention of 0 becomes the shortest one. The dirty ratio is raised minimally: with 0 any new
+// data triggers compaction, and with 1 none does.
 func logConfig(v *topicconfig.Values) plog.Config {
 	retention := v.Retention
 	if retention == 0 || v.RetentionBytes == 0 {
@@ -56,7 +58,7 @@ func logConfig(v *topicconfig.Values) plog.Config {
 	}
 }
 
-// partitionConfig is what they mean to its partitions.
+// partitionConfig translates a topic's configs for its partitions.
 func partitionConfig(v *topicconfig.Values) partition.Config {
 	codec, _ := fixedCodec(v)
 	return partition.Config{
@@ -65,11 +67,10 @@ func partitionConfig(v *topicconfig.Values) partition.Config {
 	}
 }
 
-// partitionConfig is what a topic's configs mean to one of its partitions.
-// While its replicas are being raised, min.insync.replicas, where nobody set
-// it, is still that of the former number: with the new one the partition would
-// take no records until a copy is complete.
-func (b *Broker) partitionConfig(e *entry, s *meta.Partition) partition.Config {
+// partitionConfig returns the config of one partition. While its replication factor is being
+// raised, the default of min.insync.replicas stays that of the former factor. With the new
+// one, the partition would reject writes until a new replica has caught up.
+func (b *Broker) partitionConfig(e *topicEntry, s *meta.Partition) partition.Config {
 	c := partitionConfig(&e.values)
 	if _, set := e.topic.Configs["min.insync.replicas"]; !set && len(s.Former) > 0 {
 		c.MinISR = min(c.MinISR, int(b.defaultMinInsync(int32(len(s.Former)))))
@@ -77,7 +78,7 @@ func (b *Broker) partitionConfig(e *entry, s *meta.Partition) partition.Config {
 	return c
 }
 
-// defaultMinInsync is min.insync.replicas where nobody set it for the topic.
+// defaultMinInsync is min.insync.replicas for a topic that does not set it.
 func (b *Broker) defaultMinInsync(rf int32) int32 {
 	if b.o.MinInsync > 0 {
 		return b.minInsync(rf)
@@ -86,9 +87,8 @@ func (b *Broker) defaultMinInsync(rf int32) int32 {
 	return values.MinInsyncReplicas
 }
 
-// fixedCodec is the codec of everything that a topic stores, at the topic's
-// level; false where each client chooses its own, and what is packed here stays
-// plain.
+// fixedCodec returns the codec and level that a topic stores all batches with. It returns
+// false if producers choose; batches that the broker builds are then uncompressed.
 func fixedCodec(v *topicconfig.Values) (record.Codec, bool) {
 	if v.Compression == "producer" {
 		return record.CodecNone, false
@@ -98,9 +98,9 @@ func fixedCodec(v *topicconfig.Values) (record.Codec, bool) {
 	return codec.AtLevel(levels[codec]), err == nil
 }
 
-// recode makes of a client's batch what the topic stores: its own codec, if it
-// names one. The limit holds for what the client sent and for what is stored.
-func (e *entry) recode(r *partition.BatchAppend) error {
+// recode recompresses a client's batch with the topic's codec, if it has one. The size limit
+// applies both before and after.
+func (e *topicEntry) recode(r *partition.BatchAppend) error {
 	codec, fixed := fixedCodec(&e.values)
 	if !fixed || codec.Plain() == r.Header.Codec() || r.Header.Control() {
 		return nil

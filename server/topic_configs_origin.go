@@ -87,7 +87,7 @@ func originsForBackup(img *meta.Image, id TopicID, configs map[string]string) (e
 
 // setOrigin never replaces Current by Legacy.
 func (b *Broker) setOrigin(ctx context.Context, id TopicID, name string, origin format.Origin) error {
-	err := b.change(ctx, "record the origin of "+name, &meta.SetEntry{
+	err := b.proposeAndAwait(ctx, "record the origin of "+name, &meta.SetEntry{
 		Space: originSpace, Key: originKey(id, name), Value: b.originValue(origin), Check: origin != format.Current,
 	})
 	if errors.Is(err, meta.ErrConflict) {
@@ -170,7 +170,7 @@ func (b *Broker) forgetOrphanedOrigins(ctx context.Context) error {
 }
 
 // reviewOrigins wakes originReviewer if one of the topics needs it.
-func (b *Broker) reviewOrigins(topics []*entry) {
+func (b *Broker) reviewOrigins(topics []*topicEntry) {
 	for _, e := range topics {
 		if len(b.unconfirmed(e.topic.ID, e.topic.Configs)) > 0 {
 			select {
@@ -194,7 +194,7 @@ func (b *Broker) originReviewer() {
 		case <-b.ctx.Done():
 			return
 		}
-		topics := b.dir.all()
+		topics := b.cache.all()
 		err := b.recoverOrigins(b.ctx, topics)
 		if b.ctx.Err() != nil {
 			return
@@ -216,7 +216,7 @@ type history interface {
 // version that was agreed at the time. A restore copies values of any age, so it proves
 // nothing and voids what an earlier topic with the same id has shown. Nodes compact
 // their logs independently, so a result takes effect only through the metadata.
-func (b *Broker) recoverOrigins(ctx context.Context, topics []*entry) error {
+func (b *Broker) recoverOrigins(ctx context.Context, topics []*topicEntry) error {
 	log, ok := b.meta.(history)
 	if !ok {
 		return nil
@@ -265,7 +265,7 @@ func (b *Broker) recoverOrigins(ctx context.Context, topics []*entry) error {
 }
 
 // warnUnconfirmed warns once per value. It takes its previous result.
-func (b *Broker) warnUnconfirmed(topics []*entry, warned map[string]bool) map[string]bool {
+func (b *Broker) warnUnconfirmed(topics []*topicEntry, warned map[string]bool) map[string]bool {
 	next := map[string]bool{}
 	for _, e := range topics {
 		t := &e.topic

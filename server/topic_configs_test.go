@@ -11,8 +11,8 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// One node with topics becomes three. Until the copies are complete, which may
-// take hours, the topics take records as before; then two copies are needed.
+// A single node grows to three. Its topics keep accepting writes while the new replicas catch
+// up, which may take hours. After that, writes need two replicas.
 func TestTopicsTakeRecordsWhileTheyAreRaised(t *testing.T) {
 	b := newBroker(t, nil)
 	topic := mustCreate(t, b, TopicSpec{Name: "t"})
@@ -26,7 +26,7 @@ func TestTopicsTakeRecordsWhileTheyAreRaised(t *testing.T) {
 		})
 		return p
 	}
-	for id := NodeID(2); id <= 3; id++ { // the second comes while the first copies
+	for id := NodeID(2); id <= 3; id++ { // node 3 joins while node 2 is catching up
 		command(t, b, &meta.RegisterBroker{ID: id, Incarnation: meta.ID{byte(id)}, Directory: meta.ID{byte(id)}, Peer: "p"})
 		var to [][]NodeID
 		b.meta.View(func(img *meta.Image) {

@@ -16,12 +16,12 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// maxListed bounds one page of Topics.
+// maxListed limits one page of Topics.
 const maxListed = 10_000
 
 // Topic finds a topic by name.
 func (b *Broker) Topic(name string) (Topic, error) {
-	e, err := b.dir.topic(name)
+	e, err := b.cache.topic(name)
 	if err != nil {
 		return Topic{}, err
 	}
@@ -30,24 +30,24 @@ func (b *Broker) Topic(name string) (Topic, error) {
 
 // TopicByID finds a topic by its UUID.
 func (b *Broker) TopicByID(id TopicID) (Topic, error) {
-	if e := b.dir.id(id); e != nil {
+	if e := b.cache.topicByID(id); e != nil {
 		return e.topic, nil
 	}
 	return Topic{}, fmt.Errorf("%w: id %x", ErrUnknownTopic, id)
 }
 
-// TopicsVersion counts the changes of topics that this node has seen: while it
-// stands still, Topic, TopicByID and Topics say the same.
+// TopicsVersion counts the topic changes that this node has seen. While it is unchanged, so
+// are the results of Topic, TopicByID and Topics.
 func (b *Broker) TopicsVersion() uint64 {
-	b.dir.mu.RLock()
-	defer b.dir.mu.RUnlock()
-	return b.dir.version
+	b.cache.mu.RLock()
+	defer b.cache.mu.RUnlock()
+	return b.cache.version
 }
 
-// Topics lists topics by name: at most limit whose names have the prefix and
-// come after the given one. more tells that there are others.
+// Topics lists up to limit topics whose names have the prefix and sort after the given name.
+// more reports whether others follow.
 func (b *Broker) Topics(prefix, after string, limit int) (list []Topic, more bool) {
-	entries, more := b.dir.list(prefix, after, min(max(limit, 0), maxListed))
+	entries, more := b.cache.list(prefix, after, min(max(limit, 0), maxListed))
 	list = make([]Topic, len(entries))
 	for i, e := range entries {
 		list[i] = e.topic
@@ -79,32 +79,31 @@ func (b *Broker) DescribeConfigs(t Topic) []ConfigEntry {
 	return list
 }
 
-// minInsync is the node's default of min.insync.replicas, which no topic with
-// fewer replicas could ever meet.
+// minInsync is the node's default of min.insync.replicas, capped at the replication factor so
+// that it can be met.
 func (b *Broker) minInsync(rf int32) int32 { return min(int32(b.o.MinInsync), max(rf, 1)) }
 
-// TopicLimits tells what a topic accepts.
+// TopicLimits returns the limits for a topic's records and batches.
 func (b *Broker) TopicLimits(t Topic) TopicLimits {
-	if e := b.dir.id(t.ID); e != nil {
+	if e := b.cache.topicByID(t.ID); e != nil {
 		return e.limits
 	}
-	return b.newEntry(&meta.Topic{Name: t.Name, Configs: t.Configs}).limits
+	return b.newTopicEntry(&meta.Topic{Name: t.Name, Configs: t.Configs}).limits
 }
 
-// describeParallel bounds the questions to leaders at once; they travel
-// together.
+// describeParallel limits the concurrent requests to leaders, which package peer batches.
 const describeParallel = 128
 
 // Partitions describes every partition of a topic.
 func (b *Broker) Partitions(ctx context.Context, topic string) ([]PartitionInfo, error) {
-	e, err := b.dir.topic(topic)
+	e, err := b.cache.topic(topic)
 	if err != nil {
 		return nil, err
 	}
-	list := make([]PartitionInfo, len(e.parts))
+	list := make([]PartitionInfo, len(e.partitions))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(describeParallel)
-	for i, p := range e.parts {
+	for i, p := range e.partitions {
 		g.Go(func() (err error) {
 			list[i], err = b.describe(ctx, e, p)
 			return err
@@ -115,16 +114,16 @@ func (b *Broker) Partitions(ctx context.Context, topic string) ([]PartitionInfo,
 
 // Partition describes one partition.
 func (b *Broker) Partition(ctx context.Context, topic string, p int32) (PartitionInfo, error) {
-	e, part, err := b.dir.part(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return PartitionInfo{}, err
 	}
 	return b.describe(ctx, e, part)
 }
 
-// describe tells a partition's offsets where its leader can be asked. One that
-// was never used is not opened for that: it is empty.
-func (b *Broker) describe(ctx context.Context, e *entry, p *part) (PartitionInfo, error) {
+// describe returns a partition's metadata, and its offsets if the leader is reachable. It does
+// not open a partition that was never used, because that is empty.
+func (b *Broker) describe(ctx context.Context, e *topicEntry, p *partitionEntry) (PartitionInfo, error) {
 	s := p.state.Load()
 	info := PartitionInfo{
 		Partition: p.number, Leader: s.Leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
@@ -135,7 +134,7 @@ func (b *Broker) describe(ctx context.Context, e *entry, p *part) (PartitionInfo
 		info.Bytes = log.Size()
 	}
 	if s.Leader != b.o.Node {
-		return b.describeThere(ctx, e, info), nil
+		return b.describeRemote(ctx, e, info), nil
 	}
 	if !used {
 		info.Offsets.LeaderEpoch, info.OffsetsKnown = s.LeaderEpoch, true
@@ -149,9 +148,9 @@ func (b *Broker) describe(ctx context.Context, e *entry, p *part) (PartitionInfo
 	return info, nil
 }
 
-// describeThere asks the node that leads; one that does not answer soon leaves
-// the offsets unknown.
-func (b *Broker) describeThere(ctx context.Context, e *entry, info PartitionInfo) PartitionInfo {
+// describeRemote adds the offsets from a leader on another node. They stay unknown if it does
+// not respond within a second.
+func (b *Broker) describeRemote(ctx context.Context, e *topicEntry, info PartitionInfo) PartitionInfo {
 	if b.peers == nil || info.Leader == 0 {
 		return info
 	}
@@ -164,16 +163,16 @@ func (b *Broker) describeThere(ctx context.Context, e *entry, info PartitionInfo
 	return info
 }
 
-// PartitionStates describes the partitions of a topic as the metadata says,
-// without offsets: unlike Partitions it opens nothing, so that a listing of
-// every topic stays cheap. The Replicas and ISR are shared and read-only.
+// PartitionStates describes a topic's partitions from the metadata alone, without offsets.
+// Unlike Partitions it opens no replica, so listing every topic is cheap. The caller must not
+// modify Replicas and ISR.
 func (b *Broker) PartitionStates(topic string) ([]PartitionInfo, error) {
-	e, err := b.dir.topic(topic)
+	e, err := b.cache.topic(topic)
 	if err != nil {
 		return nil, err
 	}
-	list := make([]PartitionInfo, len(e.parts))
-	for i, p := range e.parts {
+	list := make([]PartitionInfo, len(e.partitions))
+	for i, p := range e.partitions {
 		list[i] = p.info()
 	}
 	return list, nil
@@ -181,14 +180,14 @@ func (b *Broker) PartitionStates(topic string) ([]PartitionInfo, error) {
 
 // PartitionState is PartitionStates for one partition.
 func (b *Broker) PartitionState(topic string, p int32) (PartitionInfo, error) {
-	_, part, err := b.dir.part(topic, p)
+	_, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return PartitionInfo{}, err
 	}
 	return part.info(), nil
 }
 
-func (p *part) info() PartitionInfo {
+func (p *partitionEntry) info() PartitionInfo {
 	s := p.state.Load()
 	return PartitionInfo{
 		Partition: p.number, Leader: s.Leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
@@ -221,11 +220,11 @@ func (b *Broker) TopicStats(ctx context.Context, topics []Topic) []TopicStats {
 	byLeader := map[NodeID][]plog.ID{}
 	for i, t := range topics {
 		index[t.ID], sums[i].Unavailable = i, t.Partitions
-		e := b.dir.id(t.ID)
+		e := b.cache.topicByID(t.ID)
 		if e == nil {
 			continue // deleted since it was listed
 		}
-		for _, p := range e.parts[:min(len(e.parts), int(t.Partitions))] {
+		for _, p := range e.partitions[:min(len(e.partitions), int(t.Partitions))] {
 			if leader := p.state.Load().Leader; leader != 0 {
 				byLeader[leader] = append(byLeader[leader], logID(t.ID, p.number))
 			}
@@ -278,8 +277,8 @@ var _ forward.LogMeasurer = (*Local)(nil)
 func (l *Local) LogStats(ids []plog.ID) []forward.LogStats {
 	stats := make([]forward.LogStats, len(ids))
 	for i, id := range ids {
-		_, p, err := l.part(id)
-		if err != nil || p.state.Load().Leader != l.b.o.Node || p.corrupt.Load() || p.discarding.Load() {
+		_, p, err := l.partition(id)
+		if err != nil || p.state.Load().Leader != l.b.o.Node || p.corrupt.Load() || p.removing.Load() {
 			continue
 		}
 		stats[i].Known = true

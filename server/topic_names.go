@@ -9,21 +9,20 @@ import (
 	"github.com/chroniklog/chronik/server/internal/format"
 )
 
-// MaxTopicName bounds a topic name, as Kafka does: with the partition number
-// it still fits a file name.
+// MaxTopicName is Kafka's limit for the length of a topic name. With a partition number, such
+// a name still fits in a file name.
 const MaxTopicName = 249
 
-// reserved are the names that only the broker creates: what Kafka's clients
-// take for its own logs, here or not. Others that begin with "__" are the
-// clients': Debezium and Connect have such topics.
+// reserved lists the names that only the broker may create. Kafka clients treat them as
+// internal topics, whether or not Chronik uses them. Clients may use other names that begin
+// with "__", as Debezium and Kafka Connect do.
 var reserved = [...]string{"__cluster_metadata", "__consumer_offsets", "__share_group_state", "__transaction_state"}
 
-// AuditTopic keeps what happened to the security of a cluster that has any: see
-// Options.Audited. Elsewhere the name is the clients'.
+// AuditTopic stores security events. The name is reserved only with Options.Audited.
 const AuditTopic = "__audit"
 
-// CheckTopicName judges a name by Kafka's rule: 1 to 249 of [a-zA-Z0-9._-],
-// not "." or "..". Reserved names pass; see ReservedTopic.
+// CheckTopicName validates a name by Kafka's rule: 1 to 249 of [a-zA-Z0-9._-], not "." or
+// "..". It accepts reserved names; see ReservedTopic.
 func CheckTopicName(name string) error {
 	switch {
 	case name == "":
@@ -41,16 +40,16 @@ func CheckTopicName(name string) error {
 	return nil
 }
 
-// ReservedTopic tells whether only the broker may create the name.
+// ReservedTopic reports whether only the broker may create a topic of this name.
 func ReservedTopic(name string) bool { return slices.Contains(reserved[:], name) }
 
-// reserves is ReservedTopic for this broker.
+// reserves is ReservedTopic, plus AuditTopic if this broker uses it.
 func (b *Broker) reserves(name string) bool {
 	return ReservedTopic(name) || b.o.Audited && name == AuditTopic
 }
 
-// checkNew judges the name of a topic that a client wants to create here.
-func (b *Broker) checkNew(ctx context.Context, name string) error {
+// checkNewName validates the name of a topic that a client wants to create in this cluster.
+func (b *Broker) checkNewName(ctx context.Context, name string) error {
 	if err := checkClientName(name); err != nil {
 		return err
 	}
@@ -79,9 +78,9 @@ func topicChar(c byte) bool {
 }
 
 // checkNotInternal rejects a client's operation on the log of an internal topic.
-func (b *Broker) checkNotInternal(topic, doing string) error {
-	if e, err := b.dir.topic(topic); err == nil && e.topic.Internal {
-		return fmt.Errorf("%s %q: %w: it is an internal topic", doing, topic, ErrReservedTopic)
+func (b *Broker) checkNotInternal(topic, op string) error {
+	if e, err := b.cache.topic(topic); err == nil && e.topic.Internal {
+		return fmt.Errorf("%s %q: %w: it is an internal topic", op, topic, ErrReservedTopic)
 	}
 	return nil
 }

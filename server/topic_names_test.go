@@ -29,8 +29,8 @@ func TestCheckTopicName(t *testing.T) {
 	}
 }
 
-// The audit topic is the broker's where there is one. Elsewhere, and where a client
-// made a topic of that name before, it is the client's.
+// The audit topic's name is reserved only with Options.Audited, and a topic that a client
+// created earlier stays the client's.
 func TestAuditTopicOfAClient(t *testing.T) {
 	b := newBroker(t, nil)
 	ctx := t.Context()

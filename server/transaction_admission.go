@@ -13,53 +13,54 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Coordinators know the transactions that are open; *transactions.Front does.
+// Coordinators queries the transaction coordinators; *transactions.Front implements it.
 type Coordinators interface {
-	// Admit tells whether a producer's batch belongs to one, and the number of the
-	// last that has ended.
+	// Admit checks that a producer's batch belongs to an open transaction. It returns a number
+	// that separates this transaction from the last one that ended.
 	Admit(ctx context.Context, a txn.Admission) (record.TxnNumber, error)
-	// Knows tells of each transaction that a partition holds open whether one of them
-	// will end it. With an error nothing is known.
+	// Knows reports for each open transaction of a partition whether a coordinator will end it. On
+	// error, the result is unknown.
 	Knows(ctx context.Context, open []txn.Open) ([]bool, error)
-	// Orphaned counts one that none did.
+	// Orphaned counts a transaction that was aborted because no coordinator knew it.
 	Orphaned()
 }
 
-// lobby holds the batches of transactional producers until their coordinator has
-// said that the transaction is open. Each producer's stay in order; others pass.
-type lobby struct {
+// admissionQueue holds the batches of transactional producers until their coordinator has
+// confirmed that the transaction is open. It keeps each producer's batches in order, and does
+// not delay other producers.
+type admissionQueue struct {
 	coordinators Coordinators // nil: there are none
 
 	mu      sync.Mutex
-	waiting map[seat][]*guest // in order; a producer of which a batch is judged has an entry, though it be empty
+	waiting map[producerPartition][]*waitingBatch // in order; present, even if empty, while admit runs for the producer
 
 	rejected rejections // of idempotent producers, too
 }
 
-// seat is a producer in a partition.
-type seat struct {
+// producerPartition identifies a producer in a partition.
+type producerPartition struct {
 	id       plog.ID
 	producer int64
 }
 
-// guest is a batch that waits.
-type guest struct {
+// waitingBatch is a batch in the admissionQueue.
+type waitingBatch struct {
 	ctx     context.Context
 	r       partition.BatchAppend
 	resolve func(partition.Appended, error)
 }
 
-// Coordinate tells the broker whom to ask for transactions. Call it before Start.
-func (b *Broker) Coordinate(c Coordinators) { b.lobby.coordinators = c }
+// Coordinate connects the broker to the transaction coordinators. Call it before Start.
+func (b *Broker) Coordinate(c Coordinators) { b.admission.coordinators = c }
 
 // beginTransactional appends a batch that is part of a transaction to a replica
 // that this node leads.
-func (b *Broker) beginTransactional(ctx context.Context, e *entry, rep *replica.Replica, r partition.BatchAppend,
+func (b *Broker) beginTransactional(ctx context.Context, e *topicEntry, rep *replica.Replica, r partition.BatchAppend,
 ) (*replica.Pending, error) {
-	l, at := &b.lobby, seat{rep.ID(), r.Header.ProducerID}
+	l, at := &b.admission, producerPartition{rep.ID(), r.Header.ProducerID}
 	l.mu.Lock()
 	if queue, busy := l.waiting[at]; busy {
-		pending, g := b.newGuest(ctx, r)
+		pending, g := b.newWaitingBatch(ctx, r)
 		l.waiting[at] = append(queue, g)
 		l.mu.Unlock()
 		return pending, nil
@@ -72,11 +73,11 @@ func (b *Broker) beginTransactional(ctx context.Context, e *entry, rep *replica.
 	if l.coordinators == nil {
 		return nil, partition.ErrTransactional
 	}
-	pending, g := b.newGuest(ctx, r)
+	pending, g := b.newWaitingBatch(ctx, r)
 	l.mu.Lock()
 	queue, busy := l.waiting[at]
 	if l.waiting == nil {
-		l.waiting = map[seat][]*guest{}
+		l.waiting = map[producerPartition][]*waitingBatch{}
 	}
 	l.waiting[at] = append(queue, g)
 	l.mu.Unlock()
@@ -86,21 +87,21 @@ func (b *Broker) beginTransactional(ctx context.Context, e *entry, rep *replica.
 	return pending, nil
 }
 
-// newGuest waits until its client gives up, or the broker is closed.
-func (b *Broker) newGuest(ctx context.Context, r partition.BatchAppend) (*replica.Pending, *guest) {
+// newWaitingBatch returns a batch whose context is canceled with the client's, or by Close.
+func (b *Broker) newWaitingBatch(ctx context.Context, r partition.BatchAppend) (*replica.Pending, *waitingBatch) {
 	pending, resolve := replica.NewRelayed()
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(b.ctx, cancel)
-	return pending, &guest{ctx, r, func(a partition.Appended, err error) {
+	return pending, &waitingBatch{ctx, r, func(a partition.Appended, err error) {
 		resolve(a, err)
 		stop()
 		cancel()
 	}}
 }
 
-// admit takes the batches of a producer one after the other, until none waits.
-func (b *Broker) admit(e *entry, rep *replica.Replica, at seat) {
-	l := &b.lobby
+// admit appends a producer's waiting batches in order, until none is left.
+func (b *Broker) admit(e *topicEntry, rep *replica.Replica, at producerPartition) {
+	l := &b.admission
 	for {
 		l.mu.Lock()
 		queue := l.waiting[at]
@@ -112,7 +113,7 @@ func (b *Broker) admit(e *entry, rep *replica.Replica, at seat) {
 		g := queue[0]
 		l.waiting[at] = queue[1:]
 		l.mu.Unlock()
-		pending, err := b.confirmed(g.ctx, e, rep, g.r)
+		pending, err := b.appendAdmitted(g.ctx, e, rep, g.r)
 		if err != nil {
 			b.noteRejected(at.id, e.topic.Name, batchSequence(&g.r.Header), g.r.Header.Count, err) // before the next batch is checked
 			g.resolve(partition.Appended{}, b.explain(e, at.id.Partition, err))
@@ -122,9 +123,9 @@ func (b *Broker) admit(e *entry, rep *replica.Replica, at seat) {
 	}
 }
 
-// confirmed appends a batch, and asks its transaction's coordinator as often as the
-// partition wants to know: an end may come while he answers.
-func (b *Broker) confirmed(ctx context.Context, e *entry, rep *replica.Replica, r partition.BatchAppend,
+// appendAdmitted appends a batch, and queries the coordinator whenever the partition requires
+// it. That can happen repeatedly, because a marker may arrive during the query.
+func (b *Broker) appendAdmitted(ctx context.Context, e *topicEntry, rep *replica.Replica, r partition.BatchAppend,
 ) (*replica.Pending, error) {
 	for {
 		pending, err := b.appendBatch(e, rep, r)
@@ -132,7 +133,7 @@ func (b *Broker) confirmed(ctx context.Context, e *entry, rep *replica.Replica, 
 			return pending, err
 		}
 		t := *r.Transaction
-		number, err := b.lobby.coordinators.Admit(ctx, txn.Admission{
+		number, err := b.admission.coordinators.Admit(ctx, txn.Admission{
 			ID: t.ID, ProducerID: r.Header.ProducerID, Epoch: r.Header.ProducerEpoch, Add: t.Fresh,
 			Partitions: []txn.Partition{{Topic: e.topic.Name, Partition: rep.ID().Partition}},
 		})

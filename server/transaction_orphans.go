@@ -11,34 +11,33 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// An open transaction ends when its coordinator says so. After an election that
-// lost records, or a restoration, there may be none that knows of it, and readers
-// would wait for good. So leaders ask about all that is open when they begin to
-// lead, and later about what is open for longer than any coordinator leaves it. What
-// nobody knows is aborted.
+// Normally a coordinator ends each transaction. After an election that lost records, or after
+// a restore, no coordinator may know an open one, and it would block read_committed consumers
+// forever. So a new leader checks all open transactions with the coordinators, and later those
+// that are older than any transaction timeout. It aborts the ones that no coordinator knows.
 
 const (
-	// orphansEvery is how often they are looked for.
-	orphansEvery = time.Minute
-	// orphansAsked bounds the transactions that are asked about at once, and those
-	// of one partition.
-	orphansAsked = 1000
+	// orphanInterval is the default time between two checks.
+	orphanInterval = time.Minute
+	// maxOrphanCandidates limits the transactions of one check, and those read from one partition.
+	maxOrphanCandidates = 1000
 )
 
-// abandoned is an open transaction that may be an orphan.
-type abandoned struct {
+// orphanCandidate is an open transaction that may be an orphan.
+type orphanCandidate struct {
 	replica *replica.Replica
 	topic   string
 	open    partition.OpenTransaction
 }
 
-// orphanage remembers in which epochs it was asked about all of a partition.
-type orphanage struct {
-	mu    sync.Mutex
-	asked map[plog.ID]int32
+// orphanChecks records for each partition the leader epoch in which all its open transactions
+// were checked.
+type orphanChecks struct {
+	mu      sync.Mutex
+	checked map[plog.ID]int32
 }
 
-func (b *Broker) orphans() {
+func (b *Broker) orphanLoop() {
 	t := time.NewTicker(b.o.Tuning.OrphanInterval)
 	defer t.Stop()
 	for {
@@ -54,15 +53,15 @@ func (b *Broker) orphans() {
 // AbortOrphans aborts the open transactions that no coordinator knows, in the
 // partitions that this node leads. The broker calls it every minute.
 func (b *Broker) AbortOrphans(ctx context.Context) {
-	if b.lobby.coordinators == nil {
+	if b.admission.coordinators == nil {
 		return
 	}
-	o := &b.orphanage
+	o := &b.orphans
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	list, epochs := b.suspects(b.o.Now().Add(-b.o.OrphanAge).UnixMilli())
+	list, epochs := b.orphanCandidates(b.o.Now().Add(-b.o.OrphanAge).UnixMilli())
 	if len(list) == 0 {
-		o.asked = epochs
+		o.checked = epochs
 		return
 	}
 	asked := make([]txn.Open, len(list))
@@ -72,44 +71,45 @@ func (b *Broker) AbortOrphans(ctx context.Context) {
 			Partition:  txn.Partition{Topic: list[i].topic, Partition: list[i].replica.ID().Partition},
 		}
 	}
-	known, err := b.lobby.coordinators.Knows(ctx, asked)
-	if err != nil { // no answer is not a no
+	known, err := b.admission.coordinators.Knows(ctx, asked)
+	if err != nil { // unknown, so nothing is aborted
 		b.o.Logger.Info("old transactions were not asked about", "error", err)
 		return
 	}
-	o.asked = epochs
+	o.checked = epochs
 	for i := range list {
 		if !known[i] {
-			b.abandon(&list[i])
+			b.abortOrphan(&list[i])
 		}
 	}
 }
 
-// suspects are open since before a time, or were when this node began to lead; epochs
-// are those of the partitions that have any.
-func (b *Broker) suspects(before int64) (list []abandoned, epochs map[plog.ID]int32) {
+// orphanCandidates lists the transactions that began before the given time or have not been
+// checked in the current leader epoch. epochs holds the leader epochs of the partitions with
+// open transactions that it covered completely.
+func (b *Broker) orphanCandidates(before int64) (list []orphanCandidate, epochs map[plog.ID]int32) {
 	epochs = map[plog.ID]int32{}
-	for _, e := range b.dir.all() {
+	for _, e := range b.cache.all() {
 		for _, n := range e.led {
-			r := e.parts[n].replica.Load()
+			r := e.partitions[n].replica.Load()
 			if r == nil {
 				continue
 			}
-			epoch := e.parts[n].state.Load().LeaderEpoch
-			open, err := r.OpenTransactions(orphansAsked)
+			epoch := e.partitions[n].state.Load().LeaderEpoch
+			open, err := r.OpenTransactions(maxOrphanCandidates)
 			if err != nil || len(open) == 0 {
 				continue // led elsewhere by now, or nothing is open
 			}
-			asked, known := b.orphanage.asked[r.ID()]
+			asked, known := b.orphans.checked[r.ID()]
 			known = known && asked == epoch
 			for i, t := range open {
 				if known && t.Since >= before {
 					continue
 				}
-				if len(list) == orphansAsked {
-					return list, epochs // the next pass goes on
+				if len(list) == maxOrphanCandidates {
+					return list, epochs // the next check continues
 				}
-				list = append(list, abandoned{replica: r, topic: e.topic.Name, open: open[i]})
+				list = append(list, orphanCandidate{replica: r, topic: e.topic.Name, open: open[i]})
 			}
 			epochs[r.ID()] = epoch
 		}
@@ -117,7 +117,7 @@ func (b *Broker) suspects(before int64) (list []abandoned, epochs map[plog.ID]in
 	return list, epochs
 }
 
-func (b *Broker) abandon(a *abandoned) {
+func (b *Broker) abortOrphan(a *orphanCandidate) {
 	pending, err := a.replica.Abandon(a.open.ProducerID, a.open.First)
 	if pending == nil && err == nil {
 		return // it has ended meanwhile
@@ -129,5 +129,5 @@ func (b *Broker) abandon(a *abandoned) {
 		return
 	}
 	log.Warn("aborting a transaction that no coordinator knows")
-	b.lobby.coordinators.Orphaned()
+	b.admission.coordinators.Orphaned()
 }

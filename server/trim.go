@@ -15,35 +15,35 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// Trim removes the records below before and returns the log's new start. It is
-// durable when it returns.
+// Trim deletes the records below the offset before, and returns the new log start offset. The
+// deletion is durable when it returns.
 func (b *Broker) Trim(ctx context.Context, topic string, p int32, before int64) (logStart int64, err error) {
 	if err := b.checkNotInternal(topic, "trim"); err != nil {
 		return 0, err
 	}
-	return ask(ctx, b, topic, p, "trim", &forward.Trim, before)
+	return callLeader(ctx, b, topic, p, "trim", &forward.Trim, before)
 }
 
 // Trim implements forward.Local.
 func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart int64, err error) {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return 0, err
 	}
 	if err := l.b.checkNotInternal(e.topic.Name, "trim"); err != nil { // an older node forwards it unchecked
 		return 0, err
 	}
-	end := l.serving(ctx, telemetry.ServedTrim, e, p)
+	end := l.startSpan(ctx, telemetry.ServedTrim, e, p)
 	rep, err := l.b.replicaOf(e, p)
 	if err == nil {
 		logStart, err = rep.Trim(ctx, before)
-		if err != nil && !LeaderMoved(err) && !tellsState(err) { // only these are rejected before anything is deleted
+		if err != nil && !LeaderMoved(err) && !dependsOnLogState(err) { // only these are rejected before anything is deleted
 			err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 		}
-		err = l.explained("trim", e, p, l.b.final(ctx, e, rep, err))
+		err = l.wrapError("trim", e, p, l.b.confirmRejection(ctx, e, rep, err))
 	}
 	if err == nil {
-		err = l.explained("trim the other replicas of", e, p, l.b.trimFollowers(ctx, e, p, logStart))
+		err = l.wrapError("trim the other replicas of", e, p, l.b.trimFollowers(ctx, e, p, logStart))
 	}
 	end(err)
 	return logStart, err
@@ -51,7 +51,7 @@ func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart in
 
 // Trimmed implements forward.Trimmer.
 func (l *Local) Trimmed(ctx context.Context, id plog.ID, start int64) error {
-	e, p, err := l.part(id)
+	e, p, err := l.partition(id)
 	if err != nil {
 		return err
 	}
@@ -62,27 +62,27 @@ func (l *Local) Trimmed(ctx context.Context, id plog.ID, start int64) error {
 	return rep.Trimmed(ctx, start)
 }
 
-// trimFollowers returns when no electable replica would serve records below start:
-// one of them may lead next, and what was deleted would be back.
-func (b *Broker) trimFollowers(ctx context.Context, e *entry, p *part, start int64) error {
+// trimFollowers waits until no electable replica would serve records below start. Otherwise
+// the deleted records could reappear after a failover.
+func (b *Broker) trimFollowers(ctx context.Context, e *topicEntry, p *partitionEntry, start int64) error {
 	if err := b.trimISR(ctx, e, p, start); err != nil {
 		return err
 	}
 	return b.recordTrim(ctx, e, p, start)
 }
 
-func (b *Broker) trimISR(ctx context.Context, e *entry, p *part, start int64) error {
+func (b *Broker) trimISR(ctx context.Context, e *topicEntry, p *partitionEntry, start int64) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, id := range p.state.Load().ISR {
 		if id == b.o.Node {
 			continue
 		}
 		g.Go(func() error {
-			for slices.Contains(p.state.Load().ISR, id) && b.dir.id(e.topic.ID) != nil { // deleted: nothing comes back
+			for slices.Contains(p.state.Load().ISR, id) && b.cache.topicByID(e.topic.ID) != nil { // a deleted topic needs no trim
 				try, cancel := context.WithTimeout(ctx, time.Second)
 				err := b.peers.Leader(id).Trimmed(try, logID(e.topic.ID, p.number), start)
 				cancel()
-				if err == nil || errors.Is(err, forward.ErrMalformed) { // an older node learns of it as it follows
+				if err == nil || errors.Is(err, forward.ErrMalformed) { // an older node learns of the trim through replication
 					return nil
 				}
 				if !sleepFor(ctx, failoverPause) {
@@ -95,8 +95,8 @@ func (b *Broker) trimISR(ctx context.Context, e *entry, p *part, start int64) er
 	return g.Wait()
 }
 
-// trimOf is the trim that has made a log begin at start. A log without batches has no
-// lastEpoch, but nothing in it is newer than the leader.
+// trimOf describes the trim that moved a log's start to start. An empty log has no lastEpoch,
+// and gets the current leader epoch as an upper limit.
 func trimOf(start int64, lastEpoch int32, s *meta.Partition) meta.Trim {
 	if lastEpoch < 0 {
 		lastEpoch = s.LeaderEpoch
@@ -104,9 +104,9 @@ func trimOf(start int64, lastEpoch int32, s *meta.Partition) meta.Trim {
 	return meta.Trim{Offset: start, Epoch: lastEpoch}
 }
 
-// recordTrim stores a trim in the metadata if there are eligible replicas, which would
-// otherwise bring the deleted records back.
-func (b *Broker) recordTrim(ctx context.Context, e *entry, p *part, start int64) error {
+// recordTrim stores a trim in the metadata if there are eligible replicas. They are usually
+// offline, and would bring the deleted records back if they were elected.
+func (b *Broker) recordTrim(ctx context.Context, e *topicEntry, p *partitionEntry, start int64) error {
 	for {
 		s := p.state.Load()
 		own := b.describeLog(p, forward.LogQuery{ID: logID(e.topic.ID, p.number)})
@@ -114,7 +114,7 @@ func (b *Broker) recordTrim(ctx context.Context, e *entry, p *part, start int64)
 		if len(s.Eligible) == 0 || s.HasTrim(trim) {
 			return nil
 		}
-		err := b.change(ctx, "record a trim", &meta.AlterPartition{
+		err := b.proposeAndAwait(ctx, "record a trim", &meta.AlterPartition{
 			TopicID: e.topic.ID, Partition: p.number, Leader: b.o.Node, BrokerEpoch: b.Epoch(),
 			LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch, ISR: s.ISR,
 			MinISR: int32(b.partitionConfig(e, s).MinISR), Trim: trim,

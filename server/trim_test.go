@@ -40,9 +40,9 @@ func connect(t *testing.T, local forward.Local) *connected {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	caller := peer.NewCaller(func(context.Context) (peer.Conn, error) {
-		mine, theirs := peertest.Pipe()
+		round, theirs := peertest.Pipe()
 		wg.Go(func() { _ = peer.Serve(ctx, theirs, &forward.Handler{Local: local, Errors: ForwardedErrors()}) })
-		return mine, nil
+		return round, nil
 	})
 	t.Cleanup(func() {
 		caller.Close()
@@ -92,7 +92,7 @@ func TestTrimWaitsForInSyncReplicasOnly(t *testing.T) {
 		t.Fatal("acknowledged though a replica has the records")
 	}
 	command(t, b, &meta.FenceBroker{ID: 2})
-	wait.Until(t, "node 1 is in sync alone", func() bool { return len(b.dir.id(id).parts[0].state.Load().ISR) == 1 })
+	wait.Until(t, "node 1 is in sync alone", func() bool { return len(b.cache.topicByID(id).partitions[0].state.Load().ISR) == 1 })
 	if start, err := b.Trim(t.Context(), "t", 0, 2); err != nil || start != 2 {
 		t.Fatalf("%d, %v", start, err)
 	}
@@ -113,7 +113,7 @@ func ledWith2(t *testing.T, b *Broker) TopicID {
 	t.Helper()
 	id := TopicID{7}
 	command(t, b, &meta.CreateTopic{ID: id, Name: "t", Assignments: [][]NodeID{{1, 2}}})
-	wait.Until(t, "the topic is there", func() bool { return b.dir.id(id) != nil })
+	wait.Until(t, "the topic is there", func() bool { return b.cache.topicByID(id) != nil })
 	for i := range 3 {
 		done := make(chan error, 1)
 		go func() {
