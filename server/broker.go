@@ -1,33 +1,3 @@
-// Package server is the broker, which the HTTP and Kafka adapters call. It combines
-// the cluster's metadata (package raft) with the partitions on this node (package
-// replica, over one plog.Store). docs/ARCHITECTURE.md maps the packages below it.
-//
-// # Lifecycle
-//
-//	b := server.New(options)                    // no metadata yet
-//	node, err := raft.Open(ctx, raft.Options{OnApply: b.Applied, …})
-//	err = b.Start(ctx, node, store)             // registered, caught up, serving
-//	…
-//	b.Drain()                                   // streams close, no longer ready
-//	err = b.Close(ctx)                          // replicas synced and closed
-//
-// # Metadata
-//
-// The raft loop changes the metadata image and must never block. It only reports to
-// the broker which topics changed (Applied). One goroutine, the reconciler, reads
-// those topics from the image and updates the directory that serves requests. A
-// change made through this node returns once the directory reflects it.
-//
-// # Partitions
-//
-// An unused partition costs about 200 bytes: the first request that needs its log
-// and replica opens them. Metadata changes reach an open replica immediately.
-// Deleting a topic closes its replicas and removes their logs.
-//
-// # Errors
-//
-// See errors.go. The broker adds the context that a partition lacks, such as where
-// the leader is or why the replica was closed. It wraps all other errors.
 package server
 
 import (

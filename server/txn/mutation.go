@@ -1,7 +1,7 @@
 package txn
 
-// Mutation switches safeguards of the coordinator off, for tests that must fail
-// then. The zero value is the real coordinator; nothing but a test makes another.
+// Mutation disables safeguards of the state machine, to check that tests then fail.
+// The zero value is the production code, and only tests use another.
 type Mutation struct {
 	// KeepsEpochs has a takeover skip no epoch.
 	KeepsEpochs bool

@@ -89,6 +89,38 @@ func TestPackagesAreMapped(t *testing.T) {
 	}
 }
 
+// server/doc.go has a row for every folder below server, and a pattern for every file of the broker.
+func TestServerIsMapped(t *testing.T) {
+	tree := os.DirFS(root)
+	doc, err := fs.ReadFile(tree, "server/doc.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	listed := map[string]bool{"server/doc.go": true}
+	_, tables, _ := strings.Cut(string(doc), "# Files")
+	for _, row := range regexp.MustCompile(`(?m)^//\t([a-z].*)  \S`).FindAllStringSubmatch(tables, -1) {
+		for name := range strings.FieldsSeq(strings.NewReplacer(",", "", "this package", "").Replace(row[1])) {
+			found, _ := fs.Glob(tree, "server/"+name)
+			if len(found) == 0 {
+				t.Errorf("server/doc.go lists %s, which does not exist", name)
+			}
+			for _, f := range found {
+				listed[f] = true
+			}
+		}
+	}
+	for _, s := range sources(t) {
+		name := s.dir()
+		if name == "server" && !s.test() {
+			name = s.path
+		}
+		if strings.HasPrefix(name, "server/") && !listed[name] {
+			listed[name] = true // report a folder once
+			t.Errorf("server/doc.go does not list %s", name)
+		}
+	}
+}
+
 func hasTest(t *testing.T, tree fs.FS, dir, test string) bool {
 	t.Helper()
 	files, err := fs.Glob(tree, dir+"/*_test.go")
