@@ -163,6 +163,15 @@ func (b *Broker) Close(ctx context.Context) error {
 	return err
 }
 
+// signal sends on a buffered wake-up channel, unless a wake-up is already pending.
+func signal(ch chan<- struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}
+
+// sleepFor returns false if ctx is done first.
 func sleepFor(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

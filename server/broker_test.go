@@ -87,6 +87,12 @@ func (m *soleMeta) Ready() <-chan struct{} {
 // newBroker starts a broker of a cluster of one over a memory disk.
 func newBroker(t testing.TB, change func(*Options)) *Broker {
 	t.Helper()
+	return startBroker(t, change, nil, func(m *soleMeta) Metadata { return m })
+}
+
+// startBroker is newBroker with peers, unless they are nil, and with metadata that the test wraps.
+func startBroker(t testing.TB, change func(*Options), peers Peers, wrap func(*soleMeta) Metadata) *Broker {
+	t.Helper()
 	o := Options{
 		Node: 1, Incarnation: [16]byte{1}, Directory: [16]byte{2}, HTTP: "127.0.0.1:1",
 		Now: time.Now, Logger: slog.New(slog.DiscardHandler), Metrics: telemetry.NewMetrics(telemetry.NewRegistry("test")),
@@ -103,7 +109,8 @@ func newBroker(t testing.TB, change func(*Options)) *Broker {
 		t.Fatal(err)
 	}
 	b := New(o)
-	if err := b.Start(t.Context(), &soleMeta{image: meta.NewImage(), applied: b.Applied, now: o.Now}, store); err != nil {
+	b.Join(peers)
+	if err := b.Start(t.Context(), wrap(&soleMeta{image: meta.NewImage(), applied: b.Applied, now: o.Now}), store); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {

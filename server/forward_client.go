@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
@@ -130,6 +133,32 @@ func callLocal[Q, A any](ctx context.Context, b *Broker, e *topicEntry, p int32,
 		err = b.goneError(e)
 	}
 	return a, err
+}
+
+// callUntilDone calls the other nodes among ids concurrently, and retries each call until it
+// succeeds or the node is no longer needed. If ctx is done first, the error is
+// ErrOutcomeUnknown, and failure completes its text "node N …".
+func (b *Broker) callUntilDone(
+	ctx context.Context, ids []NodeID, needed func(NodeID) bool, failure string, call func(context.Context, *forward.Client) error,
+) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for _, id := range ids {
+		g.Go(func() error {
+			for id != b.o.Node && needed(id) {
+				try, cancel := context.WithTimeout(ctx, time.Second)
+				err := call(try, b.peers.Leader(id))
+				cancel()
+				if err == nil {
+					return nil
+				}
+				if !sleepFor(ctx, failoverPause) {
+					return fmt.Errorf("%w: node %d %s: %w", ErrOutcomeUnknown, id, failure, err)
+				}
+			}
+			return nil
+		})
+	}
+	return g.Wait()
 }
 
 // startForwardedAppend starts the span of a forwarded append. The returned callback ends it,

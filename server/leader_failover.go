@@ -95,10 +95,7 @@ func (b *Broker) watchRemote(ctx context.Context, e *topicEntry, p *partitionEnt
 		if leader != nil {
 			known, err = leader.Await(ctx, logID(e.topic.ID, p.number), known)
 		}
-		select {
-		case ch <- struct{}{}:
-		default:
-		}
+		signal(ch)
 		if (err != nil || leader == nil) && !b.awaitChange(ctx) {
 			return
 		}

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/outcome"
 )
 
@@ -88,27 +86,10 @@ func (b *Broker) awaitAllNodes(ctx context.Context, index uint64) error {
 	if b.peers == nil {
 		return nil
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	for _, id := range b.registered() {
-		if id == b.o.Node {
-			continue
-		}
-		g.Go(func() error {
-			for !b.fenced(id) {
-				try, cancel := context.WithTimeout(ctx, time.Second)
-				err := b.peers.Leader(id).Visible(try, index)
-				cancel()
-				if err == nil {
-					return nil
-				}
-				if !sleepFor(ctx, failoverPause) {
-					return fmt.Errorf("%w: node %d has not applied the change yet: %w", ErrOutcomeUnknown, id, err)
-				}
-			}
-			return nil
-		})
-	}
-	return g.Wait()
+	live := func(id NodeID) bool { return !b.fenced(id) }
+	return b.callUntilDone(ctx, b.registered(), live, "has not applied the change yet", func(ctx context.Context, c *forward.Client) error {
+		return c.Visible(ctx, index)
+	})
 }
 
 // awaitCommitted waits until this node's image has everything that was committed before the call.

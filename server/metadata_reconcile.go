@@ -72,10 +72,7 @@ func (b *Broker) Applied(index uint64, events []meta.Event) {
 	}
 	t.index = max(t.index, index)
 	t.mu.Unlock()
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
+	signal(t.wake)
 }
 
 func (t *pendingChanges) take() metadataChanges {
@@ -213,7 +210,8 @@ func (b *Broker) updatePartition(e *topicEntry, p *partitionEntry, s *meta.Parti
 	}
 	fresh := *s // a copy, so that it does not keep the clone of the whole topic alive
 	p.check.noteState(b.o.Node, was, s)
-	b.setState(p, &fresh)
+	p.state.Store(&fresh)
+	b.applyLatestState(p)
 	b.queueCheck(e, p)
 	if len(was.Former) != len(s.Former) { // the default of min.insync.replicas depends on it
 		b.reconfigure(e, p)

@@ -3,13 +3,13 @@ package server_test
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // Metrics list the topics whose readers are blocked by an open transaction, oldest first,
@@ -50,9 +50,5 @@ func TestHeldTopics(t *testing.T) {
 	if err := cl.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(10 * time.Second); len(n.Broker.State().Held) > 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) { // by then every partition has its marker, and the cached scan has expired
-			t.Fatalf("of an aborted transaction: %+v", n.Broker.State().Held)
-		}
-	}
+	wait.Until(t, "no topic is held by the aborted transaction", func() bool { return len(n.Broker.State().Held) == 0 })
 }

@@ -74,9 +74,4 @@ func (b *Broker) registrationLoop() {
 }
 
 // checkRegistration wakes registrationLoop without blocking.
-func (b *Broker) checkRegistration() {
-	select {
-	case b.replaced <- struct{}{}:
-	default:
-	}
-}
+func (b *Broker) checkRegistration() { signal(b.replaced) }

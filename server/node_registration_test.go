@@ -2,17 +2,11 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
 	"testing"
-	"time"
 
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/telemetry"
-	"github.com/chroniklog/chronik/storage/plog"
-	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -60,24 +54,8 @@ func (m *lossyMeta) Propose(ctx context.Context, c meta.Command) (meta.Result, e
 
 // A starting node retries if the controller dies while its registration is in flight.
 func TestStartOutlivesAnUnknownRegistration(t *testing.T) {
-	store, err := plog.Open(t.Context(), plog.Options{
-		FS: vfs.NewMem(), Dir: "logs", JournalFileBytes: 1 << 20, MaintenanceInterval: -1, ReserveBytes: -1,
-		Fatal: func(err error) { t.Errorf("store: %v", err) },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := New(Options{
-		Node: 1, Incarnation: [16]byte{1}, Directory: [16]byte{2}, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
-		Metrics: telemetry.NewMetrics(telemetry.NewRegistry("test")), Partitions: 1, MaxPartitions: 10,
-	})
-	m := &lossyMeta{soleMeta: &soleMeta{image: meta.NewImage(), applied: b.Applied, now: time.Now}, lost: 2}
-	if err := b.Start(t.Context(), m, store); err != nil {
-		t.Errorf("start: %v", err)
-	} else if registeredEpoch(b) != b.Epoch() {
+	b := startBroker(t, nil, nil, func(sole *soleMeta) Metadata { return &lossyMeta{soleMeta: sole, lost: 2} })
+	if registeredEpoch(b) != b.Epoch() {
 		t.Errorf("registered at %d, beats with %d", registeredEpoch(b), b.Epoch())
-	}
-	if err := errors.Join(b.Close(context.Background()), store.Close(context.Background())); err != nil {
-		t.Error(err)
 	}
 }

@@ -18,11 +18,7 @@ const roleRequestTimeout = 2 * time.Second
 // from the leader. reconcileLogs reports the logs that were already corrupt when the store was
 // opened.
 func (b *Broker) Corrupt(id plog.ID, _ error) {
-	e := b.cache.topicByID(id.Topic)
-	if e == nil || int(id.Partition) >= len(e.partitions) {
-		return
-	}
-	if p := e.partitions[id.Partition]; b.replicatedHere(p.state.Load()) && !p.corrupt.Swap(true) {
+	if e, p, err := b.local.partition(id); err == nil && b.replicatedHere(p.state.Load()) && !p.corrupt.Swap(true) {
 		b.roles.add(e, p)
 	}
 }

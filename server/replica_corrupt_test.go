@@ -3,17 +3,13 @@ package server
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/replication"
-	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
-	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -44,39 +40,18 @@ func (m *failingLeaveMeta) Propose(ctx context.Context, c meta.Command) (meta.Re
 // The replacement of a corrupt replica is retried without any further event, and the replica
 // then follows its leader.
 func TestReplacingACorruptReplicaIsRepeated(t *testing.T) {
-	store, err := plog.Open(t.Context(), plog.Options{
-		FS: vfs.NewMem(), Dir: "logs", JournalFileBytes: 1 << 20, MaintenanceInterval: -1, ReserveBytes: -1,
-		Fatal: func(err error) { t.Errorf("store: %v", err) },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := New(Options{
-		Node: 1, Incarnation: [16]byte{1}, Directory: [16]byte{2}, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
-		Metrics:    telemetry.NewMetrics(telemetry.NewRegistry("test")),
-		Partitions: 1, MaxPartitions: 100, MaxBatchRecords: 100, MaxDecompressed: 1 << 20,
-	})
-	peers := &stubPeers{}
-	b.Join(peers)
-	m := &failingLeaveMeta{soleMeta: &soleMeta{image: meta.NewImage(), applied: b.Applied, now: time.Now}}
+	peers, m := &stubPeers{}, &failingLeaveMeta{}
 	m.refusals.Store(2)
-	if err := b.Start(t.Context(), m, store); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := errors.Join(b.Close(context.Background()), store.Close(context.Background())); err != nil {
-			t.Error(err)
-		}
-	}()
+	b := startBroker(t, nil, peers, func(sole *soleMeta) Metadata { m.soleMeta = sole; return m })
 	command(t, b, &meta.RegisterBroker{ID: 2, Incarnation: meta.ID{2}, Directory: meta.ID{2}, Peer: "peer:2"})
 	id := meta.ID{7}
 	command(t, b, &meta.CreateTopic{ID: id, Name: "t", Assignments: [][]NodeID{{2, 1}}})
 	wait.Until(t, "the replica follows", func() bool { return peers.follows.Load() == 1 })
-	log, _ := store.Log(plog.ID{Topic: id})
+	log, _ := b.store.Log(plog.ID{Topic: id})
 	before := log.Incarnation()
 	b.Corrupt(plog.ID{Topic: id}, plog.ErrCorrupt)
 	wait.Until(t, "it follows again, in another log", func() bool {
-		log, ok := store.Log(plog.ID{Topic: id})
+		log, ok := b.store.Log(plog.ID{Topic: id})
 		return ok && log.Incarnation() > before && peers.follows.Load() == 2
 	})
 	if n := m.refusals.Load(); n != -1 {

@@ -4,11 +4,18 @@ import (
 	"errors"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
+)
+
+const (
+	// isrTick is how often leaders check for lagging followers.
+	isrTick = time.Second
+	// fullTick replaces it while a node's disk is full.
+	fullTick = 200 * time.Millisecond
+	// proposalRetryDelay is the wait before a proposal is retried.
+	proposalRetryDelay = 100 * time.Millisecond
 )
 
 // isrLoop sends the leaders' ISR changes to the controller, and has them check for lagging
@@ -19,12 +26,7 @@ func (b *Broker) isrLoop() {
 	for {
 		select {
 		case <-b.isr.wake:
-			var g errgroup.Group
-			g.SetLimit(rolesParallel)
-			for p, e := range b.isr.take() {
-				g.Go(func() error { b.proposeISR(e, p); return nil })
-			}
-			_ = g.Wait()
+			b.isr.process(b.proposeISR)
 		case <-t.C:
 			full := b.fullNodes()
 			b.tickLeaders(full)
@@ -100,14 +102,9 @@ func (b *Broker) proposeISR(e *topicEntry, p *partitionEntry) {
 			"partition", p.number, "isr", cmd.ISR, "error", err)
 		r.ProposalFailed(proposal)
 	}
-	if r.PendingISR() == nil {
-		return
+	if r.PendingISR() != nil {
+		b.requeueAfter(proposalRetryDelay, &b.isr, e, p)
 	}
-	b.wg.Go(func() {
-		if sleepFor(b.ctx, proposalRetryDelay) && b.cache.topicByID(e.topic.ID) != nil {
-			b.isr.add(e, p)
-		}
-	})
 }
 
 // admissibleProposal returns a leader's pending ISR change, or nil if there is nothing to

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 	"testing"
@@ -13,9 +12,7 @@ import (
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/partition"
-	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
-	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -63,30 +60,8 @@ func (m *scriptedISRMeta) count() int {
 // the test acts for them.
 func replicatingBroker(t *testing.T, nodes NodeID, peers Peers, mutation Mutation) (*Broker, *scriptedISRMeta) {
 	t.Helper()
-	store, err := plog.Open(t.Context(), plog.Options{
-		FS: vfs.NewMem(), Dir: "logs", JournalFileBytes: 1 << 20, MaintenanceInterval: -1, ReserveBytes: -1,
-		Fatal: func(err error) { t.Errorf("store: %v", err) },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := New(Options{
-		Node: 1, Incarnation: [16]byte{1}, Directory: [16]byte{2}, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
-		Metrics:    telemetry.NewMetrics(telemetry.NewRegistry("test")),
-		Partitions: 1, MaxPartitions: 100, MaxBatchRecords: 100, MaxDecompressed: 1 << 20, Mutation: mutation,
-	})
-	if peers != nil {
-		b.Join(peers)
-	}
-	m := &scriptedISRMeta{soleMeta: &soleMeta{image: meta.NewImage(), applied: b.Applied, now: time.Now}}
-	if err := b.Start(t.Context(), m, store); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := errors.Join(b.Close(context.Background()), store.Close(context.Background())); err != nil {
-			t.Error(err)
-		}
-	})
+	m := &scriptedISRMeta{}
+	b := startBroker(t, func(o *Options) { o.Mutation = mutation }, peers, func(sole *soleMeta) Metadata { m.soleMeta = sole; return m })
 	for id := NodeID(2); id <= nodes; id++ {
 		command(t, b, &meta.RegisterBroker{ID: id, Incarnation: meta.ID{byte(id)}, Directory: meta.ID{byte(id)}, Peer: "p"})
 	}

@@ -142,15 +142,9 @@ func (b *Broker) reapplyState(p *partitionEntry) {
 	b.applyLatestState(p)
 }
 
-// setState stores a partition's new metadata and applies it to the replica, if that is open.
-// It does not wait for a replica that is being opened; replicaOf applies the state afterwards.
-func (b *Broker) setState(p *partitionEntry, s *meta.Partition) {
-	p.state.Store(s)
-	b.applyLatestState(p)
-}
-
-// applyLatestState applies the latest metadata to an open replica. The holder of p.mu calls it
-// after unlocking, so a failed TryLock loses no update.
+// applyLatestState applies the latest metadata to an open replica, without waiting for one
+// that is being opened. The holder of p.mu calls it after unlocking, so a failed TryLock loses
+// no update.
 func (b *Broker) applyLatestState(p *partitionEntry) {
 	for p.mu.TryLock() {
 		s, r := p.state.Load(), p.replica.Load()

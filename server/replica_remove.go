@@ -27,10 +27,7 @@ func (q *removalQueue) add(e *topicEntry) {
 	q.mu.Lock()
 	q.queued = append(q.queued, e)
 	q.mu.Unlock()
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	signal(q.wake)
 }
 
 func (q *removalQueue) take() []*topicEntry {

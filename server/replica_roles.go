@@ -21,14 +21,8 @@ const (
 	// rolesParallel is how many replicas change their role concurrently. Opening one reads the
 	// tail of its log.
 	rolesParallel = 16
-	// isrTick is how often leaders check for lagging followers.
-	isrTick = time.Second
-	// fullTick replaces it while a node's disk is full.
-	fullTick = 200 * time.Millisecond
 	// roleRetryDelay is the wait before a failed role change is retried.
 	roleRetryDelay = time.Second
-	// proposalRetryDelay is the wait before a proposal is retried.
-	proposalRetryDelay = 100 * time.Millisecond
 )
 
 // partitionQueue is a set of partitions that need work. It stores no task: the worker reads
@@ -48,10 +42,7 @@ func (q *partitionQueue) add(e *topicEntry, p *partitionEntry) {
 	q.mu.Lock()
 	q.queued[p] = e
 	q.mu.Unlock()
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	signal(q.wake)
 }
 
 func (q *partitionQueue) empty() bool {
@@ -68,39 +59,41 @@ func (q *partitionQueue) take() map[*partitionEntry]*topicEntry {
 	return queued
 }
 
+// process empties the queue, and runs work on up to rolesParallel partitions at a time.
+func (q *partitionQueue) process(work func(*topicEntry, *partitionEntry)) {
+	var g errgroup.Group
+	g.SetLimit(rolesParallel)
+	for p, e := range q.take() {
+		g.Go(func() error { work(e, p); return nil })
+	}
+	_ = g.Wait()
+}
+
+// requeueAfter schedules the retry of failed work, which no later event may trigger.
+func (b *Broker) requeueAfter(delay time.Duration, q *partitionQueue, e *topicEntry, p *partitionEntry) {
+	b.wg.Go(func() {
+		if sleepFor(b.ctx, delay) && b.cache.topicByID(e.topic.ID) != nil {
+			q.add(e, p)
+		}
+	})
+}
+
 // roleLoop applies the roles of the queued partitions until Close. One round finishes before
 // the next starts, so the role changes of a partition never run concurrently.
 func (b *Broker) roleLoop() {
 	for {
 		select {
 		case <-b.roles.wake:
-			var g errgroup.Group
-			g.SetLimit(rolesParallel)
-			for p, e := range b.roles.take() {
-				g.Go(func() error {
-					if err := b.applyRole(e, p); err != nil && b.ctx.Err() == nil {
-						b.o.Logger.Warn("a replica can't take its role yet", "topic", e.topic.Name,
-							"partition", p.number, "error", err)
-						b.castAgain(e, p)
-					}
-					return nil
-				})
-			}
-			_ = g.Wait()
+			b.roles.process(func(e *topicEntry, p *partitionEntry) {
+				if err := b.applyRole(e, p); err != nil && b.ctx.Err() == nil {
+					b.o.Logger.Warn("a replica can't take its role yet", "topic", e.topic.Name, "partition", p.number, "error", err)
+					b.requeueAfter(roleRetryDelay, &b.roles, e, p)
+				}
+			})
 		case <-b.ctx.Done():
 			return
 		}
 	}
-}
-
-// castAgain has a partition cast once more in a while: no event may come that
-// would.
-func (b *Broker) castAgain(e *topicEntry, p *partitionEntry) {
-	b.wg.Go(func() {
-		if sleepFor(b.ctx, roleRetryDelay) && b.cache.topicByID(e.topic.ID) != nil {
-			b.roles.add(e, p)
-		}
-	})
 }
 
 // applyRole starts or stops following a leader as the metadata says. It also replaces a

@@ -36,12 +36,16 @@ func (b *Broker) EnsureTopic(ctx context.Context, spec TopicSpec) (t Topic, crea
 	if !errors.Is(err, ErrTopicExists) {
 		return t, err == nil, err
 	}
-	// A concurrent request has created it, possibly through another node. Wait until it is visible.
-	if err := b.awaitLeaders(ctx, func() *topicEntry { e, _ := b.cache.topic(spec.Name); return e }); err != nil {
-		return Topic{}, false, fmt.Errorf("create topic %q: %w", spec.Name, err)
-	}
-	t, err = b.Topic(spec.Name)
+	t, err = b.awaitExisting(ctx, spec.Name)
 	return t, false, err
+}
+
+// awaitExisting waits for a topic that a concurrent request has created, possibly on another node.
+func (b *Broker) awaitExisting(ctx context.Context, name string) (Topic, error) {
+	if err := b.awaitLeaders(ctx, func() *topicEntry { e, _ := b.cache.topic(name); return e }); err != nil {
+		return Topic{}, fmt.Errorf("create topic %q: %w", name, err)
+	}
+	return b.Topic(name)
 }
 
 func (b *Broker) createTopic(ctx context.Context, spec TopicSpec, internal bool) (Topic, error) {
@@ -189,10 +193,7 @@ func (b *Broker) assign(spec TopicSpec) ([][]NodeID, error) {
 // that a restart does not skew the assignment.
 func (b *Broker) place(n int32, rf int) (assignment [][]NodeID, err error) {
 	b.meta.View(func(img *meta.Image) { assignment, err = meta.Assign(img, int(n), max(rf, 1)) })
-	if errors.Is(err, meta.ErrNotEnoughBrokers) {
-		err = fmt.Errorf("%w: %w", ErrNotEnoughBrokers, err)
-	}
-	return assignment, err
+	return assignment, metadataError(err)
 }
 
 // placeMore chooses the replicas of a topic's additional partitions, or validates the given ones.
@@ -407,11 +408,7 @@ func (b *Broker) EnsureInternalTopic(ctx context.Context, spec TopicSpec) (Topic
 	if !errors.Is(err, ErrTopicExists) {
 		return t, err
 	}
-	// Another request, perhaps on another node, was faster: wait until it shows.
-	if err := b.awaitLeaders(ctx, func() *topicEntry { e, _ := b.cache.topic(spec.Name); return e }); err != nil {
-		return Topic{}, fmt.Errorf("create topic %q: %w", spec.Name, err)
-	}
-	return b.Topic(spec.Name)
+	return b.awaitExisting(ctx, spec.Name)
 }
 
 // checkAssignment validates an explicit assignment. Every partition needs the same number of

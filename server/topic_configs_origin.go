@@ -173,10 +173,7 @@ func (b *Broker) forgetOrphanedOrigins(ctx context.Context) error {
 func (b *Broker) reviewOrigins(topics []*topicEntry) {
 	for _, e := range topics {
 		if len(b.unconfirmed(e.topic.ID, e.topic.Configs)) > 0 {
-			select {
-			case b.originsDue <- struct{}{}:
-			default:
-			}
+			signal(b.originsDue)
 			return
 		}
 	}

@@ -19,13 +19,7 @@ func TestTopicsTakeRecordsWhileTheyAreRaised(t *testing.T) {
 	if _, err := appendOne(t, b, "t", 0, plain("before")); err != nil {
 		t.Fatal(err)
 	}
-	state := func() (p meta.Partition) {
-		b.meta.View(func(img *meta.Image) {
-			found, _ := img.TopicByID(topic.ID)
-			p = found.Partitions[0]
-		})
-		return p
-	}
+	state := func() meta.Partition { return decided(b, topic.ID, 0) }
 	for id := NodeID(2); id <= 3; id++ { // node 3 joins while node 2 is catching up
 		command(t, b, &meta.RegisterBroker{ID: id, Incarnation: meta.ID{byte(id)}, Directory: meta.ID{byte(id)}, Peer: "p"})
 		var to [][]NodeID

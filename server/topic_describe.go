@@ -124,20 +124,16 @@ func (b *Broker) Partition(ctx context.Context, topic string, p int32) (Partitio
 // describe returns a partition's metadata, and its offsets if the leader is reachable. It does
 // not open a partition that was never used, because that is empty.
 func (b *Broker) describe(ctx context.Context, e *topicEntry, p *partitionEntry) (PartitionInfo, error) {
-	s := p.state.Load()
-	info := PartitionInfo{
-		Partition: p.number, Leader: s.Leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
-		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible, Target: s.Target,
-	}
+	info := p.info()
 	log, used := b.store.Log(logID(e.topic.ID, p.number))
 	if used {
 		info.Bytes = log.Size()
 	}
-	if s.Leader != b.o.Node {
+	if info.Leader != b.o.Node {
 		return b.describeRemote(ctx, e, info), nil
 	}
 	if !used {
-		info.Offsets.LeaderEpoch, info.OffsetsKnown = s.LeaderEpoch, true
+		info.Offsets.LeaderEpoch, info.OffsetsKnown = info.LeaderEpoch, true
 		return info, nil
 	}
 	r, err := b.replicaOf(e, p)

@@ -50,7 +50,7 @@ func (b *Broker) reserves(name string) bool {
 
 // checkNewName validates the name of a topic that a client wants to create in this cluster.
 func (b *Broker) checkNewName(ctx context.Context, name string) error {
-	if err := checkClientName(name); err != nil {
+	if err := CheckTopicName(name); err != nil {
 		return err
 	}
 	if b.reserves(name) {
@@ -58,17 +58,6 @@ func (b *Broker) checkNewName(ctx context.Context, name string) error {
 	}
 	if strings.HasPrefix(name, "__") && !b.awaitAllowed(ctx, format.UnderscoreTopics) {
 		return fmt.Errorf(`%w: %q: older releases reserve names that begin with "__": %s`, ErrReservedTopic, name, upgradeRemedy)
-	}
-	return nil
-}
-
-// checkClientName is CheckTopicName for names that a client wants to create.
-func checkClientName(name string) error {
-	if err := CheckTopicName(name); err != nil {
-		return err
-	}
-	if ReservedTopic(name) {
-		return fmt.Errorf("%w: %q is an internal topic", ErrReservedTopic, name)
 	}
 	return nil
 }

@@ -2,28 +2,28 @@ package server
 
 import (
 	"errors"
+	"strings"
 	"testing"
+
+	"github.com/chroniklog/chronik/server/partition"
 )
 
 func TestCheckTopicName(t *testing.T) {
-	long := make([]byte, MaxTopicName)
-	for i := range long {
-		long[i] = 'a'
-	}
-	good := []string{"t", "A.b_c-9", string(long), "...", "_x", "__x", "__debezium-heartbeat.inventory", "__consumer_offsets2"}
-	bad := []string{"", ".", "..", string(long) + "a", "a b", "a/b", "ä", "a\x00"}
+	b, long := newBroker(t, nil), strings.Repeat("a", MaxTopicName)
+	good := []string{"t", "A.b_c-9", long, "...", "_x", "__x", "__debezium-heartbeat.inventory", "__consumer_offsets2"}
+	bad := []string{"", ".", "..", long + "a", "a b", "a/b", "ä", "a\x00"}
 	for _, name := range good {
-		if err := checkClientName(name); err != nil {
+		if err := b.checkNewName(t.Context(), name); err != nil {
 			t.Errorf("%q: %v", name, err)
 		}
 	}
 	for _, name := range bad {
-		if err := checkClientName(name); !errors.Is(err, ErrInvalidTopic) {
+		if err := b.checkNewName(t.Context(), name); !errors.Is(err, ErrInvalidTopic) {
 			t.Errorf("%q: %v", name, err)
 		}
 	}
 	for _, name := range []string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata"} {
-		if err := checkClientName(name); !errors.Is(err, ErrReservedTopic) || !ReservedTopic(name) {
+		if err := b.checkNewName(t.Context(), name); !errors.Is(err, ErrReservedTopic) || !ReservedTopic(name) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -81,5 +81,33 @@ func TestClientsCannotDeleteACoordinatorsRecords(t *testing.T) {
 	}
 	if _, err := b.AlterConfigs(ctx, name, map[string]*string{"cleanup.policy": &compact, "segment.bytes": &size}); err != nil {
 		t.Errorf("a harmless change: %v", err)
+	}
+}
+
+// The broker creates an internal topic once. Clients cannot write to it, grow it or delete it.
+func TestInternalTopic(t *testing.T) {
+	b := newBroker(t, nil)
+	ctx := t.Context()
+	spec := TopicSpec{Name: "__share_group_state", Partitions: 2, Configs: map[string]string{"cleanup.policy": "compact"}}
+	first, err := b.EnsureInternalTopic(ctx, spec)
+	if err != nil || !first.Internal {
+		t.Fatal(first, err)
+	}
+	again, err := b.EnsureInternalTopic(ctx, spec)
+	if err != nil || again.ID != first.ID {
+		t.Errorf("%+v %v", again, err)
+	}
+	if _, err := b.EnsureInternalTopic(ctx, TopicSpec{Name: "__clients"}); !errors.Is(err, ErrInvalidTopic) {
+		t.Errorf("a name that is no internal one: %v", err)
+	}
+	_, err = b.BeginRecord(ctx, "__share_group_state", 0, partition.RecordAppend{Key: []byte("k"), Cond: partition.NoConditions})
+	if !errors.Is(err, ErrReservedTopic) {
+		t.Errorf("a client's record: %v", err)
+	}
+	if _, err = b.AddPartitions(ctx, "__share_group_state", Growth{Total: 9, Force: true}); !errors.Is(err, ErrReservedTopic) {
+		t.Errorf("more partitions: %v", err)
+	}
+	if err := b.DeleteTopic(ctx, "__share_group_state"); !errors.Is(err, ErrReservedTopic) {
+		t.Errorf("deletion: %v", err)
 	}
 }

@@ -5,9 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
@@ -65,34 +62,20 @@ func (l *Local) Trimmed(ctx context.Context, id plog.ID, start int64) error {
 // trimFollowers waits until no electable replica would serve records below start. Otherwise
 // the deleted records could reappear after a failover.
 func (b *Broker) trimFollowers(ctx context.Context, e *topicEntry, p *partitionEntry, start int64) error {
-	if err := b.trimISR(ctx, e, p, start); err != nil {
+	inSync := func(id NodeID) bool { // a deleted topic needs no trim
+		return slices.Contains(p.state.Load().ISR, id) && b.cache.topicByID(e.topic.ID) != nil
+	}
+	err := b.callUntilDone(ctx, p.state.Load().ISR, inSync, "still has the records", func(ctx context.Context, c *forward.Client) error {
+		err := c.Trimmed(ctx, logID(e.topic.ID, p.number), start)
+		if errors.Is(err, forward.ErrMalformed) { // an older node learns of the trim through replication
+			return nil
+		}
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	return b.recordTrim(ctx, e, p, start)
-}
-
-func (b *Broker) trimISR(ctx context.Context, e *topicEntry, p *partitionEntry, start int64) error {
-	g, ctx := errgroup.WithContext(ctx)
-	for _, id := range p.state.Load().ISR {
-		if id == b.o.Node {
-			continue
-		}
-		g.Go(func() error {
-			for slices.Contains(p.state.Load().ISR, id) && b.cache.topicByID(e.topic.ID) != nil { // a deleted topic needs no trim
-				try, cancel := context.WithTimeout(ctx, time.Second)
-				err := b.peers.Leader(id).Trimmed(try, logID(e.topic.ID, p.number), start)
-				cancel()
-				if err == nil || errors.Is(err, forward.ErrMalformed) { // an older node learns of the trim through replication
-					return nil
-				}
-				if !sleepFor(ctx, failoverPause) {
-					return fmt.Errorf("%w: node %d still has the records: %w", ErrOutcomeUnknown, id, err)
-				}
-			}
-			return nil
-		})
-	}
-	return g.Wait()
 }
 
 // trimOf describes the trim that moved a log's start to start. An empty log has no lastEpoch,

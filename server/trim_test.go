@@ -40,9 +40,9 @@ func connect(t *testing.T, local forward.Local) *connected {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	caller := peer.NewCaller(func(context.Context) (peer.Conn, error) {
-		round, theirs := peertest.Pipe()
+		mine, theirs := peertest.Pipe()
 		wg.Go(func() { _ = peer.Serve(ctx, theirs, &forward.Handler{Local: local, Errors: ForwardedErrors()}) })
-		return round, nil
+		return mine, nil
 	})
 	t.Cleanup(func() {
 		caller.Close()
