@@ -20,17 +20,17 @@ import (
 // always exact. With embed, a value that is a JSON document becomes the member
 // json instead of value and encoding.
 func AppendRecord(dst []byte, p int32, r *record.Record, embed bool) []byte {
-	return appendRecordMembers(append(dst, '{'), p, r, embed)
+	return appendRecordFields(append(dst, '{'), p, r, embed)
 }
 
 // AppendTopicRecord is AppendRecord with the record's topic.
 func AppendTopicRecord(dst []byte, topic string, p int32, r *record.Record, embed bool) []byte {
 	dst = AppendText(append(dst, `{"topic":`...), topic)
-	return appendRecordMembers(append(dst, ','), p, r, embed)
+	return appendRecordFields(append(dst, ','), p, r, embed)
 }
 
-// appendRecordMembers appends all but the first brace.
-func appendRecordMembers(dst []byte, p int32, r *record.Record, embed bool) []byte {
+// appendRecordFields appends all but the first brace.
+func appendRecordFields(dst []byte, p int32, r *record.Record, embed bool) []byte {
 	dst = append(dst, `"partition":`...)
 	dst = strconv.AppendInt(dst, int64(p), 10)
 	dst = append(dst, `,"offset":`...)
@@ -38,13 +38,13 @@ func appendRecordMembers(dst []byte, p int32, r *record.Record, embed bool) []by
 	dst = append(dst, `,"timestamp":`...)
 	dst = strconv.AppendInt(dst, r.Timestamp, 10)
 	dst = append(dst, `,"key":`...)
-	dst = appendMember(dst, r.Key, `,"key_encoding":"utf8"`, `,"key_encoding":"base64"`)
+	dst = appendBytes(dst, r.Key, `,"key_encoding":"utf8"`, `,"key_encoding":"base64"`)
 	if embed && r.Value != nil && utf8.Valid(r.Value) && json.Valid(r.Value) {
 		dst = append(dst, `,"json":`...)
 		dst = appendDocument(dst, r.Value)
 	} else {
 		dst = append(dst, `,"value":`...)
-		dst = appendMember(dst, r.Value, `,"encoding":"utf8"`, `,"encoding":"base64"`)
+		dst = appendBytes(dst, r.Value, `,"encoding":"utf8"`, `,"encoding":"base64"`)
 	}
 	if len(r.Headers) == 0 {
 		return append(dst, `,"headers":[]}`...)
@@ -54,25 +54,25 @@ func appendRecordMembers(dst []byte, p int32, r *record.Record, embed bool) []by
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		dst = appendHeaderJSON(dst, &r.Headers[i])
+		dst = appendHeader(dst, &r.Headers[i])
 	}
 	return append(dst, "]}"...)
 }
 
-// appendHeaderJSON appends one header. Kafka's header names are text; one that
+// appendHeader appends one header. Kafka's header names are text; one that
 // is not valid UTF-8 is written with replacement characters, as every Kafka
 // client shows it.
-func appendHeaderJSON(dst []byte, h *record.HeaderKV) []byte {
+func appendHeader(dst []byte, h *record.HeaderKV) []byte {
 	dst = append(dst, `{"name":`...)
 	dst = AppendText(dst, h.Key)
 	dst = append(dst, `,"value":`...)
-	dst = appendMember(dst, h.Value, `,"encoding":"utf8"`, `,"encoding":"base64"`)
+	dst = appendBytes(dst, h.Value, `,"encoding":"utf8"`, `,"encoding":"base64"`)
 	return append(dst, '}')
 }
 
-// appendMember appends b as null, as a string followed by text, or as base64
+// appendBytes appends b as null, as a string followed by text, or as base64
 // followed by binary.
-func appendMember(dst, b []byte, text, binary string) []byte {
+func appendBytes(dst, b []byte, text, binary string) []byte {
 	if b == nil {
 		return append(dst, "null"...)
 	}

@@ -16,13 +16,13 @@ func ParseBatch(body []byte, limits Limits) ([]Record, error) {
 		return nil, err
 	}
 	s := NewScanner(limits)
-	s.Buf = body
-	if s.Peek() == '[' {
+	s.buf = body
+	if s.peek() == '[' {
 		return nil, problem.New(problem.CodeInvalidField, `expected an object, got an array; the body must be {"records":[…]}`)
 	}
 	var records []Record
 	seen := false
-	err = s.Object(func(name []byte) error {
+	err = s.object(func(name []byte) error {
 		if string(name) != "records" {
 			return unknownField(string(name), `unknown field; the body must be {"records":[…]}`)
 		}
@@ -30,13 +30,13 @@ func ParseBatch(body []byte, limits Limits) ([]Record, error) {
 			return problem.InvalidField("records", "duplicate field")
 		}
 		seen = true
-		return problem.InField(s.Array(func(i int) error {
+		return problem.InField(s.array(func(i int) error {
 			if i >= limits.MaxRecords {
 				return problem.RecordTooLarge("", "the request has at least %d records, and the limit is %d; split it into several requests",
 					i+1, limits.MaxRecords)
 			}
 			var rec Record
-			if err := s.Record(&rec); err != nil {
+			if err := s.record(&rec); err != nil {
 				return inElement(err, i)
 			}
 			records = append(records, rec)
@@ -44,7 +44,7 @@ func ParseBatch(body []byte, limits Limits) ([]Record, error) {
 		}), "records")
 	})
 	if err != nil {
-		return nil, WithSyntaxRemedy(err, body)
+		return nil, withSyntaxHint(err, body)
 	}
 	if err := s.end(); err != nil {
 		return nil, err

@@ -14,11 +14,11 @@ import (
 // Decoding with encoding/json instead would equate documents that differ in a duplicate
 // field or a lone surrogate. Numbers stay as written: consumers may tell 1 from 1.0.
 func Canonical(doc []byte) ([]byte, error) {
-	doc, err := (&Text{Buf: doc}).Document() // validates it and limits its depth
+	doc, err := (&parser{buf: doc}).document() // validates it and limits its depth
 	if err != nil {
 		return nil, err
 	}
-	return appendCanonical(nil, &Text{Buf: doc, AnySurrogates: true})
+	return appendCanonical(nil, &parser{buf: doc, keepLoneSurrogates: true})
 }
 
 // SameValue reports whether two record values are equal, or are the same JSON document.
@@ -32,37 +32,37 @@ func SameValue(a, b []byte) bool {
 }
 
 // appendCanonical appends the canonical form of the next value, which must be valid.
-func appendCanonical(dst []byte, t *Text) ([]byte, error) {
-	switch t.Peek() {
+func appendCanonical(dst []byte, p *parser) ([]byte, error) {
+	switch p.peek() {
 	case '{':
-		return appendCanonicalObject(dst, t)
+		return appendCanonicalObject(dst, p)
 	case '[':
 		dst = append(dst, '[')
-		err := t.Array(func(int) (err error) {
-			dst, err = appendCanonical(dst, t)
+		err := p.array(func(int) (err error) {
+			dst, err = appendCanonical(dst, p)
 			return err
 		})
 		return append(dst, ']'), err
 	case '"':
-		s, err := t.ReadString()
+		s, err := p.str()
 		return appendSized(append(dst, '"'), s), err
 	}
-	start := t.Pos
-	t.Pos = t.ValueEnd()
-	return appendSized(append(dst, '='), t.Buf[start:t.Pos]), nil
+	start := p.pos
+	p.pos = p.ValueEnd()
+	return appendSized(append(dst, '='), p.buf[start:p.pos]), nil
 }
 
 // appendCanonicalObject appends a hash of the fields in the order of their names. Appending
 // the fields themselves would copy a nested value once for each level around it.
-func appendCanonicalObject(dst []byte, t *Text) ([]byte, error) {
+func appendCanonicalObject(dst []byte, p *parser) ([]byte, error) {
 	type field struct{ name, value, end int } // positions in dst
 	var fields []field
 	start := len(dst)
-	err := t.Object(func(name []byte) (err error) {
+	err := p.object(func(name []byte) (err error) {
 		f := field{name: len(dst)}
 		dst = appendSized(dst, name)
 		f.value = len(dst)
-		dst, err = appendCanonical(dst, t)
+		dst, err = appendCanonical(dst, p)
 		f.end = len(dst)
 		fields = append(fields, f)
 		return err

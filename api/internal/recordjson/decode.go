@@ -27,8 +27,8 @@ func Decode(data []byte, v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	data = WholeNumbers(unescapeASCII(data))
-	return data, StrictJSON(data, v)
+	data = wholeNumbers(unescapeASCII(data))
+	return data, decodeStrict(data, v)
 }
 
 // unescapeASCII removes the \u escapes that printable ASCII does not need. Some encoders
@@ -52,10 +52,10 @@ func unescapeASCII(doc []byte) []byte {
 	return out
 }
 
-// StrictJSON decodes one document into v and refuses what encoding/json lets
+// decodeStrict decodes one document into v and refuses what encoding/json lets
 // pass: unknown members, repeated ones, text after the document, broken UTF-8.
 // The problem names the member that is wrong.
-func StrictJSON(data []byte, v any) error {
+func decodeStrict(data []byte, v any) error {
 	if len(bytes.TrimSpace(data)) == 0 {
 		return problem.New(problem.CodeInvalidJSON, "the body is empty; send a JSON object")
 	}
@@ -63,12 +63,12 @@ func StrictJSON(data []byte, v any) error {
 		return problem.New(problem.CodeInvalidJSON, "the body is not valid UTF-8")
 	}
 	if err := checkMembers(data); err != nil {
-		return WithSyntaxRemedy(err, data)
+		return withSyntaxHint(err, data)
 	}
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(v); err != nil {
-		return nearMember(jsonProblem(err), reflect.TypeOf(v))
+		return suggestField(jsonProblem(err), reflect.TypeOf(v))
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return problem.New(problem.CodeInvalidJSON, "unexpected data after the JSON document")
@@ -76,14 +76,14 @@ func StrictJSON(data []byte, v any) error {
 	return nil
 }
 
-// nearMember adds a remedy to the problem of an unknown field. It considers the names of
+// suggestField adds a remedy to the problem of an unknown field. It considers the names of
 // all levels, of which there are few.
-func nearMember(err error, t reflect.Type) error {
+func suggestField(err error, t reflect.Type) error {
 	var p *problem.Error
 	if !errors.As(err, &p) || p.Code != problem.CodeUnknownField {
 		return err
 	}
-	switch field, known := p.Members.Field, memberNames(nil, t); {
+	switch field, known := p.Members.Field, structFields(nil, t); {
 	case slices.Contains(known, field):
 		p.Detail += "; a field of that name exists at another level of the document"
 	case slices.Contains(known, "configs") && topicconfig.Known(field):
@@ -94,23 +94,23 @@ func nearMember(err error, t reflect.Type) error {
 	return p
 }
 
-// WithSyntaxRemedy adds the likely cause to the problem of a body that is not JSON.
-func WithSyntaxRemedy(err error, body []byte) error {
+// withSyntaxHint adds the likely cause to the problem of a body that is not JSON.
+func withSyntaxHint(err error, body []byte) error {
 	if p, ok := errors.AsType[*problem.Error](err); ok && p.Code == problem.CodeInvalidJSON {
 		p.Detail += suggest.JSONSyntax(body)
 	}
 	return err
 }
 
-// memberNames appends the names of the members that a document of type t has.
-func memberNames(names []string, t reflect.Type) []string {
+// structFields appends the names of the members that a document of type t has.
+func structFields(names []string, t reflect.Type) []string {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array:
-		return memberNames(names, t.Elem())
+		return structFields(names, t.Elem())
 	case reflect.Struct:
 		for f := range t.Fields() {
 			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {
-				names = memberNames(append(names, name), f.Type)
+				names = structFields(append(names, name), f.Type)
 			}
 		}
 	}

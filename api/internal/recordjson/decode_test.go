@@ -16,7 +16,7 @@ func TestWholeNumbers(t *testing.T) {
 		`7.0`:                                                `7`, `"7.0`: `"7.0`, `[01.0]`: `[01.0]`, `9223372036854775807.0`: `9223372036854775807`,
 		`9223372036854775808.0`: `9223372036854775808.0`,
 	} {
-		if got := string(WholeNumbers([]byte(doc))); got != want {
+		if got := string(wholeNumbers([]byte(doc))); got != want {
 			t.Errorf("%s became %s, want %s", doc, got, want)
 		}
 	}
@@ -34,7 +34,7 @@ func TestFieldAtAnotherLevel(t *testing.T) {
 		`{"offsets":[{"group":"g"}]}`: "group: unknown field; a field of that name exists at another level of the document",
 		`{"offsets":[{"topc":"t"}]}`:  "topc: unknown field; did you mean topic?",
 	} {
-		if p, _ := problem.From(StrictJSON([]byte(body), &v)); p.Code != problem.CodeUnknownField || p.Detail != want {
+		if p, _ := problem.From(decodeStrict([]byte(body), &v)); p.Code != problem.CodeUnknownField || p.Detail != want {
 			t.Errorf("%s: %s: %s; want %s", body, p.Code, p.Detail, want)
 		}
 	}
@@ -50,7 +50,7 @@ func FuzzStrictJSON(f *testing.F) {
 			Count   int32             `json:"count"`
 			Configs map[string]string `json:"configs"`
 		}
-		err := StrictJSON(data, &v)
+		err := decodeStrict(data, &v)
 		if err == nil && !json.Valid(data) {
 			t.Errorf("accepted %q, which is not JSON", data)
 		}

@@ -8,34 +8,34 @@ import (
 	"unicode/utf8"
 )
 
-// Document reads any value and returns its text: numbers and strings as they were
+// document reads any value and returns its text: numbers and strings as they were
 // written, without spaces between the tokens.
-func (t *Text) Document() ([]byte, error) {
-	if t.Peek() == 0 {
-		return nil, t.want("a value")
+func (p *parser) document() ([]byte, error) {
+	if p.peek() == 0 {
+		return nil, p.typeError("a value")
 	}
-	raw, begin := t.Buf[t.Pos:t.ValueEnd()], len(t.arena)
+	raw, begin := p.buf[p.pos:p.ValueEnd()], len(p.arena)
 	if !utf8.Valid(raw) {
-		return nil, t.notUTF8()
+		return nil, p.invalidUTF8()
 	}
-	out := bytes.NewBuffer(t.arena)
+	out := bytes.NewBuffer(p.arena)
 	if err := json.Compact(out, raw); err != nil {
 		var at *json.SyntaxError
 		if errors.As(err, &at) {
-			t.Pos += int(at.Offset)
+			p.pos += int(at.Offset)
 		}
-		return nil, t.Syntax("%s", err)
+		return nil, p.syntaxError("%s", err)
 	}
-	t.Pos += len(raw)
-	t.arena = out.Bytes()
-	return slices.Clip(t.arena[begin:]), nil
+	p.pos += len(raw)
+	p.arena = out.Bytes()
+	return slices.Clip(p.arena[begin:]), nil
 }
 
 // ValueEnd is where the value at the position ends, if it is one.
-func (t *Text) ValueEnd() int {
+func (p *parser) ValueEnd() int {
 	depth, quoted := 0, false
-	for i := t.Pos; i < len(t.Buf); i++ {
-		c := t.Buf[i]
+	for i := p.pos; i < len(p.buf); i++ {
+		c := p.buf[i]
 		switch {
 		case quoted && c == '\\':
 			i++
@@ -57,5 +57,5 @@ func (t *Text) ValueEnd() int {
 			return i
 		}
 	}
-	return len(t.Buf)
+	return len(p.buf)
 }

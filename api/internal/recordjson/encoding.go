@@ -11,7 +11,7 @@ import (
 // before it. UTF-16, which they write too, would fail at its first byte with an
 // error about JSON: it is named instead.
 func TrimJSONBOM(b []byte) ([]byte, error) {
-	if text, err := unmarked(b); err != nil || len(text) < 2 || text[0] != 0 && text[1] != 0 {
+	if text, err := trimBOM(b); err != nil || len(text) < 2 || text[0] != 0 && text[1] != 0 {
 		return text, err
 	}
 	return nil, errUTF16() // no JSON begins with a null, or has one behind its first letter
@@ -20,7 +20,7 @@ func TrimJSONBOM(b []byte) ([]byte, error) {
 // TrimLinesBOM is TrimJSONBOM for lines of text. Of UTF-16, each second byte of the
 // first line is null, unless it is written in another alphabet.
 func TrimLinesBOM(b []byte) ([]byte, error) {
-	text, err := unmarked(b)
+	text, err := trimBOM(b)
 	if err != nil {
 		return nil, err
 	}
@@ -40,8 +40,8 @@ func TrimLinesBOM(b []byte) ([]byte, error) {
 	return text, nil
 }
 
-// unmarked is text without its byte-order mark.
-func unmarked(b []byte) ([]byte, error) {
+// trimBOM is text without its byte-order mark.
+func trimBOM(b []byte) ([]byte, error) {
 	if bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff")) {
 		return nil, errUTF16()
 	}

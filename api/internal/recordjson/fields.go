@@ -11,7 +11,7 @@ import (
 // headerList reads an array of headers.
 func (s *Scanner) headerList() ([]record.HeaderKV, error) {
 	start := len(s.headers)
-	err := s.Array(func(i int) error {
+	err := s.array(func(i int) error {
 		if i >= s.limits.MaxHeaders {
 			return problem.RecordTooLarge("", "the record has at least %d headers, at most %d are allowed", i+1, s.limits.MaxHeaders)
 		}
@@ -31,7 +31,7 @@ func (s *Scanner) headerList() ([]record.HeaderKV, error) {
 func (s *Scanner) header(h *record.HeaderKV) error {
 	var binary bool
 	seen := 0
-	err := s.Object(func(name []byte) (err error) {
+	err := s.object(func(name []byte) (err error) {
 		bit := 0
 		switch string(name) {
 		case "name":
@@ -40,7 +40,7 @@ func (s *Scanner) header(h *record.HeaderKV) error {
 			if b, err = s.stringOrNull(); err == nil && b == nil {
 				err = problem.New(problem.CodeInvalidField, "expected a string, got null")
 			}
-			h.Key = s.name(b)
+			h.Key = s.intern(b)
 		case "value":
 			bit = seenValue
 			h.Value, err = s.stringOrNull()
@@ -48,9 +48,9 @@ func (s *Scanner) header(h *record.HeaderKV) error {
 			bit = seenEncoding
 			binary, err = s.encoding()
 		default:
-			return unknownRecordField(name, HeaderMembers)
+			return unknownRecordField(name, headerFields)
 		}
-		return s.member(&seen, bit, err)
+		return s.endField(&seen, bit, err)
 	})
 	switch {
 	case err != nil:
@@ -68,8 +68,8 @@ func (s *Scanner) header(h *record.HeaderKV) error {
 	return nil
 }
 
-// name is a header's name as a string that is shared by all that are equal.
-func (s *Scanner) name(b []byte) string {
+// intern is a header's name as a string that is shared by all that are equal.
+func (s *Scanner) intern(b []byte) string {
 	if known, ok := s.names[string(b)]; ok {
 		return known
 	}
@@ -81,9 +81,9 @@ func (s *Scanner) name(b []byte) string {
 	return name
 }
 
-// member notes that a member was read, with err.
-func (s *Scanner) member(seen *int, bit int, err error) error {
-	name := memberName(bit)
+// endField notes that a member was read, with err.
+func (s *Scanner) endField(seen *int, bit int, err error) error {
+	name := fieldName(bit)
 	if err != nil {
 		return problem.InField(err, name)
 	}
@@ -94,8 +94,8 @@ func (s *Scanner) member(seen *int, bit int, err error) error {
 	return nil
 }
 
-func memberName(bit int) string {
-	for i, name := range RecordMembers {
+func fieldName(bit int) string {
+	for i, name := range recordFields {
 		if bit == 1<<i {
 			return name
 		}

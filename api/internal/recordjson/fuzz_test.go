@@ -112,7 +112,7 @@ func (r *reference) timestamp(raw []byte) int64 {
 }
 
 func (r *reference) record(raw []byte, routed bool) Record {
-	f := r.object(raw, RecordMembers...)
+	f := r.object(raw, recordFields...)
 	rec := Record{
 		Key:       r.bytes(f["key"], f["key_encoding"]),
 		Timestamp: r.timestamp(f["timestamp"]),
@@ -134,7 +134,7 @@ func (r *reference) record(raw []byte, routed bool) Record {
 		rec.Value, rec.Document = compact.Bytes(), true
 	}
 	for _, header := range r.array(f["headers"]) {
-		h := r.object(header, HeaderMembers...)
+		h := r.object(header, headerFields...)
 		r.require(h["value"] != nil)
 		rec.Headers = append(rec.Headers, record.HeaderKV{Key: r.str(h["name"]), Value: r.bytes(h["value"], h["encoding"])})
 	}
@@ -228,9 +228,9 @@ func FuzzRecordJSON(f *testing.F) {
 	}, func(t testing.TB, doc []byte, ref *reference) {
 		got, err := scanOne(string(doc))
 		fields, _ := jsontest.Fields(doc)
-		notice := len(fields) == 1 && (fields[0].Name == "heartbeat" || fields[0].Name == "end") && fields[0].Value[0] == '{' && utf8.Valid(doc)
-		if notice != (err == ErrStatusLine) {
-			t.Fatalf("%q: %v, but a notice with encoding/json: %v", doc, err, notice)
+		statusLine := len(fields) == 1 && (fields[0].Name == "heartbeat" || fields[0].Name == "end") && fields[0].Value[0] == '{' && utf8.Valid(doc)
+		if statusLine != (err == ErrStatusLine) {
+			t.Fatalf("%q: %v, but a notice with encoding/json: %v", doc, err, statusLine)
 		}
 		if want := ref.record(doc, false); ref.accepted(t, doc, err) && !reflect.DeepEqual(got, want) {
 			t.Fatalf("%q: got %+v, want %+v", doc, got, want)

@@ -8,13 +8,13 @@ import (
 	"unicode/utf8"
 )
 
-// ReadString reads the next value, which must be a string. The result aliases the text,
+// str reads the next value, which must be a string. The result aliases the text,
 // or the arena when something had to be decoded; it is never nil.
-func (t *Text) ReadString() ([]byte, error) {
-	if t.Peek() != '"' {
-		return nil, t.want("a string")
+func (p *parser) str() ([]byte, error) {
+	if p.peek() != '"' {
+		return nil, p.typeError("a string")
 	}
-	b, start, ascii := t.Buf, t.Pos+1, true
+	b, start, ascii := p.buf, p.pos+1, true
 	for i := start; ; {
 		for i+8 <= len(b) {
 			m := special(binary.LittleEndian.Uint64(b[i:]))
@@ -25,21 +25,21 @@ func (t *Text) ReadString() ([]byte, error) {
 			i += 8
 		}
 		if i >= len(b) {
-			t.Pos = len(b)
-			return nil, t.Syntax("unterminated string")
+			p.pos = len(b)
+			return nil, p.syntaxError("unterminated string")
 		}
 		switch c := b[i]; {
 		case c == '"':
-			t.Pos = i + 1
+			p.pos = i + 1
 			if !ascii && !utf8.Valid(b[start:i]) {
-				return nil, t.notUTF8()
+				return nil, p.invalidUTF8()
 			}
 			return b[start:i:i], nil
 		case c == '\\':
-			return t.escaped(start, i)
+			return p.escaped(start, i)
 		case c < ' ':
-			t.Pos = i
-			return nil, t.Syntax("a control character in a string must be escaped")
+			p.pos = i
+			return nil, p.syntaxError("a control character in a string must be escaped")
 		default:
 			ascii = ascii && c < utf8.RuneSelf
 			i++
@@ -47,32 +47,32 @@ func (t *Text) ReadString() ([]byte, error) {
 	}
 }
 
-func (t *Text) notUTF8() error {
-	return t.Syntax(`is not valid UTF-8: send binary data as base64 with "encoding":"base64"`)
+func (p *parser) invalidUTF8() error {
+	return p.syntaxError(`is not valid UTF-8: send binary data as base64 with "encoding":"base64"`)
 }
 
 // escaped reads on at the first backslash, i, of the string that begins at
 // start.
-func (t *Text) escaped(start, i int) ([]byte, error) {
-	b, begin := t.Buf, len(t.arena)
+func (p *parser) escaped(start, i int) ([]byte, error) {
+	b, begin := p.buf, len(p.arena)
 	for {
-		t.arena = append(t.arena, b[start:i]...)
+		p.arena = append(p.arena, b[start:i]...)
 		switch {
 		case i >= len(b):
-			t.Pos = len(b)
-			return nil, t.Syntax("unterminated string")
+			p.pos = len(b)
+			return nil, p.syntaxError("unterminated string")
 		case b[i] == '"':
-			t.Pos = i + 1
-			if !t.AnySurrogates && !utf8.Valid(t.arena[begin:]) {
-				return nil, t.notUTF8()
+			p.pos = i + 1
+			if !p.keepLoneSurrogates && !utf8.Valid(p.arena[begin:]) {
+				return nil, p.invalidUTF8()
 			}
-			return slices.Clip(t.arena[begin:]), nil
+			return slices.Clip(p.arena[begin:]), nil
 		case b[i] < ' ':
-			t.Pos = i
-			return nil, t.Syntax("a control character in a string must be escaped")
+			p.pos = i
+			return nil, p.syntaxError("a control character in a string must be escaped")
 		}
 		var err error
-		if start, err = t.escape(i); err != nil {
+		if start, err = p.escape(i); err != nil {
 			return nil, err
 		}
 		for i = start; i < len(b) && b[i] != '"' && b[i] != '\\' && b[i] >= ' '; {
@@ -83,57 +83,57 @@ func (t *Text) escaped(start, i int) ([]byte, error) {
 
 // escape decodes the escape sequence at i into the arena and returns where it
 // ends.
-func (t *Text) escape(i int) (int, error) {
-	b := t.Buf
-	t.Pos = i
+func (p *parser) escape(i int) (int, error) {
+	b := p.buf
+	p.pos = i
 	if i+1 >= len(b) {
-		return 0, t.Syntax("unterminated string")
+		return 0, p.syntaxError("unterminated string")
 	}
 	switch c := b[i+1]; c {
 	case '"', '\\', '/':
-		t.arena = append(t.arena, c)
+		p.arena = append(p.arena, c)
 	case 'b':
-		t.arena = append(t.arena, '\b')
+		p.arena = append(p.arena, '\b')
 	case 'f':
-		t.arena = append(t.arena, '\f')
+		p.arena = append(p.arena, '\f')
 	case 'n':
-		t.arena = append(t.arena, '\n')
+		p.arena = append(p.arena, '\n')
 	case 'r':
-		t.arena = append(t.arena, '\r')
+		p.arena = append(p.arena, '\r')
 	case 't':
-		t.arena = append(t.arena, '\t')
+		p.arena = append(p.arena, '\t')
 	case 'u':
-		return t.unicode(i)
+		return p.unicode(i)
 	default:
-		return 0, t.Syntax("a string has an unknown escape sequence")
+		return 0, p.syntaxError("a string has an unknown escape sequence")
 	}
 	return i + 2, nil
 }
 
 // unicode decodes \uXXXX, or a pair of surrogates; half of a pair has no
 // UTF-8, and a replacement character would not be what the client sent.
-func (t *Text) unicode(i int) (int, error) {
-	r, ok := hex4(t.Buf, i+2)
+func (p *parser) unicode(i int) (int, error) {
+	r, ok := hex4(p.buf, i+2)
 	if !ok {
-		return 0, t.Syntax("\\u must be followed by four hexadecimal digits")
+		return 0, p.syntaxError("\\u must be followed by four hexadecimal digits")
 	}
 	i += 6
 	if utf16.IsSurrogate(r) {
 		low, ok := rune(0), false
-		if i+1 < len(t.Buf) && t.Buf[i] == '\\' && t.Buf[i+1] == 'u' {
-			low, ok = hex4(t.Buf, i+2)
+		if i+1 < len(p.buf) && p.buf[i] == '\\' && p.buf[i+1] == 'u' {
+			low, ok = hex4(p.buf, i+2)
 		}
 		half := r
 		if r = utf16.DecodeRune(r, low); !ok || r == utf8.RuneError {
-			if t.AnySurrogates {
-				t.arena = append(t.arena, 0xff, byte(half>>8), byte(half))
+			if p.keepLoneSurrogates {
+				p.arena = append(p.arena, 0xff, byte(half>>8), byte(half))
 				return i, nil
 			}
-			return 0, t.Syntax("unpaired UTF-16 surrogate: send binary data as base64")
+			return 0, p.syntaxError("unpaired UTF-16 surrogate: send binary data as base64")
 		}
 		i += 6
 	}
-	t.arena = utf8.AppendRune(t.arena, r)
+	p.arena = utf8.AppendRune(p.arena, r)
 	return i, nil
 }
 

@@ -43,11 +43,11 @@ func (r *Record) Millis() int64 {
 // would otherwise store something else than the client meant. Strings without
 // escapes are not copied, and a record without headers costs no allocation.
 type Scanner struct {
-	Text
-	limits  Limits
-	headers []record.HeaderKV // of all records since reset; each has its part
-	names   map[string]string // header names seen, so that each is one string
-	Routed  bool              // each record says which topic it goes to
+	parser
+	limits     Limits
+	headers    []record.HeaderKV // of all records since reset; each has its part
+	names      map[string]string // header names seen, so that each is one string
+	needsTopic bool              // each record says which topic it goes to
 }
 
 // maxNames bounds the header names that a scanner remembers.
@@ -55,14 +55,14 @@ const maxNames = 64
 
 func NewScanner(limits Limits) *Scanner {
 	return &Scanner{
-		Text:   Text{arena: make([]byte, 0, bufpool.InitialSize)},
+		parser: parser{arena: make([]byte, 0, bufpool.InitialSize)},
 		limits: limits, names: map[string]string{},
 	}
 }
 
 // Reset begins a new text; what earlier records alias becomes invalid.
 func (s *Scanner) Reset(b []byte) {
-	s.Buf, s.Pos = b, 0
+	s.buf, s.pos = b, 0
 	s.arena = s.arena[:0]
 	if cap(s.arena) > bufpool.MaxSize {
 		s.arena = make([]byte, 0, bufpool.InitialSize)
@@ -87,10 +87,10 @@ const (
 )
 
 var (
-	RecordMembers = []string{
+	recordFields = []string{
 		"key", "key_encoding", "value", "encoding", "headers", "timestamp", "partition", "json", "offset", "topic",
 	}
-	HeaderMembers = []string{"name", "value", "encoding"}
+	headerFields = []string{"name", "value", "encoding"}
 )
 
 // ErrStatusLine is a line that tells how a read went on or ended: no record.
@@ -98,68 +98,68 @@ var ErrStatusLine = errors.New("the line is a read status, not a record")
 
 // Line reads the one object of an NDJSON line.
 func (s *Scanner) Line(b []byte, rec *Record) error {
-	s.Buf, s.Pos = b, 0
-	err := s.Record(rec)
+	s.buf, s.pos = b, 0
+	err := s.record(rec)
 	if err != nil {
-		if err = s.notice(err); err != ErrStatusLine { // never wrapped
+		if err = s.statusLine(err); err != ErrStatusLine { // never wrapped
 			return err
 		}
 	}
-	switch s.Peek() {
+	switch s.peek() {
 	case 0:
-		if s.Pos == len(s.Buf) {
+		if s.pos == len(s.buf) {
 			return err
 		}
 	case '{':
-		return s.Syntax("the line has more than one object; curl keeps line breaks with --data-binary, not with -d")
+		return s.syntaxError("the line has more than one object; curl keeps line breaks with --data-binary, not with -d")
 	}
-	return s.Syntax("unexpected data after the object")
+	return s.syntaxError("unexpected data after the object")
 }
 
 // timestamp reads a Unix time: a whole number as it was sent, or a fractional one in milliseconds.
 func (s *Scanner) timestamp() (int64, error) {
-	s.Peek()
-	start := s.Pos
+	s.peek()
+	start := s.pos
 	t, err := s.integer(server.MaxOffset)
 	if err == nil {
 		return t, nil
 	}
-	number := s.Buf[start : start+numberLen(s.Buf[start:])]
+	number := s.buf[start : start+numberLen(s.buf[start:])]
 	if ms, ok := when.Fractional(string(number)); ok && json.Valid(number) {
-		s.Pos = start + len(number)
+		s.pos = start + len(number)
 		return ms, nil
 	}
-	return 0, ofTime(err)
+	return 0, asTimestampError(err)
 }
 
-// ofTime says of what kind the number is that was wanted.
-func ofTime(err error) error {
+// asTimestampError says of what kind the number is that was wanted.
+func asTimestampError(err error) error {
 	if e, ok := err.(*problem.Error); ok && e.Code == problem.CodeInvalidField { // the scanner's own, never wrapped
 		e.Detail = strings.Replace(e.Detail, "expected an integer", "expected Unix milliseconds, an integer", 1)
 	}
 	return err
 }
 
-// notice rereads a line that is not a record. A read puts notices between its records
+// statusLine rereads a line that is not a record. A read puts notices between its records
 // and at their end: each has one field, whose value is an object. Other lines keep
 // their error, because skipping one could lose a record.
-func (s *Scanner) notice(recordErr error) error {
-	if s.Pos = 0; s.Peek() != '{' {
+func (s *Scanner) statusLine(recordErr error) error {
+	if s.pos = 0; s.peek() != '{' {
 		return recordErr
 	}
-	s.Pos++
-	name, err := s.ReadString()
+	s.pos++
+	name, err := s.str()
 	failed := string(name) == "error"
 	if err != nil || !failed && string(name) != "heartbeat" && string(name) != "end" {
 		return recordErr
 	}
-	s.Pos = 0
-	doc, err := s.Document()
+	s.pos = 0
+	doc, err := s.document()
 	if err != nil {
 		return err
 	}
-	value := Text{Buf: doc, Pos: bytes.IndexByte(doc, ':') + 1} // doc is compact, and the name has no colon
-	if value.Peek() != '{' || value.ValueEnd() != len(doc)-1 {
+	value := parser{buf: doc, pos: bytes.IndexByte(doc, ':') + 1} // doc is compact, and the name has no colon
+	if value.peek() != '{' || value.ValueEnd() != len(doc)-1 {
 		return recordErr
 	}
 	if failed {
@@ -172,21 +172,21 @@ func (s *Scanner) notice(recordErr error) error {
 }
 
 // earlyEnd returns the reason of an end notice if its read was incomplete, and otherwise "".
-func earlyEnd(notice []byte) string {
+func earlyEnd(statusLine []byte) string {
 	var line struct{ End struct{ Reason string } }
-	if json.Unmarshal(notice, &line) == nil && (line.End.Reason == EndShutdown || line.End.Reason == EndSlowReader) {
+	if json.Unmarshal(statusLine, &line) == nil && (line.End.Reason == EndShutdown || line.End.Reason == EndSlowReader) {
 		return line.End.Reason
 	}
 	return ""
 }
 
-// Record reads the object at the position.
-func (s *Scanner) Record(rec *Record) error {
+// record reads the object at the position.
+func (s *Scanner) record(rec *Record) error {
 	*rec = Record{Timestamp: -1, Partition: server.AnyPartition}
-	var base64Key, base64Value, undated bool
+	var base64Key, base64Value, noTimestamp bool
 	var doc []byte // of the field json
 	seen := 0
-	err := s.Object(func(name []byte) (err error) {
+	err := s.object(func(name []byte) (err error) {
 		bit := 0
 		switch string(name) {
 		case "key":
@@ -197,15 +197,15 @@ func (s *Scanner) Record(rec *Record) error {
 			base64Key, err = s.encoding()
 		case "value":
 			bit = seenValue
-			if c := s.Peek(); c == '"' || c == 'n' {
+			if c := s.peek(); c == '"' || c == 'n' {
 				rec.Value, err = s.stringOrNull()
 				break
 			}
 			rec.Document = true
-			rec.Value, err = s.Document()
+			rec.Value, err = s.document()
 		case "json":
 			bit = seenJSON
-			doc, err = s.Document()
+			doc, err = s.document()
 		case "encoding":
 			bit = seenEncoding
 			base64Value, err = s.encoding()
@@ -214,7 +214,7 @@ func (s *Scanner) Record(rec *Record) error {
 			rec.Headers, err = s.headerList()
 		case "timestamp":
 			bit = seenTimestamp
-			if undated = s.negative(-1); !undated { // Kafka's "none"
+			if noTimestamp = s.skipNegative(-1); !noTimestamp { // Kafka's "none"
 				rec.Timestamp, err = s.timestamp()
 			}
 		case "offset":
@@ -223,8 +223,8 @@ func (s *Scanner) Record(rec *Record) error {
 		case "topic":
 			bit = seenTopic
 			var b []byte
-			if b, err = s.ReadString(); s.Routed {
-				rec.Topic = s.name(b)
+			if b, err = s.str(); s.needsTopic {
+				rec.Topic = s.intern(b)
 			}
 		case "partition":
 			bit = seenPartition
@@ -232,9 +232,9 @@ func (s *Scanner) Record(rec *Record) error {
 			n, err = s.integer(math.MaxInt32)
 			rec.Partition = int32(n)
 		default:
-			return unknownRecordField(name, RecordMembers)
+			return unknownRecordField(name, recordFields)
 		}
-		return s.member(&seen, bit, err)
+		return s.endField(&seen, bit, err)
 	})
 	if err != nil {
 		return err
@@ -253,17 +253,17 @@ func (s *Scanner) Record(rec *Record) error {
 		return problem.InvalidField("encoding", "only a string can be base64")
 	case seen&seenOffset != 0:
 		rec.HasOffset, rec.SourcePartition, rec.Partition = true, max(rec.Partition, 0), server.AnyPartition
-	case seen&seenTopic != 0 && !s.Routed:
+	case seen&seenTopic != 0 && !s.needsTopic:
 		return problem.InvalidField("topic", "is already given by the path; omit it")
-	case undated:
+	case noTimestamp:
 		return problem.InvalidField("timestamp", "expected Unix milliseconds, got a negative number")
 	}
-	return s.complete(rec, seen, base64Key, base64Value)
+	return s.finish(rec, seen, base64Key, base64Value)
 }
 
-// complete judges the members of a record together and decodes base64, whose
+// finish judges the members of a record together and decodes base64, whose
 // mark may come after it.
-func (s *Scanner) complete(rec *Record, seen int, base64Key, base64Value bool) (err error) {
+func (s *Scanner) finish(rec *Record, seen int, base64Key, base64Value bool) (err error) {
 	if seen&(seenValue|seenJSON) == 0 {
 		return problem.InvalidField("value", "is required: send null for a tombstone")
 	}

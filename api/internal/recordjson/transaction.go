@@ -43,9 +43,9 @@ func ParseTransaction(body []byte, limits Limits) (*Transaction, error) {
 		return nil, err
 	}
 	t, s := new(Transaction), NewScanner(limits)
-	s.Buf, s.Routed = body, true
+	s.buf, s.needsTopic = body, true
 	seen := map[string]bool{}
-	err = s.Object(func(name []byte) (err error) {
+	err = s.object(func(name []byte) (err error) {
 		if seen[string(name)] {
 			return problem.InvalidField(string(name), "duplicate field")
 		}
@@ -53,7 +53,7 @@ func ParseTransaction(body []byte, limits Limits) (*Transaction, error) {
 		var b []byte
 		switch string(name) {
 		case "id":
-			b, err = s.ReadString()
+			b, err = s.str()
 			t.ID = string(b)
 			if err == nil && (len(b) == 0 || len(b) > MaxTransactionID || bytes.ContainsFunc(b, unicode.IsControl)) {
 				err = problem.New(problem.CodeInvalidField, "expected 1 to %d bytes without control characters", MaxTransactionID)
@@ -61,7 +61,7 @@ func ParseTransaction(body []byte, limits Limits) (*Transaction, error) {
 		case "produce":
 			err = t.scanRecords(s)
 		case "commit":
-			if b, err = s.Document(); err == nil {
+			if b, err = s.document(); err == nil {
 				t.Commit = new(Commit)
 				_, err = Decode(b, t.Commit)
 			}
@@ -80,12 +80,12 @@ func ParseTransaction(body []byte, limits Limits) (*Transaction, error) {
 }
 
 func (t *Transaction) scanRecords(s *Scanner) error {
-	return s.Array(func(i int) error {
+	return s.array(func(i int) error {
 		if i >= s.limits.MaxRecords {
 			return problem.RecordTooLarge("", "the transaction has at least %d records, and the limit is %d", i+1, s.limits.MaxRecords)
 		}
 		var rec Record
-		err := s.Record(&rec)
+		err := s.record(&rec)
 		switch {
 		case err != nil:
 		case rec.HasOffset:
