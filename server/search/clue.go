@@ -17,26 +17,26 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// need is something without which an expression isn't true, whatever the rest
-// of it says: one of the clues has to be there.
-type need struct {
-	clues   []clue
-	certain bool // without the clues it is false: it can't fail
+// requirement is a necessary condition of an expression: a record cannot match unless it meets
+// one of anyOf. The prefilter checks requirements on raw bytes, before parsing anything.
+type requirement struct {
+	anyOf      []condition
+	infallible bool // if it is not met, the expression is false and cannot fail
 }
 
-// clue is a text that a record must have, or something about where it is.
-type clue struct {
-	text   sought
-	in     place
-	hidden interface{ in(b []byte) bool } // in a document: it may have written the text in another way
-	where  func(*stretch) bool
+// condition is either a substring that a record must contain, or a test of its position or time.
+type condition struct {
+	text        needle
+	in          source
+	altSpelling interface{ in(b []byte) bool } // finds other JSON spellings of the text
+	inRange     func(*batchRange) bool
 }
 
-// place is a part of a record.
-type place int
+// source is the part of a record that a value comes from.
+type source int
 
 const (
-	nowhere place = iota
+	nowhere source = iota
 	inKey
 	inValue
 	inDocument
@@ -45,18 +45,17 @@ const (
 	inAll
 )
 
-// stretch is what is known of records before they are read.
-type stretch struct {
+// batchRange is what is known about records before they are read.
+type batchRange struct {
 	topic                    string
 	partition                int32
 	firstOffset, lastOffset  int64
 	earliestTime, latestTime int64
 }
 
-// spanned is the stretch of a batch. Of its times the header has only the
-// latest.
-func spanned(topic string, partition int32, h *record.Header) stretch {
-	s := stretch{topic, partition, h.BaseOffset, h.LastOffset(), math.MinInt64, h.MaxTimestamp}
+// rangeOf returns the range of a batch. Its header has only the latest timestamp.
+func rangeOf(topic string, partition int32, h *record.Header) batchRange {
+	s := batchRange{topic, partition, h.BaseOffset, h.LastOffset(), math.MinInt64, h.MaxTimestamp}
 	if h.LogAppendTime() {
 		s.earliestTime = s.latestTime
 	}
@@ -64,39 +63,37 @@ func spanned(topic string, partition int32, h *record.Header) stretch {
 }
 
 const (
-	maxClues = 4 // more of them take as long as reading the records
-	maxNeeds = 4
+	maxConditions   = 4 // checking more takes as long as reading the records
+	maxRequirements = 4
 )
 
-// needs finds what an expression needs to be true. The most telling comes
-// first.
-func needs(tree ast.Expr) []need {
-	found := scope(nil).needs(tree)
-	slices.SortStableFunc(found, func(a, b need) int { return cmp.Compare(b.weight(), a.weight()) })
-	return found[:min(len(found), maxNeeds)]
+// requirements returns the requirements of an expression, the most selective first.
+func requirements(tree ast.Expr) []requirement {
+	found := scope(nil).requirements(tree)
+	slices.SortStableFunc(found, func(a, b requirement) int { return cmp.Compare(b.selectivity(), a.selectivity()) })
+	return found[:min(len(found), maxRequirements)]
 }
 
-// weight says how much a need is likely to rule out.
-func (n *need) weight() int {
-	least := 1 << 10 // a look at the header costs nothing
-	for _, c := range n.clues {
-		if c.where == nil {
+// selectivity estimates how many records n excludes, by the length of its shortest substring.
+func (n *requirement) selectivity() int {
+	least := 1 << 10 // checking the header is free
+	for _, c := range n.anyOf {
+		if c.inRange == nil {
 			least = min(least, len(c.text.text))
 		}
 	}
 	return least
 }
 
-// scope says where the values of a macro's variables are from. They hide the
-// record's own.
+// scope holds the variables of the enclosing macros, which shadow those of the record.
 type scope []variable
 
 type variable struct {
 	name string
-	from place
+	from source
 }
 
-func (s scope) needs(e ast.Expr) []need {
+func (s scope) requirements(e ast.Expr) []requirement {
 	switch e.Kind() {
 	case ast.CallKind:
 		call := e.AsCall()
@@ -105,11 +102,11 @@ func (s scope) needs(e ast.Expr) []need {
 			args = append([]ast.Expr{call.Target()}, args...)
 		}
 		return s.call(call.FunctionName(), args)
-	case ast.SelectKind: // has() is one that only tests
+	case ast.SelectKind: // has() is a test-only select
 		if m := e.AsSelect(); m.IsTestOnly() {
-			switch s.place(m.Operand()) {
+			switch s.sourceOf(m.Operand()) {
 			case inDocument:
-				return s.holds(m.Operand(), whole, m.FieldName())
+				return s.contains(m.Operand(), anchorBoth, m.FieldName())
 			case inHeaders:
 				return headerNamed(m.FieldName())
 			}
@@ -120,16 +117,16 @@ func (s scope) needs(e ast.Expr) []need {
 	return nil
 }
 
-func (s scope) call(name string, args []ast.Expr) []need {
+func (s scope) call(name string, args []ast.Expr) []requirement {
 	switch name {
 	case operators.LogicalAnd:
-		var all []need
+		var all []requirement
 		for _, arg := range args {
-			all = append(all, s.needs(arg)...)
+			all = append(all, s.requirements(arg)...)
 		}
 		return all
 	case operators.LogicalOr:
-		return s.either(args)
+		return s.anyOf(args)
 	}
 	if len(args) != 2 {
 		return nil
@@ -139,44 +136,44 @@ func (s scope) call(name string, args []ast.Expr) []need {
 			return found
 		}
 	}
-	literal, ok := text(args[1])
+	literal, ok := stringLiteral(args[1])
 	switch {
 	case name == operators.In:
 		return s.in(args[0], args[1])
 	case name == operators.Equals && args[0].Kind() == ast.LiteralKind && args[1].Kind() != ast.LiteralKind:
 		return s.call(name, []ast.Expr{args[1], args[0]})
 	case name == overloads.Contains && ok:
-		return s.holds(args[0], part, literal)
+		return s.contains(args[0], anchorNone, literal)
 	case name == overloads.StartsWith && ok:
-		return s.holds(args[0], beginning, literal)
+		return s.contains(args[0], anchorStart, literal)
 	case name == overloads.EndsWith && ok:
-		return s.holds(args[0], end, literal)
+		return s.contains(args[0], anchorEnd, literal)
 	case name == overloads.Matches && ok:
 		if re, err := syntax.Parse(literal, syntax.Perl); err == nil {
-			needed, anyCase := required(re)
-			return s.holdsAs(args[0], part, needed, anyCase)
+			needed, anyCase := regexpLiteral(re)
+			return s.containsFold(args[0], anchorNone, needed, anyCase)
 		}
 	}
 	return s.ordered(name, args[0], args[1])
 }
 
-// equals is the need of a value that e reads and that is a literal.
-func (s scope) equals(e, literal ast.Expr) []need {
-	if t, ok := text(literal); ok {
-		return s.holds(e, whole, t)
+// equals returns the requirement of e == literal.
+func (s scope) equals(e, literal ast.Expr) []requirement {
+	if t, ok := stringLiteral(literal); ok {
+		return s.contains(e, anchorBoth, t)
 	}
-	if literal.Kind() != ast.LiteralKind || s.place(e) != inDocument {
+	if literal.Kind() != ast.LiteralKind || s.sourceOf(e) != inDocument {
 		return nil
 	}
 	n, ok := literal.AsLiteral().(types.Int)
-	digits := figuresOf(int64(n))
+	digits := significantDigitsOf(int64(n))
 	if !ok || digits == "" {
 		return nil
 	}
-	return []need{{clues: []clue{{text: look(string(digits)), in: inDocument, hidden: digits}}}}
+	return []requirement{{anyOf: []condition{{text: newNeedle(string(digits)), in: inDocument, altSpelling: digits}}}}
 }
 
-func text(e ast.Expr) (string, bool) {
+func stringLiteral(e ast.Expr) (string, bool) {
 	if e.Kind() != ast.LiteralKind {
 		return "", false
 	}
@@ -184,51 +181,51 @@ func text(e ast.Expr) (string, bool) {
 	return string(s), ok
 }
 
-// either is true if one of the terms is: it needs what one of them needs.
-func (s scope) either(terms []ast.Expr) []need {
-	one := need{certain: true}
+// anyOf returns the requirement of ||, which joins the most selective requirement of each term.
+func (s scope) anyOf(terms []ast.Expr) []requirement {
+	one := requirement{infallible: true}
 	for _, term := range terms {
-		of := s.needs(term)
+		of := s.requirements(term)
 		if len(of) == 0 {
 			return nil
 		}
-		best := slices.MaxFunc(of, func(a, b need) int { return cmp.Compare(a.weight(), b.weight()) })
-		one.clues = append(one.clues, best.clues...)
-		one.certain = one.certain && best.certain
+		best := slices.MaxFunc(of, func(a, b requirement) int { return cmp.Compare(a.selectivity(), b.selectivity()) })
+		one.anyOf = append(one.anyOf, best.anyOf...)
+		one.infallible = one.infallible && best.infallible
 	}
-	if len(one.clues) > maxClues {
+	if len(one.anyOf) > maxConditions {
 		return nil
 	}
-	return []need{one}
+	return []requirement{one}
 }
 
-// exists is true if its condition is for one of the elements.
-func (s scope) exists(c ast.ComprehensionExpr) []need {
+// exists returns the requirements of an exists() macro, which are those of its condition.
+func (s scope) exists(c ast.ComprehensionExpr) []requirement {
 	step := c.LoopStep()
 	if c.HasIterVar2() || c.AccuInit().Kind() != ast.LiteralKind || c.AccuInit().AsLiteral() != types.False ||
 		c.Result().Kind() != ast.IdentKind || c.Result().AsIdent() != c.AccuVar() ||
 		step.Kind() != ast.CallKind || step.AsCall().FunctionName() != operators.LogicalOr {
 		return nil
 	}
-	from := s.place(c.IterRange())
+	from := s.sourceOf(c.IterRange())
 	if from == inHeaders {
-		from = nowhere // it goes through their names
+		from = nowhere // the macro iterates over header names
 	}
 	inner := append(slices.Clip(s), variable{c.IterVar(), from}, variable{c.AccuVar(), nowhere})
-	var found []need
+	var found []requirement
 	for _, arg := range step.AsCall().Args() {
 		if arg.Kind() != ast.IdentKind || arg.AsIdent() != c.AccuVar() {
-			found = append(found, inner.needs(arg)...)
+			found = append(found, inner.requirements(arg)...)
 		}
 	}
 	for i := range found {
-		found[i].certain = false // there may be no list
+		found[i].infallible = false // the list may be missing
 	}
 	return found
 }
 
-// place is the part of the record that e reads its value from.
-func (s scope) place(e ast.Expr) place {
+// sourceOf returns the part of the record that e reads.
+func (s scope) sourceOf(e ast.Expr) source {
 	switch {
 	case e.Kind() == ast.IdentKind:
 		for _, v := range slices.Backward(s) {
@@ -249,75 +246,75 @@ func (s scope) place(e ast.Expr) place {
 			return inAll
 		}
 	case e.Kind() == ast.SelectKind && !e.AsSelect().IsTestOnly():
-		return s.place(e.AsSelect().Operand())
+		return s.sourceOf(e.AsSelect().Operand())
 	case isIndex(e):
-		return s.place(e.AsCall().Args()[0])
+		return s.sourceOf(e.AsCall().Args()[0])
 	}
 	return nowhere
 }
 
-// side is how much of a value a text has to be.
-type side int
+// anchor says where in a value a substring must be.
+type anchor int
 
 const (
-	part      side = 0
-	beginning side = 1
-	end       side = 2
-	whole     side = beginning | end
+	anchorNone  anchor = 0
+	anchorStart anchor = 1
+	anchorEnd   anchor = 2
+	anchorBoth  anchor = anchorStart | anchorEnd
 )
 
-// holds is the need of a value that e reads and that holds a text.
-func (s scope) holds(e ast.Expr, how side, literal string) []need {
-	return s.holdsAs(e, how, literal, false)
+// contains returns the requirement that the value of e contains literal.
+func (s scope) contains(e ast.Expr, how anchor, literal string) []requirement {
+	return s.containsFold(e, how, literal, false)
 }
 
-func (s scope) holdsAs(e ast.Expr, how side, literal string, anyCase bool) []need {
-	e, change := inOneCase(e)
+func (s scope) containsFold(e ast.Expr, how anchor, literal string, anyCase bool) []requirement {
+	e, change := cutCaseChange(e)
 	anyCase = anyCase || change != nil
-	in := s.place(e)
-	c := clue{in: in}
+	in := s.sourceOf(e)
+	c := condition{in: in}
 	switch in {
 	case nowhere:
 		return nil
 	case inDocument:
-		text, runes := asWritten(literal, how)
+		text, runes := verbatimPart(literal, how)
 		if anyCase {
 			runes = strings.Map(lower, runes) + strings.Map(upper, runes)
 		}
 		if runes != "" {
-			hidden := escapesOf(runes)
-			c.hidden = &hidden
+			escaped := escapesOf(runes)
+			c.altSpelling = &escaped
 		}
 		literal = text
 	case inAll:
 		literal = linePart(literal)
 	case inHeaders:
 		if e.Kind() == ast.IdentKind {
-			return nil // no header, but all of them
+			return nil // the whole map, not one header
 		}
 	}
 	if literal == "" {
 		return nil
 	}
-	if c.text = look(literal); anyCase {
-		c.text = lookInAnyCase(literal)
+	if c.text = newNeedle(literal); anyCase {
+		c.text = newFoldedNeedle(literal)
 	}
-	return []need{{clues: []clue{c}, certain: in == inAll || how == whole && change == nil && (in == inKey || in == inValue)}}
+	return []requirement{{anyOf: []condition{c}, infallible: in == inAll || how == anchorBoth && change == nil && (in == inKey || in == inValue)}}
 }
 
-func headerNamed(name string) []need {
+func headerNamed(name string) []requirement {
 	if name == "" {
 		return nil
 	}
-	return []need{{clues: []clue{{text: look(name), in: inHeaderNames}}, certain: true}}
+	return []requirement{{anyOf: []condition{{text: newNeedle(name), in: inHeaderNames}}, infallible: true}}
 }
 
-// in is x in ["a", "b"], or "a" in json.tags.
-func (s scope) in(element, list ast.Expr) []need {
-	if literal, ok := text(element); ok {
-		switch s.place(list) {
+// in returns the requirement of x in ["a", "b"] or "a" in json.tags.
+func (s scope) in(element, list ast.Expr) []requirement {
+	if literal, ok := stringLiteral(element); ok {
+		switch s.sourceOf(list) {
 		case inDocument:
-			return s.holds(list, whole, literal)
+			return s.contains(list, anchorBoth, literal)
 		case inHeaders:
 			return headerNamed(literal)
 		}
@@ -326,23 +323,22 @@ func (s scope) in(element, list ast.Expr) []need {
 	if list.Kind() != ast.ListKind || list.AsList().Size() == 0 {
 		return nil
 	}
-	one := need{certain: true}
+	one := requirement{infallible: true}
 	for _, e := range list.AsList().Elements() {
 		of := s.equals(element, e)
-		if len(of) == 0 || len(one.clues) == maxClues {
+		if len(of) == 0 || len(one.anyOf) == maxConditions {
 			return nil
 		}
-		one.clues = append(one.clues, of[0].clues...)
-		one.certain = one.certain && of[0].certain
+		one.anyOf = append(one.anyOf, of[0].anyOf...)
+		one.infallible = one.infallible && of[0].infallible
 	}
-	return []need{one}
+	return []requirement{one}
 }
 
-// asWritten is the longest part of a text that a document has to hold as it
-// is, and the runes in it that may be written as escapes all the same. Some
-// writers always escape what isn't ASCII, or is used by HTML, so that is taken
-// only if there is nothing else.
-func asWritten(literal string, how side) (text, hides string) {
+// verbatimPart returns the longest part of a string that JSON encoders normally write without
+// escapes, and the runes in it, which may be escaped anyway. Some encoders always escape non-ASCII
+// and HTML characters, so non-ASCII is used only if the string has nothing else.
+func verbatimPart(literal string, how anchor) (text, escapable string) {
 	plain := func(r rune) bool { return ' ' <= r && r <= '~' && !strings.ContainsRune(`"\/<>&'`, r) }
 	if strings.IndexFunc(literal, plain) < 0 {
 		plain = func(r rune) bool { return r >= ' ' && r != utf8.RuneError && !strings.ContainsRune(`"\/`, r) }
@@ -358,23 +354,22 @@ func asWritten(literal string, how side) (text, hides string) {
 			next = to + n
 		}
 		run := literal[from:to]
-		if from == 0 && how&beginning != 0 {
+		if from == 0 && how&anchorStart != 0 {
 			run = `"` + run
 		}
-		if to == len(literal) && how&end != 0 {
+		if to == len(literal) && how&anchorEnd != 0 {
 			run += `"`
 		}
 		if len(run) > len(text) {
-			text, hides = run, literal[from:to]
+			text, escapable = run, literal[from:to]
 		}
 		from = next
 	}
-	return text, hides
+	return text, escapable
 }
 
-// required is a text that everything has that re matches, maybe in another case,
-// or empty.
-func required(re *syntax.Regexp) (text string, anyCase bool) {
+// regexpLiteral returns a substring of every match of re, or "".
+func regexpLiteral(re *syntax.Regexp) (text string, anyCase bool) {
 	switch re.Op {
 	case syntax.OpLiteral:
 		if re.Flags&syntax.FoldCase == 0 {
@@ -382,14 +377,14 @@ func required(re *syntax.Regexp) (text string, anyCase bool) {
 		}
 		return foldedPart(re.Rune), true
 	case syntax.OpCapture, syntax.OpPlus:
-		return required(re.Sub[0])
+		return regexpLiteral(re.Sub[0])
 	case syntax.OpRepeat:
 		if re.Min > 0 {
-			return required(re.Sub[0])
+			return regexpLiteral(re.Sub[0])
 		}
 	case syntax.OpConcat:
 		for _, sub := range re.Sub {
-			if t, folded := required(sub); len(t) > len(text) {
+			if t, folded := regexpLiteral(sub); len(t) > len(text) {
 				text, anyCase = t, folded
 			}
 		}
@@ -398,13 +393,13 @@ func required(re *syntax.Regexp) (text string, anyCase bool) {
 	return "", false
 }
 
-// foldedPart is the longest part of a text in any case that has no cases outside of
-// ASCII: k is a sign for Kelvin, too, and s was once a long one.
+// foldedPart returns the longest part of a case-insensitive literal whose case variants are all
+// ASCII. That excludes k and s, which also match the Kelvin sign and the long s.
 func foldedPart(runes []rune) string {
 	return longestPart(string(runes), func(r rune) bool { return r > unicode.MaxASCII || strings.ContainsRune("kKsS", r) })
 }
 
-// longestPart is that between the runes at which a text is cut.
+// longestPart splits text at the runes that cut selects, and returns the longest part.
 func longestPart(text string, cut func(rune) bool) (longest string) {
 	for part := range strings.FieldsFuncSeq(text, cut) {
 		if len(part) > len(longest) {
@@ -414,30 +409,30 @@ func longestPart(text string, cut func(rune) bool) (longest string) {
 	return longest
 }
 
-// ordered is a comparison of what a batch's header knows.
-func (s scope) ordered(operator string, a, b ast.Expr) []need {
-	if turned, ok := turned(operator); ok && a.Kind() == ast.LiteralKind {
-		a, b, operator = b, a, turned
+// ordered returns the requirement of a comparison that a batch header can decide.
+func (s scope) ordered(operator string, a, b ast.Expr) []requirement {
+	if op, ok := mirrored(operator); ok && a.Kind() == ast.LiteralKind {
+		a, b, operator = b, a, op
 	}
 	if a.Kind() != ast.IdentKind || b.Kind() != ast.LiteralKind {
 		return nil
 	}
 	if slices.ContainsFunc(s, func(v variable) bool { return v.name == a.AsIdent() }) {
-		return nil // the record's own is hidden
+		return nil // a macro's variable shadows it
 	}
-	var known func(*stretch) (least, most int64)
+	var known func(*batchRange) (least, most int64)
 	switch a.AsIdent() {
 	case "topic":
-		if name, ok := text(b); ok && operator == operators.Equals {
-			return []need{{clues: []clue{{where: func(s *stretch) bool { return s.topic == name }}}, certain: true}}
+		if name, ok := stringLiteral(b); ok && operator == operators.Equals {
+			return []requirement{{anyOf: []condition{{inRange: func(s *batchRange) bool { return s.topic == name }}}, infallible: true}}
 		}
 		return nil
 	case "partition":
-		known = func(s *stretch) (int64, int64) { return int64(s.partition), int64(s.partition) }
+		known = func(s *batchRange) (int64, int64) { return int64(s.partition), int64(s.partition) }
 	case "offset":
-		known = func(s *stretch) (int64, int64) { return s.firstOffset, s.lastOffset }
+		known = func(s *batchRange) (int64, int64) { return s.firstOffset, s.lastOffset }
 	case "timestamp":
-		known = func(s *stretch) (int64, int64) { return s.earliestTime, s.latestTime }
+		known = func(s *batchRange) (int64, int64) { return s.earliestTime, s.latestTime }
 	default:
 		return nil
 	}
@@ -461,15 +456,15 @@ func (s scope) ordered(operator string, a, b ast.Expr) []need {
 	default:
 		return nil
 	}
-	return []need{{clues: []clue{{where: func(s *stretch) bool { return may(known(s)) }}}, certain: true}}
+	return []requirement{{anyOf: []condition{{inRange: func(s *batchRange) bool { return may(known(s)) }}}, infallible: true}}
 }
 
-func (c *clue) inText(b []byte) bool {
-	return c.text.index(b) >= 0 || c.hidden != nil && c.hidden.in(b)
+func (c *condition) inText(b []byte) bool {
+	return c.text.index(b) >= 0 || c.altSpelling != nil && c.altSpelling.in(b)
 }
 
-// inRecord tells whether r, which is all of the stretch, may have the clue.
-func (c *clue) inRecord(s *stretch, r *record.Record) bool {
+// inRecord reports whether r, whose range is s, may meet the condition.
+func (c *condition) inRecord(s *batchRange, r *record.Record) bool {
 	switch c.in {
 	case inKey:
 		return c.inText(r.Key)
@@ -487,15 +482,15 @@ func (c *clue) inRecord(s *stretch, r *record.Record) bool {
 			return c.inText([]byte(h.Key)) || c.inText(h.Value)
 		})
 	}
-	return c.where(s)
+	return c.inRange(s)
 }
 
-// inBatch tells whether one of its records may have one of the clues. records
-// are their bytes as they are, nil if they are compressed.
-func (n *need) inBatch(s *stretch, records []byte) bool {
-	for i := range n.clues {
-		if c := &n.clues[i]; c.where != nil {
-			if c.where(s) {
+// inBatch reports whether a record of a batch may meet the requirement. records are the
+// batch's record bytes, or nil if they are compressed.
+func (n *requirement) inBatch(s *batchRange, records []byte) bool {
+	for i := range n.anyOf {
+		if c := &n.anyOf[i]; c.inRange != nil {
+			if c.inRange(s) {
 				return true
 			}
 		} else if records == nil || c.inText(records) {
@@ -505,9 +500,9 @@ func (n *need) inBatch(s *stretch, records []byte) bool {
 	return false
 }
 
-func (n *need) inRecord(s *stretch, r *record.Record) bool {
-	for i := range n.clues {
-		if n.clues[i].inRecord(s, r) {
+func (n *requirement) inRecord(s *batchRange, r *record.Record) bool {
+	for i := range n.anyOf {
+		if n.anyOf[i].inRecord(s, r) {
 			return true
 		}
 	}

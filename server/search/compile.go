@@ -18,10 +18,10 @@ const MaxExpression = 4096
 
 // Expression is a compiled where=. It is safe for concurrent use.
 type Expression struct {
-	program cel.Program
-	tree    ast.Expr
-	needs   []need
-	test    test // nil: only the program knows
+	program  cel.Program
+	tree     ast.Expr
+	required []requirement
+	fast     predicate // nil if only the program can evaluate the expression
 }
 
 // environment knows the record's variables. It is safe for concurrent use.
@@ -57,7 +57,7 @@ func Compile(where string) (*Expression, error) {
 	r := repaired(where)
 	if corrected := r.corrected(); corrected != "" {
 		if _, stillWrong := compile(corrected); stillWrong == nil {
-			return nil, refuse("at character %d: %s; try: %s", utf8.RuneCountInString(where[:r.at])+1, r.why, corrected)
+			return nil, syntaxErrorf("at character %d: %s; try: %s", utf8.RuneCountInString(where[:r.at])+1, r.why, corrected)
 		}
 	}
 	return nil, err
@@ -65,10 +65,10 @@ func Compile(where string) (*Expression, error) {
 
 func compile(where string) (*Expression, error) {
 	if len(where) > MaxExpression {
-		return nil, refuse("the expression has %d bytes, and the limit is %d", len(where), MaxExpression)
+		return nil, syntaxErrorf("the expression has %d bytes, and the limit is %d", len(where), MaxExpression)
 	}
 	if strings.TrimSpace(where) == "" {
-		return nil, refuse(`the expression is empty; write a condition such as json.id == "x"`)
+		return nil, syntaxErrorf(`the expression is empty; write a condition such as json.id == "x"`)
 	}
 	env, err := environment()
 	if err != nil {
@@ -76,22 +76,22 @@ func compile(where string) (*Expression, error) {
 	}
 	parsed, issues := env.Parse(where)
 	if issues.Err() != nil {
-		return nil, complain(where, issues.Errors()[0])
+		return nil, explainIssue(where, issues.Errors()[0])
 	}
 	tree := ast.NewExprFactory().CopyExpr(parsed.NativeRep().Expr()) // as it was written, for error messages
 	rewriteDivisions(parsed.NativeRep().Expr())
 	if parsed, issues = env.Check(parsed); issues.Err() != nil {
-		return nil, complain(where, issues.Errors()[0])
+		return nil, explainIssue(where, issues.Errors()[0])
 	}
 	if t := parsed.OutputType(); !t.IsExactType(cel.BoolType) && !t.IsExactType(cel.DynType) {
-		return nil, refuse("the expression returns %s, not true or false; compare it with a value, as in json.total > 6000",
-			kinds.Replace(t.String()))
+		return nil, syntaxErrorf("the expression returns %s, not true or false; compare it with a value, as in json.total > 6000",
+			typeNames.Replace(t.String()))
 	}
 	var p plan
 	program, err := env.Program(parsed, p.options()...)
 	if err != nil {
-		return nil, refuse("%v", err)
+		return nil, syntaxErrorf("%v", err)
 	}
 	checked := parsed.NativeRep().Expr()
-	return &Expression{program: program, tree: tree, needs: needs(checked), test: simple(checked)}, nil
+	return &Expression{program: program, tree: tree, required: requirements(checked), fast: compileFast(checked)}, nil
 }

@@ -11,60 +11,58 @@ import (
 	"github.com/chroniklog/chronik/server/internal/suggest"
 )
 
-// SyntaxError tells the user what is wrong with an expression, and how it is
-// written.
+// SyntaxError says what is wrong with an expression and how to correct it.
 type SyntaxError struct{ text string }
 
 func (e *SyntaxError) Error() string { return e.text }
 
-func refuse(format string, args ...any) *SyntaxError {
+func syntaxErrorf(format string, args ...any) *SyntaxError {
 	return &SyntaxError{fmt.Sprintf(format, args...)}
 }
 
 // variables are the names that an expression may begin with.
 var variables = []string{"json", "value", "key", "headers", "text", "timestamp", "offset", "partition", "topic"}
 
-// texts are the functions that people look for, by what other languages call
-// them.
-var texts = map[string]string{
+// functionAliases maps function names of other languages to those of CEL.
+var functionAliases = map[string]string{
 	"includes": "contains", "like": "contains", "match": "matches", "regex": "matches", "regexp": "matches", "test": "matches",
 	"lower": "lowerAscii", "toLower": "lowerAscii", "toLowerCase": "lowerAscii", "upper": "upperAscii", "toUpper": "upperAscii",
 	"toUpperCase": "upperAscii", "strip": "trim", "len": "size", "length": "size", "count": "size", "any": "exists", "some": "exists",
 	"every": "all",
 }
 
-// known are the functions that a search is written with.
-var known = []string{
+// functionNames are the functions that error messages suggest.
+var functionNames = []string{
 	"contains", "startsWith", "endsWith", "matches", "size", "lowerAscii", "upperAscii", "trim", "exists", "all", "filter", "has",
 }
 
-// kinds names CEL's types for messages.
-var kinds = strings.NewReplacer(
+// typeNames names CEL's types for messages.
+var typeNames = strings.NewReplacer(
 	"wrapper(string)", "a string", "string", "a string", "uint", "an integer", "int", "an integer", "double", "a number",
 	"bool", "a boolean", "timestamp", "a timestamp", "dyn", "any value", "null", "null", "list", "a list", "map", "an object",
 )
 
-// complain makes one plain sentence of what CEL found wrong first.
-func complain(where string, first *common.Error) *SyntaxError {
-	at := located(where, first.Location)
+// explainIssue rewrites CEL's first error as one plain sentence.
+func explainIssue(where string, first *common.Error) *SyntaxError {
+	at := byteOffset(where, first.Location)
 	message := first.Message
 	if name, ok := quotedAfter(message, "undeclared reference to '"); ok {
-		message = unknown(where, name)
+		message = explainUndeclared(where, name)
 	} else if name, ok := quotedAfter(message, "found no matching overload for '"); ok {
 		_, taken, _ := strings.Cut(message, "applied to '")
-		message = mismatch(name, strings.TrimSuffix(taken, "'"))
+		message = explainOverload(name, strings.TrimSuffix(taken, "'"))
 	} else if syntax, ok := strings.CutPrefix(message, "Syntax error: "); ok {
-		message = misread(where[:at], where[at:], syntax)
+		message = explainSyntax(where[:at], where[at:], syntax)
 	} else if strings.HasSuffix(message, "does not support field selection") {
 		message = "only json and headers have fields"
 	} else if message == "invalid int literal" {
 		message = "the number is too large; integers above 9223372036854775807 need the suffix u"
 	}
-	return refuse("at character %d: %s", utf8.RuneCountInString(where[:at])+1, message)
+	return syntaxErrorf("at character %d: %s", utf8.RuneCountInString(where[:at])+1, message)
 }
 
-// located is the byte of where that a location of CEL means.
-func located(where string, l common.Location) int {
+// byteOffset converts a CEL line and column to an offset in where.
+func byteOffset(where string, l common.Location) int {
 	at := 0
 	for range l.Line() - 1 {
 		at += strings.IndexByte(where[at:], '\n') + 1
@@ -82,16 +80,16 @@ func quotedAfter(message, prefix string) (string, bool) {
 	return name, ok
 }
 
-func unknown(where, name string) string {
+func explainUndeclared(where, name string) string {
 	if strings.Contains(where, name+"(") {
-		near := texts[name]
+		near := functionAliases[name]
 		if near == "" {
-			near = nearest(name, known)
+			near = nearest(name, functionNames)
 		}
 		if near != "" {
 			return fmt.Sprintf("unknown function %s, did you mean %s?", name, near)
 		}
-		return fmt.Sprintf("unknown function %s; the available functions include %s", name, strings.Join(known, ", "))
+		return fmt.Sprintf("unknown function %s; the available functions include %s", name, strings.Join(functionNames, ", "))
 	}
 	if near := nearest(name, variables); near != "" {
 		return fmt.Sprintf("unknown variable %s, did you mean %s?", name, near)
@@ -99,8 +97,8 @@ func unknown(where, name string) string {
 	return fmt.Sprintf(`unknown variable %[1]s; write json.%[1]s for a field of the value, or "%[1]s" for a string`, name)
 }
 
-// mismatch explains a function or an operator that doesn't take these types.
-func mismatch(name, taken string) string {
+// explainOverload explains a function or an operator that does not accept these types.
+func explainOverload(name, taken string) string {
 	symbol, operator := operators.FindReverse(name)
 	a, b, two := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(taken, "("), ")"), ", ")
 	switch {
@@ -108,18 +106,18 @@ func mismatch(name, taken string) string {
 		return symbol + " cannot compare a number with a timestamp: timestamp is in Unix milliseconds; " +
 			"use from= and until= for a time range"
 	case operator && two:
-		return fmt.Sprintf("%s cannot be applied to %s and %s; quote strings, but not numbers", symbol, kinds.Replace(a), kinds.Replace(b))
+		return fmt.Sprintf("%s cannot be applied to %s and %s; quote strings, but not numbers", symbol, typeNames.Replace(a), typeNames.Replace(b))
 	case operator:
-		return fmt.Sprintf("%s cannot be applied to %s", symbol, kinds.Replace(a))
+		return fmt.Sprintf("%s cannot be applied to %s", symbol, typeNames.Replace(a))
 	case two && strings.HasPrefix(taken, "("):
 		return fmt.Sprintf(`%s is a method: call it as in value.%s("x")`, name, name)
 	}
 	_, arguments, _ := strings.Cut(strings.TrimSuffix(taken[strings.Index(taken, ".(")+1:], ")"), "(")
-	return fmt.Sprintf("%s cannot be applied to %s", name, kinds.Replace(arguments))
+	return fmt.Sprintf("%s cannot be applied to %s", name, typeNames.Replace(arguments))
 }
 
-// misread explains why CEL's grammar stopped between read and rest.
-func misread(read, rest, syntax string) string {
+// explainSyntax explains why CEL's parser stopped between read and rest.
+func explainSyntax(read, rest, syntax string) string {
 	word := rest
 	if i := strings.IndexAny(rest, " \t\n("); i > 0 {
 		word = rest[:i]

@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	// maxRows bounds the members and elements that are looked at in one record.
-	maxRows = 1 << 18
+	// maxEntries bounds the members and elements that are looked at in one record.
+	maxEntries = 1 << 18
 	// maxWalks bounds how often a document is walked through: once for each
 	// level that an expression goes down.
 	maxWalks = 64
 )
 
 var (
-	errNull    = errors.New("value is null")
-	errNoJSON  = errors.New("value is not valid JSON")
-	errTooFull = errors.New("json has too many fields to be searched")
-	errTooDeep = errors.New("json is nested too deeply to be searched")
+	errNull          = errors.New("value is null")
+	errNoJSON        = errors.New("value is not valid JSON")
+	errTooManyFields = errors.New("json has too many fields to be searched")
+	errTooDeep       = errors.New("json is nested too deeply to be searched")
 )
 
 // document reads from a record's value what an expression asks for, and
@@ -34,7 +34,7 @@ type document struct {
 	scanner
 	rows   []row // of all objects and arrays that were asked for
 	walked int
-	top    members // if it is an object
+	top    objectFields // if it is an object
 	object table
 }
 
@@ -51,10 +51,10 @@ func (d *document) open(value []byte) error {
 	if !utf8.Valid(value) || !d.scanner.document(&d.rows) {
 		return errNoJSON
 	}
-	if len(d.rows) > maxRows {
-		return errTooFull
+	if len(d.rows) > maxEntries {
+		return errTooManyFields
 	}
-	d.top = members{d: d, rows: d.rows, opened: true}
+	d.top = objectFields{d: d, rows: d.rows, opened: true}
 	d.object = table{entries: &d.top}
 	return nil
 }
@@ -75,7 +75,7 @@ func (d *document) at(s span) ref.Val {
 		end := bytes.LastIndexByte(text, '"') // the document itself may have space behind it
 		return types.String(unquote(text[1:end]))
 	case '{':
-		return &table{entries: &members{d: d, at: s}}
+		return &table{entries: &objectFields{d: d, at: s}}
 	case '[':
 		return &list{d: d, at: s}
 	case 't':
@@ -103,21 +103,21 @@ func (d *document) within(s span) ([]row, error) {
 	} else {
 		d.scanner.array(int(s.from)+1, 0, &d.rows)
 	}
-	if len(d.rows) > maxRows {
-		return nil, errTooFull
+	if len(d.rows) > maxEntries {
+		return nil, errTooManyFields
 	}
 	return d.rows[before:len(d.rows):len(d.rows)], nil
 }
 
-// members are those of an object in a document.
-type members struct {
+// objectFields are those of an object in a document.
+type objectFields struct {
 	d      *document
 	at     span
 	opened bool
 	rows   []row
 }
 
-func (m *members) open() (err error) {
+func (m *objectFields) open() (err error) {
 	if !m.opened {
 		m.rows, err = m.d.within(m.at)
 		m.opened = err == nil
@@ -125,14 +125,14 @@ func (m *members) open() (err error) {
 	return err
 }
 
-func (m *members) count() int {
+func (m *objectFields) count() int {
 	if err := m.open(); err != nil {
 		cancel(err)
 	}
 	return len(m.rows)
 }
 
-func (m *members) name(i int) string {
+func (m *objectFields) name(i int) string {
 	r := &m.rows[i]
 	if text := m.d.text[r.name.from:r.name.to]; !r.escaped {
 		return string(text)
@@ -141,7 +141,7 @@ func (m *members) name(i int) string {
 	}
 }
 
-func (m *members) find(name string) int {
+func (m *objectFields) find(name string) int {
 	for i := len(m.rows) - 1; i >= 0; i-- {
 		r := &m.rows[i]
 		if !r.escaped {
@@ -155,7 +155,7 @@ func (m *members) find(name string) int {
 	return -1
 }
 
-func (m *members) value(i int) ref.Val {
+func (m *objectFields) value(i int) ref.Val {
 	r := &m.rows[i]
 	if r.read == nil {
 		r.read = m.d.at(r.value)

@@ -114,7 +114,7 @@ func TestWholeNumbers(t *testing.T) {
 		"9007199254740993": types.Int(9007199254740993), "9007199254740993.0": types.Int(9007199254740993),
 		"18446744073709551615": types.Uint(18446744073709551615), "18446744073709551616": types.Double(18446744073709551616),
 	} {
-		d := short([]byte(text))
+		d := parseShortNumber([]byte(text))
 		if got, quick := number(text), d.number(); got != want || quick != want {
 			t.Errorf("%s is %T %v, quickly %T %v, want %T %v", text, got, got, quick, quick, want, want)
 		}

@@ -7,24 +7,24 @@ import (
 	"strings"
 )
 
-// figures are the digits of a whole number, without the zeros at its end. They
+// significantDigits are the digits of a whole number, without the zeros at its end. They
 // find it where it is not written with these digits in a row.
 //
 // What equals 4711 may be 4711.0, 47110e-1 or 4.711e3: all have the digits, some a
 // point between them. A number of more than 15 digits may have others, as
 // 4710.9999999999999999, if it has to be rounded to a double. A whole one without an
 // exponent is read as it is, whatever its length.
-type figures string
+type significantDigits string
 
-// figuresOf is empty for 0, which 1e-999 is too.
-func figuresOf(n int64) figures {
-	return figures(strings.TrimRight(strings.TrimPrefix(strconv.FormatInt(n, 10), "-"), "0"))
+// significantDigitsOf returns "" for 0, which can be spelled with any digits, as in 1e-999.
+func significantDigitsOf(n int64) significantDigits {
+	return significantDigits(strings.TrimRight(strings.TrimPrefix(strconv.FormatInt(n, 10), "-"), "0"))
 }
 
 // exactDigits are as many as a double keeps apart.
 const exactDigits = 15
 
-func (f figures) in(b []byte) bool {
+func (f significantDigits) in(b []byte) bool {
 	for at := 0; ; at++ {
 		i := bytes.IndexByte(b[at:], '.')
 		if i < 0 {
@@ -39,7 +39,7 @@ func (f figures) in(b []byte) bool {
 }
 
 // parted tells whether the digits go on after a point.
-func (f figures) parted(before, after []byte) bool {
+func (f significantDigits) parted(before, after []byte) bool {
 	for n := max(1, len(f)-len(after)); n <= min(len(before), len(f)-1); n++ {
 		if string(before[len(before)-n:]) == string(f[:n]) && string(after[:len(f)-n]) == string(f[n:]) {
 			return true

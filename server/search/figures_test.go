@@ -10,9 +10,8 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// Whatever is written for a number, it has the clue of each whole number that it
-// equals.
-func TestFiguresFindEveryWriting(t *testing.T) {
+// However a number is spelled, the prefilter finds it for the integer that it equals.
+func TestSignificantDigitsFindEverySpelling(t *testing.T) {
 	c := rand.New(rand.NewPCG(1, 2))
 	near, found := 0, 0
 	for range 300_000 {
@@ -26,13 +25,13 @@ func TestFiguresFindEveryWriting(t *testing.T) {
 		if equal {
 			near++
 		}
-		f, document := figuresOf(n), []byte(`{"id":`+written+`}`)
+		f, document := significantDigitsOf(n), []byte(`{"id":`+written+`}`)
 		has := strings.Contains(string(document), string(f)) || f.in(document)
 		if has {
 			found++
 		}
 		if equal && !has {
-			t.Fatalf("%s equals %d, and has no clue of it", written, n)
+			t.Fatalf("%s equals %d, but is not found", written, n)
 		}
 	}
 	if near < 100_000 || found == 300_000 {

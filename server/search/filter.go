@@ -9,38 +9,36 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Query says what is looked for. Its zero value matches every record.
+// Query selects records. Its zero value matches every record.
 type Query struct {
 	HasKey bool
 	Key    []byte      // with HasKey: exactly these bytes; a record without a key never matches
 	Where  *Expression // nil: any
 }
 
-// Filter judges the records of a read, one after the other. Keep it for the
-// whole read: it gets faster when it has seen that the expression fits.
+// Filter applies a Query to the records of one read. Keep it for the whole read: it starts
+// to prefilter once the expression has proved to be valid for the data.
 type Filter struct {
-	query  Query
-	view   view
-	at     stretch
-	judged int  // bytes of the values that were judged in full
-	fits   bool // for one of them the expression did not fail
+	query     Query
+	vars      activation
+	at        batchRange
+	evaluated int  // bytes of the values that were evaluated
+	succeeded bool // at least one evaluation did not fail
 }
 
-// inFull is how many bytes are judged in full before a text that isn't there
-// is enough.
-const inFull = 1 << 20
+// prefilterAfter is how many bytes are evaluated in full before a missing substring is enough
+// to exclude a record.
+const prefilterAfter = 1 << 20
 
-// Filter returns one for use by a single goroutine. topic is what the
-// expression sees.
+// Filter returns a filter for use by one goroutine. topic is the value of the variable topic.
 func (q *Query) Filter(topic string) *Filter {
-	return &Filter{query: *q, view: view{topic: types.String(topic)}}
+	return &Filter{query: *q, vars: activation{topic: types.String(topic)}}
 }
 
 var errNoBoolean = errors.New("the expression did not return true or false")
 
-// Match tells whether r is one that is looked for. An error means that the
-// expression could not be judged for this record: it is left out and counted.
-// It needs no part of r afterwards.
+// Match reports whether r matches. An error means that the expression failed on this record,
+// which the caller skips and counts. Neither result refers to the memory of r.
 func (f *Filter) Match(partition int32, r *record.Record) (bool, error) {
 	if f.query.HasKey && (r.Key == nil || !bytes.Equal(r.Key, f.query.Key)) {
 		return false, nil
@@ -49,47 +47,45 @@ func (f *Filter) Match(partition int32, r *record.Record) (bool, error) {
 	if where == nil {
 		return true, nil
 	}
-	if f.quick() {
-		f.at = stretch{string(f.view.topic), partition, r.Offset, r.Offset, r.Timestamp, r.Timestamp}
-		for i := range where.needs {
-			if !where.needs[i].inRecord(&f.at, r) {
+	if f.prefiltering() {
+		f.at = batchRange{string(f.vars.topic), partition, r.Offset, r.Offset, r.Timestamp, r.Timestamp}
+		for i := range where.required {
+			if !where.required[i].inRecord(&f.at, r) {
 				return false, nil
 			}
 		}
 	}
-	f.view.show(partition, r)
-	f.judged += len(r.Value)
-	if where.test != nil {
-		switch where.test(&f.view) {
+	f.vars.reset(partition, r)
+	f.evaluated += len(r.Value)
+	if where.fast != nil {
+		switch where.fast(&f.vars) {
 		case yes:
-			f.fits = true
+			f.succeeded = true
 			return true, nil
 		case no:
-			f.fits = true
+			f.succeeded = true
 			return false, nil
-		case fails:
-			return false, f.view.why
+		case failed:
+			return false, f.vars.err
 		}
 	}
-	result, _, err := where.program.Eval(&f.view)
+	result, _, err := where.program.Eval(&f.vars)
 	if err != nil {
-		return false, &failure{where, err}
+		return false, &evalError{where, err}
 	}
 	matched, ok := result.(types.Bool)
 	if !ok {
 		return false, errNoBoolean
 	}
-	f.fits = true
+	f.succeeded = true
 	return bool(matched), nil
 }
 
-// quick tells whether a record that lacks what every match has is left out
-// without being judged.
-func (f *Filter) quick() bool { return f.fits && f.judged >= inFull }
+// prefiltering reports whether a record that misses a requirement is excluded without evaluation.
+func (f *Filter) prefiltering() bool { return f.succeeded && f.evaluated >= prefilterAfter }
 
-// Skip tells that no record of a batch can match, from its header and bytes
-// alone: for each of them, Match would say false, without an error. stored is
-// the whole batch as it is on disk, maybe compressed.
+// Skip reports, from the header and raw bytes of a batch, that Match would return false and no
+// error for all of its records. stored is the whole batch as it is on disk, possibly compressed.
 func (f *Filter) Skip(partition int32, stored []byte, h *record.Header) bool {
 	var records []byte
 	if h.Codec() == record.CodecNone && len(stored) > record.HeaderLen {
@@ -101,9 +97,9 @@ func (f *Filter) Skip(partition int32, stored []byte, h *record.Header) bool {
 	if f.query.Where == nil {
 		return false
 	}
-	f.at = spanned(string(f.view.topic), partition, h)
-	for i := range f.query.Where.needs {
-		if n := &f.query.Where.needs[i]; (n.certain || f.quick()) && !n.inBatch(&f.at, records) {
+	f.at = rangeOf(string(f.vars.topic), partition, h)
+	for i := range f.query.Where.required {
+		if n := &f.query.Where.required[i]; (n.infallible || f.prefiltering()) && !n.inBatch(&f.at, records) {
 			return true
 		}
 	}

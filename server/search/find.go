@@ -9,21 +9,21 @@ import (
 // byFrequency has the characters of JSON and logs, the most frequent first.
 const byFrequency = `"0 123456789,e:tanroisl{}dcumphgf-_b.yvwk/xTSAEIRCDNjOLMP[]`
 
-// sought is a text that is looked for in many places.
-type sought struct {
+// needle is a substring that is prepared for repeated searches.
+type needle struct {
 	text    []byte // with anyCase in lower case
 	rare    int    // the byte of it that is likely to be the rarest in what is searched
 	anyCase bool   // of the letters of ASCII
 }
 
-func lookInAnyCase(text string) sought {
-	s := look(strings.Map(lower, text))
+func newFoldedNeedle(text string) needle {
+	s := newNeedle(strings.Map(lower, text))
 	s.anyCase = true
 	return s
 }
 
-func look(text string) sought {
-	s := sought{text: []byte(text)}
+func newNeedle(text string) needle {
+	s := needle{text: []byte(text)}
 	rarest := -1
 	for i, c := range s.text {
 		rank := strings.IndexByte(byFrequency, c)
@@ -37,9 +37,9 @@ func look(text string) sought {
 	return s
 }
 
-// index is bytes.Index. That one looks for the first byte, which is a quote in
-// most of the texts here, and so are many others.
-func (s *sought) index(b []byte) int {
+// index is bytes.Index, but skips to the needle's rarest byte. bytes.Index skips to the first,
+// which here is usually a quote, and JSON is full of quotes.
+func (s *needle) index(b []byte) int {
 	switch {
 	case len(s.text) == 0:
 		return 0
@@ -72,7 +72,7 @@ func (s *sought) index(b []byte) int {
 
 // indexAnyCase looks for the rarest letter as a small and as a capital one: each is
 // looked for again only when its last place has been tried.
-func (s *sought) indexAnyCase(b []byte) int {
+func (s *needle) indexAnyCase(b []byte) int {
 	end := len(b) - len(s.text) + s.rare + 1
 	next := func(c byte, from int) int {
 		if i := bytes.IndexByte(b[from:end], c); i >= 0 {
@@ -103,7 +103,7 @@ func (s *sought) indexAnyCase(b []byte) int {
 }
 
 // same compares a part of the text with bytes of the same length.
-func (s *sought) same(b, part []byte) bool {
+func (s *needle) same(b, part []byte) bool {
 	if !s.anyCase {
 		return bytes.Equal(b, part)
 	}
@@ -117,15 +117,15 @@ func (s *sought) same(b, part []byte) bool {
 
 // escapes finds characters that JSON may have written as \u0061.
 type escapes struct {
-	sought
+	needle
 	runes string
 }
 
 func escapesOf(runes string) escapes {
 	if strings.IndexFunc(runes, func(r rune) bool { return r > 0xff }) < 0 {
-		return escapes{look(`\u00`), runes}
+		return escapes{newNeedle(`\u00`), runes}
 	}
-	return escapes{look(`\u`), runes}
+	return escapes{newNeedle(`\u`), runes}
 }
 
 func (e *escapes) in(b []byte) bool {

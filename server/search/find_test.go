@@ -17,7 +17,7 @@ func TestIndexInAnyCase(t *testing.T) {
 	}
 	for range 20_000 {
 		b, text := draw(c.IntN(200)), draw(c.IntN(5))
-		s := lookInAnyCase(string(text))
+		s := newFoldedNeedle(string(text))
 		if got, want := s.index(b), bytes.Index(bytes.ToLower(b), bytes.ToLower(text)); got != want {
 			t.Fatalf("%q in %q is at %d, want %d", text, b, got, want)
 		}
@@ -35,7 +35,7 @@ func TestIndexIsThatOfBytes(t *testing.T) {
 		for i := range text {
 			text[i] = `"ab-X`[c.IntN(5)]
 		}
-		s := look(string(text))
+		s := newNeedle(string(text))
 		if got, want := s.index(b), bytes.Index(b, text); got != want {
 			t.Fatalf("%q in %q is at %d, want %d", text, b, got, want)
 		}

@@ -33,8 +33,8 @@ func FuzzFilterJSON(f *testing.F) {
 		r := &record.Record{Value: value}
 		for where, e := range expressions {
 			filter := (&Query{Where: e}).Filter("t")
-			filter.fits, filter.judged = true, inFull // enables the prefilter
-			want, _ := plainly(e, "t", 0, r)
+			filter.succeeded, filter.evaluated = true, prefilterAfter // enables the prefilter
+			want, _ := evalReference(e, "t", 0, r)
 			if got, err := filter.Match(0, r); got != want {
 				t.Fatalf("%s for %q: %v, %v; want %v", where, value, got, err, want)
 			}
@@ -62,7 +62,7 @@ func FuzzNumber(f *testing.F) {
 		case exact.IsInt() && exact.Num().IsUint64():
 			want = types.Uint(exact.Num().Uint64())
 		}
-		d := short(text)
+		d := parseShortNumber(text)
 		if got, fast := number(string(text)), d.number(); got != want || fast != want {
 			t.Fatalf("%s is %T %v, on the fast path %T %v; want %T %v", text, got, got, fast, fast, want, want)
 		}

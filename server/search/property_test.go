@@ -14,18 +14,18 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// chance makes records and expressions that have something to do with each
+// generator makes records and expressions that have something to do with each
 // other.
-type chance struct{ *rand.Rand }
+type generator struct{ *rand.Rand }
 
-func (c chance) of(from ...string) string { return from[c.IntN(len(from))] }
+func (c generator) of(from ...string) string { return from[c.IntN(len(from))] }
 
-func (c chance) text() string {
+func (c generator) text() string {
 	return c.of("a", "b", "ab", "order-17", "order-18", "x/y", `say "a"`, `back\slash`, "Order-17", "KELVIN \u212a", "ſ", "MÜLLER", "a=b", "é", "Müller", "張", "😀", "", "<b>", "1", "\n", "\ufffd")
 }
 
 // quoted writes a text as JSON, now and then with escapes that need not be.
-func (c chance) quoted(s string) string {
+func (c generator) quoted(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')
 	for _, r := range s {
@@ -46,7 +46,7 @@ func (c chance) quoted(s string) string {
 	return b.String()
 }
 
-func (c chance) json(depth int) string {
+func (c generator) json(depth int) string {
 	space := c.of("", "", "", " ")
 	switch n := c.IntN(9); {
 	case n < 2 && depth > 0:
@@ -71,7 +71,7 @@ func (c chance) json(depth int) string {
 	return c.of("1", "2", "1.0", "1.5", "2e0", "true", "false", "null", "9007199254740993", "18446744073709551615")
 }
 
-func (c chance) bytes() []byte {
+func (c generator) bytes() []byte {
 	switch c.IntN(8) {
 	case 0:
 		return nil
@@ -81,7 +81,7 @@ func (c chance) bytes() []byte {
 	return []byte(c.text())
 }
 
-func (c chance) record(offset int64) *record.Record {
+func (c generator) record(offset int64) *record.Record {
 	r := &record.Record{Offset: offset, Timestamp: 1000 + int64(c.IntN(5)), Key: c.bytes()}
 	switch c.IntN(10) {
 	case 0:
@@ -97,15 +97,15 @@ func (c chance) record(offset int64) *record.Record {
 	return r
 }
 
-func (c chance) literal() string { return strconv.Quote(c.text()) }
+func (c generator) literal() string { return strconv.Quote(c.text()) }
 
-func (c chance) member() string {
+func (c generator) member() string {
 	return c.of("json", "json.id", "json.a", "json.b", `json["id"]`, "json.a.b", "json.a[0]", "json.tags[1]", "json.nothing",
 		"headers.source", `headers["content-type"]`, "key", "value", "text",
 		"json.id.lowerAscii()", "value.lowerAscii()", "key.upperAscii()", "headers.source.lowerAscii()")
 }
 
-func (c chance) expression(depth int) string {
+func (c generator) expression(depth int) string {
 	if depth > 0 {
 		switch c.IntN(6) {
 		case 0:
@@ -153,12 +153,12 @@ func (c chance) expression(depth int) string {
 	return "(" + c.of("2", "1002") + c.of(" == ", " < ", " <= ", " > ", " >= ") + c.of("offset", "timestamp", "partition") + ")"
 }
 
-// said is the reason that CEL's own evaluation leads to.
-func said(f *Filter, partition int32, r *record.Record) string {
-	f.view.show(partition, r)
-	result, _, err := f.query.Where.program.Eval(&f.view)
+// celReason is the reason that CEL's own evaluation leads to.
+func celReason(f *Filter, partition int32, r *record.Record) string {
+	f.vars.reset(partition, r)
+	result, _, err := f.query.Where.program.Eval(&f.vars)
 	if err != nil {
-		return (&failure{f.query.Where, err}).Error()
+		return (&evalError{f.query.Where, err}).Error()
 	}
 	if _, ok := result.(types.Bool); !ok {
 		return errNoBoolean.Error()
@@ -166,9 +166,9 @@ func said(f *Filter, partition int32, r *record.Record) string {
 	return ""
 }
 
-// plainly judges a record without any of the package's short cuts: all of it
+// evalReference judges a record without any of the package's short cuts: all of it
 // is decoded, and CEL alone decides.
-func plainly(e *Expression, topic string, partition int32, r *record.Record) (bool, error) {
+func evalReference(e *Expression, topic string, partition int32, r *record.Record) (bool, error) {
 	headers := make(map[ref.Val]ref.Val)
 	asText := func(b []byte) string { return string([]rune(string(b))) }
 	lines := []string{asText(r.Key), asText(r.Value)}
@@ -190,9 +190,9 @@ func plainly(e *Expression, topic string, partition int32, r *record.Record) (bo
 	return false, errNoBoolean
 }
 
-func TestShortCutsGiveThePlainAnswer(t *testing.T) {
+func TestFastPathsAgreeWithCEL(t *testing.T) {
 	const batches, size = 2000, 6
-	c := chance{rand.New(rand.NewPCG(1, 2))}
+	c := generator{rand.New(rand.NewPCG(1, 2))}
 	matched, failed, skipped, left, tested := 0, 0, 0, 0, 0
 	for range batches {
 		where := c.expression(2)
@@ -200,7 +200,7 @@ func TestShortCutsGiveThePlainAnswer(t *testing.T) {
 		if err != nil {
 			continue // as a number compared with a key
 		}
-		if e.test != nil {
+		if e.fast != nil {
 			tested++
 		}
 		partition := int32(c.IntN(4))
@@ -217,16 +217,16 @@ func TestShortCutsGiveThePlainAnswer(t *testing.T) {
 		}
 		q := Query{Where: e}
 		fresh, quick := q.Filter("orders"), q.Filter("orders")
-		quick.fits, quick.judged = true, inFull
+		quick.succeeded, quick.evaluated = true, prefilterAfter
 		skipFresh, skipQuick := fresh.Skip(partition, stored, &h), quick.Skip(partition, stored, &h)
 		for _, r := range records {
-			want, wantErr := plainly(e, "orders", partition, r)
+			want, wantErr := evalReference(e, "orders", partition, r)
 			got, err := fresh.Match(partition, r)
 			if got != want || (err != nil) != (wantErr != nil) {
 				t.Fatalf("%s for %q %q %q: %v, %v; plainly %v, %v", where, r.Key, r.Value, r.Headers, got, err, want, wantErr)
 			}
-			if err != nil && err.Error() != said(fresh, partition, r) {
-				t.Fatalf("%s for %q %q %q: %v, but CEL says %s", where, r.Key, r.Value, r.Headers, err, said(fresh, partition, r))
+			if err != nil && err.Error() != celReason(fresh, partition, r) {
+				t.Fatalf("%s for %q %q %q: %v, but CEL says %s", where, r.Key, r.Value, r.Headers, err, celReason(fresh, partition, r))
 			}
 			if skipFresh && (want || wantErr != nil) {
 				t.Fatalf("%s: the batch of %q %q %q is skipped; plainly %v, %v", where, r.Key, r.Value, r.Headers, want, wantErr)
@@ -257,7 +257,7 @@ func TestShortCutsGiveThePlainAnswer(t *testing.T) {
 
 // Compile reads what anybody types into the address bar.
 func FuzzCompile(f *testing.F) {
-	c := chance{rand.New(rand.NewPCG(3, 4))}
+	c := generator{rand.New(rand.NewPCG(3, 4))}
 	for range 50 {
 		f.Add(c.expression(2))
 	}
@@ -285,7 +285,7 @@ func FuzzCompile(f *testing.F) {
 		filter := q.Filter("orders")
 		for _, r := range records {
 			matched, err := filter.Match(0, r)
-			reason := said(filter, 0, r)
+			reason := celReason(filter, 0, r)
 			if reason == errCost.Error() {
 				continue // a simple part may have decided before
 			}

@@ -12,22 +12,21 @@ import (
 	"cel.dev/cel-go/interpreter"
 )
 
-// The reasons why a record can't be judged say it in the words of the
-// expression. They are made when somebody reads them: of millions that is the
-// first.
+// These errors quote the expression. They are formatted lazily, because a search may fail
+// on millions of records and reports only the first.
 
-// lacking says that the member which an expression reads isn't there.
-type lacking struct{ member ast.Expr }
+// missingFieldError reports a field that the record does not have.
+type missingFieldError struct{ field ast.Expr }
 
-func (l *lacking) Error() string {
-	from, name := step(l.member)
+func (l *missingFieldError) Error() string {
+	from, name := step(l.field)
 	return clip(written(from) + " has no " + name)
 }
 
-// unfit says that a call can't take the types of its arguments.
-type unfit struct{ call ast.Expr }
+// typeError reports a call whose arguments have the wrong types.
+type typeError struct{ call ast.Expr }
 
-func (u *unfit) Error() string {
+func (u *typeError) Error() string {
 	call := u.call.AsCall()
 	args := call.Args()
 	symbol, operator := operators.FindReverse(call.FunctionName())
@@ -42,15 +41,15 @@ func (u *unfit) Error() string {
 	return "the operands have incompatible types"
 }
 
-// failure is what CEL says.
-type failure struct {
+// evalError rewords an error of CEL's interpreter.
+type evalError struct {
 	e   *Expression
 	err error
 }
 
-func (f *failure) Unwrap() error { return f.err }
+func (f *evalError) Unwrap() error { return f.err }
 
-func (f *failure) Error() string {
+func (f *evalError) Error() string {
 	if cancelled, ok := errors.AsType[interpreter.EvalCancelledError](f.err); ok {
 		if cancelled.Cause == interpreter.CostLimitExceeded {
 			return errCost.Error()
@@ -64,7 +63,7 @@ func (f *failure) Error() string {
 	}
 	part := f.e.part(failed.NodeID())
 	if kind, name, _ := strings.Cut(text, ": "); kind == "no such key" || kind == "index out of bounds" {
-		// CEL names the last member on the way, whichever is missing.
+		// CEL names the last field of the path, whichever is missing.
 		var missing []ast.Expr
 		for e := part; e != nil; e, _ = step(e) {
 			if from, step := step(e); from != nil && (step == name || step == strconv.Quote(name)) {
@@ -73,7 +72,7 @@ func (f *failure) Error() string {
 		}
 		switch {
 		case len(missing) == 1:
-			return (&lacking{missing[0]}).Error()
+			return (&missingFieldError{missing[0]}).Error()
 		case len(missing) > 1: // as in json.a.a: CEL does not say which one is missing
 			return clip(written(missing[0]) + " does not exist")
 		}
@@ -82,12 +81,12 @@ func (f *failure) Error() string {
 		if part == nil || part.Kind() != ast.CallKind {
 			return "the operands have incompatible types"
 		}
-		return (&unfit{part}).Error()
+		return (&typeError{part}).Error()
 	}
 	return clip(text)
 }
 
-// part is the one with that id, or nil.
+// part returns the subexpression with that id, or nil.
 func (e *Expression) part(id int64) (found ast.Expr) {
 	ast.PreOrderVisit(e.tree, ast.NewExprVisitor(func(part ast.Expr) {
 		if part.ID() == id {
@@ -97,7 +96,7 @@ func (e *Expression) part(id int64) (found ast.Expr) {
 	return found
 }
 
-// clip bounds a reason, which may quote the record.
+// clip shortens a message, which may quote the record.
 func clip(text string) string {
 	const most = 200
 	if len(text) > most {
@@ -106,8 +105,8 @@ func clip(text string) string {
 	return text
 }
 
-// step is what e reads a member of, and the member's name as it is written; or
-// nil if e is something else.
+// step splits a field selection or an index into its operand and the name as written.
+// from is nil for other expressions.
 func step(e ast.Expr) (from ast.Expr, name string) {
 	switch {
 	case e.Kind() == ast.SelectKind:
@@ -122,7 +121,7 @@ func isIndex(e ast.Expr) bool {
 	return e.Kind() == ast.CallKind && e.AsCall().FunctionName() == operators.Index
 }
 
-// written is e as the user wrote it, if it is a member or a literal.
+// written formats e as the user wrote it, if it is a path or a literal.
 func written(e ast.Expr) string {
 	from, name := step(e)
 	switch {

@@ -101,7 +101,7 @@ func (s *scanner) object(i, depth int, rows *[]row) int {
 		if i = s.value(i, depth); i < 0 {
 			return -1
 		}
-		if rows != nil && len(*rows) <= maxRows { // one more says that there are too many
+		if rows != nil && len(*rows) <= maxEntries { // one more says that there are too many
 			r.value.to = int32(i)
 			*rows = append(*rows, r)
 		}
@@ -133,7 +133,7 @@ func (s *scanner) array(i, depth int, rows *[]row) int {
 		if i = s.value(i, depth); i < 0 {
 			return -1
 		}
-		if rows != nil && len(*rows) <= maxRows {
+		if rows != nil && len(*rows) <= maxEntries {
 			*rows = append(*rows, row{value: span{int32(from), int32(i)}})
 		}
 		if i = s.space(i); i >= len(s.text) {

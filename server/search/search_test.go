@@ -20,7 +20,7 @@ func anOrder() *record.Record {
 	}
 }
 
-func judge(t *testing.T, where string, r *record.Record) (bool, error) {
+func match(t *testing.T, where string, r *record.Record) (bool, error) {
 	t.Helper()
 	e, err := Compile(where)
 	if err != nil {
@@ -44,7 +44,7 @@ func TestWhereMatches(t *testing.T) {
 		`!has(json.nothing) && has(json.id) && !has(headers.nothing)`,
 		`json.list.exists(x, x == 3) && json.list.all(x, x < 4)`,
 	} {
-		if matched, err := judge(t, where, anOrder()); !matched || err != nil {
+		if matched, err := match(t, where, anOrder()); !matched || err != nil {
 			t.Errorf("%s: %v, %v", where, matched, err)
 		}
 	}
@@ -65,7 +65,7 @@ func TestWhereDivides(t *testing.T) {
 		`[3].exists(x, x / 2 == 1)`, `[1, 2, 3][json.list[0]] / 4 == 0`, `json.list.exists(x, [7].all(x, x / 2 == 3))`,
 		`timestamp(json.ms / 1000).getFullYear() == 2026`, `json.list[json.used / 5] == 3`,
 	} {
-		if matched, err := judge(t, where, r); !matched || err != nil {
+		if matched, err := match(t, where, r); !matched || err != nil {
 			t.Errorf("%s: %v, %v", where, matched, err)
 		}
 	}
@@ -73,13 +73,13 @@ func TestWhereDivides(t *testing.T) {
 		`json.used / 0 > 1`: "division by zero", `json.list / 2 > 1`: "json.list and 2", `json.used / 2 + json.list > 1`: "incompatible types for +",
 		`json.nothing / 2 > 1`: "json has no nothing",
 	} {
-		if _, err := judge(t, where, r); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := match(t, where, r); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", where, err, want)
 		}
 	}
 }
 
-func TestWhereCanNotBeJudged(t *testing.T) {
+func TestWhereFails(t *testing.T) {
 	for _, tc := range []struct{ where, value, want string }{
 		{`json.totl > 1`, order, "json has no totl"},
 		{`json["totl"] > 1`, order, `json has no "totl"`},
@@ -102,7 +102,7 @@ func TestWhereCanNotBeJudged(t *testing.T) {
 	} {
 		r := anOrder()
 		r.Value = []byte(tc.value)
-		matched, err := judge(t, tc.where, r)
+		matched, err := match(t, tc.where, r)
 		if matched || err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: %v, %v; want %s", tc.where, matched, err, tc.want)
 		} else if len(err.Error()) > 300 {
@@ -111,7 +111,7 @@ func TestWhereCanNotBeJudged(t *testing.T) {
 	}
 	r := anOrder()
 	r.Value = nil
-	if _, err := judge(t, `json.total > 1`, r); err == nil || err.Error() != "value is null" {
+	if _, err := match(t, `json.total > 1`, r); err == nil || err.Error() != "value is null" {
 		t.Errorf("a tombstone: %v", err)
 	}
 }
@@ -119,7 +119,7 @@ func TestWhereCanNotBeJudged(t *testing.T) {
 // A reason is read when the reader's buffer holds other records.
 func TestReasonsOutliveTheRecord(t *testing.T) {
 	r := anOrder()
-	_, err := judge(t, `json[json.id] == 1`, r)
+	_, err := match(t, `json[json.id] == 1`, r)
 	for i := range r.Value {
 		r.Value[i] = 'x'
 	}
@@ -137,7 +137,7 @@ func TestNothingRunsForLong(t *testing.T) {
 		`value.matches("(a?){200}b")`,
 		`[value].map(a, a + a).map(a, a + a).map(a, a + a).map(a, a + a).map(a, a + a).map(a, a + a).size() == 2`,
 	} {
-		if _, err := judge(t, where, r); err == nil || err.Error() != errCost.Error() {
+		if _, err := match(t, where, r); err == nil || err.Error() != errCost.Error() {
 			t.Errorf("%s: %v", where, err)
 		}
 	}
@@ -145,16 +145,16 @@ func TestNothingRunsForLong(t *testing.T) {
 		`value.contains("b") || json.text.contains("ab") || !json.text.matches("ab+c") && json.text.lowerAscii().startsWith("a")`,
 		`json.text == json.text && json.list.size() == 2001 && json.list.exists(x, x == 1)`,
 	} {
-		if matched, err := judge(t, where, r); !matched || err != nil {
+		if matched, err := match(t, where, r); !matched || err != nil {
 			t.Errorf("%s over a megabyte: %v, %v", where, matched, err)
 		}
 	}
 	r.Value = []byte(strings.Repeat("[", 9000) + strings.Repeat("]", 9000))
-	if _, err := judge(t, `json == [json]`, r); err == nil || err.Error() != errTooDeep.Error() {
+	if _, err := match(t, `json == [json]`, r); err == nil || err.Error() != errTooDeep.Error() {
 		t.Errorf("deep arrays: %v", err)
 	}
-	r.Value = []byte(`{` + strings.Repeat(`"":0,`, maxRows) + `"a":0}`)
-	if _, err := judge(t, `json.a == 0`, r); err == nil || err.Error() != errTooFull.Error() {
+	r.Value = []byte(`{` + strings.Repeat(`"":0,`, maxEntries) + `"a":0}`)
+	if _, err := match(t, `json.a == 0`, r); err == nil || err.Error() != errTooManyFields.Error() {
 		t.Errorf("many members: %v", err)
 	}
 }
@@ -335,7 +335,7 @@ func TestSkipByWhatEveryMatchNeeds(t *testing.T) {
 		if got := f.Skip(2, batch, h); got != tc.once {
 			t.Errorf("%s: at once %v", tc.where, got)
 		}
-		f.judged, f.fits = inFull, true
+		f.evaluated, f.succeeded = prefilterAfter, true
 		if got := f.Skip(2, batch, h); got != tc.later {
 			t.Errorf("%s: later %v", tc.where, got)
 		}
@@ -355,7 +355,7 @@ func TestMisspeltNamesKeepFailing(t *testing.T) {
 		}
 		q := Query{Where: e}
 		f := q.Filter("orders")
-		for range 2 * inFull / len(r.Value) {
+		for range 2 * prefilterAfter / len(r.Value) {
 			if _, err := f.Match(0, r); (err == nil) != fits {
 				t.Fatalf("%s: %v", where, err)
 			}

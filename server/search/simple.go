@@ -15,39 +15,39 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 )
 
-// test judges a record without CEL's machinery, which takes longer than
-// reading a small document. It knows what most searches consist of: members
-// that are compared with literals, and && || ! between them.
-type test func(v *view) verdict
+// predicate evaluates an expression without cel-go's interpreter, which takes about as long
+// as scanning a small document. It covers what most searches consist of: fields compared
+// with literals, joined by &&, || and !. It must return the same result and error as CEL.
+type predicate func(v *activation) result
 
-type verdict int8
+type result int8
 
 const (
-	no verdict = iota
+	no result = iota
 	yes
-	fails   // view.why says why
-	unclear // CEL has to judge this record
+	failed   // activation.err is the reason
+	needsCEL // only CEL can evaluate this record
 )
 
-func verdictOf(matches bool) verdict {
+func resultOf(matches bool) result {
 	if matches {
 		return yes
 	}
 	return no
 }
 
-// simple is the test that says the same as e, or nil.
-func simple(e ast.Expr) test {
+// compileFast returns the predicate that is equivalent to e, or nil if there is none.
+func compileFast(e ast.Expr) predicate {
 	switch e.Kind() {
 	case ast.LiteralKind:
 		if b, ok := e.AsLiteral().(types.Bool); ok {
-			return func(*view) verdict { return verdictOf(bool(b)) }
+			return func(*activation) result { return resultOf(bool(b)) }
 		}
 	case ast.SelectKind:
 		if e.AsSelect().IsTestOnly() {
 			return has(e)
 		}
-		return truth(e)
+		return boolField(e)
 	case ast.CallKind:
 		call := e.AsCall()
 		args := call.Args()
@@ -56,13 +56,13 @@ func simple(e ast.Expr) test {
 		}
 		switch name := call.FunctionName(); name {
 		case operators.LogicalAnd:
-			return joined(args, no)
+			return logical(args, no)
 		case operators.LogicalOr:
-			return joined(args, yes)
+			return logical(args, yes)
 		case operators.LogicalNot:
-			return not(simple(args[0]))
+			return not(compileFast(args[0]))
 		case operators.Index:
-			return truth(e)
+			return boolField(e)
 		default:
 			if len(args) == 2 {
 				return compare(e, name, args[0], args[1])
@@ -72,99 +72,99 @@ func simple(e ast.Expr) test {
 	return nil
 }
 
-func not(t test) test {
+func not(t predicate) predicate {
 	if t == nil {
 		return nil
 	}
-	return func(v *view) verdict {
+	return func(v *activation) result {
 		switch t(v) {
 		case yes:
 			return no
 		case no:
 			return yes
-		case fails:
-			return fails
+		case failed:
+			return failed
 		}
-		return unclear
+		return needsCEL
 	}
 }
 
-// joined is && or ||: one term may decide, whatever the others do, and even if
-// they aren't simple. Of those that fail, the first says why.
-func joined(terms []ast.Expr, decides verdict) test {
-	var tests []test
+// logical compiles && or ||. One term with the deciding result is enough, even if the others
+// fail or have no predicate. Otherwise the first term that fails supplies the error.
+func logical(terms []ast.Expr, decides result) predicate {
+	var tests []predicate
 	for _, term := range terms {
-		if t := simple(term); t != nil {
+		if t := compileFast(term); t != nil {
 			tests = append(tests, t)
 		}
 	}
 	if len(tests) == 0 {
 		return nil
 	}
-	return func(v *view) verdict {
-		open := len(tests) < len(terms)
-		var why error
+	return func(v *activation) result {
+		undecided := len(tests) < len(terms)
+		var reason error
 		for _, t := range tests {
 			switch got := t(v); got {
 			case decides:
 				return decides
-			case unclear:
-				open = true
-			case fails:
-				if why == nil {
-					why = v.why
+			case needsCEL:
+				undecided = true
+			case failed:
+				if reason == nil {
+					reason = v.err
 				}
 			}
 		}
 		switch {
-		case open:
-			return unclear
-		case why != nil:
-			v.why = why
-			return fails
+		case undecided:
+			return needsCEL
+		case reason != nil:
+			v.err = reason
+			return failed
 		}
 		return yes + no - decides
 	}
 }
 
-// truth is a member that is true or false itself.
-func truth(e ast.Expr) test {
+// boolField compiles a field that is used as a condition.
+func boolField(e ast.Expr) predicate {
 	p := pathTo(e)
 	if p == nil {
 		return nil
 	}
-	return func(v *view) verdict {
+	return func(v *activation) result {
 		if got := p.read(v); got != yes {
 			return got
 		}
-		if v.datum.kind != isTrue && v.datum.kind != isFalse {
-			return unclear
+		if v.raw.kind != isTrue && v.raw.kind != isFalse {
+			return needsCEL
 		}
-		return verdictOf(v.datum.kind == isTrue)
+		return resultOf(v.raw.kind == isTrue)
 	}
 }
 
-// compare is a member beside a literal.
-func compare(e ast.Expr, name string, a, b ast.Expr) test {
-	if turned, ok := turned(name); ok && a.Kind() == ast.LiteralKind {
-		a, b, name = b, a, turned
+// compare compiles an operator or a string method that is applied to a field and a literal.
+func compare(e ast.Expr, name string, a, b ast.Expr) predicate {
+	if op, ok := mirrored(name); ok && a.Kind() == ast.LiteralKind {
+		a, b, name = b, a, op
 	}
-	of, change := inOneCase(a)
+	of, change := cutCaseChange(a)
 	if of.Kind() == ast.IdentKind && of.AsIdent() == "text" {
-		return within(name, b, change)
+		return textContains(name, b, change)
 	}
 	p := pathTo(of)
 	if p == nil {
 		return nil
 	}
-	var matches func(d *datum) verdict
-	misfit := &unfit{e}
-	switch literals := elements(b); {
+	var matches func(d *rawValue) result
+	wrongType := &typeError{e}
+	switch literals := literalList(b); {
 	case change != nil:
-		misfit.call = a // that one fails first
-		matches = relationInOneCase(name, b, change)
+		wrongType.call = a // the case conversion fails first
+		matches = caseFoldedRelation(name, b, change)
 	case name == operators.In && literals != nil:
-		matches = func(d *datum) verdict {
+		matches = func(d *rawValue) result {
 			for _, literal := range literals {
 				if d.equals(literal) {
 					return yes
@@ -180,20 +180,20 @@ func compare(e ast.Expr, name string, a, b ast.Expr) test {
 	if matches == nil {
 		return nil
 	}
-	return func(v *view) verdict {
+	return func(v *activation) result {
 		got := p.read(v)
 		if got != yes {
 			return got
 		}
-		if got = matches(&v.datum); got == fails {
-			v.why = misfit
+		if got = matches(&v.raw); got == failed {
+			v.err = wrongType
 		}
 		return got
 	}
 }
 
-// turned is the operator that says the same with its sides exchanged.
-func turned(operator string) (string, bool) {
+// mirrored returns the operator that gives the same result with swapped operands.
+func mirrored(operator string) (string, bool) {
 	switch operator {
 	case operators.Equals, operators.NotEquals:
 		return operator, true
@@ -209,8 +209,8 @@ func turned(operator string) (string, bool) {
 	return "", false
 }
 
-// elements are those of a list of literals.
-func elements(e ast.Expr) []ref.Val {
+// literalList returns the elements of a list of scalar literals, or nil if e is something else.
+func literalList(e ast.Expr) []ref.Val {
 	if e.Kind() != ast.ListKind {
 		return nil
 	}
@@ -232,19 +232,19 @@ func scalar(literal ref.Val) bool {
 	return false
 }
 
-// relation is what name says of a value and a literal. It fails if the types
-// don't fit.
-func relation(name string, literal ref.Val) func(*datum) verdict {
+// relation returns a function that applies the operator or method name to a value and the
+// literal, or nil if name is not supported. The function fails on a type mismatch.
+func relation(name string, literal ref.Val) func(*rawValue) result {
 	switch name {
 	case operators.Equals, operators.NotEquals:
-		if n, ok := amountOf(literal); ok {
-			return func(d *datum) verdict {
-				order, ok := n.order(d)
-				return verdictOf((ok && order == 0) == (name == operators.Equals))
+		if n, ok := numberLiteralOf(literal); ok {
+			return func(d *rawValue) result {
+				order, ok := n.compare(d)
+				return resultOf((ok && order == 0) == (name == operators.Equals))
 			}
 		}
 		if scalar(literal) {
-			return func(d *datum) verdict { return verdictOf(d.equals(literal) == (name == operators.Equals)) }
+			return func(d *rawValue) result { return resultOf(d.equals(literal) == (name == operators.Equals)) }
 		}
 	case operators.Less:
 		return ordered(literal, func(order int) bool { return order < 0 })
@@ -262,78 +262,79 @@ func relation(name string, literal ref.Val) func(*datum) verdict {
 	text := []byte(wanted)
 	switch name {
 	case overloads.Contains:
-		return func(d *datum) verdict { return d.holds(text, bytes.Contains) }
+		return func(d *rawValue) result { return d.testString(text, bytes.Contains) }
 	case overloads.StartsWith:
-		return func(d *datum) verdict { return d.holds(text, bytes.HasPrefix) }
+		return func(d *rawValue) result { return d.testString(text, bytes.HasPrefix) }
 	case overloads.EndsWith:
-		return func(d *datum) verdict { return d.holds(text, bytes.HasSuffix) }
+		return func(d *rawValue) result { return d.testString(text, bytes.HasSuffix) }
 	}
 	return nil
 }
 
-// relationInOneCase is relation for x.lowerAscii() or x.upperAscii().
-func relationInOneCase(name string, literal ast.Expr, change func(rune) rune) func(*datum) verdict {
-	wanted, ok := text(literal)
+// caseFoldedRelation is relation for x.lowerAscii() or x.upperAscii().
+func caseFoldedRelation(name string, literal ast.Expr, change func(rune) rune) func(*rawValue) result {
+	wanted, ok := stringLiteral(literal)
 	if !ok || strings.Map(change, wanted) != wanted {
 		return nil
 	}
-	s := lookInAnyCase(wanted)
+	s := newFoldedNeedle(wanted)
 	switch name {
 	case operators.Equals:
-		return func(d *datum) verdict {
-			return d.holds(s.text, func(b, text []byte) bool { return len(b) == len(text) && s.same(b, text) })
+		return func(d *rawValue) result {
+			return d.testString(s.text, func(b, text []byte) bool { return len(b) == len(text) && s.same(b, text) })
 		}
 	case overloads.Contains:
-		return func(d *datum) verdict { return d.holds(s.text, func(b, _ []byte) bool { return s.index(b) >= 0 }) }
+		return func(d *rawValue) result {
+			return d.testString(s.text, func(b, _ []byte) bool { return s.index(b) >= 0 })
+		}
 	}
 	return nil
 }
 
-func ordered(literal ref.Val, fits func(order int) bool) func(*datum) verdict {
+func ordered(literal ref.Val, fits func(order int) bool) func(*rawValue) result {
 	if literal, ok := literal.(types.String); ok {
-		return func(d *datum) verdict {
+		return func(d *rawValue) result {
 			if !d.isText() {
-				return fails
+				return failed
 			}
-			return verdictOf(fits(strings.Compare(d.string(), string(literal))))
+			return resultOf(fits(strings.Compare(d.string(), string(literal))))
 		}
 	}
-	limit, ok := amountOf(literal)
+	limit, ok := numberLiteralOf(literal)
 	if !ok {
 		return nil
 	}
-	return func(d *datum) verdict {
-		order, ok := limit.order(d)
+	return func(d *rawValue) result {
+		order, ok := limit.compare(d)
 		if !ok {
-			return fails
+			return failed
 		}
-		return verdictOf(fits(order))
+		return resultOf(fits(order))
 	}
 }
 
-// amount is a literal number.
-type amount struct {
+// numberLiteral is a number in the expression, converted in advance.
+type numberLiteral struct {
 	literal ref.Val
 	whole   bool
 	n       int64
 	f       float64
 }
 
-func amountOf(literal ref.Val) (amount, bool) {
+func numberLiteralOf(literal ref.Val) (numberLiteral, bool) {
 	switch n := literal.(type) {
 	case types.Int:
-		return amount{literal, true, int64(n), float64(n)}, true
+		return numberLiteral{literal, true, int64(n), float64(n)}, true
 	case types.Double:
-		return amount{literal: literal, f: float64(n)}, true
+		return numberLiteral{literal: literal, f: float64(n)}, true
 	case types.Uint:
-		return amount{literal: literal}, true
+		return numberLiteral{literal: literal}, true
 	}
-	return amount{}, false
+	return numberLiteral{}, false
 }
 
-// order compares d with a: below 0 it is less. Without a number in d it is
-// false.
-func (a *amount) order(d *datum) (int, bool) {
+// compare returns a negative number if d is less than a, and false if d is not a number.
+func (a *numberLiteral) compare(d *rawValue) (int, bool) {
 	if _, unsigned := a.literal.(types.Uint); !unsigned {
 		switch {
 		case d.kind == isInt && a.whole:
@@ -352,10 +353,10 @@ func (a *amount) order(d *datum) (int, bool) {
 	return int(order), ok
 }
 
-// datum is a value as it stands in the record.
-type datum struct {
+// rawValue is a value that aliases the record, so that reading it does not allocate.
+type rawValue struct {
 	kind kind
-	text []byte // of what isAsIs, isQuoted or isNumber
+	text []byte // for isBytes, isQuoted and isNumber
 	n    int64
 	f    float64
 }
@@ -364,9 +365,9 @@ type kind int8
 
 const (
 	isNull   kind = iota
-	isAsIs        // the bytes of a key, value or header, which may be no text
-	isQuoted      // the text between two quotes of a document
-	isNumber      // one of a document that is no short one
+	isBytes       // the bytes of a key, value or header, which may not be UTF-8
+	isQuoted      // a JSON string without its quotes, still escaped
+	isNumber      // a JSON number that is not parsed yet
 	isInt
 	isDouble
 	isTrue
@@ -374,30 +375,30 @@ const (
 	isNested // an object or array
 )
 
-// isText tells whether it is a text. Bytes that are none are null.
-func (d *datum) isText() bool {
-	return d.kind == isQuoted || d.kind == isAsIs && utf8.Valid(d.text)
+// isText reports whether d is a string. Bytes that are not UTF-8 count as null.
+func (d *rawValue) isText() bool {
+	return d.kind == isQuoted || d.kind == isBytes && utf8.Valid(d.text)
 }
 
-func (d *datum) string() string {
+func (d *rawValue) string() string {
 	if d.kind == isQuoted {
 		return unquote(d.text)
 	}
 	return string(d.text)
 }
 
-func (d *datum) holds(text []byte, how func(b, text []byte) bool) verdict {
+func (d *rawValue) testString(text []byte, how func(b, text []byte) bool) result {
 	if !d.isText() {
-		return fails
+		return failed
 	}
 	if d.kind == isQuoted && bytes.IndexByte(d.text, '\\') >= 0 {
-		return verdictOf(how([]byte(unquote(d.text)), text))
+		return resultOf(how([]byte(unquote(d.text)), text))
 	}
-	return verdictOf(how(d.text, text))
+	return resultOf(how(d.text, text))
 }
 
-// number is nil if it is none.
-func (d *datum) number() ref.Val {
+// number returns nil if d is not a number.
+func (d *rawValue) number() ref.Val {
 	switch d.kind {
 	case isInt:
 		return types.Int(d.n)
@@ -409,11 +410,11 @@ func (d *datum) number() ref.Val {
 	return nil
 }
 
-func (d *datum) equals(literal ref.Val) bool {
+func (d *rawValue) equals(literal ref.Val) bool {
 	switch literal := literal.(type) {
 	case types.String:
 		switch {
-		case d.kind == isAsIs, d.kind == isQuoted && bytes.IndexByte(d.text, '\\') < 0:
+		case d.kind == isBytes, d.kind == isQuoted && bytes.IndexByte(d.text, '\\') < 0:
 			return string(d.text) == string(literal)
 		case d.kind == isQuoted:
 			return unquote(d.text) == string(literal)
@@ -421,7 +422,7 @@ func (d *datum) equals(literal ref.Val) bool {
 	case types.Bool:
 		return d.kind == isTrue && bool(literal) || d.kind == isFalse && !bool(literal)
 	case types.Null:
-		return d.kind == isNull || d.kind == isAsIs && !utf8.Valid(d.text)
+		return d.kind == isNull || d.kind == isBytes && !utf8.Valid(d.text)
 	default:
 		n := d.number()
 		return n != nil && n.Equal(literal) == types.True
@@ -429,21 +430,21 @@ func (d *datum) equals(literal ref.Val) bool {
 	return false
 }
 
-// path is how an expression gets to a value: json.customer.id.
+// path is a variable followed by field names, such as json.customer.id.
 type path struct {
 	root    string
 	names   []string
-	missing []error // for each name
+	missing []error // the error for each name
 }
 
-// pathTo is nil if e is something else than names behind each other.
+// pathTo returns nil if e is not a path.
 func pathTo(e ast.Expr) *path {
 	p := &path{}
 	for {
 		switch {
 		case e.Kind() == ast.IdentKind:
 			p.root = e.AsIdent()
-			if members := p.root == "json" || p.root == "headers"; members != (len(p.names) > 0) || p.root == "headers" && len(p.names) > 1 {
+			if hasFields := p.root == "json" || p.root == "headers"; hasFields != (len(p.names) > 0) || p.root == "headers" && len(p.names) > 1 {
 				return nil
 			}
 			slices.Reverse(p.names)
@@ -453,7 +454,7 @@ func pathTo(e ast.Expr) *path {
 			p.add(e, e.AsSelect().FieldName())
 			e = e.AsSelect().Operand()
 		case isIndex(e):
-			name, ok := text(e.AsCall().Args()[1])
+			name, ok := stringLiteral(e.AsCall().Args()[1])
 			if !ok {
 				return nil
 			}
@@ -465,38 +466,38 @@ func pathTo(e ast.Expr) *path {
 	}
 }
 
-func (p *path) add(member ast.Expr, name string) {
+func (p *path) add(field ast.Expr, name string) {
 	p.names = append(p.names, name)
-	p.missing = append(p.missing, &lacking{member})
+	p.missing = append(p.missing, &missingFieldError{field})
 }
 
-func asIs(b []byte) datum {
+func rawBytes(b []byte) rawValue {
 	if b == nil {
-		return datum{}
+		return rawValue{}
 	}
-	return datum{kind: isAsIs, text: b}
+	return rawValue{kind: isBytes, text: b}
 }
 
-// read puts the value into the view's datum, and returns yes if there is one.
-func (p *path) read(v *view) verdict {
+// read stores the path's value in v.raw, and returns yes if it exists.
+func (p *path) read(v *activation) result {
 	switch p.root {
 	case "key":
-		v.datum = asIs(v.r.Key)
+		v.raw = rawBytes(v.r.Key)
 	case "value":
-		v.datum = asIs(v.r.Value)
+		v.raw = rawBytes(v.r.Value)
 	case "offset":
-		v.datum = datum{kind: isInt, n: v.r.Offset}
+		v.raw = rawValue{kind: isInt, n: v.r.Offset}
 	case "timestamp":
-		v.datum = datum{kind: isInt, n: v.r.Timestamp}
+		v.raw = rawValue{kind: isInt, n: v.r.Timestamp}
 	case "partition":
-		v.datum = datum{kind: isInt, n: int64(v.partition)}
+		v.raw = rawValue{kind: isInt, n: int64(v.partition)}
 	case "headers":
 		i := v.headers.find(p.names[0])
 		if i < 0 {
-			v.why = p.missing[0]
-			return fails
+			v.err = p.missing[0]
+			return failed
 		}
-		v.datum = asIs(v.r.Headers[i].Value)
+		v.raw = rawBytes(v.r.Headers[i].Value)
 	case "json":
 		last := len(p.names) - 1
 		t, got := p.object(v, last)
@@ -508,45 +509,44 @@ func (p *path) read(v *view) verdict {
 			i = t.find(p.names[last])
 		}
 		if i < 0 {
-			v.why = p.missing[last]
-			return fails
+			v.err = p.missing[last]
+			return failed
 		}
-		v.datum = v.document.datum(t.entries.(*members).rows[i].value)
+		v.raw = v.document.rawValue(t.entries.(*objectFields).rows[i].value)
 	default:
-		return unclear
+		return needsCEL
 	}
 	return yes
 }
 
-// object is the one that the first names lead to, or nil if there is something
-// else that has no members.
-func (p *path) object(v *view, names int) (*table, verdict) {
+// object follows the first names of the path. The table is nil if they lead to a scalar.
+func (p *path) object(v *activation, names int) (*table, result) {
 	if err := v.open(); err != nil {
-		v.why = err
-		return nil, fails
+		v.err = err
+		return nil, failed
 	}
 	if v.document.text[v.document.space(0)] != '{' {
-		return nil, unclear
+		return nil, needsCEL
 	}
 	t := &v.document.object
 	for step, name := range p.names[:names] {
 		if t == nil {
-			v.why = p.missing[step]
-			return nil, fails
+			v.err = p.missing[step]
+			return nil, failed
 		}
 		i := t.find(name)
 		if i < 0 {
-			v.why = p.missing[step]
-			return nil, fails
+			v.err = p.missing[step]
+			return nil, failed
 		}
-		m := t.entries.(*members)
+		m := t.entries.(*objectFields)
 		switch v.document.text[m.rows[i].value.from] {
 		case '[':
-			return nil, unclear
+			return nil, needsCEL
 		case '{':
 			t = m.value(i).(*table)
-			if t.entries.(*members).open() != nil {
-				return nil, unclear
+			if t.entries.(*objectFields).open() != nil {
+				return nil, needsCEL
 			}
 		default:
 			t = nil
@@ -555,34 +555,33 @@ func (p *path) object(v *view, names int) (*table, verdict) {
 	return t, yes
 }
 
-func (d *document) datum(s span) datum {
+func (d *document) rawValue(s span) rawValue {
 	text := d.text[s.from:s.to]
 	switch text[0] {
 	case '"':
-		return datum{kind: isQuoted, text: text[1 : len(text)-1]}
+		return rawValue{kind: isQuoted, text: text[1 : len(text)-1]}
 	case '{', '[':
-		return datum{kind: isNested}
+		return rawValue{kind: isNested}
 	case 't':
-		return datum{kind: isTrue}
+		return rawValue{kind: isTrue}
 	case 'f':
-		return datum{kind: isFalse}
+		return rawValue{kind: isFalse}
 	case 'n':
-		return datum{}
+		return rawValue{}
 	}
-	return short(text)
+	return parseShortNumber(text)
 }
 
-// powers are those of ten that a double holds exactly, as far as they are
-// needed.
+// powers holds the powers of ten that parseShortNumber needs. Each is exact as a double.
 var powers = [...]int64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15}
 
-// short reads a number. If it has few digits and no exponent, that takes no
-// memory: a double holds both sides of the division, so the result is rounded
-// once, as strconv does it.
-func short(text []byte) datum {
+// parseShortNumber parses a number of few digits and no exponent without allocating, and leaves
+// others unparsed. Both operands of the division are exact doubles, so the result is rounded
+// once, as by strconv.
+func parseShortNumber(text []byte) rawValue {
 	digits := bytes.TrimPrefix(text, []byte("-"))
 	if len(digits) > len(powers) {
-		return datum{kind: isNumber, text: text}
+		return rawValue{kind: isNumber, text: text}
 	}
 	n, behind := int64(0), 0
 	for i, c := range digits {
@@ -592,37 +591,37 @@ func short(text []byte) datum {
 		case '0' <= c && c <= '9':
 			n = n*10 + int64(c-'0')
 		default:
-			return datum{kind: isNumber, text: text}
+			return rawValue{kind: isNumber, text: text}
 		}
 	}
 	if len(digits) < len(text) {
 		n = -n
 	}
 	if n%powers[behind] == 0 {
-		return datum{kind: isInt, n: n / powers[behind]}
+		return rawValue{kind: isInt, n: n / powers[behind]}
 	}
-	return datum{kind: isDouble, f: float64(n) / float64(powers[behind])}
+	return rawValue{kind: isDouble, f: float64(n) / float64(powers[behind])}
 }
 
-// has asks for a member without reading it.
-func has(e ast.Expr) test {
-	member := e.AsSelect()
-	if of := member.Operand(); of.Kind() == ast.IdentKind && of.AsIdent() == "headers" {
-		return func(v *view) verdict { return verdictOf(v.headers.find(member.FieldName()) >= 0) }
+// has compiles has(), which tests for a field without reading it.
+func has(e ast.Expr) predicate {
+	field := e.AsSelect()
+	if of := field.Operand(); of.Kind() == ast.IdentKind && of.AsIdent() == "headers" {
+		return func(v *activation) result { return resultOf(v.headers.find(field.FieldName()) >= 0) }
 	} else if of.Kind() == ast.IdentKind && of.AsIdent() == "json" {
-		return (&path{root: "json"}).has(member.FieldName())
+		return (&path{root: "json"}).has(field.FieldName())
 	} else if p := pathTo(of); p != nil && p.root == "json" {
-		return p.has(member.FieldName())
+		return p.has(field.FieldName())
 	}
 	return nil
 }
 
-func (p *path) has(name string) test {
-	return func(v *view) verdict {
+func (p *path) has(name string) predicate {
+	return func(v *activation) result {
 		t, got := p.object(v, len(p.names))
 		if got != yes {
 			return got
 		}
-		return verdictOf(t != nil && t.find(name) >= 0)
+		return resultOf(t != nil && t.find(name) >= 0)
 	}
 }

@@ -41,17 +41,18 @@ func writeText(b *strings.Builder, part []byte) {
 	}
 }
 
-// within is text.contains(literal), without making the text; nil if it takes that.
-func within(name string, literal ast.Expr, change func(rune) rune) test {
-	wanted, ok := text(literal)
+// textContains compiles text.contains(literal) without building text. It returns nil if the
+// literal could span lines or match a replacement character.
+func textContains(name string, literal ast.Expr, change func(rune) rune) predicate {
+	wanted, ok := stringLiteral(literal)
 	if !ok || name != overloads.Contains || strings.ContainsAny(wanted, "\n\ufffd") || change != nil && strings.Map(change, wanted) != wanted {
 		return nil
 	}
-	s := look(wanted)
+	s := newNeedle(wanted)
 	if change != nil {
-		s = lookInAnyCase(wanted)
+		s = newFoldedNeedle(wanted)
 	}
-	return func(v *view) verdict {
+	return func(v *activation) result {
 		if s.index(v.r.Key) >= 0 || s.index(v.r.Value) >= 0 {
 			return yes
 		}
@@ -64,8 +65,8 @@ func within(name string, literal ast.Expr, change func(rune) rune) test {
 	}
 }
 
-// joins tells whether the text is in name=value, with that sign in it.
-func (s *sought) joins(name, value []byte) bool {
+// joins reports whether the needle occurs in name=value across the equals sign.
+func (s *needle) joins(name, value []byte) bool {
 	for i, c := range s.text {
 		if c != '=' {
 			continue
@@ -85,9 +86,9 @@ func linePart(literal string) string {
 	return longestPart(literal, func(r rune) bool { return r == '\n' || r == '=' || r == utf8.RuneError })
 }
 
-// inOneCase takes x out of x.lowerAscii() and x.upperAscii(). change is what these do
-// to a letter, nil if e is something else.
-func inOneCase(e ast.Expr) (x ast.Expr, change func(rune) rune) {
+// cutCaseChange returns the x of x.lowerAscii() or x.upperAscii(), and the conversion.
+// For any other expression it returns e and nil.
+func cutCaseChange(e ast.Expr) (x ast.Expr, change func(rune) rune) {
 	if e.Kind() == ast.CallKind && e.AsCall().IsMemberFunction() {
 		switch e.AsCall().FunctionName() {
 		case "lowerAscii":

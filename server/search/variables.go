@@ -10,9 +10,9 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// view is what an expression sees of the record that is being judged. Only
-// what it asks for is read.
-type view struct {
+// activation holds the variables of the record that is being evaluated. Each is computed
+// only if the expression uses it.
+type activation struct {
 	topic     types.String
 	partition int32
 	r         *record.Record
@@ -22,17 +22,17 @@ type view struct {
 	noJSON    error // why there is no document
 	text      types.String
 
-	datum datum // that a test reads
-	why   error // why it fails
+	raw rawValue // the value that a predicate has read
+	err error    // why the predicate failed
 }
 
-func (v *view) show(partition int32, r *record.Record) {
+func (v *activation) reset(partition int32, r *record.Record) {
 	v.partition, v.r, v.opened, v.text = partition, r, false, ""
 	v.headers = table{entries: (*headers)(&r.Headers)}
 }
 
-// open begins with the record's document, unless that is done.
-func (v *view) open() error {
+// open scans the record's value as JSON, once per record.
+func (v *activation) open() error {
 	if !v.opened {
 		v.noJSON, v.opened = v.document.open(v.r.Value), true
 	}
@@ -40,10 +40,10 @@ func (v *view) open() error {
 }
 
 // Parent implements cel.Activation.
-func (v *view) Parent() cel.Activation { return nil }
+func (v *activation) Parent() cel.Activation { return nil }
 
 // ResolveName implements cel.Activation.
-func (v *view) ResolveName(name string) (any, bool) {
+func (v *activation) ResolveName(name string) (any, bool) {
 	switch name {
 	case "topic":
 		return v.topic, true
