@@ -114,15 +114,7 @@ var (
 
 func connect(t *testing.T) (*Client, *leader) {
 	l := &leader{}
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	caller := peer.NewCaller(func(context.Context) (peer.Conn, error) {
-		mine, theirs := peertest.Pipe()
-		wg.Go(func() { _ = peer.Serve(ctx, theirs, &Handler{Local: l, Errors: sentinels}) })
-		return mine, nil
-	})
-	t.Cleanup(func() { caller.Close(); cancel(); wg.Wait() })
-	return &Client{Peer: caller, Errors: sentinels}, l
+	return &Client{Peer: peertest.Connect(t, &Handler{Local: l, Errors: sentinels}), Errors: sentinels}, l
 }
 
 func same(_ *partition.Appended, err error) error { return err }

@@ -44,14 +44,7 @@ func (r *recorder) Begin(ctx context.Context, m peer.Method, payload []byte, rep
 func TestWire(t *testing.T) {
 	l := &leader{}
 	r := &recorder{Handler: &Handler{Local: l, Groups: someGroups{}, Errors: sentinels}}
-	ctx, cancel := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	caller := peer.NewCaller(func(context.Context) (peer.Conn, error) {
-		mine, theirs := peertest.Pipe()
-		wg.Go(func() { _ = peer.Serve(ctx, theirs, r) })
-		return mine, nil
-	})
-	c := &Client{Peer: caller, Errors: sentinels}
+	ctx, c := t.Context(), &Client{Peer: peertest.Connect(t, r), Errors: sentinels}
 	traced := trace.ContextWithRemoteSpanContext(ctx, trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled, Remote: true,
 	}))
@@ -124,9 +117,6 @@ func TestWire(t *testing.T) {
 	for _, call := range calls {
 		call()
 	}
-	caller.Close()
-	cancel()
-	wg.Wait()
 	const name = "testdata/wire.txt"
 	if *update {
 		if err := os.WriteFile(name, []byte(r.seen.String()), 0o644); err != nil {

@@ -3,9 +3,25 @@ package peertest
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"sync"
+	"testing"
+
+	"github.com/chroniklog/chronik/server/peer"
 )
+
+// Connect returns a Caller whose calls h serves until the end of the test.
+func Connect(t testing.TB, h peer.Handler) *peer.Caller {
+	var served sync.WaitGroup
+	caller := peer.NewCaller(func(context.Context) (peer.Conn, error) {
+		mine, theirs := Pipe()
+		served.Go(func() { _ = peer.Serve(t.Context(), theirs, h) })
+		return mine, nil
+	})
+	t.Cleanup(func() { caller.Close(); served.Wait() })
+	return caller
+}
 
 // Pipe is a pair of connected ends; each direction keeps its order and holds
 // up to 16 messages before Send blocks.
