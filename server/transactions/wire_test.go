@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"reflect"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -27,24 +25,13 @@ func someCall() *call {
 	}
 }
 
-// Messages and errors arrive as they were sent.
-func TestWire(t *testing.T) {
-	var got call
-	if err := json.Unmarshal(encode(someCall()), &got); err != nil || !reflect.DeepEqual(&got, someCall()) {
-		t.Errorf("%+v %v", got, err)
-	}
-	for n, sentinel := range faults {
-		f := faultOf(fmt.Errorf("because: %w", sentinel))
-		var r reply
-		if err := json.Unmarshal(encode(&reply{Fault: f}), &r); err != nil || !errors.Is(r.Fault.err(), sentinel) {
-			t.Errorf("fault %d became %v, %v", n, r.Fault.err(), err)
-		}
-	}
-	if err := (fault{Number: 200, Text: "new"}).err(); !errors.Is(err, ErrUnavailable) {
-		t.Errorf("a fault of a later release: %v", err)
-	}
-	if (fault{}).err() != nil {
-		t.Error("no fault is an error")
+// Package route pins the messages that a Front sends, and the errors. Markers are sent by a Coordinator.
+func TestMarkerOnTheWire(t *testing.T) {
+	const want = `{"Op":"mark","Markers":[{"Topic":"t","Partition":3,"ProducerID":7,"ProducerEpoch":3,"TransactionEpoch":0,` +
+		`"Commit":true,"CoordinatorEpoch":0,"Number":{"Epoch":1,"Offset":9},"First":0,"Stable":0}],"Wait":1000000000}`
+	q := someCall()
+	if got, err := json.Marshal(&call{Op: q.Op, Markers: q.Markers, Wait: q.Wait}); err != nil || string(got) != want {
+		t.Errorf("nodes of other releases would not understand %s (%v)", got, err)
 	}
 }
 
