@@ -4,26 +4,17 @@ import (
 	"errors"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/wireerr"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// Errors is the table of sentinels that travel; numbers are never reused. 0 is
-// an error that is not in the table.
+// Errors maps codes to the sentinel errors that other nodes recognize, as wireerr.Table does.
+// A code is never reused, and 0 means "not in the table".
 type Errors map[uint8]error
 
-// remoteError is an error of the leader: its text, and what it matches.
-type remoteError struct {
-	text  string
-	cause error
-}
-
-func (e *remoteError) Error() string { return e.text }
-func (e *remoteError) Unwrap() error { return e.cause }
-
-// encode makes the payload of a refusal.
+// encode returns the payload of an error response: the code, two details and the text.
 func (t Errors) encode(err error) []byte {
-	e := encoder{}
-	e.b = append(e.b, t.number(err))
+	e := encoder{b: []byte{wireerr.Table(t).Code(err)}}
 	a, b := detail(err)
 	e.i64(a)
 	e.i64(b)
@@ -31,22 +22,7 @@ func (t Errors) encode(err error) []byte {
 	return e.b
 }
 
-func (t Errors) number(err error) uint8 {
-	var best uint8
-	for n, sentinel := range t {
-		if sentinel == partition.ErrOutcomeUnknown && errors.Is(err, sentinel) {
-			return n // its cause alone would say that nothing was applied
-		}
-		// The lowest number wins where an error matches more than one.
-		if errors.Is(err, sentinel) && (best == 0 || n < best) {
-			best = n
-		}
-	}
-	return best
-}
-
-// decode makes the error that a refusal describes. An error that is not in the
-// table matches unlisted.
+// decode reverses encode. An error whose code is not in the table matches unlisted.
 func (t Errors) decode(b []byte, unlisted error) error {
 	d := newDecoder(b)
 	n := d.Byte()
@@ -57,12 +33,12 @@ func (t Errors) decode(b []byte, unlisted error) error {
 	}
 	sentinel, ok := t[n]
 	if !ok {
-		return &remoteError{text: "leader: " + text, cause: unlisted}
+		return wireerr.New("leader: "+text, unlisted)
 	}
-	return &remoteError{text: text, cause: detailed(sentinel, x, y)}
+	return wireerr.New(text, detailed(sentinel, x, y))
 }
 
-// detail is the numbers of an error.
+// detail returns the numeric fields of a typed error.
 func detail(err error) (a, b int64) {
 	var (
 		notLeader *partition.NotLeaderError
@@ -75,7 +51,7 @@ func detail(err error) (a, b int64) {
 	)
 	switch {
 	case errors.As(err, &notLeader):
-		// The release before reads the lower half.
+		// The previous release reads only the lower half.
 		return int64(notLeader.Leader), int64(notLeader.Resumed)<<32 | int64(uint32(notLeader.Epoch))
 	case errors.As(err, &trimmed):
 		return trimmed.Offset, trimmed.LogStart
@@ -93,7 +69,7 @@ func detail(err error) (a, b int64) {
 	return 0, 0
 }
 
-// detailed is the error of a sentinel with its numbers.
+// detailed reverses detail: it returns the typed error of a sentinel, if it has one.
 func detailed(sentinel error, a, b int64) error {
 	switch sentinel {
 	case partition.ErrNotLeader:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/chroniklog/chronik/server/internal/wireerr"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -22,7 +23,7 @@ func TestLineResultsOnTheWire(t *testing.T) {
 	table := Errors{21: partition.ErrIdempotencyMismatch}
 	sent := []partition.LineSpan{
 		{Count: 2, Duplicate: true, Offset: 7, Timestamp: 9, AppendTime: true},
-		{Index: 2, Count: 1, Err: &remoteError{text: "x", cause: partition.ErrIdempotencyMismatch}},
+		{Index: 2, Count: 1, Err: wireerr.New("x", partition.ErrIdempotencyMismatch)},
 		{Index: 3, Count: 4, Offset: 20},
 	}
 	var e encoder
