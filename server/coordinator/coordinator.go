@@ -8,6 +8,8 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/internal/route"
+	"github.com/chroniklog/chronik/server/internal/wireerr"
 	shards "github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/server/txn"
 )
@@ -87,6 +89,7 @@ type Coordinator struct {
 	o      Options
 	clock  *shards.Clock
 	shards *shards.Set[*shard]
+	router route.Router[request, response] // Front.router adds the way to other nodes
 }
 
 // New makes a coordinator that has loaded nothing.
@@ -97,6 +100,10 @@ func New(o Options) *Coordinator {
 		Topic: Topic, What: "consumer groups", Topics: o.Topics, Logs: o.Logs, Node: o.Node, Clock: c.clock, Logger: o.Logger,
 		LoadWait: o.LoadWait, WriteWait: o.WriteWait, Sweep: c.Expire,
 	}, func(l *shards.Log) *shard { return newShard(c, l) })
+	c.router = route.Router[request, response]{
+		Topic: route.Topic{Metadata: o.Topics, Spec: route.CompactedSpec(Topic, o.Partitions), PartitionOf: PartitionOf},
+		Node:  o.Node, Now: o.Now, Find: c.Find, Handle: c.handle, Errors: wireerr.Table(ForwardedErrors()),
+	}
 	return c
 }
 
@@ -111,32 +118,39 @@ func (c *Coordinator) steady() int64 { return c.clock.Steady() }
 // Java's hash of the name without its sign. Stored groups are found by it.
 func PartitionOf(group string, n int32) int32 { return (txn.JavaHash(group) & 0x7fffffff) % n }
 
-// Find tells which node coordinates a group. It creates the topic if need be.
+// Find returns the node that coordinates a group. It creates Topic if necessary.
 func (c *Coordinator) Find(ctx context.Context, id string) (server.NodeID, error) {
-	t, err := c.o.Topics.EnsureInternalTopic(ctx, server.TopicSpec{
-		Name: Topic, Partitions: c.o.Partitions, Configs: map[string]string{
-			"cleanup.policy": "compact", "max.message.bytes": "16777216", "segment.bytes": "104857600",
-		},
-	})
-	if err != nil {
-		return 0, fmt.Errorf("%w: %w", ErrUnavailable, err)
-	}
-	info, err := c.o.Topics.PartitionState(Topic, PartitionOf(id, t.Partitions))
-	if err != nil || info.Leader == 0 {
-		return 0, fmt.Errorf("%w: group %q: no leader", ErrUnavailable, id)
-	}
-	return info.Leader, nil
+	_, node, err := c.find(ctx, id)
+	return node, err
 }
 
-// shardOf finds the shard of a group, opens it if this node is to, and waits
-// for it to have loaded.
+// Home returns the partition of Topic that stores a group's offsets. Like Find, it
+// creates the topic if necessary, and fails if the partition has no leader.
+func (c *Coordinator) Home(ctx context.Context, id string) (int32, error) {
+	p, _, err := c.find(ctx, id)
+	return p, err
+}
+
+func (c *Coordinator) find(ctx context.Context, id string) (int32, server.NodeID, error) {
+	p, err := c.router.Topic.Ensure(ctx, id)
+	if err != nil {
+		return 0, 0, err
+	}
+	node, err := c.router.Topic.Leader(p)
+	if err != nil {
+		return 0, 0, fmt.Errorf("%w: group %q: no leader", ErrUnavailable, id)
+	}
+	return p, node, nil
+}
+
+// shardOf returns the loaded shard of a group that this node coordinates.
 func (c *Coordinator) shardOf(ctx context.Context, id string) (*shard, error) {
 	if id == "" {
 		return nil, group.ErrInvalidGroup
 	}
-	t, err := c.o.Topics.Topic(Topic)
+	p, err := c.router.Topic.Partition(id)
 	if err != nil {
-		return nil, fmt.Errorf("%w: find the coordinator first", ErrNotCoordinator)
+		return nil, err
 	}
-	return c.shards.Get(ctx, PartitionOf(id, t.Partitions))
+	return c.shards.Get(ctx, p)
 }

@@ -84,8 +84,8 @@ func (c *Coordinator) overviews(ctx context.Context, ids []string) (list []Overv
 	return list
 }
 
-// Overviews tells of many groups at once, in no order. Those whose coordinator does
-// not answer, or is of an older release, are left out.
+// Overviews returns the overviews of several groups, in no order. It does not retry, and
+// omits groups whose coordinator does not respond or runs an older release.
 func (f *Front) Overviews(ctx context.Context, ids []string) (list []Overview) {
 	byNode := make(map[server.NodeID][]string)
 	for _, id := range ids {
@@ -94,7 +94,7 @@ func (f *Front) Overviews(ctx context.Context, ids []string) (list []Overview) {
 		}
 	}
 	for node, ids := range byNode {
-		if r, err := f.within(ctx, node, &request{Op: opOverviews, Groups: ids}); err == nil {
+		if r, err := f.router().Send(ctx, node, &request{Op: opOverviews, Groups: ids}, attemptTimeout); err == nil {
 			list = append(list, r.Overviews...)
 		}
 	}

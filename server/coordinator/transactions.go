@@ -74,21 +74,8 @@ func (f *Front) CommitIn(ctx context.Context, who Committer, in InTransaction, o
 		}
 		t.From = append(t.From, p)
 	}
-	_, _, err := f.ask(ctx, request{Op: opCommitIn, Group: who.Group, Committer: &who, In: &t, Offsets: offsets})
+	_, err := f.do(ctx, &request{Op: opCommitIn, Group: who.Group, Committer: &who, In: &t, Offsets: offsets})
 	return err
-}
-
-// Home is the partition of Topic that has a group's offsets. It makes the topic if
-// need be.
-func (c *Coordinator) Home(ctx context.Context, id string) (int32, error) {
-	if _, err := c.Find(ctx, id); err != nil {
-		return 0, err
-	}
-	t, err := c.o.Topics.Topic(Topic)
-	if err != nil {
-		return 0, fmt.Errorf("%w: %w", ErrUnavailable, err)
-	}
-	return PartitionOf(id, t.Partitions), nil
 }
 
 // Home is Coordinator.Home.

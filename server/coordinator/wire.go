@@ -1,22 +1,19 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"sort"
+	"slices"
 	"time"
 
-	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/group"
-	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/txn"
 )
 
-// What a coordinator is asked by other nodes. The messages are JSON: members
-// that a release does not know are skipped, those that it misses are zero.
+// The operations that other nodes request from a coordinator.
 const (
 	opAttend    = "attend"
 	opWatch     = "watch"
@@ -41,89 +38,30 @@ type request struct {
 	In        *transactional   `json:",omitempty"`
 	Offsets   []Committed      `json:",omitempty"`
 	Leave     *group.Leave     `json:",omitempty"`
-	Listing   *Listing         `json:",omitempty"` // nil, from older releases: all
-	Groups    []string         `json:",omitempty"` // to tell of
+	Listing   *Listing         `json:",omitempty"` // nil from older releases, which means all groups
+	Groups    []string         `json:",omitempty"` // for opOverviews
 }
 
-// response is the answer to a request.
 type response struct {
 	Seat      *Seat             `json:",omitempty"`
 	Groups    []*group.Metadata `json:",omitempty"`
 	Offsets   []Committed       `json:",omitempty"`
 	Overviews []Overview        `json:",omitempty"`
-	Node      server.NodeID     `json:"-"` // that answered
 }
 
-// Committed is a committed offset with what it belongs to.
+// Committed is a committed offset with its partition.
 type Committed struct {
 	group.TopicPartition
 	group.Commit
 }
 
-// makes tells whether the request may make a group, and the groups' topic.
-func (q *request) makes() bool { return q.Op == opAttend || q.Op == opReset || q.Op == opCommit }
-
-// changes tells whether it changes something that is kept.
-func (q *request) changes() bool {
-	return q.Op != opWatch && q.Op != opDescribe && q.Op != opList && q.Op != opOverviews && (q.Attend == nil || len(q.Attend.Acks) > 0)
-}
-
-// patience is until when a request may wait where it is put.
-type patience struct{ until time.Time }
-
-func (q *request) patience(now time.Time) patience { return patience{now.Add(q.waits())} }
-
-// waits is how long the request may wait where it is put.
-func (q *request) waits() time.Duration {
-	if q.Attend != nil {
-		return q.Attend.Wait
-	}
-	return q.Wait
-}
-
-// shorten leaves a request the time that is left.
-func (p patience) shorten(q *request, now time.Time) {
-	left := max(p.until.Sub(now), 0)
-	if q.Attend != nil {
-		q.Attend.Wait = left
-	} else {
-		q.Wait = left
-	}
-}
-
-func (q *request) encode() []byte { return encode(q) }
-
-// encode marshals what holds text, numbers and bytes only.
-func encode(v any) []byte {
-	b, err := json.Marshal(v)
-	if err != nil {
-		panic("coordinator: message can't be encoded: " + err.Error())
-	}
-	return b
-}
-
-func decodeResponse(b []byte) (r response, err error) {
-	if err := json.Unmarshal(b, &r); err != nil {
-		return r, fmt.Errorf("%w: %w", forward.ErrMalformed, err)
-	}
-	return r, nil
-}
-
 // Serve implements forward.Groups.
 func (c *Coordinator) Serve(ctx context.Context, b []byte) ([]byte, error) {
-	var q request
-	if err := json.Unmarshal(b, &q); err != nil {
-		return nil, fmt.Errorf("%w: %w", forward.ErrMalformed, err)
-	}
-	r, err := c.answer(ctx, &q)
-	if err != nil {
-		return nil, sealed(err)
-	}
-	return encode(&r), nil
+	return c.router.Serve(ctx, b)
 }
 
-// answer carries a request out.
-func (c *Coordinator) answer(ctx context.Context, q *request) (r response, err error) {
+// handle executes a request on this node.
+func (c *Coordinator) handle(ctx context.Context, q *request) (r response, err error) {
 	switch {
 	case q.Op == opAttend && q.Attend != nil:
 		var seat Seat
@@ -147,7 +85,7 @@ func (c *Coordinator) answer(ctx context.Context, q *request) (r response, err e
 	case q.Op == opDescribe:
 		r, err = c.describe(ctx, q.Group)
 	case q.Op == opList:
-		r.Groups, err = c.Page(ctx, deref(q.Listing))
+		r.Groups, err = c.Page(ctx, *cmp.Or(q.Listing, &Listing{}))
 	case q.Op == opOverviews:
 		r.Overviews = c.overviews(ctx, q.Groups)
 	default:
@@ -156,14 +94,7 @@ func (c *Coordinator) answer(ctx context.Context, q *request) (r response, err e
 	return r, err
 }
 
-func deref(l *Listing) Listing {
-	if l == nil {
-		return Listing{}
-	}
-	return *l
-}
-
-// describe is a group with its offsets.
+// describe returns a group with its offsets, sorted by partition.
 func (c *Coordinator) describe(ctx context.Context, id string) (r response, err error) {
 	md, err := c.Describe(ctx, id)
 	if err != nil {
@@ -174,9 +105,7 @@ func (c *Coordinator) describe(ctx context.Context, id string) (r response, err 
 	for tp, o := range all {
 		r.Offsets = append(r.Offsets, Committed{TopicPartition: tp, Commit: o})
 	}
-	sort.Slice(r.Offsets, func(i, j int) bool {
-		return r.Offsets[i].TopicPartition.Compare(r.Offsets[j].TopicPartition) < 0
-	})
+	slices.SortFunc(r.Offsets, func(a, b Committed) int { return a.Compare(b.TopicPartition) })
 	return r, err
 }
 
@@ -188,9 +117,8 @@ func byPartition(list []Committed) map[group.TopicPartition]group.Commit {
 	return m
 }
 
-// ForwardedErrors are the errors of this package and of package group that
-// travel between nodes, beside those of package server. Numbers are never
-// reused.
+// ForwardedErrors returns the errors of a group coordinator that other nodes recognize,
+// in addition to server.ForwardedErrors. A code is never reused.
 func ForwardedErrors() forward.Errors {
 	return forward.Errors{
 		64: ErrNotCoordinator, 65: ErrLoading, 66: ErrUnavailable,
@@ -202,53 +130,4 @@ func ForwardedErrors() forward.Errors {
 		84: group.ErrUnsupportedAssignor, 85: group.ErrInvalidRegex, 86: group.ErrOldRequest, 87: ErrAcknowledged,
 		88: txn.ErrUnknownProducer, 89: txn.ErrInvalidEpoch, 90: txn.ErrAbortable, 91: txn.ErrConcurrent,
 	}
-}
-
-// sealedError matches one sentinel only: what it wraps, such as the leader that
-// a partition does not have here, is not the asking node's to act on.
-type sealedError struct {
-	text     string
-	sentinel error
-}
-
-func (e *sealedError) Error() string { return e.text }
-func (e *sealedError) Unwrap() error { return e.sentinel }
-
-func sealed(err error) error {
-	if errors.Is(err, partition.ErrOutcomeUnknown) {
-		return &sealedError{text: err.Error(), sentinel: partition.ErrOutcomeUnknown}
-	}
-	best := uint8(0)
-	for n, s := range ForwardedErrors() {
-		if errors.Is(err, s) && (best == 0 || n < best) {
-			best = n
-		}
-	}
-	if best == 0 {
-		return err
-	}
-	return &sealedError{text: err.Error(), sentinel: ForwardedErrors()[best]}
-}
-
-// nodes are those that lead partitions of the groups' topic; none before there
-// is one.
-func (c *Coordinator) nodes() ([]server.NodeID, error) {
-	t, err := c.o.Topics.Topic(Topic)
-	if err != nil {
-		return nil, nil // no topic, no groups
-	}
-	leaders := make(map[server.NodeID]bool)
-	for p := range t.Partitions {
-		info, err := c.o.Topics.PartitionState(Topic, p)
-		if err != nil || info.Leader == 0 {
-			return nil, fmt.Errorf("%w: %s/%d has no leader", ErrUnavailable, Topic, p)
-		}
-		leaders[info.Leader] = true
-	}
-	list := make([]server.NodeID, 0, len(leaders))
-	for id := range leaders {
-		list = append(list, id)
-	}
-	sort.Slice(list, func(i, j int) bool { return list[i] < list[j] })
-	return list, nil
 }

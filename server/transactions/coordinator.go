@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/route"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	shards "github.com/chroniklog/chronik/server/shard"
@@ -141,6 +142,7 @@ type Coordinator struct {
 	o       Options
 	clock   *shards.Clock
 	shards  *shards.Set[*shard]
+	router  route.Router[call, reply] // NewFront adds the Cluster
 	markers *gather[lane, Marker, markResult]
 	slow    slow
 	stalls  stalls
@@ -157,6 +159,12 @@ func New(o Options) *Coordinator {
 		Topic: Topic, What: "transactions", Topics: o.Topics, Logs: o.Logs, Node: o.Node, Clock: c.clock, Logger: o.Logger,
 		LoadWait: o.LoadWait, WriteWait: o.WriteWait, Sweep: c.Expire,
 	}, func(l *shards.Log) *shard { return newShard(c, l) })
+	c.router = route.Router[call, reply]{
+		Topic: route.Topic{Metadata: o.Topics, Spec: route.CompactedSpec(Topic, o.Partitions), PartitionOf: txn.PartitionOf},
+		Node:  o.Node, Now: o.Now, Peers: peers(o.Peer), Find: c.findExisting, Handle: c.handle,
+		ResponseErr: func(r reply) error { return r.Fault.err() }, AlsoRetryable: interrupted,
+	}
+	c.router.Topic.Spec.Configs["unclean.leader.election.enable"] = "false"
 	c.markers = newGather(c.shards.Go, c.sendMarkers)
 	c.shards.Go(c.takeOver)
 	return c
@@ -176,8 +184,8 @@ func (c *Coordinator) takeOver() {
 		case <-c.shards.Context().Done():
 			return
 		}
-		if topic, err := c.o.Topics.Topic(Topic); err == nil && c.o.Ready() {
-			c.shards.Lead(topic.Partitions)
+		if n := c.router.Topic.Partitions(); n > 0 && c.o.Ready() {
+			c.shards.Lead(n)
 		}
 	}
 }
@@ -207,46 +215,27 @@ func (c *Coordinator) agreed(ctx context.Context) error {
 	return nil
 }
 
-// Find tells which node coordinates a transactional id. It creates the topic if
-// need be.
+// Find returns the node that coordinates a transactional id. It creates Topic if necessary.
 func (c *Coordinator) Find(ctx context.Context, id string) (server.NodeID, error) {
 	if err := c.agreed(ctx); err != nil {
 		return 0, err
 	}
-	t, err := c.o.Topics.EnsureInternalTopic(ctx, server.TopicSpec{
-		Name: Topic, Partitions: c.o.Partitions, Configs: map[string]string{
-			"cleanup.policy": "compact", "max.message.bytes": "16777216", "segment.bytes": "104857600",
-			"unclean.leader.election.enable": "false",
-		},
-	})
-	if err != nil {
-		return 0, fmt.Errorf("%w: %w", ErrUnavailable, err)
-	}
-	return c.leader(txn.PartitionOf(id, t.Partitions))
+	return c.router.Topic.Find(ctx, id)
 }
 
-// locate is Find where the topic has to be there already.
-func (c *Coordinator) locate(id string) (server.NodeID, error) {
+// findExisting is Find without waiting for the cluster or creating the topic.
+func (c *Coordinator) findExisting(_ context.Context, id string) (server.NodeID, error) {
 	if !c.o.Ready() {
 		return 0, ErrUnsupported
 	}
-	t, err := c.o.Topics.Topic(Topic)
+	p, err := c.router.Topic.Partition(id)
 	if err != nil {
 		return 0, fmt.Errorf("%w: there are no transactions yet", ErrUnavailable)
 	}
-	return c.leader(txn.PartitionOf(id, t.Partitions))
+	return c.router.Topic.Leader(p)
 }
 
-func (c *Coordinator) leader(p int32) (server.NodeID, error) {
-	info, err := c.o.Topics.PartitionState(Topic, p)
-	if err != nil || info.Leader == 0 {
-		return 0, fmt.Errorf("%w: %s/%d has no leader", ErrUnavailable, Topic, p)
-	}
-	return info.Leader, nil
-}
-
-// shardOf finds the shard of an id, opens it if this node is to, and waits for it
-// to have loaded.
+// shardOf returns the loaded shard of an id that this node coordinates.
 func (c *Coordinator) shardOf(ctx context.Context, id string) (*shard, error) {
 	p, err := c.partition(id)
 	if err != nil {
@@ -255,7 +244,7 @@ func (c *Coordinator) shardOf(ctx context.Context, id string) (*shard, error) {
 	return c.shards.Get(ctx, p)
 }
 
-// partition is the one that an id belongs to.
+// partition validates an id and returns its partition of Topic.
 func (c *Coordinator) partition(id string) (int32, error) {
 	switch {
 	case !c.o.Ready():
@@ -263,11 +252,7 @@ func (c *Coordinator) partition(id string) (int32, error) {
 	case id == "" || len(id) > txn.MaxID:
 		return 0, fmt.Errorf("%w: expected 1 to %d bytes, got %d", txn.ErrInvalidID, txn.MaxID, len(id))
 	}
-	t, err := c.o.Topics.Topic(Topic)
-	if err != nil {
-		return 0, fmt.Errorf("%w: find the coordinator first", ErrNotCoordinator)
-	}
-	return txn.PartitionOf(id, t.Partitions), nil
+	return c.router.Topic.Partition(id)
 }
 
 // InitProducer gives a client a producer id and an epoch (InitProducerId). With

@@ -151,9 +151,7 @@ func (c *Coordinator) sendMarkers(l lane, list []Marker) ([]markResult, error) {
 	if l.slow {
 		wait = slowWait
 	}
-	ctx, cancel := context.WithTimeout(c.shards.Context(), wait+attemptTime)
-	defer cancel()
-	r, err := c.at(ctx, l.node, &call{Op: opMark, Markers: list, Wait: wait})
+	r, err := c.router.Send(c.shards.Context(), l.node, &call{Op: opMark, Markers: list, Wait: wait}, wait+attemptTimeout)
 	results := make([]markResult, len(r.Yes))
 	for i, done := range r.Yes {
 		results[i] = markResult{done, r.Rejected[i]}

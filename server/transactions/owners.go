@@ -2,9 +2,6 @@ package transactions
 
 import (
 	"context"
-	"fmt"
-
-	"github.com/chroniklog/chronik/server/txn"
 )
 
 // Each user has their own request ids. Only the id selects the shard, so one coordinator
@@ -70,23 +67,6 @@ func (s *shard) find(l Lookup) (e *entry, q *request) {
 		}
 	}
 	return s.ids[l.ID], q
-}
-
-// LookUp is Describe for what l selects.
-func (f *Front) LookUp(ctx context.Context, l Lookup) (Description, error) {
-	unknown := fmt.Errorf("%w: %q", txn.ErrUnknownID, l.ID)
-	if _, err := f.c.o.Topics.Topic(Topic); err != nil {
-		return Description{}, unknown
-	}
-	a, err := f.ask(ctx, l.ID, &call{Op: opDescribe, ID: l.ID, Owner: l.Owner, Exact: l.Exact})
-	if err != nil || len(a.List) != 1 {
-		return Description{}, err
-	}
-	d := a.List[0]
-	if l.Exact && (d.Request == nil || d.Request.Owner != l.Owner) { // release 227633b ignores both fields
-		return Description{}, unknown
-	}
-	return d, nil
 }
 
 // listRequests describes the requests that l selects, without their partitions and records.

@@ -1,28 +1,21 @@
 package transactions
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/wireerr"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/txn"
 )
 
-// Peer asks the coordinator of another node; *forward.Client is one.
-type Peer interface {
-	Transactions(ctx context.Context, request []byte) (answer []byte, err error)
-}
-
-// What a node is asked by others. The messages are JSON: members that a release
-// does not know are skipped, those that it misses are zero.
+// The operations that other nodes request from a coordinator.
 const (
 	opAdmit    = "admit"
-	opHeld     = "held" // one admission that waits
+	opHeld     = "held" // one admission that may wait for the markers of the previous transaction
 	opBegin    = "begin"
 	opFinish   = "finish"
 	opMark     = "mark"
@@ -48,7 +41,8 @@ type call struct {
 	Listing    Listing         `json:",omitzero"`
 }
 
-// reply is the answer to a call.
+// reply is the response to a call. Errors are part of it, because the admissions and
+// markers of a batch fail individually.
 type reply struct {
 	Admitted []admitted    `json:",omitempty"`
 	Begun    *Begun        `json:",omitempty"`
@@ -59,19 +53,20 @@ type reply struct {
 	Fault    fault         `json:",omitzero"`
 }
 
-// fault is an error that travels: what it matches, and its text.
+// fault is an encoded error: a code of errorCodes and the text. The zero value is no error.
 type fault struct {
 	Number uint8  `json:",omitempty"`
 	Text   string `json:",omitempty"`
 }
 
-// faults are the errors that travel; numbers are never reused. Of those that an
-// error matches the lowest counts.
-var faults = map[uint8]error{
+// codeUnavailable is also the code of errors that are not in errorCodes.
+const codeUnavailable = 17
+
+var errorCodes = wireerr.Table{
 	1: ErrNotCoordinator, 2: ErrLoading, 3: ErrUnsupported, 4: ErrOtherRequest, 5: ErrInProgress, 6: txn.ErrFenced,
 	7: txn.ErrInvalidEpoch, 8: txn.ErrUnknownProducer, 9: txn.ErrConcurrent, 10: txn.ErrInvalidState,
 	11: txn.ErrAbortable, 12: txn.ErrInvalidTimeout, 13: txn.ErrUnknownID, 14: txn.ErrInvalidID,
-	15: txn.ErrOldConnection, 16: txn.ErrCorrupt, 17: ErrUnavailable, 18: server.ErrUnknownTopic,
+	15: txn.ErrOldConnection, 16: txn.ErrCorrupt, codeUnavailable: ErrUnavailable, 18: server.ErrUnknownTopic,
 	19: server.ErrUnknownPartition, 20: partition.ErrNotEnoughReplicas, 21: server.ErrDiskFull, 22: server.ErrThrottled,
 	23: server.ErrNoLeader,
 }
@@ -80,58 +75,24 @@ func faultOf(err error) fault {
 	if err == nil {
 		return fault{}
 	}
-	f := fault{Number: 17, Text: err.Error()}
-	for n := uint8(1); int(n) <= len(faults); n++ {
-		if errors.Is(err, faults[n]) {
-			f.Number = n
-			break
-		}
-	}
-	return f
+	return fault{Number: cmp.Or(errorCodes.Code(err), codeUnavailable), Text: err.Error()}
 }
 
-// err is the error that a fault was made of: it matches the same sentinel.
+// err reverses faultOf. A code of a later release becomes ErrUnavailable.
 func (f fault) err() error {
 	if f == (fault{}) {
 		return nil
 	}
-	sentinel := faults[f.Number]
-	if sentinel == nil { // of a later release
-		sentinel = ErrUnavailable
-	}
-	return &remoteError{f.Text, sentinel}
-}
-
-// remoteError is another node's.
-type remoteError struct {
-	text     string
-	sentinel error
-}
-
-func (e *remoteError) Error() string { return e.text }
-func (e *remoteError) Unwrap() error { return e.sentinel }
-
-// encode marshals what holds text, numbers and bytes only.
-func encode(v any) []byte {
-	b, err := json.Marshal(v)
-	if err != nil {
-		panic("transactions: message can't be encoded: " + err.Error())
-	}
-	return b
+	return wireerr.New(f.Text, cmp.Or(errorCodes[f.Number], ErrUnavailable))
 }
 
 // ServeTransactions implements forward.Transactions.
 func (c *Coordinator) ServeTransactions(ctx context.Context, b []byte) ([]byte, error) {
-	var q call
-	if err := json.Unmarshal(b, &q); err != nil {
-		return nil, fmt.Errorf("%w: %w", forward.ErrMalformed, err)
-	}
-	r := c.answer(ctx, &q)
-	return encode(&r), nil
+	return c.router.Serve(ctx, b)
 }
 
-// answer carries a call out.
-func (c *Coordinator) answer(ctx context.Context, q *call) (r reply) {
+// handle executes a call on this node. It returns errors only in reply.Fault.
+func (c *Coordinator) handle(ctx context.Context, q *call) (r reply, _ error) {
 	var err error
 	switch {
 	case q.Op == opAdmit:
@@ -160,22 +121,5 @@ func (c *Coordinator) answer(ctx context.Context, q *call) (r reply) {
 		err = fmt.Errorf("%w: unknown operation %q", ErrUnavailable, q.Op)
 	}
 	r.Fault = faultOf(err)
-	return r
-}
-
-// at puts a call to a node. The errors of package forward tell that it was not
-// reached, or that its answer was lost.
-func (c *Coordinator) at(ctx context.Context, node server.NodeID, q *call) (r reply, err error) {
-	if node == c.o.Node {
-		r = c.answer(ctx, q)
-		return r, r.Fault.err()
-	}
-	text, err := c.o.Peer(node).Transactions(ctx, encode(q))
-	if err != nil {
-		return r, err
-	}
-	if err := json.Unmarshal(text, &r); err != nil {
-		return r, fmt.Errorf("%w: %w", forward.ErrMalformed, err)
-	}
-	return r, r.Fault.err()
+	return r, nil
 }

@@ -36,15 +36,17 @@ func TestMarkerOnTheWire(t *testing.T) {
 }
 
 func FuzzCall(f *testing.F) {
-	f.Add(encode(someCall()))
+	seed, _ := json.Marshal(someCall())
+	f.Add(seed)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var q, again call
 		if json.Unmarshal(b, &q) != nil {
 			return
 		}
-		text := encode(&q)
-		if err := json.Unmarshal(text, &again); err != nil || !bytes.Equal(encode(&again), text) {
-			t.Errorf("%s became %s: %v", text, encode(&again), err)
+		text, _ := json.Marshal(&q)
+		err := json.Unmarshal(text, &again)
+		if got, _ := json.Marshal(&again); err != nil || !bytes.Equal(got, text) {
+			t.Errorf("%s became %s: %v", text, got, err)
 		}
 	})
 }
