@@ -42,206 +42,120 @@ type Security interface {
 	Accounts() *auth.Accounts
 }
 
-// right is one that a route needs.
-type right struct {
+// permission is an operation on a type of resource.
+type permission struct {
 	op auth.Operation
 	on auth.ResourceType
-	// in is the parameter of the path that names the resource; empty: it is the
-	// cluster.
-	in string
 }
 
-// access is what a route needs of who calls it.
+// access is what a route requires of its caller. The zero value requires authentication only.
 type access struct {
-	// anybody: nothing, since probes, browsers that load the console and those who
-	// want to log in have nothing yet.
-	anybody bool
-	// admin: the role, wherever a login is required.
+	// permission is on the cluster, or on the topic or group in the path. Zero: none.
+	permission
+	// public routes require nothing: probes, the console and clients that log in have no credentials yet.
+	public bool
+	// admin routes require that role wherever authentication is required.
 	admin bool
-	// known: a login even in an open cluster, and the rights, too: it is about
-	// users and rights themselves.
-	known  bool
-	rights []right // all of them; none: a login
-	// more says what else the handler asks for, by what the body names.
-	more string
+	// strict routes are about users and ACLs. They are enforced even in an open cluster, and do
+	// not exist on a node without a secret.
+	strict bool
+	// handlerCharges means that the handler admits the request to its quotas.
+	handlerCharges bool
+	// note documents what the handler checks in addition, such as resources named in the body.
+	note string
+}
+
+func onTopic(op auth.Operation) access   { return access{permission: permission{op, auth.Topic}} }
+func onGroup(op auth.Operation) access   { return access{permission: permission{op, auth.Group}} }
+func onCluster(op auth.Operation) access { return access{permission: permission{op, auth.Cluster}} }
+
+func (a access) and(note string) access {
+	a.note = note
+	return a
+}
+
+func (a access) strictly() access {
+	a.strict = true
+	return a
+}
+
+func (a access) chargedByHandler() access {
+	a.handlerCharges = true
+	return a
+}
+
+// resource returns the resource of a request that p applies to.
+func (p permission) resource(r *http.Request) (on auth.Resource, err error) {
+	switch on.Type = p.on; p.on {
+	case auth.Topic:
+		on.Name, err = request.PathTopic(r)
+	case auth.Group:
+		on.Name, err = request.PathParam(r, "group")
+	case auth.Cluster:
+		on = auth.TheCluster()
+	}
+	return on, err
 }
 
 func aTopic(name string) auth.Resource { return auth.Resource{Type: auth.Topic, Name: name} }
 
-func topicRight(op auth.Operation) access { return access{rights: []right{{op, auth.Topic, "topic"}}} }
-func groupRight(op auth.Operation) access { return access{rights: []right{{op, auth.Group, "group"}}} }
-func clusterRight(op auth.Operation) access {
-	return access{rights: []right{{op, auth.Cluster, ""}}}
-}
-
-func (a access) and(more string) access {
-	a.more = more
-	return a
-}
-
-// accessOf is the table of what routes need, by method and pattern. A route
-// without a row can't be registered.
-func accessOf(route string) (access, bool) {
-	const (
-		topic     = "/v1/topics/{topic}"
-		partition = topic + "/partitions/{partition}"
-		groups    = "/v1/groups/{group}"
-		filtered  = "lists only the resources that the user may describe"
-		creates   = "Create on the topic or the cluster if the request creates the topic"
-	)
-	switch route {
-	case "GET /livez", "GET /openapi.json":
-		return access{anybody: true}, true
-	case "GET /readyz":
-		return access{anybody: true, more: "Describe on the cluster for `?verbose`"}, true
-	case "GET /metrics":
-		return clusterRight(auth.Describe), true
-
-	case "GET /v1/topics", "GET /v1/groups", "GET /v1/transactions":
-		return access{more: filtered}, true
-	case "GET /v1/cluster":
-		return access{}, true
-	case "POST /v1/topics":
-		return access{more: "Create on the topic or the cluster"}, true
-	case "PUT " + topic:
-		// Describe in any case: else who lacks it would learn whether the topic exists.
-		return topicRight(auth.Describe).and("Create on the topic or the cluster if the topic does not exist"), true
-	case "GET " + topic, "GET " + topic + "/partitions", "GET " + partition, "GET " + partition + "/offsets":
-		return topicRight(auth.Describe), true
-	case "PATCH " + topic:
-		return topicRight(auth.AlterConfigs), true
-	case "DELETE " + topic, "DELETE " + partition + "/records":
-		return topicRight(auth.Delete), true
-	case "POST " + topic + "/partitions":
-		return topicRight(auth.Alter), true
-	case "GET " + topic + "/records", "GET " + partition + "/records", "GET " + partition + "/records/{offset}",
-		"GET " + topic + "/keys", "GET " + topic + "/keys/{key}":
-		return topicRight(auth.Read), true
-	case "GET /v1/records":
-		return access{more: "Read on each topic"}, true
-	case "POST " + topic + "/records", "POST " + topic + "/batches", "POST " + partition + "/records", "PUT " + topic + "/keys/{key}":
-		return topicRight(auth.Write).and(creates), true
-	case "DELETE " + topic + "/keys/{key}", "PUT " + partition + "/fence":
-		return topicRight(auth.Write), true
-	case "PUT " + partition + "/replicas", "DELETE " + partition + "/replicas",
-		"DELETE /v1/cluster/nodes/{node}", "POST /v1/cluster/nodes/{node}/drain", "DELETE /v1/cluster/nodes/{node}/drain",
-		"POST /v1/cluster/controller", "POST /v1/cluster/elections":
-		return clusterRight(auth.Alter), true
-	case "GET /v1/cluster/load", "GET /v1/cluster/load/history", "GET /v1/cluster/nodes/{node}":
-		return clusterRight(auth.Describe), true
-
-	case "GET " + groups, "GET " + groups + "/lag", "GET " + groups + "/offsets":
-		return groupRight(auth.Describe).and("shows only the topics that the user may describe"), true
-	case "POST " + groups + "/poll", "PUT " + groups + "/offsets":
-		return groupRight(auth.Read).and("Read on the topics"), true
-	case "DELETE " + groups + "/members/{member}":
-		return groupRight(auth.Read), true
-	case "DELETE " + groups:
-		return groupRight(auth.Delete), true
-
-	case "POST /v1/transactions":
-		return access{more: "Write on the topics, Read on the group and its topics"}, true
-	case "GET /v1/transactions/{id}":
-		return access{more: "Describe on the transactional id, unless the user owns the transaction"}, true
-	case "DELETE /v1/transactions/{id}":
-		return access{more: "Write on the transactional id, unless the user owns the transaction"}, true
-
-	case "GET /v1/login/oidc", "POST /v1/login/oidc":
-		return access{anybody: true, known: true}, true // there must be users at all
-	case "GET /v1/login":
-		return access{}, true
-	case "POST /v1/login", "DELETE /v1/login", "PUT /v1/users/{user}/password", "GET /v1/tokens", "POST /v1/tokens",
-		"DELETE /v1/tokens/{token}", "POST /v1/acls/check":
-		return access{known: true, more: "the `admin` role to act for another user"}, true
-	case "GET /v1/users", "GET /v1/users/{user}", "GET /v1/acls", "GET /v1/security":
-		return access{known: true, rights: []right{{auth.Describe, auth.Cluster, ""}}}, true
-	case "GET /v1/quotas":
-		return access{known: true, rights: []right{{auth.DescribeConfigs, auth.Cluster, ""}}}, true
-	case "PATCH /v1/quotas":
-		return access{known: true, rights: []right{{auth.AlterConfigs, auth.Cluster, ""}}}, true
-	case "PUT /v1/users/{user}", "PATCH /v1/users/{user}", "DELETE /v1/users/{user}", "POST /v1/acls", "DELETE /v1/acls",
-		"PUT /v1/security", "DELETE /v1/logins/{user}":
-		return access{known: true, admin: true}, true
-
-	case "GET /v1/cluster/backup", "GET /v1/cluster/backup/known", "POST /v1/cluster/restore", "DELETE /v1/cluster/restore",
-		"POST /v1/cluster/restore/topics", "GET " + partition + "/backup", "GET " + partition + "/copy",
-		"PUT " + partition + "/restore", "POST " + partition + "/restore", "DELETE " + partition + "/restore":
-		return access{admin: true}, true
-	}
-	return access{}, false
-}
-
-// guard makes what judges each request of a route; nil: nobody does.
-func (s *Server) guard(method, pattern string) func(w http.ResponseWriter, r *http.Request) error {
-	if method == http.MethodHead {
-		method = http.MethodGet
-	}
-	a, ok := accessOf(method + " " + pattern)
-	if !ok {
-		panic("api: nothing says who may " + method + " " + pattern)
-	}
-	if s.security == nil && a.known {
+// guard returns the check that runs before each request of a route, or nil if there is none.
+func (s *Server) guard(a access) func(w http.ResponseWriter, r *http.Request) error {
+	if s.security == nil && a.strict {
 		return func(http.ResponseWriter, *http.Request) error {
 			return problem.New(problem.CodeNotFound,
 				`authentication is not enabled; create a secret file with "chronik secret new" and start every node with --secret-file`)
 		}
 	}
-	if s.security == nil || a.anybody {
+	if s.security == nil || a.public {
 		return nil
 	}
-	return s.judge(a)
+	return func(w http.ResponseWriter, r *http.Request) error { return s.admit(w, r, &a) }
 }
 
-// judge proves who sends a request, and asks whether he has what it needs.
-func (s *Server) judge(a access) func(w http.ResponseWriter, r *http.Request) error {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		who, err := s.security.HTTP(r.Context(), authorization(r), remote(r), r.TLS)
-		if err == nil && a.known && !who.Known() {
-			err = security.ErrUnauthenticated
+// admit authenticates and authorizes a request, and charges it to its quotas.
+func (s *Server) admit(w http.ResponseWriter, r *http.Request, a *access) error {
+	who, err := s.security.HTTP(r.Context(), authorization(r), remote(r), r.TLS)
+	if err == nil && a.strict && !who.Known() {
+		err = security.ErrUnauthenticated
+	}
+	if err != nil {
+		if !errors.Is(err, auth.ErrRetryLogin) {
+			challenge(w, r)
 		}
-		if err != nil {
-			if !errors.Is(err, auth.ErrRetryLogin) {
-				challenge(w, r)
-			}
+		return err
+	}
+	who = s.tallied(r, who)
+	middleware.SetIdentity(w, who)
+	if a.admin && !who.Admin() {
+		if err := s.needAdmin(r, who, a); err != nil {
 			return err
 		}
-		who = s.tallied(r, who)
-		middleware.SetIdentity(w, who)
-		if a.admin && !who.Admin() {
-			if err := s.needAdmin(r, who, &a); err != nil {
-				return err
-			}
-		}
-		var first auth.Resource
-		for i := range a.rights {
-			on := auth.TheCluster()
-			if a.rights[i].in != "" {
-				name, err := request.PathParam(r, a.rights[i].in)
-				if err != nil {
-					return err
-				}
-				on = auth.Resource{Type: a.rights[i].on, Name: name}
-			}
-			if i == 0 {
-				first = on
-			}
-			if a.known && !s.security.Granted(who, a.rights[i].op, on) {
-				return s.forbid(who, a.rights[i].op, on)
-			}
-			if err := s.need(who, a.rights[i].op, on); err != nil {
-				return err
-			}
-		}
-		s.previewRoute(w, r, who, &a, first)
-		return s.charge(r, who, &a)
 	}
+	on, err := a.resource(r)
+	if err != nil {
+		return err
+	}
+	if a.op != 0 {
+		if a.strict && !s.security.Granted(who, a.op, on) {
+			return s.forbid(who, a.op, on)
+		}
+		if err := s.need(who, a.op, on); err != nil {
+			return err
+		}
+	}
+	s.previewRoute(w, r, who, a, on)
+	if a.handlerCharges {
+		return nil
+	}
+	return s.accountOf(r, who).AdmitRequest(byteQuota(r, a))
 }
 
 // needAdmin authorizes a caller without the admin role for a route that needs it. Only a
 // node that serves anonymous clients waives the role, and not for security data, for a
 // token with a scope, or for the audit log.
 func (s *Server) needAdmin(r *http.Request, who *auth.Identity, a *access) error {
-	if a.known || s.loginRequired() || len(who.Scope) > 0 {
+	if a.strict || s.loginRequired() || len(who.Scope) > 0 {
 		return forbidAdmin(who)
 	}
 	if name, _ := request.PathParam(r, "topic"); name == server.AuditTopic { // the handler reports a malformed name

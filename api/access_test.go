@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-chi/chi/v5"
-
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/auth"
@@ -26,7 +24,7 @@ import (
 type guards struct {
 	securityAdmin
 	providerSecurity
-	rights map[right]bool
+	rights map[permission]bool
 	roles  []string
 }
 
@@ -47,7 +45,7 @@ func (g *guards) Accounts() *auth.Accounts {
 }
 
 func (g *guards) Allowed(_ *auth.Identity, op auth.Operation, on auth.Resource) bool {
-	return g.rights[right{op: op, on: on.Type}]
+	return g.rights[permission{op: op, on: on.Type}]
 }
 
 func (g *guards) AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
@@ -135,12 +133,10 @@ func TestEveryRouteAsksWhoCalls(t *testing.T) {
 	g := &guards{}
 	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
 	d.Security = g
-	handler, mux := newServer(d).router(d) // it has the routes
+	handler := New(d)
 	refused := func(route, header string) string {
 		method, pattern, _ := strings.Cut(route, " ")
-		path := strings.NewReplacer("{topic}", "t", "{partition}", "0", "{offset}", "0", "{key}", "k", "{group}", "g",
-			"{member}", "m", "{node}", "1").Replace(pattern)
-		r := httptest.NewRequestWithContext(t.Context(), method, "http://localhost"+path, http.NoBody)
+		r := httptest.NewRequestWithContext(t.Context(), method, "http://localhost"+examplePath(pattern), http.NoBody)
 		r.Header.Set("Authorization", header)
 		w := httptest.NewRecorder()
 		handler.ServeHTTP(w, r)
@@ -154,29 +150,21 @@ func TestEveryRouteAsksWhoCalls(t *testing.T) {
 		}
 		return ""
 	}
-	seen := 0
-	err := chi.Walk(mux, func(method, pattern string, _ http.Handler, _ ...func(http.Handler) http.Handler) error {
-		if method == http.MethodHead {
-			return nil
+	for route, a := range routeAccess(t) {
+		if strings.HasPrefix(route, "HEAD ") { // no body has the code
+			continue
 		}
-		seen++
-		route := method + " " + pattern
-		a, ok := accessOf(route)
-		if !ok {
-			t.Errorf("%s has no row", route)
-			return nil
-		}
-		if a.anybody {
+		if a.public {
 			if got := refused(route, ""); got != "" {
 				t.Errorf("%s is open, and answers %s", route, got)
 			}
-			return nil
+			continue
 		}
 		g.rights, g.roles = nil, nil
 		if got := refused(route, ""); got != problem.CodeUnauthenticated {
 			t.Errorf("%s without a login: %q", route, got)
 		}
-		if a.admin || len(a.rights) > 0 {
+		if a.admin || a.op != 0 {
 			if got := refused(route, "Bearer alice"); got != problem.CodeForbidden {
 				t.Errorf("%s without a right: %q", route, got)
 			}
@@ -184,16 +172,9 @@ func TestEveryRouteAsksWhoCalls(t *testing.T) {
 		if a.admin {
 			g.roles = []string{auth.AdminRole}
 		}
-		g.rights = map[right]bool{}
-		for _, need := range a.rights {
-			g.rights[right{op: need.op, on: need.on}] = true
-		}
-		if got := refused(route, "Bearer alice"); got != "" && a.more == "" {
+		g.rights = map[permission]bool{a.permission: true}
+		if got := refused(route, "Bearer alice"); got != "" && a.note == "" {
 			t.Errorf("%s with just its right: %q", route, got)
 		}
-		return nil
-	})
-	if err != nil || seen < 40 {
-		t.Errorf("%d routes: %v", seen, err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/api/gen"
@@ -182,70 +183,56 @@ func (s *Server) EndRestore(
 	return gen.EndRestore204Response{}, nil
 }
 
-// getBackupPoint tells where a partition ends, and what its leader remembers.
-func (s *Server) getBackupPoint(w http.ResponseWriter, r *http.Request) {
+// getBackupPoint returns where a partition ends, and its leader's state at that offset.
+func (s *Server) getBackupPoint(w http.ResponseWriter, r *http.Request) error {
+	p, err := s.findPartition(r)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
-	t, number, _, err := s.partitionOf(r, nil)
-	var at replica.Point
-	if err == nil {
-		at, err = s.broker.BackupPoint(ctx, t.Name, number)
-	}
+	at, err := s.broker.BackupPoint(ctx, p.topic, p.partition)
 	if err != nil {
-		problem.Write(w, r, err)
-		return
+		return err
 	}
-	h := w.Header()
-	h["Cache-Control"] = []string{cacheNever}
-	h["Content-Type"] = []string{response.TypeOctetStream}
-	h["Content-Length"] = []string{itoa(int64(len(at.State)))}
-	h["Log-Start-Offset"] = []string{itoa(at.LogStart)}
-	h["Log-High-Watermark"] = []string{itoa(at.End)}
-	h["Log-Leader-Epoch"] = []string{itoa(int64(at.LeaderEpoch))}
-	_, _ = w.Write(at.State) // the client has gone
+	w.Header().Set("Log-High-Watermark", itoa(at.End))
+	writeBackupData(w, response.TypeOctetStream, at.LogStart, at.LeaderEpoch, at.State)
+	return nil
 }
 
-// copyBytes is about how much of a copy one answer has.
+// copyBytes is the approximate size of a response of getCopy.
 const copyBytes = 8 << 20
 
-// getCopy gives out this node's own copy of a partition.
-func (s *Server) getCopy(w http.ResponseWriter, r *http.Request) { s.writeCopy(w, r, s.broker) }
-
-func (s *Server) readCopy(r *http.Request, data LocalData) (c server.Copy, err error) {
-	name, err := request.PathTopic(r)
-	if err != nil {
-		return c, err
-	}
-	number, err := request.PathPartition(r)
-	if err != nil {
-		return c, err
-	}
-	p := opParams{known: []string{"offset"}, n: partition.NoOffset, now: s.now}
-	if err := request.ParseQuery(r.URL.RawQuery, &p); err != nil {
-		return c, err
-	}
-	return data.Copy(name, number, p.n, copyBytes)
+// getCopy returns the handler that exports this node's own replica of a partition.
+func (s *Server) getCopy(data LocalData) http.HandlerFunc {
+	return handle(func(w http.ResponseWriter, r *http.Request) error {
+		p, err := s.parsePartitionRequest(r, "offset")
+		if err != nil {
+			return err
+		}
+		c, err := data.Copy(p.topic, p.partition, p.n, copyBytes)
+		if err != nil {
+			return err
+		}
+		w.Header().Set("Log-End-Offset", itoa(c.End))
+		writeBackupData(w, response.TypeRecordBatch, c.Start, c.LeaderEpoch, c.Batches)
+		return nil
+	})
 }
 
-func (s *Server) writeCopy(w http.ResponseWriter, r *http.Request, data LocalData) {
-	c, err := s.readCopy(r, data)
-	if err != nil {
-		problem.Write(w, r, err)
-		return
-	}
+func writeBackupData(w http.ResponseWriter, mediaType string, logStart int64, leaderEpoch int32, body []byte) {
 	h := w.Header()
-	h["Cache-Control"] = []string{cacheNever}
-	h["Content-Type"] = []string{response.TypeRecordBatch}
-	h["Content-Length"] = []string{itoa(int64(len(c.Batches)))}
-	h["Log-Start-Offset"] = []string{itoa(c.Start)}
-	h["Log-End-Offset"] = []string{itoa(c.End)}
-	h["Log-Leader-Epoch"] = []string{itoa(int64(c.LeaderEpoch))}
-	_, _ = w.Write(c.Batches) // the client has gone
+	h.Set("Cache-Control", cacheNever)
+	h.Set("Content-Type", mediaType)
+	h.Set("Content-Length", itoa(int64(len(body))))
+	h.Set("Log-Start-Offset", itoa(logStart))
+	h.Set("Log-Leader-Epoch", itoa(int64(leaderEpoch)))
+	_, _ = w.Write(body) // fails only if the client has disconnected
 }
 
 // putRestore prepares a partition for its records.
-func (s *Server) putRestore(w http.ResponseWriter, r *http.Request) {
-	s.restore(w, r, "start", func(ctx context.Context, t string, p int32, start int64) (int64, error) {
+func (s *Server) putRestore(w http.ResponseWriter, r *http.Request) error {
+	return s.restore(w, r, "start", func(ctx context.Context, t string, p int32, start int64) (int64, error) {
 		if media := request.BodyType(r); media != response.TypeOctetStream && r.ContentLength != 0 {
 			return 0, request.UnsupportedType(r, response.TypeOctetStream)
 		}
@@ -258,8 +245,8 @@ func (s *Server) putRestore(w http.ResponseWriter, r *http.Request) {
 }
 
 // postRestore appends batches of a backup.
-func (s *Server) postRestore(w http.ResponseWriter, r *http.Request) {
-	s.restore(w, r, "", func(ctx context.Context, t string, p int32, _ int64) (int64, error) {
+func (s *Server) postRestore(w http.ResponseWriter, r *http.Request) error {
+	return s.restore(w, r, "", func(ctx context.Context, t string, p int32, _ int64) (int64, error) {
 		if request.BodyType(r) != response.TypeRecordBatch {
 			return 0, request.UnsupportedType(r, response.TypeRecordBatch)
 		}
@@ -272,37 +259,33 @@ func (s *Server) postRestore(w http.ResponseWriter, r *http.Request) {
 }
 
 // deleteRestore has a partition led.
-func (s *Server) deleteRestore(w http.ResponseWriter, r *http.Request) {
-	s.restore(w, r, "end", func(ctx context.Context, t string, p int32, end int64) (int64, error) {
+func (s *Server) deleteRestore(w http.ResponseWriter, r *http.Request) error {
+	return s.restore(w, r, "end", func(ctx context.Context, t string, p int32, end int64) (int64, error) {
 		return partition.NoOffset, s.broker.EndRestorePartition(ctx, t, p, end)
 	})
 }
 
-// restore does a step of a partition's restoration, whose answer is the offset
-// that the next begins at, if there is one. param is the parameter that it needs.
+// restore runs one step of restoring a partition. param names the step's required query
+// parameter, if it has one. step returns the offset at which the next step begins, or NoOffset.
 func (s *Server) restore(w http.ResponseWriter, r *http.Request, param string,
 	step func(ctx context.Context, topic string, p int32, at int64) (int64, error),
-) {
+) error {
+	p, err := s.findPartition(r, strings.Fields(param)...)
+	if err != nil {
+		return err
+	}
+	if param != "" && p.n < 0 {
+		return problem.InvalidParameter(param, "is required")
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
-	var known []string
-	if param != "" {
-		known = []string{param}
-	}
-	t, number, p, err := s.partitionOf(r, known)
-	if err == nil && param != "" && p.n < 0 {
-		err = problem.InvalidParameter(param, "is required")
-	}
-	next := int64(partition.NoOffset)
-	if err == nil {
-		next, err = step(ctx, t.Name, number, p.n)
-	}
+	next, err := step(ctx, p.topic, p.partition, p.n)
 	if err != nil {
-		problem.Write(w, r, err)
-		return
+		return err
 	}
 	if next >= 0 {
-		w.Header()["Log-Next-Offset"] = []string{itoa(next)}
+		w.Header().Set("Log-Next-Offset", itoa(next))
 	}
 	w.WriteHeader(http.StatusNoContent)
+	return nil
 }

@@ -90,8 +90,8 @@ func (s *Server) tallied(r *http.Request, who *auth.Identity) *auth.Identity {
 }
 
 // previewRoute records a request that passed its route's checks only because the node is
-// open. first is the resource of the route's first permission.
-func (s *Server) previewRoute(w http.ResponseWriter, r *http.Request, who *auth.Identity, a *access, first auth.Resource) {
+// open. on is the resource of the route's permission.
+func (s *Server) previewRoute(w http.ResponseWriter, r *http.Request, who *auth.Identity, a *access, on auth.Resource) {
 	if who.Known() && (!a.admin || who.Admin()) {
 		return
 	}
@@ -101,10 +101,7 @@ func (s *Server) previewRoute(w http.ResponseWriter, r *http.Request, who *auth.
 	}
 	d := auth.Denial{Who: who, Reason: auth.ReasonAdmin, Protocol: protocolHTTP, Request: middleware.RouteName(w), Served: true}
 	if !who.Known() {
-		d.Reason = anonymousReason(r)
-		if len(a.rights) > 0 {
-			d.Operation, d.Resource = a.rights[0].op, first
-		}
+		d.Reason, d.Operation, d.Resource = anonymousReason(r), a.op, on
 	}
 	audit.RecordDenial(d)
 }

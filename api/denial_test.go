@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/go-chi/chi/v5"
-
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -53,29 +51,26 @@ func TestEveryRouteRecordsItsDenials(t *testing.T) {
 	g := &auditedGuards{}
 	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
 	d.Security = g
-	handler, mux := newServer(d).router(d)
+	handler := New(d)
 	// send returns what a request recorded, and whether it was denied.
 	send := func(method, pattern, header string) ([]auth.Denial, bool) {
-		path := strings.NewReplacer("{topic}", "t", "{partition}", "0", "{offset}", "0", "{node}", "1", "{", "", "}", "").Replace(pattern)
-		r := httptest.NewRequestWithContext(t.Context(), method, "http://localhost"+path, http.NoBody)
+		r := httptest.NewRequestWithContext(t.Context(), method, "http://localhost"+examplePath(pattern), http.NoBody)
 		r.Header.Set("Authorization", header)
 		w := httptest.NewRecorder()
 		g.denials = nil
 		handler.ServeHTTP(w, r)
 		return g.denials, w.Code == http.StatusUnauthorized || w.Code == http.StatusForbidden
 	}
-	routes := 0
-	err := chi.Walk(mux, func(method, pattern string, _ http.Handler, _ ...func(http.Handler) http.Handler) error {
-		routes++
-		a, _ := accessOf(strings.Replace(method, http.MethodHead, http.MethodGet, 1) + " " + pattern)
-		if method+" "+pattern == "DELETE /v1/transactions/{id}" { // its handler checks this, since the id is not alice's
-			a.rights = []right{{auth.Write, auth.TransactionalID, "id"}}
+	for route, a := range routeAccess(t) {
+		method, pattern, _ := strings.Cut(route, " ")
+		if route == "DELETE /v1/transactions/{id}" { // its handler checks this, since the id is not alice's
+			a.permission = permission{auth.Write, auth.TransactionalID}
 		}
 		var lacks auth.Reason
 		switch {
 		case a.admin:
 			lacks = auth.ReasonAdmin
-		case len(a.rights) > 0:
+		case a.op != 0:
 			lacks = auth.ReasonACL
 		}
 		for _, c := range []struct {
@@ -86,7 +81,7 @@ func TestEveryRouteRecordsItsDenials(t *testing.T) {
 			{"", false, auth.ReasonLogin}, {"Bearer wrong", false, auth.ReasonCredentials},
 			{"Bearer alice", false, lacks}, {"Bearer alice", true, ""},
 		} {
-			if a.anybody {
+			if a.public {
 				c.want = ""
 			}
 			for _, g.open = range []bool{false, true} {
@@ -95,22 +90,18 @@ func TestEveryRouteRecordsItsDenials(t *testing.T) {
 				}
 				got, denied := send(method, pattern, c.header)
 				got = slices.DeleteFunc(got, func(d auth.Denial) bool { return d.Reason == auth.ReasonFiltered && g.open && !c.everything })
-				served := g.open && !a.known
+				served := g.open && !a.strict
 				switch {
 				case denied != (c.want != "" && !served):
 					t.Errorf("%s %s, %+v, open %v: denied is %v", method, pattern, c, g.open, denied)
 				case c.want == "" && len(got) == 0:
 				case len(got) != 1 || got[0].Reason != c.want || got[0].Served != served,
 					got[0].Protocol != "http" || !got[0].Who.Host.IsValid(),
-					c.want == auth.ReasonACL && (got[0].Operation != a.rights[0].op || got[0].Resource.Type != a.rights[0].on),
+					c.want == auth.ReasonACL && (got[0].Operation != a.op || got[0].Resource.Type != a.on),
 					!served && !strings.HasSuffix(got[0].Request, " "+pattern):
 					t.Errorf("%s %s, %+v, open %v: recorded %+v", method, pattern, c, g.open, got)
 				}
 			}
 		}
-		return nil
-	})
-	if err != nil || routes < 80 {
-		t.Errorf("%d routes: %v", routes, err)
 	}
 }

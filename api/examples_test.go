@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -116,54 +117,45 @@ func (a *asReleased) RoundTrip(r *http.Request) (*http.Response, error) {
 func tryAll(t *testing.T, n *servertest.Node, ops map[string]map[string]described) {
 	t.Helper()
 	try(t, n, "PUT /v1/topics/profiles", "application/json", `{"configs":{"cleanup.policy":"compact"}}`)
-	tried := make(map[string]bool)
-	for _, route := range []string{
+	skipped := []string{
+		"DELETE /v1/cluster/nodes/{node}",              // a node can't remove itself
+		"DELETE /v1/tokens/{token}", "DELETE /v1/acls", // their examples name nothing that exists
+		"POST /v1/login/oidc", // a code is valid once; test/servertest does it
+		// Only in an empty cluster: test/servertest does them.
+		"POST /v1/cluster/restore", "DELETE /v1/cluster/restore", "POST /v1/cluster/restore/topics",
+		"PUT /v1/topics/{topic}/partitions/{partition}/restore",
+		"POST /v1/topics/{topic}/partitions/{partition}/restore",
+		"DELETE /v1/topics/{topic}/partitions/{partition}/restore",
+	}
+	order := []string{ // a bare method stands for its operations that are not listed
 		"POST /v1/topics", "PUT /v1/topics/{topic}", "PATCH /v1/topics/{topic}", "POST /v1/topics/{topic}/partitions",
 		"POST /v1/topics/{topic}/partitions/{partition}/records", "POST /v1/topics/{topic}/records",
 		"POST /v1/topics/{topic}/batches", "PUT /v1/topics/{topic}/partitions/{partition}/fence",
 		"PUT /v1/topics/{topic}/keys/{key}", "POST /v1/groups/{group}/poll", "POST /v1/transactions",
 		"PUT /v1/users/{user}", "PATCH /v1/users/{user}", "PUT /v1/users/{user}/password", "POST /v1/tokens", "POST /v1/acls",
 		"POST /v1/acls/check", "PUT /v1/security", "PATCH /v1/quotas", "POST /v1/login", "DELETE /v1/login",
-		"DELETE /v1/logins/{user}", "GET", "HEAD",
+		"DELETE /v1/logins/{user}", "PUT", "POST", "PATCH", "GET", "HEAD", "DELETE",
 		"POST /v1/cluster/nodes/{node}/drain", "DELETE /v1/cluster/nodes/{node}/drain", "POST /v1/cluster/controller",
 		"POST /v1/cluster/elections", "PUT /v1/topics/{topic}/partitions/{partition}/replicas",
 		"DELETE /v1/topics/{topic}/partitions/{partition}/replicas",
 		"DELETE /v1/groups/{group}/members/{member}", "PUT /v1/groups/{group}/offsets", "DELETE /v1/groups/{group}",
 		"DELETE /v1/topics/{topic}/keys/{key}", "DELETE /v1/topics/{topic}/partitions/{partition}/records",
 		"DELETE /v1/topics/{topic}", "DELETE /v1/users/{user}", "DELETE /v1/transactions/{id}",
-	} {
+	}
+	listed := slices.Concat(order, skipped)
+	for _, route := range order {
 		method, only, _ := strings.Cut(route, " ")
 		for path, methods := range ops {
 			op, ok := methods[method]
-			if !ok || only != "" && path != only {
+			if !ok || only != "" && path != only || only == "" && slices.Contains(listed, method+" "+path) {
 				continue
 			}
-			tried[method+" "+path] = true
 			mediaType, body := example(t, op)
 			target := fill(path, op)
 			if before, after, ok := strings.Cut(target, "{id}"); ok {
 				target = before + transactionalID(t, n) + after
 			}
 			try(t, n, method+" "+target, mediaType, body)
-		}
-	}
-	tried["DELETE /v1/cluster/nodes/{node}"] = true                           // a node can't remove itself
-	tried["DELETE /v1/tokens/{token}"], tried["DELETE /v1/acls"] = true, true // their examples name none that there is
-	tried["POST /v1/login/oidc"] = true                                       // a code holds once; test/servertest does it
-	// Only in an empty cluster: test/servertest does.
-	for _, route := range []string{
-		"POST /v1/cluster/restore", "DELETE /v1/cluster/restore", "POST /v1/cluster/restore/topics",
-		"PUT /v1/topics/{topic}/partitions/{partition}/restore",
-		"POST /v1/topics/{topic}/partitions/{partition}/restore",
-		"DELETE /v1/topics/{topic}/partitions/{partition}/restore",
-	} {
-		tried[route] = true
-	}
-	for path, methods := range ops {
-		for method := range methods {
-			if !tried[method+" "+path] {
-				t.Errorf("%s %s was not tried", method, path)
-			}
 		}
 	}
 }

@@ -35,9 +35,9 @@ func (f measured) ServeHTTP(w http.ResponseWriter, _ *http.Request) { f(w) }
 func TestGuardAllocatesNothing(t *testing.T) {
 	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
 	d.Security = &acquainted{
-		guards: guards{rights: map[right]bool{{op: auth.Write, on: auth.Topic}: true}}, who: auth.Identity{Principal: "User:alice"},
+		guards: guards{rights: map[permission]bool{{op: auth.Write, on: auth.Topic}: true}}, who: auth.Identity{Principal: "User:alice"},
 	}
-	judge := newServer(d).guard(http.MethodPost, producePattern)
+	judge := newServer(d).guard(onTopic(auth.Write))
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/topics/t/records", http.NoBody)
 	r.Header.Set("Authorization", "Basic YWxpY2U6cGFzc3dvcmQ=")
 	var n float64

@@ -27,7 +27,7 @@ func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	verbose := r.URL.Query().Has("verbose")
 	if verbose && s.security != nil {
-		if err := s.judge(clusterRight(auth.Describe))(w, r); err != nil {
+		if err := s.admit(w, r, new(onCluster(auth.Describe))); err != nil {
 			problem.Write(w, r, err)
 			return
 		}

@@ -34,7 +34,7 @@ func TestReadyzTellsStrangersNoReasons(t *testing.T) {
 		"why, by a wrong name of it": {query: "?VERBOSE", status: 200, lacks: "raft"},
 	} {
 		d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
-		d.Security = &guards{rights: map[right]bool{{op: tc.right, on: auth.Cluster}: true}}
+		d.Security = &guards{rights: map[permission]bool{{op: tc.right, on: auth.Cluster}: true}}
 		d.Ready = func() []Check { return []Check{{Name: "raft", Err: tc.fails}} }
 		h := New(d)
 		if tc.ops {

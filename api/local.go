@@ -16,7 +16,11 @@ type LocalData interface {
 	Copy(topic string, p int32, from int64, maxBytes int) (server.Copy, error)
 }
 
-const knownPath = "/v1/cluster/backup/known"
+// The routes that NewLocal serves.
+const (
+	knownPath   = "/v1/cluster/backup/known"
+	copyPattern = "/v1/topics/{topic}/partitions/{partition}/copy"
+)
 
 // NewLocal makes the handler of a node that waits for a controller. It has only
 // the two read-only routes of "chronik cluster backup --copies", with the same
@@ -27,15 +31,17 @@ func NewLocal(d Deps, data LocalData) http.Handler {
 	mux.NotFound(func(w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, r, problem.New(problem.CodeNotReady, "the node has not finished starting"))
 	})
-	r := router{Router: mux, server: s, chain: chain}
-	r.Get(knownPath, func(w http.ResponseWriter, r *http.Request) {
-		if err := s.writeJSON(w, s.knownCluster(r.Context(), data)); err != nil {
-			problem.Write(w, r, err)
+	handlers := map[string]http.HandlerFunc{
+		"GET " + knownPath: handle(func(w http.ResponseWriter, r *http.Request) error {
+			return s.writeJSON(w, s.knownCluster(r.Context(), data))
+		}),
+		"GET " + copyPattern: s.getCopy(data),
+	}
+	for _, rt := range s.routes() {
+		if rt.handler = handlers[rt.name]; rt.handler != nil {
+			s.register(mux, chain, rt)
 		}
-	})
-	r.Get("/v1/topics/{topic}/partitions/{partition}/copy", func(w http.ResponseWriter, r *http.Request) {
-		s.writeCopy(w, r, data)
-	})
+	}
 	return chain.Wrap(mux, opsPath)
 }
 

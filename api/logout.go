@@ -18,19 +18,18 @@ type sessionEnder interface {
 var _ sessionEnder = (*security.Service)(nil)
 
 // deleteLogins implements DELETE /v1/logins/{user}.
-func (s *Server) deleteLogins(w http.ResponseWriter, r *http.Request) {
+func (s *Server) deleteLogins(w http.ResponseWriter, r *http.Request) error {
 	ender, ok := s.security.(sessionEnder)
 	if !ok {
-		problem.Write(w, r, problem.New(problem.CodeNotFound, "this node does not support revoking other users' sessions"))
-		return
+		return problem.New(problem.CodeNotFound, "this node does not support revoking other users' sessions")
 	}
 	name, err := request.PathParam(r, "user")
-	if err == nil {
-		err = ender.EndSessionsOf(r.Context(), identityOf(r.Context()), name)
-	}
 	if err != nil {
-		problem.Write(w, r, err)
-		return
+		return err
+	}
+	if err := ender.EndSessionsOf(r.Context(), identityOf(r.Context()), name); err != nil {
+		return err
 	}
 	w.WriteHeader(http.StatusNoContent)
+	return nil
 }

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"net/http"
-	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
@@ -48,21 +47,13 @@ func (s *Server) readAccountOf(r *http.Request, who *auth.Identity) quota.Accoun
 	return s.accountOf(r, who)
 }
 
-// charge admits and counts a request before any of its body is read.
-func (s *Server) charge(r *http.Request, who *auth.Identity, a *access) error {
-	if r.Method == http.MethodPost && len(a.rights) > 0 && a.rights[0].on == auth.Group && strings.HasSuffix(r.URL.Path, "/poll") {
-		return nil // postPoll does it: a rejected poll is still a heartbeat
-	}
-	return s.accountOf(r, who).AdmitRequest(byteQuota(r, a))
-}
-
 // byteQuota is the byte quota of a route that reads or writes the topic in its path.
 func byteQuota(r *http.Request, a *access) string {
 	switch {
-	case len(a.rights) == 0 || a.rights[0].on != auth.Topic:
-	case a.rights[0].op == auth.Write:
+	case a.on != auth.Topic:
+	case a.op == auth.Write:
 		return auth.ProducerByteRate
-	case a.rights[0].op == auth.Read && r.Method != http.MethodHead:
+	case a.op == auth.Read && r.Method != http.MethodHead:
 		return auth.ConsumerByteRate
 	}
 	return ""

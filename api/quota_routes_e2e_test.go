@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"compress/gzip"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -87,11 +88,11 @@ type charged struct {
 	bill
 }
 
-// quotaRows has a row for each route. nil: the route is free.
+// quotaRows has the routes that cost something other than one request. nil: the route is free.
 func quotaRows() map[string]*charged {
 	const topic, partition = "/v1/topics/{topic}", "/v1/topics/{topic}/partitions/{partition}"
 	value := `"value":"` + hundred() + `"`
-	rows := map[string]*charged{
+	return map[string]*charged{
 		"GET /livez": nil, "GET /readyz": nil, "GET /openapi.json": nil, "GET /v1/login/oidc": nil, "POST /v1/login/oidc": nil,
 
 		"POST " + topic + "/records":       {"/v1/topics/w/records?key=k", hundred(), bill{written: 101}},
@@ -100,6 +101,7 @@ func quotaRows() map[string]*charged {
 		"PUT " + topic + "/keys/{key}":     {"/v1/topics/keys/keys/new", hundred(), bill{written: 103}},
 		"DELETE " + topic + "/keys/{key}":  {"/v1/topics/keys/keys/old", "", bill{written: 3}},
 		"POST /v1/transactions":            {"", `{"produce":[{"topic":"w",` + value + `}]}`, bill{written: 100}},
+		"PUT " + partition + "/fence":      {"/v1/topics/w/partitions/0/fence?invalid", "", bill{}},
 		"DELETE " + partition + "/records": {"/v1/topics/w/partitions/0/records?before=0", "", bill{}},
 
 		"GET " + topic + "/records":              {"/v1/topics/r/records?from=earliest&limit=2", "", bill{read: 202}},
@@ -117,27 +119,6 @@ func quotaRows() map[string]*charged {
 		"DELETE " + topic:               {"/v1/topics/doomed", "", bill{partitions: 3}},
 		"POST " + topic + "/partitions": {"/v1/topics/growing/partitions", `{"count":4}`, bill{partitions: 3}},
 	}
-	for path, methods := range map[string]string{ // these cost a request only
-		"/metrics": "GET", "/v1/topics": "GET", topic: "GET PATCH", topic + "/partitions": "GET", partition: "GET",
-		partition + "/offsets": "GET", partition + "/fence": "PUT", partition + "/replicas": "PUT DELETE",
-		partition + "/backup": "GET", partition + "/copy": "GET", partition + "/restore": "PUT POST DELETE",
-		"/v1/groups": "GET", "/v1/groups/{group}": "GET DELETE", "/v1/groups/{group}/lag": "GET",
-		"/v1/groups/{group}/offsets": "GET PUT", "/v1/groups/{group}/members/{member}": "DELETE",
-		"/v1/transactions": "GET", "/v1/transactions/{id}": "GET DELETE",
-		"/v1/cluster": "GET", "/v1/cluster/load": "GET", "/v1/cluster/controller": "POST", "/v1/cluster/elections": "POST",
-		"/v1/cluster/nodes/{node}": "GET DELETE", "/v1/cluster/nodes/{node}/drain": "POST DELETE", "/v1/cluster/backup": "GET",
-		"/v1/cluster/backup/known": "GET", "/v1/cluster/restore": "POST DELETE", "/v1/cluster/restore/topics": "POST",
-		"/v1/login": "GET POST DELETE", "/v1/users": "GET", "/v1/users/{user}": "GET PUT PATCH DELETE",
-		"/v1/logins/{user}":         "DELETE",
-		"/v1/cluster/load/history":  "GET",
-		"/v1/users/{user}/password": "PUT", "/v1/tokens": "GET POST", "/v1/tokens/{token}": "DELETE",
-		"/v1/acls": "GET POST DELETE", "/v1/acls/check": "POST", "/v1/quotas": "GET PATCH", "/v1/security": "GET PUT",
-	} {
-		for method := range strings.FieldsSeq(methods) {
-			rows[method+" "+path] = &charged{target: path + "?invalid"} // rejected by its handler, so nothing changes
-		}
-	}
-	return rows
 }
 
 // Each route is charged what its row says, is rejected by the quotas that it is charged to,
@@ -148,16 +129,18 @@ func TestEveryRouteIsCharged(t *testing.T) {
 	rows, routes := quotaRows(), api.RegisteredRoutes(t)
 	names := strings.NewReplacer("{topic}", "none", "{partition}", "0", "{node}", "9", "{", "", "}", "")
 	for route := range rows {
-		if !slices.Contains(routes, route) {
+		if _, ok := routes[route]; !ok {
 			t.Errorf("%s has a row and is not registered", route)
 		}
 	}
-	for _, route := range routes {
+	for _, route := range slices.Sorted(maps.Keys(routes)) {
 		method, pattern, _ := strings.Cut(route, " ")
 		row, ok := rows[strings.Replace(route, "HEAD ", "GET ", 1)]
+		if !ok && routes[route] {
+			t.Errorf("%s reads or writes a topic, and has no row that says which quotas it is charged to", route)
+		}
 		if !ok {
-			t.Errorf("%s has no row that says which quotas it is charged to", route)
-			continue
+			row = &charged{target: pattern + "?invalid"} // rejected by its handler, so nothing changes
 		}
 		var want bill
 		target, body := pattern, ""

@@ -15,8 +15,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/go-chi/chi/v5"
-
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/response"
@@ -27,15 +25,12 @@ import (
 	"github.com/chroniklog/chronik/server/security"
 )
 
-// RegisteredRoutes lists the router's routes as "METHOD pattern", for tests of whole nodes.
-func RegisteredRoutes(t *testing.T) (routes []string) {
-	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
-	_, mux := newServer(d).router(d)
-	if err := chi.Walk(mux, func(method, pattern string, _ http.Handler, _ ...func(http.Handler) http.Handler) error {
-		routes = append(routes, method+" "+pattern)
-		return nil
-	}); err != nil {
-		t.Fatal(err)
+// RegisteredRoutes maps each route, as "METHOD pattern", to whether it reads or writes the topic in
+// its path. It is for tests of whole nodes.
+func RegisteredRoutes(t *testing.T) map[string]bool {
+	routes := make(map[string]bool)
+	for name, a := range routeAccess(t) {
+		routes[name] = a.on == auth.Topic && (a.op == auth.Read || a.op == auth.Write)
 	}
 	return routes
 }
@@ -110,7 +105,7 @@ func withQuota(t *testing.T, kind string, rate float64, test func(*testing.T, qu
 	defer emptyPools()
 	synctest.Test(t, func(t *testing.T) {
 		l := &limited{quotas: quotaService(t, kind, rate)}
-		l.rights = map[right]bool{{op: auth.Read, on: auth.Topic}: true, {op: auth.Write, on: auth.Topic}: true}
+		l.rights = map[permission]bool{{op: auth.Read, on: auth.Topic}: true, {op: auth.Write, on: auth.Topic}: true}
 		broker := newLogBroker(t)
 		broker.add("t", 1)
 		test(t, quotaNode{broker, testHandler(t, broker, func(d *Deps) { d.Security = l }), l.quotas})
@@ -296,11 +291,11 @@ func TestUploadFarBeyondItsQuotaEnds(t *testing.T) {
 func TestChargingAllocatesNothing(t *testing.T) {
 	for _, kind := range []string{auth.ProducerByteRate, auth.ControllerMutationRate} {
 		l := &limited{quotas: quotaService(t, kind, 1e12)}
-		s, who, a := &Server{security: l}, &auth.Identity{Principal: "User:alice"}, topicRight(auth.Write)
+		s, who, a := &Server{security: l}, &auth.Identity{Principal: "User:alice"}, onTopic(auth.Write)
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody)
 		r.Header.Set(logClientID, "app")
 		if n := testing.AllocsPerRun(100, func() {
-			if err := s.charge(r, who, &a); err != nil {
+			if err := s.accountOf(r, who).AdmitRequest(byteQuota(r, &a)); err != nil {
 				t.Error(err)
 			}
 			p, appended := s.accountOf(r, who), partition.Appended{}

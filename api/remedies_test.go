@@ -3,7 +3,6 @@ package api
 import (
 	"encoding/json"
 	"net/http"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -92,17 +91,17 @@ func TestMistakesNameTheRemedy(t *testing.T) {
 
 func TestSecurityRoutesOfAnOpenNodeNameTheFlag(t *testing.T) {
 	h := New(testDeps(t, &fakeBroker{}))
-	parameter, routes := regexp.MustCompile(`\{\w+\}`), 0
-	readDescription(t).eachOperation(t, func(route string, _ operation) {
-		if a, _ := accessOf(route); !a.known {
-			return
+	routes := 0
+	for route, a := range routeAccess(t) {
+		method, path, _ := strings.Cut(examplePath(route), " ")
+		if !a.strict || method == http.MethodHead {
+			continue
 		}
 		routes++
-		method, path, _ := strings.Cut(parameter.ReplaceAllString(route, "a"), " ")
 		if detail := detailOf(t, h, method, path, ""); !strings.Contains(detail, "--secret-file") {
 			t.Errorf("%s: %s", route, detail)
 		}
-	})
+	}
 	if routes == 0 {
 		t.Error("no route needs authentication")
 	}

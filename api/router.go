@@ -1,63 +1,51 @@
 package api
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/go-chi/chi/v5"
 
-	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/suggest"
 	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/telemetry"
 )
 
-// router is a chi router whose routes pass the inner half of the middleware
-// chain. Registering through it, as the generated code does too, is what gives
-// a route its limits, its span name and its metrics.
-type router struct {
-	chi.Router
-	server   *Server
-	chain    *middleware.Chain
-	shortcut *shortcut
-}
-
-func (rt router) handle(method, pattern string, h http.Handler) {
-	route := rt.chain.Route(rt.server.spec(method, pattern), rt.server.control(method, pattern, h))
-	rt.Router.Method(method, pattern, route)
-	if method == http.MethodGet { // unless it is registered itself, behind this; net/http leaves the body out
-		rt.Router.Method(http.MethodHead, pattern, route)
+// register puts a route behind the inner half of the middleware chain, which gives it its
+// limits, span and metrics, and returns the result.
+func (s *Server) register(mux *chi.Mux, chain *middleware.Chain, rt route) http.Handler {
+	method, pattern := rt.split()
+	spec := middleware.Spec{
+		Method: method, Pattern: pattern, Untraced: opsPath(pattern), Allow: s.guard(rt.access), StreamTypes: rt.input.streamTypes,
 	}
-	if method == http.MethodPost && pattern == producePattern {
-		rt.shortcut.produce = route
+	if method == http.MethodPost || method == http.MethodPut || method == http.MethodPatch {
+		spec.MaxBody = cmp.Or(rt.input.maxBody, s.limits.MaxControlBytes)
 	}
+	h := http.Handler(rt.handler)
+	if method != http.MethodGet && method != http.MethodHead && !rt.input.appends {
+		h = trackWrites(h)
+	}
+	if rt.input.checked {
+		h = s.checkInput(rt.input, h)
+	}
+	h = chain.Route(spec, h)
+	mux.Method(method, pattern, h)
+	if method == http.MethodGet {
+		mux.Method(http.MethodHead, pattern, h) // net/http omits the body
+	}
+	return h
 }
 
-func (rt router) Method(method, pattern string, h http.Handler) { rt.handle(method, pattern, h) }
-
-func (rt router) MethodFunc(method, pattern string, h http.HandlerFunc) {
-	rt.handle(method, pattern, h)
-}
-
-func (rt router) Get(pattern string, h http.HandlerFunc) { rt.handle(http.MethodGet, pattern, h) }
-
-func (rt router) Head(pattern string, h http.HandlerFunc) { rt.handle(http.MethodHead, pattern, h) }
-
-func (rt router) Post(pattern string, h http.HandlerFunc) { rt.handle(http.MethodPost, pattern, h) }
-
-func (rt router) Put(pattern string, h http.HandlerFunc) { rt.handle(http.MethodPut, pattern, h) }
-
-func (rt router) Patch(pattern string, h http.HandlerFunc) { rt.handle(http.MethodPatch, pattern, h) }
-
-func (rt router) Delete(pattern string, h http.HandlerFunc) { rt.handle(http.MethodDelete, pattern, h) }
-
-// Group hands the same kind of router to fn, so that no route escapes.
-func (rt router) Group(fn func(chi.Router)) chi.Router {
-	fn(rt)
-	return rt
+// trackWrites lets problem.Write see whether a failed request has started a write.
+func trackWrites(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h.ServeHTTP(w, r.WithContext(server.TrackWrites(r.Context())))
+	})
 }
 
 // producePattern is the route that shortcut knows.
@@ -89,28 +77,6 @@ func WritesRecord(r *http.Request) bool {
 	return ok
 }
 
-// spec gives each route its limits.
-func (s *Server) spec(method, pattern string) middleware.Spec {
-	spec := middleware.Spec{Method: method, Pattern: pattern, Untraced: opsPath(pattern), Allow: s.guard(method, pattern)}
-	switch method {
-	case http.MethodPost, http.MethodPut, http.MethodPatch:
-		spec.MaxBody = s.limits.MaxControlBytes
-	default:
-		return spec
-	}
-	switch {
-	case strings.HasSuffix(pattern, "/records"), strings.HasSuffix(pattern, "/keys/{key}"):
-		spec.MaxBody = s.limits.MaxRecordBytes
-	case strings.HasSuffix(pattern, "/restore"):
-		spec.MaxBody = maxRestoreBytes
-	case strings.HasSuffix(pattern, "/batches"):
-		spec.MaxBody, spec.StreamTypes = s.limits.MaxBatchBytes, streamTypes
-	case pattern == "/v1/transactions":
-		spec.MaxBody = s.limits.MaxBatchBytes
-	}
-	return spec
-}
-
 // opsPath tells the paths of health, metrics and the description.
 func opsPath(path string) bool {
 	switch path {
@@ -118,34 +84,6 @@ func opsPath(path string) bool {
 		return true
 	}
 	return false
-}
-
-// routes registers everything that openapi.yaml describes.
-func (s *Server) routes(r chi.Router, d Deps) {
-	gen.HandlerWithOptions(
-		gen.NewStrictHandlerWithOptions(s, nil, gen.StrictHTTPServerOptions{
-			RequestErrorHandlerFunc: problem.Write, ResponseErrorHandlerFunc: problem.Write,
-		}),
-		gen.ChiServerOptions{BaseRouter: r, ErrorHandlerFunc: bindingProblem})
-	// Not generated: the released interfaces must not grow.
-	r.Delete("/v1/logins/{user}", s.deleteLogins)
-	r.Get("/v1/cluster/load/history", s.describeLoadHistory)
-	s.dataRoutes(r)
-	r.Get("/openapi.json", s.openapi)
-	if !d.SplitOps {
-		s.opsRoutes(r)
-	}
-}
-
-// opsRoutes registers health and metrics.
-func (s *Server) opsRoutes(r chi.Router) {
-	r.Get("/livez", s.livez)
-	r.Head("/livez", s.livez)
-	r.Get("/readyz", s.readyz)
-	r.Head("/readyz", s.readyz)
-	metrics := s.metrics()
-	r.Get("/metrics", metrics)
-	r.Head("/metrics", metrics)
 }
 
 // anyHost tells whether it is no matter by which name a request came: nobody does
@@ -194,7 +132,15 @@ func (s *Server) router(d Deps) (http.Handler, *chi.Mux) {
 	})
 	mux.MethodNotAllowed(func(w http.ResponseWriter, r *http.Request) { methodProblem(mux, w, r) })
 	front := &shortcut{router: mux}
-	s.routes(router{Router: mux, server: s, chain: chain, shortcut: front}, d)
+	routes := s.routes()
+	if !d.SplitOps {
+		routes = append(routes, s.opsRoutes()...)
+	}
+	for _, rt := range routes {
+		if h := s.register(mux, chain, rt); rt.name == "POST "+producePattern {
+			front.produce = h
+		}
+	}
 	patterns = routePatterns(mux)
 	return chain.Wrap(front, opsPath), mux
 }
@@ -221,7 +167,10 @@ func NewOps(d Deps) http.Handler {
 			"this address serves only /livez, /readyz and /metrics; the API is on the node's --http address"))
 	})
 	mux.MethodNotAllowed(func(w http.ResponseWriter, r *http.Request) { methodProblem(mux, w, r) })
-	s.opsRoutes(mux)
+	for _, rt := range s.opsRoutes() {
+		method, pattern := rt.split()
+		mux.Method(method, pattern, rt.handler)
+	}
 	return mux
 }
 
@@ -245,48 +194,6 @@ func methodProblem(mux *chi.Mux, w http.ResponseWriter, r *http.Request) {
 	e.Detail += suggest.Method(r.Method, mux.Find(chi.NewRouteContext(), allow[0], path), allow)
 	e.Allow = strings.Join(allow, ", ")
 	problem.Write(w, r, e)
-}
-
-// dataRoutes registers the data plane: what writes and reads records. Its
-// paths are described in openapi.yaml; a test compares the two.
-func (s *Server) dataRoutes(r chi.Router) {
-	const (
-		topic     = "/v1/topics/{topic}"
-		partition = topic + "/partitions/{partition}"
-		records   = partition + "/records"
-		record    = records + "/{offset}"
-		key       = topic + "/keys/{key}"
-	)
-	r.Post(topic+"/records", s.postRecord)
-	r.Get(topic+"/records", s.getTopicRecords)
-	r.Post(topic+"/batches", s.postBatches)
-	r.Get("/v1/records", s.getRecords)
-
-	r.Post(records, s.postPartitionRecord)
-	r.Get(records, s.getPartitionRecords)
-	r.Delete(records, s.deleteRecords)
-	r.Get(record, s.getRecord)
-	r.Head(record, s.getRecord)
-	r.Get(partition+"/offsets", s.getOffsets)
-	r.Put(partition+"/fence", s.putFence)
-	r.Get(partition+"/backup", s.getBackupPoint)
-	r.Get(partition+"/copy", s.getCopy)
-	r.Put(partition+"/restore", s.putRestore)
-	r.Post(partition+"/restore", s.postRestore)
-	r.Delete(partition+"/restore", s.deleteRestore)
-
-	r.Post("/v1/groups/{group}/poll", s.postPoll)
-
-	r.Post("/v1/transactions", s.postTransaction)
-	r.Get("/v1/transactions", s.getTransactions)
-	r.Get("/v1/transactions/{id}", s.getTransaction)
-	r.Delete("/v1/transactions/{id}", s.deleteTransaction)
-
-	r.Get(topic+"/keys", s.getKeys)
-	r.Get(key, s.getKey)
-	r.Head(key, s.getKey)
-	r.Put(key, s.putKey)
-	r.Delete(key, s.deleteKey)
 }
 
 // routePatterns lists the router's paths, sorted.

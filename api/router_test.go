@@ -3,6 +3,7 @@ package api
 import (
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/go-chi/chi/v5"
@@ -50,4 +51,23 @@ func TestShortcutAgreesWithTheRouter(t *testing.T) {
 			t.Errorf("%s: %q, the router says %q", path, got, routed)
 		}
 	}
+}
+
+// routeAccess maps each route, as "METHOD pattern", to its access. Each GET route is also there as HEAD.
+func routeAccess(t *testing.T) map[string]access {
+	s, all := newServer(testDeps(t, &fakeBroker{})), make(map[string]access)
+	for _, rt := range append(s.routes(), s.opsRoutes()...) {
+		if pattern, ok := strings.CutPrefix(rt.name, "GET "); ok {
+			all["HEAD "+pattern] = rt.access
+		} else if a, ok := all[rt.name]; ok && a != rt.access {
+			t.Errorf("%s has two different permissions", rt.name)
+		}
+		all[rt.name] = rt.access
+	}
+	return all
+}
+
+// examplePath fills in the parameters of a route's pattern.
+func examplePath(pattern string) string {
+	return strings.NewReplacer("{topic}", "t", "{partition}", "0", "{offset}", "0", "{node}", "1", "{", "", "}", "").Replace(pattern)
 }

@@ -43,13 +43,14 @@ func TestSpecDeclaresAuthentication(t *testing.T) {
 	if want := []string{"http bearer", "http basic"}; !slices.Equal(schemes, want) {
 		t.Errorf("security offers %q, want %q", schemes, want)
 	}
+	routes := routeAccess(t)
 	for path, item := range readDescription(t).Paths {
 		for method, op := range item {
 			if method == "parameters" {
 				continue
 			}
-			a, _ := accessOf(strings.Replace(strings.ToUpper(method), "HEAD", "GET", 1) + " " + path)
-			if public := a.anybody && a.more == ""; public != (lookup(&op, "security") != nil) {
+			a := routes[strings.ToUpper(method)+" "+path]
+			if public := a.public && a.note == ""; public != (lookup(&op, "security") != nil) {
 				t.Errorf("%s %s: exactly the operations that ignore credentials must have `security: []`", method, path)
 			}
 		}

@@ -343,7 +343,7 @@ func BodyType(r *http.Request) string {
 	return strings.ToLower(strings.TrimSpace(v))
 }
 
-func UnsupportedType(r *http.Request, types ...string) error {
+func UnsupportedType(r *http.Request, types ...string) *problem.Error {
 	have := "no Content-Type"
 	if v := r.Header.Get("Content-Type"); v != "" {
 		have = "Content-Type " + problem.Clip(v)

@@ -1,0 +1,195 @@
+package api
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/server/auth"
+)
+
+// route is one operation of openapi.yaml; a test compares the two. A GET route also
+// serves HEAD, unless a later row does.
+type route struct {
+	name    string // "METHOD pattern"
+	handler http.HandlerFunc
+	access  access // who may call it
+	input   input  // what is checked before the handler runs
+}
+
+func (rt *route) split() (method, pattern string) {
+	method, pattern, _ = strings.Cut(rt.name, " ")
+	return method, pattern
+}
+
+// routes is the table of all routes, except for opsRoutes. The handlers of g bind the
+// parameters and call the exported method of Server with the same name. Package gen is
+// released and gains no operations, so a new route has a plain handler: see handle.
+func (s *Server) routes() []route {
+	const (
+		topic     = "/v1/topics/{topic}"
+		partition = topic + "/partitions/{partition}"
+		key       = topic + "/keys/{key}"
+		group     = "/v1/groups/{group}"
+		node      = "/v1/cluster/nodes/{node}"
+		user      = "/v1/users/{user}"
+	)
+	g := gen.ServerInterfaceWrapper{
+		Handler: gen.NewStrictHandlerWithOptions(s, nil, gen.StrictHTTPServerOptions{
+			RequestErrorHandlerFunc: problem.Write, ResponseErrorHandlerFunc: problem.Write,
+		}),
+		ErrorHandlerFunc: writeBindingProblem,
+	}
+	var (
+		anyUser       = access{}
+		admin         = access{admin: true}
+		filtered      = anyUser.and("lists only the resources that the user may describe")
+		produces      = onTopic(auth.Write).and("Create on the topic or the cluster if the request creates the topic")
+		describeGroup = onGroup(auth.Describe).and("shows only the topics that the user may describe")
+		commits       = onGroup(auth.Read).and("Read on the topics")
+		ownAccount    = anyUser.strictly().and("the `admin` role to act for another user")
+
+		noInput   = params()
+		aclFilter = params("principal", "operation", "type", "name", "pattern", "host", "deny")
+		raw       = input{} // the handler checks its query and body
+		oneRecord = input{maxBody: s.limits.MaxRecordBytes, appends: true}
+		batches   = input{maxBody: s.limits.MaxBatchBytes, appends: true, streamTypes: streamTypes}
+		restores  = raw.upTo(maxRestoreBytes)
+	)
+	return []route{
+		{"GET /openapi.json", s.openapi, access{public: true}, raw},
+
+		{"GET /v1/topics", g.ListTopics, filtered, params("prefix", "limit", "page_token", "stats")},
+		{"POST /v1/topics", g.CreateTopic, anyUser.and("Create on the topic or the cluster"), jsonBody[gen.TopicSpec]()},
+		{"GET " + topic, g.DescribeTopic, onTopic(auth.Describe), noInput},
+		{
+			"PUT " + topic, g.EnsureTopic, // without Describe, the response would reveal whether the topic exists
+			onTopic(auth.Describe).and("Create on the topic or the cluster if the topic does not exist"), optionalBody[gen.TopicSettings](),
+		},
+		{"PATCH " + topic, g.AlterTopic, onTopic(auth.AlterConfigs), mergePatch[gen.TopicPatch]()},
+		{"DELETE " + topic, g.DeleteTopic, onTopic(auth.Delete), noInput},
+
+		{"GET " + topic + "/partitions", g.ListPartitions, onTopic(auth.Describe), noInput},
+		{"POST " + topic + "/partitions", g.AddPartitions, onTopic(auth.Alter), jsonBody[gen.AddPartitions]()},
+		{"GET " + partition, g.DescribePartition, onTopic(auth.Describe), noInput},
+		{"HEAD " + partition, g.HeadPartition, onTopic(auth.Describe), noInput},
+		{"GET " + partition + "/offsets", handle(s.getOffsets), onTopic(auth.Describe), raw},
+		{"PUT " + partition + "/fence", handle(s.putFence), onTopic(auth.Write), raw},
+		{"PUT " + partition + "/replicas", g.ReassignPartition, onCluster(auth.Alter), jsonBody[gen.Reassignment]()},
+		{"DELETE " + partition + "/replicas", g.CancelReassignment, onCluster(auth.Alter), noInput},
+
+		{"POST " + producePattern, s.postRecord, produces, oneRecord},
+		{"POST " + partition + "/records", s.postPartitionRecord, produces, oneRecord},
+		{"POST " + topic + "/batches", s.postBatches, produces, batches},
+		{"DELETE " + partition + "/records", handle(s.deleteRecords), onTopic(auth.Delete), raw},
+
+		{"GET /v1/records", s.getRecords, anyUser.and("Read on each topic"), raw},
+		{"GET " + topic + "/records", s.getTopicRecords, onTopic(auth.Read), raw},
+		{"GET " + partition + "/records", s.getPartitionRecords, onTopic(auth.Read), raw},
+		{"GET " + partition + "/records/{offset}", s.getRecord, onTopic(auth.Read), raw},
+		{"HEAD " + partition + "/records/{offset}", s.getRecord, onTopic(auth.Read), raw},
+
+		{"GET " + topic + "/keys", s.getKeys, onTopic(auth.Read), raw},
+		{"GET " + key, s.getKey, onTopic(auth.Read), raw},
+		{"HEAD " + key, s.getKey, onTopic(auth.Read), raw},
+		{"PUT " + key, s.putKey, produces, oneRecord},
+		{"DELETE " + key, s.deleteKey, onTopic(auth.Write), input{appends: true}},
+
+		{"GET /v1/groups", g.ListGroups, filtered, params("prefix", "limit", "page_token", "lag")},
+		{"GET " + group, g.DescribeGroup, describeGroup, noInput},
+		{"DELETE " + group, g.DeleteGroup, onGroup(auth.Delete), noInput},
+		{"GET " + group + "/lag", g.GroupLag, describeGroup, noInput},
+		{"GET " + group + "/offsets", g.GroupOffsets, describeGroup, noInput},
+		{"PUT " + group + "/offsets", g.ResetGroup, commits, jsonBody[gen.OffsetReset]()},
+		{"DELETE " + group + "/members/{member}", g.RemoveMember, onGroup(auth.Read), noInput},
+		{"POST " + group + "/poll", s.postPoll, commits.chargedByHandler(), raw}, // a poll over its quota is still a heartbeat
+
+		{"GET /v1/transactions", s.getTransactions, filtered, raw},
+		{
+			"POST /v1/transactions", s.postTransaction,
+			anyUser.and("Write on the topics, Read on the group and its topics"), raw.upTo(s.limits.MaxBatchBytes),
+		},
+		{
+			"GET /v1/transactions/{id}", s.getTransaction,
+			anyUser.and("Describe on the transactional id, unless the user owns the transaction"), raw,
+		},
+		{
+			"DELETE /v1/transactions/{id}", s.deleteTransaction,
+			anyUser.and("Write on the transactional id, unless the user owns the transaction"), raw,
+		},
+
+		{"GET /v1/cluster", g.DescribeCluster, anyUser, noInput},
+		{"GET /v1/cluster/load", g.DescribeLoad, onCluster(auth.Describe), raw},
+		{"GET /v1/cluster/load/history", s.describeLoadHistory, onCluster(auth.Describe), noInput},
+		{"POST /v1/cluster/controller", g.MoveController, onCluster(auth.Alter), jsonBody[gen.ControllerMove]()},
+		{"POST /v1/cluster/elections", g.ElectLeaders, onCluster(auth.Alter), optionalBody[gen.Election]()},
+		{"GET " + node, g.DescribeNode, onCluster(auth.Describe), noInput},
+		{"DELETE " + node, g.RemoveNode, onCluster(auth.Alter), noInput},
+		{"POST " + node + "/drain", g.DrainNode, onCluster(auth.Alter), optionalBody[gen.Drain]()},
+		{"DELETE " + node + "/drain", g.EndDrain, onCluster(auth.Alter), noInput},
+
+		{"GET /v1/cluster/backup", g.BackupCluster, admin, noInput},
+		{"GET " + knownPath, g.KnownCluster, admin, noInput},
+		{"GET " + partition + "/backup", handle(s.getBackupPoint), admin, raw},
+		{"GET " + copyPattern, s.getCopy(s.broker), admin, raw},
+		{"POST /v1/cluster/restore", g.BeginRestore, admin, jsonBody[gen.ClusterRestore]().upTo(maxRestoreBytes)},
+		{"DELETE /v1/cluster/restore", g.EndRestore, admin, noInput},
+		{"POST /v1/cluster/restore/topics", g.RestoreTopic, admin, jsonBody[gen.TopicBackup]()},
+		{"PUT " + partition + "/restore", handle(s.putRestore), admin, restores},
+		{"POST " + partition + "/restore", handle(s.postRestore), admin, restores},
+		{"DELETE " + partition + "/restore", handle(s.deleteRestore), admin, raw},
+
+		{"GET /v1/login", g.WhoAmI, anyUser, noInput},
+		{"POST /v1/login", g.LogIn, ownAccount, noInput},
+		{"DELETE /v1/login", g.LogOutEverywhere, ownAccount, noInput},
+		{"GET /v1/login/oidc", g.DescribeOIDCLogin, access{public: true, strict: true}, raw},
+		{"POST /v1/login/oidc", g.ExchangeOIDCCode, access{public: true, strict: true}, raw},
+		{"DELETE /v1/logins/{user}", handle(s.deleteLogins), admin.strictly(), noInput},
+
+		{"GET /v1/users", g.ListUsers, onCluster(auth.Describe).strictly(), noInput},
+		{"GET " + user, g.DescribeUser, onCluster(auth.Describe).strictly(), noInput},
+		{"PUT " + user, g.CreateUser, admin.strictly(), optionalBody[gen.UserSpec]()},
+		{"PATCH " + user, g.AlterUser, admin.strictly(), jsonBody[gen.UserPatch]()},
+		{"DELETE " + user, g.DeleteUser, admin.strictly(), noInput},
+		{"PUT " + user + "/password", g.SetPassword, ownAccount, optionalBody[gen.PasswordChange]()},
+
+		{"GET /v1/tokens", g.ListTokens, ownAccount, noInput},
+		{"POST /v1/tokens", g.CreateToken, ownAccount, optionalBody[gen.TokenSpec]()},
+		{"DELETE /v1/tokens/{token}", g.DeleteToken, ownAccount, noInput},
+
+		{"GET /v1/acls", g.ListACLs, onCluster(auth.Describe).strictly(), aclFilter},
+		{"POST /v1/acls", g.CreateACL, admin.strictly(), jsonBody[gen.ACL]()},
+		{"DELETE /v1/acls", g.DeleteACLs, admin.strictly(), aclFilter},
+		{"POST /v1/acls/check", g.CheckACL, ownAccount, jsonBody[gen.ACLQuestion]()},
+
+		{"GET /v1/quotas", g.ListQuotas, onCluster(auth.DescribeConfigs).strictly(), noInput},
+		{"PATCH /v1/quotas", g.AlterQuota, onCluster(auth.AlterConfigs).strictly(), jsonBody[gen.QuotaChange]()},
+
+		{"GET /v1/security", g.DescribeSecurity, onCluster(auth.Describe).strictly(), noInput},
+		{"PUT /v1/security", g.ChangeSecurity, admin.strictly(), jsonBody[gen.SecurityChange]()},
+	}
+}
+
+// opsRoutes are health and metrics, which can have an address of their own.
+func (s *Server) opsRoutes() (routes []route) {
+	metrics := s.metrics()
+	for _, method := range []string{http.MethodGet, http.MethodHead} {
+		routes = append(routes,
+			route{method + " /livez", s.livez, access{public: true}, input{}},
+			route{method + " /readyz", s.readyz, access{public: true}.and("Describe on the cluster for `?verbose`"), input{}},
+			route{method + " /metrics", metrics, onCluster(auth.Describe), input{}},
+		)
+	}
+	return routes
+}
+
+// handle adapts a handler that returns an error instead of writing it. The handler must
+// not have written anything when it does.
+func handle(h func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if err := h(w, r); err != nil {
+			problem.Write(w, r, err)
+		}
+	}
+}

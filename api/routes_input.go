@@ -1,0 +1,124 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"math"
+	"net/http"
+
+	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/middleware"
+)
+
+// input says what a route accepts. The zero value leaves all checks to the handler.
+type input struct {
+	maxBody     int64    // of POST, PUT and PATCH; 0: Limits.MaxControlBytes
+	streamTypes []string // media types whose bodies have no size limit
+	// appends means that the route appends records. Its writes are not tracked, because each
+	// append has an outcome of its own, which is unknown once it is staged or forwarded.
+	appends bool
+
+	checked   bool       // checkInput runs before the handler, with the fields below
+	query     []string   // the query parameters
+	body      func() any // returns a value of the JSON body's type; nil: no body
+	optional  bool       // the body may be absent
+	mediaType string     // of the body
+}
+
+// params is the input of a route with these query parameters and no body.
+func params(names ...string) input { return input{checked: true, query: names} }
+
+// jsonBody is the input of a route that requires a JSON body of type T.
+func jsonBody[T any]() input {
+	return input{checked: true, body: func() any { return new(T) }, mediaType: response.TypeJSON}
+}
+
+// optionalBody is jsonBody for a body that may be absent.
+func optionalBody[T any]() input {
+	in := jsonBody[T]()
+	in.optional = true
+	return in
+}
+
+// mergePatch is jsonBody for a JSON merge patch (RFC 7386).
+func mergePatch[T any]() input {
+	in := jsonBody[T]()
+	in.mediaType = typeMergePatch
+	return in
+}
+
+const typeMergePatch = "application/merge-patch+json"
+
+func (in input) upTo(maxBody int64) input {
+	in.maxBody = maxBody
+	return in
+}
+
+// checkInput rejects what the generated code would accept: unknown query parameters, a wrong
+// Content-Type and unknown fields. The handler's context gets a timeout and the caller's identity.
+func (s *Server) checkInput(in input, next http.Handler) http.Handler {
+	return handle(func(w http.ResponseWriter, r *http.Request) error {
+		if err := request.ParseQuery(r.URL.RawQuery, request.KnownParams(in.query)); err != nil {
+			return err
+		}
+		if in.body != nil {
+			if err := in.checkBody(w, r); err != nil {
+				return err
+			}
+		}
+		ctx, cancel := context.WithTimeout(withIdentity(r.Context(), middleware.Identity(w), r.Header.Get(logClientID)), s.limits.AppendTimeout)
+		defer cancel()
+		next.ServeHTTP(w, r.WithContext(reportUnconfirmed(ctx, w)))
+		return nil
+	})
+}
+
+// checkBody reads the whole body, whose size the middleware limits, decodes it strictly and
+// puts it back for the handler.
+func (in *input) checkBody(w http.ResponseWriter, r *http.Request) error {
+	data, err := request.ReadBody(w, r, nil, math.MaxInt64)
+	if err != nil {
+		return err
+	}
+	if len(data) == 0 && in.optional {
+		r.Body = http.NoBody
+		return nil
+	}
+	if media := request.BodyType(r); media != in.mediaType && media != response.TypeJSON { // a merge patch is JSON, too
+		e := request.UnsupportedType(r, in.mediaType)
+		e.Detail += " (with curl, use --json)"
+		return e
+	}
+	if data, err = recordjson.Decode(data, in.body()); err != nil {
+		return err
+	}
+	r.Body = io.NopCloser(bytes.NewReader(data))
+	return nil
+}
+
+// writeBindingProblem reports a parameter that the generated code cannot parse.
+func writeBindingProblem(w http.ResponseWriter, r *http.Request, err error) {
+	var format *gen.InvalidParamFormatError
+	if errors.As(err, &format) {
+		err = problem.InvalidParameter(format.ParamName, "%s", bindingDetail(format.ParamName))
+	}
+	problem.Write(w, r, err)
+}
+
+func bindingDetail(name string) string {
+	switch name {
+	case "node":
+		return "expected a node id, an integer from 1 to 2147483647"
+	case "lag":
+		return "expected lag=true"
+	case "partition", "limit":
+		return "expected an integer from 0 to 2147483647"
+	}
+	return "invalid value"
+}
