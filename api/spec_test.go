@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/chroniklog/chronik/api/client"
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
 )
@@ -263,6 +265,18 @@ func TestGeneratedCodeIsCurrent(t *testing.T) {
 	for _, r := range problem.Table {
 		if !strings.Contains(string(text), fmt.Sprintf("ErrorCode = %q", r.Code)) {
 			t.Errorf("api/gen/control.gen.go lacks the code %s: run make gen", r.Code)
+		}
+	}
+}
+
+// The generated packages are released: their interfaces, which programs may implement, must not grow.
+func TestGeneratedOperationsAreFrozen(t *testing.T) {
+	for typ, want := range map[reflect.Type]int{
+		reflect.TypeFor[gen.StrictServerInterface](): 54,
+		reflect.TypeFor[client.ClientInterface]():    111,
+	} {
+		if typ.NumMethod() != want {
+			t.Errorf("%s has %d methods, want %d: restore include-operation-ids in its config.yaml", typ, typ.NumMethod(), want)
 		}
 	}
 }

@@ -9,38 +9,13 @@ generate:
 output-options:
   skip-prune: false
   nullable-type: false
-  exclude-operation-ids:
-    - getOffsets
-    - readTopic
-    - readTopics
-    - produceRecord
-    - produceBatch
-    - readPartition
-    - produceToPartition
-    - trimPartition
-    - getRecord
-    - headRecord
-    - headKey
-    - setFence
-    - listKeys
-    - getKey
-    - putKey
-    - deleteKey
-    - livez
-    - readyz
-    - headLivez
-    - headReadyz
-    - metrics
-    - openapi
-    - pollGroup
-    - listTransactions
-    - runTransaction
-    - describeTransaction
-    - abortTransaction
-    - backupPoint
-    - readCopy
-    - beginPartitionRestore
-    - restoreBatches
-    - endPartitionRestore
-    - logOutUser
-    - describeLoadHistory
+  # This package is released, so the list is frozen: new operations have plain handlers (see api/routes.go).
+  include-operation-ids: [
+    listTopics, createTopic, describeTopic, ensureTopic, alterTopic, deleteTopic, listPartitions, addPartitions,
+    describePartition, headPartition, reassignPartition, cancelReassignment, listGroups, describeGroup, deleteGroup,
+    groupLag, groupOffsets, resetGroup, removeMember, describeCluster, describeLoad, backupCluster, knownCluster,
+    beginRestore, endRestore, restoreTopic, describeNode, removeNode, drainNode, endDrain, moveController, electLeaders,
+    whoAmI, logIn, logOutEverywhere, describeOIDCLogin, exchangeOIDCCode, listUsers, describeUser, createUser,
+    alterUser, deleteUser, setPassword, listTokens, createToken, deleteToken, listACLs, createACL, deleteACLs, checkACL,
+    listQuotas, alterQuota, describeSecurity, changeSecurity,
+  ]
