@@ -275,3 +275,19 @@ func identityOf(ctx context.Context) *auth.Identity {
 	}
 	return nil
 }
+
+// challenge tells clients how to log in; browsers open a dialog of their own for
+// it, which the console's calls do without. On plain HTTP beyond loopback browsers
+// send no Sec-Fetch-Mode, so that the console marks its calls itself.
+func challenge(w http.ResponseWriter, r *http.Request) {
+	mode := r.Header.Get("Sec-Fetch-Mode")
+	if mode != "cors" && mode != "same-origin" && r.Header.Get("X-Requested-With") == "" {
+		w.Header().Set("WWW-Authenticate", `Basic realm="chronik", charset="UTF-8"`)
+	}
+}
+
+// may reports whether an operation is allowed, for decisions that only shape a response.
+// A negative result is not a denial.
+func (s *Server) may(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
+	return s.security == nil || who != nil && s.security.AllowedQuietly(who, op, on)
+}

@@ -102,13 +102,6 @@ func topicBackups(topics []server.BackupTopic) []gen.TopicBackup {
 	return out
 }
 
-func notNil(m map[string]string) map[string]string {
-	if m == nil {
-		return map[string]string{}
-	}
-	return m
-}
-
 // BeginRestore implements POST /v1/cluster/restore.
 func (s *Server) BeginRestore(
 	ctx context.Context, req gen.BeginRestoreRequestObject,

@@ -2,11 +2,13 @@ package api
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
 )
 
 // clusterAdmin looks at the cluster and changes who does what in it.
@@ -93,55 +95,6 @@ func (s *Server) MoveController(
 	}
 	info := s.broker.Cluster()
 	return gen.MoveController200JSONResponse{Controller: info.Controller, Term: int64(info.RaftTerm)}, nil
-}
-
-// ElectLeaders implements POST /v1/cluster/elections.
-func (s *Server) ElectLeaders(
-	ctx context.Context, req gen.ElectLeadersRequestObject,
-) (gen.ElectLeadersResponseObject, error) {
-	topic := ""
-	if req.Body != nil && req.Body.Topic != nil {
-		if topic = *req.Body.Topic; topic == "" {
-			return nil, problem.InvalidField("topic", "is empty; omit it to select all topics")
-		}
-	}
-	if req.Body != nil && deref(req.Body.DryRun) && !deref(req.Body.Unclean) {
-		return nil, problem.InvalidField("dry_run", "applies only to unclean elections; other elections lose no records")
-	}
-	if req.Body != nil && (req.Body.Partition != nil || deref(req.Body.Unclean) || req.Body.Leader != nil) {
-		return s.electOne(ctx, topic, req.Body)
-	}
-	n, err := s.broker.ElectPreferred(ctx, topic)
-	if err != nil {
-		return nil, err
-	}
-	return gen.ElectLeaders200JSONResponse{Elected: int32(n)}, nil
-}
-
-// electOne elects the leader of one partition.
-func (s *Server) electOne(ctx context.Context, topic string, e *gen.Election,
-) (gen.ElectLeadersResponseObject, error) {
-	unclean := deref(e.Unclean)
-	switch {
-	case topic == "":
-		return nil, problem.InvalidField("topic", "is required for an unclean election and for an election of one partition")
-	case e.Partition == nil:
-		return nil, problem.InvalidField("partition", "is required: an unclean election applies to one partition")
-	case e.Leader != nil && !unclean:
-		return nil, problem.InvalidField("leader", "applies only to unclean elections; the preferred leader is always the first replica")
-	case deref(e.DryRun):
-		return s.planUnclean(ctx, topic, *e.Partition, deref(e.Leader))
-	}
-	var err error
-	if unclean {
-		err = s.broker.ElectUnclean(ctx, topic, *e.Partition, deref(e.Leader))
-	} else {
-		err = s.broker.ElectLeader(ctx, topic, *e.Partition)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return gen.ElectLeaders200JSONResponse{Elected: 1}, nil
 }
 
 // ReassignPartition implements PUT …/partitions/{partition}/replicas.
@@ -245,10 +198,51 @@ func (l Limits) json() gen.Limits {
 	}
 }
 
-// optional is a member that is absent rather than empty.
-func optional(s string) *string {
-	if s == "" {
-		return nil
+// countVisible limits the topic, partition and replica counts to the topics that the
+// caller may describe. Describe on the cluster shows the totals, as the metrics do.
+// The health counts stay cluster-wide: an alert on them must not go silent.
+func (s *Server) countVisible(who *auth.Identity, info *server.ClusterInfo) {
+	if s.may(who, auth.Describe, auth.TheCluster()) {
+		return
 	}
-	return &s
+	info.Topics, info.Partitions, info.Nodes = 0, 0, slices.Clone(info.Nodes)
+	nodes := make(map[server.NodeID]*server.NodeInfo, len(info.Nodes))
+	for i := range info.Nodes {
+		n := &info.Nodes[i]
+		n.Leaders, n.Replicas, n.Leaving = 0, 0, 0
+		nodes[n.ID] = n
+	}
+	for after, more := "", true; more; {
+		var page []server.Topic
+		page, more = s.topicsFor(who, "", after, s.limits.MaxPage)
+		for _, t := range page {
+			after = t.Name
+			info.Topics++
+			info.Partitions += int(t.Partitions)
+			s.countReplicas(t, nodes)
+		}
+	}
+}
+
+// countReplicas adds a topic's partitions to the counts of their nodes.
+func (s *Server) countReplicas(t server.Topic, nodes map[server.NodeID]*server.NodeInfo) {
+	for p := range t.Partitions {
+		state, err := s.broker.PartitionState(t.Name, p)
+		if err != nil {
+			return // deleted since it was listed
+		}
+		for _, id := range state.Replicas {
+			n := nodes[id]
+			if n == nil {
+				continue
+			}
+			n.Replicas++
+			if id == state.Leader {
+				n.Leaders++
+			}
+			if len(state.Target) > 0 && !slices.Contains(state.Target, id) {
+				n.Leaving++
+			}
+		}
+	}
 }

@@ -105,11 +105,3 @@ func partitionJSON(info server.PartitionInfo) gen.Partition {
 	}
 	return out
 }
-
-// nonNil makes an absent list [] in JSON.
-func nonNil[T any](list []T) []T {
-	if list == nil {
-		return []T{}
-	}
-	return list
-}

@@ -3,12 +3,14 @@ package api
 import (
 	"context"
 	"net/http"
-	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/security"
 )
@@ -31,307 +33,6 @@ type securityAdmin interface {
 	// AsAdmin has an administrator change entries of the security data by do, which is
 	// repeated when others have changed by what he was judged: meta.ErrOvertaken.
 	AsAdmin(ctx context.Context, who *auth.Identity, what string, do func(while []meta.EntryAt) error) error
-}
-
-func unixTime(ms int64) *time.Time {
-	if ms == 0 {
-		return nil
-	}
-	t := time.UnixMilli(ms).UTC()
-	return &t
-}
-
-// WhoAmI implements GET /v1/login.
-func (s *Server) WhoAmI(ctx context.Context, _ gen.WhoAmIRequestObject) (gen.WhoAmIResponseObject, error) {
-	if s.security == nil { // a node without users knows nobody, and refuses nobody
-		return gen.WhoAmI200JSONResponse{Principal: auth.Anonymous, Roles: []string{}}, nil
-	}
-	who, a := identityOf(ctx), s.security.Accounts()
-	return gen.WhoAmI200JSONResponse{
-		Principal: who.Principal, Roles: nonNil(who.Roles), Token: optional(who.Token), ExpiresAt: unixTime(who.ExpiresMs),
-		Enforced: s.loginRequired(), Accounts: a.Populated(),
-	}, nil
-}
-
-// LogIn implements POST /v1/login.
-func (s *Server) LogIn(ctx context.Context, _ gen.LogInRequestObject) (gen.LogInResponseObject, error) {
-	token, expires, err := s.security.Session(identityOf(ctx))
-	if err != nil {
-		return nil, err
-	}
-	return gen.LogIn201JSONResponse{Token: token, ExpiresAt: expires.UTC()}, nil
-}
-
-// LogOutEverywhere implements DELETE /v1/login.
-func (s *Server) LogOutEverywhere(
-	ctx context.Context, _ gen.LogOutEverywhereRequestObject,
-) (gen.LogOutEverywhereResponseObject, error) {
-	return gen.LogOutEverywhere204Response{}, s.security.EndSessions(ctx, identityOf(ctx))
-}
-
-func userJSON(u *auth.User) gen.User {
-	out := gen.User{
-		Name: u.Name, Roles: nonNil(u.Roles), Password: gen.None, CreatedAt: time.UnixMilli(u.CreatedMs).UTC(),
-		PasswordChangedAt: unixTime(u.ChangedMs),
-	}
-	switch {
-	case u.Credentials == nil:
-	case u.Credentials.Digest != nil:
-		out.Password = gen.Made
-	default:
-		out.Password = gen.Chosen
-	}
-	return out
-}
-
-// ListUsers implements GET /v1/users.
-func (s *Server) ListUsers(context.Context, gen.ListUsersRequestObject) (gen.ListUsersResponseObject, error) {
-	out := gen.ListUsers200JSONResponse{Users: []gen.User{}}
-	for _, u := range s.security.Accounts().Users() {
-		out.Users = append(out.Users, userJSON(u))
-	}
-	return out, nil
-}
-
-func (s *Server) user(name string) (gen.User, error) {
-	u := s.security.Accounts().User(name)
-	if u == nil {
-		return gen.User{}, problem.New(problem.CodeUnknownUser, "user %s does not exist", problem.Quote(name))
-	}
-	return userJSON(u), nil
-}
-
-// DescribeUser implements GET /v1/users/{user}.
-func (s *Server) DescribeUser(_ context.Context, req gen.DescribeUserRequestObject) (gen.DescribeUserResponseObject, error) {
-	u, err := s.user(req.User)
-	return gen.DescribeUser200JSONResponse(u), err
-}
-
-// CreateUser implements PUT /v1/users/{user}.
-func (s *Server) CreateUser(ctx context.Context, req gen.CreateUserRequestObject) (gen.CreateUserResponseObject, error) {
-	var body gen.UserSpec
-	if req.Body != nil {
-		body = *req.Body
-	}
-	made, err := s.security.CreateUser(ctx, identityOf(ctx), security.UserSpec{
-		Name: req.User, Roles: deref(body.Roles), Password: deref(body.Password), NoPassword: deref(body.NoPassword),
-	})
-	if err != nil {
-		return nil, err
-	}
-	return gen.CreateUser201JSONResponse{Name: req.User, Roles: nonNil(deref(body.Roles)), Password: optional(made)}, nil
-}
-
-// AlterUser implements PATCH /v1/users/{user}.
-func (s *Server) AlterUser(ctx context.Context, req gen.AlterUserRequestObject) (gen.AlterUserResponseObject, error) {
-	if err := s.security.SetRoles(ctx, identityOf(ctx), req.User, req.Body.Roles); err != nil {
-		return nil, err
-	}
-	u, err := s.user(req.User)
-	return gen.AlterUser200JSONResponse(u), err
-}
-
-// DeleteUser implements DELETE /v1/users/{user}.
-func (s *Server) DeleteUser(ctx context.Context, req gen.DeleteUserRequestObject) (gen.DeleteUserResponseObject, error) {
-	return gen.DeleteUser204Response{}, s.security.DeleteUser(ctx, identityOf(ctx), req.User)
-}
-
-// SetPassword implements PUT /v1/users/{user}/password.
-func (s *Server) SetPassword(ctx context.Context, req gen.SetPasswordRequestObject) (gen.SetPasswordResponseObject, error) {
-	var body gen.PasswordChange
-	if req.Body != nil {
-		body = *req.Body
-	}
-	made, err := s.security.SetPassword(ctx, identityOf(ctx), req.User, security.PasswordSpec{
-		Old: deref(body.OldPassword), New: deref(body.Password),
-	})
-	return gen.SetPassword200JSONResponse{Password: optional(made)}, err
-}
-
-func grantsJSON(scope []auth.Grant) *[]gen.Grant {
-	if len(scope) == 0 {
-		return nil
-	}
-	out := make([]gen.Grant, len(scope))
-	for i, g := range scope {
-		out[i] = gen.Grant{Type: g.Pattern.Type.String(), Name: g.Pattern.Name, Pattern: patternJSON(g.Pattern.Kind)}
-		for _, op := range g.Operations {
-			out[i].Operations = append(out[i].Operations, op.String())
-		}
-	}
-	return &out
-}
-
-func patternJSON(k auth.PatternType) *gen.PatternType {
-	kind := gen.Literal
-	if k == auth.Prefixed {
-		kind = gen.Prefixed
-	}
-	return &kind
-}
-
-// pattern reads what a rule or a grant is about.
-func pattern(kind, name string, p *gen.PatternType) (out auth.Pattern, err error) {
-	out = auth.Pattern{Name: name, Kind: auth.Literal}
-	if out.Type, err = auth.ParseResourceType(kind); err != nil {
-		return out, problem.InvalidField("type", "%s", err)
-	}
-	if p != nil && *p == gen.Prefixed {
-		out.Kind = auth.Prefixed
-	}
-	return out, nil
-}
-
-// ListTokens implements GET /v1/tokens.
-func (s *Server) ListTokens(ctx context.Context, _ gen.ListTokensRequestObject) (gen.ListTokensResponseObject, error) {
-	who := identityOf(ctx)
-	out := gen.ListTokens200JSONResponse{Tokens: []gen.Token{}}
-	for _, t := range s.security.Accounts().Tokens() {
-		if who.Admin() || t.Owner == who.User() {
-			out.Tokens = append(out.Tokens, gen.Token{
-				Id: t.ID, Owner: t.Owner, Note: optional(t.Note), Scope: grantsJSON(t.Scope),
-				CreatedAt: time.UnixMilli(t.CreatedMs).UTC(), ExpiresAt: unixTime(t.ExpiresMs),
-			})
-		}
-	}
-	return out, nil
-}
-
-// CreateToken implements POST /v1/tokens.
-func (s *Server) CreateToken(ctx context.Context, req gen.CreateTokenRequestObject) (gen.CreateTokenResponseObject, error) {
-	var body gen.TokenSpec
-	if req.Body != nil {
-		body = *req.Body
-	}
-	spec := security.TokenSpec{Owner: deref(body.Owner), Note: deref(body.Note)}
-	for _, g := range deref(body.Scope) {
-		p, err := pattern(g.Type, g.Name, g.Pattern)
-		if err != nil {
-			return nil, err
-		}
-		grant := auth.Grant{Pattern: p}
-		for _, name := range g.Operations {
-			op, err := auth.ParseOperation(name)
-			if err != nil {
-				return nil, problem.InvalidField("scope.operations", "%s", err)
-			}
-			grant.Operations = append(grant.Operations, op)
-		}
-		spec.Scope = append(spec.Scope, grant)
-	}
-	switch seconds := body.ExpiresInSeconds; {
-	case seconds == nil:
-	case *seconds == 0:
-		spec.Expires = security.Never
-	case *seconds > maxTokenSeconds:
-		return nil, problem.InvalidField("expires_in_seconds", "expected at most %d, or 0 for a token that never expires", maxTokenSeconds)
-	default:
-		spec.Expires = time.Duration(*seconds) * time.Second
-	}
-	token, t, err := s.security.CreateToken(ctx, identityOf(ctx), spec)
-	if err != nil {
-		return nil, err
-	}
-	return gen.CreateToken201JSONResponse{Id: t.ID, Token: token, ExpiresAt: unixTime(t.ExpiresMs)}, nil
-}
-
-// maxTokenSeconds is a hundred years.
-const maxTokenSeconds = 100 * 366 * 24 * 3600
-
-// DeleteToken implements DELETE /v1/tokens/{token}.
-func (s *Server) DeleteToken(ctx context.Context, req gen.DeleteTokenRequestObject) (gen.DeleteTokenResponseObject, error) {
-	return gen.DeleteToken204Response{}, s.security.DeleteToken(ctx, identityOf(ctx), req.Token)
-}
-
-func aclJSON(a auth.ACL) gen.ACL {
-	out := gen.ACL{
-		Principal: a.Principal, Operation: a.Operation.String(), Type: a.Type.String(), Name: a.Name, Pattern: patternJSON(a.Kind),
-	}
-	if a.Host != "*" {
-		out.Host = &a.Host
-	}
-	if a.Deny {
-		out.Deny = &a.Deny
-	}
-	return out
-}
-
-func aclsJSON(list []auth.ACL) gen.ACLList {
-	out := gen.ACLList{Acls: make([]gen.ACL, len(list))}
-	for i, a := range list {
-		out.Acls[i] = aclJSON(a)
-	}
-	return out
-}
-
-// aclFilter makes a filter of the query; named tells whether it names anything.
-func aclFilter(p gen.ListACLsParams) (match func(auth.ACL) bool, named bool, err error) {
-	var op auth.Operation
-	var on auth.ResourceType
-	if p.Operation != nil {
-		if op, err = auth.ParseOperation(*p.Operation); err != nil {
-			return nil, false, problem.InvalidParameter("operation", "%s", err)
-		}
-	}
-	if p.Type != nil {
-		if on, err = auth.ParseResourceType(*p.Type); err != nil {
-			return nil, false, problem.InvalidParameter("type", "%s", err)
-		}
-	}
-	if p.Pattern != nil && !p.Pattern.Valid() {
-		return nil, false, problem.InvalidParameter("pattern", "expected literal or prefixed, got %s", problem.Quote(string(*p.Pattern)))
-	}
-	return func(a auth.ACL) bool {
-		return is(p.Principal, a.Principal) && (op == 0 || a.Operation == op) && (on == 0 || a.Type == on) &&
-			is(p.Name, a.Name) && is(p.Pattern, *patternJSON(a.Kind)) && is(p.Host, a.Host) && is(p.Deny, a.Deny)
-	}, p.Principal != nil || op != 0 || on != 0 || p.Name != nil, nil
-}
-
-// is tells whether a property is the wanted one; nil: any is.
-func is[T comparable](wanted *T, have T) bool { return wanted == nil || *wanted == have }
-
-// ListACLs implements GET /v1/acls.
-func (s *Server) ListACLs(_ context.Context, req gen.ListACLsRequestObject) (gen.ListACLsResponseObject, error) {
-	match, _, err := aclFilter(req.Params)
-	if err != nil {
-		return nil, err
-	}
-	list := slices.DeleteFunc(s.security.Accounts().ACLs(), func(a auth.ACL) bool { return !match(a) })
-	return gen.ListACLs200JSONResponse(aclsJSON(list)), nil
-}
-
-// CreateACL implements POST /v1/acls.
-func (s *Server) CreateACL(ctx context.Context, req gen.CreateACLRequestObject) (gen.CreateACLResponseObject, error) {
-	b := req.Body
-	p, err := pattern(b.Type, b.Name, b.Pattern)
-	if err != nil {
-		return nil, err
-	}
-	op, err := auth.ParseOperation(b.Operation)
-	if err != nil {
-		return nil, problem.InvalidField("operation", "%s", err)
-	}
-	rule := auth.ACL{Pattern: p, Principal: b.Principal, Host: "*", Operation: op, Deny: deref(b.Deny)}
-	if b.Host != nil {
-		rule.Host = *b.Host
-	}
-	if err := s.security.AddACL(ctx, identityOf(ctx), rule); err != nil {
-		return nil, err
-	}
-	return gen.CreateACL201JSONResponse(aclJSON(rule)), nil
-}
-
-// DeleteACLs implements DELETE /v1/acls.
-func (s *Server) DeleteACLs(ctx context.Context, req gen.DeleteACLsRequestObject) (gen.DeleteACLsResponseObject, error) {
-	match, named, err := aclFilter(gen.ListACLsParams(req.Params))
-	if err == nil && !named {
-		err = problem.New(problem.CodeBadRequest, "select the ACLs with at least one of principal, operation, type and name")
-	}
-	if err != nil {
-		return nil, err
-	}
-	gone, err := s.security.DeleteACLs(ctx, identityOf(ctx), match)
-	return gen.DeleteACLs200JSONResponse(aclsJSON(gone)), err
 }
 
 func (s *Server) quotas() gen.QuotaList {
@@ -379,12 +80,47 @@ func (s *Server) ChangeSecurity(
 	return gen.ChangeSecurity200JSONResponse(s.securityState()), nil
 }
 
-// challenge tells clients how to log in; browsers open a dialog of their own for
-// it, which the console's calls do without. On plain HTTP beyond loopback browsers
-// send no Sec-Fetch-Mode, so that the console marks its calls itself.
-func challenge(w http.ResponseWriter, r *http.Request) {
-	mode := r.Header.Get("Sec-Fetch-Mode")
-	if mode != "cors" && mode != "same-origin" && r.Header.Get("X-Requested-With") == "" {
-		w.Header().Set("WWW-Authenticate", `Basic realm="chronik", charset="UTF-8"`)
+// securityState is the cluster's state and this node's denials.
+func (s *Server) securityState() gen.SecurityState {
+	a := s.security.Accounts()
+	out := gen.SecurityState{
+		Enforced: a.Policy.Enforced, Users: int32(len(a.Users())), Administrators: nonNil(a.Admins()), Refusals: []gen.Refusal{},
+		NodeId: new(int32(s.broker.Cluster().NodeID)),
 	}
+	if table, ok := s.security.(interface{ RefusalsDropped() int }); ok {
+		out.RefusalsDropped = new(int64(table.RefusalsDropped()))
+	}
+	if t, err := s.broker.Topic(server.AuditTopic); err == nil && !t.Internal {
+		out.Warnings = &[]string{
+			"audit events are only in the nodes' logs, because a client created the topic __audit; " +
+				"copy its records if you need them, then run: chronik topic delete __audit",
+		}
+	}
+	for _, r := range s.security.Refusals() {
+		row := gen.Refusal{
+			Principal: r.Principal, Host: r.Host.String(), LastAt: r.Last.UTC(), Count: int64(r.Count), Served: new(r.Served),
+			Reason: optional(string(r.Reason)), Token: optional(r.Token), Protocol: optional(r.Protocol), Request: optional(r.Request),
+			Advice: optional(r.Advice),
+		}
+		if r.Operation != 0 {
+			row.Operation, row.Type, row.Name = r.Operation.String(), r.Resource.Type.String(), r.Resource.Name
+		}
+		out.Refusals = append(out.Refusals, row)
+	}
+	return out
+}
+
+const logUnconfirmedNodes = "Log-Unconfirmed-Nodes"
+
+// reportUnconfirmed has the response name the nodes that have not confirmed a security
+// change. The status stays a success: the change is stored, and the body may have the
+// only copy of a new password.
+func reportUnconfirmed(ctx context.Context, w http.ResponseWriter) context.Context {
+	return security.OnUnconfirmed(ctx, func(nodes []int32) {
+		ids := make([]string, len(nodes))
+		for i, node := range nodes {
+			ids[i] = strconv.Itoa(int(node))
+		}
+		w.Header().Set(logUnconfirmedNodes, strings.Join(ids, ", "))
+	})
 }

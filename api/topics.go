@@ -2,10 +2,8 @@ package api
 
 import (
 	"context"
-	"encoding/base64"
 	"math"
 	"net/url"
-	"strings"
 
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -13,12 +11,6 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 )
-
-// defaultPage is the page of a list when the request names none.
-const defaultPage = 100
-
-// pagePrefix marks page tokens, so that a later form can be told from it.
-const pagePrefix = "1:"
 
 // ListTopics implements GET /v1/topics.
 func (s *Server) ListTopics(
@@ -89,24 +81,6 @@ func (s *Server) without(who *auth.Identity, t server.Topic) server.Topic {
 		t.Configs = nil
 	}
 	return t
-}
-
-// pageToken names the last topic of a page. It stays valid when topics come
-// and go in between.
-func pageToken(name string) string {
-	return base64.RawURLEncoding.EncodeToString([]byte(pagePrefix + name))
-}
-
-func parsePageToken(token string) (string, error) {
-	text, err := base64.RawURLEncoding.DecodeString(token)
-	name, ok := strings.CutPrefix(string(text), pagePrefix)
-	if err != nil || !ok {
-		return "", &problem.Error{
-			Code: problem.CodeInvalidPageToken, Detail: "page_token: pass the next_page_token of the previous page unchanged",
-			Members: problem.Members{Parameter: "page_token"},
-		}
-	}
-	return name, nil
 }
 
 // CreateTopic implements POST /v1/topics.
@@ -307,10 +281,21 @@ func (s *Server) described(who *auth.Identity, t server.Topic) gen.Topic {
 	return out
 }
 
-func deref[T any](p *T) T {
-	if p == nil {
-		var zero T
-		return zero
+// topicMeasurer is a Broker that reports the size of many topics in one call.
+type topicMeasurer interface {
+	TopicStats(ctx context.Context, topics []server.Topic) []server.TopicStats
+}
+
+var _ topicMeasurer = (*server.Broker)(nil)
+
+// addStats sets the stats of out, the JSON form of topics. Like the partition list, which
+// has the same numbers, it requires only Describe on each topic.
+func (s *Server) addStats(ctx context.Context, topics []server.Topic, out []gen.Topic) {
+	m, ok := s.broker.(topicMeasurer)
+	if !ok {
+		return
 	}
-	return *p
+	for i, stats := range m.TopicStats(ctx, topics) {
+		out[i].Stats = &gen.TopicStats{Records: stats.Records, Bytes: stats.Bytes, UnavailablePartitions: stats.Unavailable}
+	}
 }

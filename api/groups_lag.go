@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 
@@ -11,14 +10,11 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/coordinator"
-	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
 // maxLagAsks bounds the partitions that are asked at once for their offsets.
 const maxLagAsks = 16
-
-func isUnknownGroup(err error) bool { return errors.Is(err, group.ErrUnknownGroup) }
 
 // groupPartitions are the partitions that a group reads or has committed, with
 // their lag and its sum.
@@ -170,4 +166,14 @@ func (s *Server) extents(ctx context.Context, groups []coordinator.Overview) map
 	}
 	wg.Wait()
 	return topics
+}
+
+// GroupLag implements GET /v1/groups/{group}/lag.
+func (s *Server) GroupLag(ctx context.Context, req gen.GroupLagRequestObject) (gen.GroupLagResponseObject, error) {
+	d, err := s.describeGroup(ctx, req.Group)
+	if err != nil {
+		return nil, err
+	}
+	list, lag := s.groupPartitions(ctx, &d)
+	return gen.GroupLag200JSONResponse{Group: req.Group, Lag: lag, Partitions: list}, nil
 }

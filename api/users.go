@@ -1,0 +1,90 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/security"
+)
+
+func userJSON(u *auth.User) gen.User {
+	out := gen.User{
+		Name: u.Name, Roles: nonNil(u.Roles), Password: gen.None, CreatedAt: time.UnixMilli(u.CreatedMs).UTC(),
+		PasswordChangedAt: unixTime(u.ChangedMs),
+	}
+	switch {
+	case u.Credentials == nil:
+	case u.Credentials.Digest != nil:
+		out.Password = gen.Made
+	default:
+		out.Password = gen.Chosen
+	}
+	return out
+}
+
+// ListUsers implements GET /v1/users.
+func (s *Server) ListUsers(context.Context, gen.ListUsersRequestObject) (gen.ListUsersResponseObject, error) {
+	out := gen.ListUsers200JSONResponse{Users: []gen.User{}}
+	for _, u := range s.security.Accounts().Users() {
+		out.Users = append(out.Users, userJSON(u))
+	}
+	return out, nil
+}
+
+func (s *Server) user(name string) (gen.User, error) {
+	u := s.security.Accounts().User(name)
+	if u == nil {
+		return gen.User{}, problem.New(problem.CodeUnknownUser, "user %s does not exist", problem.Quote(name))
+	}
+	return userJSON(u), nil
+}
+
+// DescribeUser implements GET /v1/users/{user}.
+func (s *Server) DescribeUser(_ context.Context, req gen.DescribeUserRequestObject) (gen.DescribeUserResponseObject, error) {
+	u, err := s.user(req.User)
+	return gen.DescribeUser200JSONResponse(u), err
+}
+
+// CreateUser implements PUT /v1/users/{user}.
+func (s *Server) CreateUser(ctx context.Context, req gen.CreateUserRequestObject) (gen.CreateUserResponseObject, error) {
+	var body gen.UserSpec
+	if req.Body != nil {
+		body = *req.Body
+	}
+	made, err := s.security.CreateUser(ctx, identityOf(ctx), security.UserSpec{
+		Name: req.User, Roles: deref(body.Roles), Password: deref(body.Password), NoPassword: deref(body.NoPassword),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return gen.CreateUser201JSONResponse{Name: req.User, Roles: nonNil(deref(body.Roles)), Password: optional(made)}, nil
+}
+
+// AlterUser implements PATCH /v1/users/{user}.
+func (s *Server) AlterUser(ctx context.Context, req gen.AlterUserRequestObject) (gen.AlterUserResponseObject, error) {
+	if err := s.security.SetRoles(ctx, identityOf(ctx), req.User, req.Body.Roles); err != nil {
+		return nil, err
+	}
+	u, err := s.user(req.User)
+	return gen.AlterUser200JSONResponse(u), err
+}
+
+// DeleteUser implements DELETE /v1/users/{user}.
+func (s *Server) DeleteUser(ctx context.Context, req gen.DeleteUserRequestObject) (gen.DeleteUserResponseObject, error) {
+	return gen.DeleteUser204Response{}, s.security.DeleteUser(ctx, identityOf(ctx), req.User)
+}
+
+// SetPassword implements PUT /v1/users/{user}/password.
+func (s *Server) SetPassword(ctx context.Context, req gen.SetPasswordRequestObject) (gen.SetPasswordResponseObject, error) {
+	var body gen.PasswordChange
+	if req.Body != nil {
+		body = *req.Body
+	}
+	made, err := s.security.SetPassword(ctx, identityOf(ctx), req.User, security.PasswordSpec{
+		Old: deref(body.OldPassword), New: deref(body.Password),
+	})
+	return gen.SetPassword200JSONResponse{Password: optional(made)}, err
+}
