@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// significantDigits are the digits of a whole number, without the zeros at its end. They
-// find it where it is not written with these digits in a row.
+// significantDigits are the digits of an integer without trailing zeros. Method in finds
+// spellings of the integer that do not have these digits in a row.
 //
 // What equals 4711 may be 4711.0, 47110e-1 or 4.711e3: all have the digits, some a
 // point between them. A number of more than 15 digits may have others, as

@@ -26,4 +26,10 @@
 // After the first megabyte, a record that lacks a substring which every match must
 // contain, such as x for json.id == "x", is a non-match without evaluation. This
 // skips most batches without reading their records.
+//
+// # Stages
+//
+// Filter tries three stages, the cheapest first. The prefilter (prefilter.go) looks for
+// required substrings in raw bytes. The fast path (fastpath.go) evaluates comparisons of
+// fields with literals. cel-go evaluates everything else, and defines the result.
 package search

@@ -3,7 +3,6 @@ package search
 import (
 	"bytes"
 	"encoding/json"
-	"strings"
 	"testing"
 	"unicode/utf8"
 
@@ -85,17 +84,6 @@ var documents = []string{
 func TestDocumentsAreReadAsEncodingJSONReadsThem(t *testing.T) {
 	for _, text := range documents {
 		sameDocument(t, []byte(text))
-	}
-	for _, depth := range []int{maxDepth, maxDepth + 1} {
-		for _, text := range []string{
-			strings.Repeat("[", depth) + strings.Repeat("]", depth),
-			strings.Repeat(`{"a":`, depth) + "1" + strings.Repeat("}", depth),
-		} {
-			var d document
-			if got := d.open([]byte(text)) == nil; got != json.Valid([]byte(text)) {
-				t.Errorf("%d levels of %.5s: read %v", depth, text, got)
-			}
-		}
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
+
+	"github.com/chroniklog/chronik/server/jsonscan"
 )
 
 // predicate evaluates an expression without cel-go's interpreter, which takes about as long
@@ -444,7 +446,8 @@ func pathTo(e ast.Expr) *path {
 		switch {
 		case e.Kind() == ast.IdentKind:
 			p.root = e.AsIdent()
-			if hasFields := p.root == "json" || p.root == "headers"; hasFields != (len(p.names) > 0) || p.root == "headers" && len(p.names) > 1 {
+			hasFields := p.root == "json" || p.root == "headers"
+			if hasFields != (len(p.names) > 0) || p.root == "headers" && len(p.names) > 1 {
 				return nil
 			}
 			slices.Reverse(p.names)
@@ -512,7 +515,7 @@ func (p *path) read(v *activation) result {
 			v.err = p.missing[last]
 			return failed
 		}
-		v.raw = v.document.rawValue(t.entries.(*objectFields).rows[i].value)
+		v.raw = v.document.rawValue(t.entries.(*objectFields).entries[i].Value)
 	default:
 		return needsCEL
 	}
@@ -525,7 +528,7 @@ func (p *path) object(v *activation, names int) (*table, result) {
 		v.err = err
 		return nil, failed
 	}
-	if v.document.text[v.document.space(0)] != '{' {
+	if v.document.text[jsonscan.Space(v.document.text, 0)] != '{' {
 		return nil, needsCEL
 	}
 	t := &v.document.object
@@ -540,7 +543,7 @@ func (p *path) object(v *activation, names int) (*table, result) {
 			return nil, failed
 		}
 		m := t.entries.(*objectFields)
-		switch v.document.text[m.rows[i].value.from] {
+		switch v.document.text[m.entries[i].Value.From] {
 		case '[':
 			return nil, needsCEL
 		case '{':
@@ -555,8 +558,8 @@ func (p *path) object(v *activation, names int) (*table, result) {
 	return t, yes
 }
 
-func (d *document) rawValue(s span) rawValue {
-	text := d.text[s.from:s.to]
+func (d *document) rawValue(s jsonscan.Span) rawValue {
+	text := d.text[s.From:s.To]
 	switch text[0] {
 	case '"':
 		return rawValue{kind: isQuoted, text: text[1 : len(text)-1]}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strings"
 	"unicode/utf16"
+
+	"github.com/chroniklog/chronik/server/jsonscan"
 )
 
 // byFrequency has the characters of JSON and logs, the most frequent first.
@@ -134,7 +136,7 @@ func (e *escapes) in(b []byte) bool {
 		if i < 0 {
 			return false
 		}
-		if r, ok := unit(b[i:]); ok && (utf16.IsSurrogate(r) || strings.ContainsRune(e.runes, r)) {
+		if r, ok := jsonscan.CodeUnit(b[i:]); ok && (utf16.IsSurrogate(r) || strings.ContainsRune(e.runes, r)) {
 			return true
 		}
 		b = b[i+2:]

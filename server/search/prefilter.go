@@ -299,7 +299,8 @@ func (s scope) containsFold(e ast.Expr, how anchor, literal string, anyCase bool
 	if c.text = newNeedle(literal); anyCase {
 		c.text = newFoldedNeedle(literal)
 	}
-	return []requirement{{anyOf: []condition{c}, infallible: in == inAll || how == anchorBoth && change == nil && (in == inKey || in == inValue)}}
+	infallible := in == inAll || how == anchorBoth && change == nil && (in == inKey || in == inValue)
+	return []requirement{{anyOf: []condition{c}, infallible: infallible}}
 }
 
 func headerNamed(name string) []requirement {

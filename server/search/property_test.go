@@ -14,8 +14,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// generator makes records and expressions that have something to do with each
-// other.
+// generator creates random records, and expressions that often match them.
 type generator struct{ *rand.Rand }
 
 func (c generator) of(from ...string) string { return from[c.IntN(len(from))] }
@@ -153,7 +152,7 @@ func (c generator) expression(depth int) string {
 	return "(" + c.of("2", "1002") + c.of(" == ", " < ", " <= ", " > ", " >= ") + c.of("offset", "timestamp", "partition") + ")"
 }
 
-// celReason is the reason that CEL's own evaluation leads to.
+// celReason returns the error text of CEL's own evaluation.
 func celReason(f *Filter, partition int32, r *record.Record) string {
 	f.vars.reset(partition, r)
 	result, _, err := f.query.Where.program.Eval(&f.vars)
@@ -166,7 +165,7 @@ func celReason(f *Filter, partition int32, r *record.Record) string {
 	return ""
 }
 
-// evalReference judges a record without any of the package's short cuts: all of it
+// evalReference evaluates a record without the prefilter and the fast path: all of it
 // is decoded, and CEL alone decides.
 func evalReference(e *Expression, topic string, partition int32, r *record.Record) (bool, error) {
 	headers := make(map[ref.Val]ref.Val)

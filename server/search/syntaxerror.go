@@ -106,7 +106,8 @@ func explainOverload(name, taken string) string {
 		return symbol + " cannot compare a number with a timestamp: timestamp is in Unix milliseconds; " +
 			"use from= and until= for a time range"
 	case operator && two:
-		return fmt.Sprintf("%s cannot be applied to %s and %s; quote strings, but not numbers", symbol, typeNames.Replace(a), typeNames.Replace(b))
+		return fmt.Sprintf("%s cannot be applied to %s and %s; quote strings, but not numbers",
+			symbol, typeNames.Replace(a), typeNames.Replace(b))
 	case operator:
 		return fmt.Sprintf("%s cannot be applied to %s", symbol, typeNames.Replace(a))
 	case two && strings.HasPrefix(taken, "("):

@@ -7,6 +7,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
+
+	"github.com/chroniklog/chronik/server/jsonscan"
 )
 
 // entries are named values in their order. A name may come more than once:
@@ -172,19 +174,19 @@ func (n *names) ConvertToNative(reflect.Type) (any, error) { return nil, errNati
 // asked for; what nests in them is not.
 type list struct {
 	d    *document
-	at   span
+	at   jsonscan.Span
 	read traits.Lister
 }
 
 func (l *list) elements() traits.Lister {
 	if l.read == nil {
-		rows, err := l.d.within(l.at)
+		found, err := l.d.index(l.at)
 		if err != nil {
 			cancel(err)
 		}
-		values := make([]ref.Val, len(rows))
-		for i := range rows {
-			values[i] = l.d.at(rows[i].value)
+		values := make([]ref.Val, len(found))
+		for i := range found {
+			values[i] = l.d.at(found[i].Value)
 		}
 		l.read = types.NewRefValList(types.DefaultTypeAdapter, values)
 	}

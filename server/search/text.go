@@ -45,7 +45,8 @@ func writeText(b *strings.Builder, part []byte) {
 // literal could span lines or match a replacement character.
 func textContains(name string, literal ast.Expr, change func(rune) rune) predicate {
 	wanted, ok := stringLiteral(literal)
-	if !ok || name != overloads.Contains || strings.ContainsAny(wanted, "\n\ufffd") || change != nil && strings.Map(change, wanted) != wanted {
+	if !ok || name != overloads.Contains || strings.ContainsAny(wanted, "\n\ufffd") ||
+		change != nil && strings.Map(change, wanted) != wanted {
 		return nil
 	}
 	s := newNeedle(wanted)

@@ -25,7 +25,8 @@ var arrows = []arrow{
 	{"raft/meta", []string{"storage/binread"}},
 	{"server/partition", []string{"storage/binread", "storage/record"}},
 	{"server/internal/election", []string{"server/partition"}},
-	{"server/search", []string{"server/internal/suggest", "storage/record"}},
+	{"server/jsonscan", nil},
+	{"server/search", []string{"server/internal/suggest", "server/jsonscan", "storage/record"}},
 	{"server/txn", []string{"storage/record"}},
 
 	{"storage/...", []string{"storage/..."}},

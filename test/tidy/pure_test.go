@@ -10,7 +10,7 @@ import (
 // pure are the packages whose output depends on their input alone: that is
 // what lets a simulator run the real code.
 var pure = []string{
-	"storage/record", "raft/meta", "server/partition", "server/group", "server/search", "server/txn",
+	"storage/record", "raft/meta", "server/partition", "server/group", "server/search", "server/jsonscan", "server/txn",
 	"server/auth", "server/internal/election", "server/topicconfig", "storage/binread", "server/internal/suggest",
 }
 
