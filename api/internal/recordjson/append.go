@@ -1,24 +1,20 @@
-// Package recordjson reads and writes records as JSON, and decodes other JSON bodies strictly.
 package recordjson
 
 import (
 	"bytes"
 	"encoding/base64"
-	"encoding/binary"
-	"encoding/json"
 	"strconv"
 	"unicode/utf8"
 
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/chroniklog/chronik/server/jsonscan"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// The appender of record objects. encoding/json would cost twenty times as
-// much; a test holds its output against encoding/json's reading.
-
-// AppendRecord appends r of partition p as an object in one line. Bytes
-// that are not UTF-8 are written as base64 and marked, so that reading is
-// always exact. With embed, a value that is a JSON document becomes the member
-// json instead of value and encoding.
+// AppendRecord appends record r of partition p as an object on one line, at a twentieth of the
+// cost of encoding/json. Bytes that are not UTF-8 are written as base64, so nothing is lost.
+// With embed, a value that is valid JSON becomes the field json instead of value and encoding.
 func AppendRecord(dst []byte, p int32, r *record.Record, embed bool) []byte {
 	return appendRecordFields(append(dst, '{'), p, r, embed)
 }
@@ -29,7 +25,7 @@ func AppendTopicRecord(dst []byte, topic string, p int32, r *record.Record, embe
 	return appendRecordFields(append(dst, ','), p, r, embed)
 }
 
-// appendRecordFields appends all but the first brace.
+// appendRecordFields appends a record's object without the opening brace.
 func appendRecordFields(dst []byte, p int32, r *record.Record, embed bool) []byte {
 	dst = append(dst, `"partition":`...)
 	dst = strconv.AppendInt(dst, int64(p), 10)
@@ -39,9 +35,13 @@ func appendRecordFields(dst []byte, p int32, r *record.Record, embed bool) []byt
 	dst = strconv.AppendInt(dst, r.Timestamp, 10)
 	dst = append(dst, `,"key":`...)
 	dst = appendBytes(dst, r.Key, `,"key_encoding":"utf8"`, `,"key_encoding":"base64"`)
-	if embed && r.Value != nil && utf8.Valid(r.Value) && json.Valid(r.Value) {
+	if embed && valid(r.Value) {
 		dst = append(dst, `,"json":`...)
-		dst = appendDocument(dst, r.Value)
+		if !hasLineBreak(r.Value) {
+			dst = append(dst, r.Value...)
+		} else {
+			dst = appendCompact(dst, r.Value) // a line break would end an NDJSON line or an event
+		}
 	} else {
 		dst = append(dst, `,"value":`...)
 		dst = appendBytes(dst, r.Value, `,"encoding":"utf8"`, `,"encoding":"base64"`)
@@ -70,8 +70,7 @@ func appendHeader(dst []byte, h *record.HeaderKV) []byte {
 	return append(dst, '}')
 }
 
-// appendBytes appends b as null, as a string followed by text, or as base64
-// followed by binary.
+// appendBytes appends b as null, as a string followed by text, or as base64 followed by binary.
 func appendBytes(dst, b []byte, text, binary string) []byte {
 	if b == nil {
 		return append(dst, "null"...)
@@ -95,11 +94,9 @@ func AppendText(dst []byte, s string) []byte {
 	return out
 }
 
-// appendString appends b as a JSON string and reports whether b is UTF-8; if
-// not, it returns dst as it was. Eight bytes of plain ASCII are passed at a
-// time; most values never see the slow half.
+// appendString appends b as a JSON string. If b is not UTF-8, it returns dst unchanged and false.
 func appendString(dst, b []byte) ([]byte, bool) {
-	i := plainPrefix(b)
+	i := jsonscan.PlainPrefix(b)
 	if i == len(b) {
 		dst = append(dst, '"')
 		dst = append(dst, b...)
@@ -138,45 +135,19 @@ func appendEscape(dst []byte, c byte) []byte {
 	return append(dst, '\\', 'u', '0', '0', hex[c>>4], hex[c&15])
 }
 
-// plainPrefix is the length of b's longest prefix of ASCII that a JSON string
-// holds as it is.
-func plainPrefix(b []byte) int {
-	i := 0
-	for ; i+8 <= len(b); i += 8 {
-		if m := special(binary.LittleEndian.Uint64(b[i:])); m != 0 {
-			break
-		}
-	}
-	for ; i < len(b); i++ {
-		if c := b[i]; c < ' ' || c >= utf8.RuneSelf || c == '"' || c == '\\' {
-			break
-		}
-	}
-	return i
+// valid reports whether b is one JSON value in UTF-8.
+func valid(b []byte) bool {
+	end := jsonscan.Value(b, jsonscan.Space(b, 0))
+	return end >= 0 && jsonscan.Space(b, end) == len(b) && utf8.Valid(b)
 }
 
-const (
-	everyByte = 0x0101010101010101
-	highBits  = 0x80 * everyByte
-)
-
-// special is not 0 when one of x's bytes is a control character, a quote, a
-// backslash or not ASCII. The lowest bit that is set is in the first such
-// byte; above it there can be false ones, from borrows.
-func special(x uint64) uint64 {
-	quote, slash := x^('"'*everyByte), x^('\\'*everyByte)
-	return ((x-' '*everyByte)&^x | (quote-everyByte)&^quote | (slash-everyByte)&^slash | x) & highBits
-}
-
-// appendDocument appends a valid JSON document without line breaks between its
-// tokens, which would end an NDJSON line or an event.
-func appendDocument(dst, doc []byte) []byte {
-	if bytes.IndexByte(doc, '\n') < 0 && bytes.IndexByte(doc, '\r') < 0 {
-		return append(dst, doc...)
+// appendCompact appends a valid document without the white space between its tokens.
+func appendCompact(dst, doc []byte) []byte {
+	// A document may have lone surrogates, which jsontext counts as invalid UTF-8.
+	dst, err := jsontext.AppendFormat(dst, doc,
+		jsontext.PreserveRawStrings(true), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	if err != nil {
+		panic("recordjson: a valid document cannot be compacted: " + err.Error())
 	}
-	out := bytes.NewBuffer(dst)
-	if err := json.Compact(out, doc); err != nil {
-		panic("api: a valid document can't be compacted: " + err.Error()) // json.Valid said so
-	}
-	return out.Bytes()
+	return dst
 }

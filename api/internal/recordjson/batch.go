@@ -32,8 +32,8 @@ func ParseBatch(body []byte, limits Limits) ([]Record, error) {
 		seen = true
 		return problem.InField(s.array(func(i int) error {
 			if i >= limits.MaxRecords {
-				return problem.RecordTooLarge("", "the request has at least %d records, and the limit is %d; split it into several requests",
-					i+1, limits.MaxRecords)
+				return problem.RecordTooLarge("",
+					"the request has at least %d records, and the limit is %d; split it into several requests", i+1, limits.MaxRecords)
 			}
 			var rec Record
 			if err := s.record(&rec); err != nil {

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"slices"
+
+	"github.com/chroniklog/chronik/server/jsonscan"
 )
 
 // Canonical returns a binary form of a JSON document that does not depend on white space,
@@ -14,11 +17,12 @@ import (
 // Decoding with encoding/json instead would equate documents that differ in a duplicate
 // field or a lone surrogate. Numbers stay as written: consumers may tell 1 from 1.0.
 func Canonical(doc []byte) ([]byte, error) {
-	doc, err := (&parser{buf: doc}).document() // validates it and limits its depth
-	if err != nil {
-		return nil, err
+	if !valid(doc) { // this also limits the depth
+		return nil, errors.New("the value is not valid JSON")
 	}
-	return appendCanonical(nil, &parser{buf: doc, keepLoneSurrogates: true})
+	// No UTF-8 text has the byte 0xff, so lone surrogates stay distinct from all characters.
+	lone := func(dst []byte, r rune) []byte { return append(dst, 0xff, byte(r>>8), byte(r)) }
+	return appendCanonical(nil, &parser{buf: doc, loneSurrogate: lone})
 }
 
 // SameValue reports whether two record values are equal, or are the same JSON document.
@@ -48,7 +52,7 @@ func appendCanonical(dst []byte, p *parser) ([]byte, error) {
 		return appendSized(append(dst, '"'), s), err
 	}
 	start := p.pos
-	p.pos = p.ValueEnd()
+	p.pos = jsonscan.Value(p.buf, p.pos)
 	return appendSized(append(dst, '='), p.buf[start:p.pos]), nil
 }
 

@@ -4,79 +4,103 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"reflect"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/suggest"
 	"github.com/chroniklog/chronik/server/topicconfig"
+	"github.com/chroniklog/chronik/server/when"
 )
 
-// maxJSONDepth bounds how deep the control plane's documents may nest; the
-// deepest that it knows is 2.
+// maxJSONDepth limits the nesting of the bodies that Decode accepts. Valid ones need only a few levels.
 const maxJSONDepth = 32
 
-// Decode is StrictJSON for a body as it came. It returns it as encoding/json
-// reads it.
-func Decode(data []byte, v any) ([]byte, error) {
-	data, err := TrimJSONBOM(data)
-	if err != nil {
+// Decode decodes a request body into v, and returns the body in the normal form of normalize.
+// It rejects what encoding/json tolerates: unknown and duplicate fields, trailing data and
+// invalid UTF-8. Errors are problems that name the field.
+func Decode(body []byte, v any) ([]byte, error) {
+	body, err := TrimJSONBOM(body)
+	switch {
+	case err != nil:
 		return nil, err
+	case len(bytes.TrimSpace(body)) == 0:
+		return nil, problem.New(problem.CodeInvalidJSON, "the body is empty; send a JSON object")
+	case !utf8.Valid(body):
+		return nil, problem.New(problem.CodeInvalidJSON, "the body is not valid UTF-8")
 	}
-	data = wholeNumbers(unescapeASCII(data))
-	return data, decodeStrict(data, v)
-}
-
-// unescapeASCII removes the \u escapes that printable ASCII does not need. Some encoders
-// write the + of a time zone as \u002B, and time.Time does not decode escapes.
-func unescapeASCII(doc []byte) []byte {
-	if !bytes.Contains(doc, []byte(`\u00`)) || !json.Valid(doc) {
-		return doc
+	normal, err := normalize(body)
+	if err != nil {
+		return nil, withSyntaxHint(err, body)
 	}
-	out := make([]byte, 0, len(doc))
-	for i := 0; i < len(doc); i++ {
-		if doc[i] != '\\' {
-			out = append(out, doc[i])
-		} else if r, _ := hex4(doc, i+2); doc[i+1] == 'u' && ' ' <= r && r <= '~' && r != '"' && r != '\\' {
-			out = append(out, byte(r))
-			i += EscapeBytes - 1
-		} else {
-			out = append(out, doc[i], doc[i+1])
-			i++
-		}
-	}
-	return out
-}
-
-// decodeStrict decodes one document into v and refuses what encoding/json lets
-// pass: unknown members, repeated ones, text after the document, broken UTF-8.
-// The problem names the member that is wrong.
-func decodeStrict(data []byte, v any) error {
-	if len(bytes.TrimSpace(data)) == 0 {
-		return problem.New(problem.CodeInvalidJSON, "the body is empty; send a JSON object")
-	}
-	if !utf8.Valid(data) {
-		return problem.New(problem.CodeInvalidJSON, "the body is not valid UTF-8")
-	}
-	if err := checkMembers(data); err != nil {
-		return withSyntaxHint(err, data)
-	}
-	dec := json.NewDecoder(bytes.NewReader(data))
+	dec := json.NewDecoder(bytes.NewReader(normal))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(v); err != nil {
-		return suggestField(jsonProblem(err), reflect.TypeOf(v))
+		return nil, suggestField(jsonProblem(err), reflect.TypeOf(v))
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return problem.New(problem.CodeInvalidJSON, "unexpected data after the JSON document")
+		return nil, problem.New(problem.CodeInvalidJSON, "unexpected data after the JSON document")
 	}
-	return nil
+	return normal, nil
 }
 
-// suggestField adds a remedy to the problem of an unknown field. It considers the names of
+// normalize checks the depth and the field names of a body, and respells what encoding/json
+// would misread. Whole numbers lose their fraction and exponent (some languages write 10.0),
+// a fractional timestamp becomes milliseconds, and strings lose needless escapes (some encoders
+// write the + of a time zone as \u002B, which time.Time does not decode).
+func normalize(body []byte) ([]byte, error) {
+	// jsontext's own check for duplicates is case-sensitive, unlike the matching of encoding/json.
+	lenient := []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
+	var out bytes.Buffer
+	dec, enc := jsontext.NewDecoder(bytes.NewBuffer(body), lenient...), jsontext.NewEncoder(&out, lenient...)
+	var seen [maxJSONDepth + 1]map[string]string // by depth: the names of the open object, by their folded form
+	var name string                              // the latest field name
+	for {
+		token, err := dec.ReadToken()
+		switch {
+		case errors.Is(err, io.EOF):
+			return out.Bytes(), nil
+		case errors.Is(err, io.ErrUnexpectedEOF):
+			return body, nil // the caller's decoder says whether the document or trailing data is cut off
+		case err != nil:
+			return nil, jsonProblem(json.Unmarshal(body, new(json.RawMessage))) // for its message
+		}
+		depth := dec.StackDepth()
+		switch container, tokens := dec.StackIndex(depth); {
+		case depth > maxJSONDepth:
+			return nil, problem.New(problem.CodeInvalidJSON, "the document nests deeper than %d levels", maxJSONDepth)
+		case token.Kind() == '{':
+			seen[depth] = map[string]string{}
+		case container == '{' && tokens%2 == 1:
+			name = token.String()
+			folded := strings.ToLower(strings.ToUpper(name))
+			if other, ok := seen[depth][folded]; ok && other == name {
+				return nil, problem.InvalidField(problem.Clip(name), "duplicate field")
+			} else if ok {
+				return nil, problem.InvalidField(problem.Clip(name), "duplicate field (also given as %s)", problem.Clip(other))
+			}
+			seen[depth][folded] = name
+		case token.Kind() == '0' && strings.ContainsAny(token.String(), ".eE"):
+			n, ok := wholeInt([]byte(token.String()))
+			if !ok && container == '{' && name == "timestamp" {
+				n, ok = when.Fractional(token.String())
+			}
+			if ok {
+				token = jsontext.Int(n)
+			}
+		}
+		if err := enc.WriteToken(token); err != nil {
+			return nil, jsonProblem(err)
+		}
+	}
+}
+
+// suggestField adds a hint to the problem of an unknown field. It considers the names of
 // all levels, of which there are few.
 func suggestField(err error, t reflect.Type) error {
 	var p *problem.Error
@@ -102,7 +126,7 @@ func withSyntaxHint(err error, body []byte) error {
 	return err
 }
 
-// structFields appends the names of the members that a document of type t has.
+// structFields appends the JSON field names of type t, at all levels.
 func structFields(names []string, t reflect.Type) []string {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array:
@@ -125,7 +149,7 @@ func jsonProblem(err error) error {
 	)
 	switch {
 	case errors.As(err, &syntax):
-		return problem.New(problem.CodeInvalidJSON, "at byte %d: %s", syntax.Offset, syntax.Error())
+		return problem.New(problem.CodeInvalidJSON, "at byte %d: %s", syntax.Offset-1, syntax.Error())
 	case errors.As(err, &typ):
 		field := typ.Field
 		if field == "" {
@@ -150,7 +174,7 @@ func jsonProblem(err error) error {
 	return &problem.Error{Code: problem.CodeInvalidJSON, Detail: "the body cannot be decoded", Cause: err}
 }
 
-// kindName says what JSON a Go type wants.
+// kindName describes the JSON value that a Go type requires.
 func kindName(t reflect.Type) string {
 	switch t.Kind() {
 	case reflect.Bool:
@@ -169,66 +193,4 @@ func kindName(t reflect.Type) string {
 		return kindName(t.Elem())
 	}
 	return "an object"
-}
-
-// level is one open object or array of checkMembers.
-type level struct {
-	members map[string]string // as they were written, by what encoding/json takes them for; nil: an array
-	name    bool              // a member's name comes next
-}
-
-// checkMembers walks the document for repeated members, of which
-// encoding/json would silently take the last, and for depth.
-func checkMembers(data []byte) error {
-	dec := json.NewDecoder(bytes.NewReader(data))
-	var open []level
-	for {
-		token, err := dec.Token()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return jsonProblem(err)
-		}
-		if open, err = step(open, token); err != nil {
-			return err
-		}
-	}
-}
-
-func step(open []level, token json.Token) ([]level, error) {
-	top := len(open) - 1
-	switch token {
-	case json.Delim('{'), json.Delim('['):
-		if len(open) == maxJSONDepth {
-			return nil, problem.New(problem.CodeInvalidJSON, "the document nests deeper than %d levels", maxJSONDepth)
-		}
-		next := level{}
-		if token == json.Delim('{') {
-			next = level{members: map[string]string{}, name: true}
-		}
-		return append(open, next), nil
-	case json.Delim('}'), json.Delim(']'):
-		open = open[:top]
-	default:
-		if top >= 0 && open[top].name {
-			name := fmt.Sprint(token)
-			folded := strings.ToLower(strings.ToUpper(name))
-			if other, there := open[top].members[folded]; there {
-				detail := ": duplicate field"
-				if other != name {
-					detail += " (also given as " + problem.Clip(other) + ")"
-				}
-				return nil, &problem.Error{
-					Code: problem.CodeInvalidField, Detail: problem.Clip(name) + detail, Members: problem.Members{Field: problem.Clip(name)},
-				}
-			}
-			open[top].members[folded], open[top].name = name, false
-			return open, nil
-		}
-	}
-	if top = len(open) - 1; top >= 0 && open[top].members != nil {
-		open[top].name = true // a value has ended
-	}
-	return open, nil
 }

@@ -3,24 +3,11 @@ package recordjson
 import (
 	"encoding/json"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 )
-
-// Whole numbers are whole in each spelling, and nothing else is changed.
-func TestWholeNumbers(t *testing.T) {
-	for doc, want := range map[string]string{
-		`{"a":10.0,"b":[1e3,-2.50E+1,0.0],"c":"1.0 \" 2.0"}`: `{"a":10,"b":[1000,-25,0],"c":"1.0 \" 2.0"}`,
-		`[1.5,1e-1,1e99,1.,10e-1, 5]`:                        `[1.5,1e-1,1e99,1.,1, 5]`,
-		`7.0`:                                                `7`, `"7.0`: `"7.0`, `[01.0]`: `[01.0]`, `9223372036854775807.0`: `9223372036854775807`,
-		`9223372036854775808.0`: `9223372036854775808.0`,
-	} {
-		if got := string(wholeNumbers([]byte(doc))); got != want {
-			t.Errorf("%s became %s, want %s", doc, got, want)
-		}
-	}
-}
 
 func TestFieldAtAnotherLevel(t *testing.T) {
 	var v struct {
@@ -34,7 +21,8 @@ func TestFieldAtAnotherLevel(t *testing.T) {
 		`{"offsets":[{"group":"g"}]}`: "group: unknown field; a field of that name exists at another level of the document",
 		`{"offsets":[{"topc":"t"}]}`:  "topc: unknown field; did you mean topic?",
 	} {
-		if p, _ := problem.From(decodeStrict([]byte(body), &v)); p.Code != problem.CodeUnknownField || p.Detail != want {
+		_, err := Decode([]byte(body), &v)
+		if p, _ := problem.From(err); p.Code != problem.CodeUnknownField || p.Detail != want {
 			t.Errorf("%s: %s: %s; want %s", body, p.Code, p.Detail, want)
 		}
 	}
@@ -50,12 +38,41 @@ func FuzzStrictJSON(f *testing.F) {
 			Count   int32             `json:"count"`
 			Configs map[string]string `json:"configs"`
 		}
-		err := decodeStrict(data, &v)
-		if err == nil && !json.Valid(data) {
+		_, err := Decode(data, &v)
+		if err == nil && !json.Valid(withoutBOM(data)) {
 			t.Errorf("accepted %q, which is not JSON", data)
 		}
 		if p, _ := problem.From(err); err != nil && p.Status != http.StatusBadRequest {
 			t.Errorf("%q: %v is no bad request", data, err)
 		}
 	})
+}
+
+func TestDecodeNormalizesOrRejects(t *testing.T) {
+	for body, want := range map[string]string{
+		`{"a":10.0,"b":[1e3,-2.50E+1,0.0],"c":"1.0 \" 2.0\u002B"}`:      `{"a":10,"b":[1000,-25,0],"c":"1.0 \" 2.0+"}`,
+		`{"timestamp":1797465600.25,"a":{"timestamp":[1797465600.25]}}`: `{"timestamp":1797465600250,"a":{"timestamp":[1797465600.25]}}`,
+
+		`[1.5,1e-1,1e99,10e-1, 5]`: `[1.5,1e-1,1e99,1,5]`,
+		`9223372036854775807.0`:    `9223372036854775807`,
+		`9223372036854775808.0`:    `9223372036854775808.0`,
+		`[{"a":{"a":1}},{"a":1}]`:  `[{"a":{"a":1}},{"a":1}]`,
+		`{"a":{},"\u0061":1}`:      "a: duplicate field",
+		`{"a":1,"A":1}`:            "A: duplicate field (also given as a)",
+		`"7.0`:                     "the JSON document is truncated",
+		`{} {`:                     "unexpected data after the JSON document",
+		`[1.]`:                     "at byte 3: invalid character ']' after decimal point in numeric literal",
+		`[01.0]`:                   "at byte 2: invalid character '1' after array element",
+		`{"a": 1.0, "b": x}`:       "at byte 16: invalid character 'x' looking for beginning of value",
+
+		strings.Repeat("[", maxJSONDepth+1): "the document nests deeper than 32 levels",
+	} {
+		got, err := Decode([]byte(body), new(any))
+		if p, _ := problem.From(err); err != nil {
+			got = []byte(p.Detail)
+		}
+		if strings.TrimSpace(string(got)) != want {
+			t.Errorf("%s: got %s, want %s", body, got, want)
+		}
+	}
 }

@@ -7,18 +7,17 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 )
 
-// TrimJSONBOM is a body of JSON without the byte-order mark that some editors put
-// before it. UTF-16, which they write too, would fail at its first byte with an
-// error about JSON: it is named instead.
+// TrimJSONBOM removes the byte order mark that some editors write. They may also write UTF-16,
+// which it rejects by name, because a syntax error at the first byte would not help.
 func TrimJSONBOM(b []byte) ([]byte, error) {
 	if text, err := trimBOM(b); err != nil || len(text) < 2 || text[0] != 0 && text[1] != 0 {
 		return text, err
 	}
-	return nil, errUTF16() // no JSON begins with a null, or has one behind its first letter
+	return nil, errUTF16() // JSON in UTF-8 has no zero bytes
 }
 
-// TrimLinesBOM is TrimJSONBOM for lines of text. Of UTF-16, each second byte of the
-// first line is null, unless it is written in another alphabet.
+// TrimLinesBOM is TrimJSONBOM for lines of text. It recognizes UTF-16 without a mark if every
+// second byte of the first line is zero, which holds for Latin scripts.
 func TrimLinesBOM(b []byte) ([]byte, error) {
 	text, err := trimBOM(b)
 	if err != nil {
@@ -40,7 +39,7 @@ func TrimLinesBOM(b []byte) ([]byte, error) {
 	return text, nil
 }
 
-// trimBOM is text without its byte-order mark.
+// trimBOM removes the byte order mark of UTF-8, and rejects those of UTF-16.
 func trimBOM(b []byte) ([]byte, error) {
 	if bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff")) {
 		return nil, errUTF16()
@@ -52,14 +51,16 @@ func errUTF16() error {
 	return problem.New(problem.CodeInvalidEncoding, "the body is UTF-16: send UTF-8 (iconv -f UTF-16 -t UTF-8)")
 }
 
-// decodeBase64 appends the decoded form of src to dst.
+// decodeBase64 appends the decoded form of src to dst. Unlike package base64, it rejects line breaks.
 func decodeBase64(dst, src []byte) ([]byte, error) {
-	for _, c := range src {
-		if c == '\n' || c == '\r' {
-			return dst, base64.CorruptInputError(0)
-		}
+	if hasLineBreak(src) {
+		return dst, base64.CorruptInputError(0)
 	}
 	return base64Strict.AppendDecode(dst, src)
+}
+
+func hasLineBreak(b []byte) bool {
+	return bytes.IndexByte(b, '\n') >= 0 || bytes.IndexByte(b, '\r') >= 0
 }
 
 // base64Strict rejects non-zero trailing bits.

@@ -68,7 +68,7 @@ func (s *Scanner) header(h *record.HeaderKV) error {
 	return nil
 }
 
-// intern is a header's name as a string that is shared by all that are equal.
+// intern returns b as a string, without allocating if it has been seen before.
 func (s *Scanner) intern(b []byte) string {
 	if known, ok := s.names[string(b)]; ok {
 		return known
@@ -81,7 +81,7 @@ func (s *Scanner) intern(b []byte) string {
 	return name
 }
 
-// endField notes that a member was read, with err.
+// endField records that a field was read, and adds its name to err.
 func (s *Scanner) endField(seen *int, bit int, err error) error {
 	name := fieldName(bit)
 	if err != nil {

@@ -13,8 +13,8 @@ type Limits struct {
 	MaxRecords     int // in a batch or a transaction
 }
 
-// Check holds a record against the limits. prefix names the
-// record in a JSON body ("records[3]."); it is empty elsewhere.
+// Check returns an error if a key or headers exceed the limits. prefix is the path of the
+// record in a JSON body, such as "records[3].", or empty.
 func (l Limits) Check(prefix string, key []byte, headers []record.HeaderKV) error {
 	if len(key) > l.MaxKeyBytes {
 		return problem.RecordTooLarge(prefix+"key", "the key has %d bytes, at most %d are allowed", len(key), l.MaxKeyBytes)

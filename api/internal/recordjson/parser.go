@@ -3,45 +3,37 @@ package recordjson
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/server/when"
+	"github.com/chroniklog/chronik/server/jsonscan"
 )
 
-// parser is JSON text under the hands of a scanner.
+// parser reads the values of a JSON text in order. Its errors are problems that say what was
+// expected, and where.
 type parser struct {
 	buf   []byte
 	pos   int
-	arena []byte // what had to be decoded
-	// keepLoneSurrogates decodes a lone surrogate to bytes that no character has, for comparing strings.
-	keepLoneSurrogates bool
+	arena []byte // unescaped strings and compacted documents
+
+	// loneSurrogate encodes half of a surrogate pair. If it is nil, that is an error, because
+	// a replacement character would not be what the client sent.
+	loneSurrogate func([]byte, rune) []byte
 }
 
-// syntaxError is the error for text that is not JSON.
+// syntaxError returns the error for invalid JSON at the current position.
 func (p *parser) syntaxError(format string, args ...any) error {
 	e := problem.New(problem.CodeInvalidJSON, format, args...)
 	e.Detail += " (byte " + strconv.Itoa(p.pos) + ")"
 	return e
 }
 
-// skipSpace skips white space.
-func (p *parser) skipSpace() {
-	for p.pos < len(p.buf) {
-		switch p.buf[p.pos] {
-		case ' ', '\t', '\n', '\r':
-			p.pos++
-		default:
-			return
-		}
-	}
-}
-
-// peek is the next byte that is not white space, 0 at the end.
+// peek skips white space and returns the next byte, or 0 at the end.
 func (p *parser) peek() byte {
-	p.skipSpace()
-	if p.pos == len(p.buf) {
+	if p.pos = jsonscan.Space(p.buf, p.pos); p.pos == len(p.buf) {
 		return 0
 	}
 	return p.buf[p.pos]
@@ -49,14 +41,13 @@ func (p *parser) peek() byte {
 
 // end returns an error unless only white space is left.
 func (p *parser) end() error {
-	if p.skipSpace(); p.pos != len(p.buf) {
+	if p.peek(); p.pos != len(p.buf) {
 		return p.syntaxError("unexpected data after the JSON document")
 	}
 	return nil
 }
 
-// object reads an object and calls member at each member's value, with its
-// name, which is valid until then only.
+// object reads an object. For each field it calls field, which must read the value.
 func (p *parser) object(field func(name []byte) error) error {
 	if p.peek() != '{' {
 		return p.typeError("an object")
@@ -93,7 +84,7 @@ func (p *parser) object(field func(name []byte) error) error {
 	}
 }
 
-// array reads an array and calls element at each element.
+// array reads an array. For each element it calls element, which must read it.
 func (p *parser) array(element func(i int) error) error {
 	if p.peek() != '[' {
 		return p.typeError("an array")
@@ -119,6 +110,81 @@ func (p *parser) array(element func(i int) error) error {
 	}
 }
 
+// str reads a string. The result aliases the text, or the arena if it had escapes, and is never nil.
+func (p *parser) str() ([]byte, error) {
+	if p.peek() != '"' {
+		return nil, p.typeError("a string")
+	}
+	start := p.pos + 1
+	plain := start + jsonscan.PlainPrefix(p.buf[start:])
+	if plain < len(p.buf) && p.buf[plain] == '"' {
+		p.pos = plain + 1
+		return p.buf[start:plain:plain], nil
+	}
+	if plain < len(p.buf) && p.buf[plain] >= utf8.RuneSelf {
+		if end, escaped := jsonscan.String(p.buf, p.pos); end >= 0 && !escaped {
+			p.pos = end
+			return p.checkUTF8(p.buf[start : end-1])
+		}
+	}
+	begin, n := len(p.arena), 0
+	p.arena, n = jsonscan.AppendUnescaped(append(p.arena, p.buf[start:plain]...), p.buf[plain:], p.loneSurrogate)
+	if p.pos = plain + n; p.pos == len(p.buf) || p.buf[p.pos] != '"' {
+		return nil, p.stringError()
+	}
+	if p.pos++; p.loneSurrogate != nil {
+		return slices.Clip(p.arena[begin:]), nil
+	}
+	return p.checkUTF8(p.arena[begin:])
+}
+
+func (p *parser) checkUTF8(s []byte) ([]byte, error) {
+	if !utf8.Valid(s) {
+		return nil, p.invalidUTF8()
+	}
+	return slices.Clip(s), nil
+}
+
+// stringError explains why a string is invalid at the current position.
+func (p *parser) stringError() error {
+	rest := p.buf[p.pos:]
+	switch _, wellFormed := jsonscan.CodeUnit(rest); {
+	case len(rest) == 0, string(rest) == `\`:
+		return p.syntaxError("unterminated string")
+	case rest[0] != '\\':
+		return p.syntaxError("a control character in a string must be escaped")
+	case wellFormed:
+		return p.syntaxError("unpaired UTF-16 surrogate: send binary data as base64")
+	case rest[1] == 'u':
+		return p.syntaxError(`\u must be followed by four hexadecimal digits`)
+	}
+	return p.syntaxError("a string has an unknown escape sequence")
+}
+
+func (p *parser) invalidUTF8() error {
+	return p.syntaxError(`is not valid UTF-8: send binary data as base64 with "encoding":"base64"`)
+}
+
+// document reads any value and returns it without white space between its tokens.
+// Numbers and strings stay as they were written.
+func (p *parser) document() ([]byte, error) {
+	if p.peek() == 0 {
+		return nil, p.typeError("a value")
+	}
+	rest := p.buf[p.pos:]
+	end := jsonscan.Value(rest, 0)
+	if end < 0 && utf8.Valid(rest) {
+		return nil, p.syntaxError("%s", json.Unmarshal(rest, new(json.RawMessage))) // for its message
+	}
+	if end < 0 || !utf8.Valid(rest[:end]) {
+		return nil, p.invalidUTF8()
+	}
+	begin := len(p.arena)
+	p.arena = appendCompact(p.arena, rest[:end])
+	p.pos += end
+	return slices.Clip(p.arena[begin:]), nil
+}
+
 // stringOrNull reads a string, or null as nil.
 func (p *parser) stringOrNull() ([]byte, error) {
 	switch p.peek() {
@@ -140,7 +206,7 @@ func (p *parser) literal(word string) bool {
 	return true
 }
 
-// integer reads a whole number from 0 to limit, which 10.0 and 1e3 are, too.
+// integer reads a whole number from 0 to limit, which may be spelled like 10.0 or 1e3.
 func (p *parser) integer(limit int64) (int64, error) {
 	c := p.peek()
 	if c == '-' {
@@ -156,7 +222,7 @@ func (p *parser) integer(limit int64) (int64, error) {
 	n := int64(0)
 	for ; p.pos < len(p.buf) && p.buf[p.pos] >= '0' && p.buf[p.pos] <= '9'; p.pos++ {
 		if n > limit {
-			continue // stays above: the digits are only passed over
+			continue // already too large: skip the remaining digits
 		}
 		n = n*10 + int64(p.buf[p.pos]-'0') // limit < 2⁵³: no overflow
 	}
@@ -178,14 +244,17 @@ func (p *parser) skipNegative(n int64) bool {
 		return false
 	}
 	number := p.buf[p.pos : p.pos+numberLen(p.buf[p.pos:])]
-	if have, ok := wholeInt(number); !ok || have != n || !json.Valid(number) {
+	if !json.Valid(number) {
+		return false
+	}
+	if have, ok := wholeInt(number); !ok || have != n {
 		return false
 	}
 	p.pos += len(number)
 	return true
 }
 
-// fraction reads the number that began at start, at its point or exponent.
+// fraction finishes the integer that began at start. The position is at its point or exponent.
 func (p *parser) fraction(start int, limit int64) (int64, error) {
 	end := start + numberLen(p.buf[start:])
 	if !json.Valid(p.buf[start:end]) {
@@ -209,74 +278,14 @@ func numberLen(b []byte) int {
 	return len(b)
 }
 
-// wholeInt is the value of a JSON number that is whole, however it is written.
+// wholeInt returns the value of a valid JSON number if it is an int64, however it is spelled.
 func wholeInt(number []byte) (int64, bool) {
-	mantissa, exponent, has := strings.Cut(strings.ToLower(string(number)), "e")
-	if strings.Trim(mantissa, "-0.") == "" {
-		return 0, true // with any exponent
-	}
-	shift := 0
-	if has {
-		n, err := strconv.Atoi(exponent)
-		if err != nil {
-			return 0, false
-		}
-		shift = n
-	}
-	digits, fraction, _ := strings.Cut(mantissa, ".")
-	fraction = strings.TrimRight(fraction, "0")
-	digits += fraction
-	for shift -= len(fraction); shift < 0 && strings.HasSuffix(digits, "0"); shift++ {
-		digits = digits[:len(digits)-1]
-	}
-	if shift < 0 || shift > 18 { // more than an int64 has
-		return 0, false
-	}
-	n, err := strconv.ParseInt(digits+strings.Repeat("0", shift), 10, 64)
+	digits, _ := jsonscan.Whole(string(number))
+	n, err := strconv.ParseInt(digits, 10, 64)
 	return n, err == nil
 }
 
-// wholeNumbers writes the numbers of a document without fraction and exponent
-// where they are whole: some languages write 10.0, which encoding/json takes for
-// no integer. A fractional timestamp becomes milliseconds. What is not JSON stays so.
-func wholeNumbers(doc []byte) []byte {
-	var out []byte
-	done := 0
-	for i := 0; i < len(doc); i++ {
-		switch c := doc[i]; {
-		case c == '"':
-			for i++; i < len(doc) && doc[i] != '"'; i++ {
-				if doc[i] == '\\' {
-					i++
-				}
-			}
-		case c == '-' || c >= '0' && c <= '9':
-			number := doc[i : i+numberLen(doc[i:])]
-			if bytes.ContainsAny(number, ".eE") && json.Valid(number) {
-				n, ok := wholeInt(number)
-				if !ok && isValueOf(doc[:i], `"timestamp"`) {
-					n, ok = when.Fractional(string(number))
-				}
-				if ok {
-					out = strconv.AppendInt(append(out, doc[done:i]...), n, 10)
-					done = i + len(number)
-				}
-			}
-			i += len(number) - 1
-		}
-	}
-	if done == 0 {
-		return doc
-	}
-	return append(out, doc[done:]...)
-}
-
-// isValueOf reports whether the value that follows before belongs to the field with the quoted name.
-func isValueOf(before []byte, name string) bool {
-	return bytes.HasSuffix(bytes.TrimRight(before, ": \t\r\n"), []byte(name))
-}
-
-// typeError is the error for a value of another kind, if it is a value at all.
+// typeError returns the error for a value of the wrong kind, or a syntax error if no value follows.
 func (p *parser) typeError(kind string) error {
 	c := p.peek()
 	if strings.IndexByte(`"{[-0123456789`, c) >= 0 || p.nextLiteral() != "" {
@@ -285,7 +294,7 @@ func (p *parser) typeError(kind string) error {
 	return p.syntaxError("expected %s, got %s", kind, p.describeNext())
 }
 
-// nextLiteral is the word of JSON that stands at the position, if one does.
+// nextLiteral returns true, false or null if it is at the current position, and otherwise "".
 func (p *parser) nextLiteral() string {
 	for _, w := range []string{"true", "false", "null"} {
 		if bytes.HasPrefix(p.buf[p.pos:], []byte(w)) {
@@ -295,7 +304,7 @@ func (p *parser) nextLiteral() string {
 	return ""
 }
 
-// describeNext says what stands at the position.
+// describeNext describes the next token for an error message.
 func (p *parser) describeNext() string {
 	switch c := p.peek(); {
 	case c == 0 && p.pos == len(p.buf):

@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/bufpool"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/jsonscan"
 	"github.com/chroniklog/chronik/server/when"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -19,17 +20,17 @@ import (
 type Record struct {
 	Key, Value []byte // nil: null
 	Headers    []record.HeaderKV
-	Timestamp  int64 // as it was sent, see time; -1: not given
-	Partition  int32 // server.AnyPartition: not given
-	Document   bool  // value is the text of a nested JSON value
-	// HasOffset: the record has an offset, so it was read somewhere, from partition
-	// source. It says where it comes from, not where it goes.
+	Timestamp  int64 // as it was sent, see Millis; -1 if absent
+	Partition  int32 // server.AnyPartition if absent
+	Document   bool  // Value is the text of a nested JSON value
+	// HasOffset is set for a record that was copied from a read. Its partition field then
+	// names its origin, so it is stored in SourcePartition and not in Partition.
 	HasOffset       bool
 	SourcePartition int32
-	Topic           string // where it goes, see Scanner.routed
+	Topic           string // the destination; only in transactions
 }
 
-// Millis is the record's timestamp in milliseconds. One that was read is exact.
+// Millis returns the timestamp in milliseconds. That of a record with an offset is never rescaled.
 func (r *Record) Millis() int64 {
 	if r.HasOffset {
 		return r.Timestamp
@@ -37,22 +38,22 @@ func (r *Record) Millis() int64 {
 	return when.Millis(r.Timestamp)
 }
 
-// Scanner reads record objects from JSON text. It is strict where
-// encoding/json is not: unknown and repeated members, names in another case,
-// lone surrogates and broken UTF-8 are errors that name the member, since each
-// would otherwise store something else than the client meant. Strings without
-// escapes are not copied, and a record without headers costs no allocation.
+// Scanner reads record objects. It is stricter than encoding/json: unknown and duplicate
+// fields, names in another case, lone surrogates and invalid UTF-8 are errors that name the
+// field, because each would otherwise store something that the client did not mean. Strings
+// without escapes are not copied, and a record without headers costs no allocation.
 type Scanner struct {
 	parser
 	limits     Limits
-	headers    []record.HeaderKV // of all records since reset; each has its part
-	names      map[string]string // header names seen, so that each is one string
-	needsTopic bool              // each record says which topic it goes to
+	headers    []record.HeaderKV // backs the headers of all records since Reset
+	names      map[string]string // interned header and topic names
+	needsTopic bool              // records name their topic, as in a transaction
 }
 
-// maxNames bounds the header names that a scanner remembers.
+// maxNames limits the header and topic names that a Scanner interns.
 const maxNames = 64
 
+// NewScanner returns a Scanner for use by one goroutine.
 func NewScanner(limits Limits) *Scanner {
 	return &Scanner{
 		parser: parser{arena: make([]byte, 0, bufpool.InitialSize)},
@@ -60,7 +61,7 @@ func NewScanner(limits Limits) *Scanner {
 	}
 }
 
-// Reset begins a new text; what earlier records alias becomes invalid.
+// Reset reuses the scanner's memory, which invalidates the records that it has returned.
 func (s *Scanner) Reset(b []byte) {
 	s.buf, s.pos = b, 0
 	s.arena = s.arena[:0]
@@ -71,7 +72,7 @@ func (s *Scanner) Reset(b []byte) {
 	s.headers = s.headers[:0]
 }
 
-// The members of a record object.
+// Bits for the fields that an object has, in the order of recordFields.
 const (
 	seenKey = 1 << iota
 	seenKeyEncoding
@@ -93,7 +94,10 @@ var (
 	headerFields = []string{"name", "value", "encoding"}
 )
 
-// ErrStatusLine is a line that tells how a read went on or ended: no record.
+// EscapeBytes is the length of \u0061, which counts as one byte of its line.
+const EscapeBytes = jsonscan.UnicodeEscapeLen
+
+// ErrStatusLine is returned for the heartbeat and end lines of a read, which an upload skips.
 var ErrStatusLine = errors.New("the line is a read status, not a record")
 
 // Line reads the one object of an NDJSON line.
@@ -132,7 +136,7 @@ func (s *Scanner) timestamp() (int64, error) {
 	return 0, asTimestampError(err)
 }
 
-// asTimestampError says of what kind the number is that was wanted.
+// asTimestampError adds the unit of timestamps to an error about an integer.
 func asTimestampError(err error) error {
 	if e, ok := err.(*problem.Error); ok && e.Code == problem.CodeInvalidField { // the scanner's own, never wrapped
 		e.Detail = strings.Replace(e.Detail, "expected an integer", "expected Unix milliseconds, an integer", 1)
@@ -140,9 +144,9 @@ func asTimestampError(err error) error {
 	return err
 }
 
-// statusLine rereads a line that is not a record. A read puts notices between its records
-// and at their end: each has one field, whose value is an object. Other lines keep
-// their error, because skipping one could lose a record.
+// statusLine rereads a line that is not a record. A read puts status lines between its records
+// and at their end: each has one field, whose value is an object. Other lines keep their
+// error, because skipping one could lose a record.
 func (s *Scanner) statusLine(recordErr error) error {
 	if s.pos = 0; s.peek() != '{' {
 		return recordErr
@@ -158,8 +162,8 @@ func (s *Scanner) statusLine(recordErr error) error {
 	if err != nil {
 		return err
 	}
-	value := parser{buf: doc, pos: bytes.IndexByte(doc, ':') + 1} // doc is compact, and the name has no colon
-	if value.peek() != '{' || value.ValueEnd() != len(doc)-1 {
+	value := bytes.IndexByte(doc, ':') + 1 // doc is compact, and the name has no colon
+	if doc[value] != '{' || jsonscan.Value(doc, value) != len(doc)-1 {
 		return recordErr
 	}
 	if failed {
@@ -171,16 +175,16 @@ func (s *Scanner) statusLine(recordErr error) error {
 	return ErrStatusLine
 }
 
-// earlyEnd returns the reason of an end notice if its read was incomplete, and otherwise "".
-func earlyEnd(statusLine []byte) string {
+// earlyEnd returns the reason of an end line if its read was incomplete, and otherwise "".
+func earlyEnd(doc []byte) string {
 	var line struct{ End struct{ Reason string } }
-	if json.Unmarshal(statusLine, &line) == nil && (line.End.Reason == EndShutdown || line.End.Reason == EndSlowReader) {
+	if json.Unmarshal(doc, &line) == nil && (line.End.Reason == EndShutdown || line.End.Reason == EndSlowReader) {
 		return line.End.Reason
 	}
 	return ""
 }
 
-// record reads the object at the position.
+// record reads the next object as a record.
 func (s *Scanner) record(rec *Record) error {
 	*rec = Record{Timestamp: -1, Partition: server.AnyPartition}
 	var base64Key, base64Value, noTimestamp bool
@@ -261,8 +265,8 @@ func (s *Scanner) record(rec *Record) error {
 	return s.finish(rec, seen, base64Key, base64Value)
 }
 
-// finish judges the members of a record together and decodes base64, whose
-// mark may come after it.
+// finish checks the fields of a record together. It also decodes base64, because the
+// encoding field may follow the value.
 func (s *Scanner) finish(rec *Record, seen int, base64Key, base64Value bool) (err error) {
 	if seen&(seenValue|seenJSON) == 0 {
 		return problem.InvalidField("value", "is required: send null for a tombstone")

@@ -70,7 +70,7 @@ func TestRecordScannerAccepts(t *testing.T) {
 	}
 }
 
-func TestRecordScannerRefuses(t *testing.T) {
+func TestRecordScannerRejects(t *testing.T) {
 	big := strings.Repeat("k", testLimits.MaxKeyBytes+1)
 	tests := []struct{ text, code, field, detail string }{
 		{``, problem.CodeInvalidJSON, "", "expected an object, got the end"},
@@ -90,7 +90,7 @@ func TestRecordScannerRefuses(t *testing.T) {
 		{`{"value":{"a":}}`, problem.CodeInvalidJSON, "value", "beginning of value"},
 		{`{"value":{"a":1}`, problem.CodeInvalidJSON, "", "expected a comma or the end"},
 		{`{"value":{"a":1`, problem.CodeInvalidJSON, "value", "unexpected end"},
-		{`{"value":}`, problem.CodeInvalidJSON, "value", "unexpected end"},
+		{`{"value":}`, problem.CodeInvalidJSON, "value", "beginning of value"},
 		{`{"value":`, problem.CodeInvalidJSON, "value", "expected a value, got the end"},
 		{"{\"value\":[\"\xff\"]}", problem.CodeInvalidJSON, "value", "not valid UTF-8"},
 		{`{"value":{"a":1},"encoding":"base64"}`, problem.CodeInvalidField, "encoding", "only a string"},
@@ -215,5 +215,15 @@ func BenchmarkRecordScanner(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+func TestSameValue(t *testing.T) {
+	for pair, want := range map[[2]string]bool{
+		{`{"a":1,"b":"é"}`, ` {"b": "\u00e9", "a": 1}`}: true, {"text", "text"}: true, {"1", "1.0"}: false, {"12 apples", "12 pears"}: false,
+	} {
+		if got := SameValue([]byte(pair[0]), []byte(pair[1])); got != want {
+			t.Errorf("%q: %v", pair, got)
+		}
 	}
 }
