@@ -95,7 +95,7 @@
 //
 // User input:
 //
-//	jsonscan           scans the JSON of record bodies and searches
+//	jsonscan             scans the JSON of record bodies and searches
 //	when                 parses times
 //	internal/duration    parses durations with days and weeks
 //	internal/suggest     finds the closest known name for a misspelled one
