@@ -78,6 +78,7 @@ type Check struct {
 // what it remembers of header values, and the places of searches.
 type Server struct {
 	broker       Broker
+	writer       Writer
 	groups       Groups
 	transactions Transactions
 	logger       *slog.Logger
@@ -114,8 +115,9 @@ func newServer(d Deps) *Server {
 	limits := d.Limits.withDefaults()
 	return &Server{
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
-		scans: newScans(limits.MaxScans),
-		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
+		writer: Writer{Broker: d.Broker, Timeout: limits.AppendTimeout, Now: now},
+		scans:  newScans(limits.MaxScans),
+		ready:  d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
 		security: d.Security, loadHistory: d.LoadHistory,
 	}
 }

@@ -7,23 +7,22 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// An append in doubt is sent again for as long as its answer may take, if a repeat
-// is known as one: that tells what became of it. Others don't keep their client.
-func TestPatience(t *testing.T) {
+// Only an idempotent append with an unknown outcome is retried for longer than a failover.
+func TestRetryTimeout(t *testing.T) {
 	t.Parallel()
-	s := &Server{limits: Limits{AppendTimeout: time.Minute}}
+	w := &Writer{Timeout: time.Minute}
 	for _, c := range []struct {
-		err  error
-		safe bool
-		want time.Duration
+		err        error
+		idempotent bool
+		want       time.Duration
 	}{
 		{server.ErrOutcomeUnknown, true, time.Minute},
 		{server.ErrOutcomeUnknown, false, server.FailoverTime},
-		{errTimeUp, true, server.FailoverTime}, // it has had its time
+		{errTimeout, true, server.FailoverTime}, // it has had its time
 		{server.ErrNoLeader, true, server.FailoverTime},
 	} {
-		if got := s.patience(c.err, c.safe); got != c.want {
-			t.Errorf("%v, safe %v: %v, want %v", c.err, c.safe, got, c.want)
+		if got := w.retryTimeout(c.err, c.idempotent); got != c.want {
+			t.Errorf("%v, idempotent %v: %v, want %v", c.err, c.idempotent, got, c.want)
 		}
 	}
 }

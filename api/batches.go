@@ -1,122 +1,104 @@
 package api
 
 import (
-	"context"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
-	"github.com/chroniklog/chronik/api/middleware"
-	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
 )
 
 var (
 	batchParams = []string{"partition", "acks", "expect_offset", "fence"}
-	// textParams are those of lines of text, which have a key in common.
+	// textParams are those of a text body, whose lines share a key and headers.
 	textParams = []string{"key", "partition", "acks", "expect_offset", "fence", request.HeaderParam}
 )
 
-// postBatches appends many records, in one of four forms.
-func (s *Server) postBatches(w http.ResponseWriter, r *http.Request) {
-	p := s.getProduce(r, batchParams, middleware.Identity(w))
-	defer putProduce(p)
-	if err := s.produceBatches(w, r, p); err != nil {
-		problem.Write(w, r, err)
-	}
-}
+const (
+	preferMinimal = "return=minimal"
+	// preferAfterBody asks for no response before the whole request body is read.
+	preferAfterBody = "respond-after-body"
+	// logHalfDuplex means the same, for a proxy that cannot add to the client's Prefer lines.
+	logHalfDuplex = "Log-Half-Duplex"
+)
 
-func (s *Server) produceBatches(w http.ResponseWriter, r *http.Request, p *produce) error {
+// postBatches appends many records, in one of four formats.
+func (s *Server) postBatches(w http.ResponseWriter, r *http.Request) error {
+	p := s.newWriteRequest(w, r, batchParams)
+	defer p.release()
 	name, err := request.PathTopic(r)
 	if err != nil {
 		return err
 	}
-	form, err := batchForm(r)
+	format, err := batchFormat(r)
 	if err != nil {
 		return err
 	}
-	if p.text = form == response.Value; p.text {
+	text := format == response.Value
+	if text {
 		p.known = textParams
 	}
 	if err := request.ParseQuery(r.URL.RawQuery, p); err != nil {
 		return err
 	}
 	for _, h := range [...]string{logKey, logHeader} {
-		if r.Header[h] != nil && !p.text {
-			return problem.InvalidParameter(h, "applies only to POST …/records and to batches of "+response.TypeText+"; in this format, "+ownKeys)
+		if r.Header[h] != nil && !text {
+			return problem.InvalidParameter(h, "applies only to POST …/records and to batches of text/plain; in this format, "+ownKeys)
 		}
 	}
 	if err := p.readHeaders(s, r); err != nil {
 		return err
 	}
-	cond, err := p.conditions()
-	if err != nil {
+	p.Forwarded = r.Header[logHop] != nil
+	// A trace that the client did not start and that is not sampled is not worth the bytes in a record.
+	p.Traced = r.Header["Traceparent"] != nil || trace.SpanContextFromContext(r.Context()).IsSampled()
+	if responded, err := s.directBatch(w, r, p, name); responded || err != nil {
 		return err
 	}
-	p.short = p.text || request.Prefers(r, preferMinimal)
-	if directed(r) {
-		if answered, err := s.directBatches(w, r, p, name); answered || err != nil {
-			return err
-		}
+	u := &Upload{W: w, R: r, Request: &p.Request, Minimal: text || request.Prefers(r, preferMinimal), NewResponse: s.newResponse}
+	switch format {
+	case response.JSON:
+		return s.appendJSONBatch(u, p, name)
+	case response.RecordBatch:
+		return s.appendRawBatches(u, p, name)
 	}
-	if form == response.NDJSON || p.text {
-		if err := p.resolve(r.Context(), s, name); err != nil {
-			return err
-		}
-		if p.partition != anyPartition {
-			s.hint(w, r, p.topic.Name, p.partition)
-		}
-		return s.streamBatches(w, r, p, cond)
-	}
-	if form == response.RecordBatch {
-		return s.storeBatches(w, r, p, name, cond)
-	}
-	return s.packBatch(w, r, p, name, cond)
+	return s.appendLines(u, p, name, text)
 }
 
-// directBatches is direct for a body of records. Where they go is known before
-// it is read only if the request names the partition; else each record that was
-// forwarded to the wrong node is refused.
-func (s *Server) directBatches(w http.ResponseWriter, r *http.Request, p *produce, name string) (bool, error) {
-	p.hopped = r.Header[logHop] != nil
-	if p.partition == anyPartition {
+// directBatch is direct for many records. Their partition is known before the body is read
+// only if the query names it. Otherwise each record that was forwarded to the wrong node is rejected.
+func (s *Server) directBatch(w http.ResponseWriter, r *http.Request, p *writeRequest, name string) (responded bool, err error) {
+	if !directed(r) || p.Partition == server.AnyPartition {
 		return false, nil
 	}
-	if err := p.resolve(r.Context(), s, name); err != nil || p.isNew() {
+	if err := p.resolve(r.Context(), s, name); err != nil || p.NewTopic() {
 		return false, err
 	}
-	return s.direct(w, r, p.topic.Name, p.partition)
+	return s.direct(w, r, p.Topic.Name, p.Partition)
 }
 
-// createForBatch creates the topic for records that were judged.
-func (s *Server) createForBatch(w http.ResponseWriter, r *http.Request, p *produce, cond *partition.Conditions) (
-	answered bool, err error,
-) {
-	if err := p.create(r, s, cond); err != nil || !directed(r) {
-		return false, err
-	}
-	return s.directBatches(w, r, p, p.topic.Name)
-}
+// streamTypes are the types of a body whose lines are appended while it arrives: text, and
+// the names of NDJSON.
+var streamTypes = []string{response.TypeText, response.TypeNDJSON, "application/ndjson", "application/jsonl"}
 
-var (
-	// lineTypes are the names of NDJSON.
-	lineTypes = []string{response.TypeNDJSON, "application/ndjson", "application/jsonl"}
-	// streamTypes are all whose lines are appended while they come.
-	streamTypes = []string{response.TypeText, response.TypeNDJSON, "application/ndjson", "application/jsonl"}
-)
-
-// batchForm tells the form of the body by its Content-Type.
-func batchForm(r *http.Request) (response.Format, error) {
+// batchFormat returns the format that the body's Content-Type names.
+func batchFormat(r *http.Request) (response.Format, error) {
 	switch t := request.BodyType(r); {
 	case t == response.TypeJSON:
 		return response.JSON, nil
-	case slices.Contains(lineTypes, t):
-		return response.NDJSON, nil
 	case t == response.TypeText:
 		return response.Value, nil
+	case slices.Contains(streamTypes, t):
+		return response.NDJSON, nil
 	case t == response.TypeRecordBatch:
 		return response.RecordBatch, nil
 	}
@@ -127,137 +109,88 @@ func batchForm(r *http.Request) (response.Format, error) {
 // ownKeys is why a request with many records has no key.
 const ownKeys = "each record has its own key and headers"
 
-// packBatch appends the records of a JSON body. All of them are judged before
-// any is appended.
-func (s *Server) packBatch(
-	w http.ResponseWriter, r *http.Request, p *produce, name string, cond partition.Conditions,
-) (err error) {
-	if p.body, err = request.ReadBody(w, r, p.body, s.limits.MaxBatchBytes); err != nil {
+// appendJSONBatch appends the records of a JSON body. All are validated before any is appended.
+func (s *Server) appendJSONBatch(u *Upload, p *writeRequest, name string) (err error) {
+	if p.body, err = request.ReadBody(u.W, u.R, p.body, s.limits.MaxBatchBytes); err != nil {
 		return err
 	}
 	records, err := recordjson.ParseBatch(p.body, s.limits.record())
 	if err != nil {
 		return err
 	}
-	if err := p.resolve(r.Context(), s, name); err != nil {
+	ctx, lineKey := u.R.Context(), p.LineKey()
+	if err := p.resolve(ctx, s, name); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
-	defer cancel()
-	k := s.newPacker(ctx, p, cond)
 	for i := range records {
-		if err := p.check(&records[i], k.sizeKey); err != nil {
-			return problem.InField(err, "records["+itoa(int64(i))+"]")
+		if err := p.Check(&records[i], lineKey); err != nil {
+			return problem.InField(err, "records["+strconv.Itoa(i)+"]")
 		}
 	}
-	if p.isNew() {
-		if answered, err := s.createForBatch(w, r, p, &cond); answered || err != nil {
+	return s.appendValidated(u, p, func() []Result { return s.writer.AppendRecords(ctx, &p.Request, records) })
+}
+
+// appendRawBatches appends record batches as they are. All are validated before any is appended.
+func (s *Server) appendRawBatches(u *Upload, p *writeRequest, name string) error {
+	switch {
+	case p.Partition == server.AnyPartition:
+		return partitionRequired("partition", "record batches are written to one partition")
+	case p.Producer != nil || p.IdempotencyKey != "":
+		return problem.New(problem.CodeInvalidProducer, "a record batch carries its own producer id; omit this header")
+	}
+	body, err := request.ReadBody(u.W, u.R, nil, s.limits.MaxBatchBytes) // not pooled: the partition owns the bytes
+	if err != nil {
+		return err
+	}
+	if err := p.resolve(u.R.Context(), s, name); err != nil {
+		return err
+	}
+	batches, err := SplitBatches(body, &p.Limits)
+	if err != nil {
+		return err
+	}
+	return s.appendValidated(u, p, func() []Result { return s.writer.AppendBatches(u.R.Context(), &p.Request, batches) })
+}
+
+// appendValidated creates the topic if it is new, calls send, and responds. Log-Leader is
+// set if all records went to one partition.
+func (s *Server) appendValidated(u *Upload, p *writeRequest, send func() []Result) error {
+	if p.NewTopic() {
+		if err := p.create(u.R, s); err != nil {
+			return err
+		}
+		if responded, err := s.directBatch(u.W, u.R, p, p.Topic.Name); responded || err != nil {
 			return err
 		}
 	}
-	if traced(r) {
-		k.traceWith(r.Context())
+	results := send()
+	if first := results[0].Partition(); !slices.ContainsFunc(results, func(r Result) bool { return r.Partition() != first }) {
+		s.setLeader(u.W, u.R, p.Topic.Name, first)
 	}
-	costs := p.account.ChargeRecords(len(records), func(i int) int { return recordCost(&records[i]) })
-	k.begin()
-	results := make([]result, len(records))
-	for i := range records {
-		results[i] = k.addLine(&records[i], int64(i))
-	}
-	k.flush()
-	for i := range results {
-		results[i].wait(ctx, s)
-	}
-	settleRecords(p.account, costs, results)
-	return s.answerBatch(w, r, p, results)
+	return u.Respond(results)
 }
 
-// answerBatch answers with each record's result in the order of the request:
-// 200 when all are written, 207 when some are; when none is, with the problem
-// of the first, or of the first whose outcome is unknown.
-func (s *Server) answerBatch(w http.ResponseWriter, r *http.Request, p *produce, results []result) error {
-	if p.short {
-		return s.answerShort(w, r, p, results)
-	}
-	failed := 0
-	var worst worstError
-	for i := range results {
-		if results[i].err != nil {
-			failed++
-			worst.add(&results[i])
-		}
-	}
-	s.hintBatch(w, r, p, results)
-	if failed == len(results) {
-		return worst.err
-	}
-	out := s.newResponse(w, response.JSON)
-	defer out.Release()
-	switch {
-	case failed > 0:
-		out.Status = http.StatusMultiStatus
-	case p.acks == partition.AcksNone:
-		out.Status = http.StatusAccepted
-	}
-	b := append(out.Buf.B, `{"results":[`...)
-	for i := range results {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = appendResult(b, w, r, p, &results[i])
-	}
-	b = append(b, `],"failed":`...)
-	b = strconv.AppendInt(b, int64(failed), 10)
-	out.Buf.B = append(b, "}\n"...)
-	out.Finish()
-	return nil
-}
-
-func (s *Server) answerShort(w http.ResponseWriter, r *http.Request, p *produce, results []result) error {
-	t := tally{w: w, r: r, p: p}
-	for i := range results {
-		t.add(&results[i], "index", int64(i))
-	}
-	s.hintBatch(w, r, p, results)
-	if err := t.problem(); err != nil {
+// appendLines appends a body of JSON or text lines while it arrives.
+func (s *Server) appendLines(u *Upload, p *writeRequest, name string, text bool) error {
+	r := u.R
+	if err := p.resolve(r.Context(), s, name); err != nil {
 		return err
 	}
-	out := s.newResponse(w, response.JSON)
-	defer out.Release()
-	t.tell(out)
-	return nil
-}
-
-// hintBatch names the leader in the answer if all records went to one
-// partition.
-func (s *Server) hintBatch(w http.ResponseWriter, r *http.Request, p *produce, results []result) {
-	for i := range results {
-		if results[i].partition != results[0].partition {
-			return
-		}
+	if p.Partition != server.AnyPartition {
+		s.setLeader(u.W, r, p.Topic.Name, p.Partition)
 	}
-	s.hint(w, r, p.topic.Name, results[0].partition)
-}
-
-// appendResult appends one result as schema BatchResultItem.
-func appendResult(dst []byte, w http.ResponseWriter, r *http.Request, p *produce, res *result) []byte {
-	if res.err != nil {
-		dst = append(dst, `{"error":`...)
-		dst = problem.AppendJSON(dst, w, r, inLine(res.err, res.line))
-		if res.line > 0 {
-			dst = append(dst, `,"line":`...)
-			dst = strconv.AppendInt(dst, res.line, 10)
-		}
-		return append(dst, '}')
+	permission := &license{who: p.who, op: auth.Write, on: aTopic(p.Topic.Name)}
+	o := StreamOptions{
+		Writer: &s.writer, RecordLimits: s.limits.record(), MaxRecordBytes: s.limits.MaxRecordBytes,
+		MaxPendingBytes: s.limits.MaxBatchBytes, MaxInFlightBytes: s.limits.MaxInFlightBytes,
+		ReadTimeout: s.limits.LinesTimeout, WriteTimeout: writeTimeout * s.limits.Heartbeat, Draining: s.broker.Draining(),
+		HalfDuplex:  !r.ProtoAtLeast(1, 1) || request.Prefers(r, preferAfterBody) || strings.EqualFold(r.Header.Get(logHalfDuplex), "true"),
+		Authorize:   func() error { return permission.holds(s) },
+		Pause:       func(d time.Duration) error { return permission.pause(r.Context(), s, d, nil) },
+		CreateTopic: func() error { return p.create(r, s) },
 	}
-	if p.acks == partition.AcksNone {
-		return appendPartition(dst, res.partition)
+	if text {
+		o.Text = &recordjson.Record{Key: p.key, Headers: p.headers, Timestamp: -1, Partition: server.AnyPartition}
 	}
-	a := res.at()
-	dst = appendProduced(dst, res.partition, &a)
-	if res.whole {
-		dst = append(dst[:len(dst)-1], `,"last_offset":`...)
-		dst = append(strconv.AppendInt(dst, a.LastOffset, 10), '}')
-	}
-	return dst
+	return u.Stream(o)
 }

@@ -5,28 +5,19 @@ import (
 	"testing"
 )
 
-// A large file of another kind must not fill the memory with its refusals: lines
-// that fail alike are one result, while no other stands between them.
-func TestRefusedLinesAreCountedTogether(t *testing.T) {
-	var pc piece
-	a, b := &outcome{waited: true}, &outcome{waited: true}
-	written := &outcome{}
-	for _, res := range []result{
-		{outcome: a, line: 1},
-		{outcome: a, line: 2},
-		{outcome: a, line: 3},
-		{outcome: a, line: 5}, // 4 was blank
-		{outcome: b, line: 6},
-		{outcome: written, line: 7},
-		{outcome: written, line: 8},
-	} {
-		if !pc.repeats(&res) {
-			pc.results = append(pc.results, res)
+// A large file of the wrong type must not fill the memory with results: consecutive lines
+// with the same error are one result.
+func TestRejectedLinesAreMerged(t *testing.T) {
+	var merged []Result
+	a, b, written := &appendOp{complete: true}, &appendOp{complete: true}, &appendOp{}
+	for line, op := range []*appendOp{1: a, a, a, nil /* blank */, a, b, written, written} {
+		if res := (Result{op: op, Line: int64(line)}); op != nil && (merged == nil || !merged[len(merged)-1].Merge(&res)) {
+			merged = append(merged, res)
 		}
 	}
 	var got []int64
-	for _, res := range pc.results {
-		got = append(got, res.line, res.also)
+	for _, res := range merged {
+		got = append(got, res.Line, res.Repeats)
 	}
 	want := []int64{1, 2, 5, 0, 6, 0, 7, 0, 8, 0}
 	if !slices.Equal(got, want) {

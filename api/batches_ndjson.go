@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"sync"
@@ -13,446 +14,389 @@ import (
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/partition"
 )
 
 const (
-	// pieceBytes is what is read of a stream at once, and pieceLines the most
-	// lines of it that share one answer.
-	pieceBytes = 64 << 10
-	pieceLines = 4096
-	// piecesInFlight bounds the pieces that await their answers; their bytes
-	// are bounded by Limits.MaxBatchBytes.
-	piecesInFlight = 256
+	readBytes     = 64 << 10 // the size of one read of the body
+	maxChunkLines = 4096
+	maxChunks     = 256 // that await their results; MaxPendingBytes limits their size
+	maxRejections = 64  // distinct errors that a stream remembers
+
+	// Limits of discardBody.
+	discardBytes = 4 << 20
+	discardTime  = time.Second
+
+	// maxQuotaWait limits how long lines wait for a quota, because a disconnect of the client
+	// is not noticed meanwhile.
+	maxQuotaWait = 5 * time.Minute
 )
 
-// Bounds of drain.
-const (
-	drainBytes = 4 << 20
-	drainTime  = time.Second
-)
+// StreamOptions configure Upload.Stream.
+type StreamOptions struct {
+	Writer *Writer
+	// Text is nil for NDJSON. Otherwise each line is the value of a copy of this record.
+	Text *recordjson.Record
+	// HalfDuplex is set if the client cannot read before it has sent the whole body.
+	HalfDuplex bool
 
-// piece is some lines of a stream and what became of them.
-type piece struct {
-	results []result
-	bytes   int64 // that it holds until its lines are answered
-	costs   []int // of the results, for the quota; empty if there is none
+	RecordLimits     recordjson.Limits
+	MaxRecordBytes   int64
+	MaxPendingBytes  int64         // of lines that await their results
+	MaxInFlightBytes int64         // of the node; only shown in errors
+	ReadTimeout      time.Duration // of one read of the body
+	WriteTimeout     time.Duration // of one write of results
+
+	Draining    <-chan struct{}           // closed when the node shuts down
+	Authorize   func() error              // fails if the client has lost its permission
+	Pause       func(time.Duration) error // waits for a quota, and fails like Authorize
+	CreateTopic func() error              // creates the Request's new topic, and updates the Request
 }
 
-// repeats adds a refusal to the one of the line before, if they are alike.
-func (pc *piece) repeats(res *result) bool {
-	if !res.waited || len(pc.results) == 0 {
-		return false
-	}
-	last := &pc.results[len(pc.results)-1]
-	if last.outcome != res.outcome || last.line+last.also+1 != res.line {
-		return false
-	}
-	last.also++
-	return true
+// chunk is a run of lines whose appends were begun together.
+type chunk struct {
+	results []Result
+	bytes   int64 // that it holds until its results are reported
+	charged bool  // to a quota, and not refunded yet
 }
 
-var pieces = sync.Pool{New: func() any { return new(piece) }}
+var chunkPool = sync.Pool{New: func() any { return new(chunk) }}
 
-// lineStream appends the lines of a body while they come, and answers them while
-// it goes on: one goroutine, the handler's, reads, scans and begins the appends;
-// another waits for them and answers, see lineAnswer. What is between the two is
-// bounded in pieces and bytes, so a client that sends faster than the log syncs
-// is slowed by its own connection.
+// stream reads a body of lines and begins their appends.
 type lineStream struct {
-	s    *Server
-	r    *http.Request
-	p    *produce
-	ctrl *http.ResponseController
-	pack *packer
-	scan *recordjson.Scanner
+	*Upload
+	StreamOptions
+	ctrl    *http.ResponseController
+	batcher *Batcher
+	scan    *recordjson.Scanner
+	lineKey string // for Request.Check
 
-	license license
+	buf        []byte // unread input is buf[start:end]
+	start, end int
+	line       int64 // lines seen, including blank ones
+	index      int64 // records seen, including rejected ones
 
-	buf   []byte // unread input is buf[start:end]
-	start int
-	end   int
-	line  int64 // lines seen, blank ones too
-	index int64 // records seen, rejected ones too
+	createErr  error             // of CreateTopic
+	rejections map[string]Result // by error: a file of the wrong type fails a million times
 
-	refusal error               // of the topic that the stream was to create
-	alike   map[string]*outcome // refused lines by what is wrong: a file of another kind fails a million times
-
-	pieces chan *piece
-	load   lineLoad
-	spool  *lineSpool    // nil: the response is the short one
-	freed  chan struct{} // a piece was answered
-	stop   atomic.Bool   // the reader is to stop: the node drains, or the client reads no answers
+	chunks   chan *chunk // to the responder
+	memory   memory
+	spool    *spool        // nil if the response is minimal
+	released chan struct{} // the responder has released a chunk
+	stop     atomic.Bool   // the node is shutting down, or the client reads no results
 }
 
-// maxAlike bounds the refusals that a stream remembers.
-const maxAlike = 64
-
-// streamBatches answers a body of lines, of JSON or of text. A line that is wrong is answered with
-// its error and the stream goes on; what ends it is the last line, or, when
-// nothing was answered yet, the status.
-func (s *Server) streamBatches(w http.ResponseWriter, r *http.Request, p *produce, cond partition.Conditions) error {
+// Stream appends a body of JSON or text lines, and responds. An invalid line gets an error
+// as its result, and the stream continues. An error that ends the stream becomes the last
+// line of the response, or its status if nothing was sent yet.
+func (u *Upload) Stream(o StreamOptions) error {
 	st := &lineStream{
-		s: s, r: r, p: p, ctrl: http.NewResponseController(w),
-		pack: s.newPacker(r.Context(), p, cond), scan: recordjson.NewScanner(s.limits.record()), alike: map[string]*outcome{},
-		buf: make([]byte, pieceBytes), pieces: make(chan *piece, piecesInFlight), freed: make(chan struct{}, 1),
-		load: lineLoad{w: w, most: s.limits.MaxBatchBytes}, license: license{who: p.who, op: auth.Write, on: aTopic(p.topic.Name)},
+		Upload: u, StreamOptions: o, ctrl: http.NewResponseController(u.W), batcher: o.Writer.NewStream(u.R.Context(), u.Request),
+		scan: recordjson.NewScanner(o.RecordLimits), lineKey: u.Request.LineKey(), rejections: map[string]Result{},
+		buf: make([]byte, readBytes), chunks: make(chan *chunk, maxChunks), released: make(chan struct{}, 1),
+		memory: memory{w: u.W, maxLines: o.MaxPendingBytes},
 	}
-	st.pack.patient = true
-	// HTTP/2 answers while it reads anyway, and says that it does not support this.
+	// HTTP/2 is always full duplex, and returns ErrNotSupported.
 	if err := st.ctrl.EnableFullDuplex(); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
-	if traced(r) {
-		st.pack.traceWith(r.Context())
+	_ = st.ctrl.SetWriteDeadline(time.Time{}) // the body may be endless
+	out := &responder{st: st, sum: summary{Upload: u}, deferred: !u.Minimal}
+	if u.Minimal {
+		out.Writer = u.NewResponse(u.W, response.JSON)
+	} else {
+		st.spool = newSpool(u.W, u.R, &st.memory, o.HalfDuplex, o.WriteTimeout)
+		out.Writer = u.NewResponse(st.spool, response.NDJSON)
 	}
-	a := newLineAnswer(st, w)
-	defer a.Release()
-	written := make(chan struct{})
-	go func() {
-		defer close(written)
-		a.run()
-	}()
+	defer out.Release()
+	var responding sync.WaitGroup
+	responding.Go(out.run)
 	err := st.readLines()
 	if st.spool != nil {
-		st.spool.release()
+		st.spool.bodyEnded()
 	}
-	close(st.pieces)
-	<-written
-	for _, pc := range a.refused {
-		st.settle(pc)
+	close(st.chunks)
+	responding.Wait()
+	for _, c := range out.rejected {
+		st.refund(c)
 	}
-	a.end(err)
-	if err != nil {
-		st.drain()
+	if out.finish(err); err != nil {
+		st.discardBody()
 	}
 	return nil
 }
 
-// drain reads on a little after a stream was ended early, so that a client
-// that is still sending sees the reason before its connection is cut.
-func (st *lineStream) drain() {
-	_ = st.ctrl.SetReadDeadline(time.Now().Add(drainTime))
-	for left := drainBytes; left > 0; {
-		n, err := st.r.Body.Read(st.buf)
+// discardBody reads a little more after a stream has ended early, so that a client that is
+// still sending sees the reason before its connection is closed.
+func (st *lineStream) discardBody() {
+	_ = st.ctrl.SetReadDeadline(time.Now().Add(discardTime))
+	for left := discardBytes; left > 0; {
+		n, err := st.R.Body.Read(st.buf)
 		if left -= n; err != nil {
 			return
 		}
 	}
 }
 
-// maxLine bounds a line: a record's value may double in JSON.
+// maxLine limits a line. A record's value may double in size as JSON.
 func (st *lineStream) maxLine() int {
-	l := &st.s.limits
-	return 2*max(int(l.MaxRecordBytes), st.p.limits.MaxMessageBytes) + 2*l.MaxKeyBytes + 4*l.MaxHeaderBytes
+	l := &st.RecordLimits
+	return 2*max(int(st.MaxRecordBytes), st.Request.Limits.MaxMessageBytes) + 2*l.MaxKeyBytes + 4*l.MaxHeaderBytes
 }
 
-// room is how many bytes more the line may have that fills the buffer. It is as
-// long as its record, not as its text.
-func (st *lineStream) room() int {
-	most := st.maxLine()
-	if st.p.text {
-		return most - len(st.buf)
+// lineRoom is how many more bytes the line that fills the buffer may have. An escape such
+// as \u0061 counts as one byte.
+func (st *lineStream) lineRoom() int {
+	limit := st.maxLine()
+	if st.Text != nil {
+		return limit - len(st.buf)
 	}
-	short := (recordjson.EscapeBytes - 1) * bytes.Count(st.buf, []byte(`\u`))
-	return min(most-(len(st.buf)-short), recordjson.EscapeBytes*most-len(st.buf)) // a \\u is none: no more than all could be
+	saved := (recordjson.EscapeBytes - 1) * bytes.Count(st.buf, []byte(`\u`))
+	return min(limit-(len(st.buf)-saved), recordjson.EscapeBytes*limit-len(st.buf)) // \\u is counted too, although it is no escape
 }
 
-// readLines reads to the end of the body, or to what ends the stream.
+// readLines reads until the body or the stream ends.
 func (st *lineStream) readLines() error {
 	for {
 		n, err := st.read()
 		st.end += n
 		if n > 0 {
-			if lerr := st.takeLines(); lerr != nil {
-				return lerr
-			}
-		}
-		if err == nil && st.spool != nil {
-			if full := st.spool.overflow(); full != nil {
-				return full
+			if err := st.appendUntil(st.start + bytes.LastIndexByte(st.buf[st.start:st.end], '\n') + 1); err != nil {
+				return err
 			}
 		}
 		switch {
+		case err == nil && st.spool != nil:
+			if err := st.spool.overflow(); err != nil {
+				return err
+			}
 		case err == nil:
 		case errors.Is(err, io.EOF):
-			return st.takeRest()
+			return st.appendUntil(st.end)
+		case st.stop.Load():
+			return server.ErrShuttingDown
 		default:
-			return st.readError(err)
+			if own, ok := errors.AsType[*problem.Error](err); ok {
+				return own
+			}
+			return request.BodyError(err)
 		}
 	}
 }
 
-// longestPause limits how long lines wait for a quota: meanwhile nobody notices that
-// the client has gone.
-const longestPause = 5 * time.Minute
-
-// slow pauses a stream that has overdrawn its quota: there is no next request to reject.
-// A stream that would wait too long ends with the rejection.
-func (st *lineStream) slow() error {
-	wait := st.p.account.Charge(auth.ProducerByteRate, 0)
-	switch {
-	case wait == 0:
-		return nil
-	case wait > longestPause:
-		return quota.Exceeded(auth.ProducerByteRate, wait)
-	}
-	return st.license.pause(st.r.Context(), st.s, wait+quota.StreamYield, nil)
-}
-
-// read reads into the free part of the buffer, which it makes first. A line
-// may take Limits.LinesTimeout to come.
+// read makes room in the buffer and reads into it.
 func (st *lineStream) read() (int, error) {
 	switch {
 	case st.start == st.end:
 		st.start, st.end = 0, 0
-		if len(st.buf) > 4*pieceBytes {
-			st.load.buffer(pieceBytes - len(st.buf))
-			st.buf = make([]byte, pieceBytes) // a long line has passed
+		if len(st.buf) > 4*readBytes { // shrink after a long line
+			st.memory.charge(readBytes-len(st.buf), false)
+			st.buf = make([]byte, readBytes)
 		}
 	case st.end == len(st.buf) && st.start > 0:
 		st.end = copy(st.buf, st.buf[st.start:st.end])
 		st.start = 0
 	case st.end == len(st.buf):
-		room := st.room()
-		if room <= 0 {
-			most := int64(st.maxLine())
-			return 0, &problem.Error{
-				Code: problem.CodeBodyTooLarge, Members: problem.Members{Limit: &most},
-				Detail: "line " + itoa(st.line+1) + " exceeds the record size limit (--max-record-bytes)",
-			}
-		}
-		if err := st.grow(min(len(st.buf), max(room, pieceBytes))); err != nil {
+		if err := st.grow(); err != nil {
 			return 0, err
 		}
 	}
-	_ = st.ctrl.SetReadDeadline(time.Now().Add(st.s.limits.LinesTimeout)) // not on tests' writers
+	_ = st.ctrl.SetReadDeadline(time.Now().Add(st.ReadTimeout)) // fails on the recorders of tests
 	if st.stop.Load() {
 		return 0, server.ErrShuttingDown
 	}
-	return st.r.Body.Read(st.buf[st.end:])
+	return st.R.Body.Read(st.buf[st.end:])
 }
 
-// grow makes the buffer larger. While the node holds too much, it waits.
-func (st *lineStream) grow(more int) error {
-	for try := 0; !st.load.buffer(more) && !st.stop.Load(); try++ {
-		if try == throttleTries {
-			return &middleware.TooManyBytesError{Limit: st.s.limits.MaxInFlightBytes, RetryAfter: time.Second}
+// grow enlarges the buffer for a long line. It waits while the node has too many bytes in flight.
+func (st *lineStream) grow() error {
+	room := st.lineRoom()
+	if room <= 0 {
+		return &problem.Error{
+			Code: problem.CodeBodyTooLarge, Members: problem.Members{Limit: new(int64(st.maxLine()))},
+			Detail: fmt.Sprintf("line %d exceeds the record size limit (--max-record-bytes)", st.line+1),
 		}
-		st.pack.pause(throttleWait)
+	}
+	more := min(len(st.buf), max(room, readBytes))
+	for try := 0; !st.memory.charge(more, false) && !st.stop.Load(); try++ {
+		if try == ThrottleTries {
+			return &middleware.TooManyBytesError{Limit: st.MaxInFlightBytes, RetryAfter: time.Second}
+		}
+		st.batcher.Pause(ThrottleWait)
 	}
 	st.buf = append(st.buf, make([]byte, more)...)
 	return nil
 }
 
-// readError says why the body ended early.
-func (st *lineStream) readError(err error) error {
-	var own *problem.Error
-	switch {
-	case st.stop.Load():
-		return server.ErrShuttingDown
-	case errors.As(err, &own):
-		return own
-	}
-	return request.BodyError(err)
-}
-
-// takeLines takes the complete lines of the buffer.
-func (st *lineStream) takeLines() error {
-	for {
-		last := bytes.LastIndexByte(st.buf[st.start:st.end], '\n')
-		if last < 0 {
-			return nil
-		}
-		if err := st.take(st.buf[st.start : st.start+last+1]); err != nil {
-			return err
-		}
-		st.start += last + 1
-	}
-}
-
-// takeRest takes what stands after the last line break.
-func (st *lineStream) takeRest() error {
-	if st.start == st.end {
+// appendUntil consumes the lines in buf[start:end], and passes them to the responder in chunks.
+func (st *lineStream) appendUntil(end int) (err error) {
+	lines := st.buf[st.start:end]
+	if st.start = end; len(lines) == 0 {
 		return nil
 	}
-	return st.take(st.buf[st.start:st.end])
-}
-
-// take scans lines, begins their appends, and hands them to the writer.
-func (st *lineStream) take(lines []byte) (err error) {
-	if err := st.license.holds(st.s); err != nil {
+	if err := st.Authorize(); err != nil {
 		return err
 	}
-	if st.line == 0 {
-		plain := recordjson.TrimJSONBOM
-		if st.p.text {
-			plain = recordjson.TrimLinesBOM
-		}
-		if lines, err = plain(lines); err != nil {
-			return err
+	if st.line == 0 && st.Text != nil {
+		lines, err = recordjson.TrimLinesBOM(lines)
+	} else if st.line == 0 {
+		lines, err = recordjson.TrimJSONBOM(lines)
+	}
+	for err == nil && len(lines) > 0 {
+		lines, err = st.appendChunk(lines)
+	}
+	return err
+}
+
+// appendChunk begins the appends of the first lines, and returns the rest.
+func (st *lineStream) appendChunk(lines []byte) (rest []byte, err error) {
+	account := st.Request.Account
+	maxCost, cost := account.ChunkSize(auth.ProducerByteRate), 0
+	if maxCost > 0 {
+		if err := st.awaitQuota(); err != nil {
+			return nil, err
 		}
 	}
-	for len(lines) > 0 {
-		most, cost := st.p.account.ChunkSize(auth.ProducerByteRate), 0
-		if most > 0 {
-			if err := st.slow(); err != nil {
-				return err
-			}
+	c, _ := chunkPool.Get().(*chunk)
+	c.bytes, c.charged = 0, maxCost > 0
+	st.scan.Reset(nil)
+	st.batcher.Begin()
+	for len(lines) > 0 && len(c.results) < maxChunkLines && (maxCost == 0 || cost < maxCost) {
+		line := lines
+		if i := bytes.IndexByte(lines, '\n'); i >= 0 {
+			line, lines = lines[:i], lines[i+1:]
+		} else {
+			lines = nil
 		}
-		pc, _ := pieces.Get().(*piece)
-		pc.bytes = 0
-		st.scan.Reset(nil)
-		st.pack.begin()
-		for len(lines) > 0 && len(pc.results) < pieceLines && (most == 0 || cost < most) {
-			line := lines
-			if i := bytes.IndexByte(lines, '\n'); i >= 0 {
-				line, lines = lines[:i], lines[i+1:]
-			} else {
-				lines = nil
-			}
-			st.line++
-			if st.p.text || len(line) > 0 && !blank(line) {
-				if res, size, ok := st.takeLine(line); ok && !pc.repeats(&res) {
-					pc.results = append(pc.results, res)
-					pc.bytes += st.weight(line, &res)
-					if most > 0 {
-						pc.costs, cost = append(pc.costs, size), cost+size
-					}
-				}
-			}
+		if st.line++; st.Text == nil && blank(line) {
+			continue
 		}
-		st.p.account.Charge(auth.ProducerByteRate, cost)
-		st.pack.flush()
-		if err := st.hand(pc); err != nil {
-			return err
+		res, ok := st.appendLine(line)
+		if res.Line = st.line; !ok || len(c.results) > 0 && c.results[len(c.results)-1].Merge(&res) {
+			continue
 		}
+		c.results = append(c.results, res)
+		c.bytes += res.Memory(len(line))
+		if c.charged {
+			cost += res.Cost
+		}
+	}
+	account.Charge(auth.ProducerByteRate, cost)
+	st.batcher.Flush()
+	return lines, st.submit(c)
+}
+
+func blank(line []byte) bool {
+	return len(line) == 0 || line[0] <= ' ' && len(bytes.TrimSpace(line)) == 0
+}
+
+// awaitQuota pauses a stream that has exceeded its quota, since there is no next request to
+// reject. A stream that would wait too long ends with the rejection.
+func (st *lineStream) awaitQuota() error {
+	switch wait := st.Request.Account.Charge(auth.ProducerByteRate, 0); {
+	case wait > maxQuotaWait:
+		return quota.Exceeded(auth.ProducerByteRate, wait)
+	case wait != 0:
+		return st.Pause(wait + quota.StreamYield)
 	}
 	return nil
 }
 
-// What a line holds beside its text until it is answered: its result, and,
-// where it is appended alone, what could append it again.
-const (
-	resultWeight = 64
-	aloneWeight  = 512
-)
-
-func (st *lineStream) weight(line []byte, res *result) int64 {
-	switch {
-	case res.waited:
-		return resultWeight // refused: its text is held no more
-	case res.alone:
-		return int64(len(line)) + resultWeight + aloneWeight
-	}
-	return int64(len(line)) + resultWeight
-}
-
-func blank(line []byte) bool { return line[0] <= ' ' && len(bytes.TrimSpace(line)) == 0 }
-
-// takeLine scans one line and returns what it costs. An error is its result; a notice has none.
-func (st *lineStream) takeLine(line []byte) (res result, cost int, ok bool) {
+// appendLine parses a line and adds its record to the batcher. It returns false for the
+// status line of a read, which has no result.
+func (st *lineStream) appendLine(line []byte) (res Result, ok bool) {
 	var rec recordjson.Record
 	var err error
-	if st.p.text {
-		rec = recordjson.Record{Key: st.p.key, Value: line, Headers: st.p.headers, Timestamp: -1, Partition: anyPartition}
-	} else {
-		err = st.scan.Line(line, &rec)
-	}
-	if err == recordjson.ErrStatusLine { // never wrapped
-		return res, 0, false
+	if st.Text != nil {
+		rec = *st.Text
+		rec.Value = line
+	} else if err = st.scan.Line(line, &rec); err == recordjson.ErrStatusLine { // never wrapped
+		return res, false
 	}
 	st.index++
 	if err == nil {
-		err = st.p.check(&rec, st.pack.sizeKey)
+		err = st.Request.Check(&rec, st.lineKey)
 	}
-	if err == nil && st.p.isNew() {
-		err = st.create()
+	if err == nil && st.Request.NewTopic() {
+		if st.createErr == nil { // the first valid line creates the topic; a failure applies to all lines
+			st.createErr = st.CreateTopic()
+		}
+		err = st.createErr
 	}
 	if err != nil {
-		return result{outcome: st.refused(err), line: st.line}, 0, true
+		return st.reject(err), true
 	}
-	cost = recordCost(&rec)
-	res = st.pack.addLine(&rec, st.index-1)
-	res.line = st.line
-	return res, cost, true
+	return st.batcher.Add(&rec, st.index-1), true
 }
 
-// refused is the outcome of a line that is not appended. Lines that fail alike
-// share one.
-func (st *lineStream) refused(err error) *outcome {
+// reject returns the result of an invalid line. Lines with the same error share one.
+func (st *lineStream) reject(err error) Result {
 	e, ok := err.(*problem.Error) // the scanner's own, never wrapped
 	if !ok {
-		return &outcome{err: err, waited: true}
+		return Rejected(err)
 	}
-	what := e.Code + e.Detail
-	o := st.alike[what]
-	if o == nil {
-		o = &outcome{err: err, waited: true}
-		if len(st.alike) >= maxAlike {
-			clear(st.alike)
+	key := e.Code + e.Detail
+	res, ok := st.rejections[key]
+	if !ok {
+		if len(st.rejections) >= maxRejections {
+			clear(st.rejections)
 		}
-		st.alike[what] = o
+		res = Rejected(err)
+		st.rejections[key] = res
 	}
-	return o
+	return res
 }
 
-// create creates the topic for the first line that can be stored there. What
-// keeps it from that is the error of all lines.
-func (st *lineStream) create() error {
-	if st.refusal == nil {
-		st.refusal = st.p.create(st.r, st.s, &st.pack.cond)
-	}
-	return st.refusal
-}
-
-// hand gives a piece to the writer and waits while too much is in flight.
-func (st *lineStream) hand(pc *piece) error {
-	st.load.add(pc.bytes)
+// submit passes a chunk to the responder, and waits while too much is in flight.
+func (st *lineStream) submit(c *chunk) error {
+	ctx := st.R.Context()
+	st.memory.addLines(c.bytes)
 	select {
-	case st.pieces <- pc:
-	case <-st.r.Context().Done():
-		return st.r.Context().Err()
+	case st.chunks <- c:
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	for !st.load.fits() && !st.stop.Load() {
+	for !st.memory.hasRoom() && !st.stop.Load() {
 		select {
-		case <-st.freed:
-		case <-st.r.Context().Done():
-			return st.r.Context().Err()
+		case <-st.released:
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
 	return nil
 }
 
-// interrupt makes the reader stop, also in the middle of a read.
+// interrupt stops the reading goroutine, even during a read.
 func (st *lineStream) interrupt() {
 	st.stop.Store(true)
-	_ = st.ctrl.SetReadDeadline(time.Unix(1, 0)) // long ago
-	st.free()
+	_ = st.ctrl.SetReadDeadline(time.Unix(1, 0)) // in the past
+	st.wake()
 }
 
-// answered takes a piece back whose lines have their answers.
-func (st *lineStream) answered(pc *piece) {
-	st.settle(pc)
-	st.load.answered(pc.bytes)
-	st.free()
-	clear(pc.results)
-	pc.results = pc.results[:0]
-	pieces.Put(pc)
+// release recycles a chunk whose results are reported.
+func (st *lineStream) release(c *chunk) {
+	st.refund(c)
+	st.memory.addLines(-c.bytes)
+	st.wake()
+	clear(c.results)
+	c.results = c.results[:0]
+	chunkPool.Put(c)
 }
 
-// settle refunds the lines of a piece that were not stored, once.
-func (st *lineStream) settle(pc *piece) {
-	settleRecords(st.p.account, pc.costs, pc.results)
-	pc.costs = pc.costs[:0]
+// refund returns the cost of the lines that were not stored, once.
+func (st *lineStream) refund(c *chunk) {
+	if c.charged {
+		Refund(st.Request.Account, c.results)
+	}
+	c.charged = false
 }
 
-func (st *lineStream) free() {
+func (st *lineStream) wake() {
 	select {
-	case st.freed <- struct{}{}:
+	case st.released <- struct{}{}:
 	default:
 	}
 }

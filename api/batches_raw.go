@@ -5,72 +5,38 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// storeBatches appends the record batches of the body as they are. All of them
-// are judged before any is appended.
-func (s *Server) storeBatches(
-	w http.ResponseWriter, r *http.Request, p *produce, name string, cond partition.Conditions,
-) error {
-	switch {
-	case p.partition == anyPartition:
-		return &problem.Error{
-			Code: problem.CodePartitionRequired, Members: problem.Members{Parameter: "partition"},
-			Detail: "record batches are written to one partition: add partition=N to the query",
-		}
-	case p.producer != nil || p.idemKey != "":
-		return problem.New(problem.CodeInvalidProducer, "a record batch carries its own producer id; omit this header")
-	}
-	// Not pooled: the partition owns the bytes.
-	body, err := request.ReadBody(w, r, nil, s.limits.MaxBatchBytes)
-	if err != nil {
-		return err
-	}
-	if err := p.resolve(r.Context(), s, name); err != nil {
-		return err
-	}
-	appends, err := s.judgeBatches(body, &p.limits)
-	if err != nil {
-		return err
-	}
-	if p.isNew() {
-		if answered, err := s.createForBatch(w, r, p, &cond); answered || err != nil {
-			return err
-		}
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
+// AppendBatches writes the result of SplitBatches to req.Partition, and returns a final
+// result for each batch.
+func (w *Writer) AppendBatches(ctx context.Context, req *Request, appends []partition.BatchAppend) []Result {
+	ctx, cancel := context.WithTimeout(ctx, w.Timeout)
 	defer cancel()
-	results := make([]result, len(appends))
-	costs := p.account.ChargeRecords(len(appends), func(i int) int { return len(appends[i].Batch) })
-	l := s.newLane(p.topic.Name, p.partition)
+	cost := 0
 	for i := range appends {
-		a := &appends[i]
-		a.Acks, a.Cond = p.acks, cond
-		o := &outcome{partition: p.partition, safe: a.Header.ProducerID >= 0}
-		results[i] = result{outcome: o, timestamp: a.Header.MaxTimestamp, whole: true}
-		count := int64(a.Header.Count)
-		o.send = s.sender(ctx, p.topic.Name, p.partition, *a)
-		l.begin(o)
-		if cond.ExpectOffset != partition.NoOffset {
-			cond.ExpectOffset += count
+		cost += len(appends[i].Batch)
+	}
+	return waitAll(ctx, req.Account, cost, func() []Result {
+		q := &sendQueue{w: w, topic: req.Topic.Name, partition: req.Partition}
+		results, cond := make([]Result, len(appends)), req.Cond
+		for i, a := range appends {
+			a.Acks, a.Cond = req.Acks, cond
+			op := &appendOp{partition: req.Partition, idempotent: a.Header.ProducerID >= 0, send: q.batchSender(ctx, a)}
+			results[i] = Result{op: op, Cost: len(a.Batch), timestamp: a.Header.MaxTimestamp, whole: true}
+			q.add(op)
+			advance(&cond, int64(a.Header.Count))
 		}
-	}
-	for i := range results {
-		results[i].wait(ctx, s)
-	}
-	settleRecords(p.account, costs, results)
-	return s.answerBatch(w, r, p, results)
+		return results
+	})
 }
 
-// judgeBatches splits and validates a body of record batches.
-func (s *Server) judgeBatches(body []byte, topic *server.TopicLimits) ([]partition.BatchAppend, error) {
+// SplitBatches splits and validates a body of record batches. The partition will own body.
+func SplitBatches(body []byte, topic *server.TopicLimits) ([]partition.BatchAppend, error) {
 	lim := record.Limits{
 		MaxBatchBytes: topic.MaxMessageBytes, MaxDecompressed: topic.MaxDecompressed,
 		MaxRecords: topic.MaxBatchRecords, RequireKey: topic.Compacted,

@@ -2,7 +2,6 @@ package api
 
 import (
 	"errors"
-	"maps"
 	"net/url"
 	"reflect"
 	"strings"
@@ -241,7 +240,7 @@ func TestCursorRoundTrip(t *testing.T) {
 
 func TestCursorFits(t *testing.T) {
 	feedOf := func(id byte, partitions int32, number int32) *feed {
-		f := &feed{whole: number == anyPartition}
+		f := &feed{whole: number == server.AnyPartition}
 		f.addTopic(server.Topic{ID: server.TopicID{id, 15: 9}, Partitions: partitions}, make([]int64, partitions)...)
 		if !f.whole {
 			f.spans = f.spans[number : number+1]
@@ -250,17 +249,17 @@ func TestCursorFits(t *testing.T) {
 	}
 	several, others := severalTopics(), severalTopics()
 	others.sources[3].topic.ID[5]++
-	whole, single := feedOf(1, 2, anyPartition), feedOf(1, 2, 0)
+	whole, single := feedOf(1, 2, server.AnyPartition), feedOf(1, 2, 0)
 	for i, tt := range []struct {
 		of, read *feed
 		want     string
 	}{
 		{whole, whole, ""},
-		{whole, feedOf(1, 3, anyPartition), ""},
+		{whole, feedOf(1, 3, server.AnyPartition), ""},
 		{single, single, ""},
 		{several, several, ""},
-		{whole, feedOf(2, 2, anyPartition), problem.CodeTopicIDMismatch},
-		{whole, feedOf(1, 1, anyPartition), problem.CodeInvalidCursor},
+		{whole, feedOf(2, 2, server.AnyPartition), problem.CodeTopicIDMismatch},
+		{whole, feedOf(1, 1, server.AnyPartition), problem.CodeInvalidCursor},
 		{whole, single, problem.CodeInvalidCursor},
 		{single, whole, problem.CodeInvalidCursor},
 		{single, feedOf(1, 2, 1), problem.CodeInvalidCursor},
@@ -323,49 +322,4 @@ func FuzzCursor(f *testing.F) {
 			t.Fatalf("%q is written %q", text, got)
 		}
 	})
-}
-
-func TestIfMatch(t *testing.T) {
-	r := getRequest("/")
-	r.Header["If-Match"] = []string{`"5", "7"`, `"9"`}
-	m, err := parseIfMatch(r)
-	if err != nil || !m.holds(7) || m.holds(6) || m.holds(-1) || m.pick(9) != 9 || m.pick(6) != 5 {
-		t.Errorf("%+v, %v", m, err)
-	}
-	r.Header["If-Match"] = []string{"*"}
-	if m, err = parseIfMatch(r); err != nil || !m.holds(3) || m.holds(-1) || m.pick(3) != 3 ||
-		m.pick(-1) != server.MaxOffset {
-		t.Errorf("%+v, %v", m, err)
-	}
-	r.Header["If-Match"] = []string{`W/"5", "7"`}
-	if m, err = parseIfMatch(r); err != nil || m.holds(5) || !m.holds(7) {
-		t.Errorf("a weak tag: %+v, %v", m, err)
-	}
-	for _, tag := range []string{"5", "W/5", `w/"5"`, `"5`} {
-		r.Header["If-Match"] = []string{tag}
-		if _, err = parseIfMatch(r); err == nil {
-			t.Errorf("%s was accepted", tag)
-		}
-	}
-}
-
-func TestBodyHash(t *testing.T) {
-	kv := func(k, v string) []record.HeaderKV { return []record.HeaderKV{{Key: k, Value: []byte(v)}} }
-	seen := map[[16]byte]int{}
-	for i, h := range [][16]byte{
-		bodyHash(nil, []byte("ab"), nil, -1), bodyHash([]byte{}, []byte("ab"), nil, -1),
-		bodyHash([]byte("a"), []byte("b"), nil, -1), bodyHash(nil, []byte("a"), kv("b", ""), -1),
-		bodyHash(nil, []byte("a"), kv("", "b"), -1), bodyHash(nil, nil, nil, -1), bodyHash(nil, []byte{}, nil, -1),
-		bodyHash(nil, []byte("ab"), nil, 0), bodyHash(nil, []byte("ab"), nil, 1),
-	} {
-		if j, ok := seen[h]; ok {
-			t.Errorf("%d and %d have one hash", i, j)
-		}
-		seen[h] = i
-	}
-	want := maps.Collect(maps.All(seen))
-	again := bodyHash(nil, []byte("ab"), nil, -1)
-	if len(want) != 9 || bodyHash(nil, []byte("ab"), nil, -1) != again {
-		t.Error("the hash is not a function of its input")
-	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strconv"
 	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -14,16 +13,13 @@ import (
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
-	"github.com/chroniklog/chronik/server/replica"
 )
 
 var keyPutParams = []string{"acks", request.HeaderParam}
 
-// keyTries bounds how often an operation on a key begins anew because another
-// request changed the key meanwhile.
-const keyTries = 5
+// keyReadTries limits how often a read starts again because another request has changed the key.
+const keyReadTries = 5
 
 // keyOf reads the topic and the key of the path. Keys may hold any bytes,
 // percent-encoded.
@@ -41,22 +37,11 @@ func (s *Server) keyOf(r *http.Request) (name string, key []byte, err error) {
 	return name, []byte(text), nil
 }
 
-// keyPartition is the partition of a key.
-func (s *Server) keyPartition(ctx context.Context, t server.Topic, key []byte) (int32, error) {
-	return s.broker.ChoosePartition(ctx, t, key, "")
-}
-
 // keyTag is the ETag of a key: the offset that it was last written at.
 func keyTag(offset int64) string { return `"` + itoa(offset) + `"` }
 
-// getKey answers with a key's latest value.
-func (s *Server) getKey(w http.ResponseWriter, r *http.Request) {
-	if err := s.readKey(w, r); err != nil {
-		problem.Write(w, r, err)
-	}
-}
-
-func (s *Server) readKey(w http.ResponseWriter, r *http.Request) error {
+// getKey responds with a key's latest value.
+func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 	name, key, err := s.keyOf(r)
 	if err != nil {
 		return err
@@ -72,17 +57,17 @@ func (s *Server) readKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	p, err := s.keyPartition(r.Context(), t, key)
+	p, err := s.broker.ChoosePartition(r.Context(), t, key, "")
 	if err != nil {
 		return err
 	}
-	if answered, err := s.direct(w, r, t.Name, p); answered || err != nil {
+	if responded, err := s.direct(w, r, t.Name, p); responded || err != nil {
 		return err
 	}
 	if _, err := s.confirm(r.Context(), params.linearizable, t.Name, p); err != nil {
 		return err
 	}
-	for range keyTries {
+	for range keyReadTries {
 		offset, live, err := s.keyOffset(r.Context(), t.Name, p, key)
 		if err != nil {
 			return err
@@ -100,7 +85,7 @@ func (s *Server) readKey(w http.ResponseWriter, r *http.Request) error {
 		if _, err := s.fetchRecord(r.Context(), t, p, offset, &one); err != nil {
 			return err
 		}
-		if one.found { // else it was overwritten and compacted between the two looks
+		if one.found { // otherwise it was overwritten and compacted since the lookup
 			setReadHeaders(w.Header())
 			w.Header()["Cache-Control"] = []string{"private, no-cache"}
 			s.writeRecord(w, r, p, &one.rec, params.form, keyTag(offset))
@@ -124,17 +109,11 @@ func (s *Server) keyOffset(ctx context.Context, topic string, p int32, key []byt
 	return offset, live, err
 }
 
-// putKey writes a key's value, under the conditions of If-Match and
-// If-None-Match.
-func (s *Server) putKey(w http.ResponseWriter, r *http.Request) {
-	p := s.getProduce(r, keyPutParams, middleware.Identity(w))
-	defer putProduce(p)
-	if err := s.writeKey(w, r, p); err != nil {
-		problem.Write(w, r, err)
-	}
-}
-
-func (s *Server) writeKey(w http.ResponseWriter, r *http.Request, p *produce) error {
+// putKey writes a key's value under the conditions of If-Match and If-None-Match. It responds
+// with 201 if the key had no value.
+func (s *Server) putKey(w http.ResponseWriter, r *http.Request) error {
+	p := s.newWriteRequest(w, r, keyPutParams)
+	defer p.release()
 	name, key, err := s.keyOf(r)
 	if err != nil {
 		return err
@@ -149,133 +128,46 @@ func (s *Server) writeKey(w http.ResponseWriter, r *http.Request, p *produce) er
 	if err := p.readHeaders(s, r); err != nil {
 		return err
 	}
-	match, err := parseIfMatch(r)
+	match, err := ParseIfMatch(r.Header["If-Match"])
 	if err != nil {
 		return err
 	}
-	absent, err := wantsAbsent(r)
-	if err != nil {
+	if p.Cond.IfKeyAbsent, err = wantsAbsent(r); err != nil {
 		return err
 	}
 	p.forKey, p.mustExist = true, match != nil // a new topic has no key that could match
-	if directed(r) {
-		if answered, err := s.directProduce(w, r, p, name); answered || err != nil {
-			return err
-		}
-	}
-	if p.body, err = request.ReadBody(w, r, p.body, s.limits.MaxRecordBytes); err != nil {
+	if responded, err := s.directRecord(w, r, p, name); responded || err != nil {
 		return err
 	}
-	if err := p.resolve(r.Context(), s, name); err != nil {
+	if err := p.readRecord(s, w, r); err != nil {
 		return err
 	}
-	p.complete(r)
-	cond := partition.NoConditions
-	cond.IfKeyAbsent = absent
-	if p.isNew() {
-		if answered, err := s.createFor(w, r, p, &cond); answered || err != nil {
-			return err
-		}
+	if responded, err := s.resolveForRecord(w, r, p, name); responded || err != nil {
+		return err
 	}
-	return s.storeKey(w, r, p, match, cond)
-}
-
-// storeKey appends, and answers 201 when the key had no value before. Without
-// a condition that is what was seen just before the append.
-func (s *Server) storeKey(
-	w http.ResponseWriter, r *http.Request, p *produce, match *ifMatch, cond partition.Conditions,
-) error {
-	number, err := p.choosePartition(r.Context(), s, p.key, p.idemKey, p.hash)
+	single := p.single(p.Topic.Name)
+	if single.Partition, err = s.writer.ChoosePartition(r.Context(), &p.Request, key, p.IdempotencyKey, p.hash); err != nil {
+		return err
+	}
+	existed, appended, err := s.writer.PutKey(r.Context(), &single, match)
+	s.setLeader(w, r, single.Topic, single.Partition)
 	if err != nil {
 		return err
 	}
-	existed, appended, err := s.changeKey(r.Context(), p, number, match, cond)
-	s.hint(w, r, p.topic.Name, number)
-	if err != nil {
-		return err
+	status, where := http.StatusAccepted, ""
+	if p.Acks != partition.AcksNone {
+		w.Header()["Etag"] = []string{keyTag(appended.Offset)}
+		if status = http.StatusOK; !existed && !appended.Duplicate {
+			status, where = http.StatusCreated, location(single.Topic, single.Partition, appended.Offset)
+		}
 	}
-	if p.acks == partition.AcksNone {
-		response.WriteSmall(w, http.StatusAccepted, "", append(appendPartition(nil, number), '\n'))
-		return nil
-	}
-	w.Header()["Etag"] = []string{keyTag(appended.Offset)}
-	status, where := http.StatusOK, ""
-	if !existed && !appended.Duplicate {
-		status, where = http.StatusCreated, location(p.topic.Name, number, appended.Offset)
-	}
-	p.out = append(appendProduced(p.out, number, &appended), '\n')
+	p.out = append(AppendJSON(p.out, p.Acks, single.Partition, &appended), '\n')
 	response.WriteSmall(w, status, where, p.out)
 	return nil
 }
 
-// changeKey appends p's record for its key, or a tombstone when the body is
-// nil, and tells whether the key had a value.
-func (s *Server) changeKey(
-	ctx context.Context, p *produce, number int32, match *ifMatch, cond partition.Conditions,
-) (existed bool, appended partition.Appended, err error) {
-	for range keyTries {
-		offset, live, err := s.broker.KeyOffset(ctx, p.topic.Name, number, p.key)
-		if err != nil && !errors.Is(err, server.ErrUnknownKey) {
-			return false, appended, err
-		}
-		if err != nil || !live {
-			offset = partition.NoOffset
-		}
-		// The leader decides every rejection: only it knows of writes that readers do not
-		// see yet, such as those of an open transaction.
-		condition := match
-		if match == nil && p.body == nil && !live {
-			condition = &ifMatch{any: true}
-		}
-		cond.IfKeyOffset = partition.NoOffset
-		if condition != nil {
-			cond.IfKeyOffset = condition.pick(offset)
-		}
-		appended, err = s.appendKey(ctx, p, number, cond)
-		var changed *partition.KeyPreconditionError
-		if condition != nil && errors.As(err, &changed) {
-			if condition.holds(changed.Current) {
-				continue // what was written meanwhile matches, too
-			}
-			if match == nil {
-				err = server.ErrUnknownKey
-			}
-		}
-		return live || match != nil, appended, err
-	}
-	return false, appended, problem.New(problem.CodeConflict, "the key is being written concurrently; retry")
-}
-
-// appendKey appends a key's record, also through a change of the leader. The
-// condition is on an offset, which stays what it was.
-func (s *Server) appendKey(
-	ctx context.Context, p *produce, number int32, cond partition.Conditions,
-) (appended partition.Appended, err error) {
-	a := partition.RecordAppend{
-		Key: p.key, Value: p.body, Headers: p.headers, Timestamp: p.timestamp, Acks: p.acks, Cond: cond,
-		IdempotencyKey: p.idemKey, BodyHash: p.hash, Owner: p.owner,
-	}
-	begin := func() (*replica.Pending, error) { return s.broker.BeginRecord(ctx, p.topic.Name, number, a) }
-	p.account.Charge(auth.ProducerByteRate, p.cost)
-	pending, err := begin()
-	if err == nil {
-		appended, err = s.await(ctx, pending)
-	}
-	if safe := a.IdempotencyKey != ""; repeatable(err, safe) {
-		appended, err = s.repeat(ctx, safe, err, begin)
-	}
-	p.account.SettleWrite(p.cost, &appended, err)
-	return appended, err
-}
-
 // deleteKey writes a tombstone.
-func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) {
-	if err := s.eraseKey(w, r); err != nil {
-		problem.Write(w, r, err)
-	}
-}
-
-func (s *Server) eraseKey(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	name, key, err := s.keyOf(r)
 	if err != nil {
 		return err
@@ -283,7 +175,7 @@ func (s *Server) eraseKey(w http.ResponseWriter, r *http.Request) error {
 	if err := request.ParseQuery(r.URL.RawQuery, request.NoParams{}); err != nil {
 		return err
 	}
-	match, err := parseIfMatch(r)
+	match, err := ParseIfMatch(r.Header["If-Match"])
 	if err != nil {
 		return err
 	}
@@ -291,89 +183,23 @@ func (s *Server) eraseKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	p := s.getProduce(r, nil, middleware.Identity(w))
-	defer putProduce(p)
-	body := p.body
-	p.topic, p.key, p.body, p.cost = t, key, nil, quota.RecordBytes(key, nil, nil)
-	number, err := s.keyPartition(r.Context(), t, key)
-	var appended partition.Appended
-	answered := false
-	if err == nil {
-		answered, err = s.direct(w, r, t.Name, number)
+	number, err := s.broker.ChoosePartition(r.Context(), t, key, "")
+	if err != nil {
+		return err
 	}
-	if err == nil && !answered {
-		_, appended, err = s.changeKey(r.Context(), p, number, match, partition.NoConditions)
+	if responded, err := s.direct(w, r, t.Name, number); responded || err != nil {
+		return err
 	}
-	p.body = body
-	if err != nil || answered {
+	_, appended, err := s.writer.PutKey(r.Context(), &Single{
+		Topic: t.Name, Partition: number, Account: s.accountOf(r, middleware.Identity(w)), Cost: quota.RecordBytes(key, nil, nil),
+		RecordAppend: partition.RecordAppend{Key: key, Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions},
+	}, match)
+	if err != nil {
 		return err
 	}
 	w.Header()["Log-Offset"] = []string{itoa(appended.Offset)}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
-}
-
-// ifMatch is an If-Match condition on a key.
-type ifMatch struct {
-	any     bool // "*": the key has a value
-	offsets []int64
-}
-
-// holds judges the condition by the offset of the live value, NoOffset when
-// there is none.
-func (m *ifMatch) holds(offset int64) bool {
-	if offset == partition.NoOffset {
-		return false
-	}
-	return m.any || m.pick(offset) == offset
-}
-
-// pick is the offset that the append must find: the current one when it is
-// among those that match, else the first of them. "*" on a key without a value
-// asks for an offset that no record has: only a repeat gets past that.
-func (m *ifMatch) pick(offset int64) int64 {
-	if m.any && offset == partition.NoOffset {
-		return server.MaxOffset
-	}
-	if m.any {
-		return offset
-	}
-	for _, o := range m.offsets {
-		if o == offset {
-			return o
-		}
-	}
-	return m.offsets[0]
-}
-
-// parseIfMatch reads If-Match; nil when there is none. A tag that no key can
-// have never matches, which is an offset that no record has; nor does a weak one
-// (RFC 9110, 13.1.1).
-func parseIfMatch(r *http.Request) (*ifMatch, error) {
-	lines := r.Header["If-Match"]
-	if len(lines) == 0 {
-		return nil, nil
-	}
-	m := new(ifMatch)
-	for _, line := range lines {
-		for part := range strings.SplitSeq(line, ",") {
-			part = strings.TrimSpace(part)
-			if part == "*" {
-				m.any = true
-				continue
-			}
-			tag, weak := strings.CutPrefix(part, "W/")
-			if len(tag) < 2 || tag[0] != '"' || tag[len(tag)-1] != '"' {
-				return nil, problem.InvalidParameter("If-Match", `expected * or ETags such as "42", got %s`, problem.Quote(part))
-			}
-			offset, err := strconv.ParseInt(tag[1:len(tag)-1], 10, 64)
-			if err != nil || offset < 0 || offset > server.MaxOffset || weak {
-				offset = server.MaxOffset
-			}
-			m.offsets = append(m.offsets, offset)
-		}
-	}
-	return m, nil
 }
 
 // wantsAbsent reads If-None-Match of a write, which knows only "*".

@@ -11,229 +11,211 @@ import (
 	"github.com/chroniklog/chronik/server/replica"
 )
 
-// lane is the appends of one request to one partition. They are sent before
-// the ones before them are answered, and nevertheless keep their order when the
-// leader changes: what follows an append that has to be sent again is held back
-// until that is under way. A leader takes all that comes from its first append
-// on until it is replaced, or yields; so what it refuses before, or who else
-// would take it, must not matter: it has proven itself before more than one is
-// under way, and each is pinned to one leader between two yields.
+// sendQueue holds the appends of one request to one partition. It pipelines them, and still
+// keeps their order when the leader changes: whatever follows an append that must be retried
+// is held until that retry is in flight.
 //
-// One goroutine begins outcomes, one, which may be another, waits for them; both
-// in order.
-type lane struct {
-	broker appender
-	topic  string
-	number int32
+// Once a leader has accepted an append, it accepts all later ones until it is replaced or
+// yields. Before that, it may reject one and accept the next. So only one append is in
+// flight until the leader is proven, and each is pinned to one leader between two yields.
+//
+// One goroutine calls add, and one, which may be another, calls wait in the same order.
+type sendQueue struct {
+	w         *Writer
+	topic     string
+	partition int32
 
 	mu   sync.Mutex
-	open []*outcome // begun or held, in order, until they were waited for
-	// moved counts what had to be sent again: whatever was sent before such an
-	// append and comes behind it may have been refused for its absence.
-	moved int
-	// hopeless: the last one waited in vain for a leader; those behind it try
-	// once only.
-	hopeless bool
-	// checked is how many of the first open ones free has passed under checkedPin.
+	open []*appendOp // sent or held, in order, until wait returns
+	// retries counts the appends that had to be sent again. A later append that was sent
+	// before such a retry may have been rejected because of the gap.
+	retries int
+	// noLeader is set if the previous append timed out waiting for a leader. The next one
+	// is then tried only once.
+	noLeader bool
+	// checked is how many of the first open appends canSend has passed under checkedPin.
 	checked    int
 	checkedPin partition.Pin
 }
 
-// recheckedMost is up to how many open appends a lane checks all before each new one.
-// With more, that would take quadratic time, and it checks each once: a failure that it
-// misses is like one whose response is still in flight.
-const recheckedMost = 64
+// sendFunc begins an attempt, which only the pinned leader may accept.
+type sendFunc func(partition.Pin) (*replica.Pending, error)
 
-// begin sends an append, or holds it back.
-func (l *lane) begin(o *outcome) {
-	o.lane = l
-	led, _ := l.broker.Leader(l.topic, l.number) // of none if the topic is gone: the append says so
-	l.mu.Lock()
-	o.held = !l.free(&led)
-	l.open = append(l.open, o)
-	if !o.held {
-		o.pin, o.turn = led.Pin(), l.moved
-	}
-	held := o.held
-	l.mu.Unlock()
+// appendOp is one append with all of its attempts. It may hold many records.
+type appendOp struct {
+	partition int32
+	pending   *replica.Pending
+	appended  partition.Appended
+	err       error
+	complete  bool       // appended and err are final
+	spans     []appendOp // of appended.Lines, see Result.Wait
+
+	queue      *sendQueue // nil if it was rejected before it could be sent
+	send       sendFunc
+	idempotent bool          // see retryableAppend
+	held       bool          // it is not sent yet, or must be sent again
+	retried    bool          // an earlier attempt has failed
+	pin        partition.Pin // of the last attempt
+	sentAt     int           // sendQueue.retries at the last attempt
+	unknownErr error         // of an earlier attempt whose outcome is unknown
+}
+
+// maxRechecked is the number of open appends up to which canSend checks all of them every
+// time. With more, that would take quadratic time, so it checks each once: a failure that it
+// misses is like one whose response is still in flight.
+const maxRechecked = 64
+
+// add sends an append, or holds it.
+func (q *sendQueue) add(op *appendOp) {
+	op.queue = q
+	leader, _ := q.w.Broker.Leader(q.topic, q.partition) // if the topic is deleted, the append reports it
+	q.mu.Lock()
+	held := !q.canSend(&leader)
+	op.held, op.pin, op.sentAt = held, leader.Pin(), q.retries
+	q.open = append(q.open, op)
+	q.mu.Unlock()
 	if held {
 		return
 	}
-	pending, err := o.send(led.Pin())
-	l.mu.Lock()
-	o.pending, o.err = pending, err
-	l.mu.Unlock()
+	pending, err := op.send(leader.Pin())
+	q.mu.Lock()
+	op.pending, op.err = pending, err
+	q.mu.Unlock()
 }
 
-// free tells whether what comes next may be sent: everything before it was,
-// and nothing of it is known to be in vain, or can be while what comes next is
-// not: the leader has changed, or has yet to take its first append.
-func (l *lane) free(led *server.Leader) bool {
-	if len(l.open) <= recheckedMost || !led.Proven || l.checkedPin != led.Pin() {
-		l.checked, l.checkedPin = 0, led.Pin()
+// canSend reports whether a new append cannot overtake an open one. None may be held or
+// need a retry, and those in flight must have gone to the current leader, which is proven.
+func (q *sendQueue) canSend(leader *server.Leader) bool {
+	if len(q.open) <= maxRechecked || !leader.Proven || q.checkedPin != leader.Pin() {
+		q.checked, q.checkedPin = 0, leader.Pin()
 	}
-	for ; l.checked < len(l.open); l.checked++ {
-		o := l.open[l.checked]
-		switch done := ready(o); { // asked once, and first: its answer may come any moment
-		case o.held, done && o.failed():
+	for ; q.checked < len(q.open); q.checked++ {
+		op := q.open[q.checked]
+		switch done := op.ready(); { // read once, and first: the response may arrive at any time
+		case op.held, done && op.needsRetry():
 			return false
-		case !done && !(led.Proven && o.pin == led.Pin()):
+		case !done && !(leader.Proven && op.pin == leader.Pin()):
 			return false
 		}
 	}
 	return true
 }
 
-// failed tells whether the append is known to have to be sent again.
-func (o *outcome) failed() bool { return repeatable(o.failure(), o.safe) }
-
-// failure is the error that the last attempt ended with, as far as it is known.
-func (o *outcome) failure() error {
-	if o.err != nil || o.pending == nil || !ready(o) {
-		return o.err
-	}
-	_, err := o.pending.Wait(context.Background()) // it has its answer
-	return err
-}
-
-// await waits for an outcome, the first of the open ones, and sends it as often
-// as it takes: until ctx ends, or no leader has taken it for as long as patience
-// says, which begins when it is first refused.
-func (l *lane) await(ctx context.Context, s *Server, o *outcome) {
-	again, err := l.attempt(ctx, s, o)
-	if again && !l.hopeless {
-		wait, cancel := context.WithTimeout(ctx, s.patience(err, o.safe))
+// wait completes op, the first open append. It retries until ctx ends or retryTimeout,
+// which starts at the first failure, has elapsed.
+func (q *sendQueue) wait(ctx context.Context, op *appendOp) {
+	retry, err := q.attempt(ctx, op)
+	if retry && !q.noLeader {
+		deadline, cancel := context.WithTimeout(ctx, q.w.retryTimeout(err, op.idempotent))
 		defer cancel()
-		for again && s.broker.AwaitLeader(wait) {
-			l.mu.Lock()
-			l.hold(o, err)
-			l.mu.Unlock()
-			again, err = l.attempt(ctx, s, o)
+		for retry && q.w.Broker.AwaitLeader(deadline) {
+			q.mu.Lock()
+			q.hold(op, err)
+			q.mu.Unlock()
+			retry, err = q.attempt(ctx, op)
 		}
 	}
-	l.close(o, doubtful(o.doubt, err), again)
+	if err != nil && op.unknownErr != nil && !errors.Is(err, partition.ErrOutcomeUnknown) {
+		err = fmt.Errorf("%w: a retry failed with: %v", op.unknownErr, err) // the earlier attempt may still be applied
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	op.err, op.held = err, false
+	q.open[0], q.open = nil, q.open[1:]
+	q.checked = max(q.checked-1, 0)
+	q.noLeader = retry
 }
 
-// attempt sends an outcome, if it is held, and waits for its answer. What is
-// held when ctx ends is not sent any more.
-func (l *lane) attempt(ctx context.Context, s *Server, o *outcome) (again bool, err error) {
-	if o.held && ctx.Err() != nil {
+// attempt sends op if it is held and ctx has not ended, and waits for the response.
+func (q *sendQueue) attempt(ctx context.Context, op *appendOp) (retry bool, err error) {
+	if op.held && ctx.Err() != nil {
 		return true, fmt.Errorf("%w: the request timed out or was canceled before a leader was elected: %v",
 			server.ErrNoLeader, context.Cause(ctx))
 	}
-	l.release(o)
-	if err = o.err; err == nil {
-		o.appended, err = s.await(ctx, o.pending)
+	q.sendHeld(op)
+	if err = op.err; err == nil {
+		op.appended, err = q.w.await(ctx, op.pending)
 	}
-	return l.again(o, err), err
+	// A new leader lacks in-sync replicas only until its followers have found it.
+	if retryableAppend(err, op.idempotent) || op.retried && errors.Is(err, partition.ErrNotEnoughReplicas) {
+		return true, err
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return op.sentAt < q.retries && (errors.Is(err, partition.ErrSequenceGap) || errors.Is(err, partition.ErrOffsetConflict)), err
 }
 
-// hold has an outcome that ended with err sent again.
-func (l *lane) hold(o *outcome, err error) {
-	if unknown(err) {
-		o.doubt = err
+// hold schedules a retry of an append that failed with err. The caller holds mu.
+func (q *sendQueue) hold(op *appendOp, err error) {
+	if outcomeUnknown(err) {
+		op.unknownErr = err
 	}
-	o.held, o.resent = true, true
-	l.moved++
-	l.checked = 0
+	op.held, op.retried = true, true
+	q.retries++
+	q.checked = 0
 }
 
-// again tells whether an outcome that ended with err is to be sent again.
-func (l *lane) again(o *outcome, err error) bool {
-	if repeatable(err, o.safe) || o.resent && short(err) {
-		return true
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return o.turn < l.moved &&
-		(errors.Is(err, partition.ErrSequenceGap) || errors.Is(err, partition.ErrOffsetConflict))
-}
-
-// release sends o, if it is held, and what is held behind it, as far as its
-// order allows.
-func (l *lane) release(o *outcome) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !o.held {
+// sendHeld sends the first open append if it is held, and as many later ones as their order allows.
+func (q *sendQueue) sendHeld(first *appendOp) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !first.held {
 		return
 	}
-	led, _ := l.broker.Leader(l.topic, l.number)
-	for _, o := range l.open {
-		switch done := ready(o); {
-		case o.held:
+	leader, _ := q.w.Broker.Leader(q.topic, q.partition)
+	for _, op := range q.open {
+		switch done := op.ready(); {
+		case op.held:
 		case !done:
 			return
-		case o.failed():
-			l.hold(o, o.failure())
+		case op.needsRetry():
+			q.hold(op, op.lastErr())
 		default:
 			continue
 		}
-		o.held, o.turn, o.pin = false, l.moved, led.Pin()
-		o.pending, o.err = o.send(o.pin)
-		if done := ready(o); done && o.failed() || !done && !led.Proven {
+		op.held, op.sentAt, op.pin = false, q.retries, leader.Pin()
+		op.pending, op.err = op.send(op.pin)
+		if done := op.ready(); done && op.needsRetry() || !done && !leader.Proven {
 			return
 		}
 	}
 }
 
-// close takes the first outcome, which has its answer, from the open ones.
-func (l *lane) close(o *outcome, err error, inVain bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	o.err, o.held = err, false
-	l.open[0], l.open = nil, l.open[1:]
-	l.checked = max(l.checked-1, 0)
-	l.hopeless = inVain
-}
-
-// ready tells whether waiting for o would return at once.
-func ready(o *outcome) bool {
+// ready reports whether the last attempt has its response.
+func (op *appendOp) ready() bool {
 	switch {
-	case o.held:
+	case op.held:
 		return false
-	case o.err != nil:
+	case op.err != nil:
 		return true
-	case o.pending == nil: // it is just being sent
+	case op.pending == nil: // add is sending it
 		return false
 	}
 	select {
-	case <-o.pending.Done():
+	case <-op.pending.Done():
 		return true
 	default:
 		return false
 	}
 }
 
-// outcome is what became of one append, which may hold many records.
-type outcome struct {
-	partition int32
-	pending   *replica.Pending
-	appended  partition.Appended
-	err       error
-	waited    bool
-	spans     []outcome // of appended.Lines, see result.wait
+func (op *appendOp) needsRetry() bool { return retryableAppend(op.lastErr(), op.idempotent) }
 
-	lane *lane // nil: it was refused before it could be sent
-	// send begins the append, or begins it again, with the leader of an epoch
-	// and no other.
-	send   func(partition.Pin) (*replica.Pending, error)
-	safe   bool          // a repeat is known as one
-	held   bool          // it is not sent, or to be sent again
-	resent bool          // a leader has gone over it
-	pin    partition.Pin // the leadership that it was sent to
-	turn   int           // lane.moved when it was sent
-	// doubt: an attempt of which nobody knows what became, and which a later one
-	// does not tell.
-	doubt error
+// lastErr is the error of the last attempt, or nil while that is in flight.
+func (op *appendOp) lastErr() error {
+	if op.err != nil || !op.ready() {
+		return op.err
+	}
+	_, err := op.pending.Wait(context.Background()) // does not block
+	return err
 }
 
-// wait waits for the answer, once.
-func (o *outcome) wait(ctx context.Context, s *Server) {
-	if o.waited {
+// wait makes the result final. It may be called again.
+func (op *appendOp) wait(ctx context.Context) {
+	if op.complete { // no write: another goroutine may be reading a shared Rejected result
 		return
 	}
-	o.waited = true
-	if o.lane != nil {
-		o.lane.await(ctx, s, o)
+	if op.complete = true; op.queue != nil {
+		op.queue.wait(ctx, op)
 	}
 }

@@ -19,11 +19,10 @@ import (
 	"github.com/chroniklog/chronik/server/replica"
 )
 
-// relay is a partition as a front node sees it: its leaders change, the front
-// node learns of that before or after the new leader does, and answers come
-// some time after they were decided. What happens is drawn from rng, at any
-// moment: under every call, and between them.
-type relay struct {
+// randomPartition is a partition as a forwarding (front) node sees it. Its leader changes, the
+// front node learns of that before or after the new leader does, and responses arrive late.
+// Events are drawn from rng, during and between calls.
+type randomPartition struct {
 	Broker
 	mu        sync.Mutex
 	rng       *rand.Rand
@@ -31,17 +30,16 @@ type relay struct {
 	led, seen server.Leader // the truth, and what the front node knows
 	accepts   bool          // the true leader knows that it leads, and does not yield
 	yielding  bool
-	told      server.Leader // with Resumed as the front node was told
-	proven    int32         // the last epoch whose leader has answered the front node
+	reported  server.Leader // with Resumed as the front node last saw it
+	proven    int32         // the last epoch whose leader has responded to the front node
 	log       []string
 	committed int
-	inFlight  []*flight
-	patience  int // AwaitLeader calls until it gives up
-	calm      int // the higher, the fewer elections
+	inFlight  []*pendingResponse
+	waitsLeft int // AwaitLeader calls until it gives up
+	stability int // the higher, the fewer elections
 }
 
-// flight is an answer under way.
-type flight struct {
+type pendingResponse struct {
 	resolve func(partition.Appended, error)
 	offset  int // of what was accepted, and waits for its commit
 	epoch   int32
@@ -50,16 +48,15 @@ type flight struct {
 	decided bool
 }
 
-// steps lets some things happen.
-func (r *relay) steps() {
+func (r *randomPartition) steps() {
 	for range r.rng.IntN(4) {
 		r.step()
 	}
 }
 
-func (r *relay) step() {
+func (r *randomPartition) step() {
 	switch n := r.rng.IntN(13); {
-	case n < 5 && len(r.inFlight) > 0: // an answer arrives
+	case n < 5 && len(r.inFlight) > 0: // a response arrives
 		i := r.rng.IntN(len(r.inFlight))
 		if f := r.inFlight[i]; f.decided {
 			r.inFlight = slices.Delete(r.inFlight, i, i+1)
@@ -80,22 +77,22 @@ func (r *relay) step() {
 		}
 	case n < 11:
 		r.seen = r.led
-	case n == 11 && r.rng.IntN(r.calm) == 0:
+	case n == 11 && r.rng.IntN(r.stability) == 0:
 		r.elect()
-	case n == 12 && r.rng.IntN(r.calm) == 0: // it yields, and may not be replaced
+	case n == 12 && r.rng.IntN(r.stability) == 0: // it yields, and may not be replaced
 		r.yielding = r.yielding || r.accepts
 		r.accepts = false
 	}
 }
 
-// learn takes from a refusal how often the leader went on.
-func (r *relay) learn(f *flight) {
-	if f.epoch > r.told.Epoch || f.epoch == r.told.Epoch && f.resumed > r.told.Resumed {
-		r.told = server.Leader{Epoch: f.epoch, Resumed: f.resumed}
+// learn takes from a rejection how often the leader has resumed.
+func (r *randomPartition) learn(f *pendingResponse) {
+	if f.epoch > r.reported.Epoch || f.epoch == r.reported.Epoch && f.resumed > r.reported.Resumed {
+		r.reported = server.Leader{Epoch: f.epoch, Resumed: f.resumed}
 	}
 }
 
-func (r *relay) commit(to int) {
+func (r *randomPartition) commit(to int) {
 	r.committed = to
 	for _, f := range r.inFlight {
 		if !f.decided && f.offset < to {
@@ -104,9 +101,9 @@ func (r *relay) commit(to int) {
 	}
 }
 
-// elect lets another leader follow, whose log is that of the old one up to
-// somewhere behind what is committed. What waited is in doubt.
-func (r *relay) elect() {
+// elect installs a new leader, whose log is a prefix of the old one that includes all
+// committed records. Uncommitted appends get an unknown outcome.
+func (r *randomPartition) elect() {
 	r.log = r.log[:r.committed+r.rng.IntN(len(r.log)-r.committed+1)]
 	r.led = server.Leader{Node: 1 + r.rng.Int32N(3), Epoch: r.led.Epoch + 1}
 	r.led.Here = r.led.Node == r.front
@@ -121,40 +118,40 @@ func (r *relay) elect() {
 	}
 }
 
-func (r *relay) Leader(string, int32) (server.Leader, error) {
+func (r *randomPartition) Leader(string, int32) (server.Leader, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.steps()
 	l := r.seen
 	l.Resumed = 0
-	if r.told.Epoch == l.Epoch {
-		l.Resumed = r.told.Resumed
+	if r.reported.Epoch == l.Epoch {
+		l.Resumed = r.reported.Resumed
 	}
 	l.Proven = l.Here || r.proven == l.Epoch
 	return l, nil
 }
 
-func (r *relay) AwaitLeader(ctx context.Context) bool {
+func (r *randomPartition) AwaitLeader(ctx context.Context) bool {
 	runtime.Gosched()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.steps()
-	r.patience--
-	return ctx.Err() == nil && r.patience > 0
+	r.waitsLeft--
+	return ctx.Err() == nil && r.waitsLeft > 0
 }
 
-// send decides on an append as the node does that the front node takes for the
-// leader. A safe one is known again; one may want an offset.
-func (r *relay) send(value string, expect int, safe bool, pin partition.Pin) (*replica.Pending, error) {
+// send handles an append as the node does that the front node takes for the leader. It
+// deduplicates idempotent ones, and checks expect unless it is negative.
+func (r *randomPartition) send(value string, expect int, idempotent bool, pin partition.Pin) (*replica.Pending, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.steps()
-	f := &flight{decided: true, err: server.ErrNotLeader, epoch: r.led.Epoch, resumed: r.led.Resumed}
+	f := &pendingResponse{decided: true, err: server.ErrNotLeader, epoch: r.led.Epoch, resumed: r.led.Resumed}
 	allowed := pin == 0 || pin == partition.PinTo(r.led.Epoch) || pin == r.led.Pin()
 	if r.accepts && r.seen.Node == r.led.Node && allowed {
 		f.err = nil
 		f.offset = len(r.log)
-		if at := slices.Index(r.log, value); safe && at >= 0 {
+		if at := slices.Index(r.log, value); idempotent && at >= 0 {
 			f.offset = at
 		} else if expect >= 0 && expect != len(r.log) {
 			f.err = partition.ErrOffsetConflict
@@ -173,8 +170,8 @@ func (r *relay) send(value string, expect int, safe bool, pin partition.Pin) (*r
 	return p, nil
 }
 
-// live lets things happen until the function that it returns is called.
-func (r *relay) live() (stop func()) {
+// run generates events until stop is called.
+func (r *randomPartition) run() (stop func()) {
 	done, gone := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(gone)
@@ -193,37 +190,35 @@ func (r *relay) live() (stop func()) {
 	return func() { close(done); <-gone }
 }
 
-// Appends of one request to one partition end in its log in their order, and
-// once, or not at all if that is what was said, whoever leads when.
-func TestLaneOrder(t *testing.T) {
+// Whatever the leaders do, appends are stored in order and once, or not at all if they failed.
+func TestQueueOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64().Draw(t, "seed")
-		r := &relay{
+		r := &randomPartition{
 			rng: rand.New(rand.NewPCG(seed, 1)), front: rapid.Int32Range(1, 4).Draw(t, "front"),
-			patience: rapid.SampledFrom([]int{5, 1_000_000}).Draw(t, "patience"), accepts: true,
-			calm: rapid.SampledFrom([]int{1, 4, 40}).Draw(t, "calm"),
+			waitsLeft: rapid.SampledFrom([]int{5, 1_000_000}).Draw(t, "waitsLeft"), accepts: true,
+			stability: rapid.SampledFrom([]int{1, 4, 40}).Draw(t, "stability"),
 		}
 		r.led = server.Leader{Node: 2, Epoch: 1, Here: r.front == 2}
 		r.seen = r.led
-		stop := r.live()
-		s := &Server{broker: r, limits: DefaultLimits()}
-		l := s.newLane("t", 0)
-		safe, chained := rapid.Bool().Draw(t, "safe"), rapid.Bool().Draw(t, "chained")
-		outcomes := make([]*outcome, rapid.IntRange(1, 30).Draw(t, "n"))
-		begun := make(chan *outcome, len(outcomes))
+		stop := r.run()
+		q := newTestQueue(r)
+		idempotent, chained := rapid.Bool().Draw(t, "idempotent"), rapid.Bool().Draw(t, "chained")
+		ops := make([]*appendOp, rapid.IntRange(1, 30).Draw(t, "n"))
+		begun := make(chan *appendOp, len(ops))
 		begin := func() {
 			defer close(begun)
-			for i := range outcomes {
+			for i := range ops {
 				value, expect := fmt.Sprint(i), -1
 				if chained {
 					expect = i
 				}
-				o := &outcome{safe: safe, send: func(pin partition.Pin) (*replica.Pending, error) {
-					return r.send(value, expect, safe, pin)
+				op := &appendOp{idempotent: idempotent, send: func(pin partition.Pin) (*replica.Pending, error) {
+					return r.send(value, expect, idempotent, pin)
 				}}
-				outcomes[i] = o
-				l.begin(o)
-				begun <- o
+				ops[i] = op
+				q.add(op)
+				begun <- op
 			}
 		}
 		if rapid.IntRange(0, 3).Draw(t, "stream") > 0 { // one goroutine begins, the other waits
@@ -231,55 +226,54 @@ func TestLaneOrder(t *testing.T) {
 		} else {
 			begin()
 		}
-		for o := range begun {
-			o.wait(t.Context(), s)
+		for op := range begun {
+			op.wait(t.Context())
 		}
 		stop()
-		if len(l.open) > 0 {
-			t.Fatalf("%d are open still", len(l.open))
+		if len(q.open) > 0 {
+			t.Fatalf("%d are open still", len(q.open))
 		}
-		r.check(t, outcomes)
+		r.check(t, ops)
 	})
 }
 
-// check holds the log against what was said.
-func (r *relay) check(t *rapid.T, outcomes []*outcome) {
+// check compares the log with the results.
+func (r *randomPartition) check(t *rapid.T, ops []*appendOp) {
 	last, lost := -1, false
-	for i, o := range outcomes {
+	for i, op := range ops {
 		value := fmt.Sprint(i)
 		at := slices.Index(r.log, value)
 		switch {
 		case at >= 0 && slices.Contains(r.log[at+1:], value):
 			t.Fatalf("%s is there twice: %v", value, r.log)
-		case o.err == nil && (at < 0 || at >= r.committed || int(o.appended.Offset) != at):
-			t.Fatalf("%s was acknowledged at %d, it lies at %d of %v", value, o.appended.Offset, at, r.log)
-		case o.err != nil && !errors.Is(o.err, partition.ErrOutcomeUnknown) && at >= 0:
-			t.Fatalf("%s was refused (%v), it lies at %d", value, o.err, at)
+		case op.err == nil && (at < 0 || at >= r.committed || int(op.appended.Offset) != at):
+			t.Fatalf("%s was acknowledged at %d, it lies at %d of %v", value, op.appended.Offset, at, r.log)
+		case op.err != nil && !errors.Is(op.err, partition.ErrOutcomeUnknown) && at >= 0:
+			t.Fatalf("%s was refused (%v), it lies at %d", value, op.err, at)
 		case at >= 0 && at < last:
 			t.Fatalf("the order is lost at %s: %v", value, r.log)
 		case at >= 0:
 			last = at
 		}
-		lost = lost || unknown(o.err) // then what must follow it may fail
-		if r.patience > 0 && o.err != nil && !lost {
-			t.Fatalf("%s ended with %v", value, o.err)
+		lost = lost || outcomeUnknown(op.err) // then what must follow it may fail
+		if r.waitsLeft > 0 && op.err != nil && !lost {
+			t.Fatalf("%s ended with %v", value, op.err)
 		}
-		if o.safe && r.patience > 0 && o.err != nil {
-			t.Fatalf("%s, which may be repeated, ended with %v", value, o.err)
+		if op.idempotent && r.waitsLeft > 0 && op.err != nil {
+			t.Fatalf("%s, which may be repeated, ended with %v", value, op.err)
 		}
 	}
 }
 
-// scripted is a partition that answers what is sent as a test says. All of it
-// happens on the test's goroutine.
+// scripted is a partition whose responses the test prescribes. It runs on the test's goroutine.
 type scripted struct {
 	Broker
-	led   server.Leader
-	says  map[string][]error // each time it is sent; errLater: by answer; nothing: accepted
-	sent  []string
-	later map[string]func(error)
-	waits []time.Time     // when AwaitLeader would have given up
-	moves []server.Leader // each AwaitLeader sees the next; then nobody comes
+	led       server.Leader
+	responses map[string][]error // for each attempt; errLater: through later; none: accepted
+	sent      []string
+	later     map[string]func(error)
+	waits     []time.Time     // when AwaitLeader would have given up
+	moves     []server.Leader // each AwaitLeader sees the next; then there is no leader
 
 	onSend func(value string) // is called when something is sent
 }
@@ -305,8 +299,8 @@ func (b *scripted) send(value string) (*replica.Pending, error) {
 	}
 	p, resolve := replica.NewRelayed()
 	var err error
-	if list := b.says[value]; len(list) > 0 {
-		err, b.says[value] = list[0], list[1:]
+	if list := b.responses[value]; len(list) > 0 {
+		err, b.responses[value] = list[0], list[1:]
 	}
 	if errors.Is(err, errLater) {
 		b.later[value] = func(err error) { resolve(partition.Appended{}, err) }
@@ -316,12 +310,11 @@ func (b *scripted) send(value string) (*replica.Pending, error) {
 	return p, nil
 }
 
-// append begins appends to the lane.
-func (b *scripted) append(l *lane, safe bool, values ...string) (list []*outcome) {
+func (b *scripted) append(q *sendQueue, idempotent bool, values ...string) (list []*appendOp) {
 	for _, value := range values {
-		o := &outcome{safe: safe, send: func(partition.Pin) (*replica.Pending, error) { return b.send(value) }}
-		l.begin(o)
-		list = append(list, o)
+		op := &appendOp{idempotent: idempotent, send: func(partition.Pin) (*replica.Pending, error) { return b.send(value) }}
+		q.add(op)
+		list = append(list, op)
 	}
 	return list
 }
@@ -334,139 +327,139 @@ func (b *scripted) expect(t *testing.T, what string, sent ...string) {
 	b.sent = nil
 }
 
-func script(says map[string][]error, moves ...server.Leader) (*scripted, *Server, *lane) {
+func script(responses map[string][]error, moves ...server.Leader) (*scripted, *sendQueue) {
 	b := &scripted{
-		led: server.Leader{Node: 2, Epoch: 3, Proven: true}, says: says, later: map[string]func(error){}, moves: moves,
+		led: server.Leader{Node: 2, Epoch: 3, Proven: true}, responses: responses, later: map[string]func(error){}, moves: moves,
 	}
-	s := &Server{broker: b, limits: DefaultLimits()}
-	return b, s, s.newLane("t", 0)
+	return b, newTestQueue(b)
 }
 
-// A leader that has not taken anything yet gets one append at a time, and the
-// next leader none before the last one's answers are there.
-func TestLaneHoldsBack(t *testing.T) {
-	b, s, l := script(map[string][]error{"1": {errLater}, "3": {errLater}})
+func newTestQueue(b Broker) *sendQueue {
+	return &sendQueue{w: &Writer{Broker: b, Timeout: 30 * time.Second}, topic: "t"}
+}
+
+// A leader that is not proven gets one append at a time, and a new leader gets none before
+// the previous one has responded.
+func TestQueueHoldsAppends(t *testing.T) {
+	b, q := script(map[string][]error{"1": {errLater}, "3": {errLater}})
 	b.led.Proven = false
-	list := b.append(l, false, "1", "2", "3")
+	list := b.append(q, false, "1", "2", "3")
 	b.expect(t, "a new leader", "1")
 	b.later["1"](nil)
 	b.led.Proven = true
-	list[0].wait(t.Context(), s)
-	list[1].wait(t.Context(), s)
+	list[0].wait(t.Context())
+	list[1].wait(t.Context())
 	b.expect(t, "it has taken the first", "2", "3")
-	list = append(list, b.append(l, false, "4")...)
+	list = append(list, b.append(q, false, "4")...)
 	b.expect(t, "the same leader", "4")
 	b.led = server.Leader{Node: 1, Epoch: 4, Proven: true}
-	list = append(list, b.append(l, false, "5")...)
+	list = append(list, b.append(q, false, "5")...)
 	b.expect(t, "while answers of the last leader are due")
 	b.later["3"](nil)
-	for _, o := range list {
-		o.wait(t.Context(), s)
-		if o.err != nil {
-			t.Error(o.err)
+	for _, op := range list {
+		op.wait(t.Context())
+		if op.err != nil {
+			t.Error(op.err)
 		}
 	}
 	b.expect(t, "then", "5")
 }
 
-// What was in doubt stays so, also where it was sent again on behalf of the one
-// before it, and was refused then.
-func TestLaneKeepsDoubt(t *testing.T) {
-	b, s, l := script(map[string][]error{
+// An outcome stays unknown, also if the append was resent together with an earlier one and
+// then rejected.
+func TestQueueKeepsUnknownOutcome(t *testing.T) {
+	b, q := script(map[string][]error{
 		"1": {errLater, errLater}, "2": {errLater, server.ErrNotLeader},
 	}, server.Leader{Node: 1, Epoch: 4, Proven: true})
-	list := b.append(l, true, "1", "2")
+	list := b.append(q, true, "1", "2")
 	b.later["1"](server.ErrNotLeader)
 	b.later["2"](partition.ErrOutcomeUnknown)
-	b.onSend = func(value string) { // both are under way again
+	b.onSend = func(value string) { // both are in flight again
 		if value == "2" {
 			b.later["1"](server.ErrNotLeader)
 		}
 	}
-	list[0].wait(t.Context(), s)
+	list[0].wait(t.Context())
 	b.expect(t, "by the next leader", "1", "2", "1", "2")
-	list[1].wait(t.Context(), s)
-	if err := list[0].err; !errors.Is(err, server.ErrNotLeader) || unknown(err) {
+	list[1].wait(t.Context())
+	if err := list[0].err; !errors.Is(err, server.ErrNotLeader) || outcomeUnknown(err) {
 		t.Errorf("refused twice: %v", err)
 	}
-	if err := list[1].err; !unknown(err) {
+	if err := list[1].err; !outcomeUnknown(err) {
 		t.Errorf("in doubt, then refused: %v", err)
 	}
 }
 
-// A new leader that has too few in-sync replicas yet gets an append again; one that
-// has led before refuses it at once.
-func TestLaneAwaitsFollowers(t *testing.T) {
+// Too few in-sync replicas are a reason to retry only after an election.
+func TestQueueAwaitsFollowers(t *testing.T) {
 	next := server.Leader{Node: 1, Epoch: 4, Proven: true}
-	b, s, l := script(map[string][]error{
+	b, q := script(map[string][]error{
 		"1": {server.ErrNotLeader, partition.ErrNotEnoughReplicas}, "2": {partition.ErrNotEnoughReplicas},
 	}, next, next)
-	first := b.append(l, false, "1")[0]
-	if first.wait(t.Context(), s); first.err != nil {
+	first := b.append(q, false, "1")[0]
+	if first.wait(t.Context()); first.err != nil {
 		t.Error(first.err)
 	}
 	b.expect(t, "behind an election", "1", "1", "1")
-	second := b.append(l, false, "2")[0]
-	if second.wait(t.Context(), s); !short(second.err) {
+	second := b.append(q, false, "2")[0]
+	if second.wait(t.Context()); !errors.Is(second.err, partition.ErrNotEnoughReplicas) {
 		t.Error(second.err)
 	}
 	b.expect(t, "later", "2")
 }
 
-// When no leader comes the first waits for one, and those behind it are tried
-// once: the time of all is that of one.
-func TestLaneGivesUpOnce(t *testing.T) {
+// Without a leader, only the first append waits for one. The others are tried once.
+func TestQueueGivesUpOnce(t *testing.T) {
 	refuse := func() []error { return slices.Repeat([]error{server.ErrNoLeader}, 9) }
-	b, s, l := script(map[string][]error{"1": refuse(), "2": refuse(), "3": refuse()})
-	for _, o := range b.append(l, false, "1", "2", "3") {
-		o.wait(t.Context(), s)
-		if !errors.Is(o.err, server.ErrNoLeader) {
-			t.Error(o.err)
+	b, q := script(map[string][]error{"1": refuse(), "2": refuse(), "3": refuse()})
+	for _, op := range b.append(q, false, "1", "2", "3") {
+		op.wait(t.Context())
+		if !errors.Is(op.err, server.ErrNoLeader) {
+			t.Error(op.err)
 		}
 	}
 	b.expect(t, "all", "1", "2", "3")
 	if len(b.waits) != 1 {
 		t.Errorf("waited %d times", len(b.waits))
 	}
-	o := b.append(l, false, "4")[0] // the next one is there again
-	o.wait(t.Context(), s)
-	if o.err != nil || l.hopeless {
-		t.Errorf("then: %v", o.err)
+	op := b.append(q, false, "4")[0] // the next one is there again
+	op.wait(t.Context())
+	if op.err != nil || q.noLeader {
+		t.Errorf("then: %v", op.err)
 	}
 }
 
-// The time of a failover begins when the leader is missed, however long its
-// answer took.
-func TestLaneWaitsFromTheFirstRefusal(t *testing.T) {
-	b, s, l := script(map[string][]error{"1": {errLater}}, server.Leader{Node: 1, Epoch: 4, Proven: true})
-	o := b.append(l, false, "1")[0]
+// The retry timeout starts at the first failure, however long that response took.
+func TestQueueTimesOutFromTheFirstFailure(t *testing.T) {
+	b, q := script(map[string][]error{"1": {errLater}}, server.Leader{Node: 1, Epoch: 4, Proven: true})
+	op := b.append(q, false, "1")[0]
 	const late = 200 * time.Millisecond
 	begun := time.Now()
 	time.AfterFunc(late, func() { b.later["1"](server.ErrNotLeader) })
-	o.wait(t.Context(), s)
-	if o.err != nil {
-		t.Fatal(o.err)
+	op.wait(t.Context())
+	if op.err != nil {
+		t.Fatal(op.err)
 	}
 	if got := b.waits[0].Sub(begun); got < server.FailoverTime+late {
 		t.Errorf("%v are left of %v after an answer that took %v", got-late, server.FailoverTime, late)
 	}
 }
 
-// What was held when its request ends is not sent any more, and that is said.
-func TestLaneEndsWithItsRequest(t *testing.T) {
-	b, s, l := script(map[string][]error{"1": {errLater}})
+// An append that is held when its request ends is not sent, and is reported as not applied.
+func TestQueueEndsWithItsRequest(t *testing.T) {
+	b, q := script(map[string][]error{"1": {errLater}})
 	b.led.Proven = false
 	ctx, cancel := context.WithCancel(t.Context())
-	list := b.append(l, true, "1", "2")
+	list := b.append(q, true, "1", "2")
 	cancel()
-	for _, o := range list {
-		o.wait(ctx, s)
+	for _, op := range list {
+		op.wait(ctx)
 	}
 	b.expect(t, "all", "1")
-	if err := list[0].err; !unknown(err) {
+	if err := list[0].err; !outcomeUnknown(err) {
 		t.Errorf("under way when the request ended: %v", err)
 	}
-	if prob, _ := problem.From(list[1].err); prob.Outcome != problem.NotApplied || unknown(list[1].err) {
+	if prob, _ := problem.From(list[1].err); prob.Outcome != problem.NotApplied || outcomeUnknown(list[1].err) {
 		t.Errorf("not sent when the request ended: %v", list[1].err)
 	}
 }

@@ -19,19 +19,17 @@ const (
 	// preferRedirect asks for the leader's address instead of a forwarded
 	// request (RFC 7240).
 	preferRedirect = "redirect"
-	// preferMinimal asks for the short answer to many records.
-	preferMinimal = "return=minimal"
 )
 
 // hints caches how leaders are named: net/http only reads header values, so all
 // responses share them.
 type hints struct {
 	mu    sync.RWMutex
-	known map[told]leaderHint
+	known map[leaderAddress]leaderHint
 }
 
-// told is a node with the address that the client was told.
-type told struct {
+// leaderAddress is a node with the address that it advertises to a client.
+type leaderAddress struct {
 	node server.NodeID
 	nodeurl.Target
 }
@@ -48,7 +46,7 @@ const maxHints = 10_000
 
 // of names a leader. Log-Leader is its node id, with its URL as a parameter where
 // there is one (a structured field of RFC 9651).
-func (h *hints) of(leader told) leaderHint {
+func (h *hints) of(leader leaderAddress) leaderHint {
 	h.mu.RLock()
 	hint, ok := h.known[leader]
 	h.mu.RUnlock()
@@ -63,46 +61,44 @@ func (h *hints) of(leader told) leaderHint {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.known == nil || len(h.known) >= maxHints {
-		h.known = map[told]leaderHint{}
+		h.known = map[leaderAddress]leaderHint{}
 	}
 	h.known[leader] = hint
 	return hint
 }
 
-// hint names the partition's leader in the response, so that a client may send
+// setLeader sets Log-Leader to the partition's leader, so that a client may send
 // its next request there. url is the leader's base URL, if it has one for this client.
-func (s *Server) hint(w http.ResponseWriter, r *http.Request, topic string, p int32) (l server.Leader, url string) {
-	l, _ = s.broker.Leader(topic, p) // nobody leads what is not there
-	url = s.name(w, r, &l)
+func (s *Server) setLeader(w http.ResponseWriter, r *http.Request, topic string, p int32) (l server.Leader, url string) {
+	l, _ = s.broker.Leader(topic, p) // a missing partition has no leader
+	url = s.setKnownLeader(w, r, &l)
 	return l, url
 }
 
-// name is hint for a leader that is known already. Its address becomes the one
-// that it advertises for the listener that the request came in by.
-func (s *Server) name(w http.ResponseWriter, r *http.Request, l *server.Leader) (url string) {
+// setKnownLeader is setLeader without the lookup. It sets l.HTTP to the address that the
+// leader advertises for the request's listener.
+func (s *Server) setKnownLeader(w http.ResponseWriter, r *http.Request, l *server.Leader) (url string) {
 	l.HTTP = l.HTTPFor(server.ViaOf(r.Context()))
 	if l.Node == 0 {
-		delete(w.Header(), logLeader) // of an earlier look
+		delete(w.Header(), logLeader) // from an earlier call
 		return ""
 	}
-	hint := s.hints.of(told{l.Node, s.targetOf(r, l)})
+	hint := s.hints.of(leaderAddress{l.Node, s.targetOf(r, l)})
 	w.Header()[logLeader] = hint.header
 	return hint.url
 }
 
-// directed tells whether a request says how it wants to reach the leader.
+// directed reports whether a request says how it wants to reach the leader.
 func directed(r *http.Request) bool { return r.Header[prefer] != nil || r.Header[logHop] != nil }
 
-// direct names the partition's leader in the answer, and carries out what the
-// request says of the way there: with Prefer: redirect it is answered with the
-// leader's address, and with Log-Hop, which was set by whoever forwarded it,
-// it is not handed on again. answered is true when nothing is left to do.
-func (s *Server) direct(w http.ResponseWriter, r *http.Request, topic string, p int32) (answered bool, err error) {
-	l, url := s.hint(w, r, topic, p)
+// direct sets Log-Leader, and applies the request's routing headers if another node leads:
+// Prefer: redirect gets a redirect, and Log-Hop, which marks a forwarded request, an error.
+func (s *Server) direct(w http.ResponseWriter, r *http.Request, topic string, p int32) (responded bool, err error) {
+	l, url := s.setLeader(w, r, topic, p)
 	switch {
 	case !directed(r) || l.Here:
 	case r.Header[logHop] != nil:
-		return false, notHereAt(&l, url)
+		return false, NotLeader(l.Node, url)
 	case url != "" && request.Prefers(r, preferRedirect):
 		redirect(w, r, url)
 		return true, nil
@@ -119,21 +115,10 @@ func (s *Server) directTopic(r *http.Request, t server.Topic) error {
 	for p := range t.Partitions {
 		if l, err := s.broker.Leader(t.Name, p); err != nil || !l.Here {
 			l.HTTP = l.HTTPFor(server.ViaOf(r.Context()))
-			return notHereAt(&l, s.targetOf(r, &l).URL())
+			return NotLeader(l.Node, s.targetOf(r, &l).URL())
 		}
 	}
 	return nil
-}
-
-// notHere refuses what was forwarded to a node that does not lead.
-func notHere(l *server.Leader) error { return notHereAt(l, l.HTTP) }
-
-// notHereAt is notHere with the leader's URL for this client. leader_url omits http://.
-func notHereAt(l *server.Leader, url string) error {
-	if l.Node == 0 {
-		return server.ErrNoLeader
-	}
-	return &server.NotLeaderError{Leader: l.Node, Addr: strings.TrimPrefix(url, "http://")}
 }
 
 // redirect sends the client to the same path and query at another node.

@@ -44,7 +44,7 @@ func TestReferenceLimits(t *testing.T) {
 		{Name: "Session timeout of a group member", Value: manual.Duration(minSession) + " to " + manual.Duration(maxSession)},
 		{Name: "Metadata of a committed offset", Value: manual.Size(maxCommitMetadata)},
 		{Name: "Transaction id", Value: manual.Size(recordjson.MaxTransactionID)},
-		{Name: "Partitions per transaction", Value: manual.Count(maxTransactionPartitions)},
+		{Name: "Partitions per transaction", Value: manual.Count(MaxTransactionPartitions)},
 	}))
 	manual.CheckSection(t, page, "cluster", manual.LimitTable([]manual.Limit{
 		{Name: "Partitions per cluster", Value: manual.Count(c.MaxPartitions), Flag: "--max-partitions"},

@@ -1,268 +1,143 @@
 package api
 
 import (
-	"errors"
-	"net/http"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/response"
 )
 
-// refusalsWait is how long an answer that begins with refused lines waits for one
-// that is written. A body of which no line was written is to fail as a whole:
-// many clients look at nothing but the status.
-const refusalsWait = time.Second
+// rejectionsWait is how long a response that begins with rejected lines waits for a line
+// that is written. If no line is written, the request should fail as a whole, because many
+// clients look only at the status.
+const rejectionsWait = time.Second
 
-// lineAnswer answers the lines of a stream in order, a line for each, or all of
-// them together at the end.
-type lineAnswer struct {
+// responder reports the results of a stream in order: one line each, or a summary at the end.
+type responder struct {
 	*response.Writer
-	st    *lineStream
-	short *tally // nil: a line for each
+	st  *lineStream
+	sum summary // without Minimal, only its worst error is used
 
-	// silent: nothing but refusals yet. They wait in refused, from the first on
-	// no longer than patience.
-	silent   bool
-	refused  []*piece
-	patience *time.Timer
-	worst    worstError
+	// While deferred is set, every line so far was rejected. Their chunks wait in rejected
+	// until timer, which starts at the first one, fires.
+	deferred bool
+	rejected []*chunk
+	timer    <-chan time.Time
 }
 
-func newLineAnswer(st *lineStream, w http.ResponseWriter) *lineAnswer {
-	_ = st.ctrl.SetWriteDeadline(time.Time{}) // the body may have no end
-	if st.p.short {
-		return &lineAnswer{Writer: st.s.newResponse(w, response.JSON), st: st, short: &tally{w: w, r: st.r, p: st.p}}
-	}
-	st.spool = newLineSpool(w, st.r, &st.load, writeTimeout*st.s.limits.Heartbeat)
-	return &lineAnswer{Writer: st.s.newResponse(st.spool, response.NDJSON), st: st, silent: true}
-}
-
-// run takes the pieces until the last one. It writes when no further answer is
-// there yet: under load a write carries many lines.
-func (a *lineAnswer) run() {
-	draining := a.st.s.broker.Draining()
-	for {
-		var patience <-chan time.Time
-		if a.patience != nil {
-			patience = a.patience.C
-		}
+// run handles chunks until their channel is closed.
+func (r *responder) run() {
+	for draining := r.st.Draining; ; {
 		select {
-		case pc, ok := <-a.st.pieces:
+		case c, ok := <-r.st.chunks:
 			if !ok {
 				return
 			}
-			a.take(pc)
-		case <-patience:
-			a.speak()
+			r.handle(c)
+		case <-r.timer:
+			r.startResponse()
 		case <-draining:
 			draining = nil
-			a.st.interrupt()
+			r.st.interrupt()
 		}
-		if a.Err != nil && !a.st.stop.Load() {
-			a.st.interrupt() // nobody reads the answers
+		if r.Err != nil && !r.st.stop.Load() {
+			r.st.interrupt() // the client does not read the results
 		}
 	}
 }
 
-func (a *lineAnswer) take(pc *piece) {
-	if a.short != nil {
-		for i := range pc.results {
-			res := &pc.results[i]
-			res.wait(a.st.r.Context(), a.st.s)
-			for ; res.also >= 0; res.also-- {
-				a.short.add(res, "line", res.line)
-				res.line++
-			}
-		}
-		a.st.answered(pc)
+func (r *responder) handle(c *chunk) {
+	if r.deferred && r.allRejected(c) {
+		r.rejected = append(r.rejected, c)
 		return
 	}
-	if a.silent {
-		if a.allRefused(pc) {
-			a.refused = append(a.refused, pc)
-			return
-		}
-		a.speak()
-	}
-	a.tell(pc)
+	r.startResponse()
+	r.report(c)
 }
 
-// speak begins the answer.
-func (a *lineAnswer) speak() {
-	a.silent = false
-	if a.patience != nil {
-		a.patience.Stop()
-		a.patience = nil
+// startResponse reports the deferred chunks, if any.
+func (r *responder) startResponse() {
+	for _, c := range r.rejected {
+		r.report(c)
 	}
-	for _, pc := range a.refused {
-		a.tell(pc)
-	}
-	a.refused = nil
+	r.deferred, r.rejected, r.timer = false, nil, nil
 }
 
-// allRefused waits for the results of a piece, and tells whether there is still
-// nothing else to tell than refusals.
-func (a *lineAnswer) allRefused(pc *piece) bool {
-	for i := range pc.results {
-		res := &pc.results[i]
-		if !a.awaits(res.outcome) {
+// allRejected reports whether all lines of a chunk are rejected before the timer fires.
+func (r *responder) allRejected(c *chunk) bool {
+	for i := range c.results {
+		res := &c.results[i]
+		if r.timer != nil && !res.ReadyBefore(r.timer) {
 			return false
 		}
-		res.wait(a.st.r.Context(), a.st.s)
-		if res.err == nil {
+		if res.Wait(r.st.R.Context()); res.Err() == nil {
 			return false
 		}
-		if a.patience == nil {
-			a.patience = time.NewTimer(refusalsWait)
+		if r.timer == nil {
+			r.timer = time.After(rejectionsWait)
 		}
-		a.worst.add(res)
+		r.sum.worst.add(res)
 	}
 	return true
 }
 
-// awaits waits for an outcome as long as the refusals before it may wait.
-func (a *lineAnswer) awaits(o *outcome) bool {
-	switch {
-	case a.patience == nil, o.waited, ready(o):
-		return true
-	case o.pending == nil || o.held:
-		return false // it is sent by who waits for it
-	}
-	select {
-	case <-o.pending.Done():
-		return true
-	case <-a.patience.C:
-		return false
-	}
-}
-
-// tell writes the results of a piece.
-func (a *lineAnswer) tell(pc *piece) {
-	for i := range pc.results {
-		res := &pc.results[i]
-		if !res.waited && !ready(res.outcome) && len(a.Buf.B) > 0 {
-			a.Drain() // the client need not wait for what is not there yet
+// report waits for the results of a chunk, and counts or writes them. It sends what it has
+// only when no further result is ready, so under load one write carries many lines.
+func (r *responder) report(c *chunk) {
+	ctx, minimal := r.st.R.Context(), r.st.Minimal
+	for i := range c.results {
+		res := &c.results[i]
+		if len(r.Buf.B) > 0 && !res.Ready() {
+			r.Drain()
 		}
-		res.wait(a.st.r.Context(), a.st.s)
-		for ; res.also >= 0; res.also-- {
-			a.Buf.B = append(appendResult(a.Buf.B, a.W, a.st.r, a.st.p, res), '\n')
-			if len(a.Buf.B) >= response.FlushSize {
-				a.Drain()
+		for res.Wait(ctx); res.Repeats >= 0; res.Repeats, res.Line = res.Repeats-1, res.Line+1 {
+			if minimal {
+				r.sum.add(res, "line", res.Line)
+			} else if r.Buf.B = append(r.st.appendResult(r.Buf.B, res), '\n'); len(r.Buf.B) >= response.FlushSize {
+				r.Drain()
 			}
-			res.line++
 		}
 	}
-	if len(a.st.pieces) == 0 {
-		a.Drain()
+	if !minimal && len(r.st.chunks) == 0 {
+		r.Drain()
 	}
-	a.st.answered(pc)
+	r.st.release(c)
 }
 
-// end ends the answer. cut is why the body was not read to its end; nil: it was.
-func (a *lineAnswer) end(cut error) {
-	if sp := a.st.spool; sp != nil {
-		a.W, a.Ctrl, a.Err = sp.ResponseWriter, sp.ctrl, sp.close()
+// finish ends the response. bodyErr is why the body was not read to its end, or nil.
+func (r *responder) finish(bodyErr error) {
+	if sp := r.st.spool; sp != nil {
+		r.W, r.Ctrl, r.Err = sp.ResponseWriter, sp.ctrl, sp.close()
 	}
-	a.Deadline()
-	if a.short != nil {
-		a.endShort(cut)
-		return
-	}
-	if a.silent {
-		if cut != nil {
-			a.worst.first(cut)
+	r.Deadline()
+	var failed error
+	switch {
+	case r.st.Minimal:
+		if bodyErr != nil {
+			r.sum.addBodyError(bodyErr)
 		}
-		if a.worst.err != nil {
-			a.fail(a.worst.err, cut != nil)
-			return
+		failed = r.sum.problem()
+	case r.deferred:
+		if bodyErr != nil {
+			r.sum.worst.prepend(bodyErr)
 		}
+		failed = r.sum.worst.err
 	}
-	if cut != nil {
-		a.Buf.B = append(a.Buf.B, `{"error":`...)
-		a.Buf.B = problem.AppendJSON(a.Buf.B, a.W, a.st.r, cut)
-		a.Buf.B = append(a.Buf.B, "}\n"...)
+	switch {
+	case failed != nil:
+		if bodyErr != nil && r.st.R.ProtoMajor == 1 {
+			r.W.Header()["Connection"] = []string{"close"} // the rest of the body is not a request
+		}
+		problem.Write(r.W, r.st.R, failed)
+	case r.st.Minimal:
+		r.sum.send(r.Writer, nil)
+	default:
+		if bodyErr != nil {
+			r.Buf.B = append(r.st.appendError(r.Buf.B, bodyErr, "", 0), '\n')
+		}
+		r.Finish()
 	}
-	a.Finish()
-	if cut != nil {
-		a.Flush()
+	if bodyErr != nil {
+		r.Flush()
 	}
-}
-
-func (a *lineAnswer) endShort(cut error) {
-	if cut != nil {
-		a.short.cut(cut)
-	}
-	if err := a.short.problem(); err != nil {
-		a.fail(err, cut != nil)
-		return
-	}
-	a.short.tell(a.Writer)
-	if cut != nil {
-		a.Flush()
-	}
-}
-
-// fail responds with a problem instead of results.
-func (a *lineAnswer) fail(err error, unread bool) {
-	if unread && a.st.r.ProtoMajor == 1 {
-		a.W.Header()["Connection"] = []string{"close"} // what is left of the body is no request
-	}
-	problem.Write(a.W, a.st.r, err)
-	if unread {
-		a.Flush()
-	}
-}
-
-// worstError is the error that stands for all: the first, or the first whose
-// outcome is unknown.
-type worstError struct {
-	err  error
-	seen *outcome // the last one: lines that fail alike share it
-}
-
-// add takes the error of a result.
-func (e *worstError) add(res *result) {
-	if res.outcome != e.seen {
-		e.seen = res.outcome
-		e.next(res.err, res.line)
-	}
-}
-
-func (e *worstError) next(err error, line int64) {
-	if e.err == nil || problem.OutcomeOf(e.err) == problem.NotApplied && problem.OutcomeOf(err) == problem.Unknown {
-		e.err = atLine(err, line)
-	}
-}
-
-// first puts an error before those that were added.
-func (e *worstError) first(err error) {
-	if e.err == nil || problem.OutcomeOf(e.err) == problem.NotApplied {
-		e.err = err
-	}
-}
-
-// atLine is an error of a whole body that tells its line; 0: it has none.
-func atLine(err error, line int64) error {
-	if line == 0 {
-		return err
-	}
-	var e *problem.Error
-	if !errors.As(err, &e) {
-		e = problem.Translate(err)
-	}
-	own := *e
-	own.Members.Line, own.Cause = line, err
-	return inLine(&own, line)
-}
-
-// inLine names the line in an error's detail.
-func inLine(err error, line int64) error {
-	var e *problem.Error
-	if !errors.As(err, &e) || line == 0 {
-		return err
-	}
-	out := *e
-	out.Detail = "line " + itoa(line) + ": " + e.Detail
-	return &out
 }

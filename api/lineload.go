@@ -7,63 +7,49 @@ import (
 	"github.com/chroniklog/chronik/api/middleware"
 )
 
-// lineLoad counts what a stream holds. What it was not charged for when it began
-// is charged to the node's bytes in flight.
-type lineLoad struct {
-	w    http.ResponseWriter
-	most int64 // of lines
+// memory counts the bytes that a stream holds. What exceeds middleware.StreamCharge, which
+// the request was charged at its start, is charged to the node's bytes in flight.
+type memory struct {
+	w        http.ResponseWriter
+	maxLines int64
 
 	mu      sync.Mutex
-	lines   int64 // that await their answers, with their results
+	lines   int64 // bytes of the lines that await their results
 	charged int64 // for lines
 }
 
-// buffer counts a buffer that grows, if there is room, or shrinks.
-func (l *lineLoad) buffer(more int) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return middleware.Charge(l.w, int64(more), false)
+// charge counts n bytes if there is room, or releases -n. With spare, only the spare part of
+// the node's limit may be used.
+func (m *memory) charge(n int, spare bool) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return middleware.Charge(m.w, int64(n), spare)
 }
 
-// spare counts queued results, which may use only the spare part of the node's limit.
-func (l *lineLoad) spare(more int) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return middleware.Charge(l.w, int64(more), true)
-}
-
-// add counts bytes of lines.
-func (l *lineLoad) add(bytes int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.lines += bytes
-}
-
-// answered counts bytes no longer.
-func (l *lineLoad) answered(bytes int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.lines -= bytes
-	if l.owed() < 0 {
-		l.charge()
+// addLines counts n bytes of lines, or releases -n.
+func (m *memory) addLines(n int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.lines += n; m.owed() < 0 {
+		m.settle()
 	}
 }
 
-// fits tells whether the stream may take more lines. Where the node has no room,
-// it has to wait for answers to its own, until it needs none.
-func (l *lineLoad) fits() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.lines <= l.most && l.charge()
+// hasRoom reports whether the stream may read more lines. If the node has no room, the
+// stream must wait for its own results until it needs none.
+func (m *memory) hasRoom() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.lines <= m.maxLines && m.settle()
 }
 
-func (l *lineLoad) owed() int64 { return max(l.lines-middleware.StreamCharge, 0) - l.charged }
+func (m *memory) owed() int64 { return max(m.lines-middleware.StreamCharge, 0) - m.charged }
 
-func (l *lineLoad) charge() bool {
-	owed := l.owed()
-	if owed != 0 && !middleware.Charge(l.w, owed, true) {
+func (m *memory) settle() bool {
+	owed := m.owed()
+	if owed != 0 && !middleware.Charge(m.w, owed, true) {
 		return false
 	}
-	l.charged += owed
+	m.charged += owed
 	return true
 }

@@ -11,17 +11,14 @@ import (
 
 // A full spool never drops results. It ends the upload of a client that can't read
 // early, and responds early to any other.
-func TestFullLineSpool(t *testing.T) {
+func TestFullSpool(t *testing.T) {
 	block := make([]byte, 1<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(block) // incompressible
 	const blocks = spoolBytes>>20 + 1
 	for _, halfDuplex := range []bool{true, false} {
 		r := httptest.NewRequest(http.MethodPost, "/", bytes.NewReader(block))
-		if halfDuplex {
-			r.ProtoMinor = 0
-		}
 		w := &blockCounter{ResponseWriter: httptest.NewRecorder(), block: block}
-		sp := newLineSpool(w, r, &lineLoad{w: w}, time.Minute)
+		sp := newSpool(w, r, &memory{w: w}, halfDuplex, time.Minute)
 		for range blocks {
 			if _, err := sp.Write(block); err != nil {
 				t.Fatal(err)

@@ -90,7 +90,7 @@ func joined(line string) bool {
 func betweenColons(v string) bool { return len(v) >= 2 && v[0] == ':' && v[len(v)-1] == ':' }
 
 // AddHeader implements request.HeaderParams.
-func (p *produce) AddHeader(v string) error {
+func (p *writeRequest) AddHeader(v string) error {
 	if v == "" {
 		return problem.InvalidParameter(request.HeaderParam, "is empty: use header=name=value, or omit it")
 	}

@@ -4,379 +4,337 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
-	"github.com/chroniklog/chronik/api/internal/timerpool"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// result is one record's place in an outcome.
-type result struct {
-	*outcome
-	delta     int32
-	timestamp int64
-	line      int64 // of NDJSON, from 1
-	also      int64 // so many lines behind it are refused alike
-	whole     bool  // it is about the whole batch, not about a record of it
-	ownTime   bool  // the client has set the timestamp; of an upload only
-	alone     bool  // it was appended under a line key, in no batch of ours
+// Batcher groups the records of one request into record batches per partition, in order, and
+// begins the appends. It takes a whole body, or one chunk of a stream, between Begin and Flush.
+type Batcher struct {
+	w      *Writer
+	ctx    context.Context // a Batcher lives as long as its request
+	req    *Request
+	cond   partition.Conditions // of the next append
+	trace  []record.HeaderKV    // added to every record of a traced request
+	now    int64                // the timestamp of records that have none
+	sticky int32                // the partition of records without key and partition
+	seq    int32                // of the next record of an idempotent producer
+
+	partitions map[int32]*partitionBatch
+	order      []*partitionBatch // those with records, in the order of their first one
+
+	// A streamed body reuses its buffer, and can wait for a throttled partition because it
+	// is read no faster than it is stored.
+	streaming bool
+	upload    keyedUpload
 }
 
-// at is the outcome of the record itself.
-func (r *result) at() partition.Appended {
-	a := r.appended
-	a.Offset += int64(r.delta)
-	if a.Timestamp < 0 || r.pending == nil {
-		a.Timestamp = r.timestamp
-	}
-	return a
+// partitionBatch is the open batch of one partition, and the queue that it is sent to.
+type partitionBatch struct {
+	queue   sendQueue
+	builder *record.Builder
+	op      *appendOp         // that the batch's records share; nil if no batch is open
+	kept    recordjson.Record // the first record; in a keyed upload the last, which is not in builder yet
+	lines   partition.ManifestBuilder
 }
 
-// packer groups records by partition into record batches, in their order, and
-// begins the appends. It takes the records of one body, or of one piece of a
-// stream, at a time.
-type packer struct {
-	s      *Server
-	ctx    context.Context // a packer lives as long as its request
-	p      *produce
-	cond   partition.Conditions
-	trace  []record.HeaderKV // what every record of a traced request gets
-	now    int64             // the timestamp of records that have none
-	sticky int32             // where records without key and partition go
-	groups map[int32]*packed
-	lanes  map[int32]*lane
-	order  []*packed // groups with records, in the order of their first one
-	seq    int32     // of the next record of an idempotent producer
-	// patient: when the partition has no room, wait for it instead of failing.
-	// A stream can: it is read no faster than it is stored.
-	patient bool
-
-	upload upload
-	// Under an Idempotency-Key: a key as long as the header that a record may get, and that size.
-	sizeKey  string
-	reserved int
-}
-
-// throttleTries bounds how often a patient packer offers a batch again, and
-// throttleWait how long it waits between two tries.
+// A streamed body that finds no room is retried up to ThrottleTries times, with pauses of
+// at most ThrottleWait.
 const (
-	throttleTries = 100
-	throttleWait  = 250 * time.Millisecond
+	ThrottleTries = 100
+	ThrottleWait  = 250 * time.Millisecond
 )
 
-// packed is the batch that grows for one partition.
-type packed struct {
-	partition int32
-	builder   *record.Builder
-	held      recordjson.Record // the first record; of an upload the last, which is not in builder yet
-	open      *outcome          // what the records of the batch will share; nil: none yet
-	lines     partition.ManifestBuilder
+// AppendRecords writes the records of a body, which have passed Check, and returns their
+// final results.
+func (w *Writer) AppendRecords(ctx context.Context, req *Request, records []recordjson.Record) []Result {
+	ctx, cancel := context.WithTimeout(ctx, w.Timeout)
+	defer cancel()
+	return waitAll(ctx, req.Account, totalCost(records), func() []Result {
+		b, results := w.newBatcher(ctx, req), make([]Result, len(records))
+		b.Begin()
+		for i := range records {
+			results[i] = b.Add(&records[i], int64(i))
+		}
+		b.Flush()
+		return results
+	})
 }
 
-func (s *Server) newPacker(ctx context.Context, p *produce, cond partition.Conditions) *packer {
-	k := &packer{
-		s: s, ctx: ctx, p: p, cond: cond, groups: map[int32]*packed{}, lanes: map[int32]*lane{}, sticky: anyPartition,
+func totalCost(records []recordjson.Record) (bytes int) {
+	for i := range records {
+		bytes += costOf(&records[i])
 	}
-	if p.producer != nil {
-		k.seq = p.producer.Seq
-	}
-	if p.idemKey != "" {
-		k.sizeKey, k.reserved = partition.LineKey(p.idemKey, 0), partition.ManifestSize(p.scoped(p.idemKey))
-	}
-	return k
+	return bytes
 }
 
-// traceWith has every record carry the request's trace context.
-func (k *packer) traceWith(ctx context.Context) { k.trace = telemetry.InjectHeaders(ctx, nil) }
+func costOf(rec *recordjson.Record) int { return quota.RecordBytes(rec.Key, rec.Value, rec.Headers) }
 
-// begin starts a body or a piece of one.
-func (k *packer) begin() {
-	k.now = k.s.now().UnixMilli()
-	k.sticky = anyPartition
-	k.upload.planned = false
+// NewStream returns the Batcher of a streamed body. The caller charges the quota, and may
+// reuse the memory of the records after each Flush.
+func (w *Writer) NewStream(ctx context.Context, req *Request) *Batcher {
+	b := w.newBatcher(ctx, req)
+	b.streaming = true
+	return b
 }
 
-// check judges a record, which is to have an Idempotency-Key or none, by the
-// topic.
-func (p *produce) check(rec *recordjson.Record, idemKey string) error {
+func (w *Writer) newBatcher(ctx context.Context, req *Request) *Batcher {
+	b := &Batcher{w: w, ctx: ctx, req: req, cond: req.Cond, partitions: map[int32]*partitionBatch{}, sticky: server.AnyPartition}
+	if req.Producer != nil {
+		b.seq = req.Producer.Seq
+	}
+	if req.IdempotencyKey != "" {
+		b.upload.reserved = partition.ManifestSize(req.scoped(req.IdempotencyKey))
+	}
+	if req.Traced {
+		b.trace = telemetry.InjectHeaders(ctx, nil)
+	}
+	return b
+}
+
+// Begin starts a body or a chunk of one.
+func (b *Batcher) Begin() {
+	b.now = b.w.Now().UnixMilli()
+	b.sticky = server.AnyPartition
+	b.upload.planned = false
+}
+
+// Add takes a record that has passed Check, and may change it. index counts the records of
+// the request from 0, including rejected ones, so correcting one does not renumber the others.
+func (b *Batcher) Add(rec *recordjson.Record, index int64) (res Result) {
+	cost := costOf(rec) // without the trace context
+	if b.req.IdempotencyKey == "" {
+		res = b.add(rec)
+	} else {
+		res = b.addKeyed(rec, index)
+	}
+	res.Cost = cost
+	return res
+}
+
+// Flush sends the open batches.
+func (b *Batcher) Flush() {
+	for _, p := range b.order {
+		b.send(p)
+	}
+	b.order = b.order[:0]
+}
+
+func (b *Batcher) add(rec *recordjson.Record) Result {
+	b.stamp(rec)
+	number, err := b.choosePartition(rec, "", [16]byte{})
+	if err != nil {
+		return Result{op: &appendOp{err: err}}
+	}
+	p := b.partition(number)
+	if p.op != nil && b.full(p, rec) {
+		b.send(p)
+	}
+	if p.op == nil {
+		b.open(p)
+		p.kept = *rec
+	}
+	return Result{op: p.op, delta: p.append(rec), timestamp: rec.Timestamp}
+}
+
+func (p *partitionBatch) append(rec *recordjson.Record) (delta int32) {
+	return p.builder.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)
+}
+
+func sizeOf(rec *recordjson.Record) int { return record.RecordSize(rec.Key, rec.Value, rec.Headers) }
+
+// assigned is the partition of a record if no hash decides it, and otherwise AnyPartition.
+// Copied records without a key that shared a partition stay together, also in a retry.
+func (b *Batcher) assigned(rec *recordjson.Record, partitions int32) int32 {
 	switch {
-	case rec.Partition >= p.topic.Partitions:
-		err := problem.UnknownPartition(p.topic.Name, rec.Partition, p.topic.Partitions)
-		return problem.InField(err, "partition")
-	case p.partition != anyPartition && rec.Partition != anyPartition && rec.Partition != p.partition:
-		return problem.InvalidField("partition", "is %d, but the query has partition=%d", rec.Partition, p.partition)
-	case p.limits.Compacted && rec.Key == nil:
-		return problem.InvalidField("key", "is required because topic %s is compacted", p.topic.Name)
+	case rec.Partition != server.AnyPartition:
+		return rec.Partition
+	case b.req.Partition == server.AnyPartition && rec.HasOffset && rec.Key == nil:
+		return rec.SourcePartition % partitions
 	}
-	a := partition.RecordAppend{Key: rec.Key, Value: rec.Value, Headers: rec.Headers, IdempotencyKey: idemKey}
-	if size, most := a.Size(), p.limits.MaxMessageBytes; most > 0 && size > most {
-		return problem.RecordTooLarge("", "the record has %d bytes, but the topic's max.message.bytes is %d", size, most)
-	}
-	if check := p.limits.CheckTimes; check != nil && rec.Timestamp >= 0 {
-		t := rec.Millis()
-		return check(record.Times{First: t, Last: t})
-	}
-	return nil
+	return b.req.Partition
 }
 
-// choose is the partition of a record. Records that may go anywhere stay
-// together, so that they share a batch.
-func (k *packer) choose(rec *recordjson.Record, idemKey string, hash [16]byte) (p int32, err error) {
-	switch {
-	case rec.Partition != anyPartition:
-		return rec.Partition, nil
-	case k.p.partition != anyPartition:
-		return k.p.partition, nil
-	case rec.HasOffset && rec.Key == nil: // those that shared a partition stay together, also in a repeat
-		return rec.SourcePartition % k.p.topic.Partitions, nil
-	case rec.Key != nil || idemKey != "":
-		return k.p.choosePartition(k.ctx, k.s, rec.Key, idemKey, hash)
-	}
-	if k.sticky == anyPartition {
-		if k.sticky, err = k.s.broker.ChoosePartition(k.ctx, k.p.topic, nil, ""); err != nil {
-			k.sticky = anyPartition
+// choosePartition keeps records that may go anywhere together, so that they share a batch.
+func (b *Batcher) choosePartition(rec *recordjson.Record, idempotencyKey string, hash [16]byte) (_ int32, err error) {
+	switch number := b.assigned(rec, b.req.Topic.Partitions); {
+	case number != server.AnyPartition:
+		return number, nil
+	case rec.Key != nil || idempotencyKey != "":
+		return b.w.ChoosePartition(b.ctx, b.req, rec.Key, idempotencyKey, hash)
+	case b.sticky == server.AnyPartition:
+		if b.sticky, err = b.w.Broker.ChoosePartition(b.ctx, b.req.Topic, nil, ""); err != nil {
+			b.sticky = server.AnyPartition
 		}
 	}
-	return k.sticky, err
+	return b.sticky, err
 }
 
-// add takes a record that check has let pass.
-func (k *packer) add(rec *recordjson.Record) result {
-	k.complete(rec)
-	number, err := k.choose(rec, "", [16]byte{})
-	if err != nil {
-		return result{outcome: &outcome{err: err}, timestamp: rec.Timestamp}
-	}
-	g := k.group(number)
-	if g.open != nil && k.full(g, rec) {
-		k.send(g)
-	}
-	if g.open == nil {
-		k.open(g)
-		g.held = *rec
-	}
-	delta := g.builder.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)
-	return result{outcome: g.open, delta: delta, timestamp: rec.Timestamp}
-}
-
-// complete gives a record its timestamp and the request's trace context.
-func (k *packer) complete(rec *recordjson.Record) {
+// stamp gives a record its timestamp, and the request's trace context unless it has its own
+// or would become too large.
+func (b *Batcher) stamp(rec *recordjson.Record) {
 	if rec.Timestamp = rec.Millis(); rec.Timestamp < 0 {
-		rec.Timestamp = k.now
+		rec.Timestamp = b.now
 	}
-	if k.trace != nil {
-		k.addTrace(rec)
-	}
-}
-
-// open begins the next batch of a partition.
-func (k *packer) open(g *packed) {
-	g.open = &outcome{partition: g.partition}
-	g.builder.Reset(0, 0)
-	k.order = append(k.order, g)
-}
-
-// addTrace gives a record the trace context, unless it has its own, or would be
-// too large with it.
-func (k *packer) addTrace(rec *recordjson.Record) {
-	if _, own := recordHeader(rec.Headers, telemetry.TraceparentHeader); own {
+	isTrace := func(h record.HeaderKV) bool { return strings.EqualFold(h.Key, telemetry.TraceparentHeader) }
+	if b.trace == nil || slices.ContainsFunc(rec.Headers, isTrace) {
 		return
 	}
-	headers := append(rec.Headers[:len(rec.Headers):len(rec.Headers)], k.trace...)
-	size, most := record.HeaderLen+record.RecordSize(rec.Key, rec.Value, headers), k.p.limits.MaxMessageBytes
-	if most <= 0 || size+k.reserved <= most {
+	headers := slices.Concat(rec.Headers, b.trace)
+	size, limit := record.HeaderLen+record.RecordSize(rec.Key, rec.Value, headers), b.req.Limits.MaxMessageBytes
+	if limit <= 0 || size+b.upload.reserved <= limit {
 		rec.Headers = headers
 	}
 }
 
-func (k *packer) group(p int32) *packed {
-	g := k.groups[p]
-	if g == nil {
-		g = &packed{partition: p, builder: record.NewBuilder(k.p.limits.Compression)}
-		k.groups[p] = g
+func (b *Batcher) partition(number int32) *partitionBatch {
+	p := b.partitions[number]
+	if p == nil {
+		p = &partitionBatch{
+			queue: sendQueue{w: b.w, topic: b.req.Topic.Name, partition: number}, builder: record.NewBuilder(b.req.Limits.Compression),
+		}
+		b.partitions[number] = p
 	}
-	return g
+	return p
 }
 
-func (k *packer) full(g *packed, rec *recordjson.Record) bool {
-	size, count := g.builder.Len()+record.RecordSize(rec.Key, rec.Value, rec.Headers), g.builder.Count()
-	if lines := g.lines.Len(); lines >= maxManifestBytes {
+// open starts the next batch of a partition.
+func (b *Batcher) open(p *partitionBatch) {
+	p.op = &appendOp{partition: p.queue.partition}
+	p.builder.Reset(0, 0)
+	b.order = append(b.order, p)
+}
+
+// full reports whether rec does not fit into the open batch.
+func (b *Batcher) full(p *partitionBatch, rec *recordjson.Record) bool {
+	size, count := p.builder.Len()+sizeOf(rec), p.builder.Count()
+	if lines := p.lines.Len(); lines >= maxManifestBytes {
 		return true
 	} else if lines > 0 {
-		size += record.RecordSize(g.held.Key, g.held.Value, g.held.Headers) + k.reserved + lines
+		size += sizeOf(&p.kept) + b.upload.reserved + lines
 		count++
 	}
-	lim := &k.p.limits
-	return lim.MaxMessageBytes > 0 && size > lim.MaxMessageBytes ||
-		lim.MaxBatchRecords > 0 && count >= lim.MaxBatchRecords
+	lim := &b.req.Limits
+	return lim.MaxMessageBytes > 0 && size > lim.MaxMessageBytes || lim.MaxBatchRecords > 0 && count >= lim.MaxBatchRecords
 }
 
-// addKeyed appends a record under its own Idempotency-Key. It is no part of a
-// batch of ours: the broker packs it. A repeat has its first answer, whatever
-// the conditions; what is new is judged by them, each record at its own place.
-func (k *packer) addKeyed(rec *recordjson.Record, number int32, idemKey string, hash [16]byte) result {
-	rec.Timestamp = rec.Millis()
-	k.own(rec)
-	o := &outcome{partition: number, safe: true}
-	a := partition.RecordAppend{
-		Key: rec.Key, Value: rec.Value, Headers: rec.Headers, // the broker adds the trace context
-		Timestamp: rec.Timestamp, Acks: k.p.acks, Cond: k.cond,
-		IdempotencyKey: idemKey, BodyHash: hash, Owner: k.p.owner,
+// send begins the append of the open batch, if there is one. A single record is sent as a
+// record, so that the broker can batch it with those of other requests.
+func (b *Batcher) send(p *partitionBatch) {
+	if p.op == nil {
+		return
 	}
-	k.follow(1)
-	k.offer(o, func(pin partition.Pin) (*replica.Pending, error) {
-		a.Pin = pin
-		return k.s.broker.BeginRecord(k.ctx, k.p.topic.Name, o.partition, a)
-	})
-	return result{outcome: o, timestamp: rec.Timestamp, alone: true}
-}
-
-// flush begins what has been gathered.
-func (k *packer) flush() {
-	for _, g := range k.order {
-		if g.open != nil {
-			k.send(g)
-		}
+	a := partition.BatchAppend{Acks: b.req.Acks, Cond: b.cond}
+	if p.lines.Len() > 0 {
+		a.Upload = b.appendManifest(p)
 	}
-	clear(k.order)
-	k.order = k.order[:0]
-}
-
-// send begins the append of one batch. A single record goes alone, so that the
-// broker packs it with those of other requests.
-func (k *packer) send(g *packed) {
-	var manifest *partition.Manifest
-	if g.lines.Len() > 0 {
-		manifest = k.seal(g)
+	count := int64(p.builder.Count())
+	if pr := b.req.Producer; pr != nil {
+		p.builder.SetProducer(pr.ID, pr.Epoch, b.seq)
+		b.seq = int32((int64(b.seq) + count) & (1<<31 - 1)) // wraps as Kafka's does
 	}
-	o, count := g.open, int64(g.builder.Count())
-	g.open = nil
-	if count == 1 && k.p.producer == nil && manifest == nil {
-		rec := &g.held
-		k.own(rec)
-		a := partition.RecordAppend{
-			Key: rec.Key, Value: rec.Value, Headers: rec.Headers,
-			Timestamp: rec.Timestamp, Acks: k.p.acks, Cond: k.cond,
-		}
-		k.offer(o, func(pin partition.Pin) (*replica.Pending, error) {
-			a.Pin = pin
-			return k.s.broker.BeginRecord(k.ctx, k.p.topic.Name, o.partition, a)
-		})
+	p.op.idempotent = b.req.Producer != nil || a.Upload != nil
+	if count == 1 && !p.op.idempotent {
+		b.sendRecord(p, p.op, &p.kept, partition.RecordAppend{})
 	} else {
-		k.sendBatch(g, o, manifest)
+		b.sendBatch(p, a)
+		advance(&b.cond, count)
 	}
-	g.held = recordjson.Record{}
-	k.follow(count)
+	p.op, p.kept = nil, recordjson.Record{}
 }
 
-// follow moves the expected offset behind what was sent: what follows must
-// follow, and fails with what failed.
-func (k *packer) follow(count int64) {
-	if k.cond.ExpectOffset != partition.NoOffset {
-		k.cond.ExpectOffset += count
-	}
-}
-
-// own gives a record of a stream bytes of its own: they may be wanted again, for
-// another leader, when the stream's buffer holds the next lines. A body outlives
-// its packer.
-func (k *packer) own(rec *recordjson.Record) {
-	if !k.patient {
-		return
-	}
-	rec.Key, rec.Value = bytes.Clone(rec.Key), bytes.Clone(rec.Value)
-	rec.Headers = slices.Clone(rec.Headers)
-	for i := range rec.Headers {
-		rec.Headers[i].Value = bytes.Clone(rec.Headers[i].Value)
+// advance moves the expected offset past an append, so that the next one must directly
+// follow it, and fails if it fails.
+func advance(cond *partition.Conditions, records int64) {
+	if cond.ExpectOffset != partition.NoOffset {
+		cond.ExpectOffset += records
 	}
 }
 
-func (k *packer) sendBatch(g *packed, o *outcome, manifest *partition.Manifest) {
-	if pr := k.p.producer; pr != nil {
-		g.builder.SetProducer(pr.ID, pr.Epoch, k.seq)
-		k.seq = int32((int64(k.seq) + int64(g.builder.Count())) & (1<<31 - 1)) // wraps as Kafka's does
+// sendRecord begins the append of one record. a has only its idempotency fields, if any.
+func (b *Batcher) sendRecord(p *partitionBatch, op *appendOp, rec *recordjson.Record, a partition.RecordAppend) {
+	a.Key, a.Value, a.Headers, a.Timestamp = rec.Key, rec.Value, rec.Headers, rec.Timestamp
+	a.Acks, a.Cond = b.req.Acks, b.cond
+	if b.streaming { // a retry may need the bytes when the stream's buffer holds later lines
+		a.Key, a.Value, a.Headers = bytes.Clone(a.Key), bytes.Clone(a.Value), slices.Clone(a.Headers)
+		for i := range a.Headers {
+			a.Headers[i].Value = bytes.Clone(a.Headers[i].Value)
+		}
 	}
-	batch := g.builder.Build(make([]byte, 0, g.builder.Len())) // the partition's from now on
-	h, err := record.ParseHeader(batch)
-	if err != nil {
-		o.err = err
-		return
-	}
-	o.safe = k.p.producer != nil || manifest != nil
-	a := partition.BatchAppend{Batch: batch, Header: h, Acks: k.p.acks, Cond: k.cond, Upload: manifest}
-	k.offer(o, k.s.sender(k.ctx, k.p.topic.Name, o.partition, a))
+	b.enqueue(p, op, func(pin partition.Pin) (*replica.Pending, error) {
+		a.Pin = pin
+		return b.w.Broker.BeginRecord(b.ctx, p.queue.topic, op.partition, a)
+	})
+	advance(&b.cond, 1)
 }
 
-// sender makes what sends a batch. The partition owns the bytes that it was
-// given, so a repeat is a copy.
-func (s *Server) sender(ctx context.Context, topic string, number int32, a partition.BatchAppend,
-) func(partition.Pin) (*replica.Pending, error) {
+// sendBatch builds the open batch into a, and begins its append.
+func (b *Batcher) sendBatch(p *partitionBatch, a partition.BatchAppend) {
+	a.Batch = p.builder.Build(make([]byte, 0, p.builder.Len()))
+	if a.Header, p.op.err = record.ParseHeader(a.Batch); p.op.err == nil {
+		b.enqueue(p, p.op, p.queue.batchSender(b.ctx, a))
+	}
+}
+
+// batchSender returns the sendFunc of a batch. The partition owns the bytes that it was
+// given, so a retry sends a copy.
+func (q *sendQueue) batchSender(ctx context.Context, a partition.BatchAppend) sendFunc {
 	sent := false
-	return func(pin partition.Pin) (*replica.Pending, error) {
+	return func(pin partition.Pin) (_ *replica.Pending, err error) {
 		if sent {
 			a.Batch = bytes.Clone(a.Batch)
-			var err error
 			if a.Header, err = record.ParseHeader(a.Batch); err != nil {
 				return nil, err
 			}
 		}
 		sent, a.Pin = true, pin
-		return s.broker.BeginBatch(ctx, topic, number, a)
+		return q.w.Broker.BeginBatch(ctx, q.topic, q.partition, a)
 	}
 }
 
-// offer begins an append, again and again while a patient packer is told that
-// there is no room yet.
-func (k *packer) offer(o *outcome, begin func(partition.Pin) (*replica.Pending, error)) {
-	o.send = begin
-	if k.patient {
-		o.send = func(pin partition.Pin) (*replica.Pending, error) { return k.insist(pin, begin) }
-	}
-	l := k.lanes[o.partition]
-	if l == nil {
-		l = k.s.newLane(k.p.topic.Name, o.partition)
-		k.lanes[o.partition] = l
-	}
-	if k.p.hopped {
-		if led, _ := k.s.broker.Leader(k.p.topic.Name, o.partition); !led.Here {
-			o.err = notHere(&led)
+func (b *Batcher) enqueue(p *partitionBatch, op *appendOp, send sendFunc) {
+	if b.req.Forwarded {
+		if leader, _ := b.w.Broker.Leader(p.queue.topic, op.partition); !leader.Here {
+			op.err = NotLeader(leader.Node, leader.HTTP)
 			return
 		}
 	}
-	l.begin(o)
+	if op.send = send; b.streaming {
+		op.send = b.retryThrottled(send)
+	}
+	p.queue.add(op)
 }
 
-func (s *Server) newLane(topic string, number int32) *lane {
-	return &lane{broker: s.broker, topic: topic, number: number}
-}
-
-func (k *packer) insist(pin partition.Pin, begin func(partition.Pin) (*replica.Pending, error)) (
-	*replica.Pending, error,
-) {
-	for try := 0; ; try++ {
-		pending, err := begin(pin)
-		if err == nil || try == throttleTries {
-			return pending, err
+// retryThrottled wraps send so that it waits while the partition has no room.
+func (b *Batcher) retryThrottled(send sendFunc) sendFunc {
+	return func(pin partition.Pin) (*replica.Pending, error) {
+		for try := 0; ; try++ {
+			pending, err := send(pin)
+			if err == nil || try == ThrottleTries {
+				return pending, err
+			}
+			p, after := problem.From(err)
+			if p.Code != problem.CodeThrottled {
+				return nil, err
+			}
+			b.Pause(after)
 		}
-		prob, after := problem.From(err)
-		if prob.Code != problem.CodeThrottled {
-			return nil, err
-		}
-		k.pause(min(after, throttleWait))
 	}
 }
 
-// pause waits, at most until the request ends.
-func (k *packer) pause(d time.Duration) {
-	t := timerpool.Get(d)
-	defer timerpool.Put(t)
+// Pause waits for d, but no longer than ThrottleWait or until the request ends.
+func (b *Batcher) Pause(d time.Duration) {
 	select {
-	case <-t.C:
-	case <-k.ctx.Done():
+	case <-time.After(min(d, ThrottleWait)):
+	case <-b.ctx.Done():
 	}
 }

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"testing"
 	"testing/synctest"
@@ -13,42 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
-	"github.com/chroniklog/chronik/server/partition"
-	"github.com/chroniklog/chronik/server/transactions"
-	"github.com/chroniklog/chronik/server/txn"
 )
-
-// failingCommits begins every transaction and fails its commit.
-type failingCommits struct {
-	Transactions
-	err error
-}
-
-func (failingCommits) Begin(context.Context, transactions.Request) (transactions.Begun, error) {
-	return transactions.Begun{}, nil
-}
-
-func (f failingCommits) Finish(context.Context, transactions.Ending) (bool, error) {
-	return false, f.err
-}
-
-func TestFailedCommitHasAnUnknownOutcomeUnlessItWasAborted(t *testing.T) {
-	for _, tt := range []struct {
-		err  error
-		want problem.Outcome
-	}{
-		{transactions.ErrUnavailable, problem.Unknown},
-		{transactions.ErrNotCoordinator, problem.Unknown},
-		{txn.ErrConcurrent, problem.Unknown},
-		{fmt.Errorf("%w: %w", server.ErrOutcomeUnknown, txn.ErrFenced), problem.Unknown},
-		{txn.ErrFenced, problem.NotApplied},
-	} {
-		s := &Server{transactions: failingCommits{err: tt.err}}
-		if _, _, err := s.carryOut(t.Context(), &transaction{}, &transactions.Begun{}); problem.OutcomeOf(err) != tt.want {
-			t.Errorf("%v: outcome %s, want %s", tt.err, problem.OutcomeOf(err), tt.want)
-		}
-	}
-}
 
 type coordinatorTopics = coordinator.Topics // the interface has a method of its name
 
@@ -119,20 +83,5 @@ func TestOutcomeStaysUnknownAfterAWriteHasStarted(t *testing.T) {
 				t.Errorf("%v: %s, want %s and %s", tt.errs, w.Body, tt.code, tt.outcome)
 			}
 		})
-	}
-}
-
-// A transaction that was aborted meanwhile is to be sent again, whoever tells so first:
-// the coordinator, or a partition that has seen the producer's next epoch.
-func TestAbortedRequestsAreSentAgain(t *testing.T) {
-	for _, why := range []error{txn.ErrFenced, server.ErrNotAdmitted, partition.ErrStaleEpoch, &partition.SequenceGapError{Expected: 1}} {
-		told := fmt.Errorf("append paid/2: %w", why)
-		p, _ := problem.From(expired(&problem.Error{Code: problemCode(told), Cause: told, Detail: "nothing was applied: " + told.Error()}))
-		if !p.Retryable || p.Status != http.StatusTooManyRequests {
-			t.Errorf("%v: %d, retryable %v", why, p.Status, p.Retryable)
-		}
-	}
-	if p, _ := problem.From(expired(partition.ErrInvalidAppend)); p.Retryable {
-		t.Error("a bad record is to be sent again")
 	}
 }

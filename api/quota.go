@@ -5,7 +5,6 @@ import (
 	"net/http"
 
 	"github.com/chroniklog/chronik/api/internal/quota"
-	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -57,27 +56,6 @@ func byteQuota(r *http.Request, a *access) string {
 		return auth.ConsumerByteRate
 	}
 	return ""
-}
-
-func recordCost(rec *recordjson.Record) int {
-	return quota.RecordBytes(rec.Key, rec.Value, rec.Headers)
-}
-
-// settleRecords refunds the records that were not stored. Their results must be complete.
-func settleRecords(p quota.Account, costs []int, results []result) {
-	var last *outcome
-	refund, free := 0, false
-	for i, cost := range costs {
-		if o := results[i].outcome; o != last {
-			last, free = o, quota.NotStored(&o.appended, o.err)
-		}
-		if free {
-			refund += cost
-		}
-	}
-	if refund > 0 {
-		p.Charge(auth.ProducerByteRate, -refund)
-	}
 }
 
 // mutate is mutations.apply for a request with one change.

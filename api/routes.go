@@ -79,9 +79,9 @@ func (s *Server) routes() []route {
 		{"PUT " + partition + "/replicas", g.ReassignPartition, onCluster(auth.Alter), jsonBody[gen.Reassignment]()},
 		{"DELETE " + partition + "/replicas", g.CancelReassignment, onCluster(auth.Alter), noInput},
 
-		{"POST " + producePattern, s.postRecord, produces, oneRecord},
-		{"POST " + partition + "/records", s.postPartitionRecord, produces, oneRecord},
-		{"POST " + topic + "/batches", s.postBatches, produces, batches},
+		{"POST " + producePattern, handle(s.postRecord), produces, oneRecord},
+		{"POST " + partition + "/records", handle(s.postPartitionRecord), produces, oneRecord},
+		{"POST " + topic + "/batches", handle(s.postBatches), produces, batches},
 		{"DELETE " + partition + "/records", handle(s.deleteRecords), onTopic(auth.Delete), raw},
 
 		{"GET /v1/records", s.getRecords, anyUser.and("Read on each topic"), raw},
@@ -91,10 +91,10 @@ func (s *Server) routes() []route {
 		{"HEAD " + partition + "/records/{offset}", s.getRecord, onTopic(auth.Read), raw},
 
 		{"GET " + topic + "/keys", s.getKeys, onTopic(auth.Read), raw},
-		{"GET " + key, s.getKey, onTopic(auth.Read), raw},
-		{"HEAD " + key, s.getKey, onTopic(auth.Read), raw},
-		{"PUT " + key, s.putKey, produces, oneRecord},
-		{"DELETE " + key, s.deleteKey, onTopic(auth.Write), input{appends: true}},
+		{"GET " + key, handle(s.getKey), onTopic(auth.Read), raw},
+		{"HEAD " + key, handle(s.getKey), onTopic(auth.Read), raw},
+		{"PUT " + key, handle(s.putKey), produces, oneRecord},
+		{"DELETE " + key, handle(s.deleteKey), onTopic(auth.Write), input{appends: true}},
 
 		{"GET /v1/groups", g.ListGroups, filtered, params("prefix", "limit", "page_token", "lag")},
 		{"GET " + group, g.DescribeGroup, describeGroup, noInput},
@@ -107,7 +107,7 @@ func (s *Server) routes() []route {
 
 		{"GET /v1/transactions", s.getTransactions, filtered, raw},
 		{
-			"POST /v1/transactions", s.postTransaction,
+			"POST /v1/transactions", handle(s.postTransaction),
 			anyUser.and("Write on the topics, Read on the group and its topics"), raw.upTo(s.limits.MaxBatchBytes),
 		},
 		{

@@ -1,6 +1,9 @@
 package api
 
 import (
+	"bytes"
+	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
 
@@ -9,97 +12,181 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// shownErrors is how many errors a short answer tells.
-const shownErrors = 100
+// Upload is one request with many records.
+type Upload struct {
+	W           http.ResponseWriter
+	R           *http.Request
+	Request     *Request
+	Minimal     bool // respond with a summary (Prefer: return=minimal)
+	NewResponse func(http.ResponseWriter, response.Format) *response.Writer
+}
 
-// tally is the short answer to many records (Prefer: return=minimal): how many
-// were written, and the first errors. It comes when all is done, so its status is
-// true, and who reads it only after sending loses nothing.
-type tally struct {
-	w http.ResponseWriter
-	r *http.Request
-	p *produce
+// Respond sends the final results of a body that is not streamed: 200 if all records are
+// written, and 207 if some are. If none is, it sends nothing and returns the first error, or
+// the first whose outcome is unknown.
+func (u *Upload) Respond(results []Result) error {
+	sum := summary{Upload: u}
+	for i := range results {
+		sum.add(&results[i], "index", int64(i))
+	}
+	if err := sum.problem(); err != nil {
+		return err
+	}
+	out := u.NewResponse(u.W, response.JSON)
+	defer out.Release()
+	sum.send(out, results)
+	return nil
+}
 
+// appendResult appends a result as schema BatchResultItem.
+func (u *Upload) appendResult(dst []byte, res *Result) []byte {
+	if res.Err() == nil {
+		return res.AppendJSON(dst, u.Request.Acks)
+	}
+	if res.Line == 0 {
+		return u.appendError(dst, res.Err(), "", 0)
+	}
+	return u.appendError(dst, withLineInDetail(res.Err(), res.Line), "line", res.Line)
+}
+
+// appendError appends a failed item. If field is not empty, it holds the record's position n.
+func (u *Upload) appendError(dst []byte, err error, field string, n int64) []byte {
+	dst = problem.AppendJSON(append(dst, `{"error":`...), u.W, u.R, err)
+	if field != "" {
+		dst = append(append(append(dst, `,"`...), field...), `":`...)
+		dst = strconv.AppendInt(dst, n, 10)
+	}
+	return append(dst, '}')
+}
+
+// maxListedErrors is how many errors a minimal response lists.
+const maxListedErrors = 100
+
+// summary counts results. A minimal response has only these counts and the first errors. It
+// is sent at the end, so its status is accurate, and a client that reads only after it has
+// sent everything loses nothing.
+type summary struct {
+	*Upload
 	written, failed int64
-	shown           []byte // errors, with a comma behind each
+	listed          []byte // errors for a minimal response, each followed by a comma
 	worst           worstError
 	temporary       error // the first retryable error of an upload with an Idempotency-Key
 }
 
-// add counts a result. place names what n counts: lines, or elements of an array.
-func (t *tally) add(res *result, place string, n int64) {
-	if res.err == nil {
-		t.written++
+// add counts a result. field names what n counts: lines, or elements of an array.
+func (s *summary) add(res *Result, field string, n int64) {
+	if res.Err() == nil {
+		s.written++
 		return
 	}
-	if res.outcome != t.worst.seen {
-		t.noteTemporary(res.err)
+	if s.worst.add(res) {
+		s.noteTemporary(res.Err())
 	}
-	t.worst.add(res)
-	if t.failed++; t.failed > shownErrors {
-		return
+	if s.failed++; s.Minimal && s.failed <= maxListedErrors {
+		s.listed = append(s.appendError(s.listed, withLineInDetail(res.Err(), res.Line), field, n), ',')
 	}
-	t.shown = append(t.shown, `{"error":`...)
-	t.shown = problem.AppendJSON(t.shown, t.w, t.r, inLine(res.err, res.line))
-	t.shown = append(append(append(t.shown, `,"`...), place...), `":`...)
-	t.shown = append(strconv.AppendInt(t.shown, n, 10), "},"...)
 }
 
-// cut counts the error for which a body was not read to its end.
-func (t *tally) cut(err error) {
-	t.noteTemporary(err)
-	t.worst.first(err)
-	t.failed++
-	t.shown = append(t.shown, `{"error":`...)
-	t.shown = problem.AppendJSON(t.shown, t.w, t.r, err)
-	t.shown = append(t.shown, "},"...)
+// addBodyError counts the error that stopped the body from being read to its end.
+func (s *summary) addBodyError(err error) {
+	s.noteTemporary(err)
+	s.worst.prepend(err)
+	s.failed++
+	s.listed = append(s.appendError(s.listed, err, "", 0), ',')
 }
 
-func (t *tally) noteTemporary(err error) {
-	if t.temporary != nil || t.p.idemKey == "" {
+func (s *summary) noteTemporary(err error) {
+	if s.temporary != nil || !s.Minimal || s.Request.IdempotencyKey == "" {
 		return
 	}
 	if p, _ := problem.From(err); p.Retryable || p.Code == problem.CodeOutcomeUnknown {
-		t.temporary = err
+		s.temporary = err
 	}
 }
 
-// problem is the error that replaces the short response, if any. An upload with an
+// problem is the error that replaces the response, if any. An upload with an
 // Idempotency-Key is safe to retry, but HTTP clients take 207 for success and would not.
-func (t *tally) problem() error {
+func (s *summary) problem() error {
 	switch {
-	case t.none():
-		return t.worst.err
-	case t.temporary == nil:
+	case s.written == 0 && s.failed > 0:
+		return s.worst.err
+	case s.temporary == nil:
 		return nil
 	}
-	p, _ := problem.From(t.temporary)
+	p, _ := problem.From(s.temporary)
 	return &problem.Error{
-		Code: problem.CodeOutcomeUnknown, Cause: t.temporary,
-		Detail: itoa(t.written) + " lines were written, others failed with " + p.Code + "; retry the upload with the same Idempotency-Key",
+		Code: problem.CodeOutcomeUnknown, Cause: s.temporary,
+		Detail: fmt.Sprintf("%d lines were written, others failed with %s; retry the upload with the same Idempotency-Key",
+			s.written, p.Code),
 	}
 }
 
-// none tells that there were records, or a reason for there being none, and that
-// nothing was written.
-func (t *tally) none() bool { return t.written == 0 && t.failed > 0 }
-
-// tell writes the answer.
-func (t *tally) tell(out *response.Writer) {
+// send writes the response. Unless it is minimal, it lists results.
+func (s *summary) send(out *response.Writer, results []Result) {
 	switch {
-	case t.failed > 0:
+	case s.failed > 0:
 		out.Status = http.StatusMultiStatus
-	case t.p.acks == partition.AcksNone:
+	case s.Request.Acks == partition.AcksNone:
 		out.Status = http.StatusAccepted
 	}
-	b := append(out.Buf.B, `{"results":[`...)
-	if len(t.shown) > 0 {
-		b = append(b, t.shown[:len(t.shown)-1]...)
+	b := append(append(out.Buf.B, `{"results":[`...), s.listed...)
+	for i := 0; !s.Minimal && i < len(results); i++ {
+		b = append(s.appendResult(b, &results[i]), ',')
 	}
-	b = append(b, `],"failed":`...)
-	b = strconv.AppendInt(b, t.failed, 10)
-	b = append(b, `,"written":`...)
-	b = strconv.AppendInt(b, t.written, 10)
+	b = strconv.AppendInt(append(bytes.TrimSuffix(b, []byte(",")), `],"failed":`...), s.failed, 10)
+	if s.Minimal {
+		b = strconv.AppendInt(append(b, `,"written":`...), s.written, 10)
+	}
 	out.Buf.B = append(b, "}\n"...)
 	out.Finish()
+}
+
+// worstError is the error that represents a whole body: the first, or the first whose
+// outcome is unknown.
+type worstError struct {
+	err  error
+	last Result
+}
+
+// add takes a failed result, and returns false if it shares its error with the previous one.
+func (e *worstError) add(res *Result) bool {
+	if res.SameAppend(&e.last) {
+		return false
+	}
+	e.last = *res
+	if e.err == nil || problem.OutcomeOf(e.err) == problem.NotApplied && problem.OutcomeOf(res.Err()) == problem.Unknown {
+		e.err = withLine(res.Err(), res.Line)
+	}
+	return true
+}
+
+// prepend treats err as if it had come first, but keeps an unknown outcome.
+func (e *worstError) prepend(err error) {
+	if e.err == nil || problem.OutcomeOf(e.err) == problem.NotApplied {
+		e.err = err
+	}
+}
+
+// withLine adds a line number, unless it is 0, to the fields and the detail of an error.
+func withLine(err error, line int64) error {
+	if line == 0 {
+		return err
+	}
+	e, ok := errors.AsType[*problem.Error](err)
+	if !ok {
+		e = problem.Translate(err)
+	}
+	out := *e
+	out.Members.Line, out.Cause = line, err
+	return withLineInDetail(&out, line)
+}
+
+func withLineInDetail(err error, line int64) error {
+	e, ok := errors.AsType[*problem.Error](err)
+	if !ok || line == 0 {
+		return err
+	}
+	out := *e
+	out.Detail = "line " + strconv.FormatInt(line, 10) + ": " + e.Detail
+	return &out
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-func TestShortResponseAsksForARetryOnlyWhereThatIsSafeAndHelps(t *testing.T) {
+func TestMinimalResponseAsksForARetryOnlyWhereThatIsSafeAndHelps(t *testing.T) {
 	rejected := problem.InvalidField("value", "is missing")
 	for _, c := range []struct {
 		name, key string
@@ -23,12 +23,12 @@ func TestShortResponseAsksForARetryOnlyWhereThatIsSafeAndHelps(t *testing.T) {
 		{"nothing written", "k", []error{server.ErrNoLeader}, problem.CodeNoLeader},
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody)
-		short := tally{w: httptest.NewRecorder(), r: r, p: &produce{idemKey: c.key}}
+		sum := summary{Upload: &Upload{W: httptest.NewRecorder(), R: r, Request: &Request{IdempotencyKey: c.key}, Minimal: true}}
 		for i, err := range c.errs {
-			short.add(&result{outcome: &outcome{err: err}}, "index", int64(i))
+			sum.add(new(Rejected(err)), "index", int64(i))
 		}
 		got := ""
-		if err := short.problem(); err != nil {
+		if err := sum.problem(); err != nil {
 			p, _ := problem.From(err)
 			got = p.Code
 		}

@@ -2,27 +2,19 @@ package api
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
-	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/coordinator"
-	"github.com/chroniklog/chronik/server/group"
-	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
-	"github.com/chroniklog/chronik/storage/record"
 )
 
 // Transactions are the cluster's; *transactions.Front has them.
@@ -32,215 +24,6 @@ type Transactions interface {
 	Describe(ctx context.Context, id string) (transactions.Description, error)
 	List(ctx context.Context, l transactions.Listing) ([]transactions.Description, error)
 	Abort(ctx context.Context, id string) error
-}
-
-// abortTime bounds the abort of what was refused; who is gone is aborted anyway.
-const abortTime = 5 * time.Second
-
-// postTransaction implements POST /v1/transactions: records for several topics, and
-// what a group has read, are applied together or not at all.
-func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) {
-	if err := s.transact(w, r); err != nil {
-		problem.Write(w, r, err)
-	}
-}
-
-func (s *Server) transact(w http.ResponseWriter, r *http.Request) error {
-	if err := request.ParseQuery(r.URL.RawQuery, request.KnownParams(nil)); err != nil {
-		return err
-	}
-	if request.BodyType(r) != response.TypeJSON {
-		return request.UnsupportedType(r, response.TypeJSON+" (with curl, use --json)")
-	}
-	payer := s.accountOf(r, middleware.Identity(w))
-	if err := payer.Admit(auth.ProducerByteRate); err != nil {
-		return err
-	}
-	body, err := request.ReadBody(w, r, nil, s.limits.MaxBatchBytes)
-	if err != nil {
-		return err
-	}
-	t, err := s.scanTransaction(body)
-	if err != nil {
-		return err
-	}
-	t.quota.Account = payer
-	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
-	defer cancel()
-	if err := t.plan(ctx, s, middleware.Identity(w)); err != nil {
-		return err
-	}
-	t.owner = userOf(middleware.Identity(w))
-	request := transactions.Request{ID: t.id, Owner: t.owner, Hash: t.hash, Partitions: t.partitions()}
-	if t.id == "" {
-		t.id = rand.Text()
-		request.ID, request.Unnamed = t.id, true
-	} else {
-		request.Fingerprint = t.fingerprint()
-	}
-	begun, err := s.beginTransaction(ctx, t, request)
-	if err != nil {
-		return err
-	}
-	records, visible := begun.Answer, begun.Visible
-	if !begun.Committed {
-		if records, visible, err = s.carryOut(ctx, t, &begun); err != nil {
-			return err
-		}
-	}
-	id, err := json.Marshal(t.id)
-	if err != nil {
-		return err
-	}
-	out := append([]byte(`{"id":`), id...)
-	out = append(out, `,"duplicate":`...)
-	out = appendBool(out, begun.Committed)
-	out = append(out, `,"visible":`...)
-	out = appendBool(out, visible)
-	out = append(append(out, `,"records":`...), records...)
-	response.WriteSmall(w, http.StatusOK, "", append(out, "}\n"...))
-	return nil
-}
-
-func appendBool(dst []byte, v bool) []byte {
-	if v {
-		return append(dst, "true"...)
-	}
-	return append(dst, "false"...)
-}
-
-// carryOut writes everything and commits it. After an error nothing is applied, but
-// where the outcome is unknown: the same request again tells it.
-func (s *Server) carryOut(ctx context.Context, t *transaction, b *transactions.Begun) (answer []byte, visible bool, err error) {
-	cost := 0
-	for i := range t.records {
-		cost += recordCost(&t.records[i])
-	}
-	t.quota.Charge(auth.ProducerByteRate, cost)
-	if err := s.writeAll(ctx, t, b); err != nil {
-		t.refundUnwritten()
-		gone, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
-		defer cancel()
-		_, _ = s.transactions.Finish(gone, transactions.Ending{ID: t.id, Owner: t.owner, Producer: b.Producer}) // else its time ends it
-		return nil, false, expired(err)
-	}
-	answer = t.answer()
-	commit := transactions.Ending{ID: t.id, Owner: t.owner, Producer: b.Producer, Commit: true, Answer: answer}
-	visible, err = s.transactions.Finish(ctx, commit)
-	switch {
-	case err == nil, errors.Is(err, server.ErrOutcomeUnknown):
-	case errors.Is(err, txn.ErrFenced): // the only proof that the commit was rejected
-		err = expired(err)
-	default:
-		err = fmt.Errorf("%w: %w", server.ErrOutcomeUnknown, err)
-	}
-	return answer, visible, err
-}
-
-// refundUnwritten refunds the records of a failed transaction that reached no log. Those that
-// did take space and replication although they are aborted, and stay charged.
-func (t *transaction) refundUnwritten() {
-	refund := 0
-	for i, p := range t.places {
-		if u := p.unit; u.lane == nil || u.err != nil && problem.OutcomeOf(u.err) != problem.Unknown {
-			refund += recordCost(&t.records[i])
-		}
-	}
-	t.quota.Charge(auth.ProducerByteRate, -refund)
-}
-
-// expired names the errors of a transaction that was aborted for its time, or by
-// somebody: the producer is the server's own, so what it is told of itself is none of the
-// client's faults.
-func expired(err error) error {
-	for _, sentinel := range []error{
-		txn.ErrFenced, server.ErrNotAdmitted, txn.ErrInvalidEpoch, txn.ErrUnknownProducer, txn.ErrAbortable, txn.ErrConcurrent,
-		partition.ErrStaleEpoch, partition.ErrSequenceGap, partition.ErrDuplicateSequence, partition.ErrInTransaction,
-	} {
-		if errors.Is(err, sentinel) {
-			return &problem.Error{Code: problem.CodeThrottled, Cause: err, Detail: "the transaction timed out or was aborted by another request; " +
-				"send it again"}
-		}
-	}
-	return err
-}
-
-// writeAll writes all batches and offsets at once, and waits for them.
-func (s *Server) writeAll(ctx context.Context, t *transaction, b *transactions.Begun) error {
-	in := partition.Transaction{ID: b.Name, Number: &b.Number, Fresh: true}
-	offsets := make(chan error, 1)
-	if g := t.group; g == nil {
-		offsets <- nil
-	} else {
-		go func() {
-			offsets <- s.groups.CommitIn(ctx, g.who, coordinator.InTransaction{
-				Transaction: in, ProducerID: b.Producer.ID, Epoch: b.Producer.Epoch, From: g.from, First: g.first,
-			}, g.offsets)
-		}()
-	}
-	var failed error
-	for _, u := range t.units {
-		batch := u.batch(b.Producer)
-		h, err := record.ParseHeader(batch)
-		if err != nil {
-			failed = err
-			break
-		}
-		u.send = s.sender(ctx, u.topic, u.partition, partition.BatchAppend{
-			Batch: batch, Header: h, Acks: partition.AcksAll, Cond: partition.NoConditions, Transaction: &in,
-		})
-		s.newLane(u.topic, u.partition).begin(&u.outcome)
-	}
-	for _, u := range t.units {
-		if u.lane != nil {
-			u.wait(ctx, s)
-		}
-		if failed == nil && u.err != nil {
-			failed = &problem.Error{Code: problemCode(u.err), Cause: u.err, Detail: "nothing was applied: " + u.err.Error()}
-		}
-	}
-	if err := <-offsets; err != nil {
-		return late(err)
-	}
-	return failed
-}
-
-// problemCode is the code of an error after which everything is aborted: that it may
-// have been applied does not matter any more.
-func problemCode(err error) string {
-	if p, _ := problem.From(err); p.Outcome != problem.Unknown {
-		return p.Code
-	}
-	return problem.CodeNotEnoughReplicas
-}
-
-// late says what an ack means that comes too late.
-func late(err error) error {
-	if errors.Is(err, group.ErrIllegalGeneration) || errors.Is(err, group.ErrUnknownMember) {
-		return &problem.Error{Code: problem.CodeFencedGeneration, Cause: err, Detail: "the group has rebalanced since the poll that returned this ack: " +
-			"poll without ack and process those records instead; nothing was applied"}
-	}
-	return err
-}
-
-// shownRecord is where a record of a transaction is.
-type shownRecord struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`
-}
-
-// answer tells where each record is.
-func (t *transaction) answer() []byte {
-	list := make([]shownRecord, len(t.places))
-	for i, p := range t.places {
-		list[i] = shownRecord{p.unit.topic, p.unit.partition, p.unit.appended.Offset + int64(p.delta)}
-	}
-	b, err := json.Marshal(list)
-	if err != nil {
-		panic("api: offsets can't be encoded: " + err.Error())
-	}
-	return b
 }
 
 // shownTransaction is schema Transaction.
@@ -264,10 +47,10 @@ type shownPartition struct {
 
 // shownRequest is schema TransactionStatus.
 type shownRequest struct {
-	State   string        `json:"state"`
-	Changed int64         `json:"changed"`
-	Owner   string        `json:"owner,omitempty"`
-	Records []shownRecord `json:"records,omitzero"`
+	State   string     `json:"state"`
+	Changed int64      `json:"changed"`
+	Owner   string     `json:"owner,omitempty"`
+	Records []Location `json:"records,omitzero"`
 }
 
 func showRequest(t *transactions.Told) (*shownRequest, error) {
@@ -385,7 +168,7 @@ func (s *Server) describeTransaction(w http.ResponseWriter, r *http.Request) err
 		if shown.Request, err = showRequest(d.Request); err != nil {
 			return err
 		}
-		shown.Request.Records = slices.DeleteFunc(shown.Request.Records, func(p shownRecord) bool { return hidden(p.Topic) })
+		shown.Request.Records = slices.DeleteFunc(shown.Request.Records, func(p Location) bool { return hidden(p.Topic) })
 	}
 	return s.writeJSON(w, &shown)
 }

@@ -1,29 +1,39 @@
 package api
 
 import (
+	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/json"
 
 	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/transactions"
 )
 
-// fingerprint identifies the content of a transaction regardless of whitespace, field
-// order and escapes. It is stored, so its input must not change between releases.
-func (t *transaction) fingerprint() [16]byte {
-	b := binary.AppendVarint(nil, int64(len(t.records)))
-	for i := range t.records {
-		rec := &t.records[i]
+// TransactionDigests returns the hash of a body's bytes and, if the transaction has an id, its
+// fingerprint, which ignores whitespace, field order and escapes. Both are stored, so their
+// input must not change between releases.
+func TransactionDigests(body []byte, t *recordjson.Transaction) (hash, fingerprint [16]byte) {
+	sum := sha256.Sum256(body)
+	if hash = [16]byte(sum[:]); t.ID == "" {
+		return hash, fingerprint
+	}
+	b := binary.AppendVarint(nil, int64(len(t.Records)))
+	for i := range t.Records {
+		rec := &t.Records[i]
 		kind, value := byte('b'), rec.Value
 		if rec.Document {
 			if canonical, err := recordjson.Canonical(value); err == nil {
 				kind, value = 'j', canonical
 			}
 		}
-		sum := bodyHash(rec.Key, value, rec.Headers, -1)
+		sum := BodyHash(rec.Key, value, rec.Headers, -1)
 		b = appendSized(append(append(b, kind), sum[:]...), rec.Topic)
 		b = binary.AppendVarint(binary.AppendVarint(b, int64(rec.Partition)), rec.Timestamp)
 	}
-	if c := t.commit; c != nil {
+	if c := t.Commit; c != nil {
 		if c.Ack != nil {
 			b = appendSized(append(b, 'a'), *c.Ack)
 		}
@@ -38,10 +48,45 @@ func (t *transaction) fingerprint() [16]byte {
 			b = binary.AppendVarint(binary.AppendVarint(b, int64(o.Partition)), o.Offset)
 		}
 	}
-	sum := sha256.Sum256(b)
-	return [16]byte(sum[:16])
+	sum = sha256.Sum256(b)
+	return hash, [16]byte(sum[:])
 }
 
 func appendSized(dst []byte, s string) []byte {
 	return append(binary.AppendVarint(dst, int64(len(s))), s...)
+}
+
+// comparedRecords limits the stored records that DiffersFrom reads.
+const comparedRecords = 16
+
+// DiffersFrom reports whether d is committed and provably has other records than t. It is
+// for transactions that were stored without a fingerprint.
+func (t *Transaction) DiffersFrom(ctx context.Context, d *transactions.Description) bool {
+	var stored []Location
+	if !d.Request.Committed || json.Unmarshal(d.Request.Answer, &stored) != nil {
+		return false
+	}
+	if len(stored) != len(t.records) {
+		return true
+	}
+	for i := range stored {
+		rec := &t.records[i]
+		if rec.Topic != stored[i].Topic || rec.Partition != server.AnyPartition && rec.Partition != stored[i].Partition {
+			return true
+		}
+	}
+	b, ok := t.w.Broker.(ownerAwareBroker)
+	for i := 0; ok && i < min(len(stored), comparedRecords); i++ {
+		rec, at := &t.records[i], server.TransactionRecord{
+			Topic: stored[i].Topic, Partition: stored[i].Partition, Offset: stored[i].Offset,
+			ProducerID: d.Producer.ID, ProducerEpoch: d.Producer.Epoch,
+		}
+		same := func(key, value []byte) bool {
+			return bytes.Equal(key, rec.Key) && recordjson.SameValue(value, rec.Value)
+		}
+		if b.RecordDiffers(ctx, at, same) {
+			return true
+		}
+	}
+	return false
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/jsontest"
 )
 
@@ -14,25 +16,28 @@ func TestFingerprintCoversContentOnly(t *testing.T) {
 		`"headers":[{"name":"h","value":"é"},{"name":"i","value":null}]},` +
 		`{"topic":"u","json":{"n":9007199254740992,"list":[1,2],"in":{"x":"é/","y":true}}}],` +
 		`"commit":{"ack":"k","ack_records":3,"group":"g","offsets":[{"topic":"v","partition":6,"offset":8}]}}`
-	scan := func(body []byte) *transaction {
+	digests := func(body []byte) (hash, fingerprint [16]byte) {
 		t.Helper()
-		txn, err := (&Server{limits: DefaultLimits()}).scanTransaction(body)
+		txn, err := recordjson.ParseTransaction(body, recordjson.Limits{MaxRecords: 9, MaxKeyBytes: 9, MaxHeaders: 9, MaxHeaderBytes: 99})
 		if err != nil {
 			t.Fatalf("%s: %v", body, err)
 		}
-		return txn
+		return TransactionDigests(body, txn)
 	}
-	first := scan([]byte(body))
-	want := first.fingerprint()
-	if sum := sha256.Sum256([]byte(body)); first.hash != [16]byte(sum[:]) || fmt.Sprintf("%x", want) != "54f34cd443852d85a4ad898ca8f4d09c" {
-		t.Errorf("hash %x, fingerprint %x: retries would not match what earlier releases stored", first.hash, want)
+	hash, want := digests([]byte(body))
+	if sum := sha256.Sum256([]byte(body)); hash != [16]byte(sum[:]) || fmt.Sprintf("%x", want) != "54f34cd443852d85a4ad898ca8f4d09c" {
+		t.Errorf("hash %x, fingerprint %x: retries would not match what earlier releases stored", hash, want)
 	}
 	for seed := range 100 {
-		if other := jsontest.Reformat(fmt.Sprint(seed), []byte(body)); scan(other).fingerprint() != want {
+		other := jsontest.Reformat(fmt.Sprint(seed), []byte(body))
+		if _, got := digests(other); got != want {
 			t.Fatalf("another fingerprint for %s", other)
 		}
 	}
-	changed := func(c [2]string) [16]byte { return scan([]byte(strings.Replace(body, c[0], c[1], 1))).fingerprint() }
+	changed := func(c [2]string) [16]byte {
+		_, got := digests([]byte(strings.Replace(body, c[0], c[1], 1)))
+		return got
+	}
 	for _, c := range [][2]string{{`:5`, `:5.0`}, {`:8`, `:80e-1`}, {`"{}"`, `"e30=","encoding":"base64"`}, {`"json"`, `"key":null,"value"`}} {
 		if changed(c) != want {
 			t.Errorf("%q changes the fingerprint", c)
@@ -53,5 +58,25 @@ func TestFingerprintCoversContentOnly(t *testing.T) {
 			t.Errorf("%q and %q have the same fingerprint", c, other)
 		}
 		seen[changed(c)] = c
+	}
+}
+
+func TestBodyHash(t *testing.T) {
+	kv := func(k, v string) []record.HeaderKV { return []record.HeaderKV{{Key: k, Value: []byte(v)}} }
+	seen := map[[16]byte]int{}
+	for i, h := range [][16]byte{
+		BodyHash(nil, []byte("ab"), nil, -1), BodyHash([]byte{}, []byte("ab"), nil, -1),
+		BodyHash([]byte("a"), []byte("b"), nil, -1), BodyHash(nil, []byte("a"), kv("b", ""), -1),
+		BodyHash(nil, []byte("a"), kv("", "b"), -1), BodyHash(nil, nil, nil, -1), BodyHash(nil, []byte{}, nil, -1),
+		BodyHash(nil, []byte("ab"), nil, 0), BodyHash(nil, []byte("ab"), nil, 1),
+	} {
+		if j, ok := seen[h]; ok {
+			t.Errorf("%d and %d have one hash", i, j)
+		}
+		seen[h] = i
+	}
+	again := BodyHash(nil, []byte("ab"), nil, -1)
+	if len(seen) != 9 || BodyHash(nil, []byte("ab"), nil, -1) != again {
+		t.Error("the hash is not a function of its input")
 	}
 }

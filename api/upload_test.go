@@ -28,18 +28,18 @@ func (b *flakyPlanner) PlanUpload(_ context.Context, req server.UploadRequest) (
 	return &server.UploadPlan{Layout: partition.Layout{Partitions: 3}}, nil
 }
 
-// Planning is repeated once per piece until it succeeds, and only the first try waits.
+// Planning is repeated once per chunk until it succeeds, and only the first try waits.
 func TestUploadPlansAgainAfterAnError(t *testing.T) {
 	b := &flakyPlanner{}
-	s := &Server{broker: b, now: time.Now}
-	k := s.newPacker(t.Context(), &produce{idemKey: "file", partition: anyPartition}, partition.NoConditions)
-	for piece, want := range []error{server.ErrNoLeader, server.ErrNoLeader, nil, nil} {
+	w := &Writer{Broker: b, Now: time.Now}
+	batcher := w.newBatcher(t.Context(), &Request{IdempotencyKey: "file", Partition: server.AnyPartition})
+	for chunk, want := range []error{server.ErrNoLeader, server.ErrNoLeader, nil, nil} {
 		b.err = want
-		k.begin()
+		batcher.Begin()
 		for i := range 2 {
-			rec := recordjson.Record{Value: []byte("v"), Timestamp: -1, Partition: anyPartition}
-			if res := k.addLine(&rec, int64(2*piece+i)); !errors.Is(res.err, want) {
-				t.Fatalf("piece %d: %v, want %v", piece, res.err, want)
+			rec := recordjson.Record{Value: []byte("v"), Timestamp: -1, Partition: server.AnyPartition}
+			if res := batcher.Add(&rec, int64(2*chunk+i)); !errors.Is(res.Err(), want) {
+				t.Fatalf("chunk %d: %v, want %v", chunk, res.Err(), want)
 			}
 		}
 	}

@@ -154,18 +154,13 @@ func (p Account) SettleWrite(bytes int, appended *partition.Appended, err error)
 	}
 }
 
-// ChargeRecords charges n records and returns their costs for settleRecords; nil without a quota.
-func (p Account) ChargeRecords(n int, cost func(i int) int) []int {
-	if p.rate(auth.ProducerByteRate) == 0 {
-		return nil
+// ChargeWrite charges bytes to the producer quota, and reports whether there is one.
+func (p Account) ChargeWrite(bytes int) bool {
+	limited := p.rate(auth.ProducerByteRate) != 0
+	if limited {
+		p.Charge(auth.ProducerByteRate, bytes)
 	}
-	costs, total := make([]int, n), 0
-	for i := range costs {
-		costs[i] = cost(i)
-		total += costs[i]
-	}
-	p.Charge(auth.ProducerByteRate, total)
-	return costs
+	return limited
 }
 
 // Mutations charges the partitions that one request creates or deletes. The quota is checked

@@ -1,0 +1,104 @@
+package api
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// ownerAwareBroker is a Broker that scopes Idempotency-Keys and transaction ids by user.
+type ownerAwareBroker interface {
+	RecordDiffers(ctx context.Context, at server.TransactionRecord, same func(key, value []byte) bool) bool
+	ChoosePartitionFor(ctx context.Context, t server.Topic, key []byte, k partition.Attempt) (int32, error)
+}
+
+var _ ownerAwareBroker = (*server.Broker)(nil)
+
+// Writer appends records. All requests share one.
+type Writer struct {
+	Broker  Broker
+	Timeout time.Duration // of one append, and of a whole body that is not streamed
+	Now     func() time.Time
+}
+
+// Request holds the destination and the options that the records of a request share.
+type Request struct {
+	Topic     server.Topic
+	Limits    server.TopicLimits
+	Partition int32 // or server.AnyPartition
+	Acks      partition.Acks
+	Cond      partition.Conditions
+	Producer  *partition.ProducerSeq
+
+	IdempotencyKey string
+	Owner          partition.Owner // of IdempotencyKey
+	User           string          // the principal; empty if anonymous
+	Account        quota.Account
+
+	Forwarded bool // by another node, so it must not be forwarded again
+	Traced    bool // a Batcher adds the trace context to each record
+}
+
+// NewTopic reports whether Topic only describes a topic that has yet to be created.
+func (r *Request) NewTopic() bool { return r.Topic.ID == server.TopicID{} }
+
+func (r *Request) scoped(idempotencyKey string) partition.ScopedKey {
+	return partition.ScopedKey{Owner: r.Owner, Key: idempotencyKey}
+}
+
+// Check validates a record against the topic. idempotencyKey, which may be empty, counts
+// toward its size.
+func (r *Request) Check(rec *recordjson.Record, idempotencyKey string) error {
+	switch {
+	case rec.Partition >= r.Topic.Partitions:
+		return problem.InField(problem.UnknownPartition(r.Topic.Name, rec.Partition, r.Topic.Partitions), "partition")
+	case r.Partition != server.AnyPartition && rec.Partition != server.AnyPartition && rec.Partition != r.Partition:
+		return problem.InvalidField("partition", "is %d, but the query has partition=%d", rec.Partition, r.Partition)
+	case r.Limits.Compacted && rec.Key == nil:
+		return problem.InvalidField("key", "is required because topic %s is compacted", r.Topic.Name)
+	}
+	a := partition.RecordAppend{Key: rec.Key, Value: rec.Value, Headers: rec.Headers, IdempotencyKey: idempotencyKey}
+	if size, limit := a.Size(), r.Limits.MaxMessageBytes; limit > 0 && size > limit {
+		return problem.RecordTooLarge("", "the record has %d bytes, but the topic's max.message.bytes is %d", size, limit)
+	}
+	if check := r.Limits.CheckTimes; check != nil && rec.Timestamp >= 0 {
+		t := rec.Millis()
+		return check(record.Times{First: t, Last: t})
+	}
+	return nil
+}
+
+// LineKey returns the key to pass to Check for each record of a batch. It has the length
+// of the key that such a record may be stored with.
+func (r *Request) LineKey() string {
+	if r.IdempotencyKey == "" {
+		return ""
+	}
+	return partition.LineKey(r.IdempotencyKey, 0)
+}
+
+// ChoosePartition picks the partition of a record. hash is its BodyHash.
+func (w *Writer) ChoosePartition(ctx context.Context, r *Request, key []byte, idempotencyKey string, hash [16]byte) (int32, error) {
+	if idempotencyKey != "" {
+		if b, ok := w.Broker.(ownerAwareBroker); ok {
+			return b.ChoosePartitionFor(ctx, r.Topic, key, partition.Attempt{ScopedKey: r.scoped(idempotencyKey), BodyHash: hash})
+		}
+	}
+	return w.Broker.ChoosePartition(ctx, r.Topic, key, idempotencyKey)
+}
+
+// NotLeader is the error for a forwarded request at a node that is not the leader. url is
+// the leader's base URL; leader_url omits its http://.
+func NotLeader(leader server.NodeID, url string) error {
+	if leader == 0 {
+		return server.ErrNoLeader
+	}
+	return &server.NotLeaderError{Leader: leader, Addr: strings.TrimPrefix(url, "http://")}
+}

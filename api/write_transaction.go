@@ -1,0 +1,247 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/transactions"
+	"github.com/chroniklog/chronik/server/txn"
+)
+
+// MaxTransactionPartitions limits the partitions that one transaction writes to.
+const MaxTransactionPartitions = 100
+
+// abortTimeout limits the abort of a failed transaction. If the abort fails, the
+// coordinator aborts the transaction when it times out.
+const abortTimeout = 5 * time.Second
+
+// Transaction is a set of records and group offsets that are applied together or not at all.
+type Transaction struct {
+	ID, Owner string
+	Account   quota.Account
+	Offsets   *GroupOffsets // may be nil
+
+	w       *Writer
+	records []recordjson.Record
+	results []Result           // of records
+	batches []transactionBatch // in the order of their first record
+}
+
+// transactionBatch holds all records for one partition, with the Batcher of its topic.
+type transactionBatch struct {
+	*partitionBatch
+	batcher *Batcher
+}
+
+// GroupOffsets is what a transaction commits for a consumer group.
+type GroupOffsets struct {
+	Committer   coordinator.Committer
+	Commits     []coordinator.Committed
+	From, First map[group.TopicPartition]int64 // see coordinator.InTransaction
+	Partition   int32                          // of coordinator.Topic, which stores the group
+}
+
+// Finisher commits and aborts transactions.
+type Finisher interface {
+	Finish(ctx context.Context, e transactions.Ending) (visible bool, err error)
+}
+
+// OffsetCommitter commits a group's offsets in a transaction.
+type OffsetCommitter interface {
+	CommitIn(ctx context.Context, who coordinator.Committer, in coordinator.InTransaction, offsets []coordinator.Committed) error
+}
+
+// Location is the position of a committed record. The coordinator stores a JSON list of them.
+type Location struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+}
+
+// PlanTransaction validates records and builds their batches, but sends nothing. It calls
+// resolve once for each topic, and leaves records unchanged. ctx must last until Commit returns.
+func (w *Writer) PlanTransaction(
+	ctx context.Context, records []recordjson.Record, resolve func(topic string) (server.Topic, server.TopicLimits, error),
+) (*Transaction, error) {
+	t, topics, now := &Transaction{w: w, records: records}, map[string]*Batcher{}, w.Now().UnixMilli()
+	for i := range records {
+		rec, field := records[i], "produce["+strconv.Itoa(i)+"]"
+		b := topics[rec.Topic]
+		if b == nil {
+			topic, limits, err := resolve(rec.Topic)
+			if err != nil {
+				return nil, atIndex(problem.InField(err, field), i)
+			}
+			b = w.newBatcher(ctx, &Request{Topic: topic, Limits: limits, Partition: server.AnyPartition})
+			b.now, topics[rec.Topic] = now, b
+		}
+		if err := b.req.Check(&rec, ""); err != nil {
+			return nil, atIndex(problem.InField(err, field), i)
+		}
+		number, err := b.choosePartition(&rec, "", [16]byte{})
+		if err != nil {
+			return nil, err
+		}
+		b.stamp(&rec)
+		p := b.partition(number)
+		switch limit := b.req.Limits.MaxMessageBytes; {
+		case p.op != nil && limit > 0 && p.builder.Len()+sizeOf(&rec) > limit:
+			return nil, atIndex(problem.New(problem.CodeRecordTooLarge,
+				"%s: the total size of the records for %s/%d exceeds the topic's max.message.bytes, %d",
+				field, problem.Clip(rec.Topic), number, limit), i)
+		case p.op != nil:
+		case len(t.batches) == MaxTransactionPartitions:
+			return nil, atIndex(problem.New(problem.CodeBodyTooLarge,
+				"%s: a transaction can write to at most %d partitions", field, MaxTransactionPartitions), i)
+		default:
+			b.open(p)
+			t.batches = append(t.batches, transactionBatch{p, b})
+		}
+		t.results = append(t.results, Result{op: p.op, delta: p.append(&rec)})
+	}
+	return t, nil
+}
+
+// atIndex adds the index of the invalid record to an error.
+func atIndex(err error, i int) error {
+	e, ok := err.(*problem.Error) // the request's own, never wrapped
+	if !ok {
+		e = problem.Translate(err)
+	}
+	out := *e
+	out.Members.Index = new(int64(i))
+	return &out
+}
+
+// Partitions lists all partitions that the transaction writes to, sorted.
+func (t *Transaction) Partitions() (list []txn.Partition) {
+	for _, p := range t.batches {
+		list = append(list, txn.Partition{Topic: p.queue.topic, Partition: p.queue.partition})
+	}
+	if t.Offsets != nil {
+		list = append(list, txn.Partition{Topic: coordinator.Topic, Partition: t.Offsets.Partition})
+	}
+	slices.SortFunc(list, txn.Partition.Compare)
+	return list
+}
+
+// Commit writes a transaction that the coordinator has begun, commits it, and returns the
+// JSON list of its Locations. After an error nothing is applied, unless the outcome is
+// unknown: then a retry of the request reports it.
+func (t *Transaction) Commit(ctx context.Context, c Finisher, groups OffsetCommitter, b *transactions.Begun) (
+	locations []byte, visible bool, err error,
+) {
+	t.Account.Charge(auth.ProducerByteRate, totalCost(t.records))
+	ending := transactions.Ending{ID: t.ID, Owner: t.Owner, Producer: b.Producer}
+	if err := t.write(ctx, groups, b); err != nil {
+		t.refundUnwritten()
+		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+		defer cancel()
+		_, _ = c.Finish(detached, ending) // see abortTimeout
+		return nil, false, explainAbort(err)
+	}
+	ending.Commit, ending.Answer = true, t.locations()
+	visible, err = c.Finish(ctx, ending)
+	switch {
+	case err == nil, errors.Is(err, server.ErrOutcomeUnknown):
+	case errors.Is(err, txn.ErrFenced): // the only proof that the commit was rejected
+		err = explainAbort(err)
+	default:
+		err = fmt.Errorf("%w: %w", server.ErrOutcomeUnknown, err)
+	}
+	return ending.Answer, visible, err
+}
+
+// write sends all batches and offsets concurrently, and waits for them.
+func (t *Transaction) write(ctx context.Context, groups OffsetCommitter, b *transactions.Begun) (failed error) {
+	in := partition.Transaction{ID: b.Name, Number: &b.Number, Fresh: true}
+	offsets := make(chan error, 1)
+	if o := t.Offsets; o == nil {
+		offsets <- nil
+	} else {
+		go func() {
+			offsets <- groups.CommitIn(ctx, o.Committer, coordinator.InTransaction{
+				Transaction: in, ProducerID: b.Producer.ID, Epoch: b.Producer.Epoch, From: o.From, First: o.First,
+			}, o.Commits)
+		}()
+	}
+	a := partition.BatchAppend{Acks: partition.AcksAll, Cond: partition.NoConditions, Transaction: &in}
+	for _, p := range t.batches {
+		p.builder.SetProducer(b.Producer.ID, b.Producer.Epoch, 0)
+		p.builder.SetTransactional()
+		p.op.idempotent = true
+		p.batcher.sendBatch(p.partitionBatch, a)
+	}
+	for _, p := range t.batches {
+		if p.op.wait(ctx); failed == nil && p.op.err != nil {
+			failed = notApplied(p.op.err)
+		}
+	}
+	switch err := <-offsets; {
+	case errors.Is(err, group.ErrIllegalGeneration), errors.Is(err, group.ErrUnknownMember):
+		return &problem.Error{Code: problem.CodeFencedGeneration, Cause: err, Detail: "the group has rebalanced since the poll " +
+			"that returned this ack: poll without ack and process those records instead; nothing was applied"}
+	case err != nil:
+		return err
+	}
+	return failed
+}
+
+// notApplied is the error of a failed append. The transaction is aborted, so it no longer
+// matters if the outcome of the append is unknown.
+func notApplied(err error) error {
+	p, _ := problem.From(err)
+	if p.Outcome == problem.Unknown {
+		p.Code = problem.CodeNotEnoughReplicas
+	}
+	return &problem.Error{Code: p.Code, Cause: err, Detail: "nothing was applied: " + err.Error()}
+}
+
+// refundUnwritten refunds the records of a failed transaction that reached no log. Those that
+// did take space and replication although they are aborted, and stay charged.
+func (t *Transaction) refundUnwritten() {
+	refund := 0
+	for i := range t.results {
+		if err := t.results[i].Err(); err != nil && problem.OutcomeOf(err) != problem.Unknown {
+			refund += costOf(&t.records[i])
+		}
+	}
+	t.Account.Charge(auth.ProducerByteRate, -refund)
+}
+
+// explainAbort replaces the errors of a transaction that timed out or that another request
+// has aborted. The producer is the node's own, so errors about it are not the client's fault.
+func explainAbort(err error) error {
+	for _, sentinel := range []error{
+		txn.ErrFenced, server.ErrNotAdmitted, txn.ErrInvalidEpoch, txn.ErrUnknownProducer, txn.ErrAbortable, txn.ErrConcurrent,
+		partition.ErrStaleEpoch, partition.ErrSequenceGap, partition.ErrDuplicateSequence, partition.ErrInTransaction,
+	} {
+		if errors.Is(err, sentinel) {
+			return &problem.Error{Code: problem.CodeThrottled, Cause: err, Detail: "the transaction timed out or was aborted " +
+				"by another request; send it again"}
+		}
+	}
+	return err
+}
+
+func (t *Transaction) locations() []byte {
+	list := make([]Location, len(t.results))
+	for i, r := range t.results {
+		list[i] = Location{t.records[i].Topic, r.op.partition, r.op.appended.Offset + int64(r.delta)}
+	}
+	b, _ := json.Marshal(list) // strings and integers cannot fail
+	return b
+}

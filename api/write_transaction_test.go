@@ -1,0 +1,53 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/transactions"
+	"github.com/chroniklog/chronik/server/txn"
+)
+
+type failingFinisher struct{ err error }
+
+func (f failingFinisher) Finish(context.Context, transactions.Ending) (bool, error) {
+	return false, f.err
+}
+
+func TestFailedCommitHasAnUnknownOutcomeUnlessItWasAborted(t *testing.T) {
+	for _, tt := range []struct {
+		err  error
+		want problem.Outcome
+	}{
+		{transactions.ErrUnavailable, problem.Unknown},
+		{transactions.ErrNotCoordinator, problem.Unknown},
+		{txn.ErrConcurrent, problem.Unknown},
+		{fmt.Errorf("%w: %w", server.ErrOutcomeUnknown, txn.ErrFenced), problem.Unknown},
+		{txn.ErrFenced, problem.NotApplied},
+	} {
+		_, _, err := new(Transaction).Commit(t.Context(), failingFinisher{tt.err}, nil, &transactions.Begun{})
+		if problem.OutcomeOf(err) != tt.want {
+			t.Errorf("%v: outcome %s, want %s", tt.err, problem.OutcomeOf(err), tt.want)
+		}
+	}
+}
+
+// The client should retry a transaction that was aborted meanwhile, whether the coordinator
+// reports that first or a partition that has seen the producer's next epoch.
+func TestAbortedRequestsAreSentAgain(t *testing.T) {
+	for _, why := range []error{txn.ErrFenced, server.ErrNotAdmitted, partition.ErrStaleEpoch, &partition.SequenceGapError{Expected: 1}} {
+		err := fmt.Errorf("append paid/2: %w", why)
+		p, _ := problem.From(explainAbort(notApplied(err)))
+		if !p.Retryable || p.Status != http.StatusTooManyRequests {
+			t.Errorf("%v: %d, retryable %v", why, p.Status, p.Retryable)
+		}
+	}
+	if p, _ := problem.From(explainAbort(partition.ErrInvalidAppend)); p.Retryable {
+		t.Error("a bad record is to be sent again")
+	}
+}
