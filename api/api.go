@@ -23,6 +23,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/write"
 )
 
 // Deps is what the API is built from. Broker, Groups, Logger, Registry and Gatherer
@@ -78,7 +79,7 @@ type Check struct {
 // what it remembers of header values, and the places of searches.
 type Server struct {
 	broker       Broker
-	writer       Writer
+	writer       write.Writer
 	groups       Groups
 	transactions Transactions
 	logger       *slog.Logger
@@ -115,7 +116,7 @@ func newServer(d Deps) *Server {
 	limits := d.Limits.withDefaults()
 	return &Server{
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
-		writer: Writer{Broker: d.Broker, Timeout: limits.AppendTimeout, Now: now},
+		writer: write.Writer{Broker: d.Broker, Timeout: limits.AppendTimeout, Now: now},
 		scans:  newScans(limits.MaxScans),
 		ready:  d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
 		security: d.Security, loadHistory: d.LoadHistory,

@@ -13,6 +13,8 @@ import (
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/upload"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -64,7 +66,7 @@ func (s *Server) postBatches(w http.ResponseWriter, r *http.Request) error {
 	if responded, err := s.directBatch(w, r, p, name); responded || err != nil {
 		return err
 	}
-	u := &Upload{W: w, R: r, Request: &p.Request, Minimal: text || request.Prefers(r, preferMinimal), NewResponse: s.newResponse}
+	u := &upload.Upload{W: w, R: r, Request: &p.Request, Minimal: text || request.Prefers(r, preferMinimal), NewResponse: s.newResponse}
 	switch format {
 	case response.JSON:
 		return s.appendJSONBatch(u, p, name)
@@ -110,7 +112,7 @@ func batchFormat(r *http.Request) (response.Format, error) {
 const ownKeys = "each record has its own key and headers"
 
 // appendJSONBatch appends the records of a JSON body. All are validated before any is appended.
-func (s *Server) appendJSONBatch(u *Upload, p *writeRequest, name string) (err error) {
+func (s *Server) appendJSONBatch(u *upload.Upload, p *writeRequest, name string) (err error) {
 	if p.body, err = request.ReadBody(u.W, u.R, p.body, s.limits.MaxBatchBytes); err != nil {
 		return err
 	}
@@ -127,11 +129,11 @@ func (s *Server) appendJSONBatch(u *Upload, p *writeRequest, name string) (err e
 			return problem.InField(err, "records["+strconv.Itoa(i)+"]")
 		}
 	}
-	return s.appendValidated(u, p, func() []Result { return s.writer.AppendRecords(ctx, &p.Request, records) })
+	return s.appendValidated(u, p, func() []write.Result { return s.writer.AppendRecords(ctx, &p.Request, records) })
 }
 
 // appendRawBatches appends record batches as they are. All are validated before any is appended.
-func (s *Server) appendRawBatches(u *Upload, p *writeRequest, name string) error {
+func (s *Server) appendRawBatches(u *upload.Upload, p *writeRequest, name string) error {
 	switch {
 	case p.Partition == server.AnyPartition:
 		return partitionRequired("partition", "record batches are written to one partition")
@@ -145,16 +147,16 @@ func (s *Server) appendRawBatches(u *Upload, p *writeRequest, name string) error
 	if err := p.resolve(u.R.Context(), s, name); err != nil {
 		return err
 	}
-	batches, err := SplitBatches(body, &p.Limits)
+	batches, err := write.SplitBatches(body, &p.Limits)
 	if err != nil {
 		return err
 	}
-	return s.appendValidated(u, p, func() []Result { return s.writer.AppendBatches(u.R.Context(), &p.Request, batches) })
+	return s.appendValidated(u, p, func() []write.Result { return s.writer.AppendBatches(u.R.Context(), &p.Request, batches) })
 }
 
 // appendValidated creates the topic if it is new, calls send, and responds. Log-Leader is
 // set if all records went to one partition.
-func (s *Server) appendValidated(u *Upload, p *writeRequest, send func() []Result) error {
+func (s *Server) appendValidated(u *upload.Upload, p *writeRequest, send func() []write.Result) error {
 	if p.NewTopic() {
 		if err := p.create(u.R, s); err != nil {
 			return err
@@ -164,14 +166,14 @@ func (s *Server) appendValidated(u *Upload, p *writeRequest, send func() []Resul
 		}
 	}
 	results := send()
-	if first := results[0].Partition(); !slices.ContainsFunc(results, func(r Result) bool { return r.Partition() != first }) {
+	if first := results[0].Partition(); !slices.ContainsFunc(results, func(r write.Result) bool { return r.Partition() != first }) {
 		s.setLeader(u.W, u.R, p.Topic.Name, first)
 	}
 	return u.Respond(results)
 }
 
 // appendLines appends a body of JSON or text lines while it arrives.
-func (s *Server) appendLines(u *Upload, p *writeRequest, name string, text bool) error {
+func (s *Server) appendLines(u *upload.Upload, p *writeRequest, name string, text bool) error {
 	r := u.R
 	if err := p.resolve(r.Context(), s, name); err != nil {
 		return err
@@ -180,7 +182,7 @@ func (s *Server) appendLines(u *Upload, p *writeRequest, name string, text bool)
 		s.setLeader(u.W, r, p.Topic.Name, p.Partition)
 	}
 	permission := &license{who: p.who, op: auth.Write, on: aTopic(p.Topic.Name)}
-	o := StreamOptions{
+	o := upload.StreamOptions{
 		Writer: &s.writer, RecordLimits: s.limits.record(), MaxRecordBytes: s.limits.MaxRecordBytes,
 		MaxPendingBytes: s.limits.MaxBatchBytes, MaxInFlightBytes: s.limits.MaxInFlightBytes,
 		ReadTimeout: s.limits.LinesTimeout, WriteTimeout: writeTimeout * s.limits.Heartbeat, Draining: s.broker.Draining(),

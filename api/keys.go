@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
@@ -128,7 +129,7 @@ func (s *Server) putKey(w http.ResponseWriter, r *http.Request) error {
 	if err := p.readHeaders(s, r); err != nil {
 		return err
 	}
-	match, err := ParseIfMatch(r.Header["If-Match"])
+	match, err := write.ParseIfMatch(r.Header["If-Match"])
 	if err != nil {
 		return err
 	}
@@ -161,7 +162,7 @@ func (s *Server) putKey(w http.ResponseWriter, r *http.Request) error {
 			status, where = http.StatusCreated, location(single.Topic, single.Partition, appended.Offset)
 		}
 	}
-	p.out = append(AppendJSON(p.out, p.Acks, single.Partition, &appended), '\n')
+	p.out = append(write.AppendJSON(p.out, p.Acks, single.Partition, &appended), '\n')
 	response.WriteSmall(w, status, where, p.out)
 	return nil
 }
@@ -175,7 +176,7 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	if err := request.ParseQuery(r.URL.RawQuery, request.NoParams{}); err != nil {
 		return err
 	}
-	match, err := ParseIfMatch(r.Header["If-Match"])
+	match, err := write.ParseIfMatch(r.Header["If-Match"])
 	if err != nil {
 		return err
 	}
@@ -190,7 +191,7 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	if responded, err := s.direct(w, r, t.Name, number); responded || err != nil {
 		return err
 	}
-	_, appended, err := s.writer.PutKey(r.Context(), &Single{
+	_, appended, err := s.writer.PutKey(r.Context(), &write.Single{
 		Topic: t.Name, Partition: number, Account: s.accountOf(r, middleware.Identity(w)), Cost: quota.RecordBytes(key, nil, nil),
 		RecordAppend: partition.RecordAppend{Key: key, Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions},
 	}, match)

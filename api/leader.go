@@ -8,6 +8,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/nodeurl"
 	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 )
@@ -98,7 +99,7 @@ func (s *Server) direct(w http.ResponseWriter, r *http.Request, topic string, p 
 	switch {
 	case !directed(r) || l.Here:
 	case r.Header[logHop] != nil:
-		return false, NotLeader(l.Node, url)
+		return false, write.NotLeader(l.Node, url)
 	case url != "" && request.Prefers(r, preferRedirect):
 		redirect(w, r, url)
 		return true, nil
@@ -115,7 +116,7 @@ func (s *Server) directTopic(r *http.Request, t server.Topic) error {
 	for p := range t.Partitions {
 		if l, err := s.broker.Leader(t.Name, p); err != nil || !l.Here {
 			l.HTTP = l.HTTPFor(server.ViaOf(r.Context()))
-			return NotLeader(l.Node, s.targetOf(r, &l).URL())
+			return write.NotLeader(l.Node, s.targetOf(r, &l).URL())
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/group"
@@ -44,7 +45,7 @@ func TestReferenceLimits(t *testing.T) {
 		{Name: "Session timeout of a group member", Value: manual.Duration(minSession) + " to " + manual.Duration(maxSession)},
 		{Name: "Metadata of a committed offset", Value: manual.Size(maxCommitMetadata)},
 		{Name: "Transaction id", Value: manual.Size(recordjson.MaxTransactionID)},
-		{Name: "Partitions per transaction", Value: manual.Count(MaxTransactionPartitions)},
+		{Name: "Partitions per transaction", Value: manual.Count(write.MaxTransactionPartitions)},
 	}))
 	manual.CheckSection(t, page, "cluster", manual.LimitTable([]manual.Limit{
 		{Name: "Partitions per cluster", Value: manual.Count(c.MaxPartitions), Flag: "--max-partitions"},

@@ -8,6 +8,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
@@ -125,7 +126,7 @@ func (s *Server) appendRecord(w http.ResponseWriter, r *http.Request, p *writeRe
 			status = http.StatusOK
 		}
 	}
-	p.out = append(AppendJSON(p.out, p.Acks, at.Partition, &appended), '\n')
+	p.out = append(write.AppendJSON(p.out, p.Acks, at.Partition, &appended), '\n')
 	response.WriteSmall(w, status, where, p.out)
 	return nil
 }

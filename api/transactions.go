@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/transactions"
@@ -47,10 +48,10 @@ type shownPartition struct {
 
 // shownRequest is schema TransactionStatus.
 type shownRequest struct {
-	State   string     `json:"state"`
-	Changed int64      `json:"changed"`
-	Owner   string     `json:"owner,omitempty"`
-	Records []Location `json:"records,omitzero"`
+	State   string           `json:"state"`
+	Changed int64            `json:"changed"`
+	Owner   string           `json:"owner,omitempty"`
+	Records []write.Location `json:"records,omitzero"`
 }
 
 func showRequest(t *transactions.Told) (*shownRequest, error) {
@@ -168,7 +169,7 @@ func (s *Server) describeTransaction(w http.ResponseWriter, r *http.Request) err
 		if shown.Request, err = showRequest(d.Request); err != nil {
 			return err
 		}
-		shown.Request.Records = slices.DeleteFunc(shown.Request.Records, func(p Location) bool { return hidden(p.Topic) })
+		shown.Request.Records = slices.DeleteFunc(shown.Request.Records, func(p write.Location) bool { return hidden(p.Topic) })
 	}
 	return s.writeJSON(w, &shown)
 }

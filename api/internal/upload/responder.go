@@ -1,4 +1,4 @@
-package api
+package upload
 
 import (
 	"time"
@@ -15,7 +15,7 @@ const rejectionsWait = time.Second
 // responder reports the results of a stream in order: one line each, or a summary at the end.
 type responder struct {
 	*response.Writer
-	st  *lineStream
+	st  *stream
 	sum summary // without Minimal, only its worst error is used
 
 	// While deferred is set, every line so far was rejected. Their chunks wait in rejected

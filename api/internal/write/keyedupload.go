@@ -1,4 +1,4 @@
-package api
+package write
 
 import (
 	"context"
@@ -18,6 +18,8 @@ const blockLines = 4096
 // maxManifestBytes keeps a manifest below the default limit for a record's headers. In a
 // topic that a Kafka client has copied, it is an ordinary header.
 const maxManifestBytes = 24 << 10
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // uploadPlanner is a Broker that deduplicates uploads by manifests.
 type uploadPlanner interface {

@@ -1,4 +1,4 @@
-package api
+package write
 
 import (
 	"context"
@@ -16,10 +16,10 @@ import (
 // errTimeout means that an append got no response within Writer.Timeout. It is not retried.
 var errTimeout = fmt.Errorf("%w: timed out waiting for the response", server.ErrOutcomeUnknown)
 
-// retryableAppend reports whether an append may be sent again, which hides a change of the leader
+// retryable reports whether an append may be sent again, which hides a change of the leader
 // from the client. That is so if nothing was applied. If the outcome is unknown, the append
 // must be idempotent: an Idempotency-Key or a sequence number lets the partition drop a duplicate.
-func retryableAppend(err error, idempotent bool) bool {
+func retryable(err error, idempotent bool) bool {
 	return server.LeaderMoved(err) || idempotent && outcomeUnknown(err)
 }
 

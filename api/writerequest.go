@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -23,7 +24,7 @@ import (
 // writeRequest holds the parsed query and headers of a write to a topic, and buffers that
 // are reused from one request to the next.
 type writeRequest struct {
-	Request
+	write.Request
 	known     []string // query parameters
 	who       *auth.Identity
 	now       func() time.Time
@@ -131,7 +132,7 @@ func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Requ
 	}
 	p.cost = quota.RecordBytes(p.key, p.body, p.headers)
 	if p.IdempotencyKey != "" {
-		p.hash = BodyHash(p.key, p.body, p.headers, p.timestamp)
+		p.hash = write.BodyHash(p.key, p.body, p.headers, p.timestamp)
 	}
 	if v := r.Header["Content-Type"]; len(v) > 0 && v[0] != "" && v[0] != defaultForm && len(v[0]) <= maxMediaType {
 		if _, given := recordHeader(p.headers, contentType); !given {
@@ -142,12 +143,12 @@ func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Requ
 }
 
 // single describes the write of the record from readRecord. The caller sets its Partition.
-func (p *writeRequest) single(topic string) Single {
+func (p *writeRequest) single(topic string) write.Single {
 	timestamp := p.timestamp
 	if !p.exact {
 		timestamp = when.Millis(timestamp)
 	}
-	return Single{Topic: topic, Account: p.Account, Cost: p.cost, RecordAppend: partition.RecordAppend{
+	return write.Single{Topic: topic, Account: p.Account, Cost: p.cost, RecordAppend: partition.RecordAppend{
 		Key: p.key, Value: p.body, Headers: p.headers, Timestamp: timestamp, Acks: p.Acks, Cond: p.Cond,
 		Producer: p.Producer, IdempotencyKey: p.IdempotencyKey, BodyHash: p.hash, Owner: p.Owner,
 	}}

@@ -1,4 +1,4 @@
-package api
+package write
 
 import (
 	"context"
@@ -52,7 +52,7 @@ type appendOp struct {
 
 	queue      *sendQueue // nil if it was rejected before it could be sent
 	send       sendFunc
-	idempotent bool          // see retryableAppend
+	idempotent bool          // see retryable
 	held       bool          // it is not sent yet, or must be sent again
 	retried    bool          // an earlier attempt has failed
 	pin        partition.Pin // of the last attempt
@@ -137,7 +137,7 @@ func (q *sendQueue) attempt(ctx context.Context, op *appendOp) (retry bool, err 
 		op.appended, err = q.w.await(ctx, op.pending)
 	}
 	// A new leader lacks in-sync replicas only until its followers have found it.
-	if retryableAppend(err, op.idempotent) || op.retried && errors.Is(err, partition.ErrNotEnoughReplicas) {
+	if retryable(err, op.idempotent) || op.retried && errors.Is(err, partition.ErrNotEnoughReplicas) {
 		return true, err
 	}
 	q.mu.Lock()
@@ -199,7 +199,7 @@ func (op *appendOp) ready() bool {
 	}
 }
 
-func (op *appendOp) needsRetry() bool { return retryableAppend(op.lastErr(), op.idempotent) }
+func (op *appendOp) needsRetry() bool { return retryable(op.lastErr(), op.idempotent) }
 
 // lastErr is the error of the last attempt, or nil while that is in flight.
 func (op *appendOp) lastErr() error {

@@ -1,4 +1,4 @@
-package api
+package write
 
 import (
 	"bytes"
@@ -75,7 +75,7 @@ func (t *Transaction) DiffersFrom(ctx context.Context, d *transactions.Descripti
 			return true
 		}
 	}
-	b, ok := t.w.Broker.(ownerAwareBroker)
+	b, ok := t.w.Broker.(ownerAware)
 	for i := 0; ok && i < min(len(stored), comparedRecords); i++ {
 		rec, at := &t.records[i], server.TransactionRecord{
 			Topic: stored[i].Topic, Partition: stored[i].Partition, Offset: stored[i].Offset,

@@ -1,4 +1,4 @@
-package api
+package upload
 
 import (
 	"net/http"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -23,9 +24,9 @@ func TestMinimalResponseAsksForARetryOnlyWhereThatIsSafeAndHelps(t *testing.T) {
 		{"nothing written", "k", []error{server.ErrNoLeader}, problem.CodeNoLeader},
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody)
-		sum := summary{Upload: &Upload{W: httptest.NewRecorder(), R: r, Request: &Request{IdempotencyKey: c.key}, Minimal: true}}
+		sum := summary{Upload: &Upload{W: httptest.NewRecorder(), R: r, Request: &write.Request{IdempotencyKey: c.key}, Minimal: true}}
 		for i, err := range c.errs {
-			sum.add(new(Rejected(err)), "index", int64(i))
+			sum.add(new(write.Rejected(err)), "index", int64(i))
 		}
 		got := ""
 		if err := sum.problem(); err != nil {

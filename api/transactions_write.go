@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -61,7 +62,7 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 		t.ID = rand.Text()
 	}
 	begin := transactions.Request{ID: t.ID, Owner: t.Owner, Unnamed: parsed.ID == "", Partitions: t.Partitions()}
-	begin.Hash, begin.Fingerprint = TransactionDigests(body, parsed)
+	begin.Hash, begin.Fingerprint = write.TransactionDigests(body, parsed)
 	begun, err := s.beginTransaction(ctx, t, begin)
 	if err != nil {
 		return err
@@ -102,7 +103,7 @@ func (s *Server) transactionTopic(ctx context.Context, who *auth.Identity, m *qu
 // Release 227633b stored neither an owner nor a fingerprint. A different body with the id of
 // such a transaction may be another user's request or a reformatted retry, which must not be
 // applied again. It is accepted only if the stored records show that it is not a retry.
-func (s *Server) beginTransaction(ctx context.Context, t *Transaction, r transactions.Request) (transactions.Begun, error) {
+func (s *Server) beginTransaction(ctx context.Context, t *write.Transaction, r transactions.Request) (transactions.Begun, error) {
 	begun, err := s.transactions.Begin(ctx, r)
 	if !errors.Is(err, transactions.ErrOtherRequest) || r.Owner == "" {
 		return begun, err
@@ -115,11 +116,11 @@ func (s *Server) beginTransaction(ctx context.Context, t *Transaction, r transac
 }
 
 // offsetsToCommit validates and authorizes the commit field. It returns nil if there are no offsets.
-func (s *Server) offsetsToCommit(ctx context.Context, who *auth.Identity, c *recordjson.Commit) (*GroupOffsets, error) {
+func (s *Server) offsetsToCommit(ctx context.Context, who *auth.Identity, c *recordjson.Commit) (*write.GroupOffsets, error) {
 	if c == nil {
 		return nil, nil
 	}
-	a := &GroupOffsets{From: map[group.TopicPartition]int64{}}
+	a := &write.GroupOffsets{From: map[group.TopicPartition]int64{}}
 	switch {
 	case c.Ack != nil && c.Group == nil && c.Offsets == nil:
 		ack, err := group.ParseAck(s.groups.Secret(), *c.Ack)

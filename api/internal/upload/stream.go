@@ -1,4 +1,4 @@
-package api
+package upload
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -37,7 +38,7 @@ const (
 
 // StreamOptions configure Upload.Stream.
 type StreamOptions struct {
-	Writer *Writer
+	Writer *write.Writer
 	// Text is nil for NDJSON. Otherwise each line is the value of a copy of this record.
 	Text *recordjson.Record
 	// HalfDuplex is set if the client cannot read before it has sent the whole body.
@@ -58,7 +59,7 @@ type StreamOptions struct {
 
 // chunk is a run of lines whose appends were begun together.
 type chunk struct {
-	results []Result
+	results []write.Result
 	bytes   int64 // that it holds until its results are reported
 	charged bool  // to a quota, and not refunded yet
 }
@@ -66,11 +67,11 @@ type chunk struct {
 var chunkPool = sync.Pool{New: func() any { return new(chunk) }}
 
 // stream reads a body of lines and begins their appends.
-type lineStream struct {
+type stream struct {
 	*Upload
 	StreamOptions
 	ctrl    *http.ResponseController
-	batcher *Batcher
+	batcher *write.Batcher
 	scan    *recordjson.Scanner
 	lineKey string // for Request.Check
 
@@ -79,8 +80,8 @@ type lineStream struct {
 	line       int64 // lines seen, including blank ones
 	index      int64 // records seen, including rejected ones
 
-	createErr  error             // of CreateTopic
-	rejections map[string]Result // by error: a file of the wrong type fails a million times
+	createErr  error                   // of CreateTopic
+	rejections map[string]write.Result // by error: a file of the wrong type fails a million times
 
 	chunks   chan *chunk // to the responder
 	memory   memory
@@ -93,9 +94,9 @@ type lineStream struct {
 // as its result, and the stream continues. An error that ends the stream becomes the last
 // line of the response, or its status if nothing was sent yet.
 func (u *Upload) Stream(o StreamOptions) error {
-	st := &lineStream{
+	st := &stream{
 		Upload: u, StreamOptions: o, ctrl: http.NewResponseController(u.W), batcher: o.Writer.NewStream(u.R.Context(), u.Request),
-		scan: recordjson.NewScanner(o.RecordLimits), lineKey: u.Request.LineKey(), rejections: map[string]Result{},
+		scan: recordjson.NewScanner(o.RecordLimits), lineKey: u.Request.LineKey(), rejections: map[string]write.Result{},
 		buf: make([]byte, readBytes), chunks: make(chan *chunk, maxChunks), released: make(chan struct{}, 1),
 		memory: memory{w: u.W, maxLines: o.MaxPendingBytes},
 	}
@@ -131,7 +132,7 @@ func (u *Upload) Stream(o StreamOptions) error {
 
 // discardBody reads a little more after a stream has ended early, so that a client that is
 // still sending sees the reason before its connection is closed.
-func (st *lineStream) discardBody() {
+func (st *stream) discardBody() {
 	_ = st.ctrl.SetReadDeadline(time.Now().Add(discardTime))
 	for left := discardBytes; left > 0; {
 		n, err := st.R.Body.Read(st.buf)
@@ -142,14 +143,14 @@ func (st *lineStream) discardBody() {
 }
 
 // maxLine limits a line. A record's value may double in size as JSON.
-func (st *lineStream) maxLine() int {
+func (st *stream) maxLine() int {
 	l := &st.RecordLimits
 	return 2*max(int(st.MaxRecordBytes), st.Request.Limits.MaxMessageBytes) + 2*l.MaxKeyBytes + 4*l.MaxHeaderBytes
 }
 
 // lineRoom is how many more bytes the line that fills the buffer may have. An escape such
 // as \u0061 counts as one byte.
-func (st *lineStream) lineRoom() int {
+func (st *stream) lineRoom() int {
 	limit := st.maxLine()
 	if st.Text != nil {
 		return limit - len(st.buf)
@@ -159,7 +160,7 @@ func (st *lineStream) lineRoom() int {
 }
 
 // readLines reads until the body or the stream ends.
-func (st *lineStream) readLines() error {
+func (st *stream) readLines() error {
 	for {
 		n, err := st.read()
 		st.end += n
@@ -188,7 +189,7 @@ func (st *lineStream) readLines() error {
 }
 
 // read makes room in the buffer and reads into it.
-func (st *lineStream) read() (int, error) {
+func (st *stream) read() (int, error) {
 	switch {
 	case st.start == st.end:
 		st.start, st.end = 0, 0
@@ -212,7 +213,7 @@ func (st *lineStream) read() (int, error) {
 }
 
 // grow enlarges the buffer for a long line. It waits while the node has too many bytes in flight.
-func (st *lineStream) grow() error {
+func (st *stream) grow() error {
 	room := st.lineRoom()
 	if room <= 0 {
 		return &problem.Error{
@@ -222,17 +223,17 @@ func (st *lineStream) grow() error {
 	}
 	more := min(len(st.buf), max(room, readBytes))
 	for try := 0; !st.memory.charge(more, false) && !st.stop.Load(); try++ {
-		if try == ThrottleTries {
+		if try == write.ThrottleTries {
 			return &middleware.TooManyBytesError{Limit: st.MaxInFlightBytes, RetryAfter: time.Second}
 		}
-		st.batcher.Pause(ThrottleWait)
+		st.batcher.Pause(write.ThrottleWait)
 	}
 	st.buf = append(st.buf, make([]byte, more)...)
 	return nil
 }
 
 // appendUntil consumes the lines in buf[start:end], and passes them to the responder in chunks.
-func (st *lineStream) appendUntil(end int) (err error) {
+func (st *stream) appendUntil(end int) (err error) {
 	lines := st.buf[st.start:end]
 	if st.start = end; len(lines) == 0 {
 		return nil
@@ -252,7 +253,7 @@ func (st *lineStream) appendUntil(end int) (err error) {
 }
 
 // appendChunk begins the appends of the first lines, and returns the rest.
-func (st *lineStream) appendChunk(lines []byte) (rest []byte, err error) {
+func (st *stream) appendChunk(lines []byte) (rest []byte, err error) {
 	account := st.Request.Account
 	maxCost, cost := account.ChunkSize(auth.ProducerByteRate), 0
 	if maxCost > 0 {
@@ -295,7 +296,7 @@ func blank(line []byte) bool {
 
 // awaitQuota pauses a stream that has exceeded its quota, since there is no next request to
 // reject. A stream that would wait too long ends with the rejection.
-func (st *lineStream) awaitQuota() error {
+func (st *stream) awaitQuota() error {
 	switch wait := st.Request.Account.Charge(auth.ProducerByteRate, 0); {
 	case wait > maxQuotaWait:
 		return quota.Exceeded(auth.ProducerByteRate, wait)
@@ -307,7 +308,7 @@ func (st *lineStream) awaitQuota() error {
 
 // appendLine parses a line and adds its record to the batcher. It returns false for the
 // status line of a read, which has no result.
-func (st *lineStream) appendLine(line []byte) (res Result, ok bool) {
+func (st *stream) appendLine(line []byte) (res write.Result, ok bool) {
 	var rec recordjson.Record
 	var err error
 	if st.Text != nil {
@@ -333,10 +334,10 @@ func (st *lineStream) appendLine(line []byte) (res Result, ok bool) {
 }
 
 // reject returns the result of an invalid line. Lines with the same error share one.
-func (st *lineStream) reject(err error) Result {
+func (st *stream) reject(err error) write.Result {
 	e, ok := err.(*problem.Error) // the scanner's own, never wrapped
 	if !ok {
-		return Rejected(err)
+		return write.Rejected(err)
 	}
 	key := e.Code + e.Detail
 	res, ok := st.rejections[key]
@@ -344,14 +345,14 @@ func (st *lineStream) reject(err error) Result {
 		if len(st.rejections) >= maxRejections {
 			clear(st.rejections)
 		}
-		res = Rejected(err)
+		res = write.Rejected(err)
 		st.rejections[key] = res
 	}
 	return res
 }
 
 // submit passes a chunk to the responder, and waits while too much is in flight.
-func (st *lineStream) submit(c *chunk) error {
+func (st *stream) submit(c *chunk) error {
 	ctx := st.R.Context()
 	st.memory.addLines(c.bytes)
 	select {
@@ -370,14 +371,14 @@ func (st *lineStream) submit(c *chunk) error {
 }
 
 // interrupt stops the reading goroutine, even during a read.
-func (st *lineStream) interrupt() {
+func (st *stream) interrupt() {
 	st.stop.Store(true)
 	_ = st.ctrl.SetReadDeadline(time.Unix(1, 0)) // in the past
 	st.wake()
 }
 
 // release recycles a chunk whose results are reported.
-func (st *lineStream) release(c *chunk) {
+func (st *stream) release(c *chunk) {
 	st.refund(c)
 	st.memory.addLines(-c.bytes)
 	st.wake()
@@ -387,14 +388,14 @@ func (st *lineStream) release(c *chunk) {
 }
 
 // refund returns the cost of the lines that were not stored, once.
-func (st *lineStream) refund(c *chunk) {
+func (st *stream) refund(c *chunk) {
 	if c.charged {
-		Refund(st.Request.Account, c.results)
+		write.Refund(st.Request.Account, c.results)
 	}
 	c.charged = false
 }
 
-func (st *lineStream) wake() {
+func (st *stream) wake() {
 	select {
 	case st.released <- struct{}{}:
 	default:

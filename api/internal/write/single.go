@@ -1,4 +1,4 @@
-package api
+package write
 
 import (
 	"context"
@@ -28,7 +28,7 @@ func (w *Writer) Wait(ctx context.Context, s *Single, pending *replica.Pending, 
 	if err == nil {
 		a, err = w.await(ctx, pending)
 	}
-	if idempotent := s.IdempotencyKey != "" || s.Producer != nil; err != nil && retryableAppend(err, idempotent) {
+	if idempotent := s.IdempotencyKey != "" || s.Producer != nil; err != nil && retryable(err, idempotent) {
 		http1.Leave(ctx)
 		topic, number, rec := s.Topic, s.Partition, s.RecordAppend // copied, so that s stays on the stack
 		op := &appendOp{idempotent: idempotent, err: err, send: func(partition.Pin) (*replica.Pending, error) {

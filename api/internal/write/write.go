@@ -1,4 +1,20 @@
-package api
+// Package write is the write pipeline between the HTTP handlers and the broker. It reads no
+// request and writes no response.
+//
+// A handler describes the destination and the options in a Request, and passes records to
+// the Writer:
+//
+//   - One record goes straight to the broker, and Wait takes its result (single.go). PutKey
+//     adds the conditions of If-Match (key.go).
+//   - Many records go through a Batcher, which builds record batches per partition
+//     (batcher.go). Under an Idempotency-Key, each batch gets a manifest (keyedupload.go).
+//   - Record batches that the client has built are validated and sent as they are (raw.go).
+//   - A Transaction writes one batch per partition and commits them (transaction.go).
+//     Its digests tell a retry from another request with the same id (fingerprint.go).
+//
+// All of them share one retry loop: a sendQueue keeps the appends to one partition in order
+// while its leader changes (queue.go, retry.go). Each record gets a Result.
+package write
 
 import (
 	"context"
@@ -10,16 +26,27 @@ import (
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// ownerAwareBroker is a Broker that scopes Idempotency-Keys and transaction ids by user.
-type ownerAwareBroker interface {
+// Broker is what the pipeline needs of *server.Broker.
+type Broker interface {
+	ChoosePartition(ctx context.Context, t server.Topic, key []byte, idempotencyKey string) (int32, error)
+	Leader(topic string, p int32) (server.Leader, error)
+	AwaitLeader(ctx context.Context) bool
+	BeginRecord(ctx context.Context, topic string, p int32, r partition.RecordAppend) (*replica.Pending, error)
+	BeginBatch(ctx context.Context, topic string, p int32, r partition.BatchAppend) (*replica.Pending, error)
+	KeyOffset(ctx context.Context, topic string, p int32, key []byte) (offset int64, live bool, err error)
+}
+
+// ownerAware is a Broker that scopes Idempotency-Keys and transaction ids by user.
+type ownerAware interface {
 	RecordDiffers(ctx context.Context, at server.TransactionRecord, same func(key, value []byte) bool) bool
 	ChoosePartitionFor(ctx context.Context, t server.Topic, key []byte, k partition.Attempt) (int32, error)
 }
 
-var _ ownerAwareBroker = (*server.Broker)(nil)
+var _ ownerAware = (*server.Broker)(nil)
 
 // Writer appends records. All requests share one.
 type Writer struct {
@@ -87,7 +114,7 @@ func (r *Request) LineKey() string {
 // ChoosePartition picks the partition of a record. hash is its BodyHash.
 func (w *Writer) ChoosePartition(ctx context.Context, r *Request, key []byte, idempotencyKey string, hash [16]byte) (int32, error) {
 	if idempotencyKey != "" {
-		if b, ok := w.Broker.(ownerAwareBroker); ok {
+		if b, ok := w.Broker.(ownerAware); ok {
 			return b.ChoosePartitionFor(ctx, r.Topic, key, partition.Attempt{ScopedKey: r.scoped(idempotencyKey), BodyHash: hash})
 		}
 	}

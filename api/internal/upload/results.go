@@ -1,4 +1,12 @@
-package api
+// Package upload is the HTTP side of a write of many records. It responds with the result of
+// each record or with a summary (results.go), and appends a body of lines while it arrives.
+//
+// A streamed body uses up to three goroutines. The handler's reads and parses lines and begins
+// their appends, one chunk at a time (stream.go). A second one waits for the results and
+// encodes them (responder.go), and a third sends them (spool.go). The chunks in flight are
+// limited in number and in bytes (memory.go), so TCP slows a client that sends faster than
+// the log syncs.
+package upload
 
 import (
 	"bytes"
@@ -9,6 +17,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -16,7 +25,7 @@ import (
 type Upload struct {
 	W           http.ResponseWriter
 	R           *http.Request
-	Request     *Request
+	Request     *write.Request
 	Minimal     bool // respond with a summary (Prefer: return=minimal)
 	NewResponse func(http.ResponseWriter, response.Format) *response.Writer
 }
@@ -24,7 +33,7 @@ type Upload struct {
 // Respond sends the final results of a body that is not streamed: 200 if all records are
 // written, and 207 if some are. If none is, it sends nothing and returns the first error, or
 // the first whose outcome is unknown.
-func (u *Upload) Respond(results []Result) error {
+func (u *Upload) Respond(results []write.Result) error {
 	sum := summary{Upload: u}
 	for i := range results {
 		sum.add(&results[i], "index", int64(i))
@@ -39,7 +48,7 @@ func (u *Upload) Respond(results []Result) error {
 }
 
 // appendResult appends a result as schema BatchResultItem.
-func (u *Upload) appendResult(dst []byte, res *Result) []byte {
+func (u *Upload) appendResult(dst []byte, res *write.Result) []byte {
 	if res.Err() == nil {
 		return res.AppendJSON(dst, u.Request.Acks)
 	}
@@ -74,7 +83,7 @@ type summary struct {
 }
 
 // add counts a result. field names what n counts: lines, or elements of an array.
-func (s *summary) add(res *Result, field string, n int64) {
+func (s *summary) add(res *write.Result, field string, n int64) {
 	if res.Err() == nil {
 		s.written++
 		return
@@ -122,7 +131,7 @@ func (s *summary) problem() error {
 }
 
 // send writes the response. Unless it is minimal, it lists results.
-func (s *summary) send(out *response.Writer, results []Result) {
+func (s *summary) send(out *response.Writer, results []write.Result) {
 	switch {
 	case s.failed > 0:
 		out.Status = http.StatusMultiStatus
@@ -145,11 +154,11 @@ func (s *summary) send(out *response.Writer, results []Result) {
 // outcome is unknown.
 type worstError struct {
 	err  error
-	last Result
+	last write.Result
 }
 
 // add takes a failed result, and returns false if it shares its error with the previous one.
-func (e *worstError) add(res *Result) bool {
+func (e *worstError) add(res *write.Result) bool {
 	if res.SameAppend(&e.last) {
 		return false
 	}
