@@ -215,18 +215,6 @@ var sentinels = [...]mapping{
 	{context.Canceled, CodeCanceled},
 }
 
-// CorruptLog is the error of a stored batch that can't be decoded: the codec's
-// error means the log's corruption here, not the client's.
-func CorruptLog(err error) error {
-	if err == nil {
-		return nil
-	}
-	return &Error{
-		Code: CodeCorruptLog, Cause: err,
-		Detail: "the record batch at this offset cannot be decoded; search the node's log for this trace_id",
-	}
-}
-
 // Translate turns an error of the layers below into an Error.
 func Translate(err error) *Error {
 	for i := range sentinels {
