@@ -19,8 +19,8 @@ func patternJSON(k auth.PatternType) *gen.PatternType {
 	return &kind
 }
 
-// pattern reads what a rule or a grant is about.
-func pattern(kind, name string, p *gen.PatternType) (out auth.Pattern, err error) {
+// parsePattern parses the resource pattern of an ACL or a token's scope.
+func parsePattern(kind, name string, p *gen.PatternType) (out auth.Pattern, err error) {
 	out = auth.Pattern{Name: name, Kind: auth.Literal}
 	if out.Type, err = auth.ParseResourceType(kind); err != nil {
 		return out, problem.InvalidField("type", "%s", err)
@@ -52,7 +52,7 @@ func aclsJSON(list []auth.ACL) gen.ACLList {
 	return out
 }
 
-// aclFilter makes a filter of the query; named tells whether it names anything.
+// aclFilter builds a filter from the query. named reports whether it has a principal, operation, type or name.
 func aclFilter(p gen.ListACLsParams) (match func(auth.ACL) bool, named bool, err error) {
 	var op auth.Operation
 	var on auth.ResourceType
@@ -70,13 +70,13 @@ func aclFilter(p gen.ListACLsParams) (match func(auth.ACL) bool, named bool, err
 		return nil, false, problem.InvalidParameter("pattern", "expected literal or prefixed, got %s", problem.Quote(string(*p.Pattern)))
 	}
 	return func(a auth.ACL) bool {
-		return is(p.Principal, a.Principal) && (op == 0 || a.Operation == op) && (on == 0 || a.Type == on) &&
-			is(p.Name, a.Name) && is(p.Pattern, *patternJSON(a.Kind)) && is(p.Host, a.Host) && is(p.Deny, a.Deny)
+		return matchesFilter(p.Principal, a.Principal) && (op == 0 || a.Operation == op) && (on == 0 || a.Type == on) &&
+			matchesFilter(p.Name, a.Name) && matchesFilter(p.Pattern, *patternJSON(a.Kind)) && matchesFilter(p.Host, a.Host) && matchesFilter(p.Deny, a.Deny)
 	}, p.Principal != nil || op != 0 || on != 0 || p.Name != nil, nil
 }
 
-// is tells whether a property is the wanted one; nil: any is.
-func is[T comparable](wanted *T, have T) bool { return wanted == nil || *wanted == have }
+// matchesFilter reports whether a property has the wanted value. Nil matches any value.
+func matchesFilter[T comparable](wanted *T, have T) bool { return wanted == nil || *wanted == have }
 
 // ListACLs implements GET /v1/acls.
 func (s *Server) ListACLs(_ context.Context, req gen.ListACLsRequestObject) (gen.ListACLsResponseObject, error) {
@@ -91,7 +91,7 @@ func (s *Server) ListACLs(_ context.Context, req gen.ListACLsRequestObject) (gen
 // CreateACL implements POST /v1/acls.
 func (s *Server) CreateACL(ctx context.Context, req gen.CreateACLRequestObject) (gen.CreateACLResponseObject, error) {
 	b := req.Body
-	p, err := pattern(b.Type, b.Name, b.Pattern)
+	p, err := parsePattern(b.Type, b.Name, b.Pattern)
 	if err != nil {
 		return nil, err
 	}
@@ -118,8 +118,8 @@ func (s *Server) DeleteACLs(ctx context.Context, req gen.DeleteACLsRequestObject
 	if err != nil {
 		return nil, err
 	}
-	gone, err := s.security.DeleteACLs(ctx, identityOf(ctx), match)
-	return gen.DeleteACLs200JSONResponse(aclsJSON(gone)), err
+	deleted, err := s.security.DeleteACLs(ctx, identityOf(ctx), match)
+	return gen.DeleteACLs200JSONResponse(aclsJSON(deleted)), err
 }
 
 // CheckACL implements POST /v1/acls/check.
@@ -132,7 +132,7 @@ func (s *Server) CheckACL(ctx context.Context, req gen.CheckACLRequestObject) (g
 	if !own && !s.security.Granted(who, auth.Describe, auth.TheCluster()) {
 		return nil, s.forbid(who, auth.Describe, auth.TheCluster())
 	}
-	p, err := pattern(b.Type, b.Name, nil)
+	p, err := parsePattern(b.Type, b.Name, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -140,9 +140,9 @@ func (s *Server) CheckACL(ctx context.Context, req gen.CheckACLRequestObject) (g
 	if err != nil {
 		return nil, problem.InvalidField("operation", "%s", err)
 	}
-	asked := who // within the scope of the token, from the caller's address
+	subject := who // within the scope of the token, from the caller's address
 	if !own {
-		if asked, err = askedIdentity(a, &b); err != nil {
+		if subject, err = hypotheticalIdentity(a, &b); err != nil {
 			return nil, err
 		}
 	}
@@ -151,18 +151,18 @@ func (s *Server) CheckACL(ctx context.Context, req gen.CheckACLRequestObject) (g
 		on = auth.TheCluster()
 	}
 	reason := auth.ReasonLogin
-	if asked.Known() {
-		if a.Rules.Permits(asked, op, on) {
+	if subject.Known() {
+		if a.Rules.Permits(subject, op, on) {
 			return gen.CheckACL200JSONResponse{Allowed: true}, nil
 		}
-		reason, _ = a.Rules.Explain(asked, op, on)
+		reason, _ = a.Rules.Explain(subject, op, on)
 	}
 	return gen.CheckACL200JSONResponse{Reason: optional(string(reason))}, nil
 }
 
-// askedIdentity is the client that a question describes. A role stands for a user who has
-// that role and no rules of their own.
-func askedIdentity(a *auth.Accounts, q *gen.ACLQuestion) (*auth.Identity, error) {
+// hypotheticalIdentity returns the client that q describes. A role stands for a user who has that role and no ACLs
+// of their own.
+func hypotheticalIdentity(a *auth.Accounts, q *gen.ACLQuestion) (*auth.Identity, error) {
 	who := &auth.Identity{Principal: q.Principal}
 	if role, ok := strings.CutPrefix(q.Principal, "Role:"); ok {
 		who.Roles = []string{role}

@@ -19,7 +19,7 @@ import (
 	"github.com/chroniklog/chronik/server/replica"
 )
 
-// backups is what "chronik cluster backup" and "restore" are made of.
+// backups implements "chronik cluster backup" and "chronik cluster restore".
 type backups interface {
 	BackupMetadata(context.Context) (server.BackupMetadata, error)
 	KnownMetadata() server.BackupMetadata
@@ -33,8 +33,8 @@ type backups interface {
 	EndRestorePartition(ctx context.Context, topic string, p int32, end int64) error
 }
 
-// maxRestoreBytes bounds one request that restores a part of a partition: a
-// batch or a state of the largest size that a node holds fits.
+// maxRestoreBytes limits the body of a restore request. The largest batch or partition state that a node can hold
+// fits.
 const maxRestoreBytes = 64 << 20
 
 // BackupCluster implements GET /v1/cluster/backup.
@@ -45,7 +45,7 @@ func (s *Server) BackupCluster(
 	if err != nil {
 		return nil, err
 	}
-	s.withoutSecrets(ctx, &m)
+	s.redactSecurity(ctx, &m)
 	return gen.BackupCluster200JSONResponse(clusterBackup(&m)), nil
 }
 
@@ -58,24 +58,24 @@ func (s *Server) KnownCluster(
 
 func (s *Server) knownCluster(ctx context.Context, data LocalData) gen.ClusterBackup {
 	m := data.KnownMetadata()
-	s.withoutSecrets(ctx, &m)
+	s.redactSecurity(ctx, &m)
 	out := clusterBackup(&m)
 	out.AppliedIndex, out.InternalTopics = new(int64(m.Applied)), new(topicBackups(m.Internal))
 	return out
 }
 
-// withoutSecrets takes users and rights out of metadata, from or for somebody who
-// is no administrator: in an open cluster anybody makes backups.
-func (s *Server) withoutSecrets(ctx context.Context, m *server.BackupMetadata) {
+// redactSecurity removes users and ACLs from metadata unless the caller is an administrator. In an open cluster,
+// any client can back up and restore.
+func (s *Server) redactSecurity(ctx context.Context, m *server.BackupMetadata) {
 	if who := identityOf(ctx); s.security == nil || who != nil && who.Admin() {
 		return
 	}
-	m.Entries = slices.DeleteFunc(m.Entries, ofSecurity)
+	m.Entries = slices.DeleteFunc(m.Entries, isSecurityEntry)
 }
 
 func clusterBackup(m *server.BackupMetadata) gen.ClusterBackup {
 	out := gen.ClusterBackup{
-		ClusterId: m.ClusterID, Configs: notNil(m.Configs), NextProducerId: m.NextProducer,
+		ClusterId: m.ClusterID, Configs: nonNilMap(m.Configs), NextProducerId: m.NextProducer,
 		Topics: topicBackups(m.Topics), Entries: make([]gen.EntryBackup, len(m.Entries)),
 		Producers: make([]gen.ProducerBackup, len(m.Producers)),
 	}
@@ -92,7 +92,7 @@ func topicBackups(topics []server.BackupTopic) []gen.TopicBackup {
 	out := make([]gen.TopicBackup, len(topics))
 	for i, t := range topics {
 		out[i] = gen.TopicBackup{
-			Id: [16]byte(t.ID), Name: t.Name, Partitions: t.Partitions, Configs: notNil(t.Configs),
+			Id: [16]byte(t.ID), Name: t.Name, Partitions: t.Partitions, Configs: nonNilMap(t.Configs),
 			CreatedAt: t.CreatedAt, Born: t.Born,
 		}
 		if rf := int32(t.Replication); rf > 0 {
@@ -117,7 +117,7 @@ func (s *Server) BeginRestore(
 	for _, p := range body.Producers {
 		m.Producers = append(m.Producers, server.Producer{Name: p.Name, ID: p.Id, ExpiresMs: p.ExpiresAt.UnixMilli()})
 	}
-	s.withoutSecrets(ctx, &m)
+	s.redactSecurity(ctx, &m)
 	resumed, err := s.beginRestore(ctx, body.BackupId, m)
 	if err != nil {
 		return nil, err
@@ -125,24 +125,24 @@ func (s *Server) BeginRestore(
 	return gen.BeginRestore200JSONResponse{Resumed: resumed}, nil
 }
 
-// beginRestore brings users and rights only while whoever restores is an administrator.
+// beginRestore restores users and ACLs only if the caller is still an administrator when the change is applied.
 func (s *Server) beginRestore(ctx context.Context, id string, m server.BackupMetadata) (resumed bool, err error) {
-	if !slices.ContainsFunc(m.Entries, ofSecurity) || s.security == nil {
+	if !slices.ContainsFunc(m.Entries, isSecurityEntry) || s.security == nil {
 		return s.broker.BeginRestore(ctx, id, m)
 	}
-	again := false // by the same request
+	retried := false // a retry finds the restore that this request began
 	err = s.security.AsAdmin(ctx, identityOf(ctx), "restoring users and rights", func(while []meta.EntryAt) error {
 		m.While = while
 		found, err := s.broker.BeginRestore(ctx, id, m)
-		if !again {
-			resumed, again = found, true
+		if !retried {
+			resumed, retried = found, true
 		}
 		return err
 	})
 	return resumed, err
 }
 
-func ofSecurity(e server.Entry) bool { return slices.Contains(auth.Spaces(), e.Space) }
+func isSecurityEntry(e server.Entry) bool { return slices.Contains(auth.Spaces(), e.Space) }
 
 // RestoreTopic implements POST /v1/cluster/restore/topics.
 func (s *Server) RestoreTopic(
@@ -170,10 +170,7 @@ func (s *Server) RestoreTopic(
 func (s *Server) EndRestore(
 	ctx context.Context, _ gen.EndRestoreRequestObject,
 ) (gen.EndRestoreResponseObject, error) {
-	if err := s.broker.EndRestore(ctx); err != nil {
-		return nil, err
-	}
-	return gen.EndRestore204Response{}, nil
+	return gen.EndRestore204Response{}, s.broker.EndRestore(ctx)
 }
 
 // getBackupPoint returns where a partition ends, and its leader's state at that offset.
@@ -251,7 +248,7 @@ func (s *Server) postRestore(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// deleteRestore has a partition led.
+// deleteRestore completes the restore of a partition, which then gets a leader.
 func (s *Server) deleteRestore(w http.ResponseWriter, r *http.Request) error {
 	return s.restore(w, r, "end", func(ctx context.Context, t string, p int32, end int64) (int64, error) {
 		return partition.NoOffset, s.broker.EndRestorePartition(ctx, t, p, end)

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -11,7 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// clusterAdmin looks at the cluster and changes who does what in it.
+// clusterAdmin describes the cluster and changes the roles of its nodes.
 type clusterAdmin interface {
 	Cluster() server.ClusterInfo
 	Node(id server.NodeID) (server.NodeInfo, error)
@@ -37,27 +36,25 @@ func (s *Server) DescribeNode(
 	if err != nil {
 		return nil, err
 	}
-	answer := nodeJSON(ctx, n)
+	out := nodeJSON(ctx, n)
 	if n.Leaving > 0 {
-		if left, err := s.broker.Moving(ctx, req.Node); err == nil { // else it is not known
-			answer.BytesLeft = &left
+		if left, err := s.broker.Moving(ctx, req.Node); err == nil { // otherwise the field is omitted
+			out.BytesLeft = &left
 		}
 	}
-	return gen.DescribeNode200JSONResponse(answer), nil
+	return gen.DescribeNode200JSONResponse(out), nil
 }
 
 // DrainNode implements POST /v1/cluster/nodes/{node}/drain.
 func (s *Server) DrainNode(
 	ctx context.Context, req gen.DrainNodeRequestObject,
 ) (gen.DrainNodeResponseObject, error) {
-	if req.Body == nil {
-		req.Body = &gen.Drain{}
-	}
-	throttle, err := throttleOf(req.Body.ThrottleBytesPerSecond)
+	body := deref(req.Body)
+	throttle, err := parseThrottle(body.ThrottleBytesPerSecond)
 	if err != nil {
 		return nil, err
 	}
-	n, err := s.broker.DrainNode(ctx, req.Node, deref(req.Body.Replicas), throttle)
+	n, err := s.broker.DrainNode(ctx, req.Node, deref(body.Replicas), throttle)
 	if err != nil {
 		return nil, err
 	}
@@ -77,10 +74,7 @@ func (s *Server) EndDrain(ctx context.Context, req gen.EndDrainRequestObject) (g
 func (s *Server) RemoveNode(
 	ctx context.Context, req gen.RemoveNodeRequestObject,
 ) (gen.RemoveNodeResponseObject, error) {
-	if err := s.broker.RemoveNode(ctx, req.Node); err != nil {
-		return nil, err
-	}
-	return gen.RemoveNode204Response{}, nil
+	return gen.RemoveNode204Response{}, s.broker.RemoveNode(ctx, req.Node)
 }
 
 // MoveController implements POST /v1/cluster/controller.
@@ -101,7 +95,7 @@ func (s *Server) MoveController(
 func (s *Server) ReassignPartition(
 	ctx context.Context, req gen.ReassignPartitionRequestObject,
 ) (gen.ReassignPartitionResponseObject, error) {
-	throttle, err := throttleOf(req.Body.ThrottleBytesPerSecond)
+	throttle, err := parseThrottle(req.Body.ThrottleBytesPerSecond)
 	if err != nil {
 		return nil, err
 	}
@@ -123,37 +117,33 @@ func (s *Server) CancelReassignment(
 	return gen.CancelReassignment200JSONResponse(partitionJSON(info)), nil
 }
 
-// leastThrottle is openapi.yaml's: a batch may be a megabyte, and below this one
-// would take half an hour.
-const leastThrottle = 1024
+// minThrottle is the minimum in openapi.yaml. A batch can have a megabyte, which takes 17 minutes at this rate.
+const minThrottle = 1024
 
-// throttleOf judges a bound on the bytes per second; none is 0.
-func throttleOf(given *int64) (int64, error) {
+// parseThrottle validates a limit in bytes per second. It returns 0 if there is none.
+func parseThrottle(given *int64) (int64, error) {
 	if given == nil {
 		return 0, nil
 	}
-	if *given < leastThrottle {
+	if *given < minThrottle {
 		return 0, problem.InvalidField("throttle_bytes_per_second",
-			"expected %d or more, got %d; omit it to move replicas without a throttle", leastThrottle, *given)
+			"expected %d or more, got %d; omit it to move replicas without a throttle", minThrottle, *given)
 	}
 	return *given, nil
 }
 
-// nodeJSON describes a node, with the addresses for the listener that the request
-// came in by.
+// nodeJSON describes a node, with its addresses for the listener that received the request.
 func nodeJSON(ctx context.Context, n server.NodeInfo) gen.Node {
 	via := server.ViaOf(ctx)
-	leaders, replicas, leaving := int32(n.Leaders), int32(n.Replicas), int32(n.Leaving)
-	kafka := server.Via{Name: via.Name, First: true} // it may have listeners of other names
-	var down *time.Time
-	if !n.Alive && !n.DownSince.IsZero() {
-		utc := n.DownSince.UTC()
-		down = &utc
-	}
-	return gen.Node{
+	kafka := server.Via{Name: via.Name, First: true} // the Kafka listeners may have other names
+	out := gen.Node{
 		Id: n.ID, Http: n.HTTPFor(via), Kafka: n.KafkaFor(kafka), Peer: n.Peer, Alive: n.Alive, Draining: &n.Draining, Voter: &n.Voter,
-		Leaders: &leaders, Replicas: &replicas, Reassigning: &leaving, DownSince: down,
+		Leaders: new(int32(n.Leaders)), Replicas: new(int32(n.Replicas)), Reassigning: new(int32(n.Leaving)),
 	}
+	if !n.Alive {
+		out.DownSince = optionalTime(n.DownSince)
+	}
+	return out
 }
 
 // DescribeCluster implements GET /v1/cluster.
@@ -166,16 +156,10 @@ func (s *Server) DescribeCluster(
 	for i, n := range info.Nodes {
 		nodes[i] = nodeJSON(ctx, n)
 	}
-	topics, partitions := int32(info.Topics), int32(info.Partitions)
-	var asOf *time.Time
-	if !info.AsOf.IsZero() {
-		utc := info.AsOf.UTC()
-		asOf = &utc
-	}
 	return gen.DescribeCluster200JSONResponse{
 		ClusterId: info.ClusterID, NodeId: info.NodeID, Controller: info.Controller,
-		AsOf: asOf, Version: &s.version, TraceUrl: s.traceURL,
-		Nodes: nodes, Topics: &topics, Partitions: &partitions,
+		AsOf: optionalTime(info.AsOf), Version: &s.version, TraceUrl: s.traceURL,
+		Nodes: nodes, Topics: new(int32(info.Topics)), Partitions: new(int32(info.Partitions)),
 		OfflinePartitions:         int32(info.OfflinePartitions),
 		UnderReplicatedPartitions: int32(info.UnderReplicatedPartitions),
 		Raft: gen.Raft{
@@ -186,7 +170,7 @@ func (s *Server) DescribeCluster(
 	}, nil
 }
 
-// json declares the limits to clients.
+// json describes the limits to clients.
 func (l Limits) json() gen.Limits {
 	return gen.Limits{
 		RecordBytes: l.MaxRecordBytes, BatchBytes: l.MaxBatchBytes, BatchRecords: int32(l.MaxBatchRecords),
@@ -212,14 +196,16 @@ func (s *Server) countVisible(who *auth.Identity, info *server.ClusterInfo) {
 		n.Leaders, n.Replicas, n.Leaving = 0, 0, 0
 		nodes[n.ID] = n
 	}
-	for after, more := "", true; more; {
-		var page []server.Topic
-		page, more = s.topicsFor(who, "", after, s.limits.MaxPage)
+	for after := ""; ; {
+		page, next, _ := s.visibleTopics(who, "").page(after, s.limits.MaxPage) // listing topics cannot fail
 		for _, t := range page {
 			after = t.Name
 			info.Topics++
 			info.Partitions += int(t.Partitions)
 			s.countReplicas(t, nodes)
+		}
+		if next == nil {
+			return
 		}
 	}
 }

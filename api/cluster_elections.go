@@ -8,51 +8,19 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// electionPlanner is a Broker that can describe an unclean election.
-type electionPlanner interface {
-	PlanUnclean(ctx context.Context, topic string, p int32, leader server.NodeID) (server.UncleanPlan, error)
-}
-
-// planUnclean is the dry run of an unclean election.
-func (s *Server) planUnclean(ctx context.Context, topic string, p int32, leader server.NodeID,
-) (gen.ElectLeadersResponseObject, error) {
-	planner, ok := s.broker.(electionPlanner)
-	if !ok {
-		return nil, problem.InvalidField("dry_run", "is not supported by this node")
-	}
-	plan, err := planner.PlanUnclean(ctx, topic, p, leader)
-	if err != nil {
-		return nil, err
-	}
-	out := &gen.ElectionPlan{Leader: plan.Leader}
-	for _, r := range plan.Replicas {
-		log := gen.ReplicaLog{Node: r.Node, Alive: r.Alive, Complete: r.Complete}
-		if r.Known {
-			log.LogStartOffset, log.LogEndOffset, log.LastEpoch, log.TruncatedOffsets = &r.Start, &r.End, &r.LastEpoch, &r.Truncated
-		}
-		if r.Node == plan.Leader {
-			out.LostFromOffset = log.LogEndOffset
-		}
-		out.Replicas = append(out.Replicas, log)
-	}
-	return gen.ElectLeaders200JSONResponse{Plan: out}, nil
-}
-
 // ElectLeaders implements POST /v1/cluster/elections.
 func (s *Server) ElectLeaders(
 	ctx context.Context, req gen.ElectLeadersRequestObject,
 ) (gen.ElectLeadersResponseObject, error) {
-	topic := ""
-	if req.Body != nil && req.Body.Topic != nil {
-		if topic = *req.Body.Topic; topic == "" {
-			return nil, problem.InvalidField("topic", "is empty; omit it to select all topics")
-		}
-	}
-	if req.Body != nil && deref(req.Body.DryRun) && !deref(req.Body.Unclean) {
+	e := deref(req.Body)
+	topic := deref(e.Topic)
+	switch {
+	case e.Topic != nil && topic == "":
+		return nil, problem.InvalidField("topic", "is empty; omit it to select all topics")
+	case deref(e.DryRun) && !deref(e.Unclean):
 		return nil, problem.InvalidField("dry_run", "applies only to unclean elections; other elections lose no records")
-	}
-	if req.Body != nil && (req.Body.Partition != nil || deref(req.Body.Unclean) || req.Body.Leader != nil) {
-		return s.electOne(ctx, topic, req.Body)
+	case e.Partition != nil || deref(e.Unclean) || e.Leader != nil:
+		return s.electOne(ctx, topic, &e)
 	}
 	n, err := s.broker.ElectPreferred(ctx, topic)
 	if err != nil {
@@ -85,4 +53,34 @@ func (s *Server) electOne(ctx context.Context, topic string, e *gen.Election,
 		return nil, err
 	}
 	return gen.ElectLeaders200JSONResponse{Elected: 1}, nil
+}
+
+// electionPlanner is a Broker that can describe an unclean election.
+type electionPlanner interface {
+	PlanUnclean(ctx context.Context, topic string, p int32, leader server.NodeID) (server.UncleanPlan, error)
+}
+
+// planUnclean is the dry run of an unclean election.
+func (s *Server) planUnclean(ctx context.Context, topic string, p int32, leader server.NodeID,
+) (gen.ElectLeadersResponseObject, error) {
+	planner, ok := s.broker.(electionPlanner)
+	if !ok {
+		return nil, problem.InvalidField("dry_run", "is not supported by this node")
+	}
+	plan, err := planner.PlanUnclean(ctx, topic, p, leader)
+	if err != nil {
+		return nil, err
+	}
+	out := &gen.ElectionPlan{Leader: plan.Leader}
+	for _, r := range plan.Replicas {
+		log := gen.ReplicaLog{Node: r.Node, Alive: r.Alive, Complete: r.Complete}
+		if r.Known {
+			log.LogStartOffset, log.LogEndOffset, log.LastEpoch, log.TruncatedOffsets = &r.Start, &r.End, &r.LastEpoch, &r.Truncated
+		}
+		if r.Node == plan.Leader {
+			out.LostFromOffset = log.LogEndOffset
+		}
+		out.Replicas = append(out.Replicas, log)
+	}
+	return gen.ElectLeaders200JSONResponse{Plan: out}, nil
 }

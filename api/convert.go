@@ -2,14 +2,17 @@ package api
 
 import "time"
 
-func notNil(m map[string]string) map[string]string {
-	if m == nil {
-		return map[string]string{}
+// Conversions between domain values and the optional or required fields of generated types.
+
+// deref returns *p, or the zero value if p is nil.
+func deref[T any](p *T) (v T) {
+	if p != nil {
+		v = *p
 	}
-	return m
+	return v
 }
 
-// optional is a member that is absent rather than empty.
+// optional returns nil for "", so that the field is omitted.
 func optional(s string) *string {
 	if s == "" {
 		return nil
@@ -17,7 +20,23 @@ func optional(s string) *string {
 	return &s
 }
 
-// nonNil makes an absent list [] in JSON.
+// optionalTime returns t in UTC, or nil for the zero time.
+func optionalTime(t time.Time) *time.Time {
+	if t.IsZero() {
+		return nil
+	}
+	return new(t.UTC())
+}
+
+// unixTime converts Unix milliseconds, and returns nil for 0.
+func unixTime(ms int64) *time.Time {
+	if ms == 0 {
+		return nil
+	}
+	return new(time.UnixMilli(ms).UTC())
+}
+
+// nonNil makes a nil slice encode as [] instead of null.
 func nonNil[T any](list []T) []T {
 	if list == nil {
 		return []T{}
@@ -25,18 +44,10 @@ func nonNil[T any](list []T) []T {
 	return list
 }
 
-func unixTime(ms int64) *time.Time {
-	if ms == 0 {
-		return nil
+// nonNilMap makes a nil map encode as {} instead of null.
+func nonNilMap(m map[string]string) map[string]string {
+	if m == nil {
+		return map[string]string{}
 	}
-	t := time.UnixMilli(ms).UTC()
-	return &t
-}
-
-func deref[T any](p *T) T {
-	if p == nil {
-		var zero T
-		return zero
-	}
-	return *p
+	return m
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// Groups are the cluster's consumer groups; *coordinator.Front has them.
+// Groups are the cluster's consumer groups; *coordinator.Front implements it.
 type Groups interface {
 	Attend(ctx context.Context, a coordinator.Attendance) (coordinator.Seat, error)
 	Watch(ctx context.Context, id string, h group.Heartbeat, wait time.Duration) error
@@ -31,44 +31,33 @@ type Groups interface {
 	Secret() []byte
 }
 
-// groupPager are Groups that can tell of some without listing them all.
+// groupPager is implemented by Groups that can return a page without listing all groups.
 type groupPager interface {
 	Page(ctx context.Context, l coordinator.Listing) ([]*group.Metadata, error)
 }
 
-// groupList is a part of all groups, by name.
-func (s *Server) groupList(ctx context.Context, l coordinator.Listing) ([]*group.Metadata, error) {
-	if p, ok := s.groups.(groupPager); ok {
-		return p.Page(ctx, l)
-	}
-	list, err := s.groups.List(ctx)
-	return l.Cut(list), err
-}
-
-// groupsFor is a part of the groups that whoever asks may know of.
-func (s *Server) groupsFor(ctx context.Context, l coordinator.Listing) (page []*group.Metadata, err error) {
-	who := identityOf(ctx)
-	for {
-		list, err := s.groupList(ctx, l)
-		if err != nil {
-			return nil, err
-		}
-		for _, md := range list {
-			if len(page) < l.Limit && s.sees(who, auth.Group, md.Group) {
-				page = append(page, md)
+// visibleGroups lists the groups with a prefix that the caller may describe.
+func (s *Server) visibleGroups(ctx context.Context, prefix string) listing[*group.Metadata] {
+	return listing[*group.Metadata]{
+		fetch: func(after string, n int) (list []*group.Metadata, more bool, err error) {
+			l := coordinator.Listing{Prefix: prefix, After: after, Limit: n}
+			if p, ok := s.groups.(groupPager); ok {
+				list, err = p.Page(ctx, l)
+			} else {
+				list, err = s.groups.List(ctx)
+				list = l.Cut(list)
 			}
-		}
-		if len(list) < l.Limit || len(page) == l.Limit {
-			return page, nil
-		}
-		l.After = list[len(list)-1].Group
+			return list, len(list) >= n, err
+		},
+		name:    func(md *group.Metadata) string { return md.Group },
+		visible: func(md *group.Metadata) bool { return s.sees(identityOf(ctx), auth.Group, md.Group) },
 	}
 }
 
-// maxGroupID bounds a group's id and an instance id, in bytes.
+// maxGroupID is the longest group id or instance id, in bytes.
 const maxGroupID = 249
 
-// checkGroup judges a group id.
+// checkGroup validates a group id.
 func checkGroup(id string) error {
 	if !request.IsPlainText(id, maxGroupID) {
 		return problem.New(problem.CodeInvalidGroup, "group %s: expected 1 to %d bytes of UTF-8 without control characters",
@@ -81,40 +70,22 @@ func checkGroup(id string) error {
 func (s *Server) ListGroups(
 	ctx context.Context, req gen.ListGroupsRequestObject,
 ) (gen.ListGroupsResponseObject, error) {
-	limit := int32(defaultPage)
-	if l := req.Params.Limit; l != nil {
-		if *l < 1 || int(*l) > s.limits.MaxPage {
-			return nil, problem.InvalidParameter("limit", "expected an integer from 1 to %d, got %d", s.limits.MaxPage, *l)
-		}
-		limit = *l
-	}
-	after := ""
-	if t := req.Params.PageToken; t != nil {
-		name, err := parsePageToken(*t)
-		if err != nil {
-			return nil, err
-		}
-		after = name
-	}
-	list, err := s.groupsFor(ctx, coordinator.Listing{
-		Prefix: deref(req.Params.Prefix), After: after, Limit: int(limit) + 1, // one more tells of the next page
-	})
+	after, limit, err := s.parsePage(req.Params.Limit, req.Params.PageToken)
 	if err != nil {
 		return nil, err
 	}
-	out := gen.ListGroups200JSONResponse{Groups: []gen.GroupSummary{}}
+	list, next, err := s.visibleGroups(ctx, deref(req.Params.Prefix)).page(after, limit)
+	if err != nil {
+		return nil, err
+	}
+	out := gen.ListGroups200JSONResponse{Groups: []gen.GroupSummary{}, NextPageToken: next}
 	for _, md := range list {
-		if len(out.Groups) == int(limit) {
-			token := pageToken(out.Groups[limit-1].Group)
-			out.NextPageToken = &token
-			break
-		}
 		out.Groups = append(out.Groups, gen.GroupSummary{
 			Group: md.Group, Type: groupType(md), State: gen.GroupState(md.State.String()), ProtocolType: md.ProtocolType,
 		})
 	}
 	if deref(req.Params.Lag) {
-		s.summarize(ctx, out.Groups)
+		s.addGroupLag(ctx, out.Groups)
 	}
 	return out, nil
 }
@@ -154,7 +125,7 @@ func (s *Server) describeGroup(ctx context.Context, id string) (coordinator.Desc
 		return coordinator.Description{}, err
 	}
 	d, err := s.groups.Describe(ctx, id)
-	if who := identityOf(ctx); err == nil && s.security != nil { // topics that he may not know of are left out
+	if who := identityOf(ctx); err == nil && s.security != nil { // omit the topics that the caller may not describe
 		d.Offsets = slices.DeleteFunc(slices.Clone(d.Offsets), func(o coordinator.Committed) bool {
 			return !s.sees(who, auth.Topic, o.Topic)
 		})
@@ -162,8 +133,7 @@ func (s *Server) describeGroup(ctx context.Context, id string) (coordinator.Desc
 	return d, err
 }
 
-// memberJSON shows a member. What a Kafka member says that can't be read is
-// left out.
+// memberJSON describes a member. It omits a subscription or assignment of a Kafka member that cannot be parsed.
 func memberJSON(md *group.Metadata, m *group.Member) gen.GroupMember {
 	out := gen.GroupMember{
 		Member: m.ID, Protocol: gen.Kafka, ClientId: m.ClientID, Host: strings.TrimPrefix(m.Host, "/"),
@@ -194,26 +164,18 @@ func memberJSON(md *group.Metadata, m *group.Member) gen.GroupMember {
 func (s *Server) DeleteGroup(
 	ctx context.Context, req gen.DeleteGroupRequestObject,
 ) (gen.DeleteGroupResponseObject, error) {
-	err := checkGroup(req.Group)
-	if err == nil {
-		err = s.groups.Delete(ctx, req.Group)
-	}
-	if err != nil {
+	if err := checkGroup(req.Group); err != nil {
 		return nil, err
 	}
-	return gen.DeleteGroup204Response{}, nil
+	return gen.DeleteGroup204Response{}, s.groups.Delete(ctx, req.Group)
 }
 
 // RemoveMember implements DELETE /v1/groups/{group}/members/{member}.
 func (s *Server) RemoveMember(
 	ctx context.Context, req gen.RemoveMemberRequestObject,
 ) (gen.RemoveMemberResponseObject, error) {
-	err := checkGroup(req.Group)
-	if err == nil {
-		err = s.groups.Leave(ctx, req.Group, req.Member)
-	}
-	if err != nil {
+	if err := checkGroup(req.Group); err != nil {
 		return nil, err
 	}
-	return gen.RemoveMember204Response{}, nil
+	return gen.RemoveMember204Response{}, s.groups.Leave(ctx, req.Group, req.Member)
 }

@@ -13,20 +13,20 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// maxLagAsks bounds the partitions that are asked at once for their offsets.
-const maxLagAsks = 16
+// maxLagRequests limits the concurrent offset lookups of one request.
+const maxLagRequests = 16
 
-// groupPartitions are the partitions that a group reads or has committed, with
-// their lag and its sum.
+// groupPartitions returns the partitions that a group consumes or has committed, with their lag, and the total
+// lag.
 func (s *Server) groupPartitions(ctx context.Context, d *coordinator.Description) ([]gen.GroupPartition, int64) {
 	who := identityOf(ctx)
 	list := slices.DeleteFunc(groupRows(d), func(p gen.GroupPartition) bool { return !s.sees(who, auth.Topic, p.Topic) })
-	slots := make(chan struct{}, maxLagAsks)
+	slots := make(chan struct{}, maxLagRequests)
 	var wg sync.WaitGroup
 	for i := range list {
 		slots <- struct{}{}
 		wg.Go(func() {
-			s.lagOf(ctx, &list[i])
+			s.setLag(ctx, &list[i])
 			<-slots
 		})
 	}
@@ -38,7 +38,7 @@ func (s *Server) groupPartitions(ctx context.Context, d *coordinator.Description
 	return list, sum
 }
 
-// groupRows lists what a group reads or has committed, in order.
+// groupRows lists the partitions that a group consumes or has committed, in order.
 func groupRows(d *coordinator.Description) []gen.GroupPartition {
 	reads := d.Reads()
 	list := make([]gen.GroupPartition, len(reads))
@@ -52,40 +52,39 @@ func groupRows(d *coordinator.Description) []gen.GroupPartition {
 	return list
 }
 
-// lagOf asks for a partition's offsets. What can't be known is said of the
-// partition: the others are of use without it.
-func (s *Server) lagOf(ctx context.Context, p *gen.GroupPartition) {
-	o, err := s.extent(ctx, p.Topic, p.Partition)
+// setLag looks up a partition's offsets. A failure is reported in its row, because the other rows are still
+// useful.
+func (s *Server) setLag(ctx context.Context, p *gen.GroupPartition) {
+	o, err := s.partitionOffsets(ctx, p.Topic, p.Partition)
 	if err != nil {
-		prob, _ := problem.From(err)
-		p.Error = &prob.Code
+		p.Error = new(problem.CodeOf(err))
 		return
 	}
 	lag := lagAt(&o, deref(p.Committed))
 	p.LogStartOffset, p.End, p.Lag = &o.LogStart, &o.HighWatermark, &lag
 }
 
-// extent is how far a partition reaches. Nobody waits for a leader that there isn't.
-func (s *Server) extent(ctx context.Context, topic string, p int32) (partition.Offsets, error) {
+// partitionOffsets returns a partition's offsets. It fails immediately if the partition has no leader.
+func (s *Server) partitionOffsets(ctx context.Context, topic string, p int32) (partition.Offsets, error) {
 	if s.leaderless(topic, p) {
 		return partition.Offsets{}, server.ErrNoLeader
 	}
 	return s.broker.Offsets(ctx, topic, p)
 }
 
-// lagAt is how many records follow an offset, or are there if it is negative.
+// lagAt returns the number of records from a committed offset on. A negative offset counts the whole log.
 func lagAt(o *partition.Offsets, committed int64) int64 {
 	return max(o.HighWatermark-max(committed, o.LogStart), 0)
 }
 
-// groupOverviews are Groups that tell of many at once.
+// groupOverviews is implemented by Groups that can describe many groups in one call.
 type groupOverviews interface {
 	Overviews(ctx context.Context, ids []string) []coordinator.Overview
 }
 
-// summarize tells of listed groups how many members they have, what they read, and how
-// far behind they are. However many groups read a partition, it is asked for once.
-func (s *Server) summarize(ctx context.Context, list []gen.GroupSummary) {
+// addGroupLag adds the member count, topics and lag to listed groups. Each partition is looked up once, however
+// many groups consume it.
+func (s *Server) addGroupLag(ctx context.Context, list []gen.GroupSummary) {
 	groups, ok := s.groups.(groupOverviews)
 	if !ok {
 		return
@@ -95,7 +94,7 @@ func (s *Server) summarize(ctx context.Context, list []gen.GroupSummary) {
 		ids[i], at[list[i].Group] = list[i].Group, &list[i]
 	}
 	overviews := groups.Overviews(ctx, ids)
-	topics := s.extents(ctx, overviews)
+	topics := s.consumedOffsets(ctx, overviews)
 	for i := range overviews {
 		o, g := &overviews[i], at[overviews[i].Group]
 		if g == nil {
@@ -115,8 +114,7 @@ func (s *Server) summarize(ctx context.Context, list []gen.GroupSummary) {
 				}
 				e := known[p]
 				if e.err != nil {
-					prob, _ := problem.From(e.err)
-					g.Error = &prob.Code
+					g.Error = new(problem.CodeOf(e.err))
 					continue
 				}
 				lag += lagAt(&e.Offsets, t.Offsets[i])
@@ -129,23 +127,23 @@ func (s *Server) summarize(ctx context.Context, list []gen.GroupSummary) {
 	}
 }
 
-// extent is how far a partition reaches, or why nobody knows.
-type extent struct {
+// offsetsResult is a partition's offsets, or the error of their lookup.
+type offsetsResult struct {
 	partition.Offsets
 	err error
 }
 
-// extents asks for the partitions that groups read, by topic; topics that whoever asks
-// may not know of are left out.
-func (s *Server) extents(ctx context.Context, groups []coordinator.Overview) map[string]map[int32]*extent {
+// consumedOffsets looks up the partitions that the groups consume, by topic. Topics that the caller may not
+// describe map to nil.
+func (s *Server) consumedOffsets(ctx context.Context, groups []coordinator.Overview) map[string]map[int32]*offsetsResult {
 	who := identityOf(ctx)
-	topics, slots := make(map[string]map[int32]*extent), make(chan struct{}, maxLagAsks)
+	topics, slots := make(map[string]map[int32]*offsetsResult), make(chan struct{}, maxLagRequests)
 	var wg sync.WaitGroup
 	for i := range groups {
 		for _, t := range groups[i].Topics {
-			known, asked := topics[t.Topic]
-			if !asked && s.sees(who, auth.Topic, t.Topic) {
-				known = make(map[int32]*extent)
+			known, checked := topics[t.Topic]
+			if !checked && s.sees(who, auth.Topic, t.Topic) {
+				known = make(map[int32]*offsetsResult)
 			}
 			if topics[t.Topic] = known; known == nil {
 				continue
@@ -154,11 +152,11 @@ func (s *Server) extents(ctx context.Context, groups []coordinator.Overview) map
 				if known[p] != nil {
 					continue
 				}
-				e := new(extent)
+				e := new(offsetsResult)
 				known[p] = e
 				slots <- struct{}{}
 				wg.Go(func() {
-					e.Offsets, e.err = s.extent(ctx, t.Topic, p)
+					e.Offsets, e.err = s.partitionOffsets(ctx, t.Topic, p)
 					<-slots
 				})
 			}

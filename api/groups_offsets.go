@@ -17,8 +17,7 @@ import (
 
 func isUnknownGroup(err error) bool { return errors.Is(err, group.ErrUnknownGroup) }
 
-// maxCommitMetadata bounds what is kept beside a committed offset, in bytes, as
-// Kafka does.
+// maxCommitMetadata is the most bytes of metadata in a committed offset, as in Kafka.
 const maxCommitMetadata = 4096
 
 // GroupOffsets implements GET /v1/groups/{group}/offsets.
@@ -87,7 +86,7 @@ func (s *Server) ResetGroup(
 	return out, s.groups.Reset(ctx, req.Group, commits)
 }
 
-// resetPartitions are the partitions that a reset names.
+// resetPartitions validates a reset and returns its partitions, sorted, and its topic.
 func (s *Server) resetPartitions(body *gen.OffsetReset) ([]int32, server.Topic, error) {
 	if err := s.checkReset(body); err != nil {
 		return nil, server.Topic{}, err
@@ -117,7 +116,7 @@ func (s *Server) resetPartitions(body *gen.OffsetReset) ([]int32, server.Topic, 
 	return list, t, nil
 }
 
-// checkReset judges a reset, and gives its time in milliseconds.
+// checkReset validates a reset and converts its time, if it has one, to Unix milliseconds.
 func (s *Server) checkReset(body *gen.OffsetReset) error {
 	inRange := func(v *int64) bool { return v != nil && *v >= 0 && *v <= server.MaxOffset }
 	switch to := body.To; {
@@ -141,7 +140,7 @@ func (s *Server) checkReset(body *gen.OffsetReset) error {
 	return nil
 }
 
-// resetTo is where a reset moves a partition's offset to.
+// resetTo returns the new offset of one partition.
 func (s *Server) resetTo(ctx context.Context, topic string, p int32, body *gen.OffsetReset) (int64, error) {
 	o, err := s.broker.Offsets(ctx, topic, p)
 	if err != nil {

@@ -16,14 +16,13 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// livez says that the process serves requests; nothing else is looked at, or a
-// node that waits for its peers, or whose disk is full or slow, would be killed
-// for it.
+// livez reports that the process serves requests, and checks nothing else. Otherwise a node that waits for its
+// peers, or whose disk is full or slow, would be killed.
 func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
 	writeText(w, "ok\n")
 }
 
-// readyz says whether the node can serve. ?verbose lists the checks.
+// readyz reports whether the node can serve. ?verbose lists the checks.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	verbose := r.URL.Query().Has("verbose")
 	if verbose && s.security != nil {
@@ -44,7 +43,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case len(failed) > 0 && !verbose && s.loginRequired():
-		// Strangers need not know of disks and peers.
+		// Do not describe disks and peers to anonymous clients.
 		problem.Write(w, r, problem.New(problem.CodeNotReady, "%s; add ?verbose for the reasons (requires Describe on the cluster)",
 			strings.Join(failed, ", ")))
 	case len(failed) > 0:
@@ -56,7 +55,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// checks are the node's own and that it is not draining.
+// checks returns the node's readiness checks, and one that fails while it is draining.
 func (s *Server) checks() []Check {
 	var list []Check
 	if s.ready != nil {
@@ -75,10 +74,10 @@ func writeText(w http.ResponseWriter, text string) {
 	h := w.Header()
 	h.Set("Content-Type", "text/plain; charset=utf-8")
 	h.Set("Cache-Control", "no-store")
-	_, _ = w.Write([]byte(text)) // a prober that left does not care
+	_, _ = w.Write([]byte(text)) // fails only if the client has disconnected
 }
 
-// maxScrapes bounds the scrapes that are served at once; more are told 503.
+// maxScrapes limits concurrent scrapes; further ones get 503.
 const maxScrapes = 4
 
 // metrics serves the registry in the format that the scraper asks for.
@@ -89,7 +88,7 @@ func (s *Server) metrics() http.HandlerFunc {
 	}).ServeHTTP
 }
 
-// openapi serves the description.
+// openapi serves the OpenAPI document.
 func (s *Server) openapi(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("ETag", s.specTag)
@@ -99,10 +98,10 @@ func (s *Server) openapi(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	h.Set("Content-Type", response.TypeJSON)
-	_, _ = w.Write(gen.Spec) // a client that left does not care
+	_, _ = w.Write(gen.Spec) // fails only if the client has disconnected
 }
 
-// specTag is the ETag of the description.
+// specTag returns the ETag of the OpenAPI document.
 func specTag() string {
 	sum := sha256.Sum256(gen.Spec)
 	return `"` + hex.EncodeToString(sum[:8]) + `"`

@@ -39,7 +39,7 @@ func (s *Server) AddPartitions(
 	if err != nil {
 		return nil, err
 	}
-	return gen.AddPartitions200JSONResponse(topicJSON(s.without(identityOf(ctx), t))), nil
+	return gen.AddPartitions200JSONResponse(topicJSON(s.redactConfigs(identityOf(ctx), t))), nil
 }
 
 // DescribePartition implements GET …/partitions/{partition}.

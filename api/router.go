@@ -48,11 +48,11 @@ func trackWrites(h http.Handler) http.Handler {
 	})
 }
 
-// producePattern is the route that shortcut knows.
+// producePattern is the route that shortcut serves.
 const producePattern = "/v1/topics/{topic}/records"
 
-// shortcut stands before the router: it routes single-record produce, which
-// outnumbers everything else, without the router's copy of the request.
+// shortcut runs before the router. It routes single-record writes, by far the most frequent requests, without the
+// copy of the request that the router allocates.
 type shortcut struct {
 	router  http.Handler
 	produce http.Handler
@@ -67,8 +67,8 @@ func (s *shortcut) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.router.ServeHTTP(w, r)
 }
 
-// WritesRecord tells whether a request is the one that comes most: a single record to
-// write. Its answer is small, and comes at once.
+// WritesRecord reports whether r writes a single record. This is the most frequent request, and its response is
+// small and not streamed.
 func WritesRecord(r *http.Request) bool {
 	if r.Method != http.MethodPost || r.URL.RawPath != "" {
 		return false
@@ -77,7 +77,7 @@ func WritesRecord(r *http.Request) bool {
 	return ok
 }
 
-// opsPath tells the paths of health, metrics and the description.
+// opsPath reports whether a path is that of health, metrics or the OpenAPI document.
 func opsPath(path string) bool {
 	switch path {
 	case "/livez", "/readyz", "/metrics", "/openapi.json":
@@ -86,9 +86,9 @@ func opsPath(path string) bool {
 	return false
 }
 
-// anyHost tells whether it is no matter by which name a request came: nobody does
-// anything without a login, which a page on a rebound name does not have. But a
-// browser shows its user's certificate to that name, too.
+// anyHost reports whether the Host check can be skipped. It guards against DNS rebinding, which is harmless if
+// authentication is required, because a page on a rebound name has no credentials. The exception is a client
+// certificate, which a browser presents to that name, too.
 func (s *Server) anyHost(r *http.Request) bool {
 	if !s.loginRequired() {
 		return false
@@ -98,7 +98,6 @@ func (s *Server) anyHost(r *http.Request) bool {
 	return !certified || !browser || !strings.HasPrefix(r.URL.Path, "/v1/")
 }
 
-// newChain builds the middleware.
 func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
 	chain, err := middleware.NewChain(middleware.Config{
 		Logger: s.logger, Now: s.now, Registry: d.Registry, Buckets: telemetry.Buckets(), Tracer: s.tracer,
@@ -107,7 +106,7 @@ func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
 		BodyTimeout: s.limits.BodyTimeout, Fail: problem.Write, AnyHost: s.anyHost, Audit: s.recordDenial,
 	})
 	if err != nil {
-		// server/config has checked the origins: this is a mistake of the caller.
+		// server/config has checked the origins: this is a programming error.
 		panic("api: " + err.Error())
 	}
 	return chain
@@ -130,22 +129,24 @@ func (s *Server) router(d Deps) (http.Handler, *chi.Mux) {
 		}
 		problem.Write(w, r, suggest.NotFound(r.Method, r.URL.Path, patterns))
 	})
-	mux.MethodNotAllowed(func(w http.ResponseWriter, r *http.Request) { methodProblem(mux, w, r) })
+	mux.MethodNotAllowed(func(w http.ResponseWriter, r *http.Request) { writeMethodProblem(mux, w, r) })
 	front := &shortcut{router: mux}
 	routes := s.routes()
 	if !d.SplitOps {
 		routes = append(routes, s.opsRoutes()...)
 	}
 	for _, rt := range routes {
+		_, pattern := rt.split()
+		patterns = append(patterns, pattern)
 		if h := s.register(mux, chain, rt); rt.name == "POST "+producePattern {
 			front.produce = h
 		}
 	}
-	patterns = routePatterns(mux)
+	patterns = slices.Compact(slices.Sorted(slices.Values(patterns)))
 	return chain.Wrap(front, opsPath), mux
 }
 
-// servePage answers for a path of the console.
+// servePage serves a path of the console.
 func servePage(pages http.Handler, w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		pages.ServeHTTP(w, r)
@@ -156,8 +157,7 @@ func servePage(pages http.Handler, w http.ResponseWriter, r *http.Request) {
 	problem.Write(w, r, e)
 }
 
-// NewOps makes the handler of the operations address: health and metrics, for whoever
-// reaches it.
+// NewOps returns the handler of the operations address, which serves health and metrics without authentication.
 func NewOps(d Deps) http.Handler {
 	d.Security = nil
 	s := newServer(d)
@@ -166,7 +166,7 @@ func NewOps(d Deps) http.Handler {
 		problem.Write(w, r, problem.New(problem.CodeNotFound,
 			"this address serves only /livez, /readyz and /metrics; the API is on the node's --http address"))
 	})
-	mux.MethodNotAllowed(func(w http.ResponseWriter, r *http.Request) { methodProblem(mux, w, r) })
+	mux.MethodNotAllowed(func(w http.ResponseWriter, r *http.Request) { writeMethodProblem(mux, w, r) })
 	for _, rt := range s.opsRoutes() {
 		method, pattern := rt.split()
 		mux.Method(method, pattern, rt.handler)
@@ -174,8 +174,8 @@ func NewOps(d Deps) http.Handler {
 	return mux
 }
 
-// methodProblem answers 405 with the methods that the path does have.
-func methodProblem(mux *chi.Mux, w http.ResponseWriter, r *http.Request) {
+// writeMethodProblem responds with 405 and the methods that the path supports.
+func writeMethodProblem(mux *chi.Mux, w http.ResponseWriter, r *http.Request) {
 	path := r.URL.RawPath
 	if path == "" {
 		path = r.URL.Path
@@ -194,14 +194,4 @@ func methodProblem(mux *chi.Mux, w http.ResponseWriter, r *http.Request) {
 	e.Detail += suggest.Method(r.Method, mux.Find(chi.NewRouteContext(), allow[0], path), allow)
 	e.Allow = strings.Join(allow, ", ")
 	problem.Write(w, r, e)
-}
-
-// routePatterns lists the router's paths, sorted.
-func routePatterns(mux *chi.Mux) []string {
-	var patterns []string
-	for _, route := range mux.Routes() {
-		patterns = append(patterns, route.Pattern)
-	}
-	slices.Sort(patterns)
-	return patterns
 }

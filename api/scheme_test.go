@@ -4,20 +4,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-
-	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/server"
 )
-
-func TestProblemKeepsTLS(t *testing.T) {
-	t.Parallel()
-	for url, want := range map[string]string{"http://n1/": "n2:8080", "https://n1/": "https://n2:8080"} {
-		p, _ := problem.ForRequest(httptest.NewRequest("POST", url, nil), &server.NotLeaderError{Leader: 2, Addr: "n2:8080"})
-		if p.LeaderURL != want {
-			t.Errorf("%s: leader_url is %q, want %q", url, p.LeaderURL, want)
-		}
-	}
-}
 
 // Behind a proxy that does not name the client's scheme, a redirect leaves it to the client.
 func TestRedirectWithHiddenScheme(t *testing.T) {

@@ -15,13 +15,13 @@ import (
 	"github.com/chroniklog/chronik/server/security"
 )
 
-// securityAdmin changes users and rights. Its methods judge whoever asks.
+// securityAdmin changes users, tokens, ACLs and quotas. Its methods authorize the caller.
 type securityAdmin interface {
 	Session(who *auth.Identity) (token string, expires time.Time, err error)
 	EndSessions(ctx context.Context, who *auth.Identity) error
-	CreateUser(ctx context.Context, who *auth.Identity, spec security.UserSpec) (made string, err error)
+	CreateUser(ctx context.Context, who *auth.Identity, spec security.UserSpec) (generated string, err error)
 	SetRoles(ctx context.Context, who *auth.Identity, name string, roles []string) error
-	SetPassword(ctx context.Context, who *auth.Identity, name string, p security.PasswordSpec) (made string, err error)
+	SetPassword(ctx context.Context, who *auth.Identity, name string, p security.PasswordSpec) (generated string, err error)
 	DeleteUser(ctx context.Context, who *auth.Identity, name string) error
 	CreateToken(ctx context.Context, who *auth.Identity, spec security.TokenSpec) (token string, t *auth.Token, err error)
 	DeleteToken(ctx context.Context, who *auth.Identity, id string) error
@@ -30,8 +30,8 @@ type securityAdmin interface {
 	Enforce(ctx context.Context, who *auth.Identity, enforced bool) error
 	SetQuota(ctx context.Context, who *auth.Identity, q auth.Quota, validateOnly bool) error
 	Refusals() []security.Refusal
-	// AsAdmin has an administrator change entries of the security data by do, which is
-	// repeated when others have changed by what he was judged: meta.ErrOvertaken.
+	// AsAdmin lets an administrator change security entries with do. It retries do if the entries
+	// that authorized the caller have changed in between (meta.ErrOvertaken).
 	AsAdmin(ctx context.Context, who *auth.Identity, what string, do func(while []meta.EntryAt) error) error
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/security"
 )
 
-// providerSecurity logs in users whom an identity provider knows.
+// providerSecurity logs in users of an OpenID Connect provider.
 type providerSecurity interface {
 	LoginPage(ctx context.Context) (security.Page, error)
 	ExchangeCode(ctx context.Context, c security.Code) (token string, expires time.Time, err error)
@@ -45,7 +45,7 @@ func (s *Server) ExchangeOIDCCode(
 	return gen.ExchangeOIDCCode201JSONResponse{Token: token, ExpiresAt: expires.UTC()}, nil
 }
 
-// sessionEnder is a Security that lets administrators end other users' sessions.
+// sessionEnder is a Security that lets administrators revoke other users' sessions.
 type sessionEnder interface {
 	EndSessionsOf(ctx context.Context, who *auth.Identity, name string) error
 }
@@ -71,7 +71,7 @@ func (s *Server) deleteLogins(w http.ResponseWriter, r *http.Request) error {
 
 // WhoAmI implements GET /v1/login.
 func (s *Server) WhoAmI(ctx context.Context, _ gen.WhoAmIRequestObject) (gen.WhoAmIResponseObject, error) {
-	if s.security == nil { // a node without users knows nobody, and refuses nobody
+	if s.security == nil { // authentication is not enabled
 		return gen.WhoAmI200JSONResponse{Principal: auth.Anonymous, Roles: []string{}}, nil
 	}
 	who, a := identityOf(ctx), s.security.Accounts()

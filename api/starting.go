@@ -12,13 +12,13 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// startWait is how long a request waits for a node that starts. Most starts are
-// over by then; a node that waits for others may need hours.
+// startWait is how long a request waits for a starting node. Most starts are over by then, but a node that waits
+// for its peers may need hours.
 const startWait = 10 * time.Second
 
-// Starting answers until a node is ready. /livez and /readyz are answered at
-// once: whoever supervises the node must not end it for what takes time, such as
-// recovery or missing peers. Other requests wait for the node's own handler.
+// Starting serves requests until a node is ready. It responds to /livez and /readyz immediately, so that a
+// supervisor does not kill a node that is recovering or waiting for peers. Other requests wait for the node's own
+// handler.
 type Starting struct {
 	reason func() error
 	wait   time.Duration
@@ -27,13 +27,12 @@ type Starting struct {
 	local  atomic.Pointer[func() http.Handler]
 }
 
-// NewStarting makes the handler; reason tells why the node is not ready yet.
+// NewStarting returns the handler. reason says why the node is not ready yet.
 func NewStarting(reason func() error) *Starting {
 	return &Starting{reason: reason, wait: startWait, ready: make(chan struct{})}
 }
 
-// Ready hands all requests to next from now on, those that wait too. It is
-// called once.
+// Ready passes all requests to next from now on, including those that are waiting. Call it once.
 func (s *Starting) Ready(next http.Handler) {
 	s.next.Store(&next)
 	close(s.ready)
@@ -57,7 +56,7 @@ func (s *Starting) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeText(w, "ok\n")
 		return
 	case "/readyz":
-		s.refuse(w, r)
+		s.writeNotReady(w, r)
 		return
 	}
 	t := time.NewTimer(s.wait)
@@ -78,13 +77,13 @@ func (s *Starting) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			(*s.next.Load()).ServeHTTP(w, r)
 		case <-r.Context().Done():
 		case <-t.C:
-			s.refuse(w, r)
+			s.writeNotReady(w, r)
 		}
 		return
 	}
 }
 
-func (s *Starting) refuse(w http.ResponseWriter, r *http.Request) {
+func (s *Starting) writeNotReady(w http.ResponseWriter, r *http.Request) {
 	problem.Write(w, r, problem.New(problem.CodeNotReady, "[-]started: %v", s.reason()))
 }
 
@@ -100,9 +99,8 @@ const (
 	copyPattern = "/v1/topics/{topic}/partitions/{partition}/copy"
 )
 
-// NewLocal makes the handler of a node that waits for a controller. It has only
-// the two read-only routes of "chronik cluster backup --copies", with the same
-// checks as in New. d needs no Broker, Groups or Gatherer.
+// NewLocal returns the handler of a node that waits for a controller. It has only the two read-only routes of
+// "chronik cluster backup --copies", with the same checks as in New. d needs no Broker, Groups or Gatherer.
 func NewLocal(d Deps, data LocalData) http.Handler {
 	s := newServer(d)
 	chain, mux := s.newChain(d, nil), chi.NewRouter()

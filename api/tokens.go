@@ -41,13 +41,10 @@ func (s *Server) ListTokens(ctx context.Context, _ gen.ListTokensRequestObject) 
 
 // CreateToken implements POST /v1/tokens.
 func (s *Server) CreateToken(ctx context.Context, req gen.CreateTokenRequestObject) (gen.CreateTokenResponseObject, error) {
-	var body gen.TokenSpec
-	if req.Body != nil {
-		body = *req.Body
-	}
+	body := deref(req.Body)
 	spec := security.TokenSpec{Owner: deref(body.Owner), Note: deref(body.Note)}
 	for _, g := range deref(body.Scope) {
-		p, err := pattern(g.Type, g.Name, g.Pattern)
+		p, err := parsePattern(g.Type, g.Name, g.Pattern)
 		if err != nil {
 			return nil, err
 		}

@@ -16,68 +16,43 @@ import (
 func (s *Server) ListTopics(
 	ctx context.Context, req gen.ListTopicsRequestObject,
 ) (gen.ListTopicsResponseObject, error) {
-	limit := int32(defaultPage)
-	if l := req.Params.Limit; l != nil {
-		if *l < 1 || int(*l) > s.limits.MaxPage {
-			return nil, problem.InvalidParameter("limit", "expected an integer from 1 to %d, got %d", s.limits.MaxPage, *l)
-		}
-		limit = *l
+	after, limit, err := s.parsePage(req.Params.Limit, req.Params.PageToken)
+	if err != nil {
+		return nil, err
 	}
-	after := ""
-	if t := req.Params.PageToken; t != nil {
-		name, err := parsePageToken(*t)
-		if err != nil {
-			return nil, err
-		}
-		after = name
-	}
-	list, more := s.topicsFor(identityOf(ctx), deref(req.Params.Prefix), after, int(limit))
-	out := gen.ListTopics200JSONResponse{Topics: make([]gen.Topic, len(list))}
+	who := identityOf(ctx)
+	list, next, err := s.visibleTopics(who, deref(req.Params.Prefix)).page(after, limit)
+	out := gen.ListTopics200JSONResponse{Topics: make([]gen.Topic, len(list)), NextPageToken: next}
 	for i := range list {
-		out.Topics[i] = topicJSON(list[i])
+		out.Topics[i] = topicJSON(s.redactConfigs(who, list[i]))
 	}
 	if deref(req.Params.Stats) {
 		s.addStats(ctx, list, out.Topics)
 	}
-	if more && len(list) > 0 {
-		token := pageToken(list[len(list)-1].Name)
-		out.NextPageToken = &token
-	}
-	return out, nil
+	return out, err
 }
 
-// topicsFor is a page of the topics that somebody may know of.
-func (s *Server) topicsFor(who *auth.Identity, prefix, after string, limit int) (page []server.Topic, more bool) {
-	for {
-		list, more := s.broker.Topics(prefix, after, limit)
-		for _, t := range list {
-			if !s.sees(who, auth.Topic, t.Name) {
-				continue
-			}
-			if len(page) == limit {
-				return page, true
-			}
-			page = append(page, s.without(who, t))
-		}
-		if !more || len(list) == 0 {
-			return page, false
-		}
-		// With access control, the remaining topics may all be hidden: a page token would reveal them.
-		if after = list[len(list)-1].Name; len(page) == limit && s.security == nil {
-			return page, true
-		}
+// visibleTopics lists the topics with a prefix that who may describe.
+func (s *Server) visibleTopics(who *auth.Identity, prefix string) listing[server.Topic] {
+	return listing[server.Topic]{
+		fetch: func(after string, n int) ([]server.Topic, bool, error) {
+			list, more := s.broker.Topics(prefix, after, n)
+			return list, more, nil
+		},
+		name:    func(t server.Topic) string { return t.Name },
+		visible: func(t server.Topic) bool { return s.sees(who, auth.Topic, t.Name) },
 	}
 }
 
-// seesConfigs tells whether somebody may know a topic's configs. It is no refusal if
-// he may not: he asked for the topic.
-func (s *Server) seesConfigs(who *auth.Identity, topic string) bool {
+// maySeeConfigs reports whether who may see a topic's configs. A negative result is not a denial: the request was
+// for the topic.
+func (s *Server) maySeeConfigs(who *auth.Identity, topic string) bool {
 	return s.may(who, auth.DescribeConfigs, aTopic(topic))
 }
 
-// without is a topic without its configs, if somebody may not know them.
-func (s *Server) without(who *auth.Identity, t server.Topic) server.Topic {
-	if !s.seesConfigs(who, t.Name) {
+// redactConfigs removes a topic's configs unless who may see them.
+func (s *Server) redactConfigs(who *auth.Identity, t server.Topic) server.Topic {
+	if !s.maySeeConfigs(who, t.Name) {
 		t.Configs = nil
 	}
 	return t
@@ -103,9 +78,8 @@ func (s *Server) CreateTopic(
 	if err != nil {
 		return nil, err
 	}
-	location := topicPath(t.Name)
 	return gen.CreateTopic201JSONResponse{
-		Body: topicJSON(t), Headers: gen.CreateTopic201ResponseHeaders{Location: &location},
+		Body: topicJSON(t), Headers: gen.CreateTopic201ResponseHeaders{Location: new(topicPath(t.Name))},
 	}, nil
 }
 
@@ -113,10 +87,7 @@ func (s *Server) CreateTopic(
 func (s *Server) EnsureTopic(
 	ctx context.Context, req gen.EnsureTopicRequestObject,
 ) (gen.EnsureTopicResponseObject, error) {
-	var settings gen.TopicSettings
-	if req.Body != nil {
-		settings = *req.Body
-	}
+	settings := deref(req.Body)
 	spec, err := topicSpec(req.Topic, settings.Partitions, settings.ReplicationFactor, settings.Configs)
 	if err != nil {
 		return nil, err
@@ -124,33 +95,32 @@ func (s *Server) EnsureTopic(
 	t, err := s.broker.Topic(spec.Name)
 	created := false
 	if err != nil {
-		t, created, err = s.ensureUnknown(ctx, spec)
+		t, created, err = s.createIfAbsent(ctx, spec)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if created {
-		location := topicPath(t.Name)
 		return gen.EnsureTopic201JSONResponse{
-			Body: topicJSON(t), Headers: gen.EnsureTopic201ResponseHeaders{Location: &location},
+			Body: topicJSON(t), Headers: gen.EnsureTopic201ResponseHeaders{Location: new(topicPath(t.Name))},
 		}, nil
 	}
-	if err := s.sameTopic(ctx, t, spec); err != nil {
+	if err := s.checkSameTopic(ctx, t, spec); err != nil {
 		return nil, err
 	}
-	return gen.EnsureTopic200JSONResponse(topicJSON(s.without(identityOf(ctx), t))), nil
+	return gen.EnsureTopic200JSONResponse(topicJSON(s.redactConfigs(identityOf(ctx), t))), nil
 }
 
-// ensureUnknown makes a topic that this node does not know: perhaps another one does.
-func (s *Server) ensureUnknown(ctx context.Context, spec server.TopicSpec) (t server.Topic, created bool, err error) {
+// createIfAbsent creates a topic that this node does not know. Another node may have just created it.
+func (s *Server) createIfAbsent(ctx context.Context, spec server.TopicSpec) (t server.Topic, created bool, err error) {
 	if err := s.needCreate(identityOf(ctx), spec.Name); err != nil {
 		return t, false, err
 	}
 	return s.ensureTopic(ctx, &quota.Mutations{Account: s.accountIn(ctx)}, spec, spec.Partitions)
 }
 
-// sameTopic compares what a spec states with the topic that exists.
-func (s *Server) sameTopic(ctx context.Context, t server.Topic, spec server.TopicSpec) error {
+// checkSameTopic returns an error if a setting in spec differs from the existing topic.
+func (s *Server) checkSameTopic(ctx context.Context, t server.Topic, spec server.TopicSpec) error {
 	differs := func(what string, have, want any) error {
 		return problem.New(problem.CodeTopicExists, "topic %s exists with %s %v, not %v; PATCH changes configs, "+
 			"POST …/partitions adds partitions", t.Name, what, have, want)
@@ -165,9 +135,9 @@ func (s *Server) sameTopic(ctx context.Context, t server.Topic, spec server.Topi
 		return nil
 	}
 	// The comparison confirms guesses. It is allowed to those who may create the topic, so
-	// that the request that created it can be repeated.
+	// that the request that created it can be retried.
 	who := identityOf(ctx)
-	visible := s.seesConfigs(who, t.Name)
+	visible := s.maySeeConfigs(who, t.Name)
 	if !visible && !s.may(who, auth.Create, aTopic(t.Name)) && !s.may(who, auth.Create, auth.TheCluster()) {
 		return s.need(who, auth.DescribeConfigs, aTopic(t.Name))
 	}
@@ -196,7 +166,7 @@ func (s *Server) DescribeTopic(
 	if err != nil {
 		return nil, err
 	}
-	return gen.DescribeTopic200JSONResponse(s.described(identityOf(ctx), t)), nil
+	return gen.DescribeTopic200JSONResponse(s.describedTopicJSON(identityOf(ctx), t)), nil
 }
 
 // AlterTopic implements PATCH /v1/topics/{topic}.
@@ -210,7 +180,7 @@ func (s *Server) AlterTopic(
 	if err != nil {
 		return nil, err
 	}
-	return gen.AlterTopic200JSONResponse(s.described(identityOf(ctx), t)), nil
+	return gen.AlterTopic200JSONResponse(s.describedTopicJSON(identityOf(ctx), t)), nil
 }
 
 // DeleteTopic implements DELETE /v1/topics/{topic}.
@@ -224,7 +194,7 @@ func (s *Server) DeleteTopic(
 	return gen.DeleteTopic204Response{}, nil
 }
 
-// topicSpec builds a spec from what a body may leave out.
+// topicSpec validates the optional fields of a body and builds a spec from them.
 func topicSpec(name string, partitions, replication *int32, configs *gen.Configs) (server.TopicSpec, error) {
 	spec := server.TopicSpec{Name: name}
 	if partitions != nil {
@@ -249,20 +219,16 @@ func topicSpec(name string, partitions, replication *int32, configs *gen.Configs
 func topicPath(name string) string { return "/v1/topics/" + url.PathEscape(name) }
 
 func topicJSON(t server.Topic) gen.Topic {
-	configs := t.Configs
-	if configs == nil {
-		configs = map[string]string{}
-	}
 	return gen.Topic{
 		Id: [16]byte(t.ID), Name: t.Name, Partitions: t.Partitions,
-		ReplicationFactor: int32(t.ReplicationFactor), Configs: configs,
+		ReplicationFactor: int32(t.ReplicationFactor), Configs: nonNilMap(t.Configs),
 		Internal: t.Internal, CreatedAt: t.CreatedAt.UTC(),
 	}
 }
 
-// described is a topic with the value of every config, or with none if the caller may not see them.
-func (s *Server) described(who *auth.Identity, t server.Topic) gen.Topic {
-	if !s.seesConfigs(who, t.Name) {
+// describedTopicJSON is a topic with the value of every config, or with none if the caller may not see them.
+func (s *Server) describedTopicJSON(who *auth.Identity, t server.Topic) gen.Topic {
+	if !s.maySeeConfigs(who, t.Name) {
 		t.Configs = nil
 		out := topicJSON(t)
 		if s.may(who, auth.Write, aTopic(t.Name)) { // a writer needs these, and can find them out by writing

@@ -50,17 +50,14 @@ func (s *Server) DescribeUser(_ context.Context, req gen.DescribeUserRequestObje
 
 // CreateUser implements PUT /v1/users/{user}.
 func (s *Server) CreateUser(ctx context.Context, req gen.CreateUserRequestObject) (gen.CreateUserResponseObject, error) {
-	var body gen.UserSpec
-	if req.Body != nil {
-		body = *req.Body
-	}
-	made, err := s.security.CreateUser(ctx, identityOf(ctx), security.UserSpec{
+	body := deref(req.Body)
+	generated, err := s.security.CreateUser(ctx, identityOf(ctx), security.UserSpec{
 		Name: req.User, Roles: deref(body.Roles), Password: deref(body.Password), NoPassword: deref(body.NoPassword),
 	})
 	if err != nil {
 		return nil, err
 	}
-	return gen.CreateUser201JSONResponse{Name: req.User, Roles: nonNil(deref(body.Roles)), Password: optional(made)}, nil
+	return gen.CreateUser201JSONResponse{Name: req.User, Roles: nonNil(deref(body.Roles)), Password: optional(generated)}, nil
 }
 
 // AlterUser implements PATCH /v1/users/{user}.
@@ -79,12 +76,9 @@ func (s *Server) DeleteUser(ctx context.Context, req gen.DeleteUserRequestObject
 
 // SetPassword implements PUT /v1/users/{user}/password.
 func (s *Server) SetPassword(ctx context.Context, req gen.SetPasswordRequestObject) (gen.SetPasswordResponseObject, error) {
-	var body gen.PasswordChange
-	if req.Body != nil {
-		body = *req.Body
-	}
-	made, err := s.security.SetPassword(ctx, identityOf(ctx), req.User, security.PasswordSpec{
+	body := deref(req.Body)
+	generated, err := s.security.SetPassword(ctx, identityOf(ctx), req.User, security.PasswordSpec{
 		Old: deref(body.OldPassword), New: deref(body.Password),
 	})
-	return gen.SetPassword200JSONResponse{Password: optional(made)}, err
+	return gen.SetPassword200JSONResponse{Password: optional(generated)}, err
 }

@@ -43,8 +43,8 @@ func isLoopback(host string) bool {
 	return err == nil && ip.Unmap().IsLoopback() || strings.EqualFold(host, "localhost")
 }
 
-// Leader is a problem's leader_url for an address. Tools take a bare host:port for
-// http://, so a client that uses TLS gets the scheme too.
+// Leader returns the leader_url of a problem for an address. Tools read a bare host:port as http://, so a client
+// that uses TLS also gets the scheme.
 func Leader(r *http.Request, addr string) string {
 	if addr == "" || strings.Contains(addr, "://") || !OverTLS(r) {
 		return addr

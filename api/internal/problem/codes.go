@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The codes of problems. Each is a row of Table and a member of
+// The codes of problems. Each is a row of Table and a value of
 // ErrorCode in openapi.yaml; a test compares the three.
 const (
 	CodeBadRequest           = "bad_request"
@@ -108,11 +108,11 @@ const (
 	CodeDiskFull             = "disk_full"
 )
 
+// InternalDetail replaces the text of an internal error, which is not shown to clients.
 const InternalDetail = "Internal error. Search the node's log for this trace_id to find the cause."
 
-// Row is one line of the problem table. retryAfter is the least wait that
-// makes a retry worth while when the error itself has no better hint; every
-// 429 and 503 has one.
+// Row describes a code. RetryAfter is the default for errors that have no better estimate; every 429 and 503 has
+// one.
 type Row struct {
 	Code       string
 	Status     int
@@ -122,9 +122,8 @@ type Row struct {
 	RetryAfter time.Duration
 }
 
-// lookup finds a code's row.
 func lookup(code string) (Row, bool) {
-	for i := range Table { // some seventy rows, on the error path only
+	for i := range Table { // about a hundred rows, on the error path only
 		if Table[i].Code == code {
 			return Table[i], true
 		}
@@ -140,7 +139,7 @@ func temporary(status int, code, title string, after time.Duration) Row {
 	return Row{Code: code, Status: status, Title: title, Retryable: true, Outcome: NotApplied, RetryAfter: after}
 }
 
-// Table is never changed after the program's start.
+// Table has a row for each code. It must not be modified.
 var Table = [...]Row{
 	permanent(400, CodeBadRequest, "The request is malformed"),
 	permanent(400, CodeInvalidJSON, "The body is not valid JSON"),

@@ -8,37 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// Clip bounds what an error message repeats of the client's input.
-func Clip(s string) string {
-	const most = 64
-	if len(s) <= most {
-		return s
-	}
-	end := most
-	for end > most-utf8.UTFMax && !utf8.RuneStart(s[end]) {
-		end--
-	}
-	return s[:end] + "…"
-}
-
-// Quote is clip in quotes, as it was typed but for what can't be seen.
-func Quote(s string) string {
-	b := []byte{'"'}
-	for s = Clip(s); s != ""; {
-		r, n := utf8.DecodeRuneInString(s)
-		if r != utf8.RuneError && unicode.IsPrint(r) {
-			b = append(b, s[:n]...)
-		} else {
-			escaped := strconv.Quote(s[:n])
-			b = append(b, escaped[1:len(escaped)-1]...)
-		}
-		s = s[n:]
-	}
-	return string(append(b, '"'))
-}
-
-// Error is an error that the HTTP API itself finds: bad input above all. Code
-// is a row of the problem table.
+// Error is an error that the HTTP API itself detects, such as invalid input. Code must be in Table.
 type Error struct {
 	Code       string
 	Detail     string
@@ -48,19 +18,18 @@ type Error struct {
 	Cause      error         // logged, never shown
 }
 
-// Error is the code and the detail that the client reads.
+// Error implements error.
 func (e *Error) Error() string { return e.Code + ": " + e.Detail }
 
-// Unwrap gives the cause to errors.Is.
+// Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// New makes an error of any code that needs no further members; the
-// status comes from the table.
+// New returns an error with a code and a formatted detail.
 func New(code, format string, args ...any) *Error {
 	return &Error{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
-// InvalidField is the error for a wrong member of a JSON body.
+// InvalidField returns the error for a field of a JSON body.
 func InvalidField(field, format string, args ...any) *Error {
 	return &Error{
 		Code: CodeInvalidField, Detail: field + ": " + fmt.Sprintf(format, args...),
@@ -68,7 +37,7 @@ func InvalidField(field, format string, args ...any) *Error {
 	}
 }
 
-// InvalidParameter is the error for a wrong query, path or header parameter.
+// InvalidParameter returns the error for a query, path or header parameter.
 func InvalidParameter(name, format string, args ...any) *Error {
 	return &Error{
 		Code: CodeInvalidParameter, Detail: name + ": " + fmt.Sprintf(format, args...),
@@ -76,6 +45,7 @@ func InvalidParameter(name, format string, args ...any) *Error {
 	}
 }
 
+// RecordTooLarge returns the error for an exceeded record limit. format takes have and limit; field may be empty.
 func RecordTooLarge(field, format string, have, limit int) error {
 	e := New(CodeRecordTooLarge, format, have, limit)
 	if field != "" {
@@ -86,10 +56,10 @@ func RecordTooLarge(field, format string, have, limit int) error {
 	return e
 }
 
-// InField puts a member's name, or an index, before the place that an error
-// names.
+// InField prepends a field name, or an index such as "[3]", to the field path of an *Error. It returns other
+// errors unchanged.
 func InField(err error, name string) error {
-	e, ok := err.(*Error) // the scanner's own, never wrapped
+	e, ok := err.(*Error) // parsers do not wrap their errors
 	if !ok || name == "" {
 		return err
 	}
@@ -112,12 +82,13 @@ func InField(err error, name string) error {
 	return &out
 }
 
+// UnknownPartition returns the error for partition p of a topic that has only count partitions.
 func UnknownPartition(topic string, p, count int32) error {
 	return New(CodeUnknownPartition, "topic %s has no partition %d: it has %d, numbered from 0", topic, p, count)
 }
 
-// CorruptLog is the error of a stored batch that can't be decoded: the codec's
-// error means the log's corruption here, not the client's.
+// CorruptLog wraps the error, if any, of decoding a stored batch. The same error from a client's batch would blame
+// the client.
 func CorruptLog(err error) error {
 	if err == nil {
 		return nil
@@ -126,4 +97,33 @@ func CorruptLog(err error) error {
 		Code: CodeCorruptLog, Cause: err,
 		Detail: "the record batch at this offset cannot be decoded; search the node's log for this trace_id",
 	}
+}
+
+// Clip shortens client input for an error message.
+func Clip(s string) string {
+	const most = 64
+	if len(s) <= most {
+		return s
+	}
+	end := most
+	for end > most-utf8.UTFMax && !utf8.RuneStart(s[end]) {
+		end--
+	}
+	return s[:end] + "…"
+}
+
+// Quote is Clip in double quotes. Only unprintable characters are escaped.
+func Quote(s string) string {
+	b := []byte{'"'}
+	for s = Clip(s); s != ""; {
+		r, n := utf8.DecodeRuneInString(s)
+		if r != utf8.RuneError && unicode.IsPrint(r) {
+			b = append(b, s[:n]...)
+		} else {
+			escaped := strconv.Quote(s[:n])
+			b = append(b, escaped[1:len(escaped)-1]...)
+		}
+		s = s[n:]
+	}
+	return string(append(b, '"'))
 }

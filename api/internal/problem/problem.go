@@ -1,4 +1,8 @@
 // Package problem turns errors into the error responses of the HTTP API (RFC 9457).
+//
+// Table gives each code its status, title, retryability and outcome. A handler creates an *Error for invalid
+// input, and returns errors of the packages below unchanged: the sentinels table maps them to codes. Write
+// sends any error as a response, and AppendJSON embeds one in a stream or a 207 response.
 package problem
 
 import (
@@ -16,8 +20,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// Outcome says whether a failed request changed anything. A client that reads
-// only this member knows whether a blind retry can duplicate a record.
+// Outcome says whether a failed request changed anything, and so whether a plain retry can duplicate a record.
 type Outcome string
 
 const (
@@ -28,13 +31,12 @@ const (
 	Unknown Outcome = "unknown"
 )
 
-// problemType is the base of each problem's type URI: a JSON pointer into the
-// served description, where the code's meaning is written.
+// problemType is the base of each problem's type URI: a JSON pointer to the code's meaning in the OpenAPI
+// document.
 const problemType = "/openapi.json#/components/x-problems/"
 
-// Problem is the body of every error answer (RFC 9457,
-// application/problem+json), of error items of a 207 answer and of the error
-// events of streams.
+// Problem is the body of every error response (application/problem+json), of the failed items of a 207 response
+// and of the error events of streams.
 type Problem struct {
 	Type      string  `json:"type"`
 	Title     string  `json:"title"`
@@ -47,16 +49,15 @@ type Problem struct {
 	Members
 }
 
-// Members are the problem members that only some codes carry.
+// Members are the fields of a Problem that only some codes have.
 type Members struct {
-	// Field names the member of the JSON body that is wrong, dotted and
-	// indexed as in records[3].key.
+	// Field is the path of the invalid field of a JSON body, such as records[3].key.
 	Field string `json:"field,omitempty"`
-	// Line is the line of the body that is wrong, from 1.
+	// Line is the invalid line of the body, from 1.
 	Line int64 `json:"line,omitempty"`
-	// Index is the record of a transaction that is wrong, from 0.
+	// Index is the invalid record of a transaction, from 0.
 	Index *int64 `json:"index,omitempty"`
-	// Parameter names the query, path or header parameter that is wrong.
+	// Parameter names the invalid query, path or header parameter.
 	Parameter string `json:"parameter,omitempty"`
 	// CurrentOffset is the offset that a precondition was compared with: the
 	// next offset of the partition (offset_conflict) or the key's last one.
@@ -65,7 +66,7 @@ type Members struct {
 	LogStartOffset *int64 `json:"log_start_offset,omitempty"`
 	// HighWatermark is the next offset that can be read once written.
 	HighWatermark *int64 `json:"high_watermark,omitempty"`
-	// ExpectedSeq is the sequence number that the partition would take next.
+	// ExpectedSeq is the sequence number that the partition expects next.
 	ExpectedSeq *int64 `json:"expected_seq,omitempty"`
 	// Leader is the node that leads the partition and LeaderURL its address.
 	Leader    *int32 `json:"leader,omitempty"`
@@ -76,8 +77,8 @@ type Members struct {
 	RetryAfterMs *int64 `json:"retry_after_ms,omitempty"`
 }
 
-// From turns any error into the problem that describes it. Errors that no
-// row covers are "internal": their text stays out of the answer.
+// From returns the problem that describes err, and its Retry-After. An error without a code is "internal", and its
+// text is not shown.
 func From(err error) (Problem, time.Duration) {
 	var e *Error
 	if !errors.As(err, &e) {
@@ -106,8 +107,8 @@ func From(err error) (Problem, time.Duration) {
 	return p, after
 }
 
-// Report is From with the trace id of the request that failed, for
-// problems that are written into a stream or a 207 answer.
+// Report returns the problem for an error within a stream or a 207 response, with the request's trace id, and
+// audits it if it is a denial.
 func Report(w http.ResponseWriter, r *http.Request, err error) Problem {
 	middleware.ReportError(w, r, err)
 	p, _ := From(err)
@@ -115,12 +116,10 @@ func Report(w http.ResponseWriter, r *http.Request, err error) Problem {
 	return p
 }
 
-// Write answers the request with the problem that describes err. It is
-// the only way out for errors: it notes err for the access log and the span,
-// which is why a handler that calls it must not log err too. Nothing may have
-// been written before.
+// Write responds with the problem that describes err. Every error response goes through it. It records err for the
+// access log and the span, so the caller must not log it. Nothing may have been written to w before.
 func Write(w http.ResponseWriter, r *http.Request, err error) {
-	p, after := ForRequest(r, err)
+	p, after := forRequest(r, err)
 	p.Detail += limitFlag(&p, r)
 	p.TraceID = middleware.TraceID(w, r)
 	middleware.NoteError(w, err)
@@ -148,28 +147,27 @@ func Write(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Method == http.MethodHead {
 		return
 	}
-	_, _ = w.Write(append(p.JSON(), '\n')) // a client that left has no use for the error
+	_, _ = w.Write(append(p.JSON(), '\n')) // fails only if the client has disconnected
 }
 
-// JSON is the problem in one line. People read it: < and & stay as they are.
+// JSON encodes the problem in one line. It does not escape < and &, because people read it.
 func (p *Problem) JSON() []byte {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
-	if err := enc.Encode(p); err != nil { // every member is a number, a bool or a string
+	if err := enc.Encode(p); err != nil { // every field is a number, a bool or a string
 		panic("api: problem can't be marshalled: " + err.Error())
 	}
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }
 
-// limitFlag names the flag that sets the limit of a body, if one does and the
-// problem does not tell.
+// limitFlag names the flag that sets an exceeded body limit, unless there is none or the detail already names it.
 func limitFlag(p *Problem, r *http.Request) string {
 	if p.Code != CodeBodyTooLarge && p.Code != CodeDecompressedTooLarge || strings.Contains(p.Detail, "--") {
 		return ""
 	}
 	switch path := r.URL.Path; {
-	case p.Members.Limit == nil: // the ratio was passed
+	case p.Members.Limit == nil: // the compression ratio was exceeded
 		return ""
 	case strings.HasSuffix(path, "/records"), strings.Contains(path, "/keys/"):
 		return "; the node's --max-record-bytes sets this limit"
@@ -179,21 +177,28 @@ func limitFlag(p *Problem, r *http.Request) string {
 	return ""
 }
 
+// OutcomeOf reports whether the operation that failed with err may have been applied.
 func OutcomeOf(err error) Outcome {
-	prob, _ := From(err)
-	return prob.Outcome
+	p, _ := From(err)
+	return p.Outcome
 }
 
-// AppendJSON appends a problem as JSON.
+// CodeOf returns the code of the problem that describes err.
+func CodeOf(err error) string {
+	p, _ := From(err)
+	return p.Code
+}
+
+// AppendJSON appends the result of Report as JSON.
 func AppendJSON(dst []byte, w http.ResponseWriter, r *http.Request, err error) []byte {
 	p := Report(w, r, err)
 	return append(dst, p.JSON()...)
 }
 
-// ForRequest is From for a whole request. Once a write has started, the
+// forRequest is From for a whole request. Once a write has started, the
 // outcome is unknown whatever the last error says. A temporary error then becomes
 // outcome_unknown; a permanent one keeps its code, because a retry would not help.
-func ForRequest(r *http.Request, err error) (Problem, time.Duration) {
+func forRequest(r *http.Request, err error) (Problem, time.Duration) {
 	p, after := From(err)
 	p.LeaderURL = nodeurl.Leader(r, p.LeaderURL)
 	switch {

@@ -245,3 +245,13 @@ func TestQuoted(t *testing.T) {
 		}
 	}
 }
+
+func TestProblemKeepsTLS(t *testing.T) {
+	t.Parallel()
+	for url, want := range map[string]string{"http://n1/": "n2:8080", "https://n1/": "https://n2:8080"} {
+		p, _ := forRequest(httptest.NewRequest("POST", url, nil), &server.NotLeaderError{Leader: 2, Addr: "n2:8080"})
+		if p.LeaderURL != want {
+			t.Errorf("%s: leader_url is %q, want %q", url, p.LeaderURL, want)
+		}
+	}
+}

@@ -21,16 +21,15 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// mapping sends a sentinel of the packages below to its problem code.
+// mapping assigns a problem code to a sentinel error.
 type mapping struct {
 	sentinel error
 	code     string
 }
 
-// sentinels covers every exported Err… of the packages that the API stands on;
-// a test parses their sources and fails when one is missing here. The first
-// match wins, so a specific sentinel stands before the one it wraps, and an
-// unknown outcome before the reason for it.
+// sentinels covers every exported Err… of the packages that the API calls; a test parses their sources and fails
+// if one is missing. The first match wins, so a specific sentinel comes before the one that it wraps, and an
+// unknown outcome before its cause.
 var sentinels = [...]mapping{
 	{partition.ErrOutcomeUnknown, CodeOutcomeUnknown},
 	{raft.ErrOutcomeUnknown, CodeOutcomeUnknown},
@@ -231,7 +230,7 @@ func Translate(err error) *Error {
 	return &Error{Code: CodeInternal, Detail: InternalDetail, Cause: err}
 }
 
-// fillMembers copies what typed errors know into the problem's members.
+// fillMembers copies the fields of typed errors into e.
 func fillMembers(e *Error, err error) {
 	var (
 		trimmed   *server.OffsetTrimmedError
@@ -241,6 +240,10 @@ func fillMembers(e *Error, err error) {
 		inflated  *middleware.DecompressedTooLargeError
 		bytes     *middleware.TooManyBytesError
 		throttled *server.ThrottledError
+		conflict  *partition.OffsetConflictError
+		key       *partition.KeyPreconditionError
+		gap       *partition.SequenceGapError
+		follower  *partition.NotLeaderError
 	)
 	switch {
 	case errors.As(err, &trimmed):
@@ -257,30 +260,15 @@ func fillMembers(e *Error, err error) {
 		e.Members.Limit = &inflated.Limit
 	case errors.As(err, &bytes):
 		e.Members.Limit, e.RetryAfter = &bytes.Limit, bytes.RetryAfter
-	default:
-		fillPartition(e, err)
-	}
-}
-
-// fillPartition is fillMembers for the partition's own errors.
-func fillPartition(e *Error, err error) {
-	var (
-		conflict  *partition.OffsetConflictError
-		key       *partition.KeyPreconditionError
-		gap       *partition.SequenceGapError
-		notLeader *partition.NotLeaderError
-	)
-	switch {
 	case errors.As(err, &conflict):
 		e.Members.CurrentOffset = &conflict.Current
 	case errors.As(err, &key) && key.Current != partition.NoOffset:
 		e.Members.CurrentOffset = &key.Current
 	case errors.As(err, &gap):
-		expected := int64(gap.Expected)
-		e.Members.ExpectedSeq = &expected
-	case errors.As(err, &notLeader) && notLeader.Leader == 0:
+		e.Members.ExpectedSeq = new(int64(gap.Expected))
+	case errors.As(err, &follower) && follower.Leader == 0:
 		e.Code = CodeNoLeader
-	case errors.As(err, &notLeader):
-		e.Members.Leader = &notLeader.Leader
+	case errors.As(err, &follower):
+		e.Members.Leader = &follower.Leader
 	}
 }

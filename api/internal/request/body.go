@@ -12,8 +12,8 @@ import (
 	"github.com/chroniklog/chronik/api/middleware"
 )
 
-// BodyError says what a failed read of the request's body means to the
-// client. Every handler passes the error of reading r.Body through it.
+// BodyError converts an error of reading a request body into a problem. Handlers pass every error of r.Body
+// through it.
 func BodyError(err error) error {
 	var (
 		tooLarge *http.MaxBytesError
@@ -23,11 +23,7 @@ func BodyError(err error) error {
 	case err == nil:
 		return nil
 	case errors.As(err, &tooLarge):
-		limit := tooLarge.Limit
-		return &problem.Error{
-			Code: problem.CodeBodyTooLarge, Detail: "the body exceeds this operation's size limit",
-			Members: problem.Members{Limit: &limit}, Cause: err,
-		}
+		return bodyTooLarge(tooLarge.Limit, err)
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return &problem.Error{Code: problem.CodeTruncatedBody, Detail: "the body is shorter than its declared length", Cause: err}
 	case errors.As(err, &timeout) && timeout.Timeout():
@@ -52,17 +48,16 @@ func malformedChunks(err error) bool {
 		strings.Contains(err.Error(), "chunk") || strings.Contains(err.Error(), "trailer")
 }
 
-// ReadBody appends the request's body to dst. limit is the handler's own bound
-// on it, whatever the route's admission allows.
+// ReadBody appends the request's body to dst. limit applies in addition to the route's limit.
 func ReadBody(w http.ResponseWriter, r *http.Request, dst []byte, limit int64) ([]byte, error) {
 	if r.ContentLength == 0 || r.Body == nil {
 		return dst, nil
 	}
 	if r.ContentLength > limit {
-		return dst, bodyTooLarge(limit)
+		return dst, bodyTooLarge(limit, nil)
 	}
 	if n := int(r.ContentLength); n > 0 && cap(dst)-len(dst) < n+1 {
-		dst = append(make([]byte, 0, len(dst)+n+1), dst...) // +1: room to see the end
+		dst = append(make([]byte, 0, len(dst)+n+1), dst...) // +1: room for the read that returns EOF
 	}
 	start := len(dst)
 	for {
@@ -72,7 +67,7 @@ func ReadBody(w http.ResponseWriter, r *http.Request, dst []byte, limit int64) (
 		n, err := r.Body.Read(dst[len(dst):cap(dst)])
 		dst = dst[:len(dst)+n]
 		if int64(len(dst)-start) > limit {
-			return dst, bodyTooLarge(limit)
+			return dst, bodyTooLarge(limit, nil)
 		}
 		switch {
 		case err == io.EOF: // io.Reader's contract
@@ -80,26 +75,27 @@ func ReadBody(w http.ResponseWriter, r *http.Request, dst []byte, limit int64) (
 		case err != nil:
 			return dst, BodyError(err)
 		case int64(len(dst)-start) == r.ContentLength:
-			return dst, nil // the server has what it announced
-		case n > 0 && r.ContentLength > 0: // else the middleware does
+			return dst, nil // the declared length has arrived
+		case n > 0 && r.ContentLength > 0: // the middleware extends the deadline of other bodies
 			middleware.Progress(w)
 		}
 	}
 }
 
-func bodyTooLarge(limit int64) error {
+func bodyTooLarge(limit int64, cause error) error {
 	return &problem.Error{
 		Code: problem.CodeBodyTooLarge, Detail: "the body exceeds this operation's size limit",
-		Members: problem.Members{Limit: &limit},
+		Members: problem.Members{Limit: &limit}, Cause: cause,
 	}
 }
 
-// BodyType is the media type of the request's body, in lower case.
+// BodyType returns the media type of the request's body, in lower case.
 func BodyType(r *http.Request) string {
 	v, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
 	return strings.ToLower(strings.TrimSpace(v))
 }
 
+// UnsupportedType returns the error for a body whose media type is not one of types.
 func UnsupportedType(r *http.Request, types ...string) *problem.Error {
 	have := "no Content-Type"
 	if v := r.Header.Get("Content-Type"); v != "" {

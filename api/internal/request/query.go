@@ -9,28 +9,26 @@ import (
 	"github.com/chroniklog/chronik/api/internal/suggest"
 )
 
-// Params takes the query parameters of one operation.
+// Params receives the query parameters of one operation.
 type Params interface {
 	// Names lists the parameters that the operation knows, at most 32.
 	Names() []string
-	// Set takes a parameter's decoded value. Each comes at most once.
+	// Set receives a parameter's decoded value, at most once for each name.
 	Set(name, value string) error
 }
 
 // HeaderParam is the only query parameter that may be repeated.
 const HeaderParam = "header"
 
-// HeaderParams is a sink that takes the only repeatable parameter, header.
+// HeaderParams is implemented by Params that accept HeaderParam.
 type HeaderParams interface{ AddHeader(value string) error }
 
-// Hinter is a sink that knows what else a parameter may have been meant
-// for; empty: nothing.
+// Hinter is implemented by Params that can explain an unknown parameter. Hint returns "" if it has no explanation.
 type Hinter interface{ Hint(name string) string }
 
-// ParseQuery hands each parameter of a raw query to sink. It refuses unknown
-// parameters, repeated ones and bad percent-encoding. An empty query, the most
-// frequent one, costs nothing: no url.Values is ever made.
-func ParseQuery(raw string, sink Params) error {
+// ParseQuery passes each parameter of a raw query to params. It rejects unknown and repeated parameters and
+// invalid percent-encoding. It builds no url.Values, so an empty query, the most frequent one, costs nothing.
+func ParseQuery(raw string, params Params) error {
 	var seen uint32
 	for raw != "" {
 		var pair string
@@ -43,12 +41,12 @@ func ParseQuery(raw string, sink Params) error {
 		if err != nil {
 			return problem.New(problem.CodeInvalidParameter, "the query has invalid percent-encoding: %s", problem.Quote(pair))
 		}
-		known := sink.Names()
+		known := params.Names()
 		i := slices.Index(known, name)
 		if i < 0 {
-			return unknownParameter(name, sink)
+			return unknownParameter(name, params)
 		}
-		headers, repeatable := sink.(HeaderParams)
+		headers, repeatable := params.(HeaderParams)
 		repeatable = repeatable && name == HeaderParam
 		if seen&(1<<i) != 0 && !repeatable {
 			return problem.InvalidParameter(name, "is given twice")
@@ -60,7 +58,7 @@ func ParseQuery(raw string, sink Params) error {
 		if repeatable {
 			err = headers.AddHeader(value)
 		} else {
-			err = sink.Set(name, value)
+			err = params.Set(name, value)
 		}
 		if err != nil {
 			return err
@@ -69,7 +67,7 @@ func ParseQuery(raw string, sink Params) error {
 	return nil
 }
 
-// unescapeQuery is url.QueryUnescape, free where nothing is escaped.
+// unescapeQuery is url.QueryUnescape with a fast path for text without escapes.
 func unescapeQuery(s string) (string, error) {
 	if strings.IndexByte(s, '%') < 0 && strings.IndexByte(s, '+') < 0 {
 		return s, nil
@@ -77,9 +75,9 @@ func unescapeQuery(s string) (string, error) {
 	return url.QueryUnescape(s)
 }
 
-func unknownParameter(name string, sink Params) error {
-	known, hint := sink.Names(), ""
-	if h, ok := sink.(Hinter); ok {
+func unknownParameter(name string, params Params) error {
+	known, hint := params.Names(), ""
+	if h, ok := params.(Hinter); ok {
 		hint = h.Hint(name)
 	}
 	detail := problem.Clip(name) + ": unknown query parameter"
@@ -94,14 +92,14 @@ func unknownParameter(name string, sink Params) error {
 	return &problem.Error{Code: problem.CodeUnknownParameter, Detail: detail, Members: problem.Members{Parameter: problem.Clip(name)}}
 }
 
-// NoParams is the sink of an operation without query parameters.
+// NoParams is the Params of an operation without query parameters.
 type NoParams struct{}
 
 func (NoParams) Names() []string { return nil }
 
 func (NoParams) Set(string, string) error { return nil }
 
-// KnownParams is a sink that only has ParseQuery check the names.
+// KnownParams is a Params that checks the names and discards the values.
 type KnownParams []string
 
 func (k KnownParams) Names() []string { return k }

@@ -18,11 +18,11 @@ import (
 	"github.com/chroniklog/chronik/server/when"
 )
 
-// PathParam is a path parameter, decoded: chi routes on the escaped path when
-// it differs, so that %2F stays inside one segment, and hands that form out.
+// PathParam returns a decoded path parameter. If the path has escapes such as %2F, chi routes on the escaped path,
+// so that they stay within one segment, and returns that form.
 func PathParam(r *http.Request, name string) (string, error) {
 	rctx := chi.RouteContext(r.Context())
-	if rctx == nil { // shortcut has routed
+	if rctx == nil { // a single-record write, which bypasses chi
 		topic, _ := ProducePath(r.URL.Path)
 		return topic, nil
 	}
@@ -37,11 +37,10 @@ func PathParam(r *http.Request, name string) (string, error) {
 	return d, nil
 }
 
-// PathTopic is the {topic} of the path. Whether such a topic can exist is the
-// broker's to say.
+// PathTopic returns the {topic} of the path. The broker validates the name.
 func PathTopic(r *http.Request) (string, error) { return PathParam(r, "topic") }
 
-// PathPartition is the {partition} of the path.
+// PathPartition returns the {partition} of the path.
 func PathPartition(r *http.Request) (int32, error) {
 	v, err := PathParam(r, "partition")
 	if err != nil {
@@ -61,8 +60,8 @@ func ParseOffset(name, v string) (int64, error) {
 	return ParseDigits(name, v, server.MaxOffset)
 }
 
-// ParseTime reads a time: a number as it was sent, see when.Millis, or a text,
-// which is exact.
+// ParseTime parses a number, which it returns unchanged (see when.Millis), or a textual time, which it returns in
+// Unix milliseconds with exact set.
 func ParseTime(name, v string, now func() time.Time) (t int64, exact bool, err error) {
 	if t, err := ParseOffset(name, v); err == nil {
 		return t, false, nil
@@ -104,8 +103,7 @@ func ParseBool(name, v string) (bool, error) {
 	return false, problem.InvalidParameter(name, "expected true or false, got %s", problem.Quote(v))
 }
 
-// ParseWait reads a time to wait: seconds ("2.5") or a Go duration ("500ms"),
-// from 0 to limit.
+// ParseWait parses a duration from 0 to limit: seconds ("2.5") or a Go duration ("500ms").
 func ParseWait(name, v string, limit time.Duration) (time.Duration, error) {
 	seconds, err := strconv.ParseFloat(v, 64)
 	if err == nil && seconds >= 0 && seconds <= limit.Seconds() {
@@ -117,7 +115,7 @@ func ParseWait(name, v string, limit time.Duration) (time.Duration, error) {
 	return 0, problem.InvalidParameter(name, "expected seconds or a duration from 0 to %s, got %s", limit, problem.Quote(v))
 }
 
-// ProducePath is the topic of a path that producePattern matches.
+// ProducePath returns the topic of a path of the form /v1/topics/{topic}/records.
 func ProducePath(path string) (topic string, ok bool) {
 	const prefix, suffix = "/v1/topics/", "/records"
 	if len(path) <= len(prefix)+len(suffix) || path[:len(prefix)] != prefix ||
@@ -128,11 +126,12 @@ func ProducePath(path string) (topic string, ok bool) {
 	return topic, strings.IndexByte(topic, '/') < 0
 }
 
-func IsPlainText(s string, most int) bool {
-	return s != "" && len(s) <= most && utf8.ValidString(s) && strings.IndexFunc(s, unicode.IsControl) < 0
+// IsPlainText reports whether s is 1 to maxBytes bytes of UTF-8 without control characters.
+func IsPlainText(s string, maxBytes int) bool {
+	return s != "" && len(s) <= maxBytes && utf8.ValidString(s) && strings.IndexFunc(s, unicode.IsControl) < 0
 }
 
-// Prefers looks for a preference among those of the request.
+// Prefers reports whether the Prefer header (RFC 7240) has a preference, given as "name" or "name=value".
 func Prefers(r *http.Request, wanted string) bool {
 	for _, line := range r.Header["Prefer"] {
 		for part := range strings.SplitSeq(line, ",") {
@@ -149,8 +148,7 @@ func Prefers(r *http.Request, wanted string) bool {
 	return false
 }
 
-// MatchesETag tells whether If-None-Match lines hold a tag. The comparison is the
-// weak one (RFC 9110, 13.1.2).
+// MatchesETag reports whether If-None-Match lines match a tag, by weak comparison (RFC 9110, 13.1.2).
 func MatchesETag(lines []string, tag string) bool {
 	for _, line := range lines {
 		for part := range strings.SplitSeq(line, ",") {

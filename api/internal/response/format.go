@@ -7,9 +7,10 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 )
 
-// Format is the form of an answer with records.
+// Format is the encoding of a response with records.
 type Format uint8
 
+// The formats.
 const (
 	JSON        Format = iota // one page
 	NDJSON                    // one record per line
@@ -19,6 +20,7 @@ const (
 	Messages                  // server-sent events, one for each record
 )
 
+// Media types.
 const (
 	TypeJSON        = "application/json"
 	TypeNDJSON      = "application/x-ndjson"
@@ -37,13 +39,14 @@ var formatNames = [...]string{"json", "ndjson", "sse", "recordbatch", "value", "
 // mediaTypes are the Content-Types of the formats.
 var mediaTypes = [...]string{TypeJSON, TypeNDJSON, typeSSEUTF8, TypeRecordBatch, TypeOctetStream, typeSSEUTF8}
 
+// String returns the format's value of the query parameter format.
 func (f Format) String() string    { return formatNames[f] }
 func (f Format) mediaType() string { return mediaTypes[f] }
 
-// IsEventStream tells whether the answer is an event stream.
+// IsEventStream reports whether the format uses server-sent events.
 func (f Format) IsEventStream() bool { return f == SSE || f == Messages }
 
-// ETagSuffix marks the ETag of a format, since one URL has several.
+// ETagSuffix distinguishes the ETags of the formats of one URL.
 func (f Format) ETagSuffix() string {
 	if f == JSON {
 		return ""
@@ -51,6 +54,7 @@ func (f Format) ETagSuffix() string {
 	return "." + f.String()
 }
 
+// ParseFormat parses the query parameter format.
 func ParseFormat(v string) (Format, error) {
 	for i, name := range formatNames {
 		if v == name {
@@ -60,8 +64,7 @@ func ParseFormat(v string) (Format, error) {
 	return 0, problem.InvalidParameter("format", "expected one of %s, got %s", strings.Join(formatNames[:], ", "), problem.Quote(v))
 }
 
-// accepted are the media types that Accept is matched with, the preferred
-// first: on equal weight the earlier wins.
+// accepted are the media types that Accept is matched against. On equal weight the earlier one wins.
 var accepted = [...]struct {
 	name string
 	Format
@@ -78,7 +81,7 @@ var accepted = [...]struct {
 // Negotiate picks the format that the Accept lines of a request prefer
 // (RFC 9110, 12.5.1): the most specific range that matches a type gives its
 // weight, and the type of the highest weight wins. Values without a "/" are
-// ignored, as is a request without any range: JSON.
+// ignored. A request without any range gets JSON.
 func Negotiate(lines []string) (Format, error) {
 	if len(lines) == 0 || len(lines) == 1 && (lines[0] == "*/*" || lines[0] == TypeJSON) {
 		return JSON, nil
@@ -96,7 +99,7 @@ func Negotiate(lines []string) (Format, error) {
 				}
 			}
 		}
-		// */* alone must not choose a form that only programs can read.
+		// */* alone must not choose a format that only programs can read.
 		if q > bestQ && (specific > 0 || a.Format == JSON) {
 			best, bestQ = a.Format, q
 		}
@@ -108,7 +111,7 @@ func Negotiate(lines []string) (Format, error) {
 	return best, nil
 }
 
-// matchRange tells how specifically a range names a media type; -1: not.
+// matchRange returns how specifically a media range matches a type, or -1 if it does not.
 func matchRange(r, name string) int {
 	switch {
 	case r == name:

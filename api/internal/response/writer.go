@@ -11,10 +11,9 @@ import (
 	"github.com/chroniklog/chronik/api/internal/bufpool"
 )
 
-// Writer gathers an answer of any length in a pooled buffer and writes it
-// piece by piece, each under a deadline, so that a client that does not read
-// holds a bounded buffer for a bounded time. An answer that fits one piece is
-// sent with its length.
+// Writer collects a response body of any length in a pooled buffer and writes it in chunks, each with a deadline.
+// A client that does not read therefore holds limited memory for a limited time. A body that fits one chunk is
+// sent with a Content-Length.
 type Writer struct {
 	now       func() time.Time
 	timeout   time.Duration // of each write
@@ -22,10 +21,10 @@ type Writer struct {
 	Ctrl      *http.ResponseController
 	Buf       *bufpool.Buffer
 	Format    Format
-	Status    int // of the answer
+	Status    int
 	Started   bool
 	Err       error         // of the first write that failed; later ones do nothing
-	LastWrite time.Duration // that the last write took
+	LastWrite time.Duration // how long the last write and flush took
 }
 
 // NewWriter returns a Writer of a 200 response in format f. Each write may take up to timeout.
@@ -33,83 +32,81 @@ func NewWriter(w http.ResponseWriter, f Format, timeout time.Duration, now func(
 	return &Writer{now: now, timeout: timeout, W: w, Ctrl: http.NewResponseController(w), Buf: bufpool.Get(), Format: f, Status: http.StatusOK}
 }
 
-// Release gives the buffer back.
-func (a *Writer) Release() {
-	if a.Buf != nil {
-		bufpool.Put(a.Buf)
-		a.Buf = nil
+// Release returns the buffer to its pool.
+func (w *Writer) Release() {
+	if w.Buf != nil {
+		bufpool.Put(w.Buf)
+		w.Buf = nil
 	}
 }
 
 // Start sends the headers, once.
-func (a *Writer) Start() {
-	if a.Started {
+func (w *Writer) Start() {
+	if w.Started {
 		return
 	}
-	a.Started = true
-	a.W.Header()["Content-Type"] = []string{a.Format.mediaType()}
-	a.W.WriteHeader(a.Status)
+	w.Started = true
+	w.W.Header()["Content-Type"] = []string{w.Format.mediaType()}
+	w.W.WriteHeader(w.Status)
 }
 
-// Drain sends what was gathered.
-func (a *Writer) Drain() {
-	a.Start()
-	a.Send(a.Buf.B)
-	a.Buf.B = a.Buf.B[:0]
+// Drain writes the buffer and empties it.
+func (w *Writer) Drain() {
+	w.Start()
+	w.Send(w.Buf.B)
+	w.Buf.B = w.Buf.B[:0]
 }
 
-// Send sends b, which may be large, without gathering it.
-func (a *Writer) Send(b []byte) {
-	if len(b) == 0 || a.Err != nil {
+// Send writes b directly, without copying it into the buffer.
+func (w *Writer) Send(b []byte) {
+	if len(b) == 0 || w.Err != nil {
 		return
 	}
-	start := a.now()
-	a.Deadline()
-	_, a.Err = a.W.Write(b)
-	a.LastWrite = a.now().Sub(start)
+	start := w.now()
+	w.Deadline()
+	_, w.Err = w.W.Write(b)
+	w.LastWrite = w.now().Sub(start)
 }
 
-// Flush makes the client see what was written.
-func (a *Writer) Flush() {
-	if a.Err != nil {
+// Flush sends what was written to the client.
+func (w *Writer) Flush() {
+	if w.Err != nil {
 		return
 	}
-	start := a.now()
-	a.Deadline()
-	if err := a.Ctrl.Flush(); !errors.Is(err, http.ErrNotSupported) {
-		a.Err = err
+	start := w.now()
+	w.Deadline()
+	if err := w.Ctrl.Flush(); !errors.Is(err, http.ErrNotSupported) {
+		w.Err = err
 	}
-	a.LastWrite += a.now().Sub(start)
+	w.LastWrite += w.now().Sub(start)
 }
 
-// Deadline bounds the next write. The server takes it away after the request.
-func (a *Writer) Deadline() {
-	// Fails on writers without deadlines, which are tests' recorders.
-	_ = a.Ctrl.SetWriteDeadline(time.Now().Add(a.timeout))
+// Deadline sets the deadline of the next write. The server clears it after the request.
+func (w *Writer) Deadline() {
+	// Fails on writers without deadlines, such as the recorders of tests.
+	_ = w.Ctrl.SetWriteDeadline(time.Now().Add(w.timeout))
 }
 
-// ClearDeadline takes the deadline away until the next write: HTTP/2 ends a request whose
-// deadline passes, also while nothing is written.
-func (a *Writer) ClearDeadline() { _ = a.Ctrl.SetWriteDeadline(time.Time{}) }
+// ClearDeadline removes the deadline until the next write. HTTP/2 resets a stream whose deadline passes, even if
+// no write is in progress.
+func (w *Writer) ClearDeadline() { _ = w.Ctrl.SetWriteDeadline(time.Time{}) }
 
-// Finish writes what is left; a whole answer gets its length.
-func (a *Writer) Finish() {
-	if !a.Started {
-		a.W.Header()["Content-Length"] = []string{strconv.Itoa(len(a.Buf.B))}
+// Finish writes the rest of the buffer, with a Content-Length if that is the whole body.
+func (w *Writer) Finish() {
+	if !w.Started {
+		w.W.Header()["Content-Length"] = []string{strconv.Itoa(len(w.Buf.B))}
 	}
-	a.Drain()
+	w.Drain()
 }
 
-// FlushSize is the size at which what was gathered of an answer is written:
-// large enough that the system call and the chunk's frame cost nothing beside
-// it, small enough to stay in the cache.
+// FlushSize is the buffer size at which callers should call Drain: large enough to amortize the system call and
+// the chunk header, and small enough to stay in the CPU cache.
 const FlushSize = 128 << 10
 
-// jsonType is shared by all answers: net/http reads header values only.
+// jsonType is shared by all responses: net/http does not modify header values.
 var jsonType = slices.Clip([]string{TypeJSON})
 
-// WriteSmall answers with a body that is all there, in one write. An empty
-// location sends no Location.
+// WriteSmall sends a complete JSON body in one write. An empty location sends no Location header.
 func WriteSmall(w http.ResponseWriter, status int, location string, body []byte) {
 	h := w.Header()
 	values := []string{strconv.Itoa(len(body)), location} // one allocation for both
@@ -119,5 +116,5 @@ func WriteSmall(w http.ResponseWriter, status int, location string, body []byte)
 		h["Location"] = values[1:]
 	}
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // a client that left has no use for the error
+	_, _ = w.Write(body) // fails only if the client has disconnected
 }
