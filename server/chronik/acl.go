@@ -262,12 +262,7 @@ Examples:
 }
 
 // Run lists the rules.
-func (c ACLListCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c ACLListCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	var filter client.ACLFilter
 	if c.User != "" {
 		filter.Principal = principal(c.User)

@@ -101,13 +101,10 @@ func run(ctx context.Context, args []string, streams Streams) (code int) {
 			}
 		}
 	}
-	if far, ok := target.(interface{ remote() *Remote }); ok {
-		far.remote().given = givenFlags(kctx)
-	}
 	var unconfirmed unconfirmedNodes
 	kctx.BindTo(client.OnUnconfirmed(ctx, unconfirmed.add), (*context.Context)(nil))
 	kctx.Bind(streams, parser, strange)
-	err = kctx.Run()
+	err = runCommand(kctx, target)
 	if errors.As(err, new(usageError)) {
 		if lines, _ := remedy(parser.Model.Node, args); len(lines) > 0 {
 			err = fmt.Errorf("%w\n%s", err, strings.Join(lines, "\n"))
@@ -121,6 +118,30 @@ func run(ctx context.Context, args []string, streams Streams) (code int) {
 		}
 	}
 	return code
+}
+
+// runCommand calls the Run method of the selected command. If the command embeds
+// Remote, Run may take a *client.Client, which is created before the call and closed
+// after it. A command that must check its arguments before a password prompt calls
+// Remote.client instead.
+func runCommand(kctx *kong.Context, command any) error {
+	c, ok := command.(interface{ remote() *Remote })
+	if !ok {
+		return kctx.Run()
+	}
+	c.remote().given = givenFlags(kctx)
+	var api *client.Client
+	err := kctx.BindToProvider(func(ctx context.Context, streams Streams) (_ *client.Client, err error) {
+		api, err = c.remote().client(ctx, streams)
+		return api, err
+	})
+	if err == nil {
+		err = kctx.Run()
+	}
+	if api != nil {
+		api.Close()
+	}
+	return err
 }
 
 // givenFlags are the flags of the command line, without those of the environment.

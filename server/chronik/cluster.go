@@ -32,12 +32,7 @@ func (ClusterStatusCmd) Help() string {
 }
 
 // Run asks one node what it knows of the cluster.
-func (c ClusterStatusCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c ClusterStatusCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	s, err := api.Cluster(ctx)
 	if err != nil {
 		return err

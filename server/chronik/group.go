@@ -36,17 +36,12 @@ Examples:
 }
 
 // Run lists the groups page by page.
-func (c GroupListCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c GroupListCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	if c.JSON() {
 		return api.Groups(ctx, c.Prefix, func(g client.GroupSummary) error { return writeJSON(streams.Out, g) })
 	}
 	var rows [][]any
-	err = api.Groups(ctx, c.Prefix, func(g client.GroupSummary) error {
+	err := api.Groups(ctx, c.Prefix, func(g client.GroupSummary) error {
 		rows = append(rows, []any{g.Group, g.State})
 		return nil
 	})
@@ -74,12 +69,7 @@ Examples:
 }
 
 // Run shows the group, its members and its partitions.
-func (c GroupDescribeCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c GroupDescribeCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	g, err := api.Group(ctx, c.Name)
 	if err != nil {
 		return err
@@ -227,12 +217,7 @@ Examples:
 }
 
 // Run deletes the groups in order and stops at the first that fails.
-func (c GroupDeleteCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c GroupDeleteCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	for _, name := range c.Names {
 		err := api.DeleteGroup(ctx, name)
 		if c.IfExists && client.IsStatus(err, 404) {

@@ -196,12 +196,7 @@ func (WhoamiCmd) Help() string {
 }
 
 // Run asks a node.
-func (c WhoamiCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c WhoamiCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	who, err := api.WhoAmI(ctx)
 	if err != nil {
 		return err

@@ -119,12 +119,7 @@ func (QuotaListCmd) Help() string {
 }
 
 // Run lists them.
-func (c QuotaListCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c QuotaListCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	list, err := api.Quotas(ctx)
 	if err != nil {
 		return err

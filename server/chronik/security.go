@@ -35,12 +35,7 @@ Examples:
 }
 
 // Run shows the state.
-func (c SecurityStatusCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c SecurityStatusCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	s, err := api.ClusterSecurity(ctx)
 	if err != nil {
 		return err
@@ -79,12 +74,7 @@ Examples:
 }
 
 // Run closes the cluster.
-func (c SecurityEnforceCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c SecurityEnforceCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	in, ok := streams.In.(*os.File)
 	interactive := ok && term.IsTerminal(int(in.Fd())) && isTerminal(streams.Err)
 	s, err := api.ClusterSecurity(ctx)
@@ -136,11 +126,6 @@ Examples:
 }
 
 // Run opens the cluster.
-func (c SecurityOpenCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c SecurityOpenCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	return c.change(ctx, streams, api, false)
 }

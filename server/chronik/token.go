@@ -148,12 +148,7 @@ Examples:
 }
 
 // Run lists the tokens.
-func (c TokenListCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c TokenListCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	tokens, err := api.Tokens(ctx)
 	if err != nil {
 		return err

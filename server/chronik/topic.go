@@ -40,12 +40,7 @@ Examples:
 }
 
 // Run creates the topic and shows it.
-func (c TopicCreateCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c TopicCreateCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	create := api.CreateTopic
 	if c.IfNotExists {
 		create = api.EnsureTopic
@@ -81,17 +76,12 @@ Examples:
 }
 
 // Run lists the topics page by page.
-func (c TopicListCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c TopicListCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	if c.JSON() {
 		return api.Topics(ctx, c.Prefix, func(t client.Topic) error { return writeJSON(streams.Out, t) })
 	}
 	var rows [][]any
-	err = api.Topics(ctx, c.Prefix, func(t client.Topic) error {
+	err := api.Topics(ctx, c.Prefix, func(t client.Topic) error {
 		rows = append(rows, []any{t.Name, t.Partitions, t.ReplicationFactor, t.ID})
 		return nil
 	})
@@ -116,12 +106,7 @@ func (TopicDescribeCmd) Help() string {
 }
 
 // Run shows the topic, its configs and its partitions.
-func (c TopicDescribeCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c TopicDescribeCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	topic, err := api.Topic(ctx, c.Name)
 	if err != nil {
 		return err
@@ -246,12 +231,7 @@ Examples:
 }
 
 // Run deletes the topics in order and stops at the first that fails.
-func (c TopicDeleteCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c TopicDeleteCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	for _, name := range c.Names {
 		err := api.DeleteTopic(ctx, name)
 		if c.IfExists && client.IsStatus(err, 404) {

@@ -119,12 +119,7 @@ Examples:
 }
 
 // Run shows the id and the partitions of its open transaction.
-func (c TransactionDescribeCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c TransactionDescribeCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	t, err := api.TransactionOf(ctx, c.Owner, c.ID)
 	if err != nil {
 		return err
@@ -180,12 +175,7 @@ Examples:
 }
 
 // Run aborts them one after the other.
-func (c TransactionAbortCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c TransactionAbortCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	for _, id := range c.IDs {
 		if err := api.AbortTransactionOf(ctx, c.Owner, id); err != nil {
 			return err

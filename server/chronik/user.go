@@ -276,12 +276,7 @@ Examples:
 }
 
 // Run lists the users.
-func (c UserListCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c UserListCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	users, err := api.Users(ctx)
 	if err != nil {
 		return err
@@ -324,13 +319,9 @@ type described struct {
 }
 
 // Run shows the user.
-func (c UserDescribeCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c UserDescribeCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	d := described{ACLs: []client.ACL{}, Tokens: []client.Token{}}
+	var err error
 	if d.User, err = api.User(ctx, c.Name); err != nil {
 		return err
 	}
@@ -390,12 +381,7 @@ Examples:
 }
 
 // Run deletes the users in order and stops at the first that fails.
-func (c UserDeleteCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c UserDeleteCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	for _, name := range c.Names {
 		err := api.DeleteUser(ctx, name)
 		if c.IfExists && client.IsStatus(err, http.StatusNotFound) {

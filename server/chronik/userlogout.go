@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"github.com/chroniklog/chronik/server/client"
 )
 
 // UserLogoutCmd ends another user's logins.
@@ -26,12 +28,7 @@ Examples:
 }
 
 // Run ends the logins.
-func (c UserLogoutCmd) Run(ctx context.Context, streams Streams) error {
-	api, err := c.client(ctx, streams)
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+func (c UserLogoutCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
 	name := strings.TrimPrefix(c.Name, "User:")
 	if err := api.LogOutUser(ctx, name); err != nil {
 		return fmt.Errorf("log out user %s: %w", name, err)
