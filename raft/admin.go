@@ -95,15 +95,7 @@ func (n *Node) atController(ctx context.Context, a adminRequest) error {
 		if !retry {
 			return err
 		}
-		timer := time.NewTimer(retryPause)
-		select {
-		case <-timer.C:
-		case <-changed:
-		case <-ctx.Done():
-		case <-n.ctx.Done():
-		}
-		timer.Stop()
-		if cause := n.over(ctx); cause != nil {
+		if cause := n.awaitRetry(ctx, changed); cause != nil {
 			return fmt.Errorf("%w: %w", n.noController(), cause)
 		}
 	}

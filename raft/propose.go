@@ -161,6 +161,17 @@ const retryPause = 50 * time.Millisecond
 // is no controller: some elections. A majority is missing then.
 const leaderlessTime = 5 * time.Second
 
+// awaitRetry waits for a status change or for retryPause. It returns an error if ctx is done or the node has stopped.
+func (n *Node) awaitRetry(ctx context.Context, changed <-chan struct{}) error {
+	select {
+	case <-time.After(retryPause):
+	case <-changed:
+	case <-ctx.Done():
+	case <-n.ctx.Done():
+	}
+	return n.over(ctx)
+}
+
 // attempts proposes until there is a result or a final error.
 func (n *Node) attempts(ctx context.Context, req meta.Request, cmd meta.Command) (meta.Result, error) {
 	var raw []byte
@@ -200,15 +211,7 @@ func (n *Node) attempts(ctx context.Context, req meta.Request, cmd meta.Command)
 			}
 			return r, err
 		}
-		timer := time.NewTimer(retryPause)
-		select {
-		case <-timer.C:
-		case <-changed:
-		case <-ctx.Done():
-		case <-n.ctx.Done():
-		}
-		timer.Stop()
-		if cause := n.over(ctx); cause != nil {
+		if cause := n.awaitRetry(ctx, changed); cause != nil {
 			if sent {
 				return r, fmt.Errorf("%w: %w", ErrOutcomeUnknown, cause)
 			}
