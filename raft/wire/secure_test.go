@@ -2,19 +2,17 @@ package wire
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"io"
-	"math/big"
 	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/testcert"
 )
 
 // both is a listener that tells TLS from plaintext, one connection at a time.
@@ -60,18 +58,9 @@ type guarded struct {
 
 func guard(t *testing.T, id int32) *guarded {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
 	g := &guarded{}
 	config := &tls.Config{
-		Certificates:       []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}},
+		Certificates:       []tls.Certificate{testcert.SelfSigned(t, &x509.Certificate{})},
 		InsecureSkipVerify: true, ClientAuth: tls.RequireAnyClientCert,
 		VerifyConnection: func(tls.ConnectionState) error {
 			if g.distrusts.Load() {

@@ -1,16 +1,13 @@
 package secret
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
 	"encoding/asn1"
 	"errors"
-	"math/big"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/chroniklog/chronik/test/testcert"
 )
 
 // value is an attribute of a subject with its ASN.1 kind of string.
@@ -27,23 +24,11 @@ func subject(t *testing.T, name ...relativeNameSET) *x509.Certificate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{RawSubject: raw, SerialNumber: big.NewInt(1), NotBefore: time.Unix(0, 0), NotAfter: time.Unix(1, 0)}
+	template := &x509.Certificate{RawSubject: raw}
 	if len(name) == 0 {
 		template.DNSNames = []string{"somebody"}
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return cert
+	return testcert.SelfSigned(t, template).Leaf
 }
 
 // The names are what Java 17 writes for the same certificates.

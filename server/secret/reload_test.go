@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/testcert"
 )
 
 func overwrite(t *testing.T, name string, text []byte) {
@@ -68,7 +70,7 @@ func TestRevocationListsOfOpenSSL(t *testing.T) {
 		"start is missing":  {slices.Concat(ca, v2[1:]), "not a complete PEM block"},
 		"malformed":         {slices.Concat(ca, pem.EncodeToMemory(&pem.Block{Type: der.Type, Bytes: der.Bytes[:40]})), "malformed"},
 		"wrong signature":   {slices.Concat(ca, pem.EncodeToMemory(&pem.Block{Type: der.Type, Bytes: forged})), "verification"},
-		"of another CA":     {slices.Concat(newCompany(t).ca(), v1), "add the certificate of that CA"},
+		"of another CA":     {slices.Concat(testcert.NewCA(t).PEM(), v1), "add the certificate of that CA"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log strings.Builder
@@ -110,9 +112,10 @@ func TestRevocationListsOfOpenSSL(t *testing.T) {
 
 func TestInvalidCertificateReplacesNoValidOne(t *testing.T) {
 	t.Parallel()
-	c := newCompany(t)
+	c := testcert.NewCA(t)
 	now := time.Now()
-	key, leaf := c.sign(node("node"))
+	signed := c.Sign(node("node"))
+	key, leaf := signed.PrivateKey, signed.Leaf
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		t.Fatal(err)
@@ -120,7 +123,7 @@ func TestInvalidCertificateReplacesNoValidOne(t *testing.T) {
 	issue := func(from, until time.Duration, name string) []byte {
 		template := node(name)
 		template.SerialNumber, template.NotBefore, template.NotAfter = leaf.SerialNumber, now.Add(from), now.Add(until)
-		der, err := x509.CreateCertificate(rand.Reader, template, c.cert, key.Public(), c.key)
+		der, err := x509.CreateCertificate(rand.Reader, template, c.Leaf, leaf.PublicKey, c.PrivateKey)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +132,7 @@ func TestInvalidCertificateReplacesNoValidOne(t *testing.T) {
 	cert := save(t, "tls.crt", certificates([]*x509.Certificate{leaf}), 0o600)
 	keyFile := save(t, "tls.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}), 0o600)
 	k := keeper(t, Options{
-		Cert: cert, Key: keyFile, PeerCert: cert, PeerKey: keyFile, PeerCA: save(t, "ca", c.ca(), 0o600), PeerName: "node",
+		Cert: cert, Key: keyFile, PeerCert: cert, PeerKey: keyFile, PeerCA: save(t, "ca", c.PEM(), 0o600), PeerName: "node",
 		Now: func() time.Time { return now },
 	})
 	inForce := func() (client, peer bool) {
@@ -210,9 +213,9 @@ func TestRotationRetiresTheOldCA(t *testing.T) {
 func TestCertificateWithoutNameIsLogged(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	c := newCompany(t)
-	k := keeper(t, Options{ClientCA: save(t, "ca", c.ca(), 0o600), Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	_, cert := c.sign(&x509.Certificate{Subject: pkix.Name{}, DNSNames: []string{"billing"}})
+	c := testcert.NewCA(t)
+	k := keeper(t, Options{ClientCA: save(t, "ca", c.PEM(), 0o600), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	cert := c.Sign(&x509.Certificate{Subject: pkix.Name{}, DNSNames: []string{"billing"}}).Leaf
 	for range 3 {
 		if _, err := k.Client(&tls.ConnectionState{PeerCertificates: []*x509.Certificate{cert}}); !errors.Is(err, ErrPrincipal) {
 			t.Error(err)

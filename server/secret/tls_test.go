@@ -1,9 +1,6 @@
 package secret
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -19,6 +16,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/testcert"
 )
 
 func keeper(t *testing.T, o Options) *Keeper {
@@ -136,73 +135,17 @@ func TestCertificatesThatAreKept(t *testing.T) {
 	}
 }
 
-// company is a PKI that is not ours.
-type company struct {
-	t    *testing.T
-	key  *ecdsa.PrivateKey
-	cert *x509.Certificate
-	next int64
-}
-
-func newCompany(t *testing.T) *company {
-	c := &company{t: t, next: 1}
-	c.key, c.cert = c.sign(&x509.Certificate{
-		Subject: pkix.Name{CommonName: "Company CA"}, IsCA: true, BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1},
-	})
-	return c
-}
-
-func (c *company) sign(template *x509.Certificate) (*ecdsa.PrivateKey, *x509.Certificate) {
-	c.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+// certificateFiles writes a new certificate of ca and its key.
+func certificateFiles(t *testing.T, ca *testcert.CA, template *x509.Certificate) (cert, key string, leaf *x509.Certificate) {
+	t.Helper()
+	c := ca.Sign(template)
+	der, err := x509.MarshalPKCS8PrivateKey(c.PrivateKey)
 	if err != nil {
-		c.t.Fatal(err)
+		t.Fatal(err)
 	}
-	c.next++
-	template.SerialNumber = big.NewInt(c.next)
-	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	parent, signer := c.cert, c.key
-	if parent == nil {
-		parent, signer = template, key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return key, cert
-}
-
-// files writes a certificate and its key.
-func (c *company) files(template *x509.Certificate) (cert, key string, leaf *x509.Certificate) {
-	c.t.Helper()
-	k, leaf := c.sign(template)
-	der, err := x509.MarshalPKCS8PrivateKey(k)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	// The CA comes first, as some save it.
-	return save(c.t, "tls.crt", certificates([]*x509.Certificate{c.cert, leaf}), 0o644),
-		save(c.t, "tls.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600), leaf
-}
-
-// ca is the text of a CA file that revokes certificates.
-func (c *company) ca(revoked ...*x509.Certificate) []byte {
-	c.t.Helper()
-	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
-	for _, r := range revoked {
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
-			x509.RevocationListEntry{SerialNumber: r.SerialNumber, RevocationTime: time.Now()})
-	}
-	der, err := x509.CreateRevocationList(rand.Reader, list, c.cert, c.key)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return append(certificates([]*x509.Certificate{c.cert}), pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der})...)
+	// The CA comes first, as some tools save it.
+	return save(t, "tls.crt", certificates([]*x509.Certificate{ca.Leaf, c.Leaf}), 0o644),
+		save(t, "tls.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600), c.Leaf
 }
 
 func node(name string) *x509.Certificate { return &x509.Certificate{DNSNames: []string{name}} }
@@ -251,12 +194,12 @@ func TestOnlyNodesArePeers(t *testing.T) {
 
 func TestCompanyBetweenNodes(t *testing.T) {
 	t.Parallel()
-	c := newCompany(t)
+	c := testcert.NewCA(t)
 	file, _ := made(t)
-	ca := save(t, "ca", c.ca(), 0o644)
+	ca := save(t, "ca", c.PEM(), 0o644)
 	accepts := keeper(t, Options{File: file, PeerCA: ca, PeerName: "node.company"})
 	shows := func(template *x509.Certificate) (*Keeper, *x509.Certificate) {
-		cert, key, leaf := c.files(template)
+		cert, key, leaf := certificateFiles(t, c, template)
 		return keeper(t, Options{File: file, PeerCert: cert, PeerKey: key, PeerCA: ca, PeerName: "node.company"}), leaf
 	}
 	peers := func(a, b *Keeper) error {
@@ -280,7 +223,7 @@ func TestCompanyBetweenNodes(t *testing.T) {
 			t.Errorf("%s is a node", name)
 		}
 	}
-	save(t, ca, c.ca(leaf), 0o644)
+	save(t, ca, c.PEM(leaf), 0o644)
 	if err := accepts.Reload(); err != nil {
 		t.Fatal(err)
 	}
@@ -291,11 +234,11 @@ func TestCompanyBetweenNodes(t *testing.T) {
 
 func TestCompanyTowardsClients(t *testing.T) {
 	t.Parallel()
-	c := newCompany(t)
-	cert, key, leaf := c.files(node("log.company"))
-	ca := save(t, "ca", c.ca(), 0o644)
+	c := testcert.NewCA(t)
+	cert, key, leaf := certificateFiles(t, c, node("log.company"))
+	ca := save(t, "ca", c.PEM(), 0o644)
 	k := keeper(t, Options{Cert: cert, Key: key, ClientCA: ca})
-	trust := pool([]*x509.Certificate{c.cert})
+	trust := pool([]*x509.Certificate{c.Leaf})
 	if _, cs, err := shake(t, k.ClientTLS(), &tls.Config{RootCAs: trust, ServerName: "log.company"}); err != nil ||
 		!cs.PeerCertificates[0].Equal(leaf) {
 		t.Errorf("the company's certificate: %v", err)
@@ -304,15 +247,14 @@ func TestCompanyTowardsClients(t *testing.T) {
 	if _, _, err := shake(t, k.ClientTLS(), &tls.Config{RootCAs: k.CAPool(), ServerName: NodeName}); err != nil {
 		t.Errorf("by the file: %v", err)
 	}
-	client := func(of *company) (*tls.Config, *x509.Certificate) {
-		key, leaf := of.sign(&x509.Certificate{
+	client := func(of *testcert.CA) (*tls.Config, *x509.Certificate) {
+		shown := of.Sign(&x509.Certificate{
 			Subject: pkix.Name{CommonName: "alice"}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 		})
-		shown := &tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key}
 		return &tls.Config{
 			RootCAs: trust, ServerName: "log.company", // shown whatever the node asks for
-			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return shown, nil },
-		}, leaf
+			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &shown, nil },
+		}, shown.Leaf
 	}
 	alice, certificate := client(c)
 	accepted, _, err := shake(t, k.ClientTLS(), alice)
@@ -322,12 +264,12 @@ func TestCompanyTowardsClients(t *testing.T) {
 	if name, err := Principal(accepted.PeerCertificates[0]); err != nil || name != "CN=alice" {
 		t.Errorf("%s, %v", name, err)
 	}
-	mallory, _ := client(newCompany(t))
+	mallory, _ := client(testcert.NewCA(t))
 	if _, _, err := shake(t, k.ClientTLS(), mallory); err == nil {
 		t.Error("the certificate of another company is accepted")
 	}
 	before := k.ClientTLS()
-	save(t, ca, c.ca(certificate), 0o644)
+	save(t, ca, c.PEM(certificate), 0o644)
 	if err := k.Reload(); err != nil {
 		t.Fatal(err)
 	}
@@ -342,13 +284,13 @@ func TestCompanyTowardsClients(t *testing.T) {
 // Certificates are renewed file by file: for a moment they don't fit.
 func TestPairThatDoesNotFit(t *testing.T) {
 	t.Parallel()
-	c := newCompany(t)
-	cert, key, first := c.files(node("a"))
-	cert2, key2, second := c.files(node("a"))
+	c := testcert.NewCA(t)
+	cert, key, first := certificateFiles(t, c, node("a"))
+	cert2, key2, second := certificateFiles(t, c, node("a"))
 	var log strings.Builder
 	k := keeper(t, Options{Cert: cert, Key: key, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	shown := func() *x509.Certificate {
-		_, cs, err := shake(t, k.ClientTLS(), &tls.Config{RootCAs: pool([]*x509.Certificate{c.cert}), ServerName: "a"})
+		_, cs, err := shake(t, k.ClientTLS(), &tls.Config{RootCAs: pool([]*x509.Certificate{c.Leaf}), ServerName: "a"})
 		if err != nil {
 			t.Fatal(err)
 		}

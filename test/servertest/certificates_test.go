@@ -2,17 +2,12 @@ package servertest
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/binary"
-	"encoding/pem"
 	"errors"
 	"io"
-	"math/big"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -29,67 +24,30 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/security"
+	"github.com/chroniklog/chronik/test/testcert"
 )
 
-// company signs certificates of clients.
-type company struct {
+// clientCA signs client certificates.
+type clientCA struct {
+	*testcert.CA
 	t    *testing.T
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-	file string // its CA certificate and what it revokes
-	next int64
+	file string // the CA certificate and the revocation list
 }
 
-func newCompany(t *testing.T) *company {
-	c := &company{t: t, file: filepath.Join(t.TempDir(), "company.crt")}
-	root := c.sign(&x509.Certificate{
-		Subject: pkix.Name{CommonName: "Company"}, IsCA: true, BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1},
-	})
-	c.cert, c.key = root.Leaf, root.PrivateKey.(*ecdsa.PrivateKey)
+func newClientCA(t *testing.T) *clientCA {
+	c := &clientCA{testcert.NewCA(t), t, filepath.Join(t.TempDir(), "company.crt")}
 	c.revoke()
 	return c
 }
 
-func (c *company) sign(template *x509.Certificate) tls.Certificate {
+// revoke rewrites the file so that exactly these certificates are revoked.
+func (c *clientCA) revoke(list ...tls.Certificate) {
 	c.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.next++
-	template.SerialNumber = big.NewInt(c.next)
-	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
-	parent, signer := c.cert, c.key
-	if parent == nil {
-		parent, signer = template, key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	leaf, err := x509.ParseCertificate(der)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
-}
-
-// revoke writes the file, in which just these certificates are revoked.
-func (c *company) revoke(list ...tls.Certificate) {
-	c.t.Helper()
-	crl := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
+	var leaves []*x509.Certificate
 	for _, r := range list {
-		crl.RevokedCertificateEntries = append(crl.RevokedCertificateEntries,
-			x509.RevocationListEntry{SerialNumber: r.Leaf.SerialNumber, RevocationTime: time.Now()})
+		leaves = append(leaves, r.Leaf)
 	}
-	der, err := x509.CreateRevocationList(rand.Reader, crl, c.cert, c.key)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.cert.Raw}),
-		pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der})...)
-	if err := os.WriteFile(c.file, text, 0o600); err != nil {
+	if err := os.WriteFile(c.file, c.PEM(leaves...), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -98,7 +56,7 @@ func (c *company) revoke(list ...tls.Certificate) {
 // protocols, until it is revoked. Who logs in is who he says.
 func TestCertificatesLogIn(t *testing.T) {
 	t.Parallel()
-	c := newCompany(t)
+	c := newClientCA(t)
 	n := Start(t, WithSecret(t), WithEnforced(), WithConfig(func(cfg *config.Config) { cfg.TLSClientCA = c.file }))
 	root := &auth.Identity{Principal: auth.RootPrincipal}
 	password, err := n.Node().Security().CreateUser(t.Context(), root, security.UserSpec{Name: "alice"})
@@ -114,8 +72,8 @@ func TestCertificatesLogIn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	billing := c.sign(&x509.Certificate{Subject: pkix.Name{CommonName: "billing", Organization: []string{"Example"}}})
-	nameless := c.sign(&x509.Certificate{DNSNames: []string{"billing"}})
+	billing := c.Sign(&x509.Certificate{Subject: pkix.Name{CommonName: "billing", Organization: []string{"Example"}}})
+	nameless := c.Sign(&x509.Certificate{DNSNames: []string{"billing"}})
 	with := func(shown ...tls.Certificate) *tls.Config {
 		config := caOf(t, n)
 		config.Certificates = shown
@@ -207,11 +165,11 @@ func TestCertificatesLogIn(t *testing.T) {
 func TestConnectionsEndWithTheirCertificate(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
-	c := newCompany(t)
+	c := newClientCA(t)
 	n := Start(t, WithSecret(t), WithEnforced(), WithConfig(func(cfg *config.Config) { cfg.TLSClientCA = c.file }),
 		WithClock(func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }))
 	trusting := caOf(t, n)
-	trusting.Certificates = []tls.Certificate{c.sign(&x509.Certificate{Subject: pkix.Name{CommonName: "billing"}})}
+	trusting.Certificates = []tls.Certificate{c.Sign(&x509.Certificate{Subject: pkix.Name{CommonName: "billing"}})}
 	dialer := tls.Dialer{Config: trusting}
 	conn, err := dialer.DialContext(t.Context(), "tcp", n.Kafka)
 	if err != nil {

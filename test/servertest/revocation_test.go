@@ -173,7 +173,7 @@ type revocations struct {
 	*Node
 	t       *testing.T
 	issuer  *oidctest.Issuer
-	company *company
+	company *clientCA
 	root    *auth.Identity
 	admin   *credential
 	ahead   atomic.Int64
@@ -182,7 +182,7 @@ type revocations struct {
 }
 
 func startRevocations(t *testing.T) *revocations {
-	r := &revocations{t: t, issuer: oidctest.New(t), company: newCompany(t), root: &auth.Identity{Principal: auth.RootPrincipal}}
+	r := &revocations{t: t, issuer: oidctest.New(t), company: newClientCA(t), root: &auth.Identity{Principal: auth.RootPrincipal}}
 	r.Node = Start(t, WithSecret(t), WithEnforced(), WithClock(r.now), WithConfig(func(c *config.Config) {
 		c.OIDCIssuer, c.OIDCAudience, c.TLSClientCA, c.LogLevel = r.issuer.URL, "chronik", r.company.file, "error"
 	}))
@@ -279,7 +279,7 @@ func (r *revocations) issue(kind string) *credential {
 		r.rule("User:CN="+name, false)
 		return &credential{
 			user: "CN=" + name, needsTLS: true, kafka: map[string]sasl.Mechanism{"TLS": nil},
-			certificates: []tls.Certificate{r.company.sign(&x509.Certificate{Subject: pkix.Name{CommonName: name}})},
+			certificates: []tls.Certificate{r.company.Sign(&x509.Certificate{Subject: pkix.Name{CommonName: name}})},
 		}
 	case clusterSecretFile:
 		keys, err := secret.Load(r.o.cfg.SecretFile)
