@@ -1,10 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -105,20 +107,33 @@ func (t *trio) partitions(ctx context.Context, i int, topic string) ([]partition
 	return answer.Partitions, err
 }
 
-func getJSON(ctx context.Context, url string, out any) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+// send performs a request and returns the response body. A status of 300 or above is an error.
+func send(ctx context.Context, method, url, contentType string, body []byte) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
 	if err != nil {
-		return err
+		return nil, err
+	}
+	if contentType != "" {
+		req.Header.Set("Content-Type", contentType)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", url, resp.Status)
+	text, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode >= 300 {
+		err = fmt.Errorf("%s %s: %s: %s", method, url, resp.Status, text)
 	}
-	return json.NewDecoder(resp.Body).Decode(out)
+	return text, err
+}
+
+func getJSON(ctx context.Context, url string, out any) error {
+	text, err := send(ctx, http.MethodGet, url, "", nil)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, out)
 }
 
 // await calls check until it says that it is done, for at most a minute.

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"time"
@@ -87,19 +85,7 @@ func (b *bench) failover(ctx context.Context, t *trio, controller bool) (time.Du
 func produce(ctx context.Context, url string) error {
 	ctx, cancel := context.WithTimeout(ctx, produceTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(make([]byte, smallValue)))
-	if err != nil {
-		return err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusCreated {
-		err = fmt.Errorf("%s: %s: %s", url, resp.Status, text)
-	}
+	_, err := send(ctx, http.MethodPost, url, "", make([]byte, smallValue))
 	return err
 }
 

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"math/rand/v2"
 	"net/http"
@@ -137,20 +136,7 @@ func order(c *rand.Rand) []byte {
 }
 
 func post(ctx context.Context, node *process, path, contentType string, body []byte) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+node.address+path, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", contentType)
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode >= 300 {
-		err = fmt.Errorf("%s: %s: %s", path, resp.Status, text)
-	}
+	_, err := send(ctx, http.MethodPost, "http://"+node.address+path, contentType, body)
 	return err
 }
 
@@ -188,18 +174,9 @@ func (b *bench) search(ctx context.Context, node *process) (float64, int64, erro
 
 func scan(ctx context.Context, node *process) error {
 	where := url.Values{"format": {"ndjson"}, "from": {"earliest"}, "where": {`json.id == "` + noOrder + `"`}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+node.address+"/v1/topics/orders/records?"+where.Encode(), nil)
-	if err != nil {
-		return err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err == nil && (resp.StatusCode != http.StatusOK || !strings.Contains(string(text), `{"end":`)) {
-		err = fmt.Errorf("search: %s: %s", resp.Status, text)
+	text, err := send(ctx, http.MethodGet, "http://"+node.address+"/v1/topics/orders/records?"+where.Encode(), "", nil)
+	if err == nil && !strings.Contains(string(text), `{"end":`) {
+		err = fmt.Errorf("search did not reach the end: %s", text)
 	}
 	return err
 }

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -181,20 +179,7 @@ func createTopic(ctx context.Context, address, name string, partitions int) erro
 
 func createReplicated(ctx context.Context, address, name string, partitions, replicas int) error {
 	body := fmt.Sprintf(`{"name":%q,"partitions":%d,"replication_factor":%d}`, name, partitions, replicas)
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+"/v1/topics", bytes.NewBufferString(body))
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusCreated {
-		err = fmt.Errorf("create topic %s: %s: %s", name, resp.Status, text)
-	}
+	_, err := send(ctx, http.MethodPost, "http://"+address+"/v1/topics", "application/json", []byte(body))
 	return err
 }
 
@@ -206,20 +191,8 @@ type partitionInfo struct {
 
 func describe(ctx context.Context, address, topic string, partition int) (partitionInfo, error) {
 	var info partitionInfo
-	url := fmt.Sprintf("http://%s/v1/topics/%s/partitions/%d", address, topic, partition)
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return info, err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return info, err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return info, fmt.Errorf("%s: %s", url, resp.Status)
-	}
-	return info, json.NewDecoder(resp.Body).Decode(&info)
+	err := getJSON(ctx, fmt.Sprintf("http://%s/v1/topics/%s/partitions/%d", address, topic, partition), &info)
+	return info, err
 }
 
 // readResult is what a catch-up read moved.
