@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -132,15 +131,6 @@ func shippedConfig(t *testing.T, name string, pairs ...string) string {
 	return strings.NewReplacer(pairs...).Replace(string(text))
 }
 
-func tempFile(t *testing.T, text string) string {
-	t.Helper()
-	name := filepath.Join(t.TempDir(), "config")
-	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return name
-}
-
 // nginx returns the command for one process with the given content of its http block.
 func nginx(t *testing.T, block string) []string {
 	t.Helper()
@@ -149,12 +139,12 @@ func nginx(t *testing.T, block string) []string {
 		block += fmt.Sprintf("\n%s_temp_path %s/%[1]s;", kind, dir)
 	}
 	config := fmt.Sprintf("daemon off; master_process off; pid %s/pid; events {}\nhttp { access_log off; gzip on;\n%s }", dir, block)
-	return []string{"nginx", "-e", "stderr", "-c", tempFile(t, config)}
+	return []string{"nginx", "-e", "stderr", "-c", writeTemp(t, config)}
 }
 
 func haproxy(t *testing.T, config string) []string {
 	t.Helper()
-	return []string{"haproxy", "-db", "-n", "100", "-f", tempFile(t, config)}
+	return []string{"haproxy", "-db", "-n", "100", "-f", writeTemp(t, config)}
 }
 
 // startProxy runs a proxy until the test ends, and points commands at it.

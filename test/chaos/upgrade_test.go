@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -173,22 +172,12 @@ func (u *upgrade) command(m *Member, args ...string) (stdout, stderr string, err
 	return strings.TrimSpace(out.String()), talk.String(), err
 }
 
-// begin runs clients until the function that it returns is called, or the test ends.
-func (u *upgrade) begin(run func(context.Context)) (end func()) {
-	ctx, stop := context.WithCancel(u.Context())
-	var wg sync.WaitGroup
-	wg.Go(func() { run(ctx) })
-	end = sync.OnceFunc(func() { stop(); wg.Wait() })
-	u.Cleanup(end)
-	return end
-}
-
 // serveKafka sets clients of a topic going.
 func (u *upgrade) serveKafka(topic string, opts ...kgo.Opt) {
 	k := NewKafka(topic, 3, u.cluster.KafkaAddrs()...)
 	k.opts = opts
-	quiet := u.begin(func(ctx context.Context) { k.Produce(ctx, patience) })
-	u.kafka = &kafkaClients{Kafka: k, quiet: quiet, stop: u.begin(k.Consume)}
+	quiet := begin(u.T, func(ctx context.Context) { k.Produce(ctx, patience) })
+	u.kafka = &kafkaClients{Kafka: k, quiet: quiet, stop: begin(u.T, k.Consume)}
 }
 
 // endKafka ends the clients, once the group has read all that the producers have
@@ -365,7 +354,7 @@ func TestUpgradeToUsers(t *testing.T) {
 		l := &login{Transport: &http.Transport{TLSClientConfig: u.trust, MaxIdleConnsPerHost: 8}}
 		client.Transport, u.logins = l, append(u.logins, l)
 	}
-	endHTTP := u.begin(u.http.Run)
+	endHTTP := begin(u.T, u.http.Run)
 	u.serveKafka("open")
 	u.flows("the release before")
 

@@ -277,6 +277,19 @@ func TestBackupWithTransactionsBetweenItsSteps(t *testing.T) {
 	}
 }
 
+// copyByBackup takes a backup one partition at a time, and restores it to a node.
+func copyByBackup(t *testing.T, from *client.Client, to *Node) {
+	t.Helper()
+	dir, o := t.TempDir(), backupOptions()
+	o.Parallel = 1
+	if _, err := backup.Take(t.Context(), from, dir, o); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := backup.Restore(t.Context(), checked(t, to), dir, backupOptions()); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // Between the ends of two topics, one transaction writes to the first, and another moves that record to the second.
 func TestBackupIncludesWhatATransactionConsumed(t *testing.T) {
 	t.Parallel()
@@ -294,15 +307,7 @@ func TestBackupIncludesWhatATransactionConsumed(t *testing.T) {
 				`"commit":{"group":"g","offsets":[{"topic":"first","partition":0,"offset":1}]}}`, jsonType)
 		})
 	})
-	dir, o := t.TempDir(), backupOptions()
-	o.Parallel = 1
-	_, err := backup.Take(t.Context(), c, dir, o)
-	if err == nil {
-		_, err = backup.Restore(t.Context(), checked(t, b), dir, backupOptions())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	copyByBackup(t, c, b)
 	offsets, err := checked(t, b).GroupOffsets(t.Context(), "g")
 	if got := fmt.Sprint(values(t, b, "first", 0, ""), values(t, b, "second", 0, ""), offsets); got != "[order] [parcel] [{{first 0} 1 }]" {
 		t.Errorf("restored %s: %v", got, err)
@@ -432,15 +437,7 @@ func TestBackupOfAPartitionThatIsTrimmedMeanwhile(t *testing.T) {
 			`"commit":{"group":"g","offsets":[{"topic":"queue","partition":0,"offset":%d}]}}`, 2*orders-1), jsonType)
 		call(t, a, fmt.Sprint("DELETE /v1/topics/queue/partitions/0/records?before=", 2*orders), "").want(t, http.StatusNoContent)
 	})
-	dir, o := t.TempDir(), backupOptions()
-	o.Parallel = 1
-	_, err := backup.Take(t.Context(), c, dir, o)
-	if err == nil {
-		_, err = backup.Restore(t.Context(), checked(t, b), dir, backupOptions())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	copyByBackup(t, c, b)
 	offsets, err := checked(t, b).GroupOffsets(t.Context(), "g")
 	queue := strings.Fields(read(t, b, "queue", 0, "from=earliest").values())
 	got := fmt.Sprint(queue, values(t, b, "written", 0, ""), values(t, b, "sent", 0, ""), offsets)
@@ -497,15 +494,7 @@ func TestRestoreSkipsTheOffsetsOfATransactionThatWasTrimmedMeanwhile(t *testing.
 		call(t, a, "POST /v1/transactions", `{"produce":[{"topic":"a","value":"v"},{"topic":"b","value":"v"}]}`, jsonType).want(t, http.StatusOK)
 		call(t, a, "DELETE /v1/topics/a/partitions/0/records?before=1", "").want(t, http.StatusNoContent)
 	})
-	dir, o := t.TempDir(), backupOptions()
-	o.Parallel = 1
-	_, err := backup.Take(t.Context(), c, dir, o)
-	if err == nil {
-		_, err = backup.Restore(t.Context(), checked(t, b), dir, backupOptions())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	copyByBackup(t, c, b)
 	start, end, err := checked(t, b).Offsets(t.Context(), "a", 0)
 	if got := fmt.Sprint(start, end, values(t, b, "b", 0, "")); err != nil || got != "1 1 [v]" {
 		t.Errorf("start and end of a, and the records of b: %s, %v", got, err)
