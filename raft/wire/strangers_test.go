@@ -4,6 +4,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // Strangers who begin a handshake and stop take a bounded number of places, and give
@@ -30,11 +32,7 @@ func TestStrangersTakeFewPlaces(t *testing.T) {
 	if n, err := last.Read(make([]byte, 1)); n > 0 || isTimeout(err) {
 		t.Errorf("%d bytes, %v", n, err)
 	}
-	for end := time.Now().Add(20 * time.Second); s.Accepted() > maxStrangers; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("strangers have %d places", s.Accepted())
-		}
-	}
+	wait.Until(t, "the limit on unidentified connections", func() bool { return s.Accepted() <= maxStrangers })
 	for _, c := range silent {
 		_ = c.Close()
 	}

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/node"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // withNode starts a node in this process and points commands at it. It returns
@@ -203,11 +203,7 @@ func (l *lockedBuffer) String() string {
 // awaitText waits until the buffer has the text.
 func (l *lockedBuffer) awaitText(t *testing.T, text string) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !strings.Contains(l.String(), text); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%q did not come, only %q", text, l.String())
-		}
-	}
+	wait.UntilState(t, text, func() (bool, any) { return strings.Contains(l.String(), text), l })
 }
 
 func TestFollowEndsCleanlyWhenInterrupted(t *testing.T) {

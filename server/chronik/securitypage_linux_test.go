@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // securityGuide is the text of the security pages whose commands are run. Their headings are unique.
@@ -232,11 +234,9 @@ func (m *machines) reload(id, changes int) {
 		m.t.Fatal(err)
 	}
 	const line = "changed certificates are in force"
-	for deadline := time.Now().Add(30 * time.Second); strings.Count(n.log.String(), line) < changes; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			m.t.Fatalf("node %d has not loaded change %d:\n%s", id, changes, n.log.String())
-		}
-	}
+	wait.UntilState(m.t, fmt.Sprintf("node %d loads change %d", id, changes), func() (bool, any) {
+		return strings.Count(n.log.String(), line) >= changes, n.log.String()
+	})
 }
 
 // steady writes records through whichever node answers. What it is answered with is
@@ -377,11 +377,8 @@ func runningCluster(t *testing.T, m *machines, page blocksOf) {
 	for i, want := range []int{http.StatusUnauthorized, http.StatusOK} {
 		m.paste(1, blocks[3+i])
 		for id := 1; id <= 3; id++ {
-			for deadline := time.Now().Add(30 * time.Second); m.status(id, "/v1/topics") != want; time.Sleep(10 * time.Millisecond) {
-				if time.Now().After(deadline) {
-					t.Fatalf("after %snode %d does not answer %d", blocks[3+i], id, want)
-				}
-			}
+			wait.Until(t, fmt.Sprintf("status %d from node %d after %s", want, id, blocks[3+i]),
+				func() bool { return m.status(id, "/v1/topics") == want })
 		}
 		w.settle()
 	}

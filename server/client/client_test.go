@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // against returns a client of a server that answers with handler.
@@ -136,11 +138,7 @@ func TestStreamIsAnsweredWhileItIsSent(t *testing.T) {
 		if err := errors.Join(s.Append(OutRecord{Value: []byte("x")}), s.Flush()); err != nil {
 			t.Fatal(err)
 		}
-		for deadline := time.Now().Add(10 * time.Second); s.Acknowledged() <= i; time.Sleep(time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("record %d was not acknowledged while the stream was open", i)
-			}
-		}
+		wait.Until(t, "an acknowledgment while the stream is open", func() bool { return s.Acknowledged() > i })
 	}
 	if err := s.Close(); err != nil || s.Sent() != 3 || s.Acknowledged() != 3 {
 		t.Errorf("%v, sent %d, acknowledged %d", err, s.Sent(), s.Acknowledged())

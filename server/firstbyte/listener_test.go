@@ -2,15 +2,11 @@ package firstbyte
 
 import (
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"io"
 	"log/slog"
-	"math/big"
 	"net"
 	"net/netip"
 	"strings"
@@ -20,6 +16,9 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/chroniklog/chronik/test/testcert"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -29,16 +28,7 @@ const bound = 20 * time.Second
 
 func certificate(t *testing.T) *tls.Config {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), DNSNames: []string{"x"}}
-	der, err := x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}
+	return &tls.Config{Certificates: []tls.Certificate{testcert.SelfSigned(t, &x509.Certificate{DNSNames: []string{"x"}})}}
 }
 
 // echo serves a listener: what comes goes back.
@@ -353,10 +343,6 @@ func TestCertificatesThatDoNotFitAreLogged(t *testing.T) {
 		if _, err := c.Read(make([]byte, 1)); err == nil {
 			t.Errorf("%s: it gets through", want)
 		}
-		for end := time.Now().Add(bound); !strings.Contains(log.String(), want); time.Sleep(time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("nothing is said of %s: %s", want, &log)
-			}
-		}
+		wait.UntilState(t, want, func() (bool, any) { return strings.Contains(log.String(), want), &log })
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // restart opens the log as power loss left it, and leads again.
@@ -116,11 +117,7 @@ func TestSnapshotOfAQuietLog(t *testing.T) {
 		t.Fatal("there is a snapshot already")
 	}
 	b = b.restart(func(o *Options) { o.SnapshotInterval = time.Millisecond })
-	for deadline := time.Now().Add(10 * time.Second); b.log.get(&b.log.hw) != 1; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the log may compact up to %d of 1", b.log.get(&b.log.hw))
-		}
-	}
+	wait.Until(t, "the log may compact up to offset 1", func() bool { return b.log.get(&b.log.hw) == 1 })
 }
 
 func TestSnapshotWaitsForTheWatermark(t *testing.T) {
@@ -274,11 +271,7 @@ func TestSnapshotOfACutLogIsDropped(t *testing.T) {
 	b.log.cycle()
 	done := make(chan error)
 	go func() { done <- b.r.snapshot(ctx) }()
-	for waits := false; !waits; time.Sleep(time.Millisecond) {
-		b.r.mu.Lock()
-		waits = len(b.r.gates.q) > 0
-		b.r.mu.Unlock()
-	}
+	wait.Until(t, "a waiting gate", func() bool { b.r.mu.Lock(); defer b.r.mu.Unlock(); return len(b.r.gates.q) > 0 })
 	if err := b.r.Diverged(ctx, 1, partition.EpochEnd{Epoch: -1, End: 0}); err != nil {
 		t.Fatal(err)
 	}

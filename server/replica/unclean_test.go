@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func openNode(t *testing.T, node int32) *disk {
@@ -42,17 +43,13 @@ func TestTrimmedFollowerOfAnUncleanLeaderCopiesAll(t *testing.T) {
 	}
 	copies := func(leader *Replica, m *member) {
 		t.Helper()
-		for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
+		wait.UntilState(t, "the follower catches up", func() (bool, any) {
 			exchange(t, leader, m)
 			pos, _ := m.r.Position()
-			if end := leader.Offsets().LogEnd; pos.Offset == end && pos.Flushed == end {
-				exchange(t, leader, m) // to tell so
-				return
-			}
-			if time.Now().After(deadline) {
-				t.Fatalf("the follower is at %+v, its leader at %+v", pos, leader.Offsets())
-			}
-		}
+			end := leader.Offsets().LogEnd
+			return pos.Offset == end && pos.Flushed == end, pos
+		})
+		exchange(t, leader, m) // reports the position to the leader
 	}
 	f.r.BecomeLeader(1, 2, both, []int32{1})
 	l.r.BecomeFollower(1, 1)
@@ -96,7 +93,7 @@ func TestFollowerPartedBelowTheStart(t *testing.T) {
 	f, l := openNode(t, 1), openNode(t, 3)
 	defer f.close()
 	defer l.close()
-	wait := func(p *Pending, err error) {
+	appended := func(p *Pending, err error) {
 		t.Helper()
 		if err == nil {
 			_, err = p.Wait(t.Context())
@@ -108,11 +105,11 @@ func TestFollowerPartedBelowTheStart(t *testing.T) {
 	both := []int32{1, 3}
 	f.r.BecomeLeader(1, 2, both, []int32{1})
 	for range 4 {
-		wait(f.r.BeginRecord(rec("lost")))
+		appended(f.r.BeginRecord(rec("lost")))
 	}
 	l.r.BecomeLeader(2, 3, both, []int32{3})
-	wait(l.r.BeginBatch(batch(t, 3, nil)))
-	wait(l.r.BeginBatch(batch(t, 3, nil)))
+	appended(l.r.BeginBatch(batch(t, 3, nil)))
+	appended(l.r.BeginBatch(batch(t, 3, nil)))
 	if _, err := l.r.Trim(t.Context(), 4); err != nil {
 		t.Fatal(err)
 	}
@@ -123,15 +120,11 @@ func TestFollowerPartedBelowTheStart(t *testing.T) {
 		t.Errorf("its last records count as those that were trimmed: %+v, %v", a, err)
 	}
 	m := &member{id: 1, r: f.r, epoch: 1}
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
+	wait.UntilState(t, "the follower catches up", func() (bool, any) {
 		exchange(t, l.r, m)
-		if pos, _ := f.r.Position(); pos.Flushed == 6 {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("the follower is at %+v, its leader at %+v", f.r.Offsets(), l.r.Offsets())
-		}
-	}
+		pos, _ := f.r.Position()
+		return pos.Flushed == 6, pos
+	})
 }
 
 // A leader deleted all of its records, the last of which its successor has of an
@@ -153,15 +146,11 @@ func TestEmptiedFollowerOfAnotherEpoch(t *testing.T) {
 	m := &member{id: 1, r: f.r, epoch: 1}
 	reaches := func(end int64) {
 		t.Helper()
-		for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
+		wait.UntilState(t, "the follower catches up", func() (bool, any) {
 			exchange(t, l.r, m)
-			if pos, _ := f.r.Position(); pos.Flushed == end {
-				return
-			}
-			if time.Now().After(deadline) {
-				t.Fatalf("the follower is at %+v, its leader at %+v", f.r.Offsets(), l.r.Offsets())
-			}
-		}
+			pos, _ := f.r.Position()
+			return pos.Flushed == end, pos
+		})
 	}
 	both := []int32{1, 3}
 	l.r.BecomeLeader(1, 2, both, []int32{3})

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // SIGTERM waits for the requests in progress; a second one does not.
@@ -56,24 +58,18 @@ func TestSignals(t *testing.T) {
 // awaitMetric waits until /metrics has the line.
 func awaitMetric(t *testing.T, url, line string) {
 	t.Helper()
-	defer http.DefaultClient.CloseIdleConnections()
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+	wait.Until(t, line, func() bool {
 		resp, err := http.Get(url + "/metrics")
 		if err != nil {
 			t.Fatal(err)
 		}
+		defer resp.Body.Close()
 		body, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := resp.Body.Close(); err != nil {
-			t.Fatal(err)
-		}
-		if strings.Contains(string(body), "\n"+line+"\n") {
-			return
-		}
-	}
-	t.Fatalf("/metrics never had %q", line)
+		return strings.Contains(string(body), "\n"+line+"\n")
+	})
 }
 
 // A failing sync ends the process with exit code 1, and nothing is

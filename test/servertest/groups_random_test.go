@@ -154,14 +154,10 @@ func TestGroupDrain(t *testing.T) {
 		}
 	}
 	put(t, c.Nodes[0], 0, "later")
-	for end := time.Now().Add(20 * time.Second); ; {
-		if p := w.poll(c.Nodes[1], time.Second); len(p.Records) == 1 && p.Records[0].Value == "later" {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatal("the member has not gone on")
-		}
-	}
+	wait.Until(t, "the member continues", func() bool {
+		p := w.poll(c.Nodes[1], time.Second)
+		return len(p.Records) == 1 && p.Records[0].Value == "later"
+	})
 }
 
 // A partition without a leader does not keep the others from being read, and

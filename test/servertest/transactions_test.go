@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // kafkaClient is a client of all nodes.
@@ -59,13 +60,11 @@ func transactRecords(ctx context.Context, cl *kgo.Client, commit kgo.Transaction
 // come after the answer to the client.
 func settled(t *testing.T, n *Node, topic string, p int) []string {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		if o, err := n.Broker.Offsets(t.Context(), topic, int32(p)); err == nil && o.LastStable == o.HighWatermark {
-			return values(t, n, topic, p, "")
-		}
-	}
-	t.Fatalf("a transaction stays open in %s/%d", topic, p)
-	return nil
+	wait.Until(t, fmt.Sprintf("no open transaction in %s/%d", topic, p), func() bool {
+		o, err := n.Broker.Offsets(t.Context(), topic, int32(p))
+		return err == nil && o.LastStable == o.HighWatermark
+	})
+	return values(t, n, topic, p, "")
 }
 
 // values reads a topic's partition over HTTP.

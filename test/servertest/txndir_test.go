@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // openTxns starts a node on the directory of testdata/make-txndir, later by so much
@@ -95,9 +96,7 @@ func TestOpensTransactionsYearsLater(t *testing.T) {
 	t.Parallel()
 	n := openTxns(t, func(made time.Time) time.Time { return made.AddDate(7, 3, 4) })
 	// A coordinator that takes over leaves every producer ten seconds to come back.
-	for end := time.Now().Add(30 * time.Second); len(values(t, n, "paid", 1, "")) == 0 && time.Now().Before(end); {
-		time.Sleep(20 * time.Millisecond)
-	}
+	wait.Until(t, "a record in paid/1", func() bool { return len(values(t, n, "paid", 1, "")) > 0 })
 	if got := settled(t, n, "paid", 1); !slices.Equal(got, []string{"behind"}) {
 		t.Errorf("readers see %q", got)
 	}

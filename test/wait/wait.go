@@ -16,10 +16,20 @@ const (
 // names the expected state. In a synctest bubble it takes no real time.
 func Until(t testing.TB, what string, cond func() bool) {
 	t.Helper()
+	UntilState(t, what, func() (bool, any) { return cond(), "" })
+}
+
+// UntilState is like Until, and includes the last state that cond returned in the failure.
+func UntilState(t testing.TB, what string, cond func() (done bool, state any)) {
+	t.Helper()
 	deadline := time.Now().Add(timeout)
-	for interval := time.Millisecond; !cond(); interval = min(interval+interval/4, maxInterval) {
+	for interval := time.Millisecond; ; interval = min(interval+interval/4, maxInterval) {
+		done, state := cond()
+		if done {
+			return
+		}
 		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for: %s", what)
+			t.Fatalf("timed out waiting for: %s\n%+v", what, state)
 		}
 		time.Sleep(interval)
 	}
