@@ -13,18 +13,19 @@ import (
 // securityAPIs manage rights, the users' SCRAM verifiers and quotas.
 func securityAPIs() []api {
 	return []api{
-		{key: 29, name: "DescribeAcls", min: 1, max: 3, answer: plain((*Listener).describeACLs),
-			needs: needs{auth.Cluster: auth.Describe}, grade: secured},
-		{key: 30, name: "CreateAcls", min: 1, max: 3, answer: plain((*Listener).createACLs), grade: administrators},
-		{key: 31, name: "DeleteAcls", min: 1, max: 3, answer: plain((*Listener).deleteACLs), grade: administrators},
-		{key: 48, name: "DescribeClientQuotas", min: 0, max: 1, answer: plain((*Listener).describeQuotas),
-			needs: needs{auth.Cluster: auth.DescribeConfigs}, grade: secured, note: "Users and client ids only. There are no IP quotas."},
-		{key: 49, name: "AlterClientQuotas", min: 0, max: 1, answer: plain((*Listener).alterQuotas),
-			needs: needs{auth.Cluster: auth.AlterConfigs}, grade: secured, note: "Users and client ids only. There are no IP quotas."},
-		{key: 50, name: "DescribeUserScramCredentials", min: 0, max: 0, answer: plain((*Listener).describeSCRAM),
-			needs: needs{auth.Cluster: auth.Describe}, grade: secured},
-		{key: 51, name: "AlterUserScramCredentials", min: 0, max: 0, answer: plain((*Listener).alterSCRAM),
-			grade: administrators},
+		{key: 29, name: "DescribeAcls", min: 1, max: 3, handle: plain((*Listener).describeACLs),
+			permissions: permissions{auth.Cluster: auth.Describe}, policy: secured},
+		{key: 30, name: "CreateAcls", min: 1, max: 3, handle: plain((*Listener).createACLs), policy: administrators},
+		{key: 31, name: "DeleteAcls", min: 1, max: 3, handle: plain((*Listener).deleteACLs), policy: administrators},
+		{key: 48, name: "DescribeClientQuotas", min: 0, max: 1, handle: plain((*Listener).describeQuotas),
+			permissions: permissions{auth.Cluster: auth.DescribeConfigs}, policy: secured,
+			note: "Users and client ids only. There are no IP quotas."},
+		{key: 49, name: "AlterClientQuotas", min: 0, max: 1, handle: plain((*Listener).alterQuotas),
+			permissions: permissions{auth.Cluster: auth.AlterConfigs}, policy: secured, note: "Users and client ids only. There are no IP quotas."},
+		{key: 50, name: "DescribeUserScramCredentials", min: 0, max: 0, handle: plain((*Listener).describeSCRAM),
+			permissions: permissions{auth.Cluster: auth.Describe}, policy: secured},
+		{key: 51, name: "AlterUserScramCredentials", min: 0, max: 0, handle: plain((*Listener).alterSCRAM),
+			policy: administrators},
 	}
 }
 
@@ -88,7 +89,7 @@ func (k *Listener) describeACLs(_ context.Context, call *call, req *kmsg.Describ
 		on: auth.ResourceType(req.ResourceType), kind: auth.PatternType(req.ResourcePatternType), name: req.ResourceName,
 		principal: req.Principal, host: req.Host, op: auth.Operation(req.Operation), permission: req.PermissionType,
 	}
-	err := call.judgeCluster()
+	err := call.authorizeCluster()
 	if err == nil {
 		err = f.check()
 	}

@@ -239,7 +239,7 @@ func TestThrottle(t *testing.T) {
 	}
 
 	wait("controller_mutation_rate", time.Millisecond)
-	create := (&needed{version: 7}).request(19, "late").(*kmsg.CreateTopicsRequest)
+	create := (&requirement{version: 7}).request(19, "late").(*kmsg.CreateTopicsRequest)
 	create.Topics[0].NumPartitions, create.Topics[0].ReplicationFactor = 1, 1
 	create.Topics[0].ReplicaAssignment, create.Topics[0].Configs = nil, nil
 	wantCode(t, r.ask(create).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, kerr.ThrottlingQuotaExceeded)
@@ -253,7 +253,7 @@ func TestThrottle(t *testing.T) {
 	}
 
 	wait("request_rate", time.Hour)
-	beat := (&needed{version: 4}).request(12, "")
+	beat := (&requirement{version: 4}).request(12, "")
 	if got := r.ask(beat).(*kmsg.HeartbeatResponse); got.ThrottleMillis != 0 {
 		t.Errorf("a heartbeat waits for %d ms", got.ThrottleMillis)
 	}

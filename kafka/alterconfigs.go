@@ -206,7 +206,7 @@ func (k *Listener) alter(ctx context.Context, call *call, r resource, seen map[r
 		return fmt.Errorf("%w: duplicate resource", errResource)
 	}
 	seen[r] = true
-	if err := call.judgeConfigs(r.kind, r.name); err != nil {
+	if err := call.authorizeConfigs(r.kind, r.name); err != nil {
 		return err
 	}
 	t, err := k.target(r)

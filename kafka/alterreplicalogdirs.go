@@ -11,7 +11,7 @@ import (
 // directory: a replica can only be moved to where it already is.
 func (k *Listener) alterReplicaLogDirs(_ context.Context, call *call, req *kmsg.AlterReplicaLogDirsRequest) kmsg.Response {
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
-	denied, node := codeOf(call.judgeCluster()), k.broker.Cluster().NodeID
+	denied, node := codeOf(call.authorizeCluster()), k.broker.Cluster().NodeID
 	positions := make(map[string]int) // of topics in the response, which has no directories
 	for _, dir := range req.Dirs {
 		dirCode := denied

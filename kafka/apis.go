@@ -9,50 +9,47 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Keys that code names.
+// API keys that other code refers to.
 const (
 	keyProduce           int16 = 0
 	keyFetch             int16 = 1
 	keyHeartbeat         int16 = 12
 	keyHandshake         int16 = 17
-	keyApiVersions       int16 = 18 // the protocol's own spelling
+	keyApiVersions       int16 = 18 // spelled as in the protocol
 	keyAuthenticate      int16 = 36
 	keyConsumerHeartbeat int16 = 68
 )
 
-// answerFunc executes a call and appends its response to out. It runs in the
-// connection's writer, so that answers keep the order of the requests. An
-// error closes the connection.
-type answerFunc func(ctx context.Context, c *call, out *output) error
+// handlerFunc executes a call and appends its response to out. It runs in the connection's
+// writer, so responses keep the order of the requests. An error closes the connection.
+type handlerFunc func(ctx context.Context, c *call, out *output) error
 
-// api is a row of the table: what is spoken of one API.
+// api is a row of the table of supported APIs.
 type api struct {
 	key      int16
-	name     string // the protocol's
+	name     string // as in the protocol
 	min, max int16
-	// advertised is the lowest version in the answer to ApiVersions, where it
-	// is not min: librdkafka takes a broker without Produce 0 for one that
-	// knows no compression (KAFKA-18659).
+	// advertised is the lowest version in the ApiVersions response. It equals min except for
+	// Produce, because librdkafka assumes that a broker without version 0 supports no compression
+	// (KAFKA-18659).
 	advertised int16
-	// flexible is the lowest version whose header and body have tags (KIP-482);
-	// table finds it out.
+	// flexible is the lowest version with tagged fields (KIP-482). The function table sets it.
 	flexible int16
-	// begin, when not nil, takes the body in the connection's reader, in the
-	// order of the requests and ahead of earlier answers.
+	// begin, if set, receives the body in the connection's reader: in request order, but before
+	// the responses to earlier requests are written.
 	begin  func(c *conn, call *call, body []byte) error
-	answer answerFunc
-	// needs and grade are the rights that the API asks for.
-	needs needs
-	grade grade
+	handle handlerFunc
+	// permissions and policy say who may use the API.
+	permissions permissions
+	policy      policy
 	// note lists the API's limitations and differences from Kafka, for the table in docs/KAFKA.md.
 	note string
 	// transactional APIs exist only on a listener that has Transactions.
 	transactional bool
 }
 
-// table is every API that is spoken, by key, those of consumer groups if there
-// is a coordinator, those of logins and tokens if there is a Security. Nothing
-// else is advertised.
+// table lists the APIs that a listener supports and advertises, sorted by key. The group and
+// transaction APIs need a coordinator, and the SASL and token APIs need a Security.
 func table(groups, security bool) []api {
 	list := append(recordAPIs(), adminAPIs()...)
 	if groups {
@@ -80,95 +77,95 @@ func table(groups, security bool) []api {
 	return list
 }
 
-// recordAPIs are the paths of records.
+// recordAPIs write and read records.
 func recordAPIs() []api {
 	return []api{
 		{
-			key: keyProduce, name: "Produce", min: 3, max: 13, advertised: 0, begin: beginProduce, answer: answerProduce,
-			needs: needs{auth.Topic: auth.Write, auth.TransactionalID: auth.Write},
-			note:  "Advertised from version 0, as in Kafka, but versions 0 to 2 close the connection. One batch per partition.",
+			key: keyProduce, name: "Produce", min: 3, max: 13, advertised: 0, begin: beginProduce, handle: handleProduce,
+			permissions: permissions{auth.Topic: auth.Write, auth.TransactionalID: auth.Write},
+			note:        "Advertised from version 0, as in Kafka, but versions 0 to 2 close the connection. One batch per partition.",
 		},
 		{
-			key: keyFetch, name: "Fetch", min: 4, max: 18, answer: answerFetch,
-			needs: needs{auth.Topic: auth.Read},
+			key: keyFetch, name: "Fetch", min: 4, max: 18, handle: handleFetch,
+			permissions: permissions{auth.Topic: auth.Read},
 			note: "Supports fetch sessions. Replication does not use this API. With `read_committed`, the response contains aborted " +
 				"batches, their markers and the list of aborted transactions. If only empty batches remain to be read, " +
 				"a commit marker without a producer replaces them, except in version 4. Version 10 without a leader epoch omits " +
 				"aborted batches and fence records, which kafka-go would deliver as messages.",
 		},
 		{
-			key: 2, name: "ListOffsets", min: 1, max: 11, answer: plain((*Listener).listOffsets),
-			needs: needs{auth.Topic: auth.Describe},
-			note:  "There is no tiered storage: timestamp -4 returns the log start offset, and -5 and -6 return no offset.",
+			key: 2, name: "ListOffsets", min: 1, max: 11, handle: plain((*Listener).listOffsets),
+			permissions: permissions{auth.Topic: auth.Describe},
+			note:        "There is no tiered storage: timestamp -4 returns the log start offset, and -5 and -6 return no offset.",
 		},
-		{key: 22, name: "InitProducerId", min: 0, max: 5, answer: closing((*Listener).initProducerID),
-			needs: needs{auth.Cluster: auth.IdempotentWrite, auth.TransactionalID: auth.Write},
-			note:  "Without a transactional id, Write on any topic is also sufficient."},
-		{key: 23, name: "OffsetForLeaderEpoch", min: 2, max: 4, answer: plain((*Listener).offsetForLeaderEpoch),
-			needs: needs{auth.Topic: auth.Describe}},
-		{key: 21, name: "DeleteRecords", min: 0, max: 2, answer: plain((*Listener).deleteRecords),
-			needs: needs{auth.Topic: auth.Delete},
-			note:  "Returns POLICY_VIOLATION for a topic whose cleanup policy is only `compact`."},
-		{key: 61, name: "DescribeProducers", min: 0, max: 0, answer: plain((*Listener).describeProducers),
-			needs: needs{auth.Topic: auth.Read}},
+		{key: 22, name: "InitProducerId", min: 0, max: 5, handle: closing((*Listener).initProducerID),
+			permissions: permissions{auth.Cluster: auth.IdempotentWrite, auth.TransactionalID: auth.Write},
+			note:        "Without a transactional id, Write on any topic is also sufficient."},
+		{key: 23, name: "OffsetForLeaderEpoch", min: 2, max: 4, handle: plain((*Listener).offsetForLeaderEpoch),
+			permissions: permissions{auth.Topic: auth.Describe}},
+		{key: 21, name: "DeleteRecords", min: 0, max: 2, handle: plain((*Listener).deleteRecords),
+			permissions: permissions{auth.Topic: auth.Delete},
+			note:        "Returns POLICY_VIOLATION for a topic whose cleanup policy is only `compact`."},
+		{key: 61, name: "DescribeProducers", min: 0, max: 0, handle: plain((*Listener).describeProducers),
+			permissions: permissions{auth.Topic: auth.Read}},
 	}
 }
 
-// adminAPIs are about topics and nodes.
+// adminAPIs describe and change topics and nodes.
 func adminAPIs() []api {
 	return []api{
-		{key: 3, name: "Metadata", min: 0, max: 13, answer: plain((*Listener).metadata),
-			needs: needs{auth.Topic: auth.Describe}, note: "Creating a topic automatically requires the Create permission."},
-		{key: keyApiVersions, name: "ApiVersions", min: 0, max: 5, answer: answerApiVersions,
-			grade: beforeLogin},
-		{key: 19, name: "CreateTopics", min: 2, max: 7, answer: plain((*Listener).createTopics),
-			needs: needs{auth.Topic: auth.Create, auth.Cluster: auth.Create}, grade: eitherNeed,
+		{key: 3, name: "Metadata", min: 0, max: 13, handle: plain((*Listener).metadata),
+			permissions: permissions{auth.Topic: auth.Describe}, note: "Creating a topic automatically requires the Create permission."},
+		{key: keyApiVersions, name: "ApiVersions", min: 0, max: 5, handle: handleApiVersions,
+			policy: beforeLogin},
+		{key: 19, name: "CreateTopics", min: 2, max: 7, handle: plain((*Listener).createTopics),
+			permissions: permissions{auth.Topic: auth.Create, auth.Cluster: auth.Create}, policy: clusterOrResource,
 			note: "The names of Kafka's internal topics are reserved (INVALID_TOPIC_EXCEPTION). Other names may begin with `__`."},
-		{key: 20, name: "DeleteTopics", min: 1, max: 6, answer: plain((*Listener).deleteTopics),
-			needs: needs{auth.Topic: auth.Delete, auth.Cluster: auth.Delete}, grade: eitherNeed},
-		{key: 32, name: "DescribeConfigs", min: 1, max: 4, answer: plain((*Listener).describeConfigs),
-			needs: needs{auth.Topic: auth.DescribeConfigs, auth.Cluster: auth.DescribeConfigs},
-			note:  "Supports topics and nodes."},
-		{key: 33, name: "AlterConfigs", min: 0, max: 2, answer: plain((*Listener).alterConfigs),
-			needs: needs{auth.Topic: auth.AlterConfigs, auth.Cluster: auth.AlterConfigs},
-			note:  "Supports topics and nodes. Changing a config that is set by a flag requires a restart."},
-		{key: 37, name: "CreatePartitions", min: 0, max: 3, answer: plain((*Listener).createPartitions),
-			needs: needs{auth.Topic: auth.Alter},
-			note:  "Rejected for a compacted topic. The HTTP API allows it with `force`."},
-		{key: 44, name: "IncrementalAlterConfigs", min: 0, max: 1, answer: plain((*Listener).incrementalAlterConfigs),
-			needs: needs{auth.Topic: auth.AlterConfigs, auth.Cluster: auth.AlterConfigs},
-			note:  "Supports topics and nodes. Changing a config that is set by a flag requires a restart."},
-		{key: 35, name: "DescribeLogDirs", min: 1, max: 4, answer: plain((*Listener).describeLogDirs),
-			needs: needs{auth.Cluster: auth.Describe},
-			note:  "A node has one directory. Partitions that were never written to have no log."},
-		{key: 34, name: "AlterReplicaLogDirs", min: 1, max: 2, answer: plain((*Listener).alterReplicaLogDirs),
-			needs: needs{auth.Cluster: auth.Alter},
-			note:  "A node has one directory. Any other directory gets LOG_DIR_NOT_FOUND."},
-		{key: 57, name: "UpdateFeatures", min: 0, max: 2, answer: plain((*Listener).updateFeatures),
-			needs: needs{auth.Cluster: auth.Alter},
-			note:  "The only feature is `transaction.version`, at level 2. Any change gets INVALID_UPDATE_VERSION."},
-		{key: 74, name: "ListConfigResources", min: 0, max: 1, answer: plain((*Listener).listConfigResources),
-			needs: needs{auth.Cluster: auth.DescribeConfigs},
-			note:  "Lists nodes, and the topics that the client may describe."},
-		{key: 43, name: "ElectLeaders", min: 0, max: 2, answer: plain((*Listener).electLeaders),
-			needs: needs{auth.Cluster: auth.Alter},
-			note:  "An unclean election applies only to a partition without a leader, and picks the live replica with the latest log."},
-		{key: 45, name: "AlterPartitionReassignments", min: 0, max: 1, answer: plain((*Listener).reassign),
-			needs: needs{auth.Cluster: auth.Alter}},
-		{key: 46, name: "ListPartitionReassignments", min: 0, max: 0, answer: plain((*Listener).listReassignments),
-			needs: needs{auth.Cluster: auth.Describe},
-			note:  "AddingReplicas lists the target replicas that are not yet in sync."},
-		{key: 55, name: "DescribeQuorum", min: 0, max: 2, answer: plain((*Listener).describeQuorum),
-			needs: needs{auth.Cluster: auth.Describe},
-			note:  "Describes partition 0 of `__cluster_metadata`. Offsets are indexes in the metadata log."},
-		{key: 60, name: "DescribeCluster", min: 0, max: 2, answer: plain((*Listener).describeCluster),
-			grade: anyLogin},
-		{key: 75, name: "DescribeTopicPartitions", min: 0, max: 0, answer: plain((*Listener).describeTopicPartitions),
-			needs: needs{auth.Topic: auth.Describe}},
+		{key: 20, name: "DeleteTopics", min: 1, max: 6, handle: plain((*Listener).deleteTopics),
+			permissions: permissions{auth.Topic: auth.Delete, auth.Cluster: auth.Delete}, policy: clusterOrResource},
+		{key: 32, name: "DescribeConfigs", min: 1, max: 4, handle: plain((*Listener).describeConfigs),
+			permissions: permissions{auth.Topic: auth.DescribeConfigs, auth.Cluster: auth.DescribeConfigs},
+			note:        "Supports topics and nodes."},
+		{key: 33, name: "AlterConfigs", min: 0, max: 2, handle: plain((*Listener).alterConfigs),
+			permissions: permissions{auth.Topic: auth.AlterConfigs, auth.Cluster: auth.AlterConfigs},
+			note:        "Supports topics and nodes. Changing a config that is set by a flag requires a restart."},
+		{key: 37, name: "CreatePartitions", min: 0, max: 3, handle: plain((*Listener).createPartitions),
+			permissions: permissions{auth.Topic: auth.Alter},
+			note:        "Rejected for a compacted topic. The HTTP API allows it with `force`."},
+		{key: 44, name: "IncrementalAlterConfigs", min: 0, max: 1, handle: plain((*Listener).incrementalAlterConfigs),
+			permissions: permissions{auth.Topic: auth.AlterConfigs, auth.Cluster: auth.AlterConfigs},
+			note:        "Supports topics and nodes. Changing a config that is set by a flag requires a restart."},
+		{key: 35, name: "DescribeLogDirs", min: 1, max: 4, handle: plain((*Listener).describeLogDirs),
+			permissions: permissions{auth.Cluster: auth.Describe},
+			note:        "A node has one directory. Partitions that were never written to have no log."},
+		{key: 34, name: "AlterReplicaLogDirs", min: 1, max: 2, handle: plain((*Listener).alterReplicaLogDirs),
+			permissions: permissions{auth.Cluster: auth.Alter},
+			note:        "A node has one directory. Any other directory gets LOG_DIR_NOT_FOUND."},
+		{key: 57, name: "UpdateFeatures", min: 0, max: 2, handle: plain((*Listener).updateFeatures),
+			permissions: permissions{auth.Cluster: auth.Alter},
+			note:        "The only feature is `transaction.version`, at level 2. Any change gets INVALID_UPDATE_VERSION."},
+		{key: 74, name: "ListConfigResources", min: 0, max: 1, handle: plain((*Listener).listConfigResources),
+			permissions: permissions{auth.Cluster: auth.DescribeConfigs},
+			note:        "Lists nodes, and the topics that the client may describe."},
+		{key: 43, name: "ElectLeaders", min: 0, max: 2, handle: plain((*Listener).electLeaders),
+			permissions: permissions{auth.Cluster: auth.Alter},
+			note:        "An unclean election applies only to a partition without a leader, and picks the live replica with the latest log."},
+		{key: 45, name: "AlterPartitionReassignments", min: 0, max: 1, handle: plain((*Listener).reassign),
+			permissions: permissions{auth.Cluster: auth.Alter}},
+		{key: 46, name: "ListPartitionReassignments", min: 0, max: 0, handle: plain((*Listener).listReassignments),
+			permissions: permissions{auth.Cluster: auth.Describe},
+			note:        "AddingReplicas lists the target replicas that are not yet in sync."},
+		{key: 55, name: "DescribeQuorum", min: 0, max: 2, handle: plain((*Listener).describeQuorum),
+			permissions: permissions{auth.Cluster: auth.Describe},
+			note:        "Describes partition 0 of `__cluster_metadata`. Offsets are indexes in the metadata log."},
+		{key: 60, name: "DescribeCluster", min: 0, max: 2, handle: plain((*Listener).describeCluster),
+			policy: anyLogin},
+		{key: 75, name: "DescribeTopicPartitions", min: 0, max: 0, handle: plain((*Listener).describeTopicPartitions),
+			permissions: permissions{auth.Topic: auth.Describe}},
 	}
 }
 
-// find is the row of a key, nil if it is not spoken.
+// find returns the row of an API key, or nil if the listener does not support it.
 func (k *Listener) find(key int16) *api {
 	if a := find(k.apis, key); a != nil && (!a.transactional || k.transactions != nil) {
 		return a

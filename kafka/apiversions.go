@@ -14,10 +14,10 @@ const featuresFromZero = 4
 // softwareName is what KIP-511 allows a client to call itself or its version.
 var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
 
-// answerApiVersions tells which keys and versions are spoken. A version of
+// handleApiVersions tells which keys and versions are spoken. A version of
 // ApiVersions itself that is not spoken gets UNSUPPORTED_VERSION in version 0,
 // with the list, so that the client can ask again (KIP-511).
-func answerApiVersions(_ context.Context, c *call, out *output) error {
+func handleApiVersions(_ context.Context, c *call, out *output) error {
 	k := c.frame.c.k
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = c.version

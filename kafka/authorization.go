@@ -14,30 +14,28 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// needs are the rights that an API asks for: an operation for each type of
-// resource that its requests are about. Handlers judge each part of a request by
-// it; a type that is not in it is refused.
-type needs [auth.UserResource + 1]auth.Operation
+// permissions holds the operation that an API requires on each type of resource. Handlers
+// authorize each part of a request against it. A type without an operation is denied.
+type permissions [auth.UserResource + 1]auth.Operation
 
-// grade says what an API asks for beside its needs.
-type grade int8
+// policy says how an API's permissions apply.
+type policy int8
 
 const (
-	byNeeds grade = iota
-	// eitherNeed: the right on the cluster does for each topic or group.
-	eitherNeed
-	// anyLogin needs no right.
+	byPermissions policy = iota
+	// clusterOrResource accepts the permission on the cluster for any topic or group.
+	clusterOrResource
+	// anyLogin requires authentication, but no permission.
 	anyLogin
-	// beforeLogin is what a client may ask that is nobody yet.
+	// beforeLogin is open to unauthenticated clients.
 	beforeLogin
-	// administrators: no right is enough.
+	// administrators requires the admin role.
 	administrators
-	// secured is byNeeds for security data: that the cluster is open is no right to
-	// them.
+	// secured is byPermissions for security data. It requires the permission even in an open cluster.
 	secured
 )
 
-// client is who is at the other end of a connection, if there is a Security.
+// client is the authentication state of a connection. It exists only with a Security.
 type client struct {
 	security Security
 	audit    auth.Auditor // nil: the Security records no denials
@@ -45,26 +43,26 @@ type client struct {
 	from     netip.Addr
 	tls      *tls.ConnectionState // nil in plaintext
 	login    login
-	now      atomic.Pointer[standing] // nil: nobody yet
-	// changed is signalled when rights have changed, for a request that waits.
-	changed chan struct{}
-	drained chan struct{} // closed when the connection is to end
-	member  atomic.Bool   // it has carried a heartbeat
-	rests   atomic.Int64  // until when it is not read, in Unix nanoseconds
-	// The last verdicts of the connection's reader and of its writer.
-	read, write verdict
+	now      atomic.Pointer[authState] // nil: not authenticated yet
+	// changed wakes a waiting request when the security data has changed.
+	changed     chan struct{}
+	drained     chan struct{} // closed when the connection must close
+	member      atomic.Bool   // the connection has sent a group heartbeat
+	pausedUntil atomic.Int64  // reading is paused until then, in Unix nanoseconds
+	// The last decisions of the connection's reader and writer.
+	read, write decision
 }
 
-// standing is who a client is as of a version of the security data. It is
-// replaced, never changed: what was judged for one holds while it is the same.
-type standing struct {
-	who     *auth.Identity
-	version uint64
-	proved  bool // by a login, which beats the connection's certificate
+// authState is a client's identity as of one version of the security data. It is immutable, so
+// a cached decision is valid as long as the pointer is the same.
+type authState struct {
+	who      *auth.Identity
+	version  uint64
+	loggedIn bool // by SASL, which takes precedence over the client certificate
 }
 
-type verdict struct {
-	by *standing
+type decision struct {
+	by *authState
 	op auth.Operation
 	on auth.Resource
 	ok bool
@@ -81,24 +79,24 @@ func newClient(s Security, nc net.Conn) *client {
 	if at, err := netip.ParseAddrPort(nc.RemoteAddr().String()); err == nil {
 		p.from = at.Addr().Unmap().WithZone("")
 	}
-	if secured, ok := nc.(*tls.Conn); ok { // its handshake is over
+	if secured, ok := nc.(*tls.Conn); ok { // the handshake is complete
 		state := secured.ConnectionState()
 		p.tls = &state
 	}
 	return p
 }
 
-// current is who the client is now: errLoginFirst if that is not known,
-// errRevoked if it is nobody any more.
-func (p *client) current() (*standing, error) {
+// current returns the client's identity under the current security data. It returns
+// errLoginFirst before authentication, and errRevoked if the credentials are no longer valid.
+func (p *client) current() (*authState, error) {
 	for {
 		was, version := p.now.Load(), p.security.Version()
 		if was != nil && was.version == version {
 			return was, nil
 		}
 		var who *auth.Identity
-		proved := was != nil && was.proved
-		if proved {
+		loggedIn := was != nil && was.loggedIn
+		if loggedIn {
 			who = p.security.Current(was.who)
 		} else {
 			who = p.security.Connected(p.from, p.tls)
@@ -109,24 +107,23 @@ func (p *client) current() (*standing, error) {
 		case who == nil:
 			return nil, errRevoked
 		}
-		if next := (&standing{who: who, version: version, proved: proved}); p.now.CompareAndSwap(was, next) {
+		if next := (&authState{who: who, version: version, loggedIn: loggedIn}); p.now.CompareAndSwap(was, next) {
 			return next, nil
 		}
 	}
 }
 
-// allowedAny tells whether there may be a resource to which the client may do
-// something.
+// allowedAny reports whether the client may perform an operation on at least one resource of a type.
 func (c *call) allowedAny(op auth.Operation, on auth.ResourceType) bool {
 	who := c.who()
 	return who != nil && c.frame.c.client.security.AllowedAny(who, op, on)
 }
 
-// longestKept bounds the name that a verdict keeps; topics have no longer ones.
-const longestKept = 256
+// maxCachedName limits the resource name of a cached decision. All topic names fit.
+const maxCachedName = 256
 
-// allowed tells whether the client may do something. Without a Security it may
-// do everything.
+// allowed reports whether the client may perform an operation. Without a Security, everything
+// is allowed.
 func (c *call) allowed(op auth.Operation, on auth.Resource) bool {
 	p := c.frame.c.client
 	if p == nil {
@@ -140,13 +137,13 @@ func (c *call) allowed(op auth.Operation, on auth.Resource) bool {
 		return v.ok
 	}
 	ok := p.security.Allowed(now.who, op, on)
-	if len(on.Name) <= longestKept {
-		*c.last = verdict{by: now, op: op, on: on, ok: ok}
+	if len(on.Name) <= maxCachedName {
+		*c.last = decision{by: now, op: op, on: on, ok: ok}
 	}
 	return ok
 }
 
-// sees tells whether a topic exists for the client.
+// sees reports whether a topic is visible to the client.
 func (c *call) sees(topic string) bool {
 	on := auth.Resource{Type: auth.Topic, Name: topic}
 	ok := c.allowedQuietly(auth.Describe, on)
@@ -156,7 +153,7 @@ func (c *call) sees(topic string) bool {
 	return ok
 }
 
-// allowedQuietly is allowed for what the client has not asked for by name.
+// allowedQuietly is allowed for a resource that the request does not name.
 func (c *call) allowedQuietly(op auth.Operation, on auth.Resource) bool {
 	p := c.frame.c.client
 	if p == nil {
@@ -166,14 +163,14 @@ func (c *call) allowedQuietly(op auth.Operation, on auth.Resource) bool {
 	return err == nil && p.security.AllowedQuietly(now.who, op, on)
 }
 
-// may tells whether the client may do to a resource what the API is for. It records nothing.
+// may reports whether the client has the API's permission on a resource. It records nothing.
 func (c *call) may(on auth.ResourceType, name string) bool { return c.mayBy(c.allowed, on, name) }
 
-// lists tells whether a list that the API gives has a resource in it.
+// lists reports whether the API's response may list a resource.
 func (c *call) lists(on auth.ResourceType, name string) bool {
 	ok := c.mayBy(c.allowedQuietly, on, name)
 	if ok && c.frame.c.client.previewing() && !c.mayBy(c.granted, on, name) {
-		c.preview(auth.ReasonFiltered, c.api.needs[on], auth.Resource{Type: on, Name: name})
+		c.preview(auth.ReasonFiltered, c.api.permissions[on], auth.Resource{Type: on, Name: name})
 	}
 	return ok
 }
@@ -182,21 +179,21 @@ func (c *call) mayBy(allowed func(auth.Operation, auth.Resource) bool, on auth.R
 	if c.frame.c.client == nil {
 		return true
 	}
-	op := c.api.needs[on]
-	if c.api.grade == secured {
+	op := c.api.permissions[on]
+	if c.api.policy == secured {
 		who := c.who()
 		return who != nil && who.Known() && c.frame.c.client.security.Granted(who, op, auth.Resource{Type: on, Name: name})
 	}
 	return op != 0 && allowed(op, auth.Resource{Type: on, Name: name}) ||
-		c.api.grade == eitherNeed && on != auth.Cluster && allowed(c.api.needs[auth.Cluster], auth.TheCluster())
+		c.api.policy == clusterOrResource && on != auth.Cluster && allowed(c.api.permissions[auth.Cluster], auth.TheCluster())
 }
 
-// judge is nil where may is true, else a *refusal, which it records: call it only for a
-// permission whose lack the client is told of.
-func (c *call) judge(on auth.ResourceType, name string) error {
-	op, resource := c.api.needs[on], auth.Resource{Type: on, Name: name}
+// authorize returns a *permissionError unless may is true, and records the denial. Call it
+// only if the client will receive the error.
+func (c *call) authorize(on auth.ResourceType, name string) error {
+	op, resource := c.api.permissions[on], auth.Resource{Type: on, Name: name}
 	if !c.may(on, name) {
-		return c.deny(&refusal{who: c.who(), op: op, on: resource})
+		return c.deny(&permissionError{who: c.who(), op: op, on: resource})
 	}
 	if c.frame.c.client.previewing() && !c.mayBy(c.granted, on, name) {
 		c.preview(auth.ReasonACL, op, resource)
@@ -204,15 +201,14 @@ func (c *call) judge(on auth.ResourceType, name string) error {
 	return nil
 }
 
-// judgeCluster is judge for what concerns no single topic or group.
-func (c *call) judgeCluster() error { return c.judge(auth.Cluster, auth.ClusterName) }
+// authorizeCluster is authorize for the cluster resource.
+func (c *call) authorizeCluster() error { return c.authorize(auth.Cluster, auth.ClusterName) }
 
-// judgeCreation is nil if the client may make a topic, whatever else the API is
-// for.
-func (c *call) judgeCreation(topic string) error {
+// authorizeCreation checks that the client may create a topic, regardless of the API's permissions.
+func (c *call) authorizeCreation(topic string) error {
 	on := auth.Resource{Type: auth.Topic, Name: topic}
 	if !c.allowed(auth.Create, on) && !c.allowed(auth.Create, auth.TheCluster()) {
-		return c.deny(&refusal{who: c.who(), op: auth.Create, on: on})
+		return c.deny(&permissionError{who: c.who(), op: auth.Create, on: on})
 	}
 	if c.frame.c.client.previewing() && !c.granted(auth.Create, on) && !c.granted(auth.Create, auth.TheCluster()) {
 		c.preview(auth.ReasonACL, auth.Create, on)
@@ -220,14 +216,14 @@ func (c *call) judgeCreation(topic string) error {
 	return nil
 }
 
-// topicByID finds the topic that the API is asked for by its id. One that the
-// client may not see is as unknown as an id that nothing has.
+// topicByID finds and authorizes a topic by id. A topic that the client may not describe gets
+// the same error as an unknown id.
 func (c *call) topicByID(id server.TopicID) (server.Topic, error) {
 	t, err := c.frame.c.k.broker.TopicByID(id)
 	if err != nil {
 		return t, err
 	}
-	switch err := c.judge(auth.Topic, t.Name); {
+	switch err := c.authorize(auth.Topic, t.Name); {
 	case err == nil:
 		return t, nil
 	case c.allowedQuietly(auth.Describe, auth.Resource{Type: auth.Topic, Name: t.Name}):
@@ -236,10 +232,11 @@ func (c *call) topicByID(id server.TopicID) (server.Topic, error) {
 	return server.Topic{}, fmt.Errorf("%w: id %x", server.ErrUnknownTopic, id)
 }
 
-// unasked is the field of allowed operations where nobody asks, or can tell.
-const unasked = math.MinInt32
+// operationsOmitted is the authorized operations field if it was not requested or there is no
+// Security.
+const operationsOmitted = math.MinInt32
 
-// operations are what clients are told of a type of resource that they may do.
+// operations lists the operations that can be reported for each type of resource.
 var operations = [...][]auth.Operation{
 	auth.Topic: {
 		auth.Read, auth.Write, auth.Create, auth.Delete, auth.Alter, auth.Describe, auth.DescribeConfigs, auth.AlterConfigs,
@@ -251,10 +248,10 @@ var operations = [...][]auth.Operation{
 	},
 }
 
-// operations are what the client may do to a resource, one bit each (KIP-430).
+// operations returns the client's authorized operations on a resource as a bit set (KIP-430).
 func (c *call) operations(asked bool, on auth.Resource) (bits int32) {
 	if !asked || c.frame.c.client == nil {
-		return unasked
+		return operationsOmitted
 	}
 	if on.Type == auth.Cluster && !c.allowedQuietly(auth.Describe, on) {
 		return 0
@@ -267,16 +264,17 @@ func (c *call) operations(asked bool, on auth.Resource) (bits int32) {
 	return bits
 }
 
-// administrator is who asks, if he may change security data.
+// administrator returns the client's identity if it has the admin role, and otherwise records
+// a denial.
 func (c *call) administrator() (*auth.Identity, error) {
 	who := c.who()
 	if who != nil && who.Admin() {
 		return who, nil
 	}
-	return nil, c.deny(&refusal{who: who, op: auth.Alter, on: auth.TheCluster(), admin: true})
+	return nil, c.deny(&permissionError{who: who, op: auth.Alter, on: auth.TheCluster(), admin: true})
 }
 
-// who is the client, nil if it is nobody.
+// who returns the client's identity, or nil if it has none.
 func (c *call) who() *auth.Identity {
 	if p := c.frame.c.client; p != nil {
 		if now, err := p.current(); err == nil {
@@ -294,16 +292,16 @@ func (c *call) principal() string {
 	return ""
 }
 
-// refusal is what somebody lacks.
-type refusal struct {
+// permissionError describes a permission that a client lacks.
+type permissionError struct {
 	who   *auth.Identity
 	op    auth.Operation
 	on    auth.Resource
-	admin bool // he is no administrator
+	admin bool // the admin role is what is missing
 }
 
-// Error tells who lacks what, and the command that grants it.
-func (r *refusal) Error() string {
+// Error names the principal, the missing permission and the command that grants it.
+func (r *permissionError) Error() string {
 	who := auth.Anonymous
 	if r.who != nil {
 		who = r.who.Principal
@@ -325,8 +323,8 @@ func (r *refusal) Error() string {
 	return text + ": " + auth.AllowCommand(who, r.op, r.on)
 }
 
-// code is Kafka's for the type of the resource.
-func (r *refusal) code() int16 {
+// code returns Kafka's error code for the type of the resource.
+func (r *permissionError) code() int16 {
 	switch r.on.Type {
 	case auth.Topic:
 		return codeTopicForbidden

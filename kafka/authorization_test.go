@@ -20,15 +20,14 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// needed is what a key asks for. All of rights are needed; where other rights do
-// as well, the key has several rows.
-type needed struct {
+// requirement lists the permissions that an API needs together. An API with alternatives has several.
+type requirement struct {
 	version int16
 	rights  []auth.ACL
 	change  func(kmsg.Request)
-	// refused tells so where the answer has no code for it.
+	// refused detects a denial in a response that has no error code for it.
 	refused func(kmsg.Response) bool
-	grade   string // "anybody", "login" or "admin": no rights are asked for
+	grade   string // "anybody", "login" or "admin": no permission is required
 }
 
 const (
@@ -36,13 +35,15 @@ const (
 	theTransaction = "x" // transactional id
 )
 
-// rightsTable is what docs/reference/PERMISSIONS.md promises, written by hand.
-func rightsTable() map[int16][]needed {
+// permissionTable restates docs/reference/PERMISSIONS.md independently of the code.
+func permissionTable() map[int16][]requirement {
 	topic := func(op auth.Operation) auth.ACL { return allow(op, auth.Topic, "hidden") }
 	group := func(op auth.Operation) auth.ACL { return allow(op, auth.Group, theGroup) }
 	cluster := func(op auth.Operation) auth.ACL { return allow(op, auth.Cluster, "") }
 	transaction := func(op auth.Operation) auth.ACL { return allow(op, auth.TransactionalID, theTransaction) }
-	one := func(version int16, rights ...auth.ACL) []needed { return []needed{{version: version, rights: rights}} }
+	one := func(version int16, rights ...auth.ACL) []requirement {
+		return []requirement{{version: version, rights: rights}}
+	}
 	resource := func(kind kmsg.ConfigResourceType, name string) func(kmsg.Request) {
 		return func(req kmsg.Request) {
 			r := reflect.ValueOf(req).Elem().FieldByName("Resources").Index(0)
@@ -52,8 +53,8 @@ func rightsTable() map[int16][]needed {
 			}
 		}
 	}
-	configs := func(version int16, op auth.Operation) []needed {
-		return []needed{
+	configs := func(version int16, op auth.Operation) []requirement {
+		return []requirement{
 			{version: version, rights: []auth.ACL{topic(op)}, change: resource(kmsg.ConfigResourceTypeTopic, "")},
 			{version: version, rights: []auth.ACL{cluster(op)}, change: resource(kmsg.ConfigResourceTypeBroker, "1")},
 		}
@@ -63,7 +64,7 @@ func rightsTable() map[int16][]needed {
 		return len(resp.(*kmsg.ListTransactionsResponse).TransactionStates) == 0
 	}
 	noLogs := func(resp kmsg.Response) bool { return len(resp.(*kmsg.DescribeLogDirsResponse).Dirs) == 0 }
-	return map[int16][]needed{
+	return map[int16][]requirement{
 		0: {
 			{version: 9, rights: []auth.ACL{topic(auth.Write)}},
 			{version: 9, rights: []auth.ACL{topic(auth.Write), transaction(auth.Write)}, change: func(req kmsg.Request) {
@@ -144,9 +145,8 @@ func rightsTable() map[int16][]needed {
 	}
 }
 
-// request makes a request of a key that names a topic and theGroup wherever it
-// can.
-func (n *needed) request(key int16, topic string) kmsg.Request {
+// request builds a request that names the topic and theGroup in every field that can.
+func (n *requirement) request(key int16, topic string) kmsg.Request {
 	req := kmsg.RequestForKey(key)
 	fill(reflect.ValueOf(req).Elem(), "", topic)
 	req.SetVersion(n.version)
@@ -198,7 +198,7 @@ func fill(v reflect.Value, field, topic string) {
 	}
 }
 
-// codes are all error codes in an answer.
+// codes lists all error codes in a response.
 func codes(v reflect.Value) (list []int16) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -220,8 +220,8 @@ func codes(v reflect.Value) (list []int16) {
 	return list
 }
 
-// isRefused tells whether an answer says that the client may not.
-func (n *needed) isRefused(resp kmsg.Response) bool {
+// isRefused reports whether a response denies the request.
+func (n *requirement) isRefused(resp kmsg.Response) bool {
 	if n.refused != nil {
 		return n.refused(resp)
 	}
@@ -230,10 +230,9 @@ func (n *needed) isRefused(resp kmsg.Response) bool {
 	})
 }
 
-// Each key that is advertised is refused without any one of its rights, and
-// passes with just these. Without a right, what is there and what is not get the
-// same answer.
-func TestEveryKeyNeedsItsRights(t *testing.T) {
+// Each advertised API is denied if one of its permissions is missing, and succeeds with
+// exactly those. A denial does not reveal whether the resource exists.
+func TestEveryAPINeedsItsPermissions(t *testing.T) {
 	g := newGuard()
 	b := startWith(t, guarded(g))
 	for _, name := range []string{"hidden", "kept"} { // some of the requests delete the first
@@ -242,7 +241,7 @@ func TestEveryKeyNeedsItsRights(t *testing.T) {
 	admin, r := b.as(t, "admin"), b.as(t, "alice")
 	admin.put("kept", 0, "there is a log")
 	admin.beginTransaction("kept")
-	table := rightsTable()
+	table := permissionTable()
 	for _, k := range r.ask(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
 		rows := table[k.ApiKey]
 		if len(rows) == 0 {
@@ -261,13 +260,13 @@ func TestEveryKeyNeedsItsRights(t *testing.T) {
 // makeGroup commits an offset of theGroup, once its coordinator is there.
 func (r *raw) makeGroup(topic string) {
 	r.t.Helper()
-	r.ask((&needed{version: 4}).request(10, topic))
+	r.ask((&requirement{version: 4}).request(10, topic))
 	ctx := within(r.t, 10*time.Second)
 	for code := int16(-1); code != 0; {
 		if ctx.Err() != nil {
 			r.t.Fatalf("no offset can be committed: %v", kerr.ErrorForCode(code))
 		}
-		code = codes(reflect.ValueOf(r.ask((&needed{version: 9}).request(8, topic))))[0]
+		code = codes(reflect.ValueOf(r.ask((&requirement{version: 9}).request(8, topic))))[0]
 	}
 }
 
@@ -291,7 +290,7 @@ func (r *raw) beginTransaction(topic string) {
 	wantCode(r.t, codes(reflect.ValueOf(r.ask(join)))[0], nil)
 }
 
-func (n *needed) try(t *testing.T, g *guard, b *broker, r *raw, key int16) {
+func (n *requirement) try(t *testing.T, g *guard, b *broker, r *raw, key int16) {
 	switch n.grade {
 	case "anybody":
 		return // TestLogin has them
@@ -330,7 +329,7 @@ func (n *needed) try(t *testing.T, g *guard, b *broker, r *raw, key int16) {
 	}
 }
 
-// An id that the client may not see is answered like one that nothing has.
+// A topic id that the client may not describe gets the same response as an unknown one.
 func TestHiddenIDs(t *testing.T) {
 	g := newGuard(allow(auth.All, auth.Group, theGroup))
 	b := startWith(t, guarded(g))
@@ -342,7 +341,7 @@ func TestHiddenIDs(t *testing.T) {
 	r := b.as(t, "alice")
 	for key, version := range map[int16]int16{0: 13, 1: 13, 3: 12, 8: 10, 9: 10, 20: 6} {
 		answer := func(id [16]byte) []byte {
-			n := needed{version: version}
+			n := requirement{version: version}
 			req := n.request(key, "")
 			setIDs(reflect.ValueOf(req).Elem(), id)
 			body := r.body(r.send(req))
@@ -378,8 +377,7 @@ func setIDs(v reflect.Value, id [16]byte) {
 	}
 }
 
-// A producer and a member of a group, as franz-go is, need no other rights than
-// these.
+// franz-go's producer and group consumer need only these permissions.
 func TestClientsWithTheirRights(t *testing.T) {
 	consume := []auth.ACL{allow(auth.Read, auth.Topic, "t"), allow(auth.Read, auth.Group, theGroup)}
 	for i := range consume {
@@ -407,8 +405,7 @@ func TestClientsWithTheirRights(t *testing.T) {
 	}
 }
 
-// Lists have what the client may see, and a topic is made on the way only by who
-// may make it.
+// Lists contain only what the client may describe, and auto-creation requires the Create permission.
 func TestListsAreFiltered(t *testing.T) {
 	g := newGuard(allow(auth.Describe, auth.Topic, "mine"), allow(auth.Describe, auth.Topic, "new"))
 	b := startWith(t, guarded(g))
@@ -430,14 +427,14 @@ func TestListsAreFiltered(t *testing.T) {
 	}
 	g.grant(allow(auth.Describe, auth.Topic, "new"), allow(auth.Create, auth.Topic, "new"))
 	wantCode(t, r.ask(made).(*kmsg.MetadataResponse).Topics[0].ErrorCode, nil)
-	refusal := r.ask((&needed{version: 7}).request(19, "other")).(*kmsg.CreateTopicsResponse).Topics[0].ErrorMessage
+	refusal := r.ask((&requirement{version: 7}).request(19, "other")).(*kmsg.CreateTopicsResponse).Topics[0].ErrorMessage
 	if refusal == nil || !strings.HasSuffix(*refusal, "chronik acl allow alice create topic:other") {
 		t.Errorf("the refusal says %v", refusal)
 	}
 }
 
-// What somebody may do is judged again once it changes: for a fetch that waits,
-// for a session that names its partitions no more, and for a connection.
+// A change of permissions applies to a waiting fetch, to the partitions of an incremental
+// fetch session, and to an open connection.
 func TestRightsAreTakenAway(t *testing.T) {
 	read := allow(auth.Read, auth.Topic, "t")
 	g := newGuard(read)
@@ -462,9 +459,9 @@ func TestRightsAreTakenAway(t *testing.T) {
 	foreign := b.as(t, "bob").ask(next).(*kmsg.FetchResponse)
 	wantCode(t, foreign.ErrorCode, kerr.FetchSessionIDNotFound)
 	next.MaxWaitMillis = waitForever
-	g.grant(read) // so that the fetch is judged, and then waits
+	g.grant(read) // so that the fetch is authorized, and then waits
 	var id int32
-	g.judged(t, func() { id = r.send(next) })
+	g.awaitCheck(t, func() { id = r.send(next) })
 	g.grant()
 	refusedBy(r.receive(next, id))
 	next.SessionEpoch, next.MaxWaitMillis = 2, 0
@@ -485,8 +482,8 @@ func TestRightsAreTakenAway(t *testing.T) {
 	r.closed()
 }
 
-// judged waits until g has been asked about a right again.
-func (g *guard) judged(t *testing.T, f func()) {
+// awaitCheck waits until g has been queried for a permission again.
+func (g *guard) awaitCheck(t *testing.T, f func()) {
 	t.Helper()
 	before := g.count("allowed")
 	f()
@@ -497,14 +494,14 @@ func (g *guard) judged(t *testing.T, f func()) {
 	}
 }
 
-// A member that has lost its group's right while it waited is told.
+// A member that loses its permission on the group while it waits gets an error.
 func TestMembersAreJudgedAgain(t *testing.T) {
 	g := newGuard(allow(auth.Read, auth.Group, theGroup))
 	b := startWith(t, guarded(g))
 	first := &idleMember{raw: b.as(t, "admin"), group: theGroup}
 	enter([]*idleMember{first})
 	second := &idleMember{raw: b.as(t, "alice"), group: theGroup}
-	g.judged(t, func() { second.sent = second.send(second.join()) }) // waits for the first to join again
+	g.awaitCheck(t, func() { second.sent = second.send(second.join()) }) // waits for the first to join again
 	g.grant()
 	again := first.join()
 	again.MemberID = first.id
@@ -512,13 +509,13 @@ func TestMembersAreJudgedAgain(t *testing.T) {
 	wantCode(t, second.receive(second.join(), second.sent).(*kmsg.JoinGroupResponse).ErrorCode, kerr.GroupAuthorizationFailed)
 }
 
-// A regex finds only what its owner may see: the rest goes to other members, and the
-// group shows itself only to who may see its topics.
+// A regex matches only the topics that its member may describe. Other members get the rest,
+// and only a client that may describe all the group's topics can describe the group.
 func TestRegexFindsWhatIsSeen(t *testing.T) {
 	g := newGuard(allow(auth.Read, auth.Group, theGroup), allow(auth.Describe, auth.Topic, "mine"))
 	b := startWith(t, guarded(g))
 	mine, other := b.topic(t, "mine", 1, nil).ID, b.topic(t, "other", 1, nil).ID
-	// assigned has a member join, or go on, until it has a topic.
+	// assigned sends a member's heartbeats until it is assigned a topic.
 	assigned := func(m *idleMember, id string, topic [16]byte) (topics map[[16]byte]bool) {
 		t.Helper()
 		beat := kmsg.NewPtrConsumerGroupHeartbeatRequest()
@@ -548,7 +545,7 @@ func TestRegexFindsWhatIsSeen(t *testing.T) {
 	if got := assigned(alice, "a", mine); len(got) != 1 {
 		t.Errorf("alice has %v", got)
 	}
-	describe := (&needed{version: 1}).request(69, "")
+	describe := (&requirement{version: 1}).request(69, "")
 	group := func(r *raw, want *kerr.Error, members int) {
 		t.Helper()
 		got := r.ask(describe).(*kmsg.ConsumerGroupDescribeResponse).Groups[0]
@@ -565,8 +562,8 @@ func TestRegexFindsWhatIsSeen(t *testing.T) {
 	group(admin.raw, nil, 2)
 }
 
-// While nothing changes, a partition that is written and read by one connection
-// is judged once for each, by name and by id.
+// While the security data is unchanged, a connection authorizes a partition once for writing
+// and once for reading, whether it is named by topic name or id.
 func TestVerdictsAreKept(t *testing.T) {
 	g := newGuard(allow(auth.All, auth.Topic, "t"))
 	b := startWith(t, guarded(unproved{g}))

@@ -12,7 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// constant is a Security that allows writing, and nothing changes.
+// constant is a Security that allows writing and never changes.
 type constant struct{ Security }
 
 func (constant) Version() uint64 { return 1 }
@@ -25,18 +25,17 @@ func (constant) Throttle(*auth.Identity, string, string, int) time.Duration { re
 
 func callOf(who auth.Identity) *call {
 	p := &client{security: constant{}}
-	p.now.Store(&standing{who: &who, version: 1})
-	return &call{frame: &frame{c: &conn{client: p}}, last: &p.write, api: &api{needs: needs{auth.Topic: auth.Write}}}
+	p.now.Store(&authState{who: &who, version: 1})
+	return &call{frame: &frame{c: &conn{client: p}}, last: &p.write, api: &api{permissions: permissions{auth.Topic: auth.Write}}}
 }
 
-// A request that is allowed costs no allocation, whether or not it was judged
-// before.
-func TestJudgingAllocatesNothing(t *testing.T) {
+// Authorizing an allowed request allocates nothing, whether or not the decision is cached.
+func TestAuthorizationAllocatesNothing(t *testing.T) {
 	c := callOf(auth.Identity{Principal: "User:alice"})
 	names, i := [...]string{"a", "b"}, 0
 	if n := testing.AllocsPerRun(1000, func() {
 		i++
-		if c.judge(auth.Topic, names[i/2%2]) != nil {
+		if c.authorize(auth.Topic, names[i/2%2]) != nil {
 			t.Error("refused")
 		}
 	}); n != 0 {
@@ -44,8 +43,8 @@ func TestJudgingAllocatesNothing(t *testing.T) {
 	}
 }
 
-// A refusal names who lacks what, and a command that is safe to paste.
-func TestRefusals(t *testing.T) {
+// A denial names the principal, the permission and a command that is safe to paste.
+func TestDenialMessages(t *testing.T) {
 	for _, tt := range []struct {
 		who  auth.Identity
 		on   auth.Resource
@@ -62,20 +61,19 @@ func TestRefusals(t *testing.T) {
 		{auth.Identity{Principal: auth.Anonymous}, auth.TheCluster(), codeClusterForbidden, "or a client certificate"},
 	} {
 		c := callOf(tt.who)
-		c.api.needs[tt.on.Type] = auth.Read
-		err := c.judge(tt.on.Type, tt.on.Name)
+		c.api.permissions[tt.on.Type] = auth.Read
+		err := c.authorize(tt.on.Type, tt.on.Name)
 		if got := codeOf(err); got != tt.code || !strings.HasSuffix(err.Error(), tt.end) {
 			t.Errorf("%d %v, want %d …%s", got, err, tt.code, tt.end)
 		}
 	}
-	var refused *refusal
-	if err := callOf(auth.Identity{Principal: "User:alice"}).judge(auth.Group, "g"); !errors.As(err, &refused) {
+	var refused *permissionError
+	if err := callOf(auth.Identity{Principal: "User:alice"}).authorize(auth.Group, "g"); !errors.As(err, &refused) {
 		t.Errorf("what the table does not have is %v", err)
 	}
 }
 
-// Who is over his quota gets his answer from every API, also where it has no place
-// for the time that he has to wait.
+// Every API responds to a client that exceeds its quota, even if the response has no throttle time.
 func TestEveryAnswerCanBeThrottled(t *testing.T) {
 	held := 0
 	for _, row := range table(true, true) {
@@ -96,21 +94,20 @@ func TestEveryAnswerCanBeThrottled(t *testing.T) {
 	}
 }
 
-// opened is the Security of an open cluster, where nobody was given rights.
+// opened is the Security of an open cluster without ACLs.
 type opened struct{ Security }
 
 func (opened) Version() uint64                                            { return 1 }
 func (opened) Allowed(*auth.Identity, auth.Operation, auth.Resource) bool { return true }
 func (opened) Granted(*auth.Identity, auth.Operation, auth.Resource) bool { return false }
 
-// Users, rights and quotas are for those who were given a right to them, also while
-// the cluster is open.
+// The APIs for users, ACLs and quotas require a permission even in an open cluster.
 func TestSecurityDataOfAnOpenCluster(t *testing.T) {
 	for _, row := range table(true, true) {
 		c := callOf(auth.Identity{Principal: "User:alice"})
 		c.frame.c.client.security, c.api = opened{}, &row
 		want := row.key == 29 || row.key == 48 || row.key == 49 || row.key == 50
-		if got := row.needs[auth.Cluster] != 0 && c.judgeCluster() != nil; got != want {
+		if got := row.permissions[auth.Cluster] != 0 && c.authorizeCluster() != nil; got != want {
 			t.Errorf("%s is refused: %v", row.name, got)
 		}
 	}

@@ -21,14 +21,14 @@ type call struct {
 	correlation int32
 	clientID    string
 	received    time.Time
-	req         kmsg.Request  // decoded, unless begin did it its own way
-	produce     *produce      // a produce request that was dispatched
-	last        *verdict      // of who handles the call; nil without a Security
-	login       *loginAnswer  // which begin has found
-	wait        time.Duration // that the client is told
-	denied      *refusal      // the last one that was recorded
-	recorded    bool          // a denial of this call, real or previewed
-	tally       *auth.Tally   // nil until the first denial
+	req         kmsg.Request     // decoded, unless begin did it its own way
+	produce     *produce         // a produce request that was dispatched
+	last        *decision        // of who handles the call; nil without a Security
+	login       *loginAnswer     // which begin has found
+	wait        time.Duration    // that the client is told
+	denied      *permissionError // the last one that was recorded
+	recorded    bool             // a denial of this call, real or previewed
+	tally       *auth.Tally      // nil until the first denial
 	// rejected and served record that a quota has rejected a part of the request, or let one pass.
 	rejected, served bool
 	// unsupported is set for a version of ApiVersions that is not spoken: its
@@ -83,8 +83,8 @@ func (c *conn) receive(f *frame) (*call, error) {
 	return call, nil
 }
 
-// plain makes an answer of a handler that only computes a response.
-func plain[R kmsg.Request](handle func(*Listener, context.Context, *call, R) kmsg.Response) answerFunc {
+// plain adapts a handler that only computes a response.
+func plain[R kmsg.Request](handle func(*Listener, context.Context, *call, R) kmsg.Response) handlerFunc {
 	return func(ctx context.Context, c *call, out *output) error {
 		resp := handle(c.frame.c.k, ctx, c, c.req.(R))
 		resp.SetVersion(c.version)

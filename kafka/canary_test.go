@@ -28,9 +28,9 @@ func hiddenFixture(t *testing.T, g *guard) (alice *raw, canaryID [16]byte) {
 	return b.as(t, "alice"), canaryID
 }
 
-// eachRequest visits the rows of rightsTable that need ACLs.
-func eachRequest(visit func(key int16, n *needed)) {
-	table := rightsTable()
+// eachRequest visits the rows of permissionTable that need ACLs.
+func eachRequest(visit func(key int16, n *requirement)) {
+	table := permissionTable()
 	for _, key := range slices.Sorted(maps.Keys(table)) {
 		for i := range table[key] {
 			if n := &table[key][i]; n.grade == "" {
@@ -46,7 +46,7 @@ func TestNoResponseMentionsAHiddenTopic(t *testing.T) {
 		allow(auth.Describe, auth.Topic, "mine"), allow(auth.All, auth.Group, theGroup),
 		allow(auth.Describe, auth.TransactionalID, theTransaction),
 	))
-	eachRequest(func(key int16, n *needed) {
+	eachRequest(func(key int16, n *requirement) {
 		named, all := n.request(key, "mine"), n.request(key, "mine")
 		eachField(reflect.ValueOf(all).Elem(), func(name string, v reflect.Value) {
 			if name == "Topics" {
@@ -66,7 +66,7 @@ func TestHiddenGroupsAndTransactionsLookAbsent(t *testing.T) {
 	alice, _ := hiddenFixture(t, newGuard(allow(auth.Read, auth.Topic, "mine"), allow(auth.Write, auth.Topic, "mine")))
 	const absent = "z" // as long as theGroup and theTransaction
 	compared := 0
-	eachRequest(func(key int16, n *needed) {
+	eachRequest(func(key int16, n *requirement) {
 		there, missing, names := n.request(key, "mine"), n.request(key, "mine"), false
 		eachField(reflect.ValueOf(missing).Elem(), func(_ string, v reflect.Value) {
 			if v.Kind() == reflect.String && (v.String() == theGroup || v.String() == theTransaction) {

@@ -70,7 +70,7 @@ func (o quotaOwner) found(list []kmsg.DescribeClientQuotasRequestComponent, stri
 // describeQuotas answers DescribeClientQuotas (KIP-546).
 func (k *Listener) describeQuotas(_ context.Context, call *call, req *kmsg.DescribeClientQuotasRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeClientQuotasResponse()
-	err := call.judgeCluster()
+	err := call.authorizeCluster()
 	if err == nil {
 		err = checkFilter(req.Components)
 	}
@@ -108,7 +108,7 @@ func (k *Listener) alterQuotas(ctx context.Context, call *call, req *kmsg.AlterC
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrAlterClientQuotasResponse()
-	who, refused := call.who(), call.judgeCluster()
+	who, refused := call.who(), call.authorizeCluster()
 	if who == nil { // deleted this moment
 		return resp
 	}

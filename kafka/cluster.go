@@ -108,7 +108,7 @@ func (k *Listener) describePart(seen *sight, name string, from int32, most int,
 	answer.Topic = &name
 	var t server.Topic
 	var parts []server.PartitionInfo
-	err := seen.call.judge(auth.Topic, name)
+	err := seen.call.authorize(auth.Topic, name)
 	if err == nil {
 		t, err = k.broker.Topic(name)
 	}

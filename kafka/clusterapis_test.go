@@ -34,9 +34,9 @@ func TestTransactionsAreAdvertisedBeforeNodesAgree(t *testing.T) {
 	before := r.body(r.send(req))
 
 	// Nothing may be written that a node of an older release could not read.
-	commit := r.ask((&needed{version: 5}).request(28, "t")).(*kmsg.TxnOffsetCommitResponse)
+	commit := r.ask((&requirement{version: 5}).request(28, "t")).(*kmsg.TxnOffsetCommitResponse)
 	wantCode(t, commit.Topics[0].Partitions[0].ErrorCode, kerr.CoordinatorNotAvailable)
-	markers := r.ask((&needed{version: 1}).request(27, "t")).(*kmsg.WriteTxnMarkersResponse)
+	markers := r.ask((&requirement{version: 1}).request(27, "t")).(*kmsg.WriteTxnMarkersResponse)
 	wantCode(t, markers.Markers[0].Topics[0].Partitions[0].ErrorCode, kerr.InvalidRequest)
 
 	ready.Store(true)

@@ -108,16 +108,16 @@ func (k *Listener) describeConfigs(_ context.Context, call *call, req *kmsg.Desc
 	return resp
 }
 
-// judgeConfigs is judge for the configs of a topic or a node.
-func (c *call) judgeConfigs(kind kmsg.ConfigResourceType, name string) error {
+// authorizeConfigs is authorize for the configs of a topic or a node.
+func (c *call) authorizeConfigs(kind kmsg.ConfigResourceType, name string) error {
 	if kind == kmsg.ConfigResourceTypeTopic {
-		return c.judge(auth.Topic, name)
+		return c.authorize(auth.Topic, name)
 	}
-	return c.judgeCluster()
+	return c.authorizeCluster()
 }
 
 func (k *Listener) configsOf(call *call, want *kmsg.DescribeConfigsRequestResource) ([]described, error) {
-	if err := call.judgeConfigs(want.ResourceType, want.ResourceName); err != nil {
+	if err := call.authorizeConfigs(want.ResourceType, want.ResourceName); err != nil {
 		return nil, err
 	}
 	switch want.ResourceType {

@@ -298,7 +298,7 @@ func (c *conn) answer(call *call) error {
 	if err := context.Cause(c.ctx); err != nil {
 		return err
 	}
-	if c.client != nil && call.api.grade != beforeLogin {
+	if c.client != nil && call.api.policy != beforeLogin {
 		if _, err := c.client.current(); err != nil {
 			return err
 		}
@@ -309,7 +309,7 @@ func (c *conn) answer(call *call) error {
 		c.k.buffers.Put(out)
 	}()
 	out.begin(call)
-	err := call.api.answer(c.ctx, call, out)
+	err := call.api.handle(c.ctx, call, out)
 	defer out.release(c.k)
 	call.previewAnonymous()
 	if err != nil || out.silent {

@@ -13,14 +13,14 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// answerConsumerHeartbeat answers ConsumerGroupHeartbeat (KIP-848): when what
+// handleConsumerHeartbeat answers ConsumerGroupHeartbeat (KIP-848): when what
 // it tells is stored.
-func answerConsumerHeartbeat(ctx context.Context, c *call, out *output) error {
+func handleConsumerHeartbeat(ctx context.Context, c *call, out *output) error {
 	req := c.req.(*kmsg.ConsumerGroupHeartbeatRequest)
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.Version = c.version
 	var r group.Reply
-	err := c.judgeSubscription(req)
+	err := c.authorizeSubscription(req)
 	if fault := faultOf(req); err == nil && fault != "" {
 		resp.ErrorCode, resp.ErrorMessage = codeInvalidRequest, &fault
 		out.buf = resp.AppendTo(out.buf)
@@ -76,12 +76,12 @@ func (c *call) view() group.View {
 	}
 }
 
-// judgeSubscription is nil if a member may belong to its group, and see each
+// authorizeSubscription is nil if a member may belong to its group, and see each
 // topic that it names.
-func (c *call) judgeSubscription(req *kmsg.ConsumerGroupHeartbeatRequest) error {
-	err := c.judge(auth.Group, req.Group)
+func (c *call) authorizeSubscription(req *kmsg.ConsumerGroupHeartbeatRequest) error {
+	err := c.authorize(auth.Group, req.Group)
 	for i := 0; err == nil && i < len(req.SubscribedTopicNames); i++ {
-		err = c.judge(auth.Topic, req.SubscribedTopicNames[i])
+		err = c.authorize(auth.Topic, req.SubscribedTopicNames[i])
 	}
 	return err
 }
@@ -162,7 +162,7 @@ func (k *Listener) describeConsumerGroups(ctx context.Context, call *call, req *
 		g := kmsg.NewConsumerGroupDescribeResponseGroup()
 		g.Group = id
 		var md *group.Metadata
-		err := call.judge(auth.Group, id)
+		err := call.authorize(auth.Group, id)
 		if err == nil {
 			g.AuthorizedOperations = call.operations(req.IncludeAuthorizedOperations, auth.Resource{Type: auth.Group, Name: id})
 			md, err = k.groups.Describe(ctx, id)
@@ -171,7 +171,7 @@ func (k *Listener) describeConsumerGroups(ctx context.Context, call *call, req *
 			err = fmt.Errorf("%w: %q does not use the consumer protocol", group.ErrUnknownGroup, id)
 		}
 		if err == nil {
-			if denied := k.judgeMembers(call, md); denied != nil {
+			if denied := k.authorizeMembers(call, md); denied != nil {
 				g.ErrorCode, g.ErrorMessage = codeOf(denied), kmsg.StringPtr(hiddenTopics)
 				resp.Groups = append(resp.Groups, g)
 				continue
@@ -189,14 +189,14 @@ func (k *Listener) describeConsumerGroups(ctx context.Context, call *call, req *
 	return resp
 }
 
-// judgeMembers is nil if the client may see every topic of a group's members.
-func (k *Listener) judgeMembers(call *call, md *group.Metadata) (err error) {
+// authorizeMembers checks that the client may describe every topic of a group's members.
+func (k *Listener) authorizeMembers(call *call, md *group.Metadata) (err error) {
 	if call.frame.c.client == nil {
 		return nil
 	}
 	judge := func(topic string) {
 		if err == nil {
-			err = call.judge(auth.Topic, topic)
+			err = call.authorize(auth.Topic, topic)
 		}
 	}
 	for i := range md.Members {

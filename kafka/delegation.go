@@ -13,13 +13,13 @@ import (
 // delegationAPIs are about tokens by which programs come as a user (KIP-48).
 func delegationAPIs() []api {
 	return []api{
-		{key: 38, name: "CreateDelegationToken", min: 1, max: 3, answer: plain((*Listener).createDelegation), grade: anyLogin,
+		{key: 38, name: "CreateDelegationToken", min: 1, max: 3, handle: plain((*Listener).createDelegation), policy: anyLogin,
 			note: "A token for another user requires CreateTokens on that user. Denied to clients that authenticated with a token."},
-		{key: 39, name: "RenewDelegationToken", min: 1, max: 2, answer: plain((*Listener).renewDelegation), grade: anyLogin,
+		{key: 39, name: "RenewDelegationToken", min: 1, max: 2, handle: plain((*Listener).renewDelegation), policy: anyLogin,
 			note: "Only for the token's owner and renewers. Denied to clients that authenticated with a token."},
-		{key: 40, name: "ExpireDelegationToken", min: 1, max: 2, answer: plain((*Listener).expireDelegation), grade: anyLogin,
+		{key: 40, name: "ExpireDelegationToken", min: 1, max: 2, handle: plain((*Listener).expireDelegation), policy: anyLogin,
 			note: "Only for the token's owner and renewers. Denied to clients that authenticated with a token."},
-		{key: 41, name: "DescribeDelegationToken", min: 1, max: 3, answer: plain((*Listener).describeDelegations), grade: anyLogin,
+		{key: 41, name: "DescribeDelegationToken", min: 1, max: 3, handle: plain((*Listener).describeDelegations), policy: anyLogin,
 			note: "Another user's tokens require DescribeTokens on that user. The HMAC is returned only when a token is created."},
 	}
 }

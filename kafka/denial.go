@@ -41,7 +41,7 @@ func (p *client) previewing() bool { return p != nil && p.audit != nil && p.audi
 
 // deny records a denial that the client is about to receive, and returns it. A request
 // that repeats a resource, once for each partition, is recorded once.
-func (c *call) deny(r *refusal) error {
+func (c *call) deny(r *permissionError) error {
 	if last := c.denied; r.who == nil || last != nil && last.op == r.op && last.on == r.on {
 		return r // without an identity, recordEnd reports the revocation
 	}
@@ -88,7 +88,7 @@ func (c *call) preview(reason auth.Reason, op auth.Operation, on auth.Resource) 
 // previewAnonymous records a request of an anonymous client that named no resource: an
 // enforced cluster denies every request but those that lead to a login.
 func (c *call) previewAnonymous() {
-	if c.recorded || c.api.grade == beforeLogin || !c.frame.c.client.previewing() {
+	if c.recorded || c.api.policy == beforeLogin || !c.frame.c.client.previewing() {
 		return
 	}
 	if who := c.who(); who != nil && !who.Known() {

@@ -58,7 +58,7 @@ func TestEveryKeyRecordsItsDenials(t *testing.T) {
 	b.topic(t, "kept", 1, nil)
 	admin := b.as(t, "admin")
 	admin.beginTransaction("kept")
-	table := rightsTable()
+	table := permissionTable()
 	for _, k := range admin.ask(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
 		name := kmsg.NameForKey(k.ApiKey)
 		for row, n := range table[k.ApiKey] {

@@ -17,7 +17,7 @@ func (k *Listener) deleteGroups(ctx context.Context, call *call, req *kmsg.Delet
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	for _, id := range req.Groups {
 		g := kmsg.NewDeleteGroupsResponseGroup()
-		err := call.judge(auth.Group, id)
+		err := call.authorize(auth.Group, id)
 		if err == nil {
 			err = k.groups.Delete(ctx, id)
 		}
@@ -35,7 +35,7 @@ func (k *Listener) describeGroups(ctx context.Context, call *call, req *kmsg.Des
 		g := kmsg.NewDescribeGroupsResponseGroup()
 		g.Group = id
 		var md *group.Metadata
-		refused := call.judge(auth.Group, id)
+		refused := call.authorize(auth.Group, id)
 		err := refused
 		if err == nil {
 			g.AuthorizedOperations = call.operations(req.IncludeAuthorizedOperations, auth.Resource{Type: auth.Group, Name: id})

@@ -14,7 +14,7 @@ import (
 // Kafka does.
 func (k *Listener) describeLogDirs(_ context.Context, call *call, req *kmsg.DescribeLogDirsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
-	if call.judgeCluster() != nil {
+	if call.authorizeCluster() != nil {
 		return resp // no error: clients ask all nodes, and go by what they find
 	}
 	dir := kmsg.NewDescribeLogDirsResponseDir()

@@ -24,7 +24,7 @@ func (k *Listener) describeProducers(_ context.Context, call *call, req *kmsg.De
 			p := kmsg.NewDescribeProducersResponseTopicPartition()
 			p.Partition = index
 			var list []partition.ActiveProducer
-			err := call.judge(auth.Topic, t.Topic)
+			err := call.authorize(auth.Topic, t.Topic)
 			if err == nil {
 				list, err = k.logs.ActiveProducers(t.Topic, index)
 			}

@@ -22,7 +22,7 @@ const metadataTopic = "__cluster_metadata"
 func (k *Listener) describeQuorum(ctx context.Context, call *call, req *kmsg.DescribeQuorumRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeQuorumResponse()
 	var quorum raft.Quorum
-	err := call.judgeCluster()
+	err := call.authorizeCluster()
 	if err == nil {
 		quorum, err = k.broker.Quorum(ctx)
 	}

@@ -6,7 +6,7 @@
 //
 // # Supported APIs
 //
-// versions.go is the table of API keys, their versions and their handlers. The
+// apis.go is the table of API keys, their versions and their handlers. The
 // ApiVersions response and the table in docs/KAFKA.md are generated from it, and
 // nothing else is advertised. As in Kafka, an unknown key or version closes the
 // connection. The exception is ApiVersions, which responds in version 0 with
@@ -26,7 +26,7 @@
 // With a Security (security.go), clients authenticate first. The reader does this,
 // so a request pipelined behind the SASL exchange waits for it. Unauthenticated
 // connections get tight limits on memory, time and requests. Each row of the table
-// names the permission that the API needs, and its handler calls call.judge for
+// names the permission that the API needs, and its handler calls call.authorize for
 // each part of a request. The principal and the last decision are cached until
 // Security's version changes. Waiting fetches are then authorized again, and
 // connections whose credentials were revoked are closed. throttle.go delays

@@ -26,7 +26,7 @@ func (k *Listener) electLeaders(ctx context.Context, call *call, req *kmsg.Elect
 	if req.ElectionType != electPreferred && req.ElectionType != electUnclean {
 		resp.ErrorCode = codeInvalidRequest
 	}
-	refused := call.judgeCluster()
+	refused := call.authorizeCluster()
 	if refused != nil {
 		resp.ErrorCode = codeOf(refused)
 		if req.Topics == nil {

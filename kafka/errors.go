@@ -220,7 +220,7 @@ func codeOf(err error) int16 {
 	if errors.As(err, &gap) && gap.Retriable {
 		return codeNotEnoughReplicas
 	}
-	var refused *refusal
+	var refused *permissionError
 	if errors.As(err, &refused) {
 		return refused.code()
 	}

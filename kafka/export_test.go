@@ -15,7 +15,7 @@ func (k *Listener) Around(f func(context.Context) (context.Context, func())) {
 	var early sync.Map // what the connection's reader has begun, by call
 	for i := range k.apis {
 		a := &k.apis[i]
-		begin, answer := a.begin, a.answer
+		begin, answer := a.begin, a.handle
 		if begin != nil {
 			a.begin = func(c *conn, call *call, body []byte) error {
 				ctx, end := f(c.ctx)
@@ -28,7 +28,7 @@ func (k *Listener) Around(f func(context.Context) (context.Context, func())) {
 				return err
 			}
 		}
-		a.answer = func(ctx context.Context, call *call, out *output) error {
+		a.handle = func(ctx context.Context, call *call, out *output) error {
 			var now begun
 			if was, ok := early.LoadAndDelete(call); ok {
 				now = was.(begun)

@@ -46,7 +46,7 @@ type fetchPart struct {
 	// What a session's client knows; -1: nothing yet.
 	highWatermark, logStart int64
 	// judged is whom code, which refuses the partition, holds for.
-	judged *standing
+	judged *authState
 	code   int16
 }
 
@@ -111,9 +111,9 @@ type counted struct {
 	bytes int
 }
 
-// answerFetch serves a fetch: it returns when MinBytes are there, an error is,
+// handleFetch serves a fetch: it returns when MinBytes are there, an error is,
 // or the client's time is over. Woken by the partitions, it never polls.
-func answerFetch(ctx context.Context, c *call, out *output) error {
+func handleFetch(ctx context.Context, c *call, out *output) error {
 	req := c.req.(*kmsg.FetchRequest)
 	k := c.frame.c.k
 	f := &fetch{
@@ -421,7 +421,7 @@ func (f *fetch) judge(p *fetchPart, topic string) int16 {
 		return p.code
 	}
 	p.judged, p.code = now, codeNone
-	if f.call.judge(auth.Topic, topic) != nil {
+	if f.call.authorize(auth.Topic, topic) != nil {
 		if p.code = codeTopicForbidden; p.name == "" && !f.call.allowedQuietly(auth.Describe, auth.Resource{Type: auth.Topic, Name: topic}) {
 			p.code = codeUnknownTopicID
 		}

@@ -23,7 +23,7 @@ const offsetTopicIDs = 10
 // by id.
 func (k *Listener) known(call *call, name string, id [16]byte) (server.Topic, int16) {
 	if call.version < offsetTopicIDs {
-		if err := call.judge(auth.Topic, name); err != nil {
+		if err := call.authorize(auth.Topic, name); err != nil {
 			return server.Topic{}, codeOf(err)
 		}
 		t, err := k.broker.Topic(name)
@@ -41,7 +41,7 @@ func (k *Listener) known(call *call, name string, id [16]byte) (server.Topic, in
 func (k *Listener) offsetCommit(ctx context.Context, call *call, req *kmsg.OffsetCommitRequest) kmsg.Response {
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	commits := make(map[group.TopicPartition]group.Commit)
-	refused := call.judge(auth.Group, req.Group)
+	refused := call.authorize(auth.Group, req.Group)
 	for i := range req.Topics {
 		want := &req.Topics[i]
 		t := kmsg.NewOffsetCommitResponseTopic()
@@ -160,7 +160,7 @@ func (k *Listener) fetchGroup(ctx context.Context, call *call, want *kmsg.Offset
 	}
 	var all map[group.TopicPartition]group.Commit
 	var undecided map[group.TopicPartition]bool // as of before the offsets are read
-	err := call.judge(auth.Group, want.Group)
+	err := call.authorize(auth.Group, want.Group)
 	if err == nil && stable {
 		undecided, err = k.groups.Undecided(ctx, want.Group)
 	}
@@ -189,7 +189,7 @@ func (k *Listener) fetchGroup(ctx context.Context, call *call, want *kmsg.Offset
 			var topic server.Topic
 			topic, code = k.known(call, "", t.TopicID)
 			name = topic.Name
-		} else if code = codeOf(call.judge(auth.Topic, name)); code != codeNone {
+		} else if code = codeOf(call.authorize(auth.Topic, name)); code != codeNone {
 			found = nil
 		}
 		for _, index := range want.Topics[i].Partitions {
@@ -255,14 +255,14 @@ func offsetOf(all map[group.TopicPartition]group.Commit, tp group.TopicPartition
 // offsetDelete answers OffsetDelete.
 func (k *Listener) offsetDelete(ctx context.Context, call *call, req *kmsg.OffsetDeleteRequest) kmsg.Response {
 	resp := kmsg.NewPtrOffsetDeleteResponse()
-	if err := call.judge(auth.Group, req.Group); err != nil {
+	if err := call.authorize(auth.Group, req.Group); err != nil {
 		resp.ErrorCode = codeOf(err)
 		return resp
 	}
 	var which []group.TopicPartition
 	refused := make([]int16, len(req.Topics))
 	for i := range req.Topics {
-		if refused[i] = codeOf(call.judge(auth.Topic, req.Topics[i].Topic)); refused[i] != codeNone {
+		if refused[i] = codeOf(call.authorize(auth.Topic, req.Topics[i].Topic)); refused[i] != codeNone {
 			continue
 		}
 		for j := range req.Topics[i].Partitions {

@@ -40,33 +40,33 @@ var _ Groups = (*coordinator.Coordinator)(nil)
 // groupAPIs are about consumer groups.
 func groupAPIs() []api {
 	return []api{
-		{key: 10, name: "FindCoordinator", min: 0, max: 6, answer: plain((*Listener).findCoordinator),
-			needs: needs{auth.Group: auth.Describe, auth.TransactionalID: auth.Describe},
-			note:  "Supports groups and transactions, but not share groups (INVALID_REQUEST)."},
-		{key: 11, name: "JoinGroup", min: 0, max: 9, answer: answerJoinGroup,
-			needs: needs{auth.Group: auth.Read}},
-		{key: keyHeartbeat, name: "Heartbeat", min: 0, max: 4, answer: plain((*Listener).heartbeat),
-			needs: needs{auth.Group: auth.Read}},
-		{key: 13, name: "LeaveGroup", min: 0, max: 5, answer: plain((*Listener).leaveGroup),
-			needs: needs{auth.Group: auth.Read}},
-		{key: 14, name: "SyncGroup", min: 0, max: 5, answer: plain((*Listener).syncGroup),
-			needs: needs{auth.Group: auth.Read}},
-		{key: 8, name: "OffsetCommit", min: 2, max: 10, answer: plain((*Listener).offsetCommit),
-			needs: needs{auth.Group: auth.Read, auth.Topic: auth.Read}},
-		{key: 9, name: "OffsetFetch", min: 1, max: 10, answer: plain((*Listener).offsetFetch),
-			needs: needs{auth.Group: auth.Describe, auth.Topic: auth.Describe}},
-		{key: 15, name: "DescribeGroups", min: 0, max: 6, answer: plain((*Listener).describeGroups),
-			needs: needs{auth.Group: auth.Describe}},
-		{key: 16, name: "ListGroups", min: 0, max: 5, answer: plain((*Listener).listGroups),
-			needs: needs{auth.Group: auth.Describe, auth.Cluster: auth.Describe}, grade: eitherNeed},
-		{key: 42, name: "DeleteGroups", min: 0, max: 3, answer: plain((*Listener).deleteGroups),
-			needs: needs{auth.Group: auth.Delete}},
-		{key: 47, name: "OffsetDelete", min: 0, max: 0, answer: plain((*Listener).offsetDelete),
-			needs: needs{auth.Group: auth.Delete, auth.Topic: auth.Read}},
-		{key: keyConsumerHeartbeat, name: "ConsumerGroupHeartbeat", min: 0, max: 1, answer: answerConsumerHeartbeat,
-			needs: needs{auth.Group: auth.Read, auth.Topic: auth.Describe}},
-		{key: 69, name: "ConsumerGroupDescribe", min: 0, max: 1, answer: plain((*Listener).describeConsumerGroups),
-			needs: needs{auth.Group: auth.Describe, auth.Topic: auth.Describe}},
+		{key: 10, name: "FindCoordinator", min: 0, max: 6, handle: plain((*Listener).findCoordinator),
+			permissions: permissions{auth.Group: auth.Describe, auth.TransactionalID: auth.Describe},
+			note:        "Supports groups and transactions, but not share groups (INVALID_REQUEST)."},
+		{key: 11, name: "JoinGroup", min: 0, max: 9, handle: handleJoinGroup,
+			permissions: permissions{auth.Group: auth.Read}},
+		{key: keyHeartbeat, name: "Heartbeat", min: 0, max: 4, handle: plain((*Listener).heartbeat),
+			permissions: permissions{auth.Group: auth.Read}},
+		{key: 13, name: "LeaveGroup", min: 0, max: 5, handle: plain((*Listener).leaveGroup),
+			permissions: permissions{auth.Group: auth.Read}},
+		{key: 14, name: "SyncGroup", min: 0, max: 5, handle: plain((*Listener).syncGroup),
+			permissions: permissions{auth.Group: auth.Read}},
+		{key: 8, name: "OffsetCommit", min: 2, max: 10, handle: plain((*Listener).offsetCommit),
+			permissions: permissions{auth.Group: auth.Read, auth.Topic: auth.Read}},
+		{key: 9, name: "OffsetFetch", min: 1, max: 10, handle: plain((*Listener).offsetFetch),
+			permissions: permissions{auth.Group: auth.Describe, auth.Topic: auth.Describe}},
+		{key: 15, name: "DescribeGroups", min: 0, max: 6, handle: plain((*Listener).describeGroups),
+			permissions: permissions{auth.Group: auth.Describe}},
+		{key: 16, name: "ListGroups", min: 0, max: 5, handle: plain((*Listener).listGroups),
+			permissions: permissions{auth.Group: auth.Describe, auth.Cluster: auth.Describe}, policy: clusterOrResource},
+		{key: 42, name: "DeleteGroups", min: 0, max: 3, handle: plain((*Listener).deleteGroups),
+			permissions: permissions{auth.Group: auth.Delete}},
+		{key: 47, name: "OffsetDelete", min: 0, max: 0, handle: plain((*Listener).offsetDelete),
+			permissions: permissions{auth.Group: auth.Delete, auth.Topic: auth.Read}},
+		{key: keyConsumerHeartbeat, name: "ConsumerGroupHeartbeat", min: 0, max: 1, handle: handleConsumerHeartbeat,
+			permissions: permissions{auth.Group: auth.Read, auth.Topic: auth.Describe}},
+		{key: 69, name: "ConsumerGroupDescribe", min: 0, max: 1, handle: plain((*Listener).describeConsumerGroups),
+			permissions: permissions{auth.Group: auth.Describe, auth.Topic: auth.Describe}},
 	}
 }
 
@@ -99,7 +99,7 @@ func (k *Listener) coordinatorOf(ctx context.Context, call *call, key string, ki
 	if kind == 1 {
 		on = auth.TransactionalID
 	}
-	if err := call.judge(on, key); err != nil {
+	if err := call.authorize(on, key); err != nil {
 		c.ErrorCode, c.ErrorMessage = codeOf(err), message(err)
 		return c
 	}
@@ -127,8 +127,8 @@ func (k *Listener) coordinatorOf(ctx context.Context, call *call, key string, ki
 	return c
 }
 
-// answerJoinGroup answers JoinGroup: when the generation is complete.
-func answerJoinGroup(ctx context.Context, c *call, out *output) error {
+// handleJoinGroup answers JoinGroup: when the generation is complete.
+func handleJoinGroup(ctx context.Context, c *call, out *output) error {
 	req := c.req.(*kmsg.JoinGroupRequest)
 	j := group.Join{
 		MemberID: req.MemberID, NewID: memberID(c.clientID), Instance: text(req.InstanceID),
@@ -146,10 +146,10 @@ func answerJoinGroup(ctx context.Context, c *call, out *output) error {
 		j.Protocols = append(j.Protocols, group.Protocol{Name: p.Name, Metadata: p.Metadata})
 	}
 	var r group.Reply
-	err := c.judge(auth.Group, req.Group)
+	err := c.authorize(auth.Group, req.Group)
 	if err == nil {
 		r, err = c.frame.c.k.groups.Join(ctx, req.Group, j)
-		if late := c.judge(auth.Group, req.Group); late != nil { // it may have waited for long
+		if late := c.authorize(auth.Group, req.Group); late != nil { // it may have waited for long
 			r, err = group.Reply{}, late
 		}
 	}
@@ -214,10 +214,10 @@ func (k *Listener) syncGroup(ctx context.Context, call *call, req *kmsg.SyncGrou
 		e.Assignments[req.GroupAssignment[i].MemberID] = req.GroupAssignment[i].MemberAssignment
 	}
 	var r group.Reply
-	err := call.judge(auth.Group, req.Group)
+	err := call.authorize(auth.Group, req.Group)
 	if err == nil {
 		r, err = k.groups.Sync(ctx, req.Group, e)
-		if late := call.judge(auth.Group, req.Group); late != nil { // it may have waited for long
+		if late := call.authorize(auth.Group, req.Group); late != nil { // it may have waited for long
 			err = late
 		}
 	}
@@ -230,7 +230,7 @@ func (k *Listener) syncGroup(ctx context.Context, call *call, req *kmsg.SyncGrou
 
 // heartbeat answers Heartbeat.
 func (k *Listener) heartbeat(ctx context.Context, call *call, req *kmsg.HeartbeatRequest) kmsg.Response {
-	err := call.judge(auth.Group, req.Group)
+	err := call.authorize(auth.Group, req.Group)
 	if err == nil {
 		_, err = k.groups.Heartbeat(ctx, req.Group, group.Heartbeat{
 			MemberID: req.MemberID, Instance: text(req.InstanceID), Generation: req.Generation,
@@ -245,7 +245,7 @@ func (k *Listener) heartbeat(ctx context.Context, call *call, req *kmsg.Heartbea
 // with its own error.
 func (k *Listener) leaveGroup(ctx context.Context, call *call, req *kmsg.LeaveGroupRequest) kmsg.Response {
 	resp := kmsg.NewPtrLeaveGroupResponse()
-	if err := call.judge(auth.Group, req.Group); err != nil {
+	if err := call.authorize(auth.Group, req.Group); err != nil {
 		resp.ErrorCode = codeOf(err)
 		return resp
 	}

@@ -15,7 +15,7 @@ import (
 // metrics subscriptions only.
 func (k *Listener) listConfigResources(ctx context.Context, call *call, req *kmsg.ListConfigResourcesRequest) kmsg.Response {
 	resp := kmsg.NewPtrListConfigResourcesResponse()
-	if resp.ErrorCode = codeOf(call.judgeCluster()); resp.ErrorCode != codeNone || req.Version == 0 {
+	if resp.ErrorCode = codeOf(call.authorizeCluster()); resp.ErrorCode != codeNone || req.Version == 0 {
 		return resp
 	}
 	for _, kind := range req.ResourceTypes {

@@ -53,15 +53,15 @@ var (
 // loginAPIs are how clients log in.
 func loginAPIs() []api {
 	return []api{
-		{key: keyHandshake, name: "SaslHandshake", min: 0, max: 1, grade: beforeLogin,
-			begin: beginHandshake, answer: answerLogin},
-		{key: keyAuthenticate, name: "SaslAuthenticate", min: 0, max: 2, grade: beforeLogin,
-			begin: beginAuthenticate, answer: answerLogin},
+		{key: keyHandshake, name: "SaslHandshake", min: 0, max: 1, policy: beforeLogin,
+			begin: beginHandshake, handle: handleLogin},
+		{key: keyAuthenticate, name: "SaslAuthenticate", min: 0, max: 2, policy: beforeLogin,
+			begin: beginAuthenticate, handle: handleLogin},
 	}
 }
 
 // bareLogin answers the messages that follow version 0 of SaslHandshake.
-var bareLogin = api{key: keyAuthenticate, name: "SaslAuthenticate", grade: beforeLogin, answer: answerBare}
+var bareLogin = api{key: keyAuthenticate, name: "SaslAuthenticate", policy: beforeLogin, handle: handleBare}
 
 // admit judges a request by its key before anything of it is read: who may send
 // it now, and how many bytes it may have at most.
@@ -156,7 +156,7 @@ func (c *conn) authenticate(message []byte) (answer []byte, lifetime time.Durati
 	}
 	// What changes from here on is noticed by the next request.
 	version, began := p.security.Version(), time.Now()
-	next := &standing{version: version, proved: true}
+	next := &authState{version: version, loggedIn: true}
 	c.attended(func(ctx context.Context) {
 		answer, next.who, err = l.exchange.Next(ctx, message)
 		p.recordFailedLogin(ctx, err)
@@ -165,7 +165,7 @@ func (c *conn) authenticate(message []byte) (answer []byte, lifetime time.Durati
 	if err != nil || next.who == nil {
 		return answer, 0, err
 	}
-	if was := p.now.Load(); was != nil && was.proved && was.who.Principal != next.who.Principal {
+	if was := p.now.Load(); was != nil && was.loggedIn && was.who.Principal != next.who.Principal {
 		return nil, 0, errOtherUser
 	}
 	lifetime = max(l.exchange.Lifetime(), 0)
@@ -203,8 +203,8 @@ func (c *conn) attended(fn func(ctx context.Context)) {
 	<-watched
 }
 
-// answerLogin sends what begin has found.
-func answerLogin(_ context.Context, c *call, out *output) error {
+// handleLogin sends what begin has found.
+func handleLogin(_ context.Context, c *call, out *output) error {
 	out.buf = c.login.resp.AppendTo(out.buf)
 	return nil
 }
@@ -238,8 +238,8 @@ func (c *conn) readBare() (*call, error) {
 	return &call{frame: f, api: &bareLogin, received: time.Now(), login: &loginAnswer{bare: answer}}, nil
 }
 
-// answerBare sends a message without a header.
-func answerBare(_ context.Context, c *call, out *output) error {
+// handleBare sends a message without a header.
+func handleBare(_ context.Context, c *call, out *output) error {
 	out.buf = append(out.buf[:lengthBytes], c.login.bare...)
 	return nil
 }

@@ -86,7 +86,7 @@ func (k *Listener) resolve(ctx context.Context, call *call, want *kmsg.MetadataR
 	if want.Topic == nil {
 		return call.topicByID(want.TopicID)
 	}
-	if err := call.judge(auth.Topic, *want.Topic); err != nil {
+	if err := call.authorize(auth.Topic, *want.Topic); err != nil {
 		return server.Topic{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxTimeout)
@@ -95,7 +95,7 @@ func (k *Listener) resolve(ctx context.Context, call *call, want *kmsg.MetadataR
 	if !create || !k.wouldCreate(*want.Topic) {
 		return k.broker.ResolveTopic(ctx, *want.Topic, create)
 	}
-	if err := call.judgeCreation(*want.Topic); err != nil {
+	if err := call.authorizeCreation(*want.Topic); err != nil {
 		return server.Topic{}, err
 	}
 	// Metadata has no error code for this quota. Clients retry after LEADER_NOT_AVAILABLE.

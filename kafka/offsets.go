@@ -44,7 +44,7 @@ func (k *Listener) listOffsets(ctx context.Context, call *call, req *kmsg.ListOf
 	for i := range req.Topics {
 		t := kmsg.NewListOffsetsResponseTopic()
 		t.Topic = req.Topics[i].Topic
-		refused := codeOf(call.judge(auth.Topic, t.Topic))
+		refused := codeOf(call.authorize(auth.Topic, t.Topic))
 		for j := range req.Topics[i].Partitions {
 			want := &req.Topics[i].Partitions[j]
 			p := kmsg.NewListOffsetsResponseTopicPartition()
@@ -146,7 +146,7 @@ func (k *Listener) offsetForLeaderEpoch(_ context.Context, call *call, req *kmsg
 	for i := range req.Topics {
 		t := kmsg.NewOffsetForLeaderEpochResponseTopic()
 		t.Topic = req.Topics[i].Topic
-		refused := codeOf(call.judge(auth.Topic, t.Topic))
+		refused := codeOf(call.authorize(auth.Topic, t.Topic))
 		for j := range req.Topics[i].Partitions {
 			want := &req.Topics[i].Partitions[j]
 			p := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
@@ -176,7 +176,7 @@ func (k *Listener) deleteRecords(ctx context.Context, call *call, req *kmsg.Dele
 	for i := range req.Topics {
 		t := kmsg.NewDeleteRecordsResponseTopic()
 		t.Topic = req.Topics[i].Topic
-		refused := codeOf(call.judge(auth.Topic, t.Topic))
+		refused := codeOf(call.authorize(auth.Topic, t.Topic))
 		known, err := k.broker.Topic(t.Topic)
 		keeps := err == nil && !k.broker.TopicLimits(known).Deletes
 		for _, want := range req.Topics[i].Partitions {
@@ -211,7 +211,7 @@ func (k *Listener) initProducerID(ctx context.Context, call *call, req *kmsg.Ini
 	}
 	// Who may write somewhere may do so idempotently (KIP-679).
 	if !call.may(auth.Cluster, auth.ClusterName) && !call.allowedAny(auth.Write, auth.Topic) {
-		resp.ErrorCode = codeOf(call.judgeCluster())
+		resp.ErrorCode = codeOf(call.authorizeCluster())
 		return resp, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, allocateTimeout)

@@ -86,7 +86,7 @@ func beginProduce(c *conn, call *call, body []byte) error {
 	var notHis error
 	if txn >= 0 {
 		p.txn = string(r.Take(txn))
-		notHis = call.judge(auth.TransactionalID, p.txn)
+		notHis = call.authorize(auth.TransactionalID, p.txn)
 	}
 	p.acks = partition.Acks(r.Int16())
 	p.timeout = min(time.Duration(max(r.Int32(), 0))*time.Millisecond, maxTimeout)
@@ -180,7 +180,7 @@ func (a *appender) topic(t *produceTopic) {
 		if errors.Is(a.err, server.ErrUnknownTopic) {
 			a.err = errUnknownID
 		}
-	} else if a.err = a.call.judge(auth.Topic, t.name); a.err == nil {
+	} else if a.err = a.call.authorize(auth.Topic, t.name); a.err == nil {
 		a.known, a.err = b.Topic(t.name)
 	}
 	if a.err == nil && a.known.Internal {
@@ -358,10 +358,10 @@ func (a *appender) validate(records []byte) (record.Header, error) {
 	return h, err
 }
 
-// answerProduce waits for the outcome of each batch. With acks=0 there is no
+// handleProduce waits for the outcome of each batch. With acks=0 there is no
 // answer; an error then closes the connection, which is all that the client
 // can be told.
-func answerProduce(ctx context.Context, c *call, out *output) error {
+func handleProduce(ctx context.Context, c *call, out *output) error {
 	p := c.produce
 	k := c.frame.c.k
 	if p.acks == partition.AcksNone {

@@ -89,7 +89,7 @@ func TestEveryAPIIsCharged(t *testing.T) {
 	} {
 		rows[plain] = row{bill: bill{requests: 1}}
 	}
-	unseen, versions := maps.Clone(rows), rightsTable()
+	unseen, versions := maps.Clone(rows), permissionTable()
 	for _, k := range r.ask(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
 		key := kmsg.Key(k.ApiKey)
 		want, ok := rows[key]

@@ -15,7 +15,7 @@ func (k *Listener) reassign(ctx context.Context, call *call, req *kmsg.AlterPart
 	ctx, cancel := deadline(ctx, req.TimeoutMillis)
 	defer cancel()
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
-	if err := call.judgeCluster(); err != nil {
+	if err := call.authorizeCluster(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = codeOf(err), message(err)
 		return resp
 	}
@@ -78,7 +78,7 @@ func replicationOf(info *server.PartitionInfo) int {
 // asked for, or of all, those that are being reassigned.
 func (k *Listener) listReassignments(_ context.Context, call *call, req *kmsg.ListPartitionReassignmentsRequest) kmsg.Response {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
-	if err := call.judgeCluster(); err != nil {
+	if err := call.authorizeCluster(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = codeOf(err), message(err)
 		return resp
 	}

@@ -48,7 +48,7 @@ func userMessage(err error) *string {
 func (k *Listener) describeSCRAM(_ context.Context, call *call, req *kmsg.DescribeUserSCRAMCredentialsRequest,
 ) kmsg.Response {
 	resp := kmsg.NewPtrDescribeUserSCRAMCredentialsResponse()
-	if err := call.judgeCluster(); err != nil {
+	if err := call.authorizeCluster(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = codeOf(err), message(err)
 		return resp
 	}

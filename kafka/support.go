@@ -35,7 +35,7 @@ func permissionsTable() string {
 	var b strings.Builder
 	b.WriteString("| Key | API | Requires |\n|-:|-|-|\n")
 	for _, a := range table(true, true) {
-		fmt.Fprintf(&b, "| %d | %s | %s |\n", a.key, a.name, a.rights())
+		fmt.Fprintf(&b, "| %d | %s | %s |\n", a.key, a.name, a.describePermissions())
 	}
 	return b.String()
 }
@@ -52,22 +52,22 @@ func unsupportedList() string {
 	return strings.Join(names, ", ") + ".\n"
 }
 
-// rights describes the permissions that the API requires.
-func (a *api) rights() string {
+// describePermissions describes the permissions that the API requires.
+func (a *api) describePermissions() string {
 	between := ", "
-	switch a.grade {
+	switch a.policy {
 	case beforeLogin:
 		return "nothing"
 	case anyLogin:
 		return "authentication"
 	case administrators:
 		return "the `admin` role"
-	case eitherNeed:
+	case clusterOrResource:
 		between = " or "
-	case byNeeds, secured:
+	case byPermissions, secured:
 	}
 	var list []string
-	for on, op := range a.needs {
+	for on, op := range a.permissions {
 		if op == 0 {
 			continue
 		}

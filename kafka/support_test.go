@@ -51,9 +51,9 @@ func TestTable(t *testing.T) {
 			t.Errorf("%s is out of order", a.name)
 		case req == nil || a.min < 0 || a.max < a.min || a.max > req.MaxVersion() || a.advertised > a.min:
 			t.Errorf("%s has versions %d to %d, advertised from %d", a.name, a.min, a.max, a.advertised)
-		case a.answer == nil:
-			t.Errorf("%s has no answer", a.name)
-		case (a.needs == needs{}) != (a.grade == anyLogin || a.grade == beforeLogin || a.grade == administrators):
+		case a.handle == nil:
+			t.Errorf("%s has no handler", a.name)
+		case (a.permissions == permissions{}) != (a.policy == anyLogin || a.policy == beforeLogin || a.policy == administrators):
 			t.Errorf("%s does not say what it needs", a.name)
 		}
 		if find(rows, a.key).name != a.name {

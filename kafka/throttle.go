@@ -38,7 +38,7 @@ func (a *api) free() bool {
 		kmsg.OffsetFetch, kmsg.ConsumerGroupHeartbeat:
 		return true
 	}
-	return a.grade == beforeLogin
+	return a.policy == beforeLogin
 }
 
 // count charges n of a kind, or refunds -n, and returns how long the quota is overdrawn.
@@ -131,8 +131,8 @@ func (p *client) hold(wait time.Duration, produce bool) int32 {
 		wait = min(wait, longestWait)
 	}
 	until := time.Now().Add(wait).UnixNano()
-	for was := p.rests.Load(); was < until && !p.rests.CompareAndSwap(was, until); {
-		was = p.rests.Load()
+	for was := p.pausedUntil.Load(); was < until && !p.pausedUntil.CompareAndSwap(was, until); {
+		was = p.pausedUntil.Load()
 	}
 	return int32(max(wait.Milliseconds(), 1))
 }
@@ -157,7 +157,7 @@ func (c *conn) awaitOverdraft() error {
 // rest waits until the client may send again, and reports whether it had to.
 func (p *client) rest(ctx context.Context) (waited bool, err error) {
 	for ; ; waited = true {
-		wait := time.Until(time.Unix(0, p.rests.Load()))
+		wait := time.Until(time.Unix(0, p.pausedUntil.Load()))
 		if wait <= 0 {
 			return waited, nil
 		}

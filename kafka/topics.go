@@ -83,7 +83,7 @@ func (k *Listener) createTopics(ctx context.Context, call *call, req *kmsg.Creat
 func (k *Listener) createTopic(ctx context.Context, call *call, want *kmsg.CreateTopicsRequestTopic,
 	validateOnly bool, answer *kmsg.CreateTopicsResponseTopic,
 ) error {
-	if err := call.judge(auth.Topic, want.Topic); err != nil {
+	if err := call.authorize(auth.Topic, want.Topic); err != nil {
 		return err
 	}
 	spec, err := topicSpec(want)
@@ -189,7 +189,7 @@ func (k *Listener) deleteTopic(ctx context.Context, call *call, answer *kmsg.Del
 	var err error
 	if answer.Topic == nil {
 		t, err = call.topicByID(answer.TopicID)
-	} else if err = call.judge(auth.Topic, *answer.Topic); err == nil {
+	} else if err = call.authorize(auth.Topic, *answer.Topic); err == nil {
 		t, err = k.broker.Topic(*answer.Topic)
 	}
 	if err != nil {
@@ -217,7 +217,7 @@ func (k *Listener) createPartitions(ctx context.Context, call *call, req *kmsg.C
 func (k *Listener) addPartitions(ctx context.Context, call *call, want *kmsg.CreatePartitionsRequestTopic,
 	validateOnly bool,
 ) error {
-	if err := call.judge(auth.Topic, want.Topic); err != nil {
+	if err := call.authorize(auth.Topic, want.Topic); err != nil {
 		return err
 	}
 	t, err := k.broker.Topic(want.Topic)

@@ -57,23 +57,23 @@ const (
 // transactionAPIs are advertised from the start, and work once every node supports transactions.
 func transactionAPIs() []api {
 	list := []api{
-		{key: 24, name: "AddPartitionsToTxn", min: 0, max: 3, answer: closing((*Listener).joinPartitions),
-			needs: needs{auth.TransactionalID: auth.Write, auth.Topic: auth.Write},
-			note:  "Versions 4 and later are used only between Kafka brokers."},
-		{key: 25, name: "AddOffsetsToTxn", min: 0, max: 4, answer: closing((*Listener).joinOffsets),
-			needs: needs{auth.TransactionalID: auth.Write, auth.Group: auth.Read}},
-		{key: 26, name: "EndTxn", min: 0, max: 5, answer: closing((*Listener).endTransaction),
-			needs: needs{auth.TransactionalID: auth.Write}},
-		{key: 27, name: "WriteTxnMarkers", min: 1, max: 2, answer: plain((*Listener).writeMarkers),
-			needs: needs{auth.Cluster: auth.ClusterAction},
+		{key: 24, name: "AddPartitionsToTxn", min: 0, max: 3, handle: closing((*Listener).joinPartitions),
+			permissions: permissions{auth.TransactionalID: auth.Write, auth.Topic: auth.Write},
+			note:        "Versions 4 and later are used only between Kafka brokers."},
+		{key: 25, name: "AddOffsetsToTxn", min: 0, max: 4, handle: closing((*Listener).joinOffsets),
+			permissions: permissions{auth.TransactionalID: auth.Write, auth.Group: auth.Read}},
+		{key: 26, name: "EndTxn", min: 0, max: 5, handle: closing((*Listener).endTransaction),
+			permissions: permissions{auth.TransactionalID: auth.Write}},
+		{key: 27, name: "WriteTxnMarkers", min: 1, max: 2, handle: plain((*Listener).writeMarkers),
+			permissions: permissions{auth.Cluster: auth.ClusterAction},
 			note: "Supports only aborts (`kafka-transactions.sh abort`). The coordinator aborts the whole transaction. " +
 				"Alter on the cluster is also sufficient."},
-		{key: 28, name: "TxnOffsetCommit", min: 0, max: 5, answer: plain((*Listener).commitInTransaction),
-			needs: needs{auth.TransactionalID: auth.Write, auth.Group: auth.Read, auth.Topic: auth.Read}},
-		{key: 65, name: "DescribeTransactions", min: 0, max: 0, answer: plain((*Listener).describeTransactions),
-			needs: needs{auth.TransactionalID: auth.Describe, auth.Topic: auth.Describe}},
-		{key: 66, name: "ListTransactions", min: 0, max: 2, answer: plain((*Listener).listTransactions),
-			needs: needs{auth.TransactionalID: auth.Describe}},
+		{key: 28, name: "TxnOffsetCommit", min: 0, max: 5, handle: plain((*Listener).commitInTransaction),
+			permissions: permissions{auth.TransactionalID: auth.Write, auth.Group: auth.Read, auth.Topic: auth.Read}},
+		{key: 65, name: "DescribeTransactions", min: 0, max: 0, handle: plain((*Listener).describeTransactions),
+			permissions: permissions{auth.TransactionalID: auth.Describe, auth.Topic: auth.Describe}},
+		{key: 66, name: "ListTransactions", min: 0, max: 2, handle: plain((*Listener).listTransactions),
+			permissions: permissions{auth.TransactionalID: auth.Describe}},
 	}
 	for i := range list {
 		list[i].transactional = true
@@ -85,7 +85,7 @@ func transactionAPIs() []api {
 func (k *Listener) transacts() bool { return k.transactions != nil && k.transactions.Ready() }
 
 // closing is plain for a handler that may end the connection.
-func closing[R kmsg.Request](handle func(*Listener, context.Context, *call, R) (kmsg.Response, error)) answerFunc {
+func closing[R kmsg.Request](handle func(*Listener, context.Context, *call, R) (kmsg.Response, error)) handlerFunc {
 	return func(ctx context.Context, c *call, out *output) error {
 		resp, err := handle(c.frame.c.k, ctx, c, c.req.(R))
 		if err != nil {
@@ -111,7 +111,7 @@ func (k *Listener) initTransactional(ctx context.Context, call *call, req *kmsg.
 	resp *kmsg.InitProducerIDResponse,
 ) error {
 	id := *req.TransactionalID
-	err := call.judge(auth.TransactionalID, id)
+	err := call.authorize(auth.TransactionalID, id)
 	if err == nil && k.transactions == nil {
 		resp.ErrorCode = codeInvalidRequest
 		return nil
@@ -139,7 +139,7 @@ func (k *Listener) initTransactional(ctx context.Context, call *call, req *kmsg.
 func (k *Listener) joinPartitions(ctx context.Context, call *call, req *kmsg.AddPartitionsToTxnRequest,
 ) (kmsg.Response, error) {
 	resp := kmsg.NewPtrAddPartitionsToTxnResponse()
-	err := call.judge(auth.TransactionalID, req.TransactionalID)
+	err := call.authorize(auth.TransactionalID, req.TransactionalID)
 	var all []txn.Partition
 	bad := false
 	for i := range req.Topics {
@@ -147,7 +147,7 @@ func (k *Listener) joinPartitions(ctx context.Context, call *call, req *kmsg.Add
 		t.Topic = req.Topics[i].Topic
 		topic, unknown := k.broker.Topic(t.Topic)
 		code := codeOf(unknown)
-		if call.judge(auth.Topic, t.Topic) != nil || unknown == nil && topic.Internal {
+		if call.authorize(auth.Topic, t.Topic) != nil || unknown == nil && topic.Internal {
 			code = codeTopicForbidden
 		}
 		for _, index := range req.Topics[i].Partitions {
@@ -185,7 +185,7 @@ func (k *Listener) joinPartitions(ctx context.Context, call *call, req *kmsg.Add
 // joins the transaction.
 func (k *Listener) joinOffsets(ctx context.Context, call *call, req *kmsg.AddOffsetsToTxnRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrAddOffsetsToTxnResponse()
-	err := errors.Join(call.judge(auth.TransactionalID, req.TransactionalID), call.judge(auth.Group, req.Group))
+	err := errors.Join(call.authorize(auth.TransactionalID, req.TransactionalID), call.authorize(auth.Group, req.Group))
 	var home int32
 	if err == nil {
 		ctx, cancel := context.WithTimeout(ctx, findTimeout)
@@ -207,7 +207,7 @@ func (k *Listener) joinOffsets(ctx context.Context, call *call, req *kmsg.AddOff
 func (k *Listener) endTransaction(ctx context.Context, call *call, req *kmsg.EndTxnRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrEndTxnResponse()
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
-	err := call.judge(auth.TransactionalID, req.TransactionalID)
+	err := call.authorize(auth.TransactionalID, req.TransactionalID)
 	var p txn.Producer
 	if err == nil {
 		p, err = k.transactions.End(ctx, req.TransactionalID, txn.End{
@@ -226,12 +226,12 @@ func (k *Listener) endTransaction(ctx context.Context, call *call, req *kmsg.End
 func (k *Listener) commitInTransaction(ctx context.Context, call *call, req *kmsg.TxnOffsetCommitRequest) kmsg.Response {
 	resp := kmsg.NewPtrTxnOffsetCommitResponse()
 	commits := make(map[group.TopicPartition]group.Commit)
-	refused := errors.Join(call.judge(auth.TransactionalID, req.TransactionalID), call.judge(auth.Group, req.Group))
+	refused := errors.Join(call.authorize(auth.TransactionalID, req.TransactionalID), call.authorize(auth.Group, req.Group))
 	for i := range req.Topics {
 		t := kmsg.NewTxnOffsetCommitResponseTopic()
 		t.Topic = req.Topics[i].Topic
 		topic, err := k.broker.Topic(t.Topic)
-		if forbidden := call.judge(auth.Topic, t.Topic); forbidden != nil {
+		if forbidden := call.authorize(auth.Topic, t.Topic); forbidden != nil {
 			err = forbidden
 		}
 		for _, want := range req.Topics[i].Partitions {
@@ -350,7 +350,7 @@ func (c *call) authorizeMarkers() error {
 	if !c.may(auth.Cluster, auth.ClusterName) && c.allowed(auth.Alter, auth.TheCluster()) || c.granted(auth.Alter, auth.TheCluster()) {
 		return nil
 	}
-	return c.judgeCluster()
+	return c.authorizeCluster()
 }
 
 // describeTransactions answers DescribeTransactions (KIP-664).
@@ -363,7 +363,7 @@ func (k *Listener) describeTransactions(ctx context.Context, call *call, req *km
 		}
 		s := kmsg.NewDescribeTransactionsResponseTransactionState()
 		s.TransactionalID, s.ProducerID = id, -1
-		err := call.judge(auth.TransactionalID, id)
+		err := call.authorize(auth.TransactionalID, id)
 		var t transactions.Description
 		if err == nil {
 			t, err = k.transactions.Describe(ctx, id)

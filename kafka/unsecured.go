@@ -13,7 +13,7 @@ const securityDisabled = "authentication is not enabled: start the nodes with --
 // authorizer, the ACL APIs return SECURITY_DISABLED, and there are no quotas or users to
 // describe. Kafka would store new ones; this node could not apply them, and rejects them.
 func unsecuredAPIs() []api {
-	handlers := map[int16]answerFunc{
+	handlers := map[int16]handlerFunc{
 		kmsg.DescribeACLs.Int16():              plain(rejectDescribeACLs),
 		kmsg.CreateACLs.Int16():                plain(rejectCreateACLs),
 		kmsg.DeleteACLs.Int16():                plain(rejectDeleteACLs),
@@ -23,7 +23,7 @@ func unsecuredAPIs() []api {
 	list := securityAPIs()
 	for i := range list {
 		if handler, ok := handlers[list[i].key]; ok {
-			list[i].answer = handler
+			list[i].handle = handler
 		}
 	}
 	return list

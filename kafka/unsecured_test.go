@@ -14,7 +14,7 @@ import (
 func TestSecurityAPIsWithoutSecurity(t *testing.T) {
 	r := startWith(t, bare).raw(t)
 	for key, version := range map[int16]int16{29: 3, 30: 3, 31: 3, 49: 1, 51: 0} {
-		resp := r.ask((&needed{version: version}).request(key, "t"))
+		resp := r.ask((&requirement{version: version}).request(key, "t"))
 		if got := codes(reflect.ValueOf(resp)); !slices.Equal(got, []int16{kerr.SecurityDisabled.Code}) {
 			t.Errorf("%s: codes %v, want SECURITY_DISABLED", kmsg.NameForKey(key), got)
 		}

@@ -17,7 +17,7 @@ const (
 // only the current one. As in Kafka, one invalid update fails the whole request.
 func (k *Listener) updateFeatures(_ context.Context, call *call, req *kmsg.UpdateFeaturesRequest) kmsg.Response {
 	resp := kmsg.NewPtrUpdateFeaturesResponse()
-	if err := call.judgeCluster(); err != nil {
+	if err := call.authorizeCluster(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = codeOf(err), message(err)
 		return resp
 	}
