@@ -44,29 +44,32 @@ const (
 	kindEnd
 )
 
-// newCommand makes an empty command to decode into.
-var newCommand = [kindEnd]func() Command{
-	kindRegisterBroker:      func() Command { return new(RegisterBroker) },
-	kindFenceBroker:         func() Command { return new(FenceBroker) },
-	kindUnfenceBroker:       func() Command { return new(UnfenceBroker) },
-	kindDrainBroker:         func() Command { return new(DrainBroker) },
-	kindRemoveBroker:        func() Command { return new(RemoveBroker) },
-	kindCreateTopic:         func() Command { return new(CreateTopic) },
-	kindDeleteTopic:         func() Command { return new(DeleteTopic) },
-	kindCreatePartitions:    func() Command { return new(CreatePartitions) },
-	kindAlterConfig:         func() Command { return new(AlterConfig) },
-	kindAlterPartition:      func() Command { return new(AlterPartition) },
-	kindLeaveISR:            func() Command { return new(LeaveISR) },
-	kindReassignPartition:   func() Command { return new(ReassignPartition) },
-	kindElectLeaders:        func() Command { return new(ElectLeaders) },
-	kindRaiseTopic:          func() Command { return new(RaiseTopic) },
-	kindAllocateProducerIDs: func() Command { return new(AllocateProducerIDs) },
-	kindMapProducer:         func() Command { return new(MapProducer) },
-	kindSetClusterInfo:      func() Command { return new(SetClusterInfo) },
-	kindSetEntry:            func() Command { return new(SetEntry) },
-	kindRestoreTopic:        func() Command { return new(RestoreTopic) },
-	kindRestoreProducers:    func() Command { return new(RestoreProducers) },
-	kindDemoteReplica:       func() Command { return new(DemoteReplica) },
+// commands has a row for each kind.
+var commands = [kindEnd]struct {
+	since byte           // the first version that has the command; see Needs
+	empty func() Command // to decode into
+}{
+	kindRegisterBroker:      {firstVersion, func() Command { return new(RegisterBroker) }},
+	kindFenceBroker:         {firstVersion, func() Command { return new(FenceBroker) }},
+	kindUnfenceBroker:       {firstVersion, func() Command { return new(UnfenceBroker) }},
+	kindDrainBroker:         {firstVersion, func() Command { return new(DrainBroker) }},
+	kindRemoveBroker:        {firstVersion, func() Command { return new(RemoveBroker) }},
+	kindCreateTopic:         {firstVersion, func() Command { return new(CreateTopic) }},
+	kindDeleteTopic:         {firstVersion, func() Command { return new(DeleteTopic) }},
+	kindCreatePartitions:    {firstVersion, func() Command { return new(CreatePartitions) }},
+	kindAlterConfig:         {firstVersion, func() Command { return new(AlterConfig) }},
+	kindAlterPartition:      {firstVersion, func() Command { return new(AlterPartition) }},
+	kindLeaveISR:            {firstVersion, func() Command { return new(LeaveISR) }},
+	kindReassignPartition:   {firstVersion, func() Command { return new(ReassignPartition) }},
+	kindElectLeaders:        {firstVersion, func() Command { return new(ElectLeaders) }},
+	kindRaiseTopic:          {firstVersion, func() Command { return new(RaiseTopic) }},
+	kindAllocateProducerIDs: {firstVersion, func() Command { return new(AllocateProducerIDs) }},
+	kindMapProducer:         {firstVersion, func() Command { return new(MapProducer) }},
+	kindSetClusterInfo:      {firstVersion, func() Command { return new(SetClusterInfo) }},
+	kindSetEntry:            {firstVersion, func() Command { return new(SetEntry) }},
+	kindRestoreTopic:        {firstVersion, func() Command { return new(RestoreTopic) }},
+	kindRestoreProducers:    {firstVersion, func() Command { return new(RestoreProducers) }},
+	kindDemoteReplica:       {EligibleVersion, func() Command { return new(DemoteReplica) }},
 }
 
 // Encode makes the bytes that the log carries, in the request's version:
@@ -109,7 +112,7 @@ func Decode(b []byte) (Request, Command, error) {
 	}
 	d.version = version
 	r := Request{Version: version, ID: d.id(), TimeMs: d.Varint(), Seq: d.Uvarint()}
-	c := newCommand[k]()
+	c := commands[k].empty()
 	c.decode(&d)
 	if err := d.end(); err != nil {
 		return Request{}, nil, fmt.Errorf("%T: %w", c, err)

@@ -59,8 +59,5 @@ func Needs(c Command) byte {
 	if e, ok := c.(*SetEntry); ok && len(e.While) > 0 {
 		return ConditionsVersion
 	}
-	if _, ok := c.(*DemoteReplica); ok {
-		return EligibleVersion
-	}
-	return firstVersion
+	return commands[c.kind()].since
 }
