@@ -1,14 +1,9 @@
 package topicconfig
 
 import (
-	"fmt"
 	"math"
-	"slices"
-	"sort"
 	"strconv"
-	"strings"
-
-	"github.com/chroniklog/chronik/server/internal/suggest"
+	"time"
 )
 
 // Kind is the type of a config's value.
@@ -203,6 +198,76 @@ var definitions = []definition{
 	},
 }
 
+// Values are a topic's effective configs.
+type Values struct {
+	// Delete and Compact are cleanup.policy's members; at least one is set.
+	Delete, Compact bool
+	// Retention is retention.ms; 0: nothing is kept; negative: without limit.
+	Retention time.Duration
+	// RetentionBytes is retention.bytes, per partition; 0: nothing is kept;
+	// negative: without limit.
+	RetentionBytes int64
+	// SegmentBytes is segment.bytes, SegmentAge segment.ms: a segment that
+	// reaches either is sealed.
+	SegmentBytes int64
+	SegmentAge   time.Duration
+	// MaxMessageBytes is max.message.bytes: the largest batch, as stored.
+	MaxMessageBytes int
+	// LogAppendTime is message.timestamp.type=LogAppendTime.
+	LogAppendTime bool
+	// TimestampBefore and TimestampAfter are how far a client's timestamp may
+	// lie before or after the broker's clock.
+	TimestampBefore, TimestampAfter time.Duration
+	// Compression is compression.type: "producer" keeps what the client chose.
+	Compression string
+	// GzipLevel, LZ4Level and ZstdLevel are how hard that codec compresses, in
+	// Kafka's levels for it.
+	GzipLevel, LZ4Level, ZstdLevel int
+	// MinInsyncReplicas is min.insync.replicas.
+	MinInsyncReplicas int32
+	// DeleteRetention is how long a compacted topic keeps tombstones.
+	DeleteRetention time.Duration
+	// MinCompactionLag keeps young records from compaction; MaxCompactionLag is
+	// how long it may take until it has seen a record.
+	MinCompactionLag, MaxCompactionLag time.Duration
+	// MinCleanableRatio is the share of uncompacted bytes that makes a log
+	// worth compacting; 0: any are; 1: none.
+	MinCleanableRatio float64
+	// Partitioner is chronik.partitioner.
+	Partitioner string
+}
+
+// Parse returns the effective values of a topic with the given stored configs
+// and replication factor.
+func Parse(configs map[string]string, replicas int32) (Values, error) {
+	p := parser{configs: configs, replicas: replicas}
+	v := Values{
+		Retention:         p.millis("retention.ms"),
+		RetentionBytes:    p.int64("retention.bytes"),
+		SegmentBytes:      min(p.int64("segment.bytes"), maxSegmentBytes),
+		SegmentAge:        p.millis("segment.ms"),
+		MaxMessageBytes:   int(p.int64("max.message.bytes")),
+		LogAppendTime:     p.text("message.timestamp.type") == "LogAppendTime",
+		TimestampBefore:   p.millis("message.timestamp.before.max.ms"),
+		TimestampAfter:    p.millis("message.timestamp.after.max.ms"),
+		Compression:       p.text("compression.type"),
+		GzipLevel:         int(p.int64("compression.gzip.level")),
+		LZ4Level:          int(p.int64("compression.lz4.level")),
+		ZstdLevel:         int(p.int64("compression.zstd.level")),
+		MinInsyncReplicas: int32(p.int64("min.insync.replicas")),
+		DeleteRetention:   p.millis("delete.retention.ms"),
+		MinCompactionLag:  p.millis("min.compaction.lag.ms"),
+		MaxCompactionLag:  p.millis("max.compaction.lag.ms"),
+		MinCleanableRatio: p.ratio("min.cleanable.dirty.ratio"),
+		Partitioner:       p.text(Partitioner),
+	}
+	for _, policy := range splitList(p.text("cleanup.policy")) {
+		v.Delete = v.Delete || policy == "delete"
+		v.Compact = v.Compact || policy == "compact"
+	}
+	return v, p.err
+}
+
 // fallback is the default; min.insync.replicas follows the replication factor.
 func (d *definition) fallback(replicas int32) string {
 	if d.name != "min.insync.replicas" {
@@ -212,127 +277,4 @@ func (d *definition) fallback(replicas int32) string {
 		return "2"
 	}
 	return "1"
-}
-
-// check returns an error for an invalid value, with a valid equivalent if there is one.
-func (d *definition) check(v string) error {
-	expected := d.validate(v)
-	if expected == "" {
-		return nil
-	}
-	return fmt.Errorf("%w: %s=%q: expected %s%s", ErrInvalid, d.name, clip(v), expected, d.remedy(v))
-}
-
-// validate returns "" for a valid value, and otherwise describes the valid ones.
-func (d *definition) validate(v string) string {
-	switch d.kind {
-	case KindInt, KindSmall:
-		if n, err := strconv.ParseInt(v, 10, 64); err != nil || n < d.min || n > d.max || n == 0 && d.notZero {
-			return strings.TrimSuffix("an integer"+d.unit()+", "+d.bounds(), ", ")
-		}
-	case KindRatio:
-		if f, err := strconv.ParseFloat(v, 64); err != nil || !(f >= 0 && f <= 1) {
-			return "a number from 0 to 1"
-		}
-	case KindList:
-		return d.validateWords(splitList(v))
-	case KindPlaces:
-		return validatePlaces(v)
-	case KindBool, KindEnum:
-		return d.validateWords([]string{v})
-	}
-	return ""
-}
-
-// unit completes "an integer" for a config that is a size or a duration.
-func (d *definition) unit() string {
-	switch {
-	case strings.HasSuffix(d.name, ".ms"):
-		return " number of milliseconds"
-	case strings.HasSuffix(d.name, ".bytes"):
-		return " number of bytes"
-	case strings.HasSuffix(d.name, ".rate"), strings.HasSuffix(d.name, ".bytes.per.second"):
-		return " number of bytes per second"
-	}
-	return ""
-}
-
-// bounds describes the range of an integer; it is empty if any 64-bit value is valid.
-func (d *definition) bounds() string {
-	switch {
-	case d.min == math.MinInt64:
-		return ""
-	case d.max == math.MaxInt64:
-		return fmt.Sprintf("%d or more", d.min)
-	case d.notZero:
-		return fmt.Sprintf("from %d to %d, but not 0", d.min, d.max)
-	}
-	return fmt.Sprintf("from %d to %d", d.min, d.max)
-}
-
-func validatePlaces(v string) string {
-	if v == "" || v == "*" {
-		return ""
-	}
-	for _, place := range splitList(v) {
-		p, node, _ := strings.Cut(place, ":")
-		_, err1 := strconv.ParseUint(p, 10, 31)
-		_, err2 := strconv.ParseUint(node, 10, 31)
-		if err1 != nil || err2 != nil {
-			return "* or partition:node pairs such as 0:1,0:2"
-		}
-	}
-	return ""
-}
-
-func (d *definition) allowed() []string {
-	if d.kind == KindBool && d.words == nil {
-		return []string{"false", "true"}
-	}
-	return d.words
-}
-
-func (d *definition) validateWords(words []string) string {
-	for _, w := range words {
-		if !slices.Contains(d.allowed(), w) {
-			return strings.Join(d.allowed(), " or ") + " (" + d.doc + ")"
-		}
-	}
-	return ""
-}
-
-// lookup finds a row; an unknown name's error proposes the nearest known one.
-func lookup(name string) (*definition, error) {
-	i := sort.Search(len(definitions), func(i int) bool { return definitions[i].name >= name })
-	if i < len(definitions) && definitions[i].name == name {
-		return &definitions[i], nil
-	}
-	if d := ofNode(name); d != nil {
-		return nil, fmt.Errorf("%w: %q is the name of a node config; the topic config is %q", ErrInvalid, name, d.name)
-	}
-	if strings.HasSuffix(name, "partitions") || strings.HasSuffix(name, "factor") {
-		return nil, fmt.Errorf("%w: unknown config %q; the partition count and the replication factor are properties of the topic, "+
-			"not configs", ErrInvalid, clip(name))
-	}
-	// Kafka's broker configs also have forms such as log.retention.hours.
-	like, conversion := inBaseUnit(strings.TrimPrefix(clip(name), "log."))
-	closest, _ := suggest.Closest(like, definitions[:], func(d definition) string { return d.name })
-	near, unit := closest.name, ""
-	if strings.HasSuffix(near, ".ms") {
-		unit = ", in milliseconds"
-	} else if strings.HasSuffix(near, ".bytes") {
-		unit = ", in bytes"
-	}
-	if near == like {
-		unit += conversion
-	}
-	return nil, fmt.Errorf("%w: unknown config %q; the closest known config is %q%s", ErrInvalid, clip(name), near, unit)
-}
-
-// clip bounds what a client's text may add to an error.
-func clip(s string) string {
-	if len(s) > 128 {
-		return s[:128]
-	}
-	return s
 }
