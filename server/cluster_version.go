@@ -69,10 +69,7 @@ func (b *Broker) CheckConfigChanges(ctx context.Context, changes map[string]*str
 // checkConfigsAllowed rejects topic configs that some node could not read.
 func (b *Broker) checkConfigsAllowed(ctx context.Context, configs map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		needed := format.KafkaConfigs
-		if name == topicconfig.Partitioner {
-			needed = format.Partitioners
-		}
+		needed := max(format.KafkaConfigs, format.Feature(topicconfig.Since(name)))
 		if format.NeedsKafkaConfigs(name, configs[name]) && !b.awaitAllowed(ctx, needed) {
 			return fmt.Errorf("%w: %s=%.128q: %s", ErrInvalidConfig, name, configs[name], upgradeRemedy)
 		}

@@ -80,9 +80,8 @@ func (b *Broker) checkNodeConfig(name, value string) error {
 	if err := topicconfig.CheckNode(name, value); err != nil {
 		return err
 	}
-	var version byte
-	b.meta.View(func(img *meta.Image) { version = img.Version() })
-	if topicconfig.Default(name) != "" && !format.NodeDefaults.Allowed(version) {
+	config := topicconfig.Default(name)
+	if config != "" && !b.agreedOn(max(format.NodeDefaults, format.Feature(topicconfig.Since(config)))) {
 		return fmt.Errorf("%w: %s: nodes of an older release would ignore this config; upgrade all nodes first", ErrInvalidConfig, name)
 	}
 	return nil

@@ -40,22 +40,26 @@ const Partitioner = "chronik.partitioner"
 // value that fits".
 type definition struct {
 	name     string
-	node     string // what the default is called among a node's configs; empty: it isn't there
+	node     string // the name of the node config that sets the default, if there is one
 	kind     Kind
 	value    string // default
 	min, max int64  // KindInt
 	notZero  bool   // of min to max, 0 is refused
 	words    []string
 	doc      string
-	// idle is set where nothing here obeys the config: it is kept for clients
-	// that set it or copy it from another cluster.
+	// idle marks a config without effect, which is accepted for clients that set it or copy it
+	// from another cluster.
 	idle bool
+	// since is the first agreed version (meta.Image.Version) whose nodes all know the
+	// config. It is 0 for those of release 227633b, which internal/format gates.
+	since byte
 }
 
-// definitions is the table, by name. It is never written.
+// definitions is the table of topic configs, sorted by name. It is never modified.
 var definitions = []definition{
 	{
 		name: Partitioner, kind: KindEnum, value: "murmur2", words: []string{"murmur2", "crc32", "fnv1a"},
+		since: 6, // an older node would write a key to another partition
 		doc: "The hash that maps a key to a partition for HTTP writes: murmur2 as in the Java client, crc32 as in librdkafka, " +
 			"fnv1a as in Sarama.",
 	},
@@ -198,9 +202,9 @@ var definitions = []definition{
 	},
 }
 
-// Values are a topic's effective configs.
+// Values are a topic's effective configs. The type must stay comparable.
 type Values struct {
-	// Delete and Compact are cleanup.policy's members; at least one is set.
+	// Delete and Compact are the items of cleanup.policy; at least one is set.
 	Delete, Compact bool
 	// Retention is retention.ms; 0: nothing is kept; negative: without limit.
 	Retention time.Duration
@@ -215,23 +219,21 @@ type Values struct {
 	MaxMessageBytes int
 	// LogAppendTime is message.timestamp.type=LogAppendTime.
 	LogAppendTime bool
-	// TimestampBefore and TimestampAfter are how far a client's timestamp may
-	// lie before or after the broker's clock.
+	// TimestampBefore and TimestampAfter are how far a client's timestamp may be behind or ahead
+	// of the node's clock.
 	TimestampBefore, TimestampAfter time.Duration
 	// Compression is compression.type: "producer" keeps what the client chose.
 	Compression string
-	// GzipLevel, LZ4Level and ZstdLevel are how hard that codec compresses, in
-	// Kafka's levels for it.
+	// GzipLevel, LZ4Level and ZstdLevel are compression levels, numbered as in Kafka.
 	GzipLevel, LZ4Level, ZstdLevel int
 	// MinInsyncReplicas is min.insync.replicas.
 	MinInsyncReplicas int32
 	// DeleteRetention is how long a compacted topic keeps tombstones.
 	DeleteRetention time.Duration
-	// MinCompactionLag keeps young records from compaction; MaxCompactionLag is
-	// how long it may take until it has seen a record.
+	// MinCompactionLag and MaxCompactionLag limit how long a record stays uncompacted.
 	MinCompactionLag, MaxCompactionLag time.Duration
-	// MinCleanableRatio is the share of uncompacted bytes that makes a log
-	// worth compacting; 0: any are; 1: none.
+	// MinCleanableRatio is the fraction of uncompacted bytes that triggers compaction. With 0 any
+	// amount does, and with 1 none.
 	MinCleanableRatio float64
 	// Partitioner is chronik.partitioner.
 	Partitioner string

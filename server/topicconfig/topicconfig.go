@@ -115,6 +115,15 @@ func CheckName(name string) error {
 	return err
 }
 
+// Since returns the version that a cluster must have agreed on before a config may be set.
+// It is 0 for an unknown config and for those that release 227633b knows.
+func Since(name string) byte {
+	if d, err := lookup(name); err == nil {
+		return d.since
+	}
+	return 0
+}
+
 // Known tells whether a topic has a config of that name.
 func Known(name string) bool { return CheckName(name) == nil }
 
@@ -233,7 +242,7 @@ func lookup(name string) (*definition, error) {
 	return nil, fmt.Errorf("%w: unknown config %q; the closest known config is %q%s", ErrInvalid, clip(name), near, unit)
 }
 
-// clip bounds what a client's text may add to an error.
+// clip limits the length of client input in an error message.
 func clip(s string) string {
 	if len(s) > 128 {
 		return s[:128]

@@ -223,6 +223,9 @@ func TestKafkasConfigsAreKnown(t *testing.T) {
 		t.Errorf("%d and %d of %d", len(effective), len(idle), len(definitions))
 	}
 	for _, e := range Describe(nil, 1) {
+		if strings.HasPrefix(e.Name, "chronik.") && Since(e.Name) < 6 {
+			t.Errorf("%s may be set in version %d, whose nodes do not know it", e.Name, Since(e.Name))
+		}
 		if !slices.Contains(effective, e.Name) && !e.Idle || slices.Contains(idle, e.Name) != e.Idle {
 			t.Errorf("%s: Idle = %v", e.Name, e.Idle)
 		}

@@ -7,6 +7,7 @@
 // The agreed version is meta.Image.Version: 2 while a node of b56cab4 may be
 // present, 5 while one of 227633b may be, then 6. Fields of metadata commands and
 // records need no Feature, because package raft encodes every command in that version.
+// A new topic config needs none either: its definition names the version (topicconfig.Since).
 package format
 
 import "github.com/chroniklog/chronik/raft/meta"
@@ -37,9 +38,6 @@ const (
 	EligibleReplicas Feature = meta.EligibleVersion
 	// PurgedOffsets of compacted logs are stored in version 4 checkpoints.
 	PurgedOffsets Feature = 6
-	// Partitioners is the topic config chronik.partitioner. An older node would write
-	// a key to another partition.
-	Partitioners Feature = 6
 	// Uploads are batches with a manifest, and version 3 partition snapshots.
 	Uploads Feature = 6
 	// ProviderLogouts end the sessions of an identity provider's user. An older node
