@@ -80,11 +80,13 @@
 //	peer                 RPC between nodes
 //	forward              requests to a partition's leader
 //	replication          batches from leaders to followers
+//	internal/wireerr     carries an error to another node
 //	internal/format      which stored formats the cluster's agreed version allows
 //
 // Shared by the group and transaction coordinators:
 //
 //	shard                stores a coordinator's state in an internal topic
+//	internal/route       sends a request to its key's coordinator, and retries it
 //	internal/outcome     tracks whether a failed request may have changed anything
 //
 // Topics and reads:
@@ -121,6 +123,7 @@
 // subject. A feature with state of its own gets one folder for its runtime, with its pure
 // state machine in a folder below that. Put it under internal unless api or kafka imports
 // it. It declares the few Broker methods that it needs as an interface, keeps its state
-// with package shard, and is assembled in package node. A new stored format needs a
-// format.Feature. List each new folder here and in docs/ARCHITECTURE.md.
+// with package shard, routes requests with internal/route, and is assembled in package node.
+// A new stored format needs a format.Feature. List each new folder here and in
+// docs/ARCHITECTURE.md.
 package server

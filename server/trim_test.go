@@ -10,7 +10,6 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
-	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/peer/peertest"
 	"github.com/chroniklog/chronik/server/replication"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -37,18 +36,7 @@ func (*connected) Unfollow(plog.ID)                             {}
 // connect gives a client of a node that answers as local does.
 func connect(t *testing.T, local forward.Local) *connected {
 	t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	caller := peer.NewCaller(func(context.Context) (peer.Conn, error) {
-		mine, theirs := peertest.Pipe()
-		wg.Go(func() { _ = peer.Serve(ctx, theirs, &forward.Handler{Local: local, Errors: ForwardedErrors()}) })
-		return mine, nil
-	})
-	t.Cleanup(func() {
-		caller.Close()
-		cancel()
-		wg.Wait()
-	})
+	caller := peertest.Connect(t, &forward.Handler{Local: local, Errors: ForwardedErrors()})
 	return &connected{&forward.Client{Peer: caller, Errors: ForwardedErrors()}}
 }
 
