@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptrace"
@@ -11,7 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // startStream sends the first line of a body that goes on, and returns when it is
@@ -327,5 +333,122 @@ func TestChallenge(t *testing.T) {
 		if got := a.Header.Get("WWW-Authenticate") != ""; got != c.want {
 			t.Errorf("%v: a challenge: %v", c.sent, got)
 		}
+	}
+}
+
+// In an open cluster, the audit log needs an ACL or the admin role on every route.
+func TestAuditLogInAnOpenCluster(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t, servertest.WithSecret(t), servertest.Unchecked())
+	admin, bob := header{"Authorization", n.Administrator()}, header{"Authorization", n.Login("bob")}
+	const topic = "/v1/topics/__audit"
+	wait.Until(t, "the audit log", func() bool {
+		return strings.Contains(string(call(t, n, "GET "+topic+"/records?from=earliest", nil, admin).body), "bob")
+	})
+	reads := []string{
+		"GET " + topic, "GET " + topic + "/records?from=earliest", "GET " + topic + "/partitions/0/records/0",
+		"GET /v1/records?topics=__audit&from=earliest", "GET " + topic + "/partitions/0/copy?offset=0", "GET " + topic + "/partitions/0/backup",
+		"GET /v1/topics/%5F_audit/partitions/0/copy?offset=0",
+	}
+	changes := []string{
+		"POST " + topic + "/records", "DELETE " + topic, "PATCH " + topic, "DELETE " + topic + "/partitions/0/records?before=1",
+		"PUT " + topic + "/partitions/0/restore?start=0", "PUT " + topic + "/partitions/0/fence", "POST " + topic + "/partitions",
+	}
+	denied := func(requests []string, headers ...header) {
+		t.Helper()
+		for _, request := range requests {
+			if a := call(t, n, request, nil, headers...); a.StatusCode != http.StatusForbidden {
+				t.Errorf("%s with %d headers: %s %s", request, len(headers), a.Status, a.body)
+			}
+		}
+	}
+	for _, headers := range [][]header{nil, {bob}} {
+		denied(reads, headers...)
+		denied(changes, headers...)
+		denied([]string{"GET " + topic + "/keys"}, headers...)
+		call(t, n, "POST /v1/groups/g/poll", []byte(`{"topics":["__audit"]}`), append(headers, asJSON)...).want(http.StatusForbidden)
+		if a := call(t, n, "GET /v1/topics", nil, headers...); a.StatusCode != http.StatusOK || strings.Contains(string(a.body), "__audit") {
+			t.Errorf("the list of topics: %s %s", a.Status, a.body)
+		}
+		call(t, n, "GET /v1/cluster/backup", nil, headers...).want(http.StatusOK)
+	}
+	call(t, n, "POST /v1/acls", []byte(`{"principal":"User:bob","type":"topic","name":"__audit","operation":"read"}`), asJSON, admin).
+		want(http.StatusCreated)
+	for _, request := range reads {
+		call(t, n, request, nil, bob).want(http.StatusOK)
+	}
+	denied(changes, bob)
+
+	client, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	all, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), client)
+	if err != nil || len(all.Topics) != 0 {
+		t.Errorf("an anonymous pattern subscription finds %+v, %v", all, err)
+	}
+	offsets := kmsg.NewPtrListOffsetsRequest()
+	offsets.Topics = []kmsg.ListOffsetsRequestTopic{{
+		Topic: "__audit", Partitions: []kmsg.ListOffsetsRequestTopicPartition{kmsg.NewListOffsetsRequestTopicPartition()},
+	}}
+	listed, err := offsets.RequestWith(t.Context(), client.SeedBrokers()[0])
+	if err != nil || listed.Topics[0].Partitions[0].ErrorCode != kerr.TopicAuthorizationFailed.Code {
+		t.Errorf("anonymous ListOffsets: %+v, %v", listed, err)
+	}
+}
+
+// Acks and cursors that were issued for a topic are worthless once the topic is denied.
+func TestIssuedTokensAreAuthorizedAgain(t *testing.T) {
+	t.Parallel()
+	n := startSecured(t)
+	alice := n.user("alice", "allow all topic *", "allow read group g")
+	n.send(n.admin, "PUT /v1/topics/mine", `{"partitions":1}`).want(http.StatusCreated)
+	n.send(n.admin, "PUT /v1/topics/canary", `{"partitions":1,"configs":{"cleanup.policy":"compact"}}`).want(http.StatusCreated)
+	for _, key := range []string{"a", "b"} {
+		n.send(n.admin, "PUT /v1/topics/canary/keys/"+key, `"x"`).want(http.StatusCreated)
+	}
+	var polled struct{ Member, Ack string }
+	n.send(alice, "POST /v1/groups/g/poll", `{"topics":["canary"]}`).want(http.StatusOK).decode(&polled)
+	cursors := map[string]string{}
+	for _, read := range []string{
+		"/v1/topics/canary/records?", "/v1/topics/canary/partitions/0/records?", "/v1/topics/canary/keys?", "/v1/records?topics=canary,mine&",
+	} {
+		var page struct{ Cursor string }
+		n.send(alice, "GET "+read+"limit=1", "").want(http.StatusOK).decode(&page)
+		if cursors[read] = page.Cursor; page.Cursor == "" || polled.Ack == "" {
+			t.Fatalf("%s: no cursor, or no ack", read)
+		}
+	}
+	poll := func(topic, more string) answer {
+		return n.send(alice, "POST /v1/groups/g/poll",
+			fmt.Sprintf(`{"topics":[%q],"member":%q,"ack":%q,"wait_ms":0%s}`, topic, polled.Member, polled.Ack, more))
+	}
+	for _, denied := range []string{"read", "describe"} {
+		n.acl("alice", "deny "+denied+" topic canary")
+		poll("canary", "").problem(http.StatusForbidden, "forbidden")
+		for _, a := range []answer{
+			poll("mine", ""), poll("mine", `,"ack_records":1`),
+			n.send(alice, "POST /v1/transactions", `{"commit":{"ack":"`+polled.Ack+`"}}`),
+		} {
+			if p := a.problem(http.StatusForbidden, "forbidden"); strings.Contains(p.Detail, canary) != (denied == "read") {
+				t.Errorf("without %s, the denial says: %s", denied, p.Detail)
+			}
+		}
+	}
+	for read, cursor := range cursors {
+		n.send(alice, "GET "+read+"cursor="+cursor, "").problem(http.StatusForbidden, "forbidden")
+		call(t, n.Node, "GET "+read, nil, alice, header{"Last-Event-ID", cursor}).problem(http.StatusForbidden, "forbidden")
+		if a := n.send(alice, "GET /v1/topics/mine/records?cursor="+cursor, ""); a.StatusCode < 400 || strings.Contains(string(a.body), canary) {
+			t.Errorf("the cursor of %s on another topic: %s %s", read, a.Status, a.body)
+		}
+	}
+	if offsets := string(n.send(n.admin, "GET /v1/groups/g/offsets", "").want(http.StatusOK).body); strings.Contains(offsets, canary) {
+		t.Errorf("an offset was committed: %s", offsets)
+	}
+	// The member continues without the ack, and is not told of its earlier subscription.
+	next := n.send(alice, "POST /v1/groups/g/poll", `{"topics":["mine"],"member":"`+polled.Member+`","wait_ms":0}`).want(http.StatusOK)
+	if strings.Contains(string(next.body), canary) {
+		t.Errorf("the next poll: %s", next.body)
 	}
 }

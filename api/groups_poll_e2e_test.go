@@ -1,14 +1,23 @@
 package api_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/test/proof"
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // pollPage is the answer to a poll.
@@ -124,5 +133,110 @@ func TestPagesWaitForBytes(t *testing.T) {
 		if p := bad(t, n, "GET /v1/topics/topic/records?"+query, nil).problem(http.StatusBadRequest, "invalid_parameter"); !strings.Contains(p.Detail, says) {
 			t.Errorf("%s: %s", query, p.Detail)
 		}
+	}
+}
+
+// renewals counts the calls that have renewed a member's session.
+type renewals struct {
+	api.Groups
+	n atomic.Int32
+}
+
+func (r *renewals) Attend(ctx context.Context, a coordinator.Attendance) (coordinator.Seat, error) {
+	seat, err := r.Groups.Attend(ctx, a)
+	if err == nil {
+		r.n.Add(1)
+	}
+	return seat, err
+}
+
+func (r *renewals) Watch(ctx context.Context, id string, h group.Heartbeat, wait time.Duration) error {
+	err := r.Groups.Watch(ctx, id, h, wait)
+	if err == nil {
+		r.n.Add(1)
+	}
+	return err
+}
+
+// A poll over a quota keeps its member in the group, and does nothing else.
+func TestPollsOverAQuota(t *testing.T) {
+	t.Parallel()
+	l, groups := &ledger{Security: proof.Open()}, new(renewals)
+	n := servertest.Start(t, servertest.Unchecked(), servertest.WithAPIDeps(func(d *api.Deps) {
+		groups.Groups, d.Groups, d.Security = d.Groups, groups, l
+	}))
+	call(t, n, "POST /v1/topics/t/records", []byte("x")).want(http.StatusCreated)
+	poll := func(fields string) answer {
+		return call(t, n, "POST /v1/groups/g/poll", []byte(`{"topics":["t"],`+fields+`}`), asJSON)
+	}
+	type page struct {
+		Member, Ack string
+		Records     []struct{}
+		RetryAfter  int64 `json:"retry_after_ms"`
+	}
+	var first, throttled, last page
+	poll(`"wait_ms":30000`).want(http.StatusOK).decode(&first)
+	member := `"member":"` + first.Member + `"`
+	for fields, want := range map[string]int32{
+		member: 1, member + `,"ack":"` + first.Ack + `"`: 1, `"member":"http.unknown"`: 0, `"wait_ms":0`: 0,
+	} {
+		groups.n.Store(0)
+		paid := l.during(auth.RequestRate, func() { poll(fields).problem(http.StatusTooManyRequests, "quota_exceeded") })
+		if got := groups.n.Load(); got != want || paid != (bill{}) {
+			t.Errorf("%s: %d renewals, want %d; charged %+v", fields, got, want, paid)
+		}
+	}
+	call(t, n, "POST /v1/topics/other/records", []byte("x")).want(http.StatusCreated)
+	before := call(t, n, "GET /v1/groups/g", nil).want(http.StatusOK).body
+	l.during(auth.RequestRate, func() {
+		call(t, n, "POST /v1/groups/g/poll", []byte(`{"topics":["other"],`+member+`}`), asJSON).want(http.StatusTooManyRequests)
+	})
+	if after := call(t, n, "GET /v1/groups/g", nil).want(http.StatusOK).body; string(after) != string(before) {
+		t.Errorf("a rejected poll changed the group from %s to %s", before, after)
+	}
+	l.during(auth.ConsumerByteRate, func() { poll(member + `,"wait_ms":0`).want(http.StatusOK).decode(&throttled) })
+	if len(throttled.Records) != 0 || throttled.RetryAfter != time.Minute.Milliseconds() {
+		t.Errorf("over consumer_byte_rate: %+v", throttled)
+	}
+	if poll(member).want(http.StatusOK).decode(&last); len(last.Records) != 1 || last.RetryAfter != 0 {
+		t.Errorf("the record was not acknowledged, and the next poll returns %+v", last)
+	}
+}
+
+// A poll that finds only a transaction marker commits the offset after it, and then
+// waits. That commit is not another worker's acknowledgement of the next record.
+func TestOnlyWorkerIsNotToldAcknowledged(t *testing.T) {
+	n := servertest.Start(t, servertest.Unchecked(), servertest.WithConfig(func(c *config.Config) { c.GroupInitialDelay = time.Millisecond }))
+	type page struct{ Member, Ack string }
+	order := func() {
+		if status, a := transact(t, n, `{"produce":[{"topic":"orders","value":"o"}]}`); status != http.StatusOK {
+			t.Fatalf("order: %d %+v", status, a)
+		}
+	}
+	acknowledge := func(ack string) string {
+		status, a := transact(t, n, fmt.Sprintf(`{"produce":[{"topic":"paid","value":"p"}],"commit":{"ack":%q}}`, ack))
+		return fmt.Sprint(status, a.Code)
+	}
+	order()
+	var first, second page
+	post(t, n, "/v1/groups/movers/poll", `{"topics":["orders"],"limit":1,"wait_ms":20000}`, &first)
+	if got := acknowledge(first.Ack); got != "200" {
+		t.Fatalf("first ack: %s", got)
+	}
+	polled := make(chan struct{})
+	go func() {
+		defer close(polled)
+		post(t, n, "/v1/groups/movers/poll", fmt.Sprintf(`{"topics":["orders"],"limit":1,"wait_ms":20000,"member":%q}`, first.Member), &second)
+	}()
+	wait.Until(t, "the poll has committed the offset after the marker", func() bool {
+		return get[struct{ Offsets []struct{ Offset int64 } }](t, n, "/v1/groups/movers/offsets").Offsets[0].Offset == 2
+	})
+	order()
+	<-polled
+	if got := acknowledge(second.Ack); got != "200" {
+		t.Errorf("second ack: %s, want 200", got)
+	}
+	if got := acknowledge(second.Ack); got != "409acknowledged" {
+		t.Errorf("second ack again: %s, want 409 acknowledged", got)
 	}
 }

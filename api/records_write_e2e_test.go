@@ -670,3 +670,84 @@ func TestRecordBatches(t *testing.T) {
 		t.Errorf("refused batches were stored: the high watermark is %d", pg.HighWatermark)
 	}
 }
+
+// Each route that takes Log-Header takes joined lines and the parameter header.
+func TestRecordHeadersWithoutRepeatedLines(t *testing.T) {
+	n := servertest.Start(t)
+	const query = "?header=q=a,+b=c&header=q%3D:eA%3D%3D:&header=null"
+	const want = `"headers":[{"name":"q","value":"a, b=c","encoding":"utf8"},{"name":"q","value":"x","encoding":"utf8"},` +
+		`{"name":"null","value":null},` +
+		`{"name":"source","value":"web","encoding":"utf8"},{"name":"tenant","value":"7","encoding":"utf8"}`
+	for _, route := range []string{
+		"POST /v1/topics/a/records", "POST /v1/topics/b/partitions/0/records", "POST /v1/topics/c/batches", "PUT /v1/topics/d/keys/k",
+	} {
+		call(t, n, route+query, []byte("v"), header{"Content-Type", "text/plain"}, header{"Log-Header", "source=:d2Vi:, tenant=:Nw==:"})
+		topic := strings.Split(route, "/")[3]
+		if got := call(t, n, "GET /v1/topics/"+topic+"/records", nil).want(http.StatusOK).body; !strings.Contains(string(got), want) {
+			t.Errorf("%s: %s", route, got)
+		}
+	}
+	for _, value := range []string{"", "a=:!:", "a:+b"} {
+		got := bad(t, n, "POST /v1/topics/a/records?header="+value, []byte("v")).want(http.StatusBadRequest).body
+		if !strings.Contains(string(got), `"parameter":"header"`) {
+			t.Errorf("header=%s: %s", value, got)
+		}
+	}
+	bad(t, n, "POST /v1/topics/a/batches?header=a=b", []byte(`{"value":"v"}`), header{"Content-Type", ndjson}).want(http.StatusBadRequest)
+}
+
+// The copy of a read that ended early is not a success.
+func TestCopyOfAnIncompleteRead(t *testing.T) {
+	n := servertest.Start(t)
+	for reason, status := range map[string]int{"tail": 200, "end": 200, "limit": 200, "shutdown": 207, "slow_reader": 207} {
+		lines := `{"offset":0,"value":"v"}` + "\n" + `{"end":{"reason":"` + reason + `","next_offset":1}}` + "\n"
+		call(t, n, "POST /v1/topics/copy/batches", []byte(lines), header{"Content-Type", ndjson}, header{"Prefer", "return=minimal"}).want(status)
+	}
+}
+
+func TestKeysFollowTheTopicsPartitioner(t *testing.T) {
+	n := servertest.Start(t)
+	for _, hash := range []record.Partitioner{record.PartitionerCRC32, record.PartitionerFNV1a} {
+		create(t, n, fmt.Sprintf(`{"name":%q,"partitions":3,"configs":{"cleanup.policy":"compact","chronik.partitioner":%[1]q}}`, hash))
+		topic := "/v1/topics/" + string(hash)
+		for i := range 8 {
+			key := fmt.Sprint("u", i)
+			p := hash.Partition([]byte(key), 3)
+			call(t, n, fmt.Sprintf("POST %s/partitions/%d/records?key=%s", topic, p, key), []byte("v")).want(http.StatusCreated)
+			call(t, n, "GET "+topic+"/keys/"+key, nil).want(http.StatusOK)
+			if got := call(t, n, "POST "+topic+"/records?key="+key, []byte("w")).produced(); got.Partition != p {
+				t.Errorf("%s: %s was written to partition %d, want %d", hash, key, got.Partition, p)
+			}
+			call(t, n, "DELETE "+topic+"/keys/"+key, nil).want(http.StatusNoContent)
+		}
+		p := call(t, n, "GET "+topic+"/keys/u0", nil).problem(http.StatusNotFound, "unknown_key")
+		if !strings.Contains(p.Detail, "chronik.partitioner") {
+			t.Errorf("a missing key does not mention the config: %s", p.Detail)
+		}
+		if left, _ := all(t, n, topic+"/keys", noCheck); len(left) > 0 {
+			t.Errorf("%s: %d deleted keys are listed", hash, len(left))
+		}
+	}
+}
+
+func TestRetriesSurviveAChangeOfPartitioner(t *testing.T) {
+	n := servertest.Start(t)
+	create(t, n, `{"name":"t","partitions":5}`)
+	write := func(key string) produced {
+		return call(t, n, "POST /v1/topics/t/records?key="+key, []byte("v"), header{"Idempotency-Key", key}).produced()
+	}
+	first := map[string]produced{}
+	for round, value := range []string{`"crc32"`, `"fnv1a"`, `null`} {
+		for i := range 5 {
+			key := fmt.Sprint(round, "-", i)
+			first[key] = write(key)
+		}
+		call(t, n, "PATCH /v1/topics/t", []byte(`{"configs":{"chronik.partitioner":`+value+`}}`),
+			header{"Content-Type", "application/merge-patch+json"}).want(http.StatusOK)
+		for key, was := range first {
+			if got := write(key); !got.Duplicate || got.Partition != was.Partition {
+				t.Errorf("%s after a change to %s: %+v, first %+v", key, value, got, was)
+			}
+		}
+	}
+}

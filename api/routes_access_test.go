@@ -1,0 +1,361 @@
+package api
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/security"
+)
+
+// guards is a Security with one user, who has some rights, each on everything of
+// a type.
+type guards struct {
+	securityAdmin
+	providerSecurity
+	rights map[permission]bool
+	roles  []string
+}
+
+func (g *guards) HTTP(_ context.Context, header string, from netip.Addr, _ *tls.ConnectionState) (*auth.Identity, error) {
+	if header != "Bearer alice" {
+		return nil, security.ErrUnauthenticated
+	}
+	return &auth.Identity{Principal: "User:alice", Roles: g.roles, Host: from}, nil
+}
+
+func (g *guards) Current(who *auth.Identity) *auth.Identity { return who }
+func (g *guards) Version() uint64                           { return 1 }
+func (g *guards) Watch(func()) (cancel func())              { return func() {} }
+func (g *guards) Accounts() *auth.Accounts {
+	a, _ := auth.NewAccounts(1, nil) // nothing to read
+	a.Policy.Enforced = true
+	return a
+}
+
+func (g *guards) Allowed(_ *auth.Identity, op auth.Operation, on auth.Resource) bool {
+	return g.rights[permission{op: op, on: on.Type}]
+}
+
+func (g *guards) AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
+	return g.Allowed(who, op, on)
+}
+
+func (g *guards) Granted(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
+	return g.Allowed(who, op, on)
+}
+
+func (g *guards) Throttle(*auth.Identity, string, string, int) time.Duration { return 0 }
+func (g *guards) Allowance(*auth.Identity, string, string) int               { return 0 }
+
+// A browser shows its user's certificate to a page that has rebound its name to this
+// node, too. Programs, and who logs in, may use any name.
+func TestReboundNamesHaveNoCertificates(t *testing.T) {
+	t.Parallel()
+	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
+	d.Security = &guards{}
+	handler := New(d)
+	for _, c := range []struct {
+		header, value string
+		refused       bool
+	}{
+		{"Sec-Fetch-Site", "same-origin", true}, {"User-Agent", "Mozilla/5.0", true}, {"User-Agent", "curl/8", false},
+		{"Authorization", "Bearer alice", false},
+	} {
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "https://evil.example/v1/cluster", http.NoBody)
+		r.TLS.PeerCertificates = []*x509.Certificate{{}}
+		r.Header.Set(c.header, c.value)
+		if c.header == "Authorization" {
+			r.Header.Set("Sec-Fetch-Site", "same-origin")
+		}
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, r)
+		if got := strings.Contains(w.Body.String(), problem.CodeHostNotAllowed); got != c.refused {
+			t.Errorf("%s: %s: refused %v: %s", c.header, c.value, got, w.Body)
+		}
+	}
+}
+
+// Pages of allowed origins may read every header that openapi.yaml describes.
+func TestPagesMayReadHeaders(t *testing.T) {
+	t.Parallel()
+	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
+	d.AllowedOrigins = []string{"https://app.example.com"}
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/livez", http.NoBody)
+	r.Header.Set("Origin", d.AllowedOrigins[0])
+	w := httptest.NewRecorder()
+	New(d).ServeHTTP(w, r)
+	shown := strings.Split(w.Header().Get("Access-Control-Expose-Headers"), ", ")
+	var spec any
+	if err := json.Unmarshal(gen.Spec, &spec); err != nil {
+		t.Fatal(err)
+	}
+	var look func(any)
+	look = func(v any) {
+		switch v := v.(type) {
+		case []any:
+			for _, e := range v {
+				look(e)
+			}
+		case map[string]any:
+			headers, _ := v["headers"].(map[string]any)
+			for name := range headers {
+				if v["description"] != nil && strings.ToLower(name) != name && name != "Cache-Control" && !slices.Contains(shown, name) {
+					t.Errorf("pages can't read %s", name)
+				}
+			}
+			for _, e := range v {
+				look(e)
+			}
+		}
+	}
+	look(spec)
+	if len(shown) < 10 {
+		t.Errorf("pages can read %v", shown)
+	}
+}
+
+// Every route has a row in the table, refuses who has not logged in, refuses who
+// lacks its right, and lets pass who has just that.
+func TestEveryRouteAsksWhoCalls(t *testing.T) {
+	t.Parallel()
+	g := &guards{}
+	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
+	d.Security = g
+	handler := New(d)
+	refused := func(route, header string) string {
+		method, pattern, _ := strings.Cut(route, " ")
+		r := httptest.NewRequestWithContext(t.Context(), method, "http://localhost"+examplePath(pattern), http.NoBody)
+		r.Header.Set("Authorization", header)
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, r)
+		if code := w.Header().Get("Content-Type"); !strings.Contains(code, "problem") {
+			return ""
+		}
+		for _, code := range []string{problem.CodeUnauthenticated, problem.CodeForbidden} {
+			if strings.Contains(w.Body.String(), `"code":"`+code+`"`) {
+				return code
+			}
+		}
+		return ""
+	}
+	for route, a := range routeAccess(t) {
+		if strings.HasPrefix(route, "HEAD ") { // no body has the code
+			continue
+		}
+		if a.public {
+			if got := refused(route, ""); got != "" {
+				t.Errorf("%s is open, and answers %s", route, got)
+			}
+			continue
+		}
+		g.rights, g.roles = nil, nil
+		if got := refused(route, ""); got != problem.CodeUnauthenticated {
+			t.Errorf("%s without a login: %q", route, got)
+		}
+		if a.admin || a.op != 0 {
+			if got := refused(route, "Bearer alice"); got != problem.CodeForbidden {
+				t.Errorf("%s without a right: %q", route, got)
+			}
+		}
+		if a.admin {
+			g.roles = []string{auth.AdminRole}
+		}
+		g.rights = map[permission]bool{a.permission: true}
+		if got := refused(route, "Bearer alice"); got != "" && a.note == "" {
+			t.Errorf("%s with just its right: %q", route, got)
+		}
+	}
+}
+
+// acquainted is a Security that knows its one user already.
+type acquainted struct {
+	guards
+	who auth.Identity
+}
+
+func (a *acquainted) HTTP(context.Context, string, netip.Addr, *tls.ConnectionState) (*auth.Identity, error) {
+	return &a.who, nil
+}
+
+// measured is a page that calls f.
+type measured func(http.ResponseWriter)
+
+func (measured) Has(path string) bool                               { return path == "/page" }
+func (f measured) ServeHTTP(w http.ResponseWriter, _ *http.Request) { f(w) }
+
+// To judge a request that writes a record allocates nothing: it is what most requests
+// are.
+func TestGuardAllocatesNothing(t *testing.T) {
+	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
+	d.Security = &acquainted{
+		guards: guards{rights: map[permission]bool{{op: auth.Write, on: auth.Topic}: true}}, who: auth.Identity{Principal: "User:alice"},
+	}
+	judge := newServer(d).guard(onTopic(auth.Write))
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/topics/t/records", http.NoBody)
+	r.Header.Set("Authorization", "Basic YWxpY2U6cGFzc3dvcmQ=")
+	var n float64
+	d.Console = measured(func(w http.ResponseWriter) { // behind the chain, which makes what keeps the identity
+		n = testing.AllocsPerRun(1000, func() {
+			if err := judge(w, r); err != nil {
+				t.Error(err)
+			}
+		})
+		if middleware.Identity(w) == nil {
+			t.Error("nobody knows who asked")
+		}
+	})
+	d.Registry = prometheus.NewRegistry()
+	New(d).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/page", http.NoBody))
+	if n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+// openCluster is the Security of one node of an open cluster, at which who has logged in.
+type openCluster struct {
+	guards
+	strict bool
+	who    auth.Identity
+}
+
+func (o *openCluster) LoginRequired() bool { return o.strict }
+
+func (o *openCluster) Accounts() *auth.Accounts {
+	a, _ := auth.NewAccounts(1, nil) // nothing to read
+	return a
+}
+
+func (o *openCluster) HTTP(context.Context, string, netip.Addr, *tls.ConnectionState) (*auth.Identity, error) {
+	return &o.who, nil
+}
+
+func TestAdminRoutesInAnOpenCluster(t *testing.T) {
+	t.Parallel()
+	bob := auth.Identity{Principal: "User:bob"}
+	scoped := auth.Identity{Principal: "User:alice", Roles: []string{auth.AdminRole}, Token: "id", Scope: []auth.Grant{{}}}
+	for name, c := range map[string]struct {
+		security openCluster
+		denied   bool
+	}{
+		"user, lenient node":         {openCluster{who: bob}, false},
+		"user, strict node":          {openCluster{who: bob, strict: true}, true},
+		"scoped token, lenient node": {openCluster{who: scoped}, true},
+	} {
+		d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
+		d.Security = &c.security
+		w := httptest.NewRecorder()
+		// An allowed request fails on its missing body, before it reaches the broker.
+		New(d).ServeHTTP(w, httptest.NewRequest(http.MethodPost, "http://localhost/v1/cluster/restore", nil))
+		if denied := w.Code == http.StatusForbidden; denied != c.denied {
+			t.Errorf("%s: %d %s", name, w.Code, w.Body)
+		}
+	}
+}
+
+// auditedGuards records denials. If open is set, it acts as a node that serves everybody.
+type auditedGuards struct {
+	guards
+	open, everything bool
+	denials          []auth.Denial
+}
+
+func (g *auditedGuards) Previewing() bool           { return g.open }
+func (g *auditedGuards) LoginRequired() bool        { return !g.open }
+func (g *auditedGuards) RecordDenial(d auth.Denial) { g.denials = append(g.denials, d) }
+
+func (g *auditedGuards) HTTP(ctx context.Context, header string, from netip.Addr, state *tls.ConnectionState) (*auth.Identity, error) {
+	who, err := g.guards.HTTP(ctx, header, from, state)
+	if err != nil && g.open {
+		return &auth.Identity{Principal: auth.Anonymous, Host: from}, nil
+	}
+	return who, err
+}
+
+func (g *auditedGuards) Allowed(*auth.Identity, auth.Operation, auth.Resource) bool {
+	return g.open || g.everything
+}
+
+func (g *auditedGuards) AllowedQuietly(*auth.Identity, auth.Operation, auth.Resource) bool {
+	return g.open || g.everything
+}
+
+func (g *auditedGuards) Granted(*auth.Identity, auth.Operation, auth.Resource) bool {
+	return g.everything
+}
+
+// On every route, a denied request is recorded exactly once and a permitted one is not. An
+// open node records, as served, exactly what an enforced one denies.
+func TestEveryRouteRecordsItsDenials(t *testing.T) {
+	t.Parallel()
+	g := &auditedGuards{}
+	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
+	d.Security = g
+	handler := New(d)
+	// send returns what a request recorded, and whether it was denied.
+	send := func(method, pattern, header string) ([]auth.Denial, bool) {
+		r := httptest.NewRequestWithContext(t.Context(), method, "http://localhost"+examplePath(pattern), http.NoBody)
+		r.Header.Set("Authorization", header)
+		w := httptest.NewRecorder()
+		g.denials = nil
+		handler.ServeHTTP(w, r)
+		return g.denials, w.Code == http.StatusUnauthorized || w.Code == http.StatusForbidden
+	}
+	for route, a := range routeAccess(t) {
+		method, pattern, _ := strings.Cut(route, " ")
+		if route == "DELETE /v1/transactions/{id}" { // its handler checks this, since the id is not alice's
+			a.permission = permission{auth.Write, auth.TransactionalID}
+		}
+		var lacks auth.Reason
+		switch {
+		case a.admin:
+			lacks = auth.ReasonAdmin
+		case a.op != 0:
+			lacks = auth.ReasonACL
+		}
+		for _, c := range []struct {
+			header     string
+			everything bool
+			want       auth.Reason
+		}{
+			{"", false, auth.ReasonLogin}, {"Bearer wrong", false, auth.ReasonCredentials},
+			{"Bearer alice", false, lacks}, {"Bearer alice", true, ""},
+		} {
+			if a.public {
+				c.want = ""
+			}
+			for _, g.open = range []bool{false, true} {
+				if g.everything, g.roles = c.everything, nil; c.everything {
+					g.roles = []string{auth.AdminRole}
+				}
+				got, denied := send(method, pattern, c.header)
+				got = slices.DeleteFunc(got, func(d auth.Denial) bool { return d.Reason == auth.ReasonFiltered && g.open && !c.everything })
+				served := g.open && !a.strict
+				switch {
+				case denied != (c.want != "" && !served):
+					t.Errorf("%s %s, %+v, open %v: denied is %v", method, pattern, c, g.open, denied)
+				case c.want == "" && len(got) == 0:
+				case len(got) != 1 || got[0].Reason != c.want || got[0].Served != served,
+					got[0].Protocol != "http" || !got[0].Who.Host.IsValid(),
+					c.want == auth.ReasonACL && (got[0].Operation != a.op || got[0].Resource.Type != a.on),
+					!served && !strings.HasSuffix(got[0].Request, " "+pattern):
+					t.Errorf("%s %s, %+v, open %v: recorded %+v", method, pattern, c, g.open, got)
+				}
+			}
+		}
+	}
+}
