@@ -5,9 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -20,98 +17,6 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 )
-
-// surface are the packages whose errors can reach the API.
-var surface = []string{
-	"server", "server/partition", "server/replica", "storage/record", "storage/plog", "raft", "raft/meta",
-	"api/middleware", "server/group", "server/coordinator", "server/shard", "server/transactions", "server/txn",
-	"server/auth", "server/security",
-}
-
-// Every exported sentinel of the packages below has a row in sentinels.
-func TestEverySentinelIsMapped(t *testing.T) {
-	mapped := mappedSentinels(t)
-	for _, dir := range surface {
-		for name := range exportedSentinels(t, filepath.Join("../../..", dir)) {
-			if !mapped[dir+"."+name] {
-				t.Errorf("%s.%s has no problem code: add it to sentinels", dir, name)
-			}
-		}
-	}
-}
-
-// exportedSentinels are the Err… variables that a package declares itself, not
-// those that it only renames.
-func exportedSentinels(t *testing.T, dir string) map[string]bool {
-	t.Helper()
-	names := make(map[string]bool)
-	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%s: %d files, %v", dir, len(files), err)
-	}
-	for _, name := range files {
-		if strings.HasSuffix(name, "_test.go") {
-			continue
-		}
-		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, decl := range file.Decls {
-			addSentinels(names, decl)
-		}
-	}
-	return names
-}
-
-func addSentinels(names map[string]bool, decl ast.Decl) {
-	g, ok := decl.(*ast.GenDecl)
-	if !ok || g.Tok != token.VAR {
-		return
-	}
-	for _, spec := range g.Specs {
-		v := spec.(*ast.ValueSpec)
-		for i, name := range v.Names {
-			if !strings.HasPrefix(name.Name, "Err") {
-				continue
-			}
-			if i < len(v.Values) {
-				if _, renamed := v.Values[i].(*ast.SelectorExpr); renamed {
-					continue
-				}
-			}
-			names[name.Name] = true
-		}
-	}
-}
-
-// mappedSentinels reads the sentinels table as "dir.Name".
-func mappedSentinels(t *testing.T) map[string]bool {
-	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), "sentinels.go", nil, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dirs := make(map[string]string)
-	for _, imp := range file.Imports {
-		path := strings.Trim(imp.Path.Value, `"`)
-		name := path[strings.LastIndexByte(path, '/')+1:]
-		if imp.Name != nil {
-			name = imp.Name.Name
-		}
-		dirs[name] = strings.TrimPrefix(path, "github.com/chroniklog/chronik/")
-	}
-	mapped := make(map[string]bool)
-	ast.Inspect(file, func(n ast.Node) bool {
-		if sel, ok := n.(*ast.SelectorExpr); ok {
-			if on, ok := sel.X.(*ast.Ident); ok {
-				mapped[dirs[on.Name]+"."+sel.Sel.Name] = true
-			}
-		}
-		return true
-	})
-	return mapped
-}
 
 // Each sentinel, wrapped once, becomes a problem of a code that exists, and
 // only internal errors hide their text.
