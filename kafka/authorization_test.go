@@ -18,6 +18,7 @@ import (
 	"github.com/chroniklog/chronik/kafka"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // requirement lists the permissions that an API needs together. An API with alternatives has several.
@@ -487,11 +488,7 @@ func (g *guard) awaitCheck(t *testing.T, f func()) {
 	t.Helper()
 	before := g.count("allowed")
 	f()
-	for ctx := within(t, 10*time.Second); g.count("allowed") == before; time.Sleep(time.Millisecond) {
-		if ctx.Err() != nil {
-			t.Fatal("nobody asks for a right")
-		}
-	}
+	wait.Until(t, "a permission check", func() bool { return g.count("allowed") != before })
 }
 
 // A member that loses its permission on the group while it waits gets an error.

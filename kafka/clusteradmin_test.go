@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // cluster is three nodes with Kafka listeners, and a client of them.
@@ -47,21 +48,16 @@ func (c *cluster) create(replicas ...int32) {
 	}
 }
 
-// await asks for partition t/0 until it is as wanted.
+// await polls partition t/0 until want accepts it.
 func (c *cluster) await(want func(kadm.PartitionDetail) bool) {
 	c.t.Helper()
-	var last kadm.PartitionDetail
-	for c.ctx.Err() == nil {
+	wait.UntilState(c.t, "the expected state of t/0", func() (bool, any) {
 		list, err := c.adm.ListTopics(c.ctx, "t")
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		if last = list["t"].Partitions[0]; want(last) {
-			return
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	c.t.Fatalf("the partition stays %+v", last)
+		return want(list["t"].Partitions[0]), list["t"].Partitions[0]
+	})
 }
 
 // reassign leads t/0 to other replicas, none to cancel.

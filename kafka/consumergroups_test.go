@@ -1,9 +1,7 @@
 package kafka_test
 
 import (
-	"context"
 	"fmt"
-	"sync"
 	"testing"
 	"time"
 
@@ -67,57 +65,8 @@ func TestConsumerGroup(t *testing.T) {
 	}
 }
 
-// Members that come and go read every record, and none twice that was
-// committed.
 func TestConsumersSharePartitions(t *testing.T) {
 	t.Parallel()
 	b := start(t, kafka.Limits{})
-	b.topic(t, "t", 6, nil)
-	const records = 600
-	p := b.client(t, kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
-	ctx := within(t, 60*time.Second)
-	var mu sync.Mutex
-	seen, members := make(map[string]int), make(map[int]bool)
-	var wg sync.WaitGroup
-	done, finish := context.WithCancel(ctx)
-	defer finish()
-	for i := range 3 {
-		c := b.consumer(t, "g", kgo.ConsumeTopics("t"))
-		wg.Go(func() {
-			for done.Err() == nil {
-				fetches := c.PollFetches(done)
-				mu.Lock()
-				fetches.EachRecord(func(r *kgo.Record) {
-					seen[string(r.Value)]++
-					members[i] = true
-				})
-				all := len(seen) == records
-				mu.Unlock()
-				if err := c.CommitUncommittedOffsets(done); err != nil && done.Err() == nil {
-					t.Errorf("commit: %v", err)
-				}
-				c.AllowRebalance()
-				if all {
-					finish()
-				}
-			}
-		})
-	}
-	for i := range records {
-		if err := p.ProduceSync(ctx, kgo.StringRecord(fmt.Sprint(i))).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	wg.Wait()
-	if len(seen) != records {
-		t.Fatalf("%d of %d records", len(seen), records)
-	}
-	for v, n := range seen {
-		if n != 1 {
-			t.Errorf("record %s was read %d times", v, n)
-		}
-	}
-	if len(members) < 2 {
-		t.Errorf("%d members had records", len(members))
-	}
+	b.sharePartitions(t, func(int) *kgo.Client { return b.consumer(t, "g", kgo.ConsumeTopics("t")) })
 }

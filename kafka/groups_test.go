@@ -20,10 +20,17 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// Members that come and go read every record, and none twice that was
-// committed.
 func TestGroupSharesPartitions(t *testing.T) {
 	b := start(t, kafka.Limits{})
+	b.sharePartitions(t, func(i int) *kgo.Client {
+		return b.client(t, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.ClientID(fmt.Sprint("m", i)),
+			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
+			kgo.HeartbeatInterval(100*time.Millisecond))
+	})
+}
+
+// sharePartitions checks that three members of a group together read each record of topic t once.
+func (b *broker) sharePartitions(t *testing.T, newMember func(i int) *kgo.Client) {
 	b.topic(t, "t", 6, nil)
 	const records = 600
 	p := b.client(t, kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
@@ -35,9 +42,7 @@ func TestGroupSharesPartitions(t *testing.T) {
 	done, finish := context.WithCancel(ctx)
 	defer finish()
 	for i := range 3 {
-		c := b.client(t, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.ClientID(fmt.Sprint("m", i)),
-			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
-			kgo.HeartbeatInterval(100*time.Millisecond))
+		c := newMember(i)
 		wg.Go(func() {
 			for done.Err() == nil {
 				fetches := c.PollFetches(done)
