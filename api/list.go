@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/base64"
+	"strconv"
 	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -12,6 +13,32 @@ const defaultPage = 100
 
 // pagePrefix is the version of the page token format.
 const pagePrefix = "1:"
+
+// listQuery holds the paging parameters of a hand-written operation.
+type listQuery struct {
+	prefix, after   string
+	limit, maxLimit int
+}
+
+func (s *Server) newListQuery() listQuery {
+	return listQuery{limit: defaultPage, maxLimit: s.limits.MaxPage}
+}
+
+func (q *listQuery) Names() []string { return []string{"prefix", "limit", "page_token"} }
+
+func (q *listQuery) Set(name, value string) (err error) {
+	switch name {
+	case "prefix":
+		q.prefix = value
+	case "page_token":
+		q.after, err = parsePageToken(value)
+	case "limit":
+		if q.limit, err = strconv.Atoi(value); err != nil || q.limit < 1 || q.limit > q.maxLimit {
+			return problem.InvalidParameter("limit", "expected an integer from 1 to %d, got %s", q.maxLimit, problem.Quote(value))
+		}
+	}
+	return err
+}
 
 // parsePage validates the paging parameters of a generated operation.
 func (s *Server) parsePage(limit *int32, token *string) (after string, n int, err error) {

@@ -107,7 +107,7 @@ func (s *Server) getOffsets(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	w.Header().Set("Cache-Control", cacheNever)
-	return s.writeJSON(w, &out)
+	return response.WriteJSON(w, &out)
 }
 
 // deleteRecords deletes the records below an offset.

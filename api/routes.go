@@ -105,17 +105,17 @@ func (s *Server) routes() []route {
 		{"DELETE " + group + "/members/{member}", g.RemoveMember, onGroup(auth.Read), noInput},
 		{"POST " + group + "/poll", s.postPoll, commits.chargedByHandler(), raw}, // a poll over its quota is still a heartbeat
 
-		{"GET /v1/transactions", s.getTransactions, filtered, raw},
+		{"GET /v1/transactions", handle(s.getTransactions), filtered, raw},
 		{
 			"POST /v1/transactions", handle(s.postTransaction),
 			anyUser.and("Write on the topics, Read on the group and its topics"), raw.upTo(s.limits.MaxBatchBytes),
 		},
 		{
-			"GET /v1/transactions/{id}", s.getTransaction,
+			"GET /v1/transactions/{id}", handle(s.getTransaction),
 			anyUser.and("Describe on the transactional id, unless the user owns the transaction"), raw,
 		},
 		{
-			"DELETE /v1/transactions/{id}", s.deleteTransaction,
+			"DELETE /v1/transactions/{id}", handle(s.deleteTransaction),
 			anyUser.and("Write on the transactional id, unless the user owns the transaction"), raw,
 		},
 

@@ -9,6 +9,7 @@ import (
 	"github.com/go-chi/chi/v5"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 )
 
@@ -109,7 +110,7 @@ func NewLocal(d Deps, data LocalData) http.Handler {
 	})
 	handlers := map[string]http.HandlerFunc{
 		"GET " + knownPath: handle(func(w http.ResponseWriter, r *http.Request) error {
-			return s.writeJSON(w, s.knownCluster(r.Context(), data))
+			return response.WriteJSON(w, s.knownCluster(r.Context(), data))
 		}),
 		"GET " + copyPattern: s.getCopy(data),
 	}

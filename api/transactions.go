@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"strconv"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
@@ -18,7 +17,7 @@ import (
 	"github.com/chroniklog/chronik/server/txn"
 )
 
-// Transactions are the cluster's; *transactions.Front has them.
+// Transactions are the cluster's transactions; *transactions.Front implements it.
 type Transactions interface {
 	Begin(ctx context.Context, r transactions.Request) (transactions.Begun, error)
 	Finish(ctx context.Context, e transactions.Ending) (visible bool, err error)
@@ -27,35 +26,35 @@ type Transactions interface {
 	Abort(ctx context.Context, id string) error
 }
 
-// shownTransaction is schema Transaction.
-type shownTransaction struct {
-	ID          string           `json:"id"`
-	State       string           `json:"state"`
-	ProducerID  int64            `json:"producer_id"`
-	Epoch       int16            `json:"producer_epoch"`
-	TimeoutMs   int64            `json:"timeout_ms"`
-	Started     *int64           `json:"started,omitempty"`
-	Changed     int64            `json:"changed"`
-	Coordinator int32            `json:"coordinator"`
-	Partitions  []shownPartition `json:"partitions,omitempty"`
-	Request     *shownRequest    `json:"request,omitempty"`
+// transactionJSON is schema Transaction.
+type transactionJSON struct {
+	ID          string                     `json:"id"`
+	State       string                     `json:"state"`
+	ProducerID  int64                      `json:"producer_id"`
+	Epoch       int16                      `json:"producer_epoch"`
+	TimeoutMs   int64                      `json:"timeout_ms"`
+	Started     *int64                     `json:"started,omitempty"`
+	Changed     int64                      `json:"changed"`
+	Coordinator int32                      `json:"coordinator"`
+	Partitions  []transactionPartitionJSON `json:"partitions,omitempty"`
+	Request     *transactionStatusJSON     `json:"request,omitempty"`
 }
 
-type shownPartition struct {
+type transactionPartitionJSON struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 }
 
-// shownRequest is schema TransactionStatus.
-type shownRequest struct {
+// transactionStatusJSON is schema TransactionStatus.
+type transactionStatusJSON struct {
 	State   string           `json:"state"`
 	Changed int64            `json:"changed"`
 	Owner   string           `json:"owner,omitempty"`
 	Records []write.Location `json:"records,omitzero"`
 }
 
-func showRequest(t *transactions.Told) (*shownRequest, error) {
-	out := &shownRequest{State: "in_progress", Changed: t.Changed, Owner: t.Owner}
+func newTransactionStatusJSON(t *transactions.Told) (*transactionStatusJSON, error) {
+	out := &transactionStatusJSON{State: "in_progress", Changed: t.Changed, Owner: t.Owner}
 	if t.Committed {
 		out.State = "committed"
 	}
@@ -67,8 +66,8 @@ func showRequest(t *transactions.Told) (*shownRequest, error) {
 	return out, nil
 }
 
-func showTransaction(d *transactions.Description) shownTransaction {
-	out := shownTransaction{
+func newTransactionJSON(d *transactions.Description) transactionJSON {
+	out := transactionJSON{
 		ID: d.ID, State: d.State.String(), ProducerID: d.Producer.ID, Epoch: d.Producer.Epoch,
 		TimeoutMs: d.Timeout.Milliseconds(), Changed: d.Changed, Coordinator: d.Coordinator,
 	}
@@ -76,56 +75,43 @@ func showTransaction(d *transactions.Description) shownTransaction {
 		out.Started = &d.Started
 	}
 	for _, p := range d.Partitions {
-		out.Partitions = append(out.Partitions, shownPartition{p.Topic, p.Partition})
+		out.Partitions = append(out.Partitions, transactionPartitionJSON{p.Topic, p.Partition})
 	}
 	return out
 }
 
 // getTransactions implements GET /v1/transactions.
-func (s *Server) getTransactions(w http.ResponseWriter, r *http.Request) {
-	if err := s.listTransactions(w, r); err != nil {
-		problem.Write(w, r, err)
-	}
-}
-
-func (s *Server) listTransactions(w http.ResponseWriter, r *http.Request) error {
-	q := transactionsQuery{listQuery: listQuery{limit: defaultPage, most: s.limits.MaxPage}}
+func (s *Server) getTransactions(w http.ResponseWriter, r *http.Request) error {
+	q := transactionsQuery{listQuery: s.newListQuery()}
 	if err := request.ParseQuery(r.URL.RawQuery, &q); err != nil {
 		return err
 	}
-	var page struct {
-		Transactions []shownTransaction `json:"transactions"`
-		Next         string             `json:"next_page_token,omitempty"`
+	l := transactions.Listing{Prefix: q.prefix, Open: q.open, Requests: q.requests, Owner: q.owner}
+	list, next, err := listing[transactions.Description]{
+		fetch: func(after string, n int) ([]transactions.Description, bool, error) {
+			l.After, l.Limit = after, n
+			list, err := s.transactions.List(r.Context(), l)
+			return list, len(list) >= n, err
+		},
+		name:    func(d transactions.Description) string { return d.ID },
+		visible: func(d transactions.Description) bool { return s.isListed(middleware.Identity(w), &l, &d) },
+	}.page(q.after, q.limit)
+	if err != nil {
+		return err
 	}
-	page.Transactions = []shownTransaction{}
-	who := middleware.Identity(w)
-	l := transactions.Listing{Prefix: q.prefix, After: q.after, Limit: q.limit + 1, Open: q.open, Requests: q.requests, Owner: q.owner}
-	for {
-		list, err := s.transactions.List(r.Context(), l)
-		if err != nil {
-			return err
-		}
-		for i := range list {
-			l.After = list[i].ID
-			if !s.isListed(who, &l, &list[i]) {
-				continue
+	page := struct {
+		Transactions []transactionJSON `json:"transactions"`
+		Next         *string           `json:"next_page_token,omitempty"`
+	}{make([]transactionJSON, len(list)), next}
+	for i := range list {
+		page.Transactions[i] = newTransactionJSON(&list[i])
+		if q.requests {
+			if page.Transactions[i].Request, err = newTransactionStatusJSON(list[i].Request); err != nil {
+				return err
 			}
-			if len(page.Transactions) == q.limit {
-				page.Next = pageToken(page.Transactions[q.limit-1].ID)
-				break
-			}
-			shown := showTransaction(&list[i])
-			if l.Requests {
-				if shown.Request, err = showRequest(list[i].Request); err != nil {
-					return err
-				}
-			}
-			page.Transactions = append(page.Transactions, shown)
-		}
-		if page.Next != "" || len(list) < l.Limit {
-			return s.writeJSON(w, &page)
 		}
 	}
+	return response.WriteJSON(w, &page)
 }
 
 type transactionsQuery struct {
@@ -151,67 +137,28 @@ func (q *transactionsQuery) Set(name, value string) (err error) {
 }
 
 // getTransaction implements GET /v1/transactions/{id}.
-func (s *Server) getTransaction(w http.ResponseWriter, r *http.Request) {
-	if err := s.describeTransaction(w, r); err != nil {
-		problem.Write(w, r, err)
-	}
-}
-
-func (s *Server) describeTransaction(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) getTransaction(w http.ResponseWriter, r *http.Request) error {
 	d, err := s.findTransaction(r, middleware.Identity(w))
 	if err != nil {
 		return err
 	}
-	who, shown := middleware.Identity(w), showTransaction(&d)
+	who, out := middleware.Identity(w), newTransactionJSON(&d)
 	hidden := func(topic string) bool { return !s.sees(who, auth.Topic, topic) }
-	shown.Partitions = slices.DeleteFunc(shown.Partitions, func(p shownPartition) bool { return hidden(p.Topic) })
+	out.Partitions = slices.DeleteFunc(out.Partitions, func(p transactionPartitionJSON) bool { return hidden(p.Topic) })
 	if d.Request != nil {
-		if shown.Request, err = showRequest(d.Request); err != nil {
+		if out.Request, err = newTransactionStatusJSON(d.Request); err != nil {
 			return err
 		}
-		shown.Request.Records = slices.DeleteFunc(shown.Request.Records, func(p write.Location) bool { return hidden(p.Topic) })
+		out.Request.Records = slices.DeleteFunc(out.Request.Records, func(p write.Location) bool { return hidden(p.Topic) })
 	}
-	return s.writeJSON(w, &shown)
+	return response.WriteJSON(w, &out)
 }
 
-// deleteTransaction implements DELETE /v1/transactions/{id}: what is open is
-// aborted, and its producer fenced.
-func (s *Server) deleteTransaction(w http.ResponseWriter, r *http.Request) {
-	err := s.abortTransaction(r, middleware.Identity(w))
-	if err != nil && !errors.Is(err, txn.ErrInvalidState) { // nothing was open
-		problem.Write(w, r, err)
-		return
-	}
-	w.WriteHeader(http.StatusNoContent)
-}
-
-func (s *Server) writeJSON(w http.ResponseWriter, v any) error {
-	b, err := json.Marshal(v)
-	if err != nil {
+// deleteTransaction implements DELETE /v1/transactions/{id}. It aborts the open transaction and fences its producer.
+func (s *Server) deleteTransaction(w http.ResponseWriter, r *http.Request) error {
+	if err := s.abortTransaction(r, middleware.Identity(w)); err != nil && !errors.Is(err, txn.ErrInvalidState) { // none was open
 		return err
 	}
-	response.WriteSmall(w, http.StatusOK, "", append(b, '\n'))
+	w.WriteHeader(http.StatusNoContent)
 	return nil
-}
-
-// listQuery is which part of a list is wanted.
-type listQuery struct {
-	prefix, after string
-	limit, most   int
-}
-
-func (q *listQuery) Names() []string { return []string{"prefix", "limit", "page_token"} }
-
-func (q *listQuery) Set(name, value string) (err error) {
-	switch name {
-	case "prefix":
-		q.prefix = value
-	case "page_token":
-		q.after, err = parsePageToken(value)
-	case "limit":
-		if q.limit, err = strconv.Atoi(value); err != nil || q.limit < 1 || q.limit > q.most {
-			return problem.InvalidParameter("limit", "expected an integer from 1 to %d, got %s", q.most, problem.Quote(value))
-		}
-	}
-	return err
 }

@@ -1,9 +1,14 @@
 // Package quota charges HTTP requests to the quotas of their user and client id.
+//
+// A request is rejected while earlier ones have overdrawn a quota that it needs, and then costs nothing.
+// Otherwise it is served whatever its size. Writes are charged before they start, so that concurrent
+// requests see the charge, and refunded if they were not applied.
 package quota
 
 import (
 	"context"
 	"errors"
+	"net/http"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -14,7 +19,7 @@ import (
 )
 
 const (
-	// chunksPerSecond is how finely a stream under a quota is cut between two pauses.
+	// chunksPerSecond is how many chunks, each followed by a pause, a stream under a quota sends per second.
 	chunksPerSecond = 4
 	// StreamYield extends a stream's pause, so that the client's other requests find the quota
 	// not overdrawn in between. The stream loses nothing: a bucket holds a whole second.
@@ -25,12 +30,12 @@ const (
 
 // Account is the client that a request is charged to. The zero value has no quotas.
 type Account struct {
-	security Limiter
-	who      *auth.Identity
-	client   string
+	limiter Limiter
+	who     *auth.Identity
+	client  string
 }
 
-// Limiter keeps the quotas; *security.Service does.
+// Limiter keeps the quotas; *security.Service implements it.
 type Limiter interface {
 	// Throttle counts n against a quota and returns how long it is overdrawn.
 	Throttle(who *auth.Identity, clientID, kind string, n int) time.Duration
@@ -38,78 +43,93 @@ type Limiter interface {
 	Allowance(who *auth.Identity, clientID, kind string) int
 }
 
-// NewAccount returns the account of a user and client id.
+// NewAccount returns the account of a user and client id. It has no quotas if l or who is nil.
 func NewAccount(l Limiter, who *auth.Identity, clientID string) Account {
+	if l == nil || who == nil {
+		return Account{}
+	}
 	return Account{l, who, clientID}
 }
 
-// Charge counts n, or refunds -n, and returns how long the quota is overdrawn.
-func (p Account) Charge(kind string, n int) time.Duration {
-	if p.security == nil {
-		return 0
+// ClientIDHeader names a client for quotas, as Kafka's client.id does.
+const ClientIDHeader = "Log-Client-Id"
+
+// ClientID returns the ClientIDHeader of a request.
+func ClientID(r *http.Request) string {
+	if v := r.Header[ClientIDHeader]; len(v) > 0 {
+		return v[0]
 	}
-	return p.security.Throttle(p.who, p.client, kind, n)
+	return ""
 }
 
-// Queue is implemented by a Security that gives rejected requests a turn, so that Kafka
-// clients and streams on the same quota do not starve them; *security.Service does.
+// Charge counts n, or refunds -n, and returns how long the quota is overdrawn.
+func (a Account) Charge(kind string, n int) time.Duration {
+	if a.limiter == nil {
+		return 0
+	}
+	return a.limiter.Throttle(a.who, a.client, kind, n)
+}
+
+// Queue is implemented by a Limiter that gives rejected requests a turn, so that Kafka clients and streams on the
+// same quota do not starve them.
 type Queue interface {
 	Queue(who *auth.Identity, clientID, kind string) time.Duration
 	TakeTurn(who *auth.Identity, clientID, kind string)
 }
 
-// Wait returns how long a request has to wait for a quota. One that is served calls takeTurn.
-func (p Account) Wait(kind string) time.Duration {
-	if q, ok := p.security.(Queue); ok {
-		return q.Queue(p.who, p.client, kind)
+// Wait returns how long a request has to wait for a quota. A request that is then served must call TakeTurn.
+func (a Account) Wait(kind string) time.Duration {
+	if q, ok := a.limiter.(Queue); ok {
+		return q.Queue(a.who, a.client, kind)
 	}
-	return p.Charge(kind, 0)
+	return a.Charge(kind, 0)
 }
 
-func (p Account) TakeTurn(kind string) {
-	if q, ok := p.security.(Queue); ok {
-		q.TakeTurn(p.who, p.client, kind)
+// TakeTurn uses up the turn that the Queue reserved for a waiting request.
+func (a Account) TakeTurn(kind string) {
+	if q, ok := a.limiter.(Queue); ok {
+		q.TakeTurn(a.who, a.client, kind)
 	}
 }
 
 // rate is the quota per second; 0 if there is none.
-func (p Account) rate(kind string) int {
-	if p.security == nil {
+func (a Account) rate(kind string) int {
+	if a.limiter == nil {
 		return 0
 	}
-	return p.security.Allowance(p.who, p.client, kind)
+	return a.limiter.Allowance(a.who, a.client, kind)
 }
 
 // ChunkSize is how many bytes a stream handles between two pauses; 0 without a quota.
-func (p Account) ChunkSize(kind string) int {
-	rate := p.rate(kind)
+func (a Account) ChunkSize(kind string) int {
+	rate := a.rate(kind)
 	return max(rate/chunksPerSecond, min(rate, 1))
 }
 
 // PageSize reduces a page to about one second of the client's quota.
-func (p Account) PageSize(wanted int64) int64 {
-	if rate := p.rate(auth.ConsumerByteRate); rate > 0 {
+func (a Account) PageSize(wanted int64) int64 {
+	if rate := a.rate(auth.ConsumerByteRate); rate > 0 {
 		return min(wanted, int64(max(rate, minPageBytes)))
 	}
 	return wanted
 }
 
 // Admit checks a quota that only the handler knows to be needed. A rejection refunds the request.
-func (p Account) Admit(kind string) error {
-	wait := p.Wait(kind)
+func (a Account) Admit(kind string) error {
+	wait := a.Wait(kind)
 	if wait == 0 {
-		p.TakeTurn(kind)
+		a.TakeTurn(kind)
 		return nil
 	}
-	p.Charge(auth.RequestRate, -1)
+	a.Charge(auth.RequestRate, -1)
 	return Exceeded(kind, wait)
 }
 
-// AdmitRequest admits and counts a request that also needs the quota bytes, unless that is empty.
-func (p Account) AdmitRequest(bytes string) error {
-	kind, wait := auth.RequestRate, p.Wait(auth.RequestRate)
+// AdmitRequest admits and counts a request. bytes is the kind of byte quota that it also needs, or empty.
+func (a Account) AdmitRequest(bytes string) error {
+	kind, wait := auth.RequestRate, a.Wait(auth.RequestRate)
 	if bytes != "" {
-		if longer := p.Wait(bytes); longer > wait {
+		if longer := a.Wait(bytes); longer > wait {
 			kind, wait = bytes, longer
 		}
 	}
@@ -117,13 +137,14 @@ func (p Account) AdmitRequest(bytes string) error {
 		return Exceeded(kind, wait)
 	}
 	if bytes != "" {
-		p.TakeTurn(bytes)
+		a.TakeTurn(bytes)
 	}
-	p.TakeTurn(auth.RequestRate)
-	p.Charge(auth.RequestRate, 1)
+	a.TakeTurn(auth.RequestRate)
+	a.Charge(auth.RequestRate, 1)
 	return nil
 }
 
+// Exceeded returns the 429 for a quota that is overdrawn for the duration wait.
 func Exceeded(kind string, wait time.Duration) error {
 	wait = (wait + time.Millisecond - 1).Truncate(time.Millisecond) // retry_after_ms must be enough
 	return &problem.Error{Code: problem.CodeQuotaExceeded, Detail: "the quota " + kind + " is exceeded; retry after retry_after_ms", RetryAfter: wait}
@@ -148,17 +169,17 @@ func NotStored(appended *partition.Appended, err error) bool {
 }
 
 // SettleWrite refunds the bytes of an append that stored nothing.
-func (p Account) SettleWrite(bytes int, appended *partition.Appended, err error) {
-	if p.security != nil && NotStored(appended, err) {
-		p.Charge(auth.ProducerByteRate, -bytes)
+func (a Account) SettleWrite(bytes int, appended *partition.Appended, err error) {
+	if a.limiter != nil && NotStored(appended, err) {
+		a.Charge(auth.ProducerByteRate, -bytes)
 	}
 }
 
 // ChargeWrite charges bytes to the producer quota, and reports whether there is one.
-func (p Account) ChargeWrite(bytes int) bool {
-	limited := p.rate(auth.ProducerByteRate) != 0
+func (a Account) ChargeWrite(bytes int) bool {
+	limited := a.rate(auth.ProducerByteRate) != 0
 	if limited {
-		p.Charge(auth.ProducerByteRate, bytes)
+		a.Charge(auth.ProducerByteRate, bytes)
 	}
 	return limited
 }

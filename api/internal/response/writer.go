@@ -2,6 +2,7 @@
 package response
 
 import (
+	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
@@ -117,4 +118,14 @@ func WriteSmall(w http.ResponseWriter, status int, location string, body []byte)
 	}
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // fails only if the client has disconnected
+}
+
+// WriteJSON responds with 200 and v as JSON. If v cannot be encoded, it writes nothing.
+func WriteJSON(w http.ResponseWriter, v any) error {
+	b, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	WriteSmall(w, http.StatusOK, "", append(b, '\n'))
+	return nil
 }
