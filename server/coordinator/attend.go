@@ -77,14 +77,8 @@ func (s *shard) awaitSeat(ctx context.Context, a *Attendance) (Seat, error) {
 		if !errors.Is(err, group.ErrRebalance) {
 			return seat, err
 		}
-		select {
-		case <-changed:
-		case <-wait.C:
-			return Seat{}, nil
-		case <-s.gone:
-			return Seat{}, ErrNotCoordinator
-		case <-ctx.Done():
-			return Seat{}, fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
+		if ok, err := s.Wait(ctx, changed, wait.C); !ok {
+			return Seat{}, err
 		}
 		a.Attend.New = false // it has been taken in
 	}
@@ -138,12 +132,8 @@ func (s *shard) lockAcks(ctx context.Context, id, member string) error {
 			return nil
 		}
 		s.mu.Unlock()
-		select {
-		case <-busy:
-		case <-s.gone:
-			return ErrNotCoordinator
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
+		if _, err := s.Wait(ctx, busy, nil); err != nil {
+			return err
 		}
 	}
 }
@@ -216,16 +206,10 @@ func (c *Coordinator) Watch(ctx context.Context, id string, h group.Heartbeat, w
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
-	select {
-	case <-changed:
-		return group.ErrRebalance
-	case <-timer.C:
-		return nil
-	case <-s.gone:
-		return ErrNotCoordinator
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
+	if ok, err := s.Wait(ctx, changed, timer.C); !ok {
+		return err
 	}
+	return group.ErrRebalance
 }
 
 // watch is closed when the group has another generation or state, or has

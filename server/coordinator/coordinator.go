@@ -74,12 +74,6 @@ func (o *Options) setDefaults() {
 	if o.OffsetRetention <= 0 {
 		o.OffsetRetention = 7 * 24 * time.Hour
 	}
-	if o.LoadWait <= 0 {
-		o.LoadWait = 5 * time.Second
-	}
-	if o.WriteWait <= 0 {
-		o.WriteWait = 15 * time.Second
-	}
 }
 
 // Coordinator is one node's coordinator of consumer groups. Its methods may be

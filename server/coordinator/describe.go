@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -67,21 +66,10 @@ func (c *Coordinator) List(ctx context.Context) ([]*group.Metadata, error) {
 	return c.Page(ctx, Listing{})
 }
 
-// Page is some of List. It costs about what it has.
+// Page returns the part of List that l selects. It describes few other groups.
 func (c *Coordinator) Page(ctx context.Context, l Listing) ([]*group.Metadata, error) {
-	t, err := c.o.Topics.Topic(Topic)
-	if err != nil {
-		return nil, nil // no topic, no groups
-	}
 	var list []*group.Metadata
-	for p := range t.Partitions {
-		s, err := c.shards.Get(ctx, p)
-		if errors.Is(err, ErrNotCoordinator) {
-			continue
-		}
-		if err != nil {
-			return nil, fmt.Errorf("list groups: %w", err)
-		}
+	err := c.shards.Each(ctx, c.router.Topic.Partitions(), func(s *shard) error {
 		s.mu.Lock()
 		for _, id := range l.names(s.groups, list) {
 			md := s.groups[id].g.Describe()
@@ -92,6 +80,10 @@ func (c *Coordinator) Page(ctx context.Context, l Listing) ([]*group.Metadata, e
 		if l.Limit > 0 {
 			list = l.Cut(list)
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list groups: %w", err)
 	}
 	return l.Cut(list), nil
 }

@@ -62,7 +62,7 @@ func (c *Coordinator) ask(ctx context.Context, id string, create bool, event fun
 	select {
 	case r := <-answer:
 		return r, r.Err
-	case <-s.gone:
+	case <-s.Gone():
 		return group.Reply{}, ErrNotCoordinator
 	case <-ctx.Done():
 		s.mu.Lock()

@@ -179,12 +179,8 @@ func (s *shard) written(ctx context.Context, id string) error {
 		}
 		settled := e.settled
 		s.mu.Unlock()
-		select {
-		case <-settled:
-		case <-s.gone:
-			return ErrNotCoordinator
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
+		if _, err := s.Wait(ctx, settled, nil); err != nil {
+			return err
 		}
 	}
 }

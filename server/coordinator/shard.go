@@ -12,8 +12,7 @@ import (
 // shard is the groups of one partition in one leader epoch.
 type shard struct {
 	*shards.Log
-	c    *Coordinator
-	gone <-chan struct{} // closed when the shard is dropped
+	c *Coordinator
 
 	mu     sync.Mutex
 	groups map[string]*entry
@@ -49,7 +48,7 @@ type entry struct {
 
 func newShard(c *Coordinator, l *shards.Log) *shard {
 	return &shard{
-		Log: l, c: c, gone: l.Gone(), groups: map[string]*entry{}, prune: pruning{due: true},
+		Log: l, c: c, groups: map[string]*entry{}, prune: pruning{due: true},
 		acking: map[acker]chan struct{}{}, undecided: undecided{},
 	}
 }

@@ -218,12 +218,8 @@ func (s *shard) mayPromise(ctx context.Context, id string, create bool, claim *g
 		if !wait {
 			return nil, err
 		}
-		select {
-		case <-changed:
-		case <-s.gone:
-			return nil, ErrNotCoordinator
-		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
+		if _, err := s.Wait(ctx, changed, nil); err != nil {
+			return nil, err
 		}
 	}
 }

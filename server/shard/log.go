@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
@@ -47,6 +48,21 @@ func (l *Log) Drop() { l.once.Do(func() { close(l.gone) }) }
 
 // Gone is closed when the shard is dropped.
 func (l *Log) Gone() <-chan struct{} { return l.gone }
+
+// Wait returns true when event is closed, and false when timeout (which may be nil) fires.
+// It fails if the shard is dropped or ctx is done first.
+func (l *Log) Wait(ctx context.Context, event <-chan struct{}, timeout <-chan time.Time) (happened bool, err error) {
+	select {
+	case <-event:
+		return true, nil
+	case <-timeout:
+		return false, nil
+	case <-l.gone:
+		return false, ErrNotCoordinator
+	case <-ctx.Done():
+		return false, fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
+	}
+}
 
 func (l *Log) isGone() bool {
 	select {

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,7 +59,7 @@ type Replay interface {
 	Finish()
 }
 
-// Options make a Set. All but Sweep are required.
+// Options configure a Set. LoadWait, WriteWait and Sweep are optional.
 type Options struct {
 	Topic  string
 	What   string // it keeps, for the log: "consumer groups"
@@ -68,7 +69,7 @@ type Options struct {
 	Clock  *Clock
 	Logger *slog.Logger
 	// LoadWait is how long a request waits for a shard that loads, and
-	// WriteWait for a write.
+	// WriteWait for a write. Defaults 5 s, 15 s.
 	LoadWait, WriteWait time.Duration
 	// Sweep is called every ten minutes while there are shards, one call at a time.
 	Sweep func()
@@ -100,6 +101,7 @@ const (
 // New makes a set that has loaded nothing. open makes the state of a shard that
 // is to be read.
 func New[S State](o Options, open func(*Log) S) *Set[S] {
+	o.LoadWait, o.WriteWait = cmp.Or(max(o.LoadWait, 0), 5*time.Second), cmp.Or(max(o.WriteWait, 0), 15*time.Second)
 	h := &host{o: o}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	return &Set[S]{host: h, open: open, shards: map[int32]opened[S]{}}
@@ -136,11 +138,7 @@ func (s *Set[S]) Go(f func()) bool {
 // Get finds the shard of a partition, opens it if this node is to, and waits for
 // it to have loaded.
 func (s *Set[S]) Get(ctx context.Context, p int32) (none S, err error) {
-	info, err := s.o.Topics.PartitionState(s.o.Topic, p)
-	if err != nil {
-		return none, fmt.Errorf("%w: %w", ErrUnavailable, err)
-	}
-	o, err := s.current(p, &info)
+	o, err := s.current(p)
 	if err != nil {
 		return none, err
 	}
@@ -163,11 +161,7 @@ func (s *Set[S]) Get(ctx context.Context, p int32) (none S, err error) {
 
 // Look is Get without waiting: ErrLoading if the log has not been read yet.
 func (s *Set[S]) Look(p int32) (none S, err error) {
-	info, err := s.o.Topics.PartitionState(s.o.Topic, p)
-	if err != nil {
-		return none, fmt.Errorf("%w: %w", ErrUnavailable, err)
-	}
-	o, err := s.current(p, &info)
+	o, err := s.current(p)
 	if err == nil && !o.isLoaded() {
 		err = ErrLoading
 	}
@@ -179,14 +173,18 @@ func (s *Set[S]) Look(p int32) (none S, err error) {
 
 // current is the shard of a partition in its present epoch; older ones are
 // dropped.
-func (s *Set[S]) current(p int32, info *server.PartitionInfo) (opened[S], error) {
+func (s *Set[S]) current(p int32) (opened[S], error) {
+	info, err := s.o.Topics.PartitionState(s.o.Topic, p)
+	if err != nil {
+		return opened[S]{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return opened[S]{}, ErrUnavailable
 	}
 	o, ok := s.shards[p]
-	if ok && !s.holds(&o, info) {
+	if ok && !s.holds(&o, &info) {
 		o.Drop()
 		delete(s.shards, p)
 		ok = false
@@ -216,9 +214,27 @@ func (s *Set[S]) holds(o *opened[S], info *server.PartitionInfo) bool {
 func (s *Set[S]) Lead(n int32) {
 	for p := range n {
 		if info, err := s.o.Topics.PartitionState(s.o.Topic, p); err == nil && info.Leader == s.o.Node {
-			_, _ = s.current(p, &info) // else it is closed
+			_, _ = s.current(p) // fails only after Close or a change of leaders
 		}
 	}
+}
+
+// Each calls visit with the shard of every partition below n that this node leads, and
+// stops at the first error. Like Get, it waits for shards that are loading.
+func (s *Set[S]) Each(ctx context.Context, n int32, visit func(S) error) error {
+	for p := range n {
+		state, err := s.Get(ctx, p)
+		if errors.Is(err, ErrNotCoordinator) {
+			continue
+		}
+		if err == nil {
+			err = visit(state)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Loaded are the shards whose logs have been read.

@@ -1,6 +1,7 @@
 package transactions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -123,17 +124,9 @@ func (o *Options) setDefaults() {
 	if o.MaxRequests <= 0 {
 		o.MaxRequests = 20_000
 	}
-	for _, d := range []struct {
-		at       *time.Duration
-		standard time.Duration
-	}{
-		{&o.IDRetention, 7 * 24 * time.Hour}, {&o.RequestRetention, 24 * time.Hour}, {&o.Hold, 250 * time.Millisecond},
-		{&o.LoadWait, 5 * time.Second}, {&o.WriteWait, 15 * time.Second},
-	} {
-		if *d.at <= 0 {
-			*d.at = d.standard
-		}
-	}
+	o.IDRetention = cmp.Or(max(o.IDRetention, 0), 7*24*time.Hour)
+	o.RequestRetention = cmp.Or(max(o.RequestRetention, 0), 24*time.Hour)
+	o.Hold = cmp.Or(max(o.Hold, 0), 250*time.Millisecond)
 }
 
 // Coordinator is one node's coordinator of transactions. Its methods may be called

@@ -2,7 +2,6 @@ package transactions
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -131,29 +130,17 @@ func (l *Listing) cut(list []Description) []Description {
 	return list
 }
 
-// List are the transactional ids that this node coordinates, by name, without their
-// partitions.
+// List returns the transactional ids that this node coordinates, sorted, without their partitions.
 func (c *Coordinator) List(ctx context.Context, l Listing) ([]Description, error) {
-	t, err := c.o.Topics.Topic(Topic)
-	if err != nil || !c.o.Ready() {
-		return nil, nil // no topic, no transactions
+	if !c.o.Ready() {
+		return nil, nil
 	}
 	var list []Description
-	for p := range t.Partitions {
-		s, err := c.shards.Get(ctx, p)
-		if errors.Is(err, ErrNotCoordinator) {
-			continue
-		}
-		if err != nil {
-			return nil, fmt.Errorf("list transactions: %w", err)
-		}
+	err := c.shards.Each(ctx, c.router.Topic.Partitions(), func(s *shard) error {
 		if l.Requests {
 			requests, err := s.listRequests(ctx, &l)
-			if err != nil {
-				return nil, fmt.Errorf("list transactions: %w", err)
-			}
 			list = l.cut(append(list, requests...))
-			continue
+			return err
 		}
 		s.mu.Lock()
 		for _, e := range s.ids {
@@ -165,6 +152,10 @@ func (c *Coordinator) List(ctx context.Context, l Listing) ([]Description, error
 		}
 		s.mu.Unlock()
 		list = l.cut(list)
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list transactions: %w", err)
 	}
 	return list, nil
 }

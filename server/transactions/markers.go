@@ -202,11 +202,7 @@ func (s *shard) marked(ctx context.Context, t *txn.Txn) bool {
 		}
 		changed := e.watch()
 		s.mu.Unlock()
-		select {
-		case <-changed:
-		case <-s.Gone():
-			return false
-		case <-ctx.Done():
+		if ok, _ := s.Wait(ctx, changed, nil); !ok {
 			return false
 		}
 	}

@@ -2,6 +2,7 @@ package transactions
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -136,8 +137,8 @@ func (c *Coordinator) begin(ctx context.Context, r *Request, wait time.Duration)
 	if err != nil {
 		return Begun{}, err
 	}
-	patience := time.NewTimer(wait)
-	defer patience.Stop()
+	timeout := time.NewTimer(wait)
+	defer timeout.Stop()
 	spare, stallDeadline := int64(-1), time.Now().Add(stallWait)
 	for {
 		d, q, err := s.begin(r, spare)
@@ -162,14 +163,8 @@ func (c *Coordinator) begin(ctx context.Context, r *Request, wait time.Duration)
 			answer, err := s.answer(ctx, q)
 			return Begun{Committed: true, Visible: d.t == nil, Answer: answer, Producer: q.Producer}, err
 		}
-		select {
-		case <-d.changed:
-		case <-patience.C:
-			return Begun{}, fmt.Errorf("%w: %q", ErrInProgress, r.ID)
-		case <-s.Gone():
-			return Begun{}, ErrNotCoordinator
-		case <-ctx.Done():
-			return Begun{}, fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
+		if ok, err := s.Wait(ctx, d.changed, timeout.C); !ok {
+			return Begun{}, cmp.Or(err, fmt.Errorf("%w: %q", ErrInProgress, r.ID))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package transactions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -249,14 +250,8 @@ func (s *shard) held(ctx context.Context, id string, ev txn.Event) (decision, er
 		case !d.Held:
 			return d, nil
 		}
-		select {
-		case <-d.changed:
-		case <-hold.C:
-			return d, fmt.Errorf("%w: %q", txn.ErrConcurrent, id)
-		case <-s.Gone():
-			return d, ErrNotCoordinator
-		case <-ctx.Done():
-			return d, fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
+		if ok, err := s.Wait(ctx, d.changed, hold.C); !ok {
+			return d, cmp.Or(err, fmt.Errorf("%w: %q", txn.ErrConcurrent, id))
 		}
 	}
 }
