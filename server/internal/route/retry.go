@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/outcome"
@@ -63,10 +64,12 @@ func (r Router[Q, R]) Do(ctx context.Context, c Call[Q]) (res Result[R], err err
 			w = outcome.Start(ctx)
 		}
 		res.Sent++
-		if res.Response, err = r.Send(ctx, res.Node, c.Request, timeout); !errors.Is(err, forward.ErrUnreachable) {
+		res.Response, err = r.Send(ctx, res.Node, c.Request, timeout)
+		lost := errors.Is(err, peer.ErrLost) // matches forward.ErrUnreachable too, but may have been applied
+		if lost || !errors.Is(err, forward.ErrUnreachable) {
 			res.Delivered++
 		}
-		if err != nil && c.Rejected != nil && c.Rejected(c.Request, err) {
+		if err != nil && !lost && c.Rejected != nil && c.Rejected(c.Request, err) {
 			w.Rejected()
 		}
 		return err

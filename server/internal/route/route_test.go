@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -17,6 +18,8 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/peer"
+	"github.com/chroniklog/chronik/server/peer/peertest"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
 )
@@ -82,13 +85,13 @@ var errHang = errors.New("hang")
 // the start and timeout of every attempt, the final error, and whether a write may have been applied.
 func TestRetries(t *testing.T) {
 	var trace strings.Builder
-	lost, moved := forward.ErrUnreachable, coordinator.ErrNotCoordinator
+	down, moved := forward.ErrUnreachable, coordinator.ErrNotCoordinator
 	for _, script := range [][]error{ // the last element repeats
-		{nil}, {lost}, {moved}, {errHang}, {server.ErrNoLeader}, {context.Canceled}, {forward.ErrMalformed},
+		{nil}, {down}, {moved}, {errHang}, {server.ErrNoLeader}, {context.Canceled}, {forward.ErrMalformed},
 		{errHang, nil}, {moved, nil}, {coordinator.ErrLoading, coordinator.ErrLoading, nil},
-		{group.ErrUnknownGroup}, {lost, group.ErrUnknownGroup}, {moved, group.ErrUnknownGroup},
+		{group.ErrUnknownGroup}, {down, group.ErrUnknownGroup}, {moved, group.ErrUnknownGroup},
 		{group.ErrUnknownMember}, {server.ErrOutcomeUnknown, group.ErrUnknownMember},
-		{txn.ErrFenced}, {lost, txn.ErrFenced}, {moved, txn.ErrFenced}, {txn.ErrInvalidState}, {lost, txn.ErrInvalidState},
+		{txn.ErrFenced}, {down, txn.ErrFenced}, {moved, txn.ErrFenced}, {txn.ErrInvalidState}, {down, txn.ErrInvalidState},
 	} {
 		fmt.Fprintf(&trace, "%q\n", script)
 		synctest.Test(t, func(t *testing.T) { traceScript(t, &trace, script) })
@@ -145,6 +148,29 @@ func traceScript(t *testing.T, trace *strings.Builder, script []error) {
 		fmt.Fprintf(trace, "\t%s %v, took %s, written %t: %v\n", request.name, attempts, time.Since(began), server.MayHaveWritten(ctx), err)
 		cancel()
 	}
+}
+
+// disconnect is a node that receives a request and closes the connection.
+type disconnect struct{ caller *peer.Caller }
+
+func (d *disconnect) Begin(context.Context, peer.Method, []byte, peer.Reply) func() {
+	return d.caller.Close
+}
+
+// The rejection of a retry does not prove that an attempt whose response was lost had no effect.
+func TestLostResponseIsNotARejection(t *testing.T) {
+	node := &disconnect{}
+	node.caller = peertest.Connect(t, node)
+	_, lost := (&forward.Client{Peer: node.caller}).Groups(t.Context(), nil)
+	synctest.Test(t, func(t *testing.T) {
+		var trace strings.Builder
+		traceScript(t, &trace, []error{lost, errors.Join(txn.ErrFenced, txn.ErrUnknownID)})
+		for _, write := range []string{"attend with acks", "leave", "delete", "commit", "abort"} {
+			if !regexp.MustCompile(`\t` + write + ` \[.*written true`).MatchString(trace.String()) {
+				t.Errorf("%s is reported as not applied", write)
+			}
+		}
+	})
 }
 
 func TestGroupWithoutAName(t *testing.T) {
