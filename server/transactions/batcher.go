@@ -7,103 +7,97 @@ import (
 )
 
 const (
-	// maxTogether bounds the questions of one message, and maxFlights the messages
-	// on their way to one place.
-	maxTogether = 1000
-	maxFlights  = 4
+	maxBatchSize = 1000 // requests in one message
+	maxInFlight  = 4    // messages to one destination
 )
 
-// gather has questions that many ask of one place at the same time travel together.
-// The first is sent at once; what comes while messages are on their way waits for
-// one of them to return.
-type gather[K comparable, Q, A any] struct {
-	// run starts a message on a goroutine that somebody waits for; false: no more.
-	run  func(func()) bool
-	send func(to K, list []Q) ([]A, error)
+// batcher combines concurrent requests to the same destination into one message. A
+// request is sent immediately unless maxInFlight messages are in flight; then it waits
+// for one of them to return.
+type batcher[K comparable, Q, R any] struct {
+	// start runs a function on an owned goroutine. It returns false after shutdown.
+	start func(func()) bool
+	send  func(to K, requests []Q) ([]R, error)
 
 	mu     sync.Mutex
-	places map[K]*place[Q, A]
+	queues map[K]*sendQueue[Q, R]
 }
 
-type place[Q, A any] struct {
-	waiting []*question[Q, A]
-	flights int
+type sendQueue[Q, R any] struct {
+	waiting []*queuedRequest[Q, R]
+	senders int
 }
 
-type question[Q, A any] struct {
-	q      Q
-	a      A
-	err    error
-	answer chan struct{}
+type queuedRequest[Q, R any] struct {
+	request  Q
+	response R
+	err      error
+	done     chan struct{}
 }
 
-func newGather[K comparable, Q, A any](run func(func()) bool, send func(K, []Q) ([]A, error)) *gather[K, Q, A] {
-	return &gather[K, Q, A]{run: run, send: send, places: map[K]*place[Q, A]{}}
+func newBatcher[K comparable, Q, R any](start func(func()) bool, send func(K, []Q) ([]R, error)) *batcher[K, Q, R] {
+	return &batcher[K, Q, R]{start: start, send: send, queues: map[K]*sendQueue[Q, R]{}}
 }
 
-// ask puts a question and waits for the answer.
-func (g *gather[K, Q, A]) ask(ctx context.Context, to K, q Q) (none A, err error) {
-	x := &question[Q, A]{q: q, answer: make(chan struct{})}
-	g.mu.Lock()
-	p := g.places[to]
-	if p == nil {
-		p = &place[Q, A]{}
-		g.places[to] = p
+// do sends a request and waits for its response.
+func (b *batcher[K, Q, R]) do(ctx context.Context, to K, request Q) (none R, err error) {
+	x := &queuedRequest[Q, R]{request: request, done: make(chan struct{})}
+	b.mu.Lock()
+	q := b.queues[to]
+	if q == nil {
+		q = &sendQueue[Q, R]{}
+		b.queues[to] = q
 	}
-	p.waiting = append(p.waiting, x)
-	runs := true
-	if p.flights < maxFlights {
-		if runs = g.run(func() { g.fly(to, p) }); runs {
-			p.flights++
+	q.waiting = append(q.waiting, x)
+	running := true
+	if q.senders < maxInFlight {
+		if running = b.start(func() { b.drain(to, q) }); running {
+			q.senders++
 		}
 	}
-	g.mu.Unlock()
-	if !runs {
+	b.mu.Unlock()
+	if !running {
 		return none, ErrUnavailable
 	}
 	select {
-	case <-x.answer:
-		return x.a, x.err
+	case <-x.done:
+		return x.response, x.err
 	case <-ctx.Done():
 		return none, fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
 	}
 }
 
-// fly sends messages to a place as long as there is something to send.
-func (g *gather[K, Q, A]) fly(to K, p *place[Q, A]) {
-	for {
-		list := g.take(to, p)
-		if len(list) == 0 {
-			return
+// drain sends batches until the queue is empty.
+func (b *batcher[K, Q, R]) drain(to K, q *sendQueue[Q, R]) {
+	for batch := b.next(to, q); len(batch) > 0; batch = b.next(to, q) {
+		requests := make([]Q, len(batch))
+		for i, x := range batch {
+			requests[i] = x.request
 		}
-		questions := make([]Q, len(list))
-		for i, x := range list {
-			questions[i] = x.q
+		responses, err := b.send(to, requests)
+		if err == nil && len(responses) != len(batch) {
+			err = fmt.Errorf("%w: %d results for %d queries", ErrUnavailable, len(responses), len(batch))
 		}
-		answers, err := g.send(to, questions)
-		if err == nil && len(answers) != len(list) {
-			err = fmt.Errorf("%w: %d results for %d queries", ErrUnavailable, len(answers), len(list))
-		}
-		for i, x := range list {
+		for i, x := range batch {
 			if x.err = err; err == nil {
-				x.a = answers[i]
+				x.response = responses[i]
 			}
-			close(x.answer)
+			close(x.done)
 		}
 	}
 }
 
-// take is what the next message has; nothing ends the flight.
-func (g *gather[K, Q, A]) take(to K, p *place[Q, A]) []*question[Q, A] {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	n := min(len(p.waiting), maxTogether)
-	list := p.waiting[:n:n]
-	if p.waiting = p.waiting[n:]; n > 0 {
-		return list
+// next removes a batch from the queue. If there is none, the calling sender must exit.
+func (b *batcher[K, Q, R]) next(to K, q *sendQueue[Q, R]) []*queuedRequest[Q, R] {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	n := min(len(q.waiting), maxBatchSize)
+	batch := q.waiting[:n:n]
+	if q.waiting = q.waiting[n:]; n > 0 {
+		return batch
 	}
-	if p.flights--; p.flights == 0 {
-		delete(g.places, to)
+	if q.senders--; q.senders == 0 {
+		delete(b.queues, to)
 	}
 	return nil
 }

@@ -136,8 +136,8 @@ type Coordinator struct {
 	clock   *shards.Clock
 	shards  *shards.Set[*shard]
 	router  route.Router[call, reply] // NewFront adds the Cluster
-	markers *gather[lane, Marker, markResult]
-	slow    slow
+	markers *batcher[markerQueue, Marker, markResult]
+	slow    slowPartitions
 	stalls  stalls
 	metrics *metrics
 	began   int64 // by the steady clock
@@ -158,7 +158,7 @@ func New(o Options) *Coordinator {
 		ResponseErr: func(r reply) error { return r.Fault.err() }, AlsoRetryable: interrupted,
 	}
 	c.router.Topic.Spec.Configs["unclean.leader.election.enable"] = "false"
-	c.markers = newGather(c.shards.Go, c.sendMarkers)
+	c.markers = newBatcher(c.shards.Go, c.sendMarkers)
 	c.shards.Go(c.takeOver)
 	return c
 }

@@ -16,9 +16,8 @@ import (
 const (
 	// offsetsTopic is where groups keep their offsets; see Options.Ended.
 	offsetsTopic = "__consumer_offsets"
-	// Markers travel together. markWait is how long those of a message wait for
-	// the slowest partition, and slowWait where all of them go to partitions that
-	// were slow before.
+	// markWait is how long a batch of markers waits for its slowest partition. slowWait
+	// applies instead to a batch for slowPartitions.
 	markWait = 100 * time.Millisecond
 	slowWait = time.Second
 	// The pause before a marker is sent again doubles from leastPause to mostPause.
@@ -38,26 +37,26 @@ type markResult struct {
 	fault fault
 }
 
-// lane is what markers travel together in: one slow partition keeps no other
-// waiting for long.
-type lane struct {
+// markerQueue is the key by which markers are batched. Slow partitions have their own
+// queue, so that they do not delay the others.
+type markerQueue struct {
 	node server.NodeID
 	slow bool
 }
 
-// slow are the partitions that have not taken a marker at the first attempt.
-type slow struct {
+// slowPartitions are those whose last attempt to write a marker failed or timed out.
+type slowPartitions struct {
 	mu   sync.Mutex
 	list map[txn.Partition]bool
 }
 
-func (s *slow) is(p txn.Partition) bool {
+func (s *slowPartitions) has(p txn.Partition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.list[p]
 }
 
-func (s *slow) note(p txn.Partition, slow bool) {
+func (s *slowPartitions) set(p txn.Partition, slow bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !slow {
@@ -120,13 +119,13 @@ func (s *shard) deliver(m Marker, abortsRequest bool) bool {
 	for {
 		info, err := c.o.Topics.PartitionState(m.Topic, m.Partition.Partition)
 		if errors.Is(err, server.ErrUnknownTopic) || errors.Is(err, server.ErrUnknownPartition) {
-			c.slow.note(m.Partition, false)
+			c.slow.set(m.Partition, false)
 			return true // it was known when it joined the transaction
 		}
 		cause := server.ErrNoLeader
 		if err == nil && info.Leader != 0 {
-			result, err := c.markers.ask(c.shards.Context(), lane{info.Leader, c.slow.is(m.Partition)}, m)
-			c.slow.note(m.Partition, !result.done)
+			result, err := c.markers.do(c.shards.Context(), markerQueue{info.Leader, c.slow.has(m.Partition)}, m)
+			c.slow.set(m.Partition, !result.done)
 			if result.done {
 				return true
 			}
@@ -144,14 +143,13 @@ func (s *shard) deliver(m Marker, abortsRequest bool) bool {
 	}
 }
 
-// sendMarkers sends markers to the node that leads their partitions, which tells
-// of each whether it is committed.
-func (c *Coordinator) sendMarkers(l lane, list []Marker) ([]markResult, error) {
+// sendMarkers sends markers to the leader of their partitions, which reports whether each is committed.
+func (c *Coordinator) sendMarkers(to markerQueue, list []Marker) ([]markResult, error) {
 	wait := markWait
-	if l.slow {
+	if to.slow {
 		wait = slowWait
 	}
-	r, err := c.router.Send(c.shards.Context(), l.node, &call{Op: opMark, Markers: list, Wait: wait}, wait+attemptTimeout)
+	r, err := c.router.Send(c.shards.Context(), to.node, &call{Op: opMark, Markers: list, Wait: wait}, wait+attemptTimeout)
 	results := make([]markResult, len(r.Yes))
 	for i, done := range r.Yes {
 		results[i] = markResult{done, r.Rejected[i]}

@@ -49,14 +49,14 @@ func interrupted(ctx context.Context, err error) bool {
 type Front struct {
 	c          *Coordinator
 	router     *route.Router[call, reply]
-	admissions *gather[server.NodeID, txn.Admission, admitted]
+	admissions *batcher[server.NodeID, txn.Admission, admitted]
 }
 
 // NewFront returns the Front of the node whose coordinator is c.
 func NewFront(c *Coordinator, cluster Cluster) *Front {
 	f := &Front{c: c, router: new(c.router)}
 	f.router.Cluster = cluster
-	f.admissions = newGather(c.shards.Go, f.sendAdmissions)
+	f.admissions = newBatcher(c.shards.Go, f.sendAdmissions)
 	return f
 }
 
@@ -75,7 +75,7 @@ func (f *Front) Admit(ctx context.Context, a txn.Admission) (record.TxnNumber, e
 	defer func() { f.c.metrics.verify.Observe(float64(f.c.clock.Steady()-began) / 1000) }()
 	var number record.TxnNumber
 	err := f.router.DoFunc(ctx, a.ID, func(node server.NodeID) error {
-		r, err := f.admissions.ask(ctx, node, a)
+		r, err := f.admissions.do(ctx, node, a)
 		if err == nil && r.Held {
 			r, err = f.sendHeld(ctx, node, a)
 		}

@@ -51,14 +51,14 @@ func FuzzCall(f *testing.F) {
 	})
 }
 
-// What many ask at the same time travels together, each gets his own answer, and
-// nobody waits for more than what is on its way.
-func TestGather(t *testing.T) {
+// Concurrent requests share messages, each gets its own response, and none waits for
+// more than the messages in flight.
+func TestBatcher(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var wg, all sync.WaitGroup
 		var mu sync.Mutex
 		messages := 0
-		g := newGather(func(f func()) bool { wg.Go(f); return true }, func(to string, list []int) ([]int, error) {
+		g := newBatcher(func(f func()) bool { wg.Go(f); return true }, func(to string, list []int) ([]int, error) {
 			mu.Lock()
 			messages++
 			mu.Unlock()
@@ -75,22 +75,22 @@ func TestGather(t *testing.T) {
 		began := time.Now()
 		for i := range 900 {
 			all.Go(func() {
-				if a, err := g.ask(t.Context(), "up", i); a != 2*i || err != nil {
+				if a, err := g.do(t.Context(), "up", i); a != 2*i || err != nil {
 					t.Errorf("%d: %d %v", i, a, err)
 				}
 			})
 		}
 		all.Wait()
-		if _, err := g.ask(t.Context(), "down", 1); !errors.Is(err, ErrUnavailable) {
+		if _, err := g.do(t.Context(), "down", 1); !errors.Is(err, ErrUnavailable) {
 			t.Error(err)
 		}
 		wg.Wait()
-		if took := time.Since(began); took > 3*time.Millisecond || messages > 2*maxFlights+1 || len(g.places) != 0 {
-			t.Errorf("%d messages in %s, %d places are left", messages, took, len(g.places))
+		if took := time.Since(began); took > 3*time.Millisecond || messages > 2*maxInFlight+1 || len(g.queues) != 0 {
+			t.Errorf("%d messages in %s, %d queues are left", messages, took, len(g.queues))
 		}
 	})
-	closed := newGather(func(func()) bool { return false }, func(string, []int) ([]int, error) { return nil, nil })
-	if _, err := closed.ask(t.Context(), "up", 1); !errors.Is(err, ErrUnavailable) {
+	closed := newBatcher(func(func()) bool { return false }, func(string, []int) ([]int, error) { return nil, nil })
+	if _, err := closed.do(t.Context(), "up", 1); !errors.Is(err, ErrUnavailable) {
 		t.Error(err)
 	}
 }
