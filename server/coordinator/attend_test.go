@@ -29,17 +29,11 @@ func newBench(t *testing.T, partitions int32) *bench {
 	t.Helper()
 	b := &bench{t: t, n: servertest.Start(t, servertest.Unchecked())}
 	b.now.Store(time.Now().UnixMilli())
-	b.make(partitions)
+	if _, err := b.n.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "t", Partitions: partitions}); err != nil {
+		t.Fatal(err)
+	}
 	b.open()
 	return b
-}
-
-func (b *bench) make(partitions int32) {
-	b.t.Helper()
-	_, err := b.n.Broker.CreateTopic(b.t.Context(), server.TopicSpec{Name: "t", Partitions: partitions})
-	if err != nil {
-		b.t.Fatal(err)
-	}
 }
 
 // open replaces the coordinator by one that has only the log.
@@ -48,14 +42,9 @@ func (b *bench) open() {
 	if b.c != nil {
 		b.c.Close()
 	}
-	b.c = coordinator.New(coordinator.Options{
-		Topics: b.n.Broker, Logs: b.n.Broker.LedLogs(), Node: 1, Partitions: 1,
-		Now: func() time.Time { return time.UnixMilli(b.now.Load()) },
+	b.c = start(b.t, b.n, coordinator.Options{
+		Now: func() time.Time { return time.UnixMilli(b.now.Load()) }, Group: group.Config{InitialDelay: 3 * time.Second},
 	})
-	b.t.Cleanup(b.c.Close)
-	if _, err := b.c.Find(b.t.Context(), "g"); err != nil {
-		b.t.Fatal(err)
-	}
 }
 
 func (b *bench) pass(d time.Duration) { b.now.Add(d.Milliseconds()) }

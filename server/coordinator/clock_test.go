@@ -32,29 +32,12 @@ func TestWallClockJumps(t *testing.T) {
 	n := servertest.Start(t, servertest.Unchecked(), servertest.WithClock(ck.now))
 	ctx := within(t, 60*time.Second)
 	open := func() *coordinator.Coordinator {
-		c := coordinator.New(coordinator.Options{
-			Topics: n.Broker, Logs: n.Broker.LedLogs(), Node: 1, Now: ck.now, Monotonic: ck.monotonic, Partitions: 1,
-			Group: group.Config{InitialDelay: -1},
-		})
-		t.Cleanup(c.Close)
-		if _, err := c.Find(ctx, "g"); err != nil {
-			t.Fatal(err)
-		}
-		return c
+		return start(t, n, coordinator.Options{Now: ck.now, Monotonic: ck.monotonic})
 	}
 	c := open()
-	joined, err := c.Join(ctx, "g", group.Join{
-		NewID: "m", ProtocolType: "consumer", Session: 10 * time.Second, Rebalance: 10 * time.Second,
-		Protocols: []group.Protocol{{Name: "range"}},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Sync(ctx, "g", group.Sync{MemberID: "m", Generation: joined.Generation}); err != nil {
-		t.Fatal(err)
-	}
+	generation := joinClassic(t, c, "g", 10*time.Second)
 	beat := func() error {
-		_, err := c.Heartbeat(ctx, "g", group.Heartbeat{MemberID: "m", Generation: joined.Generation})
+		_, err := c.Heartbeat(ctx, "g", group.Heartbeat{MemberID: "m", Generation: generation})
 		return err
 	}
 	for _, d := range []time.Duration{2 * day, -4 * day, 2 * day} {

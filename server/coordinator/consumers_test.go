@@ -17,18 +17,7 @@ import (
 func TestConsumerGroupsAreReplayed(t *testing.T) {
 	n := servertest.Start(t, servertest.Unchecked())
 	ctx := within(t, 60*time.Second)
-	open := func() *coordinator.Coordinator {
-		c := coordinator.New(coordinator.Options{
-			Topics: n.Broker, Logs: n.Broker.LedLogs(), Node: 1, Now: time.Now, Partitions: 1,
-			Group: group.Config{InitialDelay: -1},
-		})
-		t.Cleanup(c.Close)
-		if _, err := c.Find(ctx, "g"); err != nil {
-			t.Fatal(err)
-		}
-		return c
-	}
-	c := open()
+	c := start(t, n, coordinator.Options{})
 	if _, err := n.Broker.CreateTopic(ctx, server.TopicSpec{Name: "t", Partitions: 2}); err != nil {
 		t.Fatal(err)
 	}
@@ -51,18 +40,10 @@ func TestConsumerGroupsAreReplayed(t *testing.T) {
 	if err := c.Delete(ctx, "deleted"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Join(ctx, "classic", group.Join{
-		NewID: "m", ProtocolType: "consumer", Session: 20 * time.Second, Rebalance: 20 * time.Second,
-		Protocols: []group.Protocol{{Name: "range"}},
-	}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Sync(ctx, "classic", group.Sync{MemberID: "m", Generation: 1}); err != nil {
-		t.Fatal(err)
-	}
+	joinClassic(t, c, "classic", 20*time.Second)
 	for range 2 {
 		c.Close()
-		c = open()
+		c = start(t, n, coordinator.Options{})
 		md, err := c.Describe(ctx, "g")
 		if err != nil || md.Consumer == nil || len(md.Members) != 2 {
 			t.Fatalf("%+v %v", md, err)

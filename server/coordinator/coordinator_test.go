@@ -1,6 +1,7 @@
 package coordinator_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,23 +27,45 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
+// start starts a coordinator on n's logs, and creates the topic. By default it has the
+// real clock, one partition and no initial rebalance delay.
+func start(t *testing.T, n *servertest.Node, o coordinator.Options) *coordinator.Coordinator {
+	t.Helper()
+	o.Topics, o.Logs = cmp.Or[coordinator.Topics](o.Topics, n.Broker), cmp.Or[coordinator.Logs](o.Logs, n.Broker.LedLogs())
+	o.Node, o.Partitions, o.Group.InitialDelay = 1, max(o.Partitions, 1), cmp.Or(o.Group.InitialDelay, -1)
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	c := coordinator.New(o)
+	t.Cleanup(c.Close)
+	if _, err := c.Find(t.Context(), "g"); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// joinClassic makes "m" the only member of a new classic group, and returns the generation.
+func joinClassic(t *testing.T, c *coordinator.Coordinator, id string, session time.Duration) int32 {
+	t.Helper()
+	r, err := c.Join(t.Context(), id, group.Join{
+		NewID: "m", ProtocolType: "consumer", Session: session, Rebalance: session, Protocols: []group.Protocol{{Name: "range"}},
+	})
+	if err == nil {
+		_, err = c.Sync(t.Context(), id, group.Sync{MemberID: "m", Generation: r.Generation})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r.Generation
+}
+
 // A new coordinator, which has only the log, goes on where the last one ended:
 // offsets, deletions and the generation of a group with members.
 func TestCoordinatorReplays(t *testing.T) {
 	n := servertest.Start(t, servertest.Unchecked())
 	ctx := within(t, 60*time.Second)
-	open := func() *coordinator.Coordinator {
-		c := coordinator.New(coordinator.Options{
-			Topics: n.Broker, Logs: n.Broker.LedLogs(), Node: 1, Now: time.Now, Partitions: 2,
-			Group: group.Config{InitialDelay: -1},
-		})
-		t.Cleanup(c.Close)
-		return c
-	}
+	open := func() *coordinator.Coordinator { return start(t, n, coordinator.Options{Partitions: 2}) }
 	c := open()
-	if _, err := c.Find(ctx, "g"); err != nil {
-		t.Fatal(err)
-	}
 	join := group.Join{
 		NewID: "m", ProtocolType: "consumer", Session: 20 * time.Second, Rebalance: 20 * time.Second,
 		Protocols: []group.Protocol{{Name: "range", Metadata: []byte("s")}},
@@ -85,9 +108,6 @@ func TestCoordinatorReplays(t *testing.T) {
 			n.Restart()
 		}
 		c := open()
-		if _, err := c.Find(ctx, "g"); err != nil {
-			t.Fatal(err)
-		}
 		offsets, err := c.Offsets(ctx, "g")
 		if err != nil || offsets[tp(0)].Offset != 19 || offsets[tp(1)].Offset != 38 {
 			t.Errorf("%+v %v", offsets, err)
@@ -111,20 +131,13 @@ func TestCoordinatorReplays(t *testing.T) {
 func TestPages(t *testing.T) {
 	n := servertest.Start(t, servertest.Unchecked())
 	ctx := within(t, 60*time.Second)
-	c := coordinator.New(coordinator.Options{
-		Topics: n.Broker, Logs: n.Broker.LedLogs(), Node: 1, Now: time.Now, Partitions: 3,
-	})
-	t.Cleanup(c.Close)
+	c := start(t, n, coordinator.Options{Partitions: 3})
 	const groups, limit = 300, 7
 	var all sync.WaitGroup
 	for i := range groups {
 		all.Go(func() {
 			id := fmt.Sprintf("g-%03d", i)
-			_, err := c.Find(ctx, id)
-			if err == nil {
-				err = c.Commit(ctx, coordinator.Committer{Group: id, Generation: -1},
-					map[group.TopicPartition]group.Commit{{Topic: "t"}: {Offset: 1}})
-			}
+			err := c.Commit(ctx, coordinator.Committer{Group: id, Generation: -1}, map[group.TopicPartition]group.Commit{{Topic: "t"}: {Offset: 1}})
 			if err != nil {
 				t.Error(err)
 			}
@@ -182,15 +195,9 @@ func TestExpiry(t *testing.T) {
 	ctx := within(t, 30*time.Second)
 	now := time.Now().Add(-8 * 24 * time.Hour) // the log takes no times that are to come
 	open := func() *coordinator.Coordinator {
-		return coordinator.New(coordinator.Options{
-			Topics: n.Broker, Logs: n.Broker.LedLogs(), Node: 1, Now: func() time.Time { return now }, Partitions: 1,
-			Group: group.Config{InitialDelay: -1, MaxSession: 1000 * time.Hour},
-		})
+		return start(t, n, coordinator.Options{Now: func() time.Time { return now }, Group: group.Config{MaxSession: 1000 * time.Hour}})
 	}
 	c := open()
-	if _, err := c.Find(ctx, "g"); err != nil {
-		t.Fatal(err)
-	}
 	commit := func(id, topic string) {
 		t.Helper()
 		offsets := map[group.TopicPartition]group.Commit{{Topic: topic}: {Offset: 1}}
@@ -228,9 +235,5 @@ func TestExpiry(t *testing.T) {
 		}
 		c.Close()
 		c = open()
-		if _, err := c.Find(ctx, "g"); err != nil {
-			t.Fatal(err)
-		}
 	}
-	c.Close()
 }

@@ -18,25 +18,14 @@ import (
 // markerFixture is the group "g", for which producer 7 commits offsets in transactions.
 type markerFixture struct {
 	*testing.T
-	logs    *server.LedLogs
-	options coordinator.Options
-	c       *coordinator.Coordinator
+	n    *servertest.Node
+	logs *server.LedLogs
+	c    *coordinator.Coordinator
 }
 
 func newMarkerFixture(t *testing.T) *markerFixture {
-	b := servertest.Start(t, servertest.Unchecked()).Broker
-	f := &markerFixture{T: t, logs: b.LedLogs()}
-	f.options = coordinator.Options{Topics: b, Logs: f.logs, Node: 1, Now: time.Now, Partitions: 1}
-	f.open()
-	if _, err := f.c.Find(t.Context(), "g"); err != nil {
-		t.Fatal(err)
-	}
-	return f
-}
-
-func (f *markerFixture) open() {
-	f.c = coordinator.New(f.options)
-	f.Cleanup(f.c.Close)
+	n := servertest.Start(t, servertest.Unchecked())
+	return &markerFixture{T: t, n: n, logs: n.Broker.LedLogs(), c: start(t, n, coordinator.Options{})}
 }
 
 func (f *markerFixture) commitIn(epoch int16, number, offset int64) {
@@ -102,8 +91,7 @@ func TestMarkerDuringASlowLoadIsApplied(t *testing.T) {
 	f.commitIn(0, 1, 42)
 	f.c.Close()
 	slow := &pausedLogs{LedLogs: f.logs, paused: make(chan struct{}), resume: make(chan struct{})}
-	f.options.Logs, f.options.LoadWait = slow, time.Millisecond
-	f.open()
+	f.c = start(t, f.n, coordinator.Options{Logs: slow, LoadWait: time.Millisecond})
 	_, _ = f.c.Offsets(t.Context(), "g") // starts the load
 	<-slow.paused
 	f.c.Ended(0, 7, true, f.mark(0, 2, true))

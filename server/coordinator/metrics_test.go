@@ -33,14 +33,7 @@ func TestGroupMetrics(t *testing.T) {
 	n := servertest.Start(t, servertest.Unchecked())
 	ctx := within(t, 60*time.Second)
 	now := time.Now()
-	c := coordinator.New(coordinator.Options{
-		Topics: n.Broker, Logs: n.Broker.LedLogs(), Node: 1, Now: func() time.Time { return now }, Partitions: 2,
-		Group: group.Config{InitialDelay: -1},
-	})
-	t.Cleanup(c.Close)
-	if _, err := c.Find(ctx, "g"); err != nil {
-		t.Fatal(err)
-	}
+	c := start(t, n, coordinator.Options{Now: func() time.Time { return now }, Partitions: 2})
 	commit := func(who coordinator.Committer, topic string, parts ...int64) {
 		t.Helper()
 		offsets := make(map[group.TopicPartition]group.Commit)
@@ -116,14 +109,7 @@ chronik_group_series_left_out{of="partitions"} 982
 func TestGroupMetricsVanish(t *testing.T) {
 	n := servertest.Start(t, servertest.Unchecked())
 	ctx := within(t, 60*time.Second)
-	c := coordinator.New(coordinator.Options{
-		Topics: n.Broker, Logs: n.Broker.LedLogs(), Node: 1, Now: time.Now, Partitions: 1,
-		Group: group.Config{InitialDelay: -1},
-	})
-	t.Cleanup(c.Close)
-	if _, err := c.Find(ctx, "g"); err != nil {
-		t.Fatal(err)
-	}
+	c := start(t, n, coordinator.Options{})
 	for _, name := range []string{"kept", "gone"} {
 		if _, err := n.Broker.CreateTopic(ctx, server.TopicSpec{Name: name, Partitions: 2}); err != nil {
 			t.Fatal(err)

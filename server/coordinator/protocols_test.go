@@ -25,14 +25,7 @@ func (w *protocolWorld) reopen() {
 	if w.c != nil {
 		w.c.Close()
 	}
-	w.c = coordinator.New(coordinator.Options{
-		Topics: w.n.Broker, Logs: w.n.Broker.LedLogs(), Node: 1, Now: time.Now, Partitions: 1,
-		Group: group.Config{InitialDelay: -1},
-	})
-	w.Cleanup(w.c.Close)
-	if _, err := w.c.Find(w.ctx, "g"); err != nil {
-		w.Fatal(err)
-	}
+	w.c = start(w.T, w.n, coordinator.Options{})
 }
 
 func (w *protocolWorld) commit(member string, generation int32, offset int64) {

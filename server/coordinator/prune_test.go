@@ -2,6 +2,8 @@ package coordinator_test
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // consumerJoin is what a member of the consumer protocol says first.
@@ -26,18 +29,7 @@ func consumerJoin(id string, topics ...string) group.ConsumerHeartbeat {
 func TestOffsetsOfDeletedTopics(t *testing.T) {
 	n := servertest.Start(t, servertest.Unchecked())
 	ctx := within(t, 60*time.Second)
-	open := func() *coordinator.Coordinator {
-		c := coordinator.New(coordinator.Options{
-			Topics: n.Broker, Logs: n.Broker.LedLogs(), Node: 1, Now: time.Now, Partitions: 1,
-			Group: group.Config{InitialDelay: -1},
-		})
-		t.Cleanup(c.Close)
-		if _, err := c.Find(ctx, "g"); err != nil {
-			t.Fatal(err)
-		}
-		return c
-	}
-	c := open()
+	c := start(t, n, coordinator.Options{})
 	create := func(names ...string) {
 		t.Helper()
 		for _, name := range names {
@@ -47,12 +39,7 @@ func TestOffsetsOfDeletedTopics(t *testing.T) {
 		}
 	}
 	create("gone", "again", "kept")
-	if _, err := c.Join(ctx, "classic", group.Join{
-		NewID: "m", ProtocolType: "consumer", Session: 20 * time.Second, Rebalance: 20 * time.Second,
-		Protocols: []group.Protocol{{Name: "range"}},
-	}); err != nil {
-		t.Fatal(err)
-	}
+	joinClassic(t, c, "classic", 20*time.Second)
 	r, err := c.ConsumerHeartbeat(ctx, "consumer", consumerJoin("m", "gone", "again", "kept"))
 	if err != nil {
 		t.Fatal(err)
@@ -72,9 +59,6 @@ func TestOffsetsOfDeletedTopics(t *testing.T) {
 			t.Fatalf("%s: %v", who.Group, err)
 		}
 	}
-	if _, err := c.Sync(ctx, "classic", group.Sync{MemberID: "m", Generation: 1}); err != nil {
-		t.Fatal(err)
-	}
 	for _, who := range whose {
 		commit(who, "gone", "again", "kept", "never")
 	}
@@ -89,7 +73,7 @@ func TestOffsetsOfDeletedTopics(t *testing.T) {
 	}
 	commit(whose[0], "again")
 	c.Close()
-	c = open()
+	c = start(t, n, coordinator.Options{})
 	awaitOffsets(ctx, t, c, "empty", "again", "kept", "never")
 	awaitOffsets(ctx, t, c, "classic", "kept", "never")
 	awaitOffsets(ctx, t, c, "consumer", "kept", "never")
@@ -98,25 +82,16 @@ func TestOffsetsOfDeletedTopics(t *testing.T) {
 // awaitOffsets waits until the group has offsets of these topics alone.
 func awaitOffsets(ctx context.Context, t *testing.T, c *coordinator.Coordinator, id string, topics ...string) {
 	t.Helper()
-	for {
+	wait.Until(t, fmt.Sprintf("%s has offsets of %v only", id, topics), func() bool {
 		all, err := c.Offsets(ctx, id)
 		if err != nil {
 			t.Fatalf("%s: %v", id, err)
 		}
-		same := len(all) == len(topics)
-		for _, name := range topics {
+		return len(all) == len(topics) && !slices.ContainsFunc(topics, func(name string) bool {
 			_, has := all[group.TopicPartition{Topic: name, Partition: 1}]
-			same = same && has
-		}
-		if same {
-			return
-		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("%s has offsets of %v, want %v", id, all, topics)
-		}
-	}
+			return !has
+		})
+	})
 }
 
 // watched tells of each look for a topic by its id.
@@ -141,18 +116,8 @@ func TestCommitWhileAnOldOffsetIsForgotten(t *testing.T) {
 	ctx := within(t, 60*time.Second)
 	var passed atomic.Int64
 	topics := watched{n.Broker, make(chan server.TopicID, 1000)}
-	open := func() *coordinator.Coordinator {
-		c := coordinator.New(coordinator.Options{
-			Topics: topics, Logs: n.Broker.LedLogs(), Node: 1, Now: time.Now, Partitions: 1,
-			Monotonic: func() time.Duration { return time.Duration(passed.Load()) },
-		})
-		t.Cleanup(c.Close)
-		if _, err := c.Find(ctx, "g"); err != nil {
-			t.Fatal(err)
-		}
-		return c
-	}
-	c := open()
+	options := coordinator.Options{Topics: topics, Monotonic: func() time.Duration { return time.Duration(passed.Load()) }}
+	c := start(t, n, options)
 	create := func() server.TopicID {
 		t.Helper()
 		topic, err := n.Broker.CreateTopic(ctx, server.TopicSpec{Name: "t", Partitions: 1})
@@ -211,7 +176,7 @@ func TestCommitWhileAnOldOffsetIsForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Close()
-	c = open()
+	c = start(t, n, options)
 	if all, err := c.Offsets(ctx, "g"); err != nil || all[tp].Offset != 3 {
 		t.Errorf("the group has committed %+v, %v; want 3", all, err)
 	}

@@ -7,30 +7,20 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/txn"
-	"github.com/chroniklog/chronik/test/servertest"
 )
 
 // One record a transaction, back to back: what a client waits for is three syncs,
 // and the markers of the transaction before.
 func BenchmarkTransaction(b *testing.B) {
-	n := servertest.Start(b, servertest.Unchecked())
-	w := &world{TB: b, ctx: b.Context(), n: n}
-	if _, err := n.Broker.CreateTopic(w.ctx, server.TopicSpec{Name: "t", Partitions: 3}); err != nil {
-		b.Fatal(err)
-	}
-	c := w.open(n.Broker.LedLogs())
-	defer c.Close()
-	if _, err := c.Find(w.ctx, "id"); err != nil {
-		b.Fatal(err)
-	}
-	w.c = c
+	w := newWorld(b)
+	w.c.Close() // its gate would record every marker
+	w.ctx, w.c = b.Context(), w.open(w.n.Broker.LedLogs())
 	w.front()
 	b.Run("plain", func(b *testing.B) {
 		for b.Loop() {
-			pending, err := n.Broker.BeginRecord(w.ctx, "t", 0, partition.RecordAppend{Value: []byte("x"), Acks: partition.AcksAll, Cond: partition.NoConditions})
+			pending, err := w.n.Broker.BeginRecord(w.ctx, "t", 0, partition.RecordAppend{Value: []byte("x"), Acks: partition.AcksAll, Cond: partition.NoConditions})
 			if err == nil {
 				_, err = pending.Wait(w.ctx)
 			}
@@ -40,7 +30,7 @@ func BenchmarkTransaction(b *testing.B) {
 		}
 	})
 	b.Run("transaction", func(b *testing.B) {
-		p, err := c.InitProducer(w.ctx, "id", txn.Init{Producer: txn.NoProducer, Timeout: 1e10})
+		p, err := w.c.InitProducer(w.ctx, "id", txn.Init{Producer: txn.NoProducer, Timeout: 1e10})
 		for err == nil && b.Loop() {
 			if err = w.send("id", p, 0, "x"); err == nil {
 				p, err = w.end("id", p, true)
@@ -55,7 +45,7 @@ func BenchmarkTransaction(b *testing.B) {
 		b.SetParallelism(max(100/runtime.GOMAXPROCS(0), 1))
 		b.RunParallel(func(pb *testing.PB) {
 			id := fmt.Sprint("id-", producers.Add(1))
-			p, err := c.InitProducer(w.ctx, id, txn.Init{Producer: txn.NoProducer, Timeout: 1e10})
+			p, err := w.c.InitProducer(w.ctx, id, txn.Init{Producer: txn.NoProducer, Timeout: 1e10})
 			for err == nil && pb.Next() {
 				err = txn.ErrConcurrent
 				for errors.Is(err, txn.ErrConcurrent) { // as clients do

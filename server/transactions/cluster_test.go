@@ -10,30 +10,8 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
-	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/servertest"
 )
-
-// write writes a record of a request from any node to any partition.
-func write(ctx context.Context, n *servertest.Node, b *transactions.Begun, p int32, value string) error {
-	build := record.NewBuilder(record.CodecNone)
-	build.SetTransactional()
-	build.SetProducer(b.Producer.ID, b.Producer.Epoch, 0)
-	build.Append(time.Now().UnixMilli(), nil, []byte(value), nil)
-	batch := build.Build(nil)
-	h, err := record.ParseHeader(batch)
-	if err != nil {
-		return err
-	}
-	pending, err := n.Broker.BeginBatch(ctx, "t", p, partition.BatchAppend{
-		Batch: batch, Header: h, Acks: partition.AcksAll, Cond: partition.NoConditions,
-		Transaction: &partition.Transaction{ID: b.Name, Fresh: true, Number: &b.Number},
-	})
-	if err == nil {
-		_, err = pending.Wait(ctx)
-	}
-	return err
-}
 
 // Three nodes carry requests out, and any of them is lost at any step, the
 // coordinator too. The client repeats at another one until it has an answer: there
@@ -53,7 +31,7 @@ func TestRequestsSurviveNodes(t *testing.T) {
 		}
 		step(0)
 		for p := range int32(3) {
-			if err := write(ctx, n, &b, p, id); err != nil {
+			if err := write(ctx, n, &partition.Transaction{ID: b.Name, Fresh: true, Number: &b.Number}, b.Producer, p, id); err != nil {
 				_, _ = f.Finish(ctx, transactions.Ending{ID: id, Producer: b.Producer}) // else it is over in ten seconds
 				return err
 			}

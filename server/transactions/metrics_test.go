@@ -41,9 +41,7 @@ func TestMetrics(t *testing.T) {
 	w := newWorld(t)
 	p := w.init("done", txn.NoProducer)
 	w.spread("done", p, "a")
-	if _, err := w.end("done", p, true); err != nil {
-		t.Fatal(err)
-	}
+	w.mustEnd("done", p, true)
 	w.reads(everywhere("a")...)
 	w.marks.set(true)
 	late := w.init("late", txn.NoProducer)

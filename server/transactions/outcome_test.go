@@ -16,12 +16,9 @@ func (noFailover) AwaitLeader(context.Context) bool { return false }
 
 func TestCommitWithoutAResponseHasAnUnknownOutcome(t *testing.T) {
 	w := newWorld(t)
-	b, err := w.f.Begin(w.ctx, requestOf("order", "body"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := w.begin(requestOf("order", "body"))
 	ctx := server.TrackWrites(w.ctx)
-	_, err = w.f.Finish(ctx, transactions.Ending{ID: "aborted", Producer: b.Producer, Commit: true})
+	_, err := w.f.Finish(ctx, transactions.Ending{ID: "aborted", Producer: b.Producer, Commit: true})
 	if !errors.Is(err, txn.ErrFenced) || errors.Is(err, server.ErrOutcomeUnknown) || server.MayHaveWritten(ctx) {
 		t.Errorf("a commit that is rejected at once: %v, want ErrFenced alone", err)
 	}

@@ -16,10 +16,7 @@ func TestRequestsOfTwoOwnersEndIndependently(t *testing.T) {
 	for _, owner := range []string{"User:alice", "User:bob", ""} {
 		r := requestOf("1", "body")
 		r.Owner = owner
-		b, err := w.f.Begin(w.ctx, r)
-		if err != nil || b.Committed {
-			t.Fatalf("%s: %+v, %v", owner, b, err)
-		}
+		b := w.begin(r)
 		begun[owner] = b
 	}
 	w.reopen()
@@ -60,10 +57,7 @@ func TestOwnerIsNotStoredBeforeAllNodesAgree(t *testing.T) {
 	w.mixed.Store(true)
 	r := requestOf("1", "body")
 	r.Owner = "User:alice"
-	b, err := w.f.Begin(w.ctx, r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := w.begin(r)
 	w.mixed.Store(false)
 	if _, err := w.f.Finish(w.ctx, transactions.Ending{ID: "1", Owner: r.Owner, Producer: b.Producer, Commit: true}); err != nil {
 		t.Fatal(err)

@@ -89,10 +89,7 @@ func TestRequestIsCarriedOutOnce(t *testing.T) {
 // A repeat waits for the attempt that is under way, and gets its answer.
 func TestRepeatWaits(t *testing.T) {
 	w := newWorld(t)
-	b, err := w.f.Begin(w.ctx, requestOf("order", "body"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := w.begin(requestOf("order", "body"))
 	type outcome struct {
 		answer    string
 		duplicate bool
@@ -120,7 +117,7 @@ func TestRepeatWaits(t *testing.T) {
 	}
 	w.reads(everywhere("body")...)
 	end.Commit = false
-	_, err = w.f.Finish(w.ctx, end)
+	_, err := w.f.Finish(w.ctx, end)
 	w.refused(err, txn.ErrInvalidState)
 }
 
@@ -129,10 +126,7 @@ func TestRepeatWaits(t *testing.T) {
 func TestNodeIsGone(t *testing.T) {
 	w := newWorld(t)
 	w.epoch.Store(7)
-	b, err := w.f.Begin(w.ctx, requestOf("order", "body"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := w.begin(requestOf("order", "body"))
 	w.spread(b.Name, b.Producer, "lost")
 	w.reopen() // the next coordinator knows, too
 	w.epoch.Store(8)
@@ -156,10 +150,7 @@ func TestRequestIsDescribed(t *testing.T) {
 		}
 	}
 	w.refused(second(w.f.Describe(w.ctx, "order")), txn.ErrUnknownID)
-	b, err := w.f.Begin(w.ctx, requestOf("order", "body"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := w.begin(requestOf("order", "body"))
 	shows("order", txn.Ongoing, 3, "")
 	w.spread(b.Name, b.Producer, "body")
 	w.marks.set(true)
@@ -198,10 +189,7 @@ func TestRequestIsDescribed(t *testing.T) {
 // An operator may abort a request as he may a producer's transaction.
 func TestRequestIsAborted(t *testing.T) {
 	w := newWorld(t)
-	b, err := w.f.Begin(w.ctx, requestOf("order", "bad"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := w.begin(requestOf("order", "bad"))
 	w.spread(b.Name, b.Producer, "bad")
 	if err := w.f.Abort(w.ctx, "order"); err != nil {
 		t.Fatal(err)
@@ -221,10 +209,7 @@ func TestRequestIsAborted(t *testing.T) {
 // A request that is refused half way leaves nothing, and its id to a mended one.
 func TestRequestIsTakenBack(t *testing.T) {
 	w := newWorld(t)
-	b, err := w.f.Begin(w.ctx, requestOf("order", "bad"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := w.begin(requestOf("order", "bad"))
 	if err := w.send(b.Name, b.Producer, 0, "bad"); err != nil {
 		t.Fatal(err)
 	}
@@ -238,7 +223,7 @@ func TestRequestIsTakenBack(t *testing.T) {
 		t.Fatal(duplicate, err)
 	}
 	w.reads(everywhere("good")...)
-	_, err = w.c.InitProducer(w.ctx, b.Name, txn.Init{Producer: txn.NoProducer, Timeout: time.Second})
+	_, err := w.c.InitProducer(w.ctx, b.Name, txn.Init{Producer: txn.NoProducer, Timeout: time.Second})
 	w.refused(err, txn.ErrInvalidID)
 }
 
@@ -254,10 +239,7 @@ func TestUnnamedRequests(t *testing.T) {
 	carryOut := func(id string) transactions.Ending {
 		r := requestOf(id, id)
 		r.Unnamed = true
-		b, err := w.f.Begin(w.ctx, r)
-		if err != nil || b.Committed {
-			t.Fatalf("%s: %+v %v", id, b, err)
-		}
+		b := w.begin(r)
 		e := transactions.Ending{ID: id, Producer: b.Producer, Commit: true}
 		if _, err := w.f.Finish(w.ctx, e); err != nil {
 			t.Fatalf("%s: %v", id, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/txn"
 	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // A coordinator is lost after it has said "committed", before any partition knows
@@ -83,16 +84,10 @@ func TestMarkersOfADeposedCoordinator(t *testing.T) {
 	w.spread("id", p, "b")
 	before := oldMarks.count()
 	oldMarks.set(false)
-	for {
+	wait.Until(t, "each of its markers counts as written", func() bool {
 		d, err := old.Describe(w.ctx, "id")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if d.State == txn.CompleteCommit {
-			break // each of its markers is "done"
-		}
-		time.Sleep(time.Millisecond)
-	}
+		return err == nil && d.State == txn.CompleteCommit
+	})
 	if oldMarks.count() == before {
 		t.Fatal("it has sent no marker")
 	}
@@ -155,9 +150,7 @@ func TestSecondProducer(t *testing.T) {
 	w.refused(w.send("id", first, 0, "late"), partition.ErrStaleEpoch)
 	_, err = w.end("id", first, true)
 	w.refused(err, txn.ErrFenced)
-	if _, err := w.end("id", second, true); err != nil {
-		t.Fatal(err)
-	}
+	w.mustEnd("id", second, true)
 	w.reads(everywhere("b")...)
 }
 
@@ -175,9 +168,7 @@ func TestTimeout(t *testing.T) {
 		t.Fatalf("its abort: %+v %v", next, err)
 	}
 	w.spread("id", next, "b")
-	if _, err := w.end("id", next, true); err != nil {
-		t.Fatal(err)
-	}
+	w.mustEnd("id", next, true)
 	w.reads(everywhere("b")...)
 }
 
@@ -189,9 +180,7 @@ func TestCoordinatorAway(t *testing.T) {
 	w.c.Close()
 	w.passed.Add(int64(12 * time.Second))
 	w.reopen()
-	if _, err := w.end("id", p, true); err != nil {
-		t.Fatal(err)
-	}
+	w.mustEnd("id", p, true)
 	w.reads(everywhere("a")...)
 }
 
@@ -218,15 +207,11 @@ func TestDeletedTopic(t *testing.T) {
 	p := w.init("id", txn.NoProducer)
 	w.spread("id", p, "a")
 	w.marks.set(true)
-	if _, err := w.end("id", p, true); err != nil {
-		t.Fatal(err)
-	}
+	w.mustEnd("id", p, true)
 	if err := w.n.Broker.DeleteTopic(w.ctx, "t"); err != nil {
 		t.Fatal(err)
 	}
-	for w.state("id") != "CompleteCommit 0" {
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "the transaction completes", func() bool { return w.state("id") == "CompleteCommit 0" })
 	err := w.c.AddPartitions(w.ctx, "id", txn.Add{Partitions: []txn.Partition{{Topic: "t"}}})
 	if err == nil || errors.Is(err, transactions.ErrUnavailable) {
 		t.Errorf("a partition that does not exist: %v", err)
@@ -239,9 +224,7 @@ func TestStubbornPartition(t *testing.T) {
 	w.marks.setPartitions(0)
 	stuck := w.init("stuck", txn.NoProducer)
 	w.spread("stuck", stuck, "a")
-	if _, err := w.end("stuck", stuck, true); err != nil {
-		t.Fatal(err)
-	}
+	w.mustEnd("stuck", stuck, true)
 	p := w.init("free", txn.NoProducer)
 	for range 5 {
 		err := w.send("free", p, 1, "b")

@@ -148,6 +148,11 @@ func (w *world) init(id string, p txn.Producer) txn.Producer {
 
 // send writes a record of a transaction to a partition, as a v2 client does.
 func (w *world) send(id string, who txn.Producer, p int32, value string) error {
+	return write(w.ctx, w.n, &partition.Transaction{ID: id, Fresh: true}, who, p, value)
+}
+
+// write writes a record of a transaction from any node to any partition.
+func write(ctx context.Context, n *servertest.Node, in *partition.Transaction, who txn.Producer, p int32, value string) error {
 	b := record.NewBuilder(record.CodecNone)
 	b.SetTransactional()
 	b.SetProducer(who.ID, who.Epoch, 0)
@@ -157,12 +162,11 @@ func (w *world) send(id string, who txn.Producer, p int32, value string) error {
 	if err != nil {
 		return err
 	}
-	pending, err := w.n.Broker.BeginBatch(w.ctx, "t", p, partition.BatchAppend{
-		Batch: batch, Header: h, Acks: partition.AcksAll, Cond: partition.NoConditions,
-		Transaction: &partition.Transaction{ID: id, Fresh: true},
+	pending, err := n.Broker.BeginBatch(ctx, "t", p, partition.BatchAppend{
+		Batch: batch, Header: h, Acks: partition.AcksAll, Cond: partition.NoConditions, Transaction: in,
 	})
 	if err == nil {
-		_, err = pending.Wait(w.ctx)
+		_, err = pending.Wait(ctx)
 	}
 	return err
 }
@@ -179,6 +183,26 @@ func (w *world) spread(id string, who txn.Producer, value string) {
 
 func (w *world) end(id string, who txn.Producer, commit bool) (txn.Producer, error) {
 	return w.c.End(w.ctx, id, txn.End{Producer: who, Commit: commit, V2: true})
+}
+
+// mustEnd is end that must succeed.
+func (w *world) mustEnd(id string, who txn.Producer, commit bool) txn.Producer {
+	w.Helper()
+	next, err := w.end(id, who, commit)
+	if err != nil {
+		w.Fatal(err)
+	}
+	return next
+}
+
+// begin begins a request that must be new.
+func (w *world) begin(r transactions.Request) transactions.Begun {
+	w.Helper()
+	b, err := w.f.Begin(w.ctx, r)
+	if err != nil || b.Committed {
+		w.Fatalf("begin %s: %+v, %v", r.ID, b, err)
+	}
+	return b
 }
 
 // reads waits until a reader of committed records who goes through every partition
