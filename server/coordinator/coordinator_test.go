@@ -137,7 +137,8 @@ func TestPages(t *testing.T) {
 	for i := range groups {
 		all.Go(func() {
 			id := fmt.Sprintf("g-%03d", i)
-			err := c.Commit(ctx, coordinator.Committer{Group: id, Generation: -1}, map[group.TopicPartition]group.Commit{{Topic: "t"}: {Offset: 1}})
+			err := c.Commit(ctx, coordinator.Committer{Group: id, Generation: -1},
+				map[group.TopicPartition]group.Commit{{Topic: "t"}: {Offset: 1}})
 			if err != nil {
 				t.Error(err)
 			}

@@ -9,7 +9,8 @@
 //
 // As in Kafka, a group's name hashes to a partition of __consumer_offsets, and the
 // leader of that partition coordinates the group. The first group lookup creates
-// the topic, which is replicated and compacted.
+// the topic, which is replicated and compacted. A Front accepts requests on any node
+// and routes them there with package route.
 //
 // # Failover
 //

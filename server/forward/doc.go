@@ -11,9 +11,9 @@
 // different topic. A forwarded request is never forwarded again: the receiver
 // returns ErrNotLeader, and the front node decides what to do.
 //
-// An error travels as a number from a table that package server provides, its text
-// and up to two numeric details. The decoded error matches the same sentinel and
-// has the same details.
+// An error is sent as a code from a table that package server provides (see package
+// wireerr), its text and up to two numeric details. The decoded error matches the
+// same sentinel and has the same details.
 package forward
 
 import (

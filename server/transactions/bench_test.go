@@ -20,7 +20,9 @@ func BenchmarkTransaction(b *testing.B) {
 	w.front()
 	b.Run("plain", func(b *testing.B) {
 		for b.Loop() {
-			pending, err := w.n.Broker.BeginRecord(w.ctx, "t", 0, partition.RecordAppend{Value: []byte("x"), Acks: partition.AcksAll, Cond: partition.NoConditions})
+			pending, err := w.n.Broker.BeginRecord(w.ctx, "t", 0, partition.RecordAppend{
+				Value: []byte("x"), Acks: partition.AcksAll, Cond: partition.NoConditions,
+			})
 			if err == nil {
 				_, err = pending.Wait(w.ctx)
 			}
