@@ -93,7 +93,7 @@ type Server struct {
 	gather       prometheus.Gatherer
 	specTag      string
 	hints        hints
-	scans        *scans
+	reads        *Engine
 	security     Security // nil: everybody may do everything
 }
 
@@ -117,8 +117,10 @@ func newServer(d Deps) *Server {
 	return &Server{
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
 		writer: write.Writer{Broker: d.Broker, Timeout: limits.AppendTimeout, Now: now},
-		scans:  newScans(limits.MaxScans),
-		ready:  d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
+		reads: &Engine{
+			Broker: d.Broker, Now: now, Tracer: d.Tracer, Scans: NewScanLimiter(limits.MaxScans, limits.ScanWait, limits.ScanTime),
+		},
+		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
 		security: d.Security, loadHistory: d.LoadHistory,
 	}
 }

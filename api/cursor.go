@@ -7,69 +7,70 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/storage/binread"
 )
 
-// A cursor says where a read of some topics, or of one partition, goes on. It is
-// opaque to clients:
+// A cursor is the position of a read. Clients store it, so the format must not change.
+// It is opaque to them, in unpadded URL-safe base64:
 //
 //	byte     version, 1
-//	byte     kind: 0 a whole topic, 1 one partition; by time 2 and 3, newest
-//	         first 4 and 5; 6 and 7 are marks; 8 to 10 are several topics; 11 is
-//	         a list of keys, and 12 its mark
-//	16 bytes topic id, so that a name that was created anew is noticed
-//	uvarint  whole topic: the partition whose turn it is; else the partition
+//	byte     kind: 0 a whole topic, 1 one partition; OldestFirst 2 and 3, NewestFirst 4 and 5;
+//	         6 and 7 a timePosition; 8 to 10 several topics; 11 a key listing, and 12 one of
+//	         a wide topic
+//	16 bytes topic id, to detect a re-created topic
+//	uvarint  whole topic: the partition to read next; otherwise the partition
 //	uvarint  number of offsets; one for a partition
 //	uvarint… next offset of each partition, from 0
-//	uvarint  of an event's id: how many records the stream has left of its
-//	         limit; absent without one. Of a list of keys: where the changes of
-//	         the partition whose turn it is go on
-//	4 bytes  CRC-32C of all before, big-endian: a cursor that was cut or
-//	         altered is refused, not misread
+//	uvarint  stream: the records left of its limit, absent without a limit;
+//	         key listing: changesFrom of the current partition
+//	4 bytes  CRC-32C of all the above, big-endian, to reject a truncated or altered cursor
 //
-// in unpadded URL-safe base64. Several topics have after the kind
+// Several topics have, after the kind:
 //
-//	uvarint  the turn, among the partitions of all
+//	uvarint  the partition to read next, as an index across all topics
 //	uvarint  number of topics
-//	         for each, by name: its id, the number of offsets, and these
-//	uvarint  what is left, as above
+//	         for each, sorted by name: its id, the number of offsets, and the offsets
+//	uvarint  the records left, as above
 //	4 bytes  CRC-32C
 //
-// A mark, of more partitions than that has room for, has after the topic id
+// A timePosition has, after the topic id:
 //
-//	varint   time of the last record that was passed
-//	uvarint  its partition
-//	varint   the offset, see mark
-//	uvarint  when the read began
+//	varint   time
+//	uvarint  partition
+//	varint   offset
+//	uvarint  limit
 //	4 bytes  CRC-32C
 //
-// That of a list of keys has the partition, its next offset and, as the last number,
-// its span.began; the time is 0.
+// In a key listing these are 0, the current partition, its next offset and its changesFrom.
 //
 // Version 2 has extra numbers between the version and the kind:
 //
 //	uvarint  how many, at least one
-//	uvarint… of a list of keys a keySweep, of a mark a wideCursor, and otherwise the
-//	         floors of a read from the newest record back to a tail
+//	uvarint… a keySweep for a key listing, a wideCursor for a timePosition, and otherwise
+//	         the floors of a NewestFirst read that stops at a tail
 //
 // Earlier releases reject it, so it is written only if there are any, and only after all
 // nodes are upgraded.
 const (
-	cursorVersion   = 1
-	cursorExtended  = 2
-	cursorTopic     = 0
-	cursorPartition = 1
-	cursorOrder     = 2 // times the order
-	cursorMark      = 6 // of order time; the next one is newest
-	cursorSeveral   = 8 // and the order
-	cursorKeys      = 11
-	cursorKeysMark  = 12
-	// maxMerged is the most partitions that one read merges, and a cursor has;
-	// maxTopics the most topics.
-	maxMerged = 256
-	maxTopics = 100
-	// maxCursor bounds the text: 2 + 2 + 256×8 + 2 + 1 + 100×(16+2) + 256×8 + 8 + 4 bytes, as base64.
+	cursorVersion  = 1
+	cursorExtended = 2
+
+	kindTopic     = 0
+	kindPartition = 1
+	kindsPerOrder = 2
+	kindTime      = 6 // OldestFirst; the next one is NewestFirst
+	kindSeveral   = 8 // plus the order
+	kindKeys      = 11
+	kindWideKeys  = 12
+
+	// MaxPartitions is the most offsets in a cursor of version 1. A topic with more is "wide": it
+	// cannot be followed, and is read in time order.
+	MaxPartitions = 256
+	// MaxTopics is the most topics in one read.
+	MaxTopics = 100
+
+	// maxCursor limits the text: 2 + 2 + 256×8 + 2 + 1 + 100×(16+2) + 256×8 + 8 + 4 bytes, as base64.
 	maxCursor = 7887
 	minCursor = 2 + 16 + 1 + 1 + 1 + 4
 )
@@ -77,64 +78,48 @@ const (
 // castagnoli is never written after its initialization.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// cursor is a decoded one.
-type cursor struct {
-	whole   bool
-	several bool
-	first   int // whole: the turn, else the partition
-	places  []place
-	order   order
-	mark    *mark
-	left    int64    // records of the stream's limit; unlimited: it has none
-	keys    bool     // it is of a list of keys …
-	began   int64    // … and this is where changes of the first partition go on
-	extra   []uint64 // of version 2
-}
-
-// place is where a topic goes on: the next offset of each partition, or of one.
-type place struct {
-	topic server.TopicID
-	next  []int64
-}
-
-const unlimited = -1
-
-// appendCursor appends where f goes on.
-func appendCursor(dst []byte, f *feed) []byte { return appendEventID(dst, f, unlimited) }
-
-// appendEventID appends where a stream goes on that has some records left of its
-// limit.
-func appendEventID(dst []byte, f *feed, left int64) []byte {
-	return appendExtended(dst, f, left, f.extra())
-}
-
-// cursorVersions is a Broker whose cluster may have nodes of an earlier release.
+// cursorVersions is a Broker whose cluster may have nodes that reject version 2.
 type cursorVersions interface{ ExtendedCursors() bool }
 
 var _ cursorVersions = (*server.Broker)(nil)
 
-// mixedCluster reports whether some node may reject cursors of version 2.
-func (s *Server) mixedCluster() bool {
-	b, ok := s.broker.(cursorVersions)
-	return ok && !b.ExtendedCursors()
+// AppendCursor appends the cursor that continues the read. A wide topic has none at its end.
+func (r *Reader) AppendCursor(dst []byte) []byte {
+	if r.timePos != nil && r.Remaining() == 0 {
+		return dst
+	}
+	return r.appendCursor(dst, NoLimit, r.extraNumbers())
 }
 
-// extra returns the numbers that need a cursor of version 2.
-func (f *feed) extra() []uint64 {
+// AppendStreamCursor appends a cursor for Options.Reconnect, which includes the rest of the
+// record limit. With final, that rest is 0, so that the stream does not resume.
+func (r *Reader) AppendStreamCursor(dst []byte, final bool) []byte {
+	left := r.recordsLeft
+	if final {
+		left = 0
+	} else if r.opts.MaxRecords == NoLimit {
+		left = NoLimit
+	}
+	return r.appendCursor(dst, left, r.extraNumbers())
+}
+
+// extraNumbers returns the state that needs version 2.
+func (r *Reader) extraNumbers() []uint64 {
 	switch {
-	case f.version1:
-	case f.keys:
-		return f.sweep.numbers()
-	case f.wide != nil:
-		return f.wide.numbers(f)
-	case f.floors:
-		return f.floorNumbers()
+	case r.version1:
+	case r.keys != nil:
+		return r.keys.sweep.numbers()
+	case r.wide != nil:
+		return r.wide.numbers(r)
+	case r.floors:
+		return r.floorNumbers()
 	}
 	return nil
 }
 
-func appendExtended(dst []byte, f *feed, left int64, extra []uint64) []byte {
-	var raw [minCursor + maxMerged*binary.MaxVarintLen64]byte
+// appendCursor encodes a cursor. last is the optional number before the checksum; NoLimit omits it.
+func (r *Reader) appendCursor(dst []byte, last int64, extra []uint64) []byte {
+	var raw [minCursor + MaxPartitions*binary.MaxVarintLen64]byte
 	b := append(raw[:0], cursorVersion)
 	if len(extra) > 0 {
 		b = binary.AppendUvarint(append(raw[:0], cursorExtended), uint64(len(extra)))
@@ -142,70 +127,81 @@ func appendExtended(dst []byte, f *feed, left int64, extra []uint64) []byte {
 			b = binary.AppendUvarint(b, n)
 		}
 	}
+	listing := r.keys != nil && r.turn < len(r.parts)
 	switch {
-	case f.mark != nil:
-		kind, m := cursorMark+byte(f.order-orderTime), *f.mark
-		if f.keys {
-			kind = cursorKeysMark
+	case r.timePos != nil:
+		kind, pos := kindTime+byte(r.opts.Order-OldestFirst), *r.timePos
+		if r.keys != nil {
+			kind = kindWideKeys
 		}
-		if f.keys && f.turn < len(f.spans) {
-			m.partition, m.offset, m.began = int32(f.turn), f.spans[f.turn].next, f.spans[f.turn].began
+		if listing {
+			pos.partition, pos.offset, pos.limit = int32(r.turn), r.parts[r.turn].next, r.parts[r.turn].changesFrom
 		}
-		b = m.append(append(append(b, kind), f.sources[0].topic.ID[:]...))
-	case f.keys && f.turn < len(f.spans):
-		b = append(append(b, cursorKeys), f.sources[0].topic.ID[:]...)
-		b = f.appendOffsets(binary.AppendUvarint(b, uint64(f.turn)), f.sources[0])
-		left = f.spans[f.turn].began
-	case f.several:
-		b = binary.AppendUvarint(append(b, cursorSeveral+byte(f.order)), uint64(f.turn))
-		b = binary.AppendUvarint(b, uint64(len(f.sources)))
-		for _, src := range f.sources {
-			b = f.appendOffsets(append(b, src.topic.ID[:]...), src)
+		b = pos.append(append(append(b, kind), r.topics[0].topic.ID[:]...))
+	case r.opts.Scope == SeveralTopics:
+		b = binary.AppendUvarint(append(b, kindSeveral+byte(r.opts.Order)), uint64(r.turn))
+		b = binary.AppendUvarint(b, uint64(len(r.topics)))
+		for _, ts := range r.topics {
+			b = r.appendOffsets(append(b, ts.topic.ID[:]...), ts)
 		}
 	default:
-		kind, first := byte(cursorTopic), f.turn
-		if f.keys { // all are listed: what follows are changes, of any partition
+		kind, first := kindsPerOrder*byte(r.opts.Order)+kindTopic, r.turn
+		switch {
+		case listing:
+			kind, last = kindKeys, r.parts[r.turn].changesFrom
+		case r.keys != nil: // the listing is complete, and the cursor continues with the changes
 			first = 0
+		case r.opts.Scope == OnePartition:
+			kind, first = kind+kindPartition, int(r.parts[0].partition)
 		}
-		if !f.whole {
-			kind, first = cursorPartition, int(f.spans[0].partition)
-		}
-		b = append(append(b, cursorOrder*byte(f.order)+kind), f.sources[0].topic.ID[:]...)
-		b = f.appendOffsets(binary.AppendUvarint(b, uint64(first)), f.sources[0])
+		b = append(append(b, kind), r.topics[0].topic.ID[:]...)
+		b = r.appendOffsets(binary.AppendUvarint(b, uint64(first)), r.topics[0])
 	}
-	if left != unlimited {
-		b = binary.AppendUvarint(b, uint64(left))
+	if last != NoLimit {
+		b = binary.AppendUvarint(b, uint64(last))
 	}
 	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 	return base64.RawURLEncoding.AppendEncode(dst, b)
 }
 
-// appendOffsets appends the next offsets of a topic. Its partitions are in their
-// order, also when some have joined later.
-func (f *feed) appendOffsets(b []byte, src *source) []byte {
+// appendOffsets appends the next offsets of a topic. Its partitions are in order in r.parts,
+// but not adjacent if some were added during the read.
+func (r *Reader) appendOffsets(b []byte, ts *topicState) []byte {
 	n := uint64(0)
-	for i := range f.spans {
-		if f.spans[i].source == src {
+	for i := range r.parts {
+		if r.parts[i].topicState == ts {
 			n++
 		}
 	}
 	b = binary.AppendUvarint(b, n)
-	for i := range f.spans {
-		if f.spans[i].source == src {
-			b = binary.AppendUvarint(b, uint64(f.spans[i].next))
+	for i := range r.parts {
+		if r.parts[i].topicState == ts {
+			b = binary.AppendUvarint(b, uint64(r.parts[i].next))
 		}
 	}
 	return b
 }
 
-// parseCursor decodes a cursor. Whether it fits the read is fits's to say.
-func parseCursor(name, text string) (cursor, error) {
-	bad := func(why string) (cursor, error) {
-		return cursor{}, &problem.Error{
-			Code: problem.CodeInvalidCursor, Members: problem.Members{Parameter: name},
-			Detail: name + ": " + why + "; pass a cursor exactly as the API returned it",
-		}
-	}
+// cursor is a decoded cursor.
+type cursor struct {
+	scope       Scope
+	order       Order
+	keys        bool // it belongs to a key listing
+	first       int  // OnePartition: the partition; otherwise the index of the one to read next
+	topics      []topicOffsets
+	timePos     *timePosition
+	recordsLeft int64 // or NoLimit
+	changesFrom int64
+	extra       []uint64 // of version 2
+}
+
+type topicOffsets struct {
+	id   server.TopicID
+	next []int64
+}
+
+func parseCursor(text string) (*cursor, error) {
+	bad := func(reason string) (*cursor, error) { return nil, &engineError{Err: ErrBadCursor, Reason: reason} }
 	if len(text) > maxCursor {
 		return bad("is too long")
 	}
@@ -217,241 +213,196 @@ func parseCursor(name, text string) (cursor, error) {
 	if crc32.Checksum(body, castagnoli) != sum {
 		return bad("is corrupt")
 	}
-	c, version := cursor{left: unlimited}, body[0]
-	if body = body[1:]; version == cursorExtended && !c.cutExtra(&body) {
+	c, version, d := &cursor{scope: WholeTopic, recordsLeft: NoLimit}, body[0], cursorDecoder{binread.New(body[1:])}
+	if version == cursorExtended {
+		c.extra = make([]uint64, d.count(d.Len()))
+		for i := range c.extra {
+			c.extra[i] = d.uvarint(1<<64 - 1)
+		}
+	}
+	switch kind := d.Byte(); {
+	case d.Failed():
 		return bad("is malformed")
-	}
-	if version != cursorVersion && version != cursorExtended || body[0] > cursorKeysMark {
+	case version != cursorVersion && version != cursorExtended || kind > kindWideKeys:
 		return bad("has an unsupported version")
-	}
-	if !c.parse(body[0], body[1:]) || !c.extraFits() {
+	case !c.decode(kind, &d) || !c.validExtra():
 		return bad("is malformed")
 	}
 	return c, nil
 }
 
-// cutExtra takes the numbers of version 2 off b, and leaves at least the kind.
-func (c *cursor) cutExtra(b *[]byte) bool {
-	count, ok := cutUvarint(b)
-	if !ok || count < 1 || count > uint64(len(*b)) {
-		return false
-	}
-	c.extra = make([]uint64, count)
-	for i := range c.extra {
-		if c.extra[i], ok = cutUvarint(b); !ok {
-			return false
+// decode reads what follows the kind, and reports whether it is valid.
+func (c *cursor) decode(kind byte, d *cursorDecoder) bool {
+	c.keys = kind == kindKeys || kind == kindWideKeys
+	switch {
+	case kind == kindWideKeys, kind >= kindTime && kind < kindSeveral:
+		if !c.keys {
+			c.order = OldestFirst + Order(kind-kindTime)
 		}
+		c.topics = []topicOffsets{{id: d.topicID()}}
+		c.timePos = &timePosition{d.varint(), int32(d.uvarint(1<<31 - 1)), d.varint(), int64(d.uvarint(uint64(server.MaxOffset)))}
+		return !d.Failed() && d.Len() == 0 && c.timePos.time >= -1 && c.timePos.offset >= -1
+	case kind >= kindSeveral && kind < kindKeys:
+		c.scope, c.order, c.first = SeveralTopics, Order(kind-kindSeveral), int(d.uvarint(MaxPartitions-1))
+		for range d.count(MaxTopics) {
+			c.topics = append(c.topics, topicOffsets{d.topicID(), d.offsets()})
+		}
+	default:
+		if !c.keys {
+			if c.order = Order(kind / kindsPerOrder); kind%kindsPerOrder == kindPartition {
+				c.scope = OnePartition
+			}
+		}
+		id := d.topicID()
+		c.first = int(d.uvarint(1<<31 - 1))
+		c.topics = []topicOffsets{{id, d.offsets()}}
 	}
-	return len(*b) > 0
+	if c.keys {
+		c.changesFrom = int64(d.uvarint(uint64(server.MaxOffset)))
+	} else if d.Len() > 0 {
+		c.recordsLeft = int64(d.uvarint(uint64(server.MaxOffset)))
+	}
+	n := c.partitions()
+	return !d.Failed() && d.Len() == 0 && (c.scope == OnePartition && n == 1 || c.scope != OnePartition && c.first < n && n <= MaxPartitions)
 }
 
-// extraFits reports whether the numbers of version 2 are valid for the kind of cursor.
-func (c *cursor) extraFits() (ok bool) {
+func (c *cursor) partitions() (n int) {
+	for _, t := range c.topics {
+		n += len(t.next)
+	}
+	return n
+}
+
+// validExtra reports whether the numbers of version 2 are valid for the kind of cursor.
+func (c *cursor) validExtra() bool {
 	switch {
 	case c.extra == nil:
 		return true
 	case c.keys:
-		_, ok = keySweepOf(c.extra)
-	case c.mark != nil:
-		ok = wideCursorOf(c.extra, c.order) != nil
-	default:
-		ok = c.floorsFit()
+		_, ok := keySweepOf(c.extra)
+		return ok
+	case c.timePos != nil:
+		return wideCursorOf(c.extra, c.order) != nil
 	}
-	return ok
+	return c.order == NewestFirst && len(c.extra) == c.partitions() && slices.Max(c.extra) <= uint64(server.MaxOffset)+1
 }
 
-// parse reads what follows the kind.
-func (c *cursor) parse(kind byte, b []byte) bool {
-	partitions, turns := 0, 0
-	c.keys = kind == cursorKeys || kind == cursorKeysMark
-	switch {
-	case kind == cursorKeysMark:
-		c.whole, c.mark = true, new(mark)
-		return c.cutTopic(&b) && c.mark.parse(b)
-	case kind >= cursorSeveral && kind < cursorKeys:
-		c.whole, c.several, c.order = true, true, order(kind-cursorSeveral)
-		first, ok1 := cutUvarint(&b)
-		count, ok2 := cutUvarint(&b)
-		if !ok1 || !ok2 || first >= maxMerged || count < 1 || count > maxTopics {
-			return false
-		}
-		c.first = int(first)
-		for range count {
-			if !c.cutTopic(&b) || !c.cutOffsets(&b) {
-				return false
-			}
-			partitions += len(c.places[len(c.places)-1].next)
-		}
-		turns = partitions
-	case kind >= cursorMark && kind < cursorSeveral:
-		c.whole, c.order, c.mark = true, orderTime+order(kind-cursorMark), new(mark)
-		return c.cutTopic(&b) && c.mark.parse(b)
-	default:
-		if c.keys {
-			kind = cursorTopic // but for its end
-		}
-		c.whole, c.order = kind%cursorOrder == cursorTopic, order(kind/cursorOrder)
-		ok := c.cutTopic(&b)
-		first, ok1 := cutUvarint(&b)
-		if !ok || !ok1 || first > 1<<31-1 || !c.cutOffsets(&b) {
-			return false
-		}
-		c.first, partitions, turns = int(first), len(c.places[0].next), int(first)+1
-		if c.whole {
-			turns = partitions
-		} else if partitions != 1 {
-			return false
-		}
+// cursorDecoder accepts only minimal varints, so that a position has exactly one encoding.
+type cursorDecoder struct{ binread.Reader }
+
+func (d *cursorDecoder) uvarint(limit uint64) uint64 {
+	b := d.Rest()
+	v := d.UvarintMax(limit)
+	if n := len(b) - d.Len(); n > 1 && b[n-1] == 0 {
+		d.Fail("varint is not minimal")
 	}
-	if partitions > maxMerged || c.first >= turns {
-		return false
-	}
-	if len(b) == 0 {
-		return !c.keys
-	}
-	left, ok := cutUvarint(&b)
-	if c.keys {
-		c.began = int64(left)
-	} else {
-		c.left = int64(left)
-	}
-	return ok && left <= uint64(server.MaxOffset) && len(b) == 0
+	return v
 }
 
-// cutTopic takes a topic's id off b.
-func (c *cursor) cutTopic(b *[]byte) bool {
-	var id server.TopicID
-	if len(*b) < len(id) {
-		return false
-	}
-	*b = (*b)[copy(id[:], *b):]
-	c.places = append(c.places, place{topic: id})
-	return true
+func (d *cursorDecoder) varint() int64 {
+	u := d.uvarint(1<<64 - 1)
+	return int64(u>>1) ^ -int64(u&1)
 }
 
-// cutOffsets takes the next offsets of the last topic off b.
-func (c *cursor) cutOffsets(b *[]byte) bool {
-	count, ok := cutUvarint(b)
-	if !ok || count < 1 || count > maxMerged || count > uint64(len(*b)) {
-		return false
+// count reads a number from 1 to limit.
+func (d *cursorDecoder) count(limit int) int {
+	n := d.uvarint(uint64(limit))
+	if n == 0 {
+		d.Fail("empty list")
 	}
-	next := make([]int64, count)
+	return int(n)
+}
+
+func (d *cursorDecoder) topicID() (id server.TopicID) {
+	d.Fill(id[:])
+	return id
+}
+
+func (d *cursorDecoder) offsets() []int64 {
+	next := make([]int64, d.count(min(MaxPartitions, d.Len())))
 	for i := range next {
-		n, ok := cutUvarint(b)
-		if !ok || n > uint64(server.MaxOffset)+1 {
-			return false
-		}
-		next[i] = int64(n)
+		next[i] = int64(d.uvarint(uint64(server.MaxOffset) + 1))
 	}
-	c.places[len(c.places)-1].next = next
-	return true
+	return next
 }
 
-// append appends the numbers of a mark.
-func (m *mark) append(b []byte) []byte {
-	b = binary.AppendVarint(b, m.time)
-	b = binary.AppendUvarint(b, uint64(m.partition))
-	b = binary.AppendVarint(b, m.offset)
-	return binary.AppendUvarint(b, uint64(m.began))
-}
-
-// parse reads the numbers of a mark.
-func (m *mark) parse(b []byte) bool {
-	var ok [4]bool
-	var partition, began uint64
-	m.time, ok[0] = cutVarint(&b)
-	partition, ok[1] = cutUvarint(&b)
-	m.offset, ok[2] = cutVarint(&b)
-	began, ok[3] = cutUvarint(&b)
-	m.partition, m.began = int32(partition), int64(began)
-	return ok == [4]bool{true, true, true, true} && len(b) == 0 &&
-		m.time >= -1 && m.offset >= -1 && partition < 1<<31 && began <= uint64(server.MaxOffset)
-}
-
-// cutVarint takes a minimally encoded varint off b.
-func cutVarint(b *[]byte) (int64, bool) {
-	u, ok := cutUvarint(b)
-	return int64(u>>1) ^ -int64(u&1), ok
-}
-
-// cutUvarint takes a minimally encoded uvarint off b.
-func cutUvarint(b *[]byte) (uint64, bool) {
-	v, n := binary.Uvarint(*b)
-	if n <= 0 || n > 1 && (*b)[n-1] == 0 {
-		return 0, false
+// offsetOf returns a partition's next offset and its index among all offsets of the cursor.
+// The index is -1 if the partition was added since.
+func (c *cursor) offsetOf(ps *partitionState) (next int64, index int) {
+	at := int(ps.partition)
+	if c.scope == OnePartition {
+		at = 0
 	}
-	*b = (*b)[n:]
-	return v, true
-}
-
-// next is where a span goes on; false: its topic has got the partition since.
-func (c *cursor) next(sp *span) (offset int64, ok bool) {
-	for i := range c.places {
-		p, at := &c.places[i], int(sp.partition)
-		if p.topic != sp.topic.ID {
-			continue
+	for _, t := range c.topics {
+		if t.id == ps.topic.ID && at < len(t.next) {
+			return t.next[at], index + at
 		}
-		if !c.whole {
-			at = 0
-		}
-		if at < len(p.next) {
-			return p.next[at], true
-		}
+		index += len(t.next)
 	}
-	return 0, false
+	return 0, -1
 }
 
-// fits judges the cursor by what is to be read.
-func (c *cursor) fits(name string, f *feed) error {
-	what := ""
+// check returns an error unless the cursor can continue the read.
+func (c *cursor) check(r *Reader) error {
+	mismatch := func(reason string) error { return &engineError{Err: ErrCursorMismatch, Reason: reason} }
+	topic, scope := &r.topics[0].topic, r.opts.Scope
+	sameID := func(t topicOffsets, ts *topicState) bool { return t.id == ts.topic.ID }
+	fits := func(t topicOffsets, ts *topicState) bool { return len(t.next) <= int(ts.topic.Partitions) }
 	switch {
-	case c.several && !f.several:
-		what = "it belongs to /v1/records"
-	case f.several && !c.several:
-		what = "it belongs to a single topic: use it with that topic's records path"
-	case f.several && !slices.EqualFunc(c.places, f.sources, func(p place, src *source) bool { return p.topic == src.topic.ID }):
-		what = "it belongs to other topics, or a topic was deleted and re-created; omit it to start over"
-	case c.places[0].topic != f.sources[0].topic.ID:
-		return topicIDMismatch(f.sources[0].topic.Name)
-	case f.keys && !c.keys && (c.order != orderTurns || c.mark != nil):
-		what = "it belongs to a read with order=, which a key listing does not support: omit it"
-	case c.keys && c.mark != nil && !f.keys:
-		what = "it belongs to the key listing at " + f.sources[0].topic.Name + "/keys"
-	case c.keys && c.mark != nil && c.mark.partition >= f.sources[0].topic.Partitions:
-		what = "it has more partitions than the topic"
-	case !c.keys && c.mark != nil && c.extra != nil && c.extra[0] > uint64(f.sources[0].topic.Partitions):
-		what = "it has more partitions than the topic"
-	case f.whole && !c.whole:
-		what = "it belongs to a single partition"
-	case c.whole && !f.whole:
-		what = "it belongs to the whole topic"
-	case !f.whole && c.first != int(f.spans[0].partition):
-		what = "it belongs to another partition"
-	default:
-		for i, src := range f.sources {
-			if len(c.places[i].next) > int(src.topic.Partitions) {
-				what = "it has more partitions than the topic"
-			}
-		}
-		if what == "" {
-			return nil
-		}
+	case c.scope == SeveralTopics && scope != SeveralTopics:
+		return &engineError{Err: ErrCursorOfSeveral}
+	case c.scope != SeveralTopics && scope == SeveralTopics:
+		return &engineError{Err: ErrCursorOfTopic}
+	case scope == SeveralTopics && !slices.EqualFunc(c.topics, r.topics, sameID):
+		return mismatch("it belongs to other topics, or a topic was deleted and re-created; omit it to start over")
+	case c.topics[0].id != topic.ID:
+		return &engineError{Err: ErrTopicRecreated, Topic: topic.Name}
+	case r.keys != nil && c.order != RoundRobin:
+		return &engineError{Err: ErrCursorOrder, Order: c.order}
+	case c.keys && c.timePos != nil && r.keys == nil:
+		return &engineError{Err: ErrCursorOfKeys, Topic: topic.Name}
+	case c.keys && c.timePos != nil && c.timePos.partition >= topic.Partitions,
+		!c.keys && c.timePos != nil && c.extra != nil && c.extra[0] > uint64(topic.Partitions):
+		return mismatch("it has more partitions than the topic")
+	case c.scope == OnePartition && scope != OnePartition:
+		return mismatch("it belongs to a single partition")
+	case c.scope != OnePartition && scope == OnePartition:
+		return mismatch("it belongs to the whole topic")
+	case scope == OnePartition && c.first != int(r.parts[0].partition):
+		return mismatch("it belongs to another partition")
+	case !slices.EqualFunc(c.topics, r.topics, fits):
+		return mismatch("it has more partitions than the topic")
+	case (c.timePos != nil) != (r.timePos != nil):
+		return mismatch("the topic now has too many partitions for this cursor; omit it to start over")
+	case c.order != r.opts.Order:
+		return &engineError{Err: ErrCursorOrder, Order: c.order}
 	}
-	return &problem.Error{Code: problem.CodeInvalidCursor, Detail: name + ": " + what, Members: problem.Members{Parameter: name}}
+	return nil
 }
 
-// ordered judges the cursor by the order of the read that it is to go on with.
-func (c *cursor) ordered(name string, f *feed) error {
-	what := ""
-	switch {
-	case (c.mark != nil) != (f.mark != nil):
-		what = "the topic now has too many partitions for this cursor; omit it to start over"
-	case c.order == f.order:
-		return nil
-	case c.order == orderTurns:
-		what = "it belongs to a read without order=: omit order"
-	default:
-		what = "it belongs to a read with order=" + c.order.String() + ": pass the same order again"
+// A tail is counted from the end that a partition had at the first page. If later pages counted
+// again, writes would move the start past unread records. A forward read with an offset per
+// partition needs nothing more. A NewestFirst read stores its floors, and a wide topic a wideTail.
+
+// floorNumbers returns each partition's distance to its floor. They are in the order of the
+// cursor's offsets, because a NewestFirst read gains no partitions.
+func (r *Reader) floorNumbers() []uint64 {
+	left := make([]uint64, len(r.parts))
+	for i := range r.parts {
+		left[i] = uint64(max(r.parts[i].next-r.parts[i].floor, 0))
 	}
-	return &problem.Error{Code: problem.CodeInvalidCursor, Detail: name + ": " + what, Members: problem.Members{Parameter: name}}
+	return left
+}
+
+// restoreFloors moves the start of each partition to the floor in the cursor, if there is one.
+func (r *Reader) restoreFloors(at *cursor) {
+	if r.floors = r.opts.Order == NewestFirst && r.opts.Tail >= 0; !r.floors || at == nil || at.extra == nil {
+		return
+	}
+	for i := range r.parts {
+		ps := &r.parts[i]
+		if next, index := at.offsetOf(ps); index >= 0 {
+			ps.next = max(next-int64(at.extra[index]), ps.offsets.LogStart)
+		}
+	}
 }

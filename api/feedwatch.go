@@ -5,185 +5,168 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/timerpool"
+	"github.com/chroniklog/chronik/server/auth"
 )
 
-func (sp *span) done() bool {
-	if sp.back {
-		return sp.next <= sp.floor
-	}
-	return sp.next >= sp.end
-}
-
-// done tells whether every span has reached its end.
-func (f *feed) done() bool {
-	for i := range f.spans {
-		if !f.spans[i].done() {
-			return false
+// Refresh updates the offsets of all partitions, and reports whether one has records to read.
+func (r *Reader) Refresh(ctx context.Context) (readable bool, err error) {
+	for i := range r.parts {
+		ps := &r.parts[i]
+		if err := r.refresh(ctx, ps); err != nil {
+			return false, err
 		}
+		readable = readable || r.visibleEnd(ps) > ps.next && !ps.done()
 	}
-	return true
+	return readable, nil
 }
 
-// refresh fetches a partition's offsets. Unlike a read, it waits until a new leader's
-// high watermark has caught up with its predecessor's.
-func (f *feed) refresh(ctx context.Context, sp *span) error {
-	o, err := f.s.broker.Offsets(ctx, sp.topic.Name, sp.partition)
-	if err == nil {
-		sp.offsets, sp.caughtUp = o, o.LeaderEpoch+1
-	}
-	return err
-}
-
-// mayLag reports whether the span's offsets may be those of a new leader that has more
-// committed records than it knows yet. A finite read must not take them for the end.
-func (f *feed) mayLag(sp *span) bool {
-	return f.finite && sp.offsets.HighWatermark < sp.offsets.LogEnd && sp.offsets.LeaderEpoch >= sp.caughtUp
-}
-
-// stopAtTail ends the read at what is visible now.
-func (f *feed) stopAtTail(ctx context.Context) error {
-	for i := range f.spans {
-		sp := &f.spans[i]
-		if err := f.refresh(ctx, sp); err != nil {
+// StopAtTail ends the read at the records that are visible now. Later fetches wait for a leader
+// that knows this tail: an empty result from a new leader would look like the end of the log.
+func (r *Reader) StopAtTail(ctx context.Context) error {
+	for i := range r.parts {
+		ps := &r.parts[i]
+		if err := r.refresh(ctx, ps); err != nil {
 			return err
 		}
-		sp.bound = sp.end
-		sp.end = min(sp.end, max(f.visible(&sp.offsets), sp.next))
+		ps.savedEnd, ps.end = ps.end, min(ps.end, max(r.visibleEnd(ps), ps.next))
+		ps.minWatermark = max(ps.minWatermark, min(ps.end, ps.offsets.HighWatermark))
 	}
 	return nil
 }
 
-// reopen has a read that stopped at the tail go on behind it, if it may.
-func (f *feed) reopen() (open bool) {
-	for i := range f.spans {
-		f.spans[i].end = f.spans[i].bound
+// AwaitNewTail is Await for a read that has reached the end set by StopAtTail. It moves
+// that end to the new tail.
+func (r *Reader) AwaitNewTail(ctx context.Context, timeout time.Duration) (readable bool, err error) {
+	for i := range r.parts {
+		r.parts[i].end = r.parts[i].savedEnd
 	}
-	return !f.done()
+	if r.Done() {
+		return false, nil
+	}
+	if readable, err = r.Await(ctx, timeout); err == nil {
+		err = r.StopAtTail(ctx)
+	}
+	return readable, err
 }
 
-// readable takes every partition's offsets and tells whether some has
-// something to read.
-func (f *feed) readable(ctx context.Context) (ok bool, err error) {
-	for i := range f.spans {
-		sp := &f.spans[i]
-		if err := f.refresh(ctx, sp); err != nil {
+// Await waits for records. It returns false at the timeout, when ctx is done, and at shutdown.
+func (r *Reader) Await(ctx context.Context, timeout time.Duration) (readable bool, err error) {
+	return r.await(ctx, timeout, nil, r.Refresh)
+}
+
+func (r *Reader) await(
+	ctx context.Context, timeout time.Duration, rebalanced <-chan struct{}, readable func(context.Context) (bool, error),
+) (bool, error) {
+	if timeout <= 0 {
+		return false, nil
+	}
+	r.search.release()
+	if err := r.subscribe(); err != nil {
+		return false, err
+	}
+	t := timerpool.Get(timeout)
+	defer timerpool.Put(t)
+	for {
+		if ok, err := readable(ctx); ok || err != nil {
+			return ok, err
+		}
+		if err := r.authorizeAll(); err != nil {
 			return false, err
 		}
-		ok = ok || f.visible(&sp.offsets) > sp.next && !sp.done()
+		if woken, err := r.sleep(ctx, t, rebalanced); !woken {
+			return false, err
+		}
 	}
-	return ok, nil
 }
 
-// watch subscribes to every partition. One slot is enough: a signal means
-// look again, and every look sees all that came before it.
-func (f *feed) watch() error {
-	if f.wake == nil {
-		f.wake = make(chan struct{}, 1)
+// sleep blocks until something changes. woken is true if that may be new records or permissions.
+func (r *Reader) sleep(ctx context.Context, t *time.Timer, rebalanced <-chan struct{}) (woken bool, err error) {
+	select {
+	case <-r.wake:
+		return true, nil
+	case <-rebalanced:
+		return false, ErrRebalanced
+	case <-t.C:
+	case <-ctx.Done():
+	case <-r.engine.Broker.Draining():
 	}
-	if f.s.security != nil && f.unwatch == nil {
-		wake := f.wake
-		f.unwatch = f.s.security.Watch(func() {
+	return false, nil
+}
+
+func (r *Reader) authorizeAll() error {
+	for _, ts := range r.topics {
+		if err := r.authorize(auth.Topic, ts.topic.Name); err != nil {
+			return err
+		}
+	}
+	if r.group != nil {
+		return r.authorize(auth.Group, r.group.id)
+	}
+	return nil
+}
+
+// Idle is the wait of a live stream after an empty round. The first call only subscribes
+// and does not wait: the next round must follow the subscription, or a signal could be lost.
+// After a wait, new partitions join the read, and a deleted topic is an error.
+func (r *Reader) Idle(ctx context.Context, timeout time.Duration) (waited bool, err error) {
+	if r.wake == nil {
+		return false, r.subscribe()
+	}
+	r.search.release()
+	t := timerpool.Get(timeout)
+	_, _ = r.sleep(ctx, t, nil) // fails only for a group
+	timerpool.Put(t)
+	for _, ts := range r.topics {
+		t, err := r.engine.Broker.Topic(ts.topic.Name)
+		switch {
+		case err != nil:
+			return true, err
+		case t.ID != ts.topic.ID:
+			return true, &engineError{Err: ErrTopicRecreated, Topic: t.Name}
+		case r.opts.Scope != OnePartition && !r.closed && t.Partitions > ts.topic.Partitions:
+			r.addPartitions(ts, ts.topic.Partitions, t.Partitions)
+			ts.topic = t
+		}
+	}
+	if len(r.parts) > MaxPartitions {
+		return true, r.tooManyPartitions()
+	}
+	return true, r.subscribe()
+}
+
+// subscribe subscribes to the partitions that have no subscription yet. One buffered
+// signal is enough, because the next fetch sees everything that was written before it.
+func (r *Reader) subscribe() error {
+	if r.wake == nil {
+		r.wake = make(chan struct{}, 1)
+	}
+	if r.opts.Authorizer != nil && r.unwatch == nil {
+		wake := r.wake
+		r.unwatch = r.opts.Authorizer.Watch(func() {
 			select {
 			case wake <- struct{}{}:
 			default:
 			}
 		})
 	}
-	for i := len(f.cancels); i < len(f.spans); i++ {
-		cancel, err := f.s.broker.Subscribe(f.spans[i].topic.Name, f.spans[i].partition, f.wake)
+	for i := len(r.cancels); i < len(r.parts); i++ {
+		cancel, err := r.engine.Broker.Subscribe(r.parts[i].topic.Name, r.parts[i].partition, r.wake)
 		if err != nil {
 			return err
 		}
-		f.cancels = append(f.cancels, cancel)
+		r.cancels = append(r.cancels, cancel)
 	}
 	return nil
 }
 
-// close ends the subscriptions.
-func (f *feed) close() {
-	for _, cancel := range f.cancels {
+// Close cancels the subscriptions and releases a search's slot.
+func (r *Reader) Close() {
+	for _, cancel := range r.cancels {
 		cancel()
 	}
-	f.cancels = nil
-	f.scan.leave()
-	if f.unwatch != nil {
-		f.unwatch()
-		f.unwatch = nil
+	if r.unwatch != nil {
+		r.unwatch()
 	}
-}
-
-// await waits until something is readable and returns true, or false when the
-// time is up, the client has gone or the node drains.
-func (f *feed) await(ctx context.Context, d time.Duration) (bool, error) {
-	if d <= 0 {
-		return false, nil
-	}
-	f.scan.leave()
-	if err := f.watch(); err != nil {
-		return false, err
-	}
-	t := timerpool.Get(d)
-	defer timerpool.Put(t)
-	for {
-		if ok, err := f.readable(ctx); ok || err != nil {
-			return ok, err
-		}
-		if err := f.licensed(); err != nil {
-			return false, err
-		}
-		select {
-		case <-f.wake:
-		case <-t.C:
-			return false, nil
-		case <-ctx.Done():
-			return false, nil
-		case <-f.s.broker.Draining():
-			return false, nil
-		}
-	}
-}
-
-// licensed is an error if the reader may not read one of the topics any more.
-func (f *feed) licensed() error {
-	for _, src := range f.sources {
-		if err := src.license.holds(f.s); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// grow adds partitions that the topics have got meanwhile, from their start. It
-// fails when a topic is gone.
-func (f *feed) grow() error {
-	known := len(f.spans)
-	for _, src := range f.sources {
-		t, err := f.s.broker.Topic(src.topic.Name)
-		switch {
-		case err != nil:
-			return err
-		case t.ID != src.topic.ID:
-			return topicIDMismatch(t.Name)
-		case !f.whole || f.closed || t.Partitions <= src.topic.Partitions:
-			continue
-		}
-		f.addSpans(src, src.topic.Partitions, t.Partitions)
-		src.topic = t
-	}
-	switch {
-	case len(f.spans) == known:
-		return nil
-	case len(f.spans) > maxMerged:
-		return f.tooMany()
-	case f.wake != nil:
-		return f.watch()
-	}
-	return nil
-}
-
-// addSpans adds the partitions of a topic between two numbers.
-func (f *feed) addSpans(src *source, from, to int32) {
-	for p := from; p < to; p++ {
-		f.spans = append(f.spans, span{source: src, partition: p, end: noEnd, floating: true})
-	}
+	r.cancels, r.unwatch = nil, nil
+	r.search.release()
 }

@@ -66,7 +66,7 @@ func (s *Server) setLag(ctx context.Context, p *gen.GroupPartition) {
 
 // partitionOffsets returns a partition's offsets. It fails immediately if the partition has no leader.
 func (s *Server) partitionOffsets(ctx context.Context, topic string, p int32) (partition.Offsets, error) {
-	if s.leaderless(topic, p) {
+	if s.reads.Leaderless(topic, p) {
 		return partition.Offsets{}, server.ErrNoLeader
 	}
 	return s.broker.Offsets(ctx, topic, p)

@@ -152,7 +152,7 @@ func (s *Server) resetTo(ctx context.Context, topic string, p int32, body *gen.O
 	case gen.OffsetResetToOffset:
 		return min(max(*body.Offset, o.LogStart), o.HighWatermark), nil
 	case gen.OffsetResetToTimestamp:
-		offset, _, ok, err := s.recordForTime(ctx, topic, p, committedSince(*body.Timestamp))
+		offset, _, ok, err := s.reads.CommittedSince(ctx, topic, p, *body.Timestamp)
 		if err != nil || ok {
 			return offset, err
 		}

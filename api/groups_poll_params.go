@@ -19,7 +19,7 @@ import (
 	"github.com/chroniklog/chronik/server/when"
 )
 
-// Bounds and defaults of a poll.
+// Limits and defaults of a poll.
 const (
 	maxPollBytes   = 10 << 20
 	minSession     = 6 * time.Second
@@ -47,28 +47,26 @@ type pollBody struct {
 	Value      *string  `json:"value"`
 }
 
-// pollParams are what a poll asks for.
+// pollParams are the parameters of a poll.
 type pollParams struct {
+	Options
 	group            string
 	member, instance string
-	fresh            bool // the client has no id yet
+	newMember        bool // the client has sent no member id
 	clientID, host   string
-	spender          string // the client that a quota may be for
+	quotaClientID    string
 	topics           []string
-	ack              *group.Ack
-	again            []group.Run  // what of it was not done, in its order
-	given            []group.Next // its partitions
-	committed        bool         // the ack
-	latest           bool
-	since            int64 // Unix milliseconds; negative: not given
-	limit, maxBytes  int64
-	minBytes         int64 // to wait for
 	embed            bool
-	wait, session    time.Duration
+	session          time.Duration
+
+	ack           *group.Ack
+	unacked       []group.Run  // the records of ack beyond ack_records, in their order
+	ackPartitions []group.Next // what unacked refers to
+	ackCommitted  bool
 }
 
-// readPoll reads and judges a poll.
-func (s *Server) readPoll(w http.ResponseWriter, r *http.Request) (*pollParams, error) {
+// parsePoll parses and validates a poll.
+func (s *Server) parsePoll(w http.ResponseWriter, r *http.Request) (*pollParams, error) {
 	id, err := request.PathParam(r, "group")
 	if err == nil {
 		err = checkGroup(id)
@@ -91,28 +89,28 @@ func (s *Server) readPoll(w http.ResponseWriter, r *http.Request) (*pollParams, 
 		return nil, err
 	}
 	p := &pollParams{
-		since: -1,
-		group: id, clientID: clientID(r), spender: r.Header.Get(logClientID), host: remoteHost(r), limit: int64(s.limits.MaxReadRecords),
-		maxBytes: pollBytes, wait: pollWait, session: pollSession,
+		Options: DefaultOptions(), group: id, session: pollSession,
+		clientID: clientID(r), quotaClientID: r.Header.Get(logClientID), host: remoteHost(r),
 	}
+	p.MaxBytes, p.Wait = pollBytes, pollWait
 	return p, p.set(s, &b)
 }
 
-// set takes over what the body says.
+// set validates the body and applies it to the defaults.
 func (p *pollParams) set(s *Server, b *pollBody) error {
 	if err := p.setTopics(b.Topics); err != nil {
 		return err
 	}
-	waitMs, sessionMs := p.wait.Milliseconds(), p.session.Milliseconds()
+	waitMs, sessionMs := p.Wait.Milliseconds(), p.session.Milliseconds()
 	for _, n := range []struct {
 		name      string
 		from      *int64
 		to        *int64
 		low, high int64
 	}{
-		{"limit", b.Limit, &p.limit, 1, min(int64(s.limits.MaxReadRecords), group.MaxAckPartitions)},
-		{"max_bytes", b.MaxBytes, &p.maxBytes, 1, min(s.limits.MaxReadBytes, maxPollBytes)},
-		{"min_bytes", b.MinBytes, &p.minBytes, 1, maxPollBytes},
+		{"limit", b.Limit, &p.MaxRecords, 1, min(int64(s.limits.MaxReadRecords), group.MaxAckPartitions)},
+		{"max_bytes", b.MaxBytes, &p.MaxBytes, 1, min(s.limits.MaxReadBytes, maxPollBytes)},
+		{"min_bytes", b.MinBytes, &p.MinBytes, 1, maxPollBytes},
 		{"wait_ms", b.WaitMs, &waitMs, 0, s.limits.MaxWait.Milliseconds()},
 		{"session_ms", b.SessionMs, &sessionMs, minSession.Milliseconds(), maxSession.Milliseconds()},
 	} {
@@ -125,9 +123,9 @@ func (p *pollParams) set(s *Server, b *pollBody) error {
 		}
 		*n.to = *n.from
 	}
-	p.wait, p.session = time.Duration(waitMs)*time.Millisecond, time.Duration(sessionMs)*time.Millisecond
-	if p.minBytes > p.maxBytes {
-		return problem.InvalidField("min_bytes", "must not exceed max_bytes, which is %d", p.maxBytes)
+	p.Wait, p.session = time.Duration(waitMs)*time.Millisecond, time.Duration(sessionMs)*time.Millisecond
+	if p.MinBytes > p.MaxBytes {
+		return problem.InvalidField("min_bytes", "must not exceed max_bytes, which is %d", p.MaxBytes)
 	}
 	if p.embed = b.Value != nil; p.embed && *b.Value != "json" {
 		return problem.InvalidField("value", "expected json, got %s", problem.Quote(*b.Value))
@@ -135,34 +133,32 @@ func (p *pollParams) set(s *Server, b *pollBody) error {
 	switch from := deref(b.From); {
 	case b.From == nil, from == fromEarliest:
 	case from == fromLatest:
-		p.latest = true
+		p.Latest = true
 	default:
 		at, err := when.Parse(from, s.now().UTC())
 		if err != nil {
 			return problem.InvalidField("from", "expected earliest, latest or a time, got %s; %v", problem.Quote(from), err)
 		}
-		p.since = at.UnixMilli()
+		p.Time = at.UnixMilli()
 	}
 	return p.setMember(s, b)
 }
 
 func (p *pollParams) setTopics(topics []string) error {
-	if len(topics) == 0 || len(topics) > maxTopics {
-		return problem.InvalidField("topics", "expected 1 to %d topic names, got %d", maxTopics, len(topics))
+	if len(topics) == 0 || len(topics) > MaxTopics {
+		return problem.InvalidField("topics", "expected 1 to %d topic names, got %d", MaxTopics, len(topics))
 	}
-	p.topics = slices.Clone(topics)
-	slices.Sort(p.topics)
-	p.topics = slices.Compact(p.topics)
+	p.topics = slices.Compact(slices.Sorted(slices.Values(topics)))
 	return nil
 }
 
-// setMember takes over who polls, and holds the ack against it.
+// setMember sets the member, and checks that the ack belongs to it.
 func (p *pollParams) setMember(s *Server, b *pollBody) error {
-	p.member, p.fresh = deref(b.Member), b.Member == nil
+	p.member, p.newMember = deref(b.Member), b.Member == nil
 	if p.instance = deref(b.Instance); b.Instance != nil && !request.IsPlainText(p.instance, maxGroupID) {
 		return problem.InvalidField("instance", "expected 1 to %d bytes without control characters", maxGroupID)
 	}
-	if p.fresh {
+	if p.newMember {
 		p.member = newMemberID()
 	} else if !group.Hosted(p.member) {
 		return problem.InvalidField("member", "expected the member from the previous response, got %s; omit it to join as a new member",
@@ -174,7 +170,7 @@ func (p *pollParams) setMember(s *Server, b *pollBody) error {
 		}
 		return nil
 	}
-	if p.fresh {
+	if p.newMember {
 		return problem.InvalidField("ack", "requires the member from the same response")
 	}
 	ack, err := group.ParseAck(s.groups.Secret(), *b.Ack)
@@ -189,11 +185,11 @@ func (p *pollParams) setMember(s *Server, b *pollBody) error {
 		return problem.InvalidField("ack_records", "must be between 0 and the number of records in the response that returned the ack, got %d",
 			*b.AckRecords)
 	}
-	p.given, ack.Next, p.again = ack.Next, done, rest
+	p.ackPartitions, ack.Next, p.unacked = ack.Next, done, rest
 	return nil
 }
 
-// newMemberID makes an id that nobody has.
+// newMemberID returns a random id.
 func newMemberID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails (crypto/rand since Go 1.24)
@@ -202,7 +198,7 @@ func newMemberID() string {
 	return group.HostedPrefix + s[:8] + "-" + s[8:12] + "-" + s[12:16] + "-" + s[16:20] + "-" + s[20:]
 }
 
-// clientID is what the client calls itself, as tools show it.
+// clientID is the product name in User-Agent, which tools show as the member's client id.
 func clientID(r *http.Request) string {
 	name, _, _ := strings.Cut(r.UserAgent(), " ")
 	if name == "" || len(name) > maxClientID ||
@@ -212,7 +208,7 @@ func clientID(r *http.Request) string {
 	return name
 }
 
-// remoteHost is the client's address in the form that Kafka has it.
+// remoteHost is the client's address in Kafka's format.
 func remoteHost(r *http.Request) string {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {

@@ -65,7 +65,7 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 	if responded, err := s.direct(w, r, t.Name, p); responded || err != nil {
 		return err
 	}
-	if _, err := s.confirm(r.Context(), params.linearizable, t.Name, p); err != nil {
+	if _, err := s.reads.Confirm(r.Context(), params.linearizable, t.Name, p); err != nil {
 		return err
 	}
 	for range keyReadTries {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http/httptest"
@@ -66,8 +67,7 @@ func TestKeysListingOutlastsCompaction(t *testing.T) {
 			for i := range 1200 {
 				l.put(fmt.Sprint("k", i%tt.keys))
 			}
-			w, r := httptest.NewRecorder(), getRequest(fmt.Sprintf("/v1/topics/t/keys?limit=%d%s", tt.limit, cursor))
-			r.Host = "127.0.0.1:8080"
+			w, r := httptest.NewRecorder(), get(fmt.Sprintf("/v1/topics/t/keys?limit=%d%s", tt.limit, cursor))
 			handler.ServeHTTP(w, r)
 			var page struct {
 				Records []struct{ Key string }
@@ -100,52 +100,16 @@ func TestCursorsOfAMixedCluster(t *testing.T) {
 				for i := range 1200 {
 					l.put(fmt.Sprint("k", i%50))
 				}
-				w, r := httptest.NewRecorder(), getRequest("/v1/topics/t/"+path+cursor)
-				r.Host = "127.0.0.1:8080"
+				w, r := httptest.NewRecorder(), get("/v1/topics/t/"+path+cursor)
 				handler.ServeHTTP(w, r)
 				if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil || w.Code != 200 {
 					t.Fatalf("%s, page %d: %s", path, round, w.Body)
 				}
 				cursor = "&cursor=" + page.Cursor
 			}
-			if c, err := parseCursor("cursor", page.Cursor); err != nil || (c.extra == nil) != mixed {
-				t.Errorf("%s, mixed %v: cursor %+v, %v", path, mixed, c, err)
+			if raw, err := base64.RawURLEncoding.DecodeString(page.Cursor); err != nil || (raw[0] == 1) != mixed {
+				t.Errorf("%s, mixed %v: cursor %s, %v", path, mixed, page.Cursor, err)
 			}
 		}
-	}
-}
-
-// These cursors are in the format of release 227633b.
-func TestReleasedCursors(t *testing.T) {
-	for text, want := range map[string]string{
-		"AQS_lZ_0zxRP2ITJj2DeUmP6AAMRERCvMCK-":       "newest false [17 17 16] <nil>",
-		"AQu_lZ_0zxRP2ITJj2DeUmP6AQMeCgAegYmo1w":     " true [30 10 0] <nil>",
-		"AQzgA0-unNlJ7JRe63hZHrhhAAEUADkL7ig":        " true [] &{0 1 10 0}",
-		"AQfgA0-unNlJ7JRe63hZHrhhkKTBjNZoAiAA6z9oFg": "newest false [] &{1798262237448 2 16 0}",
-	} {
-		c, err := parseCursor("cursor", text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := fmt.Sprintf("%v %v %v %v", c.order, c.keys, c.places[0].next, c.mark); got != want {
-			t.Errorf("%s is %q, want %q", text, got, want)
-		}
-	}
-}
-
-// Scans that each keep the lowest hashes return every key once.
-func TestLowestKeys(t *testing.T) {
-	const keys = 700
-	seen, scans, padding := 0, 0, strings.Repeat("x", 16<<10)
-	for after, more := (partition.KeyHash{}), true; more; scans++ {
-		l := lowestKeys{after: after, keys: map[partition.KeyHash][]byte{}}
-		for i := range keys + 100 {
-			l.add(fmt.Append(nil, i%keys, padding))
-		}
-		kept := l.prune()
-		seen, after, more = seen+len(kept), kept[len(kept)-1].hash, l.limit != nil
-	}
-	if seen != keys || scans != 3 {
-		t.Errorf("%d keys in %d scans, want %d in 3", seen, scans, keys)
 	}
 }

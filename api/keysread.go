@@ -4,243 +4,195 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"net/http"
 
-	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/api/internal/request"
-	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-var keysParamNames = []string{
-	"prefix", "where", "cursor", "limit", "max_bytes", "format", "value", "strict", linearizable,
+const (
+	// keysReadAhead is how many keys are looked up beyond those that fit the page.
+	keysReadAhead = 250
+	// maxSkipRounds limits the search for the key that follows a full page.
+	maxSkipRounds = 8
+)
+
+// keyListing scans a compacted topic like a search, one partition after the other, and
+// delivers the records that the key index names as the latest of their keys. keySweep
+// describes how it reaches the keys that are overwritten meanwhile.
+type keyListing struct {
+	sweep    keySweep         // of the current partition
+	perFetch int              // the most keys to look up for one fetch
+	last     map[string]int64 // the last offset, in the current fetch, of each key with a value
+	latest   map[int64]bool   // those offsets that are not overwritten
 }
 
-// getKeys lists the keys of a compacted topic, each with its latest record.
-func (s *Server) getKeys(w http.ResponseWriter, r *http.Request) {
-	if err := s.listKeys(w, r); err != nil {
-		problem.Write(w, r, err)
-	}
-}
-
-// listKeys reads the log as a search does, partition by partition, and gives the
-// records that nothing has overwritten yet. keySweep describes how it reaches the keys
-// that are overwritten meanwhile.
-func (s *Server) listKeys(w http.ResponseWriter, r *http.Request) error {
-	name, err := request.PathTopic(r)
-	if err != nil {
-		return err
-	}
-	p, err := s.readReadParams(r, keysParamNames)
-	if err != nil {
-		return err
-	}
-	if p.format != response.JSON && p.format != response.NDJSON {
-		return problem.New(problem.CodeNotAcceptable, "keys are listed as %s or %s, not %s", response.TypeJSON, response.TypeNDJSON, p.format)
-	}
-	t, err := p.topic(s, name)
-	if err != nil {
-		return err
-	}
-	if err := s.directTopic(r, t); err != nil {
-		return err
-	}
-	if !s.broker.TopicLimits(t).Compacted {
-		return problem.New(problem.CodeNotCompacted,
-			"topic %s is not compacted, so it has no key index; search by key with /v1/topics/%s/records?key=…", t.Name, t.Name)
-	}
-	f, err := s.topicFeed(r.Context(), p, t)
-	if err != nil {
-		return err
-	}
-	defer f.close()
-	setReadHeaders(w.Header())
-	return s.answerRead(w, r, p, f)
-}
-
-// beginKeys puts the list where it begins, or goes on.
-func (f *feed) beginKeys(at *cursor) {
-	for i := range f.spans {
-		sp := &f.spans[i]
+// seekKeys moves a listing to its start or to its cursor.
+func (r *Reader) seekKeys(at *cursor) {
+	for i := range r.parts {
+		ps := &r.parts[i]
 		// The changes start at the last stable offset, so they include what commits later.
-		sp.next, sp.began = max(sp.next, sp.offsets.LogStart), sp.offsets.LastStable
+		ps.next, ps.changesFrom = max(ps.next, ps.offsets.LogStart), ps.offsets.LastStable
 	}
 	switch {
 	case at == nil:
-	case at.mark != nil:
-		f.turn = int(at.mark.partition)
-		f.spans[f.turn].next = at.mark.offset
-		if at.mark.began > 0 { // earlier releases leave it out
-			f.spans[f.turn].began = at.mark.began
+		return
+	case at.timePos != nil:
+		r.turn = int(at.timePos.partition)
+		r.parts[r.turn].next = at.timePos.offset
+		if at.timePos.limit > 0 { // earlier releases leave it out
+			r.parts[r.turn].changesFrom = at.timePos.limit
 		}
 	case at.keys:
-		f.spans[f.turn].began = at.began
-	default: // of records: what was written since
-		f.turn = 0
+		r.parts[r.turn].changesFrom = at.changesFrom
+	default: // a cursor of records: list the keys that were written since
+		r.turn = 0
 	}
-	if at != nil {
-		f.sweep, _ = keySweepOf(at.extra) // parseCursor has checked them
-	}
+	r.keys.sweep, _ = keySweepOf(at.extra) // parseCursor has checked them
 }
 
-// nextKeys is a round of the list. A partition that is done goes back to where it ended
-// when its turn came: a key that was listed, and is deleted by now, is among the changes
-// from there on. So the last cursor leads from the table to all of them.
-func (f *feed) nextKeys(ctx context.Context, maxBytes int, to emitter) (index, n int, err error) {
-	for f.turn < len(f.spans) {
-		sp := &f.spans[f.turn]
-		sp.floating = true // what retention has deleted is no key any more
-		if n, err = f.sweepKeys(ctx, sp, maxBytes, to); n > 0 || err != nil || f.moved {
-			return f.turn, n, err
+// nextKeys is one round of a listing.
+func (r *Reader) nextKeys(ctx context.Context, maxBytes int, to Sink) (index, n int, err error) {
+	for ; r.turn < len(r.parts); r.finishPartition() {
+		ps := &r.parts[r.turn]
+		ps.autoReset = true // a key that retention has deleted no longer exists
+		if n, err = r.sweepKeys(ctx, ps, maxBytes, to); n > 0 || err != nil || r.progressed {
+			return r.turn, n, err
 		}
-		f.endPartition()
 	}
 	return 0, 0, nil
 }
 
-// endPartition moves the list on to the next partition.
-func (f *feed) endPartition() {
-	sp := &f.spans[f.turn]
-	sp.next, f.sweep = sp.began, keySweep{}
-	f.turn++
+// finishPartition moves the listing to the next partition, and rewinds this one to changesFrom.
+// A read of records with the last cursor then sees every change, including deletions of listed keys.
+func (r *Reader) finishPartition() {
+	ps := &r.parts[r.turn]
+	ps.next, r.keys.sweep = ps.changesFrom, keySweep{}
+	r.turn++
 }
 
-// liveKeys finds the records of a look that are the latest of their keys.
-type liveKeys struct {
-	prefix []byte
-	plain  bool // each is wanted
-	most   int  // keys that one look is to judge
-	reader record.Reader
-	last   map[string]int64 // of each key with a value in the look, its last offset there
-	at     map[int64]bool   // offsets of those that nothing has overwritten
-}
-
-// find judges what a look has found, and ends the span behind that.
-func (k *liveKeys) find(ctx context.Context, f *feed, sp *span, batches []byte) error {
+// findLatest fills keys.latest for the fetched batches. If they have more than perFetch
+// keys, it ends the partition before the rest.
+func (r *Reader) findLatest(ctx context.Context, ps *partitionState, batches []byte) error {
+	k := r.keys
 	clear(k.last)
-	clear(k.at)
-	if _, err := f.bounded(ctx, func() (_ int, err error) {
-		sp.end, err = k.read(sp, batches)
-		return 0, problem.CorruptLog(err)
-	}); err != nil {
+	clear(k.latest)
+	err := r.eachRecord(ctx, ps, batches, nil, func(h *record.Header, rec *record.Record) bool {
+		switch {
+		case h.Control():
+		case len(k.last) >= k.perFetch:
+			ps.end = rec.Offset
+			return false
+		case rec.Key == nil || !bytes.HasPrefix(rec.Key, r.opts.Prefix):
+		case rec.Value == nil && h.Transactional(): // it may not be committed
+		case rec.Value == nil:
+			delete(k.last, string(rec.Key))
+		default:
+			k.last[string(rec.Key)] = rec.Offset
+		}
+		return true
+	})
+	if err != nil || len(k.last) == 0 {
 		return err
 	}
 	keys := make([][]byte, 0, len(k.last))
 	for key := range k.last {
 		keys = append(keys, []byte(key))
 	}
-	if len(keys) == 0 {
-		return nil
-	}
-	found, err := f.s.keyOffsets(ctx, sp.topic.Name, sp.partition, sp.next, keys)
+	found, err := r.keyOffsets(ctx, ps, keys)
 	for i := range found {
 		// The committed record may be before the key's last one, which can be open or aborted.
-		if at := found[i].Offset; found[i].Live && sp.next <= at && at <= k.last[string(keys[i])] {
-			k.at[at] = true
+		if at := found[i].Offset; found[i].Live && ps.next <= at && at <= k.last[string(keys[i])] {
+			k.latest[at] = true
 		}
 	}
 	return err
 }
 
-// read notes the last record of each key that is looked for, up to an offset.
-func (k *liveKeys) read(sp *span, batches []byte) (upTo int64, err error) {
-	var rec record.Record
-	for len(batches) > 0 {
-		batch, rest, err := record.Split(batches)
-		if err != nil {
-			return 0, err // the log returns whole batches
-		}
-		batches = rest
-		h, err := k.reader.Reset(batch, sp.limits.MaxDecompressed)
-		if err != nil {
-			return 0, err
-		}
-		for !h.Control() && k.reader.Next(&rec) {
-			switch {
-			case len(k.last) >= k.most:
-				return rec.Offset, nil
-			case rec.Key == nil || rec.Offset < sp.next || !bytes.HasPrefix(rec.Key, k.prefix):
-			case rec.Value == nil && h.Transactional(): // it may not be committed
-			case rec.Value == nil:
-				delete(k.last, string(rec.Key))
-			default:
-				k.last[string(rec.Key)] = rec.Offset
+// eachRecord visits the records of batches from ps.next on, control records included, until
+// visit returns false. afterBatch may be nil.
+func (r *Reader) eachRecord(
+	ctx context.Context, ps *partitionState, batches []byte, afterBatch func(*record.Header), visit func(*record.Header, *record.Record) bool,
+) error {
+	_, err := r.metered(ctx, func() (_ int, err error) {
+		var h record.Header
+		for ; len(batches) > 0; batches = batches[h.Size():] {
+			if h, err = r.decoder.Reset(batches, ps.limits.MaxDecompressed); err != nil {
+				return 0, unreadable(err)
+			}
+			for r.decoder.Next(&r.rec) {
+				if r.rec.Offset >= ps.next && !visit(&h, &r.rec) {
+					return 0, nil
+				}
+			}
+			if err := r.decoder.Err(); err != nil {
+				return 0, unreadable(err)
+			}
+			if afterBatch != nil {
+				afterBatch(&h)
 			}
 		}
-		if err := k.reader.Err(); err != nil {
-			return 0, err
-		}
-	}
-	return noEnd, nil
+		return 0, nil
+	})
+	return err
 }
 
-const (
-	// maxPassed bounds the looks for what comes after a full page.
-	maxPassed = 8
-	// keysAhead is how many keys are judged beyond those that a page has room for.
-	keysAhead = 250
-)
-
-// pass goes on to the next key, so that a page knows whether it is the last one: what
-// is overwritten or deleted may stand at the end of the log.
-func (f *feed) pass(ctx context.Context) error {
-	if f.sweep.byHash {
-		if f.sweep.exhausted() {
-			f.endPartition()
+// skipToNextKey moves past the overwritten and deleted records that follow a full page. They
+// may reach the end of the log, and the page must know whether it is the last one.
+func (r *Reader) skipToNextKey(ctx context.Context) error {
+	if r.keys.sweep.byHash {
+		if r.keys.sweep.exhausted() {
+			r.finishPartition()
 		}
 		return nil
 	}
-	sp, next := &f.spans[f.turn], int64(noEnd)
-	for at := range f.scan.live.at {
-		if at >= sp.next {
+	ps, next := &r.parts[r.turn], int64(NoLimit)
+	for at := range r.keys.latest {
+		if at >= ps.next {
 			next = min(next, at)
 		}
 	}
-	if f.scan.live.plain && next < noEnd {
-		sp.next = next
+	if r.opts.Query.Where == nil && next < NoLimit {
+		ps.next = next
 		return nil
 	}
-	var ahead unread
-	for range maxPassed {
-		if _, _, err := f.round(ctx, readChunk, &ahead); err != nil || ahead.found || !f.moved || f.sweep.byHash {
+	for range maxSkipRounds {
+		if _, n, err := r.Next(ctx, pushBack{r}); err != nil || n > 0 || !r.progressed || r.keys.sweep.byHash {
 			return err
 		}
 	}
 	return nil
 }
 
-// unread leaves the record that it is given to be read again.
-type unread struct{ found bool }
+// pushBack is a Sink that rewinds a listing to the first record that it receives.
+type pushBack struct{ r *Reader }
 
-func (u *unread) emit(sp *span, r *record.Record) bool {
-	sp.next, u.found = r.Offset, true
-	return false
+func (p pushBack) Emit(_ string, _ int32, rec *record.Record) (int, bool) {
+	p.r.parts[p.r.turn].next = rec.Offset
+	return 0, false
 }
 
-// keysFinder is a Broker that can look for many keys at once.
+// keysFinder is a Broker that can look up many keys in one call.
 type keysFinder interface {
 	KeyOffsets(ctx context.Context, topic string, p int32, from int64, keys [][]byte) ([]partition.KeyState, error)
 }
 
-// keyOffsets is where keys were last written that were found at or after an offset.
-func (s *Server) keyOffsets(ctx context.Context, topic string, p int32, from int64, keys [][]byte) (
-	[]partition.KeyState, error,
-) {
-	if b, ok := s.broker.(keysFinder); ok {
-		if found, err := b.KeyOffsets(ctx, topic, p, from, keys); !errors.Is(err, errors.ErrUnsupported) {
+var _ keysFinder = (*server.Broker)(nil)
+
+// keyOffsets looks up keys that were found at or after ps.next in the key index.
+func (r *Reader) keyOffsets(ctx context.Context, ps *partitionState, keys [][]byte) ([]partition.KeyState, error) {
+	if b, ok := r.engine.Broker.(keysFinder); ok {
+		if found, err := b.KeyOffsets(ctx, ps.topic.Name, ps.partition, ps.next, keys); !errors.Is(err, errors.ErrUnsupported) {
 			return found, err
 		}
 	}
 	found := make([]partition.KeyState, len(keys))
 	for i, key := range keys {
-		var err error
-		if found[i].Offset, found[i].Live, err = s.keyOffset(ctx, topic, p, key); err != nil {
+		if offset, live, err := r.engine.Broker.KeyOffset(ctx, ps.topic.Name, ps.partition, key); err == nil {
+			found[i].Offset, found[i].Live = offset, live
+		} else if !errors.Is(err, server.ErrUnknownKey) {
 			return nil, err
 		}
 	}
 	return found, nil
 }
-
-var _ keysFinder = (*server.Broker)(nil)

@@ -8,14 +8,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
 const (
-	// sweepSlack is how far the first pass follows writes. A list with few writes
+	// sweepSlack is how far the first pass follows writes. A listing with few writes
 	// therefore keeps the log's order, and cursors of version 1.
 	sweepSlack = 1000
 	// maxHashedKeys and maxHashedBytes limit the keys that one scan collects for the
@@ -27,15 +26,15 @@ const (
 	maxFetchedBytes = 4 << 20
 )
 
-// keySweep is the progress of a list of keys in one partition.
+// keySweep is the progress of a key listing in one partition.
 //
-// The latest record of every key that is not listed yet is at or after span.next. A pass
+// The latest record of every key that is not listed yet is at or after partitionState.next. A pass
 // reads up to a fixed offset and lists the records that are still the latest. Keys that
-// were overwritten meanwhile are then behind that offset, so another pass follows, as
+// were overwritten meanwhile are then after that offset, so another pass follows, as
 // long as each is clearly shorter than the one before.
 //
 // If not, writers are about as fast as the client, and following them would never end.
-// The last pass then takes the keys between span.next and the end of the log in the order
+// The last pass then takes the keys between partitionState.next and the end of the log in the order
 // of their hashes, which no write changes, and lists the latest record of each.
 type keySweep struct {
 	end    int64 // of the pass; 0: it is the first
@@ -85,56 +84,55 @@ func keySweepOf(numbers []uint64) (s keySweep, ok bool) {
 // exhausted reports whether the pass by hash has handled every key.
 func (s *keySweep) exhausted() bool { return s.last && len(s.queue) == 0 }
 
-// sweepKeys is one round in a partition. Without records and f.moved the partition is done.
-func (f *feed) sweepKeys(ctx context.Context, sp *span, maxBytes int, to emitter) (n int, err error) {
-	s := &f.sweep
+// sweepKeys is one round in a partition. Without records and r.progressed the partition is done.
+func (r *Reader) sweepKeys(ctx context.Context, ps *partitionState, maxBytes int, to Sink) (n int, err error) {
+	s := &r.keys.sweep
 	if s.byHash {
-		return f.listByHash(ctx, sp, to)
+		return r.listByHash(ctx, ps, to)
 	}
 	end, length := s.end, s.length
 	if end == 0 {
-		end = sp.began + sweepSlack
-		length = sp.began - sp.offsets.LogStart
+		end = ps.changesFrom + sweepSlack
+		length = ps.changesFrom - ps.offsets.LogStart
 	}
-	if sp.next < end || f.version1 {
-		return f.pull(ctx, sp, maxBytes, to)
+	if ps.next < end || r.version1 {
+		return r.readPartition(ctx, ps, maxBytes, to)
 	}
-	if err := f.refresh(ctx, sp); err != nil { // a key may have been overwritten since the last read
+	if err := r.refresh(ctx, ps); err != nil { // a key may have been overwritten since the last read
 		return 0, err
 	}
-	s.end = f.visible(&sp.offsets)
-	s.length = s.end - sp.next
-	s.byHash, f.moved = s.length > length/4*3, s.length > 0
+	s.end = r.visibleEnd(ps)
+	s.length = s.end - ps.next
+	s.byHash, r.progressed = s.length > length/4*3, s.length > 0
 	return 0, nil
 }
 
 // listByHash is one round of the pass by hash.
-func (f *feed) listByHash(ctx context.Context, sp *span, to emitter) (n int, err error) {
-	s := &f.sweep
-	if f.moved = !s.exhausted(); !f.moved {
+func (r *Reader) listByHash(ctx context.Context, ps *partitionState, to Sink) (n int, err error) {
+	s := &r.keys.sweep
+	if r.progressed = !s.exhausted(); !r.progressed {
 		return 0, nil
 	}
 	if len(s.queue) == 0 {
-		if err := f.collectKeys(ctx, sp); err != nil {
+		if err := r.collectKeys(ctx, ps); err != nil {
 			return 0, err
 		}
 	}
-	latest, err := f.fetchLatest(ctx, sp, s.queue[:min(len(s.queue), maxFetchedKeys, f.scan.live.most)])
+	latest, err := r.fetchLatest(ctx, ps, s.queue[:min(len(s.queue), maxFetchedKeys, r.keys.perFetch)])
 	if err != nil {
 		return 0, err
 	}
-	clear(f.scan.live.at)
-	return f.bounded(ctx, func() (n int, _ error) {
+	clear(r.keys.latest)
+	return r.metered(ctx, func() (n int, _ error) {
 		for _, rec := range latest {
 			s.after, s.queue = s.queue[0].hash, s.queue[1:]
 			if rec == nil {
 				continue
 			}
-			if f.scan.live.at[rec.Offset] = true; !f.scan.wants(sp, rec) {
+			if r.keys.latest[rec.Offset] = true; !r.matches(ps, rec) {
 				continue
 			}
-			sp.gave = true
-			if n++; !f.give(to, sp, rec) {
+			if n++; !r.deliver(to, ps, rec) {
 				break
 			}
 		}
@@ -143,25 +141,26 @@ func (f *feed) listByHash(ctx context.Context, sp *span, to emitter) (n int, err
 }
 
 // collectKeys fills the queue with the keys of the pass that follow sweep.after.
-func (f *feed) collectKeys(ctx context.Context, sp *span) error {
-	s := &f.sweep
+func (r *Reader) collectKeys(ctx context.Context, ps *partitionState) error {
+	s := &r.keys.sweep
 	lowest := lowestKeys{after: s.after, keys: map[partition.KeyHash][]byte{}}
-	probe := *sp
-	end, expected := s.end, sp.next
+	probe := *ps
+	end, expected := s.end, ps.next
 	reach := func(offset int64) {
-		if expected < min(offset, end) { // compaction has removed records, so their keys may be further on
-			end = max(end, f.visible(&probe.offsets))
+		if expected < min(offset, end) { // compaction has removed records, so their keys may be at higher offsets
+			end = max(end, r.visibleEnd(&probe))
 		}
 		expected = offset
 	}
 	for read := true; read && probe.next < end; reach(probe.next) {
 		var err error
-		if read, err = f.walk(ctx, &probe, readChunk, func(h *record.Header, rec *record.Record) {
+		if read, err = r.scanFetch(ctx, &probe, FetchBytes, func(h *record.Header, rec *record.Record) bool {
 			reach(rec.Offset)
 			expected++
-			if !h.Control() && rec.Key != nil && rec.Value != nil && rec.Offset < end && bytes.HasPrefix(rec.Key, f.scan.live.prefix) {
+			if !h.Control() && rec.Key != nil && rec.Value != nil && rec.Offset < end && bytes.HasPrefix(rec.Key, r.opts.Prefix) {
 				lowest.add(rec.Key)
 			}
+			return true
 		}); err != nil {
 			return err
 		}
@@ -171,67 +170,49 @@ func (f *feed) collectKeys(ctx context.Context, sp *span) error {
 	return nil
 }
 
-// walk visits the records of one read at sp.next, control records included, and moves the
-// span past them; read is false at the end of the log.
-func (f *feed) walk(ctx context.Context, sp *span, maxBytes int, visit func(*record.Header, *record.Record)) (read bool, err error) {
-	if f.s.drains() {
+// scanFetch visits the records of one fetch, control records included, and moves past them.
+// read is false at the end of the log.
+func (r *Reader) scanFetch(ctx context.Context, ps *partitionState, maxBytes int, visit func(*record.Header, *record.Record) bool) (
+	read bool, err error,
+) {
+	if r.engine.Draining() {
 		return false, server.ErrShuttingDown
 	}
 	if err := context.Cause(ctx); err != nil {
 		return false, err
 	}
-	sp.floating = true
-	batches, err := f.look(ctx, sp, maxBytes)
+	ps.autoReset = true
+	batches, err := r.fetch(ctx, ps, maxBytes)
 	if err != nil || len(batches) == 0 {
 		return false, err
 	}
-	_, err = f.bounded(ctx, func() (int, error) {
-		for len(batches) > 0 {
-			batch, rest, err := record.Split(batches)
-			if err != nil {
-				return 0, problem.CorruptLog(err)
-			}
-			h, err := f.reader.Reset(batch, sp.limits.MaxDecompressed)
-			if err != nil {
-				return 0, problem.CorruptLog(err)
-			}
-			for f.reader.Next(&f.rec) {
-				if f.rec.Offset >= sp.next {
-					visit(&h, &f.rec)
-				}
-			}
-			if err := f.reader.Err(); err != nil {
-				return 0, problem.CorruptLog(err)
-			}
-			f.scan.passed(&h, sp.next, h.NextOffset())
-			batches, sp.next = rest, max(sp.next, h.NextOffset())
-		}
-		return 0, nil
-	})
-	return true, err
+	return true, r.eachRecord(ctx, ps, batches, func(h *record.Header) {
+		r.search.countBytes(h, ps.next, h.NextOffset())
+		ps.next = max(ps.next, h.NextOffset())
+	}, visit)
 }
 
 // fetchLatest loads the latest records of the first keys, of at least one. The record of a
 // key is nil if it is deleted, or was listed by an earlier pass.
-func (f *feed) fetchLatest(ctx context.Context, sp *span, keys []hashedKey) ([]*record.Record, error) {
+func (r *Reader) fetchLatest(ctx context.Context, ps *partitionState, keys []hashedKey) ([]*record.Record, error) {
 	const tries = 5 // compaction can remove a record between the lookup and the read
 	for try := 0; try < tries; {
 		names := make([][]byte, len(keys))
 		for i := range keys {
 			names[i] = keys[i].key
 		}
-		states, err := f.s.keyOffsets(ctx, sp.topic.Name, sp.partition, sp.next, names)
+		states, err := r.keyOffsets(ctx, ps, names)
 		if err != nil {
 			return nil, err
 		}
 		wanted := map[int64]int{}
 		for i, state := range states {
-			if state.Live && state.Offset >= sp.next {
+			if state.Live && state.Offset >= ps.next {
 				wanted[state.Offset] = i
 			}
 		}
 		latest := make([]*record.Record, len(keys))
-		size, err := f.load(ctx, *sp, wanted, latest)
+		size, err := r.loadRecords(ctx, *ps, wanted, latest)
 		switch {
 		case err != nil:
 			return nil, err
@@ -249,22 +230,23 @@ func (f *feed) fetchLatest(ctx context.Context, sp *span, keys []hashedKey) ([]*
 	return nil, partition.ErrOffsetNotAvailable
 }
 
-// load copies the record at each wanted offset to its index in latest, and deletes it from
-// wanted. It stops when size, in bytes, exceeds maxFetchedBytes.
-func (f *feed) load(ctx context.Context, probe span, wanted map[int64]int, latest []*record.Record) (size int, err error) {
+// loadRecords copies the record at each wanted offset to its index in latest, and deletes it from
+// wanted. It returns their size in bytes, and stops when that exceeds maxFetchedBytes.
+func (r *Reader) loadRecords(ctx context.Context, probe partitionState, wanted map[int64]int, latest []*record.Record) (int, error) {
 	const (
 		readBytes   = 16 << 10 // the records may be far apart
 		headerBytes = 40       // of an empty header in memory
 	)
+	size := 0
 	for _, offset := range slices.Sorted(maps.Keys(wanted)) {
 		if offset < probe.next || size > maxFetchedBytes {
 			continue
 		}
 		probe.next = offset
-		if _, err := f.walk(ctx, &probe, readBytes, func(h *record.Header, rec *record.Record) {
+		if _, err := r.scanFetch(ctx, &probe, readBytes, func(h *record.Header, rec *record.Record) bool {
 			i, ok := wanted[rec.Offset]
 			if !ok || size > maxFetchedBytes {
-				return
+				return true
 			}
 			delete(wanted, rec.Offset)
 			partition.HideIdempotency(h, rec)
@@ -276,6 +258,7 @@ func (f *feed) load(ctx context.Context, probe span, wanted map[int64]int, lates
 				size += headerBytes + len(header.Key) + len(header.Value)
 			}
 			latest[i] = &kept
+			return true
 		}); err != nil {
 			return size, err
 		}

@@ -4,193 +4,153 @@ import (
 	"context"
 	"math"
 
-	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// order is the order in which a read gives the records of several partitions.
-type order uint8
-
 const (
-	orderTurns  order = iota // a piece of each in turns
-	orderTime                // the oldest first
-	orderNewest              // the newest first
-)
-
-// orderNames are the values of the query parameter order, by order.
-var orderNames = [...]string{"", "time", "newest"}
-
-func (o order) String() string { return orderNames[o] }
-
-func parseOrder(v string) (order, error) {
-	hint := "expected time (oldest first) or newest"
-	switch v {
-	case "time":
-		return orderTime, nil
-	case "newest":
-		return orderNewest, nil
-	case "asc", "oldest":
-		hint = "write order=time"
-	case "desc", "latest":
-		hint = "write order=newest"
-	}
-	return 0, problem.InvalidParameter("order", "%s, got %s", hint, problem.Quote(v))
-}
-
-const (
-	// mergeHeld is about what a merge keeps of its partitions' logs at a time.
-	// What has no room is read again when its turn comes.
-	mergeHeld = 32 << 20
-	// mergeSteps bounds one round, in records and looks.
+	// mergeBytes is roughly how much a merge buffers. Data that does not fit is fetched again when it is needed.
+	mergeBytes = 32 << 20
+	// mergeSteps limits the records and fetches of one round.
 	mergeSteps = 2000
-	noTime     = math.MinInt64
 )
 
-// merge reads the partitions of a feed in the order of time. A partition's own order
-// is never broken: a record that is dated before its predecessor comes after it, and
-// has its rank.
+// merge is a k-way merge of a Reader's partitions by timestamp. It keeps the order within each
+// partition, so it sorts by rank: the highest timestamp in the partition up to the record.
 type merge struct {
-	f       *feed
-	walkers []walker // by span
-	ranks   []int64  // of each one's next record, as far as it was found
-	found   []bool
-	queue   []int32 // a heap of spans that may have more, the next one first
-	held    int
+	r        *Reader
+	iters    []iterator // by index in r.parts
+	ranks    []int64    // of each iterator's next record; an unknown rank sorts first
+	found    []bool     // find has succeeded since the last advance
+	heap     []int32    // the partitions that may have more, the next one first
+	buffered int        // bytes
 }
 
-// walker goes through one partition, record by record.
-type walker interface {
-	// find gets the next record ready, or, of a search, a batch in which there is
-	// nothing; false: there is none.
+// iterator moves through one partition, record by record.
+type iterator interface {
+	// find prepares the next record, or the next batch if the search has ruled that out. It
+	// returns false at the end.
 	find(ctx context.Context) (bool, error)
-	rank() int64
-	// next is what was found; nil: the batch.
-	next() *record.Record
-	// pass moves the span behind it, which stays valid until the next find.
-	pass()
-	// size is how many bytes it holds. After drop, find reads them again.
-	size() int
+	// peek returns the record that was found, or nil for a batch. It is valid until the next find.
+	peek() *record.Record
+	// advance moves the partition past it.
+	advance()
+	// drop frees the buffered data, which find then fetches again.
 	drop()
+	state() *iteratorState
 }
 
-func newMerge(f *feed) *merge {
-	n := len(f.spans)
-	m := &merge{f: f, walkers: make([]walker, n), ranks: make([]int64, n), found: make([]bool, n), queue: make([]int32, n)}
-	chunk := min(max(mergeHeld/4/n, 16<<10), readChunk)
-	unranked := f.wide != nil && len(f.wide.tail.sums) > 0
-	for i := range f.spans {
-		m.queue[i], m.ranks[i] = int32(i), noTime // what is not known yet comes first
-		if f.order == orderNewest {
-			m.ranks[i] = math.MaxInt64
-			m.queue[i] = int32(n - 1 - i)
-			m.walkers[i] = &back{f: f, sp: &f.spans[i], chunk: chunk, step: firstStep}
+// iteratorState is what the iterators of both directions have in common.
+type iteratorState struct {
+	r          *Reader
+	ps         *partitionState
+	fetchBytes int
+	rank       int64 // of what was found
+	buffered   int   // bytes
+}
+
+func (s *iteratorState) state() *iteratorState { return s }
+
+func newMerge(r *Reader) *merge {
+	n := len(r.parts)
+	m := &merge{r: r, iters: make([]iterator, n), ranks: make([]int64, n), found: make([]bool, n), heap: make([]int32, n)}
+	for i := range r.parts {
+		s := iteratorState{r: r, ps: &r.parts[i], fetchBytes: min(max(mergeBytes/4/n, 16<<10), FetchBytes), rank: record.NoTimestamp}
+		if r.opts.Order == NewestFirst {
+			m.heap[i], m.ranks[i] = int32(n-1-i), math.MaxInt64
+			m.iters[i] = &reverseIterator{iteratorState: s, step: firstWindow}
 			continue
 		}
-		w := &ahead{f: f, sp: &f.spans[i], chunk: chunk, highest: record.NoTimestamp, unranked: unranked}
-		if f.mark != nil && f.mark.partition == f.spans[i].partition {
-			w.highest = f.mark.time
+		if r.timePos != nil && r.timePos.partition == s.ps.partition {
+			s.rank = r.timePos.time
 		}
-		m.walkers[i] = w
+		m.heap[i], m.ranks[i] = int32(i), math.MinInt64
+		m.iters[i] = &forwardIterator{iteratorState: s, unranked: r.wide != nil && len(r.wide.tail.sums) > 0}
 	}
 	return m
 }
 
-// restart queues all partitions of an exhausted merge by time again, for a read that waits.
+// restart puts all partitions of an exhausted forward merge back on the heap, for a read that waits.
 func (m *merge) restart() {
 	for i := range m.ranks {
-		m.queue, m.ranks[i] = append(m.queue, int32(i)), noTime
+		m.heap, m.ranks[i] = append(m.heap, int32(i)), math.MinInt64
 	}
 }
 
-// round gives records until the emitter has enough, or it has done its share of
-// work. n is how many; moved tells that there may be more.
-func (m *merge) round(ctx context.Context, to emitter) (n int, moved bool, err error) {
+// round delivers n records, until the sink ends the round or mergeSteps is reached.
+func (m *merge) round(ctx context.Context, to Sink) (n int, progressed bool, err error) {
 	for range mergeSteps {
-		if len(m.queue) == 0 {
+		if len(m.heap) == 0 {
 			return n, n > 0, nil
 		}
-		i := m.queue[0]
-		w := m.walkers[i]
+		i := m.heap[0]
 		if !m.found[i] {
-			if err := m.find(ctx, i, w); err != nil {
+			if err := m.find(ctx, i); err != nil {
 				return n, true, err
 			}
 			continue
 		}
-		sp, rec := &m.f.spans[i], w.next()
-		wanted := rec != nil && (m.f.scan == nil || m.f.scan.wants(sp, rec))
-		w.pass()
+		ps, rec := &m.r.parts[i], m.iters[i].peek()
+		wanted := rec != nil && (m.r.search == nil || m.r.matches(ps, rec))
+		m.iters[i].advance()
 		m.found[i] = false
-		if m.f.mark != nil {
-			m.f.mark.advance(m.f.order, m.ranks[i], sp)
+		if m.r.timePos != nil {
+			m.r.timePos.advance(m.r.opts.Order, m.ranks[i], ps)
 		}
 		if !wanted {
 			continue
 		}
-		sp.gave = true
-		n++
-		if !m.f.give(to, sp, rec) {
+		if n++; !m.r.deliver(to, ps, rec) {
 			break
 		}
 	}
 	return n, true, nil
 }
 
-// find has the first of the queue find its next record, and puts it where that
-// belongs.
-func (m *merge) find(ctx context.Context, i int32, w walker) error {
-	before := w.size()
-	ok, err := w.find(ctx)
-	m.held += w.size() - before
-	if err != nil {
-		return err
-	}
-	if !ok {
-		m.f.spans[i].dry = m.f.pages || m.f.order == orderNewest || m.f.mark != nil
-		m.held -= w.size()
-		w.drop()
-		last := len(m.queue) - 1
-		m.queue[0] = m.queue[last]
-		m.queue = m.queue[:last]
-		m.sink()
-		return nil
-	}
-	m.found[i], m.ranks[i], m.f.spans[i].dry = true, w.rank(), false
-	m.sink()
-	if m.held > mergeHeld && m.queue[0] != i {
-		m.held -= w.size()
-		w.drop()
+// find finds the next record of partition i, the top of the heap, and restores the heap.
+func (m *merge) find(ctx context.Context, i int32) (err error) {
+	it, s := m.iters[i], m.iters[i].state()
+	m.buffered -= s.buffered
+	m.found[i], err = it.find(ctx)
+	switch {
+	case err != nil:
 		m.found[i] = false
+	case m.found[i]:
+		m.ranks[i], s.ps.exhausted = s.rank, false
+		if m.siftDown(); m.buffered+s.buffered > mergeBytes && m.heap[0] != i {
+			it.drop()
+			m.found[i] = false
+		}
+	default:
+		s.ps.exhausted = m.r.paged || m.r.opts.Order == NewestFirst || m.r.timePos != nil
+		it.drop()
+		last := len(m.heap) - 1
+		m.heap[0], m.heap = m.heap[last], m.heap[:last]
+		m.siftDown()
 	}
-	return nil
+	m.buffered += s.buffered
+	return err
 }
 
-// before tells whether the record of span a comes before that of b. Those of the same
-// time go by partition, so that the order is the same each time.
-func (m *merge) before(a, b int32) bool {
-	if m.f.order == orderNewest {
+// less compares the next records of two partitions. Ties are broken by partition, so that the order is repeatable.
+func (m *merge) less(a, b int32) bool {
+	if m.r.opts.Order == NewestFirst {
 		a, b = b, a
 	}
 	return m.ranks[a] < m.ranks[b] || m.ranks[a] == m.ranks[b] && a < b
 }
 
-// sink puts the first of the heap where it belongs.
-func (m *merge) sink() {
-	q := m.queue
-	for at := 0; ; {
-		child := 2*at + 1
-		if child >= len(q) {
-			return
-		}
-		if child+1 < len(q) && m.before(q[child+1], q[child]) {
+// siftDown moves the top of the heap to its place. container/heap would cost an interface call per comparison.
+func (m *merge) siftDown() {
+	h := m.heap
+	for at, child := 0, 1; child < len(h); at, child = child, 2*child+1 {
+		if child+1 < len(h) && m.less(h[child+1], h[child]) {
 			child++
 		}
-		if !m.before(q[child], q[at]) {
+		if !m.less(h[child], h[at]) {
 			return
 		}
-		q[at], q[child] = q[child], q[at]
-		at = child
+		h[at], h[child] = h[child], h[at]
 	}
 }
 
@@ -198,145 +158,129 @@ func (m *merge) sink() {
 // batches must not affect the order.
 func hasData(h *record.Header) bool { return !h.Control() && h.Count > 0 }
 
-// ahead walks towards the end.
-type ahead struct {
-	f       *feed
-	sp      *span
-	chunk   int
-	highest int64 // time of all records up to the next one, as far as was seen
-	// unranked: highest does not cover the records before the span yet. A mark without
-	// offsets needs the same ranks on every page, wherever that begins.
+// forwardIterator moves toward the end of a partition.
+type forwardIterator struct {
+	iteratorState
+	// unranked means that rank does not cover the records before the position yet. A
+	// timePosition without offsets needs the same ranks on every page, wherever that begins.
 	unranked bool
-	at       *aheadAt
+	at       *forwardBuffer
 }
 
-// aheadAt is what a walker holds of its log.
-type aheadAt struct {
-	rest   []byte // the batches to come
+// forwardBuffer is the data that a forwardIterator buffers.
+type forwardBuffer struct {
+	rest   []byte // the batches after the current one
+	open   bool   // there is a current batch, which the fields below describe
+	skip   bool   // the search has ruled it out
 	h      record.Header
-	reader record.Reader // of the batch at work
-	open   bool          // there is one
-	skip   bool          // nothing of it is looked for
+	reader record.Reader
 	rec    record.Record
-	bytes  int
 }
 
-func (w *ahead) rank() int64 { return w.highest }
-func (w *ahead) drop()       { w.at = nil }
+func (it *forwardIterator) drop() { it.at, it.buffered = nil, 0 }
 
-func (w *ahead) size() int {
-	if w.at == nil {
-		return 0
-	}
-	return w.at.bytes
-}
-
-func (w *ahead) next() *record.Record {
-	if w.at.skip {
+func (it *forwardIterator) peek() *record.Record {
+	if it.at.skip {
 		return nil
 	}
-	return &w.at.rec
+	return &it.at.rec
 }
 
-func (w *ahead) find(ctx context.Context) (bool, error) {
-	found, err := w.advance(ctx)
-	if found && err == nil && w.unranked {
-		w.highest, err = w.f.highestBefore(ctx, w.sp, w.sp.next, w.highest)
-		w.unranked = false
+func (it *forwardIterator) find(ctx context.Context) (bool, error) {
+	found, err := it.seek(ctx)
+	if found && err == nil && it.unranked {
+		it.rank, err = it.r.highestBefore(ctx, it.ps, it.ps.next, it.rank)
+		it.unranked = false
 	}
 	return found, err
 }
 
-func (w *ahead) advance(ctx context.Context) (bool, error) {
-	if w.at == nil {
-		w.at = new(aheadAt)
+func (it *forwardIterator) seek(ctx context.Context) (bool, error) {
+	if it.at == nil {
+		it.at = new(forwardBuffer)
 	}
-	at, sp := w.at, w.sp
-	for !sp.done() {
+	at, ps := it.at, it.ps
+	for !ps.done() {
 		if at.open {
-			if found, err := w.record(); found || err != nil || sp.done() {
-				return found, problem.CorruptLog(err)
+			if found, err := it.nextRecord(); found || err != nil || ps.done() {
+				return found, unreadable(err)
 			}
-			w.leave()
+			it.leave()
 			continue
 		}
 		if len(at.rest) == 0 {
-			batches, err := w.f.look(ctx, sp, w.chunk)
+			batches, err := it.r.fetch(ctx, ps, it.fetchBytes)
 			if err != nil || len(batches) == 0 {
 				return false, err
 			}
-			at.rest, at.bytes = batches, len(batches)
+			at.rest, it.buffered = batches, len(batches)
 		}
-		if skip, err := w.enter(); skip || err != nil {
-			return skip, problem.CorruptLog(err)
+		if skip, err := it.enter(); skip || err != nil {
+			return skip, unreadable(err)
 		}
 	}
 	return false, nil
 }
 
-// enter begins the next batch; skip: there is nothing in it that is looked for.
-func (w *ahead) enter() (skip bool, err error) {
-	at := w.at
-	batch, rest, err := record.Split(at.rest)
-	if err != nil {
-		return false, err // the log returns whole batches
-	}
-	at.rest = rest
-	if at.h, err = record.ParseHeader(batch); err != nil || at.h.NextOffset() <= w.sp.next {
+// enter opens the next batch. skip is true if the search has ruled it out.
+func (it *forwardIterator) enter() (skip bool, err error) {
+	at := it.at
+	var batch []byte
+	if batch, at.h, err = cutBatch(&at.rest); err != nil || at.h.NextOffset() <= it.ps.next {
 		return false, err
 	}
 	at.open = true
 	if !hasData(&at.h) {
-		w.leave()
+		it.leave()
 		return false, nil
 	}
 	// Only a whole batch is skipped: its highest timestamp may be outside of a part.
-	if w.f.scan != nil && at.h.BaseOffset >= w.sp.next && w.sp.filter.Skip(w.sp.partition, batch, &at.h) {
-		at.skip, w.highest = true, max(w.highest, at.h.MaxTimestamp)
+	if it.r.search != nil && at.h.BaseOffset >= it.ps.next && it.ps.filter.Skip(it.ps.partition, batch, &at.h) {
+		at.skip, it.rank = true, max(it.rank, at.h.MaxTimestamp)
 		return true, nil
 	}
-	_, err = at.reader.Reset(batch, w.sp.limits.MaxDecompressed)
+	_, err = at.reader.Reset(batch, it.ps.limits.MaxDecompressed)
 	return false, err
 }
 
-// record finds the next one of the batch at work.
-func (w *ahead) record() (bool, error) {
-	at, sp := w.at, w.sp
+// nextRecord decodes the next record of the current batch.
+func (it *forwardIterator) nextRecord() (bool, error) {
+	at, ps := it.at, it.ps
 	if at.skip {
 		return true, nil
 	}
 	for at.reader.Next(&at.rec) {
 		switch {
-		case at.rec.Offset < sp.next:
+		case at.rec.Offset < ps.next:
 			continue
-		case at.rec.Offset >= sp.end:
-			sp.next = sp.end
+		case at.rec.Offset >= ps.end:
+			ps.next = ps.end
 			return false, nil
 		}
 		partition.HideIdempotency(&at.h, &at.rec)
-		w.highest = max(w.highest, at.rec.Timestamp)
+		it.rank = max(it.rank, at.rec.Timestamp)
 		return true, nil
 	}
 	return false, at.reader.Err()
 }
 
-// leave ends the batch at work.
-func (w *ahead) leave() {
-	at, sp := w.at, w.sp
-	from := sp.next
+// leave moves past the current batch.
+func (it *forwardIterator) leave() {
+	at, ps := it.at, it.ps
+	from := ps.next
 	at.open, at.skip = false, false
-	sp.next = min(max(sp.next, at.h.NextOffset()), sp.end)
-	w.f.scan.passed(&at.h, from, sp.next)
+	ps.next = min(max(ps.next, at.h.NextOffset()), ps.end)
+	it.r.search.countBytes(&at.h, from, ps.next)
 }
 
-func (w *ahead) pass() {
-	at, sp := w.at, w.sp
+func (it *forwardIterator) advance() {
+	at, ps := it.at, it.ps
 	if at.skip {
-		w.f.scan.unseen(&at.h, sp.next, sp.end)
-		w.leave()
+		it.r.search.countSkipped(&at.h, ps.next, ps.end)
+		it.leave()
 		return
 	}
-	from := sp.next
-	sp.next = at.rec.Offset + 1
-	w.f.scan.passed(&at.h, from, sp.next)
+	from := ps.next
+	ps.next = at.rec.Offset + 1
+	it.r.search.countBytes(&at.h, from, ps.next)
 }

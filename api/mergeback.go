@@ -6,135 +6,116 @@ import (
 	"io"
 	"slices"
 
-	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
 const (
-	// firstStep is how many offsets the first look back takes, maxStep the most.
-	firstStep = 64
-	maxStep   = 1 << 20
+	// firstWindow and maxWindow are the first and the largest size of a reverseWindow, in offsets.
+	firstWindow = 64
+	maxWindow   = 1 << 20
 )
 
-// back walks towards the start. The log can be read in one direction only, so it takes
-// a piece that ends where it is, and goes through that from its end.
-type back struct {
-	f       *feed
-	sp      *span
-	chunk   int
-	step    int64 // offsets of the next piece
-	highest int64 // time of all records up to the next one, as far as was seen
-	at      *backAt
+// reverseIterator moves toward the start of a partition. A log can only be read forward,
+// so it fetches a window that ends at its position, and iterates over that backward.
+type reverseIterator struct {
+	iteratorState
+	step int64 // size of the next window, in offsets
+	at   *reverseWindow
 }
 
-// backAt is what a walker holds of its log.
-type backAt struct {
-	begin   int64         // of the piece
-	batches []storedBatch // before the one at work, in the log's order
-	reader  record.Reader // of the one at work
+// reverseWindow is the data that a reverseIterator buffers.
+type reverseWindow struct {
+	begin   int64
+	batches []storedBatch // those before the current one, in log order
+	reader  record.Reader // of the current batch, like the fields below
 	h       record.Header
-	skip    bool // nothing of it is looked for
+	skip    bool // the search has ruled it out
 	records []record.Record
 	ranks   []int64 // by record
-	bytes   int
 }
 
-// storedBatch is a batch, and the highest time before it.
 type storedBatch struct {
 	batch  []byte
 	h      record.Header
-	before int64
+	before int64 // the highest timestamp before the batch
 }
 
-func (w *back) rank() int64 { return w.highest }
-func (w *back) drop()       { w.at = nil }
+func (it *reverseIterator) drop() { it.at, it.buffered = nil, 0 }
 
-func (w *back) size() int {
-	if w.at == nil {
-		return 0
-	}
-	return w.at.bytes
-}
-
-func (w *back) next() *record.Record {
-	if w.at.skip {
+func (it *reverseIterator) peek() *record.Record {
+	if it.at.skip {
 		return nil
 	}
-	return &w.at.records[len(w.at.records)-1]
+	return &it.at.records[len(it.at.records)-1]
 }
 
-func (w *back) find(ctx context.Context) (bool, error) {
-	for sp := w.sp; !sp.done(); {
-		switch at := w.at; {
+func (it *reverseIterator) find(ctx context.Context) (bool, error) {
+	for ps := it.ps; !ps.done(); {
+		switch at := it.at; {
 		case at == nil:
-			if err := w.load(ctx); err != nil {
+			if err := it.load(ctx); err != nil {
 				return false, err
 			}
 		case at.skip:
 			return true, nil
 		case len(at.records) > 0:
-			w.highest = at.ranks[len(at.records)-1]
+			it.rank = at.ranks[len(at.records)-1]
 			return true, nil
 		case len(at.batches) > 0:
 			last := len(at.batches) - 1
 			b := at.batches[last]
 			at.batches = at.batches[:last]
-			if err := w.open(&b); err != nil {
-				return false, problem.CorruptLog(err)
+			if err := it.open(&b); err != nil {
+				return false, unreadable(err)
 			}
 		default:
-			sp.next = min(sp.next, at.begin)
-			w.at = nil
+			ps.next = min(ps.next, at.begin)
+			it.drop()
 		}
 	}
 	return false, nil
 }
 
-// load reads the piece before the span's place. When it does not fit one look, it
-// begins later.
-func (w *back) load(ctx context.Context) error {
-	sp := w.sp
-	for start := max(sp.floor, sp.next-w.step); ; {
-		probe := span{source: sp.source, partition: sp.partition, next: start, end: sp.next, floating: true}
-		probe.atLeast, probe.caughtUp = sp.atLeast, sp.caughtUp
-		chunk, err := w.f.look(ctx, &probe, w.chunk)
+// load fetches the window before the position. If that takes more than one fetch, the window starts later.
+func (it *reverseIterator) load(ctx context.Context) error {
+	ps := it.ps
+	for start := max(ps.floor, ps.next-it.step); ; {
+		probe := partitionState{topicState: ps.topicState, partition: ps.partition, next: start, end: ps.next, autoReset: true}
+		probe.minWatermark, probe.trustedEpoch = ps.minWatermark, ps.trustedEpoch
+		chunk, err := it.r.fetch(ctx, &probe, it.fetchBytes)
 		if err != nil {
 			return err
 		}
-		sp.offsets, sp.caughtUp, sp.floor = probe.offsets, probe.caughtUp, max(sp.floor, probe.offsets.LogStart)
-		at := &backAt{begin: probe.next, bytes: len(chunk)}
-		end, err := at.split(chunk, sp.next)
+		ps.offsets, ps.trustedEpoch, ps.floor = probe.offsets, probe.trustedEpoch, max(ps.floor, probe.offsets.LogStart)
+		at := &reverseWindow{begin: probe.next}
+		end, err := at.split(chunk, ps.next)
 		if err != nil {
-			return problem.CorruptLog(err)
+			return unreadable(err)
 		}
-		if len(at.batches) > 0 && end < sp.next {
+		if len(at.batches) > 0 && end < ps.next {
 			start = end
 			continue
 		}
 		if len(at.batches) > 0 {
 			at.begin = min(at.begin, at.batches[0].h.BaseOffset)
 		}
-		if w.step = max(sp.next-at.begin, 1); len(chunk) < w.chunk/2 {
-			w.step = min(2*w.step, maxStep)
+		if it.step = max(ps.next-at.begin, 1); len(chunk) < it.fetchBytes/2 {
+			it.step = min(2*it.step, maxWindow)
 		}
-		w.at = at
-		return w.date(ctx)
+		it.at, it.buffered = at, len(chunk)
+		return it.rankBatches(ctx)
 	}
 }
 
-// split takes the batches that begin before an offset, and tells where the last ends;
-// there, when others follow.
-func (at *backAt) split(chunk []byte, before int64) (end int64, err error) {
+// split keeps the batches that begin before an offset. It returns the end of the last one,
+// or that offset if more batches follow.
+func (at *reverseWindow) split(chunk []byte, before int64) (end int64, err error) {
 	for {
-		batch, rest, err := record.Split(chunk)
+		batch, h, err := cutBatch(&chunk)
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			return end, nil
 		}
-		if err != nil {
-			return end, err
-		}
-		h, err := record.ParseHeader(batch)
 		if err != nil {
 			return end, err
 		}
@@ -142,47 +123,47 @@ func (at *backAt) split(chunk []byte, before int64) (end int64, err error) {
 			return before, nil
 		}
 		at.batches = append(at.batches, storedBatch{batch: batch, h: h})
-		end, chunk = h.NextOffset(), rest
+		end = h.NextOffset()
 	}
 }
 
-// date finds the highest time before each batch. What was before the piece matters
-// only when places follow from times: then ranks have to be the same in each read.
-func (w *back) date(ctx context.Context) error {
-	highest, dated := int64(record.NoTimestamp), false
-	for i := range w.at.batches {
-		b := &w.at.batches[i]
+// rankBatches finds the highest timestamp before each batch. Records before the window count
+// only with a timePosition, which needs the same ranks on every page.
+func (it *reverseIterator) rankBatches(ctx context.Context) error {
+	highest, known := int64(record.NoTimestamp), false
+	for i := range it.at.batches {
+		b := &it.at.batches[i]
 		if b.before = highest; !hasData(&b.h) {
 			continue
 		}
-		if dated || w.f.mark == nil && b.h.BaseOffset >= w.sp.offsets.LogStart {
-			highest, dated = max(highest, b.h.MaxTimestamp), true
+		if known || it.r.timePos == nil && b.h.BaseOffset >= it.ps.offsets.LogStart {
+			highest, known = max(highest, b.h.MaxTimestamp), true
 			continue
 		}
-		first, newest, ok, err := w.times(b.batch)
+		first, newest, ok, err := it.times(b.batch)
 		if err != nil {
-			return problem.CorruptLog(err)
+			return unreadable(err)
 		}
-		if ok && w.f.mark != nil {
-			if b.before, err = w.f.highestBefore(ctx, w.sp, b.h.BaseOffset, first); err != nil {
+		if ok && it.r.timePos != nil {
+			if b.before, err = it.r.highestBefore(ctx, it.ps, b.h.BaseOffset, first); err != nil {
 				return err
 			}
 		}
-		highest, dated = max(b.before, newest), ok
+		highest, known = max(b.before, newest), ok
 	}
 	return nil
 }
 
 // times returns the first and the highest timestamp of a batch's records that are not
 // trimmed; ok is false if all are.
-func (w *back) times(batch []byte) (first, highest int64, ok bool, err error) {
-	reader := &w.at.reader
-	if _, err := reader.Reset(batch, w.sp.limits.MaxDecompressed); err != nil {
+func (it *reverseIterator) times(batch []byte) (first, highest int64, ok bool, err error) {
+	reader := &it.at.reader
+	if _, err := reader.Reset(batch, it.ps.limits.MaxDecompressed); err != nil {
 		return 0, 0, false, err
 	}
 	highest = record.NoTimestamp
 	for rec := (record.Record{}); reader.Next(&rec); {
-		if rec.Offset < w.sp.offsets.LogStart {
+		if rec.Offset < it.ps.offsets.LogStart {
 			continue
 		}
 		if highest = max(highest, rec.Timestamp); !ok {
@@ -192,30 +173,30 @@ func (w *back) times(batch []byte) (first, highest int64, ok bool, err error) {
 	return first, highest, ok, reader.Err()
 }
 
-// open decodes a batch.
-func (w *back) open(b *storedBatch) error {
-	at, sp := w.at, w.sp
+// open makes b the current batch.
+func (it *reverseIterator) open(b *storedBatch) error {
+	at, ps := it.at, it.ps
 	at.h = b.h
 	if !hasData(&b.h) {
-		w.leave()
+		it.leave()
 		return nil
 	}
 	// Only a whole batch is skipped: its highest timestamp may be outside of a part.
-	whole := b.h.BaseOffset >= sp.offsets.LogStart && b.h.NextOffset() <= sp.next
-	if w.f.scan != nil && whole && sp.filter.Skip(sp.partition, b.batch, &b.h) {
-		at.skip, w.highest = true, max(b.before, b.h.MaxTimestamp)
+	whole := b.h.BaseOffset >= ps.offsets.LogStart && b.h.NextOffset() <= ps.next
+	if it.r.search != nil && whole && ps.filter.Skip(ps.partition, b.batch, &b.h) {
+		at.skip, it.rank = true, max(b.before, b.h.MaxTimestamp)
 		return nil
 	}
-	if _, err := at.reader.Reset(b.batch, w.sp.limits.MaxDecompressed); err != nil {
+	if _, err := at.reader.Reset(b.batch, it.ps.limits.MaxDecompressed); err != nil {
 		return err
 	}
 	highest := b.before
 	at.records, at.ranks = at.records[:0], at.ranks[:0]
-	for rec := (record.Record{}); at.reader.Next(&rec) && rec.Offset < sp.next; {
-		if rec.Offset >= sp.offsets.LogStart {
+	for rec := (record.Record{}); at.reader.Next(&rec) && rec.Offset < ps.next; {
+		if rec.Offset >= ps.offsets.LogStart {
 			highest = max(highest, rec.Timestamp)
 		}
-		if rec.Offset < sp.floor {
+		if rec.Offset < ps.floor {
 			continue
 		}
 		partition.HideIdempotency(&b.h, &rec)
@@ -227,32 +208,32 @@ func (w *back) open(b *storedBatch) error {
 		return err
 	}
 	if len(at.records) == 0 {
-		w.leave()
+		it.leave()
 	}
 	return nil
 }
 
-// leave ends the batch at work.
-func (w *back) leave() {
-	from := w.sp.next
-	w.at.skip = false
-	w.sp.next = max(min(from, w.at.h.BaseOffset), w.sp.floor)
-	w.f.scan.passed(&w.at.h, w.sp.next, from)
+// leave moves past the current batch.
+func (it *reverseIterator) leave() {
+	from := it.ps.next
+	it.at.skip = false
+	it.ps.next = max(min(from, it.at.h.BaseOffset), it.ps.floor)
+	it.r.search.countBytes(&it.at.h, it.ps.next, from)
 }
 
-func (w *back) pass() {
-	at, sp := w.at, w.sp
+func (it *reverseIterator) advance() {
+	at, ps := it.at, it.ps
 	if at.skip {
-		w.f.scan.unseen(&at.h, sp.floor, sp.next)
-		w.leave()
+		it.r.search.countSkipped(&at.h, ps.floor, ps.next)
+		it.leave()
 		return
 	}
 	last := len(at.records) - 1
-	from := sp.next
-	sp.next = at.records[last].Offset
+	from := ps.next
+	ps.next = at.records[last].Offset
 	at.records = at.records[:last]
-	if last == 0 { // before its first record a batch has nothing
-		sp.next = max(min(sp.next, at.h.BaseOffset), sp.floor)
+	if last == 0 { // the offsets before a batch's first record are empty
+		ps.next = max(min(ps.next, at.h.BaseOffset), ps.floor)
 	}
-	w.f.scan.passed(&at.h, sp.next, from)
+	it.r.search.countBytes(&at.h, ps.next, from)
 }

@@ -97,7 +97,7 @@ func (s *Server) getOffsets(w http.ResponseWriter, r *http.Request) error {
 		LeaderEpoch: o.LeaderEpoch,
 	}
 	if p.n >= 0 {
-		offset, at, ok, err := s.recordForTime(r.Context(), p.topic, p.partition, committedSince(p.n))
+		offset, at, ok, err := s.reads.CommittedSince(r.Context(), p.topic, p.partition, p.n)
 		if err != nil {
 			return err
 		}

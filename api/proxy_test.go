@@ -55,13 +55,10 @@ func TestHTTP10HeadersFitOnePage(t *testing.T) {
 		}
 	}
 
-	r, f, head := get("/"), &feed{}, http.Header{"Log-Cursor": {strings.Repeat("c", 2800)}}
+	r, head := get("/"), http.Header{"Log-Cursor": {strings.Repeat("c", 2800)}}
 	r.ProtoMajor, r.ProtoMinor = 1, 0
-	for p := range int32(count) {
-		f.missed = append(f.missed, miss{&span{partition: p}, 0, 5})
-	}
-	f.headMissed(head, false)
-	fitMissed(r, head)
+	new(renderer).addMissedHeaders(head, make([]Gap, count), false)
+	fitMissedHeaders(r, head)
 	if omitted, _ := strconv.Atoi(head.Get(logMissedOmitted)); response.HeaderRoom(r, head) < 0 || len(head[logMissed])+omitted != count {
 		t.Errorf("%v", head)
 	}

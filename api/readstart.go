@@ -2,235 +2,205 @@ package api
 
 import (
 	"context"
+	"math"
 
-	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// partitionFeed makes the feed of a read of one partition.
-func (s *Server) partitionFeed(ctx context.Context, p *readParams, t server.Topic, number int32) (*feed, error) {
-	if number >= t.Partitions {
-		return nil, problem.UnknownPartition(t.Name, number, t.Partitions)
+// Open finds the start and end of a read in each partition. Several topics must be sorted
+// by name, and Options.Partition must exist.
+func (e *Engine) Open(ctx context.Context, opts Options, topics ...server.Topic) (*Reader, error) {
+	r := e.newReader(opts)
+	if opts.Keys { // a listing reads past open transactions; the key index selects the committed records
+		r.opts.Isolation = partition.ReadUncommitted
+		r.keys = &keyListing{perFetch: math.MaxInt, last: map[string]int64{}, latest: map[int64]bool{}}
 	}
-	f := s.newFeed(p, t)
-	sp := span{source: f.sources[0], partition: number, end: noEnd}
-	if p.end >= 0 {
-		sp.end = p.end
-	}
-	f.spans = append(f.spans, sp)
-	return f, f.begin(ctx, p)
-}
-
-// topicFeed makes the feed of a read of all partitions.
-func (s *Server) topicFeed(ctx context.Context, p *readParams, t server.Topic) (*feed, error) {
-	f := s.newFeed(p, t)
-	f.whole = true
-	if t.Partitions > maxMerged {
-		if p.live() {
-			return nil, f.tooMany()
-		}
-		if f.mark = new(mark); !f.keys {
-			f.order = max(f.order, orderTime)
+	for _, t := range topics {
+		if ts := r.addTopic(t); opts.Scope != OnePartition {
+			r.addPartitions(ts, 0, t.Partitions)
 		}
 	}
-	f.addSpans(f.sources[0], 0, t.Partitions)
-	return f, f.begin(ctx, p)
+	switch {
+	case opts.Scope == OnePartition:
+		r.parts = []partitionState{{topicState: r.topics[0], partition: opts.Partition, end: NoLimit}}
+		if opts.End != Unset {
+			r.parts[0].end = opts.End
+		}
+	case len(r.parts) <= MaxPartitions:
+	case opts.Live || opts.Scope == SeveralTopics:
+		return nil, r.tooManyPartitions()
+	default:
+		if r.timePos = new(timePosition); !opts.Keys {
+			r.opts.Order = max(opts.Order, OldestFirst)
+		}
+	}
+	return r, r.seek(ctx)
 }
 
-// topicsFeed makes the feed of a read of several topics, which are in the order of
-// their names.
-func (s *Server) topicsFeed(ctx context.Context, p *readParams, topics []server.Topic) (*feed, error) {
-	f := s.newFeed(p, topics...)
-	f.whole, f.several = true, true
-	for _, src := range f.sources {
-		f.addSpans(src, 0, src.topic.Partitions)
-	}
-	if len(f.spans) > maxMerged {
-		return nil, f.tooMany()
-	}
-	return f, f.begin(ctx, p)
+func (e *Engine) newReader(opts Options) *Reader {
+	return &Reader{engine: e, opts: opts, recordsLeft: opts.MaxRecords, bytesLeft: opts.MaxBytes, share: NoLimit}
 }
 
-// begin puts each span where the read begins, or goes on, and where it ends.
-func (f *feed) begin(ctx context.Context, p *readParams) error {
+func (r *Reader) addTopic(t server.Topic) *topicState {
+	ts := &topicState{topic: t, limits: r.engine.Broker.TopicLimits(t)}
+	r.topics = append(r.topics, ts)
+	return ts
+}
+
+func (r *Reader) addPartitions(ts *topicState, from, to int32) {
+	for p := from; p < to; p++ {
+		r.parts = append(r.parts, partitionState{topicState: ts, partition: p, end: NoLimit, autoReset: true})
+	}
+}
+
+func (r *Reader) tooManyPartitions() error {
+	if r.opts.Scope == SeveralTopics {
+		return &engineError{Err: ErrTooManyPartitions}
+	}
+	return &engineError{Err: ErrTooManyPartitions, Topic: r.topics[0].topic.Name, Partitions: r.topics[0].topic.Partitions}
+}
+
+// seek positions every partition by the options and the cursor.
+func (r *Reader) seek(ctx context.Context) (err error) {
 	var at *cursor
-	if p.cursor != "" {
-		c, err := parseCursor(p.resume, p.cursor)
-		if err == nil {
-			err = c.fits(p.resume, f)
-		}
-		if err == nil {
-			err = c.ordered(p.resume, f)
-		}
-		if err != nil {
+	if r.opts.Cursor != "" {
+		if at, err = parseCursor(r.opts.Cursor); err != nil {
 			return err
 		}
-		if at = &c; f.whole {
-			f.turn = c.first
-		}
-		if p.resume == lastEventID {
-			f.resumed = at
-		}
-	}
-	newest := f.order == orderNewest
-	if (f.keys || f.mark != nil || newest) && (at == nil || at.extra == nil) {
-		f.version1 = f.s.mixedCluster()
-	}
-	for i := range f.spans {
-		sp := &f.spans[i]
-		if err := f.confirmSpan(ctx, p, sp); err != nil {
+		if err := at.check(r); err != nil {
 			return err
 		}
-		if at == nil || newest { // whose start is where it ends
-			if err := f.startAt(ctx, p, sp); err != nil {
+		if r.opts.Scope != OnePartition {
+			r.turn = at.first
+		}
+		if r.opts.Reconnect && at.recordsLeft != NoLimit {
+			r.opts.MaxRecords, r.recordsLeft = at.recordsLeft, at.recordsLeft
+		}
+	}
+	newest := r.opts.Order == NewestFirst
+	if (r.opts.Keys || r.timePos != nil || newest) && (at == nil || at.extra == nil) {
+		b, ok := r.engine.Broker.(cursorVersions)
+		r.version1 = ok && !b.ExtendedCursors()
+	}
+	for i := range r.parts {
+		ps := &r.parts[i]
+		if ps.minWatermark, err = r.engine.Confirm(ctx, r.opts.Linearizable, ps.topic.Name, ps.partition); err != nil {
+			return err
+		}
+		if at == nil || newest { // NewestFirst stops at the start, so it needs that on every page
+			if err := r.seekStart(ctx, ps); err != nil {
 				return err
 			}
 			continue
 		}
-		next, known := at.next(sp)
-		if at.keys && !f.keys && i == at.first { // what was listed, and deleted since, is a change too
-			next = min(next, at.began)
+		next, index := at.offsetOf(ps)
+		if at.keys && !r.opts.Keys && i == at.first { // a key that was listed and then deleted is a change too
+			next = min(next, at.changesFrom)
 		}
-		sp.next, sp.floating = next, !known
+		ps.next, ps.autoReset = next, index < 0
 	}
-	if at != nil || newest { // the page tells all offsets, also those it does not come to
-		if _, err := f.readable(ctx); err != nil {
+	if at != nil || newest { // a page also reports the offsets of partitions that it does not reach
+		if _, err := r.Refresh(ctx); err != nil {
 			return err
 		}
 	}
-	if f.keys {
-		f.beginKeys(at)
+	if r.opts.Keys {
+		r.seekKeys(at)
 		return nil
 	}
-	until := p.until
-	if f.mark != nil {
-		var err error
-		if until, err = f.beginMark(ctx, p, at); err != nil {
-			return err
-		}
-	} else {
-		f.keepFloors(p, at)
-	}
-	if err := f.endBefore(ctx, until); err != nil {
+	until := r.opts.Until
+	if r.timePos == nil {
+		r.restoreFloors(at)
+	} else if until, err = r.seekTimePosition(ctx, at); err != nil {
 		return err
 	}
-	if err := f.goOn(ctx, at); err != nil {
+	if err := r.endAtTime(ctx, until); err != nil {
 		return err
 	}
-	if f.order != orderTurns && (f.whole || newest) {
-		f.merge = newMerge(f)
+	if err := r.seekOrdered(ctx, at); err != nil {
+		return err
+	}
+	if r.opts.Order != RoundRobin && (r.opts.Scope != OnePartition || newest) {
+		r.merge = newMerge(r)
 	}
 	return nil
 }
 
-// goOn puts spans where a mark says, and turns those round that are read towards
-// their start.
-func (f *feed) goOn(ctx context.Context, at *cursor) error {
-	newest := f.order == orderNewest
-	if f.mark == nil && !newest || at != nil && at.extra != nil && f.wide != nil && f.wide.exact {
+// seekStart moves a partition to the start that the options name.
+func (r *Reader) seekStart(ctx context.Context, ps *partitionState) (err error) {
+	if r.opts.Offset >= 0 {
+		ps.next = r.opts.Offset
 		return nil
 	}
-	for i := range f.spans {
-		sp := &f.spans[i]
-		next := f.visible(&sp.offsets)
+	if err := r.refresh(ctx, ps); err != nil {
+		return err
+	}
+	ps.autoReset = true
+	switch {
+	case r.opts.Time >= 0:
+		ps.next, err = r.offsetAtTime(ctx, ps, r.opts.Time)
+	case r.opts.Tail >= 0:
+		ps.next = max(ps.offsets.LogStart, r.visibleEnd(ps)-r.opts.Tail)
+	case r.opts.Latest:
+		ps.next = r.visibleEnd(ps)
+	default:
+		ps.next = ps.offsets.LogStart
+	}
+	return err
+}
+
+// seekOrdered moves the partitions to the cursor's timePosition, and reverses them for NewestFirst.
+func (r *Reader) seekOrdered(ctx context.Context, at *cursor) (err error) {
+	newest := r.opts.Order == NewestFirst
+	if r.timePos == nil && !newest || at != nil && at.extra != nil && r.wide != nil && r.wide.exact {
+		return nil
+	}
+	for i := range r.parts {
+		ps := &r.parts[i]
+		next := r.visibleEnd(ps)
 		switch {
 		case at == nil:
-		case at.mark != nil:
-			var err error
-			if next, err = f.placeOf(ctx, sp); err != nil {
+		case at.timePos != nil:
+			if next, err = r.offsetAfterTimePosition(ctx, ps); err != nil {
 				return err
 			}
 		default:
-			next, _ = at.next(sp) // 0 if the topic has got it since: newer than what was read
+			next, _ = at.offsetOf(ps) // 0 for a new partition, whose records are newer than those already read
 		}
 		switch {
 		case newest:
-			sp.back, sp.floor, sp.next = true, sp.next, min(next, sp.end, f.visible(&sp.offsets))
-			sp.end = noEnd
+			ps.reverse, ps.floor, ps.next = true, ps.next, min(next, ps.end, r.visibleEnd(ps))
+			ps.end = NoLimit
 		case at != nil:
-			sp.next, sp.floating = max(sp.next, next), true
+			ps.next, ps.autoReset = max(ps.next, next), true
 		}
 	}
-	return f.checkPlaces(ctx)
+	return r.verifyOffsets(ctx)
 }
 
-// endBefore ends each span before the first record from its start on that is not older
-// than until; negative: nothing is left out. Where there is none yet, what comes from
-// now on is not older either, unless until is still to come.
-func (f *feed) endBefore(ctx context.Context, until int64) error {
+// endAtTime ends each partition before its first record, from the start on, that is not
+// older than until. Without such a record it ends at the tail, unless until is in the future.
+func (r *Reader) endAtTime(ctx context.Context, until int64) error {
 	if until < 0 {
 		return nil
 	}
-	f.closed = true
-	passed := until <= f.s.now().UnixMilli()
-	for i := range f.spans {
-		sp := &f.spans[i]
-		if err := f.refresh(ctx, sp); err != nil {
+	r.closed = true
+	past := until <= r.engine.Now().UnixMilli()
+	for i := range r.parts {
+		ps := &r.parts[i]
+		if err := r.refresh(ctx, ps); err != nil {
 			return err
 		}
-		first, _, ok, err := f.firstSince(ctx, sp, sp.next, until)
+		first, _, ok, err := r.firstSince(ctx, ps, ps.next, until)
 		switch {
 		case err != nil:
 			return err
 		case ok:
-			sp.end = min(sp.end, first)
-		case passed:
-			sp.end = min(sp.end, f.visible(&sp.offsets))
+			ps.end = min(ps.end, first)
+		case past:
+			ps.end = min(ps.end, r.visibleEnd(ps))
 		}
-	}
-	return nil
-}
-
-func (s *Server) newFeed(p *readParams, topics ...server.Topic) *feed {
-	f := &feed{s: s, isolation: p.isolation, clamp: p.clamp, order: p.order, keys: p.listsKeys(), finite: !p.live()}
-	if f.keys { // a listing reads past open transactions; the key index selects the committed records
-		f.isolation = partition.ReadUncommitted
-	}
-	for _, t := range topics {
-		f.sources = append(f.sources, &source{topic: t, limits: s.broker.TopicLimits(t)})
-	}
-	return f
-}
-
-// tooMany refuses to follow more partitions than a cursor has room for.
-func (f *feed) tooMany() error {
-	if f.several {
-		return problem.New(problem.CodeInvalidPartitions, "the topics have more than %d partitions in total: read fewer topics, "+
-			"or use a consumer group (POST /v1/groups/{group}/poll)", maxMerged)
-	}
-	t := &f.sources[0].topic
-	return problem.New(problem.CodeInvalidPartitions,
-		"topic %s has %d partitions, and one request can follow at most %d: use a consumer group (POST /v1/groups/{group}/poll)",
-		t.Name, t.Partitions, maxMerged)
-}
-
-// startAt sets the offset that a span starts at.
-func (f *feed) startAt(ctx context.Context, p *readParams, sp *span) error {
-	if p.offset >= 0 {
-		sp.next = p.offset
-		return nil
-	}
-	if err := f.refresh(ctx, sp); err != nil {
-		return err
-	}
-	o := sp.offsets
-	sp.floating = true
-	switch {
-	case p.timestamp >= 0:
-		offset, _, ok, err := f.firstSince(ctx, sp, 0, p.timestamp)
-		if err != nil {
-			return err
-		}
-		if sp.next = f.visible(&o); ok {
-			sp.next = offset
-		}
-	case p.tail >= 0:
-		sp.next = max(o.LogStart, f.visible(&o)-p.tail)
-	case p.from == fromLatest:
-		sp.next = f.visible(&o)
-	default:
-		sp.next = o.LogStart
 	}
 	return nil
 }

@@ -44,33 +44,25 @@ func (l *license) holds(s *Server) error {
 }
 
 // pause delays a client that is over a quota, and fails if the permission is revoked
-// meanwhile. It returns early at shutdown. moved, which may be nil, ends the wait with
-// errSeatMoved.
-func (l *license) pause(ctx context.Context, s *Server, wait time.Duration, moved <-chan struct{}) error {
+// meanwhile. It returns early at shutdown. rebalanced, which may be nil, ends the wait with
+// read.ErrRebalanced.
+func (l *license) pause(ctx context.Context, s *Server, wait time.Duration, rebalanced <-chan struct{}) error {
+	t := timerpool.Get(time.Second)
+	defer timerpool.Put(t)
 	for ; wait > 0; wait -= time.Second {
-		if err := pauseFor(ctx, min(wait, time.Second), s.broker.Draining(), moved); err != nil {
-			return err
-		}
-		if s.drains() {
+		t.Reset(min(wait, time.Second))
+		select {
+		case <-t.C:
+		case <-s.broker.Draining():
 			return nil
+		case <-rebalanced:
+			return ErrRebalanced
+		case <-ctx.Done():
+			return context.Cause(ctx)
 		}
 		if err := l.holds(s); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-func pauseFor(ctx context.Context, d time.Duration, draining, moved <-chan struct{}) error {
-	t := timerpool.Get(d)
-	defer timerpool.Put(t)
-	select {
-	case <-t.C:
-	case <-draining:
-	case <-moved:
-		return errSeatMoved
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 	return nil
 }

@@ -12,20 +12,19 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 )
 
-// A browser saves a file of any size only where it navigates to it, and sends no login
-// with that. So the console sends a form, which has the login in its body: no address
-// and no history knows it.
+// A browser saves a file of any size only by navigating to it, and sends no Authorization
+// header then. So the console posts a form with the session token in its body, which keeps the
+// token out of URLs and the history.
 const (
 	downloadPath = "/download"
 	maxForm      = 16 << 10 // bytes
 )
 
-// download answers the console's form: what GET of its "path" has for whoever its
-// "login" is, as a file of the given "name". It is no way around anything: the request
-// passes the route's own checks.
+// download serves a GET of the form's "path", authenticated by its "login", as a file with
+// its "name". That request passes all checks of its route.
 func download(routes http.Handler, w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	// An error is no page, either: the one that asked stays.
+	// An error must not replace the console's page either.
 	h.Set("Content-Disposition", "attachment")
 	if r.Method != http.MethodPost {
 		e := problem.New(problem.CodeMethodNotAllowed, "this path supports POST, not %s", problem.Clip(r.Method))
@@ -33,7 +32,7 @@ func download(routes http.Handler, w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, r, e)
 		return
 	}
-	asked, name, err := downloaded(w, r)
+	inner, name, err := parseDownload(w, r)
 	if err != nil {
 		problem.Write(w, r, err)
 		return
@@ -41,11 +40,11 @@ func download(routes http.Handler, w http.ResponseWriter, r *http.Request) {
 	if header := mime.FormatMediaType("attachment", map[string]string{"filename": name}); header != "" {
 		h.Set("Content-Disposition", header)
 	}
-	routes.ServeHTTP(w, asked)
+	routes.ServeHTTP(w, inner)
 }
 
-// downloaded reads the form into the request that it stands for.
-func downloaded(w http.ResponseWriter, r *http.Request) (asked *http.Request, name string, err error) {
+// parseDownload turns the form into the request that it describes.
+func parseDownload(w http.ResponseWriter, r *http.Request) (inner *http.Request, name string, err error) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	if err := r.ParseForm(); err != nil {
 		return nil, "", problem.New(problem.CodeBadRequest, "expected a form of at most %d bytes", maxForm)
@@ -55,14 +54,14 @@ func downloaded(w http.ResponseWriter, r *http.Request) (asked *http.Request, na
 	if err != nil || to.Host != "" || !strings.HasPrefix(to.Path, "/v1/topics/") || login == "" {
 		return nil, "", problem.New(problem.CodeBadRequest, "expected a form with a records path and a session token")
 	}
-	// The router would take its own context for that of a router around it.
-	asked = r.Clone(context.WithValue(r.Context(), chi.RouteCtxKey, nil))
-	asked.Method, asked.URL, asked.RequestURI = http.MethodGet, to, to.RequestURI()
-	asked.Body, asked.ContentLength, asked.TransferEncoding = http.NoBody, 0, nil
-	asked.Form, asked.PostForm = nil, nil
+	// Otherwise chi would take the existing route context for that of a parent router.
+	inner = r.Clone(context.WithValue(r.Context(), chi.RouteCtxKey, nil))
+	inner.Method, inner.URL, inner.RequestURI = http.MethodGet, to, to.RequestURI()
+	inner.Body, inner.ContentLength, inner.TransferEncoding = http.NoBody, 0, nil
+	inner.Form, inner.PostForm = nil, nil
 	for _, of := range []string{"Content-Type", "Content-Length", "Range", "If-None-Match"} {
-		asked.Header.Del(of)
+		inner.Header.Del(of)
 	}
-	asked.Header.Set("Authorization", "Bearer "+login)
-	return asked, r.PostForm.Get("name"), nil
+	inner.Header.Set("Authorization", "Bearer "+login)
+	return inner, r.PostForm.Get("name"), nil
 }

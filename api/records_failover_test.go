@@ -2,8 +2,10 @@ package api
 
 import (
 	"context"
+	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/chroniklog/chronik/server"
@@ -68,11 +70,35 @@ func TestReadPastANewLeadersWatermark(t *testing.T) {
 		{"order=time", 2, false, 10, `"more":false`},
 		{"order=newest", 2, false, 10, `"more":false`},
 	} {
-		w, r := httptest.NewRecorder(), getRequest("/v1/topics/t/partitions/0/records?"+tt.query)
-		r.Host = "127.0.0.1:8080"
+		w, r := httptest.NewRecorder(), get("/v1/topics/t/partitions/0/records?"+tt.query)
 		testHandler(t, &newLeader{logBroker: b, changeAt: tt.changeAt, low: 5, stuck: tt.stuck}, nil).ServeHTTP(w, r)
 		if body := w.Body.String(); strings.Count(body, `"value":`) != tt.records || !strings.Contains(body, tt.contains) {
 			t.Errorf("%+v: %s", tt, body)
 		}
+	}
+}
+
+// newLeaderBroker serves its first read before it has learned the watermark.
+type newLeaderBroker struct {
+	*logBroker
+	learned atomic.Bool
+}
+
+func (b *newLeaderBroker) Read(ctx context.Context, req server.ReadRequest) (server.ReadResult, error) {
+	res, err := b.logBroker.Read(ctx, req)
+	if !b.learned.Swap(true) {
+		res.Batches, res.Offsets.HighWatermark, res.Offsets.LastStable = nil, 0, 0
+	}
+	return res, err
+}
+
+func TestBatchesBelowTheReportedWatermarkAreSent(t *testing.T) {
+	broker := &newLeaderBroker{logBroker: newLogBroker(t)}
+	broker.add("t", 1)
+	broker.fill("t", 3, 10, 100)
+	w := httptest.NewRecorder()
+	testHandler(t, broker, nil).ServeHTTP(w, get(recordsPath+"?offset=0&format=recordbatch"))
+	if hw := w.Header().Get("Log-High-Watermark"); w.Code != http.StatusOK || hw != "3" || w.Body.Len() == 0 {
+		t.Errorf("status %d with watermark %s and %d bytes", w.Code, hw, w.Body.Len())
 	}
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -16,19 +17,17 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// sandbox keeps a record that a browser opens from being a page of this
-// origin, which is the console's: no scripts, no origin.
+// sandbox keeps a record that is opened in a browser from running scripts in the console's origin.
 const sandbox = "default-src 'none'; style-src 'unsafe-inline'; sandbox"
 
-// oneRecord is the emitter and the params of a read of a single record.
+// oneRecord holds the parameters and the result of a read of a single record.
 type oneRecord struct {
-	known       []string
-	form        recordForm
-	topicID     *server.TopicID
-	uncommitted bool
-	// linearizable and atLeast: see confirm.
+	known        []string
+	form         recordForm
+	topicID      *server.TopicID
+	uncommitted  bool
 	linearizable bool
-	atLeast      int64
+	minWatermark int64 // from read.Engine.Confirm
 
 	found bool
 	rec   record.Record
@@ -54,9 +53,8 @@ func (o *oneRecord) Set(name, v string) (err error) {
 	return err
 }
 
-// recordForm is how a single record is given: as its value's bytes, or, whole, as
-// JSON. Only the query chooses: many clients accept JSON always, and want the
-// bytes.
+// recordForm selects a single record's raw value or its whole JSON. Accept is ignored,
+// because many clients always accept JSON although they want the value.
 type recordForm struct{ whole, embed bool }
 
 func (f *recordForm) set(name, v string) error {
@@ -78,20 +76,13 @@ func (f recordForm) check() error {
 	return nil
 }
 
-// emit implements emitter. The record aliases the batch and the feed's buffer,
-// which nobody touches before the answer is written.
-func (o *oneRecord) emit(_ *span, r *record.Record) bool {
-	o.found, o.rec = true, *r
-	return false
+// Emit implements read.Sink. The record stays valid, because the reader decodes no other.
+func (o *oneRecord) Emit(_ string, _ int32, rec *record.Record) (size int, more bool) {
+	o.found, o.rec = true, *rec
+	return 0, false
 }
 
-// getRecord answers with one record's exact bytes.
-func (s *Server) getRecord(w http.ResponseWriter, r *http.Request) {
-	if err := s.readRecord(w, r); err != nil {
-		problem.Write(w, r, err)
-	}
-}
-
+// readRecord responds with the record at an offset.
 func (s *Server) readRecord(w http.ResponseWriter, r *http.Request) error {
 	name, err := request.PathTopic(r)
 	if err != nil {
@@ -116,63 +107,48 @@ func (s *Server) readRecord(w http.ResponseWriter, r *http.Request) error {
 	if err := one.form.check(); err != nil {
 		return err
 	}
-	t, err := s.broker.Topic(name)
+	t, err := s.pinnedTopic(name, one.topicID)
 	if err != nil {
-		return err
-	}
-	if err := pinned(one.topicID, &t); err != nil {
 		return err
 	}
 	if answered, err := s.direct(w, r, t.Name, number); answered || err != nil {
 		return err
 	}
-	if one.atLeast, err = s.confirm(r.Context(), one.linearizable, t.Name, number); err != nil {
+	if one.minWatermark, err = s.reads.Confirm(r.Context(), one.linearizable, t.Name, number); err != nil {
 		return err
 	}
-	f, err := s.fetchRecord(r.Context(), t, number, offset, &one)
+	offsets, err := s.fetchRecord(r.Context(), t, number, offset, &one)
 	if err != nil {
 		return err
 	}
 	if !one.found {
-		return s.hiddenRecord(r.Context(), t, number, offset, one, f.spans[0].offsets)
+		return s.hiddenRecord(r.Context(), t, number, offset, one, offsets)
 	}
 	tag := rangeTag(t.ID, number, itoa(offset), response.JSON)
 	setReadHeaders(w.Header())
-	if one.topicID != nil {
-		cache := cacheForever
-		if f.spans[0].limits.Compacted {
-			cache = cacheMinute
-		}
-		w.Header()["Cache-Control"] = []string{cache}
-	}
+	s.allowCaching(w.Header(), t, one.topicID)
 	s.writeRecord(w, r, number, &one.rec, one.form, tag)
 	return nil
 }
 
-// fetchRecord looks for the record at an offset.
-func (s *Server) fetchRecord(
-	ctx context.Context, t server.Topic, number int32, offset int64, one *oneRecord,
-) (*feed, error) {
+// fetchRecord reads the record at an offset into one, if there is one.
+func (s *Server) fetchRecord(ctx context.Context, t server.Topic, number int32, offset int64, one *oneRecord) (partition.Offsets, error) {
 	if number >= t.Partitions {
-		return nil, problem.UnknownPartition(t.Name, number, t.Partitions)
+		return partition.Offsets{}, problem.UnknownPartition(t.Name, number, t.Partitions)
 	}
 	isolation := partition.ReadCommitted
 	if one.uncommitted {
 		isolation = partition.ReadUncommitted
 	}
-	f := s.newFeed(&readParams{isolation: isolation}, t)
-	f.spans = []span{{source: f.sources[0], partition: number, next: offset, end: offset + 1, atLeast: one.atLeast}}
-	if _, err := f.pull(ctx, &f.spans[0], 1, one); err != nil {
-		if hw, beyond := beyondEnd(err); beyond {
-			return nil, unknownRecord(t.Name, number, offset, hw)
-		}
-		return nil, err
+	offsets, err := s.reads.ReadRecord(ctx, t, number, offset, one.minWatermark, isolation, one)
+	if beyond, ok := errors.AsType[*server.OffsetBeyondEndError](err); ok {
+		return offsets, unknownRecord(t.Name, number, offset, beyond.HighWatermark)
 	}
-	return f, nil
+	return offsets, s.readProblem(err)
 }
 
-// hiddenRecord says why a read has found no record below the high watermark: its
-// transaction was aborted, or has yet to end, or there is none.
+// hiddenRecord explains why a read has found no record: its transaction was aborted or
+// is still open, or there is none.
 func (s *Server) hiddenRecord(
 	ctx context.Context, t server.Topic, number int32, offset int64, one oneRecord, o partition.Offsets,
 ) error {
@@ -196,17 +172,15 @@ func (s *Server) hiddenRecord(
 	return e
 }
 
-// unknownRecord: nothing was written there yet, or what was is of no consumer's
-// concern, or compacted away.
+// unknownRecord is the error for an offset that is unwritten, compacted or a control record.
 func unknownRecord(topic string, p int32, offset, hw int64) *problem.Error {
 	e := problem.New(problem.CodeUnknownRecord, "%s/%d has no record at offset %d", topic, p, offset)
 	e.Members.HighWatermark = &hw
 	return e
 }
 
-// writeRecord answers with a record's value, its metadata in headers, or with all
-// of it as JSON, or with 304 when the client has it already. Both forms have one
-// tag, so that either is good for a condition.
+// writeRecord responds with a record's value and its metadata in headers, with its JSON, or
+// with 304. Both forms have the same ETag, so that either works in a conditional request.
 func (s *Server) writeRecord(
 	w http.ResponseWriter, r *http.Request, p int32, rec *record.Record, form recordForm, tag string,
 ) {

@@ -3,17 +3,17 @@ package api
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// counted are logs whose reads are counted.
+// counted is a broker that counts its reads.
 type counted struct {
 	*logBroker
 	reads atomic.Int64
@@ -28,15 +28,14 @@ func (c *counted) PartitionState(string, int32) (server.PartitionInfo, error) {
 	return server.PartitionInfo{Leader: 1}, nil
 }
 
-// A page asks each partition that has nothing once, however many there are.
-func TestPageReadsDryPartitionsOnce(t *testing.T) {
+// A page reads each empty partition once, however many there are.
+func TestPageReadsEmptyPartitionsOnce(t *testing.T) {
 	const partitions = 250
 	b := &counted{logBroker: newLogBroker(t)}
 	b.add("t", partitions)
 	b.fill("t", 1500, 10, 1000) // all in one
 	w := httptest.NewRecorder()
-	r := getRequest("/v1/topics/t/records?from=earliest&limit=1000")
-	r.Host = "127.0.0.1:8080"
+	r := get("/v1/topics/t/records?from=earliest&limit=1000")
 	testHandler(t, b, nil).ServeHTTP(w, r)
 	var page struct{ Records []struct{ Offset int64 } }
 	if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil || len(page.Records) != 1000 || page.Records[999].Offset != 999 {
@@ -48,7 +47,7 @@ func TestPageReadsDryPartitionsOnce(t *testing.T) {
 }
 
 // So does the page of a group.
-func TestGroupPageReadsDryPartitionsOnce(t *testing.T) {
+func TestGroupPageReadsEmptyPartitionsOnce(t *testing.T) {
 	const partitions = 250
 	b := &counted{logBroker: newLogBroker(t)}
 	b.add("t", partitions)
@@ -58,36 +57,17 @@ func TestGroupPageReadsDryPartitionsOnce(t *testing.T) {
 	for p := range int32(partitions) {
 		seat.Assigned = append(seat.Assigned, coordinator.Assigned{TopicPartition: group.TopicPartition{Topic: "t", Partition: p}})
 	}
-	w := httptest.NewRecorder()
-	g := newGroupPage(newServer(d), w, &pollParams{group: "g", member: "m", limit: 1000, maxBytes: 1 << 20}, seat)
+	p := &pollParams{Options: DefaultOptions(), group: "g", member: "m"}
+	p.MaxRecords = 1000
+	g := newServer(d).newGroupPage(httptest.NewRecorder(), p, seat)
 	defer g.release()
-	if err := errors.Join(g.open(t.Context()), g.gather(t.Context())); err != nil || g.left != 0 {
-		t.Fatalf("%d records are missing: %v", g.left, err)
+	if err := g.fill(t.Context(), time.Time{}); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := g.group.Delivered(); len(got) != 1 || got[0].Offset != 1000 {
+		t.Fatalf("delivered %+v", got)
 	}
 	if n := b.reads.Load(); n > partitions+10 {
 		t.Errorf("%d reads", n)
-	}
-}
-
-func TestShares(t *testing.T) {
-	var s shares
-	left := int64(100)
-	next := func(wet, want int64) {
-		t.Helper()
-		got := s.next(left, wet)
-		if left -= got; got != want {
-			t.Errorf("a share of %d, want %d", got, want)
-		}
-	}
-	for range 3 {
-		next(3, 33)
-	}
-	next(3, 1) // what is left, once more
-	left, s = 100, shares{}
-	next(10, 10)
-	next(2, 45) // eight were dry
-	next(2, 45)
-	if got := s.next(0, 0); got != 0 {
-		t.Errorf("a share of %d of nothing", got)
 	}
 }

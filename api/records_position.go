@@ -4,85 +4,143 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/storage/record"
 )
 
-// miss is what a read has missed of a partition: retention had deleted it before the
-// read came there.
-type miss struct {
-	*span
-	from, start int64 // the offset that was wanted, and the log's start
+// renderer writes the JSON that pages and streams share: records, positions, search
+// statistics and missed ranges.
+type renderer struct {
+	reader *Reader
+	scope  Scope
+	search bool
+	embed  bool // value=json
 }
 
-// miss notes that a span has gone on at the log's start.
-func (f *feed) miss(sp *span, from int64) {
-	f.missed = append(f.missed, miss{sp, from, sp.next})
-	if f.onMiss != nil {
-		f.onMiss()
-	}
+func (p *readParams) renderer(reader *Reader) renderer {
+	return renderer{reader: reader, scope: p.Scope, search: p.Searches(), embed: p.embed}
 }
 
-// appendMissed appends the member that tells what was missed, once.
-func (f *feed) appendMissed(dst []byte) []byte {
-	if len(f.missed) == 0 {
-		return dst
+func (rn *renderer) appendRecord(dst []byte, topic string, partition int32, rec *record.Record) []byte {
+	if rn.scope == SeveralTopics {
+		return recordjson.AppendTopicRecord(dst, topic, partition, rec, rn.embed)
 	}
-	dst = append(dst, `,"missed":[`...)
-	for i := range f.missed {
-		if i > 0 {
+	return recordjson.AppendRecord(dst, partition, rec, rn.embed)
+}
+
+// appendNumber appends the text before a number, such as a field name, and the number.
+func appendNumber(dst []byte, before string, n int64) []byte {
+	return strconv.AppendInt(append(dst, before...), n, 10)
+}
+
+// openPartition begins an object with the fields that name a partition.
+func (rn *renderer) openPartition(dst []byte, topic string, partition int32) []byte {
+	if dst = append(dst, '{'); rn.scope == SeveralTopics {
+		dst = append(recordjson.AppendText(append(dst, `"topic":`...), topic), ',')
+	}
+	return appendNumber(dst, `"partition":`, int64(partition))
+}
+
+const allPositions = -1
+
+// appendPositions appends the offsets of a single partition. For topics it appends the cursor
+// and the offsets of the partition with the given index, or of allPositions.
+func (rn *renderer) appendPositions(dst []byte, index int) []byte {
+	if rn.scope == OnePartition {
+		return appendOffsets(dst, rn.reader.Position(0))
+	}
+	dst = append(rn.reader.AppendCursor(append(dst, `"cursor":"`...)), `","partitions":[`...)
+	for i := range rn.reader.Positions() {
+		if index != allPositions && i != index {
+			continue
+		}
+		if index == allPositions && i > 0 {
 			dst = append(dst, ',')
 		}
-		dst = f.appendMiss(dst, &f.missed[i])
+		pos := rn.reader.Position(i)
+		dst = append(appendOffsets(append(rn.openPartition(dst, pos.Topic, pos.Partition), ','), pos), '}')
 	}
-	f.missed = f.missed[:0]
 	return append(dst, ']')
 }
 
-func (f *feed) appendMiss(dst []byte, m *miss) []byte {
-	dst = f.appendPartition(append(dst, '{'), m.span)
-	dst = append(dst, `,"offset":`...)
-	dst = strconv.AppendInt(dst, m.from, 10)
-	dst = append(dst, `,"log_start_offset":`...)
-	return append(strconv.AppendInt(dst, m.start, 10), '}')
+func appendOffsets(dst []byte, pos Position) []byte {
+	dst = appendNumber(dst, `"next_offset":`, pos.Next)
+	dst = appendNumber(dst, `,"high_watermark":`, pos.Offsets.HighWatermark)
+	dst = appendNumber(dst, `,"log_start_offset":`, pos.Offsets.LogStart)
+	return appendNumber(dst, `,"last_stable_offset":`, pos.Offsets.LastStable)
+}
+
+// appendSearch appends the field "search", if the read is one.
+func (rn *renderer) appendSearch(dst []byte) []byte {
+	if !rn.search {
+		return dst
+	}
+	stats := rn.reader.SearchStats()
+	dst = appendNumber(dst, `,"search":{"scanned_records":`, stats.Records)
+	dst = appendNumber(dst, `,"scanned_bytes":`, stats.Bytes)
+	dst = appendNumber(dst, `,"left_records":`, rn.reader.Remaining())
+	if dst = appendNumber(dst, `,"failed":`, stats.Failed); stats.Failed > 0 {
+		dst = recordjson.AppendText(append(dst, `,"first_failure":`...), stats.FirstFailure)
+	}
+	return append(dst, '}')
+}
+
+// appendMissed appends the field "missed" if there are gaps that were not reported yet.
+func (rn *renderer) appendMissed(dst []byte) []byte {
+	gaps := rn.reader.TakeGaps()
+	if len(gaps) == 0 {
+		return dst
+	}
+	dst = append(dst, `,"missed":[`...)
+	for _, gap := range gaps {
+		dst = append(rn.appendGap(dst, gap), ',')
+	}
+	return append(dst[:len(dst)-1], ']')
+}
+
+func (rn *renderer) appendGap(dst []byte, gap Gap) []byte {
+	dst = appendNumber(rn.openPartition(dst, gap.Topic, gap.Partition), `,"offset":`, gap.From)
+	return append(appendNumber(dst, `,"log_start_offset":`, gap.LogStart), '}')
 }
 
 const (
 	logMissed        = "Log-Missed"
 	logMissedOmitted = "Log-Missed-Omitted"
-	// maxMissedLines keeps an answer's head below what clients read.
+	// maxMissedLines keeps the headers below the size that clients accept.
 	maxMissedLines = 50
 )
 
-// headMissed tells in the head what was missed, a line for each, where the body has no
-// room for it; in the trailer when the head is gone.
-func (f *feed) headMissed(h http.Header, gone bool) {
+// addMissedHeaders reports gaps for formats whose body cannot hold them: one header line each,
+// or one trailer line if the headers are already sent.
+func (rn *renderer) addMissedHeaders(h http.Header, gaps []Gap, trailer bool) {
 	line, omitted := logMissed, logMissedOmitted
-	if gone {
+	if trailer {
 		line, omitted = http.TrailerPrefix+line, http.TrailerPrefix+omitted
 	}
-	for i := range f.missed {
-		if room := maxMissedLines - len(h[line]); room <= 0 {
-			before, _ := strconv.Atoi(h.Get(omitted)) // empty: none
-			h[omitted] = []string{strconv.Itoa(before + len(f.missed) - i)}
+	for i, gap := range gaps {
+		if len(h[line]) >= maxMissedLines {
+			addToHeader(h, omitted, len(gaps)-i)
 			break
 		}
-		h[line] = append(h[line], string(f.appendMiss(nil, &f.missed[i])))
+		h[line] = append(h[line], string(rn.appendGap(nil, gap)))
 	}
-	f.missed = f.missed[:0]
 }
 
-// fitMissed omits Log-Missed lines until the response headers fit, see response.HeaderRoom.
-func fitMissed(r *http.Request, h http.Header) {
+// fitMissedHeaders omits Log-Missed lines until the headers fit, see response.HeaderRoom.
+func fitMissedHeaders(r *http.Request, h http.Header) {
 	lines := h[logMissed]
 	keep := len(lines)
 	for room := response.HeaderRoom(r, h); room < 0 && keep > 0; keep-- {
 		room += response.HeaderLineBytes(logMissed, len(lines[keep-1]))
 	}
 	if keep < len(lines) {
-		before, _ := strconv.Atoi(h.Get(logMissedOmitted)) // empty: none
-		h[logMissed], h[logMissedOmitted] = lines[:keep], []string{strconv.Itoa(before + len(lines) - keep)}
+		h[logMissed] = lines[:keep]
+		addToHeader(h, logMissedOmitted, len(lines)-keep)
 	}
 }
 
-// over tells whether an event stream has come back that had reached its end.
-func (f *feed) over() bool { return f.resumed != nil && (f.resumed.left == 0 || f.done()) }
+func addToHeader(h http.Header, name string, n int) {
+	before, _ := strconv.Atoi(h.Get(name)) // absent: 0
+	h[name] = []string{strconv.Itoa(before + n)}
+}

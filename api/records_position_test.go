@@ -5,21 +5,14 @@ import (
 	"testing"
 )
 
-// Many partitions of which something is missing leave the head short enough for clients.
-func TestMissedLinesAreBounded(t *testing.T) {
-	for _, gone := range []bool{false, true} {
-		f, h, prefix := &feed{}, http.Header{}, ""
-		if gone {
-			prefix = http.TrailerPrefix
+// Gaps in many partitions leave the headers short enough for clients.
+func TestMissedLinesAreLimited(t *testing.T) {
+	for _, prefix := range []string{"", http.TrailerPrefix} {
+		h := http.Header{}
+		for _, gaps := range []int{1, maxMissedLines - 4, 6, 4} {
+			new(renderer).addMissedHeaders(h, make([]Gap, gaps), prefix != "")
 		}
-		for p := range int32(maxMissedLines + 7) {
-			f.missed = append(f.missed, miss{&span{partition: p}, 0, 5})
-			if p%10 == 0 {
-				f.headMissed(h, gone)
-			}
-		}
-		f.headMissed(h, gone)
-		if lines, omitted := h[prefix+logMissed], h.Get(prefix+logMissedOmitted); len(lines) != maxMissedLines || omitted != "7" || len(f.missed) > 0 {
+		if lines, omitted := h[prefix+logMissed], h.Get(prefix+logMissedOmitted); len(lines) != maxMissedLines || omitted != "7" {
 			t.Errorf("%d lines, %s omitted", len(lines), omitted)
 		}
 	}

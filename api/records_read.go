@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"encoding/hex"
 	"net/http"
 
@@ -19,14 +18,7 @@ const (
 	cacheForever = "private, max-age=31536000, immutable"
 )
 
-// getPartitionRecords reads one partition, in the form that the client asks
-// for.
-func (s *Server) getPartitionRecords(w http.ResponseWriter, r *http.Request) {
-	if err := s.readPartition(w, r); err != nil {
-		problem.Write(w, r, err)
-	}
-}
-
+// readPartition reads one partition.
 func (s *Server) readPartition(w http.ResponseWriter, r *http.Request) error {
 	name, err := request.PathTopic(r)
 	if err != nil {
@@ -36,152 +28,30 @@ func (s *Server) readPartition(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	p, err := s.readReadParams(r, readParamNames)
+	p, err := s.parseRead(r, OnePartition, partitionParamNames)
 	if err != nil {
 		return err
 	}
-	t, err := p.topic(s, name)
+	t, err := s.pinnedTopic(name, p.topicID)
 	if err != nil {
 		return err
 	}
-	if number < t.Partitions {
-		if answered, err := s.direct(w, r, t.Name, number); answered || err != nil {
-			return err
-		}
+	if p.Partition = number; number >= t.Partitions {
+		return problem.UnknownPartition(t.Name, number, t.Partitions)
 	}
-	f, err := s.partitionFeed(r.Context(), p, t, number)
-	if err != nil {
-		return s.failRead(w, r, p, err)
-	}
-	defer f.close()
-	setReadHeaders(w.Header())
-	if p.closed() && !p.searches() && p.order == orderTurns {
-		current, err := s.closedRange(w, r, p, f)
-		if err != nil || current {
-			return err
-		}
-	}
-	return s.answerRead(w, r, p, f)
-}
-
-// answerRead writes what f reads.
-func (s *Server) answerRead(w http.ResponseWriter, r *http.Request, p *readParams, f *feed) error {
-	for _, src := range f.sources {
-		src.license = license{who: middleware.Identity(w), op: auth.Read, on: aTopic(src.topic.Name)}
-	}
-	// Under a quota, a page is kept small and a stream is paused. A closed range keeps its
-	// size, because it has an ETag.
-	f.payer = s.readAccountOf(r, middleware.Identity(w))
-	if pages := p.format == response.JSON || p.format == response.RecordBatch && p.maxBytes >= 0 && !p.closed(); !pages {
-		f.piece = f.payer.ChunkSize(auth.ConsumerByteRate)
-	} else if size := f.payer.PageSize(p.byteBudget()); size < p.byteBudget() && !p.closed() {
-		p.maxBytes = size
-	}
-	if f.over() {
-		w.WriteHeader(http.StatusNoContent) // EventSource stays away for it
-		return nil
-	}
-	if p.searches() {
-		if err := f.search(r.Context(), p); err != nil {
-			return s.failRead(w, r, p, err)
-		}
-	}
-	switch {
-	case p.format == response.JSON:
-		return s.writePage(w, r, p, f)
-	case p.format == response.RecordBatch:
-		return s.writeBatches(w, r, p, f)
-	}
-	return s.writeStream(w, r, p, f)
-}
-
-// setReadHeaders sets what all reads have in common.
-func setReadHeaders(h http.Header) {
-	h["Cache-Control"] = []string{cacheNever}
-	h["Vary"] = []string{"Accept, Accept-Encoding, Authorization"}
-}
-
-// closed tells whether both ends of the range are explicit.
-func (p *readParams) closed() bool {
-	return p.offset >= 0 && p.end >= 0 && !p.live() && p.cursor == ""
-}
-
-// closedRange gives a range that can never change its ETag, and answers 304
-// when the client has it (current). A compacted topic's ranges do change: they
-// may be kept for a minute only, without an ETag.
-func (s *Server) closedRange(w http.ResponseWriter, r *http.Request, p *readParams, f *feed) (current bool, err error) {
-	sp := &f.spans[0]
-	o, err := s.broker.Offsets(r.Context(), sp.topic.Name, sp.partition)
-	if err != nil {
-		return false, err
-	}
-	sp.offsets = o
-	if p.offset < o.LogStart || p.end > o.LastStable {
-		return false, nil
-	}
-	h := w.Header()
-	if sp.limits.Compacted {
-		if p.topicID != nil {
-			h["Cache-Control"] = []string{cacheMinute}
-		}
-		return false, nil
-	}
-	tag := rangeTag(sp.topic.ID, sp.partition, itoa(p.offset)+"-"+itoa(p.end), p.format)
-	h["Etag"] = []string{tag}
-	if p.topicID != nil {
-		h["Cache-Control"] = []string{cacheForever}
-	}
-	if request.MatchesETag(r.Header["If-None-Match"], tag) {
-		w.WriteHeader(http.StatusNotModified)
-		return true, nil
-	}
-	return false, nil
-}
-
-// rangeTag is the ETag of what a partition holds in a range, or at an offset.
-func rangeTag(id server.TopicID, p int32, what string, f response.Format) string {
-	b := make([]byte, 0, 96)
-	b = append(b, '"')
-	b = hex.AppendEncode(b, id[:])
-	b = append(b, '.')
-	b = append(b, itoa(int64(p))...)
-	b = append(b, '.')
-	b = append(b, what...)
-	b = append(b, f.ETagSuffix()...)
-	return string(append(b, '"'))
-}
-
-// failRead answers an error that came before the first record. An event
-// stream's retryable ones are events of a 200: EventSource gives up for ever on
-// any other status.
-func (s *Server) failRead(w http.ResponseWriter, r *http.Request, p *readParams, err error) error {
-	if !p.format.IsEventStream() {
+	if answered, err := s.direct(w, r, t.Name, number); answered || err != nil {
 		return err
 	}
-	prob, _ := problem.From(err)
-	if !prob.Retryable {
-		return err
-	}
-	st := s.newStream(w, r, p, nil)
-	defer st.Release()
-	st.fail(err)
-	return nil
+	return s.serveRead(w, r, p, t)
 }
 
-// getTopicRecords reads all partitions of a topic, in turns, each in the order
-// of its offsets.
-func (s *Server) getTopicRecords(w http.ResponseWriter, r *http.Request) {
-	if err := s.readTopic(w, r); err != nil {
-		problem.Write(w, r, err)
-	}
-}
-
+// readTopic reads all partitions of a topic.
 func (s *Server) readTopic(w http.ResponseWriter, r *http.Request) error {
 	name, err := request.PathTopic(r)
 	if err != nil {
 		return err
 	}
-	p, err := s.readReadParams(r, topicReadParamNames)
+	p, err := s.parseRead(r, WholeTopic, topicParamNames)
 	if err != nil {
 		return err
 	}
@@ -189,33 +59,146 @@ func (s *Server) readTopic(w http.ResponseWriter, r *http.Request) error {
 		return problem.New(problem.CodeNotAcceptable,
 			"record batches do not carry their partition: read /v1/topics/%s/partitions/N/records", problem.Clip(name))
 	}
-	t, err := p.topic(s, name)
+	t, err := s.pinnedTopic(name, p.topicID)
 	if err != nil {
 		return err
 	}
 	if err := s.directTopic(r, t); err != nil {
 		return err
 	}
-	f, err := s.topicFeed(r.Context(), p, t)
-	if err != nil {
-		return s.failRead(w, r, p, err)
-	}
-	defer f.close()
-	setReadHeaders(w.Header())
-	return s.answerRead(w, r, p, f)
+	return s.serveRead(w, r, p, t)
 }
 
-// linearizable is the parameter of reads that must see whatever was
-// acknowledged before they were sent: the leader makes sure that it still is
-// one before it answers.
-const linearizable = "linearizable"
-
-// confirm has a partition's leader make sure that it is one, where a read wants
-// that, and returns the high watermark that its answer must know of.
-func (s *Server) confirm(ctx context.Context, wanted bool, topic string, p int32) (atLeast int64, err error) {
-	if !wanted {
-		return 0, nil
+// readTopics reads several topics as one. They are named in the query, so the route's guard
+// has checked neither their permissions nor the byte quota.
+func (s *Server) readTopics(w http.ResponseWriter, r *http.Request) error {
+	p, err := s.parseRead(r, SeveralTopics, topicsParamNames)
+	if err != nil {
+		return err
 	}
-	o, err := s.broker.Confirmed(ctx, topic, p)
-	return o.HighWatermark, err
+	if len(p.topics) == 0 {
+		return problem.InvalidParameter("topics", "is required, as in topics=orders,payments; GET /v1/topics lists the topics")
+	}
+	if p.format == response.RecordBatch {
+		return problem.New(problem.CodeNotAcceptable,
+			"record batches do not carry their topic: read /v1/topics/{topic}/partitions/{partition}/records")
+	}
+	who := middleware.Identity(w)
+	if err := s.readAccountOf(r, who).Admit(auth.ConsumerByteRate); err != nil {
+		return err
+	}
+	topics := make([]server.Topic, len(p.topics))
+	for i, name := range p.topics {
+		if err := s.need(who, auth.Read, aTopic(name)); err != nil {
+			return err
+		}
+		if topics[i], err = s.broker.Topic(name); err != nil {
+			return err
+		}
+		if err := s.directTopic(r, topics[i]); err != nil {
+			return err
+		}
+	}
+	return s.serveRead(w, r, p, topics...)
+}
+
+// pinnedTopic finds a topic, which must have the given id unless that is nil. Reads never create one.
+func (s *Server) pinnedTopic(name string, id *server.TopicID) (server.Topic, error) {
+	t, err := s.broker.Topic(name)
+	if err == nil && id != nil && *id != t.ID {
+		err = topicIDMismatch(t.Name)
+	}
+	return t, err
+}
+
+// serveRead opens a reader and writes the response in the requested format.
+func (s *Server) serveRead(w http.ResponseWriter, r *http.Request, p *readParams, topics ...server.Topic) error {
+	who := middleware.Identity(w)
+	p.client = readClient{s: s, who: who, account: s.readAccountOf(r, who)}
+	p.client.attach(&p.Options)
+	// Under a quota, a stream is paused and a page is kept small. A closed range keeps its
+	// size, because it has an ETag.
+	if page := p.format == response.JSON || p.format == response.RecordBatch && p.MaxBytes != NoLimit && !p.closedRange(); !page {
+		p.PauseBytes = p.client.account.ChunkSize(auth.ConsumerByteRate)
+	} else if !p.closedRange() {
+		p.MaxBytes = p.client.account.PageSize(p.MaxBytes)
+	}
+	reader, err := s.reads.Open(r.Context(), p.Options, topics...)
+	if err != nil {
+		return s.failRead(w, r, p, p.cursorProblem(err))
+	}
+	defer reader.Close()
+	setReadHeaders(w.Header())
+	if p.closedRange() && !p.Searches() && p.Order == RoundRobin {
+		if notModified, err := s.cacheRange(w, r, p, reader, topics[0]); notModified || err != nil {
+			return err
+		}
+	}
+	if p.Reconnect && (reader.Full() || reader.Done()) {
+		w.WriteHeader(http.StatusNoContent) // stops EventSource from reconnecting
+		return nil
+	}
+	switch err := reader.Start(r.Context()); {
+	case err != nil:
+		return s.failRead(w, r, p, err)
+	case p.format == response.JSON:
+		return s.readProblem(s.writePage(w, r, p, reader))
+	case p.format == response.RecordBatch:
+		return s.readProblem(s.writeBatches(w, r, p, reader))
+	}
+	return s.writeStream(w, r, p, reader)
+}
+
+// failRead handles an error that precedes the first record. In an event stream a retryable
+// one is an event of a 200 response, because EventSource never reconnects after another status.
+func (s *Server) failRead(w http.ResponseWriter, r *http.Request, p *readParams, err error) error {
+	if !p.format.IsEventStream() || !s.retryable(err) {
+		return s.readProblem(err)
+	}
+	st := s.newStream(w, r, p, nil)
+	defer st.Release()
+	st.fail(err)
+	return nil
+}
+
+func setReadHeaders(h http.Header) {
+	h["Cache-Control"] = []string{cacheNever}
+	h["Vary"] = []string{"Accept, Accept-Encoding, Authorization"}
+}
+
+// cacheRange sets the ETag of a range that can never change, and responds with 304 if the client
+// has it. The ranges of a compacted topic do change: they get no ETag, and are cached for a minute.
+func (s *Server) cacheRange(w http.ResponseWriter, r *http.Request, p *readParams, reader *Reader, t server.Topic) (
+	notModified bool, err error,
+) {
+	if _, err := reader.Refresh(r.Context()); err != nil {
+		return false, err
+	}
+	if o := reader.Position(0).Offsets; p.Offset < o.LogStart || p.End > o.LastStable {
+		return false, nil
+	}
+	if compacted := s.allowCaching(w.Header(), t, p.topicID); compacted {
+		return false, nil
+	}
+	tag := rangeTag(t.ID, p.Partition, itoa(p.Offset)+"-"+itoa(p.End), p.format)
+	w.Header()["Etag"] = []string{tag}
+	if notModified = request.MatchesETag(r.Header["If-None-Match"], tag); notModified {
+		w.WriteHeader(http.StatusNotModified)
+	}
+	return notModified, nil
+}
+
+// allowCaching lets the client cache existing records if the URL has the topic's id.
+func (s *Server) allowCaching(h http.Header, t server.Topic, id *server.TopicID) (compacted bool) {
+	if compacted = s.broker.TopicLimits(t).Compacted; id != nil && compacted {
+		h["Cache-Control"] = []string{cacheMinute}
+	} else if id != nil {
+		h["Cache-Control"] = []string{cacheForever}
+	}
+	return compacted
+}
+
+// rangeTag is the ETag of a partition's records in a range, or at an offset.
+func rangeTag(id server.TopicID, p int32, offsets string, f response.Format) string {
+	return `"` + hex.EncodeToString(id[:]) + "." + itoa(int64(p)) + "." + offsets + f.ETagSuffix() + `"`
 }

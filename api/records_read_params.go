@@ -3,7 +3,6 @@ package api
 import (
 	"encoding/hex"
 	"errors"
-	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -20,66 +19,54 @@ import (
 )
 
 var (
-	readParamNames = []string{
+	partitionParamNames = []string{
 		"cursor", "offset", "from", "timestamp", "tail", "end", "until", "key", "where", "order", "limit", "max_bytes", "min_bytes", "wait",
 		"isolation", "clamp", "format", "follow", "value", "topic_id", "strict", linearizable,
 	}
-	topicReadParamNames = []string{
+	topicParamNames = []string{
 		"cursor", "from", "timestamp", "tail", "until", "key", "where", "order", "limit", "max_bytes", "min_bytes", "wait",
 		"isolation", "clamp", "format", "follow", "value", "topic_id", "strict", linearizable,
 	}
+	topicsParamNames = []string{
+		"topics", "cursor", "from", "timestamp", "tail", "until", "key", "where", "order", "limit", "max_bytes", "min_bytes", "wait",
+		"isolation", "clamp", "format", "follow", "value", "strict", linearizable,
+	}
+	// orderNames are the values of the parameter order, by read.Order.
+	orderNames = [...]string{"", "time", "newest"}
 )
 
 const (
 	fromEarliest = "earliest"
 	fromLatest   = "latest"
 	lastEventID  = "Last-Event-ID"
+	// linearizable is the parameter of reads that must see every write acknowledged before them.
+	linearizable = "linearizable"
 )
 
-// readParams are what a read's query and headers ask for. Numbers that were
-// not given are -1.
+// readParams are the query and headers of a read: the engine's options, and what only HTTP needs.
 type readParams struct {
+	Options
+	client readClient
+
 	known  []string
 	limits *Limits
 	now    func() time.Time
 
-	start     string // the parameter that chose the start; empty: earliest
-	from      string
-	cursor    string // where an earlier read ended: goes before the start
-	resume    string // the parameter or header that it came in
-	offset    int64
-	timestamp int64
-	tail      int64
-
-	end       int64
-	until     int64 // Unix milliseconds: what is not older is left out
-	query     search.Query
-	order     order
-	limit     int64
-	maxBytes  int64
-	minBytes  int64
-	wait      time.Duration
-	isolation partition.Isolation
-	clamp     bool
-	follow    bool
-	strict    bool // a stream that ends early aborts its connection
-	embed     bool
-	format    response.Format
-	formatSet bool
-	topicID   *server.TopicID
-	topics    []string // of a read of several
-	prefix    []byte   // of the keys that are listed
-
-	linearizable bool
+	startName  string // the parameter that set the start
+	cursorName string // the parameter or header that held the cursor
+	follow     bool
+	strict     bool // a stream that ends early aborts its connection
+	embed      bool
+	format     response.Format
+	formatSet  bool
+	topicID    *server.TopicID
+	topics     []string
 }
 
-// readReadParams reads the query, the Accept header and Last-Event-ID, and
-// judges whether they go together.
-func (s *Server) readReadParams(r *http.Request, known []string) (*readParams, error) {
-	p := &readParams{
-		known: known, limits: &s.limits, now: s.now, isolation: partition.ReadCommitted,
-		offset: -1, timestamp: -1, tail: -1, end: -1, until: -1, limit: -1, maxBytes: -1, minBytes: -1,
-	}
+// parseRead parses and validates the query, Accept and Last-Event-ID.
+func (s *Server) parseRead(r *http.Request, scope Scope, known []string) (*readParams, error) {
+	p := &readParams{Options: DefaultOptions(), known: known, limits: &s.limits, now: s.now}
+	p.Scope, p.Keys = scope, slices.Contains(known, "prefix")
 	if err := request.ParseQuery(r.URL.RawQuery, p); err != nil {
 		return nil, err
 	}
@@ -88,15 +75,19 @@ func (s *Server) readReadParams(r *http.Request, known []string) (*readParams, e
 		if err != nil {
 			return nil, err
 		}
-		if p.format = f; p.follow && f == response.JSON { // a page can't be followed
+		if p.format = f; p.follow && f == response.JSON { // a page cannot be followed
 			p.format = response.NDJSON
 		}
 	}
-	if p.format.IsEventStream() {
-		// EventSource sends it when it reconnects, with the first URL: where it
-		// stopped goes before where it started.
-		if id := r.Header.Get(lastEventID); id != "" {
-			p.cursor, p.resume = id, lastEventID
+	// A reconnecting EventSource repeats its first URL, so the header takes precedence over the query.
+	if id := r.Header.Get(lastEventID); id != "" && p.format.IsEventStream() {
+		p.Cursor, p.cursorName, p.Reconnect = id, lastEventID, true
+	}
+	p.Live = p.follow || p.format.IsEventStream()
+	p.ShortCursors = p.format == response.Value // the cursor is a response header, see response.HeaderRoom
+	if p.format == response.JSON {
+		if p.MaxBytes = min(p.MaxBytes, s.limits.MaxReadBytes); p.MaxRecords == NoLimit {
+			p.MaxRecords = int64(s.limits.MaxReadRecords)
 		}
 	}
 	return p, p.check()
@@ -106,55 +97,52 @@ func (p *readParams) check() error {
 	switch {
 	case p.follow && p.format != response.NDJSON && !p.format.IsEventStream():
 		return problem.InvalidParameter("follow", "requires format=ndjson (application/x-ndjson); text/event-stream always follows")
-	case p.format == response.JSON && p.limit > int64(p.limits.MaxReadRecords):
+	case p.format == response.JSON && p.MaxRecords > int64(p.limits.MaxReadRecords):
 		return problem.InvalidParameter("limit", "a JSON page has at most %d records; use NDJSON for more", p.limits.MaxReadRecords)
 	case p.embed && (p.format == response.RecordBatch || p.format == response.Value):
 		return problem.InvalidParameter("value", "value=json cannot be used with format=%s", p.format)
-	case p.searches() && p.format == response.RecordBatch:
+	case p.Searches() && p.format == response.RecordBatch:
 		name := "where"
-		if p.query.Where == nil {
+		if p.Query.Where == nil {
 			name = "key"
 		}
 		return problem.InvalidParameter(name, "format=recordbatch returns batches as stored and cannot be searched: use another format")
-	case p.minBytes >= 0 && p.format != response.JSON:
+	case p.MinBytes > 0 && p.format != response.JSON:
 		return problem.InvalidParameter("min_bytes", "does not apply to a stream, which sends records immediately: omit it, or use format=json")
-	case p.minBytes >= 0 && p.wait == 0:
+	case p.MinBytes > 0 && p.Wait == 0:
 		return problem.InvalidParameter("min_bytes", "requires a wait time, such as wait=5")
-	case p.minBytes > p.byteBudget():
+	case p.MinBytes > p.MaxBytes:
 		return problem.InvalidParameter("min_bytes", "must not exceed max_bytes")
-	case p.order == orderNewest && p.live():
+	case p.Order == NewestFirst && p.Live:
 		return problem.InvalidParameter("order", "newest reads backward from the end and cannot be combined with follow: omit one of them")
-	case p.order == orderNewest && p.wait > 0:
+	case p.Order == NewestFirst && p.Wait > 0:
 		return problem.InvalidParameter("order", "newest reads backward from the end and cannot be combined with wait: omit wait")
-	case p.order == orderNewest && p.format == response.RecordBatch:
+	case p.Order == NewestFirst && p.format == response.RecordBatch:
 		return problem.InvalidParameter("order", "record batches are always returned in log order: use another format")
-	case p.offset >= 0 && p.end >= 0 && p.end < p.offset && p.cursor == "":
+	case p.Offset >= 0 && p.End >= 0 && p.End < p.Offset && p.Cursor == "":
 		return problem.InvalidParameter("end", "must not be less than offset")
-	case p.until >= 0 && p.until < p.timestamp && p.cursor == "":
+	case p.Until >= 0 && p.Until < p.Time && p.Cursor == "":
 		return problem.InvalidParameter("until", "must not be before the start time")
-	case p.until >= 0 && p.live() && p.until > p.now().UnixMilli():
+	case p.Until >= 0 && p.Live && p.Until > p.now().UnixMilli():
 		return problem.InvalidParameter("until", "is in the future, which follow does not support: omit it, or read without follow")
 	}
 	return nil
 }
 
-func (p *readParams) live() bool { return p.format.IsEventStream() || p.follow }
-
-// searches tells whether only some records are asked for.
-func (p *readParams) searches() bool { return p.query.HasKey || p.query.Where != nil || p.listsKeys() }
-
-// listsKeys tells whether only the latest record of each key is asked for.
-func (p *readParams) listsKeys() bool { return slices.Contains(p.known, "prefix") }
+// closedRange reports whether both ends of the range are explicit.
+func (p *readParams) closedRange() bool {
+	return p.Offset >= 0 && p.End >= 0 && !p.Live && p.Cursor == ""
+}
 
 func (p *readParams) Names() []string { return p.known }
 
-// onePartition is where offsets have a meaning.
+// onePartition is the hint for an offset in a read of a whole topic.
 const onePartition = "read one partition at /v1/topics/{topic}/partitions/{partition}/records?offset=N"
 
-// Hint is for those who read a topic as they would one of its partitions.
+// Hint explains the parameters that belong to another route.
 func (p *readParams) Hint(name string) string {
 	switch {
-	case p.listsKeys() && name == "follow":
+	case p.Keys && name == "follow":
 		return "to follow changes, pass the last cursor to /v1/topics/{topic}/records?follow&cursor=…"
 	case name == "offset", name == "end", name == "partition":
 		return onePartition
@@ -169,46 +157,44 @@ func (p *readParams) Set(name, v string) (err error) {
 	case "offset", "from", "timestamp", "tail":
 		return p.setStart(name, v)
 	case "cursor":
-		if v == "" { // of a loop that has none yet: to begin anew silently would be worse
-			return &problem.Error{
-				Code: problem.CodeInvalidCursor, Detail: "cursor: is empty; omit it on the first request", Members: problem.Members{Parameter: name},
-			}
+		if v == "" { // probably a loop's first request, but starting over silently could hide a bug
+			return invalidCursor(name, "is empty; omit it on the first request")
 		}
-		p.cursor, p.resume = v, name
+		p.Cursor, p.cursorName = v, name
 	case "key":
 		if len(v) > p.limits.MaxKeyBytes {
 			return problem.InvalidParameter(name, "has %d bytes, but a key has at most %d", len(v), p.limits.MaxKeyBytes)
 		}
-		p.query.HasKey, p.query.Key = true, []byte(v)
+		p.Query.HasKey, p.Query.Key = true, []byte(v)
 	case "order":
-		p.order, err = parseOrder(v)
+		p.Order, err = parseOrder(v)
 	case "prefix":
-		p.prefix = []byte(v)
+		p.Prefix = []byte(v)
 	case "where":
 		var wrong *search.SyntaxError
-		if p.query.Where, err = search.Compile(v); errors.As(err, &wrong) {
+		if p.Query.Where, err = search.Compile(v); errors.As(err, &wrong) {
 			return problem.InvalidParameter(name, "%v", err)
 		}
 	case "end":
-		p.end, err = request.ParseOffset(name, v)
+		p.End, err = request.ParseOffset(name, v)
 	case "until":
 		var at time.Time
 		if at, err = when.Parse(v, p.now().UTC()); err != nil {
 			return problem.InvalidParameter(name, "expected a time, got %s; %v", problem.Quote(v), err)
 		}
-		p.until = at.UnixMilli()
+		p.Until = at.UnixMilli()
 	case "limit":
-		p.limit, err = parseCount(name, v, server.MaxOffset)
+		p.MaxRecords, err = parseCount(name, v, server.MaxOffset)
 	case "max_bytes":
-		p.maxBytes, err = parseCount(name, v, p.limits.MaxReadBytes)
+		p.MaxBytes, err = parseCount(name, v, p.limits.MaxReadBytes)
 	case "min_bytes":
-		p.minBytes, err = parseCount(name, v, p.limits.MaxReadBytes)
+		p.MinBytes, err = parseCount(name, v, p.limits.MaxReadBytes)
 	case "wait":
-		p.wait, err = request.ParseWait(name, v, p.limits.MaxWait)
+		p.Wait, err = request.ParseWait(name, v, p.limits.MaxWait)
 	case "isolation":
-		p.isolation, err = parseIsolation(v)
+		p.Isolation, err = parseIsolation(v)
 	case "clamp":
-		p.clamp, err = request.ParseBool(name, v)
+		p.Clamp, err = request.ParseBool(name, v)
 	case "follow":
 		p.follow, err = request.ParseBool(name, v)
 	case "strict":
@@ -226,41 +212,41 @@ func (p *readParams) Set(name, v string) (err error) {
 	case "topic_id":
 		p.topicID, err = parseTopicID(name, v)
 	case linearizable:
-		p.linearizable, err = request.ParseBool(name, v)
+		p.Linearizable, err = request.ParseBool(name, v)
 	}
 	return err
 }
 
-// setStart takes the starting point, of which there is one at most.
+// setStart sets the start position, which only one parameter may do.
 func (p *readParams) setStart(name, v string) (err error) {
-	if p.start != "" {
-		return problem.InvalidParameter(name, "set the start position with either %s or %s, not both", p.start, name)
+	if p.startName != "" {
+		return problem.InvalidParameter(name, "set the start position with either %s or %s, not both", p.startName, name)
 	}
-	p.start = name
+	p.startName = name
 	switch name {
 	case "offset":
-		p.offset, err = request.ParseOffset(name, v)
+		p.Offset, err = request.ParseOffset(name, v)
 	case "timestamp":
-		p.timestamp, err = request.ParseMillis(name, v, p.now)
+		p.Time, err = request.ParseMillis(name, v, p.now)
 	case "tail":
-		p.tail, err = request.ParseOffset(name, v)
+		p.Tail, err = request.ParseOffset(name, v)
 	case "from":
 		if v == fromEarliest || v == fromLatest {
-			p.from = v
+			p.Latest = v == fromLatest
 			return nil
 		}
 		at, err := when.Parse(v, p.now().UTC())
 		if err != nil {
-			return problem.InvalidParameter(name, "expected earliest, latest or a time, got %s; %s", problem.Quote(v), p.meant(v, err))
+			return problem.InvalidParameter(name, "expected earliest, latest or a time, got %s; %s", problem.Quote(v), p.fromHint(v, err))
 		}
-		p.timestamp = at.UnixMilli()
+		p.Time = at.UnixMilli()
 	}
 	return err
 }
 
-// meant says what to write instead of a from that is none, because of err. A
-// number may be an offset or a time.
-func (p *readParams) meant(v string, err error) string {
+// fromHint suggests what to write for a value of from that has failed with err. A number may
+// be an offset or a time.
+func (p *readParams) fromHint(v string, err error) string {
 	n, notNumber := strconv.ParseUint(v, 10, 63)
 	if notNumber != nil {
 		switch strings.ToLower(v) {
@@ -281,6 +267,36 @@ func (p *readParams) meant(v string, err error) string {
 	return hint
 }
 
+func parseOrder(v string) (Order, error) {
+	hint := "expected time (oldest first) or newest"
+	switch v {
+	case orderNames[OldestFirst]:
+		return OldestFirst, nil
+	case orderNames[NewestFirst]:
+		return NewestFirst, nil
+	case "asc", "oldest":
+		hint = "write order=time"
+	case "desc", "latest":
+		hint = "write order=newest"
+	}
+	return 0, problem.InvalidParameter("order", "%s, got %s", hint, problem.Quote(v))
+}
+
+// parseTopics parses comma-separated names. It sorts them, so that a cursor fits them in any order.
+func parseTopics(name, v string) ([]string, error) {
+	list := strings.Split(v, ",")
+	for i := range list {
+		if list[i] = strings.TrimSpace(list[i]); list[i] == "" {
+			return nil, problem.InvalidParameter(name, "expected comma-separated topic names, got %s", problem.Quote(v))
+		}
+	}
+	slices.Sort(list)
+	if list = slices.Compact(list); len(list) > MaxTopics {
+		return nil, problem.InvalidParameter(name, "expected 1 to %d names, got %d", MaxTopics, len(list))
+	}
+	return list, nil
+}
+
 func parseIsolation(v string) (partition.Isolation, error) {
 	switch v {
 	case "read_committed":
@@ -288,10 +304,10 @@ func parseIsolation(v string) (partition.Isolation, error) {
 	case "read_uncommitted":
 		return partition.ReadUncommitted, nil
 	}
-	return partition.ReadCommitted, problem.InvalidParameter("isolation", "expected read_committed or read_uncommitted, got %s", problem.Quote(v))
+	return 0, problem.InvalidParameter("isolation", "expected read_committed or read_uncommitted, got %s", problem.Quote(v))
 }
 
-// parseCount reads a number from 1 to limit.
+// parseCount parses a number from 1 to limit.
 func parseCount(name, v string, limit int64) (int64, error) {
 	n, err := request.ParseDigits(name, v, limit)
 	if err != nil || n == 0 {
@@ -300,56 +316,16 @@ func parseCount(name, v string, limit int64) (int64, error) {
 	return n, nil
 }
 
-// parseTopicID reads a UUID in its usual form, 8-4-4-4-12.
+// parseTopicID parses a UUID in its usual form, 8-4-4-4-12.
 func parseTopicID(name, v string) (*server.TopicID, error) {
 	var id server.TopicID
 	plain := strings.ReplaceAll(v, "-", "")
-	if len(v) != 36 || len(plain) != 32 || v[8] != '-' || v[13] != '-' || v[18] != '-' || v[23] != '-' {
-		return nil, problem.InvalidParameter(name, "expected a topic id (a UUID), got %s", problem.Quote(v))
+	if len(v) == 36 && len(plain) == 32 && v[8] == '-' && v[13] == '-' && v[18] == '-' && v[23] == '-' {
+		if _, err := hex.Decode(id[:], []byte(plain)); err == nil {
+			return &id, nil
+		}
 	}
-	if _, err := hex.Decode(id[:], []byte(plain)); err != nil {
-		return nil, problem.InvalidParameter(name, "expected a topic id (a UUID), got %s", problem.Quote(v))
-	}
-	return &id, nil
-}
-
-// topic finds the topic of a read, which is never created by one, and holds it
-// against topic_id.
-func (p *readParams) topic(s *Server, name string) (server.Topic, error) {
-	t, err := s.broker.Topic(name)
-	if err != nil {
-		return t, err
-	}
-	return t, pinned(p.topicID, &t)
-}
-
-func pinned(id *server.TopicID, t *server.Topic) error {
-	if id != nil && *id != t.ID {
-		return topicIDMismatch(t.Name)
-	}
-	return nil
-}
-
-// budget is the bound of an answer in records; math.MaxInt64 when it has none.
-func (p *readParams) budget() int64 {
-	switch {
-	case p.limit >= 0:
-		return p.limit
-	case p.format == response.JSON:
-		return int64(p.limits.MaxReadRecords)
-	}
-	return math.MaxInt64
-}
-
-// byteBudget is the bound of an answer in bytes.
-func (p *readParams) byteBudget() int64 {
-	switch {
-	case p.maxBytes >= 0:
-		return p.maxBytes
-	case p.format == response.JSON:
-		return p.limits.MaxReadBytes
-	}
-	return math.MaxInt64
+	return nil, problem.InvalidParameter(name, "expected a topic id (a UUID), got %s", problem.Quote(v))
 }
 
 // itoa is strconv's, for int64.

@@ -12,8 +12,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/problem"
 )
 
-// searchServer has 20,000 records in one partition, and a clock that each look at
-// it moves on by a fifth of a second.
+// searchServer has 20,000 records in one partition, and a clock that advances by 200 ms each time it is read.
 func searchServer(t *testing.T, limits Limits) (*Server, http.Handler) {
 	broker := newLogBroker(t)
 	broker.add("t", 1)
@@ -30,12 +29,27 @@ func searchServer(t *testing.T, limits Limits) (*Server, http.Handler) {
 	return s, h
 }
 
+// takeScanSlot starts a scan, which fails unless a slot is free.
+func takeScanSlot(t *testing.T, s *Server) *Reader {
+	t.Helper()
+	opts := DefaultOptions()
+	opts.Query.HasKey = true
+	topic, _ := s.broker.Topic("t")
+	reader, err := s.reads.Open(t.Context(), opts, topic)
+	if err == nil {
+		err = reader.Start(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return reader
+}
+
 const lastOf = "where=offset+%3D%3D+19999"
 
-// Case 6, as lines: found once, with a heartbeat each second, although nobody
-// follows.
+// A finite NDJSON search finds the record once, and sends a heartbeat each second.
 func TestSearchProgress(t *testing.T) {
-	s, h := searchServer(t, Limits{})
+	s, h := searchServer(t, Limits{MaxScans: 1})
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, get(recordsPath+"?format=ndjson&"+lastOf))
 	body := w.Body.String()
@@ -43,12 +57,10 @@ func TestSearchProgress(t *testing.T) {
 		!strings.Contains(body, `"scanned_records":20000,`) || !strings.HasPrefix(body[strings.LastIndex(body, "\n{"):], "\n{\"end\":") {
 		t.Errorf("%.2000s", body)
 	}
-	if len(s.scans.places) != 0 {
-		t.Error("the search has kept its place")
-	}
+	takeScanSlot(t, s)
 }
 
-// Case 6, as pages: each ends after its time, and the loop finds the record once.
+// Each page of a search ends after ScanTime, and a loop over the pages finds the record once.
 func TestSearchPagesEnd(t *testing.T) {
 	_, h := searchServer(t, Limits{ScanTime: time.Second})
 	var pg struct {
@@ -77,7 +89,7 @@ func TestSearchPagesEnd(t *testing.T) {
 	}
 }
 
-// What was found is shown soon: its page goes on for two seconds only.
+// A page ends two seconds after its first match.
 func TestSearchShowsItsFirstMatch(t *testing.T) {
 	_, h := searchServer(t, Limits{})
 	w := httptest.NewRecorder()
@@ -87,7 +99,7 @@ func TestSearchShowsItsFirstMatch(t *testing.T) {
 	}
 }
 
-// leaver is a client that leaves when the first part of the answer comes.
+// leaver is a client that disconnects at the first write.
 type leaver struct {
 	httptest.ResponseRecorder
 	leave func()
@@ -99,40 +111,38 @@ func (w *leaver) Write(p []byte) (int, error) {
 }
 
 func TestSearchEndsWithItsClient(t *testing.T) {
-	s, h := searchServer(t, Limits{})
+	s, h := searchServer(t, Limits{MaxScans: 1})
 	ctx, cancel := context.WithCancel(t.Context())
 	w := &leaver{ResponseRecorder: *httptest.NewRecorder(), leave: cancel}
 	h.ServeHTTP(w, get(recordsPath+"?format=ndjson&"+lastOf).WithContext(ctx))
 	if body := w.Body.String(); strings.Contains(body, `"end"`) || strings.Contains(body, `"offset":19999,`) {
 		t.Errorf("it went on: %.1000s", body)
 	}
-	if len(s.scans.places) != 0 {
-		t.Error("the search has kept its place")
-	}
+	takeScanSlot(t, s)
 }
 
-// A fifth scan waits in line, then it is told to come again. Who searches near the
-// end of the log needs no place.
+// A scan without a free slot waits and is then rejected. A search near the end of the log needs no slot.
 func TestSearchPlaces(t *testing.T) {
 	s, h := searchServer(t, Limits{MaxScans: 1, ScanWait: time.Millisecond})
-	s.scans.places <- struct{}{}
+	other := takeScanSlot(t, s)
 	w := httptest.NewRecorder()
-	if h.ServeHTTP(w, get(recordsPath+"?"+lastOf)); w.Code != http.StatusTooManyRequests || !strings.Contains(w.Body.String(), problem.CodeThrottled) {
+	h.ServeHTTP(w, get(recordsPath+"?"+lastOf))
+	if w.Code != http.StatusTooManyRequests || !strings.Contains(w.Body.String(), problem.CodeThrottled) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 	w = httptest.NewRecorder()
 	if h.ServeHTTP(w, get(recordsPath+"?tail=100&"+lastOf)); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"offset":19999,`) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
-	<-s.scans.places
+	other.Close()
 	w = httptest.NewRecorder()
 	if h.ServeHTTP(w, get(recordsPath+"?"+lastOf)); w.Code != http.StatusOK {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
 
-// Who has read the log and follows what comes leaves the place to the next one.
-func TestLiveSearchLeavesItsPlace(t *testing.T) {
+// A live search releases its slot when it has caught up.
+func TestLiveSearchReleasesItsSlot(t *testing.T) {
 	_, h := searchServer(t, Limits{MaxScans: 1, ScanWait: time.Minute})
 	srv := httptest.NewServer(h)
 	defer srv.Close()

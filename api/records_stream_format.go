@@ -3,7 +3,6 @@ package api
 import (
 	"math/rand/v2"
 	"net/http"
-	"strconv"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
@@ -15,85 +14,73 @@ import (
 
 // appendRetry spreads reconnections after a restart over two seconds.
 func appendRetry(dst []byte) []byte {
-	dst = append(dst, "retry: "...)
-	dst = strconv.AppendInt(dst, 1000+rand.Int64N(2000), 10)
-	return append(dst, "\n\n"...)
+	return append(appendNumber(dst, "retry: ", 1000+rand.Int64N(2000)), "\n\n"...)
 }
 
-// emit implements emitter.
-func (st *stream) emit(sp *span, r *record.Record) bool {
+// Emit implements read.Sink.
+func (st *stream) Emit(topic string, partition int32, rec *record.Record) (size int, more bool) {
 	before := len(st.Buf.B)
-	st.left--
 	switch st.Format {
 	case response.Value:
-		if r.Value != nil {
-			st.Buf.B = append(append(st.Buf.B, r.Value...), '\n')
+		if rec.Value != nil {
+			st.Buf.B = append(append(st.Buf.B, rec.Value...), '\n')
 		}
 	case response.SSE:
-		if st.open {
+		if st.eventOpen {
 			st.Buf.B = append(st.Buf.B, ',')
 		} else {
-			st.open = true
+			st.eventOpen = true
 			st.Buf.B = append(st.Buf.B, "event: records\ndata: {\"records\":["...)
 		}
-		st.Buf.B = st.feed.appendRecord(st.Buf.B, sp, r, st.embed)
+		st.Buf.B = st.appendRecord(st.Buf.B, topic, partition, rec)
 	case response.Messages:
 		st.Buf.B = append(st.Buf.B, "data: "...)
-		st.Buf.B = st.feed.appendRecord(st.Buf.B, sp, r, st.embed)
-		st.closeData()
+		st.Buf.B = st.appendRecord(st.Buf.B, topic, partition, rec)
+		st.closeEvent()
 	default:
-		st.Buf.B = append(st.feed.appendRecord(st.Buf.B, sp, r, st.embed), '\n')
+		st.Buf.B = append(st.appendRecord(st.Buf.B, topic, partition, rec), '\n')
 	}
-	st.room -= int64(len(st.Buf.B) - before)
-	if len(st.Buf.B) >= response.FlushSize && st.Format != response.SSE && st.feed.scan == nil { // a search holds a processor
+	size = len(st.Buf.B) - before
+	// A search holds a CPU slot, so it must not block on the client during a round.
+	if len(st.Buf.B) >= response.FlushSize && st.Format != response.SSE && !st.search {
 		st.Drain()
 	}
-	return st.left > 0 && st.room > 0 && st.Err == nil && len(st.Buf.B) < readChunk
+	return size, st.Err == nil && len(st.Buf.B) < FetchBytes
 }
 
-// closeEvent ends the event records, whose id is where to resume after it.
-func (st *stream) closeEvent(index int) {
-	st.open = false
-	st.Buf.B = append(st.Buf.B, "],"...)
-	st.Buf.B = st.appendPlace(st.Buf.B, index)
-	st.Buf.B = append(st.Buf.B, '}')
-	st.closeData()
-}
-
-// closeData ends an event with its id.
-func (st *stream) closeData() {
-	st.Buf.B = append(st.Buf.B, "\nid: "...)
-	left := int64(unlimited)
-	if st.bound {
-		left = st.left
+// closeRecordsEvent finishes the "records" event, if one is open, with the position of the given index.
+func (st *stream) closeRecordsEvent(index int) {
+	if st.eventOpen {
+		st.eventOpen = false
+		st.Buf.B = append(st.appendPositions(append(st.Buf.B, "],"...), index), '}')
+		st.closeEvent()
 	}
-	st.Buf.B = appendEventID(st.Buf.B, st.feed, left)
-	st.Buf.B = append(st.Buf.B, "\n\n"...)
 }
 
-// appendPlace appends the members that tell where the stream is.
-func (st *stream) appendPlace(dst []byte, index int) []byte {
-	if st.feed.whole {
-		return st.feed.appendTopicPosition(dst, index)
-	}
-	return st.feed.spans[0].appendPosition(dst)
+// closeEvent finishes an event with its id, the cursor to resume after it.
+func (st *stream) closeEvent() {
+	st.Buf.B = append(st.reader.AppendStreamCursor(append(st.Buf.B, "\nid: "...), st.limitReached), "\n\n"...)
 }
 
-// miss tells at once that the client has missed records, before those that follow.
-func (st *stream) miss() {
-	if st.open {
-		st.closeEvent(-1)
-	}
+// reportGaps sends a heartbeat with the missed ranges, before the records that follow them.
+func (st *stream) reportGaps() {
+	st.closeRecordsEvent(allPositions)
 	st.heartbeat()
 }
 
-// heartbeat tells the position and the tail.
-func (st *stream) heartbeat() {
-	st.control("heartbeat", "")
-	st.last = st.s.now()
+func (st *stream) reportGapsInHeaders() {
+	st.addMissedHeaders(st.W.Header(), st.reader.TakeGaps(), st.Started)
+	if !st.Started {
+		fitMissedHeaders(st.r, st.W.Header())
+	}
 }
 
-// end tells that the stream is over and why.
+func (st *stream) heartbeat() {
+	st.control("heartbeat", "")
+	st.lastMessage = st.s.now()
+}
+
+// end sends the final message of a stream that has not failed.
 func (st *stream) end(reason string) {
 	early := reason == recordjson.EndShutdown || reason == recordjson.EndSlowReader
 	switch {
@@ -105,7 +92,7 @@ func (st *stream) end(reason string) {
 		return
 	}
 	st.control("end", reason)
-	if !st.live && !(early && st.strict) {
+	if !st.p.Live && !(early && st.strict) {
 		st.Finish()
 		return
 	}
@@ -116,14 +103,18 @@ func (st *stream) end(reason string) {
 	}
 }
 
-// endValues completes bare values. Their position is a header if nothing was sent yet.
+// endValues completes a stream of raw values. Their position is a header if nothing was sent yet.
 func (st *stream) endValues() {
 	h := st.W.Header()
-	h[st.trailer()] = []string{st.trailerValue()}
+	if st.scope == OnePartition {
+		h[st.trailerName()] = []string{itoa(st.reader.Position(0).Next)}
+	} else {
+		h[st.trailerName()] = []string{string(st.reader.AppendCursor(nil))}
+	}
 	if !st.Started {
 		delete(h, "Trailer")
-		if fitMissed(st.r, h); response.HeaderRoom(st.r, h) < 0 { // a cursor of very many topics
-			delete(h, st.trailer())
+		if fitMissedHeaders(st.r, h); response.HeaderRoom(st.r, h) < 0 { // a cursor of very many topics
+			delete(h, st.trailerName())
 		}
 	}
 	st.Finish()
@@ -137,7 +128,7 @@ func (st *stream) abortIfStrict() {
 	}
 }
 
-// control gathers an event, or a line, without records.
+// control buffers a control message.
 func (st *stream) control(name, reason string) {
 	b := st.Buf.B
 	if st.Format.IsEventStream() {
@@ -148,27 +139,27 @@ func (st *stream) control(name, reason string) {
 	if reason != "" {
 		b = append(append(append(b, `"reason":"`...), reason...), `",`...)
 	}
-	b = st.feed.appendSearch(st.appendPlace(b, -1))
-	if st.live || name == "end" {
-		b = st.feed.appendMissed(b)
+	b = st.appendSearch(st.appendPositions(b, allPositions))
+	if st.p.Live || name == "end" {
+		b = st.appendMissed(b)
 	}
 	st.Buf.B = append(b, '}')
 	if st.Format.IsEventStream() {
-		st.closeData()
+		st.closeEvent()
 		return
 	}
 	st.Buf.B = append(st.Buf.B, "}\n"...)
 }
 
-// fail tells that the stream is over because of err.
+// fail ends the stream with a problem.
 func (st *stream) fail(err error) {
-	switch {
+	switch err = st.s.readProblem(err); {
 	case st.Format == response.Value && !st.Started:
 		delete(st.W.Header(), "Trailer")
 		problem.Write(st.W, st.r, err)
 		return
 	case st.Format == response.Value:
-		middleware.NoteError(st.W, err) // the body has no room for it
+		middleware.NoteError(st.W, err) // the body cannot carry it
 		middleware.ReportError(st.W, st.r, err)
 	case st.Format.IsEventStream():
 		st.Buf.B = append(st.Buf.B, "event: error\ndata: "...)
@@ -184,16 +175,9 @@ func (st *stream) fail(err error) {
 	st.abortIfStrict()
 }
 
-func (st *stream) trailer() string {
-	if st.feed.whole {
-		return "Log-Cursor"
+func (st *stream) trailerName() string {
+	if st.scope == OnePartition {
+		return "Log-Next-Offset"
 	}
-	return "Log-Next-Offset"
-}
-
-func (st *stream) trailerValue() string {
-	if st.feed.whole {
-		return string(st.feed.appendPlace(nil))
-	}
-	return itoa(st.feed.spans[0].next)
+	return "Log-Cursor"
 }

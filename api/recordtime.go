@@ -18,42 +18,50 @@ type recordTimeFinder interface {
 
 var _ recordTimeFinder = (*server.Broker)(nil)
 
-// recordForTime finds the data record that q selects.
-func (s *Server) recordForTime(ctx context.Context, topic string, p int32, q server.TimeQuery) (
+// CommittedSince finds a partition's first committed data record at or after the time ts.
+func (e *Engine) CommittedSince(ctx context.Context, topic string, p int32, ts int64) (offset, timestamp int64, ok bool, err error) {
+	return e.recordForTime(ctx, topic, p, server.TimeQuery{Timestamp: ts, Isolation: partition.ReadCommitted})
+}
+
+func (e *Engine) recordForTime(ctx context.Context, topic string, p int32, q server.TimeQuery) (
 	offset, timestamp int64, ok bool, err error,
 ) {
-	if b, can := s.broker.(recordTimeFinder); can {
+	if b, can := e.Broker.(recordTimeFinder); can {
 		if offset, timestamp, ok, err = b.RecordForTime(ctx, topic, p, q); !errors.Is(err, errors.ErrUnsupported) {
 			return offset, timestamp, ok, err
 		}
 	}
-	return s.broker.OffsetForTime(ctx, topic, p, q.Timestamp)
-}
-
-// committedSince is the query of requests that have no isolation parameter.
-func committedSince(ts int64) server.TimeQuery {
-	return server.TimeQuery{Timestamp: ts, Isolation: partition.ReadCommitted}
+	return e.Broker.OffsetForTime(ctx, topic, p, q.Timestamp)
 }
 
 // firstSince finds a partition's first record at or after the offset from and the time ts.
-func (f *feed) firstSince(ctx context.Context, sp *span, from, ts int64) (offset, timestamp int64, ok bool, err error) {
-	return f.s.recordForTime(ctx, sp.topic.Name, sp.partition, server.TimeQuery{Timestamp: ts, From: from, Isolation: f.isolation})
+func (r *Reader) firstSince(ctx context.Context, ps *partitionState, from, ts int64) (offset, timestamp int64, ok bool, err error) {
+	return r.engine.recordForTime(ctx, ps.topic.Name, ps.partition, server.TimeQuery{Timestamp: ts, From: from, Isolation: r.opts.Isolation})
+}
+
+// offsetAtTime is the offset of the first record at or after ts, or else the visible end.
+func (r *Reader) offsetAtTime(ctx context.Context, ps *partitionState, ts int64) (int64, error) {
+	offset, _, ok, err := r.firstSince(ctx, ps, 0, ts)
+	if !ok {
+		offset = r.visibleEnd(ps)
+	}
+	return offset, err
 }
 
 // highestBefore is the highest timestamp of a partition's records before an offset, or
 // atLeast if that is higher. A log in time order takes one lookup.
-func (f *feed) highestBefore(ctx context.Context, sp *span, offset, atLeast int64) (int64, error) {
+func (r *Reader) highestBefore(ctx context.Context, ps *partitionState, offset, atLeast int64) (int64, error) {
 	// The result is in [low, high]. The step doubles until a lookup finds nothing; then the range is halved.
 	// Timestamps are sparse, so after each such lookup the next one tests whether low is the result.
 	low, high := max(atLeast, record.NoTimestamp), int64(math.MaxInt64)
-	for step, test := uint64(0), true; low < high && offset > sp.offsets.LogStart; {
+	for step, test := uint64(0), true; low < high && offset > ps.offsets.LogStart; {
 		probe := low + 1
 		if !test {
 			step = min(max(2*step, uint64(time.Second.Milliseconds())), math.MaxInt64)
 			probe += int64(min(step, uint64(high-low-1)/2))
 		}
-		q := server.TimeQuery{Timestamp: probe, Before: offset, Isolation: f.isolation}
-		first, ts, ok, err := f.s.recordForTime(ctx, sp.topic.Name, sp.partition, q)
+		q := server.TimeQuery{Timestamp: probe, Before: offset, Isolation: r.opts.Isolation}
+		first, ts, ok, err := r.engine.recordForTime(ctx, ps.topic.Name, ps.partition, q)
 		switch {
 		case err != nil:
 			return 0, err

@@ -115,7 +115,7 @@ func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
 // router builds the whole handler.
 func (s *Server) router(d Deps) (http.Handler, *chi.Mux) {
 	chain := s.newChain(d, s.broker.Draining())
-	d.Registry.MustRegister(s.scans.running, s.scans.bytes)
+	d.Registry.MustRegister(s.reads.Scans.Collectors()...)
 	mux := chi.NewRouter()
 	var patterns []string
 	mux.NotFound(func(w http.ResponseWriter, r *http.Request) {

@@ -84,13 +84,13 @@ func (s *Server) routes() []route {
 		{"POST " + topic + "/batches", handle(s.postBatches), produces, batches},
 		{"DELETE " + partition + "/records", handle(s.deleteRecords), onTopic(auth.Delete), raw},
 
-		{"GET /v1/records", s.getRecords, anyUser.and("Read on each topic"), raw},
-		{"GET " + topic + "/records", s.getTopicRecords, onTopic(auth.Read), raw},
-		{"GET " + partition + "/records", s.getPartitionRecords, onTopic(auth.Read), raw},
-		{"GET " + partition + "/records/{offset}", s.getRecord, onTopic(auth.Read), raw},
-		{"HEAD " + partition + "/records/{offset}", s.getRecord, onTopic(auth.Read), raw},
+		{"GET /v1/records", handle(s.readTopics), anyUser.and("Read on each topic"), raw},
+		{"GET " + topic + "/records", handle(s.readTopic), onTopic(auth.Read), raw},
+		{"GET " + partition + "/records", handle(s.readPartition), onTopic(auth.Read), raw},
+		{"GET " + partition + "/records/{offset}", handle(s.readRecord), onTopic(auth.Read), raw},
+		{"HEAD " + partition + "/records/{offset}", handle(s.readRecord), onTopic(auth.Read), raw},
 
-		{"GET " + topic + "/keys", s.getKeys, onTopic(auth.Read), raw},
+		{"GET " + topic + "/keys", handle(s.listKeys), onTopic(auth.Read), raw},
 		{"GET " + key, handle(s.getKey), onTopic(auth.Read), raw},
 		{"HEAD " + key, handle(s.getKey), onTopic(auth.Read), raw},
 		{"PUT " + key, handle(s.putKey), produces, oneRecord},
@@ -103,7 +103,7 @@ func (s *Server) routes() []route {
 		{"GET " + group + "/offsets", g.GroupOffsets, describeGroup, noInput},
 		{"PUT " + group + "/offsets", g.ResetGroup, commits, jsonBody[gen.OffsetReset]()},
 		{"DELETE " + group + "/members/{member}", g.RemoveMember, onGroup(auth.Read), noInput},
-		{"POST " + group + "/poll", s.postPoll, commits.chargedByHandler(), raw}, // a poll over its quota is still a heartbeat
+		{"POST " + group + "/poll", handle(s.pollGroup), commits.chargedByHandler(), raw}, // a poll over its quota is still a heartbeat
 
 		{"GET /v1/transactions", handle(s.getTransactions), filtered, raw},
 		{

@@ -4,73 +4,163 @@ import (
 	"context"
 	"encoding/binary"
 	"hash/crc32"
+	"math"
 	"slices"
+	"time"
 
-	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
 )
 
 const (
+	// maxClockSkew is how far ahead the clock of another node may be without its records being missed.
+	maxClockSkew = time.Second
 	// maxOffsetBytes limits the offsets in a wideCursor: 512 partitions always fit, and
 	// 1,024 if their offsets are below 2^28.
 	maxOffsetBytes = 4096
 	// offsetGrowth is added to the end of a partition to estimate the size of its offset.
 	offsetGrowth = 1 << 16
-	// placeGroups is the number of checksums in a wideCursor without offsets.
-	placeGroups = 64
+	// checksumGroups is the number of checksums in a wideCursor without offsets.
+	checksumGroups = 64
 )
 
-// wideCursor is what a cursor of version 2 adds to a mark.
+// timePosition is the position in a wide topic: the last record that the merge has passed.
+// Each partition resumes at its first record that is not older. A wideCursor makes that safe
+// against trims.
 //
-// A mark finds a partition's place by time: at the first record that is not older. If
-// that record is deleted, the place moves past its unread successors with lower
+// The read covers the records that existed when it began. Later ones may be missing.
+type timePosition struct {
+	time      int64
+	partition int32
+	offset    int64 // OldestFirst: of that record; NewestFirst: the partition's next offset
+	limit     int64 // later than the start of the read and every record at that time, in Unix milliseconds; 0: none
+}
+
+func (p *timePosition) append(b []byte) []byte {
+	b = binary.AppendUvarint(binary.AppendVarint(b, p.time), uint64(p.partition))
+	return binary.AppendUvarint(binary.AppendVarint(b, p.offset), uint64(p.limit))
+}
+
+// advance records that ps has just moved past a record of the given rank.
+func (p *timePosition) advance(o Order, rank int64, ps *partitionState) {
+	switch {
+	case o == NewestFirst:
+		p.time, p.partition, p.offset = rank, ps.partition, ps.next
+	case rank > p.time || rank == p.time && ps.partition >= p.partition: // a late write must not move it back
+		p.time, p.partition, p.offset = rank, ps.partition, ps.next-1
+	}
+}
+
+// seekTimePosition initializes or restores the position, and returns the time at which the read ends.
+func (r *Reader) seekTimePosition(ctx context.Context, at *cursor) (until int64, err error) {
+	until = r.opts.Until
+	switch {
+	case at != nil:
+		*r.timePos = *at.timePos
+	case r.opts.Order == OldestFirst:
+		*r.timePos = timePosition{time: r.opts.Time, offset: r.parts[0].next - 1}
+		if r.timePos.limit, err = r.timeAfterAll(ctx, r.engine.Now().Add(maxClockSkew).UnixMilli(), until); err != nil {
+			return 0, err
+		}
+	default:
+		*r.timePos = timePosition{time: NoLimit - 1, partition: int32(len(r.parts)) - 1, offset: NoLimit - 1}
+	}
+	r.seekWide(at)
+	if limit := r.timePos.limit; limit > 0 && (until < 0 || until > limit) {
+		until = limit
+	}
+	return until, nil
+}
+
+// timeAfterAll returns a time from ts on that is later than every record of the read, or 0
+// if a cursor cannot hold one. The search stops at until, unless that is negative.
+func (r *Reader) timeAfterAll(ctx context.Context, ts, until int64) (int64, error) {
+	for i := range r.parts {
+		for step := int64(1); until < 0 || ts < until; step *= 2 {
+			_, found, ok, err := r.firstSince(ctx, &r.parts[i], 0, ts)
+			if err != nil {
+				return 0, err
+			}
+			if !ok {
+				break
+			}
+			if found > server.MaxOffset-step {
+				return 0, nil
+			}
+			ts = found + step
+		}
+	}
+	return ts, nil
+}
+
+// offsetAfterTimePosition is where a partition resumes.
+func (r *Reader) offsetAfterTimePosition(ctx context.Context, ps *partitionState) (int64, error) {
+	pos, t := r.timePos, r.timePos.time
+	switch {
+	case ps.partition == pos.partition && r.opts.Order == OldestFirst:
+		return pos.offset + 1, nil
+	case ps.partition == pos.partition:
+		return pos.offset, nil
+	case ps.partition < pos.partition && t == math.MaxInt64:
+		return r.visibleEnd(ps), nil
+	case ps.partition < pos.partition:
+		t++ // its records of the same time sort before the position
+	}
+	if t < 0 { // include records without a timestamp
+		return ps.offsets.LogStart, nil
+	}
+	return r.offsetAtTime(ctx, ps, t)
+}
+
+// wideCursor is what a cursor of version 2 adds to a timePosition.
+//
+// A timePosition finds a partition's offset by time: at the first record that is not older. If
+// that record is deleted, the offset moves past its unread successors with lower
 // timestamps. So a forward read carries the offsets themselves if they fit, and
-// otherwise checksums that detect such a move. A read from the newest record back needs
-// neither, because a later place only repeats records.
+// otherwise checksums that detect such a move. A NewestFirst read needs
+// neither, because a higher offset only repeats records.
 type wideCursor struct {
 	partitions int      // at the first page; those added later are not read
 	tail       wideTail // zero: none, or the offsets make it unnecessary
-	exact      bool     // places has an offset for each partition, and not checksums
-	places     []uint64 // as of the previous page
-	logStarts  []int64  // by partition, before this page determined its places
+	exact      bool     // offsets has an offset for each partition, and not checksums
+	offsets    []uint64 // as of the previous page
+	logStarts  []int64  // by partition, before this page determined its offsets
 }
 
 // numbers returns the partition count, 1 for exact or 0, the number of the tail's sums,
-// its length, the sums, and the places of the spans.
-func (w *wideCursor) numbers(f *feed) []uint64 {
+// its length, the sums, and the offsets or their checksums.
+func (w *wideCursor) numbers(r *Reader) []uint64 {
 	numbers := append([]uint64{uint64(w.partitions), 0, uint64(len(w.tail.sums)), uint64(w.tail.length)}, w.tail.sums...)
 	switch {
 	case w.exact:
 		numbers[1] = 1
 		for i := range w.partitions {
-			numbers = append(numbers, uint64(f.spans[i].next))
+			numbers = append(numbers, uint64(r.parts[i].next))
 		}
-	case f.order == orderTime:
-		numbers = append(numbers, w.checksums(f)...)
+	case r.opts.Order == OldestFirst:
+		numbers = append(numbers, w.checksums(r)...)
 	}
 	return numbers
 }
 
 // wideCursorOf is the inverse of numbers; nil: they are invalid.
-func wideCursorOf(numbers []uint64, o order) *wideCursor {
+func wideCursorOf(numbers []uint64, o Order) *wideCursor {
 	if len(numbers) < 4 {
 		return nil
 	}
 	partitions, exact, sums, length, rest := numbers[0], numbers[1], numbers[2], numbers[3], numbers[4:]
-	if partitions <= maxMerged || partitions >= 1<<31 || exact > 1 || length > uint64(server.MaxOffset) ||
+	if partitions <= MaxPartitions || partitions >= 1<<31 || exact > 1 || length > uint64(server.MaxOffset) ||
 		sums > min(maxTailSums, uint64(len(rest))) {
 		return nil
 	}
-	w := &wideCursor{partitions: int(partitions), exact: exact == 1, tail: wideTail{int64(length), rest[:sums]}, places: rest[sums:]}
+	w := &wideCursor{partitions: int(partitions), exact: exact == 1, tail: wideTail{int64(length), rest[:sums]}, offsets: rest[sums:]}
 	var valid bool
 	switch {
-	case o == orderNewest:
-		valid = !w.exact && len(w.places) == 0
+	case o == NewestFirst:
+		valid = !w.exact && len(w.offsets) == 0
 	case w.exact:
-		valid = sums == 0 && len(w.places) == w.partitions && slices.Max(w.places) <= uint64(server.MaxOffset)+1
+		valid = sums == 0 && len(w.offsets) == w.partitions && slices.Max(w.offsets) <= uint64(server.MaxOffset)+1
 	default:
-		valid = len(w.places) == placeGroups
+		valid = len(w.offsets) == checksumGroups
 	}
 	if !valid {
 		return nil
@@ -78,106 +168,137 @@ func wideCursorOf(numbers []uint64, o order) *wideCursor {
 	return w
 }
 
-// beginWide creates or restores the wideCursor, and moves the spans to what it records.
-func (f *feed) beginWide(p *readParams, at *cursor) {
-	tailed := p.tail >= 0 || p.from == fromLatest
+// seekWide creates or restores the wideCursor, and moves the partitions to what it records.
+func (r *Reader) seekWide(at *cursor) {
+	tailed := r.opts.Tail >= 0 || r.opts.Latest
 	switch {
 	case at != nil && at.extra != nil:
-		f.wide = wideCursorOf(at.extra, at.order)
-		if f.order == orderNewest && p.tail < 0 { // the URL says where such a read stops
-			f.wide.tail = wideTail{}
+		r.wide = wideCursorOf(at.extra, at.order)
+		if r.opts.Order == NewestFirst && r.opts.Tail < 0 { // the options say where such a read stops
+			r.wide.tail = wideTail{}
 		}
-		f.restoreWide()
-	case f.version1 || f.order == orderNewest && (at != nil || !tailed):
+		r.restoreWide()
+	case r.version1 || r.opts.Order == NewestFirst && (at != nil || !tailed):
 		return
 	default:
 		room, sums := maxOffsetBytes, maxTailSums
-		if p.format == response.Value && f.order == orderTime { // the cursor is a response header, see response.ProxyHeadBytes
+		if r.opts.ShortCursors && r.opts.Order == OldestFirst {
 			room, sums = room/2, sums/2
 		}
-		f.wide = &wideCursor{partitions: len(f.spans), exact: f.order == orderTime && f.offsetBytes() <= room}
-		if at == nil && tailed && !f.wide.exact {
-			f.wide.tail = wideTail{length: max(p.tail, 0), sums: f.sumEnds(min(len(f.spans), sums))}
+		r.wide = &wideCursor{partitions: len(r.parts), exact: r.opts.Order == OldestFirst && r.offsetBytes() <= room}
+		if at == nil && tailed && !r.wide.exact {
+			r.wide.tail = wideTail{length: max(r.opts.Tail, 0), sums: r.sumEnds(min(len(r.parts), sums))}
 		}
 	}
-	if f.order == orderTime && !f.wide.exact {
-		for i := range f.wide.partitions {
-			f.wide.logStarts = append(f.wide.logStarts, f.spans[i].offsets.LogStart)
+	if r.opts.Order == OldestFirst && !r.wide.exact {
+		for i := range r.wide.partitions {
+			r.wide.logStarts = append(r.wide.logStarts, r.parts[i].offsets.LogStart)
 		}
 	}
 }
 
-func (f *feed) restoreWide() {
-	w := f.wide
+func (r *Reader) restoreWide() {
+	w := r.wide
 	if len(w.tail.sums) > 0 {
-		f.restoreTail()
+		r.restoreTail()
 	}
-	for i := range f.spans {
-		switch sp := &f.spans[i]; {
+	for i := range r.parts {
+		switch ps := &r.parts[i]; {
 		case i >= w.partitions:
-			sp.next = f.visible(&sp.offsets)
-			sp.end = sp.next
+			ps.next = r.visibleEnd(ps)
+			ps.end = ps.next
 		case w.exact:
-			sp.next, sp.floating, sp.placed = int64(w.places[i]), true, true
+			ps.next, ps.autoReset, ps.reportGap = int64(w.offsets[i]), true, true
 		}
 	}
 }
 
-// offsetBytes estimates the size of an offset for each span.
-func (f *feed) offsetBytes() int {
+// offsetBytes estimates the size of an offset for each partition.
+func (r *Reader) offsetBytes() int {
 	var buf [binary.MaxVarintLen64]byte
 	size := 0
-	for i := range f.spans {
-		size += binary.PutUvarint(buf[:], uint64(min(f.spans[i].offsets.LogEnd+offsetGrowth, server.MaxOffset)))
+	for i := range r.parts {
+		size += binary.PutUvarint(buf[:], uint64(min(r.parts[i].offsets.LogEnd+offsetGrowth, server.MaxOffset)))
 	}
 	return size
 }
 
 // checksums returns a number for each group of partitions: the CRC of their log starts
-// in the upper half, and that of their places in the lower half.
-func (w *wideCursor) checksums(f *feed) []uint64 {
-	sums := make([]uint64, placeGroups)
-	var starts, places []byte
+// in the upper half, and that of their offsets in the lower half.
+func (w *wideCursor) checksums(r *Reader) []uint64 {
+	sums := make([]uint64, checksumGroups)
+	var starts, next []byte
 	for group := range sums {
-		starts, places = starts[:0], places[:0]
-		for i := group; i < w.partitions; i += placeGroups {
-			starts, places = binary.AppendVarint(starts, w.logStarts[i]), binary.AppendVarint(places, f.spans[i].next)
+		starts, next = starts[:0], next[:0]
+		for i := group; i < w.partitions; i += checksumGroups {
+			starts, next = binary.AppendVarint(starts, w.logStarts[i]), binary.AppendVarint(next, r.parts[i].next)
 		}
-		sums[group] = uint64(crc32.Checksum(starts, castagnoli))<<32 | uint64(crc32.Checksum(places, castagnoli))
+		sums[group] = uint64(crc32.Checksum(starts, castagnoli))<<32 | uint64(crc32.Checksum(next, castagnoli))
 	}
 	return sums
 }
 
-// checkPlaces compares the places that the mark has given with those of the previous
+// verifyOffsets compares the offsets found from the timePosition with those of the previous
 // page. If they differ in a group that was trimmed, the read may skip records: that is
-// an error, or with clamp is reported as missed.
-func (f *feed) checkPlaces(ctx context.Context) error {
-	w := f.wide
-	if w == nil || w.exact || len(w.places) == 0 {
+// an error, or with Clamp a Gap.
+func (r *Reader) verifyOffsets(ctx context.Context) error {
+	w := r.wide
+	if w == nil || w.exact || len(w.offsets) == 0 {
 		return nil
 	}
-	for group, sum := range w.checksums(f) {
-		if uint32(sum) == uint32(w.places[group]) {
+	for group, sum := range w.checksums(r) {
+		if uint32(sum) == uint32(w.offsets[group]) {
 			continue
 		}
-		trimmed := sum>>32 != w.places[group]>>32
-		for i := group; i < w.partitions && !trimmed; i += placeGroups { // during the lookups
-			if err := f.refresh(ctx, &f.spans[i]); err != nil {
+		trimmed := sum>>32 != w.offsets[group]>>32
+		for i := group; i < w.partitions && !trimmed; i += checksumGroups { // during the lookups
+			if err := r.refresh(ctx, &r.parts[i]); err != nil {
 				return err
 			}
-			trimmed = f.spans[i].offsets.LogStart != w.logStarts[i]
+			trimmed = r.parts[i].offsets.LogStart != w.logStarts[i]
 		}
-		for i := group; i < w.partitions && trimmed; i += placeGroups {
-			switch sp := &f.spans[i]; {
-			case sp.offsets.LogStart == 0 || sp.next <= sp.offsets.LogStart: // no remaining record is skipped
-			case f.clamp:
-				f.miss(sp, sp.offsets.LogStart)
+		for i := group; i < w.partitions && trimmed; i += checksumGroups {
+			switch ps := &r.parts[i]; {
+			case ps.offsets.LogStart == 0 || ps.next <= ps.offsets.LogStart: // no remaining record is skipped
+			case r.opts.Clamp:
+				r.addGap(ps, ps.offsets.LogStart)
 			default:
-				return &problem.Error{Code: problem.CodeOffsetTrimmed, Detail: "topic " + sp.topic.Name + " was trimmed since the previous page, " +
-					"and its cursor has no room for an offset per partition, so records could be skipped: " +
-					"start again with format=ndjson, which has no pages, or continue with clamp=true"}
+				return &engineError{Err: ErrMaySkip, Topic: ps.topic.Name}
 			}
 		}
 	}
 	return nil
+}
+
+// maxTailSums limits the numbers of a wideTail, and so the size of a cursor.
+const maxTailSums = 512
+
+// wideTail is the start of a read with a timePosition. Up to maxTailSums partitions it is exact.
+// Beyond that, partitions share a number, and each starts earlier by as much as the
+// others in its group have grown: the read misses nothing, but under writes it may
+// return older records than were requested.
+type wideTail struct {
+	length int64    // offsets per partition
+	sums   []uint64 // of the ends at the first page; partition p is in sums[p%len(sums)]
+}
+
+// restoreTail moves the partitions to the start of the recorded tail.
+func (r *Reader) restoreTail() {
+	tail := &r.wide.tail
+	now := r.sumEnds(len(tail.sums))
+	for i := range r.wide.partitions {
+		ps, group := &r.parts[i], i%len(now)
+		grown := max(int64(now[group]-tail.sums[group]), 0)
+		ps.next = max(max(r.visibleEnd(ps)-grown, 0)-tail.length, ps.offsets.LogStart)
+	}
+}
+
+// sumEnds adds up, in the given number of groups, the visible ends of the partitions
+// that existed at the first page.
+func (r *Reader) sumEnds(groups int) []uint64 {
+	sums := make([]uint64, groups)
+	for i := range r.wide.partitions {
+		sums[i%groups] += uint64(r.visibleEnd(&r.parts[i]))
+	}
+	return sums
 }

@@ -1,0 +1,158 @@
+package api
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/search"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// Broker is the part of *server.Broker that reads use.
+type engineBroker interface {
+	Topic(name string) (server.Topic, error)
+	TopicLimits(server.Topic) server.TopicLimits
+	ChoosePartition(ctx context.Context, t server.Topic, key []byte, idempotencyKey string) (int32, error)
+	PartitionState(topic string, p int32) (server.PartitionInfo, error)
+	Read(context.Context, server.ReadRequest) (server.ReadResult, error)
+	Offsets(ctx context.Context, topic string, p int32) (partition.Offsets, error)
+	Confirmed(ctx context.Context, topic string, p int32) (partition.Offsets, error)
+	OffsetForTime(ctx context.Context, topic string, p int32, ts int64) (offset, timestamp int64, ok bool, err error)
+	KeyOffset(ctx context.Context, topic string, p int32, key []byte) (offset int64, live bool, err error)
+	Subscribe(topic string, p int32, ch chan<- struct{}) (cancel func(), err error)
+	Draining() <-chan struct{}
+}
+
+// Authorizer ends a running read when its client loses a permission.
+type Authorizer interface {
+	// Authorize checks that the client may still read a topic or group. It is called for every fetch.
+	Authorize(auth.Resource) error
+	// Watch calls changed, which does not block, after permissions have changed.
+	Watch(changed func()) (cancel func())
+}
+
+// Quota counts the bytes that a client reads.
+type Quota interface {
+	Cost(*record.Record) int
+	// Charge counts bytes and returns how long the client must pause.
+	Charge(bytes int) time.Duration
+}
+
+// Engine holds what the reads of one node share.
+type Engine struct {
+	Broker engineBroker
+	Now    func() time.Time
+	Tracer trace.Tracer // nil: tracing is off
+	Scans  *ScanLimiter
+}
+
+// Draining reports whether the node is shutting down.
+func (e *Engine) Draining() bool {
+	select {
+	case <-e.Broker.Draining():
+		return true
+	default:
+		return false
+	}
+}
+
+// Leaderless reports whether a partition has no leader. Reading it would block until an election.
+func (e *Engine) Leaderless(topic string, p int32) bool {
+	info, err := e.Broker.PartitionState(topic, p)
+	return err == nil && info.Leader == 0
+}
+
+// Confirm prepares a linearizable read: the leader confirms its leadership and returns the
+// high watermark that the read must see. Other reads get 0.
+func (e *Engine) Confirm(ctx context.Context, linearizable bool, topic string, p int32) (minWatermark int64, err error) {
+	if !linearizable {
+		return 0, nil
+	}
+	o, err := e.Broker.Confirmed(ctx, topic, p)
+	return o.HighWatermark, err
+}
+
+// Scope selects the partitions of a read.
+type Scope uint8
+
+const (
+	OnePartition  Scope = iota // Options.Partition
+	WholeTopic                 // including partitions that are added during the read
+	SeveralTopics              // the same for each of up to MaxTopics topics
+)
+
+// Order is the order of records across partitions.
+type Order uint8
+
+const (
+	RoundRobin  Order = iota // a chunk of each partition in turn
+	OldestFirst              // merged by timestamp
+	NewestFirst              // merged by timestamp, from the end back to the start
+)
+
+const (
+	// Unset marks a position in Options that is not given.
+	Unset = -1
+	// NoLimit is the value of a limit or an end offset that does not apply.
+	NoLimit = math.MaxInt64
+)
+
+// Options describe a read. Start from DefaultOptions.
+type Options struct {
+	Scope     Scope
+	Partition int32
+
+	// The start is the first of these that is set, or else the log start offset. With
+	// NewestFirst it is where the read stops.
+	Offset int64
+	Time   int64 // Unix milliseconds
+	Tail   int64 // number of offsets before the end
+	Latest bool
+
+	// Cursor continues an earlier read with the same options.
+	Cursor string
+	// Reconnect marks Cursor as the position of an interrupted stream. The stream keeps its
+	// remaining record limit, and skips trimmed records instead of failing.
+	Reconnect bool
+	// ShortCursors halves the size limit of a wide topic's cursors.
+	ShortCursors bool
+
+	End   int64 // exclusive end offset, for OnePartition
+	Until int64 // exclusive end time, in Unix milliseconds
+	Live  bool  // the read follows new records, so the end of the log is not its end
+
+	MaxRecords int64
+	MaxBytes   int64         // as counted by the Sink
+	MinBytes   int64         // a page waits for this much,
+	Wait       time.Duration // but not longer than this
+
+	Order        Order
+	Isolation    partition.Isolation
+	Linearizable bool
+	Clamp        bool // an offset outside the log moves to the nearest end instead of failing
+
+	Query  search.Query
+	Keys   bool   // list only the latest record of each key
+	Prefix []byte // of the listed keys
+
+	Authorizer Authorizer // nil: no checks
+	Quota      Quota      // nil: none
+	PauseBytes int        // a round ends after this much Quota cost, so that the caller can pause; 0: never
+}
+
+// DefaultOptions read all committed records of partition 0.
+func DefaultOptions() Options {
+	return Options{
+		Offset: Unset, Time: Unset, Tail: Unset, End: Unset, Until: Unset,
+		MaxRecords: NoLimit, MaxBytes: NoLimit, Isolation: partition.ReadCommitted,
+	}
+}
+
+// Searches reports whether the read filters records. A key listing does.
+func (o *Options) Searches() bool { return o.Query.HasKey || o.Query.Where != nil || o.Keys }

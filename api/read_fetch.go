@@ -1,0 +1,242 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/telemetry"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+const (
+	// FetchBytes is the size of a fetch whose records are decoded. It limits the memory of a round.
+	FetchBytes = 256 << 10
+	// BatchFetchBytes is the size of a fetch by FetchBatches. Nothing is copied, so larger is cheaper.
+	BatchFetchBytes = 1 << 20
+)
+
+// fetch returns the batches at ps.next. Every read of a log goes through here.
+//
+// An offset outside the log moves to the nearest end if the options or the partition allow
+// that. A reconnecting stream moves too, because its client would not retry after an error.
+func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([]byte, error) {
+	const tries = 3 // another trim or leader change can overtake each move
+	wanted := ps.next
+	for try := 0; ; try++ {
+		res, err := r.engine.Broker.Read(ctx, server.ReadRequest{
+			Topic: ps.topic.Name, Partition: ps.partition, Offset: ps.next,
+			MaxBytes: maxBytes, Isolation: r.opts.Isolation, AtLeast: ps.minWatermark,
+		})
+		if err != nil {
+			if try < tries && (r.opts.Clamp || ps.autoReset || r.opts.Reconnect) && ps.reset(err, r.opts.Clamp) {
+				continue
+			}
+			return nil, err
+		}
+		if res.TopicID != ps.topic.ID {
+			return nil, &engineError{Err: ErrTopicRecreated, Topic: ps.topic.Name}
+		}
+		if err := r.authorize(auth.Topic, ps.topic.Name); err != nil {
+			return nil, err
+		}
+		gap := ps.next > wanted && (!ps.autoReset || ps.reportGap)
+		ps.offsets, ps.autoReset = res.Offsets, false
+		if gap {
+			r.addGap(ps, wanted)
+		}
+		if len(res.Batches) == 0 && r.mayLag(ps) {
+			if try >= tries {
+				return nil, partition.ErrOffsetNotAvailable
+			}
+			if err := r.refresh(ctx, ps); err != nil {
+				return nil, err
+			}
+			if wanted = ps.next; r.visibleEnd(ps) > ps.next {
+				continue
+			}
+		}
+		return res.Batches, nil
+	}
+}
+
+// reset moves next into the log if err says that it is outside. Only clamp moves it back.
+func (ps *partitionState) reset(err error, clamp bool) bool {
+	if e, ok := errors.AsType[*server.OffsetTrimmedError](err); ok && e.LogStart > ps.next {
+		ps.next = e.LogStart
+		return true
+	}
+	if e, ok := errors.AsType[*server.OffsetBeyondEndError](err); ok && clamp && e.HighWatermark < ps.next {
+		ps.next = e.HighWatermark
+		return true
+	}
+	return false
+}
+
+func (r *Reader) authorize(kind auth.ResourceType, name string) error {
+	if r.opts.Authorizer == nil {
+		return nil
+	}
+	return r.opts.Authorizer.Authorize(auth.Resource{Type: kind, Name: name})
+}
+
+// refresh updates a partition's offsets. Unlike a fetch, it waits until a new leader's
+// high watermark has caught up with its predecessor's.
+func (r *Reader) refresh(ctx context.Context, ps *partitionState) error {
+	o, err := r.engine.Broker.Offsets(ctx, ps.topic.Name, ps.partition)
+	if err == nil {
+		ps.offsets, ps.trustedEpoch = o, o.LeaderEpoch+1
+	}
+	return err
+}
+
+// mayLag reports whether the offsets may be those of a new leader that has more committed
+// records than it knows yet. A finite read must not take them for the end.
+func (r *Reader) mayLag(ps *partitionState) bool {
+	return !r.opts.Live && ps.offsets.HighWatermark < ps.offsets.LogEnd && ps.offsets.LeaderEpoch >= ps.trustedEpoch
+}
+
+// readPartition fetches until it has delivered a record, skipping control batches and
+// compacted ranges. A search fetches only once, and sets progressed.
+func (r *Reader) readPartition(ctx context.Context, ps *partitionState, maxBytes int, to Sink) (n int, err error) {
+	if span := telemetry.NewReceive(ctx, r.engine.Tracer, ps.topic.Name, ps.partition); span != nil {
+		if r.trace = span; r.group != nil {
+			span.For(r.group.id)
+		}
+		defer func() {
+			r.trace = nil
+			span.End()
+		}()
+	}
+	r.progressed = false
+	for n == 0 && err == nil && !ps.done() {
+		before := ps.next
+		var batches []byte
+		if batches, err = r.fetch(ctx, ps, maxBytes); err == nil && r.keys != nil {
+			err = r.findLatest(ctx, ps, batches)
+		}
+		if err == nil {
+			n, err = r.metered(ctx, func() (int, error) {
+				n, err := r.decode(ps, batches, to)
+				return n, unreadable(err)
+			})
+		}
+		if r.keys != nil {
+			ps.end = NoLimit
+		}
+		if r.search != nil {
+			r.progressed = n == 0 && ps.next != before
+			break
+		}
+		if ps.next == before {
+			break
+		}
+	}
+	return n, err
+}
+
+// cutBatch removes the first batch from batches. The log returns only whole batches.
+func cutBatch(batches *[]byte) (batch []byte, h record.Header, err error) {
+	if batch, *batches, err = record.Split(*batches); err == nil {
+		h, err = record.ParseHeader(batch)
+	}
+	return batch, h, err
+}
+
+// decode delivers the records of batches, up to the partition's end or the end of the round.
+func (r *Reader) decode(ps *partitionState, batches []byte, to Sink) (n int, err error) {
+	for more := true; more && len(batches) > 0 && !ps.done(); {
+		batch, h, err := cutBatch(&batches)
+		switch {
+		case errors.Is(err, io.ErrUnexpectedEOF):
+			return n, nil
+		case err != nil:
+			return n, err
+		case h.NextOffset() <= ps.next:
+			continue
+		}
+		from := ps.next
+		if r.search != nil && !h.Control() && ps.filter.Skip(ps.partition, batch, &h) {
+			r.search.countSkipped(&h, ps.next, ps.end)
+		} else if !h.Control() {
+			if n, more, err = r.decodeBatch(ps, batch, n, to); err != nil {
+				return n, err
+			}
+		}
+		if more {
+			ps.next = min(max(ps.next, h.NextOffset()), ps.end)
+		}
+		r.search.countBytes(&h, from, ps.next)
+	}
+	return n, nil
+}
+
+// decodeBatch adds the records that it delivers to n. more is false if it stopped inside the batch.
+func (r *Reader) decodeBatch(ps *partitionState, batch []byte, n int, to Sink) (total int, more bool, err error) {
+	h, err := r.decoder.Reset(batch, ps.limits.MaxDecompressed)
+	if err != nil {
+		return n, false, err
+	}
+	for rec := &r.rec; r.decoder.Next(rec); {
+		if rec.Offset < ps.next {
+			continue
+		}
+		if rec.Offset >= ps.end {
+			ps.next = ps.end
+			return n, false, nil
+		}
+		partition.HideIdempotency(&h, rec)
+		ps.next = rec.Offset + 1
+		if r.search != nil && !r.matches(ps, rec) {
+			continue
+		}
+		if n++; !r.deliver(to, ps, rec) {
+			return n, false, nil
+		}
+	}
+	return n, true, r.decoder.Err()
+}
+
+// ReadRecord delivers the record at an offset, if there is one. minWatermark comes from Confirm.
+func (e *Engine) ReadRecord(
+	ctx context.Context, t server.Topic, p int32, offset, minWatermark int64, isolation partition.Isolation, to Sink,
+) (partition.Offsets, error) {
+	r := e.newReader(Options{Isolation: isolation, MaxRecords: 1})
+	ps := &partitionState{topicState: r.addTopic(t), partition: p, next: offset, end: offset + 1, minWatermark: minWatermark}
+	_, err := r.readPartition(ctx, ps, 1, to)
+	return ps.offsets, err
+}
+
+// FetchBatches returns the stored batches at the position of a OnePartition read, control
+// batches included. Only TakeBatches moves past them.
+func (r *Reader) FetchBatches(ctx context.Context) ([]byte, error) {
+	size := min(r.bytesLeft, BatchFetchBytes)
+	if r.opts.PauseBytes > 0 {
+		size = min(size, int64(r.opts.PauseBytes))
+	}
+	return r.fetch(ctx, &r.parts[0], int(size))
+}
+
+// TakeBatches returns the prefix of batches that is within the read's limits, and moves past it.
+// As in a Kafka fetch, the first batch may start before the position and is never too large, and
+// the last may exceed End or MaxRecords. The caller charges the quota.
+func (r *Reader) TakeBatches(ctx context.Context, batches []byte) (taken []byte, err error) {
+	ps, size := &r.parts[0], 0
+	at := telemetry.ReceivedAt{Topic: ps.topic.Name, Partition: ps.partition, Offset: ps.next, MaxDecompressed: ps.limits.MaxDecompressed}
+	for size < len(batches) {
+		var h record.Header
+		h, err = record.ParseHeader(batches[size:])
+		end := size + h.Size()
+		if err != nil || h.BaseOffset >= ps.end || end > len(batches) || r.recordsLeft <= 0 || size > 0 && int64(end) > r.bytesLeft {
+			break
+		}
+		size, ps.next = end, max(ps.next, h.NextOffset())
+		r.recordsLeft -= int64(h.Count)
+	}
+	r.bytesLeft -= int64(size)
+	telemetry.Batches(ctx, r.engine.Tracer, at, batches[:size])
+	return batches[:size], unreadable(err)
+}

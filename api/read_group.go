@@ -1,0 +1,234 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/group"
+)
+
+// Member is the group member that a GroupReader reads for.
+type Member interface {
+	PageSink
+	// Commit commits offsets in the member's generation.
+	Commit(context.Context, []coordinator.Committed) error
+	// Retryable reports whether the member would retry after err.
+	Retryable(err error) bool
+}
+
+// GroupReader reads one page from the partitions that are assigned to a group member. It
+// skips a partition that is temporarily unavailable, which must not block the others.
+type GroupReader struct {
+	reader  *Reader
+	id      string
+	member  Member
+	runs    []run
+	skipped error
+}
+
+// run is a sequence of records that are adjacent both in their partition and in the page.
+type run struct {
+	ps          *partitionState
+	from, count int64
+}
+
+// NewGroupReader returns a reader without partitions. Latest or Time in opts is the start
+// of a partition that has no committed offset.
+func (e *Engine) NewGroupReader(id string, member Member, opts Options) *GroupReader {
+	opts.Live = true
+	g := &GroupReader{reader: e.newReader(opts), id: id, member: member}
+	g.reader.group = g
+	return g
+}
+
+// Close cancels the subscriptions.
+func (g *GroupReader) Close() { g.reader.Close() }
+
+// Assign adds the partitions at their committed offsets. A re-created topic is read from its
+// start, because all of it is new to the group. A start at Latest or Time is committed
+// immediately, so that records written before the next poll are not skipped.
+//
+// partial means that the start of some partition is left to a later poll.
+func (g *GroupReader) Assign(ctx context.Context, assigned []coordinator.Assigned) (partial bool, err error) {
+	r, topics := g.reader, make(map[string]*topicState)
+	var starts []coordinator.Committed
+	var unavailable error
+	for _, a := range assigned {
+		ts := topics[a.Topic]
+		if ts == nil {
+			t, err := r.engine.Broker.Topic(a.Topic)
+			if err != nil {
+				continue // deleted: the next generation will not have it
+			}
+			ts = r.addTopic(t)
+			topics[a.Topic] = ts
+		}
+		if a.Partition < 0 || a.Partition >= ts.topic.Partitions {
+			continue
+		}
+		ps := partitionState{topicState: ts, partition: a.Partition, end: NoLimit, autoReset: true}
+		switch {
+		case a.Offset >= 0 && a.TopicID != ([16]byte{}) && a.TopicID != [16]byte(ts.topic.ID):
+			starts = append(starts, ps.commit())
+		case a.Offset < 0 && (r.opts.Latest || r.opts.Time >= 0):
+			err := server.ErrNoLeader
+			if !g.leaderless(&ps) {
+				err = r.seekStart(ctx, &ps)
+			}
+			if err != nil && !g.member.Retryable(err) {
+				return false, err
+			}
+			if err != nil {
+				unavailable = err
+				continue
+			}
+			ps.committed, starts = ps.next, append(starts, ps.commit())
+		default:
+			ps.committed, ps.next = a.Offset, max(a.Offset, 0)
+		}
+		r.parts = append(r.parts, ps)
+	}
+	if len(r.parts) == 0 {
+		return false, unavailable
+	}
+	r.turn = rand.IntN(len(r.parts)) // a partition with more than a page must not always come first
+	if len(starts) > 0 {
+		err = g.member.Commit(ctx, starts)
+	}
+	return unavailable != nil, err
+}
+
+func (ps *partitionState) commit() coordinator.Committed {
+	return coordinator.Committed{
+		TopicPartition: group.TopicPartition{Topic: ps.topic.Name, Partition: ps.partition},
+		Commit:         group.Commit{Offset: ps.next, LeaderEpoch: -1, TopicID: ps.topic.ID},
+	}
+}
+
+func (g *GroupReader) leaderless(ps *partitionState) bool {
+	return g.reader.engine.Leaderless(ps.topic.Name, ps.partition)
+}
+
+// Redeliver delivers the unacknowledged runs of the previous page in their original order.
+// Run.At is an index in partitions. Records that cannot be read now are left to Fill.
+func (g *GroupReader) Redeliver(ctx context.Context, partitions []group.Next, runs []group.Run) {
+	r := g.reader
+	for _, run := range runs {
+		was := &partitions[run.At]
+		i := slices.IndexFunc(r.parts, func(ps partitionState) bool {
+			return ps.partition == was.Partition && ps.topic.ID == server.TopicID(was.Topic)
+		})
+		if i < 0 {
+			continue // assigned to another member now
+		}
+		ps := &r.parts[i]
+		for ps.end = run.From + run.Count; !ps.done() && !r.Full() && !g.leaderless(ps); {
+			if n, err := r.readPartition(ctx, ps, FetchBytes, g.member); n == 0 || err != nil {
+				break
+			}
+		}
+		ps.end = NoLimit
+	}
+}
+
+// Fill delivers the records that are available now. complete is false if the page should wait for more.
+func (g *GroupReader) Fill(ctx context.Context) (complete bool, err error) {
+	g.skipped = nil
+	for i := range g.reader.parts {
+		ps := &g.reader.parts[i]
+		if ps.end = NoLimit; g.leaderless(ps) {
+			ps.end, g.skipped = ps.next, server.ErrNoLeader
+		}
+	}
+	return g.reader.fillPage(ctx, g.member)
+}
+
+// Skipped returns why a partition was skipped since the start of the last Fill, or nil.
+func (g *GroupReader) Skipped() error { return g.skipped }
+
+// tolerate reports whether the page can continue after the last round has failed with err.
+func (g *GroupReader) tolerate(err error) bool {
+	parts := g.reader.parts
+	ps := &parts[(g.reader.turn+len(parts)-1)%len(parts)]
+	if _, beyond := errors.AsType[*server.OffsetBeyondEndError](err); beyond && ps.next != 0 {
+		ps.next, ps.autoReset = 0, true // the topic was deleted and re-created
+		return true
+	}
+	return g.skip(ps, err)
+}
+
+// skip leaves a partition out of the page if its error is temporary.
+func (g *GroupReader) skip(ps *partitionState, err error) bool {
+	if !g.member.Retryable(err) {
+		return false
+	}
+	ps.end, g.skipped = ps.next, err
+	return true
+}
+
+// Await is Reader.Await. It returns ErrRebalanced when rebalanced is closed.
+func (g *GroupReader) Await(ctx context.Context, timeout time.Duration, rebalanced <-chan struct{}) (bool, error) {
+	return g.reader.await(ctx, timeout, rebalanced, g.readable)
+}
+
+func (g *GroupReader) readable(ctx context.Context) (bool, error) {
+	for i := range g.reader.parts {
+		ps := &g.reader.parts[i]
+		if g.leaderless(ps) {
+			continue
+		}
+		err := g.reader.refresh(ctx, ps)
+		if err == nil && g.reader.visibleEnd(ps) > ps.next {
+			return true, nil
+		}
+		if err != nil && !g.skip(ps, err) {
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+// CommitPositions commits the offsets that an empty page has moved past, such as compacted
+// records and fences. No client can acknowledge those, so the group would appear to lag forever.
+func (g *GroupReader) CommitPositions(ctx context.Context) error {
+	var list []coordinator.Committed
+	for i := range g.reader.parts {
+		if ps := &g.reader.parts[i]; ps.committed >= 0 && ps.next > ps.committed {
+			list = append(list, ps.commit())
+			ps.committed = ps.next // the ack of records that this poll still waits for starts here
+		}
+	}
+	if len(list) == 0 {
+		return nil
+	}
+	return g.member.Commit(ctx, list)
+}
+
+func (g *GroupReader) noteRun(ps *partitionState, offset int64) {
+	if n := len(g.runs); n > 0 && g.runs[n-1].ps == ps && g.runs[n-1].from+g.runs[n-1].count == offset {
+		g.runs[n-1].count++
+		return
+	}
+	g.runs = append(g.runs, run{ps, offset, 1})
+}
+
+// Delivered returns the contents of the page for its ack: the range of each partition, and
+// the order of the records.
+func (g *GroupReader) Delivered() (partitions []group.Next, runs []group.Run) {
+	index := make(map[*partitionState]int)
+	for i := range g.reader.parts {
+		if ps := &g.reader.parts[i]; ps.delivered {
+			index[ps] = len(partitions)
+			partitions = append(partitions, group.Next{Topic: ps.topic.ID, Partition: ps.partition, From: ps.committed, Offset: ps.next})
+		}
+	}
+	for _, run := range g.runs {
+		runs = append(runs, group.Run{At: index[run.ps], From: run.from, Count: run.count})
+	}
+	return partitions, runs
+}

@@ -1,0 +1,89 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/chroniklog/chronik/server/partition"
+)
+
+func TestFairShare(t *testing.T) {
+	var s fairShare
+	left := int64(100)
+	next := func(active, want int64) {
+		t.Helper()
+		got := s.next(left, active)
+		if left -= got; got != want {
+			t.Errorf("a share of %d, want %d", got, want)
+		}
+	}
+	for range 3 {
+		next(3, 33)
+	}
+	next(3, 1) // the remainder
+	left, s = 100, fairShare{}
+	next(10, 10)
+	next(2, 45) // eight were exhausted
+	next(2, 45)
+	if got := s.next(0, 0); got != 0 {
+		t.Errorf("a share of %d of nothing", got)
+	}
+}
+
+// Scans that each keep the lowest hashes return every key once.
+func TestLowestKeys(t *testing.T) {
+	const keys = 700
+	seen, scans, padding := 0, 0, strings.Repeat("x", 16<<10)
+	for after, more := (partition.KeyHash{}), true; more; scans++ {
+		l := lowestKeys{after: after, keys: map[partition.KeyHash][]byte{}}
+		for i := range keys + 100 {
+			l.add(fmt.Append(nil, i%keys, padding))
+		}
+		kept := l.prune()
+		seen, after, more = seen+len(kept), kept[len(kept)-1].hash, l.limit != nil
+	}
+	if seen != keys || scans != 3 {
+		t.Errorf("%d keys in %d scans, want %d in 3", seen, scans, keys)
+	}
+}
+
+// timeList is a partition with a timestamp for each offset.
+type timeList struct {
+	engineBroker
+	times   []int64
+	lookups int
+}
+
+func (l *timeList) OffsetForTime(_ context.Context, _ string, _ int32, ts int64) (offset, timestamp int64, ok bool, err error) {
+	l.lookups++
+	i := slices.IndexFunc(l.times, func(t int64) bool { return t >= ts })
+	if i < 0 {
+		return 0, 0, false, nil
+	}
+	return int64(i), l.times[i], true, nil
+}
+
+func TestHighestBeforeTakesFewLookups(t *testing.T) {
+	dense := make([]int64, 100_000)
+	for i := range dense {
+		dense[i] = int64(i)
+	}
+	for _, tt := range []struct {
+		name  string
+		times []int64
+		most  int
+	}{
+		{"sparse", []int64{5e6, 1e6, 9e6, 2e6, 8e7, 3e6}, 5},
+		{"dense", append(dense, 7), 45},
+	} {
+		log := &timeList{times: tt.times}
+		r, last := &Reader{engine: &Engine{Broker: log}}, len(tt.times)-1
+		got, err := r.highestBefore(t.Context(), &partitionState{topicState: &topicState{}}, int64(last), tt.times[last])
+		if want := slices.Max(tt.times); err != nil || got != want || log.lookups > tt.most {
+			t.Errorf("%s: %d, %v after %d lookups; want %d after at most %d", tt.name, got, err, log.lookups, want, tt.most)
+		}
+	}
+}

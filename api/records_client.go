@@ -1,0 +1,67 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// readClient is the client of a read. It implements read.Authorizer and read.Quota.
+type readClient struct {
+	s       *Server
+	who     *auth.Identity
+	account quota.Account
+	auths   []license // one for each resource, in the order of their first checks
+}
+
+// attach makes a read check the client's permissions and charge its quota.
+func (c *readClient) attach(opts *Options) {
+	if c.s.security != nil {
+		opts.Authorizer, opts.Quota = c, c
+	}
+}
+
+// authFor returns the authorization to read a resource. It is valid until the next call.
+func (c *readClient) authFor(on auth.Resource) *license {
+	for i := range c.auths {
+		if c.auths[i].on == on {
+			return &c.auths[i]
+		}
+	}
+	c.auths = append(c.auths, license{who: c.who, op: auth.Read, on: on})
+	return &c.auths[len(c.auths)-1]
+}
+
+func (c *readClient) Authorize(on auth.Resource) error { return c.authFor(on).holds(c.s) }
+func (c *readClient) Watch(changed func()) func()      { return c.s.security.Watch(changed) }
+func (c *readClient) Cost(rec *record.Record) int {
+	return quota.RecordBytes(rec.Key, rec.Value, rec.Headers)
+}
+func (c *readClient) Charge(bytes int) time.Duration {
+	return c.account.Charge(auth.ConsumerByteRate, bytes)
+}
+
+// throttle sends what is buffered, and pauses a stream that has exceeded its quota by delay.
+// heartbeat, which may be nil, is called at intervals during a long pause.
+func (c *readClient) throttle(ctx context.Context, out *response.Writer, delay time.Duration, heartbeat func()) error {
+	for wait := delay + quota.StreamYield; ; {
+		out.Drain()
+		out.Flush()
+		out.ClearDeadline()
+		if out.Err != nil || c.s.reads.Draining() {
+			return nil
+		}
+		step := min(wait, c.s.limits.Heartbeat/2)
+		err := c.auths[0].pause(ctx, c.s, step, nil) // the fetch that was charged has added it
+		if wait -= step; err != nil || wait <= 0 {
+			return err
+		}
+		if heartbeat != nil {
+			heartbeat()
+		}
+	}
+}
