@@ -22,6 +22,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/write"
 )
@@ -93,7 +94,7 @@ type Server struct {
 	gather       prometheus.Gatherer
 	specTag      string
 	hints        hints
-	reads        *Engine
+	reads        *read.Engine
 	security     Security // nil: everybody may do everything
 }
 
@@ -117,8 +118,8 @@ func newServer(d Deps) *Server {
 	return &Server{
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
 		writer: write.Writer{Broker: d.Broker, Timeout: limits.AppendTimeout, Now: now},
-		reads: &Engine{
-			Broker: d.Broker, Now: now, Tracer: d.Tracer, Scans: NewScanLimiter(limits.MaxScans, limits.ScanWait, limits.ScanTime),
+		reads: &read.Engine{
+			Broker: d.Broker, Now: now, Tracer: d.Tracer, Scans: read.NewScanLimiter(limits.MaxScans, limits.ScanWait, limits.ScanTime),
 		},
 		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
 		security: d.Security, loadHistory: d.LoadHistory,

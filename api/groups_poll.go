@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -183,7 +184,7 @@ func (s *Server) serveAssignment(
 		err = g.fill(r.Context(), deadline)
 	}
 	switch {
-	case generationEnded(err), errors.Is(err, ErrRebalanced):
+	case generationEnded(err), errors.Is(err, read.ErrRebalanced):
 		return false, nil
 	case err != nil && !g.hasRecords && !p.ackCommitted:
 		return false, s.readProblem(err)
@@ -232,7 +233,7 @@ func (s *Server) watchRebalance(ctx context.Context, p *pollParams, seat *coordi
 
 // cause replaces read.ErrRebalanced with the watch's own error, if it has failed.
 func (rw *rebalanceWatch) cause(err error) error {
-	if errors.Is(err, ErrRebalanced) && rw.err != nil {
+	if errors.Is(err, read.ErrRebalanced) && rw.err != nil {
 		return rw.err
 	}
 	return err

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
@@ -21,7 +22,7 @@ type groupPage struct {
 	p      *pollParams
 	seat   *coordinator.Seat
 	client readClient
-	group  *GroupReader
+	group  *read.GroupReader
 	// retryAfter is how far the quota's delay exceeds the poll's wait. Nothing is read then.
 	retryAfter time.Duration
 }
@@ -30,7 +31,7 @@ func (s *Server) newGroupPage(w http.ResponseWriter, p *pollParams, seat *coordi
 	setReadHeaders(w.Header())
 	who, opts := middleware.Identity(w), p.Options
 	g := &groupPage{s: s, p: p, seat: seat, client: readClient{s: s, who: who, account: s.account(who, p.quotaClientID)}}
-	g.scope, g.embed, g.out = SeveralTopics, p.embed, s.newResponse(w, response.JSON)
+	g.scope, g.embed, g.out = read.SeveralTopics, p.embed, s.newResponse(w, response.JSON)
 	g.client.attach(&opts)
 	g.group = s.reads.NewGroupReader(p.group, g, opts)
 

@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
@@ -49,7 +50,7 @@ type pollBody struct {
 
 // pollParams are the parameters of a poll.
 type pollParams struct {
-	Options
+	read.Options
 	group            string
 	member, instance string
 	newMember        bool // the client has sent no member id
@@ -89,7 +90,7 @@ func (s *Server) parsePoll(w http.ResponseWriter, r *http.Request) (*pollParams,
 		return nil, err
 	}
 	p := &pollParams{
-		Options: DefaultOptions(), group: id, session: pollSession,
+		Options: read.DefaultOptions(), group: id, session: pollSession,
 		clientID: clientID(r), quotaClientID: r.Header.Get(logClientID), host: remoteHost(r),
 	}
 	p.MaxBytes, p.Wait = pollBytes, pollWait
@@ -145,8 +146,8 @@ func (p *pollParams) set(s *Server, b *pollBody) error {
 }
 
 func (p *pollParams) setTopics(topics []string) error {
-	if len(topics) == 0 || len(topics) > MaxTopics {
-		return problem.InvalidField("topics", "expected 1 to %d topic names, got %d", MaxTopics, len(topics))
+	if len(topics) == 0 || len(topics) > read.MaxTopics {
+		return problem.InvalidField("topics", "expected 1 to %d topic names, got %d", read.MaxTopics, len(topics))
 	}
 	p.topics = slices.Compact(slices.Sorted(slices.Values(topics)))
 	return nil

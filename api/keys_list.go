@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 )
@@ -16,7 +17,7 @@ func (s *Server) listKeys(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	p, err := s.parseRead(r, WholeTopic, keysParamNames)
+	p, err := s.parseRead(r, read.WholeTopic, keysParamNames)
 	if err != nil {
 		return err
 	}

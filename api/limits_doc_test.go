@@ -3,6 +3,7 @@ package api
 import (
 	"testing"
 
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/raft/meta"
@@ -35,8 +36,8 @@ func TestReferenceLimits(t *testing.T) {
 		{Name: "Records per JSON page", Value: manual.Count(l.MaxReadRecords)},
 		{Name: "`max_bytes` of a read", Value: manual.Size(l.MaxReadBytes)},
 		{Name: "`wait` of a long poll", Value: manual.Duration(l.MaxWait)},
-		{Name: "Topics per read or group poll", Value: manual.Count(MaxTopics)},
-		{Name: "Partitions that one read can follow", Value: manual.Count(MaxPartitions)},
+		{Name: "Topics per read or group poll", Value: manual.Count(read.MaxTopics)},
+		{Name: "Partitions that one read can follow", Value: manual.Count(read.MaxPartitions)},
 		{Name: "`where` expression", Value: manual.Size(search.MaxExpression)},
 		{Name: "Concurrent searches per node", Value: manual.Count(l.MaxScans)},
 		{Name: "Items per page of a list", Value: manual.Count(l.MaxPage)},

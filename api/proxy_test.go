@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/response"
 )
 
@@ -57,7 +58,7 @@ func TestHTTP10HeadersFitOnePage(t *testing.T) {
 
 	r, head := get("/"), http.Header{"Log-Cursor": {strings.Repeat("c", 2800)}}
 	r.ProtoMajor, r.ProtoMinor = 1, 0
-	new(renderer).addMissedHeaders(head, make([]Gap, count), false)
+	new(renderer).addMissedHeaders(head, make([]read.Gap, count), false)
 	fitMissedHeaders(r, head)
 	if omitted, _ := strconv.Atoi(head.Get(logMissedOmitted)); response.HeaderRoom(r, head) < 0 || len(head[logMissed])+omitted != count {
 		t.Errorf("%v", head)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/timerpool"
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -56,7 +57,7 @@ func (l *license) pause(ctx context.Context, s *Server, wait time.Duration, reba
 		case <-s.broker.Draining():
 			return nil
 		case <-rebalanced:
-			return ErrRebalanced
+			return read.ErrRebalanced
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

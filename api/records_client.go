@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/storage/record"
@@ -19,7 +20,7 @@ type readClient struct {
 }
 
 // attach makes a read check the client's permissions and charge its quota.
-func (c *readClient) attach(opts *Options) {
+func (c *readClient) attach(opts *read.Options) {
 	if c.s.security != nil {
 		opts.Authorizer, opts.Quota = c, c
 	}

@@ -5,28 +5,29 @@ import (
 	"fmt"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/read"
 )
 
 // readProblem turns an error of the read engine into a problem, and returns others unchanged.
 func (s *Server) readProblem(err error) error {
-	e, ok := errors.AsType[*engineError](err)
+	e, ok := errors.AsType[*read.Error](err)
 	switch {
 	case !ok:
-	case e.Err == ErrUnreadable:
+	case e.Err == read.ErrUnreadable:
 		return problem.CorruptLog(e.Cause)
-	case e.Err == ErrTopicRecreated:
+	case e.Err == read.ErrTopicRecreated:
 		return topicIDMismatch(e.Topic)
-	case e.Err == ErrTooManyScans:
+	case e.Err == read.ErrTooManyScans:
 		return problem.New(problem.CodeThrottled,
 			"this node is already running %d searches, which is its limit: retry later, or use another node", s.limits.MaxScans)
-	case e.Err == ErrTooManyPartitions && e.Topic == "":
+	case e.Err == read.ErrTooManyPartitions && e.Topic == "":
 		return problem.New(problem.CodeInvalidPartitions, "the topics have more than %d partitions in total: read fewer topics, "+
-			"or use a consumer group (POST /v1/groups/{group}/poll)", MaxPartitions)
-	case e.Err == ErrTooManyPartitions:
+			"or use a consumer group (POST /v1/groups/{group}/poll)", read.MaxPartitions)
+	case e.Err == read.ErrTooManyPartitions:
 		return problem.New(problem.CodeInvalidPartitions,
 			"topic %s has %d partitions, and one request can follow at most %d: use a consumer group (POST /v1/groups/{group}/poll)",
-			e.Topic, e.Partitions, MaxPartitions)
-	case e.Err == ErrMaySkip:
+			e.Topic, e.Partitions, read.MaxPartitions)
+	case e.Err == read.ErrMaySkip:
 		return problem.New(problem.CodeOffsetTrimmed, "topic %s was trimmed since the previous page, "+
 			"and its cursor has no room for an offset per partition, so records could be skipped: "+
 			"start again with format=ndjson, which has no pages, or continue with clamp=true", e.Topic)
@@ -36,24 +37,24 @@ func (s *Server) readProblem(err error) error {
 
 // cursorProblem is readProblem for the errors about a request's cursor.
 func (p *readParams) cursorProblem(err error) error {
-	e, ok := errors.AsType[*engineError](err)
+	e, ok := errors.AsType[*read.Error](err)
 	switch {
 	case !ok:
-	case e.Err == ErrBadCursor:
+	case e.Err == read.ErrBadCursor:
 		return invalidCursor(p.cursorName, "%s; pass a cursor exactly as the API returned it", e.Reason)
-	case e.Err == ErrCursorMismatch:
+	case e.Err == read.ErrCursorMismatch:
 		return invalidCursor(p.cursorName, "%s", e.Reason)
-	case e.Err == ErrCursorOfSeveral:
+	case e.Err == read.ErrCursorOfSeveral:
 		return invalidCursor(p.cursorName, "it belongs to /v1/records")
-	case e.Err == ErrCursorOfTopic:
+	case e.Err == read.ErrCursorOfTopic:
 		return invalidCursor(p.cursorName, "it belongs to a single topic: use it with that topic's records path")
-	case e.Err == ErrCursorOfKeys:
+	case e.Err == read.ErrCursorOfKeys:
 		return invalidCursor(p.cursorName, "it belongs to the key listing at %s/keys", e.Topic)
-	case e.Err == ErrCursorOrder && p.Keys:
+	case e.Err == read.ErrCursorOrder && p.Keys:
 		return invalidCursor(p.cursorName, "it belongs to a read with order=, which a key listing does not support: omit it")
-	case e.Err == ErrCursorOrder && e.Order == RoundRobin:
+	case e.Err == read.ErrCursorOrder && e.Order == read.RoundRobin:
 		return invalidCursor(p.cursorName, "it belongs to a read without order=: omit order")
-	case e.Err == ErrCursorOrder:
+	case e.Err == read.ErrCursorOrder:
 		return invalidCursor(p.cursorName, "it belongs to a read with order=%s: pass the same order again", orderNames[e.Order])
 	}
 	return err

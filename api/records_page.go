@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -42,7 +43,7 @@ func (pg *page) Idle() { pg.out.ClearDeadline() }
 
 // writePage responds with one page. An error after the first record only ends the page
 // early: the next page starts at the same error, and returns it as a problem.
-func (s *Server) writePage(w http.ResponseWriter, r *http.Request, p *readParams, reader *Reader) error {
+func (s *Server) writePage(w http.ResponseWriter, r *http.Request, p *readParams, reader *read.Reader) error {
 	pg := &page{renderer: p.renderer(reader), out: s.newResponse(w, response.JSON)}
 	defer pg.out.Release()
 	pg.out.Buf.B = append(pg.out.Buf.B, `{"records":[`...)
@@ -50,7 +51,7 @@ func (s *Server) writePage(w http.ResponseWriter, r *http.Request, p *readParams
 		return err
 	}
 	b := pg.appendPositions(append(pg.out.Buf.B, "],"...), allPositions)
-	if p.Scope == OnePartition {
+	if p.Scope == read.OnePartition {
 		b = append(reader.AppendCursor(append(b, `,"cursor":"`...)), '"')
 	}
 	b = strconv.AppendBool(append(b, `,"more":`...), reader.Remaining() > 0)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
@@ -57,7 +58,7 @@ func TestGroupPageReadsEmptyPartitionsOnce(t *testing.T) {
 	for p := range int32(partitions) {
 		seat.Assigned = append(seat.Assigned, coordinator.Assigned{TopicPartition: group.TopicPartition{Topic: "t", Partition: p}})
 	}
-	p := &pollParams{Options: DefaultOptions(), group: "g", member: "m"}
+	p := &pollParams{Options: read.DefaultOptions(), group: "g", member: "m"}
 	p.MaxRecords = 1000
 	g := newServer(d).newGroupPage(httptest.NewRecorder(), p, seat)
 	defer g.release()

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/storage/record"
@@ -12,18 +13,18 @@ import (
 // renderer writes the JSON that pages and streams share: records, positions, search
 // statistics and missed ranges.
 type renderer struct {
-	reader *Reader
-	scope  Scope
+	reader *read.Reader
+	scope  read.Scope
 	search bool
 	embed  bool // value=json
 }
 
-func (p *readParams) renderer(reader *Reader) renderer {
+func (p *readParams) renderer(reader *read.Reader) renderer {
 	return renderer{reader: reader, scope: p.Scope, search: p.Searches(), embed: p.embed}
 }
 
 func (rn *renderer) appendRecord(dst []byte, topic string, partition int32, rec *record.Record) []byte {
-	if rn.scope == SeveralTopics {
+	if rn.scope == read.SeveralTopics {
 		return recordjson.AppendTopicRecord(dst, topic, partition, rec, rn.embed)
 	}
 	return recordjson.AppendRecord(dst, partition, rec, rn.embed)
@@ -36,7 +37,7 @@ func appendNumber(dst []byte, before string, n int64) []byte {
 
 // openPartition begins an object with the fields that name a partition.
 func (rn *renderer) openPartition(dst []byte, topic string, partition int32) []byte {
-	if dst = append(dst, '{'); rn.scope == SeveralTopics {
+	if dst = append(dst, '{'); rn.scope == read.SeveralTopics {
 		dst = append(recordjson.AppendText(append(dst, `"topic":`...), topic), ',')
 	}
 	return appendNumber(dst, `"partition":`, int64(partition))
@@ -47,7 +48,7 @@ const allPositions = -1
 // appendPositions appends the offsets of a single partition. For topics it appends the cursor
 // and the offsets of the partition with the given index, or of allPositions.
 func (rn *renderer) appendPositions(dst []byte, index int) []byte {
-	if rn.scope == OnePartition {
+	if rn.scope == read.OnePartition {
 		return appendOffsets(dst, rn.reader.Position(0))
 	}
 	dst = append(rn.reader.AppendCursor(append(dst, `"cursor":"`...)), `","partitions":[`...)
@@ -64,7 +65,7 @@ func (rn *renderer) appendPositions(dst []byte, index int) []byte {
 	return append(dst, ']')
 }
 
-func appendOffsets(dst []byte, pos Position) []byte {
+func appendOffsets(dst []byte, pos read.Position) []byte {
 	dst = appendNumber(dst, `"next_offset":`, pos.Next)
 	dst = appendNumber(dst, `,"high_watermark":`, pos.Offsets.HighWatermark)
 	dst = appendNumber(dst, `,"log_start_offset":`, pos.Offsets.LogStart)
@@ -99,7 +100,7 @@ func (rn *renderer) appendMissed(dst []byte) []byte {
 	return append(dst[:len(dst)-1], ']')
 }
 
-func (rn *renderer) appendGap(dst []byte, gap Gap) []byte {
+func (rn *renderer) appendGap(dst []byte, gap read.Gap) []byte {
 	dst = appendNumber(rn.openPartition(dst, gap.Topic, gap.Partition), `,"offset":`, gap.From)
 	return append(appendNumber(dst, `,"log_start_offset":`, gap.LogStart), '}')
 }
@@ -113,7 +114,7 @@ const (
 
 // addMissedHeaders reports gaps for formats whose body cannot hold them: one header line each,
 // or one trailer line if the headers are already sent.
-func (rn *renderer) addMissedHeaders(h http.Header, gaps []Gap, trailer bool) {
+func (rn *renderer) addMissedHeaders(h http.Header, gaps []read.Gap, trailer bool) {
 	line, omitted := logMissed, logMissedOmitted
 	if trailer {
 		line, omitted = http.TrailerPrefix+line, http.TrailerPrefix+omitted

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
@@ -28,7 +29,7 @@ func (s *Server) readPartition(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	p, err := s.parseRead(r, OnePartition, partitionParamNames)
+	p, err := s.parseRead(r, read.OnePartition, partitionParamNames)
 	if err != nil {
 		return err
 	}
@@ -51,7 +52,7 @@ func (s *Server) readTopic(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	p, err := s.parseRead(r, WholeTopic, topicParamNames)
+	p, err := s.parseRead(r, read.WholeTopic, topicParamNames)
 	if err != nil {
 		return err
 	}
@@ -72,7 +73,7 @@ func (s *Server) readTopic(w http.ResponseWriter, r *http.Request) error {
 // readTopics reads several topics as one. They are named in the query, so the route's guard
 // has checked neither their permissions nor the byte quota.
 func (s *Server) readTopics(w http.ResponseWriter, r *http.Request) error {
-	p, err := s.parseRead(r, SeveralTopics, topicsParamNames)
+	p, err := s.parseRead(r, read.SeveralTopics, topicsParamNames)
 	if err != nil {
 		return err
 	}
@@ -118,7 +119,7 @@ func (s *Server) serveRead(w http.ResponseWriter, r *http.Request, p *readParams
 	p.client.attach(&p.Options)
 	// Under a quota, a stream is paused and a page is kept small. A closed range keeps its
 	// size, because it has an ETag.
-	if page := p.format == response.JSON || p.format == response.RecordBatch && p.MaxBytes != NoLimit && !p.closedRange(); !page {
+	if page := p.format == response.JSON || p.format == response.RecordBatch && p.MaxBytes != read.NoLimit && !p.closedRange(); !page {
 		p.PauseBytes = p.client.account.ChunkSize(auth.ConsumerByteRate)
 	} else if !p.closedRange() {
 		p.MaxBytes = p.client.account.PageSize(p.MaxBytes)
@@ -129,7 +130,7 @@ func (s *Server) serveRead(w http.ResponseWriter, r *http.Request, p *readParams
 	}
 	defer reader.Close()
 	setReadHeaders(w.Header())
-	if p.closedRange() && !p.Searches() && p.Order == RoundRobin {
+	if p.closedRange() && !p.Searches() && p.Order == read.RoundRobin {
 		if notModified, err := s.cacheRange(w, r, p, reader, topics[0]); notModified || err != nil {
 			return err
 		}
@@ -168,7 +169,7 @@ func setReadHeaders(h http.Header) {
 
 // cacheRange sets the ETag of a range that can never change, and responds with 304 if the client
 // has it. The ranges of a compacted topic do change: they get no ETag, and are cached for a minute.
-func (s *Server) cacheRange(w http.ResponseWriter, r *http.Request, p *readParams, reader *Reader, t server.Topic) (
+func (s *Server) cacheRange(w http.ResponseWriter, r *http.Request, p *readParams, reader *read.Reader, t server.Topic) (
 	notModified bool, err error,
 ) {
 	if _, err := reader.Refresh(r.Context()); err != nil {

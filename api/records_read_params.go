@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
@@ -45,7 +46,7 @@ const (
 
 // readParams are the query and headers of a read: the engine's options, and what only HTTP needs.
 type readParams struct {
-	Options
+	read.Options
 	client readClient
 
 	known  []string
@@ -64,8 +65,8 @@ type readParams struct {
 }
 
 // parseRead parses and validates the query, Accept and Last-Event-ID.
-func (s *Server) parseRead(r *http.Request, scope Scope, known []string) (*readParams, error) {
-	p := &readParams{Options: DefaultOptions(), known: known, limits: &s.limits, now: s.now}
+func (s *Server) parseRead(r *http.Request, scope read.Scope, known []string) (*readParams, error) {
+	p := &readParams{Options: read.DefaultOptions(), known: known, limits: &s.limits, now: s.now}
 	p.Scope, p.Keys = scope, slices.Contains(known, "prefix")
 	if err := request.ParseQuery(r.URL.RawQuery, p); err != nil {
 		return nil, err
@@ -86,7 +87,7 @@ func (s *Server) parseRead(r *http.Request, scope Scope, known []string) (*readP
 	p.Live = p.follow || p.format.IsEventStream()
 	p.ShortCursors = p.format == response.Value // the cursor is a response header, see response.HeaderRoom
 	if p.format == response.JSON {
-		if p.MaxBytes = min(p.MaxBytes, s.limits.MaxReadBytes); p.MaxRecords == NoLimit {
+		if p.MaxBytes = min(p.MaxBytes, s.limits.MaxReadBytes); p.MaxRecords == read.NoLimit {
 			p.MaxRecords = int64(s.limits.MaxReadRecords)
 		}
 	}
@@ -113,11 +114,11 @@ func (p *readParams) check() error {
 		return problem.InvalidParameter("min_bytes", "requires a wait time, such as wait=5")
 	case p.MinBytes > p.MaxBytes:
 		return problem.InvalidParameter("min_bytes", "must not exceed max_bytes")
-	case p.Order == NewestFirst && p.Live:
+	case p.Order == read.NewestFirst && p.Live:
 		return problem.InvalidParameter("order", "newest reads backward from the end and cannot be combined with follow: omit one of them")
-	case p.Order == NewestFirst && p.Wait > 0:
+	case p.Order == read.NewestFirst && p.Wait > 0:
 		return problem.InvalidParameter("order", "newest reads backward from the end and cannot be combined with wait: omit wait")
-	case p.Order == NewestFirst && p.format == response.RecordBatch:
+	case p.Order == read.NewestFirst && p.format == response.RecordBatch:
 		return problem.InvalidParameter("order", "record batches are always returned in log order: use another format")
 	case p.Offset >= 0 && p.End >= 0 && p.End < p.Offset && p.Cursor == "":
 		return problem.InvalidParameter("end", "must not be less than offset")
@@ -267,13 +268,13 @@ func (p *readParams) fromHint(v string, err error) string {
 	return hint
 }
 
-func parseOrder(v string) (Order, error) {
+func parseOrder(v string) (read.Order, error) {
 	hint := "expected time (oldest first) or newest"
 	switch v {
-	case orderNames[OldestFirst]:
-		return OldestFirst, nil
-	case orderNames[NewestFirst]:
-		return NewestFirst, nil
+	case orderNames[read.OldestFirst]:
+		return read.OldestFirst, nil
+	case orderNames[read.NewestFirst]:
+		return read.NewestFirst, nil
 	case "asc", "oldest":
 		hint = "write order=time"
 	case "desc", "latest":
@@ -291,8 +292,8 @@ func parseTopics(name, v string) ([]string, error) {
 		}
 	}
 	slices.Sort(list)
-	if list = slices.Compact(list); len(list) > MaxTopics {
-		return nil, problem.InvalidParameter(name, "expected 1 to %d names, got %d", MaxTopics, len(list))
+	if list = slices.Compact(list); len(list) > read.MaxTopics {
+		return nil, problem.InvalidParameter(name, "expected 1 to %d names, got %d", read.MaxTopics, len(list))
 	}
 	return list, nil
 }

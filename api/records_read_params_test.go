@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/read"
 )
 
 // An offset in a read of a whole topic gets a hint to the partition route.
 func TestReadQueryOfTopicHints(t *testing.T) {
 	s := &Server{limits: DefaultLimits(), now: time.Now}
 	for _, raw := range []string{"offset=3", "end=3", "partition=0", "from=3"} {
-		_, err := s.parseRead(getRequest("/?"+raw), WholeTopic, topicParamNames)
+		_, err := s.parseRead(getRequest("/?"+raw), read.WholeTopic, topicParamNames)
 		var e *problem.Error
 		if !errors.As(err, &e) || !strings.Contains(e.Detail, "/partitions/{partition}/records?offset=") {
 			t.Errorf("%s: %v", raw, err)
@@ -55,7 +56,7 @@ func TestReadQueryRejects(t *testing.T) {
 	}
 	s := &Server{limits: DefaultLimits(), now: time.Now}
 	for _, tt := range tests {
-		_, err := s.parseRead(getRequest("/?"+tt.raw), OnePartition, partitionParamNames)
+		_, err := s.parseRead(getRequest("/?"+tt.raw), read.OnePartition, partitionParamNames)
 		var e *problem.Error
 		if !errors.As(err, &e) {
 			t.Errorf("%s: %v", tt.raw, err)

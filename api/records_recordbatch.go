@@ -4,12 +4,13 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/response"
 )
 
 // writeBatches responds with record batches as they are stored, see read.Reader.TakeBatches.
 // Only their headers are decoded, and nothing is copied.
-func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readParams, reader *Reader) error {
+func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readParams, reader *read.Reader) error {
 	ctx := r.Context()
 	batches, err := reader.FetchBatches(ctx)
 	if err == nil && len(batches) == 0 && p.Wait > 0 {
@@ -47,7 +48,7 @@ func (s *Server) writeBatches(w http.ResponseWriter, r *http.Request, p *readPar
 			h["Log-Next-Offset"] = []string{itoa(reader.Position(0).Next)}
 		}
 		var prefetch chan struct{}
-		if !last && len(taken) > BatchFetchBytes/2 { // fetch the next batches while these are encrypted and sent
+		if !last && len(taken) > read.BatchFetchBytes/2 { // fetch the next batches while these are encrypted and sent
 			prefetch = make(chan struct{})
 			go func() {
 				defer close(prefetch)

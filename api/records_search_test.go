@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/read"
 )
 
 // searchServer has 20,000 records in one partition, and a clock that advances by 200 ms each time it is read.
@@ -30,9 +31,9 @@ func searchServer(t *testing.T, limits Limits) (*Server, http.Handler) {
 }
 
 // takeScanSlot starts a scan, which fails unless a slot is free.
-func takeScanSlot(t *testing.T, s *Server) *Reader {
+func takeScanSlot(t *testing.T, s *Server) *read.Reader {
 	t.Helper()
-	opts := DefaultOptions()
+	opts := read.DefaultOptions()
 	opts.Query.HasKey = true
 	topic, _ := s.broker.Topic("t")
 	reader, err := s.reads.Open(t.Context(), opts, topic)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/bufpool"
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/response"
 )
@@ -58,7 +59,7 @@ const (
 )
 
 // newStream prepares the response. Without a reader the stream can only fail.
-func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams, reader *Reader) *stream {
+func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams, reader *read.Reader) *stream {
 	st := &stream{Writer: s.newResponse(w, p.format), renderer: p.renderer(reader), s: s, r: r, p: p, lastMessage: s.now()}
 	h := w.Header()
 	// A browser saves a download, and a cache stores a closed range, whatever its last line says.
@@ -83,7 +84,7 @@ func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams
 }
 
 // writeStream responds with a stream. It returns an error only if nothing was sent.
-func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, p *readParams, reader *Reader) error {
+func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, p *readParams, reader *read.Reader) error {
 	st := s.newStream(w, r, p, reader)
 	defer st.Release()
 	if p.format == response.Value {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
@@ -45,7 +46,7 @@ func (st *stream) Emit(topic string, partition int32, rec *record.Record) (size 
 	if len(st.Buf.B) >= response.FlushSize && st.Format != response.SSE && !st.search {
 		st.Drain()
 	}
-	return size, st.Err == nil && len(st.Buf.B) < FetchBytes
+	return size, st.Err == nil && len(st.Buf.B) < read.FetchBytes
 }
 
 // closeRecordsEvent finishes the "records" event, if one is open, with the position of the given index.
@@ -106,7 +107,7 @@ func (st *stream) end(reason string) {
 // endValues completes a stream of raw values. Their position is a header if nothing was sent yet.
 func (st *stream) endValues() {
 	h := st.W.Header()
-	if st.scope == OnePartition {
+	if st.scope == read.OnePartition {
 		h[st.trailerName()] = []string{itoa(st.reader.Position(0).Next)}
 	} else {
 		h[st.trailerName()] = []string{string(st.reader.AppendCursor(nil))}
@@ -176,7 +177,7 @@ func (st *stream) fail(err error) {
 }
 
 func (st *stream) trailerName() string {
-	if st.scope == OnePartition {
+	if st.scope == read.OnePartition {
 		return "Log-Next-Offset"
 	}
 	return "Log-Cursor"

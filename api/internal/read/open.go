@@ -1,4 +1,4 @@
-package api
+package read
 
 import (
 	"context"
@@ -56,9 +56,9 @@ func (r *Reader) addPartitions(ts *topicState, from, to int32) {
 
 func (r *Reader) tooManyPartitions() error {
 	if r.opts.Scope == SeveralTopics {
-		return &engineError{Err: ErrTooManyPartitions}
+		return &Error{Err: ErrTooManyPartitions}
 	}
-	return &engineError{Err: ErrTooManyPartitions, Topic: r.topics[0].topic.Name, Partitions: r.topics[0].topic.Partitions}
+	return &Error{Err: ErrTooManyPartitions, Topic: r.topics[0].topic.Name, Partitions: r.topics[0].topic.Partitions}
 }
 
 // seek positions every partition by the options and the cursor.

@@ -1,4 +1,4 @@
-package api
+package read
 
 import (
 	"context"
@@ -122,7 +122,7 @@ func (r *Reader) Idle(ctx context.Context, timeout time.Duration) (waited bool, 
 		case err != nil:
 			return true, err
 		case t.ID != ts.topic.ID:
-			return true, &engineError{Err: ErrTopicRecreated, Topic: t.Name}
+			return true, &Error{Err: ErrTopicRecreated, Topic: t.Name}
 		case r.opts.Scope != OnePartition && !r.closed && t.Partitions > ts.topic.Partitions:
 			r.addPartitions(ts, ts.topic.Partitions, t.Partitions)
 			ts.topic = t

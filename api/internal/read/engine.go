@@ -1,4 +1,21 @@
-package api
+// Package read is the read engine behind pages, streams, searches, key listings and
+// group polls. It knows nothing about HTTP: Options go in, records come out through a
+// Sink, and a Reader reports its positions, its cursor and the ranges it had to skip.
+//
+// A read begins with Engine.Open and Reader.Start, and ends with Reader.Close. In
+// between, the caller uses one of:
+//
+//	Reader.ReadPage      fills one page, and long-polls if there is nothing (page.go)
+//	Reader.Next          delivers one round of a stream; wait.go has the waits between rounds
+//	Reader.FetchBatches  returns stored batches without decoding them (fetch.go)
+//
+// GroupReader (group.go) reads the partitions assigned to a group member, and
+// Engine.ReadRecord one record.
+//
+// By default a Reader visits its partitions round-robin (reader.go, fetch.go). The other
+// modes are a merge by time (merge*.go), a search (search.go) and a key listing (keys*.go).
+// open.go finds the start and end offsets, and cursor*.go defines the cursor format.
+package read
 
 import (
 	"context"
@@ -15,7 +32,7 @@ import (
 )
 
 // Broker is the part of *server.Broker that reads use.
-type engineBroker interface {
+type Broker interface {
 	Topic(name string) (server.Topic, error)
 	TopicLimits(server.Topic) server.TopicLimits
 	ChoosePartition(ctx context.Context, t server.Topic, key []byte, idempotencyKey string) (int32, error)
@@ -46,7 +63,7 @@ type Quota interface {
 
 // Engine holds what the reads of one node share.
 type Engine struct {
-	Broker engineBroker
+	Broker Broker
 	Now    func() time.Time
 	Tracer trace.Tracer // nil: tracing is off
 	Scans  *ScanLimiter

@@ -1,4 +1,4 @@
-package api
+package read
 
 import (
 	"context"
@@ -106,7 +106,7 @@ func (s *searchState) acquire(ctx context.Context) error {
 	select {
 	case scans.slots <- struct{}{}:
 	case <-t.C:
-		return &engineError{Err: ErrTooManyScans}
+		return &Error{Err: ErrTooManyScans}
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-s.engine.Broker.Draining():

@@ -1,4 +1,4 @@
-package api
+package read
 
 import (
 	"context"
@@ -52,7 +52,7 @@ func TestLowestKeys(t *testing.T) {
 
 // timeList is a partition with a timestamp for each offset.
 type timeList struct {
-	engineBroker
+	Broker
 	times   []int64
 	lookups int
 }

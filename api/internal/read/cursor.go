@@ -1,4 +1,4 @@
-package api
+package read
 
 import (
 	"encoding/base64"
@@ -201,7 +201,7 @@ type topicOffsets struct {
 }
 
 func parseCursor(text string) (*cursor, error) {
-	bad := func(reason string) (*cursor, error) { return nil, &engineError{Err: ErrBadCursor, Reason: reason} }
+	bad := func(reason string) (*cursor, error) { return nil, &Error{Err: ErrBadCursor, Reason: reason} }
 	if len(text) > maxCursor {
 		return bad("is too long")
 	}
@@ -344,23 +344,23 @@ func (c *cursor) offsetOf(ps *partitionState) (next int64, index int) {
 
 // check returns an error unless the cursor can continue the read.
 func (c *cursor) check(r *Reader) error {
-	mismatch := func(reason string) error { return &engineError{Err: ErrCursorMismatch, Reason: reason} }
+	mismatch := func(reason string) error { return &Error{Err: ErrCursorMismatch, Reason: reason} }
 	topic, scope := &r.topics[0].topic, r.opts.Scope
 	sameID := func(t topicOffsets, ts *topicState) bool { return t.id == ts.topic.ID }
 	fits := func(t topicOffsets, ts *topicState) bool { return len(t.next) <= int(ts.topic.Partitions) }
 	switch {
 	case c.scope == SeveralTopics && scope != SeveralTopics:
-		return &engineError{Err: ErrCursorOfSeveral}
+		return &Error{Err: ErrCursorOfSeveral}
 	case c.scope != SeveralTopics && scope == SeveralTopics:
-		return &engineError{Err: ErrCursorOfTopic}
+		return &Error{Err: ErrCursorOfTopic}
 	case scope == SeveralTopics && !slices.EqualFunc(c.topics, r.topics, sameID):
 		return mismatch("it belongs to other topics, or a topic was deleted and re-created; omit it to start over")
 	case c.topics[0].id != topic.ID:
-		return &engineError{Err: ErrTopicRecreated, Topic: topic.Name}
+		return &Error{Err: ErrTopicRecreated, Topic: topic.Name}
 	case r.keys != nil && c.order != RoundRobin:
-		return &engineError{Err: ErrCursorOrder, Order: c.order}
+		return &Error{Err: ErrCursorOrder, Order: c.order}
 	case c.keys && c.timePos != nil && r.keys == nil:
-		return &engineError{Err: ErrCursorOfKeys, Topic: topic.Name}
+		return &Error{Err: ErrCursorOfKeys, Topic: topic.Name}
 	case c.keys && c.timePos != nil && c.timePos.partition >= topic.Partitions,
 		!c.keys && c.timePos != nil && c.extra != nil && c.extra[0] > uint64(topic.Partitions):
 		return mismatch("it has more partitions than the topic")
@@ -375,7 +375,7 @@ func (c *cursor) check(r *Reader) error {
 	case (c.timePos != nil) != (r.timePos != nil):
 		return mismatch("the topic now has too many partitions for this cursor; omit it to start over")
 	case c.order != r.opts.Order:
-		return &engineError{Err: ErrCursorOrder, Order: c.order}
+		return &Error{Err: ErrCursorOrder, Order: c.order}
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package api
+package read
 
 import (
 	"context"
@@ -38,7 +38,7 @@ func (r *Reader) fetch(ctx context.Context, ps *partitionState, maxBytes int) ([
 			return nil, err
 		}
 		if res.TopicID != ps.topic.ID {
-			return nil, &engineError{Err: ErrTopicRecreated, Topic: ps.topic.Name}
+			return nil, &Error{Err: ErrTopicRecreated, Topic: ps.topic.Name}
 		}
 		if err := r.authorize(auth.Topic, ps.topic.Name); err != nil {
 			return nil, err

@@ -1,4 +1,4 @@
-package api
+package read
 
 import (
 	"context"
@@ -263,7 +263,7 @@ func (r *Reader) verifyOffsets(ctx context.Context) error {
 			case r.opts.Clamp:
 				r.addGap(ps, ps.offsets.LogStart)
 			default:
-				return &engineError{Err: ErrMaySkip, Topic: ps.topic.Name}
+				return &Error{Err: ErrMaySkip, Topic: ps.topic.Name}
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package api
+package read
 
 import "errors"
 
@@ -29,7 +29,7 @@ var (
 )
 
 // Error adds details to one of the errors above.
-type engineError struct {
+type Error struct {
 	Err        error
 	Topic      string // if the error concerns one
 	Partitions int32  // of Topic, for ErrTooManyPartitions
@@ -38,14 +38,14 @@ type engineError struct {
 	Cause      error  // for ErrUnreadable
 }
 
-func (e *engineError) Error() string { return e.Err.Error() }
+func (e *Error) Error() string { return e.Err.Error() }
 
 // Unwrap leaves out Cause: an error of package record would blame the client's input.
-func (e *engineError) Unwrap() error { return e.Err }
+func (e *Error) Unwrap() error { return e.Err }
 
 func unreadable(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &engineError{Err: ErrUnreadable, Cause: err}
+	return &Error{Err: ErrUnreadable, Cause: err}
 }
