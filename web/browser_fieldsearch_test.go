@@ -25,7 +25,7 @@ var fieldRecords = []string{
 // translate returns the kind and the expression that the console derives from an input and a sample of records.
 func (s *site) translate(input, sample string) (kind, expression string) {
 	s.t.Helper()
-	kind, expression, _ = strings.Cut(s.module("fieldsearch", fmt.Sprintf(
+	kind, expression, _ = strings.Cut(s.module("records/search/fieldsearch", fmt.Sprintf(
 		`((input, layout) => m.guessKind(input, layout) + " " + (m.expressionOf(input, layout) ?? ""))(%s, m.layoutOf(%s))`,
 		quoted(input), sample)), " ")
 	return kind, expression
@@ -143,7 +143,7 @@ func (s *site) fieldSearches() {
 		"false": {`disk full`, `https://example.com/a?b=c`, `<a href="x">`, `a->b`, `x=>1`, `YWJj==`},
 	} {
 		for _, input := range inputs {
-			if got := s.module("wanted", "String(m.looksLikeComparison("+quoted(input)+"))"); got != want {
+			if got := s.module("records/search/query", "String(m.looksLikeComparison("+quoted(input)+"))"); got != want {
 				s.t.Errorf("%s looks like a comparison: %s, want %s", input, got, want)
 			}
 		}

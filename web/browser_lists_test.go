@@ -59,7 +59,7 @@ func (s *site) incompleteLists() {
 	s.with(noPermissions, func() {
 		s.show("topics")
 		s.awaitText("No topics that you have permission to see.")
-		s.do(chromedp.Evaluate[chromedp.Void](`void import("/assets/who.js").then((m) => m.demand(["Read", "Topic", "a"]))
+		s.do(chromedp.Evaluate[chromedp.Void](`void import("/assets/ui/permissions.js").then((m) => m.demand(["Read", "Topic", "a"]))
 			.catch((error) => { window.denial = error.detail; })`))
 		s.await(`window.denial?.startsWith('User:ann lacks Read on topic "a": an ACL denies it;')`)
 	})

@@ -23,39 +23,39 @@ func (p *tab) module(name, expression string) string {
 func (s *site) words() {
 	s.show("nodes")
 	for _, tc := range []struct{ module, expression, want string }{
-		{"units", `m.valueText("retention.ms", "604800000")`, "7 days"},
-		{"units", `m.valueText("retention.ms", "3600000")`, "1 hour"},
-		{"units", `m.valueText("retention.ms", "1500")`, "1500 ms"},
-		{"units", `m.valueText("retention.ms", "-1")`, "unlimited"},
-		{"units", `m.valueText("local.retention.ms", "-2")`, "-2"},
-		{"units", `m.valueText("flush.messages", "9223372036854775807")`, "unlimited"},
-		{"units", `m.valueText("segment.bytes", "268435456")`, "256 MiB"},
-		{"units", `m.valueText("max.message.bytes", "1048588")`, "1048588 bytes"},
-		{"units", `m.valueText("cleanup.policy", "compact")`, "compact"},
-		{"units", `m.valueOf("retention.ms", " 7 Days ")`, "604800000"},
-		{"units", `m.valueOf("retention.ms", "1.5h")`, "5400000"},
-		{"units", `m.valueOf("retention.ms", "30 min")`, "1800000"},
-		{"units", `m.valueOf("retention.ms", "604800000")`, "604800000"},
-		{"units", `m.valueOf("retention.bytes", "unlimited")`, "-1"},
-		{"units", `m.valueOf("flush.ms", "unlimited")`, "9223372036854775807"},
-		{"units", `m.valueOf("retention.bytes", "10 GiB")`, "10737418240"},
-		{"units", `m.valueOf("retention.bytes", "10 GB")`, "10000000000"},
-		{"units", `m.valueOf("segment.bytes", "1048588 bytes")`, "1048588"},
-		{"units", `m.valueOf("compression.type", "lz4")`, "lz4"},
-		{"units", `m.valueOf("retention.ms", "7 moons")`, "7 moons"}, // which the API refuses
+		{"ui/units", `m.valueText("retention.ms", "604800000")`, "7 days"},
+		{"ui/units", `m.valueText("retention.ms", "3600000")`, "1 hour"},
+		{"ui/units", `m.valueText("retention.ms", "1500")`, "1500 ms"},
+		{"ui/units", `m.valueText("retention.ms", "-1")`, "unlimited"},
+		{"ui/units", `m.valueText("local.retention.ms", "-2")`, "-2"},
+		{"ui/units", `m.valueText("flush.messages", "9223372036854775807")`, "unlimited"},
+		{"ui/units", `m.valueText("segment.bytes", "268435456")`, "256 MiB"},
+		{"ui/units", `m.valueText("max.message.bytes", "1048588")`, "1048588 bytes"},
+		{"ui/units", `m.valueText("cleanup.policy", "compact")`, "compact"},
+		{"ui/units", `m.valueOf("retention.ms", " 7 Days ")`, "604800000"},
+		{"ui/units", `m.valueOf("retention.ms", "1.5h")`, "5400000"},
+		{"ui/units", `m.valueOf("retention.ms", "30 min")`, "1800000"},
+		{"ui/units", `m.valueOf("retention.ms", "604800000")`, "604800000"},
+		{"ui/units", `m.valueOf("retention.bytes", "unlimited")`, "-1"},
+		{"ui/units", `m.valueOf("flush.ms", "unlimited")`, "9223372036854775807"},
+		{"ui/units", `m.valueOf("retention.bytes", "10 GiB")`, "10737418240"},
+		{"ui/units", `m.valueOf("retention.bytes", "10 GB")`, "10000000000"},
+		{"ui/units", `m.valueOf("segment.bytes", "1048588 bytes")`, "1048588"},
+		{"ui/units", `m.valueOf("compression.type", "lz4")`, "lz4"},
+		{"ui/units", `m.valueOf("retention.ms", "7 moons")`, "7 moons"}, // which the API refuses
 
-		{"lag", `m.meaning(m.summary({members: [], partitions: [{committed: 3}], lag: 5}))`, "bad,no active consumers"},
-		{"lag", `m.meaning(m.summary({members: [1], partitions: [{committed: 3}], lag: 0}))`, "good,caught up"},
-		{"lag", `m.meaning(m.summary({members: [1], partitions: [{}], lag: 5}))`, "warn,consuming, no commits"},
-		{"lag", `m.meaning({members: 1, committed: 9, topics: ["a"], lag: 7200}, {seconds: 60, done: 30, nearer: 10})`,
+		{"groups/lag", `m.meaning(m.summary({members: [], partitions: [{committed: 3}], lag: 5}))`, "bad,no active consumers"},
+		{"groups/lag", `m.meaning(m.summary({members: [1], partitions: [{committed: 3}], lag: 0}))`, "good,caught up"},
+		{"groups/lag", `m.meaning(m.summary({members: [1], partitions: [{}], lag: 5}))`, "warn,consuming, no commits"},
+		{"groups/lag", `m.meaning({members: 1, committed: 9, topics: ["a"], lag: 7200}, {seconds: 60, done: 30, nearer: 10})`,
 			"good,catching up, 12 min left"},
-		{"lag", `m.meaning({members: 1, committed: 9, topics: ["a"], lag: 7200}, {seconds: 60, done: 30, nearer: -10})`,
+		{"groups/lag", `m.meaning({members: 1, committed: 9, topics: ["a"], lag: 7200}, {seconds: 60, done: 30, nearer: -10})`,
 			"warn,falling behind"},
-		{"lag", `m.meaning({members: 1, committed: 9, topics: ["a"], lag: 72}, {seconds: 60, done: 30, nearer: -1})`,
+		{"groups/lag", `m.meaning({members: 1, committed: 9, topics: ["a"], lag: 72}, {seconds: 60, done: 30, nearer: -1})`,
 			"good,keeping up"},
-		{"lag", `m.meaning({members: 1, committed: 9, topics: ["a"], lag: 72}, {seconds: 60, done: 0, nearer: -1})`,
+		{"groups/lag", `m.meaning({members: 1, committed: 9, topics: ["a"], lag: 72}, {seconds: 60, done: 0, nearer: -1})`,
 			"bad,stalled for 60 s"},
-		{"lag", `(() => {
+		{"groups/lag", `(() => {
 			const pace = new m.Pace(), at = (committed, lag) => [{group: "g", committed, lag}];
 			pace.add(at(0, 1000), 0);
 			const early = pace.of("g");
@@ -65,35 +65,35 @@ func (s *site) words() {
 			return [early, done, nearer, pace.of("g")];
 		})()`, ",20,10,"},
 
-		{"columns", `m.withPaths([["", "{"], ["name", '"a"'], ["", ":{"], ["name", '"b"'], ["", "},"], ["name", '"c"'],
+		{"records/columns", `m.withPaths([["", "{"], ["name", '"a"'], ["", ":{"], ["name", '"b"'], ["", "},"], ["name", '"c"'],
 			["", ":[{"], ["name", '"d"'], ["", "}],"], ["name", '"e.f"'], ["", "}"]]).flatMap((t) => t[0] ? [t[2]] : [])`,
 			"a,a.b,c,,"},
-		{"columns", `m.fieldOf({value: '{"a":{"b":12345678901234567890}}'}, "a.b")`, "12345678901234567890"},
-		{"columns", `m.fieldOf({value: '{"a":{"b":[1,true]}}'}, "a")`, `{"b":[1,true]}`},
-		{"columns", `m.fieldOf({value: 'text'}, "a")`, "undefined"},
+		{"records/columns", `m.fieldOf({value: '{"a":{"b":12345678901234567890}}'}, "a.b")`, "12345678901234567890"},
+		{"records/columns", `m.fieldOf({value: '{"a":{"b":[1,true]}}'}, "a")`, `{"b":[1,true]}`},
+		{"records/columns", `m.fieldOf({value: 'text'}, "a")`, "undefined"},
 
-		{"wanted", `["o-4711", "json.id == 1", "!has(json.id)", "total = 5", "total > 5", "value.contains('x')", '"a" in json.tags',
+		{"records/search/query", `["o-4711", "json.id == 1", "!has(json.id)", "total = 5", "total > 5", "value.contains('x')", '"a" in json.tags',
 			"a=b", "json", "value: 5", "<b>", "text messages", "GET /a?b=c"].map(m.kindOf)`,
 			"q,where,where,where,where,where,where,where,q,q,q,q,q"},
-		{"wanted", `m.conditions({kind: "q", text: 'Say "HI" 張'}).where`, `text.lowerAscii().contains("say \"hi\" 張")`},
-		{"wanted", `m.conditions({kind: "q", text: "MÜLLER.1"}).where`, `text.matches("(?i)MÜLLER\\.1")`},
-		{"wanted", `JSON.stringify([m.wantedOf({q: ""}), m.wantedOf({key: "a"}), m.conditions({kind: "key", text: "a"})])`,
+		{"records/search/query", `m.conditions({kind: "q", text: 'Say "HI" 張'}).where`, `text.lowerAscii().contains("say \"hi\" 張")`},
+		{"records/search/query", `m.conditions({kind: "q", text: "MÜLLER.1"}).where`, `text.matches("(?i)MÜLLER\\.1")`},
+		{"records/search/query", `JSON.stringify([m.wantedOf({q: ""}), m.wantedOf({key: "a"}), m.conditions({kind: "key", text: "a"})])`,
 			`[null,{"kind":"key","text":"a"},{"key":"a"}]`},
-		{"fields", `JSON.stringify(m.fieldsOf([{value: '{"id":12345678901234567890,"in":{"a b":"x"},"list":[1]}',
+		{"records/search/completion", `JSON.stringify(m.fieldsOf([{value: '{"id":12345678901234567890,"in":{"a b":"x"},"list":[1]}',
 			headers: [{name: "content-type", value: "json"}]}, {value: "text", headers: []}]).map((f) => f.path + " " + f.sample))`,
 			`["json.id 12345678901234567890","json[\"in\"][\"a b\"] \"x\"","headers[\"content-type\"] \"json\""]`},
-		{"fields", `JSON.stringify(m.offered([{path: "json.total"}, {path: "json.id"}], "json.id == 1 && json.t", "where"))`,
+		{"records/search/completion", `JSON.stringify(m.offered([{path: "json.total"}, {path: "json.id"}], "json.id == 1 && json.t", "where"))`,
 			`{"from":16,"fields":[{"path":"json.total"}]}`},
-		{"fields", `m.offered([{path: "json.total"}], "json.total", "where").fields.length`, "0"},
+		{"records/search/completion", `m.offered([{path: "json.total"}], "json.total", "where").fields.length`, "0"},
 
-		{"held", `[59, 60].map((s) => m.hangs({state: "Ongoing", started: 1000}, 1000 + s * 1000))`, "false,true"},
-		{"held", `["PrepareAbort", "CompleteAbort"].map((state) => m.hangs({state, started: 0}, 90000))`, "true,false"},
-		{"held", `(() => {
+		{"transactions/state", `[59, 60].map((s) => m.hangs({state: "Ongoing", started: 1000}, 1000 + s * 1000))`, "false,true"},
+		{"transactions/state", `["PrepareAbort", "CompleteAbort"].map((state) => m.hangs({state, started: 0}, 90000))`, "true,false"},
+		{"transactions/state", `(() => {
 			const at = (...stable) => stable.map((n, i) => ({partition: i, last_stable_offset: n, high_watermark: 9}));
 			return m.stuck([...at(3, 4, 9), {partition: 3}], at(3, 2, 9, 9)).map((p) => p.partition);
 		})()`, "0"},
 
-		{"format", `JSON.stringify(["86,855", "2 / 117", "0/7", "x", ""].map(m.offsetOf))`,
+		{"ui/format", `JSON.stringify(["86,855", "2 / 117", "0/7", "x", ""].map(m.offsetOf))`,
 			`[{"offset":"86855"},{"partition":"2","offset":"117"},{"partition":"0","offset":"7"},null,null]`},
 	} {
 		if got := s.module(tc.module, tc.expression); got != tc.want {

@@ -62,7 +62,7 @@ func TestReferences(t *testing.T) {
 		}
 		for _, m := range imported.FindAllStringSubmatch(text, -1) {
 			target := "/assets/" + path.Join(path.Dir(name), m[1])
-			if !strings.HasPrefix(m[1], "./") {
+			if !strings.HasPrefix(m[1], ".") {
 				target = bare.Imports[m[1]]
 			}
 			used[target] = true

@@ -1,30 +1,30 @@
 // The console's frame: navigation, the view that the URL asks for, keys, theme.
 import {render} from 'preact';
 import {useEffect, useErrorBoundary, useLayoutEffect, useRef, useState} from 'preact/hooks';
-import {Access} from './access.js';
-import {Account} from './account.js';
-import {get} from './api.js';
-import {ClusterContext, readCluster} from './cluster.js';
-import {Enter, Over} from './enter.js';
-import {Group} from './group.js';
-import {Groups} from './groups.js';
-import {html} from './html.js';
-import {keys, listen} from './keys.js';
-import {useLoad} from './load.js';
-import {askFor, forget, login, remember, useLogin} from './login.js';
-import {Leaderless, Nodes} from './nodes.js';
-import {Overview} from './overview.js';
-import {back} from './provider.js';
-import {Lost, useLost} from './reach.js';
-import {href, useRoute} from './route.js';
-import {nextTheme, showTheme, theme} from './theme.js';
-import {Unconfirmed} from './unconfirmed.js';
-import {Topic} from './topic.js';
-import {Topics} from './topics.js';
-import {Transaction} from './transaction.js';
-import {Transactions} from './transactions.js';
-import {Modal, Notice} from './ui.js';
-import {known, nameOf, ofCluster, useRight, useWho, WhoContext} from './who.js';
+import {Access} from './access/page.js';
+import {Account} from './access/account.js';
+import {get} from './api/client.js';
+import {ClusterContext, readCluster} from './cluster/context.js';
+import {Enter, Over} from './access/login.js';
+import {Group} from './groups/detail.js';
+import {Groups} from './groups/list.js';
+import {html} from './ui/html.js';
+import {keys, listen} from './ui/shortcuts.js';
+import {useLoad} from './ui/load.js';
+import {askFor, forget, login, remember, useLogin} from './api/session.js';
+import {Leaderless, Nodes} from './cluster/nodes.js';
+import {Overview} from './cluster/overview.js';
+import {back} from './access/oidc.js';
+import {Lost, useLost} from './ui/banners.js';
+import {href, useRoute} from './ui/route.js';
+import {nextTheme, showTheme, theme} from './ui/theme.js';
+import {Unconfirmed} from './ui/unconfirmed.js';
+import {Topic} from './topics/detail.js';
+import {Topics} from './topics/list.js';
+import {Transaction} from './transactions/detail.js';
+import {Transactions} from './transactions/list.js';
+import {Modal, Notice} from './ui/components.js';
+import {known, nameOf, ofCluster, useRight, useWho, WhoContext} from './ui/permissions.js';
 
 const sections = [
   ['', 'Overview'],

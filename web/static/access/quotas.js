@@ -1,0 +1,90 @@
+// Quotas: what users and clients may use in a second.
+import {useState} from 'preact/hooks';
+import {get, patch} from '../api/client.js';
+import {CurlButton, curl} from '../ui/curl.js';
+import {bytes, count} from '../ui/format.js';
+import {html} from '../ui/html.js';
+import {useAct, useLoad} from '../ui/load.js';
+import {Field, Loaded, Modal, Notice, Table} from '../ui/components.js';
+import {demand, Guarded, ofCluster} from '../ui/permissions.js';
+
+// limits are all there are: name, label, how a value is shown.
+const limits = [
+  ['producer_byte_rate', 'Bytes written', bytes],
+  ['consumer_byte_rate', 'Bytes read', bytes],
+  ['request_rate', 'Requests', count],
+  ['controller_mutation_rate', 'Partition changes', count],
+];
+
+// whose is an entity in words; <default> is everybody without a quota of his own.
+const whose = (name) => (name === '<default>' ? 'default' : name ?? 'any');
+
+// Quotas is a part of the page for administrators.
+export function Quotas() {
+  const load = useLoad(async (signal) => {
+    await demand(ofCluster('DescribeConfigs'));
+    return get('/v1/quotas', {signal});
+  }, [], 10_000);
+  const [open, setOpen] = useState();
+  const close = () => { setOpen(undefined); load.reload(); };
+  const needs = ofCluster('AlterConfigs');
+  return html`
+    <div class="bar"><span class="grow"></span>
+      <${CurlButton} commands=${[['List quotas', curl('GET', '/v1/quotas')]]} />
+      <${Guarded} needs=${needs} class="main" onClick=${() => setOpen({limits: {}})}>New quota<//></div>
+    <${Loaded} load=${load}>${({quotas}) => (quotas.length === 0
+      ? html`<p class="empty">No quotas. Users and clients are not rate limited.</p>`
+      : html`<${Table} label="Quotas" head=${['User', 'Client ID', ...limits.map(([, name]) => '#' + name), 'Actions']}>
+        ${quotas.map((quota) => html`
+          <tr key=${textOf(quota)} data-quota=${textOf(quota)}>
+            <th scope="row">${whose(quota.user)}</th>
+            <td>${whose(quota.client_id)}</td>
+            ${limits.map(([name, , show]) => html`
+              <td class="number">${quota.limits[name] === undefined ? '–' : show(quota.limits[name]) + '/s'}</td>`)}
+            <td><${Guarded} needs=${needs} class="plain" aria-label=${'Edit quota for ' + textOf(quota)}
+              onClick=${() => setOpen(quota)}>Edit<//></td>
+          </tr>`)}<//>`)}<//>
+    <p class="muted small">Quotas apply per node, to HTTP and Kafka traffic combined. Administrators are exempt.</p>
+    ${open && html`<${Change} quota=${open} close=${close} />`}`;
+}
+
+const textOf = ({user, client_id: client}) => `user ${whose(user)}, client ${whose(client)}`;
+
+// Change sets the limits of a quota. One without any is gone.
+function Change({quota, close}) {
+  const [form, setForm] = useState({user: quota.user ?? '', client: quota.client_id ?? '', ...quota.limits});
+  const {act, busy, error} = useAct();
+  const set = (member) => (event) => setForm({...form, [member]: event.target.value});
+  const known = quota.user !== undefined || quota.client_id !== undefined;
+  const body = {limits: Object.fromEntries(limits.map(([name]) => [name, form[name] ? Number(form[name]) : null]))};
+  if (form.user.trim()) body.user = form.user.trim();
+  if (form.client.trim()) body.client_id = form.client.trim();
+  const type = 'application/json';
+  const submit = async (event) => {
+    event.preventDefault();
+    if (await act(() => patch('/v1/quotas', {body, type}))) close();
+  };
+  return html`
+    <${Modal} title=${known ? 'Quota for ' + textOf(quota) : 'New quota'} close=${close}>
+      <form onSubmit=${submit}>
+        ${!known && html`<div class="fields">
+          <${Field} label="User" hint="<default> means each user without a quota. Leave empty for any user.">
+            <input name="user" autofocus autocomplete="off" autocapitalize="off" spellcheck=${false} value=${form.user}
+              onInput=${set('user')} /><//>
+          <${Field} label="Client ID" hint="Kafka's client.id, or the Log-Client-Id header">
+            <input name="client" autocomplete="off" spellcheck=${false} value=${form.client}
+              onInput=${set('client')} /><//>
+        </div>`}
+        <div class="fields">${limits.map(([name, label]) => html`
+          <${Field} label=${label + ' per second'}>
+            <input name=${name} type="number" min="0" step="any" placeholder="no limit" value=${form[name] ?? ''}
+              onInput=${set(name)} /><//>`)}</div>
+        <${Notice} problem=${error} />
+        <footer>
+          <${CurlButton} commands=${[['Set the quota', curl('PATCH', '/v1/quotas', {body})]]} />
+          <button type="button" onClick=${close}>Cancel</button>
+          <button class="main" disabled=${busy}>Save</button>
+        </footer>
+      </form>
+    <//>`;
+}

@@ -1,0 +1,142 @@
+// Tokens: how programs log in.
+import {useState} from 'preact/hooks';
+import {del, get, post} from '../api/client.js';
+import {CurlButton, curl} from '../ui/curl.js';
+import {html} from '../ui/html.js';
+import {useAct, useLoad} from '../ui/load.js';
+import {Secret} from './secret.js';
+import {Field, Loaded, Minute, Modal, Notice, Table, TypedConfirm} from '../ui/components.js';
+import {admin, known, nameOf, useWho} from '../ui/permissions.js';
+
+// Tokens lists what the API shows: an administrator sees all, others their own. With
+// own, he sees only his, too.
+export function Tokens({own}) {
+  const load = useLoad((signal) => get('/v1/tokens', {signal}), [], 10_000);
+  const who = useWho();
+  const [making, setMaking] = useState(false);
+  const [ending, setEnding] = useState();
+  const close = () => { setMaking(false); setEnding(undefined); load.reload(); };
+  const shown = ({tokens}) => tokens.filter((t) => !own || t.owner === nameOf(who?.principal ?? ''));
+  return html`
+    <div class="bar"><span class="grow"></span>
+      <${CurlButton} commands=${[['List API tokens', curl('GET', '/v1/tokens')]]} />
+      <button type="button" class="main" disabled=${!known(who) || Boolean(who.token)}
+        title=${who?.token ? 'An API token cannot create tokens. Log in with a password.' : ''}
+        onClick=${() => setMaking(true)}>New token</button></div>
+    <${Loaded} load=${load}>${(list) => (shown(list).length === 0
+      ? html`<p class="empty">No API tokens.</p>`
+      : html`<${Table} label="API tokens" head=${['Token ID', 'Owner', 'Note', 'Scope', 'Expires', 'Actions']}>
+        ${shown(list).map((token) => html`<${Row} key=${token.id} token=${token} end=${setEnding} />`)}<//>`)}<//>
+    ${making && html`<${NewToken} close=${close} />`}
+    ${ending && html`<${End} token=${ending} close=${close} />`}`;
+}
+
+function Row({token, end}) {
+  const {id, owner, note, scope, expires_at: ends} = token;
+  return html`
+    <tr data-token=${id}>
+      <th scope="row"><code>${id}</code></th>
+      <td>${owner}</td>
+      <td>${note}</td>
+      <td>${scope ? scope.map((grant) => html`<div><code>${grantText(grant)}</code></div>`) : 'same as the owner'}</td>
+      <td>${ends ? html`<${Minute} at=${ends} />` : html`<span class="warn">never</span>`}</td>
+      <td><button type="button" class="plain bad" aria-label=${'Revoke token ' + id}
+        onClick=${() => end(token)}>Revoke</button></td>
+    </tr>`;
+}
+
+// resourceText is what a rule is about, as the command line has it: topic:orders*.
+export const resourceText = ({type, name, pattern}) =>
+  (type === 'Cluster' ? 'cluster' : `${type.toLowerCase()}:${nameText(name, pattern === 'prefixed')}`);
+
+// nameText writes a * that is part of a name as \*, and doubles the backslashes before any *.
+function nameText(name, prefixed) {
+  if (name === '*' && !prefixed) return name;
+  const text = name.replace(/(\\*)\*/g, '$1$1\\*');
+  return prefixed ? text.replace(/\\*$/, '$&$&*') : text;
+}
+
+const grantText = (grant) => `${grant.operations.join(',').toLowerCase()} ${resourceText(grant)}`;
+
+// resourceOf reads the same; undefined if it is none. A lone * is every name.
+export function resourceOf(text) {
+  if (text === 'cluster') return {type: 'Cluster', name: 'kafka-cluster'};
+  const [, type, written] = /^([\w-]+):(.+)$/.exec(text) ?? [];
+  if (!type || written === '\\*') return undefined;
+  const prefixed = written !== '*' && /(^|[^\\])(\\\\)*\*$/.test(written);
+  const name = written.replace(/(\\*)\*/g, (_, run) => run.slice(0, Math.floor(run.length / 2)) + '*');
+  return prefixed ? {type, name: name.slice(0, -1), pattern: 'prefixed'} : {type, name};
+}
+
+// scopeOf reads lines such as "read,write topic:orders*". A wrong one throws.
+function scopeOf(text) {
+  return text.split('\n').map((line) => line.trim()).filter(Boolean).map((line) => {
+    const [operations, name, more] = line.split(/\s+/);
+    const on = resourceOf(name ?? '');
+    if (!on || more) throw new Error(`Invalid scope “${line}”. Use the form “read,write topic:orders*”.`);
+    return {operations: operations.split(','), ...on};
+  });
+}
+
+const day = 24 * 3600;
+
+function NewToken({close}) {
+  const who = useWho();
+  const [form, setForm] = useState({owner: nameOf(who?.principal ?? ''), note: '', scope: '', days: '90'});
+  const [made, setMade] = useState();
+  const {act, busy, error} = useAct();
+  const set = (member) => (event) => setForm({...form, [member]: event.target.value});
+  const bodyOf = () => {
+    const body = {owner: form.owner.trim(), expires_in_seconds: form.days * day}, scope = scopeOf(form.scope);
+    if (form.note.trim()) body.note = form.note.trim();
+    if (scope.length > 0) body.scope = scope;
+    return body;
+  };
+  const submit = async (event) => {
+    event.preventDefault();
+    const answer = await act(async () => post('/v1/tokens', {body: bodyOf()}));
+    if (answer) setMade(answer.token);
+  };
+  if (made) return html`<${Secret} title="API token" text=${made} close=${close} />`;
+  return html`
+    <${Modal} title="New API token" close=${close}>
+      <form onSubmit=${submit}>
+        <${Field} label="Note"><input name="note" autofocus autocomplete="off" value=${form.note}
+          onInput=${set('note')} /><//>
+        <div class="fields">
+          <${Field} label="Owner" hint="A token has at most its owner's permissions.">
+            <input name="owner" required autocomplete="off" autocapitalize="off" disabled=${!admin(who)}
+              value=${form.owner} onInput=${set('owner')} /><//>
+          <${Field} label="Expires">
+            <select name="days" value=${form.days} onChange=${set('days')}>
+              <option value="1">in 1 day</option><option value="30">in 30 days</option>
+              <option value="90">in 90 days</option><option value="365">in 1 year</option>
+              <option value="0">never</option>
+            </select><//>
+        </div>
+        <${Field} label="Scope"
+          hint="One per line, for example read,write topic:orders*. Leave empty for all of the owner's permissions.">
+          <textarea name="scope" rows="3" spellcheck=${false} value=${form.scope}
+            onInput=${set('scope')}></textarea><//>
+        <${Notice} problem=${error} />
+        <footer>
+          <button type="button" onClick=${close}>Cancel</button>
+          <button class="main" disabled=${busy}>Create</button>
+        </footer>
+      </form>
+    <//>`;
+}
+
+function End({token, close}) {
+  const {act, busy, error} = useAct();
+  const vars = {token: token.id};
+  const confirm = async () => {
+    if (await act(() => del('/v1/tokens/{token}', {vars})) !== undefined) close();
+  };
+  return html`
+    <${TypedConfirm} title="Revoke API token" name=${token.id} button="Revoke permanently" confirm=${confirm}
+      close=${close} busy=${busy} problem=${error}>
+      <p>Clients that use this token lose access immediately.</p>
+      <${CurlButton} commands=${[['Revoke the token', curl('DELETE', '/v1/tokens/{token}', {vars})]]} />
+    <//>`;
+}

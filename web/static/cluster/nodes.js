@@ -1,0 +1,97 @@
+// Nodes, and the raft group that keeps the metadata.
+import {readCluster} from './context.js';
+import {CurlButton, curl} from '../ui/curl.js';
+import {count, time} from '../ui/format.js';
+import {html} from '../ui/html.js';
+import {useLoad} from '../ui/load.js';
+import {Runbook} from './runbook.js';
+import {Loaded, Table} from '../ui/components.js';
+
+// Nodes shows every node and the answering one's raft state.
+export function Nodes() {
+  const load = useLoad(readCluster, [], 2000);
+  return html`
+    <div class="title">
+      <h1>Nodes</h1>
+      <${CurlButton} commands=${[['Describe the cluster', curl('GET', '/v1/cluster')]]} />
+    </div>
+    <${Loaded} load=${load}>${(cluster) => html`
+      <${Leaderless} cluster=${cluster} />
+      <${NodeTable} cluster=${cluster} addresses />
+      <${Raft} cluster=${cluster} />`}
+    <//>`;
+}
+
+// Leaderless says that the cluster has no controller: nobody has noticed since who
+// came and went.
+export function Leaderless({cluster}) {
+  if (cluster.controller) return null;
+  const heard = cluster.as_of && ` (${time(Date.parse(cluster.as_of))})`;
+  return html`
+    <div class="notice warn" role="status" data-leaderless>
+      <strong>The cluster has no controller.</strong> A majority of the voters is down, or an election is in progress.${
+      ' '}Nodes and partitions are shown as node ${cluster.node_id} last saw them${heard}.
+      <dl class="means">
+        <div><dt>Reads</dt><dd>work for partitions whose leader is up</dd></div>
+        <div><dt>Writes</dt><dd>may fail; topics, groups and nodes cannot be changed</dd></div>
+        <div><dt>Action</dt><dd>Restart the nodes that are down, with their existing data directories. <${Runbook}
+          alert="ChronikNoController" /></dd></div>
+      </dl>
+    </div>`;
+}
+
+// NodeTable is one row for each node.
+export function NodeTable({cluster, addresses}) {
+  const head = ['Node', 'State', '#Leaders', '#Replicas', ...(addresses ? ['HTTP', 'Kafka', 'Peer'] : [])];
+  return html`<${Table} label="Nodes" head=${head}>
+    ${cluster.nodes.map((node) => html`
+      <tr key=${node.id} data-node=${node.id}>
+        <th scope="row">${node.id}</th>
+        <td><${State} node=${node} cluster=${cluster} /></td>
+        <td class="number">${count(node.leaders)}</td>
+        <td class="number">${count(node.replicas)}</td>
+        ${addresses && html`
+          <td class="line"><${Console} node=${node} here=${node.id === cluster.node_id} /></td>
+          <td class="line"><code>${node.kafka}</code></td><td class="line"><code>${node.peer}</code></td>`}
+      </tr>`)}
+  <//>`;
+}
+
+function State({node, cluster}) {
+  const sure = cluster.controller || node.id === cluster.node_id;
+  const mood = !node.alive ? 'bad' : sure ? 'good' : '';
+  const words = !node.alive ? 'down' : sure ? 'up' : 'last seen up';
+  return html`
+    <span class=${'badge ' + mood}>${words}</span>
+    ${node.id === cluster.controller && html` <span class="badge">controller</span>`}
+    ${node.draining && html` <span class="badge warn">draining</span>`}
+    ${node.reassigning > 0 && html` <span class="badge warn">${count(node.reassigning)} reassigning</span>`}
+    ${node.voter === false && html` <span class="badge">learner</span>`}
+    ${node.id === cluster.node_id && html` <span class="muted small">this node</span>`}`;
+}
+
+// Console is a node's HTTP address, where its own console is.
+function Console({node, here}) {
+  if (here || !node.http) return html`<code>${node.http}</code>`;
+  return html`<a href=${`${location.protocol}//${node.http}/`} rel="noreferrer"><code>${node.http}</code></a>`;
+}
+
+function Raft({cluster}) {
+  const {raft} = cluster;
+  const rows = [
+    ['Controller', cluster.controller || 'none'],
+    ['Term', count(raft.term)],
+    ['Voters', raft.voters.join(', ')],
+    ['Learners', raft.learners.join(', ') || 'none'],
+    ['Last index', count(raft.last_index)],
+    ['Commit index', count(raft.commit)],
+    ['Applied index', count(raft.applied)],
+  ];
+  return html`
+    <h2>Metadata quorum (Raft), as seen by node ${cluster.node_id}</h2>
+    <dl class="facts" data-raft>${rows.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>
+    <dl class="facts">
+      <div><dt>Cluster ID</dt><dd><code>${cluster.cluster_id}</code></dd></div>
+      <div><dt>Version</dt><dd><code>${cluster.version}</code></dd></div>
+    </dl>`;
+}

@@ -1,0 +1,153 @@
+// Moving a group's committed offsets, after a look at what that would do, and back.
+import {useState} from 'preact/hooks';
+import {put} from '../api/client.js';
+import {CurlButton, curl} from '../ui/curl.js';
+import {count, offsetOf} from '../ui/format.js';
+import {html} from '../ui/html.js';
+import {useAct} from '../ui/load.js';
+import {Field, Modal, Notice, Table} from '../ui/components.js';
+
+const path = '/v1/groups/{group}/offsets';
+
+const places = [
+  ['earliest', 'earliest offset'],
+  ['latest', 'latest offset (skip all existing records)'],
+  ['offset', 'specific offset'],
+  ['timestamp', 'timestamp'],
+];
+
+// wanted is the request that the form describes; undefined while it lacks something.
+function wanted({topic, partitions, to, offset, when}) {
+  const body = {topic, to};
+  if (!topic) return undefined;
+  if (to === 'offset') {
+    const at = offsetOf(offset);
+    if (!at || at.partition) return undefined;
+    body.offset = Number(at.offset);
+  }
+  if (to === 'timestamp') {
+    body.timestamp = new Date(when).getTime();
+    if (Number.isNaN(body.timestamp)) return undefined;
+  }
+  if (partitions.trim()) {
+    if (!/^\s*\d+(\s*,\s*\d+)*\s*$/.test(partitions)) return undefined;
+    body.partitions = partitions.split(',').map(Number);
+  }
+  return body;
+}
+
+// Reset previews first: the button that does it needs the preview of the very
+// same request. It has its place before: a second click on "Preview" must not
+// fall upon it. moved is called with what was done, or undefined once that is undone.
+export function Reset({group, close, moved}) {
+  const topics = [...new Set([...group.partitions, ...group.members.flatMap((m) => m.assignment)].map((p) => p.topic))];
+  const [form, setForm] = useState({topic: topics[0] ?? '', partitions: '', to: 'earliest', offset: '', when: ''});
+  const [result, setResult] = useState();
+  const {act, busy, error, clear} = useAct();
+  const set = (member) => (event) => {
+    setForm({...form, [member]: event.target.value});
+    setResult(undefined);
+    clear();
+  };
+  const vars = {group: group.group}, body = wanted(form);
+  const run = async (dry) => {
+    const answer = await act(() => put(path, {vars, body: {...body, dry_run: dry}}));
+    setResult(answer);
+    if (answer && !dry) moved(answer);
+  };
+  const commands = body ? [
+    ['Preview', curl('PUT', path, {vars, body: {...body, dry_run: true}})],
+    ['Reset', curl('PUT', path, {vars, body})],
+  ] : [];
+  const submit = (event) => {
+    event.preventDefault();
+    if (body) run(true);
+  };
+  return html`
+    <${Modal} title=${'Reset offsets for ' + group.group} wide close=${close}>
+      <form onSubmit=${submit}>
+        ${group.members.length > 0 && html`<p class="notice warn">The group has active members. You can preview a reset,
+          but you must stop the members to apply it.</p>`}
+        <div class="fields">
+          <${Field} label="Topic">
+            <input name="topic" required list="reset-topics" autocomplete="off" value=${form.topic}
+              onInput=${set('topic')} />
+          <//>
+          <datalist id="reset-topics">${topics.map((name) => html`<option value=${name} />`)}</datalist>
+          <${Field} label="Partitions" hint="For example, 0, 2. Leave empty for all partitions.">
+            <input name="partitions" autocomplete="off" value=${form.partitions} onInput=${set('partitions')} />
+          <//>
+        </div>
+        <div class="fields">
+          <${Field} label="Reset to">
+            <select name="to" value=${form.to} onChange=${set('to')}>
+              ${places.map(([id, name]) => html`<option value=${id}>${name}</option>`)}
+            </select>
+          <//>
+          ${form.to === 'offset' && html`<${Field} label="Offset">
+            <input name="offset" inputmode="numeric" value=${form.offset} onInput=${set('offset')} /><//>`}
+          ${form.to === 'timestamp' && html`<${Field} label="Time">
+            <input name="when" type="datetime-local" step="1" value=${form.when} onInput=${set('when')} /><//>`}
+        </div>
+        ${result && html`<${Moves} result=${result} />`}
+        ${result && !result.dry_run && html`
+          <${Undo} key=${JSON.stringify(result)} result=${result} undone=${() => moved(undefined)} />`}
+        <${Notice} problem=${error} />
+        <footer>
+          <${CurlButton} commands=${commands} />
+          <button type="button" onClick=${close}>Close</button>
+          <button class=${result?.dry_run ? '' : 'main'} disabled=${busy || !body}>Preview</button>
+          <button type="button" class="danger" disabled=${busy || !result?.dry_run}
+            onClick=${() => run(false)}>Reset</button>
+        </footer>
+      </form>
+    <//>`;
+}
+
+function Moves({result}) {
+  return html`
+    <h3 role="status">${result.dry_run ? 'Preview: no offsets have changed yet' : 'Reset complete'}</h3>
+    <${Table} label="Offset changes" head=${['Topic', '#Partition', '#Old offset', '#New offset', '#Change']}>
+      ${result.offsets.map((move) => html`
+        <tr data-move=${move.topic + '/' + move.partition}>
+          <th scope="row">${move.topic}</th>
+          <td class="number">${move.partition}</td>
+          <td class="number">${count(move.from)}</td>
+          <td class="number">${count(move.to)}</td>
+          <td class="number">${move.from === undefined ? '–' : signed(move.to - move.from)}</td>
+        </tr>`)}
+    <//>`;
+}
+
+const signed = (n) => (n > 0 ? '+' : '') + count(n);
+
+// Undo moves offsets back to where they were before a reset. Those that were not
+// committed then have no place to go back to. undone is called when that is done.
+export function Undo({result: {group, offsets}, undone}) {
+  const {act, busy, error} = useAct();
+  const [back, setBack] = useState(false);
+  const known = offsets.filter(({from, to}) => from !== undefined && from !== to);
+  const fresh = offsets.filter(({from}) => from === undefined).length;
+  const places = Map.groupBy(known, ({topic, from}) => JSON.stringify([topic, from]));
+  const undo = async () => {
+    const done = await act(async () => {
+      for (const moves of places.values()) {
+        const [{topic, from}] = moves;
+        const body = {topic, to: 'offset', offset: from, partitions: moves.map((move) => move.partition)};
+        await put(path, {vars: {group}, body});
+      }
+      return true;
+    });
+    if (!done) return;
+    setBack(true);
+    undone?.();
+  };
+  if (known.length === 0) return null;
+  return html`
+    <div class="bar" data-undo>
+      <span role="status">${back ? 'The previous offsets were restored.' : 'The offsets were reset.'}${
+        fresh > 0 && ` Undo skips partitions that had no committed offset (${count(fresh)}).`}</span>
+      ${!back && html`<button type="button" disabled=${busy} onClick=${undo}>Undo</button>`}
+    </div>
+    <${Notice} problem=${error} />`;
+}

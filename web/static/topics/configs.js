@@ -1,0 +1,72 @@
+// A topic's configs: what holds, what was set, and changing one.
+import {useState} from 'preact/hooks';
+import {patch} from '../api/client.js';
+import {CurlButton, curl} from '../ui/curl.js';
+import {html} from '../ui/html.js';
+import {useAct} from '../ui/load.js';
+import {Suggested} from './create.js';
+import {Field, Modal, Notice, Table} from '../ui/components.js';
+import {valueOf, valueText} from '../ui/units.js';
+import {Guarded, Lacking} from '../ui/permissions.js';
+
+// Configs is a part of the topic's view, with what was set on the topic first; changed
+// is called after a change.
+export function Configs({topic, changed}) {
+  const [editing, setEditing] = useState();
+  const vars = {topic: topic.name};
+  if (!topic.effective_configs) return html`<${Lacking} needs=${['DescribeConfigs', 'Topic', topic.name]} />`;
+  const entries = topic.effective_configs;
+  const sorted = [...entries.filter((entry) => !entry.is_default), ...entries.filter((entry) => entry.is_default)];
+  return html`
+    <div class="bar"><span class="grow"></span>
+      <${CurlButton} commands=${[['Describe the topic', curl('GET', '/v1/topics/{topic}', {vars})]]} /></div>
+    <${Table} label="Configs" head=${['Config', 'Value', 'Source', '~Default', 'Actions']}>
+      ${sorted.map((entry) => html`
+        <tr key=${entry.name} data-config=${entry.name}>
+          <th scope="row"><code>${breakable(entry.name)}</code></th>
+          <td title=${entry.value}>${valueText(entry.name, entry.value)}</td>
+          <td data-source=${entry.is_default ? 'default' : 'topic'}>${entry.is_default
+            ? html`<span class="muted">default</span>` : html`<span class="badge good">topic</span>`}</td>
+          <td class="muted spare" title=${entry.default}>${valueText(entry.name, entry.default)}</td>
+          <td>${!topic.internal && html`
+            <${Guarded} needs=${['AlterConfigs', 'Topic', topic.name]} data-row class="plain"
+              aria-label=${'Edit ' + entry.name} onClick=${() => setEditing(entry)}>Edit<//>`}</td>
+        </tr>`)}
+    <//>
+    ${editing && html`<${Change} topic=${topic} entry=${editing} close=${() => setEditing(undefined)}
+      changed=${() => { setEditing(undefined); changed(); }} />`}`;
+}
+
+// breakable is a name that can go on in another line after each of its dots.
+const breakable = (name) => name.split('.').map((part, i) => html`${i > 0 && html`.<wbr />`}${part}`);
+
+function Change({topic, entry, close, changed}) {
+  const {name} = entry;
+  const [text, setText] = useState(valueText(name, entry.value));
+  const value = valueOf(name, text);
+  const {act, busy, error} = useAct();
+  const vars = {topic: topic.name};
+  const to = (next) => ({configs: {[name]: next}});
+  const save = async (next) => {
+    const done = await act(() => patch('/v1/topics/{topic}', {vars, body: to(next)}));
+    if (done) changed();
+  };
+  const command = curl('PATCH', '/v1/topics/{topic}', {vars, body: to(value), type: 'application/merge-patch+json'});
+  return html`
+    <${Modal} title=${'Edit ' + name} close=${close}>
+      <form onSubmit=${(event) => { event.preventDefault(); save(value); }}>
+        <${Field} label="Value"
+          hint=${`Default: ${valueText(name, entry.default)}${value === text.trim() ? '' : `. Sent as ${value}`}`}>
+          <${Suggested} name="value" of=${name} now=${entry.value} autofocus value=${text}
+            changed=${(event) => setText(event.target.value)} />
+        <//>
+        <${Notice} problem=${error} />
+        <footer>
+          <${CurlButton} commands=${[['Set the config', command]]} />
+          ${!entry.is_default && html`
+            <button type="button" disabled=${busy} onClick=${() => save(null)}>Reset to default</button>`}
+          <button class="main" disabled=${busy}>Save</button>
+        </footer>
+      </form>
+    <//>`;
+}
