@@ -125,9 +125,10 @@ func (s *secured) ownPassword() {
 	s.awaitText("Authenticated with")
 
 	// With a session that has ended, the button ends nothing and says so.
-	s.module("api/session", "window.release = m.hold()") // or a background request shows the login page first
+	s.module("api/session", "window.release = m.pinPage()") // or a background request shows the login page first
 	s.call("DELETE", "/v1/login", "")
-	s.module("api/session", `([...document.querySelectorAll("button")].find((b) => b.innerText === "Log out everywhere").click(), release())`)
+	s.module("api/session",
+		`([...document.querySelectorAll("button")].find((b) => b.innerText === "Log out everywhere").click(), release())`)
 	s.awaitText("No sessions were revoked")
 	s.enter("administrator", s.password(s.admin))
 	s.awaitText("Authenticated with")

@@ -59,7 +59,8 @@ func (s *site) incompleteLists() {
 	s.with(noPermissions, func() {
 		s.show("topics")
 		s.awaitText("No topics that you have permission to see.")
-		s.do(chromedp.Evaluate[chromedp.Void](`void import("/assets/ui/permissions.js").then((m) => m.demand(["Read", "Topic", "a"]))
+		s.do(chromedp.Evaluate[chromedp.Void](`void import("/assets/ui/permissions.js")
+			.then((m) => m.requirePermission(["Read", "Topic", "a"]))
 			.catch((error) => { window.denial = error.detail; })`))
 		s.await(`window.denial?.startsWith('User:ann lacks Read on topic "a": an ACL denies it;')`)
 	})

@@ -6,7 +6,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// module evaluates an expression over what a module exports, m, as text.
+// module evaluates an expression as text. In it, m is the script at a path below static, without ".js".
 func (p *tab) module(name, expression string) string {
 	p.t.Helper()
 	ctx, cancel := p.within()
@@ -22,6 +22,7 @@ func (p *tab) module(name, expression string) string {
 // words compares what is computed for people with what they should read.
 func (s *site) words() {
 	s.show("nodes")
+	const query, completion = "records/search/query", "records/search/completion"
 	for _, tc := range []struct{ module, expression, want string }{
 		{"ui/units", `m.valueText("retention.ms", "604800000")`, "7 days"},
 		{"ui/units", `m.valueText("retention.ms", "3600000")`, "1 hour"},
@@ -32,37 +33,37 @@ func (s *site) words() {
 		{"ui/units", `m.valueText("segment.bytes", "268435456")`, "256 MiB"},
 		{"ui/units", `m.valueText("max.message.bytes", "1048588")`, "1048588 bytes"},
 		{"ui/units", `m.valueText("cleanup.policy", "compact")`, "compact"},
-		{"ui/units", `m.valueOf("retention.ms", " 7 Days ")`, "604800000"},
-		{"ui/units", `m.valueOf("retention.ms", "1.5h")`, "5400000"},
-		{"ui/units", `m.valueOf("retention.ms", "30 min")`, "1800000"},
-		{"ui/units", `m.valueOf("retention.ms", "604800000")`, "604800000"},
-		{"ui/units", `m.valueOf("retention.bytes", "unlimited")`, "-1"},
-		{"ui/units", `m.valueOf("flush.ms", "unlimited")`, "9223372036854775807"},
-		{"ui/units", `m.valueOf("retention.bytes", "10 GiB")`, "10737418240"},
-		{"ui/units", `m.valueOf("retention.bytes", "10 GB")`, "10000000000"},
-		{"ui/units", `m.valueOf("segment.bytes", "1048588 bytes")`, "1048588"},
-		{"ui/units", `m.valueOf("compression.type", "lz4")`, "lz4"},
-		{"ui/units", `m.valueOf("retention.ms", "7 moons")`, "7 moons"}, // which the API refuses
+		{"ui/units", `m.parseValue("retention.ms", " 7 Days ")`, "604800000"},
+		{"ui/units", `m.parseValue("retention.ms", "1.5h")`, "5400000"},
+		{"ui/units", `m.parseValue("retention.ms", "30 min")`, "1800000"},
+		{"ui/units", `m.parseValue("retention.ms", "604800000")`, "604800000"},
+		{"ui/units", `m.parseValue("retention.bytes", "unlimited")`, "-1"},
+		{"ui/units", `m.parseValue("flush.ms", "unlimited")`, "9223372036854775807"},
+		{"ui/units", `m.parseValue("retention.bytes", "10 GiB")`, "10737418240"},
+		{"ui/units", `m.parseValue("retention.bytes", "10 GB")`, "10000000000"},
+		{"ui/units", `m.parseValue("segment.bytes", "1048588 bytes")`, "1048588"},
+		{"ui/units", `m.parseValue("compression.type", "lz4")`, "lz4"},
+		{"ui/units", `m.parseValue("retention.ms", "7 moons")`, "7 moons"}, // which the API refuses
 
-		{"groups/lag", `m.meaning(m.summary({members: [], partitions: [{committed: 3}], lag: 5}))`, "bad,no active consumers"},
-		{"groups/lag", `m.meaning(m.summary({members: [1], partitions: [{committed: 3}], lag: 0}))`, "good,caught up"},
-		{"groups/lag", `m.meaning(m.summary({members: [1], partitions: [{}], lag: 5}))`, "warn,consuming, no commits"},
-		{"groups/lag", `m.meaning({members: 1, committed: 9, topics: ["a"], lag: 7200}, {seconds: 60, done: 30, nearer: 10})`,
+		{"groups/lag", `m.lagStatus(m.summarize({members: [], partitions: [{committed: 3}], lag: 5}))`, "bad,no active consumers"},
+		{"groups/lag", `m.lagStatus(m.summarize({members: [1], partitions: [{committed: 3}], lag: 0}))`, "good,caught up"},
+		{"groups/lag", `m.lagStatus(m.summarize({members: [1], partitions: [{}], lag: 5}))`, "warn,consuming, no commits"},
+		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 7200}, {seconds: 60, commitRate: 30, catchUpRate: 10})`,
 			"good,catching up, 12 min left"},
-		{"groups/lag", `m.meaning({members: 1, committed: 9, topics: ["a"], lag: 7200}, {seconds: 60, done: 30, nearer: -10})`,
+		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 7200}, {seconds: 60, commitRate: 30, catchUpRate: -10})`,
 			"warn,falling behind"},
-		{"groups/lag", `m.meaning({members: 1, committed: 9, topics: ["a"], lag: 72}, {seconds: 60, done: 30, nearer: -1})`,
+		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 72}, {seconds: 60, commitRate: 30, catchUpRate: -1})`,
 			"good,keeping up"},
-		{"groups/lag", `m.meaning({members: 1, committed: 9, topics: ["a"], lag: 72}, {seconds: 60, done: 0, nearer: -1})`,
+		{"groups/lag", `m.lagStatus({members: 1, committed: 9, topics: ["a"], lag: 72}, {seconds: 60, commitRate: 0, catchUpRate: -1})`,
 			"bad,stalled for 60 s"},
 		{"groups/lag", `(() => {
-			const pace = new m.Pace(), at = (committed, lag) => [{group: "g", committed, lag}];
-			pace.add(at(0, 1000), 0);
-			const early = pace.of("g");
-			pace.add(at(200, 900), 10000);
-			const {done, nearer} = pace.of("g");
-			pace.add(at(100, 1000), 12000); // reset
-			return [early, done, nearer, pace.of("g")];
+			const tracker = new m.LagTracker(), at = (committed, lag) => [{group: "g", committed, lag}];
+			tracker.add(at(0, 1000), 0);
+			const early = tracker.of("g");
+			tracker.add(at(200, 900), 10000);
+			const {commitRate, catchUpRate} = tracker.of("g");
+			tracker.add(at(100, 1000), 12000); // reset
+			return [early, commitRate, catchUpRate, tracker.of("g")];
 		})()`, ",20,10,"},
 
 		{"records/columns", `m.withPaths([["", "{"], ["name", '"a"'], ["", ":{"], ["name", '"b"'], ["", "},"], ["name", '"c"'],
@@ -72,28 +73,28 @@ func (s *site) words() {
 		{"records/columns", `m.fieldOf({value: '{"a":{"b":[1,true]}}'}, "a")`, `{"b":[1,true]}`},
 		{"records/columns", `m.fieldOf({value: 'text'}, "a")`, "undefined"},
 
-		{"records/search/query", `["o-4711", "json.id == 1", "!has(json.id)", "total = 5", "total > 5", "value.contains('x')", '"a" in json.tags',
+		{query, `["o-4711", "json.id == 1", "!has(json.id)", "total = 5", "total > 5", "value.contains('x')", '"a" in json.tags',
 			"a=b", "json", "value: 5", "<b>", "text messages", "GET /a?b=c"].map(m.kindOf)`,
 			"q,where,where,where,where,where,where,where,q,q,q,q,q"},
-		{"records/search/query", `m.conditions({kind: "q", text: 'Say "HI" 張'}).where`, `text.lowerAscii().contains("say \"hi\" 張")`},
-		{"records/search/query", `m.conditions({kind: "q", text: "MÜLLER.1"}).where`, `text.matches("(?i)MÜLLER\\.1")`},
-		{"records/search/query", `JSON.stringify([m.wantedOf({q: ""}), m.wantedOf({key: "a"}), m.conditions({kind: "key", text: "a"})])`,
+		{query, `m.filterParams({kind: "q", text: 'Say "HI" 張'}).where`, `text.lowerAscii().contains("say \"hi\" 張")`},
+		{query, `m.filterParams({kind: "q", text: "MÜLLER.1"}).where`, `text.matches("(?i)MÜLLER\\.1")`},
+		{query, `JSON.stringify([m.searchOf({q: ""}), m.searchOf({key: "a"}), m.filterParams({kind: "key", text: "a"})])`,
 			`[null,{"kind":"key","text":"a"},{"key":"a"}]`},
-		{"records/search/completion", `JSON.stringify(m.fieldsOf([{value: '{"id":12345678901234567890,"in":{"a b":"x"},"list":[1]}',
+		{completion, `JSON.stringify(m.fieldsOf([{value: '{"id":12345678901234567890,"in":{"a b":"x"},"list":[1]}',
 			headers: [{name: "content-type", value: "json"}]}, {value: "text", headers: []}]).map((f) => f.path + " " + f.sample))`,
 			`["json.id 12345678901234567890","json[\"in\"][\"a b\"] \"x\"","headers[\"content-type\"] \"json\""]`},
-		{"records/search/completion", `JSON.stringify(m.offered([{path: "json.total"}, {path: "json.id"}], "json.id == 1 && json.t", "where"))`,
+		{completion, `JSON.stringify(m.completions([{path: "json.total"}, {path: "json.id"}], "json.id == 1 && json.t", "where"))`,
 			`{"from":16,"fields":[{"path":"json.total"}]}`},
-		{"records/search/completion", `m.offered([{path: "json.total"}], "json.total", "where").fields.length`, "0"},
+		{completion, `m.completions([{path: "json.total"}], "json.total", "where").fields.length`, "0"},
 
-		{"transactions/state", `[59, 60].map((s) => m.hangs({state: "Ongoing", started: 1000}, 1000 + s * 1000))`, "false,true"},
-		{"transactions/state", `["PrepareAbort", "CompleteAbort"].map((state) => m.hangs({state, started: 0}, 90000))`, "true,false"},
+		{"transactions/state", `[59, 60].map((s) => m.isHanging({state: "Ongoing", started: 1000}, 1000 + s * 1000))`, "false,true"},
+		{"transactions/state", `["PrepareAbort", "CompleteAbort"].map((state) => m.isHanging({state, started: 0}, 90000))`, "true,false"},
 		{"transactions/state", `(() => {
 			const at = (...stable) => stable.map((n, i) => ({partition: i, last_stable_offset: n, high_watermark: 9}));
-			return m.stuck([...at(3, 4, 9), {partition: 3}], at(3, 2, 9, 9)).map((p) => p.partition);
+			return m.stillBlocked([...at(3, 4, 9), {partition: 3}], at(3, 2, 9, 9)).map((p) => p.partition);
 		})()`, "0"},
 
-		{"ui/format", `JSON.stringify(["86,855", "2 / 117", "0/7", "x", ""].map(m.offsetOf))`,
+		{"ui/format", `JSON.stringify(["86,855", "2 / 117", "0/7", "x", ""].map(m.parseOffset))`,
 			`[{"offset":"86855"},{"partition":"2","offset":"117"},{"partition":"0","offset":"7"},null,null]`},
 	} {
 		if got := s.module(tc.module, tc.expression); got != tc.want {

@@ -1,58 +1,60 @@
-// The account of who has logged in: who he is to the node, his password and tokens.
+// The Account screen: the current user, their password and their API tokens.
 import {useState} from 'preact/hooks';
 import {del, Problem} from '../api/client.js';
-import {CurlButton, curl} from '../ui/curl.js';
-import {html} from '../ui/html.js';
-import {useAct} from '../ui/load.js';
-import {askFor, hold} from '../api/session.js';
-import {Tokens} from './tokens.js';
+import {pinPage, requireLogin} from '../api/session.js';
 import {Minute, Notice} from '../ui/components.js';
-import {Password} from './users.js';
-import {known, nameOf, useWho} from '../ui/permissions.js';
+import {curl, CurlButton} from '../ui/curl.js';
+import {html} from '../ui/html.js';
+import {useAction} from '../ui/load.js';
+import {isAuthenticated, useIdentity, userName} from '../ui/permissions.js';
+import {Tokens} from './tokens.js';
+import {ChangePassword} from './users.js';
 
-// logOutEverywhere ends all sessions of the user. If this one has ended already, the
-// login page follows as after a success, so it has to say that the others remain.
+// logOutEverywhere revokes all sessions of the user. If this one has already expired, the login page opens as it
+// does after a success, so it must say that the other sessions remain.
 async function logOutEverywhere() {
-  const release = hold(); // no other request's 401 shows the page without that notice
-  let why;
+  const release = pinPage(); // another request's 401 must not open the login page without that notice
+  let prompt;
   try {
     await del('/v1/login', {quiet: true});
   } catch (error) {
     if (error.status !== 401) throw error;
-    why = {code: error.code, problem: new Problem({
+    prompt = {code: error.code, problem: new Problem({
       title: 'No sessions were revoked',
       detail: 'This session had expired, but others may be valid. Log in and select "Log out everywhere" again.',
     })};
   } finally {
     release();
   }
-  askFor(why);
+  requireLogin(prompt);
 }
 
-// Account needs a login: what it loads leads to one.
+// Account requires a session: without one, loading the tokens opens the login page.
 export function Account() {
-  const who = useWho(), elsewhere = who?.principal.startsWith('User:oidc:');
-  const by = who?.token ? `token ${who.token}` : elsewhere ? 'identity provider' : 'password';
-  const personal = known(who) && !who.token && !elsewhere;
+  const identity = useIdentity(), external = identity?.principal.startsWith('User:oidc:');
+  const method = identity?.token ? `token ${identity.token}` : external ? 'identity provider' : 'password';
+  const personal = isAuthenticated(identity) && !identity.token && !external;
   const [changing, setChanging] = useState(false);
-  const {act, busy, error} = useAct();
+  const {act, busy, error} = useAction();
   return html`
     <div class="title">
       <h1>Account</h1>
       <${CurlButton} commands=${[['Show the current user', curl('GET', '/v1/login')]]} />
       <button type="button" disabled=${!personal} onClick=${() => setChanging(true)}>Change password</button>
-      <button type="button" disabled=${!(personal || elsewhere) || busy}
+      <button type="button" disabled=${!(personal || external) || busy}
         onClick=${() => act(logOutEverywhere)}>Log out everywhere</button>
     </div>
     <${Notice} problem=${error} />
-    ${known(who) && html`
+    ${isAuthenticated(identity) && html`
       <dl class="facts" data-account>
-        <div><dt>Principal</dt><dd>${who.principal}</dd></div>
-        <div><dt>Roles</dt><dd>${who.roles.join(', ') || 'none'}</dd></div>
-        <div><dt>Authenticated with</dt><dd>${by}</dd></div>
-        <div><dt>Expires</dt><dd>${who.expires_at ? html`<${Minute} at=${who.expires_at} />` : 'never'}</dd></div>
+        <div><dt>Principal</dt><dd>${identity.principal}</dd></div>
+        <div><dt>Roles</dt><dd>${identity.roles.join(', ') || 'none'}</dd></div>
+        <div><dt>Authenticated with</dt><dd>${method}</dd></div>
+        <div><dt>Expires</dt>
+          <dd>${identity.expires_at ? html`<${Minute} at=${identity.expires_at} />` : 'never'}</dd></div>
       </dl>`}
     <h2>Your API tokens</h2>
     <${Tokens} own />
-    ${changing && html`<${Password} user=${{name: nameOf(who.principal)}} old close=${() => setChanging(false)} />`}`;
+    ${changing && html`
+      <${ChangePassword} user=${{name: userName(identity.principal)}} old close=${() => setChanging(false)} />`}`;
 }

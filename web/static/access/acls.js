@@ -1,61 +1,61 @@
-// Rights: the rules of who may do what.
+// The ACLs tab.
 import {useState} from 'preact/hooks';
 import {del, get, post} from '../api/client.js';
-import {CurlButton, curl} from '../ui/curl.js';
-import {html} from '../ui/html.js';
-import {useAct, useLoad} from '../ui/load.js';
-import {href} from '../ui/route.js';
-import {resourceOf, resourceText} from './tokens.js';
 import {Field, Loaded, Modal, Notice, Table} from '../ui/components.js';
-import {Guarded} from '../ui/permissions.js';
+import {curl, CurlButton} from '../ui/curl.js';
+import {html} from '../ui/html.js';
+import {useAction, useLoad} from '../ui/load.js';
+import {GuardedButton} from '../ui/permissions.js';
+import {href} from '../ui/route.js';
+import {parseResource, resourceText} from './tokens.js';
 
-// Rules lists them. In the URL: who, whose rules they are ("User:alice").
-export function Rules({query}) {
+// ACLs lists all ACLs, or those of the principal in the URL parameter who ("User:alice").
+export function ACLs({query}) {
   const {who} = query;
   const options = {query: {principal: who}};
   const load = useLoad((signal) => get('/v1/acls', {...options, signal}), [who], 10_000);
-  const [making, setMaking] = useState(false);
-  const [ending, setEnding] = useState();
-  const close = () => { setMaking(false); setEnding(undefined); load.reload(); };
+  const [creating, setCreating] = useState(false);
+  const [deleting, setDeleting] = useState();
+  const close = () => { setCreating(false); setDeleting(undefined); load.reload(); };
   return html`
     <div class="bar">
       ${who && html`<span>ACLs for <strong>${who}</strong></span>
         <a class="button" href=${href(['access', 'rights'])}>All ACLs</a>`}
       <span class="grow"></span>
       <${CurlButton} commands=${[['List ACLs', curl('GET', '/v1/acls', options)]]} />
-      <${Guarded} needs="admin" class="main" onClick=${() => setMaking(true)}>New ACL<//></div>
+      <${GuardedButton} needs="admin" class="main" onClick=${() => setCreating(true)}>New ACL<//></div>
     <${Loaded} load=${load}>${({acls}) => (acls.length === 0
       ? html`<p class="empty">No ACLs. Users other than administrators need an ACL for every operation.</p>`
       : html`<${Table} label="ACLs" head=${['Principal', 'Permission', 'Operation', 'Resource', 'Host', 'Actions']}>
-        ${acls.map((rule) => html`<${Row} key=${JSON.stringify(rule)} rule=${rule} end=${setEnding} />`)}<//>`)}<//>
+        ${acls.map((acl) => html`<${Row} key=${JSON.stringify(acl)} acl=${acl} remove=${setDeleting} />`)}<//>`)}<//>
     <p class="muted small">Deny overrides allow. Allowing Read, Write, Delete or Alter also allows Describe.</p>
-    ${making && html`<${NewRule} who=${who} close=${close} />`}
-    ${ending && html`<${End} rule=${ending} close=${close} />`}`;
+    ${creating && html`<${NewACL} who=${who} close=${close} />`}
+    ${deleting && html`<${DeleteACL} acl=${deleting} close=${close} />`}`;
 }
 
-const ruleText = (rule) => `${rule.principal} ${rule.operation.toLowerCase()} ${resourceText(rule)}`;
+const aclText = (acl) => `${acl.principal} ${acl.operation.toLowerCase()} ${resourceText(acl)}`;
 
-function Row({rule, end}) {
+function Row({acl, remove}) {
   return html`
-    <tr data-rule=${ruleText(rule)}>
-      <th scope="row"><a data-row href=${href(['access', 'rights'], {who: rule.principal})}>${rule.principal}</a></th>
-      <td>${rule.deny ? html`<span class="badge bad">deny</span>` : html`<span class="badge good">allow</span>`}</td>
-      <td>${rule.operation}</td>
-      <td><code>${resourceText(rule)}</code></td>
-      <td>${rule.host ?? html`<span class="muted">any</span>`}</td>
-      <td><${Guarded} needs="admin" class="plain bad" aria-label=${'Delete ACL ' + ruleText(rule)}
-        onClick=${() => end(rule)}>Delete<//></td>
+    <tr data-rule=${aclText(acl)}>
+      <th scope="row"><a data-row href=${href(['access', 'rights'], {who: acl.principal})}>${acl.principal}</a></th>
+      <td>${acl.deny ? html`<span class="badge bad">deny</span>` : html`<span class="badge good">allow</span>`}</td>
+      <td>${acl.operation}</td>
+      <td><code>${resourceText(acl)}</code></td>
+      <td>${acl.host ?? html`<span class="muted">any</span>`}</td>
+      <td><${GuardedButton} needs="admin" class="plain bad" aria-label=${'Delete ACL ' + aclText(acl)}
+        onClick=${() => remove(acl)}>Delete<//></td>
     </tr>`;
 }
 
 const operations = ['Read', 'Write', 'Create', 'Delete', 'Alter', 'Describe', 'DescribeConfigs', 'AlterConfigs', 'All'];
 
-// NewRule begins with what is known: whose rule it is, what was refused.
-export function NewRule({who = 'User:', operation = 'Read', on = '', close}) {
+// NewACL is the dialog that creates an ACL. The caller can prefill it, for example from a denied request.
+export function NewACL({who = 'User:', operation = 'Read', on = '', close}) {
   const [form, setForm] = useState({who, verb: 'allow', operation, on, host: ''});
-  const {act, busy, error} = useAct();
+  const {act, busy, error} = useAction();
   const set = (member) => (event) => setForm({...form, [member]: event.target.value});
-  const resource = resourceOf(form.on.trim());
+  const resource = parseResource(form.on.trim());
   const body = {principal: form.who.trim(), operation: form.operation, ...resource};
   if (form.verb === 'deny') body.deny = true;
   if (form.host.trim()) body.host = form.host.trim();
@@ -90,17 +90,17 @@ export function NewRule({who = 'User:', operation = 'Read', on = '', close}) {
     <//>`;
 }
 
-// End names all that the rule is, so that those beside it stay.
-function End({rule, close}) {
-  const {act, busy, error} = useAct();
-  const {principal, operation, type, name, pattern, host = '*', deny = false} = rule;
+// DeleteACL filters by every field of the ACL, so that similar ones are not deleted.
+function DeleteACL({acl, close}) {
+  const {act, busy, error} = useAction();
+  const {principal, operation, type, name, pattern, host = '*', deny = false} = acl;
   const options = {query: {principal, operation, type, name, pattern, host, deny}};
   const confirm = async () => {
     if (await act(() => del('/v1/acls', options))) close();
   };
   return html`
     <${Modal} title="Delete ACL" close=${close}>
-      <p><code>${deny ? 'deny' : 'allow'} ${ruleText(rule)}</code></p>
+      <p><code>${deny ? 'deny' : 'allow'} ${aclText(acl)}</code></p>
       <p>The change applies on all nodes, including to requests and streams in flight.</p>
       <${Notice} problem=${error} />
       <footer>

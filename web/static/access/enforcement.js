@@ -1,18 +1,18 @@
-// Whether the cluster is open to everybody, what has been refused, and the switch.
+// The Status tab: whether authentication and ACLs are enforced, and which requests were denied.
 import {useState} from 'preact/hooks';
 import {get, put} from '../api/client.js';
 import {useCluster} from '../cluster/context.js';
-import {CurlButton, curl} from '../ui/curl.js';
+import {Loaded, Minute, Modal, Notice, Table} from '../ui/components.js';
+import {curl, CurlButton} from '../ui/curl.js';
 import {count} from '../ui/format.js';
 import {html} from '../ui/html.js';
-import {useAct, useLoad} from '../ui/load.js';
-import {NewRule} from './acls.js';
+import {useAction, useLoad} from '../ui/load.js';
+import {GuardedButton} from '../ui/permissions.js';
+import {NewACL} from './acls.js';
 import {resourceText} from './tokens.js';
-import {Loaded, Minute, Modal, Notice, Table} from '../ui/components.js';
-import {Guarded} from '../ui/permissions.js';
 
-// Closing is a part of the page for administrators.
-export function Closing() {
+// Enforcement is the tab's content.
+export function Enforcement() {
   const load = useLoad((signal) => get('/v1/security', {signal}), [], 5000);
   const [open, setOpen] = useState();
   const close = () => { setOpen(undefined); load.reload(); };
@@ -21,9 +21,9 @@ export function Closing() {
       <${CurlButton} commands=${[['Show the security status', curl('GET', '/v1/security')]]} /></div>
     <${Loaded} load=${load}>${(state) => html`
       <${State} state=${state} change=${() => setOpen('switch')} />
-      <${Refusals} state=${state} allow=${setOpen} />
-      ${open === 'switch' && html`<${Switch} state=${state} close=${close} />`}`}<//>
-    ${open?.principal && html`<${NewRule} who=${open.principal} operation=${open.operation} on=${resourceText(open)}
+      <${Denials} state=${state} allow=${setOpen} />
+      ${open === 'switch' && html`<${ToggleDialog} state=${state} close=${close} />`}`}<//>
+    ${open?.principal && html`<${NewACL} who=${open.principal} operation=${open.operation} on=${resourceText(open)}
       close=${close} />`}`;
 }
 
@@ -39,19 +39,19 @@ function State({state, change}) {
       <div><dt>Users</dt><dd>${count(users)}</dd></div>
       <div><dt>Administrators</dt><dd>${administrators.join(', ') || 'none'}</dd></div>
     </dl>
-    <p><${Guarded} needs="admin" class=${enforced ? 'danger' : 'main'}
+    <p><${GuardedButton} needs="admin" class=${enforced ? 'danger' : 'main'}
       onClick=${change}>${enforced ? 'Disable enforcement' : 'Enforce authentication and ACLs'}<//></p>`;
 }
 
 const anonymous = 'User:ANONYMOUS';
 
-const textOf = (r) =>
+const denialText = (r) =>
   `${r.principal} ${r.operation ? `${r.operation.toLowerCase()} ${resourceText(r)}` : r.request ?? r.reason}`;
 
-// A rule helps only where one is missing. Older nodes send no reason.
-const needsRule = (r) => r.principal !== anonymous && [undefined, 'acl', 'filtered'].includes(r.reason);
+// An ACL helps only where one is missing. Older nodes send no reason.
+const needsACL = (r) => r.principal !== anonymous && [undefined, 'acl', 'filtered'].includes(r.reason);
 
-function Refusals({state: {enforced, refusals}, allow}) {
+function Denials({state: {enforced, refusals}, allow}) {
   const node = useCluster()?.node_id;
   return html`
     <h2>${enforced ? 'Recently denied requests' : 'Recent requests that enforcement would deny'}${
@@ -59,7 +59,8 @@ function Refusals({state: {enforced, refusals}, allow}) {
     ${refusals.length === 0 ? html`<p class="empty">None.</p>` : html`
       <${Table} label="Denials" head=${['Principal', 'Operation', 'Resource', 'Host', '#Count', 'Last seen', 'Fix']}>
         ${refusals.map((r) => html`
-          <tr key=${[textOf(r), r.host, r.protocol, r.token, r.served, r.advice].join()} data-refusal=${textOf(r)}>
+          <tr key=${[denialText(r), r.host, r.protocol, r.token, r.served, r.advice].join()}
+            data-refusal=${denialText(r)}>
             <th scope="row">${r.principal === anonymous ? 'anonymous' : r.principal}</th>
             <td>${r.operation || r.request}${r.reason === 'filtered' && ' (hidden from a list)'}${
               enforced && r.served && ' (served before enforcement)'}</td>
@@ -67,16 +68,16 @@ function Refusals({state: {enforced, refusals}, allow}) {
             <td>${r.host}</td>
             <td class="number">${count(r.count)}</td>
             <td><${Minute} at=${r.last_at} /></td>
-            <td>${!needsRule(r) ? html`<span class="muted">${r.advice ?? 'needs credentials'}</span>` : html`
-              <${Guarded} needs="admin" class="plain" aria-label=${'Allow ' + textOf(r)}
+            <td>${!needsACL(r) ? html`<span class="muted">${r.advice ?? 'needs credentials'}</span>` : html`
+              <${GuardedButton} needs="admin" class="plain" aria-label=${'Allow ' + denialText(r)}
                 onClick=${() => allow(r)}>Allow<//>`}</td>
           </tr>`)}<//>`}
     <p class="muted small">Each node lists only its own denials. Before you enable enforcement, check all
       nodes with <code>chronik security status</code>.</p>`;
 }
 
-function Switch({state: {enforced, refusals}, close}) {
-  const {act, busy, error} = useAct();
+function ToggleDialog({state: {enforced, refusals}, close}) {
+  const {act, busy, error} = useAction();
   const body = {enforced: !enforced};
   const confirm = async () => {
     if (await act(() => put('/v1/security', {body}))) close();

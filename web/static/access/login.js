@@ -1,80 +1,82 @@
-// The page for logging in. It takes the place of the view that needs a login, whose
-// URL stays, so that it is there again afterwards.
+// The login page. It replaces the screen that needs a session but keeps the URL, so the user returns to that
+// screen.
 import {useEffect, useRef, useState} from 'preact/hooks';
 import {get, post, Problem} from '../api/client.js';
-import {html} from '../ui/html.js';
-import {useAct, useLoad} from '../ui/load.js';
-import {forget, remember} from '../api/session.js';
-import {leave} from './oidc.js';
-import {go, href} from '../ui/route.js';
+import {endSession, startSession} from '../api/session.js';
 import {Field, Notice} from '../ui/components.js';
-import {known} from '../ui/permissions.js';
+import {html} from '../ui/html.js';
+import {useAction, useLoad} from '../ui/load.js';
+import {isAuthenticated} from '../ui/permissions.js';
+import {href, navigate} from '../ui/route.js';
+import {startOIDCLogin} from './oidc.js';
 
-// basic is the header for a password. The text is UTF-8, of which btoa wants bytes.
-const basic = (user, password) =>
+// basicAuth builds the Authorization header. btoa takes bytes, so the text is encoded as UTF-8 first.
+const basicAuth = (user, password) =>
   'Basic ' + btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)));
 
-// byPassword resolves to a login for twelve hours.
-export async function byPassword(user, password) {
-  const {token} = await post('/v1/login', {headers: {Authorization: basic(user, password)}, quiet: true});
+// logInWithPassword resolves to a session token that is valid for 12 hours.
+export async function logInWithPassword(user, password) {
+  const {token} = await post('/v1/login', {headers: {Authorization: basicAuth(user, password)}, quiet: true});
   return token;
 }
 
-const wrong = (what) => new Problem({title: 'Authentication failed', detail: `The ${what} is incorrect.`});
+const incorrect = (what) => new Problem({title: 'Authentication failed', detail: `The ${what} is incorrect.`});
 
-// byToken resolves to whose a token is, which is a login itself, once it has been tried.
-// An open cluster refuses nobody, but does not know him either.
-async function byToken(token) {
-  const who = await get('/v1/login', {headers: {Authorization: 'Bearer ' + token}, quiet: true});
-  if (!known(who)) throw wrong('token');
-  return who.principal;
+// verifyToken resolves to the owner of an API token, which then serves as the session token. Without enforcement, a
+// node treats an invalid token as anonymous instead of rejecting it.
+async function verifyToken(token) {
+  const identity = await get('/v1/login', {headers: {Authorization: 'Bearer ' + token}, quiet: true});
+  if (!isAuthenticated(identity)) throw incorrect('token');
+  return identity.principal;
 }
 
-// reasons for being here that are worth a word.
-const reasons = {
+// messages explain the login page, by error code.
+const messages = {
   credentials_expired: 'Your session has expired. Log in to continue.',
   invalid_credentials: 'Your session is no longer valid. Log in to continue.',
 };
 
-// reasonOf is one of them. A login that this browser has forgotten in time is not sent.
-const reasonOf = ({code, principal}) => reasons[code] ?? (code && principal && reasons.credentials_expired);
+// The browser does not send a token that it knows has expired, so any error code with a stored principal means
+// expiry.
+const messageFor = ({code, principal}) => messages[code] ?? (code && principal && messages.credentials_expired);
 
-// Enter is the page; why is the problem that led to it.
-export function Enter({why}) {
+// LoginPage is the form. prompt is the problem that caused it.
+export function LoginPage({prompt}) {
   const [form, setForm] = useState({user: '', password: '', token: undefined});
-  const {act, busy, error} = useAct();
-  const open = useLoad((signal) => get('/v1/login', {signal, quiet: true}), []).data;
+  const {act, busy, error} = useAction();
+  const anonymousAccess = useLoad((signal) => get('/v1/login', {signal, quiet: true}), []).data;
   const provider = useLoad((signal) => get('/v1/login/oidc', {signal, quiet: true}), []).data;
   const set = (member) => (event) => setForm({...form, [member]: event.target.value});
-  const byName = form.token === undefined;
+  const withPassword = form.token === undefined;
   useEffect(() => {
     const before = document.title;
     document.title = 'Log in · Chronik';
-    addEventListener('hashchange', forget); // another page may need no login
+    addEventListener('hashchange', endSession); // the new screen may not need a session
     return () => {
       document.title = before;
-      removeEventListener('hashchange', forget);
+      removeEventListener('hashchange', endSession);
     };
   }, []);
   const submit = async (event) => {
     event.preventDefault();
     const user = form.user.trim(), token = form.token?.trim();
-    const made = await act(async () => {
+    const session = await act(async () => {
       try {
-        return byName ? [await byPassword(user, form.password), 'User:' + user] : [token, await byToken(token)];
+        if (withPassword) return [await logInWithPassword(user, form.password), 'User:' + user];
+        return [token, await verifyToken(token)];
       } catch (problem) {
         if (problem.status !== 401 || problem.code === 'credentials_expired') throw problem;
-        throw wrong(byName ? 'username or password' : 'token');
+        throw incorrect(withPassword ? 'username or password' : 'token');
       }
     });
-    if (made) remember(...made);
+    if (session) startSession(...session);
   };
-  const without = () => (location.hash.length > 2 ? go(href([])) : forget());
+  const continueAnonymously = () => (location.hash.length > 2 ? navigate(href([])) : endSession());
   return html`
     <form class="enter" onSubmit=${submit}>
       <h1>Log in</h1>
-      ${reasonOf(why) && html`<p role="status">${reasonOf(why)}</p>`}
-      ${byName ? html`
+      ${messageFor(prompt) && html`<p role="status">${messageFor(prompt)}</p>`}
+      ${withPassword ? html`
         <${Field} label="Username">
           <input name="user" autofocus required autocomplete="username" autocapitalize="off" spellcheck=${false}
             value=${form.user} onInput=${set('user')} /><//>
@@ -85,24 +87,25 @@ export function Enter({why}) {
         <${Field} label="API token" hint="Starts with chronik_. This browser stores it for 12 hours.">
           <input name="token" type="password" required autocomplete="off" value=${form.token}
             onInput=${set('token')} /><//>`}
-      <${Notice} problem=${error ?? why.problem} />
+      <${Notice} problem=${error ?? prompt.problem} />
       <footer class="bar">
         <button class="main" disabled=${busy}>${busy ? 'Logging in…' : 'Log in'}</button>
-        <button type="button" onClick=${() => setForm({...form, token: byName ? '' : undefined})}>${
-          byName ? 'Use an API token' : 'Use a password'}</button>
+        <button type="button" onClick=${() => setForm({...form, token: withPassword ? '' : undefined})}>${
+          withPassword ? 'Use an API token' : 'Use a password'}</button>
         ${provider && html`
           <button type="button" data-provider disabled=${busy}
-            onClick=${() => act(() => leave(provider))}>Log in with ${
+            onClick=${() => act(() => startOIDCLogin(provider))}>Log in with ${
             new URL(provider.authorization_endpoint).hostname}</button>`}
-        ${open && html`<button type="button" onClick=${without}>Continue without logging in</button>`}
+        ${anonymousAccess && html`
+          <button type="button" onClick=${continueAnonymously}>Continue without logging in</button>`}
       </footer>
       <p class="muted small">An administrator can create a user with <code>chronik user create NAME</code> and reset a
         password with <code>chronik user alter NAME --new-password</code>.</p>
     </form>`;
 }
 
-// Over is the same over a page with a form that is half filled in, and hides it.
-export function Over({why}) {
+// LoginOverlay shows the form above a page that has an unfinished form, and hides that page.
+export function LoginOverlay({prompt}) {
   const ref = useRef();
   useEffect(() => {
     const dialog = ref.current, before = document.activeElement;
@@ -114,5 +117,5 @@ export function Over({why}) {
   }, []);
   return html`
     <dialog ref=${ref} class="over" aria-label="Log in" onCancel=${(event) => event.preventDefault()}
-      onClose=${() => ref.current?.showModal()}><div class="dialog"><${Enter} why=${why} /></div></dialog>`;
+      onClose=${() => ref.current?.showModal()}><div class="dialog"><${LoginPage} prompt=${prompt} /></div></dialog>`;
 }

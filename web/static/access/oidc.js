@@ -1,11 +1,10 @@
-// Logging in by the page of an identity provider (OpenID Connect: a code, with PKCE).
-// What the code is good for only together with stays in this tab, so that any node can
-// exchange it.
+// Single sign-on with the OpenID Connect authorization code flow and PKCE. The verifier stays in this tab, so any
+// node can exchange the code.
 import {get, post, Problem} from '../api/client.js';
 
-const key = 'chronik.provider';
+const storageKey = 'chronik.provider';
 
-// redirectURI is where the provider sends its users back to; it must know it.
+// redirectURI must be registered with the provider.
 const redirectURI = () => location.origin + '/';
 
 const base64url = (bytes) =>
@@ -13,14 +12,14 @@ const base64url = (bytes) =>
 
 const random = () => base64url(crypto.getRandomValues(new Uint8Array(32)));
 
-// leave goes to the provider's page, as GET /v1/login/oidc describes it.
-export async function leave({authorization_endpoint: page, client_id, scope}) {
+// startOIDCLogin redirects to the provider. It takes the response of GET /v1/login/oidc.
+export async function startOIDCLogin({authorization_endpoint: page, client_id, scope}) {
   if (!crypto.subtle) {
     throw new Problem({title: 'Single sign-on requires TLS', detail: 'Open the console with an https:// address.'});
   }
   const state = random(), verifier = random();
   const digest = await crypto.subtle.digest('SHA-256', new TextEncoder().encode(verifier));
-  sessionStorage.setItem(key, JSON.stringify({state, verifier, hash: location.hash}));
+  sessionStorage.setItem(storageKey, JSON.stringify({state, verifier, hash: location.hash}));
   const to = new URL(page);
   const query = {
     response_type: 'code', client_id, scope, state, redirect_uri: redirectURI(),
@@ -30,16 +29,16 @@ export async function leave({authorization_endpoint: page, client_id, scope}) {
   location.assign(to);
 }
 
-// back resolves to the login of who comes from there, and whose it is, undefined if
-// nobody does. The page is again the one that was left.
-export async function back() {
+// finishOIDCLogin resolves to [token, principal] if the provider has redirected to this page, and otherwise to
+// undefined. It restores the route that the user left.
+export async function finishOIDCLogin() {
   const {state, code, error, error_description: detail} = Object.fromEntries(new URLSearchParams(location.search));
-  const begun = JSON.parse(sessionStorage.getItem(key) ?? 'null');
-  if (!begun || state !== begun.state) return undefined; // else others could log somebody in
-  sessionStorage.removeItem(key);
-  history.replaceState(null, '', '/' + begun.hash);
+  const pending = JSON.parse(sessionStorage.getItem(storageKey) ?? 'null');
+  if (!pending || state !== pending.state) return undefined; // prevents login CSRF
+  sessionStorage.removeItem(storageKey);
+  history.replaceState(null, '', '/' + pending.hash);
   if (error) throw new Problem({title: 'The identity provider denied the login', detail: detail ?? error});
-  const body = {code, code_verifier: begun.verifier, redirect_uri: redirectURI()};
+  const body = {code, code_verifier: pending.verifier, redirect_uri: redirectURI()};
   const {token} = await post('/v1/login/oidc', {body, quiet: true});
   const {principal} = await get('/v1/login', {headers: {Authorization: 'Bearer ' + token}, quiet: true});
   return [token, principal];

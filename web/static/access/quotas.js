@@ -1,14 +1,14 @@
-// Quotas: what users and clients may use in a second.
+// The Quotas tab: rate limits for users and clients.
 import {useState} from 'preact/hooks';
 import {get, patch} from '../api/client.js';
-import {CurlButton, curl} from '../ui/curl.js';
+import {Field, Loaded, Modal, Notice, Table} from '../ui/components.js';
+import {curl, CurlButton} from '../ui/curl.js';
 import {bytes, count} from '../ui/format.js';
 import {html} from '../ui/html.js';
-import {useAct, useLoad} from '../ui/load.js';
-import {Field, Loaded, Modal, Notice, Table} from '../ui/components.js';
-import {demand, Guarded, ofCluster} from '../ui/permissions.js';
+import {useAction, useLoad} from '../ui/load.js';
+import {GuardedButton, onCluster, requirePermission} from '../ui/permissions.js';
 
-// limits are all there are: name, label, how a value is shown.
+// limits lists [name, label, format] for each limit.
 const limits = [
   ['producer_byte_rate', 'Bytes written', bytes],
   ['consumer_byte_rate', 'Bytes read', bytes],
@@ -16,46 +16,46 @@ const limits = [
   ['controller_mutation_rate', 'Partition changes', count],
 ];
 
-// whose is an entity in words; <default> is everybody without a quota of his own.
-const whose = (name) => (name === '<default>' ? 'default' : name ?? 'any');
+// In a quota, <default> stands for each user or client without a quota of its own.
+const entityText = (name) => (name === '<default>' ? 'default' : name ?? 'any');
 
-// Quotas is a part of the page for administrators.
+// Quotas is the tab's content.
 export function Quotas() {
   const load = useLoad(async (signal) => {
-    await demand(ofCluster('DescribeConfigs'));
+    await requirePermission(onCluster('DescribeConfigs'));
     return get('/v1/quotas', {signal});
   }, [], 10_000);
   const [open, setOpen] = useState();
   const close = () => { setOpen(undefined); load.reload(); };
-  const needs = ofCluster('AlterConfigs');
+  const needs = onCluster('AlterConfigs');
   return html`
     <div class="bar"><span class="grow"></span>
       <${CurlButton} commands=${[['List quotas', curl('GET', '/v1/quotas')]]} />
-      <${Guarded} needs=${needs} class="main" onClick=${() => setOpen({limits: {}})}>New quota<//></div>
+      <${GuardedButton} needs=${needs} class="main" onClick=${() => setOpen({limits: {}})}>New quota<//></div>
     <${Loaded} load=${load}>${({quotas}) => (quotas.length === 0
       ? html`<p class="empty">No quotas. Users and clients are not rate limited.</p>`
       : html`<${Table} label="Quotas" head=${['User', 'Client ID', ...limits.map(([, name]) => '#' + name), 'Actions']}>
         ${quotas.map((quota) => html`
-          <tr key=${textOf(quota)} data-quota=${textOf(quota)}>
-            <th scope="row">${whose(quota.user)}</th>
-            <td>${whose(quota.client_id)}</td>
+          <tr key=${quotaText(quota)} data-quota=${quotaText(quota)}>
+            <th scope="row">${entityText(quota.user)}</th>
+            <td>${entityText(quota.client_id)}</td>
             ${limits.map(([name, , show]) => html`
               <td class="number">${quota.limits[name] === undefined ? '–' : show(quota.limits[name]) + '/s'}</td>`)}
-            <td><${Guarded} needs=${needs} class="plain" aria-label=${'Edit quota for ' + textOf(quota)}
+            <td><${GuardedButton} needs=${needs} class="plain" aria-label=${'Edit quota for ' + quotaText(quota)}
               onClick=${() => setOpen(quota)}>Edit<//></td>
           </tr>`)}<//>`)}<//>
     <p class="muted small">Quotas apply per node, to HTTP and Kafka traffic combined. Administrators are exempt.</p>
-    ${open && html`<${Change} quota=${open} close=${close} />`}`;
+    ${open && html`<${QuotaDialog} quota=${open} close=${close} />`}`;
 }
 
-const textOf = ({user, client_id: client}) => `user ${whose(user)}, client ${whose(client)}`;
+const quotaText = ({user, client_id: client}) => `user ${entityText(user)}, client ${entityText(client)}`;
 
-// Change sets the limits of a quota. One without any is gone.
-function Change({quota, close}) {
+// QuotaDialog creates or edits a quota. Clearing all limits deletes it.
+function QuotaDialog({quota, close}) {
   const [form, setForm] = useState({user: quota.user ?? '', client: quota.client_id ?? '', ...quota.limits});
-  const {act, busy, error} = useAct();
+  const {act, busy, error} = useAction();
   const set = (member) => (event) => setForm({...form, [member]: event.target.value});
-  const known = quota.user !== undefined || quota.client_id !== undefined;
+  const exists = quota.user !== undefined || quota.client_id !== undefined;
   const body = {limits: Object.fromEntries(limits.map(([name]) => [name, form[name] ? Number(form[name]) : null]))};
   if (form.user.trim()) body.user = form.user.trim();
   if (form.client.trim()) body.client_id = form.client.trim();
@@ -65,9 +65,9 @@ function Change({quota, close}) {
     if (await act(() => patch('/v1/quotas', {body, type}))) close();
   };
   return html`
-    <${Modal} title=${known ? 'Quota for ' + textOf(quota) : 'New quota'} close=${close}>
+    <${Modal} title=${exists ? 'Quota for ' + quotaText(quota) : 'New quota'} close=${close}>
       <form onSubmit=${submit}>
-        ${!known && html`<div class="fields">
+        ${!exists && html`<div class="fields">
           <${Field} label="User" hint="<default> means each user without a quota. Leave empty for any user.">
             <input name="user" autofocus autocomplete="off" autocapitalize="off" spellcheck=${false} value=${form.user}
               onInput=${set('user')} /><//>

@@ -1,51 +1,51 @@
-// Tokens: how programs log in.
+// The API tokens tab, and the text form of ACL resources and token scopes.
 import {useState} from 'preact/hooks';
 import {del, get, post} from '../api/client.js';
-import {CurlButton, curl} from '../ui/curl.js';
-import {html} from '../ui/html.js';
-import {useAct, useLoad} from '../ui/load.js';
-import {Secret} from './secret.js';
 import {Field, Loaded, Minute, Modal, Notice, Table, TypedConfirm} from '../ui/components.js';
-import {admin, known, nameOf, useWho} from '../ui/permissions.js';
+import {curl, CurlButton} from '../ui/curl.js';
+import {html} from '../ui/html.js';
+import {useAction, useLoad} from '../ui/load.js';
+import {isAdmin, isAuthenticated, useIdentity, userName} from '../ui/permissions.js';
+import {SecretDialog} from './secret.js';
 
-// Tokens lists what the API shows: an administrator sees all, others their own. With
-// own, he sees only his, too.
+// Tokens lists all tokens for an administrator, and their own for other users. own shows only the user's own in
+// both cases.
 export function Tokens({own}) {
   const load = useLoad((signal) => get('/v1/tokens', {signal}), [], 10_000);
-  const who = useWho();
-  const [making, setMaking] = useState(false);
-  const [ending, setEnding] = useState();
-  const close = () => { setMaking(false); setEnding(undefined); load.reload(); };
-  const shown = ({tokens}) => tokens.filter((t) => !own || t.owner === nameOf(who?.principal ?? ''));
+  const identity = useIdentity();
+  const [creating, setCreating] = useState(false);
+  const [revoking, setRevoking] = useState();
+  const close = () => { setCreating(false); setRevoking(undefined); load.reload(); };
+  const shown = ({tokens}) => tokens.filter((t) => !own || t.owner === userName(identity?.principal ?? ''));
   return html`
     <div class="bar"><span class="grow"></span>
       <${CurlButton} commands=${[['List API tokens', curl('GET', '/v1/tokens')]]} />
-      <button type="button" class="main" disabled=${!known(who) || Boolean(who.token)}
-        title=${who?.token ? 'An API token cannot create tokens. Log in with a password.' : ''}
-        onClick=${() => setMaking(true)}>New token</button></div>
+      <button type="button" class="main" disabled=${!isAuthenticated(identity) || Boolean(identity.token)}
+        title=${identity?.token ? 'An API token cannot create tokens. Log in with a password.' : ''}
+        onClick=${() => setCreating(true)}>New token</button></div>
     <${Loaded} load=${load}>${(list) => (shown(list).length === 0
       ? html`<p class="empty">No API tokens.</p>`
       : html`<${Table} label="API tokens" head=${['Token ID', 'Owner', 'Note', 'Scope', 'Expires', 'Actions']}>
-        ${shown(list).map((token) => html`<${Row} key=${token.id} token=${token} end=${setEnding} />`)}<//>`)}<//>
-    ${making && html`<${NewToken} close=${close} />`}
-    ${ending && html`<${End} token=${ending} close=${close} />`}`;
+        ${shown(list).map((token) => html`<${Row} key=${token.id} token=${token} revoke=${setRevoking} />`)}<//>`)}<//>
+    ${creating && html`<${NewToken} close=${close} />`}
+    ${revoking && html`<${RevokeToken} token=${revoking} close=${close} />`}`;
 }
 
-function Row({token, end}) {
-  const {id, owner, note, scope, expires_at: ends} = token;
+function Row({token, revoke}) {
+  const {id, owner, note, scope, expires_at: expires} = token;
   return html`
     <tr data-token=${id}>
       <th scope="row"><code>${id}</code></th>
       <td>${owner}</td>
       <td>${note}</td>
       <td>${scope ? scope.map((grant) => html`<div><code>${grantText(grant)}</code></div>`) : 'same as the owner'}</td>
-      <td>${ends ? html`<${Minute} at=${ends} />` : html`<span class="warn">never</span>`}</td>
+      <td>${expires ? html`<${Minute} at=${expires} />` : html`<span class="warn">never</span>`}</td>
       <td><button type="button" class="plain bad" aria-label=${'Revoke token ' + id}
-        onClick=${() => end(token)}>Revoke</button></td>
+        onClick=${() => revoke(token)}>Revoke</button></td>
     </tr>`;
 }
 
-// resourceText is what a rule is about, as the command line has it: topic:orders*.
+// resourceText formats a resource as the CLI does: topic:orders*.
 export const resourceText = ({type, name, pattern}) =>
   (type === 'Cluster' ? 'cluster' : `${type.toLowerCase()}:${nameText(name, pattern === 'prefixed')}`);
 
@@ -58,8 +58,9 @@ function nameText(name, prefixed) {
 
 const grantText = (grant) => `${grant.operations.join(',').toLowerCase()} ${resourceText(grant)}`;
 
-// resourceOf reads the same; undefined if it is none. A lone * is every name.
-export function resourceOf(text) {
+// parseResource is the inverse of resourceText, and returns undefined for invalid input. A lone * matches every
+// name.
+export function parseResource(text) {
   if (text === 'cluster') return {type: 'Cluster', name: 'kafka-cluster'};
   const [, type, written] = /^([\w-]+):(.+)$/.exec(text) ?? [];
   if (!type || written === '\\*') return undefined;
@@ -68,36 +69,37 @@ export function resourceOf(text) {
   return prefixed ? {type, name: name.slice(0, -1), pattern: 'prefixed'} : {type, name};
 }
 
-// scopeOf reads lines such as "read,write topic:orders*". A wrong one throws.
-function scopeOf(text) {
+// parseScope parses lines such as "read,write topic:orders*". It throws on an invalid line.
+function parseScope(text) {
   return text.split('\n').map((line) => line.trim()).filter(Boolean).map((line) => {
     const [operations, name, more] = line.split(/\s+/);
-    const on = resourceOf(name ?? '');
+    const on = parseResource(name ?? '');
     if (!on || more) throw new Error(`Invalid scope “${line}”. Use the form “read,write topic:orders*”.`);
     return {operations: operations.split(','), ...on};
   });
 }
 
-const day = 24 * 3600;
+const secondsPerDay = 24 * 3600;
 
 function NewToken({close}) {
-  const who = useWho();
-  const [form, setForm] = useState({owner: nameOf(who?.principal ?? ''), note: '', scope: '', days: '90'});
-  const [made, setMade] = useState();
-  const {act, busy, error} = useAct();
+  const identity = useIdentity();
+  const [form, setForm] = useState({owner: userName(identity?.principal ?? ''), note: '', scope: '', days: '90'});
+  const [secret, setSecret] = useState();
+  const {act, busy, error} = useAction();
   const set = (member) => (event) => setForm({...form, [member]: event.target.value});
   const bodyOf = () => {
-    const body = {owner: form.owner.trim(), expires_in_seconds: form.days * day}, scope = scopeOf(form.scope);
+    const body = {owner: form.owner.trim(), expires_in_seconds: form.days * secondsPerDay};
+    const scope = parseScope(form.scope);
     if (form.note.trim()) body.note = form.note.trim();
     if (scope.length > 0) body.scope = scope;
     return body;
   };
   const submit = async (event) => {
     event.preventDefault();
-    const answer = await act(async () => post('/v1/tokens', {body: bodyOf()}));
-    if (answer) setMade(answer.token);
+    const response = await act(async () => post('/v1/tokens', {body: bodyOf()}));
+    if (response) setSecret(response.token);
   };
-  if (made) return html`<${Secret} title="API token" text=${made} close=${close} />`;
+  if (secret) return html`<${SecretDialog} title="API token" text=${secret} close=${close} />`;
   return html`
     <${Modal} title="New API token" close=${close}>
       <form onSubmit=${submit}>
@@ -105,7 +107,7 @@ function NewToken({close}) {
           onInput=${set('note')} /><//>
         <div class="fields">
           <${Field} label="Owner" hint="A token has at most its owner's permissions.">
-            <input name="owner" required autocomplete="off" autocapitalize="off" disabled=${!admin(who)}
+            <input name="owner" required autocomplete="off" autocapitalize="off" disabled=${!isAdmin(identity)}
               value=${form.owner} onInput=${set('owner')} /><//>
           <${Field} label="Expires">
             <select name="days" value=${form.days} onChange=${set('days')}>
@@ -127,8 +129,8 @@ function NewToken({close}) {
     <//>`;
 }
 
-function End({token, close}) {
-  const {act, busy, error} = useAct();
+function RevokeToken({token, close}) {
+  const {act, busy, error} = useAction();
   const vars = {token: token.id};
   const confirm = async () => {
     if (await act(() => del('/v1/tokens/{token}', {vars})) !== undefined) close();

@@ -1,17 +1,17 @@
-// The users, and what administrators do with them.
+// The Users tab, and the dialogs that create, change and delete users.
 import {useState} from 'preact/hooks';
 import {del, get, patch, put} from '../api/client.js';
-import {CurlButton, curl} from '../ui/curl.js';
-import {byPassword} from './login.js';
-import {html} from '../ui/html.js';
-import {useAct, useLoad} from '../ui/load.js';
-import {renew} from '../api/session.js';
-import {href} from '../ui/route.js';
-import {Secret} from './secret.js';
+import {renewSession} from '../api/session.js';
 import {Field, Loaded, Minute, Modal, Notice, Table, TypedConfirm} from '../ui/components.js';
-import {Guarded, useWho} from '../ui/permissions.js';
+import {curl, CurlButton} from '../ui/curl.js';
+import {html} from '../ui/html.js';
+import {useAction, useLoad} from '../ui/load.js';
+import {GuardedButton, useIdentity} from '../ui/permissions.js';
+import {href} from '../ui/route.js';
+import {logInWithPassword} from './login.js';
+import {SecretDialog} from './secret.js';
 
-// Users is a part of the page for administrators.
+// Users is the tab's content.
 export function Users() {
   const load = useLoad((signal) => get('/v1/users', {signal}), [], 10_000);
   const [open, setOpen] = useState();
@@ -19,7 +19,7 @@ export function Users() {
   return html`
     <div class="bar"><span class="grow"></span>
       <${CurlButton} commands=${[['List users', curl('GET', '/v1/users')]]} />
-      <${Guarded} needs="admin" class="main" onClick=${() => setOpen([NewUser])}>New user<//></div>
+      <${GuardedButton} needs="admin" class="main" onClick=${() => setOpen([NewUser])}>New user<//></div>
     <${Loaded} load=${load}>${({users}) => (users.length === 0
       ? html`<p class="empty">No users yet.</p>`
       : html`<${Table} label="Users" head=${['Name', 'Roles', 'Password', 'Password changed', 'Actions']}>
@@ -27,30 +27,30 @@ export function Users() {
     ${open && html`<${open[0]} user=${open[1]} close=${close} />`}`;
 }
 
-const kinds = {
+const passwordKinds = {
   made: 'generated', none: 'none (API tokens only)',
   chosen: html`<span class="warn" title="Anyone with a backup can try to guess this password">user-chosen</span>`,
 };
 
 function Row({user, open}) {
   const {name, roles, password, password_changed_at: changed} = user;
-  const button = (text, dialog, look) => html`
-    <${Guarded} needs="admin" class=${look} aria-label=${`${text}: ${name}`}
+  const button = (text, dialog, className) => html`
+    <${GuardedButton} needs="admin" class=${className} aria-label=${`${text}: ${name}`}
       onClick=${() => open([dialog, user])}>${text}<//>`;
   return html`
     <tr data-of-user=${name}>
       <th scope="row">
         <a data-row title="Show ACLs" href=${href(['access', 'rights'], {who: 'User:' + name})}>${name}</a></th>
       <td>${roles.map((role) => html`<span class="badge">${role}</span> `)}</td>
-      <td>${kinds[password]}</td>
+      <td>${passwordKinds[password]}</td>
       <td>${changed ? html`<${Minute} at=${changed} />` : '–'}</td>
-      <td class="line">${button('Edit roles', Roles, 'plain')}${button('Reset password', Password, 'plain')}${
-        button('Delete', Delete, 'plain bad')}</td>
+      <td class="line">${button('Edit roles', EditRoles, 'plain')}${button('Reset password', ChangePassword, 'plain')}${
+        button('Delete', DeleteUser, 'plain bad')}</td>
     </tr>`;
 }
 
-// Choice asks for a password, or has one made, which is best: nobody can guess it.
-function Choice({choice, password, set, none}) {
+// PasswordChoice offers a generated password first, because it cannot be guessed.
+function PasswordChoice({choice, password, set, none}) {
   return html`
     <div class="fields">
       <${Field} label="Password">
@@ -65,25 +65,25 @@ function Choice({choice, password, set, none}) {
     </div>`;
 }
 
-const rolesOf = (text) => text.split(/[\s,]+/).filter(Boolean);
+const parseRoles = (text) => text.split(/[\s,]+/).filter(Boolean);
 
 function NewUser({close}) {
   const [form, setForm] = useState({name: '', roles: '', choice: 'made', password: ''});
-  const [made, setMade] = useState();
-  const {act, busy, error} = useAct();
+  const [generated, setGenerated] = useState();
+  const {act, busy, error} = useAction();
   const set = (change) => setForm({...form, ...change});
   const vars = {user: form.name.trim()}, body = {};
   const commands = vars.user ? [['Create the user', curl('PUT', '/v1/users/{user}', {vars, body})]] : [];
-  if (rolesOf(form.roles).length > 0) body.roles = rolesOf(form.roles);
+  if (parseRoles(form.roles).length > 0) body.roles = parseRoles(form.roles);
   if (form.choice === 'none') body.no_password = true;
   const submit = async (event) => {
     event.preventDefault();
     const sent = form.choice === 'chosen' ? {...body, password: form.password} : body;
     const user = await act(() => put('/v1/users/{user}', {vars, body: sent}));
-    if (user?.password) setMade(user.password);
+    if (user?.password) setGenerated(user.password);
     else if (user) close();
   };
-  if (made) return html`<${Secret} title=${'Password for ' + vars.user} text=${made} close=${close} />`;
+  if (generated) return html`<${SecretDialog} title=${'Password for ' + vars.user} text=${generated} close=${close} />`;
   return html`
     <${Modal} title="New user" close=${close}>
       <form onSubmit=${submit}>
@@ -91,7 +91,7 @@ function NewUser({close}) {
           <input name="name" autofocus required autocomplete="off" autocapitalize="off" spellcheck=${false}
             value=${form.name} onInput=${(e) => set({name: e.target.value})} /><//>
         <${RolesField} value=${form.roles} set=${set} />
-        <${Choice} ...${form} set=${set} none />
+        <${PasswordChoice} ...${form} set=${set} none />
         <${Notice} problem=${error} />
         <footer>
           <${CurlButton} commands=${commands} />
@@ -109,10 +109,10 @@ function RolesField({value, set}) {
         onInput=${(e) => set({roles: e.target.value})} /><//>`;
 }
 
-function Roles({user, close}) {
+function EditRoles({user, close}) {
   const [roles, setRoles] = useState(user.roles.join(' '));
-  const {act, busy, error} = useAct();
-  const vars = {user: user.name}, body = {roles: rolesOf(roles)};
+  const {act, busy, error} = useAction();
+  const vars = {user: user.name}, body = {roles: parseRoles(roles)};
   const type = 'application/json';
   const submit = async (event) => {
     event.preventDefault();
@@ -133,31 +133,31 @@ function Roles({user, close}) {
     <//>`;
 }
 
-// Password gives a user another one. The user's own needs the old one, unless it is
-// an administrator's.
-export function Password({user, close, old}) {
-  const who = useWho(), own = who?.principal === 'User:' + user.name;
+// ChangePassword sets a user's password. With old it asks for the current one, which the API requires from users
+// who are not administrators.
+export function ChangePassword({user, close, old}) {
+  const identity = useIdentity(), own = identity?.principal === 'User:' + user.name;
   const [form, setForm] = useState({old: '', choice: 'made', password: ''});
-  const [made, setMade] = useState();
-  const {act, busy, error} = useAct();
+  const [generated, setGenerated] = useState();
+  const {act, busy, error} = useAction();
   const set = (change) => setForm({...form, ...change});
   const change = async () => {
     const body = {};
     if (old) body.old_password = form.old;
     if (form.choice === 'chosen') body.password = form.password;
-    const answer = await put('/v1/users/{user}/password', {vars: {user: user.name}, body, quiet: own});
-    setMade(answer.password);
-    return own ? byPassword(user.name, answer.password ?? form.password) : undefined;
+    const response = await put('/v1/users/{user}/password', {vars: {user: user.name}, body, quiet: own});
+    setGenerated(response.password);
+    return own ? logInWithPassword(user.name, response.password ?? form.password) : undefined;
   };
   const submit = async (event) => {
     event.preventDefault();
     const done = await act(async () => {
-      await (own ? renew(change) : change());
+      await (own ? renewSession(change) : change());
       return true;
     });
     if (done && form.choice === 'chosen') close();
   };
-  if (made) return html`<${Secret} title=${'Password for ' + user.name} text=${made} close=${close} />`;
+  if (generated) return html`<${SecretDialog} title=${'Password for ' + user.name} text=${generated} close=${close} />`;
   return html`
     <${Modal} title=${'New password for ' + user.name} close=${close}>
       <form onSubmit=${submit}>
@@ -165,7 +165,7 @@ export function Password({user, close, old}) {
         ${old && html`<${Field} label="Current password">
           <input name="old" type="password" autofocus required autocomplete="current-password" value=${form.old}
             onInput=${(e) => set({old: e.target.value})} /><//>`}
-        <${Choice} ...${form} set=${set} />
+        <${PasswordChoice} ...${form} set=${set} />
         <${Notice} problem=${error} />
         <footer>
           <button type="button" onClick=${close}>Cancel</button>
@@ -175,8 +175,8 @@ export function Password({user, close, old}) {
     <//>`;
 }
 
-function Delete({user, close}) {
-  const {act, busy, error} = useAct();
+function DeleteUser({user, close}) {
+  const {act, busy, error} = useAction();
   const vars = {user: user.name};
   const confirm = async () => {
     if (await act(() => del('/v1/users/{user}', {vars})) !== undefined) close();

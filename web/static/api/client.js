@@ -1,28 +1,26 @@
-// The HTTP API, which is all that the console talks to. Paths are written as
-// openapi.yaml has them, with {names} to be filled in: a test compares the two.
-import {askFor, login} from './session.js';
-import {heard} from '../ui/banners.js';
+// The client for the HTTP API. Paths are spelled as in openapi.yaml, with {name} placeholders; a test compares the
+// two.
+import {reportReachable} from '../ui/banners.js';
 import {reportUnconfirmed} from '../ui/unconfirmed.js';
+import {requireLogin, sessionToken} from './session.js';
 
-// requestTimeout in ms bounds every request but the live streams.
+// requestTimeout, in ms, limits every request except streams.
 const requestTimeout = 40_000;
 
 const contentType = 'Content-Type';
 
-// typeOf is the media type of an answer.
-export const typeOf = (response) => response.headers.get(contentType) ?? '';
+export const mediaTypeOf = (response) => response.headers.get(contentType) ?? '';
 
-// Problem is why a request failed: the members of problem+json (code, title,
-// detail, retryable, outcome, trace_id) where the node answered; reads says that the
-// request was to change nothing.
+// Problem is a failed request. It has the fields of problem+json (code, title, detail, retryable, outcome,
+// trace_id) if the node responded. reads is true if the request was read-only.
 export class Problem extends Error {
-  constructor(members) {
-    super(members.detail || members.title);
-    Object.assign(this, members);
+  constructor(fields) {
+    super(fields.detail || fields.title);
+    Object.assign(this, fields);
   }
 }
 
-// url fills a path's {names} in and adds the query; undefined is left out.
+// url fills in a path's placeholders and appends the query, without undefined values.
 export function url(path, {vars = {}, query = {}} = {}) {
   const filled = path.replace(/\{(\w+)\}/g, (_, name) => encodeURIComponent(vars[name]));
   const kept = Object.entries(query).filter(([, value]) => value !== undefined);
@@ -30,49 +28,46 @@ export function url(path, {vars = {}, query = {}} = {}) {
   return filled + (search && '?' + search);
 }
 
-// ask is fetch with the login, if there is one. The mark keeps browsers from asking
-// for a password themselves. Who is not known has to log in, unless the call is
-// quiet: it proves another password, or can do without the answer.
-export async function ask(address, {headers, quiet, ...options}) {
-  const sent = login();
+// authFetch is fetch with the session's token. X-Requested-With prevents the browser's own password dialog. A 401
+// opens the login page, unless the call is quiet because it checks other credentials or is optional.
+export async function authFetch(address, {headers, quiet, ...options}) {
+  const sent = sessionToken();
   const response = await fetch(address, {
     ...options, cache: 'no-store',
     headers: {'X-Requested-With': 'console', ...(sent && {Authorization: 'Bearer ' + sent}), ...headers},
   });
-  if (response.status === 401 && !quiet) askFor(await response.clone().json().catch(() => ({})), sent);
+  if (response.status === 401 && !quiet) requireLogin(await response.clone().json().catch(() => ({})), sent);
   return response;
 }
 
-// request answers what the node did: a document, text, or nothing at all.
-// Options: vars, query, body (sent as JSON), type (of the body), headers, signal, quiet,
-// and patience in ms, for what is answered at once: no answer then means that the node
-// is gone.
+// request resolves to the response body, parsed if it is JSON. Options: vars, query, body (sent as JSON), type (of
+// the body), headers, signal, quiet and timeout (ms). Set timeout only for requests that a node serves immediately:
+// when it elapses, the node is reported as unreachable.
 async function request(method, path, options = {}) {
-  const {body, type = 'application/json', signal, quiet, patience} = options;
+  const {body, type = 'application/json', signal, quiet, timeout} = options;
   const headers = {Accept: 'application/json', ...options.headers};
   if (body !== undefined) headers[contentType] = type;
-  const limit = AbortSignal.timeout(patience ?? requestTimeout);
+  const deadline = AbortSignal.timeout(timeout ?? requestTimeout);
   let response, text;
   try {
-    response = await ask(url(path, options), {
+    response = await authFetch(url(path, options), {
       method, headers, quiet, body: body === undefined ? undefined : JSON.stringify(body),
-      signal: signal ? AbortSignal.any([signal, limit]) : limit,
+      signal: signal ? AbortSignal.any([signal, deadline]) : deadline,
     });
     text = await response.text();
   } catch (error) {
     if (signal?.aborted) throw error;
-    const slow = error.name === 'TimeoutError' && !patience;
-    if (!slow) heard(false);
-    throw slow ? late(method) : unreachable(method, error);
+    const slow = error.name === 'TimeoutError' && !timeout;
+    if (!slow) reportReachable(false);
+    throw slow ? timedOut(method) : unreachable(method, error);
   }
-  heard(true);
+  reportReachable(true);
   reportUnconfirmed(response);
   if (!response.ok) throw Object.assign(problemOf(response, text), {reads: method === 'GET'});
-  return /[/+]json\b/.test(typeOf(response)) ? JSON.parse(text) : text;
+  return /[/+]json\b/.test(mediaTypeOf(response)) ? JSON.parse(text) : text;
 }
 
-// late is the problem of a request whose answer takes too long.
-function late(method) {
+function timedOut(method) {
   return new Problem({
     code: 'timeout', title: 'The request timed out', retryable: true,
     outcome: method === 'GET' ? 'not_applied' : 'unknown',
@@ -80,7 +75,7 @@ function late(method) {
   });
 }
 
-// unreachable is the problem of a request that reached nobody.
+// unreachable returns the Problem for a request that got no response.
 export function unreachable(method, error) {
   return new Problem({
     code: 'unreachable', title: 'The node is unreachable', retryable: true, reads: method === 'GET',
@@ -89,7 +84,7 @@ export function unreachable(method, error) {
   });
 }
 
-// problemOf reads the answer of a request that failed.
+// problemOf parses an error response, which may be a proxy's and not JSON.
 export function problemOf(response, text) {
   try {
     return new Problem(JSON.parse(text));

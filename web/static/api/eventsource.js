@@ -1,15 +1,14 @@
-// Server-sent events by fetch: EventSource sends no header, so no login.
-import {ask, typeOf} from './client.js';
+// Server-sent events over fetch, because the browser's EventSource cannot send an Authorization header.
+import {authFetch, mediaTypeOf} from './client.js';
 import {linesOf} from './ndjson.js';
 
-// Events is as an EventSource is: it connects again after a loss, names the last
-// event then, and is CLOSED when the answer is no stream. Lines end with "\n", as
-// the node writes them.
-export class Events extends EventTarget {
+// FetchEventSource behaves like EventSource: it reconnects with Last-Event-ID, and is CLOSED if the response is not
+// an event stream. It accepts only "\n" line endings, which nodes write.
+export class FetchEventSource extends EventTarget {
   readyState = EventSource.CONNECTING;
   #stop = new AbortController();
-  #last = ''; // id of the last event
-  #pause = 1000; // ms until it connects again, unless the node says otherwise
+  #lastEventId = '';
+  #retryMs = 1000; // the node can change it with a retry field
 
   constructor(address) {
     super();
@@ -23,39 +22,39 @@ export class Events extends EventTarget {
 
   async #run(address) {
     while (this.readyState !== EventSource.CLOSED) {
-      await this.#connect(address).catch(() => {}); // lost, or closed by us
+      await this.#connect(address).catch(() => {}); // connection lost, or closed by close()
       if (this.#stop.signal.aborted) return;
       if (this.readyState !== EventSource.CLOSED) this.readyState = EventSource.CONNECTING;
       this.dispatchEvent(new Event('error'));
-      await new Promise((done) => setTimeout(done, this.#pause));
+      await new Promise((done) => setTimeout(done, this.#retryMs));
     }
   }
 
   async #connect(address) {
     const headers = {Accept: 'text/event-stream'};
-    if (this.#last) headers['Last-Event-ID'] = this.#last;
-    const response = await ask(address, {headers, signal: this.#stop.signal});
-    if (!response.ok || !typeOf(response).startsWith('text/event-stream')) {
+    if (this.#lastEventId) headers['Last-Event-ID'] = this.#lastEventId;
+    const response = await authFetch(address, {headers, signal: this.#stop.signal});
+    if (!response.ok || !mediaTypeOf(response).startsWith('text/event-stream')) {
       this.readyState = EventSource.CLOSED;
       return;
     }
     this.readyState = EventSource.OPEN;
     this.dispatchEvent(new Event('open'));
     let event = {};
-    for await (const line of linesOf(response)) event = this.#take(line, event);
+    for await (const line of linesOf(response)) event = this.#parseLine(line, event);
   }
 
-  // #take adds a line to an event; an empty one ends it.
-  #take(line, event) {
+  // #parseLine adds a line to an event. An empty line dispatches the event.
+  #parseLine(line, event) {
     if (line === '') {
-      if (event.id !== undefined) this.#last = event.id;
+      if (event.id !== undefined) this.#lastEventId = event.id;
       if (event.data !== undefined && !this.#stop.signal.aborted) {
         this.dispatchEvent(new MessageEvent(event.event ?? 'message', {data: event.data}));
       }
       return {};
     }
     const [, name, value] = /^([^:]*):? ?(.*)$/s.exec(line);
-    if (name === 'retry') this.#pause = Number(value) || this.#pause;
+    if (name === 'retry') this.#retryMs = Number(value) || this.#retryMs;
     if (name === 'data' && event.data !== undefined) return {...event, data: event.data + '\n' + value};
     return {...event, [name]: value};
   }

@@ -1,23 +1,23 @@
-// Answers that come line by line, for as long as they take.
-import {ask, Problem, problemOf, unreachable} from './client.js';
-import {heard} from '../ui/banners.js';
+// Reads streaming responses line by line.
+import {reportReachable} from '../ui/banners.js';
+import {authFetch, Problem, problemOf, unreachable} from './client.js';
 
-// mostSilence is the ms after which a node is gone that says nothing: it speaks every 15 s.
-const mostSilence = 40_000;
+// maxSilenceMs is the time without data after which a stream counts as broken. Nodes send a heartbeat every 15 s.
+const maxSilenceMs = 40_000;
 
-// linesOf are the lines of an answer, each as soon as it is there.
+// linesOf yields the lines of a response as they arrive.
 export async function* linesOf(response) {
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
-  for (let part = await spoken(reader); !part.done; part = await spoken(reader)) {
-    const lines = (rest + part.value).split('\n');
+  for (let chunk = await readChunk(reader); !chunk.done; chunk = await readChunk(reader)) {
+    const lines = (rest + chunk.value).split('\n');
     rest = lines.pop();
     yield* lines;
   }
 }
 
-async function spoken(reader) {
-  const silence = setTimeout(() => reader.cancel(), mostSilence); // as if it had broken off
+async function readChunk(reader) {
+  const silence = setTimeout(() => reader.cancel(), maxSilenceMs); // ends the stream early
   try {
     return await reader.read();
   } finally {
@@ -25,13 +25,13 @@ async function spoken(reader) {
   }
 }
 
-// documents are those of an NDJSON answer. One that ends before its last line, which
-// says why, is a Problem, as is one that the node ends with an error.
-export async function* documents(address, signal) {
+// readNDJSON yields the lines of an NDJSON response, parsed. It throws a Problem for an error line, and if the
+// response stops before its "end" line.
+export async function* readNDJSON(address, signal) {
   let ended = false;
   try {
-    const response = await ask(address, {signal});
-    heard(true);
+    const response = await authFetch(address, {signal});
+    reportReachable(true);
     if (!response.ok) throw Object.assign(problemOf(response, await response.text()), {reads: true});
     for await (const line of linesOf(response)) {
       const document = JSON.parse(line);
@@ -41,7 +41,7 @@ export async function* documents(address, signal) {
     }
   } catch (error) {
     if (signal.aborted || error instanceof Problem) throw error;
-    heard(false);
+    reportReachable(false);
     throw unreachable('GET', error);
   }
   if (!ended) throw unreachable('GET', new Error('it broke off'));

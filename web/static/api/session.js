@@ -1,130 +1,127 @@
-// The login of this browser: a token that is sent as a header with each call. It
-// is kept for this origin alone; a cookie would go to every port of the host.
+// The browser's session: a bearer token that is sent with each request. It is in localStorage, which belongs to one
+// origin; a cookie would be sent to every port of the host.
 import {useEffect, useState} from 'preact/hooks';
 
-const key = 'chronik.login';
+const storageKey = 'chronik.login';
 
-// longest is the ms after which the browser forgets a login. Those of a password
-// end then in any case; the token of a program would be kept for ever.
-const longest = 12 * 3600_000;
+// maxSessionMs is how long the browser keeps a token. Password sessions expire then anyway, but an API token would
+// stay forever.
+const maxSessionMs = 12 * 3600_000;
 
-let unkept = {}; // where the browser keeps nothing, a login lasts until the page is left
-let holds = 0; // while there are any, nothing takes the page away
-let asks = false;
+let inMemory = {}; // the session, if localStorage is unavailable
+let pins = 0; // while positive, the login page cannot replace the current page
+let prompting = false;
 
-function kept() {
+function stored() {
   try {
-    return JSON.parse(localStorage.getItem(key)) ?? unkept;
+    return JSON.parse(localStorage.getItem(storageKey)) ?? inMemory;
   } catch {
-    return unkept; // not ours, or no storage
+    return inMemory; // invalid JSON, or no storage
   }
 }
 
-// login is the token, undefined without one.
-export function login() {
-  const {token, until} = kept();
+// sessionToken returns the token, or undefined without a valid session.
+export function sessionToken() {
+  const {token, until} = stored();
   return Date.now() < until ? token : undefined;
 }
 
-// asking tells whether somebody has to log in before anything else can be asked for.
-export const asking = () => asks;
+// isLoginPending reports whether the login page is shown. Polling pauses meanwhile.
+export const isLoginPending = () => prompting;
 
-function keep(token, principal) {
-  const fresh = {token, principal, until: Date.now() + longest};
-  unkept = {};
+function store(token, principal) {
+  const session = {token, principal, until: Date.now() + maxSessionMs};
+  inMemory = {};
   try {
-    localStorage.setItem(key, JSON.stringify(fresh));
+    localStorage.setItem(storageKey, JSON.stringify(session));
   } catch {
-    unkept = fresh;
+    inMemory = session;
   }
 }
 
-// remember keeps a login. The page begins anew with it, but for a form that is half
-// filled in, if its user comes back.
-export function remember(token, principal) {
-  keep(token, principal);
-  tell();
+// startSession stores a token. The page is reset, unless the same user returns to an unfinished form.
+export function startSession(token, principal) {
+  store(token, principal);
+  notify();
 }
 
-// hold keeps the page as it is, with a login or without, until the function that it
-// returns is called: it shows what is not shown again.
-export function hold() {
-  holds++;
-  return () => { holds--; };
+// pinPage keeps the current page, even if the session expires, until the returned function is called. Use it for
+// content that cannot be shown again.
+export function pinPage() {
+  pins++;
+  return () => { pins--; };
 }
 
-// renew replaces the login by what change resolves to, undefined if there is none,
-// while the page stays: a new password ends the login by the old one.
-export async function renew(change) {
-  const release = hold();
+// renewSession replaces the token with the result of change, if any, and keeps the page. A password change revokes
+// the session of the old password.
+export async function renewSession(change) {
+  const release = pinPage();
   try {
     const token = await change();
-    if (token) keep(token, kept().principal);
+    if (token) store(token, stored().principal);
   } finally {
     release();
   }
 }
 
-// drop forgets the login, but for whose it was, if it has ended by itself: he may come
-// back, in other tabs, too.
-function drop(ended) {
-  unkept = {};
+// clear removes the token. It keeps the principal of an expired session, so that every tab can recognize a
+// returning user.
+function clear(expiredPrincipal) {
+  inMemory = {};
   try {
-    if (ended) localStorage.setItem(key, JSON.stringify({principal: ended}));
-    else localStorage.removeItem(key);
+    if (expiredPrincipal) localStorage.setItem(storageKey, JSON.stringify({principal: expiredPrincipal}));
+    else localStorage.removeItem(storageKey);
   } catch {
-    // the browser keeps nothing
+    // No storage, so there is nothing to clear.
   }
 }
 
-// forget ends the login in this browser.
-export function forget() {
-  drop();
-  tell();
+// endSession logs out in this browser only.
+export function endSession() {
+  clear();
+  notify();
 }
 
-// tell has the page ask for a login; why is the problem that led to it.
-const tell = (why) => dispatchEvent(new CustomEvent('login', {detail: why}));
+// notify reports a session change to useSession. With a prompt, the login page opens.
+const notify = (prompt) => dispatchEvent(new CustomEvent('login', {detail: prompt}));
 
-// askFor shows the page for logging in, because somebody wants that, or a call that
-// was sent with a login, undefined if without, was refused.
-export function askFor(why = {}, sent = login()) {
-  if (holds > 0 || sent !== login()) return; // an old call: there is another login by now
-  const {principal} = kept();
-  drop(why.code && principal);
-  tell({...why, principal});
+// requireLogin opens the login page, on the user's request or after a 401. prompt is the problem that caused it,
+// and sent is the token of the rejected request.
+export function requireLogin(prompt = {}, sent = sessionToken()) {
+  if (pins > 0 || sent !== sessionToken()) return; // pinned, or the request used an earlier session
+  const {principal} = stored();
+  clear(prompt.code && principal);
+  notify({...prompt, principal});
 }
 
-// next is the state after a change of the login; why, if somebody has to log in.
-function next({turn, why: before, half}, why) {
-  if (why && before) return {turn, why: before, half}; // another call of the same page
-  if (why) {
-    const begun = why.code && why.principal && document.querySelector('dialog[open] form');
-    return {turn: begun ? turn : turn + 1, why, half: Boolean(begun)};
+function nextState({generation, prompt: before, keepPage}, prompt) {
+  if (prompt && before) return {generation, prompt: before, keepPage}; // another 401 on the same page
+  if (prompt) {
+    const hasOpenForm = prompt.code && prompt.principal && document.querySelector('dialog[open] form');
+    return {generation: hasOpenForm ? generation : generation + 1, prompt, keepPage: Boolean(hasOpenForm)};
   }
-  const back = half && login() && kept().principal === before.principal;
-  return {turn: back ? turn : turn + 1, why: undefined, half: false};
+  const sameUser = keepPage && sessionToken() && stored().principal === before.principal;
+  return {generation: sameUser ? generation : generation + 1, prompt: undefined, keepPage: false};
 }
 
-// useLogin is {turn, why, half}: turn is another number after each change of the
-// login, why is set while somebody has to log in. With half, the page has a form that
-// is half filled in, and goes on with the same turn if its user comes back. first is
-// why at the begin.
-export function useLogin(first) {
-  const [state, setState] = useState({turn: 0, why: first, half: false});
-  asks = state.why !== undefined;
+// useSession returns {generation, prompt, keepPage}. generation changes with the session, and prompt is set while
+// the user must log in. keepPage means that the page has an unfinished form: it stays mounted, and generation does
+// not change if the same user logs in again.
+export function useSession(initialPrompt) {
+  const [state, setState] = useState({generation: 0, prompt: initialPrompt, keepPage: false});
+  prompting = state.prompt !== undefined;
   useEffect(() => {
-    const changed = ({detail}) => setState((now) => next(now, detail ?? undefined));
-    const elsewhere = (event) => { // another tab logged in or out, or saw the login end
-      if (holds > 0 || event.key !== key && event.key !== null) return;
-      const {principal} = kept();
-      changed({detail: principal && !login() ? {code: 'credentials_expired', principal} : undefined});
+    const changed = ({detail}) => setState((now) => nextState(now, detail ?? undefined));
+    const changedInOtherTab = (event) => { // a login, logout or expiry
+      if (pins > 0 || event.key !== storageKey && event.key !== null) return;
+      const {principal} = stored();
+      changed({detail: principal && !sessionToken() ? {code: 'credentials_expired', principal} : undefined});
     };
     addEventListener('login', changed);
-    addEventListener('storage', elsewhere);
+    addEventListener('storage', changedInOtherTab);
     return () => {
       removeEventListener('login', changed);
-      removeEventListener('storage', elsewhere);
+      removeEventListener('storage', changedInOtherTab);
     };
   }, []);
   return state;

@@ -1,13 +1,13 @@
-// Nodes, and the raft group that keeps the metadata.
-import {readCluster} from './context.js';
-import {CurlButton, curl} from '../ui/curl.js';
+// The Nodes screen: the nodes and the metadata quorum.
+import {Loaded, Table} from '../ui/components.js';
+import {curl, CurlButton} from '../ui/curl.js';
 import {count, time} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {useLoad} from '../ui/load.js';
+import {readCluster} from './context.js';
 import {Runbook} from './runbook.js';
-import {Loaded, Table} from '../ui/components.js';
 
-// Nodes shows every node and the answering one's raft state.
+// Nodes shows every node, and the Raft state of the one that serves the page.
 export function Nodes() {
   const load = useLoad(readCluster, [], 2000);
   return html`
@@ -16,21 +16,20 @@ export function Nodes() {
       <${CurlButton} commands=${[['Describe the cluster', curl('GET', '/v1/cluster')]]} />
     </div>
     <${Loaded} load=${load}>${(cluster) => html`
-      <${Leaderless} cluster=${cluster} />
+      <${NoControllerNotice} cluster=${cluster} />
       <${NodeTable} cluster=${cluster} addresses />
       <${Raft} cluster=${cluster} />`}
     <//>`;
 }
 
-// Leaderless says that the cluster has no controller: nobody has noticed since who
-// came and went.
-export function Leaderless({cluster}) {
+// NoControllerNotice warns that the cluster has no controller, so node states are no longer updated.
+export function NoControllerNotice({cluster}) {
   if (cluster.controller) return null;
-  const heard = cluster.as_of && ` (${time(Date.parse(cluster.as_of))})`;
+  const asOf = cluster.as_of && ` (${time(Date.parse(cluster.as_of))})`;
   return html`
     <div class="notice warn" role="status" data-leaderless>
       <strong>The cluster has no controller.</strong> A majority of the voters is down, or an election is in progress.${
-      ' '}Nodes and partitions are shown as node ${cluster.node_id} last saw them${heard}.
+      ' '}Nodes and partitions are shown as node ${cluster.node_id} last saw them${asOf}.
       <dl class="means">
         <div><dt>Reads</dt><dd>work for partitions whose leader is up</dd></div>
         <div><dt>Writes</dt><dd>may fail; topics, groups and nodes cannot be changed</dd></div>
@@ -40,7 +39,7 @@ export function Leaderless({cluster}) {
     </div>`;
 }
 
-// NodeTable is one row for each node.
+// NodeTable lists the nodes, optionally with their addresses.
 export function NodeTable({cluster, addresses}) {
   const head = ['Node', 'State', '#Leaders', '#Replicas', ...(addresses ? ['HTTP', 'Kafka', 'Peer'] : [])];
   return html`<${Table} label="Nodes" head=${head}>
@@ -51,18 +50,18 @@ export function NodeTable({cluster, addresses}) {
         <td class="number">${count(node.leaders)}</td>
         <td class="number">${count(node.replicas)}</td>
         ${addresses && html`
-          <td class="line"><${Console} node=${node} here=${node.id === cluster.node_id} /></td>
+          <td class="line"><${ConsoleLink} node=${node} here=${node.id === cluster.node_id} /></td>
           <td class="line"><code>${node.kafka}</code></td><td class="line"><code>${node.peer}</code></td>`}
       </tr>`)}
   <//>`;
 }
 
 function State({node, cluster}) {
-  const sure = cluster.controller || node.id === cluster.node_id;
-  const mood = !node.alive ? 'bad' : sure ? 'good' : '';
-  const words = !node.alive ? 'down' : sure ? 'up' : 'last seen up';
+  const current = cluster.controller || node.id === cluster.node_id;
+  const severity = !node.alive ? 'bad' : current ? 'good' : '';
+  const label = !node.alive ? 'down' : current ? 'up' : 'last seen up';
   return html`
-    <span class=${'badge ' + mood}>${words}</span>
+    <span class=${'badge ' + severity}>${label}</span>
     ${node.id === cluster.controller && html` <span class="badge">controller</span>`}
     ${node.draining && html` <span class="badge warn">draining</span>`}
     ${node.reassigning > 0 && html` <span class="badge warn">${count(node.reassigning)} reassigning</span>`}
@@ -70,8 +69,8 @@ function State({node, cluster}) {
     ${node.id === cluster.node_id && html` <span class="muted small">this node</span>`}`;
 }
 
-// Console is a node's HTTP address, where its own console is.
-function Console({node, here}) {
+// ConsoleLink links to another node's console.
+function ConsoleLink({node, here}) {
   if (here || !node.http) return html`<code>${node.http}</code>`;
   return html`<a href=${`${location.protocol}//${node.http}/`} rel="noreferrer"><code>${node.http}</code></a>`;
 }

@@ -1,38 +1,37 @@
-// A live plot.
+// A time series plot, drawn with uPlot.
 import uPlot from 'uplot';
 import {useEffect, useRef} from 'preact/hooks';
 import {html} from '../ui/html.js';
-import {interval, points} from './rates.js';
-import {onTheme} from '../ui/theme.js';
+import {onThemeChange} from '../ui/theme.js';
+import {plotSamples, sampleMs} from './rates.js';
 
-// colour resolves a colour variable for the canvas, which knows no variables:
-// light or dark is decided only where an element uses it.
-const colour = (box, name) => () => {
+// resolveColor resolves a CSS variable, which a canvas cannot use. Its light or dark value is only known once an
+// element uses it.
+const resolveColor = (box, name) => () => {
   box.style.color = `var(${name})`;
   const resolved = getComputedStyle(box).color;
   box.style.color = '';
   return resolved;
 };
 
-// Plot draws columns (times first) as lines. series is [[name, colour variable]],
-// show writes a value; binary marks the axis in powers of two. The plot takes the
-// width that it is given.
+// Plot draws columns (times first) as lines, at the width of its container. series is [[name, color variable]],
+// show formats a value, and binary puts the ticks at powers of two.
 export function Plot({title, columns, series, show, binary}) {
   const box = useRef(), plot = useRef();
   const latest = useRef(columns);
   latest.current = columns;
   useEffect(() => {
-    const room = box.current; // the ref is empty before this effect is over
+    const container = box.current; // the ref is cleared before the cleanup runs
     const draw = () => {
       plot.current?.destroy();
-      plot.current = new uPlot(options(room, series, show, binary), latest.current, room);
+      plot.current = new uPlot(options(container, series, show, binary), latest.current, container);
     };
     draw();
-    const sized = new ResizeObserver(() => plot.current.setSize({width: room.clientWidth, height}));
-    sized.observe(room);
-    const stop = onTheme(draw);
+    const observer = new ResizeObserver(() => plot.current.setSize({width: container.clientWidth, height}));
+    observer.observe(container);
+    const stop = onThemeChange(draw);
     return () => {
-      sized.disconnect();
+      observer.disconnect();
       stop();
       plot.current.destroy();
     };
@@ -55,37 +54,37 @@ const height = 160;
 const clock = (t) =>
   new Date(t * 1000).toLocaleTimeString([], {hour: '2-digit', minute: '2-digit', hourCycle: 'h23'});
 
-// lone are the places of values between two gaps, which no line would show.
-const lone = (column) => column.map((_, i) => i)
+// isolatedPoints returns the indexes of values between two gaps, which a line would not show.
+const isolatedPoints = (column) => column.map((_, i) => i)
   .filter((i) => column[i] != null && column[i - 1] == null && column[i + 1] == null);
 
-// minutes are the steps, in seconds, of an axis whose marks have no seconds.
-const minutes = [60, 120, 300];
+// timeSteps are in seconds. They are whole minutes, because the labels show no seconds.
+const timeSteps = [60, 120, 300];
 
 const powersOfTwo = Array.from({length: 45}, (_, i) => 2 ** i);
 
 function options(box, series, show, binary) {
   const axis = {
-    stroke: colour(box, '--muted'), grid: {stroke: colour(box, '--line'), width: 1}, ticks: {show: false},
+    stroke: resolveColor(box, '--muted'), grid: {stroke: resolveColor(box, '--line'), width: 1}, ticks: {show: false},
   };
-  const span = points * interval / 1000;
+  const span = plotSamples * sampleMs / 1000;
   return {
     width: box.clientWidth, height,
     cursor: {y: false, drag: {x: false, y: false}},
     scales: {
-      // Always the same span, so that a plot that has just begun does not stretch.
+      // The span is fixed, so that the first few samples are not stretched.
       x: {range: (_, min, max) => [(max ?? Date.now() / 1000) - span, max ?? Date.now() / 1000]},
       y: {range: (_, min, max) => [0, max > 0 ? max * 1.1 : 1]},
     },
     axes: [
-      {...axis, size: 30, space: 45, incrs: minutes, values: (_, times) => times.map(clock)},
+      {...axis, size: 30, space: 45, incrs: timeSteps, values: (_, times) => times.map(clock)},
       {...axis, size: 74, incrs: binary ? powersOfTwo : undefined, values: (_, values) => values.map(show)},
     ],
     series: [
       {label: 'time', value: (_, t) => (t ? new Date(t * 1000).toLocaleTimeString() : '–')},
       ...series.map(([label, variable]) => ({
-        label, stroke: colour(box, variable), width: 2, value: (_, v) => show(v ?? null),
-        points: {show: true, size: 4, filter: (u, i) => lone(u.data[i])},
+        label, stroke: resolveColor(box, variable), width: 2, value: (_, v) => show(v ?? null),
+        points: {show: true, size: 4, filter: (u, i) => isolatedPoints(u.data[i])},
       })),
     ],
   };

@@ -1,28 +1,27 @@
-// Rates of every node, from two readings of what each has done.
+// Computes each node's rates from consecutive samples of its counters.
 import {get} from '../api/client.js';
-import {note} from './incidentstart.js';
-import {demand, ofCluster} from '../ui/permissions.js';
+import {onCluster, requirePermission} from '../ui/permissions.js';
+import {observe} from './incidentstart.js';
 
-// points is how many readings a plot shows, interval the ms between two.
-export const points = 150;
-export const interval = 2000;
+// plotSamples is the number of samples in a plot, and sampleMs the interval between them.
+export const plotSamples = 150;
+export const sampleMs = 2000;
 
-// Seconds between two readings. Below the shortest gap, network delay would distort the rate.
+// Seconds between two samples. Below the shortest gap, network delay would distort the rate.
 const shortestGap = 1;
 const longestGap = 10;
 
-// now is the time in seconds (Unix) by a clock that is never set back: an axis
-// and a rate need that.
+// now returns Unix seconds from a monotonic clock, which axes and rates need.
 export const now = () => (performance.timeOrigin + performance.now()) / 1000;
 
-// quantile of values of which counts[i] lie up to bounds[i] and above the bound
-// before, the last ones above all; linear within a bucket; null of none.
-export function quantile(bounds, counts, q) {
-  const wanted = q * counts.reduce((sum, n) => sum + n, 0);
+// quantile interpolates linearly in a histogram. counts[i] is the bucket that ends at bounds[i], and the last
+// bucket has no upper bound. It returns null for an empty histogram.
+function quantile(bounds, counts, q) {
+  const rank = q * counts.reduce((sum, n) => sum + n, 0);
   let below = 0, from = 0;
-  for (let i = 0; i < counts.length && wanted > 0; i++) {
-    if (below + counts[i] >= wanted) {
-      return i === bounds.length ? from : from + (bounds[i] - from) * (wanted - below) / counts[i];
+  for (let i = 0; i < counts.length && rank > 0; i++) {
+    if (below + counts[i] >= rank) {
+      return i === bounds.length ? from : from + (bounds[i] - from) * (rank - below) / counts[i];
     }
     below += counts[i];
     from = bounds[i];
@@ -32,32 +31,31 @@ export function quantile(bounds, counts, q) {
 
 const counters = ['appended_records', 'appended_bytes', 'read_bytes'];
 
-// gain is what a node did between two readings: the counters, then the commit
-// cycles. It is undefined without two answers, and when the node began anew.
-function gain(before, after) {
+// delta returns the growth of a node's counters and commit histogram between two samples. It is undefined if either
+// sample is missing or the node has restarted.
+function delta(before, after) {
   if (!before?.answered || !after.answered) return undefined;
   const sums = counters.map((name) => after[name] - before[name]);
   const cycles = after.commit_cycles.map((n, i) => n - before.commit_cycles[i]);
   return [...sums, ...cycles].some((n) => n < 0) ? undefined : {sums, cycles};
 }
 
-const together = (lists) => lists[0]?.map((_, i) => lists.reduce((sum, list) => sum + list[i], 0));
+const sumByIndex = (lists) => lists[0]?.map((_, i) => lists.reduce((sum, list) => sum + list[i], 0));
 
-// Rates keeps readings as columns that a plot can take, of each node and, under
-// 'all', of those together that answered: time, records appended, bytes
-// appended and bytes read per second, commit time (median, 99th percentile).
+// Rates stores plot columns for each node and, under 'all', for the sum of the nodes that responded. The columns
+// are time, records appended, bytes appended and bytes read per second, and the p50 and p99 commit time.
 export class Rates {
   #columns = new Map();
   #last = new Map();
   #at;
 
-  // read takes one more reading, and returns {columns, nodes: [{id, answered, disk_full}]}. The time
-  // before the first reading, or while the tab was hidden, is filled from the node's history.
+  // read takes a sample and returns {columns, nodes: [{id, answered, disk_full}]}. The time before the first
+  // sample, or while the tab was hidden, is filled from the node's history.
   async read(signal) {
-    await demand(ofCluster('Describe'));
+    await requirePermission(onCluster('Describe'));
     if (this.#at === undefined || now() - this.#at > longestGap) await this.#readHistory(signal);
     const {nodes, bucket_seconds: bounds} = await get('/v1/cluster/load', {signal});
-    note({disk: nodes.some((node) => node.disk_full)});
+    observe({disk: nodes.some((node) => node.disk_full)});
     this.#record(now(), nodes, bounds);
     return {columns: this.#columns, nodes};
   }
@@ -76,23 +74,23 @@ export class Rates {
 
   #record(at, nodes, bounds) {
     const seconds = at - this.#at;
-    const gains = nodes.map((node) => [node.id, gain(this.#last.get(node.id), node)]);
-    const known = gains.map(([, g]) => g).filter(Boolean);
+    const deltas = nodes.map((node) => [node.id, delta(this.#last.get(node.id), node)]);
+    const known = deltas.map(([, g]) => g).filter(Boolean);
     const all = known.length > 0
-      ? {sums: together(known.map((g) => g.sums)), cycles: together(known.map((g) => g.cycles))} : undefined;
-    for (const [id, g] of [['all', all], ...gains]) {
+      ? {sums: sumByIndex(known.map((g) => g.sums)), cycles: sumByIndex(known.map((g) => g.cycles))} : undefined;
+    for (const [id, g] of [['all', all], ...deltas]) {
       if (this.#at) this.#add(String(id), at, g, seconds, bounds);
     }
     this.#at = at;
     this.#last = new Map(nodes.map((node) => [node.id, node]));
   }
 
-  #add(id, at, gained, seconds, bounds) {
-    const row = gained === undefined ? [at, null, null, null, null, null] : [
-      at, ...gained.sums.map((n) => n / seconds),
-      quantile(bounds, gained.cycles, 0.5), quantile(bounds, gained.cycles, 0.99),
+  #add(id, at, change, seconds, bounds) {
+    const row = change === undefined ? [at, null, null, null, null, null] : [
+      at, ...change.sums.map((n) => n / seconds),
+      quantile(bounds, change.cycles, 0.5), quantile(bounds, change.cycles, 0.99),
     ];
     const columns = this.#columns.get(id) ?? row.map(() => []);
-    this.#columns.set(id, columns.map((column, i) => [...column.slice(1 - points), row[i]]));
+    this.#columns.set(id, columns.map((column, i) => [...column.slice(1 - plotSamples), row[i]]));
   }
 }

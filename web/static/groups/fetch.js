@@ -1,53 +1,51 @@
-// All consumer groups: one list tells how far behind each is. What one reads next, it tells
-// itself.
+// Fetches consumer groups. The list has each group's lag, but offsets need one request per group.
 import {get} from '../api/client.js';
-import {summary} from './lag.js';
-import {everything} from '../ui/lists.js';
+import {fetchAll} from '../ui/lists.js';
+import {summarize} from './lag.js';
 
-// mostAsked bounds the groups that are asked what they read next, atOnce the requests at a time.
-export const mostAsked = 50;
-const atOnce = 6;
+// maxDescribed limits the groups whose offsets are fetched for the list.
+const maxDescribed = 50;
+const concurrency = 6;
 
-// gone are the errors of a group that is left out: it was deleted meanwhile, or is
-// hidden from this user.
-const gone = ['unknown_group', 'forbidden'];
+// skippedErrors mean that a group was deleted meanwhile, or that this user may not see it.
+const skippedErrors = ['unknown_group', 'forbidden'];
 
-// eachOf calls ask for every item, some at a time, and resolves to the answers.
-export async function eachOf(items, ask) {
-  const answers = new Array(items.length);
+// mapConcurrently calls fn for every item, a few at a time, and resolves to the results in order.
+export async function mapConcurrently(items, fn) {
+  const results = new Array(items.length);
   let next = 0;
   const work = async () => {
-    for (let i = next++; i < items.length; i = next++) answers[i] = await ask(items[i]);
+    for (let i = next++; i < items.length; i = next++) results[i] = await fn(items[i]);
   };
-  await Promise.all(Array.from({length: Math.min(atOnce, items.length)}, work));
-  return answers;
+  await Promise.all(Array.from({length: Math.min(concurrency, items.length)}, work));
+  return results;
 }
 
-// describe asks groups of the list themselves. Those that are gone are left out.
-export async function describe(groups, signal) {
-  const described = await eachOf(groups, async ({group}) => {
+// describeGroups fetches the details of listed groups.
+export async function describeGroups(groups, signal) {
+  const described = await mapConcurrently(groups, async ({group}) => {
     try {
       return await get('/v1/groups/{group}', {vars: {group}, signal});
     } catch (error) {
-      if (gone.includes(error.code)) return undefined;
+      if (skippedErrors.includes(error.code)) return undefined;
       throw error;
     }
   });
   return described.filter(Boolean);
 }
 
-// mostUnknown bounds those that are asked because the list does not know how far they are.
-const mostUnknown = 300;
+// maxWithoutLag limits the groups that are described because the list lacks their lag.
+const maxWithoutLag = 300;
 
-// allGroups is the list of them, {items, more}: each as summary has it. While a cluster is
-// upgraded, the list does not know all.
-export async function allGroups(signal) {
-  const {items, more} = await everything('/v1/groups', 'groups', signal, {lag: true});
-  const unknown = items.filter((group) => group.lag === undefined).slice(0, mostUnknown);
-  const known = new Map((await describe(unknown, signal)).map((group) => [group.group, summary(group)]));
+// fetchGroups returns {items, more}, with items in the form of summarize. During a rolling upgrade, the list lacks
+// the lag of some groups.
+export async function fetchGroups(signal) {
+  const {items, more} = await fetchAll('/v1/groups', 'groups', signal, {lag: true});
+  const unknown = items.filter((group) => group.lag === undefined).slice(0, maxWithoutLag);
+  const known = new Map((await describeGroups(unknown, signal)).map((group) => [group.group, summarize(group)]));
   return {items: items.map((group) => known.get(group.group) ?? {topics: [], ...group}), more};
 }
 
-// mostBehind are the groups of a list that have the most to read, as far as they are asked.
-export const mostBehind = (items) =>
-  items.filter((group) => group.lag > 0).toSorted((a, b) => b.lag - a.lag).slice(0, mostAsked);
+// mostLagging returns the groups with the highest lag.
+export const mostLagging = (items) =>
+  items.filter((group) => group.lag > 0).toSorted((a, b) => b.lag - a.lag).slice(0, maxDescribed);

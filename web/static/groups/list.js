@@ -1,82 +1,82 @@
 // The list of consumer groups.
 import {useRef} from 'preact/hooks';
-import {allGroups, describe, mostBehind} from './fetch.js';
-import {CurlButton, curl} from '../ui/curl.js';
+import {FilterInput, Loaded, Table} from '../ui/components.js';
+import {curl, CurlButton} from '../ui/curl.js';
 import {count} from '../ui/format.js';
+import {useFrozen} from '../ui/freeze.js';
 import {html} from '../ui/html.js';
-import {meaning, Pace} from './lag.js';
+import {filterByName, listPollMs, pageOf, Pagination, TruncationNote} from '../ui/lists.js';
 import {useLoad} from '../ui/load.js';
-import {containing, More, pageOf, Pages, pause} from '../ui/lists.js';
-import {go, href} from '../ui/route.js';
-import {useStill} from '../ui/freeze.js';
-import {Loaded, Search, Table} from '../ui/components.js';
-import {Since, Waiting} from './behindsince.js';
+import {href, navigate} from '../ui/route.js';
+import {BehindSince, BehindTracker} from './behindsince.js';
+import {describeGroups, fetchGroups, mostLagging} from './fetch.js';
+import {lagStatus, LagTracker} from './lag.js';
 
 const nameOf = ({group}) => group;
 
-// Groups lists groups, those first that are most behind: these also tell since when.
-// In the URL: q (a part of the name), page.
+// Groups sorts by lag, and shows since when the most lagging groups are behind. URL parameters: q (part of a name),
+// page.
 export function Groups({query}) {
   const {q = '', page} = query;
-  const pace = useRef(new Pace()), waiting = useRef(new Waiting());
+  const tracker = useRef(new LagTracker()), behind = useRef(new BehindTracker());
   const load = useLoad(async (signal) => {
-    const {items, more} = await allGroups(signal);
-    pace.current.add(items, performance.now());
-    await waiting.current.read(await describe(mostBehind(containing(items, nameOf, q)), signal), signal);
+    const {items, more} = await fetchGroups(signal);
+    tracker.current.add(items, performance.now());
+    await behind.current.read(await describeGroups(mostLagging(filterByName(items, nameOf, q)), signal), signal);
     return {groups: items, more};
-  }, [q], (list) => pause(list?.groups.length ?? 0));
+  }, [q], (list) => listPollMs(list?.groups.length ?? 0));
   return html`
     <div class="title">
       <h1>Consumer groups</h1>
       <${CurlButton} commands=${[['List consumer groups', curl('GET', '/v1/groups', {query: {lag: true}})]]} />
     </div>
-    <${Search} label="Filter by name" value=${q} changed=${(value) => go(href(['groups'], {q: value}), true)} />
+    <${FilterInput} label="Filter by name" value=${q}
+      changed=${(value) => navigate(href(['groups'], {q: value}), true)} />
     <${Loaded} load=${load}>${({groups, more}) => {
-      const found = containing(groups, nameOf, q);
+      const found = filterByName(groups, nameOf, q);
       return html`
         ${found.length === 0
           ? html`<p class="empty">${q ? `No consumer groups match “${q}”.` : 'No consumer groups yet.'}</p>`
-          : html`<${List} groups=${found} page=${page} pace=${pace.current} waiting=${waiting.current} />`}
-        <${Pages} section="groups" q=${q} page=${page} length=${found.length} />
-        <${More} more=${more} />`;
+          : html`<${List} groups=${found} page=${page} tracker=${tracker.current} behind=${behind.current} />`}
+        <${Pagination} section="groups" q=${q} page=${page} length=${found.length} />
+        <${TruncationNote} more=${more} />`;
     }}<//>`;
 }
 
-// List keeps the order while the pointer is on it: what one aims at stays there.
-function List({groups, page, pace, waiting}) {
+function List({groups, page, tracker, behind}) {
   const latest = groups.toSorted((a, b) => (b.lag ?? 0) - (a.lag ?? 0)).map(nameOf);
-  const {shown, aimed} = useStill(latest);
+  const {shown, hoverHandlers} = useFrozen(latest);
   const byName = new Map(groups.map((group) => [group.group, group]));
   const order = [...shown.filter((name) => byName.has(name)), ...latest.filter((name) => !shown.includes(name))];
   const head = ['Name', '#Lag', 'Status', 'Behind since', '#Members', 'Topics'];
-  return html`<div ...${aimed}>
+  return html`<div ...${hoverHandlers}>
     <${Table} label="Groups" lines head=${head}>
       ${pageOf(order, page).map((name) => html`
-        <${Row} key=${name} group=${byName.get(name)} pace=${pace.of(name)} since=${waiting.of(name)} />`)}
+        <${Row} key=${name} group=${byName.get(name)} rates=${tracker.of(name)} since=${behind.of(name)} />`)}
     <//></div>`;
 }
 
-function Row({group, pace, since}) {
+function Row({group, rates, since}) {
   const {group: name, lag, members, topics} = group;
   return html`
     <tr data-group=${name}>
       <th scope="row"><a data-row href=${href(['groups', name])}>${name}</a></th>
       <td class="number" data-of="Lag"><strong>${count(lag)}</strong></td>
-      <td><${Meaning} group=${group} pace=${pace} /></td>
-      <td class="line" data-of="Behind since"><${Since} at=${since} /></td>
+      <td><${LagStatus} group=${group} rates=${rates} /></td>
+      <td class="line" data-of="Behind since"><${BehindSince} at=${since} /></td>
       <td class="number" data-of="Members">${count(members)}</td>
       <td class="topics">${topics.slice(0, 3).join(', ')}${topics.length > 3 && ` and ${topics.length - 3} more`}</td>
     </tr>`;
 }
 
-// Meaning is what a group's lag means, in words; group is a summary.
-export function Meaning({group, pace}) {
-  const [mood, words] = meaning(group, pace);
-  return html`<span class=${mood} data-means>${words}</span>`;
+// LagStatus shows lagStatus for a group summary.
+export function LagStatus({group, rates}) {
+  const [severity, text] = lagStatus(group, rates);
+  return html`<span class=${severity} data-means>${text}</span>`;
 }
 
-// GroupState is a group's state as a badge.
+// GroupState shows a group's state as a badge.
 export function GroupState({state}) {
-  const mood = state === 'Stable' ? 'good' : state === 'Empty' ? '' : 'warn';
-  return html`<span class=${'badge ' + mood}>${state}</span>`;
+  const severity = state === 'Stable' ? 'good' : state === 'Empty' ? '' : 'warn';
+  return html`<span class=${'badge ' + severity}>${state}</span>`;
 }

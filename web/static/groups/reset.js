@@ -1,27 +1,27 @@
-// Moving a group's committed offsets, after a look at what that would do, and back.
+// Resets a group's committed offsets, with a preview and undo.
 import {useState} from 'preact/hooks';
 import {put} from '../api/client.js';
-import {CurlButton, curl} from '../ui/curl.js';
-import {count, offsetOf} from '../ui/format.js';
-import {html} from '../ui/html.js';
-import {useAct} from '../ui/load.js';
 import {Field, Modal, Notice, Table} from '../ui/components.js';
+import {curl, CurlButton} from '../ui/curl.js';
+import {count, parseOffset} from '../ui/format.js';
+import {html} from '../ui/html.js';
+import {useAction} from '../ui/load.js';
 
 const path = '/v1/groups/{group}/offsets';
 
-const places = [
+const targets = [
   ['earliest', 'earliest offset'],
   ['latest', 'latest offset (skip all existing records)'],
   ['offset', 'specific offset'],
   ['timestamp', 'timestamp'],
 ];
 
-// wanted is the request that the form describes; undefined while it lacks something.
-function wanted({topic, partitions, to, offset, when}) {
+// requestBody returns undefined while the form is incomplete or invalid.
+function requestBody({topic, partitions, to, offset, when}) {
   const body = {topic, to};
   if (!topic) return undefined;
   if (to === 'offset') {
-    const at = offsetOf(offset);
+    const at = parseOffset(offset);
     if (!at || at.partition) return undefined;
     body.offset = Number(at.offset);
   }
@@ -36,24 +36,23 @@ function wanted({topic, partitions, to, offset, when}) {
   return body;
 }
 
-// Reset previews first: the button that does it needs the preview of the very
-// same request. It has its place before: a second click on "Preview" must not
-// fall upon it. moved is called with what was done, or undefined once that is undone.
-export function Reset({group, close, moved}) {
+// ResetOffsets enables the Reset button only after a preview of the same request. The button is always visible, so
+// that a double click on Preview cannot hit it. moved is called with the result, or with undefined after an undo.
+export function ResetOffsets({group, close, moved}) {
   const topics = [...new Set([...group.partitions, ...group.members.flatMap((m) => m.assignment)].map((p) => p.topic))];
   const [form, setForm] = useState({topic: topics[0] ?? '', partitions: '', to: 'earliest', offset: '', when: ''});
   const [result, setResult] = useState();
-  const {act, busy, error, clear} = useAct();
+  const {act, busy, error, clear} = useAction();
   const set = (member) => (event) => {
     setForm({...form, [member]: event.target.value});
     setResult(undefined);
     clear();
   };
-  const vars = {group: group.group}, body = wanted(form);
-  const run = async (dry) => {
-    const answer = await act(() => put(path, {vars, body: {...body, dry_run: dry}}));
-    setResult(answer);
-    if (answer && !dry) moved(answer);
+  const vars = {group: group.group}, body = requestBody(form);
+  const run = async (dryRun) => {
+    const response = await act(() => put(path, {vars, body: {...body, dry_run: dryRun}}));
+    setResult(response);
+    if (response && !dryRun) moved(response);
   };
   const commands = body ? [
     ['Preview', curl('PUT', path, {vars, body: {...body, dry_run: true}})],
@@ -81,7 +80,7 @@ export function Reset({group, close, moved}) {
         <div class="fields">
           <${Field} label="Reset to">
             <select name="to" value=${form.to} onChange=${set('to')}>
-              ${places.map(([id, name]) => html`<option value=${id}>${name}</option>`)}
+              ${targets.map(([id, name]) => html`<option value=${id}>${name}</option>`)}
             </select>
           <//>
           ${form.to === 'offset' && html`<${Field} label="Offset">
@@ -89,9 +88,9 @@ export function Reset({group, close, moved}) {
           ${form.to === 'timestamp' && html`<${Field} label="Time">
             <input name="when" type="datetime-local" step="1" value=${form.when} onInput=${set('when')} /><//>`}
         </div>
-        ${result && html`<${Moves} result=${result} />`}
+        ${result && html`<${OffsetChanges} result=${result} />`}
         ${result && !result.dry_run && html`
-          <${Undo} key=${JSON.stringify(result)} result=${result} undone=${() => moved(undefined)} />`}
+          <${UndoReset} key=${JSON.stringify(result)} result=${result} undone=${() => moved(undefined)} />`}
         <${Notice} problem=${error} />
         <footer>
           <${CurlButton} commands=${commands} />
@@ -104,7 +103,7 @@ export function Reset({group, close, moved}) {
     <//>`;
 }
 
-function Moves({result}) {
+function OffsetChanges({result}) {
   return html`
     <h3 role="status">${result.dry_run ? 'Preview: no offsets have changed yet' : 'Reset complete'}</h3>
     <${Table} label="Offset changes" head=${['Topic', '#Partition', '#Old offset', '#New offset', '#Change']}>
@@ -121,17 +120,16 @@ function Moves({result}) {
 
 const signed = (n) => (n > 0 ? '+' : '') + count(n);
 
-// Undo moves offsets back to where they were before a reset. Those that were not
-// committed then have no place to go back to. undone is called when that is done.
-export function Undo({result: {group, offsets}, undone}) {
-  const {act, busy, error} = useAct();
-  const [back, setBack] = useState(false);
-  const known = offsets.filter(({from, to}) => from !== undefined && from !== to);
-  const fresh = offsets.filter(({from}) => from === undefined).length;
-  const places = Map.groupBy(known, ({topic, from}) => JSON.stringify([topic, from]));
+// UndoReset restores the previous offsets, except in partitions that had none, and then calls undone.
+export function UndoReset({result: {group, offsets}, undone}) {
+  const {act, busy, error} = useAction();
+  const [restored, setRestored] = useState(false);
+  const restorable = offsets.filter(({from, to}) => from !== undefined && from !== to);
+  const uncommitted = offsets.filter(({from}) => from === undefined).length;
+  const byOffset = Map.groupBy(restorable, ({topic, from}) => JSON.stringify([topic, from]));
   const undo = async () => {
     const done = await act(async () => {
-      for (const moves of places.values()) {
+      for (const moves of byOffset.values()) {
         const [{topic, from}] = moves;
         const body = {topic, to: 'offset', offset: from, partitions: moves.map((move) => move.partition)};
         await put(path, {vars: {group}, body});
@@ -139,15 +137,15 @@ export function Undo({result: {group, offsets}, undone}) {
       return true;
     });
     if (!done) return;
-    setBack(true);
+    setRestored(true);
     undone?.();
   };
-  if (known.length === 0) return null;
+  if (restorable.length === 0) return null;
   return html`
     <div class="bar" data-undo>
-      <span role="status">${back ? 'The previous offsets were restored.' : 'The offsets were reset.'}${
-        fresh > 0 && ` Undo skips partitions that had no committed offset (${count(fresh)}).`}</span>
-      ${!back && html`<button type="button" disabled=${busy} onClick=${undo}>Undo</button>`}
+      <span role="status">${restored ? 'The previous offsets were restored.' : 'The offsets were reset.'}${
+        uncommitted > 0 && ` Undo skips partitions that had no committed offset (${count(uncommitted)}).`}</span>
+      ${!restored && html`<button type="button" disabled=${busy} onClick=${undo}>Undo</button>`}
     </div>
     <${Notice} problem=${error} />`;
 }

@@ -1,20 +1,18 @@
-// Fields of JSON values as columns of their own. The URL has their paths:
-// "total,customer.id".
+// Table columns for fields of JSON values. The URL parameter cols has their paths: "total,customer.id".
 import {useRef} from 'preact/hooks';
 import {html} from '../ui/html.js';
-import {go} from '../ui/route.js';
+import {navigate} from '../ui/route.js';
 
-// columnsOf are the paths that a URL's query names.
 export const columnsOf = ({cols}) => (cols ? cols.split(',').map((path) => path.trim()).filter(Boolean) : []);
 
-// toggled are the columns with one more, or without it if it is there, for a URL.
-export const toggled = (columns, path) =>
+// toggleColumn returns the cols parameter with a path added or removed.
+export const toggleColumn = (columns, path) =>
   (columns.includes(path) ? columns.filter((column) => column !== path) : [...columns, path]).join(',');
 
-// withPaths adds to a document's parts (jsonTokens) the path of each name: [kind, text,
-// path]. What is in a list has none, nor has a name that a path can't hold.
+// withPaths adds the path to each field name from jsonTokens: [kind, text, path]. Fields in arrays have no path,
+// nor do names with a dot or comma.
 export function withPaths(tokens) {
-  const open = []; // the names of the objects around a place, null of a list
+  const open = []; // the names of the enclosing objects, null for an array
   let name = '';
   return tokens.map(([kind, text]) => {
     if (kind === 'name') {
@@ -22,29 +20,29 @@ export function withPaths(tokens) {
       const path = [...open.slice(1), name];
       return [kind, text, path.every((part) => part && !/[.,]/.test(part)) ? path.join('.') : undefined];
     }
-    for (const mark of kind === '' ? text : '') {
-      if (mark === '{') open.push(name);
-      if (mark === '[') open.push(null);
-      if (mark === '}' || mark === ']') open.pop();
+    for (const char of kind === '' ? text : '') {
+      if (char === '{') open.push(name);
+      if (char === '[') open.push(null);
+      if (char === '}' || char === ']') open.pop();
     }
     return [kind, text];
   });
 }
 
-// documents are the values that were read, by record: a table is drawn often.
+// documents caches parsed values by record, because a table renders often.
 const documents = new WeakMap();
 
-// exact keeps a number as it was written, where the browser can: beyond 2^53 it would be
-// another one.
-const exact = (_, part, context) =>
+// keepExactNumbers is a reviver that keeps numbers as written, if the browser can. Those above 2^53 would be
+// rounded.
+const keepExactNumbers = (_, part, context) =>
   (typeof part === 'number' && JSON.rawJSON && context.source !== String(part) ? JSON.rawJSON(context.source) : part);
 
-// documentOf is a record's value as JSON, undefined if it is none.
+// documentOf returns a record's parsed value, or undefined if it is not JSON.
 export function documentOf(record) {
   if (!documents.has(record)) {
     let value;
     try {
-      value = JSON.parse(record.value, exact);
+      value = JSON.parse(record.value, keepExactNumbers);
     } catch {
       value = undefined;
     }
@@ -53,19 +51,19 @@ export function documentOf(record) {
   return documents.get(record);
 }
 
-// fieldOf is what a record has at a path, as text; undefined without it.
+// fieldOf returns the field at a path as text, or undefined if the record lacks it.
 export function fieldOf(record, path) {
   const value = path.split('.').reduce((part, name) => (Object.hasOwn(part ?? {}, name) ? part[name] : undefined),
     documentOf(record));
-  return typeof value === 'object' ? JSON.stringify(value) : value?.toString(); // numbers that were kept are objects
+  return typeof value === 'object' ? JSON.stringify(value) : value?.toString(); // exact numbers are objects
 }
 
-// Columns is the form for them. to(cols) is the fragment of the same place with others.
-export function Columns({columns, to}) {
+// ColumnsForm edits the list of columns. to(cols) returns the current URL with other columns.
+export function ColumnsForm({columns, to}) {
   const field = useRef();
   const show = (event) => {
     event.preventDefault();
-    go(to(columnsOf({cols: field.current.value}).join(',')));
+    navigate(to(columnsOf({cols: field.current.value}).join(',')));
   };
   return html`
     <form onSubmit=${show}>

@@ -1,9 +1,8 @@
-// Where a record came from that was set aside because it could not be processed. What
-// does that names the topic in a header, and adds others about the error.
+// The headers that frameworks add to a dead letter: its original topic, and details of the error.
 
-// families are [what the names begin with, the one that names the topic]: of Spring,
-// Kafka Connect, Kafka Streams, SmallRye, and what people choose themselves.
-const families = [
+// conventions lists [header prefix, header with the topic] for Spring, Kafka Connect, Kafka Streams, SmallRye, and
+// two common custom forms.
+const conventions = [
   ['kafka_dlt-', 'kafka_dlt-original-topic'],
   ['__connect.errors.', '__connect.errors.topic'],
   ['__streams.errors.', '__streams.errors.topic'],
@@ -12,11 +11,11 @@ const families = [
   ['original-', 'original-topic'],
 ];
 
-const named = (record, name) => record.headers.findLast((h) => h.name.toLowerCase() === name && h.value)?.value;
+const headerValue = (record, name) => record.headers.findLast((h) => h.name.toLowerCase() === name && h.value)?.value;
 
-// originOf is the topic, undefined of a record that names none.
-export const originOf = (record) => families.map(([, name]) => named(record, name)).find(Boolean);
+// originalTopic returns undefined if no header names one.
+export const originalTopic = (record) => conventions.map(([, name]) => headerValue(record, name)).find(Boolean);
 
-// withoutError are the headers that the record had before.
-export const withoutError = (headers) =>
-  headers.filter((h) => !families.some(([begin]) => h.name.toLowerCase().startsWith(begin)));
+// withoutErrorHeaders returns the headers that the record had before it failed.
+export const withoutErrorHeaders = (headers) =>
+  headers.filter((h) => !conventions.some(([prefix]) => h.name.toLowerCase().startsWith(prefix)));

@@ -1,17 +1,17 @@
-// Files to download. The browser saves what it navigates to while it comes, however
-// much it is, but a link sends no login: with one, a form has it in its body.
-import {ask, problemOf} from '../api/client.js';
-import {html} from '../ui/html.js';
-import {useAct} from '../ui/load.js';
-import {login} from '../api/session.js';
+// Downloads. A browser streams a navigation to disk, whatever its size, but a link cannot send a token. With a
+// session, a form therefore posts the token to /download.
+import {authFetch, problemOf} from '../api/client.js';
+import {sessionToken} from '../api/session.js';
 import {Notice} from '../ui/components.js';
+import {html} from '../ui/html.js';
+import {useAction} from '../ui/load.js';
 
-// send has the browser save what the API has at an address. The page stays.
-function send(path, name) {
+// submitDownload saves an API path as a file, without leaving the page.
+function submitDownload(path, name) {
   const form = document.createElement('form');
   form.method = 'post';
   form.action = '/download';
-  for (const [field, value] of Object.entries({path, name, login: login()})) {
+  for (const [field, value] of Object.entries({path, name, login: sessionToken()})) {
     const input = document.createElement('input');
     Object.assign(input, {type: 'hidden', name: field, value});
     form.append(input);
@@ -21,15 +21,15 @@ function send(path, name) {
   form.remove();
 }
 
-// Save is a link to what the API has at an address, or a button that sends a form for
-// it. What would be refused is said here: the browser would only say that it failed.
-export function Save({href, name, children, ...link}) {
-  const {act, busy, error} = useAct();
-  if (!login()) return html`<a ...${link} download=${name} href=${href}>${children}</a>`;
+// DownloadButton is a plain link without a session. With one, it sends HEAD first to show any error, because the
+// browser would only report a failed download.
+export function DownloadButton({href, name, children, ...link}) {
+  const {act, busy, error} = useAction();
+  if (!sessionToken()) return html`<a ...${link} download=${name} href=${href}>${children}</a>`;
   const save = () => act(async () => {
-    const response = await ask(href, {method: 'HEAD'});
-    if (!response.ok) throw problemOf(response, await (await ask(href)).text());
-    send(href, name);
+    const response = await authFetch(href, {method: 'HEAD'});
+    if (!response.ok) throw problemOf(response, await (await authFetch(href)).text());
+    submitDownload(href, name);
   });
   return html`
     <button type="button" ...${link} data-file=${name} disabled=${busy} onClick=${save}>${children}</button>

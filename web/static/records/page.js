@@ -1,71 +1,71 @@
-// A topic's records: a page at a time, what a search finds, or live.
+// The Records tab of a topic: a page of records, search results, or the live tail.
 import {useLayoutEffect, useRef} from 'preact/hooks';
 import {kafkaAddress, useCluster} from '../cluster/context.js';
-import {kcat} from '../ui/curl.js';
+import {Loaded, PageLink} from '../ui/components.js';
+import {kcatCommands} from '../ui/curl.js';
 import {count} from '../ui/format.js';
-import {Found} from './search/results.js';
 import {html} from '../ui/html.js';
-import {Led} from './noleader.js';
-import {useLinked} from './linked.js';
 import {useLoad} from '../ui/load.js';
-import {around, pageLength, pageOf, placeIn, readPage} from './position.js';
-import {nameOf} from './table.js';
+import {requirePermission} from '../ui/permissions.js';
 import {href} from '../ui/route.js';
+import {ActionsToolbar} from './actions.js';
+import {useLinkedRecords} from './linked.js';
+import {AvailablePartitions} from './noleader.js';
+import {adjacentPages, pageLength, pageRequest, positionOf, readPage} from './position.js';
 import {Rows} from './rows.js';
+import {searchOf} from './search/query.js';
+import {SearchResults} from './search/results.js';
 import {ShownRecords} from './search/sample.js';
+import {recordId} from './table.js';
 import {Tail} from './tail.js';
-import {mostPartitions} from './toolbar.js';
-import {Tools} from './actions.js';
-import {Loaded, To} from '../ui/components.js';
-import {wantedOf} from './search/query.js';
-import {demand} from '../ui/permissions.js';
+import {maxTailPartitions} from './toolbar.js';
 
-// emptyEvery is the ms until a page without records is read again.
-const emptyEvery = 2000;
+// emptyPollMs is the refresh interval of a page without records.
+const emptyPollMs = 2000;
 
-// ofOne tells whether a URL without a partition means the first one: there is no other, or
-// there are so many that the first release had no page of all.
-const ofOne = (topic, {offset, tail, time, from, order}) => topic.partitions === 1
-  || topic.partitions > mostPartitions && Boolean(offset || tail || !order && (time || from));
+// A URL without a partition means partition 0 if the topic has no other. The same holds for links of the first
+// release to a topic with too many partitions for its combined view.
+const defaultsToFirstPartition = (topic, {offset, tail, time, from, order}) => topic.partitions === 1
+  || topic.partitions > maxTailPartitions && Boolean(offset || tail || !order && (time || from));
 
-// Records is a part of the topic's view. In the URL: partition ('all' of more than one,
-// the default), where the page begins (see position.js), what is searched for (search/query.js);
-// tail=1 is the live tail; open are the records that are shown open, as offsets or
-// "partition-offset": "7.9", "0-7.2-9"; cols are the JSON fields that have a column. turn is
-// another number when there may be other records.
-export function Records({topic, query, turn}) {
-  const partition = query.partition ?? (ofOne(topic, query) ? '0' : 'all');
+// Records takes its state from the URL: partition ('all' by default), the position (position.js), the search
+// (search/query.js), tail=1 for the live tail, open for the expanded records ("7.9", or "0-7.2-9" with partitions),
+// and cols for JSON columns. version changes when the records may have changed.
+//
+// The components below it get to(change), which returns the current URL with another position or other parameters.
+export function Records({topic, query, version}) {
+  const partition = query.partition ?? (defaultsToFirstPartition(topic, query) ? '0' : 'all');
   const {q, key, where, input, cols} = query, shown = useRef([]);
   const to = (change) =>
     href(['topics', topic.name], {partition: query.partition, q, key, where, input, cols, ...change});
-  const part = {topic, partition, query, to, turn};
-  const kind = query.tail ? 'tail' : wantedOf(query) ? 'found' : 'page';
-  const View = {tail: Tail, found: Found, page: Page}[kind];
-  const {box, noted} = useSameFocus(kind);
+  const part = {topic, partition, query, to, version};
+  const kind = query.tail ? 'tail' : searchOf(query) ? 'found' : 'page';
+  const View = {tail: Tail, found: SearchResults, page: Page}[kind];
+  const {box, onFocusIn} = useKeptFocus(kind);
   return html`
     <${ShownRecords.Provider} value=${shown}>
-      <div ref=${box} onFocusIn=${noted}><${View} key=${kind + (query.tail ? partition : '')} ...${part} /></div>
+      <div ref=${box} onFocusIn=${onFocusIn}><${View} key=${kind + (query.tail ? partition : '')} ...${part} /></div>
     <//>`;
 }
 
-// parts are what each kind of view has in a toolbar of its own: what the focus is in, and
-// where it goes.
-const parts = {'.find': '[data-search]', '[data-from]': '[data-from] > button', '[data-live]': '[data-live]'};
+// focusTargets maps the toolbar controls, which each view renders separately, to the element to focus.
+const focusTargets = {'.find': '[data-search]', '[data-from]': '[data-from] > button', '[data-live]': '[data-live]'};
 
-// useSameFocus keeps the focus where it was when another kind of view is shown, unless a
-// keyboard on the screen would come with it.
-function useSameFocus(kind) {
+// useKeptFocus restores the focus when the view changes, unless that would open an on-screen keyboard.
+function useKeptFocus(kind) {
   const box = useRef(), last = useRef();
   useLayoutEffect(() => {
     const lost = document.activeElement === document.body && last.current && !matchMedia('(pointer: coarse)').matches;
     if (lost) box.current.querySelector(last.current)?.focus({preventScroll: true});
   }, [kind]);
-  const noted = ({target}) => { last.current = parts[Object.keys(parts).find((part) => target.closest(part))]; };
-  return {box, noted};
+  const onFocusIn = ({target}) => {
+    last.current = focusTargets[Object.keys(focusTargets).find((control) => target.closest(control))];
+  };
+  return {box, onFocusIn};
 }
 
-// kcatPlace is where the page begins, in kcat's words; undefined if it has none.
-function kcatPlace({offset, before, time, from, cursor, back, order}) {
+// kcatOffset returns kcat's -o argument for a position, or undefined if kcat cannot express it.
+function kcatOffset({offset, before, time, from, cursor, back, order}) {
   if (cursor || back || before || time && order === 'newest') return undefined;
   if (time) return `s@${time}`;
   return offset ?? (from ? 'beginning' : String(-pageLength));
@@ -73,22 +73,22 @@ function kcatPlace({offset, before, time, from, cursor, back, order}) {
 
 const none = new Set();
 
-function Page({topic, partition, query, to, turn}) {
-  const [path, options] = pageOf(topic, partition, query);
+function Page({topic, partition, query, to, version}) {
+  const [path, options] = pageRequest(topic, partition, query);
   const read = async (signal) => {
-    await demand(['Read', 'Topic', topic.name], {unlessOpen: true}); // every link to a topic leads here
+    await requirePermission(['Read', 'Topic', topic.name], {unlessOpen: true}); // every link to a topic opens this tab
     return {page: await readPage(path, options, query, signal), partition, query};
   };
-  const load = useLoad(read,
-    [path, JSON.stringify(options), query.back, turn], (data) => (data?.page.records.length === 0 ? emptyEvery : 0));
-  const address = kafkaAddress(useCluster()), begin = kcatPlace(query);
-  const commands = begin ? kcat('Read this page', address, ['-C', '-t', topic.name, '-e',
+  const load = useLoad(read, [path, JSON.stringify(options), query.back, version],
+    (data) => (data?.page.records.length === 0 ? emptyPollMs : 0));
+  const address = kafkaAddress(useCluster()), begin = kcatOffset(query);
+  const commands = begin ? kcatCommands('Read this page', address, ['-C', '-t', topic.name, '-e',
     ...(partition === 'all' ? [] : ['-p', partition]), '-o', begin, '-c', String(pageLength)]) : [];
-  // What is newest changes: a link to it still has the records that it shows open.
-  const open = Object.values(placeIn(query)).some(Boolean) ? none : new Set(query.open?.split('.'));
-  const linked = useLinked(topic.name, partition, open);
+  // The newest page changes, so a link to it fetches its expanded records separately.
+  const open = Object.values(positionOf(query)).some(Boolean) ? none : new Set(query.open?.split('.'));
+  const linked = useLinkedRecords(topic.name, partition, open);
   const shown = ({page, partition: of, query: at}) => {
-    const name = (r) => nameOf(r, of === 'all'), here = new Set(page.records.map(name));
+    const name = (r) => recordId(r, of === 'all'), here = new Set(page.records.map(name));
     const records = [...linked.filter((r) => open.has(name(r)) && !here.has(name(r))), ...page.records];
     return html`
       <div class=${load.loading ? 'stale' : ''}>
@@ -96,18 +96,18 @@ function Page({topic, partition, query, to, turn}) {
           ? html`<p class="empty">No records to show.</p>`
           : html`<${Rows} topic=${topic} partition=${of} query=${query} to=${to} records=${records} />`}
         ${of === 'all'
-          ? html`<${Around} ...${around(page, at, to)} />` : html`<${Offsets} page=${page} query=${at} to=${to} />`}
+          ? html`<${CursorPagination} ...${adjacentPages(page, at, to)} />`
+          : html`<${OffsetPagination} page=${page} query=${at} to=${to} />`}
       </div>`;
   };
   return html`
-    <${Tools} ...${{topic, partition, query, to, commands}} reload=${load.reload} />
-    ${partition === 'all' && html`<${Led} ...${{topic, to}} problem=${load.error} />`}
+    <${ActionsToolbar} ...${{topic, partition, query, to, commands}} reload=${load.reload} />
+    ${partition === 'all' && html`<${AvailablePartitions} ...${{topic, to}} problem=${load.error} />`}
     <${Loaded} load=${load}>${shown}<//>`;
 }
 
-// Offsets leads to the pages before and after one of a partition. From the newest record
-// on, the next page has older ones.
-function Offsets({page, query: {offset, before, time, from}, to}) {
+// OffsetPagination pages through one partition. When reading from the newest record, Next shows older ones.
+function OffsetPagination({page, query: {offset, before, time, from}, to}) {
   const {records, next_offset: next, high_watermark: end, log_start_offset: start} = page;
   const offsets = records.map((r) => r.offset);
   const first = offsets.length > 0 ? Math.min(...offsets) : next, last = Math.max(...offsets);
@@ -117,18 +117,18 @@ function Offsets({page, query: {offset, before, time, from}, to}) {
     : [before && (newer < end ? {before: newer} : {}), next > start && {before: next}];
   return html`
     <nav class="pages" aria-label="Pages">
-      <${To} name="Previous" mark="data-prev" href=${previous && to(previous)} />
+      <${PageLink} name="Previous" shortcut="data-prev" href=${previous && to(previous)} />
       <span data-range>${offsets.length === 0 ? 'none' : `${count(first)} – ${count(last)}`}
         ${end > start && html`<span class="muted"> of ${count(start)} – ${count(end - 1)}</span>`}</span>
-      <${To} name="Next" mark="data-next" href=${following && to(following)} />
+      <${PageLink} name="Next" shortcut="data-next" href=${following && to(following)} />
     </nav>`;
 }
 
-// Around leads to the pages before and after one of all partitions.
-function Around({previous, next, pressed}) {
+// CursorPagination pages through all partitions.
+function CursorPagination({previous, next, onClick}) {
   return html`
     <nav class="pages" aria-label="Pages">
-      <${To} name="Previous" mark="data-prev" href=${previous} pressed=${pressed} />
-      <${To} name="Next" mark="data-next" href=${next} pressed=${pressed} />
+      <${PageLink} name="Previous" shortcut="data-prev" href=${previous} onClick=${onClick} />
+      <${PageLink} name="Next" shortcut="data-next" href=${next} onClick=${onClick} />
     </nav>`;
 }

@@ -1,73 +1,71 @@
-// Where a page of records begins, as the URL has it, and which pages are beside it.
+// The position of a page of records in the URL, the request that reads it, and the adjacent pages.
 //
-// Of one partition: offset, time (Unix ms) or from=earliest, and on from there; else the
-// newest records, the last first, or with before=OFFSET those before it.
-// Of all partitions: order is newest (the default: the last record first) or time; the
-// page begins at a time or behind a cursor. With back=1 it ends there instead, and lies
-// before it. Links of the first release have no order: with a time, a cursor or
-// from=earliest they take the partitions in turns, as they did.
-import {before, follow} from './history.js';
+// One partition: offset, time (Unix ms) or from=earliest reads forward from there. Otherwise the page has the
+// newest records, newest first, or with before=OFFSET those before that offset.
+//
+// All partitions: order is newest (the default) or time, and the page starts at a time or after a cursor. With
+// back=1 it ends there instead. Links of the first release have no order: with a time, a cursor or from=earliest,
+// they read the partitions round-robin, as they did then.
 import {get} from '../api/client.js';
+import {previousPage, recordStep} from './history.js';
 
-// pageLength is the records of a page, pageBytes about the most bytes of it.
+// A page has at most pageLength records and about pageBytes bytes.
 export const pageLength = 50;
 const pageBytes = 1 << 20;
 
-const names = ['offset', 'before', 'time', 'from', 'cursor', 'order', 'back', 'tail'];
+const positionParams = ['offset', 'before', 'time', 'from', 'cursor', 'order', 'back', 'tail'];
 
-// placeIn is the part of a URL's query that says where the page begins.
-export const placeIn = (query) => Object.fromEntries(names.map((name) => [name, query[name]]));
+// positionOf picks the position from a URL's query.
+export const positionOf = (query) => Object.fromEntries(positionParams.map((name) => [name, query[name]]));
 
-const inTurns = ({order, time, from, cursor}) => !order && Boolean(time || from || cursor);
+const isRoundRobin = ({order, time, from, cursor}) => !order && Boolean(time || from || cursor);
 
-// fromNewest tells whether the API reads a page of all partitions from its newest record.
+// fromNewest reports whether the API reads a page of all partitions newest first.
 const fromNewest = ({order, back}) => (order !== 'time') !== Boolean(back);
 
-// readOf is the request, [path, options], that reads on from where the page begins.
-export function readOf(topic, partition, query) {
+// readRequest returns [path, options] for reading from a position, without a limit.
+export function readRequest(topic, partition, query) {
   const {offset, before: end, time, from, cursor} = query;
   const vars = {topic: topic.name, partition};
   if (partition !== 'all') {
-    // A place outside of the log is moved to its nearest end, not an error: the page
-    // says where it begins.
+    // An offset outside the log is clamped instead of rejected. The page shows where it really starts.
     const start = offset ? {offset, clamp: true} : time ? {timestamp: time}
       : from ? {from: 'earliest'} : {order: 'newest', end};
     return ['/v1/topics/{topic}/partitions/{partition}/records', {vars, query: start}];
   }
-  const order = inTurns(query) ? undefined : fromNewest(query) ? 'newest' : 'time';
+  const order = isRoundRobin(query) ? undefined : fromNewest(query) ? 'newest' : 'time';
   const start = cursor ? {cursor} : !time ? {}
     : order === 'newest' ? {until: new Date(Number(time)).toISOString()} : {timestamp: time};
   return ['/v1/topics/{topic}/records', {vars: {topic: topic.name}, query: {...start, order}}];
 }
 
-// pageOf is the request for one page.
-export function pageOf(topic, partition, query) {
-  const [path, options] = readOf(topic, partition, query);
+// pageRequest is readRequest limited to one page.
+export function pageRequest(topic, partition, query) {
+  const [path, options] = readRequest(topic, partition, query);
   return [path, {...options, query: {...options.query, limit: pageLength, max_bytes: pageBytes}}];
 }
 
-// readPage reads it. What lies before a place was read from there backwards.
+// readPage fetches a page. With back, the API reads in the opposite order, so the records are reversed.
 export async function readPage(path, options, {back}, signal) {
   const page = await get(path, {...options, signal});
   return back ? {...page, records: page.records.toReversed()} : page;
 }
 
-// around are the fragments of the pages before and after one of all partitions, as far as
-// there are any: {previous, next, pressed}. Cursors lead on only. The way back is known to
-// the tab that came along it (pressed notes that); a page that was opened by a link goes
-// back by the time of its first record, and may show some of the same moment again.
-export function around(page, query, to) {
-  const {time, cursor, back} = query, turns = inTurns(query);
-  const order = turns ? undefined : query.order ?? 'newest';
-  const at = (place) => to(placeIn({order, ...place}));
+// adjacentPages returns {previous, next, onClick} for a page of all partitions. Cursors only go forward, so onClick
+// records each step for the way back. A page opened from a link goes back by the timestamp of its first record,
+// which may repeat records with the same timestamp.
+export function adjacentPages(page, query, to) {
+  const {time, cursor, back} = query, roundRobin = isRoundRobin(query);
+  const order = roundRobin ? undefined : query.order ?? 'newest';
+  const at = (position) => to(positionOf({order, ...position}));
   const times = page.records.map((r) => r.timestamp);
   const first = times.length === 0 ? undefined : fromNewest(query) ? Math.max(...times) : Math.min(...times) + 1;
-  const here = to(placeIn(query)), other = back ? undefined : 1;
-  const on = page.more && page.cursor ? at({time, back, cursor: page.cursor}) : undefined;
-  const against = cursor ? before(here) ?? (turns || !first ? undefined : at({time: first, back: other}))
-    : time && !turns ? at({time, back: other}) : undefined;
-  // What is newest changes: the way back leads to the records that were.
-  const moves = order === 'newest' && !time && !cursor && first;
-  const pressed = () => follow(moves ? at({time: first + 1}) : here, on);
-  return back ? {previous: on, next: against, pressed} : {previous: against, next: on, pressed};
+  const here = to(positionOf(query)), other = back ? undefined : 1;
+  const onward = page.more && page.cursor ? at({time, back, cursor: page.cursor}) : undefined;
+  const reverse = cursor ? previousPage(here) ?? (roundRobin || !first ? undefined : at({time: first, back: other}))
+    : time && !roundRobin ? at({time, back: other}) : undefined;
+  // The newest page changes, so pin it by time: going back must show the same records.
+  const isMoving = order === 'newest' && !time && !cursor && first;
+  const onClick = () => recordStep(isMoving ? at({time: first + 1}) : here, onward);
+  return back ? {previous: onward, next: reverse, onClick} : {previous: reverse, next: onward, onClick};
 }

@@ -1,34 +1,33 @@
-// Views of a topic that are kept in this browser, by name.
+// Named views of a topic's records, stored in this browser.
 import {useState} from 'preact/hooks';
 import {html} from '../ui/html.js';
 
-const key = 'chronik.saved';
+const storageKey = 'chronik.saved';
 
-// most is how many are kept.
-const most = 100;
+const maxViews = 100;
 
-function kept() {
+function storedViews() {
   try {
-    const list = JSON.parse(localStorage.getItem(key));
+    const list = JSON.parse(localStorage.getItem(storageKey));
     return Array.isArray(list) ? list : [];
   } catch {
     return []; // not ours, or no storage
   }
 }
 
-function keep(list) {
+function storeViews(list) {
   try {
-    localStorage.setItem(key, JSON.stringify(list.slice(-most)));
+    localStorage.setItem(storageKey, JSON.stringify(list.slice(-maxViews)));
   } catch {
     // Full, or not allowed: it is not kept.
   }
 }
 
-// Saved leads to a topic's kept views, and keeps the present one.
-export function Saved({topic}) {
-  const [all, setAll] = useState(kept);
-  const change = (list) => { keep(list); setAll(kept()); };
-  const others = (name) => kept().filter((view) => view.topic !== topic || view.name !== name);
+// SavedViews links to a topic's saved views, and saves the current one.
+export function SavedViews({topic}) {
+  const [all, setAll] = useState(storedViews);
+  const change = (list) => { storeViews(list); setAll(storedViews()); };
+  const others = (name) => storedViews().filter((view) => view.topic !== topic || view.name !== name);
   const save = (event) => {
     event.preventDefault();
     const name = event.target.elements.saved.value.trim();

@@ -1,33 +1,31 @@
-// The live tail.
+// The live tail of a topic.
 import {useEffect, useRef, useState} from 'preact/hooks';
 import {kafkaAddress, useCluster} from '../cluster/context.js';
-import {Columns, columnsOf} from './columns.js';
-import {CurlButton, curl, kcat} from '../ui/curl.js';
-import {count} from '../ui/format.js';
-import {html} from '../ui/html.js';
-import {useLinked} from './linked.js';
-import {useLost} from '../ui/banners.js';
-import {nameOf} from './table.js';
-import {Rows} from './rows.js';
-import {Saved} from './savedviews.js';
-import {useStill} from '../ui/freeze.js';
-import {Follower} from './tailstream.js';
-import {mostPartitions, Toolbar} from './toolbar.js';
+import {useUnreachableSince} from '../ui/banners.js';
 import {Notice} from '../ui/components.js';
-import {conditions, faultOf, wantedOf} from './search/query.js';
+import {curl, CurlButton, kcatCommands} from '../ui/curl.js';
+import {count} from '../ui/format.js';
+import {useFrozen} from '../ui/freeze.js';
+import {html} from '../ui/html.js';
+import {ColumnsForm, columnsOf} from './columns.js';
+import {useLinkedRecords} from './linked.js';
+import {Rows} from './rows.js';
+import {SavedViews} from './savedviews.js';
+import {filterParams, searchErrorOf, searchOf} from './search/query.js';
+import {recordId} from './table.js';
+import {TailStream} from './tailstream.js';
+import {maxTailPartitions, Toolbar} from './toolbar.js';
 
-// kept is how many records stay on the page, drawEvery the least ms between two
-// drawings, perDraw the records that are shown while more than these come from
-// one to the next: a busy topic must not fill the browser's memory or time. When
-// it is calmer, each drawing shows as many more, until all are there.
-const kept = 500;
-const drawEvery = 200;
-const perDraw = 100;
+// Limits that keep a busy topic from using up the browser's memory and CPU. While more than rowsPerRender records
+// arrive between two renders, only that many are shown. Otherwise each render adds that many, up to maxRecords.
+const maxRecords = 500;
+const minRenderMs = 200;
+const rowsPerRender = 100;
 
-// tellEvery is the ms between two times that the count is spoken.
-const tellEvery = 5000;
+// announceMs is the interval at which screen readers get the count.
+const announceMs = 5000;
 
-const words = {
+const stateLabels = {
   connecting: 'Connecting…',
   live: 'Live',
   waiting: 'Connection lost, reconnecting…',
@@ -35,120 +33,120 @@ const words = {
   failed: 'Failed',
 };
 
-// Tail shows records as they are written, the newest first. The list holds still while
-// the pointer is on it or a record is open. to(change) is the fragment of another place.
+// Tail shows records as they are written, newest first. The list is frozen while the pointer is on it or a record
+// is expanded.
 export function Tail({topic, partition, query, to}) {
-  const {name} = topic, many = partition === 'all', wanted = conditions(wantedOf(query));
-  const {latest, state, problem, follower} = useFollower(name, partition, wanted);
+  const {name} = topic, many = partition === 'all', filter = filterParams(searchOf(query));
+  const {latest, state, problem, stream} = useTailStream(name, partition, filter);
   const open = new Set(query.open?.split('.'));
-  const linked = useLinked(name, partition, open);
-  const last = useRef([]); // as it was shown
-  const opened = useOpened(open, many, linked, latest.records, last.current);
-  const {shown, held, aimed, renew} = useStill(latest, opened.length > 0);
+  const linked = useLinkedRecords(name, partition, open);
+  const last = useRef([]); // the records of the previous render
+  const expanded = useExpanded(open, many, linked, latest.records, last.current);
+  const {shown, frozen, hoverHandlers, refresh} = useFrozen(latest, expanded.length > 0);
   last.current = shown.records;
-  const silent = useLost() && state === 'live';
+  const unreachable = useUnreachableSince() && state === 'live';
   const columns = columnsOf(query);
   const withColumns = (cols) => to({tail: 1, open: query.open, cols});
   const address = kafkaAddress(useCluster());
-  const commands = [['Stream new records', command(name, partition, wanted)], ...(wantedOf(query) ? []
-    : kcat('Stream new records', address, ['-C', '-t', name, ...(many ? [] : ['-p', partition]), '-o', 'end']))];
+  const kcatFlags = ['-C', '-t', name, ...(many ? [] : ['-p', partition]), '-o', 'end'];
+  const commands = [['Stream new records', curlCommand(name, partition, filter)],
+    ...(searchOf(query) ? [] : kcatCommands('Stream new records', address, kcatFlags))];
   const stopped = state === 'stopped' || state === 'failed';
   const {seen} = latest, waiting = seen - shown.seen;
-  const known = new Set(shown.records.map((r) => nameOf(r, many)));
-  const records = [...shown.records, ...opened.filter((r) => !known.has(nameOf(r, many)))];
+  const known = new Set(shown.records.map((r) => recordId(r, many)));
+  const records = [...shown.records, ...expanded.filter((r) => !known.has(recordId(r, many)))];
   return html`
-    <${Toolbar} ...${{topic, partition, query, to}} fault=${faultOf(problem)}>
+    <${Toolbar} ...${{topic, partition, query, to}} fault=${searchErrorOf(problem)}>
       <${CurlButton} commands=${commands} />
-      <${Columns} columns=${columns} to=${withColumns} />
-      <${Saved} topic=${name} />
+      <${ColumnsForm} columns=${columns} to=${withColumns} />
+      <${SavedViews} topic=${name} />
     <//>
-    <div class="bar tailing" data-state=${silent ? 'waiting' : state}>
+    <div class="bar tailing" data-state=${unreachable ? 'waiting' : state}>
       ${stopped
-        ? html`<button type="button" onClick=${() => follower.current.open()}>Resume</button>`
-        : html`<button type="button" class="stop" onClick=${() => follower.current.stop()}>■ Stop</button>`}
-      <strong role="status">${words[silent ? 'waiting' : state]}</strong>
-      <span class="muted" data-seen=${seen}>${came(seen)}${
-        seen > shown.records.length && !held && `, ${count(shown.records.length)} shown`}</span>
-      <${Told} seen=${seen} />
-      ${held && waiting > 0 && html`
-        <button type="button" data-new=${waiting} onClick=${renew}>${count(waiting)} new</button>`}
+        ? html`<button type="button" onClick=${() => stream.current.open()}>Resume</button>`
+        : html`<button type="button" class="stop" onClick=${() => stream.current.stop()}>■ Stop</button>`}
+      <strong role="status">${stateLabels[unreachable ? 'waiting' : state]}</strong>
+      <span class="muted" data-seen=${seen}>${receivedText(seen)}${
+        seen > shown.records.length && !frozen && `, ${count(shown.records.length)} shown`}</span>
+      <${CountAnnouncer} seen=${seen} />
+      ${frozen && waiting > 0 && html`
+        <button type="button" data-new=${waiting} onClick=${refresh}>${count(waiting)} new</button>`}
     </div>
-    ${topic.partitions > mostPartitions && html`<p class="muted small" data-one>Showing only partition ${
-      partition}. With more than ${mostPartitions} partitions, the live tail follows one at a time.</p>`}
-    ${!faultOf(problem) && html`<${Notice} problem=${problem} />`}
-    <div ...${aimed}>${records.length === 0
+    ${topic.partitions > maxTailPartitions && html`<p class="muted small" data-one>Showing only partition ${
+      partition}. With more than ${maxTailPartitions} partitions, the live tail follows one at a time.</p>`}
+    ${!searchErrorOf(problem) && html`<${Notice} problem=${problem} />`}
+    <div ...${hoverHandlers}>${records.length === 0
       ? html`<p class="empty">${stopped ? 'No records received.' : 'Waiting for the next record.'}</p>`
       : html`<${Rows} ...${{topic, partition, query, to, records}} label="Records, newest first" />`}</div>`;
 }
 
-// useOpened are the open records, which others may push out of the lists that they come
-// from: one that is read stays.
-function useOpened(open, many, ...lists) {
+// useExpanded returns the expanded records, and keeps them after newer records have pushed them out of the lists.
+function useExpanded(open, many, ...lists) {
   const seen = useRef(new Map());
   for (const record of lists.flat()) {
-    const name = nameOf(record, many);
+    const name = recordId(record, many);
     if (open.has(name)) seen.current.set(name, record);
   }
   for (const name of seen.current.keys()) if (!open.has(name)) seen.current.delete(name);
   return [...seen.current.values()];
 }
 
-const came = (seen) => `${count(seen)} ${seen === 1 ? 'record' : 'records'} received`;
+const receivedText = (seen) => `${count(seen)} ${seen === 1 ? 'record' : 'records'} received`;
 
-// Told is the count for those who hear it, not as often as it changes.
-function Told({seen}) {
-  const [told, setTold] = useState(0);
+// CountAnnouncer gives screen readers the count, less often than it changes.
+function CountAnnouncer({seen}) {
+  const [announced, setAnnounced] = useState(0);
   const latest = useRef(seen);
   latest.current = seen;
   useEffect(() => {
-    const timer = setInterval(() => setTold(latest.current), tellEvery);
+    const timer = setInterval(() => setAnnounced(latest.current), announceMs);
     return () => clearInterval(timer);
   }, []);
-  return html`<span class="unseen" role="status" data-told=${told}>${told > 0 && came(told)}</span>`;
+  return html`
+    <span class="unseen" role="status" data-told=${announced}>${announced > 0 && receivedText(announced)}</span>`;
 }
 
-function command(topic, partition, wanted) {
+function curlCommand(topic, partition, filter) {
   const path = partition === 'all'
     ? '/v1/topics/{topic}/records' : '/v1/topics/{topic}/partitions/{partition}/records';
   return curl('GET', path, {
-    vars: {topic, partition}, query: {from: 'latest', ...wanted}, headers: ['Accept: text/event-stream'], stream: true,
+    vars: {topic, partition}, query: {from: 'latest', ...filter}, headers: ['Accept: text/event-stream'], stream: true,
   });
 }
 
-// useFollower follows for as long as the view is there; wanted are the parameters of a
-// search.
-function useFollower(topic, partition, wanted) {
+// useTailStream streams while the component is mounted. filter has the API parameters of a search.
+function useTailStream(topic, partition, filter) {
   const [state, setState] = useState({name: 'connecting', problem: undefined});
-  const [drawn, setDrawn] = useState({records: [], seen: 0});
-  const follower = useRef();
+  const [rendered, setRendered] = useState({records: [], seen: 0});
+  const stream = useRef();
   useEffect(() => {
-    let records = [], seen = 0, fresh = 0, shown = 0, took = 0, timer;
-    const soon = () => { timer ??= setTimeout(draw, Math.max(drawEvery, 3 * took)); };
-    const draw = () => {
+    let records = [], seen = 0, fresh = 0, shown = 0, renderMs = 0, timer;
+    const schedule = () => { timer ??= setTimeout(flush, Math.max(minRenderMs, 3 * renderMs)); };
+    const flush = () => {
       const begin = performance.now();
       timer = undefined;
-      shown = Math.min(records.length, fresh > perDraw ? perDraw : shown + perDraw);
+      shown = Math.min(records.length, fresh > rowsPerRender ? rowsPerRender : shown + rowsPerRender);
       fresh = 0;
-      setDrawn({records: records.slice(0, shown), seen});
-      if (shown < records.length) soon();
-      // A slow browser draws less often: most of its time is the reader's.
-      requestAnimationFrame(() => setTimeout(() => { took = performance.now() - begin; }));
+      setRendered({records: records.slice(0, shown), seen});
+      if (shown < records.length) schedule();
+      // A slow browser renders less often, so that it stays responsive.
+      requestAnimationFrame(() => setTimeout(() => { renderMs = performance.now() - begin; }));
     };
-    follower.current = new Follower({
-      topic, partition, wanted,
+    stream.current = new TailStream({
+      topic, partition, filter,
       onRecords: (more) => {
         seen += more.length;
         fresh += more.length;
-        records = [...more.slice(-kept).reverse(), ...records].slice(0, kept);
-        soon();
+        records = [...more.slice(-maxRecords).reverse(), ...records].slice(0, maxRecords);
+        schedule();
       },
       onState: (name, problem) => setState({name, problem}),
     });
-    follower.current.open();
+    stream.current.open();
     return () => {
       clearTimeout(timer);
-      follower.current.stop();
+      stream.current.stop();
     };
-  }, [topic, partition, JSON.stringify(wanted)]);
-  return {latest: drawn, state: state.name, problem: state.problem, follower};
+  }, [topic, partition, JSON.stringify(filter)]);
+  return {latest: rendered, state: state.name, problem: state.problem, stream};
 }

@@ -1,112 +1,108 @@
-// Following a topic over server-sent events.
+// Follows a topic over server-sent events.
 //
-// The browser's EventSource connects again by itself and names the last event,
-// so the node goes on where it stopped; behind a node that is not the leader, a
-// failover of the leader is not even seen. The place to begin is asked for
-// first, as a page: a connection that is lost before its first event has a place
-// to come back to, and a refusal has a reason, which EventSource does not tell.
+// EventSource reconnects with the last event's ID, so the stream resumes where it stopped. Through a node that is
+// not the leader, a leader failover is not even visible. A page is requested first, for two reasons: a connection
+// that fails before its first event needs a position to resume from, and EventSource does not expose error
+// responses.
 import {get, url} from '../api/client.js';
-import {Events} from '../api/eventsource.js';
-import {login} from '../api/session.js';
+import {FetchEventSource} from '../api/eventsource.js';
+import {sessionToken} from '../api/session.js';
 
-// pause in ms before the node is asked again, and mostSilence until it is taken for gone:
-// it says something every 15 s.
-const pause = 1000;
-const mostSilence = 40_000;
+// retryMs is the delay before a retry. A stream is reopened after maxSilenceMs without an event; nodes send a
+// heartbeat every 15 s.
+const retryMs = 1000;
+const maxSilenceMs = 40_000;
 
-// Follower follows one partition, or a topic with partition 'all'; wanted are the
-// parameters of a search. It calls
-// onRecords(records) and onState(state, problem); states are connecting, live,
-// waiting (to connect again), stopped and failed.
-export class Follower {
-  #turn; // of the present connection; another one means that it is over
+// TailStream follows one partition, or all with partition 'all'. filter has the API parameters of a search. It
+// calls onRecords(records) and onState(state, problem). The states are connecting, live, waiting (to reconnect),
+// stopped and failed.
+export class TailStream {
+  #attempt; // identifies the current connection attempt; earlier ones must stop
   #source;
-  #silence; // a timer
-  #place; // the query that goes on after what came last
+  #watchdog; // the timer for maxSilenceMs
+  #position; // the query that resumes after the last event
 
-  constructor({topic, partition, wanted, onRecords, onState}) {
+  constructor({topic, partition, filter, onRecords, onState}) {
     const all = partition === 'all';
     this.path = all ? '/v1/topics/{topic}/records' : '/v1/topics/{topic}/partitions/{partition}/records';
-    this.after = (data) => (all ? {cursor: data.cursor} : {offset: data.next_offset});
+    this.positionAfter = (data) => (all ? {cursor: data.cursor} : {offset: data.next_offset});
     this.vars = {topic, partition};
-    this.wanted = wanted;
+    this.filter = filter;
     this.onRecords = onRecords;
     this.onState = onState;
   }
 
-  // open begins at the end, or goes on after a stop: nothing between is missed.
+  // open starts at the end of the log, or resumes after stop without missing a record.
   async open() {
-    const turn = this.#turn = {};
+    const attempt = this.#attempt = {};
     this.#source?.close();
-    clearTimeout(this.#silence);
+    clearTimeout(this.#watchdog);
     this.onState('connecting');
-    while (!await this.#ready(turn)) {
-      if (turn !== this.#turn) return;
-      await new Promise((done) => setTimeout(done, pause));
+    while (!await this.#ready(attempt)) {
+      if (attempt !== this.#attempt) return;
+      await new Promise((done) => setTimeout(done, retryMs));
     }
-    if (turn === this.#turn) this.#connect(turn);
+    if (attempt === this.#attempt) this.#connect(attempt);
   }
 
-  // stop ends it until open is called again.
   stop() {
     this.#end('stopped');
   }
 
-  // #ready asks whether a stream can begin, and where if nothing came yet. It
-  // answers true when that is so or the turn is over.
-  async #ready(turn) {
+  // #ready checks that a stream can start, and gets the start position if there is none yet. It returns false if
+  // the check should be retried.
+  async #ready(attempt) {
     try {
-      const query = {...this.#place ?? {from: 'latest'}, ...this.wanted, limit: 1};
+      const query = {...this.#position ?? {from: 'latest'}, ...this.filter, limit: 1};
       const page = await get(this.path, {vars: this.vars, query});
-      if (turn === this.#turn) this.#place ??= this.after(page);
+      if (attempt === this.#attempt) this.#position ??= this.positionAfter(page);
       return true;
     } catch (problem) {
-      if (turn !== this.#turn) return true;
+      if (attempt !== this.#attempt) return true;
       if (problem.retryable) this.onState('waiting', problem);
       else this.#end('failed', problem);
       return !problem.retryable;
     }
   }
 
-  #connect(turn) {
-    const address = url(this.path, {vars: this.vars, query: {...this.#place, ...this.wanted, format: 'sse'}});
-    const source = login() ? new Events(address) : new EventSource(address);
+  #connect(attempt) {
+    const address = url(this.path, {vars: this.vars, query: {...this.#position, ...this.filter, format: 'sse'}});
+    const source = sessionToken() ? new FetchEventSource(address) : new EventSource(address);
     this.#source = source;
-    const spoke = () => {
-      clearTimeout(this.#silence);
-      this.#silence = setTimeout(() => this.open(), mostSilence);
+    const resetWatchdog = () => {
+      clearTimeout(this.#watchdog);
+      this.#watchdog = setTimeout(() => this.open(), maxSilenceMs);
     };
-    const seen = (event) => {
-      spoke();
+    const receive = (event) => {
+      resetWatchdog();
       const data = JSON.parse(event.data);
-      this.#place = this.after(data);
+      this.#position = this.positionAfter(data);
       return data;
     };
     source.addEventListener('open', () => {
-      spoke();
+      resetWatchdog();
       this.onState('live');
     });
-    source.addEventListener('records', (event) => this.onRecords(seen(event).records));
-    source.addEventListener('heartbeat', seen);
-    source.addEventListener('end', seen); // the node closes; EventSource comes again
+    source.addEventListener('records', (event) => this.onRecords(receive(event).records));
+    source.addEventListener('heartbeat', receive);
+    source.addEventListener('end', receive); // the node closes the stream, and EventSource reconnects
     source.addEventListener('error', (event) => {
-      if (turn === this.#turn) this.#lost(source, event);
+      if (attempt === this.#attempt) this.#onError(source, event);
     });
   }
 
-  // #lost deals with both kinds of error: what the node tells in an event, and a
-  // connection that is gone.
-  #lost(source, event) {
+  // #onError handles both an error event from the node and a lost connection.
+  #onError(source, event) {
     const problem = event.data ? JSON.parse(event.data) : undefined;
-    if (problem?.status === 401) get('/v1/login').catch(() => {}); // which leads to a login
+    if (problem?.status === 401) get('/v1/login').catch(() => {}); // opens the login page
     if (problem && !problem.retryable) this.#end('failed', problem);
     else this.onState('waiting', problem);
     if (source.readyState === EventSource.CLOSED && source === this.#source) this.open();
   }
 
   #end(state, problem) {
-    this.#turn = undefined;
-    clearTimeout(this.#silence);
+    this.#attempt = undefined;
+    clearTimeout(this.#watchdog);
     this.#source?.close();
     this.#source = undefined;
     this.onState(state, problem);

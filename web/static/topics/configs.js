@@ -1,20 +1,19 @@
-// A topic's configs: what holds, what was set, and changing one.
+// The Configs tab of a topic.
 import {useState} from 'preact/hooks';
 import {patch} from '../api/client.js';
-import {CurlButton, curl} from '../ui/curl.js';
-import {html} from '../ui/html.js';
-import {useAct} from '../ui/load.js';
-import {Suggested} from './create.js';
 import {Field, Modal, Notice, Table} from '../ui/components.js';
-import {valueOf, valueText} from '../ui/units.js';
-import {Guarded, Lacking} from '../ui/permissions.js';
+import {curl, CurlButton} from '../ui/curl.js';
+import {html} from '../ui/html.js';
+import {useAction} from '../ui/load.js';
+import {GuardedButton, PermissionNotice} from '../ui/permissions.js';
+import {parseValue, valueText} from '../ui/units.js';
+import {ConfigInput} from './create.js';
 
-// Configs is a part of the topic's view, with what was set on the topic first; changed
-// is called after a change.
+// Configs lists the topic's overrides before the defaults. changed is called after an edit.
 export function Configs({topic, changed}) {
   const [editing, setEditing] = useState();
   const vars = {topic: topic.name};
-  if (!topic.effective_configs) return html`<${Lacking} needs=${['DescribeConfigs', 'Topic', topic.name]} />`;
+  if (!topic.effective_configs) return html`<${PermissionNotice} needs=${['DescribeConfigs', 'Topic', topic.name]} />`;
   const entries = topic.effective_configs;
   const sorted = [...entries.filter((entry) => !entry.is_default), ...entries.filter((entry) => entry.is_default)];
   return html`
@@ -29,35 +28,36 @@ export function Configs({topic, changed}) {
             ? html`<span class="muted">default</span>` : html`<span class="badge good">topic</span>`}</td>
           <td class="muted spare" title=${entry.default}>${valueText(entry.name, entry.default)}</td>
           <td>${!topic.internal && html`
-            <${Guarded} needs=${['AlterConfigs', 'Topic', topic.name]} data-row class="plain"
+            <${GuardedButton} needs=${['AlterConfigs', 'Topic', topic.name]} data-row class="plain"
               aria-label=${'Edit ' + entry.name} onClick=${() => setEditing(entry)}>Edit<//>`}</td>
         </tr>`)}
     <//>
-    ${editing && html`<${Change} topic=${topic} entry=${editing} close=${() => setEditing(undefined)}
+    ${editing && html`<${EditConfig} topic=${topic} entry=${editing} close=${() => setEditing(undefined)}
       changed=${() => { setEditing(undefined); changed(); }} />`}`;
 }
 
-// breakable is a name that can go on in another line after each of its dots.
+// breakable lets a name wrap after each dot.
 const breakable = (name) => name.split('.').map((part, i) => html`${i > 0 && html`.<wbr />`}${part}`);
 
-function Change({topic, entry, close, changed}) {
+function EditConfig({topic, entry, close, changed}) {
   const {name} = entry;
   const [text, setText] = useState(valueText(name, entry.value));
-  const value = valueOf(name, text);
-  const {act, busy, error} = useAct();
+  const value = parseValue(name, text);
+  const {act, busy, error} = useAction();
   const vars = {topic: topic.name};
-  const to = (next) => ({configs: {[name]: next}});
+  const bodyOf = (next) => ({configs: {[name]: next}});
   const save = async (next) => {
-    const done = await act(() => patch('/v1/topics/{topic}', {vars, body: to(next)}));
+    const done = await act(() => patch('/v1/topics/{topic}', {vars, body: bodyOf(next)}));
     if (done) changed();
   };
-  const command = curl('PATCH', '/v1/topics/{topic}', {vars, body: to(value), type: 'application/merge-patch+json'});
+  const command =
+    curl('PATCH', '/v1/topics/{topic}', {vars, body: bodyOf(value), type: 'application/merge-patch+json'});
   return html`
     <${Modal} title=${'Edit ' + name} close=${close}>
       <form onSubmit=${(event) => { event.preventDefault(); save(value); }}>
         <${Field} label="Value"
           hint=${`Default: ${valueText(name, entry.default)}${value === text.trim() ? '' : `. Sent as ${value}`}`}>
-          <${Suggested} name="value" of=${name} now=${entry.value} autofocus value=${text}
+          <${ConfigInput} name="value" of=${name} current=${entry.value} autofocus value=${text}
             changed=${(event) => setText(event.target.value)} />
         <//>
         <${Notice} problem=${error} />

@@ -1,48 +1,47 @@
-// Making a topic.
+// The dialog that creates a topic.
 import {useState} from 'preact/hooks';
 import {post} from '../api/client.js';
-import {CurlButton, curl} from '../ui/curl.js';
-import {html} from '../ui/html.js';
-import {useAct} from '../ui/load.js';
-import {go, href} from '../ui/route.js';
 import {Field, Modal, Notice} from '../ui/components.js';
-import {suggestions, valueOf} from '../ui/units.js';
+import {curl, CurlButton} from '../ui/curl.js';
+import {html} from '../ui/html.js';
+import {useAction} from '../ui/load.js';
+import {href, navigate} from '../ui/route.js';
+import {parseValue, suggestions} from '../ui/units.js';
 
-// configsOf reads "name=value" lines.
-function configsOf(text) {
+// parseConfigs parses "name=value" lines.
+function parseConfigs(text) {
   const lines = text.split('\n').map((line) => line.trim()).filter(Boolean);
   return Object.fromEntries(lines.map((line) => {
     const [name, ...value] = line.split('=');
-    return [name.trim(), valueOf(name.trim(), value.join('='))];
+    return [name.trim(), parseValue(name.trim(), value.join('='))];
   }));
 }
 
-// fields are the configs that have one of their own.
-const fields = {keep: 'retention.ms', cleanup: 'cleanup.policy', size: 'retention.bytes'};
+// configFields are the configs that have their own input.
+const configFields = {keep: 'retention.ms', cleanup: 'cleanup.policy', size: 'retention.bytes'};
 
-// bodyOf is the request that the form describes.
-function bodyOf(form) {
+function requestBody(form) {
   const body = {name: form.name.trim()};
   if (form.partitions) body.partitions = Number(form.partitions);
   if (form.replicas) body.replication_factor = Number(form.replicas);
-  const own = Object.entries(fields).filter(([field]) => form[field].trim() !== '');
-  const configs = {...Object.fromEntries(own.map(([field, name]) => [name, valueOf(name, form[field])])),
-    ...configsOf(form.configs)};
+  const filled = Object.entries(configFields).filter(([field]) => form[field].trim() !== '');
+  const configs = {...Object.fromEntries(filled.map(([field, name]) => [name, parseValue(name, form[field])])),
+    ...parseConfigs(form.configs)};
   if (Object.keys(configs).length > 0) body.configs = configs;
   return body;
 }
 
-// NewTopic is the dialog.
+// NewTopic opens the topic after creating it.
 export function NewTopic({close}) {
   const [form, setForm] = useState(
     {name: '', partitions: '1', replicas: '', keep: '', cleanup: '', size: '', configs: ''});
-  const {act, busy, error} = useAct();
+  const {act, busy, error} = useAction();
   const set = (member) => (event) => setForm({...form, [member]: event.target.value});
-  const body = bodyOf(form);
+  const body = requestBody(form);
   const submit = async (event) => {
     event.preventDefault();
-    const made = await act(() => post('/v1/topics', {body}));
-    if (made) go(href(['topics', made.name]));
+    const topic = await act(() => post('/v1/topics', {body}));
+    if (topic) navigate(href(['topics', topic.name]));
   };
   return html`
     <${Modal} title="New topic" close=${close}>
@@ -62,10 +61,10 @@ export function NewTopic({close}) {
         </div>
         <div class="fields">
           <${Field} label="Retention time" hint="For example, 12 hours. Leave empty for the default.">
-            <${Suggested} name="keep" of=${fields.keep} value=${form.keep} changed=${set('keep')} />
+            <${ConfigInput} name="keep" of=${configFields.keep} value=${form.keep} changed=${set('keep')} />
           <//>
           <${Field} label="Retention size per partition" hint="For example, 10 GiB. Leave empty for the default.">
-            <${Suggested} name="size" of=${fields.size} value=${form.size} changed=${set('size')} />
+            <${ConfigInput} name="size" of=${configFields.size} value=${form.size} changed=${set('size')} />
           <//>
         </div>
         <${Field} label="Cleanup policy">
@@ -90,9 +89,10 @@ export function NewTopic({close}) {
     <//>`;
 }
 
-// Suggested is the field of a config, with values that it can have. now is its value.
-export function Suggested({of, now, changed, ...input}) {
+// ConfigInput is the input for the config named by of, with suggestions. current is the config's value.
+export function ConfigInput({of, current, changed, ...input}) {
   return html`
     <input ...${input} list=${'values-' + of} autocomplete="off" spellcheck=${false} onInput=${changed} />
-    <datalist id=${'values-' + of}>${suggestions(of, now).map((value) => html`<option value=${value} />`)}</datalist>`;
+    <datalist id=${'values-' + of}>${
+      suggestions(of, current).map((value) => html`<option value=${value} />`)}</datalist>`;
 }

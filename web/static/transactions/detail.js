@@ -1,49 +1,50 @@
-// One transactional id: what its producer has open, whom that holds up, and its end.
+// The screen for one transactional ID: its open transaction, the partitions that it blocks, and aborting it.
 import {useState} from 'preact/hooks';
-import {eachOf} from '../groups/fetch.js';
 import {del, get} from '../api/client.js';
-import {CurlButton, curl} from '../ui/curl.js';
+import {mapConcurrently} from '../groups/fetch.js';
+import {Loaded, NameHeading, Table, TypedConfirm} from '../ui/components.js';
+import {curl, CurlButton} from '../ui/curl.js';
 import {clock, count} from '../ui/format.js';
-import {hangs, heldAt, isOpen} from './state.js';
 import {html} from '../ui/html.js';
-import {useAct, useLoad} from '../ui/load.js';
+import {useAction, useLoad} from '../ui/load.js';
+import {GuardedButton} from '../ui/permissions.js';
 import {href} from '../ui/route.js';
-import {State} from './list.js';
-import {Loaded, Name, Table, TypedConfirm} from '../ui/components.js';
 import {valueText} from '../ui/units.js';
-import {Guarded} from '../ui/permissions.js';
+import {TransactionState} from './list.js';
+import {blockedOffset, isHanging, isOpen} from './state.js';
 
-// Transaction shows an id as it is now, anew every two seconds.
+// Transaction refreshes every two seconds.
 export function Transaction({id}) {
   const vars = {id};
-  const [asked, setAsked] = useState(false);
+  const [aborting, setAborting] = useState(false);
   const load = useLoad(async (signal) => {
     const transaction = await get('/v1/transactions/{id}', {vars, signal});
-    return {transaction, places: await placesOf(transaction.partitions ?? [], signal)};
+    return {transaction, partitions: await withOffsets(transaction.partitions ?? [], signal)};
   }, [], 2000);
   const open = load.data && isOpen(load.data.transaction);
-  const close = () => { setAsked(false); load.reload(); };
+  const close = () => { setAborting(false); load.reload(); };
   return html`
     <p class="crumbs"><a href=${href(['transactions'])}>Transactions</a> /</p>
     <div class="title">
-      <${Name} name=${id} />
+      <${NameHeading} name=${id} />
       <${CurlButton} commands=${[['Describe the transaction', curl('GET', '/v1/transactions/{id}', {vars})]]} />
-      <${Guarded} needs=${['Write', 'TransactionalId', id]} class="danger" disabled=${!open}
-        title=${load.data && !open ? 'No open transaction' : ''} onClick=${() => setAsked(true)}>Abort<//>
+      <${GuardedButton} needs=${['Write', 'TransactionalId', id]} class="danger" disabled=${!open}
+        title=${load.data && !open ? 'No open transaction' : ''} onClick=${() => setAborting(true)}>Abort<//>
     </div>
-    <${Loaded} load=${load}>${({transaction, places}) => html`
-      ${hangs(transaction, Date.now()) && html`<${Hanging} transaction=${transaction} places=${places} />`}
-      ${transaction.request && html`<${Request} request=${transaction.request} />`}
+    <${Loaded} load=${load}>${({transaction, partitions}) => html`
+      ${isHanging(transaction, Date.now()) && html`
+        <${HangingNotice} transaction=${transaction} partitions=${partitions} />`}
+      ${transaction.request && html`<${LastRequest} request=${transaction.request} />`}
       <${Facts} transaction=${transaction} />
-      <${Places} places=${places} />`}
+      <${PartitionTable} partitions=${partitions} />`}
     <//>
-    ${asked && html`<${Abort} id=${id} close=${close} />`}`;
+    ${aborting && html`<${Abort} id=${id} close=${close} />`}`;
 }
 
-// placesOf adds to partitions how far readers get there, as far as this user may know it.
-async function placesOf(partitions, signal) {
+// withOffsets adds the last stable offset and high watermark to the partitions that the user may describe.
+async function withOffsets(partitions, signal) {
   const topics = [...new Set(partitions.map((p) => p.topic))];
-  const known = new Map(await eachOf(topics, async (topic) => {
+  const known = new Map(await mapConcurrently(topics, async (topic) => {
     try {
       return [topic, (await get('/v1/topics/{topic}/partitions', {vars: {topic}, signal})).partitions];
     } catch (error) {
@@ -54,19 +55,18 @@ async function placesOf(partitions, signal) {
   return partitions.map((p) => ({...known.get(p.topic).find(({partition}) => partition === p.partition), ...p}));
 }
 
-// mostNamed bounds the places that are named in a sentence: the table has all.
-const mostNamed = 3;
+// maxNamed limits the partitions in the notice. The table has all of them.
+const maxNamed = 3;
 
-// Hanging says whom a transaction keeps waiting, and what to do.
-function Hanging({transaction, places}) {
-  const held = places.filter((p) => heldAt(p) !== undefined);
-  const named = held.slice(0, mostNamed).map((p) => `${p.topic} / ${p.partition}, offset ${count(heldAt(p))}`);
-  const more = held.length > mostNamed ? `; and in ${count(held.length - mostNamed)} more partitions` : '';
+function HangingNotice({transaction, partitions}) {
+  const blocked = partitions.filter((p) => blockedOffset(p) !== undefined);
+  const named = blocked.slice(0, maxNamed).map((p) => `${p.topic} / ${p.partition}, offset ${count(blockedOffset(p))}`);
+  const more = blocked.length > maxNamed ? `; and in ${count(blocked.length - maxNamed)} more partitions` : '';
   return html`
     <section class="notice warn" aria-label="Hanging transaction" data-hanging>
       <strong>This transaction is hanging</strong>
       <dl class="means">
-        <div><dt>Impact</dt><dd>${held.length > 0
+        <div><dt>Impact</dt><dd>${blocked.length > 0
           ? `Read-committed consumers are blocked at ${named.join('; ')}${more}.`
           : 'No partition is known to be blocked.'}</dd></div>
         <div><dt>Action</dt><dd>${isOpen(transaction)
@@ -78,26 +78,25 @@ function Hanging({transaction, places}) {
     </section>`;
 }
 
-// mostLinked bounds the records of a request that have links.
-const mostLinked = 20;
+const maxLinks = 20;
 
-// Request is what became of the last request that had the id (POST /v1/transactions).
-function Request({request: {state, changed, owner, records = []}}) {
+// LastRequest shows the outcome of the last POST /v1/transactions with this ID.
+function LastRequest({request: {state, changed, owner, records = []}}) {
   const of = owner ? ` from ${owner}` : '';
   if (state !== 'committed') {
     return html`<p data-request=${state}>A request${of} has been in flight since ${clock(changed)}.</p>`;
   }
-  const links = records.slice(0, mostLinked).map(({topic, partition, offset}, i) => html`${i > 0 && ', '}<a
+  const links = records.slice(0, maxLinks).map(({topic, partition, offset}, i) => html`${i > 0 && ', '}<a
     href=${href(['topics', topic], {partition, offset, open: offset})}>${topic} / ${partition}, ${count(offset)}</a>`);
   return html`
     <p data-request=${state}>The request${of} was committed at ${clock(changed)}${links.length > 0 && ': '}${links}${
-      records.length > mostLinked && ` and ${count(records.length - mostLinked)} more`}.</p>`;
+      records.length > maxLinks && ` and ${count(records.length - maxLinks)} more`}.</p>`;
 }
 
 function Facts({transaction: t}) {
   return html`
     <dl class="facts">
-      <div><dt>State</dt><dd data-state=${t.state}><${State} transaction=${t} /></dd></div>
+      <div><dt>State</dt><dd data-state=${t.state}><${TransactionState} transaction=${t} /></dd></div>
       <div><dt>Open since</dt><dd>${t.started === undefined ? '–' : clock(t.started)}</dd></div>
       <div><dt>Timeout</dt><dd>${valueText('timeout.ms', String(t.timeout_ms))}</dd></div>
       <div><dt>Last used</dt><dd>${clock(t.changed)}</dd></div>
@@ -106,16 +105,18 @@ function Facts({transaction: t}) {
     </dl>`;
 }
 
-function Places({places}) {
-  if (places.length === 0) return html`<h2>Partitions</h2><p class="empty">No partition has an open transaction.</p>`;
+function PartitionTable({partitions}) {
+  if (partitions.length === 0) {
+    return html`<h2>Partitions</h2><p class="empty">No partition has an open transaction.</p>`;
+  }
   return html`
     <h2>Partitions</h2>
     <${Table} label="Partitions" head=${['Topic', '#Partition', '#Blocked at offset', '#End offset']}>
-      ${places.map((p) => html`
+      ${partitions.map((p) => html`
         <tr key=${p.topic + '/' + p.partition} data-place=${p.topic + '/' + p.partition}>
           <th scope="row"><a data-row href=${href(['topics', p.topic], {partition: p.partition})}>${p.topic}</a></th>
           <td class="number">${p.partition}</td>
-          <td class="number">${count(heldAt(p))}</td>
+          <td class="number">${count(blockedOffset(p))}</td>
           <td class="number">${count(p.high_watermark)}</td>
         </tr>`)}
     <//>
@@ -124,7 +125,7 @@ function Places({places}) {
 }
 
 function Abort({id, close}) {
-  const {act, busy, error} = useAct();
+  const {act, busy, error} = useAction();
   const vars = {id};
   const confirm = async () => {
     if (await act(() => del('/v1/transactions/{id}', {vars})) !== undefined) close();

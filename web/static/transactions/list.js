@@ -1,75 +1,74 @@
 // The list of transactions.
-import {eachOf} from '../groups/fetch.js';
 import {get} from '../api/client.js';
+import {partitionList} from '../groups/detail.js';
+import {mapConcurrently} from '../groups/fetch.js';
+import {duration} from '../groups/lag.js';
+import {FilterInput, Loaded, Table} from '../ui/components.js';
 import {curl, CurlButton, Example} from '../ui/curl.js';
 import {clock} from '../ui/format.js';
-import {partitionsOf} from '../groups/detail.js';
-import {hangs, isEnding, isOpen, stateOf} from './state.js';
+import {useFrozen} from '../ui/freeze.js';
 import {html} from '../ui/html.js';
-import {span} from '../groups/lag.js';
+import {fetchAll, filterByName, listPollMs, pageOf, Pagination, TruncationNote} from '../ui/lists.js';
 import {useLoad} from '../ui/load.js';
-import {containing, everything, More, pageOf, Pages, pause} from '../ui/lists.js';
-import {go, href} from '../ui/route.js';
-import {useStill} from '../ui/freeze.js';
-import {Loaded, Search, Table} from '../ui/components.js';
+import {href, navigate} from '../ui/route.js';
 import {valueText} from '../ui/units.js';
+import {isCompleting, isHanging, isOpen, stateLabel} from './state.js';
 
-// kinds are what the list can be narrowed to, by their name in the URL.
-const kinds = {
-  '': ['Open or completing', (t) => isOpen(t) || isEnding(t)],
+// filters maps the URL parameter state to [label, predicate].
+const filters = {
+  '': ['Open or completing', (t) => isOpen(t) || isCompleting(t)],
   open: ['Open', isOpen],
-  ending: ['Completing', isEnding],
-  hanging: ['Hanging', (t) => hangs(t, Date.now())],
+  ending: ['Completing', isCompleting],
+  hanging: ['Hanging', (t) => isHanging(t, Date.now())],
   all: ['All transactional IDs', () => true],
 };
 
-// mostAsked bounds the transactions that are asked for their partitions.
-const mostAsked = 20;
+// maxDescribed limits the transactions whose partitions are fetched.
+const maxDescribed = 20;
 
 const idOf = ({id}) => id;
 
-// oldestFirst has the transaction that began first on top, and ids without one last.
+// oldestFirst sorts by start time. IDs without a transaction come last.
 const oldestFirst = (a, b) => (a.started ?? Infinity) - (b.started ?? Infinity) || b.changed - a.changed;
 
-// Transactions lists those that are open, the longest first. In the URL: q (a part of
-// the id), state (one of kinds), page.
+// Transactions lists the oldest first. URL parameters: q (part of an ID), state (see filters), page.
 export function Transactions({query}) {
   const {q = '', page} = query;
-  const state = Object.hasOwn(kinds, query.state) ? query.state : '';
-  const chosen = ({items}) => containing(items, idOf, q).filter(kinds[state][1]).toSorted(oldestFirst);
-  const asked = {limit: 1000, open: state !== 'all'};
+  const state = Object.hasOwn(filters, query.state) ? query.state : '';
+  const select = ({items}) => filterByName(items, idOf, q).filter(filters[state][1]).toSorted(oldestFirst);
+  const params = {limit: 1000, open: state !== 'all'};
   const load = useLoad(async (signal) => {
-    const list = await everything('/v1/transactions', 'transactions', signal, asked);
-    return {...list, places: await partitions(pageOf(chosen(list), page), signal)};
-  }, [q, state, page], (list) => pause(list?.items.length ?? 0));
-  const show = (changed) => go(href(['transactions'], {q, state, ...changed}), true);
+    const list = await fetchAll('/v1/transactions', 'transactions', signal, params);
+    return {...list, partitions: await fetchPartitions(pageOf(select(list), page), signal)};
+  }, [q, state, page], (list) => listPollMs(list?.items.length ?? 0));
+  const show = (changed) => navigate(href(['transactions'], {q, state, ...changed}), true);
   return html`
     <div class="title">
       <h1>Transactions</h1>
-      <${CurlButton} commands=${[['List transactions', curl('GET', '/v1/transactions', {query: asked})]]} />
+      <${CurlButton} commands=${[['List transactions', curl('GET', '/v1/transactions', {query: params})]]} />
     </div>
     <div class="bar">
-      <${Search} label="Filter by ID" value=${q} changed=${(value) => show({q: value})} />
+      <${FilterInput} label="Filter by ID" value=${q} changed=${(value) => show({q: value})} />
       <select name="state" aria-label="State" value=${state} onChange=${(event) => show({state: event.target.value})}>
-        ${Object.entries(kinds).map(([id, [name]]) => html`<option key=${id} value=${id}>${name}</option>`)}
+        ${Object.entries(filters).map(([id, [name]]) => html`<option key=${id} value=${id}>${name}</option>`)}
       </select>
     </div>
     <${Loaded} load=${load}>${(list) => {
-      const found = chosen(list);
+      const found = select(list);
       return html`
         ${found.length === 0
-          ? html`<${None} q=${q} state=${state} />`
-          : html`<${List} transactions=${found} page=${page} places=${list.places} />`}
-        <${Pages} section="transactions" q=${q} kept=${{state}} page=${page} length=${found.length} />
-        <${More} more=${list.more} />`;
+          ? html`<${EmptyList} q=${q} state=${state} />`
+          : html`<${List} transactions=${found} page=${page} partitions=${list.partitions} />`}
+        <${Pagination} section="transactions" q=${q} query=${{state}} page=${page} length=${found.length} />
+        <${TruncationNote} more=${list.more} />`;
     }}<//>`;
 }
 
-// partitions are those of the first open transactions of a list, by id. Who may not see
-// one, or comes too late, does without.
-async function partitions(transactions, signal) {
-  const asked = transactions.filter((t) => isOpen(t) || isEnding(t)).slice(0, mostAsked);
-  return new Map(await eachOf(asked, async ({id}) => {
+// fetchPartitions returns the partitions of the first unfinished transactions, by ID. They are undefined for a
+// transaction that has expired or that the user may not see.
+async function fetchPartitions(transactions, signal) {
+  const described = transactions.filter((t) => isOpen(t) || isCompleting(t)).slice(0, maxDescribed);
+  return new Map(await mapConcurrently(described, async ({id}) => {
     try {
       return [id, (await get('/v1/transactions/{id}', {vars: {id}, signal})).partitions ?? []];
     } catch (error) {
@@ -83,8 +82,8 @@ const example = {
   id: 'order-17', produce: [{topic: 'parcels', value: 'pack it'}, {topic: 'mail', value: 'thanks'}],
 };
 
-// None stands for an empty list. Who has not searched may not know what would be in it.
-function None({q, state}) {
+// EmptyList explains transactions, unless the user has searched for one.
+function EmptyList({q, state}) {
   const what = {'': 'open ', ending: 'completing ', all: ''}[state] ?? state + ' ';
   if (q) return html`<p class="empty">No ${what}transactions match “${q}”.</p>`;
   return html`
@@ -94,35 +93,34 @@ function None({q, state}) {
     <${Example} what="With curl" command=${curl('POST', '/v1/transactions', {body: example})} />`;
 }
 
-// List keeps the order while the pointer is on it: what one aims at stays there.
-function List({transactions, page, places}) {
+function List({transactions, page, partitions}) {
   const latest = transactions.map(idOf);
-  const {shown, aimed} = useStill(latest);
+  const {shown, hoverHandlers} = useFrozen(latest);
   const byId = new Map(transactions.map((t) => [t.id, t]));
   const order = [...shown.filter((id) => byId.has(id)), ...latest.filter((id) => !shown.includes(id))];
-  return html`<div ...${aimed}>
+  return html`<div ...${hoverHandlers}>
     <${Table} label="Transactions" lines
       head=${['Transactional ID', 'State', 'Open since', 'Timeout', 'Partitions', '#Producer ID']}>
       ${pageOf(order, page).map((id) => html`
-        <${Row} key=${id} transaction=${byId.get(id)} places=${places.get(id)} />`)}
+        <${Row} key=${id} transaction=${byId.get(id)} partitions=${partitions.get(id)} />`)}
     <//></div>`;
 }
 
-function Row({transaction: t, places}) {
+function Row({transaction: t, partitions}) {
   return html`
     <tr data-transaction=${t.id}>
       <th scope="row"><a data-row href=${href(['transactions', t.id])}>${t.id}</a></th>
-      <td class="line"><${State} transaction=${t} /></td>
+      <td class="line"><${TransactionState} transaction=${t} /></td>
       <td class="line" data-of="Open since">${t.started === undefined ? '–' : clock(t.started)}</td>
       <td class="line" data-of="Timeout">${valueText('timeout.ms', String(t.timeout_ms))}</td>
-      <td class="clip spare">${places ? partitionsOf(places) : '–'}</td>
+      <td class="clip spare">${partitions ? partitionList(partitions) : '–'}</td>
       <td class="number" data-of="Producer ID">${t.producer_id}</td>
     </tr>`;
 }
 
-// State is a transaction's state, and for how long it hangs, if it does.
-export function State({transaction}) {
+// TransactionState shows the state, and the age of a hanging transaction.
+export function TransactionState({transaction}) {
   const now = Date.now();
-  return html`<span class="badge">${stateOf(transaction)}</span>${hangs(transaction, now) && html` <strong
-    class="bad" data-hangs>hanging for ${span((now - transaction.started) / 1000)}</strong>`}`;
+  return html`<span class="badge">${stateLabel(transaction)}</span>${isHanging(transaction, now) && html` <strong
+    class="bad" data-hangs>hanging for ${duration((now - transaction.started) / 1000)}</strong>`}`;
 }

@@ -1,32 +1,28 @@
-// Transactions that are open, and where they hold up who reads committed records.
+// Transaction states, and the offsets at which open transactions block read-committed consumers.
 
-// longest is how many ms a transaction may be open or ending before it hangs, as
-// "chronik transaction hanging" has it.
-const longest = 60_000;
+// hangingMs is the age at which an unfinished transaction counts as hanging, as in "chronik transaction hanging".
+const hangingMs = 60_000;
 
-const words = {
+const stateLabels = {
   Empty: 'unused', Ongoing: 'open', PrepareCommit: 'committing', PrepareAbort: 'aborting',
   CompleteCommit: 'committed', CompleteAbort: 'aborted', Dead: 'expired',
 };
 
-// stateOf is a transaction's state in a word.
-export const stateOf = ({state}) => words[state] ?? state;
+export const stateLabel = ({state}) => stateLabels[state] ?? state;
 
-// isOpen tells whether a transaction can still be aborted, isEnding whether it is decided,
-// but not all partitions know it yet.
+// An open transaction can still be aborted. A completing one is decided, but some partitions lack its marker.
 export const isOpen = ({state}) => state === 'Ongoing';
-export const isEnding = ({state}) => state === 'PrepareCommit' || state === 'PrepareAbort';
+export const isCompleting = ({state}) => state === 'PrepareCommit' || state === 'PrepareAbort';
 
-// hangs tells whether a transaction holds up readers for long; now is in Unix ms.
-export const hangs = (transaction, now) =>
-  (isOpen(transaction) || isEnding(transaction)) && now - transaction.started >= longest;
+// isHanging takes now in Unix ms.
+export const isHanging = (transaction, now) =>
+  (isOpen(transaction) || isCompleting(transaction)) && now - transaction.started >= hangingMs;
 
-// heldAt is the offset at which readers wait in a partition, undefined if they don't.
-export const heldAt = ({last_stable_offset: stable, high_watermark: end}) => (stable < end ? stable : undefined);
+// blockedOffset returns the offset at which consumers wait in a partition, or undefined if they do not.
+export const blockedOffset = ({last_stable_offset: stable, high_watermark: end}) => (stable < end ? stable : undefined);
 
-// stuck are the partitions in which readers wait where they did before: most transactions
-// are short, and nobody has to hear of them.
-export function stuck(partitions, before) {
-  const places = new Map(before.map((p) => [p.partition, heldAt(p)]));
-  return partitions.filter((p) => heldAt(p) !== undefined && heldAt(p) === places.get(p.partition));
+// stillBlocked returns the partitions that are blocked at the same offset as before. This hides short transactions.
+export function stillBlocked(partitions, before) {
+  const offsets = new Map(before.map((p) => [p.partition, blockedOffset(p)]));
+  return partitions.filter((p) => blockedOffset(p) !== undefined && blockedOffset(p) === offsets.get(p.partition));
 }

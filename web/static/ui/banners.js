@@ -1,26 +1,24 @@
-// Whether the node that serves the page answers.
+// The banner that reports that the node serving the page is unreachable.
 import {useEffect, useState} from 'preact/hooks';
 import {clock} from './format.js';
 import {html} from './html.js';
 
-// heard tells whether a request got an answer, whatever it was.
-export const heard = (answered) => dispatchEvent(new CustomEvent('reach', {detail: answered}));
+// reportReachable records whether a request got a response, whatever its status.
+export const reportReachable = (responded) => dispatchEvent(new CustomEvent('reach', {detail: responded}));
 
-// useLost is the time (Unix ms) since which nothing is answered, undefined while all is
-// well.
-export function useLost() {
-  const [lost, setLost] = useState();
+// useUnreachableSince returns the time (Unix ms) since which no request got a response, or undefined.
+export function useUnreachableSince() {
+  const [since, setSince] = useState();
   useEffect(() => {
-    const changed = ({detail: answered}) => setLost((before) => (answered ? undefined : before ?? Date.now()));
+    const changed = ({detail: responded}) => setSince((before) => (responded ? undefined : before ?? Date.now()));
     addEventListener('reach', changed);
     return () => removeEventListener('reach', changed);
   }, []);
-  return lost;
+  return since;
 }
 
-// Lost says that what is shown is old, and leads to the same view at another node: the
-// browser does not let this page ask one.
-export function Lost({since, cluster}) {
+// UnreachableBanner links to the same screen on other nodes, because the browser does not let this page call them.
+export function UnreachableBanner({since, cluster}) {
   const others = (cluster?.nodes ?? []).filter((node) => node.alive && node.http && node.id !== cluster.node_id);
   return html`
     <div class="notice bad lost" role="alert" data-lost>

@@ -2,8 +2,8 @@
 import {useState} from 'preact/hooks';
 import {html} from './html.js';
 
-// copyText resolves to whether the text is in the clipboard. A page that is not from a
-// secure origin, as a node in a network is, has only the old way: to select and copy.
+// copyText resolves to true on success. navigator.clipboard requires a secure origin, so over plain HTTP it selects
+// the text and runs the copy command.
 export async function copyText(text) {
   try {
     await navigator.clipboard.writeText(text);
@@ -11,7 +11,7 @@ export async function copyText(text) {
   } catch {
     const focused = document.activeElement, field = document.createElement('textarea');
     Object.assign(field, {value: text, readOnly: true, className: 'unseen'});
-    (focused.closest('dialog') ?? document.body).append(field); // outside of an open dialog nothing can be selected
+    (focused.closest('dialog') ?? document.body).append(field); // an open dialog makes the rest of the page inert
     field.select();
     const done = document.execCommand('copy');
     field.remove();
@@ -20,9 +20,9 @@ export async function copyText(text) {
   }
 }
 
-// Copier is a button that copies a text, and says that it did.
-export function Copier({text, children}) {
-  const [said, setSaid] = useState('');
-  const copy = async () => setSaid(await copyText(text) ? 'Copied' : 'Copy failed');
-  return html`<button type="button" onClick=${copy}>${said || children}</button>`;
+// CopyButton copies a text and shows the result in its label.
+export function CopyButton({text, children}) {
+  const [status, setStatus] = useState('');
+  const copy = async () => setStatus(await copyText(text) ? 'Copied' : 'Copy failed');
+  return html`<button type="button" onClick=${copy}>${status || children}</button>`;
 }

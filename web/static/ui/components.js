@@ -1,15 +1,14 @@
-// Small parts that all views are made of.
+// Components that all screens share.
 import {useEffect, useRef, useState} from 'preact/hooks';
 import {time} from './format.js';
 import {html} from './html.js';
 import {rowClicks} from './rowclick.js';
 
-// Notice shows a Problem: what, why, whether anything was done, whether a
-// repeat can help. again, if given, is what "Try again" does. That the node does not
-// answer at all is said once, above every view.
-export function Notice({problem, again}) {
+// Notice shows a Problem, whether the request was applied, and whether it can be retried. retry adds a "Try again"
+// button. Reads from an unreachable node are not shown, because a banner reports that once for the whole page.
+export function Notice({problem, retry}) {
   if (!problem || problem.code === 'unreachable' && problem.reads) return null;
-  if (problem.code === 'forbidden') return html`<${Refused} problem=${problem} />`;
+  if (problem.code === 'forbidden') return html`<${PermissionDenied} problem=${problem} />`;
   const outcome = problem.outcome === 'unknown'
     ? 'The request may or may not have been applied.' : 'Nothing was changed.';
   return html`
@@ -21,12 +20,12 @@ export function Notice({problem, again}) {
         ${problem.code && html` <code>${problem.code}</code>`}
         ${problem.trace_id && html` trace <code>${problem.trace_id}</code>`}
       </p>
-      ${again && html`<button type="button" onClick=${again}>Try again</button>`}
+      ${retry && html`<button type="button" onClick=${retry}>Try again</button>`}
     </div>`;
 }
 
-// Refused says what somebody may not do, and who can let him: nothing is broken.
-function Refused({problem}) {
+// PermissionDenied is not styled as an error, because nothing is broken.
+function PermissionDenied({problem}) {
   return html`
     <div class="notice" role="status" data-refused>
       <strong>Permission denied</strong>
@@ -34,39 +33,38 @@ function Refused({problem}) {
     </div>`;
 }
 
-// Advice is a text that may end with a command that helps.
+// Advice shows a message, and formats a trailing chronik command as code.
 export function Advice({text}) {
   const [, words, command] = /^(.*): (chronik .*)$/s.exec(text) ?? [, text];
   return html`<p>${words}${command && html`:<code class="command">${command}</code>`}</p>`;
 }
 
-// Loaded shows a view once its data is there: children is called with it. An
-// error is shown above the last data, if there is any.
+// Loaded calls children with the data of a useLoad result once it has arrived. An error is shown above the last
+// data.
 export function Loaded({load, children}) {
   return html`
-    <${Notice} problem=${load.error} again=${load.reload} />
+    <${Notice} problem=${load.error} retry=${load.reload} />
     ${load.data === undefined
       ? !load.error && html`<p class="muted" aria-busy="true">Loading…</p>`
       : children(load.data)}`;
 }
 
-// Modal is a dialog that is open as long as it is in the page. Esc and a click
-// beside it close it (a second Esc in a row does so without asking: onClose); the
-// focus goes back to where it was. One that is firm stays at a click beside it: what
-// it shows is not shown again.
-export function Modal({title, close, children, wide, firm}) {
+// Modal is a dialog that is open while it is mounted. Esc and a click on the backdrop close it; a second Esc in a
+// row skips onCancel and fires onClose. A persistent one ignores the backdrop, for content that cannot be shown
+// again.
+export function Modal({title, close, children, wide, persistent}) {
   const ref = useRef();
   useEffect(() => {
     const dialog = ref.current, opener = document.activeElement;
     dialog.showModal();
     return () => {
       dialog.close();
-      opener?.focus(); // the dialog is out of the page by now: it does not do so itself
+      opener?.focus(); // a dialog that was removed does not restore the focus itself
     };
   }, []);
-  const beside = (event) => !firm && event.target === ref.current && close();
+  const onBackdrop = (event) => !persistent && event.target === ref.current && close();
   return html`
-    <dialog ref=${ref} class=${wide ? 'wide' : ''} aria-label=${title} onMouseDown=${beside}
+    <dialog ref=${ref} class=${wide ? 'wide' : ''} aria-label=${title} onMouseDown=${onBackdrop}
       onClose=${() => ref.current && close()}
       onCancel=${(event) => { event.preventDefault(); close(); }}>
       <div class="dialog">
@@ -79,12 +77,12 @@ export function Modal({title, close, children, wide, firm}) {
     </dialog>`;
 }
 
-// Name is the heading of a topic or group; a long one is smaller.
-export function Name({name}) {
+// NameHeading is the title of a topic, group or transaction. A long name gets a smaller font.
+export function NameHeading({name}) {
   return html`<h1 class=${name.length > 60 ? 'name long' : 'name'}>${name}</h1>`;
 }
 
-// Field labels an input. hint says what may be put in.
+// Field is an input with a label and an optional hint.
 export function Field({label, hint, children}) {
   return html`<label class="field"><span>${label}</span>${children}${hint && html`<small>${hint}</small>`}</label>`;
 }
@@ -114,17 +112,16 @@ export function TypedConfirm({title, name, button, children, confirm, close, bus
     <//>`;
 }
 
-// Search is the field of a list, which "/" goes to. changed gets each input.
-export function Search({label, value, changed}) {
+// FilterInput filters a list, and is the target of the "/" shortcut. changed is called on every keystroke.
+export function FilterInput({label, value, changed}) {
   return html`
     <input type="search" data-search class="search" aria-label=${label} placeholder=${label + '  ( / )'}
       autocomplete="off" spellcheck=${false} value=${value} onInput=${(event) => changed(event.target.value)} />`;
 }
 
-// Table is a table in a box of its own, which scrolls when it is too wide. Of
-// the columns' names, "#" marks numbers and "~" what small screens can spare. One
-// to sort by is {name, to, sorted}: the link's target, and the current order as in aria-sort. With
-// lines, a telephone shows each row as a name with its facts below, which data-of names.
+// Table scrolls horizontally if it is too wide. In head, the prefix "#" marks a numeric column and "~" one that
+// small screens hide. A sortable column is {name, to, sorted}: the link's target, and the current order as in
+// aria-sort. With lines, a phone shows each row as a name with its cells below, labeled by data-of.
 export function Table({label, head, lines, children}) {
   return html`
     <div class="scroll" tabindex="0" role="region" aria-label=${label}>
@@ -135,29 +132,29 @@ export function Table({label, head, lines, children}) {
     </div>`;
 }
 
-const columns = {'#': 'number', '~': 'spare'};
+const columnClasses = {'#': 'number', '~': 'spare'};
 
 function Column({name, to, sorted}) {
-  const text = columns[name[0]] ? name.slice(1) : name;
+  const text = columnClasses[name[0]] ? name.slice(1) : name;
   return html`
-    <th scope="col" class=${columns[name[0]]} aria-sort=${sorted}>${to ? html`<a href=${to}>${text}${
+    <th scope="col" class=${columnClasses[name[0]]} aria-sort=${sorted}>${to ? html`<a href=${to}>${text}${
       sorted && html`<span aria-hidden="true">${sorted === 'ascending' ? ' ▴' : ' ▾'}</span>`}</a>` : text}</th>`;
 }
 
-// Minute is a moment in the API's form (RFC 3339), to the minute.
+// Minute shows an RFC 3339 timestamp to the minute.
 export function Minute({at}) {
   return html`<time title=${at}>${time(Date.parse(at)).slice(0, 16)}</time>`;
 }
 
-// Tabs are links to the parts of a view; tabs is [[id, name, fragment]].
+// Tabs shows [[id, name, href]], and marks the tab whose id is at.
 export function Tabs({tabs, at}) {
   return html`<nav class="tabs" aria-label="Tabs">${tabs.map(([id, name, to]) =>
     html`<a href=${to} aria-current=${id === at ? 'page' : undefined}>${name}</a>`)}</nav>`;
 }
 
-// To is a link that leads through pages, or the same without a place to go: it stays
-// where it is, with the focus if it has it. mark is for the keys that press it.
-export function To({name, mark, href, pressed}) {
+// PageLink is a Previous or Next link. Without href it is disabled but stays in place, so that it keeps the focus.
+// shortcut is the attribute by which shortcuts.js finds it.
+export function PageLink({name, shortcut, href, onClick}) {
   if (!href) return html`<a class="button off" role="link" aria-disabled="true" tabindex="-1">${name}</a>`;
-  return html`<a class="button" ...${{[mark]: true}} href=${href} onClick=${pressed}>${name}</a>`;
+  return html`<a class="button" ...${{[shortcut]: true}} href=${href} onClick=${onClick}>${name}</a>`;
 }

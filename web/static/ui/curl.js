@@ -1,83 +1,83 @@
-// "Copy as curl": what a view shows or does, as a command line.
+// "Copy as curl": the curl, chronik and kcat commands that are equivalent to a screen or an action.
 import {useState} from 'preact/hooks';
 import {url} from '../api/client.js';
 import {copyText} from './clipboard.js';
-import {html} from './html.js';
-import {quoted} from './shell.js';
 import {Modal} from './components.js';
-import {known, nameOf, useWho} from './permissions.js';
+import {html} from './html.js';
+import {isAuthenticated, useIdentity, userName} from './permissions.js';
+import {shellQuote} from './shell.js';
 
-// curl is the command for a request. Options: vars, query, body (sent as JSON),
-// type (of a body that is not plain JSON), headers ("Name: value"), stream.
+// curl returns the command for a request. Options: vars, query, body (sent as JSON), type (of a body that is not
+// plain JSON), headers ("Name: value"), stream.
 export function curl(method, path, options = {}) {
   const {body, type, headers = [], stream} = options;
   const words = ['curl'];
   if (stream) words.push('-N');
   if (body !== undefined) {
-    if (type) words.push('-H', quoted('Content-Type: ' + type), '-d', quoted(JSON.stringify(body)));
-    else words.push('--json', quoted(JSON.stringify(body)));
+    if (type) words.push('-H', shellQuote('Content-Type: ' + type), '-d', shellQuote(JSON.stringify(body)));
+    else words.push('--json', shellQuote(JSON.stringify(body)));
   }
   if (method !== (body === undefined ? 'GET' : 'POST')) words.push('-X', method);
-  for (const header of headers) words.push('-H', quoted(header));
-  // An expression stays readable: curl escapes it.
+  for (const header of headers) words.push('-H', shellQuote(header));
+  // Let curl escape the expression, so that it stays readable.
   const {where, ...query} = options.query ?? {};
-  if (where) words.push('-G', '--data-urlencode', quoted('where=' + where));
-  words.push(quoted(location.origin + url(path, {...options, query})));
+  if (where) words.push('-G', '--data-urlencode', shellQuote('where=' + where));
+  words.push(shellQuote(location.origin + url(path, {...options, query})));
   return words.join(' ');
 }
 
-// consume is a list of one command for who has the program, as CurlButton takes them.
-export const consume = (what, topic, flags) => [[`${what}, with chronik`, ['chronik', 'consume', topic,
-  '--server', location.host, ...flags].map(quoted).join(' ')]];
+// consumeCommands returns a "chronik consume" command in the form that CurlButton takes.
+export const consumeCommands = (what, topic, flags) => [[`${what}, with chronik`, ['chronik', 'consume', topic,
+  '--server', location.host, ...flags].map(shellQuote).join(' ')]];
 
-// kcat is a list of one command for the Kafka client of that name, as CurlButton
-// takes them; of none while the node's Kafka address is not known.
-export const kcat = (what, address, words) =>
-  (address ? [[`${what}, with kcat`, ['kcat', '-b', address, ...words].map(quoted).join(' ')]] : []);
+// kcatCommands does the same for kcat. It returns no command while the node's Kafka address is unknown.
+export const kcatCommands = (what, address, words) =>
+  (address ? [[`${what}, with kcat`, ['kcat', '-b', address, ...words].map(shellQuote).join(' ')]] : []);
 
-// kcatWrite writes a record of one line, which is all that kcat takes as text.
-export function kcatWrite(address, topic, {partition, key, value, headers = []}) {
+// kcatWriteCommands returns the command that writes a record. kcat can only do so for a value of one line.
+export function kcatWriteCommands(address, topic, {partition, key, value, headers = []}) {
   if (!address || value === null || /[\n\r]/.test(value)) return [];
   const words = ['kcat', '-b', address, '-P', '-t', topic];
   if (partition !== undefined) words.push('-p', String(partition));
   if (key !== undefined) words.push('-k', key);
   for (const {name, value: text} of headers) words.push('-H', text === null ? name : `${name}=${text}`);
-  return [['Write this record, with kcat', `echo ${quoted(value)} | ${words.map(quoted).join(' ')}`]];
+  return [['Write this record, with kcat', `echo ${shellQuote(value)} | ${words.map(shellQuote).join(' ')}`]];
 }
 
-// withLogin adds to a command what says who sends it. curl asks for a password; a
-// token, and what kcat needs, are variables of the shell.
-function withLogin(command, who) {
-  if (!known(who)) return command;
-  const user = quoted(who.token ?? nameOf(who.principal)), secret = who.token ? '$TOKEN' : '$PASSWORD';
+// withCredentials adds the current user to a command. curl prompts for a password; tokens and kcat's password are
+// shell variables.
+function withCredentials(command, identity) {
+  if (!isAuthenticated(identity)) return command;
+  const user = shellQuote(identity.token ?? userName(identity.principal));
+  const secret = identity.token ? '$TOKEN' : '$PASSWORD';
   const sasl = `-X security.protocol=SASL_${location.protocol === 'https:' ? 'SSL' : 'PLAINTEXT'} ` +
     `-X sasl.mechanisms=SCRAM-SHA-512 -X sasl.username=${user} -X sasl.password="${secret}"`;
   return command
-    .replace(/^curl/, () => (who.token ? `curl -H "Authorization: Bearer ${secret}"` : `curl -u ${user}`))
-    .replace(/^chronik consume/, (start) => `${start} ${who.token ? '--token-file token' : `--user ${user}`}`)
+    .replace(/^curl/, () => (identity.token ? `curl -H "Authorization: Bearer ${secret}"` : `curl -u ${user}`))
+    .replace(/^chronik consume/, (start) => `${start} ${identity.token ? '--token-file token' : `--user ${user}`}`)
     .replace(/(^|\| )kcat -b \S+/, (start) => `${start} ${sasl}`);
 }
 
-// CurlButton opens a view's commands; commands is [[what, command]]. Without any
-// it keeps its place, disabled.
+// CurlButton opens a dialog with commands, given as [[description, command]]. Without any it is disabled.
 export function CurlButton({commands}) {
   const [open, setOpen] = useState(false);
-  const who = useWho();
+  const identity = useIdentity();
   return html`
     <button type="button" disabled=${commands.length === 0} onClick=${() => setOpen(true)}>Copy as curl</button>
     ${open && html`<${Modal} title="Equivalent commands" wide close=${() => setOpen(false)}>
       ${commands.map(([what, command]) =>
-        html`<${Command} key=${command} what=${what} command=${withLogin(command, who)} />`)}
-      ${known(who) && location.protocol === 'https:' && html`<p class="muted small">If the cluster uses a private CA,
-        add <code>--cacert ca.crt</code> to curl and <code>-X ssl.ca.location=ca.crt</code> to kcat.</p>`}
+        html`<${Command} key=${command} what=${what} command=${withCredentials(command, identity)} />`)}
+      ${isAuthenticated(identity) && location.protocol === 'https:' && html`
+        <p class="muted small">If the cluster uses a private CA,
+          add <code>--cacert ca.crt</code> to curl and <code>-X ssl.ca.location=ca.crt</code> to kcat.</p>`}
     <//>`}`;
 }
 
-// Example is a command in the page itself.
-export const Example = ({what, command}) => html`<${Command} what=${what} command=${withLogin(command, useWho())} />`;
+// Example shows a command in the page instead of a dialog.
+export const Example = ({what, command}) =>
+  html`<${Command} what=${what} command=${withCredentials(command, useIdentity())} />`;
 
-// Command is one command with its button. Where the browser lets nothing be copied, the
-// text is selected instead.
+// Command shows a command with a Copy button. If the browser blocks copying, it selects the text instead.
 export function Command({what, command}) {
   const [done, setDone] = useState('');
   const copy = async (event) => {

@@ -1,11 +1,11 @@
-// Numbers, times and bytes as text.
+// Formats numbers, times, bytes and JSON for display.
 
-const whole = new Intl.NumberFormat('en-US');
+const integerFormat = new Intl.NumberFormat('en-US');
 
-// count is a whole number in groups of three.
-export const count = (n) => (n === undefined || n === null ? '–' : whole.format(n));
+// count formats an integer with thousands separators.
+export const count = (n) => (n === undefined || n === null ? '–' : integerFormat.format(n));
 
-// bytes is a size with a binary unit and three digits.
+// bytes formats a size with a binary unit and three significant digits.
 export function bytes(n) {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
   let unit = 0;
@@ -13,7 +13,7 @@ export function bytes(n) {
   return `${Number(n.toPrecision(3))} ${units[unit]}`;
 }
 
-// short is a number with a decimal unit, for axes.
+// short formats a number with a decimal suffix, for plot axes.
 export function short(n) {
   const units = ['', 'k', 'M', 'G'];
   let unit = 0;
@@ -21,46 +21,44 @@ export function short(n) {
   return Number(n.toPrecision(3)) + units[unit];
 }
 
-// millis is a time span given in seconds.
+// millis formats a duration in seconds as milliseconds.
 export const millis = (s) => (s === null || s === undefined ? '–' : `${Number((s * 1000).toPrecision(3))} ms`);
 
-const two = (n, width = 2) => String(n).padStart(width, '0');
+const zeroPad = (n, width = 2) => String(n).padStart(width, '0');
 
-// time is a moment (Unix ms) in the reader's time zone, to the millisecond.
+// time formats Unix ms in the user's time zone, to the millisecond.
 export function time(ms) {
   const d = new Date(ms);
   if (Number.isNaN(d.getTime())) return String(ms);
-  return `${d.getFullYear()}-${two(d.getMonth() + 1)}-${two(d.getDate())} ` +
-    `${two(d.getHours())}:${two(d.getMinutes())}:${two(d.getSeconds())}.${two(d.getMilliseconds(), 3)}`;
+  return `${d.getFullYear()}-${zeroPad(d.getMonth() + 1)}-${zeroPad(d.getDate())} ` +
+    `${zeroPad(d.getHours())}:${zeroPad(d.getMinutes())}:${zeroPad(d.getSeconds())}.${zeroPad(d.getMilliseconds(), 3)}`;
 }
 
-// iso is the same moment in UTC, for a title beside it.
+// iso formats Unix ms in UTC.
 export function iso(ms) {
   const d = new Date(ms);
   return Number.isNaN(d.getTime()) ? String(ms) : d.toISOString();
 }
 
-// fromBase64 is the bytes of a base64 text.
 export const fromBase64 = (text) => Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
 
-// hexLimit is the bytes of a value that a dump shows.
+// hexLimit is the number of bytes that a hex dump shows.
 export const hexLimit = 64 << 10;
 
-// hex dumps bytes: offset, sixteen bytes, the same as ASCII.
+// hex returns a dump with an offset, 16 bytes and their ASCII form on each line.
 export function hex(data) {
   const lines = [];
   for (let at = 0; at < Math.min(data.length, hexLimit); at += 16) {
     const row = [...data.subarray(at, at + 16)];
-    const digits = row.map((b) => two(b.toString(16))).join(' ');
+    const digits = row.map((b) => zeroPad(b.toString(16))).join(' ');
     const ascii = row.map((b) => (b >= 0x20 && b < 0x7f ? String.fromCharCode(b) : '.')).join('');
-    lines.push(`${two(at.toString(16), 8)}  ${digits.padEnd(47)}  ${ascii}`);
+    lines.push(`${zeroPad(at.toString(16), 8)}  ${digits.padEnd(47)}  ${ascii}`);
   }
   return lines.join('\n');
 }
 
-// prettyJSON indents a JSON document, undefined if it is none (or a lone word
-// or number, which needs no indentation). The text's own literals are kept:
-// parsed and written anew, a number beyond 2^53 would be another one.
+// prettyJSON indents a JSON object or array, and returns undefined for other text. It copies literals unchanged,
+// because parsing would round numbers above 2^53.
 export function prettyJSON(text) {
   if (!/^\s*[[{]/.test(text)) return undefined;
   try {
@@ -87,8 +85,8 @@ export function prettyJSON(text) {
   return out;
 }
 
-// jsonTokens takes a JSON document apart, for colours: [[kind, text]] with kind
-// name, string, number or word, and '' of what is between.
+// jsonTokens splits JSON for syntax highlighting into [[kind, text]]. kind is name, string, number, word, or '' for
+// punctuation and whitespace.
 export function jsonTokens(json) {
   const tokens = [];
   let end = 0;
@@ -102,15 +100,14 @@ export function jsonTokens(json) {
   return tokens;
 }
 
-// clock is the time of day alone, or with the day if that is another one.
+// clock formats the time of day, with the date unless it is today.
 export const clock = (ms) => {
   const text = time(ms);
   return text.startsWith(time(Date.now()).slice(0, 10)) ? text.slice(11, 19) : text.slice(0, 19);
 };
 
-// offsetOf reads an offset as people copy it, "86,855", or a record's place in many
-// partitions, "2 / 117".
-export function offsetOf(text) {
+// parseOffset parses an offset as the console shows it: "86,855", or "2 / 117" with a partition.
+export function parseOffset(text) {
   const [, partition, digits] = /^\s*(?:(\d+)\s*\/)?\s*(\d[\d,.'\s]*)$/.exec(text) ?? [];
   return digits && {...(partition && {partition}), offset: digits.replace(/\D/g, '')};
 }

@@ -1,30 +1,31 @@
-// Lists that hold still while somebody aims at them.
+// Freezes a list while the pointer is on it, so that a refresh does not move the row that the user is about to
+// click.
 import {useRef, useState} from 'preact/hooks';
 
-// afterTouch is how long in ms a list holds still after a finger has left it.
-const afterTouch = 1000;
+// afterTouchMs is how long a list stays frozen after a touch.
+const afterTouchMs = 1000;
 
-// useStill answers {shown, held, aimed, renew}: shown is latest, but what it was before
-// while the pointer is on the element that gets the handlers aimed, or hold is true;
-// renew shows the latest all the same. Nobody aims at an empty list.
-export function useStill(latest, hold = false) {
-  const [on, setOn] = useState(false);
-  const [, setTurn] = useState(0);
-  const kept = useRef(latest);
-  const held = hold || on && (kept.current.records ?? kept.current).length > 0;
-  if (!held) kept.current = latest;
+// useFrozen returns {shown, frozen, hoverHandlers, refresh}. shown follows latest, except while force is true or
+// the pointer is on the element that has hoverHandlers. refresh updates it anyway. Hovering does not freeze an
+// empty list.
+export function useFrozen(latest, force = false) {
+  const [hovered, setHovered] = useState(false);
+  const [, setRenders] = useState(0);
+  const snapshot = useRef(latest);
+  const frozen = force || hovered && (snapshot.current.records ?? snapshot.current).length > 0;
+  if (!frozen) snapshot.current = latest;
   const timer = useRef();
-  const aim = (now) => {
+  const hover = (now) => {
     clearTimeout(timer.current);
-    setOn(now);
+    setHovered(now);
   };
-  const aimed = {
-    onPointerEnter: () => aim(true),
-    onPointerLeave: ({pointerType}) => { // a finger leaves before its tap counts
-      if (pointerType === 'touch') timer.current = setTimeout(() => setOn(false), afterTouch);
-      else aim(false);
+  const hoverHandlers = {
+    onPointerEnter: () => hover(true),
+    onPointerLeave: ({pointerType}) => { // on a touch screen, this fires before the click
+      if (pointerType === 'touch') timer.current = setTimeout(() => setHovered(false), afterTouchMs);
+      else hover(false);
     },
   };
-  const renew = () => { kept.current = latest; setTurn((n) => n + 1); };
-  return {shown: kept.current, held, aimed, renew};
+  const refresh = () => { snapshot.current = latest; setRenders((n) => n + 1); };
+  return {shown: snapshot.current, frozen, hoverHandlers, refresh};
 }

@@ -1,5 +1,5 @@
-// Markup: htm's tagged templates make preact's elements. Values are always
-// text, never markup, so a record can't become part of the page.
+// The template tag that creates preact elements. Interpolated values are always text, never markup, so a record
+// cannot inject HTML.
 import htm from 'htm';
 import {h} from 'preact';
 

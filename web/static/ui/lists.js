@@ -1,60 +1,58 @@
-// Lists that are read whole, so that a name is found by any part of it.
+// Lists that are fetched in full, then filtered and paginated in the browser, so that any part of a name matches.
 import {get} from '../api/client.js';
+import {PageLink} from './components.js';
 import {count} from './format.js';
 import {html} from './html.js';
 import {href} from './route.js';
-import {To} from './components.js';
 
-// pageLength is the rows of a page, mostNames what is read of a list.
 const pageLength = 100;
-const mostNames = 10_000;
+const maxItems = 10_000;
 
-// everything reads a list of the API to its end: {items, more}, where more says that
-// there are others than the first mostNames. asked are more parameters.
-export async function everything(path, member, signal, asked) {
+// fetchAll follows a list's page tokens and returns {items, more}. field is the response's array, and more is true
+// if the list has over maxItems.
+export async function fetchAll(path, field, signal, params) {
   const items = [];
   let token;
   do {
-    const page = await get(path, {query: {...asked, limit: 1000, page_token: token}, signal});
-    items.push(...page[member]);
+    const page = await get(path, {query: {...params, limit: 1000, page_token: token}, signal});
+    items.push(...page[field]);
     token = page.next_page_token;
-  } while (token && items.length < mostNames);
+  } while (token && items.length < maxItems);
   return {items, more: token !== undefined};
 }
 
-// pause is the ms until a list of so many is read again: 5 s, more for a long one.
-export const pause = (length) => Math.max(5000, 10 * length);
+// listPollMs is the refresh interval for a list: 5 s, or more for a long one.
+export const listPollMs = (length) => Math.max(5000, 10 * length);
 
-// containing are the items whose name has q in it, in any case. Those that begin with
-// it come first.
-export function containing(items, nameOf, q) {
-  const wanted = q.toLowerCase();
-  const placed = items.map((item) => [nameOf(item).toLowerCase().indexOf(wanted), item]).filter(([at]) => at >= 0);
-  return [...placed.filter(([at]) => at === 0), ...placed.filter(([at]) => at > 0)].map(([, item]) => item);
+// filterByName returns the items whose name contains q, ignoring case. Prefix matches come first.
+export function filterByName(items, nameOf, q) {
+  const needle = q.toLowerCase();
+  const matches = items.map((item) => [nameOf(item).toLowerCase().indexOf(needle), item]).filter(([at]) => at >= 0);
+  return [...matches.filter(([at]) => at === 0), ...matches.filter(([at]) => at > 0)].map(([, item]) => item);
 }
 
-// pageOf is one page of a list: page is its number in the URL.
+// pageOf returns one page of items. page is the number from the URL.
 export function pageOf(items, page) {
-  const from = (numberOf(page) - 1) * pageLength;
+  const from = (pageNumber(page) - 1) * pageLength;
   return items.slice(from, from + pageLength);
 }
 
-const numberOf = (page) => (/^[1-9]\d{0,4}$/.test(page) ? Number(page) : 1);
+const pageNumber = (page) => (/^[1-9]\d{0,4}$/.test(page) ? Number(page) : 1);
 
-// Pages leads through a list of so many items. kept is what else the URL has.
-export function Pages({section, q, kept, page, length}) {
-  const at = numberOf(page), last = Math.ceil(length / pageLength);
-  const to = (number) => href([section], {...kept, q, page: number > 1 ? number : undefined});
+// Pagination links to the previous and next page. query holds the other URL parameters to keep.
+export function Pagination({section, q, query, page, length}) {
+  const at = pageNumber(page), last = Math.ceil(length / pageLength);
+  const to = (number) => href([section], {...query, q, page: number > 1 ? number : undefined});
   if (last <= 1 && at === 1) return null;
   return html`<nav class="pages" aria-label="Pages">
-    <${To} name="Previous" mark="data-prev" href=${at > 1 && to(at - 1)} />
+    <${PageLink} name="Previous" shortcut="data-prev" href=${at > 1 && to(at - 1)} />
     <span>${at} of ${last}</span>
-    <${To} name="Next" mark="data-next" href=${at < last && to(at + 1)} />
+    <${PageLink} name="Next" shortcut="data-next" href=${at < last && to(at + 1)} />
   </nav>`;
 }
 
-// More says that not all names were looked through.
-export function More({more}) {
+// TruncationNote says that fetchAll did not get the whole list.
+export function TruncationNote({more}) {
   return more && html`<p class="muted small">
-    Only the first ${count(mostNames)} entries by name are listed, filtered and sorted.</p>`;
+    Only the first ${count(maxItems)} entries by name are listed, filtered and sorted.</p>`;
 }

@@ -1,58 +1,54 @@
-// Loading for views.
+// Hooks that track the state of API requests: useLoad for reads, useAction for changes.
 import {useEffect, useState} from 'preact/hooks';
-import {asking} from '../api/session.js';
+import {isLoginPending} from '../api/session.js';
 
-// retryEvery is the most ms until a view asks again that got an error which can
-// pass.
-const retryEvery = 2000;
+// retryMs is the longest delay before a retry after a retryable error.
+const retryMs = 2000;
 
-// refusedEvery is the least ms until a view asks again for what its user may not
-// see: somebody may have given him the right.
-const refusedEvery = 30_000;
+// deniedRetryMs is the delay after a denial. The permission may have been granted meanwhile.
+const deniedRetryMs = 30_000;
 
-// useLoad calls load(signal) when one of deps changes, and again every so many ms (a
-// number, or a function of the data) while the page is seen; after an error that can
-// pass, in any case. It answers {data, error, loading, reload}: data is the last that
-// came, and stays beside an error that came after it. A view whose subject changes
-// wants a key, so that it does not begin with old data.
-export function useLoad(load, deps, every = 0) {
-  const pause = (data) => (typeof every === 'function' ? every(data) : every);
+// useLoad calls load(signal) when deps change, and then every interval ms (a number, or a function of the data)
+// while the tab is visible. Retryable errors are retried even without an interval. It returns {data, error,
+// loading, reload}. data is the last result and survives errors, so a component whose subject changes needs a key
+// to avoid showing the previous subject's data.
+export function useLoad(load, deps, interval = 0) {
+  const delayFor = (data) => (typeof interval === 'function' ? interval(data) : interval);
   const [state, setState] = useState({data: undefined, error: undefined, loading: true});
-  const [turn, setTurn] = useState(0);
+  const [reloads, setReloads] = useState(0);
   useEffect(() => {
     const stop = new AbortController();
     let timer;
-    const once = async () => {
-      let next = pause();
+    const run = async () => {
+      let next = delayFor();
       try {
         const data = await load(stop.signal);
-        next = pause(data);
+        next = delayFor(data);
         if (!stop.signal.aborted) setState({data, error: undefined, loading: false});
       } catch (error) {
-        if (error.retryable) next = Math.min(next || retryEvery, retryEvery);
-        if (error.code === 'forbidden') next = refusedEvery;
+        if (error.retryable) next = Math.min(next || retryMs, retryMs);
+        if (error.code === 'forbidden') next = deniedRetryMs;
         if (!stop.signal.aborted) setState(({data}) => ({data, error, loading: false}));
       }
       if (next && !stop.signal.aborted) timer = setTimeout(tick, next);
     };
     const tick = () => {
-      if (document.hidden || asking()) timer = setTimeout(tick, retryEvery);
-      else once();
+      if (document.hidden || isLoginPending()) timer = setTimeout(tick, retryMs);
+      else run();
     };
     setState((s) => ({...s, loading: true}));
-    once();
+    run();
     return () => {
       stop.abort();
       clearTimeout(timer);
     };
-  }, [...deps, turn]);
-  return {...state, reload: () => setTurn((n) => n + 1)};
+  }, [...deps, reloads]);
+  return {...state, reload: () => setReloads((n) => n + 1)};
 }
 
-// useAct is for what a button does: {act, busy, error}. act(fn) runs fn once at
-// a time and resolves to its result, or to undefined when it failed; an error
-// stays until the next act.
-export function useAct() {
+// useAction returns {act, busy, error, clear}. act(fn) runs fn unless one is in flight, and resolves to its result,
+// or to undefined if it failed. The error stays until the next act or clear.
+export function useAction() {
   const [state, setState] = useState({busy: false, error: undefined});
   const act = async (fn) => {
     if (state.busy) return undefined;

@@ -2,29 +2,29 @@
 import {useEffect, useRef, useState} from 'preact/hooks';
 import {html} from './html.js';
 
-// Menu has its children in the page from the start, so that a dialog that one of them
-// opens stays when it closes. It closes by Esc, by a link or a form in it, and when
-// something else is pressed or gets the focus.
-export function Menu({name, label, children, ...marks}) {
+// Menu is a button with a drop-down. Its children stay mounted, so that a dialog that one of them opens outlives
+// it. It closes on Esc, on a link or form inside it, and on a click or focus outside it.
+export function Menu({name, label, children, ...attributes}) {
   const [open, setOpen] = useState(false);
   const box = useRef();
-  const back = () => { setOpen(false); box.current.firstElementChild.focus(); };
+  const closeAndFocus = () => { setOpen(false); box.current.firstElementChild.focus(); };
   useEffect(() => {
     if (!open) return undefined;
-    const elsewhere = (event) => box.current.contains(event.target) || setOpen(false);
-    addEventListener('pointerdown', elsewhere);
-    addEventListener('focusin', elsewhere);
+    const closeIfOutside = (event) => box.current.contains(event.target) || setOpen(false);
+    addEventListener('pointerdown', closeIfOutside);
+    addEventListener('focusin', closeIfOutside);
     return () => {
-      removeEventListener('pointerdown', elsewhere);
-      removeEventListener('focusin', elsewhere);
+      removeEventListener('pointerdown', closeIfOutside);
+      removeEventListener('focusin', closeIfOutside);
     };
   }, [open]);
-  const ours = (event) => !event.target.closest('dialog');
-  const pressed = (event) => open && event.key === 'Escape' && ours(event) && back();
+  const notInDialog = (event) => !event.target.closest('dialog');
+  const onKeyDown = (event) => open && event.key === 'Escape' && notInDialog(event) && closeAndFocus();
   return html`
-    <div class="menu" ref=${box} ...${marks} onKeyDown=${pressed}>
+    <div class="menu" ref=${box} ...${attributes} onKeyDown=${onKeyDown}>
       <button type="button" aria-expanded=${open} aria-label=${label} onClick=${() => setOpen(!open)}>${name}</button>
-      <div class="sheet" hidden=${!open} onClick=${(event) => ours(event) && event.target.closest('a') && back()}
-        onSubmit=${(event) => ours(event) && back()}>${children}</div>
+      <div class="sheet" hidden=${!open}
+        onClick=${(event) => notInDialog(event) && event.target.closest('a') && closeAndFocus()}
+        onSubmit=${(event) => notInDialog(event) && closeAndFocus()}>${children}</div>
     </div>`;
 }

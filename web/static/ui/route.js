@@ -1,10 +1,9 @@
-// What a view shows is in the URL's fragment, so that it can be kept, shared
-// and gone back to: "#/topics/orders?partition=0&offset=42".
+// Routing. The state of a screen is in the URL fragment, so that bookmarks, links and the Back button work:
+// "#/topics/orders?partition=0&offset=42".
 import {useEffect, useState} from 'preact/hooks';
 
-// parse takes a fragment apart: {path: ['topics', 'orders'], query: {partition: '0', …}}.
-// What is not well-formed counts as absent.
-export function parse(fragment) {
+// parse splits a fragment into {path: ['topics', 'orders'], query: {partition: '0', …}}. It never throws.
+function parse(fragment) {
   const [path, query = ''] = fragment.replace(/^#\/?/, '').split(/\?(.*)/s);
   return {
     path: path.split('/').filter(Boolean).map(decoded),
@@ -20,16 +19,15 @@ function decoded(part) {
   }
 }
 
-// href is the fragment of a path and a query; undefined, null and '' are left out.
+// href builds a fragment, without query values that are undefined, null or ''.
 export function href(path, query = {}) {
   const kept = Object.entries(query).filter(([, value]) => value !== undefined && value !== null && value !== '');
   const search = new URLSearchParams(kept).toString();
   return '#/' + path.map(encodeURIComponent).join('/') + (search && '?' + search);
 }
 
-// go shows the view of a fragment. With replace it takes the present one's
-// place in the history, for what is changed letter by letter.
-export function go(fragment, replace = false) {
+// navigate shows a fragment. With replace it adds no history entry, which suits changes made on each keystroke.
+export function navigate(fragment, replace = false) {
   if (!replace) {
     location.hash = fragment;
     return;
@@ -38,7 +36,7 @@ export function go(fragment, replace = false) {
   dispatchEvent(new HashChangeEvent('hashchange'));
 }
 
-// useRoute is the parsed fragment; it renders anew when that changes.
+// useRoute returns the parsed fragment, and renders again when it changes.
 export function useRoute() {
   const [fragment, setFragment] = useState(location.hash);
   useEffect(() => {

@@ -1,5 +1,5 @@
 // Words of the command lines that the console shows, which people paste.
 
-// quoted is a word of a POSIX shell.
-export const quoted = (word) =>
+// shellQuote quotes a word for a POSIX shell, if necessary.
+export const shellQuote = (word) =>
   /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;

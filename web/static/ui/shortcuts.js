@@ -1,9 +1,8 @@
-// The keyboard. Views mark what keys act on: data-search is the field of "/",
-// data-row what j and k walk through (links or buttons, so Enter needs no
-// code), data-prev and data-next the pages of [ and ].
+// Keyboard shortcuts. Screens mark their targets with attributes: data-search for "/", data-row for j and k (on
+// links or buttons, so Enter needs no code), and data-prev and data-next for [ and ].
 
-// keys and what they do, for the help.
-export const keys = [
+// shortcuts is the content of the help dialog.
+export const shortcuts = [
   ['/', 'Search or filter'],
   ['j, k', 'Next or previous row'],
   ['Enter', 'Open the row'],
@@ -12,11 +11,10 @@ export const keys = [
   ['?', 'Show this help'],
 ];
 
-const first = (selector) => [...document.querySelectorAll(selector)].find((e) => e.offsetParent !== null);
+const firstVisible = (selector) => [...document.querySelectorAll(selector)].find((e) => e.offsetParent !== null);
 
-// walk moves the focus by so many rows, from the row that has it or holds what
-// has it; without one it begins at the top.
-function walk(by) {
+// moveFocus moves the focus by a number of rows. If no row has the focus, it goes to the first.
+function moveFocus(by) {
   const rows = [...document.querySelectorAll('[data-row]')].filter((e) => e.offsetParent !== null);
   if (rows.length === 0) return;
   const at = rows.indexOf(document.activeElement?.closest('[data-row]'));
@@ -25,19 +23,18 @@ function walk(by) {
   row.scrollIntoView({block: 'nearest'});
 }
 
-// listen acts on keys until the function that it returns is called. help opens
-// the help. Keys that are typed into a field, or while a dialog is open, are not
-// for us.
-export function listen(help) {
+// listenForShortcuts handles shortcuts until the returned function is called, except in input fields and while a
+// dialog is open. help opens the help dialog.
+export function listenForShortcuts(help) {
   const actions = {
-    '/': () => first('[data-search]')?.focus(),
-    'j': () => walk(1),
-    'k': () => walk(-1),
-    '[': () => first('[data-prev]')?.click(),
-    ']': () => first('[data-next]')?.click(),
+    '/': () => firstVisible('[data-search]')?.focus(),
+    'j': () => moveFocus(1),
+    'k': () => moveFocus(-1),
+    '[': () => firstVisible('[data-prev]')?.click(),
+    ']': () => firstVisible('[data-next]')?.click(),
     '?': help,
   };
-  const pressed = (event) => {
+  const onKeyDown = (event) => {
     const field = event.target.closest?.('input, textarea, select');
     if (event.ctrlKey || event.metaKey || event.altKey || document.querySelector('dialog[open]')) return;
     if (field) {
@@ -49,6 +46,6 @@ export function listen(help) {
     event.preventDefault();
     action();
   };
-  addEventListener('keydown', pressed);
-  return () => removeEventListener('keydown', pressed);
+  addEventListener('keydown', onKeyDown);
+  return () => removeEventListener('keydown', onKeyDown);
 }

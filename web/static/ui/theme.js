@@ -1,37 +1,36 @@
-// Light or dark: the system's choice until the reader makes one, which is kept
-// in this browser.
+// The light or dark theme. It follows the system until the user chooses one, which is stored in the browser.
 
-const key = 'chronik.theme';
+const storageKey = 'chronik.theme';
 
-// themes in the order in which the button goes through them.
+// themes are in the order in which the button cycles through them.
 const themes = ['auto', 'light', 'dark'];
 
-// theme is the present choice.
+// theme returns the stored choice.
 export function theme() {
   try {
-    const kept = localStorage.getItem(key);
-    return themes.includes(kept) ? kept : 'auto';
+    const stored = localStorage.getItem(storageKey);
+    return themes.includes(stored) ? stored : 'auto';
   } catch {
-    return 'auto'; // the browser keeps nothing
+    return 'auto'; // no storage
   }
 }
 
-// showTheme applies a choice to the page and keeps it.
-export function showTheme(choice) {
+// applyTheme applies a choice to the page and stores it.
+export function applyTheme(choice) {
   if (choice === 'auto') delete document.documentElement.dataset.theme;
   else document.documentElement.dataset.theme = choice;
   try {
-    localStorage.setItem(key, choice);
+    localStorage.setItem(storageKey, choice);
   } catch {
-    // the browser keeps nothing: it holds until the page is left
+    // Without storage, the choice lasts until the page is closed.
   }
   dispatchEvent(new Event('themechange'));
 }
 
 export const nextTheme = (choice) => themes[(themes.indexOf(choice) + 1) % themes.length];
 
-// onTheme calls fn whenever colours change, by choice or by the system.
-export function onTheme(fn) {
+// onThemeChange calls fn when the user or the system changes the theme, until the returned function is called.
+export function onThemeChange(fn) {
   const system = matchMedia('(prefers-color-scheme: dark)');
   system.addEventListener('change', fn);
   addEventListener('themechange', fn);

@@ -10,8 +10,8 @@ export function reportUnconfirmed(/** @type {Response} */ response) {
   if (nodes) dispatchEvent(new CustomEvent('unconfirmed', {detail: nodes}));
 }
 
-// Unconfirmed shows the latest warning until it is dismissed.
-export function Unconfirmed() {
+// UnconfirmedBanner shows the latest warning until it is dismissed.
+export function UnconfirmedBanner() {
   const [nodes, setNodes] = useState('');
   useEffect(() => {
     const show = (/** @type {Event} */ event) => setNodes(/** @type {CustomEvent<string>} */ (event).detail);

@@ -1,27 +1,26 @@
-// The names that an expression can begin with, from records as they are.
+// Completion of field names in the search input, from sample records.
 import {documentOf} from '../columns.js';
 
-// deepest is how far down a document's members are told, mostFields how many there are.
-const deepest = 4;
-const mostFields = 300;
+const maxDepth = 4;
+const maxFields = 300;
 
-// member is how an expression writes one; some words mean something else to CEL.
-export const member = (name) =>
+// celSelector returns the CEL that selects a field. Keywords and names that are not identifiers need brackets.
+export const celSelector = (name) =>
   (/^(?!(in|true|false|null)$)[A-Za-z_]\w*$/.test(name) ? '.' + name : `[${JSON.stringify(name.toWellFormed())}]`);
 
-// fieldsOf are the fields of some records: [{path, sample}], where sample is what the first
-// of them has there, as an expression writes it; undefined if it is no text that fits.
+// fieldsOf returns [{path, sample}] for the records' fields. sample is the first value as a CEL literal, or
+// undefined if it is too long.
 export function fieldsOf(records) {
   const found = new Map();
   const add = (path, value) => {
-    if (found.size >= mostFields || found.has(path)) return;
+    if (found.size >= maxFields || found.has(path)) return;
     const text = JSON.stringify(value);
     found.set(path, text.length <= 60 ? text : undefined);
   };
   const walk = (value, path, depth) => {
     if (typeof value !== 'object' || value === null || JSON.isRawJSON?.(value)) add(path, value);
-    else if (!Array.isArray(value) && depth < deepest) {
-      for (const [name, of] of Object.entries(value)) walk(of, path + member(name), depth + 1);
+    else if (!Array.isArray(value) && depth < maxDepth) {
+      for (const [name, of] of Object.entries(value)) walk(of, path + celSelector(name), depth + 1);
     }
   };
   for (const record of records) {
@@ -29,22 +28,20 @@ export function fieldsOf(records) {
     if (typeof document === 'object') walk(document, 'json', 0);
   }
   for (const {headers} of records) {
-    for (const {name, value, encoding} of headers) if (encoding !== 'base64') add('headers' + member(name), value);
+    for (const {name, value, encoding} of headers) if (encoding !== 'base64') add('headers' + celSelector(name), value);
   }
   return [...found].map(([path, sample]) => ({path, sample}));
 }
 
-// most is how many are offered.
-const most = 8;
+const maxCompletions = 8;
 
-// offered are the fields that fit what is typed up to the caret: {from, fields}, where from
-// is where the word begins that one of them takes the place of. In a text only those
-// are that have all of it in a member's name: most texts are no names.
-export function offered(fields, typed, kind) {
+// completions returns {from, fields} for the input up to the caret. from is the start of the word to replace. In a
+// text search the whole input must match, because most text is not a field name.
+export function completions(fields, typed, kind) {
   const from = kind === 'where' ? typed.search(/[\w.$"[\]]*$/) : 0;
   const word = typed.slice(from).toLowerCase();
   if (kind === 'key' || word.length < (kind === 'where' ? 1 : 2) || /^\d/.test(word)) return {from, fields: []};
-  const fits = fields.filter(({path}) => path.toLowerCase() !== word
+  const matches = fields.filter(({path}) => path.toLowerCase() !== word
     && (path.toLowerCase().startsWith(word) || path.slice(path.search(/[.[]/)).toLowerCase().includes(word)));
-  return {from, fields: fits.slice(0, most)};
+  return {from, fields: matches.slice(0, maxCompletions)};
 }

@@ -1,8 +1,8 @@
 // Translates a field search (see query.js) into a CEL expression. CEL cannot search a document
 // recursively, so the location of a field comes from sample records of the topic.
 import {documentOf} from '../columns.js';
-import {member} from './completion.js';
-import {conditions, fieldSearchOf, kindOf} from './query.js';
+import {celSelector} from './completion.js';
+import {fieldSearchOf, filterParams, kindOf} from './query.js';
 
 /**
  * @typedef {import('./query.js').Step} Step
@@ -70,7 +70,7 @@ export function shadowedField(/** @type {string} */ text, /** @type {Layout} */ 
   const test = fieldSearchOf(text)?.tests.find((one) => variableOf(one) && locationsOf(one, layout).length > 0);
   return test && {
     variable: `${variableOf(test)} == …`,
-    field: follow('json', locationsOf(test, layout)[0].path, (field) => `${field} == …`),
+    field: atPath('json', locationsOf(test, layout)[0].path, (field) => `${field} == …`),
   };
 }
 
@@ -83,7 +83,7 @@ export function expressionOf(/** @type {string} */ text, /** @type {Layout} */ l
   const {tests, joins} = search;
   if (tests[0].origin === 'pasted') return pastedExpression(tests, layout);
   const terms = tests.map((test) => anyOf(alternatives(test, layout), tests.length > 1));
-  if (mayBeLogText(text, tests, layout)) return `${terms[0]} || ${conditions({kind: 'q', text: text.trim()}).where}`;
+  if (mayBeLogText(text, tests, layout)) return `${terms[0]} || ${filterParams({kind: 'q', text: text.trim()}).where}`;
   const expression = terms.reduce((all, term, i) => `${all} ${joins[i - 1]} ${term}`);
   return expression === text.trim() ? undefined : expression;
 }
@@ -106,7 +106,7 @@ function pastedExpression(tests, layout) {
   const terms = [...objects.values()].flatMap((fields) => {
     const parents = parentsOf(fields, layout);
     return parents.length === 0 ? fields.map((test) => alternatives(test, layout))
-      : [parents.map((parent) => follow('json', parent, (object) => allOf(object, fields, 1)))];
+      : [parents.map((parent) => atPath('json', parent, (object) => allOf(object, fields, 1)))];
   });
   const expression = [...new Set(terms.map((options) => anyOf(options, terms.length > 1)))].join(' && ');
   if (tests.length === 1 || new TextEncoder().encode(expression).length <= maxBytes) return expression;
@@ -139,9 +139,9 @@ function allOf(from, fields, depth) {
   const elements = Map.groupBy(fields, (test) => (test.path.includes(null) ? test.within?.[depth] : test));
   return [...elements.values()].map((group) => {
     const [first] = group, end = first.path.indexOf(null) + 1;
-    if (end === 0) return follow(from, first.path, (field) => compare(field, first, false));
+    if (end === 0) return atPath(from, first.path, (field) => compare(field, first, false));
     const inner = group.map((test) => ({...test, path: test.path.slice(end)}));
-    return follow(from, first.path.slice(0, end), (element) => allOf(element, inner, depth + 1));
+    return atPath(from, first.path.slice(0, end), (element) => allOf(element, inner, depth + 1));
   }).join(' && ');
 }
 
@@ -185,12 +185,12 @@ const isKnown = (/** @type {FieldTest} */ test, /** @type {Layout} */ layout) =>
  */
 function locationsOf({origin, path}, {locations}) {
   if (origin === 'headers' || path.some((step) => typeof step === 'number')) return [];
-  const wanted = namesOf(path).join('.');
-  const exact = locations.filter((location) => namesOf(location.path).join('.') === wanted);
+  const dotted = namesOf(path).join('.');
+  const exact = locations.filter((location) => namesOf(location.path).join('.') === dotted);
   // Pasted JSON does not show how deep it was nested.
   if (origin !== 'pasted' && (origin !== 'name' || exact.length > 0)) return exact;
   return locations.filter((location) =>
-    namesOf(location.path).some((_, i, names) => names.slice(i).join('.') === wanted));
+    namesOf(location.path).some((_, i, names) => names.slice(i).join('.') === dotted));
 }
 
 /**
@@ -203,14 +203,14 @@ function alternatives(test, layout) {
   const {origin, path, literal} = test, variable = variableOf(test), locations = locationsOf(test, layout);
   // A sampled JSON field wins over a variable of the same name, except in valid CEL.
   if (variable && (locations.length === 0 || isCEL(test))) return [compare(variable, test, variable === 'key')];
-  const header = () => [compare('headers' + member(path.join('.')), test, true)];
+  const header = () => [compare('headers' + celSelector(path.join('.')), test, true)];
   if (origin === 'headers') return header();
   if (locations.length === 0 && isHeader(test, layout)) return header();
   const unplaced = locations.length === 0 || locations.length > maxLocations;
   const anyDepth = origin === 'pasted' || origin === 'name' && path.length === 1;
   if (isEquality(test) && (unplaced && anyDepth || celLiteral(literal) === undefined)) return [inRawValue(test)];
   const chosen = locations.length > 0 ? locations.slice(0, maxLocations) : [{path, text: false}];
-  return chosen.map((location) => follow('json', location.path, (field) => compare(field, test, location.text)));
+  return chosen.map((location) => atPath('json', location.path, (field) => compare(field, test, location.text)));
 }
 
 /**
@@ -220,11 +220,11 @@ function alternatives(test, layout) {
  * @param {(field: string) => string} condition
  * @returns {string}
  */
-function follow(from, path, condition) {
+function atPath(from, path, condition) {
   if (path.length === 0) return condition(from);
   const [step, ...rest] = path;
-  if (step === null) return `${from}.exists(e, ${follow('e', rest, condition)})`;
-  return follow(from + (typeof step === 'number' ? `[${step}]` : member(step)), rest, condition);
+  if (step === null) return `${from}.exists(e, ${atPath('e', rest, condition)})`;
+  return atPath(from + (typeof step === 'number' ? `[${step}]` : celSelector(step)), rest, condition);
 }
 
 /**

@@ -1,16 +1,15 @@
-// What a search looks for. The URL has it as q (some text), key, or where (an
-// expression in CEL), which is also what a read of the API takes. A field search is stored
-// as its expression in where, with the user's input in input (see fieldsearch.js).
+// Parses search input. The URL has a search as q (text), key, or where (a CEL expression); the API takes the last
+// two. A field search is stored as its expression in where, with the user's input in input (see fieldsearch.js).
 
-// kinds are those of a search, by their names in the URL.
-export const kinds = {q: 'Text', key: 'Key', where: 'Expression'};
+// searchKinds maps URL parameters to labels.
+export const searchKinds = {q: 'Text', key: 'Key', where: 'Expression'};
 
 // noSearch removes the search from a URL's query.
 export const noSearch = {q: '', key: '', where: '', input: ''};
 
-// wantedOf is {kind, text} of a URL's query, undefined if it has no search.
-export function wantedOf(query) {
-  const kind = Object.keys(kinds).find((name) => query[name]);
+// searchOf returns {kind, text} from a URL's query, or undefined if it has no search.
+export function searchOf(query) {
+  const kind = Object.keys(searchKinds).find((name) => query[name]);
   return kind && {kind, text: query[kind]};
 }
 
@@ -78,18 +77,18 @@ function pastedFields(input) {
     tests.push({path, origin: 'pasted', operator, literal, within: [outermost, ...elements]});
   };
   while (token.lastIndex < text.length) {
-    const [match, field, value, cut, mark] = token.exec(text) ?? [];
+    const [match, field, value, cut, punctuation] = token.exec(text) ?? [];
     if (!match) return undefined;
     const path = here();
     if (value || cut) {
       if (!path && token.lastIndex === text.length) break; // the start of the next name
       if (!path) return undefined;
       add(path, value ?? cut + '"', cut ? 'prefix' : '==');
-    } else if (mark === '{' || mark === '[') {
-      open.push({path: path ?? [], bracket: mark, before: tests.length, at: token.lastIndex});
-    } else if (mark === '}' || mark === ']') {
+    } else if (punctuation === '{' || punctuation === '[') {
+      open.push({path: path ?? [], bracket: punctuation, before: tests.length, at: token.lastIndex});
+    } else if (punctuation === '}' || punctuation === ']') {
       const closed = open.pop();
-      if (closed?.before === tests.length) add(closed.path, closed.bracket + mark);
+      if (closed?.before === tests.length) add(closed.path, closed.bracket + punctuation);
       if (!closed?.path.length) outermost++;
     }
     name = field && JSON.parse(field);
@@ -153,15 +152,15 @@ function testOf({head, steps, operator, quoted, word}) {
   return {path, origin, operator, literal, bare: !quoted, tentative: operator === ':' && !quoted && origin === 'name'};
 }
 
-// conditions are the parameters of a read for what is wanted.
-export function conditions(wanted) {
-  if (!wanted) return {};
-  return wanted.kind === 'q' ? {where: containing(wanted.text.toWellFormed())} : {[wanted.kind]: wanted.text};
+// filterParams returns the API parameters for a search.
+export function filterParams(search) {
+  if (!search) return {};
+  return search.kind === 'q' ? {where: containsExpression(search.text.toWellFormed())} : {[search.kind]: search.text};
 }
 
-// containing is the expression for a text in the key, the value or a header, in any
-// case. Where only the letters of ASCII have one, the nodes need no pattern for it.
-function containing(text) {
+// containsExpression matches a text in the key, the value or a header, ignoring case. It avoids a regular
+// expression if only ASCII letters in the text have a case.
+function containsExpression(text) {
   const others = text.replace(/[\0-\x7f]+/g, '');
   if (others.toLowerCase() === others.toUpperCase()) {
     return `text.lowerAscii().contains(${JSON.stringify(text.replace(/[A-Z]+/g, (part) => part.toLowerCase()))})`;
@@ -169,11 +168,9 @@ function containing(text) {
   return `text.matches(${JSON.stringify('(?i)' + text.replace(/[\\.+*?()|[\]{}^$]/g, '\\$&'))})`;
 }
 
-// faultOf is what the node has against what is wanted, in a sentence; undefined of any
-// other problem.
-export const faultOf = (problem) => (['key', 'where'].includes(problem?.parameter)
+// searchErrorOf returns the node's message about an invalid search, or undefined for any other problem.
+export const searchErrorOf = (problem) => (['key', 'where'].includes(problem?.parameter)
   ? problem.detail.replace(/^\w+: /, '') : undefined);
 
-// nothing says that no record was found.
-export const nothing = ({kind, text}) => (kind === 'where' ? 'No record matches.'
+export const noMatchText = ({kind, text}) => (kind === 'where' ? 'No record matches.'
   : kind === 'key' ? `No record has the key “${text}”.` : `No record contains “${text}”.`);

@@ -2,10 +2,10 @@
 import {createContext} from 'preact';
 import {useContext, useMemo, useRef, useState} from 'preact/hooks';
 import {get} from '../../api/client.js';
+import {requirePermission} from '../../ui/permissions.js';
 import {fieldsOf} from './completion.js';
 import {layoutOf} from './fieldsearch.js';
 import {fieldSearchOf} from './query.js';
-import {demand} from '../../ui/permissions.js';
 
 /** @typedef {import('./fieldsearch.js').SampleRecord} SampleRecord */
 
@@ -39,7 +39,7 @@ export function useSample(/** @type {string} */ topic, /** @type {string} */ inp
 async function fetchNewest(/** @type {string} */ topic) {
   const options = {vars: {topic}, query: {order: 'newest', limit: newest}, quiet: true};
   try {
-    await demand(['Read', 'Topic', topic], {unlessOpen: true});
+    await requirePermission(['Read', 'Topic', topic], {unlessOpen: true});
     return (await get('/v1/topics/{topic}/records', options)).records;
   } catch {
     return [];

@@ -1,115 +1,113 @@
-// Searching: the nodes look through the log, to its end and by themselves, and tell
-// what they find and how far they are.
+// Runs a search. The node scans the log, and streams matches and progress as NDJSON.
 import {useEffect, useRef, useState} from 'preact/hooks';
 import {unreachable, url} from '../../api/client.js';
-import {documents} from '../../api/ndjson.js';
-import {nameOf} from '../table.js';
+import {readNDJSON} from '../../api/ndjson.js';
+import {recordId} from '../table.js';
 
-// atOnce is how many records are found before the reader has to ask for more.
-const atOnce = 100;
+// matchesPerRequest is the number of matches after which the user must ask for more.
+const matchesPerRequest = 100;
 
-// drawEvery is the least ms between two drawings, retryEvery the ms until a search
-// goes on after an error that can pass.
-const drawEvery = 100;
-const retryEvery = 2000;
+const minRenderMs = 100;
+const retryMs = 2000;
 
-// cut are the reasons to end a search that has not seen all.
-const cut = ['shutdown', 'slow_reader'];
+// interruptions are the reasons for which a node stops a scan early.
+const interruptions = ['shutdown', 'slow_reader'];
 
-// placeOf is what the query needs to go on where a line of the answer was. A cursor goes
-// before any other start, an offset beside one is refused.
-function placeOf({cursor, next_offset: next}, {order}) {
+// resumeQuery returns the parameters that resume at a heartbeat or end line. A cursor overrides any other start,
+// but the API rejects an offset together with another start.
+function resumeQuery({cursor, next_offset: next}, {order}) {
   if (cursor) return {cursor};
   return order === 'newest' ? {end: next} : {offset: next, timestamp: undefined, from: undefined};
 }
 
-// Search is one request after the other: each goes on where the last one ended. It
-// calls onChange({state, records, scanned, left, failed, failure, problem}); states are
-// searching, full (there may be more), stopped, failed and done.
-class Search {
-  #stop;
-  #place = {};
-  #before = {scanned: 0, failed: 0}; // of the requests before
+// Scan sends one request after another, each resuming where the last one stopped. It calls onChange({state,
+// records, scanned, left, failed, failure, problem}). The states are searching, full (there may be more matches),
+// stopped, failed and done.
+class Scan {
+  #controller;
+  #position = {};
+  #before = {scanned: 0, failed: 0}; // totals of the earlier requests
   #retry;
 
   constructor(path, options, onChange) {
     Object.assign(this, {path, options, onChange});
-    this.found = {state: 'searching', records: [], scanned: 0, left: undefined, failed: 0};
+    this.progress = {state: 'searching', records: [], scanned: 0, left: undefined, failed: 0};
   }
 
-  async go() {
+  async resume() {
     clearTimeout(this.#retry);
-    const stop = this.#stop = new AbortController();
+    const controller = this.#controller = new AbortController();
     this.#change({state: 'searching', problem: undefined});
-    this.#before = {scanned: this.found.scanned, failed: this.found.failed};
-    const query = {...this.options.query, ...this.#place, format: 'ndjson', limit: atOnce};
-    const known = new Set(this.found.records.map((r) => nameOf(r, true))); // a broken answer is asked for again
+    this.#before = {scanned: this.progress.scanned, failed: this.progress.failed};
+    const query = {...this.options.query, ...this.#position, format: 'ndjson', limit: matchesPerRequest};
+    const known = new Set(this.progress.records.map((r) => recordId(r, true))); // a retry can repeat records
     try {
-      for await (const line of documents(url(this.path, {...this.options, query}), stop.signal)) {
-        const told = line.heartbeat ?? line.end;
-        if (told) this.#tell(told);
-        else if (!known.has(nameOf(line, true))) this.#change({records: [...this.found.records, line]});
-        if (cut.includes(line.end?.reason)) throw unreachable('GET', new Error(line.end.reason));
-        if (line.end) this.#change({state: line.end.reason === 'limit' && this.found.left > 0 ? 'full' : 'done'});
+      for await (const line of readNDJSON(url(this.path, {...this.options, query}), controller.signal)) {
+        const status = line.heartbeat ?? line.end;
+        if (status) this.#advance(status);
+        else if (!known.has(recordId(line, true))) this.#change({records: [...this.progress.records, line]});
+        if (interruptions.includes(line.end?.reason)) throw unreachable('GET', new Error(line.end.reason));
+        if (line.end) this.#change({state: line.end.reason === 'limit' && this.progress.left > 0 ? 'full' : 'done'});
       }
     } catch (problem) {
-      if (stop.signal.aborted) return;
+      if (controller.signal.aborted) return;
       this.#change({state: 'failed', problem});
-      if (problem.retryable) this.#retry = setTimeout(() => this.go(), retryEvery);
+      if (problem.retryable) this.#retry = setTimeout(() => this.resume(), retryMs);
     }
   }
 
-  // end leaves it as it is; go takes it up again.
-  end() {
+  // stop keeps the results and the position for resume.
+  stop() {
     clearTimeout(this.#retry);
-    this.#stop.abort();
+    this.#controller.abort();
     this.#change({state: 'stopped'});
   }
 
-  #tell(told) {
-    const {scanned_records: scanned, left_records: left, failed, first_failure: failure} = told.search;
-    this.#place = placeOf(told, this.options.query);
+  #advance(status) {
+    const {scanned_records: scanned, left_records: left, failed, first_failure: failure} = status.search;
+    this.#position = resumeQuery(status, this.options.query);
     this.#change({
       scanned: this.#before.scanned + scanned, left, failed: this.#before.failed + failed,
-      failure: this.found.failure ?? failure,
+      failure: this.progress.failure ?? failure,
     });
   }
 
   #change(change) {
-    this.found = {...this.found, ...change};
-    this.onChange(this.found);
+    this.progress = {...this.progress, ...change};
+    this.onChange(this.progress);
   }
 }
 
-// useSearch searches for as long as the view is there: {found, go, end, anew}. options are
-// those of get; turn is another number when there may be other records.
-export function useSearch(path, options, turn) {
-  const [found, setFound] = useState({state: 'searching', records: [], scanned: 0, failed: 0});
-  const [round, setRound] = useState(0);
+// useSearch searches while the component is mounted, and returns {progress, resume, stop, restart}. options are
+// those of get. A change of version restarts the search.
+export function useSearch(path, options, version) {
+  const [progress, setProgress] = useState({state: 'searching', records: [], scanned: 0, failed: 0});
+  const [restarts, setRestarts] = useState(0);
   const search = useRef();
   useEffect(() => {
     let timer, latest;
-    const draw = () => { timer = undefined; setFound(latest); };
+    const flush = () => { timer = undefined; setProgress(latest); };
     const changed = (next) => {
       latest = next;
-      timer ??= setTimeout(draw, next.state === 'searching' ? drawEvery : 0);
+      timer ??= setTimeout(flush, next.state === 'searching' ? minRenderMs : 0);
     };
-    const one = search.current = new Search(path, options, changed);
-    one.go();
+    const scan = search.current = new Scan(path, options, changed);
+    scan.resume();
     return () => {
-      one.end();
+      scan.stop();
       clearTimeout(timer);
     };
-  }, [path, JSON.stringify(options), turn, round]);
-  return {found, go: () => search.current.go(), end: () => search.current.end(), anew: () => setRound(round + 1)};
+  }, [path, JSON.stringify(options), version, restarts]);
+  const restart = () => setRestarts(restarts + 1);
+  return {progress, resume: () => search.current.resume(), stop: () => search.current.stop(), restart};
 }
 
-// gather reads the first most records of a read: {records, more}.
-export async function gather(path, options, signal, most) {
-  const records = [], query = {...options.query, format: 'ndjson', limit: most};
+// collectRecords reads up to limit records, and returns {records, more}.
+export async function collectRecords(path, options, signal, limit) {
+  const records = [], query = {...options.query, format: 'ndjson', limit};
   let more = false;
-  for await (const line of documents(url(path, {...options, query}), signal)) {
-    if (cut.includes(line.end?.reason)) throw unreachable('GET', new Error(line.end.reason));
+  for await (const line of readNDJSON(url(path, {...options, query}), signal)) {
+    if (interruptions.includes(line.end?.reason)) throw unreachable('GET', new Error(line.end.reason));
     if (line.end) more = line.end.reason === 'limit';
     else if (!line.heartbeat) records.push(line);
   }
