@@ -16,7 +16,7 @@ import {Topic} from './topics/detail.js';
 import {Topics} from './topics/list.js';
 import {Transaction} from './transactions/detail.js';
 import {Transactions} from './transactions/list.js';
-import {UnreachableBanner, useUnreachableSince} from './ui/banners.js';
+import {UnconfirmedBanner, UnreachableBanner, useUnreachableSince} from './ui/banners.js';
 import {Modal, Notice} from './ui/components.js';
 import {html} from './ui/html.js';
 import {useLoad} from './ui/load.js';
@@ -24,7 +24,6 @@ import {IdentityContext, isAuthenticated, onCluster, useIdentity, usePermission,
 import {href, useRoute} from './ui/route.js';
 import {listenForShortcuts, shortcuts} from './ui/shortcuts.js';
 import {applyTheme, nextTheme, theme} from './ui/theme.js';
-import {UnconfirmedBanner} from './ui/unconfirmed.js';
 
 const sections = [
   ['', 'Overview'],

@@ -1,13 +1,12 @@
 // The client for the HTTP API. Paths are spelled as in openapi.yaml, with {name} placeholders; a test compares the
 // two.
-import {reportReachable} from '../ui/banners.js';
-import {reportUnconfirmed} from '../ui/unconfirmed.js';
 import {requireLogin, sessionToken} from './session.js';
 
 // requestTimeout, in ms, limits every request except streams.
 const requestTimeout = 40_000;
 
 const contentType = 'Content-Type';
+const unconfirmedNodes = 'Log-Unconfirmed-Nodes';
 
 export const mediaTypeOf = (response) => response.headers.get(contentType) ?? '';
 
@@ -104,3 +103,12 @@ export const del = (path, options) => request('DELETE', path, options);
 // patch sends a merge patch unless type says otherwise.
 export const patch = (path, options) =>
   request('PATCH', path, {type: 'application/merge-patch+json', ...options});
+
+// reportReachable tells the banner (ui/banners.js) whether a request got a response, whatever its status.
+export const reportReachable = (responded) => dispatchEvent(new CustomEvent('reach', {detail: responded}));
+
+// reportUnconfirmed tells the banner which nodes have not confirmed a change of users, tokens or ACLs.
+function reportUnconfirmed(response) {
+  const nodes = response.headers.get(unconfirmedNodes);
+  if (nodes) dispatchEvent(new CustomEvent('unconfirmed', {detail: nodes}));
+}

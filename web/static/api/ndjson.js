@@ -1,9 +1,8 @@
 // Reads streaming responses line by line.
-import {reportReachable} from '../ui/banners.js';
-import {authFetch, Problem, problemOf, unreachable} from './client.js';
+import {authFetch, Problem, problemOf, reportReachable, unreachable} from './client.js';
 
 // maxSilenceMs is the time without data after which a stream counts as broken. Nodes send a heartbeat every 15 s.
-const maxSilenceMs = 40_000;
+export const maxSilenceMs = 40_000;
 
 // linesOf yields the lines of a response as they arrive.
 export async function* linesOf(response) {

@@ -1,14 +1,13 @@
 // The card at the top of the overview during an incident: its cause, start, impact on reads and writes, and remedy.
+import {fetchAll, mapConcurrently} from '../api/bulk.js';
 import {get} from '../api/client.js';
-import {mapConcurrently} from '../groups/fetch.js';
 import {Table} from '../ui/components.js';
 import {count} from '../ui/format.js';
 import {html} from '../ui/html.js';
-import {fetchAll} from '../ui/lists.js';
 import {useLoad} from '../ui/load.js';
 import {href} from '../ui/route.js';
 import {activeSince, downSince} from './incidentstart.js';
-import {Runbook} from './runbook.js';
+import {Runbook} from './nodes.js';
 
 // maxTopics limits the topics that are examined, and maxRows the partitions that are shown.
 const maxTopics = 200;

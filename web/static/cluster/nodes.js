@@ -5,7 +5,6 @@ import {count, time} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {useLoad} from '../ui/load.js';
 import {readCluster} from './context.js';
-import {Runbook} from './runbook.js';
 
 // Nodes shows every node, and the Raft state of the one that serves the page.
 export function Nodes() {
@@ -94,3 +93,9 @@ function Raft({cluster}) {
       <div><dt>Version</dt><dd><code>${cluster.version}</code></dd></div>
     </dl>`;
 }
+
+const runbooks = 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md';
+
+// Runbook links to the runbook of an alert.
+export const Runbook = ({alert}) => html`
+  <a href=${`${runbooks}#${alert.toLowerCase()}`} target="_blank" rel="noreferrer">Runbook</a>`;

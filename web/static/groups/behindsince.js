@@ -1,9 +1,9 @@
 // The "Behind since" time of a group: the timestamp of the next record in its most lagging partition.
+import {mapConcurrently} from '../api/bulk.js';
 import {get} from '../api/client.js';
 import {clock} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {requirePermission} from '../ui/permissions.js';
-import {mapConcurrently} from './fetch.js';
 
 // mostLaggingPartition returns undefined if the group has no lag.
 export const mostLaggingPartition = ({partitions}) =>

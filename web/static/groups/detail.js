@@ -3,7 +3,7 @@ import {useRef, useState} from 'preact/hooks';
 import {del, get} from '../api/client.js';
 import {Loaded, NameHeading, Table, TypedConfirm} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
-import {count} from '../ui/format.js';
+import {count, partitionList} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {useAction, useLoad} from '../ui/load.js';
 import {GuardedButton} from '../ui/permissions.js';
@@ -97,12 +97,6 @@ function Facts({group, rates, since}) {
       <div><dt>Assignor</dt><dd>${group.protocol || '–'}</dd></div>
       <div><dt>Coordinator</dt><dd>node ${group.coordinator}</dd></div>
     </dl>`;
-}
-
-// partitionList formats partitions by topic: "orders 0, 2; mail 1".
-export function partitionList(assignment) {
-  const topics = Map.groupBy(assignment, (part) => part.topic);
-  return [...topics].map(([topic, parts]) => `${topic} ${parts.map((p) => p.partition).join(', ')}`).join('; ');
 }
 
 function Members({members}) {

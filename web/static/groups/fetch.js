@@ -1,25 +1,13 @@
 // Fetches consumer groups. The list has each group's lag, but offsets need one request per group.
+import {fetchAll, mapConcurrently} from '../api/bulk.js';
 import {get} from '../api/client.js';
-import {fetchAll} from '../ui/lists.js';
 import {summarize} from './lag.js';
 
 // maxDescribed limits the groups whose offsets are fetched for the list.
 const maxDescribed = 50;
-const concurrency = 6;
 
 // skippedErrors mean that a group was deleted meanwhile, or that this user may not see it.
 const skippedErrors = ['unknown_group', 'forbidden'];
-
-// mapConcurrently calls fn for every item, a few at a time, and resolves to the results in order.
-export async function mapConcurrently(items, fn) {
-  const results = new Array(items.length);
-  let next = 0;
-  const work = async () => {
-    for (let i = next++; i < items.length; i = next++) results[i] = await fn(items[i]);
-  };
-  await Promise.all(Array.from({length: Math.min(concurrency, items.length)}, work));
-  return results;
-}
 
 // describeGroups fetches the details of listed groups.
 export async function describeGroups(groups, signal) {

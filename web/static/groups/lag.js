@@ -1,4 +1,5 @@
 // Derives a group's status from its lag over time: whether it is catching up, and when it will be done.
+import {duration} from '../ui/format.js';
 
 // Rates cover at most windowMs and at least minWindowMs. A group keeps up if its lag is at most keepingUpSeconds of
 // work. It is stalled after stalledSeconds without a commit; Kafka clients commit every five.
@@ -32,14 +33,6 @@ export class LagTracker {
     const commitRate = (last.committed - first.committed) / seconds;
     return {seconds, commitRate, catchUpRate: (first.lag - last.lag) / seconds};
   }
-}
-
-// duration formats seconds in a suitable unit: "12 min".
-export function duration(seconds) {
-  if (seconds < 90) return `${Math.max(1, Math.round(seconds))} s`;
-  if (seconds < 90 * 60) return `${Math.round(seconds / 60)} min`;
-  if (seconds < 36 * 3600) return `${Math.round(seconds / 3600)} h`;
-  return `${Math.round(seconds / 86_400)} days`;
 }
 
 // summarize converts a described group, or its part for one topic, to the form of the group list.

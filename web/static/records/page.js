@@ -9,14 +9,12 @@ import {useLoad} from '../ui/load.js';
 import {requirePermission} from '../ui/permissions.js';
 import {href} from '../ui/route.js';
 import {ActionsToolbar} from './actions.js';
-import {useLinkedRecords} from './linked.js';
 import {AvailablePartitions} from './noleader.js';
 import {adjacentPages, pageLength, pageRequest, positionOf, readPage} from './position.js';
-import {Rows} from './rows.js';
 import {searchOf} from './search/query.js';
 import {SearchResults} from './search/results.js';
 import {ShownRecords} from './search/sample.js';
-import {recordId} from './table.js';
+import {recordId, Rows, useLinkedRecords} from './table.js';
 import {Tail} from './tail.js';
 import {maxTailPartitions} from './toolbar.js';
 

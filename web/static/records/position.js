@@ -7,7 +7,6 @@
 // back=1 it ends there instead. Links of the first release have no order: with a time, a cursor or from=earliest,
 // they read the partitions round-robin, as they did then.
 import {get} from '../api/client.js';
-import {previousPage, recordStep} from './history.js';
 
 // A page has at most pageLength records and about pageBytes bytes.
 export const pageLength = 50;
@@ -69,3 +68,30 @@ export function adjacentPages(page, query, to) {
   const onClick = () => recordStep(isMoving ? at({time: first + 1}) : here, onward);
   return back ? {previous: onward, next: reverse, onClick} : {previous: reverse, next: onward, onClick};
 }
+
+// The steps between pages are stored per tab, as [[fragment, previous fragment]].
+const storageKey = 'chronik.back';
+const maxSteps = 200;
+
+function steps() {
+  try {
+    return new Map(JSON.parse(sessionStorage.getItem(storageKey)) ?? []);
+  } catch {
+    return new Map(); // not ours, or no storage
+  }
+}
+
+// recordStep remembers that next was reached from page.
+function recordStep(page, next) {
+  const known = steps();
+  known.delete(next); // moves it to the end, so that it is evicted last
+  known.set(next, page);
+  try {
+    sessionStorage.setItem(storageKey, JSON.stringify([...known].slice(-maxSteps)));
+  } catch {
+    // Full, or not allowed: there is no way back then.
+  }
+}
+
+// previousPage returns the fragment from which a page was reached, if known.
+const previousPage = (page) => steps().get(page);

@@ -1,12 +1,12 @@
 // The dialog that writes a new record, or replays an existing one.
 import {useState} from 'preact/hooks';
+import {fetchAll} from '../api/bulk.js';
 import {post} from '../api/client.js';
 import {kafkaAddress, useCluster} from '../cluster/context.js';
 import {Field, Modal, Notice} from '../ui/components.js';
 import {curl, CurlButton, kcatWriteCommands} from '../ui/curl.js';
 import {count} from '../ui/format.js';
 import {html} from '../ui/html.js';
-import {fetchAll} from '../ui/lists.js';
 import {useAction, useLoad} from '../ui/load.js';
 import {href} from '../ui/route.js';
 import {originalTopic} from './deadletterheaders.js';

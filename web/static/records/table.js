@@ -1,20 +1,24 @@
 // The table of records. A row expands to show the record's details.
+import {useContext} from 'preact/hooks';
+import {get} from '../api/client.js';
 import {iso, time} from '../ui/format.js';
 import {html} from '../ui/html.js';
-import {href} from '../ui/route.js';
+import {useLoad} from '../ui/load.js';
+import {href, navigate} from '../ui/route.js';
 import {rowClicks} from '../ui/rowclick.js';
-import {fieldOf} from './columns.js';
+import {columnsOf, fieldOf, toggleColumn} from './columns.js';
 import {Preview} from './content.js';
 import {RecordDetails} from './details.js';
+import {positionOf} from './position.js';
+import {ShownRecords} from './search/sample.js';
 
 // recordId identifies a record in a URL: its offset, or "partition-offset" if many partitions are shown.
 export const recordId = (record, many) => (many ? `${record.partition}-${record.offset}` : String(record.offset));
 
-// RecordTable is a table of records; many says that they are of more than one
-// partition. open are the names of those that are shown open, and toggle(name) opens
-// or closes one. columns are paths of JSON fields, and columnTo(path) is where one comes
-// or goes. sought is a text that is searched for. A day is told once, above its records.
-export function RecordTable({records, many, columns, columnTo, open, toggle, label = 'Records', ...rest}) {
+// RecordTable shows each date once, above its records. many is true if they come from several partitions. open is
+// the set of expanded record IDs, which toggle(id) changes. columns are paths of JSON fields, and columnTo(path) is
+// the link that toggles one. highlight is a text to mark.
+function RecordTable({records, many, columns, columnTo, open, toggle, label = 'Records', ...rest}) {
   const dayOf = (record) => time(record.timestamp).slice(0, 10);
   return html`
     <div class="scroll" tabindex="0" role="region" aria-label=${label}>
@@ -59,4 +63,33 @@ function Row({topic, record, many, columns, columnTo, highlight, day, open, togg
       ${open && html`<tr class="details"><td colspan=${width}>
         <${RecordDetails} topic=${topic} record=${record} columnTo=${columnTo} /></td></tr>`}
     </tbody>`;
+}
+
+// Rows is RecordTable with the expanded records and the columns from the URL.
+export function Rows({topic, partition, query, to, records, label}) {
+  const many = partition === 'all', position = positionOf(query), columns = columnsOf(query);
+  const open = new Set(query.open?.split('.'));
+  const toggle = (name) =>
+    navigate(to({...position, open: [...open.symmetricDifference(new Set([name]))].join('.')}), true);
+  const columnTo = (path) => to({...position, open: query.open, cols: toggleColumn(columns, path)});
+  const {q: highlight} = query, isOpen = (record) => Number(open.has(recordId(record, many)));
+  useContext(ShownRecords).current = records.toSorted((a, b) => isOpen(b) - isOpen(a));
+  return html`<${RecordTable} topic=${topic.name}
+    ...${{records, many, open, toggle, columns, columnTo, highlight, label}} />`;
+}
+
+const maxLinked = 20;
+
+// useLinkedRecords fetches the records that the URL expands (a set of recordId), once. They may no longer be on the
+// page.
+export function useLinkedRecords(topic, partition, open) {
+  const {data} = useLoad(async (signal) => {
+    const positions = [...open].map((name) => (partition === 'all' ? name.split('-') : [partition, name]));
+    const read = positions.slice(0, maxLinked).map(async ([of, offset]) => {
+      const vars = {topic, partition: of}, query = {offset, limit: 1};
+      return (await get('/v1/topics/{topic}/partitions/{partition}/records', {vars, query, signal})).records;
+    });
+    return (await Promise.allSettled(read)).flatMap((result) => result.value ?? []);
+  }, []);
+  return data ?? [];
 }

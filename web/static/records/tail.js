@@ -8,11 +8,9 @@ import {count} from '../ui/format.js';
 import {useFrozen} from '../ui/freeze.js';
 import {html} from '../ui/html.js';
 import {ColumnsForm, columnsOf} from './columns.js';
-import {useLinkedRecords} from './linked.js';
-import {Rows} from './rows.js';
 import {SavedViews} from './savedviews.js';
 import {filterParams, searchErrorOf, searchOf} from './search/query.js';
-import {recordId} from './table.js';
+import {recordId, Rows, useLinkedRecords} from './table.js';
 import {TailStream} from './tailstream.js';
 import {maxTailPartitions, Toolbar} from './toolbar.js';
 

@@ -6,12 +6,10 @@
 // responses.
 import {get, url} from '../api/client.js';
 import {FetchEventSource} from '../api/eventsource.js';
+import {maxSilenceMs} from '../api/ndjson.js';
 import {sessionToken} from '../api/session.js';
 
-// retryMs is the delay before a retry. A stream is reopened after maxSilenceMs without an event; nodes send a
-// heartbeat every 15 s.
 const retryMs = 1000;
-const maxSilenceMs = 40_000;
 
 // TailStream follows one partition, or all with partition 'all'. filter has the API parameters of a search. It
 // calls onRecords(records) and onState(state, problem). The states are connecting, live, waiting (to reconnect),

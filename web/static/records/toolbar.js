@@ -1,8 +1,8 @@
 // The toolbar above a topic's records: search, position, partition, live tail and a menu.
 import {useState} from 'preact/hooks';
+import {Menu} from '../ui/components.js';
 import {count, parseOffset, time} from '../ui/format.js';
 import {html} from '../ui/html.js';
-import {Menu} from '../ui/menu.js';
 import {navigate} from '../ui/route.js';
 import {SearchForm} from './search/form.js';
 

@@ -1,5 +1,6 @@
 // The screen for one topic: its tabs, and the actions that write to, empty or delete it.
 import {useState} from 'preact/hooks';
+import {mapConcurrently} from '../api/bulk.js';
 import {del, get} from '../api/client.js';
 import {Records} from '../records/page.js';
 import {Produce} from '../records/produce.js';
@@ -13,7 +14,6 @@ import {GuardedButton} from '../ui/permissions.js';
 import {href, navigate} from '../ui/route.js';
 import {Configs} from './configs.js';
 import {Consumers} from './consumers.js';
-import {EmptyTopic} from './empty.js';
 import {Partitions} from './partitions.js';
 
 // Topic shows the tab named in the path: "#/topics/NAME/partitions".
@@ -76,5 +76,29 @@ function DeleteTopic({topic, close}) {
       <p>This deletes the topic and all records in its ${count(topic.partitions)}${' '}
         ${topic.partitions === 1 ? 'partition' : 'partitions'} on every node. It cannot be undone.</p>
       <${CurlButton} commands=${[['Delete the topic', curl('DELETE', '/v1/topics/{topic}', {vars})]]} />
+    <//>`;
+}
+
+const recordsPath = '/v1/topics/{topic}/partitions/{partition}/records';
+
+// EmptyTopic deletes the records that exist when the dialog opens, and then calls emptied.
+function EmptyTopic({topic: {name}, close, emptied}) {
+  const {act, busy, error} = useAction();
+  const vars = {topic: name};
+  const {data, error: loadError} = useLoad((signal) => get('/v1/topics/{topic}/partitions', {vars, signal}), []);
+  const nonEmpty = (data?.partitions ?? []).filter((p) => p.high_watermark > p.log_start_offset);
+  const length = nonEmpty.reduce((sum, p) => sum + p.high_watermark - p.log_start_offset, 0);
+  const request = (p) =>
+    [recordsPath, {vars: {...vars, partition: p.partition}, query: {before: p.high_watermark}}];
+  const confirm = async () => {
+    const done = await act(() => mapConcurrently(nonEmpty, (p) => del(...request(p))));
+    if (done) emptied();
+  };
+  return html`
+    <${TypedConfirm} title="Empty topic" name=${name} button="Delete records" confirm=${confirm}
+      close=${close} busy=${busy || !data} problem=${error ?? loadError}>
+      <p>This permanently deletes ${data ? `${count(length)} ${length === 1 ? 'record' : 'records'}` : 'all records'} on
+        every node. The topic and any records written from now on are kept. Offsets do not restart at 0.</p>
+      <${CurlButton} commands=${nonEmpty.map((p) => [`Partition ${p.partition}`, curl('DELETE', ...request(p))])} />
     <//>`;
 }

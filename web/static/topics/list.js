@@ -1,11 +1,12 @@
 // The list of topics.
 import {useState} from 'preact/hooks';
+import {fetchAll} from '../api/bulk.js';
 import {FilterInput, Loaded, Minute, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
 import {bytes, count} from '../ui/format.js';
 import {useFrozen} from '../ui/freeze.js';
 import {html} from '../ui/html.js';
-import {fetchAll, filterByName, listPollMs, pageOf, Pagination, TruncationNote} from '../ui/lists.js';
+import {filterByName, listPollMs, pageOf, Pagination, TruncationNote} from '../ui/lists.js';
 import {useLoad} from '../ui/load.js';
 import {isAdmin, useIdentity} from '../ui/permissions.js';
 import {href, navigate} from '../ui/route.js';

@@ -1,7 +1,7 @@
 // The screen for one transactional ID: its open transaction, the partitions that it blocks, and aborting it.
 import {useState} from 'preact/hooks';
+import {mapConcurrently} from '../api/bulk.js';
 import {del, get} from '../api/client.js';
-import {mapConcurrently} from '../groups/fetch.js';
 import {Loaded, NameHeading, Table, TypedConfirm} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
 import {clock, count} from '../ui/format.js';

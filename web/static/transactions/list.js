@@ -1,14 +1,12 @@
 // The list of transactions.
+import {fetchAll, mapConcurrently} from '../api/bulk.js';
 import {get} from '../api/client.js';
-import {partitionList} from '../groups/detail.js';
-import {mapConcurrently} from '../groups/fetch.js';
-import {duration} from '../groups/lag.js';
 import {FilterInput, Loaded, Table} from '../ui/components.js';
 import {curl, CurlButton, Example} from '../ui/curl.js';
-import {clock} from '../ui/format.js';
+import {clock, duration, partitionList} from '../ui/format.js';
 import {useFrozen} from '../ui/freeze.js';
 import {html} from '../ui/html.js';
-import {fetchAll, filterByName, listPollMs, pageOf, Pagination, TruncationNote} from '../ui/lists.js';
+import {filterByName, listPollMs, pageOf, Pagination, TruncationNote} from '../ui/lists.js';
 import {useLoad} from '../ui/load.js';
 import {href, navigate} from '../ui/route.js';
 import {valueText} from '../ui/units.js';

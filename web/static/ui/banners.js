@@ -1,10 +1,7 @@
-// The banner that reports that the node serving the page is unreachable.
+// Banners above every screen: the node is unreachable, or some nodes have not confirmed a security change.
 import {useEffect, useState} from 'preact/hooks';
 import {clock} from './format.js';
 import {html} from './html.js';
-
-// reportReachable records whether a request got a response, whatever its status.
-export const reportReachable = (responded) => dispatchEvent(new CustomEvent('reach', {detail: responded}));
 
 // useUnreachableSince returns the time (Unix ms) since which no request got a response, or undefined.
 export function useUnreachableSince() {
@@ -27,5 +24,23 @@ export function UnreachableBanner({since, cluster}) {
       ${others.length > 0 && html`<p class="bar">Open this page on${others.map((node) => html`
         <a class="button" rel="noreferrer" data-other=${node.id}
           href=${`${location.protocol}//${node.http}/${location.hash}`}>node ${node.id}</a>`)}</p>`}
+    </div>`;
+}
+
+// UnconfirmedBanner shows the latest warning until it is dismissed.
+export function UnconfirmedBanner() {
+  const [nodes, setNodes] = useState('');
+  useEffect(() => {
+    const show = (/** @type {Event} */ event) => setNodes(/** @type {CustomEvent<string>} */ (event).detail);
+    addEventListener('unconfirmed', show);
+    return () => removeEventListener('unconfirmed', show);
+  }, []);
+  if (!nodes) return null;
+  return html`
+    <div class="notice warn" role="alert" data-unconfirmed>
+      <strong>The change is stored, but not confirmed by ${nodes.includes(',') ? 'nodes' : 'node'} ${nodes}</strong>
+      <p>A node that is running but unreachable keeps using the old credentials and ACLs until it catches up.
+        Reconnect or stop it.</p>
+      <p><button type="button" onClick=${() => setNodes('')}>Dismiss</button></p>
     </div>`;
 }

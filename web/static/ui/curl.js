@@ -3,9 +3,9 @@ import {useState} from 'preact/hooks';
 import {url} from '../api/client.js';
 import {copyText} from './clipboard.js';
 import {Modal} from './components.js';
+import {shellQuote} from './format.js';
 import {html} from './html.js';
 import {isAuthenticated, useIdentity, userName} from './permissions.js';
-import {shellQuote} from './shell.js';
 
 // curl returns the command for a request. Options: vars, query, body (sent as JSON), type (of a body that is not
 // plain JSON), headers ("Name: value"), stream.

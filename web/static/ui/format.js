@@ -1,4 +1,4 @@
-// Formats numbers, times, bytes and JSON for display.
+// Formats numbers, times, bytes, JSON and shell words for display.
 
 const integerFormat = new Intl.NumberFormat('en-US');
 
@@ -110,4 +110,22 @@ export const clock = (ms) => {
 export function parseOffset(text) {
   const [, partition, digits] = /^\s*(?:(\d+)\s*\/)?\s*(\d[\d,.'\s]*)$/.exec(text) ?? [];
   return digits && {...(partition && {partition}), offset: digits.replace(/\D/g, '')};
+}
+
+// shellQuote quotes a word for a POSIX shell, if necessary.
+export const shellQuote = (word) =>
+  /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
+
+// duration formats seconds in a suitable unit: "12 min".
+export function duration(seconds) {
+  if (seconds < 90) return `${Math.max(1, Math.round(seconds))} s`;
+  if (seconds < 90 * 60) return `${Math.round(seconds / 60)} min`;
+  if (seconds < 36 * 3600) return `${Math.round(seconds / 3600)} h`;
+  return `${Math.round(seconds / 86_400)} days`;
+}
+
+// partitionList formats partitions by topic: "orders 0, 2; mail 1".
+export function partitionList(assignment) {
+  const topics = Map.groupBy(assignment, (part) => part.topic);
+  return [...topics].map(([topic, parts]) => `${topic} ${parts.map((p) => p.partition).join(', ')}`).join('; ');
 }

@@ -1,25 +1,11 @@
 // Lists that are fetched in full, then filtered and paginated in the browser, so that any part of a name matches.
-import {get} from '../api/client.js';
+import {maxItems} from '../api/bulk.js';
 import {PageLink} from './components.js';
 import {count} from './format.js';
 import {html} from './html.js';
 import {href} from './route.js';
 
 const pageLength = 100;
-const maxItems = 10_000;
-
-// fetchAll follows a list's page tokens and returns {items, more}. field is the response's array, and more is true
-// if the list has over maxItems.
-export async function fetchAll(path, field, signal, params) {
-  const items = [];
-  let token;
-  do {
-    const page = await get(path, {query: {...params, limit: 1000, page_token: token}, signal});
-    items.push(...page[field]);
-    token = page.next_page_token;
-  } while (token && items.length < maxItems);
-  return {items, more: token !== undefined};
-}
 
 // listPollMs is the refresh interval for a list: 5 s, or more for a long one.
 export const listPollMs = (length) => Math.max(5000, 10 * length);

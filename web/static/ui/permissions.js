@@ -5,8 +5,8 @@ import {useContext, useEffect, useState} from 'preact/hooks';
 import {get, post, Problem} from '../api/client.js';
 import {sessionToken} from '../api/session.js';
 import {Advice, Modal, Notice} from './components.js';
+import {shellQuote} from './format.js';
 import {html} from './html.js';
-import {shellQuote} from './shell.js';
 
 // IdentityContext holds the response of GET /v1/login, or undefined until it has arrived.
 export const IdentityContext = createContext();

@@ -5,7 +5,7 @@ import {html} from '../../ui/html.js';
 import {ActionsToolbar} from '../actions.js';
 import {AvailablePartitions} from '../noleader.js';
 import {readRequest} from '../position.js';
-import {Rows} from '../rows.js';
+import {Rows} from '../table.js';
 import {filterParams, noMatchText, searchErrorOf, searchOf} from './query.js';
 import {useSearch} from './scan.js';
 

@@ -1,8 +1,0 @@
-// Links to what the manual says about a fault.
-import {html} from '../ui/html.js';
-
-const runbooks = 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md';
-
-// Runbook links to the runbook of an alert.
-export const Runbook = ({alert}) => html`
-  <a href=${`${runbooks}#${alert.toLowerCase()}`} target="_blank" rel="noreferrer">Runbook</a>`;
