@@ -3,6 +3,7 @@ import {useState} from 'preact/hooks';
 import {del, get, post} from '../api/client.js';
 import {Field, Loaded, Modal, Notice, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
+import {FormDialog, useForm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
 import {useAction, useLoad} from '../ui/load.js';
 import {GuardedButton} from '../ui/permissions.js';
@@ -52,41 +53,30 @@ const operations = ['Read', 'Write', 'Create', 'Delete', 'Alter', 'Describe', 'D
 
 // NewACL is the dialog that creates an ACL. The caller can prefill it, for example from a denied request.
 export function NewACL({who = 'User:', operation = 'Read', on = '', close}) {
-  const [form, setForm] = useState({who, verb: 'allow', operation, on, host: ''});
-  const {act, busy, error} = useAction();
-  const set = (member) => (event) => setForm({...form, [member]: event.target.value});
+  const [form, set] = useForm({who, verb: 'allow', operation, on, host: ''});
   const resource = parseResource(form.on.trim());
   const body = {principal: form.who.trim(), operation: form.operation, ...resource};
   if (form.verb === 'deny') body.deny = true;
   if (form.host.trim()) body.host = form.host.trim();
-  const submit = async (event) => {
-    event.preventDefault();
-    if (resource && await act(() => post('/v1/acls', {body}))) close();
-  };
+  const commands = resource ? [['Create the ACL', curl('POST', '/v1/acls', {body})]] : [];
+  const submit = () => post('/v1/acls', {body}).then(close);
   return html`
-    <${Modal} title="New ACL" close=${close}>
-      <form onSubmit=${submit}>
-        <${Field} label="Principal" hint="User:NAME, Role:NAME, or User:* for all authenticated users">
-          <input name="who" autofocus required autocomplete="off" autocapitalize="off" spellcheck=${false}
-            value=${form.who} onInput=${set('who')} /><//>
-        <div class="fields">
-          <${Field} label="Permission"><select name="verb" value=${form.verb} onChange=${set('verb')}>
-            <option value="allow">allow</option><option value="deny">deny</option></select><//>
-          <${Field} label="Operation"><select name="operation" value=${form.operation} onChange=${set('operation')}>
-            ${operations.map((name) => html`<option>${name}</option>`)}</select><//>
-        </div>
-        <${Field} label="Resource" hint="topic:orders, topic:orders* (a prefix), group:billing or cluster">
-          <input name="on" required autocomplete="off" autocapitalize="off" spellcheck=${false} value=${form.on}
-            onInput=${set('on')} /><//>
-        <${Field} label="Host" hint="The client's IP address. Leave empty for any host.">
-          <input name="host" autocomplete="off" value=${form.host} onInput=${set('host')} /><//>
-        <${Notice} problem=${error} />
-        <footer>
-          <${CurlButton} commands=${resource ? [['Create the ACL', curl('POST', '/v1/acls', {body})]] : []} />
-          <button type="button" onClick=${close}>Cancel</button>
-          <button class="main" disabled=${busy || !resource}>Create</button>
-        </footer>
-      </form>
+    <${FormDialog} title="New ACL" button="Create" submit=${submit} close=${close}
+      commands=${commands} disabled=${!resource}>
+      <${Field} label="Principal" hint="User:NAME, Role:NAME, or User:* for all authenticated users">
+        <input name="who" autofocus required autocomplete="off" autocapitalize="off" spellcheck=${false}
+          value=${form.who} onInput=${set('who')} /><//>
+      <div class="fields">
+        <${Field} label="Permission"><select name="verb" value=${form.verb} onChange=${set('verb')}>
+          <option value="allow">allow</option><option value="deny">deny</option></select><//>
+        <${Field} label="Operation"><select name="operation" value=${form.operation} onChange=${set('operation')}>
+          ${operations.map((name) => html`<option>${name}</option>`)}</select><//>
+      </div>
+      <${Field} label="Resource" hint="topic:orders, topic:orders* (a prefix), group:billing or cluster">
+        <input name="on" required autocomplete="off" autocapitalize="off" spellcheck=${false} value=${form.on}
+          onInput=${set('on')} /><//>
+      <${Field} label="Host" hint="The client's IP address. Leave empty for any host.">
+        <input name="host" autocomplete="off" value=${form.host} onInput=${set('host')} /><//>
     <//>`;
 }
 

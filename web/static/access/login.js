@@ -1,9 +1,10 @@
 // The login page. It replaces the screen that needs a session but keeps the URL, so the user returns to that
 // screen.
-import {useEffect, useRef, useState} from 'preact/hooks';
+import {useEffect} from 'preact/hooks';
 import {get, post, Problem} from '../api/client.js';
 import {endSession, startSession} from '../api/session.js';
-import {Field, Notice} from '../ui/components.js';
+import {Field, Notice, useModalDialog} from '../ui/components.js';
+import {useForm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
 import {useAction, useLoad} from '../ui/load.js';
 import {isAuthenticated} from '../ui/permissions.js';
@@ -42,11 +43,10 @@ const messageFor = ({code, principal}) => messages[code] ?? (code && principal &
 
 // LoginPage is the form. prompt is the problem that caused it.
 export function LoginPage({prompt}) {
-  const [form, setForm] = useState({user: '', password: '', token: undefined});
+  const [form, set, setForm] = useForm({user: '', password: '', token: undefined});
   const {act, busy, error} = useAction();
   const anonymousAccess = useLoad((signal) => get('/v1/login', {signal, quiet: true}), []).data;
   const provider = useLoad((signal) => get('/v1/login/oidc', {signal, quiet: true}), []).data;
-  const set = (member) => (event) => setForm({...form, [member]: event.target.value});
   const withPassword = form.token === undefined;
   useEffect(() => {
     const before = document.title;
@@ -106,15 +106,7 @@ export function LoginPage({prompt}) {
 
 // LoginOverlay shows the form above a page that has an unfinished form, and hides that page.
 export function LoginOverlay({prompt}) {
-  const ref = useRef();
-  useEffect(() => {
-    const dialog = ref.current, before = document.activeElement;
-    dialog.showModal();
-    return () => {
-      dialog.close();
-      before?.focus();
-    };
-  }, []);
+  const ref = useModalDialog();
   return html`
     <dialog ref=${ref} class="over" aria-label="Log in" onCancel=${(event) => event.preventDefault()}
       onClose=${() => ref.current?.showModal()}><div class="dialog"><${LoginPage} prompt=${prompt} /></div></dialog>`;

@@ -1,11 +1,12 @@
 // The Quotas tab: rate limits for users and clients.
 import {useState} from 'preact/hooks';
 import {get, patch} from '../api/client.js';
-import {Field, Loaded, Modal, Notice, Table} from '../ui/components.js';
+import {Field, Loaded, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
 import {bytes, count} from '../ui/format.js';
+import {FormDialog, useForm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
-import {useAction, useLoad} from '../ui/load.js';
+import {useLoad} from '../ui/load.js';
 import {GuardedButton, onCluster, requirePermission} from '../ui/permissions.js';
 
 // limits lists [name, label, format] for each limit.
@@ -52,39 +53,27 @@ const quotaText = ({user, client_id: client}) => `user ${entityText(user)}, clie
 
 // QuotaDialog creates or edits a quota. Clearing all limits deletes it.
 function QuotaDialog({quota, close}) {
-  const [form, setForm] = useState({user: quota.user ?? '', client: quota.client_id ?? '', ...quota.limits});
-  const {act, busy, error} = useAction();
-  const set = (member) => (event) => setForm({...form, [member]: event.target.value});
+  const [form, set] = useForm({user: quota.user ?? '', client: quota.client_id ?? '', ...quota.limits});
   const exists = quota.user !== undefined || quota.client_id !== undefined;
   const body = {limits: Object.fromEntries(limits.map(([name]) => [name, form[name] ? Number(form[name]) : null]))};
   if (form.user.trim()) body.user = form.user.trim();
   if (form.client.trim()) body.client_id = form.client.trim();
-  const type = 'application/json';
-  const submit = async (event) => {
-    event.preventDefault();
-    if (await act(() => patch('/v1/quotas', {body, type}))) close();
-  };
+  const commands = [['Set the quota', curl('PATCH', '/v1/quotas', {body})]];
+  const submit = () => patch('/v1/quotas', {body, type: 'application/json'}).then(close);
   return html`
-    <${Modal} title=${exists ? 'Quota for ' + quotaText(quota) : 'New quota'} close=${close}>
-      <form onSubmit=${submit}>
-        ${!exists && html`<div class="fields">
-          <${Field} label="User" hint="<default> means each user without a quota. Leave empty for any user.">
-            <input name="user" autofocus autocomplete="off" autocapitalize="off" spellcheck=${false} value=${form.user}
-              onInput=${set('user')} /><//>
-          <${Field} label="Client ID" hint="Kafka's client.id, or the Log-Client-Id header">
-            <input name="client" autocomplete="off" spellcheck=${false} value=${form.client}
-              onInput=${set('client')} /><//>
-        </div>`}
-        <div class="fields">${limits.map(([name, label]) => html`
-          <${Field} label=${label + ' per second'}>
-            <input name=${name} type="number" min="0" step="any" placeholder="no limit" value=${form[name] ?? ''}
-              onInput=${set(name)} /><//>`)}</div>
-        <${Notice} problem=${error} />
-        <footer>
-          <${CurlButton} commands=${[['Set the quota', curl('PATCH', '/v1/quotas', {body})]]} />
-          <button type="button" onClick=${close}>Cancel</button>
-          <button class="main" disabled=${busy}>Save</button>
-        </footer>
-      </form>
+    <${FormDialog} title=${exists ? 'Quota for ' + quotaText(quota) : 'New quota'} button="Save"
+      submit=${submit} close=${close} commands=${commands}>
+      ${!exists && html`<div class="fields">
+        <${Field} label="User" hint="<default> means each user without a quota. Leave empty for any user.">
+          <input name="user" autofocus autocomplete="off" autocapitalize="off" spellcheck=${false} value=${form.user}
+            onInput=${set('user')} /><//>
+        <${Field} label="Client ID" hint="Kafka's client.id, or the Log-Client-Id header">
+          <input name="client" autocomplete="off" spellcheck=${false} value=${form.client}
+            onInput=${set('client')} /><//>
+      </div>`}
+      <div class="fields">${limits.map(([name, label]) => html`
+        <${Field} label=${label + ' per second'}>
+          <input name=${name} type="number" min="0" step="any" placeholder="no limit" value=${form[name] ?? ''}
+            onInput=${set(name)} /><//>`)}</div>
     <//>`;
 }

@@ -1,10 +1,11 @@
 // The API tokens tab, and the text form of ACL resources and token scopes.
 import {useState} from 'preact/hooks';
 import {del, get, post} from '../api/client.js';
-import {Field, Loaded, Minute, Modal, Notice, Table, TypedConfirm} from '../ui/components.js';
+import {Field, Loaded, Minute, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
+import {FormDialog, TypedConfirm, useForm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
-import {useAction, useLoad} from '../ui/load.js';
+import {useLoad} from '../ui/load.js';
 import {isAdmin, isAuthenticated, useIdentity, userName} from '../ui/permissions.js';
 import {SecretDialog} from './secret.js';
 
@@ -83,10 +84,8 @@ const secondsPerDay = 24 * 3600;
 
 function NewToken({close}) {
   const identity = useIdentity();
-  const [form, setForm] = useState({owner: userName(identity?.principal ?? ''), note: '', scope: '', days: '90'});
+  const [form, set] = useForm({owner: userName(identity?.principal ?? ''), note: '', scope: '', days: '90'});
   const [secret, setSecret] = useState();
-  const {act, busy, error} = useAction();
-  const set = (member) => (event) => setForm({...form, [member]: event.target.value});
   const bodyOf = () => {
     const body = {owner: form.owner.trim(), expires_in_seconds: form.days * secondsPerDay};
     const scope = parseScope(form.scope);
@@ -94,50 +93,36 @@ function NewToken({close}) {
     if (scope.length > 0) body.scope = scope;
     return body;
   };
-  const submit = async (event) => {
-    event.preventDefault();
-    const response = await act(async () => post('/v1/tokens', {body: bodyOf()}));
-    if (response) setSecret(response.token);
-  };
+  const submit = async () => setSecret((await post('/v1/tokens', {body: bodyOf()})).token);
   if (secret) return html`<${SecretDialog} title="API token" text=${secret} close=${close} />`;
   return html`
-    <${Modal} title="New API token" close=${close}>
-      <form onSubmit=${submit}>
-        <${Field} label="Note"><input name="note" autofocus autocomplete="off" value=${form.note}
-          onInput=${set('note')} /><//>
-        <div class="fields">
-          <${Field} label="Owner" hint="A token has at most its owner's permissions.">
-            <input name="owner" required autocomplete="off" autocapitalize="off" disabled=${!isAdmin(identity)}
-              value=${form.owner} onInput=${set('owner')} /><//>
-          <${Field} label="Expires">
-            <select name="days" value=${form.days} onChange=${set('days')}>
-              <option value="1">in 1 day</option><option value="30">in 30 days</option>
-              <option value="90">in 90 days</option><option value="365">in 1 year</option>
-              <option value="0">never</option>
-            </select><//>
-        </div>
-        <${Field} label="Scope"
-          hint="One per line, for example read,write topic:orders*. Leave empty for all of the owner's permissions.">
-          <textarea name="scope" rows="3" spellcheck=${false} value=${form.scope}
-            onInput=${set('scope')}></textarea><//>
-        <${Notice} problem=${error} />
-        <footer>
-          <button type="button" onClick=${close}>Cancel</button>
-          <button class="main" disabled=${busy}>Create</button>
-        </footer>
-      </form>
+    <${FormDialog} title="New API token" button="Create" submit=${submit} close=${close}>
+      <${Field} label="Note"><input name="note" autofocus autocomplete="off" value=${form.note}
+        onInput=${set('note')} /><//>
+      <div class="fields">
+        <${Field} label="Owner" hint="A token has at most its owner's permissions.">
+          <input name="owner" required autocomplete="off" autocapitalize="off" disabled=${!isAdmin(identity)}
+            value=${form.owner} onInput=${set('owner')} /><//>
+        <${Field} label="Expires">
+          <select name="days" value=${form.days} onChange=${set('days')}>
+            <option value="1">in 1 day</option><option value="30">in 30 days</option>
+            <option value="90">in 90 days</option><option value="365">in 1 year</option>
+            <option value="0">never</option>
+          </select><//>
+      </div>
+      <${Field} label="Scope"
+        hint="One per line, for example read,write topic:orders*. Leave empty for all of the owner's permissions.">
+        <textarea name="scope" rows="3" spellcheck=${false} value=${form.scope}
+          onInput=${set('scope')}></textarea><//>
     <//>`;
 }
 
 function RevokeToken({token, close}) {
-  const {act, busy, error} = useAction();
   const vars = {token: token.id};
-  const confirm = async () => {
-    if (await act(() => del('/v1/tokens/{token}', {vars})) !== undefined) close();
-  };
+  const submit = () => del('/v1/tokens/{token}', {vars}).then(close);
   return html`
-    <${TypedConfirm} title="Revoke API token" name=${token.id} button="Revoke permanently" confirm=${confirm}
-      close=${close} busy=${busy} problem=${error}>
+    <${TypedConfirm} title="Revoke API token" name=${token.id} button="Revoke permanently" submit=${submit}
+      close=${close}>
       <p>Clients that use this token lose access immediately.</p>
       <${CurlButton} commands=${[['Revoke the token', curl('DELETE', '/v1/tokens/{token}', {vars})]]} />
     <//>`;

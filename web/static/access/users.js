@@ -2,10 +2,11 @@
 import {useState} from 'preact/hooks';
 import {del, get, patch, put} from '../api/client.js';
 import {renewSession} from '../api/session.js';
-import {Field, Loaded, Minute, Modal, Notice, Table, TypedConfirm} from '../ui/components.js';
+import {Field, Loaded, Minute, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
+import {FormDialog, TypedConfirm, useForm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
-import {useAction, useLoad} from '../ui/load.js';
+import {useLoad} from '../ui/load.js';
 import {GuardedButton, useIdentity} from '../ui/permissions.js';
 import {href} from '../ui/route.js';
 import {logInWithPassword} from './login.js';
@@ -54,51 +55,40 @@ function PasswordChoice({choice, password, set, none}) {
   return html`
     <div class="fields">
       <${Field} label="Password">
-        <select name="choice" value=${choice} onChange=${(e) => set({choice: e.target.value})}>
+        <select name="choice" value=${choice} onChange=${set('choice')}>
           <option value="made">generate (shown once)</option>
           <option value="chosen">enter a password</option>
           ${none && html`<option value="none">none (API tokens only)</option>`}
         </select><//>
       ${choice === 'chosen' && html`<${Field} label="New password" hint="At least 12 characters">
         <input name="password" type="password" required autocomplete="new-password" value=${password}
-          onInput=${(e) => set({password: e.target.value})} /><//>`}
+          onInput=${set('password')} /><//>`}
     </div>`;
 }
 
 const parseRoles = (text) => text.split(/[\s,]+/).filter(Boolean);
 
 function NewUser({close}) {
-  const [form, setForm] = useState({name: '', roles: '', choice: 'made', password: ''});
+  const [form, set] = useForm({name: '', roles: '', choice: 'made', password: ''});
   const [generated, setGenerated] = useState();
-  const {act, busy, error} = useAction();
-  const set = (change) => setForm({...form, ...change});
   const vars = {user: form.name.trim()}, body = {};
   const commands = vars.user ? [['Create the user', curl('PUT', '/v1/users/{user}', {vars, body})]] : [];
   if (parseRoles(form.roles).length > 0) body.roles = parseRoles(form.roles);
   if (form.choice === 'none') body.no_password = true;
-  const submit = async (event) => {
-    event.preventDefault();
+  const submit = async () => {
     const sent = form.choice === 'chosen' ? {...body, password: form.password} : body;
-    const user = await act(() => put('/v1/users/{user}', {vars, body: sent}));
-    if (user?.password) setGenerated(user.password);
-    else if (user) close();
+    const user = await put('/v1/users/{user}', {vars, body: sent});
+    if (user.password) setGenerated(user.password);
+    else close();
   };
   if (generated) return html`<${SecretDialog} title=${'Password for ' + vars.user} text=${generated} close=${close} />`;
   return html`
-    <${Modal} title="New user" close=${close}>
-      <form onSubmit=${submit}>
-        <${Field} label="Name" hint="Letters, digits, “.”, “_”, “@” and “-”">
-          <input name="name" autofocus required autocomplete="off" autocapitalize="off" spellcheck=${false}
-            value=${form.name} onInput=${(e) => set({name: e.target.value})} /><//>
-        <${RolesField} value=${form.roles} set=${set} />
-        <${PasswordChoice} ...${form} set=${set} none />
-        <${Notice} problem=${error} />
-        <footer>
-          <${CurlButton} commands=${commands} />
-          <button type="button" onClick=${close}>Cancel</button>
-          <button class="main" disabled=${busy}>Create</button>
-        </footer>
-      </form>
+    <${FormDialog} title="New user" button="Create" submit=${submit} close=${close} commands=${commands}>
+      <${Field} label="Name" hint="Letters, digits, “.”, “_”, “@” and “-”">
+        <input name="name" autofocus required autocomplete="off" autocapitalize="off" spellcheck=${false}
+          value=${form.name} onInput=${set('name')} /><//>
+      <${RolesField} value=${form.roles} set=${set} />
+      <${PasswordChoice} ...${form} set=${set} none />
     <//>`;
 }
 
@@ -106,30 +96,18 @@ function RolesField({value, set}) {
   return html`
     <${Field} label="Roles" hint="Separate roles with spaces. The admin role has all permissions and manages users.">
       <input name="roles" autocomplete="off" autocapitalize="off" spellcheck=${false} value=${value}
-        onInput=${(e) => set({roles: e.target.value})} /><//>`;
+        onInput=${set('roles')} /><//>`;
 }
 
 function EditRoles({user, close}) {
-  const [roles, setRoles] = useState(user.roles.join(' '));
-  const {act, busy, error} = useAction();
+  const [{roles}, set] = useForm({roles: user.roles.join(' ')});
   const vars = {user: user.name}, body = {roles: parseRoles(roles)};
-  const type = 'application/json';
-  const submit = async (event) => {
-    event.preventDefault();
-    if (await act(() => patch('/v1/users/{user}', {vars, body, type}))) close();
-  };
-  const command = curl('PATCH', '/v1/users/{user}', {vars, body});
+  const submit = () => patch('/v1/users/{user}', {vars, body, type: 'application/json'}).then(close);
+  const commands = [['Set the roles', curl('PATCH', '/v1/users/{user}', {vars, body})]];
   return html`
-    <${Modal} title=${'Roles for ' + user.name} close=${close}>
-      <form onSubmit=${submit}>
-        <${RolesField} value=${roles} set=${(change) => setRoles(change.roles)} />
-        <${Notice} problem=${error} />
-        <footer>
-          <${CurlButton} commands=${[['Set the roles', command]]} />
-          <button type="button" onClick=${close}>Cancel</button>
-          <button class="main" disabled=${busy}>Save</button>
-        </footer>
-      </form>
+    <${FormDialog} title=${'Roles for ' + user.name} button="Save" submit=${submit} close=${close}
+      commands=${commands}>
+      <${RolesField} value=${roles} set=${set} />
     <//>`;
 }
 
@@ -137,10 +115,8 @@ function EditRoles({user, close}) {
 // who are not administrators.
 export function ChangePassword({user, close, old}) {
   const identity = useIdentity(), own = identity?.principal === 'User:' + user.name;
-  const [form, setForm] = useState({old: '', choice: 'made', password: ''});
+  const [form, set] = useForm({old: '', choice: 'made', password: ''});
   const [generated, setGenerated] = useState();
-  const {act, busy, error} = useAction();
-  const set = (change) => setForm({...form, ...change});
   const change = async () => {
     const body = {};
     if (old) body.old_password = form.old;
@@ -149,41 +125,27 @@ export function ChangePassword({user, close, old}) {
     setGenerated(response.password);
     return own ? logInWithPassword(user.name, response.password ?? form.password) : undefined;
   };
-  const submit = async (event) => {
-    event.preventDefault();
-    const done = await act(async () => {
-      await (own ? renewSession(change) : change());
-      return true;
-    });
-    if (done && form.choice === 'chosen') close();
+  const submit = async () => {
+    await (own ? renewSession(change) : change());
+    if (form.choice === 'chosen') close();
   };
   if (generated) return html`<${SecretDialog} title=${'Password for ' + user.name} text=${generated} close=${close} />`;
   return html`
-    <${Modal} title=${'New password for ' + user.name} close=${close}>
-      <form onSubmit=${submit}>
-        <p>Sessions and connections that use the old password are closed. API tokens remain valid.</p>
-        ${old && html`<${Field} label="Current password">
-          <input name="old" type="password" autofocus required autocomplete="current-password" value=${form.old}
-            onInput=${(e) => set({old: e.target.value})} /><//>`}
-        <${PasswordChoice} ...${form} set=${set} />
-        <${Notice} problem=${error} />
-        <footer>
-          <button type="button" onClick=${close}>Cancel</button>
-          <button class="main" disabled=${busy}>Save</button>
-        </footer>
-      </form>
+    <${FormDialog} title=${'New password for ' + user.name} button="Save" submit=${submit} close=${close}>
+      <p>Sessions and connections that use the old password are closed. API tokens remain valid.</p>
+      ${old && html`<${Field} label="Current password">
+        <input name="old" type="password" autofocus required autocomplete="current-password" value=${form.old}
+          onInput=${set('old')} /><//>`}
+      <${PasswordChoice} ...${form} set=${set} />
     <//>`;
 }
 
 function DeleteUser({user, close}) {
-  const {act, busy, error} = useAction();
   const vars = {user: user.name};
-  const confirm = async () => {
-    if (await act(() => del('/v1/users/{user}', {vars})) !== undefined) close();
-  };
+  const submit = () => del('/v1/users/{user}', {vars}).then(close);
   return html`
-    <${TypedConfirm} title="Delete user" name=${user.name} button="Delete permanently" confirm=${confirm}
-      close=${close} busy=${busy} problem=${error}>
+    <${TypedConfirm} title="Delete user" name=${user.name} button="Delete permanently" submit=${submit}
+      close=${close}>
       <p>The user loses access immediately, and their API tokens are revoked. The user's ACLs remain, and would apply
         to a new user with the same name.</p>
       <${CurlButton} commands=${[['Delete the user', curl('DELETE', '/v1/users/{user}', {vars})]]} />

@@ -1,19 +1,14 @@
 // When an incident started. The cluster records that for nodes. For partitions and disks, only this tab's own
 // observations are available.
 import {clock} from '../ui/format.js';
+import {readStored, writeStored} from '../ui/storage.js';
 
 const storageKey = 'chronik.since';
 
 // maxGapMs is the longest gap between two observations for which the start counts as exact.
 const maxGapMs = 15_000;
 
-function stored() {
-  try {
-    return JSON.parse(sessionStorage.getItem(storageKey)) ?? {};
-  } catch {
-    return {}; // not ours, or no storage
-  }
-}
+const stored = () => readStored('sessionStorage', storageKey) ?? {};
 
 // observe takes {condition: active} and records when each was first seen active.
 export function observe(conditions) {
@@ -23,11 +18,7 @@ export function observe(conditions) {
     known[condition] = !active ? {seen: now}
       : at ? {seen: now, at, sure} : {seen: now, at: now, sure: now - seen < maxGapMs};
   }
-  try {
-    sessionStorage.setItem(storageKey, JSON.stringify(known));
-  } catch {
-    // not allowed: nobody knows since when, then
-  }
+  writeStored('sessionStorage', storageKey, known);
 }
 
 // downSince says when the first of the nodes went down. It is empty if that is unknown.

@@ -1,11 +1,12 @@
 // The screen for one consumer group: its HTTP and Kafka members, offsets and lag.
 import {useRef, useState} from 'preact/hooks';
 import {del, get} from '../api/client.js';
-import {Loaded, NameHeading, Table, TypedConfirm} from '../ui/components.js';
+import {Loaded, NameHeading, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
 import {count, partitionList} from '../ui/format.js';
+import {TypedConfirm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
-import {useAction, useLoad} from '../ui/load.js';
+import {useLoad} from '../ui/load.js';
 import {GuardedButton} from '../ui/permissions.js';
 import {href, navigate} from '../ui/route.js';
 import {BehindSince, BehindTracker, mostLaggingPartition, nextOffset} from './behindsince.js';
@@ -52,14 +53,11 @@ export function Group({name, query}) {
 }
 
 function DeleteGroup({name, members, close}) {
-  const {act, busy, error} = useAction();
   const vars = {group: name};
-  const confirm = async () => {
-    if (await act(() => del('/v1/groups/{group}', {vars})) !== undefined) navigate(href(['groups']));
-  };
+  const submit = () => del('/v1/groups/{group}', {vars}).then(() => navigate(href(['groups'])));
   return html`
-    <${TypedConfirm} title="Delete consumer group" name=${name} button="Delete permanently" confirm=${confirm}
-      close=${close} busy=${busy} problem=${error}>
+    <${TypedConfirm} title="Delete consumer group" name=${name} button="Delete permanently" submit=${submit}
+      close=${close}>
       ${members.length > 0 && html`<p class="notice warn">The group has active members. Stop them first.</p>`}
       <p>This deletes the group's committed offsets, but no records. A consumer that uses this name again starts as a
         new group.</p>

@@ -3,7 +3,7 @@ import {useRef} from 'preact/hooks';
 import {FilterInput, Loaded, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
 import {count} from '../ui/format.js';
-import {useFrozen} from '../ui/freeze.js';
+import {useFrozenOrder} from '../ui/freeze.js';
 import {html} from '../ui/html.js';
 import {filterByName, listPollMs, pageOf, Pagination, TruncationNote} from '../ui/lists.js';
 import {useLoad} from '../ui/load.js';
@@ -44,10 +44,8 @@ export function Groups({query}) {
 }
 
 function List({groups, page, tracker, behind}) {
-  const latest = groups.toSorted((a, b) => (b.lag ?? 0) - (a.lag ?? 0)).map(nameOf);
-  const {shown, hoverHandlers} = useFrozen(latest);
+  const {order, hoverHandlers} = useFrozenOrder(groups.toSorted((a, b) => (b.lag ?? 0) - (a.lag ?? 0)).map(nameOf));
   const byName = new Map(groups.map((group) => [group.group, group]));
-  const order = [...shown.filter((name) => byName.has(name)), ...latest.filter((name) => !shown.includes(name))];
   const head = ['Name', '#Lag', 'Status', 'Behind since', '#Members', 'Topics'];
   return html`<div ...${hoverHandlers}>
     <${Table} label="Groups" lines head=${head}>

@@ -43,8 +43,8 @@ export function ResetOffsets({group, close, moved}) {
   const [form, setForm] = useState({topic: topics[0] ?? '', partitions: '', to: 'earliest', offset: '', when: ''});
   const [result, setResult] = useState();
   const {act, busy, error, clear} = useAction();
-  const set = (member) => (event) => {
-    setForm({...form, [member]: event.target.value});
+  const set = (field) => (event) => {
+    setForm({...form, [field]: event.target.value});
     setResult(undefined);
     clear();
   };

@@ -7,6 +7,7 @@
 // back=1 it ends there instead. Links of the first release have no order: with a time, a cursor or from=earliest,
 // they read the partitions round-robin, as they did then.
 import {get} from '../api/client.js';
+import {readStored, writeStored} from '../ui/storage.js';
 
 // A page has at most pageLength records and about pageBytes bytes.
 export const pageLength = 50;
@@ -74,11 +75,8 @@ const storageKey = 'chronik.back';
 const maxSteps = 200;
 
 function steps() {
-  try {
-    return new Map(JSON.parse(sessionStorage.getItem(storageKey)) ?? []);
-  } catch {
-    return new Map(); // not ours, or no storage
-  }
+  const stored = readStored('sessionStorage', storageKey);
+  return new Map(Array.isArray(stored) ? stored.filter(Array.isArray) : []);
 }
 
 // recordStep remembers that next was reached from page.
@@ -86,11 +84,7 @@ function recordStep(page, next) {
   const known = steps();
   known.delete(next); // moves it to the end, so that it is evicted last
   known.set(next, page);
-  try {
-    sessionStorage.setItem(storageKey, JSON.stringify([...known].slice(-maxSteps)));
-  } catch {
-    // Full, or not allowed: there is no way back then.
-  }
+  writeStored('sessionStorage', storageKey, [...known].slice(-maxSteps));
 }
 
 // previousPage returns the fragment from which a page was reached, if known.

@@ -1,32 +1,24 @@
 // Named views of a topic's records, stored in this browser.
 import {useState} from 'preact/hooks';
 import {html} from '../ui/html.js';
+import {readStored, writeStored} from '../ui/storage.js';
 
 const storageKey = 'chronik.saved';
 
 const maxViews = 100;
 
 function storedViews() {
-  try {
-    const list = JSON.parse(localStorage.getItem(storageKey));
-    return Array.isArray(list) ? list : [];
-  } catch {
-    return []; // not ours, or no storage
-  }
-}
-
-function storeViews(list) {
-  try {
-    localStorage.setItem(storageKey, JSON.stringify(list.slice(-maxViews)));
-  } catch {
-    // Full, or not allowed: it is not kept.
-  }
+  const list = readStored('localStorage', storageKey);
+  return Array.isArray(list) ? list : [];
 }
 
 // SavedViews links to a topic's saved views, and saves the current one.
 export function SavedViews({topic}) {
   const [all, setAll] = useState(storedViews);
-  const change = (list) => { storeViews(list); setAll(storedViews()); };
+  const change = (list) => {
+    writeStored('localStorage', storageKey, list.slice(-maxViews));
+    setAll(storedViews());
+  };
   const others = (name) => storedViews().filter((view) => view.topic !== topic || view.name !== name);
   const save = (event) => {
     event.preventDefault();

@@ -1,10 +1,9 @@
 // The dialog that creates a topic.
-import {useState} from 'preact/hooks';
 import {post} from '../api/client.js';
-import {Field, Modal, Notice} from '../ui/components.js';
-import {curl, CurlButton} from '../ui/curl.js';
+import {Field} from '../ui/components.js';
+import {curl} from '../ui/curl.js';
+import {FormDialog, useForm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
-import {useAction} from '../ui/load.js';
 import {href, navigate} from '../ui/route.js';
 import {parseValue, suggestions} from '../ui/units.js';
 
@@ -33,59 +32,46 @@ function requestBody(form) {
 
 // NewTopic opens the topic after creating it.
 export function NewTopic({close}) {
-  const [form, setForm] = useState(
+  const [form, set] = useForm(
     {name: '', partitions: '1', replicas: '', keep: '', cleanup: '', size: '', configs: ''});
-  const {act, busy, error} = useAction();
-  const set = (member) => (event) => setForm({...form, [member]: event.target.value});
   const body = requestBody(form);
-  const submit = async (event) => {
-    event.preventDefault();
-    const topic = await act(() => post('/v1/topics', {body}));
-    if (topic) navigate(href(['topics', topic.name]));
-  };
+  const commands = [['Create this topic', curl('POST', '/v1/topics', {body})]];
+  const submit = () => post('/v1/topics', {body}).then((topic) => navigate(href(['topics', topic.name])));
   return html`
-    <${Modal} title="New topic" close=${close}>
-      <form onSubmit=${submit}>
-        <${Field} label="Name" hint="Letters, digits, “.”, “_” and “-”">
-          <input name="name" autofocus required autocomplete="off" spellcheck=${false} value=${form.name}
-            onInput=${set('name')} />
+    <${FormDialog} title="New topic" button="Create" submit=${submit} close=${close} commands=${commands}>
+      <${Field} label="Name" hint="Letters, digits, “.”, “_” and “-”">
+        <input name="name" autofocus required autocomplete="off" spellcheck=${false} value=${form.name}
+          onInput=${set('name')} />
+      <//>
+      <div class="fields">
+        <${Field} label="Partitions">
+          <input name="partitions" type="number" min="1" value=${form.partitions} onInput=${set('partitions')} />
         <//>
-        <div class="fields">
-          <${Field} label="Partitions">
-            <input name="partitions" type="number" min="1" value=${form.partitions} onInput=${set('partitions')} />
-          <//>
-          <${Field} label="Replication factor">
-            <input name="replicas" type="number" min="1" placeholder="cluster default" value=${form.replicas}
-              onInput=${set('replicas')} />
-          <//>
-        </div>
-        <div class="fields">
-          <${Field} label="Retention time" hint="For example, 12 hours. Leave empty for the default.">
-            <${ConfigInput} name="keep" of=${configFields.keep} value=${form.keep} changed=${set('keep')} />
-          <//>
-          <${Field} label="Retention size per partition" hint="For example, 10 GiB. Leave empty for the default.">
-            <${ConfigInput} name="size" of=${configFields.size} value=${form.size} changed=${set('size')} />
-          <//>
-        </div>
-        <${Field} label="Cleanup policy">
-          <select name="cleanup" value=${form.cleanup} onChange=${set('cleanup')}>
-            <option value="">default</option>
-            <option value="delete">delete: remove records when retention ends</option>
-            <option value="compact">compact: keep the latest record of each key</option>
-            <option value="compact,delete">compact,delete: apply both</option>
-          </select>
+        <${Field} label="Replication factor">
+          <input name="replicas" type="number" min="1" placeholder="cluster default" value=${form.replicas}
+            onInput=${set('replicas')} />
         <//>
-        <${Field} label="Other configs" hint="One per line, for example segment.ms=1 day">
-          <textarea name="configs" rows="2" spellcheck=${false} value=${form.configs}
-            onInput=${set('configs')}></textarea>
+      </div>
+      <div class="fields">
+        <${Field} label="Retention time" hint="For example, 12 hours. Leave empty for the default.">
+          <${ConfigInput} name="keep" of=${configFields.keep} value=${form.keep} changed=${set('keep')} />
         <//>
-        <${Notice} problem=${error} />
-        <footer>
-          <${CurlButton} commands=${[['Create this topic', curl('POST', '/v1/topics', {body})]]} />
-          <button type="button" onClick=${close}>Cancel</button>
-          <button class="main" disabled=${busy}>Create</button>
-        </footer>
-      </form>
+        <${Field} label="Retention size per partition" hint="For example, 10 GiB. Leave empty for the default.">
+          <${ConfigInput} name="size" of=${configFields.size} value=${form.size} changed=${set('size')} />
+        <//>
+      </div>
+      <${Field} label="Cleanup policy">
+        <select name="cleanup" value=${form.cleanup} onChange=${set('cleanup')}>
+          <option value="">default</option>
+          <option value="delete">delete: remove records when retention ends</option>
+          <option value="compact">compact: keep the latest record of each key</option>
+          <option value="compact,delete">compact,delete: apply both</option>
+        </select>
+      <//>
+      <${Field} label="Other configs" hint="One per line, for example segment.ms=1 day">
+        <textarea name="configs" rows="2" spellcheck=${false} value=${form.configs}
+          onInput=${set('configs')}></textarea>
+      <//>
     <//>`;
 }
 

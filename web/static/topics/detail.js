@@ -5,11 +5,12 @@ import {del, get} from '../api/client.js';
 import {Records} from '../records/page.js';
 import {Produce} from '../records/produce.js';
 import {searchOf} from '../records/search/query.js';
-import {Loaded, NameHeading, Tabs, TypedConfirm} from '../ui/components.js';
+import {Loaded, NameHeading, Tabs} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
 import {count} from '../ui/format.js';
+import {TypedConfirm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
-import {useAction, useLoad} from '../ui/load.js';
+import {useLoad} from '../ui/load.js';
 import {GuardedButton} from '../ui/permissions.js';
 import {href, navigate} from '../ui/route.js';
 import {Configs} from './configs.js';
@@ -59,20 +60,16 @@ function Actions({name, query, topic, changed}) {
     <${GuardedButton} needs=${['Write', 'Topic', name]} class=${busy ? '' : 'main'} disabled=${disabled}
       title=${tooltip} onClick=${() => setOpen('produce')}>Write a record<//>
     ${open === 'delete' && html`<${DeleteTopic} topic=${topic} close=${close} />`}
-    ${open === 'empty' && html`<${EmptyTopic} topic=${topic} close=${close} emptied=${close} />`}
+    ${open === 'empty' && html`<${EmptyTopic} topic=${topic} close=${close} />`}
     ${open === 'produce' && html`<${Produce} topic=${topic} close=${close} />`}`;
 }
 
 function DeleteTopic({topic, close}) {
-  const {act, busy, error} = useAction();
   const vars = {topic: topic.name};
-  const confirm = async () => {
-    const done = await act(() => del('/v1/topics/{topic}', {vars}));
-    if (done !== undefined) navigate(href(['topics']));
-  };
+  const submit = () => del('/v1/topics/{topic}', {vars}).then(() => navigate(href(['topics'])));
   return html`
-    <${TypedConfirm} title="Delete topic" name=${topic.name} button="Delete permanently" confirm=${confirm}
-      close=${close} busy=${busy} problem=${error}>
+    <${TypedConfirm} title="Delete topic" name=${topic.name} button="Delete permanently" submit=${submit}
+      close=${close}>
       <p>This deletes the topic and all records in its ${count(topic.partitions)}${' '}
         ${topic.partitions === 1 ? 'partition' : 'partitions'} on every node. It cannot be undone.</p>
       <${CurlButton} commands=${[['Delete the topic', curl('DELETE', '/v1/topics/{topic}', {vars})]]} />
@@ -81,22 +78,18 @@ function DeleteTopic({topic, close}) {
 
 const recordsPath = '/v1/topics/{topic}/partitions/{partition}/records';
 
-// EmptyTopic deletes the records that exist when the dialog opens, and then calls emptied.
-function EmptyTopic({topic: {name}, close, emptied}) {
-  const {act, busy, error} = useAction();
+// EmptyTopic deletes the records that exist when the dialog opens.
+function EmptyTopic({topic: {name}, close}) {
   const vars = {topic: name};
-  const {data, error: loadError} = useLoad((signal) => get('/v1/topics/{topic}/partitions', {vars, signal}), []);
+  const {data, error} = useLoad((signal) => get('/v1/topics/{topic}/partitions', {vars, signal}), []);
   const nonEmpty = (data?.partitions ?? []).filter((p) => p.high_watermark > p.log_start_offset);
   const length = nonEmpty.reduce((sum, p) => sum + p.high_watermark - p.log_start_offset, 0);
   const request = (p) =>
     [recordsPath, {vars: {...vars, partition: p.partition}, query: {before: p.high_watermark}}];
-  const confirm = async () => {
-    const done = await act(() => mapConcurrently(nonEmpty, (p) => del(...request(p))));
-    if (done) emptied();
-  };
+  const submit = () => mapConcurrently(nonEmpty, (p) => del(...request(p))).then(close);
   return html`
-    <${TypedConfirm} title="Empty topic" name=${name} button="Delete records" confirm=${confirm}
-      close=${close} busy=${busy || !data} problem=${error ?? loadError}>
+    <${TypedConfirm} title="Empty topic" name=${name} button="Delete records" submit=${submit}
+      close=${close} disabled=${!data} problem=${error}>
       <p>This permanently deletes ${data ? `${count(length)} ${length === 1 ? 'record' : 'records'}` : 'all records'} on
         every node. The topic and any records written from now on are kept. Offsets do not restart at 0.</p>
       <${CurlButton} commands=${nonEmpty.map((p) => [`Partition ${p.partition}`, curl('DELETE', ...request(p))])} />

@@ -2,11 +2,12 @@
 import {useState} from 'preact/hooks';
 import {mapConcurrently} from '../api/bulk.js';
 import {del, get} from '../api/client.js';
-import {Loaded, NameHeading, Table, TypedConfirm} from '../ui/components.js';
+import {Loaded, NameHeading, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
 import {clock, count} from '../ui/format.js';
+import {TypedConfirm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
-import {useAction, useLoad} from '../ui/load.js';
+import {useLoad} from '../ui/load.js';
 import {GuardedButton} from '../ui/permissions.js';
 import {href} from '../ui/route.js';
 import {valueText} from '../ui/units.js';
@@ -125,14 +126,11 @@ function PartitionTable({partitions}) {
 }
 
 function Abort({id, close}) {
-  const {act, busy, error} = useAction();
   const vars = {id};
-  const confirm = async () => {
-    if (await act(() => del('/v1/transactions/{id}', {vars})) !== undefined) close();
-  };
+  const submit = () => del('/v1/transactions/{id}', {vars}).then(close);
   return html`
-    <${TypedConfirm} title="Abort transaction" name=${id} button="Abort transaction" confirm=${confirm}
-      close=${close} busy=${busy} problem=${error}>
+    <${TypedConfirm} title="Abort transaction" name=${id} button="Abort transaction" submit=${submit}
+      close=${close}>
       <p>Read-committed consumers will skip the transaction's records and continue. The producer can no longer commit
         and must start the transaction again.</p>
       <${CurlButton} commands=${[['Abort the transaction', curl('DELETE', '/v1/transactions/{id}', {vars})]]} />

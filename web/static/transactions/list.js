@@ -4,7 +4,7 @@ import {get} from '../api/client.js';
 import {FilterInput, Loaded, Table} from '../ui/components.js';
 import {curl, CurlButton, Example} from '../ui/curl.js';
 import {clock, duration, partitionList} from '../ui/format.js';
-import {useFrozen} from '../ui/freeze.js';
+import {useFrozenOrder} from '../ui/freeze.js';
 import {html} from '../ui/html.js';
 import {filterByName, listPollMs, pageOf, Pagination, TruncationNote} from '../ui/lists.js';
 import {useLoad} from '../ui/load.js';
@@ -92,10 +92,8 @@ function EmptyList({q, state}) {
 }
 
 function List({transactions, page, partitions}) {
-  const latest = transactions.map(idOf);
-  const {shown, hoverHandlers} = useFrozen(latest);
+  const {order, hoverHandlers} = useFrozenOrder(transactions.map(idOf));
   const byId = new Map(transactions.map((t) => [t.id, t]));
-  const order = [...shown.filter((id) => byId.has(id)), ...latest.filter((id) => !shown.includes(id))];
   return html`<div ...${hoverHandlers}>
     <${Table} label="Transactions" lines
       head=${['Transactional ID', 'State', 'Open since', 'Timeout', 'Partitions', '#Producer ID']}>

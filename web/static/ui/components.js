@@ -49,10 +49,8 @@ export function Loaded({load, children}) {
       : children(load.data)}`;
 }
 
-// Modal is a dialog that is open while it is mounted. Esc and a click on the backdrop close it; a second Esc in a
-// row skips onCancel and fires onClose. A persistent one ignores the backdrop, for content that cannot be shown
-// again.
-export function Modal({title, close, children, wide, persistent}) {
+// useModalDialog returns the ref for a dialog element, which is then open while the component is mounted.
+export function useModalDialog() {
   const ref = useRef();
   useEffect(() => {
     const dialog = ref.current, opener = document.activeElement;
@@ -62,6 +60,14 @@ export function Modal({title, close, children, wide, persistent}) {
       opener?.focus(); // a dialog that was removed does not restore the focus itself
     };
   }, []);
+  return ref;
+}
+
+// Modal is a dialog that is open while it is mounted. Esc and a click on the backdrop close it; a second Esc in a
+// row skips onCancel and fires onClose. A persistent one ignores the backdrop, for content that cannot be shown
+// again.
+export function Modal({title, close, children, wide, persistent}) {
+  const ref = useModalDialog();
   const onBackdrop = (event) => !persistent && event.target === ref.current && close();
   return html`
     <dialog ref=${ref} class=${wide ? 'wide' : ''} aria-label=${title} onMouseDown=${onBackdrop}
@@ -85,31 +91,6 @@ export function NameHeading({name}) {
 // Field is an input with a label and an optional hint.
 export function Field({label, hint, children}) {
   return html`<label class="field"><span>${label}</span>${children}${hint && html`<small>${hint}</small>`}</label>`;
-}
-
-// TypedConfirm asks for a name to be typed before something is destroyed.
-// confirm is called when the button is pressed; busy and problem are its.
-export function TypedConfirm({title, name, button, children, confirm, close, busy, problem}) {
-  const [typed, setTyped] = useState('');
-  const submit = (event) => {
-    event.preventDefault();
-    if (typed === name) confirm();
-  };
-  return html`
-    <${Modal} title=${title} close=${close}>
-      <form onSubmit=${submit}>
-        ${children}
-        <${Field} label=${html`Type <code>${name}</code> to confirm`}>
-          <input autofocus autocomplete="off" spellcheck=${false} value=${typed}
-            onInput=${(event) => setTyped(event.target.value)} />
-        <//>
-        <${Notice} problem=${problem} />
-        <footer>
-          <button type="button" onClick=${close}>Cancel</button>
-          <button class="danger" disabled=${typed !== name || busy}>${button}</button>
-        </footer>
-      </form>
-    <//>`;
 }
 
 // FilterInput filters a list, and is the target of the "/" shortcut. changed is called on every keystroke.

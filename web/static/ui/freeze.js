@@ -29,3 +29,10 @@ export function useFrozen(latest, force = false) {
   const refresh = () => { snapshot.current = latest; setRenders((n) => n + 1); };
   return {shown: snapshot.current, frozen, hoverHandlers, refresh};
 }
+
+// useFrozenOrder returns {order, hoverHandlers} for a list of IDs. While it is frozen, IDs that are still in the list
+// keep their order, and new ones are appended.
+export function useFrozenOrder(/** @type {string[]} */ ids) {
+  const {shown, hoverHandlers} = useFrozen(ids), current = new Set(ids);
+  return {order: [...new Set([...shown.filter((id) => current.has(id)), ...ids])], hoverHandlers};
+}

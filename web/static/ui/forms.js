@@ -1,0 +1,62 @@
+// Dialogs that send a form to the API.
+import {useState} from 'preact/hooks';
+import {Field, Modal, Notice} from './components.js';
+import {CurlButton} from './curl.js';
+import {html} from './html.js';
+import {useAction} from './load.js';
+
+/**
+ * @typedef {object} DialogProps
+ * @property {string} title
+ * @property {string} button The label of the submit button.
+ * @property {() => Promise<unknown>} submit Sends the request. If it throws, the dialog shows the error.
+ * @property {() => void} close
+ * @property {import('preact').ComponentChildren} children
+ * @property {[string, string][]} [commands] For CurlButton.
+ * @property {boolean} [danger] The action destroys something.
+ * @property {boolean} [disabled] The form cannot be submitted yet.
+ * @property {Error} [problem] An error to show while the request has none.
+ */
+
+// useForm returns [form, set, setForm]. set(field) is the event handler that copies an input's value to a field.
+export function useForm(/** @type {Record<string, string>} */ initial) {
+  const [form, setForm] = useState(initial);
+  const set = (/** @type {string} */ field) => (/** @type {{target: HTMLInputElement}} */ event) =>
+    setForm({...form, [field]: event.target.value});
+  return [form, set, setForm];
+}
+
+// FormDialog is a modal form with Cancel and submit buttons. It sends one request at a time.
+export function FormDialog(/** @type {DialogProps} */ props) {
+  const {title, button, submit, close, children, commands, danger, disabled, problem} = props;
+  const {act, busy, error} = useAction();
+  const onSubmit = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    if (!disabled) act(submit);
+  };
+  return html`
+    <${Modal} title=${title} close=${close}>
+      <form onSubmit=${onSubmit}>
+        ${children}
+        <${Notice} problem=${error ?? problem} />
+        <footer>
+          ${commands && html`<${CurlButton} commands=${commands} />`}
+          <button type="button" onClick=${close}>Cancel</button>
+          <button class=${danger ? 'danger' : 'main'} disabled=${busy || disabled}>${button}</button>
+        </footer>
+      </form>
+    <//>`;
+}
+
+// TypedConfirm is a FormDialog for destructive actions: the user must type the name of what is affected.
+export function TypedConfirm(/** @type {DialogProps & {name: string}} */ {name, children, disabled, ...dialog}) {
+  const [typed, setTyped] = useState('');
+  return html`
+    <${FormDialog} ...${dialog} danger disabled=${disabled || typed !== name}>
+      ${children}
+      <${Field} label=${html`Type <code>${name}</code> to confirm`}>
+        <input autofocus autocomplete="off" spellcheck=${false} value=${typed}
+          onInput=${(/** @type {{target: HTMLInputElement}} */ event) => setTyped(event.target.value)} />
+      <//>
+    <//>`;
+}
