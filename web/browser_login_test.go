@@ -338,6 +338,12 @@ func (s *secured) tail() {
 	// The file is saved while it comes, not first read by the page, which stays.
 	saved := s.saves()
 	s.unfold("more")
+	s.do(chromedp.Evaluate[chromedp.Void](`const real = window.realFetch = fetch;
+		window.fetch = async (address, options) => (address.includes("format=ndjson")
+			? Response.json({code: "unknown_topic"}, {status: 404}) : real(address, options))`))
+	s.press("Export")
+	s.awaitText("unknown_topic") // a failed download shows the API's error
+	s.do(chromedp.Evaluate[chromedp.Void](`window.fetch = realFetch`))
 	s.press("Export")
 	if text := s.awaitFile(saved, "live-0.ndjson"); !strings.Contains(text, `"offset":14,`) || !strings.Contains(text, `"reason":"tail"`) {
 		s.t.Errorf("saved: %s", text)
