@@ -72,9 +72,9 @@ function NewUser({close}) {
   const [form, set] = useForm({name: '', roles: '', choice: 'made', password: ''});
   const [generated, setGenerated] = useState();
   const vars = {user: form.name.trim()}, body = {};
-  const commands = vars.user ? [['Create the user', curl('PUT', '/v1/users/{user}', {vars, body})]] : [];
   if (parseRoles(form.roles).length > 0) body.roles = parseRoles(form.roles);
   if (form.choice === 'none') body.no_password = true;
+  const commands = vars.user ? [['Create the user', curl('PUT', '/v1/users/{user}', {vars, body})]] : [];
   const submit = async () => {
     const sent = form.choice === 'chosen' ? {...body, password: form.password} : body;
     const user = await put('/v1/users/{user}', {vars, body: sent});
