@@ -17,7 +17,7 @@ async function logOutEverywhere() {
   let prompt;
   try {
     await del('/v1/login', {quiet: true});
-  } catch (error) {
+  } catch (/** @type {any} */ error) {
     if (error.status !== 401) throw error;
     prompt = {code: error.code, problem: new Problem({
       title: 'No sessions were revoked',

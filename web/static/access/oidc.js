@@ -7,13 +7,14 @@ const storageKey = 'chronik.provider';
 // redirectURI must be registered with the provider.
 const redirectURI = () => location.origin + '/';
 
-const base64url = (bytes) =>
+const base64url = (/** @type {Uint8Array} */ bytes) =>
   btoa(String.fromCharCode(...bytes)).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
 
 const random = () => base64url(crypto.getRandomValues(new Uint8Array(32)));
 
 // startOIDCLogin redirects to the provider. It takes the response of GET /v1/login/oidc.
-export async function startOIDCLogin({authorization_endpoint: page, client_id, scope}) {
+export async function startOIDCLogin(/** @type {Record<string, string>} */ provider) {
+  const {authorization_endpoint: page, client_id, scope} = provider;
   if (!crypto.subtle) {
     throw new Problem({title: 'Single sign-on requires TLS', detail: 'Open the console with an https:// address.'});
   }

@@ -13,7 +13,7 @@ const tabs = [
 ];
 
 // Access shows the tab named in the path: "#/access/rights".
-export function Access({part = 'users', query}) {
+export function Access(/** @type {{part?: string, query: Record<string, string>}} */ {part = 'users', query}) {
   return html`
     <div class="title"><h1>Access</h1></div>
     <${Tabs} tabs=${tabs.map(([id, name]) => [id, name, href(['access', id])])} at=${part} />

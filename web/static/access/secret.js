@@ -6,7 +6,7 @@ import {Command} from '../ui/curl.js';
 import {html} from '../ui/html.js';
 
 // SecretDialog stays open until the user closes it, even if the session expires.
-export function SecretDialog({title, text, close}) {
+export function SecretDialog(/** @type {{title: string, text: string, close: () => void}} */ {title, text, close}) {
   useEffect(pinPage, []);
   return html`
     <${Modal} title=${title} persistent close=${close}>

@@ -5,7 +5,8 @@ export const maxItems = 10_000;
 
 // fetchAll follows a list's page tokens and returns {items, more}. field is the response's array, and more is true
 // if the list has over maxItems.
-export async function fetchAll(path, field, signal, params) {
+export async function fetchAll(/** @type {string} */ path, /** @type {string} */ field,
+  /** @type {AbortSignal} */ signal, params = {}) {
   const items = [];
   let token;
   do {
@@ -18,7 +19,13 @@ export async function fetchAll(path, field, signal, params) {
 
 const concurrency = 6;
 
-// mapConcurrently calls fn for every item, a few at a time, and resolves to the results in order.
+/**
+ * Calls fn for every item, a few at a time, and resolves to the results in order.
+ * @template T, R
+ * @param {T[]} items
+ * @param {(item: T) => Promise<R>} fn
+ * @returns {Promise<R[]>}
+ */
 export async function mapConcurrently(items, fn) {
   const results = new Array(items.length);
   let next = 0;

@@ -29,7 +29,8 @@ export function url(path, {vars = {}, query = {}} = {}) {
 
 // authFetch is fetch with the session's token. X-Requested-With prevents the browser's own password dialog. A 401
 // opens the login page, unless the call is quiet because it checks other credentials or is optional.
-export async function authFetch(address, {headers, quiet, ...options} = {}) {
+export async function authFetch(address, /** @type {RequestInit & {quiet?: boolean}} */ init = {}) {
+  const {headers, quiet, ...options} = init;
   const sent = sessionToken();
   const response = await fetch(address, {
     ...options, cache: 'no-store',

@@ -5,12 +5,12 @@ import {linesOf} from './ndjson.js';
 // FetchEventSource behaves like EventSource: it reconnects with Last-Event-ID, and is CLOSED if the response is not
 // an event stream. It accepts only "\n" line endings, which nodes write.
 export class FetchEventSource extends EventTarget {
-  readyState = EventSource.CONNECTING;
+  /** @type {number} */ readyState = EventSource.CONNECTING;
   #stop = new AbortController();
   #lastEventId = '';
   #retryMs = 1000; // the node can change it with a retry field
 
-  constructor(address) {
+  constructor(/** @type {string} */ address) {
     super();
     this.#run(address);
   }
@@ -20,7 +20,7 @@ export class FetchEventSource extends EventTarget {
     this.#stop.abort();
   }
 
-  async #run(address) {
+  async #run(/** @type {string} */ address) {
     while (this.readyState !== EventSource.CLOSED) {
       await this.#connect(address).catch(() => {}); // connection lost, or closed by close()
       if (this.#stop.signal.aborted) return;
@@ -30,9 +30,8 @@ export class FetchEventSource extends EventTarget {
     }
   }
 
-  async #connect(address) {
-    const headers = {Accept: 'text/event-stream'};
-    if (this.#lastEventId) headers['Last-Event-ID'] = this.#lastEventId;
+  async #connect(/** @type {string} */ address) {
+    const headers = {Accept: 'text/event-stream', ...(this.#lastEventId && {'Last-Event-ID': this.#lastEventId})};
     const response = await authFetch(address, {headers, signal: this.#stop.signal});
     if (!response.ok || !mediaTypeOf(response).startsWith('text/event-stream')) {
       this.readyState = EventSource.CLOSED;
@@ -40,12 +39,12 @@ export class FetchEventSource extends EventTarget {
     }
     this.readyState = EventSource.OPEN;
     this.dispatchEvent(new Event('open'));
-    let event = {};
+    let event = /** @type {Record<string, string>} */ ({});
     for await (const line of linesOf(response)) event = this.#parseLine(line, event);
   }
 
   // #parseLine adds a line to an event. An empty line dispatches the event.
-  #parseLine(line, event) {
+  #parseLine(/** @type {string} */ line, /** @type {Record<string, string>} */ event) {
     if (line === '') {
       if (event.id !== undefined) this.#lastEventId = event.id;
       if (event.data !== undefined && !this.#stop.signal.aborted) {
@@ -53,7 +52,7 @@ export class FetchEventSource extends EventTarget {
       }
       return {};
     }
-    const [, name, value] = /^([^:]*):? ?(.*)$/s.exec(line);
+    const [, name, value] = /^([^:]*):? ?(.*)$/s.exec(line) ?? [];
     if (name === 'retry') this.#retryMs = Number(value) || this.#retryMs;
     if (name === 'data' && event.data !== undefined) return {...event, data: event.data + '\n' + value};
     return {...event, [name]: value};

@@ -5,17 +5,17 @@ import {authFetch, Problem, problemOf, reportReachable, unreachable} from './cli
 export const maxSilenceMs = 40_000;
 
 // linesOf yields the lines of a response as they arrive.
-export async function* linesOf(response) {
-  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+export async function* linesOf(/** @type {Response} */ response) {
+  const reader = /** @type {ReadableStream} */ (response.body).pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   for (let chunk = await readChunk(reader); !chunk.done; chunk = await readChunk(reader)) {
     const lines = (rest + chunk.value).split('\n');
-    rest = lines.pop();
+    rest = lines.pop() ?? '';
     yield* lines;
   }
 }
 
-async function readChunk(reader) {
+async function readChunk(/** @type {ReadableStreamDefaultReader<string>} */ reader) {
   const silence = setTimeout(() => reader.cancel(), maxSilenceMs); // ends the stream early
   try {
     return await reader.read();
@@ -26,7 +26,7 @@ async function readChunk(reader) {
 
 // readNDJSON yields the lines of an NDJSON response, parsed. It throws a Problem for an error line, and if the
 // response stops before its "end" line.
-export async function* readNDJSON(address, signal) {
+export async function* readNDJSON(/** @type {string} */ address, /** @type {AbortSignal} */ signal) {
   let ended = false;
   try {
     const response = await authFetch(address, {signal});

@@ -11,7 +11,7 @@ const maxGapMs = 15_000;
 const stored = () => readStored('sessionStorage', storageKey) ?? {};
 
 // observe takes {condition: active} and records when each was first seen active.
-export function observe(conditions) {
+export function observe(/** @type {Record<string, boolean>} */ conditions) {
   const now = Date.now(), known = stored();
   for (const [condition, active] of Object.entries(conditions)) {
     const {seen = 0, at, sure} = known[condition] ?? {};
@@ -22,13 +22,13 @@ export function observe(conditions) {
 }
 
 // downSince says when the first of the nodes went down. It is empty if that is unknown.
-export function downSince(nodes) {
-  const times = nodes.filter((node) => node.down_since).map((node) => Date.parse(node.down_since));
+export function downSince(/** @type {API.Node[]} */ nodes) {
+  const times = nodes.flatMap((node) => (node.down_since ? Date.parse(node.down_since) : []));
   return times.length > 0 ? `since ${clock(Math.min(...times))}` : '';
 }
 
 // activeSince says when a condition started: "since 18:55:00", or "since 18:55:00 or earlier".
-export function activeSince(condition) {
+export function activeSince(/** @type {string} */ condition) {
   const {at, sure} = stored()[condition] ?? {};
   return at === undefined ? '' : `since ${clock(at)}${sure ? '' : ' or earlier'}`;
 }

@@ -6,17 +6,17 @@ import {html} from '../ui/html.js';
 import {requirePermission} from '../ui/permissions.js';
 
 // mostLaggingPartition returns undefined if the group has no lag.
-export const mostLaggingPartition = ({partitions}) =>
-  partitions.filter((p) => p.lag > 0).reduce((max, p) => (p.lag > (max?.lag ?? 0) ? p : max), undefined);
+export const mostLaggingPartition = (/** @type {API.Group} */ {partitions}) => partitions.reduce(
+  (/** @type {API.GroupPartition | undefined} */ max, p) => (p.lag > (max?.lag ?? 0) ? p : max), undefined);
 
-export const nextOffset = (p) => Math.max(p.committed ?? 0, p.log_start_offset ?? 0);
+export const nextOffset = (/** @type {API.GroupPartition} */ p) => Math.max(p.committed ?? 0, p.log_start_offset ?? 0);
 
 // BehindTracker caches record timestamps, because a group's position often stays the same between refreshes.
 export class BehindTracker {
   #times = new Map(); // by group: {position, at}
 
   // read updates the times of described groups.
-  async read(groups, signal) {
+  async read(/** @type {API.Group[]} */ groups, /** @type {AbortSignal} */ signal) {
     const times = new Map();
     await mapConcurrently(groups, async (group) => {
       const next = mostLaggingPartition(group);
@@ -27,18 +27,18 @@ export class BehindTracker {
     this.#times = times;
   }
 
-  #cached(position) {
+  #cached(/** @type {string} */ position) {
     return [...this.#times.values()].find((time) => time.position === position)?.at;
   }
 
   // of returns Unix ms, or undefined if the time is unknown.
-  of(group) {
+  of(/** @type {string} */ group) {
     return this.#times.get(group)?.at;
   }
 }
 
 // fetchTimestamp returns undefined if the next record cannot be read, for example without permission.
-async function fetchTimestamp(p, signal) {
+async function fetchTimestamp(/** @type {API.GroupPartition} */ p, /** @type {AbortSignal} */ signal) {
   const vars = {topic: p.topic, partition: p.partition}, query = {offset: nextOffset(p), clamp: true, limit: 1};
   try {
     await requirePermission(['Read', 'Topic', p.topic]);
@@ -50,4 +50,5 @@ async function fetchTimestamp(p, signal) {
   }
 }
 
-export const BehindSince = ({at}) => (at === undefined ? '–' : html`<time data-since=${at}>${clock(at)}</time>`);
+export const BehindSince = (/** @type {{at?: number}} */ {at}) =>
+  (at === undefined ? '–' : html`<time data-since=${at}>${clock(at)}</time>`);

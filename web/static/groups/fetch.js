@@ -10,11 +10,11 @@ const maxDescribed = 50;
 const skippedErrors = ['unknown_group', 'forbidden'];
 
 // describeGroups fetches the details of listed groups.
-export async function describeGroups(groups, signal) {
+export async function describeGroups(/** @type {API.GroupSummary[]} */ groups, /** @type {AbortSignal} */ signal) {
   const described = await mapConcurrently(groups, async ({group}) => {
     try {
       return await get('/v1/groups/{group}', {vars: {group}, signal});
-    } catch (error) {
+    } catch (/** @type {any} */ error) {
       if (skippedErrors.includes(error.code)) return undefined;
       throw error;
     }
@@ -27,7 +27,7 @@ const maxWithoutLag = 300;
 
 // fetchGroups returns {items, more}, with items in the form of summarize. During a rolling upgrade, the list lacks
 // the lag of some groups.
-export async function fetchGroups(signal) {
+export async function fetchGroups(/** @type {AbortSignal} */ signal) {
   const {items, more} = await fetchAll('/v1/groups', 'groups', signal, {lag: true});
   const unknown = items.filter((group) => group.lag === undefined).slice(0, maxWithoutLag);
   const known = new Map((await describeGroups(unknown, signal)).map((group) => [group.group, summarize(group)]));
@@ -35,5 +35,5 @@ export async function fetchGroups(signal) {
 }
 
 // mostLagging returns the groups with the highest lag.
-export const mostLagging = (items) =>
+export const mostLagging = (/** @type {API.GroupSummary[]} */ items) =>
   items.filter((group) => group.lag > 0).toSorted((a, b) => b.lag - a.lag).slice(0, maxDescribed);

@@ -11,11 +11,13 @@ const conventions = [
   ['original-', 'original-topic'],
 ];
 
-const headerValue = (record, name) => record.headers.findLast((h) => h.name.toLowerCase() === name && h.value)?.value;
+const headerValue = (/** @type {API.Record} */ record, /** @type {string} */ name) =>
+  record.headers.findLast((h) => h.name.toLowerCase() === name && h.value)?.value;
 
 // originalTopic returns undefined if no header names one.
-export const originalTopic = (record) => conventions.map(([, name]) => headerValue(record, name)).find(Boolean);
+export const originalTopic = (/** @type {API.Record} */ record) =>
+  conventions.map(([, name]) => headerValue(record, name)).find(Boolean);
 
 // withoutErrorHeaders returns the headers that the record had before it failed.
-export const withoutErrorHeaders = (headers) =>
+export const withoutErrorHeaders = (/** @type {API.Header[]} */ headers) =>
   headers.filter((h) => !conventions.some(([prefix]) => h.name.toLowerCase().startsWith(prefix)));

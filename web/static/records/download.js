@@ -7,7 +7,7 @@ import {html} from '../ui/html.js';
 import {useAction} from '../ui/load.js';
 
 // submitDownload saves an API path as a file, without leaving the page.
-function submitDownload(path, name) {
+function submitDownload(/** @type {string} */ path, /** @type {string} */ name) {
   const form = document.createElement('form');
   form.method = 'post';
   form.action = '/download';
@@ -23,7 +23,8 @@ function submitDownload(path, name) {
 
 // DownloadButton is a plain link without a session. With one, it sends HEAD first to show any error, because the
 // browser would only report a failed download.
-export function DownloadButton({href, name, children, ...link}) {
+export function DownloadButton(/** @type {{href: string, name: string, children: unknown}} */ props) {
+  const {href, name, children, ...link} = props;
   const {act, busy, error} = useAction();
   if (!sessionToken()) return html`<a ...${link} download=${name} href=${href}>${children}</a>`;
   const save = () => act(async () => {

@@ -5,15 +5,18 @@ import {useLoad} from '../ui/load.js';
 
 const maxLinks = 20;
 
+/** @typedef {{topic: {name: string}, to: (change: object) => string, problem?: API.Problem}} Props */
+
 // AvailablePartitions is shown if reading all partitions together has failed with no_leader.
-export function AvailablePartitions({topic, to, problem}) {
+export function AvailablePartitions(/** @type {Props} */ {topic, to, problem}) {
   return problem?.code === 'no_leader' ? html`<${PartitionLinks} topic=${topic} to=${to} />` : null;
 }
 
-function PartitionLinks({topic, to}) {
+function PartitionLinks(/** @type {Props} */ {topic, to}) {
   const vars = {topic: topic.name};
   const {data} = useLoad((signal) => get('/v1/topics/{topic}/partitions', {vars, signal}), [], 5000);
-  const available = data?.partitions.filter((p) => p.leader) ?? [];
+  /** @type {API.Partition[]} */
+  const available = data?.partitions.filter((/** @type {API.Partition} */ p) => p.leader) ?? [];
   if (available.length === 0) return null;
   return html`
     <p class="bar" data-led>Available partitions:${available.slice(0, maxLinks).map((p) => html`

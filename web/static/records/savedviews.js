@@ -13,16 +13,17 @@ function storedViews() {
 }
 
 // SavedViews links to a topic's saved views, and saves the current one.
-export function SavedViews({topic}) {
+export function SavedViews(/** @type {{topic: string}} */ {topic}) {
   const [all, setAll] = useState(storedViews);
-  const change = (list) => {
+  const change = (/** @type {object[]} */ list) => {
     writeStored('localStorage', storageKey, list.slice(-maxViews));
     setAll(storedViews());
   };
-  const others = (name) => storedViews().filter((view) => view.topic !== topic || view.name !== name);
-  const save = (event) => {
+  const others = (/** @type {string} */ name) =>
+    storedViews().filter((view) => view.topic !== topic || view.name !== name);
+  const save = (/** @type {Event & {target: HTMLFormElement}} */ event) => {
     event.preventDefault();
-    const name = event.target.elements.saved.value.trim();
+    const name = event.target.saved.value.trim();
     if (name) change([...others(name), {topic, name, at: location.hash}]);
     event.target.reset();
   };

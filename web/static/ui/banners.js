@@ -5,9 +5,10 @@ import {html} from './html.js';
 
 // useUnreachableSince returns the time (Unix ms) since which no request got a response, or undefined.
 export function useUnreachableSince() {
-  const [since, setSince] = useState();
+  const [since, setSince] = useState(/** @type {number | undefined} */ (undefined));
   useEffect(() => {
-    const changed = ({detail: responded}) => setSince((before) => (responded ? undefined : before ?? Date.now()));
+    const changed = (/** @type {Event} */ event) =>
+      setSince((before) => (/** @type {CustomEvent<boolean>} */ (event).detail ? undefined : before ?? Date.now()));
     addEventListener('reach', changed);
     return () => removeEventListener('reach', changed);
   }, []);
@@ -15,8 +16,8 @@ export function useUnreachableSince() {
 }
 
 // UnreachableBanner links to the same screen on other nodes, because the browser does not let this page call them.
-export function UnreachableBanner({since, cluster}) {
-  const others = (cluster?.nodes ?? []).filter((node) => node.alive && node.http && node.id !== cluster.node_id);
+export function UnreachableBanner(/** @type {{since: number, cluster?: API.Cluster}} */ {since, cluster}) {
+  const others = cluster?.nodes.filter((node) => node.alive && node.http && node.id !== cluster.node_id) ?? [];
   return html`
     <div class="notice bad lost" role="alert" data-lost>
       <strong>${location.host} has been unreachable since ${clock(since)}</strong>

@@ -8,20 +8,20 @@ const afterTouchMs = 1000;
 // useFrozen returns {shown, frozen, hoverHandlers, refresh}. shown follows latest, except while force is true or
 // the pointer is on the element that has hoverHandlers. refresh updates it anyway. Hovering does not freeze an
 // empty list.
-export function useFrozen(latest, force = false) {
+export function useFrozen(/** @type {any} */ latest, force = false) {
   const [hovered, setHovered] = useState(false);
   const [, setRenders] = useState(0);
   const snapshot = useRef(latest);
   const frozen = force || hovered && (snapshot.current.records ?? snapshot.current).length > 0;
   if (!frozen) snapshot.current = latest;
-  const timer = useRef();
-  const hover = (now) => {
+  const timer = useRef(0);
+  const hover = (/** @type {boolean} */ now) => {
     clearTimeout(timer.current);
     setHovered(now);
   };
   const hoverHandlers = {
     onPointerEnter: () => hover(true),
-    onPointerLeave: ({pointerType}) => { // on a touch screen, this fires before the click
+    onPointerLeave: (/** @type {PointerEvent} */ {pointerType}) => { // on touch, this fires before the click
       if (pointerType === 'touch') timer.current = setTimeout(() => setHovered(false), afterTouchMs);
       else hover(false);
     },
@@ -34,5 +34,6 @@ export function useFrozen(latest, force = false) {
 // keep their order, and new ones are appended.
 export function useFrozenOrder(/** @type {string[]} */ ids) {
   const {shown, hoverHandlers} = useFrozen(ids), current = new Set(ids);
-  return {order: [...new Set([...shown.filter((id) => current.has(id)), ...ids])], hoverHandlers};
+  const kept = shown.filter((/** @type {string} */ id) => current.has(id));
+  return {order: [...new Set([...kept, ...ids])], hoverHandlers};
 }

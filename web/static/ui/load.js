@@ -12,20 +12,21 @@ const deniedRetryMs = 30_000;
 // while the tab is visible. Retryable errors are retried even without an interval. It returns {data, error,
 // loading, reload}. data is the last result and survives errors, so a component whose subject changes needs a key
 // to avoid showing the previous subject's data.
-export function useLoad(load, deps, interval = 0) {
-  const delayFor = (data) => (typeof interval === 'function' ? interval(data) : interval);
-  const [state, setState] = useState({data: undefined, error: undefined, loading: true});
+export function useLoad(/** @type {(signal: AbortSignal) => Promise<any>} */ load, /** @type {unknown[]} */ deps,
+  /** @type {number | ((data: any) => number)} */ interval = 0) {
+  const delayFor = (/** @type {unknown} */ data) => (typeof interval === 'function' ? interval(data) : interval);
+  const [state, setState] = useState(/** @type {{data?: any, error?: any, loading: boolean}} */ ({loading: true}));
   const [reloads, setReloads] = useState(0);
   useEffect(() => {
     const stop = new AbortController();
-    let timer;
+    let timer = 0;
     const run = async () => {
-      let next = delayFor();
+      let next = delayFor(undefined);
       try {
         const data = await load(stop.signal);
         next = delayFor(data);
         if (!stop.signal.aborted) setState({data, error: undefined, loading: false});
-      } catch (error) {
+      } catch (/** @type {any} */ error) {
         if (error.retryable) next = Math.min(next || retryMs, retryMs);
         if (error.code === 'forbidden') next = deniedRetryMs;
         if (!stop.signal.aborted) setState(({data}) => ({data, error, loading: false}));
@@ -49,8 +50,8 @@ export function useLoad(load, deps, interval = 0) {
 // useAction returns {act, busy, error, clear}. act(fn) runs fn unless one is in flight, and resolves to its result,
 // or to undefined if it failed. The error stays until the next act or clear.
 export function useAction() {
-  const [state, setState] = useState({busy: false, error: undefined});
-  const act = async (fn) => {
+  const [state, setState] = useState(/** @type {{busy: boolean, error?: any}} */ ({busy: false}));
+  const act = async (/** @type {() => unknown} */ fn) => {
     if (state.busy) return undefined;
     setState({busy: true, error: undefined});
     try {

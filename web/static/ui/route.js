@@ -3,7 +3,7 @@
 import {useEffect, useState} from 'preact/hooks';
 
 // parse splits a fragment into {path: ['topics', 'orders'], query: {partition: '0', …}}. It never throws.
-function parse(fragment) {
+function parse(/** @type {string} */ fragment) {
   const [path, query = ''] = fragment.replace(/^#\/?/, '').split(/\?(.*)/s);
   return {
     path: path.split('/').filter(Boolean).map(decoded),
@@ -11,7 +11,7 @@ function parse(fragment) {
   };
 }
 
-function decoded(part) {
+function decoded(/** @type {string} */ part) {
   try {
     return decodeURIComponent(part);
   } catch {
@@ -20,14 +20,14 @@ function decoded(part) {
 }
 
 // href builds a fragment, without query values that are undefined, null or ''.
-export function href(path, query = {}) {
+export function href(/** @type {string[]} */ path, query = {}) {
   const kept = Object.entries(query).filter(([, value]) => value !== undefined && value !== null && value !== '');
   const search = new URLSearchParams(kept).toString();
   return '#/' + path.map(encodeURIComponent).join('/') + (search && '?' + search);
 }
 
 // navigate shows a fragment. With replace it adds no history entry, which suits changes made on each keystroke.
-export function navigate(fragment, replace = false) {
+export function navigate(/** @type {string} */ fragment, replace = false) {
   if (!replace) {
     location.hash = fragment;
     return;

@@ -11,13 +11,14 @@ export const shortcuts = [
   ['?', 'Show this help'],
 ];
 
-const firstVisible = (selector) => [...document.querySelectorAll(selector)].find((e) => e.offsetParent !== null);
+const visible = (/** @type {string} */ selector) =>
+  /** @type {HTMLElement[]} */ ([...document.querySelectorAll(selector)]).filter((e) => e.offsetParent !== null);
 
 // moveFocus moves the focus by a number of rows. If no row has the focus, it goes to the first.
-function moveFocus(by) {
-  const rows = [...document.querySelectorAll('[data-row]')].filter((e) => e.offsetParent !== null);
+function moveFocus(/** @type {number} */ by) {
+  const rows = visible('[data-row]');
   if (rows.length === 0) return;
-  const at = rows.indexOf(document.activeElement?.closest('[data-row]'));
+  const at = rows.findIndex((row) => row === document.activeElement?.closest('[data-row]'));
   const row = rows[Math.max(0, Math.min(rows.length - 1, at < 0 ? 0 : at + by))];
   row.focus();
   row.scrollIntoView({block: 'nearest'});
@@ -25,20 +26,21 @@ function moveFocus(by) {
 
 // listenForShortcuts handles shortcuts until the returned function is called, except in input fields and while a
 // dialog is open. help opens the help dialog.
-export function listenForShortcuts(help) {
+export function listenForShortcuts(/** @type {() => void} */ help) {
+  /** @type {Record<string, () => void>} */
   const actions = {
-    '/': () => firstVisible('[data-search]')?.focus(),
+    '/': () => visible('[data-search]')[0]?.focus(),
     'j': () => moveFocus(1),
     'k': () => moveFocus(-1),
-    '[': () => firstVisible('[data-prev]')?.click(),
-    ']': () => firstVisible('[data-next]')?.click(),
+    '[': () => visible('[data-prev]')[0]?.click(),
+    ']': () => visible('[data-next]')[0]?.click(),
     '?': help,
   };
-  const onKeyDown = (event) => {
-    const field = event.target.closest?.('input, textarea, select');
+  const onKeyDown = (/** @type {KeyboardEvent} */ event) => {
+    const field = event.target instanceof Element && event.target.closest('input, textarea, select');
     if (event.ctrlKey || event.metaKey || event.altKey || document.querySelector('dialog[open]')) return;
     if (field) {
-      if (event.key === 'Escape') field.blur();
+      if (event.key === 'Escape') /** @type {HTMLElement} */ (field).blur();
       return;
     }
     const action = actions[event.key];

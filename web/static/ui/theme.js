@@ -8,7 +8,7 @@ const themes = ['auto', 'light', 'dark'];
 // theme returns the stored choice.
 export function theme() {
   try {
-    const stored = localStorage.getItem(storageKey);
+    const stored = localStorage.getItem(storageKey) ?? '';
     return themes.includes(stored) ? stored : 'auto';
   } catch {
     return 'auto'; // no storage
@@ -16,7 +16,7 @@ export function theme() {
 }
 
 // applyTheme applies a choice to the page and stores it.
-export function applyTheme(choice) {
+export function applyTheme(/** @type {string} */ choice) {
   if (choice === 'auto') delete document.documentElement.dataset.theme;
   else document.documentElement.dataset.theme = choice;
   try {
@@ -27,10 +27,10 @@ export function applyTheme(choice) {
   dispatchEvent(new Event('themechange'));
 }
 
-export const nextTheme = (choice) => themes[(themes.indexOf(choice) + 1) % themes.length];
+export const nextTheme = (/** @type {string} */ choice) => themes[(themes.indexOf(choice) + 1) % themes.length];
 
 // onThemeChange calls fn when the user or the system changes the theme, until the returned function is called.
-export function onThemeChange(fn) {
+export function onThemeChange(/** @type {() => void} */ fn) {
   const system = matchMedia('(prefers-color-scheme: dark)');
   system.addEventListener('change', fn);
   addEventListener('themechange', fn);

@@ -7,7 +7,7 @@ import {fieldSearchOf, filterParams, kindOf} from './query.js';
 /**
  * @typedef {import('./query.js').Step} Step
  * @typedef {import('./query.js').FieldTest} FieldTest
- * @typedef {{value: string | null, headers: {name: string}[]}} SampleRecord
+ * @typedef {API.Record} SampleRecord
  * @typedef {{path: Step[], text: boolean}} Location A scalar field; text is true if it holds a string.
  * @typedef {{locations: Location[], headers: Set<string>, plain: boolean}} Layout plain: no record is JSON.
  */

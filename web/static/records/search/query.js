@@ -8,7 +8,7 @@ export const searchKinds = {q: 'Text', key: 'Key', where: 'Expression'};
 export const noSearch = {q: '', key: '', where: '', input: ''};
 
 // searchOf returns {kind, text} from a URL's query, or undefined if it has no search.
-export function searchOf(query) {
+export function searchOf(/** @type {Record<string, string>} */ query) {
   const kind = Object.keys(searchKinds).find((name) => query[name]);
   return kind && {kind, text: query[kind]};
 }
@@ -22,7 +22,7 @@ const expressions = [
 ];
 
 // kindOf guesses whether the input is text ('q'), or an expression or field search ('where').
-export const kindOf = (text) => (expressions.some((e) => e.test(text))
+export const kindOf = (/** @type {string} */ text) => (expressions.some((e) => e.test(text))
   || fieldSearchOf(text)?.tests.some((test) => !test.tentative) ? 'where' : 'q');
 
 // looksLikeComparison reports whether the input has a comparison operator between two operands, outside a URL
@@ -153,14 +153,14 @@ function testOf({head, steps, operator, quoted, word}) {
 }
 
 // filterParams returns the API parameters for a search.
-export function filterParams(search) {
+export function filterParams(/** @type {{kind: string, text: string} | undefined} */ search) {
   if (!search) return {};
   return search.kind === 'q' ? {where: containsExpression(search.text.toWellFormed())} : {[search.kind]: search.text};
 }
 
 // containsExpression matches a text in the key, the value or a header, ignoring case. It avoids a regular
 // expression if only ASCII letters in the text have a case.
-function containsExpression(text) {
+function containsExpression(/** @type {string} */ text) {
   const others = text.replace(/[\0-\x7f]+/g, '');
   if (others.toLowerCase() === others.toUpperCase()) {
     return `text.lowerAscii().contains(${JSON.stringify(text.replace(/[A-Z]+/g, (part) => part.toLowerCase()))})`;
@@ -169,8 +169,8 @@ function containsExpression(text) {
 }
 
 // searchErrorOf returns the node's message about an invalid search, or undefined for any other problem.
-export const searchErrorOf = (problem) => (['key', 'where'].includes(problem?.parameter)
-  ? problem.detail.replace(/^\w+: /, '') : undefined);
+export const searchErrorOf = (/** @type {API.Problem | undefined} */ problem) =>
+  (problem?.parameter === 'key' || problem?.parameter === 'where' ? problem.detail.replace(/^\w+: /, '') : undefined);
 
-export const noMatchText = ({kind, text}) => (kind === 'where' ? 'No record matches.'
-  : kind === 'key' ? `No record has the key “${text}”.` : `No record contains “${text}”.`);
+export const noMatchText = (/** @type {{kind: string, text: string}} */ {kind, text}) => (kind === 'where'
+  ? 'No record matches.' : kind === 'key' ? `No record has the key “${text}”.` : `No record contains “${text}”.`);
