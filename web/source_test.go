@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,7 +40,18 @@ var (
 	importMap = regexp.MustCompile(`(?s)<script type="importmap">(.*?)</script>`)
 )
 
-// Each file that a page or module names exists, and each that exists is named.
+// layer returns the rank of a script's folder. A script may import only from the same or a lower rank.
+func layer(t *testing.T, name string) int {
+	t.Helper()
+	folder, _, _ := strings.Cut(name, "/")
+	rank := slices.Index([]string{"lib", "api", "ui", "groups", "transactions", "cluster", "access", "records", "topics", "app.js"}, folder)
+	if rank < 0 {
+		t.Errorf("%s is in no known folder", name)
+	}
+	return rank
+}
+
+// Each file that a page or module names exists, each that exists is named, and imports go one way.
 func TestReferences(t *testing.T) {
 	files, c := sources(t), New()
 	var bare struct{ Imports map[string]string }
@@ -68,6 +80,9 @@ func TestReferences(t *testing.T) {
 			used[target] = true
 			if !c.Has(target) {
 				t.Errorf("%s imports %s", name, m[1])
+			}
+			if layer(t, name) < layer(t, strings.TrimPrefix(target, assets)) {
+				t.Errorf("%s must not import %s: see the order of folders in the package doc", name, m[1])
 			}
 		}
 	}

@@ -8,6 +8,20 @@
 // is Swagger UI, started by the files in reference/. Has reports which paths exist,
 // so that the API's router still responds to unknown paths with a problem document.
 //
+// app.js is the entry point and selects the screen. The other scripts are in these
+// folders, each of which imports only from those above it:
+//
+//	api/           the HTTP client, the session and streaming responses
+//	ui/            shared components, forms, formatting, routing and permission checks
+//	groups/        consumer groups, their lag, and offset resets
+//	transactions/  transactional IDs, and the partitions that they block
+//	cluster/       the overview with its plots, and the nodes
+//	access/        login, the account, users, API tokens, ACLs and quotas
+//	records/       a topic's records: pages, live tail, writing, and search/
+//	topics/        the topic list, and a topic's other tabs
+//
+// A folder's list.js is the screen for all items, and its detail.js the one for one item.
+//
 // # Rules for pages
 //
 // Pages use only the public HTTP API. They spell each path as openapi.yaml does
@@ -20,6 +34,8 @@
 //
 // Every file has an ETag and is revalidated on each load, at the cost of one 304
 // response. After an upgrade, a browser therefore never uses stale modules.
+// All modules are loaded at startup, so an open tab needs none from an upgraded node.
+// One page load must get all of its files from nodes of the same release.
 package web
 
 import (

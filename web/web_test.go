@@ -79,6 +79,7 @@ func TestNothingElseIsServed(t *testing.T) {
 	for _, target := range []string{
 		"/index.html", "/assets", "/assets/", "/assets/index.html", "/assets/none.js", "/assets/lib", "/v1/topics",
 		"/assets/../web.go", "/static/app.js", "/livez", "",
+		"/assets/records", "/assets/records/", "/assets/records/search/", "/assets/ui/../app.js", "/api/client.js", "/topics/list.js",
 	} {
 		if c.Has(target) {
 			t.Errorf("Has(%q)", target)
