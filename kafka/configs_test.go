@@ -14,6 +14,7 @@ import (
 
 	"github.com/chroniklog/chronik/kafka"
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -93,7 +94,7 @@ func TestDescribeConfigsByName(t *testing.T) {
 			return len(r.ask(req).(*kmsg.DescribeConfigsResponse).Resources[0].Configs)
 		}
 		got := []int{count(nil), count([]string{}), count([]string{"segment.ms", "retention.ms"}), count([]string{"no.such"})}
-		if !slices.Equal(got, []int{34, 34, 2, 0}) {
+		if all := len(topicconfig.Describe(nil, 1)); !slices.Equal(got, []int{all, all, 2, 0}) {
 			t.Errorf("version %d: %v configs", version, got)
 		}
 	}
