@@ -204,10 +204,11 @@ func abortRejected(_ *call, err error) bool {
 // List returns the transactional ids of all nodes, sorted, without their partitions. It
 // fails with ErrUnavailable unless every coordinator responds.
 func (f *Front) List(ctx context.Context, l Listing) ([]Description, error) {
-	all, err := route.DoAll(ctx, *f.router, "transactions", func(ctx context.Context, node server.NodeID, _ []int32) ([]Description, error) {
+	query := func(ctx context.Context, node server.NodeID, _ []int32) ([]Description, error) {
 		r, err := f.router.Send(ctx, node, &call{Op: opList, Listing: l}, 0)
 		return r.List, err
-	})
+	}
+	all, err := route.DoAll(ctx, *f.router, "transactions", query)
 	return l.cut(all), err
 }
 
