@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/outcome"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/shard"
 )
 
