@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
@@ -40,6 +41,31 @@ type Security interface {
 	Allowance(who *auth.Identity, clientID, kind string) int
 	// Accounts tells whether the cluster is enforced.
 	Accounts() *auth.Accounts
+}
+
+// policy authenticates clients and evaluates ACLs; *security.Service implements it. It may also implement
+// auth.Auditor and loginPolicy.
+type policy interface {
+	quota.Limiter
+	HTTP(ctx context.Context, header string, from netip.Addr, state *tls.ConnectionState) (*auth.Identity, error)
+	Current(who *auth.Identity) *auth.Identity
+	Allowed(who *auth.Identity, op auth.Operation, on auth.Resource) bool
+	AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool
+	Granted(who *auth.Identity, op auth.Operation, on auth.Resource) bool
+	Version() uint64
+	Accounts() *auth.Accounts
+}
+
+// authorizer checks the permissions of HTTP requests and audits denials.
+type authorizer struct {
+	security    policy // nil: everything is allowed
+	topicExists func(name string) bool
+	now         func() time.Time
+}
+
+// newAuthorizer returns an Authorizer. With a nil Security it allows everything.
+func newAuthorizer(security policy, topicExists func(name string) bool, now func() time.Time) *authorizer {
+	return &authorizer{security: security, topicExists: topicExists, now: now}
 }
 
 // permission is an operation on a type of resource.
@@ -100,22 +126,22 @@ func (p permission) resource(r *http.Request) (on auth.Resource, err error) {
 func aTopic(name string) auth.Resource { return auth.Resource{Type: auth.Topic, Name: name} }
 
 // guard returns the check that runs before each request of a route, or nil if there is none.
-func (s *Server) guard(a access) func(w http.ResponseWriter, r *http.Request) error {
-	if s.security == nil && a.strict {
+func (z *authorizer) guard(a access) func(w http.ResponseWriter, r *http.Request) error {
+	if z.security == nil && a.strict {
 		return func(http.ResponseWriter, *http.Request) error {
 			return problem.New(problem.CodeNotFound,
 				`authentication is not enabled; create a secret file with "chronik secret new" and start every node with --secret-file`)
 		}
 	}
-	if s.security == nil || a.public {
+	if z.security == nil || a.public {
 		return nil
 	}
-	return func(w http.ResponseWriter, r *http.Request) error { return s.admit(w, r, &a) }
+	return func(w http.ResponseWriter, r *http.Request) error { return z.admit(w, r, &a) }
 }
 
 // admit authenticates and authorizes a request, and charges it to its quotas.
-func (s *Server) admit(w http.ResponseWriter, r *http.Request, a *access) error {
-	who, err := s.security.HTTP(r.Context(), authorization(r), remote(r), r.TLS)
+func (z *authorizer) admit(w http.ResponseWriter, r *http.Request, a *access) error {
+	who, err := z.security.HTTP(r.Context(), authorization(r), remote(r), r.TLS)
 	if err == nil && a.strict && !who.Known() {
 		err = security.ErrUnauthenticated
 	}
@@ -125,10 +151,10 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, a *access) error 
 		}
 		return err
 	}
-	who = s.tallied(r, who)
+	who = z.tallied(r, who)
 	middleware.SetIdentity(w, who)
 	if a.admin && !who.Admin() {
-		if err := s.needAdmin(r, who, a); err != nil {
+		if err := z.needAdmin(r, who, a); err != nil {
 			return err
 		}
 	}
@@ -137,32 +163,32 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, a *access) error 
 		return err
 	}
 	if a.op != 0 {
-		if a.strict && !s.security.Granted(who, a.op, on) {
-			return s.forbid(who, a.op, on)
+		if a.strict && !z.security.Granted(who, a.op, on) {
+			return z.forbid(who, a.op, on)
 		}
-		if err := s.need(who, a.op, on); err != nil {
+		if err := z.need(who, a.op, on); err != nil {
 			return err
 		}
 	}
-	s.previewRoute(w, r, who, a, on)
+	z.previewRoute(w, r, who, a, on)
 	if a.handlerCharges {
 		return nil
 	}
-	return s.accountOf(r, who).AdmitRequest(byteQuota(r, a))
+	return quota.NewAccount(z.security, who, quota.ClientID(r)).AdmitRequest(byteQuota(r, a))
 }
 
 // needAdmin authorizes a caller without the admin role for a route that needs it. Only a
 // node that serves anonymous clients waives the role, and not for security data, for a
 // token with a scope, or for the audit log.
-func (s *Server) needAdmin(r *http.Request, who *auth.Identity, a *access) error {
-	if a.strict || s.loginRequired() || len(who.Scope) > 0 {
+func (z *authorizer) needAdmin(r *http.Request, who *auth.Identity, a *access) error {
+	if a.strict || z.loginRequired() || len(who.Scope) > 0 {
 		return forbidAdmin(who)
 	}
 	if name, _ := request.PathParam(r, "topic"); name == server.AuditTopic { // the handler reports a malformed name
 		if r.Method == http.MethodGet || r.Method == http.MethodHead {
-			return s.need(who, auth.Read, aTopic(name))
+			return z.need(who, auth.Read, aTopic(name))
 		}
-		return s.need(who, auth.Write, aTopic(name))
+		return z.need(who, auth.Write, aTopic(name))
 	}
 	return nil
 }
@@ -171,11 +197,11 @@ func (s *Server) needAdmin(r *http.Request, who *auth.Identity, a *access) error
 type loginPolicy interface{ LoginRequired() bool }
 
 // loginRequired reports whether this node denies anonymous access.
-func (s *Server) loginRequired() bool {
-	if p, ok := s.security.(loginPolicy); ok {
+func (z *authorizer) loginRequired() bool {
+	if p, ok := z.security.(loginPolicy); ok {
 		return p.LoginRequired()
 	}
-	return s.security != nil && s.security.Accounts().Policy.Enforced
+	return z.security != nil && z.security.Accounts().Policy.Enforced
 }
 
 // RefuseFraming answers a request whose end is in doubt.
@@ -209,47 +235,45 @@ func remote(r *http.Request) netip.Addr {
 }
 
 // need is an error unless somebody may do something.
-func (s *Server) need(who *auth.Identity, op auth.Operation, on auth.Resource) error {
-	if s.security == nil {
+func (z *authorizer) need(who *auth.Identity, op auth.Operation, on auth.Resource) error {
+	if z.security == nil {
 		return nil
 	}
-	if who != nil && s.security.Allowed(who, op, on) {
-		s.preview(auth.ReasonACL, who, op, on)
+	if who != nil && z.security.Allowed(who, op, on) {
+		z.preview(auth.ReasonACL, who, op, on)
 		return nil
 	}
 	if who == nil {
 		who = &auth.Identity{Principal: auth.Anonymous}
 	}
-	return s.forbid(who, op, on)
+	return z.forbid(who, op, on)
 }
 
 // needCreate returns an error unless who may create a topic. Callers also use it to decide
 // whether a missing topic may be created on the way.
-func (s *Server) needCreate(who *auth.Identity, topic string) error {
-	if s.security == nil {
+func (z *authorizer) needCreate(who *auth.Identity, topic string) error {
+	if z.security == nil {
 		return nil
 	}
-	if who == nil || !s.security.Allowed(who, auth.Create, auth.TheCluster()) && !s.security.Allowed(who, auth.Create, aTopic(topic)) {
-		return s.need(who, auth.Create, aTopic(topic))
+	if who == nil || !z.security.Allowed(who, auth.Create, auth.TheCluster()) && !z.security.Allowed(who, auth.Create, aTopic(topic)) {
+		return z.need(who, auth.Create, aTopic(topic))
 	}
-	if s.previewer() != nil {
-		if _, err := s.broker.Topic(topic); err != nil {
-			s.preview(auth.ReasonACL, who, auth.Create, aTopic(topic))
-		}
+	if z.previewer() != nil && !z.topicExists(topic) {
+		z.preview(auth.ReasonACL, who, auth.Create, aTopic(topic))
 	}
 	return nil
 }
 
 // sees reports whether who may describe a topic or group.
-func (s *Server) sees(who *auth.Identity, kind auth.ResourceType, name string) bool {
-	if s.security == nil {
+func (z *authorizer) sees(who *auth.Identity, kind auth.ResourceType, name string) bool {
+	if z.security == nil {
 		return true
 	}
 	on := auth.Resource{Type: kind, Name: name}
-	if who == nil || !s.security.AllowedQuietly(who, auth.Describe, on) {
+	if who == nil || !z.security.AllowedQuietly(who, auth.Describe, on) {
 		return false
 	}
-	s.preview(auth.ReasonFiltered, who, auth.Describe, on)
+	z.preview(auth.ReasonFiltered, who, auth.Describe, on)
 	return true
 }
 
@@ -288,6 +312,6 @@ func challenge(w http.ResponseWriter, r *http.Request) {
 
 // may reports whether an operation is allowed, for decisions that only shape a response.
 // A negative result is not a denial.
-func (s *Server) may(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
-	return s.security == nil || who != nil && s.security.AllowedQuietly(who, op, on)
+func (z *authorizer) may(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
+	return z.security == nil || who != nil && z.security.AllowedQuietly(who, op, on)
 }

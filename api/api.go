@@ -96,6 +96,7 @@ type Server struct {
 	hints        hints
 	reads        *read.Engine
 	security     Security // nil: everybody may do everything
+	authz        *authorizer
 }
 
 // errDraining is why a node that shuts down is not ready.
@@ -115,6 +116,10 @@ func newServer(d Deps) *Server {
 		now = time.Now
 	}
 	limits := d.Limits.withDefaults()
+	topicExists := func(name string) bool {
+		_, err := d.Broker.Topic(name)
+		return err == nil
+	}
 	return &Server{
 		broker: d.Broker, groups: d.Groups, transactions: d.Transactions, logger: d.Logger, now: now, limits: limits, tracer: d.Tracer,
 		writer: write.Writer{Broker: d.Broker, Timeout: limits.AppendTimeout, Now: now},
@@ -123,6 +128,7 @@ func newServer(d Deps) *Server {
 		},
 		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
 		security: d.Security, loadHistory: d.LoadHistory,
+		authz: newAuthorizer(d.Security, topicExists, now),
 	}
 }
 

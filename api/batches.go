@@ -187,8 +187,8 @@ func (s *Server) appendLines(u *upload.Upload, p *writeRequest, name string, tex
 		MaxPendingBytes: s.limits.MaxBatchBytes, MaxInFlightBytes: s.limits.MaxInFlightBytes,
 		ReadTimeout: s.limits.LinesTimeout, WriteTimeout: writeTimeout * s.limits.Heartbeat, Draining: s.broker.Draining(),
 		HalfDuplex:  !r.ProtoAtLeast(1, 1) || request.Prefers(r, preferAfterBody) || strings.EqualFold(r.Header.Get(logHalfDuplex), "true"),
-		Authorize:   func() error { return permission.holds(s) },
-		Pause:       func(d time.Duration) error { return permission.pause(r.Context(), s, d, nil) },
+		Authorize:   func() error { return permission.holds(s.authz) },
+		Pause:       func(d time.Duration) error { return s.pause(r.Context(), permission, d, nil) },
 		CreateTopic: func() error { return p.create(r, s) },
 	}
 	if text {

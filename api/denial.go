@@ -30,8 +30,8 @@ func forbidden(detail string, reason auth.Reason, op auth.Operation, on auth.Res
 
 // recordDenial is called with every error that is sent to a client, as a response or
 // within one. It records the error if it is a denial, and reports whether it was.
-func (s *Server) recordDenial(w http.ResponseWriter, r *http.Request, err error) bool {
-	audit := s.auditor()
+func (z *authorizer) recordDenial(w http.ResponseWriter, r *http.Request, err error) bool {
+	audit := z.auditor()
 	if audit == nil {
 		return false
 	}
@@ -65,23 +65,23 @@ func anonymousReason(r *http.Request) auth.Reason {
 }
 
 // auditor returns nil if the Security records no denials.
-func (s *Server) auditor() auth.Auditor {
-	a, _ := s.security.(auth.Auditor)
+func (z *authorizer) auditor() auth.Auditor {
+	a, _ := z.security.(auth.Auditor)
 	return a
 }
 
 // previewer returns the auditor if this node serves requests that "security enforce" would
 // deny, else nil.
-func (s *Server) previewer() auth.Auditor {
-	if a := s.auditor(); a != nil && a.Previewing() {
+func (z *authorizer) previewer() auth.Auditor {
+	if a := z.auditor(); a != nil && a.Previewing() {
 		return a
 	}
 	return nil
 }
 
 // tallied returns a copy of who with a Tally for this request, if it may need one.
-func (s *Server) tallied(r *http.Request, who *auth.Identity) *auth.Identity {
-	if s.previewer() == nil || who.Admin() || !who.Known() && authorization(r) == "" {
+func (z *authorizer) tallied(r *http.Request, who *auth.Identity) *auth.Identity {
+	if z.previewer() == nil || who.Admin() || !who.Known() && authorization(r) == "" {
 		return who
 	}
 	own := *who
@@ -91,11 +91,11 @@ func (s *Server) tallied(r *http.Request, who *auth.Identity) *auth.Identity {
 
 // previewRoute records a request that passed its route's checks only because the node is
 // open. on is the resource of the route's permission.
-func (s *Server) previewRoute(w http.ResponseWriter, r *http.Request, who *auth.Identity, a *access, on auth.Resource) {
+func (z *authorizer) previewRoute(w http.ResponseWriter, r *http.Request, who *auth.Identity, a *access, on auth.Resource) {
 	if who.Known() && (!a.admin || who.Admin()) {
 		return
 	}
-	audit := s.previewer()
+	audit := z.previewer()
 	if audit == nil {
 		return
 	}
@@ -108,10 +108,10 @@ func (s *Server) previewRoute(w http.ResponseWriter, r *http.Request, who *auth.
 
 // preview records a permission that a user has only because the node is open. Anonymous
 // clients are recorded once for each request, by previewRoute.
-func (s *Server) preview(reason auth.Reason, who *auth.Identity, op auth.Operation, on auth.Resource) {
-	audit := s.previewer()
-	if audit == nil || !who.Known() || s.security.Granted(who, op, on) ||
-		op == auth.Create && s.security.Granted(who, op, auth.TheCluster()) {
+func (z *authorizer) preview(reason auth.Reason, who *auth.Identity, op auth.Operation, on auth.Resource) {
+	audit := z.previewer()
+	if audit == nil || !who.Known() || z.security.Granted(who, op, on) ||
+		op == auth.Create && z.security.Granted(who, op, auth.TheCluster()) {
 		return
 	}
 	d := auth.Denial{Who: who, Reason: reason, Operation: op, Resource: on, Protocol: protocolHTTP, Served: true}
@@ -124,19 +124,19 @@ const previewInterval = time.Second
 
 // previewStream records that a request which enforcing would end is still running. It may
 // have begun before there were users, when nothing was recorded.
-func (s *Server) previewStream(l *license) {
-	audit := s.previewer()
+func (z *authorizer) previewStream(l *license) {
+	audit := z.previewer()
 	if audit == nil {
 		return
 	}
-	now := s.now()
+	now := z.now()
 	if age := now.Sub(l.previewed); age >= 0 && age < previewInterval {
 		return
 	}
 	l.previewed = now
 	d := auth.Denial{Who: l.who, Reason: auth.ReasonLogin, Operation: l.op, Resource: l.on, Protocol: protocolHTTP, Served: true, Repeat: true}
 	switch {
-	case l.who.Known() && s.security.Granted(l.who, l.op, l.on):
+	case l.who.Known() && z.security.Granted(l.who, l.op, l.on):
 		return
 	case l.who.Known():
 		d.Reason = auth.ReasonACL
@@ -148,11 +148,16 @@ func (s *Server) previewStream(l *license) {
 
 // previewConflict records an explicit request to create a topic that exists, which
 // needCreate leaves out. A client that tolerates today's 409 will get 403.
-func (s *Server) previewConflict(who *auth.Identity, topic string) {
-	if s.previewer() == nil {
-		return
+func (z *authorizer) previewConflict(who *auth.Identity, topic string) {
+	if z.previewer() != nil && z.topicExists(topic) {
+		z.preview(auth.ReasonACL, who, auth.Create, aTopic(topic))
 	}
-	if _, err := s.broker.Topic(topic); err == nil {
-		s.preview(auth.ReasonACL, who, auth.Create, aTopic(topic))
+}
+
+// previewConfigCheck records a comparison of a topic's configs that would need DescribeConfigs if ACLs
+// were enforced, because who could not create the topic then.
+func (z *authorizer) previewConfigCheck(who *auth.Identity, topic string) {
+	if z.previewer() != nil && !z.security.Accounts().Rules.Permits(who, auth.Create, aTopic(topic)) {
+		z.preview(auth.ReasonACL, who, auth.DescribeConfigs, aTopic(topic))
 	}
 }

@@ -26,8 +26,8 @@ func (s *Server) authorizeAcks(who *auth.Identity, p *pollParams, acks []coordin
 // needAcked requires Read on a topic of an ack. An ack contains topic ids, so the error
 // names the topic only to a caller who may describe it.
 func (s *Server) needAcked(who *auth.Identity, topic string) error {
-	err := s.need(who, auth.Read, aTopic(topic))
-	if denial, ok := errors.AsType[*problem.Error](err); ok && !s.sees(who, auth.Topic, topic) {
+	err := s.authz.need(who, auth.Read, aTopic(topic))
+	if denial, ok := errors.AsType[*problem.Error](err); ok && !s.authz.sees(who, auth.Topic, topic) {
 		denial.Detail = "the ack covers a topic that you are not allowed to read; nothing was committed: poll without ack"
 	}
 	return err
@@ -40,17 +40,17 @@ func (s *Server) authorizeSeat(member *license, p *pollParams, seat *coordinator
 	if s.security == nil {
 		return nil
 	}
-	if err := member.holds(s); err != nil {
+	if err := member.holds(s.authz); err != nil {
 		return err
 	}
 	for _, topic := range p.topics {
-		if err := s.need(member.who, auth.Read, aTopic(topic)); err != nil {
+		if err := s.authz.need(member.who, auth.Read, aTopic(topic)); err != nil {
 			return err
 		}
 	}
 	seat.Assigned = slices.DeleteFunc(seat.Assigned, func(a coordinator.Assigned) bool {
 		_, subscribed := slices.BinarySearch(p.topics, a.Topic)
-		return !subscribed && !s.may(member.who, auth.Read, aTopic(a.Topic))
+		return !subscribed && !s.authz.may(member.who, auth.Read, aTopic(a.Topic))
 	})
 	return nil
 }

@@ -54,7 +54,7 @@ func (s *Server) keepMember(ctx context.Context, who *auth.Identity, p *pollPara
 		return
 	}
 	for _, name := range p.topics {
-		if s.need(who, auth.Read, aTopic(name)) != nil {
+		if s.authz.need(who, auth.Read, aTopic(name)) != nil {
 			return
 		}
 		if t, err := s.broker.Topic(name); err != nil || t.Internal {
@@ -79,10 +79,10 @@ func (s *Server) knownTopics(r *http.Request, who *auth.Identity, names []string
 	defer cancel()
 	mutations := quota.Mutations{Account: s.accountOf(r, who)}
 	for _, name := range names {
-		if err := s.need(who, auth.Read, aTopic(name)); err != nil {
+		if err := s.authz.need(who, auth.Read, aTopic(name)); err != nil {
 			return err
 		}
-		t, err := s.resolveTopic(ctx, &mutations, name, s.needCreate(who, name) == nil)
+		t, err := s.resolveTopic(ctx, &mutations, name, s.authz.needCreate(who, name) == nil)
 		if err == nil && t.Internal {
 			err = problem.New(problem.CodeReservedTopic, "topic %s is internal and cannot be consumed by a group", problem.Clip(name))
 		}
@@ -107,7 +107,7 @@ func (s *Server) poll(w http.ResponseWriter, r *http.Request, p *pollParams) err
 		return err
 	}
 	for {
-		if err := member.holds(s); err != nil {
+		if err := member.holds(s.authz); err != nil {
 			return err
 		}
 		seat, err := s.groups.Attend(ctx, coordinator.Attendance{

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/response"
@@ -30,7 +31,7 @@ type groupPage struct {
 func (s *Server) newGroupPage(w http.ResponseWriter, p *pollParams, seat *coordinator.Seat) *groupPage {
 	setReadHeaders(w.Header())
 	who, opts := middleware.Identity(w), p.Options
-	g := &groupPage{s: s, p: p, seat: seat, client: readClient{s: s, who: who, account: s.account(who, p.quotaClientID)}}
+	g := &groupPage{s: s, p: p, seat: seat, client: readClient{s: s, who: who, account: quota.NewAccount(s.security, who, p.quotaClientID)}}
 	g.scope, g.embed, g.out = read.SeveralTopics, p.embed, s.newResponse(w, response.JSON)
 	g.client.attach(&opts)
 	g.group = s.reads.NewGroupReader(p.group, g, opts)
@@ -116,7 +117,7 @@ func (g *groupPage) awaitQuota(ctx context.Context, deadline time.Time) error {
 		left := max(deadline.Sub(g.s.now()), 0)
 		g.retryAfter = max(delay-left, 0)
 		member := g.client.authFor(auth.Resource{Type: auth.Group, Name: g.p.group})
-		if err := member.pause(ctx, g.s, min(delay, left), watch.rebalanced); err != nil || g.retryAfter > 0 {
+		if err := g.s.pause(ctx, member, min(delay, left), watch.rebalanced); err != nil || g.retryAfter > 0 {
 			return watch.cause(err)
 		}
 	}

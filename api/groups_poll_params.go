@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
@@ -91,7 +92,7 @@ func (s *Server) parsePoll(w http.ResponseWriter, r *http.Request) (*pollParams,
 	}
 	p := &pollParams{
 		Options: read.DefaultOptions(), group: id, session: pollSession,
-		clientID: clientID(r), quotaClientID: r.Header.Get(logClientID), host: remoteHost(r),
+		clientID: clientID(r), quotaClientID: quota.ClientID(r), host: remoteHost(r),
 	}
 	p.MaxBytes, p.Wait = pollBytes, pollWait
 	return p, p.set(s, &b)

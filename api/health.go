@@ -26,7 +26,7 @@ func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	verbose := r.URL.Query().Has("verbose")
 	if verbose && s.security != nil {
-		if err := s.admit(w, r, new(onCluster(auth.Describe))); err != nil {
+		if err := s.authz.admit(w, r, new(onCluster(auth.Describe))); err != nil {
 			problem.Write(w, r, err)
 			return
 		}
@@ -42,7 +42,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 		list.WriteString("[-]" + c.Name + ": " + c.Err.Error() + "\n")
 	}
 	switch {
-	case len(failed) > 0 && !verbose && s.loginRequired():
+	case len(failed) > 0 && !verbose && s.authz.loginRequired():
 		// Do not describe disks and peers to anonymous clients.
 		problem.Write(w, r, problem.New(problem.CodeNotReady, "%s; add ?verbose for the reasons (requires Describe on the cluster)",
 			strings.Join(failed, ", ")))

@@ -9,31 +9,15 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// A request is rejected while earlier ones have overdrawn a quota that it needs, and then
-// costs nothing. Otherwise it is served whatever its size. Writes are charged before they
-// start, so that concurrent requests see the charge, and refunded if they were not applied.
-
-// logClientID names a client for quotas, as Kafka's client.id does.
-const logClientID = "Log-Client-Id"
-
-func (s *Server) account(who *auth.Identity, client string) quota.Account {
-	if s.security == nil || who == nil {
-		return quota.Account{}
-	}
-	return quota.NewAccount(s.security, who, client)
-}
-
+// accountOf returns the quota account of a request.
 func (s *Server) accountOf(r *http.Request, who *auth.Identity) quota.Account {
-	if v := r.Header[logClientID]; len(v) > 0 {
-		return s.account(who, v[0])
-	}
-	return s.account(who, "")
+	return quota.NewAccount(s.security, who, quota.ClientID(r))
 }
 
 // accountIn is accountOf for handlers that get only a context.
 func (s *Server) accountIn(ctx context.Context) quota.Account {
 	if c, ok := ctx.Value(identityKey{}).(*caller); ok {
-		return s.account(c.who, c.client)
+		return quota.NewAccount(s.security, c.who, c.client)
 	}
 	return quota.Account{}
 }

@@ -291,11 +291,11 @@ func TestUploadFarBeyondItsQuotaEnds(t *testing.T) {
 func TestChargingAllocatesNothing(t *testing.T) {
 	for _, kind := range []string{auth.ProducerByteRate, auth.ControllerMutationRate} {
 		l := &limited{quotas: quotaService(t, kind, 1e12)}
-		s, who, a := &Server{security: l}, &auth.Identity{Principal: "User:alice"}, onTopic(auth.Write)
+		s, who := &Server{security: l}, &auth.Identity{Principal: "User:alice"}
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody)
-		r.Header.Set(logClientID, "app")
+		r.Header.Set(quota.ClientIDHeader, "app")
 		if n := testing.AllocsPerRun(100, func() {
-			if err := s.accountOf(r, who).AdmitRequest(byteQuota(r, &a)); err != nil {
+			if err := s.accountOf(r, who).AdmitRequest(auth.ProducerByteRate); err != nil {
 				t.Error(err)
 			}
 			p, appended := s.accountOf(r, who), partition.Appended{}

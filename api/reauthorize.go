@@ -22,32 +22,32 @@ type license struct {
 }
 
 // holds returns an error if the permission or the credentials are no longer valid.
-func (l *license) holds(s *Server) error {
-	if s.security == nil || l.who == nil {
+func (l *license) holds(z *authorizer) error {
+	if z.security == nil || l.who == nil {
 		return nil
 	}
-	version, ends := s.security.Version(), l.who.ExpiresMs
-	if version == l.asOf && (ends == 0 || s.now().UnixMilli() < ends) {
-		s.previewStream(l)
+	version, ends := z.security.Version(), l.who.ExpiresMs
+	if version == l.asOf && (ends == 0 || z.now().UnixMilli() < ends) {
+		z.previewStream(l)
 		return nil
 	}
-	now := s.security.Current(l.who)
+	now := z.security.Current(l.who)
 	if now == nil {
 		return problem.New(problem.CodeCredentialsExpired,
 			"the credentials that started this request were revoked or have expired; authenticate again")
 	}
 	l.who, l.asOf, l.previewed = now, version, time.Time{}
-	if !s.security.Allowed(now, l.op, l.on) {
-		return s.forbid(now, l.op, l.on)
+	if !z.security.Allowed(now, l.op, l.on) {
+		return z.forbid(now, l.op, l.on)
 	}
-	s.previewStream(l)
+	z.previewStream(l)
 	return nil
 }
 
 // pause delays a client that is over a quota, and fails if the permission is revoked
 // meanwhile. It returns early at shutdown. rebalanced, which may be nil, ends the wait with
 // read.ErrRebalanced.
-func (l *license) pause(ctx context.Context, s *Server, wait time.Duration, rebalanced <-chan struct{}) error {
+func (s *Server) pause(ctx context.Context, l *license, wait time.Duration, rebalanced <-chan struct{}) error {
 	t := timerpool.Get(time.Second)
 	defer timerpool.Put(t)
 	for ; wait > 0; wait -= time.Second {
@@ -61,7 +61,7 @@ func (l *license) pause(ctx context.Context, s *Server, wait time.Duration, reba
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if err := l.holds(s); err != nil {
+		if err := l.holds(s.authz); err != nil {
 			return err
 		}
 	}

@@ -37,7 +37,7 @@ func (c *readClient) authFor(on auth.Resource) *license {
 	return &c.auths[len(c.auths)-1]
 }
 
-func (c *readClient) Authorize(on auth.Resource) error { return c.authFor(on).holds(c.s) }
+func (c *readClient) Authorize(on auth.Resource) error { return c.authFor(on).holds(c.s.authz) }
 func (c *readClient) Watch(changed func()) func()      { return c.s.security.Watch(changed) }
 func (c *readClient) Cost(rec *record.Record) int {
 	return quota.RecordBytes(rec.Key, rec.Value, rec.Headers)
@@ -57,7 +57,7 @@ func (c *readClient) throttle(ctx context.Context, out *response.Writer, delay t
 			return nil
 		}
 		step := min(wait, c.s.limits.Heartbeat/2)
-		err := c.auths[0].pause(ctx, c.s, step, nil) // the fetch that was charged has added it
+		err := c.s.pause(ctx, &c.auths[0], step, nil) // the fetch that was charged has added it
 		if wait -= step; err != nil || wait <= 0 {
 			return err
 		}

@@ -90,7 +90,7 @@ func (s *Server) readTopics(w http.ResponseWriter, r *http.Request) error {
 	}
 	topics := make([]server.Topic, len(p.topics))
 	for i, name := range p.topics {
-		if err := s.need(who, auth.Read, aTopic(name)); err != nil {
+		if err := s.authz.need(who, auth.Read, aTopic(name)); err != nil {
 			return err
 		}
 		if topics[i], err = s.broker.Topic(name); err != nil {

@@ -10,12 +10,12 @@ import (
 
 // forbid says what somebody lacks, and who can help: an administrator by a rule, or
 // the owner by another token, if it is the token's scope that keeps him out.
-func (s *Server) forbid(who *auth.Identity, op auth.Operation, on auth.Resource) error {
-	return forbidden(s.missing(who, op, on), auth.ReasonACL, op, on)
+func (z *authorizer) forbid(who *auth.Identity, op auth.Operation, on auth.Resource) error {
+	return forbidden(z.missing(who, op, on), auth.ReasonACL, op, on)
 }
 
 // missing is the detail of forbid's error.
-func (s *Server) missing(who *auth.Identity, op auth.Operation, on auth.Resource) string {
+func (z *authorizer) missing(who *auth.Identity, op auth.Operation, on auth.Resource) string {
 	what := op.String() + " on " + strings.ToLower(on.Type.String())
 	if on.Type != auth.Cluster {
 		what += " " + problem.Quote(on.Name)
@@ -27,19 +27,19 @@ func (s *Server) missing(who *auth.Identity, op auth.Operation, on auth.Resource
 	if !who.Known() {
 		return fmt.Sprintf("%s lacks %s: authenticate with a password or API token", who.Principal, what)
 	}
-	if reason, _ := s.security.Accounts().Rules.Explain(&owner, op, on); reason == auth.ReasonDenyACL {
+	if reason, _ := z.security.Accounts().Rules.Explain(&owner, op, on); reason == auth.ReasonDenyACL {
 		lacks = fmt.Sprintf("%s lacks %s: an ACL denies it; an administrator can find the ACL with: chronik acl list", who.Principal, what)
 	}
 	if who.Token == "" || len(who.Scope) == 0 {
 		return lacks
 	}
 	scope.Roles = []string{auth.AdminRole} // who may do whatever his token may
-	if s.security.Granted(&scope, op, on) {
+	if z.security.Granted(&scope, op, on) {
 		return lacks
 	}
 	text := fmt.Sprintf("the scope of token %s of %s does not include %s; create another token with: %s",
 		who.Token, who.Principal, what, tokenCommand(op, on))
-	if !s.security.Granted(&owner, op, on) {
+	if !z.security.Granted(&owner, op, on) {
 		text += ". In addition, " + lacks
 	}
 	return text

@@ -9,8 +9,13 @@ import (
 
 // ruled judges by real rules, as an enforced cluster does.
 type ruled struct {
-	guards
+	policy
 	rules *auth.Rules
+}
+
+func (r *ruled) Accounts() *auth.Accounts {
+	a, _ := auth.NewAccounts(1, nil) // cannot fail without entries
+	return a
 }
 
 func (r *ruled) Granted(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
@@ -24,7 +29,8 @@ func TestRefusalSaysWhatHelps(t *testing.T) {
 	topic := func(name string) auth.Pattern {
 		return auth.Pattern{Type: auth.Topic, Name: name, Kind: auth.Literal}
 	}
-	s := &Server{security: &ruled{rules: auth.NewRules([]auth.ACL{{Principal: "User:alice", Operation: auth.Read, Pattern: topic("orders"), Host: "*"}})}}
+	rules := auth.NewRules([]auth.ACL{{Principal: "User:alice", Operation: auth.Read, Pattern: topic("orders"), Host: "*"}})
+	z := newAuthorizer(&ruled{rules: rules}, nil, nil)
 	alice := auth.Identity{Principal: "User:alice"}
 	token := func(scope ...string) auth.Identity {
 		who := auth.Identity{Principal: "User:alice", Token: "t1"}
@@ -50,12 +56,12 @@ func TestRefusalSaysWhatHelps(t *testing.T) {
 		"for no terminal":     {alice, "a\x1b[2J", "topic \"a\\x1b[2J\"", "\x1b"},
 		"a name beyond limit": {alice, strings.Repeat("a", 4000), "read NAME", strings.Repeat("a", 100)},
 	} {
-		err := s.forbid(&tc.who, auth.Read, aTopic(tc.on))
+		err := z.forbid(&tc.who, auth.Read, aTopic(tc.on))
 		if text := err.Error(); !strings.Contains(text, tc.has) || strings.Contains(text, tc.lack) {
 			t.Errorf("%s: %s", name, text)
 		}
 	}
-	if text := s.forbid(&alice, auth.Alter, auth.TheCluster()).Error(); !strings.HasSuffix(text, "chronik acl allow alice alter cluster") {
+	if text := z.forbid(&alice, auth.Alter, auth.TheCluster()).Error(); !strings.HasSuffix(text, "chronik acl allow alice alter cluster") {
 		t.Errorf("the cluster: %s", text)
 	}
 	admin := auth.Identity{Principal: "User:root", Roles: []string{auth.AdminRole}, Token: "t1"}

@@ -21,7 +21,7 @@ import (
 func (s *Server) register(mux *chi.Mux, chain *middleware.Chain, rt route) http.Handler {
 	method, pattern := rt.split()
 	spec := middleware.Spec{
-		Method: method, Pattern: pattern, Untraced: opsPath(pattern), Allow: s.guard(rt.access), StreamTypes: rt.input.streamTypes,
+		Method: method, Pattern: pattern, Untraced: opsPath(pattern), Allow: s.authz.guard(rt.access), StreamTypes: rt.input.streamTypes,
 	}
 	if method == http.MethodPost || method == http.MethodPut || method == http.MethodPatch {
 		spec.MaxBody = cmp.Or(rt.input.maxBody, s.limits.MaxControlBytes)
@@ -90,7 +90,7 @@ func opsPath(path string) bool {
 // authentication is required, because a page on a rebound name has no credentials. The exception is a client
 // certificate, which a browser presents to that name, too.
 func (s *Server) anyHost(r *http.Request) bool {
-	if !s.loginRequired() {
+	if !s.authz.loginRequired() {
 		return false
 	}
 	certified := r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && authorization(r) == ""
@@ -103,7 +103,7 @@ func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
 		Logger: s.logger, Now: s.now, Registry: d.Registry, Buckets: telemetry.Buckets(), Tracer: s.tracer,
 		Draining: draining, AllowedHosts: d.AllowedHosts, AllowedOrigins: d.AllowedOrigins,
 		MaxInFlightBytes: s.limits.MaxInFlightBytes, MaxRatio: s.limits.MaxRatio,
-		BodyTimeout: s.limits.BodyTimeout, Fail: problem.Write, AnyHost: s.anyHost, Audit: s.recordDenial,
+		BodyTimeout: s.limits.BodyTimeout, Fail: problem.Write, AnyHost: s.anyHost, Audit: s.authz.recordDenial,
 	})
 	if err != nil {
 		// server/config has checked the origins: this is a programming error.

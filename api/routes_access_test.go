@@ -205,7 +205,7 @@ func TestGuardAllocatesNothing(t *testing.T) {
 	d.Security = &acquainted{
 		guards: guards{rights: map[permission]bool{{op: auth.Write, on: auth.Topic}: true}}, who: auth.Identity{Principal: "User:alice"},
 	}
-	judge := newServer(d).guard(onTopic(auth.Write))
+	judge := newServer(d).authz.guard(onTopic(auth.Write))
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/topics/t/records", http.NoBody)
 	r.Header.Set("Authorization", "Basic YWxpY2U6cGFzc3dvcmQ=")
 	var n float64

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
@@ -72,7 +73,7 @@ func (s *Server) checkInput(in input, next http.Handler) http.Handler {
 				return err
 			}
 		}
-		ctx, cancel := context.WithTimeout(withIdentity(r.Context(), middleware.Identity(w), r.Header.Get(logClientID)), s.limits.AppendTimeout)
+		ctx, cancel := context.WithTimeout(withIdentity(r.Context(), middleware.Identity(w), quota.ClientID(r)), s.limits.AppendTimeout)
 		defer cancel()
 		next.ServeHTTP(w, r.WithContext(reportUnconfirmed(ctx, w)))
 		return nil

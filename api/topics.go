@@ -40,14 +40,14 @@ func (s *Server) visibleTopics(who *auth.Identity, prefix string) listing[server
 			return list, more, nil
 		},
 		name:    func(t server.Topic) string { return t.Name },
-		visible: func(t server.Topic) bool { return s.sees(who, auth.Topic, t.Name) },
+		visible: func(t server.Topic) bool { return s.authz.sees(who, auth.Topic, t.Name) },
 	}
 }
 
 // maySeeConfigs reports whether who may see a topic's configs. A negative result is not a denial: the request was
 // for the topic.
 func (s *Server) maySeeConfigs(who *auth.Identity, topic string) bool {
-	return s.may(who, auth.DescribeConfigs, aTopic(topic))
+	return s.authz.may(who, auth.DescribeConfigs, aTopic(topic))
 }
 
 // redactConfigs removes a topic's configs unless who may see them.
@@ -66,10 +66,10 @@ func (s *Server) CreateTopic(
 	if err != nil {
 		return nil, err
 	}
-	if err := s.needCreate(identityOf(ctx), spec.Name); err != nil {
+	if err := s.authz.needCreate(identityOf(ctx), spec.Name); err != nil {
 		return nil, err
 	}
-	s.previewConflict(identityOf(ctx), spec.Name)
+	s.authz.previewConflict(identityOf(ctx), spec.Name)
 	var t server.Topic
 	err = s.mutate(ctx, spec.Partitions, func() (_ int32, err error) {
 		t, err = s.broker.CreateTopic(ctx, spec)
@@ -113,7 +113,7 @@ func (s *Server) EnsureTopic(
 
 // createIfAbsent creates a topic that this node does not know. Another node may have just created it.
 func (s *Server) createIfAbsent(ctx context.Context, spec server.TopicSpec) (t server.Topic, created bool, err error) {
-	if err := s.needCreate(identityOf(ctx), spec.Name); err != nil {
+	if err := s.authz.needCreate(identityOf(ctx), spec.Name); err != nil {
 		return t, false, err
 	}
 	return s.ensureTopic(ctx, &quota.Mutations{Account: s.accountIn(ctx)}, spec, spec.Partitions)
@@ -138,12 +138,10 @@ func (s *Server) checkSameTopic(ctx context.Context, t server.Topic, spec server
 	// that the request that created it can be retried.
 	who := identityOf(ctx)
 	visible := s.maySeeConfigs(who, t.Name)
-	if !visible && !s.may(who, auth.Create, aTopic(t.Name)) && !s.may(who, auth.Create, auth.TheCluster()) {
-		return s.need(who, auth.DescribeConfigs, aTopic(t.Name))
+	if !visible && !s.authz.may(who, auth.Create, aTopic(t.Name)) && !s.authz.may(who, auth.Create, auth.TheCluster()) {
+		return s.authz.need(who, auth.DescribeConfigs, aTopic(t.Name))
 	}
-	if s.previewer() != nil && !s.security.Accounts().Rules.Permits(who, auth.Create, aTopic(t.Name)) {
-		s.preview(auth.ReasonACL, who, auth.DescribeConfigs, aTopic(t.Name))
-	}
+	s.authz.previewConfigCheck(who, t.Name)
 	for _, entry := range s.broker.DescribeConfigs(t) {
 		// A value stored by an older release may differ from the effective one.
 		stored, set := t.Configs[entry.Name]
@@ -231,7 +229,7 @@ func (s *Server) describedTopicJSON(who *auth.Identity, t server.Topic) gen.Topi
 	if !s.maySeeConfigs(who, t.Name) {
 		t.Configs = nil
 		out := topicJSON(t)
-		if s.may(who, auth.Write, aTopic(t.Name)) { // a writer needs these, and can find them out by writing
+		if s.authz.may(who, auth.Write, aTopic(t.Name)) { // a writer needs these, and can find them out by writing
 			l := s.broker.TopicLimits(t)
 			out.WriteRules = &gen.WriteRules{Partitioner: string(l.Partitioner), MaxMessageBytes: int64(l.MaxMessageBytes), Compacted: l.Compacted}
 		}

@@ -91,14 +91,14 @@ func (s *Server) findTransaction(r *http.Request, who *auth.Identity) (d transac
 	}
 	ctx, id := r.Context(), aTransactionalID(l.ID)
 	if !isOwn(who, l.Owner) {
-		if err := s.need(who, auth.Describe, id); err != nil {
+		if err := s.authz.need(who, auth.Describe, id); err != nil {
 			return d, err
 		}
 		return s.lookUp(ctx, l)
 	}
-	if !l.Exact && s.may(who, auth.Describe, id) {
+	if !l.Exact && s.authz.may(who, auth.Describe, id) {
 		if d, err = s.lookUp(ctx, l); err == nil && (d.Request == nil || !isOwn(who, d.Request.Owner)) {
-			err = s.need(who, auth.Describe, id) // an open cluster records that the ACL is needed
+			err = s.authz.need(who, auth.Describe, id) // an open cluster records that the ACL is needed
 		}
 		return d, err
 	}
@@ -112,7 +112,7 @@ func (s *Server) findTransaction(r *http.Request, who *auth.Identity) (d transac
 	}
 	// 404 promises that nothing is committed, but a request without an owner may be the caller's.
 	if d, err = s.lookUp(ctx, transactions.Lookup{ID: l.ID, Exact: true}); err == nil {
-		return d, s.need(who, auth.Describe, id)
+		return d, s.authz.need(who, auth.Describe, id)
 	}
 	if errors.Is(err, txn.ErrUnknownID) {
 		err = &problem.Error{Code: problem.CodeUnknownTransaction, Cause: err, Detail: fmt.Sprintf("%s has no transaction with the id %s; "+
@@ -140,7 +140,7 @@ func (s *Server) abortTransaction(r *http.Request, who *auth.Identity) error {
 		}
 	}
 	if !own {
-		if err := s.need(who, auth.Write, id); err != nil {
+		if err := s.authz.need(who, auth.Write, id); err != nil {
 			return err
 		}
 	}
@@ -178,5 +178,5 @@ func (s *Server) isListed(who *auth.Identity, l *transactions.Listing, d *transa
 	if l.Requests && d.Request == nil { // a coordinator of release 227633b lists transactional ids instead
 		return false
 	}
-	return l.Requests && isOwn(who, l.Owner) || s.sees(who, auth.TransactionalID, d.ID)
+	return l.Requests && isOwn(who, l.Owner) || s.authz.sees(who, auth.TransactionalID, d.ID)
 }
