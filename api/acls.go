@@ -130,7 +130,7 @@ func (s *Server) CheckACL(ctx context.Context, req gen.CheckACLRequestObject) (g
 	}
 	own := b.Principal == who.Principal && b.Host == nil && b.Roles == nil
 	if !own && !s.security.Granted(who, auth.Describe, auth.TheCluster()) {
-		return nil, s.authz.forbid(who, auth.Describe, auth.TheCluster())
+		return nil, s.authz.Forbid(who, auth.Describe, auth.TheCluster())
 	}
 	p, err := parsePattern(b.Type, b.Name, nil)
 	if err != nil {

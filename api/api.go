@@ -22,6 +22,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/write"
@@ -96,7 +97,7 @@ type Server struct {
 	hints        hints
 	reads        *read.Engine
 	security     Security // nil: everybody may do everything
-	authz        *authorizer
+	authz        *authz.Authorizer
 }
 
 // errDraining is why a node that shuts down is not ready.
@@ -128,7 +129,7 @@ func newServer(d Deps) *Server {
 		},
 		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
 		security: d.Security, loadHistory: d.LoadHistory,
-		authz: newAuthorizer(d.Security, topicExists, now),
+		authz: authz.New(d.Security, topicExists, now),
 	}
 }
 

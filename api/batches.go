@@ -9,6 +9,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
@@ -181,13 +182,13 @@ func (s *Server) appendLines(u *upload.Upload, p *writeRequest, name string, tex
 	if p.Partition != server.AnyPartition {
 		s.setLeader(u.W, r, p.Topic.Name, p.Partition)
 	}
-	permission := &license{who: p.who, op: auth.Write, on: aTopic(p.Topic.Name)}
+	permission := &authz.Lease{Who: p.who, Op: auth.Write, On: authz.Topic(p.Topic.Name)}
 	o := upload.StreamOptions{
 		Writer: &s.writer, RecordLimits: s.limits.record(), MaxRecordBytes: s.limits.MaxRecordBytes,
 		MaxPendingBytes: s.limits.MaxBatchBytes, MaxInFlightBytes: s.limits.MaxInFlightBytes,
 		ReadTimeout: s.limits.LinesTimeout, WriteTimeout: writeTimeout * s.limits.Heartbeat, Draining: s.broker.Draining(),
 		HalfDuplex:  !r.ProtoAtLeast(1, 1) || request.Prefers(r, preferAfterBody) || strings.EqualFold(r.Header.Get(logHalfDuplex), "true"),
-		Authorize:   func() error { return permission.holds(s.authz) },
+		Authorize:   func() error { return permission.Check(s.authz) },
 		Pause:       func(d time.Duration) error { return s.pause(r.Context(), permission, d, nil) },
 		CreateTopic: func() error { return p.create(r, s) },
 	}

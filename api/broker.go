@@ -2,8 +2,12 @@ package api
 
 import (
 	"context"
+	"crypto/tls"
+	"net/netip"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 )
@@ -64,4 +68,30 @@ type reader interface {
 	OffsetForTime(ctx context.Context, topic string, p int32, ts int64) (offset, timestamp int64, ok bool, err error)
 	Subscribe(topic string, p int32, ch chan<- struct{}) (cancel func(), err error)
 	KeyOffset(ctx context.Context, topic string, p int32, key []byte) (offset int64, live bool, err error)
+}
+
+// Security tells who sends a request and what he may do; *security.Service does.
+// Without one everybody may do everything.
+type Security interface {
+	securityAdmin
+	providerSecurity
+	// HTTP proves an Authorization header, empty if there is none.
+	HTTP(ctx context.Context, header string, from netip.Addr, state *tls.ConnectionState) (*auth.Identity, error)
+	// Current is who somebody is by now; nil: nobody any more.
+	Current(who *auth.Identity) *auth.Identity
+	Allowed(who *auth.Identity, op auth.Operation, on auth.Resource) bool
+	// AllowedQuietly is Allowed for a list, which leaves out what one may not see.
+	AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool
+	// Granted is Allowed, but never because the cluster is open.
+	Granted(who *auth.Identity, op auth.Operation, on auth.Resource) bool
+	// Version is raised by each change of the security data; Watch calls f, which
+	// must not block, after each.
+	Version() uint64
+	Watch(f func()) (cancel func())
+	// Throttle counts n of a kind of quota, and tells how long to wait now.
+	Throttle(who *auth.Identity, clientID, kind string, n int) time.Duration
+	// Allowance is how much of a kind of quota there is in a second; 0: no limit.
+	Allowance(who *auth.Identity, clientID, kind string) int
+	// Accounts tells whether the cluster is enforced.
+	Accounts() *auth.Accounts
 }

@@ -186,7 +186,7 @@ func (l Limits) json() gen.Limits {
 // caller may describe. Describe on the cluster shows the totals, as the metrics do.
 // The health counts stay cluster-wide: an alert on them must not go silent.
 func (s *Server) countVisible(who *auth.Identity, info *server.ClusterInfo) {
-	if s.authz.may(who, auth.Describe, auth.TheCluster()) {
+	if s.authz.May(who, auth.Describe, auth.TheCluster()) {
 		return
 	}
 	info.Topics, info.Partitions, info.Nodes = 0, 0, slices.Clone(info.Nodes)

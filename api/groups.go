@@ -50,7 +50,7 @@ func (s *Server) visibleGroups(ctx context.Context, prefix string) listing[*grou
 			return list, len(list) >= n, err
 		},
 		name:    func(md *group.Metadata) string { return md.Group },
-		visible: func(md *group.Metadata) bool { return s.authz.sees(identityOf(ctx), auth.Group, md.Group) },
+		visible: func(md *group.Metadata) bool { return s.authz.MayDescribe(identityOf(ctx), auth.Group, md.Group) },
 	}
 }
 
@@ -105,8 +105,8 @@ func (s *Server) DescribeGroup(
 	}
 	for i := range md.Members {
 		m := memberJSON(md, &md.Members[i])
-		m.Topics = slices.DeleteFunc(m.Topics, func(topic string) bool { return !s.authz.sees(who, auth.Topic, topic) })
-		m.Assignment = slices.DeleteFunc(m.Assignment, func(tp gen.TopicPartition) bool { return !s.authz.sees(who, auth.Topic, tp.Topic) })
+		m.Topics = slices.DeleteFunc(m.Topics, func(topic string) bool { return !s.authz.MayDescribe(who, auth.Topic, topic) })
+		m.Assignment = slices.DeleteFunc(m.Assignment, func(tp gen.TopicPartition) bool { return !s.authz.MayDescribe(who, auth.Topic, tp.Topic) })
 		out.Members = append(out.Members, m)
 	}
 	out.Partitions, out.Lag = s.groupPartitions(ctx, &d)
@@ -127,7 +127,7 @@ func (s *Server) describeGroup(ctx context.Context, id string) (coordinator.Desc
 	d, err := s.groups.Describe(ctx, id)
 	if who := identityOf(ctx); err == nil && s.security != nil { // omit the topics that the caller may not describe
 		d.Offsets = slices.DeleteFunc(slices.Clone(d.Offsets), func(o coordinator.Committed) bool {
-			return !s.authz.sees(who, auth.Topic, o.Topic)
+			return !s.authz.MayDescribe(who, auth.Topic, o.Topic)
 		})
 	}
 	return d, err

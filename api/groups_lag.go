@@ -20,7 +20,7 @@ const maxLagRequests = 16
 // lag.
 func (s *Server) groupPartitions(ctx context.Context, d *coordinator.Description) ([]gen.GroupPartition, int64) {
 	who := identityOf(ctx)
-	list := slices.DeleteFunc(groupRows(d), func(p gen.GroupPartition) bool { return !s.authz.sees(who, auth.Topic, p.Topic) })
+	list := slices.DeleteFunc(groupRows(d), func(p gen.GroupPartition) bool { return !s.authz.MayDescribe(who, auth.Topic, p.Topic) })
 	slots := make(chan struct{}, maxLagRequests)
 	var wg sync.WaitGroup
 	for i := range list {
@@ -142,7 +142,7 @@ func (s *Server) consumedOffsets(ctx context.Context, groups []coordinator.Overv
 	for i := range groups {
 		for _, t := range groups[i].Topics {
 			known, checked := topics[t.Topic]
-			if !checked && s.authz.sees(who, auth.Topic, t.Topic) {
+			if !checked && s.authz.MayDescribe(who, auth.Topic, t.Topic) {
 				known = make(map[int32]*offsetsResult)
 			}
 			if topics[t.Topic] = known; known == nil {

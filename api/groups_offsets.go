@@ -46,7 +46,7 @@ func (s *Server) ResetGroup(
 	if err := checkGroup(req.Group); err != nil {
 		return nil, err
 	}
-	if err := s.authz.need(identityOf(ctx), auth.Read, auth.Resource{Type: auth.Topic, Name: req.Body.Topic}); err != nil {
+	if err := s.authz.Require(identityOf(ctx), auth.Read, auth.Resource{Type: auth.Topic, Name: req.Body.Topic}); err != nil {
 		return nil, err
 	}
 	partitions, topic, err := s.resetPartitions(req.Body)

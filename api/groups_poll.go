@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/read"
@@ -54,7 +55,7 @@ func (s *Server) keepMember(ctx context.Context, who *auth.Identity, p *pollPara
 		return
 	}
 	for _, name := range p.topics {
-		if s.authz.need(who, auth.Read, aTopic(name)) != nil {
+		if s.authz.Require(who, auth.Read, authz.Topic(name)) != nil {
 			return
 		}
 		if t, err := s.broker.Topic(name); err != nil || t.Internal {
@@ -79,10 +80,10 @@ func (s *Server) knownTopics(r *http.Request, who *auth.Identity, names []string
 	defer cancel()
 	mutations := quota.Mutations{Account: s.accountOf(r, who)}
 	for _, name := range names {
-		if err := s.authz.need(who, auth.Read, aTopic(name)); err != nil {
+		if err := s.authz.Require(who, auth.Read, authz.Topic(name)); err != nil {
 			return err
 		}
-		t, err := s.resolveTopic(ctx, &mutations, name, s.authz.needCreate(who, name) == nil)
+		t, err := s.resolveTopic(ctx, &mutations, name, s.authz.RequireCreate(who, name) == nil)
 		if err == nil && t.Internal {
 			err = problem.New(problem.CodeReservedTopic, "topic %s is internal and cannot be consumed by a group", problem.Clip(name))
 		}
@@ -102,12 +103,12 @@ func (s *Server) poll(w http.ResponseWriter, r *http.Request, p *pollParams) err
 	ctx := r.Context()
 	deadline := s.now().Add(p.Wait)
 	acks, newMember := s.acked(p.ack), p.newMember
-	member := license{who: middleware.Identity(w), op: auth.Read, on: auth.Resource{Type: auth.Group, Name: p.group}}
-	if err := s.authorizeAcks(member.who, p, acks); err != nil {
+	member := authz.Lease{Who: middleware.Identity(w), Op: auth.Read, On: auth.Resource{Type: auth.Group, Name: p.group}}
+	if err := s.authorizeAcks(member.Who, p, acks); err != nil {
 		return err
 	}
 	for {
-		if err := member.holds(s.authz); err != nil {
+		if err := member.Check(s.authz); err != nil {
 			return err
 		}
 		seat, err := s.groups.Attend(ctx, coordinator.Attendance{

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
@@ -26,7 +27,7 @@ func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	verbose := r.URL.Query().Has("verbose")
 	if verbose && s.security != nil {
-		if err := s.authz.admit(w, r, new(onCluster(auth.Describe))); err != nil {
+		if err := s.authz.Admit(w, r, new(authz.OnCluster(auth.Describe))); err != nil {
 			problem.Write(w, r, err)
 			return
 		}
@@ -42,7 +43,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 		list.WriteString("[-]" + c.Name + ": " + c.Err.Error() + "\n")
 	}
 	switch {
-	case len(failed) > 0 && !verbose && s.authz.loginRequired():
+	case len(failed) > 0 && !verbose && s.authz.LoginRequired():
 		// Do not describe disks and peers to anonymous clients.
 		problem.Write(w, r, problem.New(problem.CodeNotReady, "%s; add ?verbose for the reasons (requires Describe on the cluster)",
 			strings.Join(failed, ", ")))

@@ -9,6 +9,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -36,7 +37,7 @@ func TestReadyzTellsStrangersNoReasons(t *testing.T) {
 		"why, by a wrong name of it": {query: "?VERBOSE", status: 200, lacks: "raft"},
 	} {
 		d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
-		d.Security = &guards{rights: map[permission]bool{{op: tc.right, on: auth.Cluster}: true}}
+		d.Security = &guards{rights: map[authz.Permission]bool{{Op: tc.right, On: auth.Cluster}: true}}
 		d.Ready = func() []Check { return []Check{{Name: "raft", Err: tc.fails}} }
 		h := New(d)
 		if tc.ops {

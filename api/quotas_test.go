@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/response"
@@ -30,7 +31,7 @@ import (
 func RegisteredRoutes(t *testing.T) map[string]bool {
 	routes := make(map[string]bool)
 	for name, a := range routeAccess(t) {
-		routes[name] = a.on == auth.Topic && (a.op == auth.Read || a.op == auth.Write)
+		routes[name] = a.On == auth.Topic && (a.Op == auth.Read || a.Op == auth.Write)
 	}
 	return routes
 }
@@ -105,7 +106,7 @@ func withQuota(t *testing.T, kind string, rate float64, test func(*testing.T, qu
 	defer emptyPools()
 	synctest.Test(t, func(t *testing.T) {
 		l := &limited{quotas: quotaService(t, kind, rate)}
-		l.rights = map[permission]bool{{op: auth.Read, on: auth.Topic}: true, {op: auth.Write, on: auth.Topic}: true}
+		l.rights = map[authz.Permission]bool{{Op: auth.Read, On: auth.Topic}: true, {Op: auth.Write, On: auth.Topic}: true}
 		broker := newLogBroker(t)
 		broker.add("t", 1)
 		test(t, quotaNode{broker, testHandler(t, broker, func(d *Deps) { d.Security = l }), l.quotas})

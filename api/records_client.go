@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/response"
@@ -16,7 +17,7 @@ type readClient struct {
 	s       *Server
 	who     *auth.Identity
 	account quota.Account
-	auths   []license // one for each resource, in the order of their first checks
+	auths   []authz.Lease // one for each resource, in the order of their first checks
 }
 
 // attach makes a read check the client's permissions and charge its quota.
@@ -27,17 +28,17 @@ func (c *readClient) attach(opts *read.Options) {
 }
 
 // authFor returns the authorization to read a resource. It is valid until the next call.
-func (c *readClient) authFor(on auth.Resource) *license {
+func (c *readClient) authFor(on auth.Resource) *authz.Lease {
 	for i := range c.auths {
-		if c.auths[i].on == on {
+		if c.auths[i].On == on {
 			return &c.auths[i]
 		}
 	}
-	c.auths = append(c.auths, license{who: c.who, op: auth.Read, on: on})
+	c.auths = append(c.auths, authz.Lease{Who: c.who, Op: auth.Read, On: on})
 	return &c.auths[len(c.auths)-1]
 }
 
-func (c *readClient) Authorize(on auth.Resource) error { return c.authFor(on).holds(c.s.authz) }
+func (c *readClient) Authorize(on auth.Resource) error { return c.authFor(on).Check(c.s.authz) }
 func (c *readClient) Watch(changed func()) func()      { return c.s.security.Watch(changed) }
 func (c *readClient) Cost(rec *record.Record) int {
 	return quota.RecordBytes(rec.Key, rec.Value, rec.Headers)

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"net/http"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/request"
@@ -90,7 +91,7 @@ func (s *Server) readTopics(w http.ResponseWriter, r *http.Request) error {
 	}
 	topics := make([]server.Topic, len(p.topics))
 	for i, name := range p.topics {
-		if err := s.authz.need(who, auth.Read, aTopic(name)); err != nil {
+		if err := s.authz.Require(who, auth.Read, authz.Topic(name)); err != nil {
 			return err
 		}
 		if topics[i], err = s.broker.Topic(name); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/test/manual"
 )
@@ -53,18 +54,18 @@ func TestReferenceErrors(t *testing.T) {
 }
 
 // needs describes the permissions that a route requires.
-func (a access) needs() string {
+func needs(a authz.Access) string {
 	text := "authentication"
 	switch {
-	case a.public:
+	case a.Public:
 		text = "nothing"
-	case a.admin:
+	case a.Admin:
 		text = "the `admin` role"
-	case a.op != 0:
-		text = a.op.String() + " on the " + strings.ToLower(a.on.String())
+	case a.Op != 0:
+		text = a.Op.String() + " on the " + strings.ToLower(a.On.String())
 	}
-	if a.note != "" {
-		text += "; " + a.note
+	if a.Note != "" {
+		text += "; " + a.Note
 	}
 	return text
 }
@@ -76,7 +77,7 @@ func TestReferenceRoutePermissions(t *testing.T) {
 	var rows []row
 	for route, a := range routeAccess(t) {
 		if method, pattern, _ := strings.Cut(route, " "); method != http.MethodHead { // the same as GET
-			rows = append(rows, row{method, pattern, a.needs()})
+			rows = append(rows, row{method, pattern, needs(a)})
 		}
 	}
 	slices.SortFunc(rows, func(a, b row) int { return cmp.Or(cmp.Compare(a.pattern, b.pattern), cmp.Compare(a.method, b.method)) })

@@ -8,6 +8,7 @@ import (
 
 	"github.com/go-chi/chi/v5"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/suggest"
@@ -21,7 +22,7 @@ import (
 func (s *Server) register(mux *chi.Mux, chain *middleware.Chain, rt route) http.Handler {
 	method, pattern := rt.split()
 	spec := middleware.Spec{
-		Method: method, Pattern: pattern, Untraced: opsPath(pattern), Allow: s.authz.guard(rt.access), StreamTypes: rt.input.streamTypes,
+		Method: method, Pattern: pattern, Untraced: opsPath(pattern), Allow: s.authz.Guard(rt.access), StreamTypes: rt.input.streamTypes,
 	}
 	if method == http.MethodPost || method == http.MethodPut || method == http.MethodPatch {
 		spec.MaxBody = cmp.Or(rt.input.maxBody, s.limits.MaxControlBytes)
@@ -90,10 +91,10 @@ func opsPath(path string) bool {
 // authentication is required, because a page on a rebound name has no credentials. The exception is a client
 // certificate, which a browser presents to that name, too.
 func (s *Server) anyHost(r *http.Request) bool {
-	if !s.authz.loginRequired() {
+	if !s.authz.LoginRequired() {
 		return false
 	}
-	certified := r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && authorization(r) == ""
+	certified := r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && authz.Credentials(r) == ""
 	browser := r.Header.Get("Sec-Fetch-Site") != "" || strings.HasPrefix(r.UserAgent(), "Mozilla/")
 	return !certified || !browser || !strings.HasPrefix(r.URL.Path, "/v1/")
 }
@@ -103,7 +104,7 @@ func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
 		Logger: s.logger, Now: s.now, Registry: d.Registry, Buckets: telemetry.Buckets(), Tracer: s.tracer,
 		Draining: draining, AllowedHosts: d.AllowedHosts, AllowedOrigins: d.AllowedOrigins,
 		MaxInFlightBytes: s.limits.MaxInFlightBytes, MaxRatio: s.limits.MaxRatio,
-		BodyTimeout: s.limits.BodyTimeout, Fail: problem.Write, AnyHost: s.anyHost, Audit: s.authz.recordDenial,
+		BodyTimeout: s.limits.BodyTimeout, Fail: problem.Write, AnyHost: s.anyHost, Audit: s.authz.RecordDenial,
 	})
 	if err != nil {
 		// server/config has checked the origins: this is a programming error.

@@ -94,7 +94,7 @@ func TestSecurityRoutesOfAnOpenNodeNameTheFlag(t *testing.T) {
 	routes := 0
 	for route, a := range routeAccess(t) {
 		method, path, _ := strings.Cut(examplePath(route), " ")
-		if !a.strict || method == http.MethodHead {
+		if !a.Strict || method == http.MethodHead {
 			continue
 		}
 		routes++

@@ -18,6 +18,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/server"
@@ -66,8 +67,8 @@ func TestShortcutAgreesWithTheRouter(t *testing.T) {
 }
 
 // routeAccess maps each route, as "METHOD pattern", to its access. Each GET route is also there as HEAD.
-func routeAccess(t *testing.T) map[string]access {
-	s, all := newServer(testDeps(t, &fakeBroker{})), make(map[string]access)
+func routeAccess(t *testing.T) map[string]authz.Access {
+	s, all := newServer(testDeps(t, &fakeBroker{})), make(map[string]authz.Access)
 	for _, rt := range append(s.routes(), s.opsRoutes()...) {
 		if pattern, ok := strings.CutPrefix(rt.name, "GET "); ok {
 			all["HEAD "+pattern] = rt.access

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -14,8 +15,8 @@ import (
 type route struct {
 	name    string // "METHOD pattern"
 	handler http.HandlerFunc
-	access  access // who may call it
-	input   input  // what is checked before the handler runs
+	access  authz.Access // who may call it
+	input   input        // what is checked before the handler runs
 }
 
 func (rt *route) split() (method, pattern string) {
@@ -42,13 +43,13 @@ func (s *Server) routes() []route {
 		ErrorHandlerFunc: writeBindingProblem,
 	}
 	var (
-		anyUser       = access{}
-		admin         = access{admin: true}
-		filtered      = anyUser.and("lists only the resources that the user may describe")
-		produces      = onTopic(auth.Write).and("Create on the topic or the cluster if the request creates the topic")
-		describeGroup = onGroup(auth.Describe).and("shows only the topics that the user may describe")
-		commits       = onGroup(auth.Read).and("Read on the topics")
-		ownAccount    = anyUser.strictly().and("the `admin` role to act for another user")
+		anyUser       = authz.Access{}
+		admin         = authz.Access{Admin: true}
+		filtered      = anyUser.And("lists only the resources that the user may describe")
+		produces      = authz.OnTopic(auth.Write).And("Create on the topic or the cluster if the request creates the topic")
+		describeGroup = authz.OnGroup(auth.Describe).And("shows only the topics that the user may describe")
+		commits       = authz.OnGroup(auth.Read).And("Read on the topics")
+		ownAccount    = anyUser.Strictly().And("the `admin` role to act for another user")
 
 		noInput   = params()
 		aclFilter = params("principal", "operation", "type", "name", "pattern", "host", "deny")
@@ -58,76 +59,76 @@ func (s *Server) routes() []route {
 		restores  = raw.upTo(maxRestoreBytes)
 	)
 	return []route{
-		{"GET /openapi.json", s.openapi, access{public: true}, raw},
+		{"GET /openapi.json", s.openapi, authz.Access{Public: true}, raw},
 
 		{"GET /v1/topics", g.ListTopics, filtered, params("prefix", "limit", "page_token", "stats")},
-		{"POST /v1/topics", g.CreateTopic, anyUser.and("Create on the topic or the cluster"), jsonBody[gen.TopicSpec]()},
-		{"GET " + topic, g.DescribeTopic, onTopic(auth.Describe), noInput},
+		{"POST /v1/topics", g.CreateTopic, anyUser.And("Create on the topic or the cluster"), jsonBody[gen.TopicSpec]()},
+		{"GET " + topic, g.DescribeTopic, authz.OnTopic(auth.Describe), noInput},
 		{
 			"PUT " + topic, g.EnsureTopic, // without Describe, the response would reveal whether the topic exists
-			onTopic(auth.Describe).and("Create on the topic or the cluster if the topic does not exist"), optionalBody[gen.TopicSettings](),
+			authz.OnTopic(auth.Describe).And("Create on the topic or the cluster if the topic does not exist"), optionalBody[gen.TopicSettings](),
 		},
-		{"PATCH " + topic, g.AlterTopic, onTopic(auth.AlterConfigs), mergePatch[gen.TopicPatch]()},
-		{"DELETE " + topic, g.DeleteTopic, onTopic(auth.Delete), noInput},
+		{"PATCH " + topic, g.AlterTopic, authz.OnTopic(auth.AlterConfigs), mergePatch[gen.TopicPatch]()},
+		{"DELETE " + topic, g.DeleteTopic, authz.OnTopic(auth.Delete), noInput},
 
-		{"GET " + topic + "/partitions", g.ListPartitions, onTopic(auth.Describe), noInput},
-		{"POST " + topic + "/partitions", g.AddPartitions, onTopic(auth.Alter), jsonBody[gen.AddPartitions]()},
-		{"GET " + partition, g.DescribePartition, onTopic(auth.Describe), noInput},
-		{"HEAD " + partition, g.HeadPartition, onTopic(auth.Describe), noInput},
-		{"GET " + partition + "/offsets", handle(s.getOffsets), onTopic(auth.Describe), raw},
-		{"PUT " + partition + "/fence", handle(s.putFence), onTopic(auth.Write), raw},
-		{"PUT " + partition + "/replicas", g.ReassignPartition, onCluster(auth.Alter), jsonBody[gen.Reassignment]()},
-		{"DELETE " + partition + "/replicas", g.CancelReassignment, onCluster(auth.Alter), noInput},
+		{"GET " + topic + "/partitions", g.ListPartitions, authz.OnTopic(auth.Describe), noInput},
+		{"POST " + topic + "/partitions", g.AddPartitions, authz.OnTopic(auth.Alter), jsonBody[gen.AddPartitions]()},
+		{"GET " + partition, g.DescribePartition, authz.OnTopic(auth.Describe), noInput},
+		{"HEAD " + partition, g.HeadPartition, authz.OnTopic(auth.Describe), noInput},
+		{"GET " + partition + "/offsets", handle(s.getOffsets), authz.OnTopic(auth.Describe), raw},
+		{"PUT " + partition + "/fence", handle(s.putFence), authz.OnTopic(auth.Write), raw},
+		{"PUT " + partition + "/replicas", g.ReassignPartition, authz.OnCluster(auth.Alter), jsonBody[gen.Reassignment]()},
+		{"DELETE " + partition + "/replicas", g.CancelReassignment, authz.OnCluster(auth.Alter), noInput},
 
 		{"POST " + producePattern, handle(s.postRecord), produces, oneRecord},
 		{"POST " + partition + "/records", handle(s.postPartitionRecord), produces, oneRecord},
 		{"POST " + topic + "/batches", handle(s.postBatches), produces, batches},
-		{"DELETE " + partition + "/records", handle(s.deleteRecords), onTopic(auth.Delete), raw},
+		{"DELETE " + partition + "/records", handle(s.deleteRecords), authz.OnTopic(auth.Delete), raw},
 
-		{"GET /v1/records", handle(s.readTopics), anyUser.and("Read on each topic"), raw},
-		{"GET " + topic + "/records", handle(s.readTopic), onTopic(auth.Read), raw},
-		{"GET " + partition + "/records", handle(s.readPartition), onTopic(auth.Read), raw},
-		{"GET " + partition + "/records/{offset}", handle(s.readRecord), onTopic(auth.Read), raw},
-		{"HEAD " + partition + "/records/{offset}", handle(s.readRecord), onTopic(auth.Read), raw},
+		{"GET /v1/records", handle(s.readTopics), anyUser.And("Read on each topic"), raw},
+		{"GET " + topic + "/records", handle(s.readTopic), authz.OnTopic(auth.Read), raw},
+		{"GET " + partition + "/records", handle(s.readPartition), authz.OnTopic(auth.Read), raw},
+		{"GET " + partition + "/records/{offset}", handle(s.readRecord), authz.OnTopic(auth.Read), raw},
+		{"HEAD " + partition + "/records/{offset}", handle(s.readRecord), authz.OnTopic(auth.Read), raw},
 
-		{"GET " + topic + "/keys", handle(s.listKeys), onTopic(auth.Read), raw},
-		{"GET " + key, handle(s.getKey), onTopic(auth.Read), raw},
-		{"HEAD " + key, handle(s.getKey), onTopic(auth.Read), raw},
+		{"GET " + topic + "/keys", handle(s.listKeys), authz.OnTopic(auth.Read), raw},
+		{"GET " + key, handle(s.getKey), authz.OnTopic(auth.Read), raw},
+		{"HEAD " + key, handle(s.getKey), authz.OnTopic(auth.Read), raw},
 		{"PUT " + key, handle(s.putKey), produces, oneRecord},
-		{"DELETE " + key, handle(s.deleteKey), onTopic(auth.Write), input{appends: true}},
+		{"DELETE " + key, handle(s.deleteKey), authz.OnTopic(auth.Write), input{appends: true}},
 
 		{"GET /v1/groups", g.ListGroups, filtered, params("prefix", "limit", "page_token", "lag")},
 		{"GET " + group, g.DescribeGroup, describeGroup, noInput},
-		{"DELETE " + group, g.DeleteGroup, onGroup(auth.Delete), noInput},
+		{"DELETE " + group, g.DeleteGroup, authz.OnGroup(auth.Delete), noInput},
 		{"GET " + group + "/lag", g.GroupLag, describeGroup, noInput},
 		{"GET " + group + "/offsets", g.GroupOffsets, describeGroup, noInput},
 		{"PUT " + group + "/offsets", g.ResetGroup, commits, jsonBody[gen.OffsetReset]()},
-		{"DELETE " + group + "/members/{member}", g.RemoveMember, onGroup(auth.Read), noInput},
-		{"POST " + group + "/poll", handle(s.pollGroup), commits.chargedByHandler(), raw}, // a poll over its quota is still a heartbeat
+		{"DELETE " + group + "/members/{member}", g.RemoveMember, authz.OnGroup(auth.Read), noInput},
+		{"POST " + group + "/poll", handle(s.pollGroup), commits.ChargedByHandler(), raw}, // a poll over its quota is still a heartbeat
 
 		{"GET /v1/transactions", handle(s.getTransactions), filtered, raw},
 		{
 			"POST /v1/transactions", handle(s.postTransaction),
-			anyUser.and("Write on the topics, Read on the group and its topics"), raw.upTo(s.limits.MaxBatchBytes),
+			anyUser.And("Write on the topics, Read on the group and its topics"), raw.upTo(s.limits.MaxBatchBytes),
 		},
 		{
 			"GET /v1/transactions/{id}", handle(s.getTransaction),
-			anyUser.and("Describe on the transactional id, unless the user owns the transaction"), raw,
+			anyUser.And("Describe on the transactional id, unless the user owns the transaction"), raw,
 		},
 		{
 			"DELETE /v1/transactions/{id}", handle(s.deleteTransaction),
-			anyUser.and("Write on the transactional id, unless the user owns the transaction"), raw,
+			anyUser.And("Write on the transactional id, unless the user owns the transaction"), raw,
 		},
 
 		{"GET /v1/cluster", g.DescribeCluster, anyUser, noInput},
-		{"GET /v1/cluster/load", g.DescribeLoad, onCluster(auth.Describe), raw},
-		{"GET /v1/cluster/load/history", s.describeLoadHistory, onCluster(auth.Describe), noInput},
-		{"POST /v1/cluster/controller", g.MoveController, onCluster(auth.Alter), jsonBody[gen.ControllerMove]()},
-		{"POST /v1/cluster/elections", g.ElectLeaders, onCluster(auth.Alter), optionalBody[gen.Election]()},
-		{"GET " + node, g.DescribeNode, onCluster(auth.Describe), noInput},
-		{"DELETE " + node, g.RemoveNode, onCluster(auth.Alter), noInput},
-		{"POST " + node + "/drain", g.DrainNode, onCluster(auth.Alter), optionalBody[gen.Drain]()},
-		{"DELETE " + node + "/drain", g.EndDrain, onCluster(auth.Alter), noInput},
+		{"GET /v1/cluster/load", g.DescribeLoad, authz.OnCluster(auth.Describe), raw},
+		{"GET /v1/cluster/load/history", s.describeLoadHistory, authz.OnCluster(auth.Describe), noInput},
+		{"POST /v1/cluster/controller", g.MoveController, authz.OnCluster(auth.Alter), jsonBody[gen.ControllerMove]()},
+		{"POST /v1/cluster/elections", g.ElectLeaders, authz.OnCluster(auth.Alter), optionalBody[gen.Election]()},
+		{"GET " + node, g.DescribeNode, authz.OnCluster(auth.Describe), noInput},
+		{"DELETE " + node, g.RemoveNode, authz.OnCluster(auth.Alter), noInput},
+		{"POST " + node + "/drain", g.DrainNode, authz.OnCluster(auth.Alter), optionalBody[gen.Drain]()},
+		{"DELETE " + node + "/drain", g.EndDrain, authz.OnCluster(auth.Alter), noInput},
 
 		{"GET /v1/cluster/backup", g.BackupCluster, admin, noInput},
 		{"GET " + knownPath, g.KnownCluster, admin, noInput},
@@ -143,31 +144,31 @@ func (s *Server) routes() []route {
 		{"GET /v1/login", g.WhoAmI, anyUser, noInput},
 		{"POST /v1/login", g.LogIn, ownAccount, noInput},
 		{"DELETE /v1/login", g.LogOutEverywhere, ownAccount, noInput},
-		{"GET /v1/login/oidc", g.DescribeOIDCLogin, access{public: true, strict: true}, raw},
-		{"POST /v1/login/oidc", g.ExchangeOIDCCode, access{public: true, strict: true}, raw},
-		{"DELETE /v1/logins/{user}", handle(s.deleteLogins), admin.strictly(), noInput},
+		{"GET /v1/login/oidc", g.DescribeOIDCLogin, authz.Access{Public: true, Strict: true}, raw},
+		{"POST /v1/login/oidc", g.ExchangeOIDCCode, authz.Access{Public: true, Strict: true}, raw},
+		{"DELETE /v1/logins/{user}", handle(s.deleteLogins), admin.Strictly(), noInput},
 
-		{"GET /v1/users", g.ListUsers, onCluster(auth.Describe).strictly(), noInput},
-		{"GET " + user, g.DescribeUser, onCluster(auth.Describe).strictly(), noInput},
-		{"PUT " + user, g.CreateUser, admin.strictly(), optionalBody[gen.UserSpec]()},
-		{"PATCH " + user, g.AlterUser, admin.strictly(), jsonBody[gen.UserPatch]()},
-		{"DELETE " + user, g.DeleteUser, admin.strictly(), noInput},
+		{"GET /v1/users", g.ListUsers, authz.OnCluster(auth.Describe).Strictly(), noInput},
+		{"GET " + user, g.DescribeUser, authz.OnCluster(auth.Describe).Strictly(), noInput},
+		{"PUT " + user, g.CreateUser, admin.Strictly(), optionalBody[gen.UserSpec]()},
+		{"PATCH " + user, g.AlterUser, admin.Strictly(), jsonBody[gen.UserPatch]()},
+		{"DELETE " + user, g.DeleteUser, admin.Strictly(), noInput},
 		{"PUT " + user + "/password", g.SetPassword, ownAccount, optionalBody[gen.PasswordChange]()},
 
 		{"GET /v1/tokens", g.ListTokens, ownAccount, noInput},
 		{"POST /v1/tokens", g.CreateToken, ownAccount, optionalBody[gen.TokenSpec]()},
 		{"DELETE /v1/tokens/{token}", g.DeleteToken, ownAccount, noInput},
 
-		{"GET /v1/acls", g.ListACLs, onCluster(auth.Describe).strictly(), aclFilter},
-		{"POST /v1/acls", g.CreateACL, admin.strictly(), jsonBody[gen.ACL]()},
-		{"DELETE /v1/acls", g.DeleteACLs, admin.strictly(), aclFilter},
+		{"GET /v1/acls", g.ListACLs, authz.OnCluster(auth.Describe).Strictly(), aclFilter},
+		{"POST /v1/acls", g.CreateACL, admin.Strictly(), jsonBody[gen.ACL]()},
+		{"DELETE /v1/acls", g.DeleteACLs, admin.Strictly(), aclFilter},
 		{"POST /v1/acls/check", g.CheckACL, ownAccount, jsonBody[gen.ACLQuestion]()},
 
-		{"GET /v1/quotas", g.ListQuotas, onCluster(auth.DescribeConfigs).strictly(), noInput},
-		{"PATCH /v1/quotas", g.AlterQuota, onCluster(auth.AlterConfigs).strictly(), jsonBody[gen.QuotaChange]()},
+		{"GET /v1/quotas", g.ListQuotas, authz.OnCluster(auth.DescribeConfigs).Strictly(), noInput},
+		{"PATCH /v1/quotas", g.AlterQuota, authz.OnCluster(auth.AlterConfigs).Strictly(), jsonBody[gen.QuotaChange]()},
 
-		{"GET /v1/security", g.DescribeSecurity, onCluster(auth.Describe).strictly(), noInput},
-		{"PUT /v1/security", g.ChangeSecurity, admin.strictly(), jsonBody[gen.SecurityChange]()},
+		{"GET /v1/security", g.DescribeSecurity, authz.OnCluster(auth.Describe).Strictly(), noInput},
+		{"PUT /v1/security", g.ChangeSecurity, admin.Strictly(), jsonBody[gen.SecurityChange]()},
 	}
 }
 
@@ -176,9 +177,9 @@ func (s *Server) opsRoutes() (routes []route) {
 	metrics := s.metrics()
 	for _, method := range []string{http.MethodGet, http.MethodHead} {
 		routes = append(routes,
-			route{method + " /livez", s.livez, access{public: true}, input{}},
-			route{method + " /readyz", s.readyz, access{public: true}.and("Describe on the cluster for `?verbose`"), input{}},
-			route{method + " /metrics", metrics, onCluster(auth.Describe), input{}},
+			route{method + " /livez", s.livez, authz.Access{Public: true}, input{}},
+			route{method + " /readyz", s.readyz, authz.Access{Public: true}.And("Describe on the cluster for `?verbose`"), input{}},
+			route{method + " /metrics", metrics, authz.OnCluster(auth.Describe), input{}},
 		)
 	}
 	return routes

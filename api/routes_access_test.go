@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/auth"
@@ -27,7 +28,7 @@ import (
 type guards struct {
 	securityAdmin
 	providerSecurity
-	rights map[permission]bool
+	rights map[authz.Permission]bool
 	roles  []string
 }
 
@@ -48,7 +49,7 @@ func (g *guards) Accounts() *auth.Accounts {
 }
 
 func (g *guards) Allowed(_ *auth.Identity, op auth.Operation, on auth.Resource) bool {
-	return g.rights[permission{op: op, on: on.Type}]
+	return g.rights[authz.Permission{Op: op, On: on.Type}]
 }
 
 func (g *guards) AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
@@ -157,7 +158,7 @@ func TestEveryRouteAsksWhoCalls(t *testing.T) {
 		if strings.HasPrefix(route, "HEAD ") { // no body has the code
 			continue
 		}
-		if a.public {
+		if a.Public {
 			if got := refused(route, ""); got != "" {
 				t.Errorf("%s is open, and answers %s", route, got)
 			}
@@ -167,16 +168,16 @@ func TestEveryRouteAsksWhoCalls(t *testing.T) {
 		if got := refused(route, ""); got != problem.CodeUnauthenticated {
 			t.Errorf("%s without a login: %q", route, got)
 		}
-		if a.admin || a.op != 0 {
+		if a.Admin || a.Op != 0 {
 			if got := refused(route, "Bearer alice"); got != problem.CodeForbidden {
 				t.Errorf("%s without a right: %q", route, got)
 			}
 		}
-		if a.admin {
+		if a.Admin {
 			g.roles = []string{auth.AdminRole}
 		}
-		g.rights = map[permission]bool{a.permission: true}
-		if got := refused(route, "Bearer alice"); got != "" && a.note == "" {
+		g.rights = map[authz.Permission]bool{a.Permission: true}
+		if got := refused(route, "Bearer alice"); got != "" && a.Note == "" {
 			t.Errorf("%s with just its right: %q", route, got)
 		}
 	}
@@ -203,9 +204,9 @@ func (f measured) ServeHTTP(w http.ResponseWriter, _ *http.Request) { f(w) }
 func TestGuardAllocatesNothing(t *testing.T) {
 	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
 	d.Security = &acquainted{
-		guards: guards{rights: map[permission]bool{{op: auth.Write, on: auth.Topic}: true}}, who: auth.Identity{Principal: "User:alice"},
+		guards: guards{rights: map[authz.Permission]bool{{Op: auth.Write, On: auth.Topic}: true}}, who: auth.Identity{Principal: "User:alice"},
 	}
-	judge := newServer(d).authz.guard(onTopic(auth.Write))
+	judge := newServer(d).authz.Guard(authz.OnTopic(auth.Write))
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/topics/t/records", http.NoBody)
 	r.Header.Set("Authorization", "Basic YWxpY2U6cGFzc3dvcmQ=")
 	var n float64
@@ -318,13 +319,13 @@ func TestEveryRouteRecordsItsDenials(t *testing.T) {
 	for route, a := range routeAccess(t) {
 		method, pattern, _ := strings.Cut(route, " ")
 		if route == "DELETE /v1/transactions/{id}" { // its handler checks this, since the id is not alice's
-			a.permission = permission{auth.Write, auth.TransactionalID}
+			a.Permission = authz.Permission{Op: auth.Write, On: auth.TransactionalID}
 		}
 		var lacks auth.Reason
 		switch {
-		case a.admin:
+		case a.Admin:
 			lacks = auth.ReasonAdmin
-		case a.op != 0:
+		case a.Op != 0:
 			lacks = auth.ReasonACL
 		}
 		for _, c := range []struct {
@@ -335,7 +336,7 @@ func TestEveryRouteRecordsItsDenials(t *testing.T) {
 			{"", false, auth.ReasonLogin}, {"Bearer wrong", false, auth.ReasonCredentials},
 			{"Bearer alice", false, lacks}, {"Bearer alice", true, ""},
 		} {
-			if a.public {
+			if a.Public {
 				c.want = ""
 			}
 			for _, g.open = range []bool{false, true} {
@@ -344,14 +345,14 @@ func TestEveryRouteRecordsItsDenials(t *testing.T) {
 				}
 				got, denied := send(method, pattern, c.header)
 				got = slices.DeleteFunc(got, func(d auth.Denial) bool { return d.Reason == auth.ReasonFiltered && g.open && !c.everything })
-				served := g.open && !a.strict
+				served := g.open && !a.Strict
 				switch {
 				case denied != (c.want != "" && !served):
 					t.Errorf("%s %s, %+v, open %v: denied is %v", method, pattern, c, g.open, denied)
 				case c.want == "" && len(got) == 0:
 				case len(got) != 1 || got[0].Reason != c.want || got[0].Served != served,
 					got[0].Protocol != "http" || !got[0].Who.Host.IsValid(),
-					c.want == auth.ReasonACL && (got[0].Operation != a.op || got[0].Resource.Type != a.on),
+					c.want == auth.ReasonACL && (got[0].Operation != a.Op || got[0].Resource.Type != a.On),
 					!served && !strings.HasSuffix(got[0].Request, " "+pattern):
 					t.Errorf("%s %s, %+v, open %v: recorded %+v", method, pattern, c, g.open, got)
 				}

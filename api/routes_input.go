@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server/auth"
 )
 
 // input says what a route accepts. The zero value leaves all checks to the handler.
@@ -122,4 +123,27 @@ func bindingDetail(name string) string {
 		return "expected an integer from 0 to 2147483647"
 	}
 	return "invalid value"
+}
+
+type identityKey struct{}
+
+// withIdentity carries who asks to handlers that get no ResponseWriter.
+func withIdentity(ctx context.Context, who *auth.Identity, client string) context.Context {
+	if who == nil {
+		return ctx
+	}
+	return context.WithValue(ctx, identityKey{}, &caller{who, client})
+}
+
+// caller is who asks, and the name of the client that a quota may be for.
+type caller struct {
+	who    *auth.Identity
+	client string
+}
+
+func identityOf(ctx context.Context) *auth.Identity {
+	if c, ok := ctx.Value(identityKey{}).(*caller); ok {
+		return c.who
+	}
+	return nil
 }

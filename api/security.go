@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/gen"
-	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -33,34 +32,6 @@ type securityAdmin interface {
 	// AsAdmin lets an administrator change security entries with do. It retries do if the entries
 	// that authorized the caller have changed in between (meta.ErrOvertaken).
 	AsAdmin(ctx context.Context, who *auth.Identity, what string, do func(while []meta.EntryAt) error) error
-}
-
-func (s *Server) quotas() gen.QuotaList {
-	out := gen.QuotaList{Quotas: []gen.Quota{}}
-	for _, q := range s.security.Accounts().Quotas() {
-		out.Quotas = append(out.Quotas, gen.Quota{User: optional(q.User), ClientId: optional(q.ClientID), Limits: q.Limits})
-	}
-	return out
-}
-
-// ListQuotas implements GET /v1/quotas.
-func (s *Server) ListQuotas(context.Context, gen.ListQuotasRequestObject) (gen.ListQuotasResponseObject, error) {
-	return gen.ListQuotas200JSONResponse(s.quotas()), nil
-}
-
-// AlterQuota implements PATCH /v1/quotas.
-func (s *Server) AlterQuota(ctx context.Context, req gen.AlterQuotaRequestObject) (gen.AlterQuotaResponseObject, error) {
-	q := auth.Quota{User: deref(req.Body.User), ClientID: deref(req.Body.ClientId), Limits: map[string]float64{}}
-	for name, limit := range req.Body.Limits {
-		if limit != nil && *limit <= 0 {
-			return nil, problem.InvalidField("limits."+problem.Clip(name), "expected a number above 0, or null for no limit, got %v", *limit)
-		}
-		q.Limits[name] = deref(limit)
-	}
-	if err := s.security.SetQuota(ctx, identityOf(ctx), q, false); err != nil {
-		return nil, err
-	}
-	return gen.AlterQuota200JSONResponse(s.quotas()), nil
 }
 
 // DescribeSecurity implements GET /v1/security.

@@ -77,7 +77,7 @@ func (s *Server) WhoAmI(ctx context.Context, _ gen.WhoAmIRequestObject) (gen.Who
 	who, a := identityOf(ctx), s.security.Accounts()
 	return gen.WhoAmI200JSONResponse{
 		Principal: who.Principal, Roles: nonNil(who.Roles), Token: optional(who.Token), ExpiresAt: unixTime(who.ExpiresMs),
-		Enforced: s.authz.loginRequired(), Accounts: a.Populated(),
+		Enforced: s.authz.LoginRequired(), Accounts: a.Populated(),
 	}, nil
 }
 

@@ -321,7 +321,7 @@ func TestSpecDeclaresAuthentication(t *testing.T) {
 				continue
 			}
 			a := routes[strings.ToUpper(method)+" "+path]
-			if public := a.public && a.note == ""; public != (lookup(&op, "security") != nil) {
+			if public := a.Public && a.Note == ""; public != (lookup(&op, "security") != nil) {
 				t.Errorf("%s %s: exactly the operations that ignore credentials must have `security: []`", method, path)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"net/url"
 
 	"github.com/chroniklog/chronik/api/gen"
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/server"
@@ -40,14 +41,14 @@ func (s *Server) visibleTopics(who *auth.Identity, prefix string) listing[server
 			return list, more, nil
 		},
 		name:    func(t server.Topic) string { return t.Name },
-		visible: func(t server.Topic) bool { return s.authz.sees(who, auth.Topic, t.Name) },
+		visible: func(t server.Topic) bool { return s.authz.MayDescribe(who, auth.Topic, t.Name) },
 	}
 }
 
 // maySeeConfigs reports whether who may see a topic's configs. A negative result is not a denial: the request was
 // for the topic.
 func (s *Server) maySeeConfigs(who *auth.Identity, topic string) bool {
-	return s.authz.may(who, auth.DescribeConfigs, aTopic(topic))
+	return s.authz.May(who, auth.DescribeConfigs, authz.Topic(topic))
 }
 
 // redactConfigs removes a topic's configs unless who may see them.
@@ -66,10 +67,10 @@ func (s *Server) CreateTopic(
 	if err != nil {
 		return nil, err
 	}
-	if err := s.authz.needCreate(identityOf(ctx), spec.Name); err != nil {
+	if err := s.authz.RequireCreate(identityOf(ctx), spec.Name); err != nil {
 		return nil, err
 	}
-	s.authz.previewConflict(identityOf(ctx), spec.Name)
+	s.authz.PreviewConflict(identityOf(ctx), spec.Name)
 	var t server.Topic
 	err = s.mutate(ctx, spec.Partitions, func() (_ int32, err error) {
 		t, err = s.broker.CreateTopic(ctx, spec)
@@ -113,7 +114,7 @@ func (s *Server) EnsureTopic(
 
 // createIfAbsent creates a topic that this node does not know. Another node may have just created it.
 func (s *Server) createIfAbsent(ctx context.Context, spec server.TopicSpec) (t server.Topic, created bool, err error) {
-	if err := s.authz.needCreate(identityOf(ctx), spec.Name); err != nil {
+	if err := s.authz.RequireCreate(identityOf(ctx), spec.Name); err != nil {
 		return t, false, err
 	}
 	return s.ensureTopic(ctx, &quota.Mutations{Account: s.accountIn(ctx)}, spec, spec.Partitions)
@@ -138,10 +139,10 @@ func (s *Server) checkSameTopic(ctx context.Context, t server.Topic, spec server
 	// that the request that created it can be retried.
 	who := identityOf(ctx)
 	visible := s.maySeeConfigs(who, t.Name)
-	if !visible && !s.authz.may(who, auth.Create, aTopic(t.Name)) && !s.authz.may(who, auth.Create, auth.TheCluster()) {
-		return s.authz.need(who, auth.DescribeConfigs, aTopic(t.Name))
+	if !visible && !s.authz.May(who, auth.Create, authz.Topic(t.Name)) && !s.authz.May(who, auth.Create, auth.TheCluster()) {
+		return s.authz.Require(who, auth.DescribeConfigs, authz.Topic(t.Name))
 	}
-	s.authz.previewConfigCheck(who, t.Name)
+	s.authz.PreviewConfigCheck(who, t.Name)
 	for _, entry := range s.broker.DescribeConfigs(t) {
 		// A value stored by an older release may differ from the effective one.
 		stored, set := t.Configs[entry.Name]
@@ -229,7 +230,7 @@ func (s *Server) describedTopicJSON(who *auth.Identity, t server.Topic) gen.Topi
 	if !s.maySeeConfigs(who, t.Name) {
 		t.Configs = nil
 		out := topicJSON(t)
-		if s.authz.may(who, auth.Write, aTopic(t.Name)) { // a writer needs these, and can find them out by writing
+		if s.authz.May(who, auth.Write, authz.Topic(t.Name)) { // a writer needs these, and can find them out by writing
 			l := s.broker.TopicLimits(t)
 			out.WriteRules = &gen.WriteRules{Partitioner: string(l.Partitioner), MaxMessageBytes: int64(l.MaxMessageBytes), Compacted: l.Compacted}
 		}
@@ -262,4 +263,33 @@ func (s *Server) addStats(ctx context.Context, topics []server.Topic, out []gen.
 	for i, stats := range m.TopicStats(ctx, topics) {
 		out[i].Stats = &gen.TopicStats{Records: stats.Records, Bytes: stats.Bytes, UnavailablePartitions: stats.Unavailable}
 	}
+}
+
+// mutate is mutations.apply for a request with one change.
+func (s *Server) mutate(ctx context.Context, expected int32, change func() (int32, error)) error {
+	m := quota.Mutations{Account: s.accountIn(ctx)}
+	return m.Apply(ctx, expected, change)
+}
+
+// ensureTopic creates a topic unless it exists. Of concurrent requests, the one that creates it pays.
+func (s *Server) ensureTopic(ctx context.Context, m *quota.Mutations, spec server.TopicSpec, partitions int32) (
+	t server.Topic, created bool, err error,
+) {
+	err = m.Apply(ctx, partitions, func() (int32, error) {
+		if t, created, err = s.broker.EnsureTopic(ctx, spec); !created {
+			return 0, err
+		}
+		return t.Partitions, err
+	})
+	return t, created, err
+}
+
+// resolveTopic finds a topic, or creates it if the node and the caller's permissions allow that.
+func (s *Server) resolveTopic(ctx context.Context, m *quota.Mutations, name string, mayCreate bool) (server.Topic, error) {
+	t, err := s.broker.ResolveSpec(ctx, server.TopicSpec{Name: name, ValidateOnly: true}, mayCreate)
+	if err != nil || t.ID != (server.TopicID{}) {
+		return t, err
+	}
+	t, _, err = s.ensureTopic(server.IgnoreWrites(ctx), m, server.TopicSpec{Name: name}, t.Partitions)
+	return t, err
 }

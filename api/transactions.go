@@ -143,7 +143,7 @@ func (s *Server) getTransaction(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	who, out := middleware.Identity(w), newTransactionJSON(&d)
-	hidden := func(topic string) bool { return !s.authz.sees(who, auth.Topic, topic) }
+	hidden := func(topic string) bool { return !s.authz.MayDescribe(who, auth.Topic, topic) }
 	out.Partitions = slices.DeleteFunc(out.Partitions, func(p transactionPartitionJSON) bool { return hidden(p.Topic) })
 	if d.Request != nil {
 		if out.Request, err = newTransactionStatusJSON(d.Request); err != nil {

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/server/auth"
@@ -91,14 +92,14 @@ func (s *Server) findTransaction(r *http.Request, who *auth.Identity) (d transac
 	}
 	ctx, id := r.Context(), aTransactionalID(l.ID)
 	if !isOwn(who, l.Owner) {
-		if err := s.authz.need(who, auth.Describe, id); err != nil {
+		if err := s.authz.Require(who, auth.Describe, id); err != nil {
 			return d, err
 		}
 		return s.lookUp(ctx, l)
 	}
-	if !l.Exact && s.authz.may(who, auth.Describe, id) {
+	if !l.Exact && s.authz.May(who, auth.Describe, id) {
 		if d, err = s.lookUp(ctx, l); err == nil && (d.Request == nil || !isOwn(who, d.Request.Owner)) {
-			err = s.authz.need(who, auth.Describe, id) // an open cluster records that the ACL is needed
+			err = s.authz.Require(who, auth.Describe, id) // an open cluster records that the ACL is needed
 		}
 		return d, err
 	}
@@ -112,7 +113,7 @@ func (s *Server) findTransaction(r *http.Request, who *auth.Identity) (d transac
 	}
 	// 404 promises that nothing is committed, but a request without an owner may be the caller's.
 	if d, err = s.lookUp(ctx, transactions.Lookup{ID: l.ID, Exact: true}); err == nil {
-		return d, s.authz.need(who, auth.Describe, id)
+		return d, s.authz.Require(who, auth.Describe, id)
 	}
 	if errors.Is(err, txn.ErrUnknownID) {
 		err = &problem.Error{Code: problem.CodeUnknownTransaction, Cause: err, Detail: fmt.Sprintf("%s has no transaction with the id %s; "+
@@ -140,7 +141,7 @@ func (s *Server) abortTransaction(r *http.Request, who *auth.Identity) error {
 		}
 	}
 	if !own {
-		if err := s.authz.need(who, auth.Write, id); err != nil {
+		if err := s.authz.Require(who, auth.Write, id); err != nil {
 			return err
 		}
 	}
@@ -166,7 +167,7 @@ func (s *Server) inTokenScope(who *auth.Identity, d *transactions.Description) b
 		if p.Topic == coordinator.Topic {
 			continue
 		}
-		if writes = s.security.AllowedQuietly(who, auth.Write, aTopic(p.Topic)); !writes {
+		if writes = s.security.AllowedQuietly(who, auth.Write, authz.Topic(p.Topic)); !writes {
 			break
 		}
 	}
@@ -178,5 +179,5 @@ func (s *Server) isListed(who *auth.Identity, l *transactions.Listing, d *transa
 	if l.Requests && d.Request == nil { // a coordinator of release 227633b lists transactional ids instead
 		return false
 	}
-	return l.Requests && isOwn(who, l.Owner) || s.authz.sees(who, auth.TransactionalID, d.ID)
+	return l.Requests && isOwn(who, l.Owner) || s.authz.MayDescribe(who, auth.TransactionalID, d.ID)
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
@@ -86,10 +87,10 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) transactionTopic(ctx context.Context, who *auth.Identity, m *quota.Mutations, name string) (
 	t server.Topic, limits server.TopicLimits, err error,
 ) {
-	if err := s.authz.need(who, auth.Write, aTopic(name)); err != nil {
+	if err := s.authz.Require(who, auth.Write, authz.Topic(name)); err != nil {
 		return t, limits, err
 	}
-	switch t, err = s.resolveTopic(ctx, m, name, s.authz.needCreate(who, name) == nil); {
+	switch t, err = s.resolveTopic(ctx, m, name, s.authz.RequireCreate(who, name) == nil); {
 	case err != nil:
 		return t, limits, err
 	case t.Internal:
@@ -149,7 +150,7 @@ func (s *Server) offsetsToCommit(ctx context.Context, who *auth.Identity, c *rec
 		}
 		a.Committer = coordinator.Committer{Group: *c.Group, Generation: -1}
 		for i, o := range c.Offsets {
-			err := s.authz.need(who, auth.Read, aTopic(o.Topic))
+			err := s.authz.Require(who, auth.Read, authz.Topic(o.Topic))
 			var known server.Topic
 			if err == nil {
 				known, err = s.broker.Topic(o.Topic)
@@ -172,7 +173,7 @@ func (s *Server) offsetsToCommit(ctx context.Context, who *auth.Identity, c *rec
 		return nil, problem.InvalidField("commit",
 			`expected {"ack":"…"} from a poll, or {"group":"…","offsets":[…]} for a group without members`)
 	}
-	if err := s.authz.need(who, auth.Read, auth.Resource{Type: auth.Group, Name: a.Committer.Group}); err != nil {
+	if err := s.authz.Require(who, auth.Read, auth.Resource{Type: auth.Group, Name: a.Committer.Group}); err != nil {
 		return nil, err
 	}
 	for i := range a.Commits {

@@ -101,7 +101,7 @@ func (p *writeRequest) create(r *http.Request, s *Server) error {
 	if err := p.Cond.CheckFirst(); err != nil {
 		return err
 	}
-	if err := s.authz.needCreate(p.who, p.Topic.Name); err != nil {
+	if err := s.authz.RequireCreate(p.who, p.Topic.Name); err != nil {
 		return err
 	}
 	spec, mutations := p.spec(p.Topic.Name, false), &quota.Mutations{Account: p.Account}

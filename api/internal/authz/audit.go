@@ -1,4 +1,4 @@
-package api
+package authz
 
 import (
 	"errors"
@@ -28,9 +28,9 @@ func forbidden(detail string, reason auth.Reason, op auth.Operation, on auth.Res
 	return &problem.Error{Code: problem.CodeForbidden, Detail: detail, Cause: &denial{reason: reason, op: op, on: on}}
 }
 
-// recordDenial is called with every error that is sent to a client, as a response or
+// RecordDenial is called with every error that is sent to a client, as a response or
 // within one. It records the error if it is a denial, and reports whether it was.
-func (z *authorizer) recordDenial(w http.ResponseWriter, r *http.Request, err error) bool {
+func (z *Authorizer) RecordDenial(w http.ResponseWriter, r *http.Request, err error) bool {
 	audit := z.auditor()
 	if audit == nil {
 		return false
@@ -50,7 +50,7 @@ func (z *authorizer) recordDenial(w http.ResponseWriter, r *http.Request, err er
 		d.Reason = anonymousReason(r)
 	}
 	if d.Who == nil {
-		d.Who = &auth.Identity{Principal: auth.Anonymous, Host: remote(r)}
+		d.Who = &auth.Identity{Principal: auth.Anonymous, Host: remoteAddr(r)}
 	}
 	audit.RecordDenial(d)
 	return true
@@ -58,30 +58,30 @@ func (z *authorizer) recordDenial(w http.ResponseWriter, r *http.Request, err er
 
 // anonymousReason is why a client that is not authenticated is denied.
 func anonymousReason(r *http.Request) auth.Reason {
-	if authorization(r) != "" {
+	if Credentials(r) != "" {
 		return auth.ReasonCredentials
 	}
 	return auth.ReasonLogin
 }
 
 // auditor returns nil if the Security records no denials.
-func (z *authorizer) auditor() auth.Auditor {
+func (z *Authorizer) auditor() auth.Auditor {
 	a, _ := z.security.(auth.Auditor)
 	return a
 }
 
 // previewer returns the auditor if this node serves requests that "security enforce" would
 // deny, else nil.
-func (z *authorizer) previewer() auth.Auditor {
+func (z *Authorizer) previewer() auth.Auditor {
 	if a := z.auditor(); a != nil && a.Previewing() {
 		return a
 	}
 	return nil
 }
 
-// tallied returns a copy of who with a Tally for this request, if it may need one.
-func (z *authorizer) tallied(r *http.Request, who *auth.Identity) *auth.Identity {
-	if z.previewer() == nil || who.Admin() || !who.Known() && authorization(r) == "" {
+// withTally returns a copy of who with a Tally for this request, if it may need one.
+func (z *Authorizer) withTally(r *http.Request, who *auth.Identity) *auth.Identity {
+	if z.previewer() == nil || who.Admin() || !who.Known() && Credentials(r) == "" {
 		return who
 	}
 	own := *who
@@ -91,8 +91,8 @@ func (z *authorizer) tallied(r *http.Request, who *auth.Identity) *auth.Identity
 
 // previewRoute records a request that passed its route's checks only because the node is
 // open. on is the resource of the route's permission.
-func (z *authorizer) previewRoute(w http.ResponseWriter, r *http.Request, who *auth.Identity, a *access, on auth.Resource) {
-	if who.Known() && (!a.admin || who.Admin()) {
+func (z *Authorizer) previewRoute(w http.ResponseWriter, r *http.Request, who *auth.Identity, a *Access, on auth.Resource) {
+	if who.Known() && (!a.Admin || who.Admin()) {
 		return
 	}
 	audit := z.previewer()
@@ -101,14 +101,14 @@ func (z *authorizer) previewRoute(w http.ResponseWriter, r *http.Request, who *a
 	}
 	d := auth.Denial{Who: who, Reason: auth.ReasonAdmin, Protocol: protocolHTTP, Request: middleware.RouteName(w), Served: true}
 	if !who.Known() {
-		d.Reason, d.Operation, d.Resource = anonymousReason(r), a.op, on
+		d.Reason, d.Operation, d.Resource = anonymousReason(r), a.Op, on
 	}
 	audit.RecordDenial(d)
 }
 
 // preview records a permission that a user has only because the node is open. Anonymous
 // clients are recorded once for each request, by previewRoute.
-func (z *authorizer) preview(reason auth.Reason, who *auth.Identity, op auth.Operation, on auth.Resource) {
+func (z *Authorizer) preview(reason auth.Reason, who *auth.Identity, op auth.Operation, on auth.Resource) {
 	audit := z.previewer()
 	if audit == nil || !who.Known() || z.security.Granted(who, op, on) ||
 		op == auth.Create && z.security.Granted(who, op, auth.TheCluster()) {
@@ -124,7 +124,7 @@ const previewInterval = time.Second
 
 // previewStream records that a request which enforcing would end is still running. It may
 // have begun before there were users, when nothing was recorded.
-func (z *authorizer) previewStream(l *license) {
+func (z *Authorizer) previewStream(l *Lease) {
 	audit := z.previewer()
 	if audit == nil {
 		return
@@ -134,30 +134,30 @@ func (z *authorizer) previewStream(l *license) {
 		return
 	}
 	l.previewed = now
-	d := auth.Denial{Who: l.who, Reason: auth.ReasonLogin, Operation: l.op, Resource: l.on, Protocol: protocolHTTP, Served: true, Repeat: true}
+	d := auth.Denial{Who: l.Who, Reason: auth.ReasonLogin, Operation: l.Op, Resource: l.On, Protocol: protocolHTTP, Served: true, Repeat: true}
 	switch {
-	case l.who.Known() && z.security.Granted(l.who, l.op, l.on):
+	case l.Who.Known() && z.security.Granted(l.Who, l.Op, l.On):
 		return
-	case l.who.Known():
+	case l.Who.Known():
 		d.Reason = auth.ReasonACL
-	case l.who.Tally != nil && l.who.Tally.WrongCredentials:
+	case l.Who.Tally != nil && l.Who.Tally.WrongCredentials:
 		d.Reason = auth.ReasonCredentials
 	}
 	audit.RecordDenial(d)
 }
 
-// previewConflict records an explicit request to create a topic that exists, which
+// PreviewConflict records an explicit request to create a topic that exists, which
 // needCreate leaves out. A client that tolerates today's 409 will get 403.
-func (z *authorizer) previewConflict(who *auth.Identity, topic string) {
+func (z *Authorizer) PreviewConflict(who *auth.Identity, topic string) {
 	if z.previewer() != nil && z.topicExists(topic) {
-		z.preview(auth.ReasonACL, who, auth.Create, aTopic(topic))
+		z.preview(auth.ReasonACL, who, auth.Create, Topic(topic))
 	}
 }
 
-// previewConfigCheck records a comparison of a topic's configs that would need DescribeConfigs if ACLs
+// PreviewConfigCheck records a comparison of a topic's configs that would need DescribeConfigs if ACLs
 // were enforced, because who could not create the topic then.
-func (z *authorizer) previewConfigCheck(who *auth.Identity, topic string) {
-	if z.previewer() != nil && !z.security.Accounts().Rules.Permits(who, auth.Create, aTopic(topic)) {
-		z.preview(auth.ReasonACL, who, auth.DescribeConfigs, aTopic(topic))
+func (z *Authorizer) PreviewConfigCheck(who *auth.Identity, topic string) {
+	if z.previewer() != nil && !z.security.Accounts().Rules.Permits(who, auth.Create, Topic(topic)) {
+		z.preview(auth.ReasonACL, who, auth.DescribeConfigs, Topic(topic))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/coordinator"
@@ -26,8 +27,8 @@ func (s *Server) authorizeAcks(who *auth.Identity, p *pollParams, acks []coordin
 // needAcked requires Read on a topic of an ack. An ack contains topic ids, so the error
 // names the topic only to a caller who may describe it.
 func (s *Server) needAcked(who *auth.Identity, topic string) error {
-	err := s.authz.need(who, auth.Read, aTopic(topic))
-	if denial, ok := errors.AsType[*problem.Error](err); ok && !s.authz.sees(who, auth.Topic, topic) {
+	err := s.authz.Require(who, auth.Read, authz.Topic(topic))
+	if denial, ok := errors.AsType[*problem.Error](err); ok && !s.authz.MayDescribe(who, auth.Topic, topic) {
 		denial.Detail = "the ack covers a topic that you are not allowed to read; nothing was committed: poll without ack"
 	}
 	return err
@@ -36,21 +37,21 @@ func (s *Server) needAcked(who *auth.Identity, topic string) error {
 // authorizeSeat checks a poll again after it has waited for its assignment, and removes
 // partitions that the member may not read. The group's leader can be a Kafka client, which
 // may assign any topic.
-func (s *Server) authorizeSeat(member *license, p *pollParams, seat *coordinator.Seat) error {
+func (s *Server) authorizeSeat(member *authz.Lease, p *pollParams, seat *coordinator.Seat) error {
 	if s.security == nil {
 		return nil
 	}
-	if err := member.holds(s.authz); err != nil {
+	if err := member.Check(s.authz); err != nil {
 		return err
 	}
 	for _, topic := range p.topics {
-		if err := s.authz.need(member.who, auth.Read, aTopic(topic)); err != nil {
+		if err := s.authz.Require(member.Who, auth.Read, authz.Topic(topic)); err != nil {
 			return err
 		}
 	}
 	seat.Assigned = slices.DeleteFunc(seat.Assigned, func(a coordinator.Assigned) bool {
 		_, subscribed := slices.BinarySearch(p.topics, a.Topic)
-		return !subscribed && !s.authz.may(member.who, auth.Read, aTopic(a.Topic))
+		return !subscribed && !s.authz.May(member.Who, auth.Read, authz.Topic(a.Topic))
 	})
 	return nil
 }

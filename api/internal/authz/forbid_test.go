@@ -1,4 +1,4 @@
-package api
+package authz
 
 import (
 	"strings"
@@ -9,7 +9,7 @@ import (
 
 // ruled judges by real rules, as an enforced cluster does.
 type ruled struct {
-	policy
+	Security
 	rules *auth.Rules
 }
 
@@ -30,7 +30,7 @@ func TestRefusalSaysWhatHelps(t *testing.T) {
 		return auth.Pattern{Type: auth.Topic, Name: name, Kind: auth.Literal}
 	}
 	rules := auth.NewRules([]auth.ACL{{Principal: "User:alice", Operation: auth.Read, Pattern: topic("orders"), Host: "*"}})
-	z := newAuthorizer(&ruled{rules: rules}, nil, nil)
+	z := New(&ruled{rules: rules}, nil, nil)
 	alice := auth.Identity{Principal: "User:alice"}
 	token := func(scope ...string) auth.Identity {
 		who := auth.Identity{Principal: "User:alice", Token: "t1"}
@@ -56,12 +56,12 @@ func TestRefusalSaysWhatHelps(t *testing.T) {
 		"for no terminal":     {alice, "a\x1b[2J", "topic \"a\\x1b[2J\"", "\x1b"},
 		"a name beyond limit": {alice, strings.Repeat("a", 4000), "read NAME", strings.Repeat("a", 100)},
 	} {
-		err := z.forbid(&tc.who, auth.Read, aTopic(tc.on))
+		err := z.Forbid(&tc.who, auth.Read, Topic(tc.on))
 		if text := err.Error(); !strings.Contains(text, tc.has) || strings.Contains(text, tc.lack) {
 			t.Errorf("%s: %s", name, text)
 		}
 	}
-	if text := z.forbid(&alice, auth.Alter, auth.TheCluster()).Error(); !strings.HasSuffix(text, "chronik acl allow alice alter cluster") {
+	if text := z.Forbid(&alice, auth.Alter, auth.TheCluster()).Error(); !strings.HasSuffix(text, "chronik acl allow alice alter cluster") {
 		t.Errorf("the cluster: %s", text)
 	}
 	admin := auth.Identity{Principal: "User:root", Roles: []string{auth.AdminRole}, Token: "t1"}

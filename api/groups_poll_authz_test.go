@@ -3,6 +3,7 @@ package api
 import (
 	"testing"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
@@ -15,7 +16,7 @@ type deniesTopic struct {
 }
 
 func (d *deniesTopic) Allowed(_ *auth.Identity, _ auth.Operation, on auth.Resource) bool {
-	return on != aTopic(d.topic)
+	return on != authz.Topic(d.topic)
 }
 
 func (d *deniesTopic) AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
@@ -28,7 +29,7 @@ func TestAssignmentsAreAuthorized(t *testing.T) {
 	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
 	d.Security = security
 	s, p := newServer(d), &pollParams{topics: []string{"mine"}}
-	member := &license{who: &auth.Identity{Principal: "User:alice"}, op: auth.Read, on: auth.Resource{Type: auth.Group, Name: "g"}}
+	member := &authz.Lease{Who: &auth.Identity{Principal: "User:alice"}, Op: auth.Read, On: auth.Resource{Type: auth.Group, Name: "g"}}
 	seat := &coordinator.Seat{Assigned: []coordinator.Assigned{
 		{TopicPartition: group.TopicPartition{Topic: "foreign"}}, {TopicPartition: group.TopicPartition{Topic: "mine"}},
 	}}

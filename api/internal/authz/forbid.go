@@ -1,4 +1,4 @@
-package api
+package authz
 
 import (
 	"fmt"
@@ -8,14 +8,14 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// forbid says what somebody lacks, and who can help: an administrator by a rule, or
+// Forbid says what somebody lacks, and who can help: an administrator by a rule, or
 // the owner by another token, if it is the token's scope that keeps him out.
-func (z *authorizer) forbid(who *auth.Identity, op auth.Operation, on auth.Resource) error {
-	return forbidden(z.missing(who, op, on), auth.ReasonACL, op, on)
+func (z *Authorizer) Forbid(who *auth.Identity, op auth.Operation, on auth.Resource) error {
+	return forbidden(z.forbidDetail(who, op, on), auth.ReasonACL, op, on)
 }
 
-// missing is the detail of forbid's error.
-func (z *authorizer) missing(who *auth.Identity, op auth.Operation, on auth.Resource) string {
+// forbidDetail is the detail of forbid's error.
+func (z *Authorizer) forbidDetail(who *auth.Identity, op auth.Operation, on auth.Resource) string {
 	what := op.String() + " on " + strings.ToLower(on.Type.String())
 	if on.Type != auth.Cluster {
 		what += " " + problem.Quote(on.Name)

@@ -1,0 +1,115 @@
+package authz
+
+import (
+	"context"
+	"crypto/tls"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/server/auth"
+)
+
+// Security authenticates clients and evaluates ACLs; *security.Service implements it. It may also implement
+// auth.Auditor and loginPolicy.
+type Security interface {
+	quota.Limiter
+	HTTP(ctx context.Context, header string, from netip.Addr, state *tls.ConnectionState) (*auth.Identity, error)
+	Current(who *auth.Identity) *auth.Identity
+	Allowed(who *auth.Identity, op auth.Operation, on auth.Resource) bool
+	AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool
+	Granted(who *auth.Identity, op auth.Operation, on auth.Resource) bool
+	Version() uint64
+	Accounts() *auth.Accounts
+}
+
+// Authorizer checks the permissions of HTTP requests and audits denials.
+type Authorizer struct {
+	security    Security // nil: everything is allowed
+	topicExists func(name string) bool
+	now         func() time.Time
+}
+
+// New returns an Authorizer. With a nil Security it allows everything.
+func New(security Security, topicExists func(name string) bool, now func() time.Time) *Authorizer {
+	return &Authorizer{security: security, topicExists: topicExists, now: now}
+}
+
+func Topic(name string) auth.Resource { return auth.Resource{Type: auth.Topic, Name: name} }
+
+// loginPolicy is implemented by a Security that may require a login in an open cluster.
+type loginPolicy interface{ LoginRequired() bool }
+
+// LoginRequired reports whether this node denies anonymous access.
+func (z *Authorizer) LoginRequired() bool {
+	if p, ok := z.security.(loginPolicy); ok {
+		return p.LoginRequired()
+	}
+	return z.security != nil && z.security.Accounts().Policy.Enforced
+}
+
+func Credentials(r *http.Request) string {
+	if v := r.Header["Authorization"]; len(v) > 0 {
+		return v[0]
+	}
+	return ""
+}
+
+// remoteAddr is the address that a request comes from.
+func remoteAddr(r *http.Request) netip.Addr {
+	at, err := netip.ParseAddrPort(r.RemoteAddr)
+	if err != nil {
+		return netip.Addr{} // no rule with an address is about it, but for denials of all
+	}
+	return at.Addr().Unmap()
+}
+
+// Require is an error unless somebody may do something.
+func (z *Authorizer) Require(who *auth.Identity, op auth.Operation, on auth.Resource) error {
+	if z.security == nil {
+		return nil
+	}
+	if who != nil && z.security.Allowed(who, op, on) {
+		z.preview(auth.ReasonACL, who, op, on)
+		return nil
+	}
+	if who == nil {
+		who = &auth.Identity{Principal: auth.Anonymous}
+	}
+	return z.Forbid(who, op, on)
+}
+
+// RequireCreate returns an error unless who may create a topic. Callers also use it to decide
+// whether a missing topic may be created on the way.
+func (z *Authorizer) RequireCreate(who *auth.Identity, topic string) error {
+	if z.security == nil {
+		return nil
+	}
+	if who == nil || !z.security.Allowed(who, auth.Create, auth.TheCluster()) && !z.security.Allowed(who, auth.Create, Topic(topic)) {
+		return z.Require(who, auth.Create, Topic(topic))
+	}
+	if z.previewer() != nil && !z.topicExists(topic) {
+		z.preview(auth.ReasonACL, who, auth.Create, Topic(topic))
+	}
+	return nil
+}
+
+// MayDescribe reports whether who may describe a topic or group.
+func (z *Authorizer) MayDescribe(who *auth.Identity, kind auth.ResourceType, name string) bool {
+	if z.security == nil {
+		return true
+	}
+	on := auth.Resource{Type: kind, Name: name}
+	if who == nil || !z.security.AllowedQuietly(who, auth.Describe, on) {
+		return false
+	}
+	z.preview(auth.ReasonFiltered, who, auth.Describe, on)
+	return true
+}
+
+// May reports whether an operation is allowed, for decisions that only shape a response.
+// A negative result is not a denial.
+func (z *Authorizer) May(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
+	return z.security == nil || who != nil && z.security.AllowedQuietly(who, op, on)
+}

@@ -1,0 +1,42 @@
+package authz
+
+import (
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/server/auth"
+)
+
+// Lease is the permission of a long-running request. It is checked again when the
+// security data change or the credentials expire.
+type Lease struct {
+	Who     *auth.Identity // nil: nobody asks
+	Op      auth.Operation
+	On      auth.Resource
+	version uint64 // the version of the security data by which it holds
+
+	previewed time.Time // when previewStream last recorded it
+}
+
+// Check returns an error if the permission or the credentials are no longer valid.
+func (l *Lease) Check(z *Authorizer) error {
+	if z.security == nil || l.Who == nil {
+		return nil
+	}
+	version, ends := z.security.Version(), l.Who.ExpiresMs
+	if version == l.version && (ends == 0 || z.now().UnixMilli() < ends) {
+		z.previewStream(l)
+		return nil
+	}
+	now := z.security.Current(l.Who)
+	if now == nil {
+		return problem.New(problem.CodeCredentialsExpired,
+			"the credentials that started this request were revoked or have expired; authenticate again")
+	}
+	l.Who, l.version, l.previewed = now, version, time.Time{}
+	if !z.security.Allowed(now, l.Op, l.On) {
+		return z.Forbid(now, l.Op, l.On)
+	}
+	z.previewStream(l)
+	return nil
+}

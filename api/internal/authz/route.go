@@ -1,0 +1,161 @@
+package authz
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/security"
+)
+
+// Permission is an operation on a type of resource.
+type Permission struct {
+	Op auth.Operation
+	On auth.ResourceType
+}
+
+// Access is what a route requires of its caller. The zero value requires authentication only.
+type Access struct {
+	// permission is on the cluster, or on the topic or group in the path. Zero: none.
+	Permission
+	// Public routes require nothing: probes, the console and clients that log in have no credentials yet.
+	Public bool
+	// Admin routes require that role wherever authentication is required.
+	Admin bool
+	// Strict routes are about users and ACLs. They are enforced even in an open cluster, and do
+	// not exist on a node without a secret.
+	Strict bool
+	// handlerCharges means that the handler admits the request to its quotas.
+	handlerCharges bool
+	// Note documents what the handler checks in addition, such as resources named in the body.
+	Note string
+}
+
+func OnTopic(op auth.Operation) Access { return Access{Permission: Permission{op, auth.Topic}} }
+
+func OnGroup(op auth.Operation) Access { return Access{Permission: Permission{op, auth.Group}} }
+
+func OnCluster(op auth.Operation) Access { return Access{Permission: Permission{op, auth.Cluster}} }
+
+func (a Access) And(note string) Access {
+	a.Note = note
+	return a
+}
+
+func (a Access) Strictly() Access {
+	a.Strict = true
+	return a
+}
+
+func (a Access) ChargedByHandler() Access {
+	a.handlerCharges = true
+	return a
+}
+
+// resource returns the resource of a request that p applies to.
+func (p Permission) resource(r *http.Request) (on auth.Resource, err error) {
+	switch on.Type = p.On; p.On {
+	case auth.Topic:
+		on.Name, err = request.PathTopic(r)
+	case auth.Group:
+		on.Name, err = request.PathParam(r, "group")
+	case auth.Cluster:
+		on = auth.TheCluster()
+	}
+	return on, err
+}
+
+// Guard returns the check that runs before each request of a route, or nil if there is none.
+func (z *Authorizer) Guard(a Access) func(w http.ResponseWriter, r *http.Request) error {
+	if z.security == nil && a.Strict {
+		return func(http.ResponseWriter, *http.Request) error {
+			return problem.New(problem.CodeNotFound,
+				`authentication is not enabled; create a secret file with "chronik secret new" and start every node with --secret-file`)
+		}
+	}
+	if z.security == nil || a.Public {
+		return nil
+	}
+	return func(w http.ResponseWriter, r *http.Request) error { return z.Admit(w, r, &a) }
+}
+
+// Admit authenticates and authorizes a request, and charges it to its quotas.
+func (z *Authorizer) Admit(w http.ResponseWriter, r *http.Request, a *Access) error {
+	who, err := z.security.HTTP(r.Context(), Credentials(r), remoteAddr(r), r.TLS)
+	if err == nil && a.Strict && !who.Known() {
+		err = security.ErrUnauthenticated
+	}
+	if err != nil {
+		if !errors.Is(err, auth.ErrRetryLogin) {
+			challenge(w, r)
+		}
+		return err
+	}
+	who = z.withTally(r, who)
+	middleware.SetIdentity(w, who)
+	if a.Admin && !who.Admin() {
+		if err := z.requireAdmin(r, who, a); err != nil {
+			return err
+		}
+	}
+	on, err := a.resource(r)
+	if err != nil {
+		return err
+	}
+	if a.Op != 0 {
+		if a.Strict && !z.security.Granted(who, a.Op, on) {
+			return z.Forbid(who, a.Op, on)
+		}
+		if err := z.Require(who, a.Op, on); err != nil {
+			return err
+		}
+	}
+	z.previewRoute(w, r, who, a, on)
+	if a.handlerCharges {
+		return nil
+	}
+	return quota.NewAccount(z.security, who, quota.ClientID(r)).AdmitRequest(byteQuota(r, a))
+}
+
+// requireAdmin authorizes a caller without the admin role for a route that needs it. Only a
+// node that serves anonymous clients waives the role, and not for security data, for a
+// token with a scope, or for the audit log.
+func (z *Authorizer) requireAdmin(r *http.Request, who *auth.Identity, a *Access) error {
+	if a.Strict || z.LoginRequired() || len(who.Scope) > 0 {
+		return forbidAdmin(who)
+	}
+	if name, _ := request.PathParam(r, "topic"); name == server.AuditTopic { // the handler reports a malformed name
+		if r.Method == http.MethodGet || r.Method == http.MethodHead {
+			return z.Require(who, auth.Read, Topic(name))
+		}
+		return z.Require(who, auth.Write, Topic(name))
+	}
+	return nil
+}
+
+// challenge tells clients how to log in; browsers open a dialog of their own for
+// it, which the console's calls do without. On plain HTTP beyond loopback browsers
+// send no Sec-Fetch-Mode, so that the console marks its calls itself.
+func challenge(w http.ResponseWriter, r *http.Request) {
+	mode := r.Header.Get("Sec-Fetch-Mode")
+	if mode != "cors" && mode != "same-origin" && r.Header.Get("X-Requested-With") == "" {
+		w.Header().Set("WWW-Authenticate", `Basic realm="chronik", charset="UTF-8"`)
+	}
+}
+
+// byteQuota is the byte quota of a route that reads or writes the topic in its path.
+func byteQuota(r *http.Request, a *Access) string {
+	switch {
+	case a.On != auth.Topic:
+	case a.Op == auth.Write:
+		return auth.ProducerByteRate
+	case a.Op == auth.Read && r.Method != http.MethodHead:
+		return auth.ConsumerByteRate
+	}
+	return ""
+}
