@@ -70,13 +70,13 @@ func aclFilter(p gen.ListACLsParams) (match func(auth.ACL) bool, named bool, err
 		return nil, false, problem.InvalidParameter("pattern", "expected literal or prefixed, got %s", problem.Quote(string(*p.Pattern)))
 	}
 	return func(a auth.ACL) bool {
-		return matchesFilter(p.Principal, a.Principal) && (op == 0 || a.Operation == op) && (on == 0 || a.Type == on) &&
-			matchesFilter(p.Name, a.Name) && matchesFilter(p.Pattern, *patternJSON(a.Kind)) && matchesFilter(p.Host, a.Host) && matchesFilter(p.Deny, a.Deny)
+		return matches(p.Principal, a.Principal) && (op == 0 || a.Operation == op) && (on == 0 || a.Type == on) &&
+			matches(p.Name, a.Name) && matches(p.Pattern, *patternJSON(a.Kind)) && matches(p.Host, a.Host) && matches(p.Deny, a.Deny)
 	}, p.Principal != nil || op != 0 || on != 0 || p.Name != nil, nil
 }
 
-// matchesFilter reports whether a property has the wanted value. Nil matches any value.
-func matchesFilter[T comparable](wanted *T, have T) bool { return wanted == nil || *wanted == have }
+// matches reports whether a property has the wanted value. Nil matches any value.
+func matches[T comparable](wanted *T, have T) bool { return wanted == nil || *wanted == have }
 
 // ListACLs implements GET /v1/acls.
 func (s *Server) ListACLs(_ context.Context, req gen.ListACLsRequestObject) (gen.ListACLsResponseObject, error) {

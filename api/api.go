@@ -1,16 +1,29 @@
-// Package api is the HTTP adapter. It translates requests under /v1 into broker
-// calls, and their results into the media types that openapi.yaml describes.
+// Package api is the HTTP adapter. It routes the operations of openapi.yaml, and its handlers translate
+// requests into broker calls and results into responses.
 //
-// The control plane (topics, partitions, cluster) is served by the strict server
-// that api/gen generates from openapi.yaml; topics.go and cluster.go implement it.
-// The data plane (records, batches, keys, fence, offsets) is not generated, for
-// speed. It shares the router and the spec, and dataRoutes registers it. Every
-// error goes through problem.Write, where one table (package internal/problem)
-// gives it a status, code, retryability and outcome.
+// Start at routes.go, which has one row for each operation: its handler, permission and input. A request
+// passes through the response wrapper (metrics, panic recovery), the Host and Origin checks, routing, the
+// span, authorization and quotas, admission by size, decompression, the input check and the handler. See
+// router.go and package middleware.
 //
-// A request passes through, in order: the response wrapper (metrics and panic
-// recovery), the Host and Origin checks, routing, admission by size, the span,
-// decompression and the handler. See package middleware.
+// Handlers are in files named by resource: topics, partitions, records, batches, keys, groups, transactions,
+// cluster, backup, sessions, users, tokens, acls, quotas, security and health. The exported methods of Server
+// implement the strict server of package gen, which is frozen. All other handlers are plain HTTP handlers.
+//
+// The packages under internal/ do the work:
+//
+//	read        the read engine behind pages, streams, searches, key listings and group polls
+//	write       the write pipeline for single records, batches and transactions
+//	upload      streamed uploads of lines, on top of write
+//	recordjson  records as JSON, and strict decoding of other bodies
+//	authz       authentication, permissions and the audit of denials
+//	quota       charging requests to quotas
+//	request     parsing of paths, queries, headers and bodies
+//	response    content negotiation and buffered writing
+//	problem     error codes and error responses; suggest adds "did you mean"
+//	nodeurl     URLs of other nodes, for redirects
+//
+// bufpool, timerpool and cpuload are small leaves below them.
 package api
 
 import (
@@ -38,7 +51,7 @@ type Deps struct {
 	Logger       *slog.Logger
 	Registry     prometheus.Registerer
 	Gatherer     prometheus.Gatherer // what /metrics shows
-	// Tracer makes the spans. Nil: tracing is off, no span is ever made.
+	// Tracer creates the spans. Nil: tracing is off.
 	Tracer trace.Tracer
 	Now    func() time.Time
 	Limits Limits
@@ -53,13 +66,13 @@ type Deps struct {
 	Ready func() []Check
 	// Version is shown by GET /v1/cluster.
 	Version string
-	// TraceURL is told to clients as the cluster's trace_url; empty: none.
+	// TraceURL is reported to clients as the cluster's trace_url; empty: none.
 	TraceURL string
 	// Console serves the paths that it has, beside the API. Nil: none.
 	Console Console
-	// Security judges clients. Nil: everybody may do everything.
+	// Security authenticates and authorizes clients. Nil: every client may do everything.
 	Security Security
-	// SplitOps leaves health and metrics to the handler that NewOps makes.
+	// SplitOps leaves health and metrics to the handler of NewOps.
 	SplitOps bool
 	// LoadHistory returns recent samples of the nodes' counters, oldest first. Nil: the history is empty.
 	LoadHistory func() []LoadSample
@@ -77,8 +90,7 @@ type Check struct {
 	Err  error
 }
 
-// Server holds what the handlers share. It has no state of its own, but for
-// what it remembers of header values, and the places of searches.
+// Server holds what the handlers share. Its only state is a cache of header values and the slots of searches.
 type Server struct {
 	broker       Broker
 	writer       write.Writer
@@ -96,16 +108,15 @@ type Server struct {
 	specTag      string
 	hints        hints
 	reads        *read.Engine
-	security     Security // nil: everybody may do everything
+	security     Security // nil: authentication is not enabled
 	authz        *authz.Authorizer
 }
 
 // errDraining is why a node that shuts down is not ready.
 var errDraining = errors.New("the node is shutting down")
 
-// New makes the handler of the HTTP address. It registers metrics, so each
-// registry takes one. Deps that contradict themselves are a mistake of the
-// caller and panic.
+// New returns the handler of the HTTP address. It registers metrics, so it can be called only once for each
+// registry. It panics if Deps is invalid.
 func New(d Deps) http.Handler {
 	h, _ := newServer(d).router(d)
 	return h
@@ -138,6 +149,5 @@ func (s *Server) newResponse(w http.ResponseWriter, f response.Format) *response
 	return response.NewWriter(w, f, writeTimeout*s.limits.Heartbeat, s.now)
 }
 
-// writeTimeout is how long a client may leave a write of an answer pending
-// before its connection is cut, in heartbeats.
+// writeTimeout is how long one write of a response may block before the connection is closed, in heartbeats.
 const writeTimeout = 2

@@ -70,28 +70,28 @@ type reader interface {
 	KeyOffset(ctx context.Context, topic string, p int32, key []byte) (offset int64, live bool, err error)
 }
 
-// Security tells who sends a request and what he may do; *security.Service does.
-// Without one everybody may do everything.
+// Security authenticates and authorizes clients; *security.Service implements it.
+// Without one, every client may do everything.
 type Security interface {
 	securityAdmin
 	providerSecurity
-	// HTTP proves an Authorization header, empty if there is none.
+	// HTTP authenticates a request by its Authorization header, which is empty if there is none.
 	HTTP(ctx context.Context, header string, from netip.Addr, state *tls.ConnectionState) (*auth.Identity, error)
-	// Current is who somebody is by now; nil: nobody any more.
+	// Current returns the current state of an identity, or nil if its credentials are no longer valid.
 	Current(who *auth.Identity) *auth.Identity
 	Allowed(who *auth.Identity, op auth.Operation, on auth.Resource) bool
-	// AllowedQuietly is Allowed for a list, which leaves out what one may not see.
+	// AllowedQuietly is Allowed for filtering a list, where a negative result is not a denial.
 	AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool
 	// Granted is Allowed, but never because the cluster is open.
 	Granted(who *auth.Identity, op auth.Operation, on auth.Resource) bool
-	// Version is raised by each change of the security data; Watch calls f, which
-	// must not block, after each.
+	// Version increases with each change of the security data. Watch calls f, which
+	// must not block, after each change.
 	Version() uint64
 	Watch(f func()) (cancel func())
-	// Throttle counts n of a kind of quota, and tells how long to wait now.
+	// Throttle counts n against a quota, and returns how long the quota is overdrawn.
 	Throttle(who *auth.Identity, clientID, kind string, n int) time.Duration
-	// Allowance is how much of a kind of quota there is in a second; 0: no limit.
+	// Allowance returns a quota per second, or 0 if there is none.
 	Allowance(who *auth.Identity, clientID, kind string) int
-	// Accounts tells whether the cluster is enforced.
+	// Accounts returns the users, ACLs, quotas and the policy.
 	Accounts() *auth.Accounts
 }

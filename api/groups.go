@@ -98,15 +98,16 @@ func (s *Server) DescribeGroup(
 	if err != nil {
 		return nil, err
 	}
-	md, who := d.Metadata, identityOf(ctx)
+	md := d.Metadata
+	hidden := func(topic string) bool { return !s.authz.MayDescribe(identityOf(ctx), auth.Topic, topic) }
 	out := gen.DescribeGroup200JSONResponse{
 		Group: md.Group, Type: groupType(md), State: gen.GroupState(md.State.String()), Generation: md.Generation,
 		ProtocolType: md.ProtocolType, Protocol: md.Protocol, Coordinator: d.Coordinator, Members: []gen.GroupMember{},
 	}
 	for i := range md.Members {
 		m := memberJSON(md, &md.Members[i])
-		m.Topics = slices.DeleteFunc(m.Topics, func(topic string) bool { return !s.authz.MayDescribe(who, auth.Topic, topic) })
-		m.Assignment = slices.DeleteFunc(m.Assignment, func(tp gen.TopicPartition) bool { return !s.authz.MayDescribe(who, auth.Topic, tp.Topic) })
+		m.Topics = slices.DeleteFunc(m.Topics, hidden)
+		m.Assignment = slices.DeleteFunc(m.Assignment, func(tp gen.TopicPartition) bool { return hidden(tp.Topic) })
 		out.Members = append(out.Members, m)
 	}
 	out.Partitions, out.Lag = s.groupPartitions(ctx, &d)

@@ -117,7 +117,7 @@ func (s *Server) poll(w http.ResponseWriter, r *http.Request, p *pollParams) err
 		})
 		if err == nil {
 			p.ackCommitted = p.ackCommitted || len(acks) > 0
-			err = s.authorizeSeat(&member, p, &seat)
+			err = s.authorizeAssignment(&member, p, &seat)
 		}
 		if err != nil && p.ackCommitted { // the next poll gets the error
 			_, err = s.serveAssignment(w, r, p, &coordinator.Seat{}, deadline)

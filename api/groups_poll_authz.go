@@ -17,16 +17,16 @@ func (s *Server) authorizeAcks(who *auth.Identity, p *pollParams, acks []coordin
 		if _, subscribed := slices.BinarySearch(p.topics, acks[i].Topic); subscribed {
 			continue // knownTopics has checked it
 		}
-		if err := s.needAcked(who, acks[i].Topic); err != nil {
+		if err := s.requireAcked(who, acks[i].Topic); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// needAcked requires Read on a topic of an ack. An ack contains topic ids, so the error
+// requireAcked requires Read on a topic of an ack. An ack contains topic ids, so the error
 // names the topic only to a caller who may describe it.
-func (s *Server) needAcked(who *auth.Identity, topic string) error {
+func (s *Server) requireAcked(who *auth.Identity, topic string) error {
 	err := s.authz.Require(who, auth.Read, authz.Topic(topic))
 	if denial, ok := errors.AsType[*problem.Error](err); ok && !s.authz.MayDescribe(who, auth.Topic, topic) {
 		denial.Detail = "the ack covers a topic that you are not allowed to read; nothing was committed: poll without ack"
@@ -34,10 +34,10 @@ func (s *Server) needAcked(who *auth.Identity, topic string) error {
 	return err
 }
 
-// authorizeSeat checks a poll again after it has waited for its assignment, and removes
+// authorizeAssignment checks a poll again after it has waited for its assignment, and removes
 // partitions that the member may not read. The group's leader can be a Kafka client, which
 // may assign any topic.
-func (s *Server) authorizeSeat(member *authz.Lease, p *pollParams, seat *coordinator.Seat) error {
+func (s *Server) authorizeAssignment(member *authz.Lease, p *pollParams, seat *coordinator.Seat) error {
 	if s.security == nil {
 		return nil
 	}

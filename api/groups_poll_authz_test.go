@@ -33,11 +33,11 @@ func TestAssignmentsAreAuthorized(t *testing.T) {
 	seat := &coordinator.Seat{Assigned: []coordinator.Assigned{
 		{TopicPartition: group.TopicPartition{Topic: "foreign"}}, {TopicPartition: group.TopicPartition{Topic: "mine"}},
 	}}
-	if err := s.authorizeSeat(member, p, seat); err != nil || len(seat.Assigned) != 1 || seat.Assigned[0].Topic != "mine" {
+	if err := s.authorizeAssignment(member, p, seat); err != nil || len(seat.Assigned) != 1 || seat.Assigned[0].Topic != "mine" {
 		t.Errorf("the leader assigned a denied topic: %+v, %v", seat.Assigned, err)
 	}
 	security.topic = "mine"
-	if err := s.authorizeSeat(member, p, seat); err == nil {
+	if err := s.authorizeAssignment(member, p, seat); err == nil {
 		t.Error("a topic that was denied while the poll waited is served")
 	}
 }

@@ -127,12 +127,12 @@ const (
 	CodeDiskFull             = problem.CodeDiskFull
 )
 
-// RefuseFraming answers a request whose end is in doubt.
+// RefuseFraming rejects a request whose length is ambiguous.
 func RefuseFraming(w http.ResponseWriter, r *http.Request, why error) {
 	problem.Write(w, r, problem.New(problem.CodeBadRequest, "the request's framing is ambiguous: %v", why))
 }
 
-// RefusePlaintext answers a request that came without TLS where that is needed.
+// RefusePlaintext rejects a request without TLS on a listener that requires it.
 func RefusePlaintext(w http.ResponseWriter, r *http.Request) {
 	detail := "this node requires TLS: use https:// and trust the cluster's ca.crt, which is next to the secret file"
 	if authz.Credentials(r) != "" {

@@ -282,7 +282,8 @@ func TestUploadFarBeyondItsQuotaEnds(t *testing.T) {
 	withQuota(t, auth.ProducerByteRate, 1, func(t *testing.T, n quotaNode) {
 		body := `{"value":"` + strings.Repeat("v", 1000) + `"}` + "\n" + `{"value":"late"}` + "\n"
 		w := n.do(t.Context(), "POST /v1/topics/t/batches", body, "Content-Type", response.TypeNDJSON)
-		if o, err := n.Offsets(t.Context(), "t", 0); err != nil || o.HighWatermark != 1 || !strings.Contains(w.Body.String(), problem.CodeQuotaExceeded) {
+		o, err := n.Offsets(t.Context(), "t", 0)
+		if err != nil || o.HighWatermark != 1 || !strings.Contains(w.Body.String(), problem.CodeQuotaExceeded) {
 			t.Errorf("%+v, %v: %s", o, err, w.Body)
 		}
 	})

@@ -87,7 +87,8 @@ func TestStreamFailsLater(t *testing.T) {
 	srv := httptest.NewServer(testHandler(t, broker, nil))
 	defer srv.Close()
 	for accept, last := range map[string]string{
-		response.TypeNDJSON: `{"error":{"type":`, response.TypeSSE: "event: error\ndata: {", response.TypeOctetStream: "", response.TypeRecordBatch: "",
+		response.TypeNDJSON: `{"error":{"type":`, response.TypeSSE: "event: error\ndata: {",
+		response.TypeOctetStream: "", response.TypeRecordBatch: "",
 	} {
 		broker.failReads(2, server.ErrNoLeader)
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, srv.URL+recordsPath, nil)

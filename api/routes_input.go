@@ -127,7 +127,7 @@ func bindingDetail(name string) string {
 
 type identityKey struct{}
 
-// withIdentity carries who asks to handlers that get no ResponseWriter.
+// withIdentity passes the caller to generated handlers, which get no ResponseWriter.
 func withIdentity(ctx context.Context, who *auth.Identity, client string) context.Context {
 	if who == nil {
 		return ctx
@@ -135,7 +135,7 @@ func withIdentity(ctx context.Context, who *auth.Identity, client string) contex
 	return context.WithValue(ctx, identityKey{}, &caller{who, client})
 }
 
-// caller is who asks, and the name of the client that a quota may be for.
+// caller is the user of a request and its client id for quotas.
 type caller struct {
 	who    *auth.Identity
 	client string

@@ -265,7 +265,7 @@ func (s *Server) addStats(ctx context.Context, topics []server.Topic, out []gen.
 	}
 }
 
-// mutate is mutations.apply for a request with one change.
+// mutate charges one change of partitions to the mutation quota; see quota.Mutations.
 func (s *Server) mutate(ctx context.Context, expected int32, change func() (int32, error)) error {
 	m := quota.Mutations{Account: s.accountIn(ctx)}
 	return m.Apply(ctx, expected, change)

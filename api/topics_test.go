@@ -130,7 +130,7 @@ func TestBadControlRequests(t *testing.T) {
 		{"zero", "POST", "/v1/topics", `{"name":"t","partitions":0}`, nil, 400, problem.CodeInvalidField, "1 or more"},
 		{"replication", "POST", "/v1/topics", `{"name":"t","replication_factor":40000}`, nil, 400, problem.CodeInvalidField, "32767"},
 		{"unknown member", "POST", "/v1/topics", `{"name":"t","partition":1}`, nil, 400, problem.CodeUnknownField, "did you mean partitions?"},
-		{"in other letters", "POST", "/v1/topics", `{"name":"t","partitions":1,"Partitions":2}`, nil, 400, problem.CodeInvalidField, "as partitions)"},
+		{"other case", "POST", "/v1/topics", `{"name":"t","partitions":1,"Partitions":2}`, nil, 400, problem.CodeInvalidField, "as partitions)"},
 		{"twice", "POST", "/v1/topics", `{"name":"t","name":"u"}`, nil, 400, problem.CodeInvalidField, "duplicate"},
 		{"form", "POST", "/v1/topics", `{"name":"t"}`, form, 415, problem.CodeUnsupportedMediaType, "--json"},
 		{"empty name", "POST", "/v1/topics", `{"name":""}`, nil, 400, problem.CodeInvalidTopic, ""},

@@ -177,7 +177,7 @@ func (s *Server) offsetsToCommit(ctx context.Context, who *auth.Identity, c *rec
 		return nil, err
 	}
 	for i := range a.Commits {
-		if err := s.needAcked(who, a.Commits[i].Topic); err != nil {
+		if err := s.requireAcked(who, a.Commits[i].Topic); err != nil {
 			return nil, err
 		}
 	}

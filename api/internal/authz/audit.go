@@ -12,7 +12,7 @@ import (
 
 const protocolHTTP = "http"
 
-// denial is the Cause of an *Error that denies a request. Creating one has no side effect:
+// denial is the Cause of a *problem.Error that denies a request. Creating one has no side effect:
 // it is recorded only if it reaches the client, by recordDenial.
 type denial struct {
 	reason auth.Reason
@@ -44,8 +44,8 @@ func (z *Authorizer) RecordDenial(w http.ResponseWriter, r *http.Request, err er
 		d.Reason, d.Detail = auth.ReasonOther, p.Detail
 	case p.Code == problem.CodeCredentialsExpired && d.Who != nil:
 		d.Reason = auth.ReasonRevoked
-	case p.Status != http.StatusUnauthorized, p.Code == problem.CodeInvalidCredentials && d.Who != nil: // a wrong old password is a failed login
-		return false
+	case p.Status != http.StatusUnauthorized, p.Code == problem.CodeInvalidCredentials && d.Who != nil:
+		return false // a wrong old password is recorded as a failed login
 	default:
 		d.Reason = anonymousReason(r)
 	}

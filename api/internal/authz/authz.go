@@ -1,3 +1,9 @@
+// Package authz authenticates HTTP requests, checks their permissions and audits denials.
+//
+// A route declares its Access, and Guard enforces it before the body is read. Handlers call Require for
+// resources that the query or body names, May and MayDescribe to filter responses, and keep a Lease while a
+// request runs for long. In an open cluster, which serves everything, the Authorizer records what enforcing
+// would deny; the code calls this a preview.
 package authz
 
 import (
@@ -36,6 +42,7 @@ func New(security Security, topicExists func(name string) bool, now func() time.
 	return &Authorizer{security: security, topicExists: topicExists, now: now}
 }
 
+// Topic returns the resource of a topic.
 func Topic(name string) auth.Resource { return auth.Resource{Type: auth.Topic, Name: name} }
 
 // loginPolicy is implemented by a Security that may require a login in an open cluster.
@@ -49,6 +56,7 @@ func (z *Authorizer) LoginRequired() bool {
 	return z.security != nil && z.security.Accounts().Policy.Enforced
 }
 
+// Credentials returns the request's Authorization header, or "".
 func Credentials(r *http.Request) string {
 	if v := r.Header["Authorization"]; len(v) > 0 {
 		return v[0]
@@ -56,16 +64,16 @@ func Credentials(r *http.Request) string {
 	return ""
 }
 
-// remoteAddr is the address that a request comes from.
+// remoteAddr returns the client's IP address.
 func remoteAddr(r *http.Request) netip.Addr {
 	at, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
-		return netip.Addr{} // no rule with an address is about it, but for denials of all
+		return netip.Addr{} // matches only the ACLs that apply to every host
 	}
 	return at.Addr().Unmap()
 }
 
-// Require is an error unless somebody may do something.
+// Require returns a 403 unless who may perform an operation.
 func (z *Authorizer) Require(who *auth.Identity, op auth.Operation, on auth.Resource) error {
 	if z.security == nil {
 		return nil
@@ -80,8 +88,8 @@ func (z *Authorizer) Require(who *auth.Identity, op auth.Operation, on auth.Reso
 	return z.Forbid(who, op, on)
 }
 
-// RequireCreate returns an error unless who may create a topic. Callers also use it to decide
-// whether a missing topic may be created on the way.
+// RequireCreate returns a 403 unless who may create a topic. Callers also use it to decide whether a missing topic
+// may be created implicitly.
 func (z *Authorizer) RequireCreate(who *auth.Identity, topic string) error {
 	if z.security == nil {
 		return nil

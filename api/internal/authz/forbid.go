@@ -8,13 +8,13 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Forbid says what somebody lacks, and who can help: an administrator by a rule, or
-// the owner by another token, if it is the token's scope that keeps him out.
+// Forbid returns a 403 that names the missing permission and the remedy: an ACL from an administrator, or another
+// token if the token's scope excludes it.
 func (z *Authorizer) Forbid(who *auth.Identity, op auth.Operation, on auth.Resource) error {
 	return forbidden(z.forbidDetail(who, op, on), auth.ReasonACL, op, on)
 }
 
-// forbidDetail is the detail of forbid's error.
+// forbidDetail returns the detail of Forbid's error.
 func (z *Authorizer) forbidDetail(who *auth.Identity, op auth.Operation, on auth.Resource) string {
 	what := op.String() + " on " + strings.ToLower(on.Type.String())
 	if on.Type != auth.Cluster {
@@ -33,7 +33,7 @@ func (z *Authorizer) forbidDetail(who *auth.Identity, op auth.Operation, on auth
 	if who.Token == "" || len(who.Scope) == 0 {
 		return lacks
 	}
-	scope.Roles = []string{auth.AdminRole} // who may do whatever his token may
+	scope.Roles = []string{auth.AdminRole} // so that only the scope can deny it
 	if z.security.Granted(&scope, op, on) {
 		return lacks
 	}
@@ -45,7 +45,7 @@ func (z *Authorizer) forbidDetail(who *auth.Identity, op auth.Operation, on auth
 	return text
 }
 
-// forbidAdmin refuses what only administrators do, and never by a token.
+// forbidAdmin returns the 403 for an operation that requires the admin role and is never allowed to an API token.
 func forbidAdmin(who *auth.Identity) error {
 	owner := *who
 	owner.Token = ""
@@ -58,8 +58,7 @@ func forbidAdmin(who *auth.Identity) error {
 	return forbidden(text, auth.ReasonAdmin, 0, auth.Resource{})
 }
 
-// tokenCommand makes a token for one thing. The command line has no scopes for the
-// cluster.
+// tokenCommand returns the command that creates a token for one permission. The CLI has no scopes for the cluster.
 func tokenCommand(op auth.Operation, on auth.Resource) string {
 	switch on.Type {
 	case auth.Topic:

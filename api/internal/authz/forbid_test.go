@@ -7,7 +7,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// ruled judges by real rules, as an enforced cluster does.
+// ruled evaluates real ACLs, as an enforced cluster does.
 type ruled struct {
 	Security
 	rules *auth.Rules
@@ -22,9 +22,9 @@ func (r *ruled) Granted(who *auth.Identity, op auth.Operation, on auth.Resource)
 	return r.rules.Allowed(who, op, on)
 }
 
-// A refusal says what helps: a rule if the user lacks the right, another token if only
+// A denial names the remedy: an ACL if the user lacks the permission, another token if only
 // the token's scope does, both if both do.
-func TestRefusalSaysWhatHelps(t *testing.T) {
+func TestDenialNamesTheRemedy(t *testing.T) {
 	t.Parallel()
 	topic := func(name string) auth.Pattern {
 		return auth.Pattern{Type: auth.Topic, Name: name, Kind: auth.Literal}

@@ -8,12 +8,12 @@ import (
 )
 
 // Lease is the permission of a long-running request. It is checked again when the
-// security data change or the credentials expire.
+// security data changes or the credentials expire.
 type Lease struct {
-	Who     *auth.Identity // nil: nobody asks
+	Who     *auth.Identity // nil: authentication is not enabled
 	Op      auth.Operation
 	On      auth.Resource
-	version uint64 // the version of the security data by which it holds
+	version uint64 // of the security data at the last check
 
 	previewed time.Time // when previewStream last recorded it
 }

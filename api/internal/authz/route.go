@@ -36,22 +36,28 @@ type Access struct {
 	Note string
 }
 
+// OnTopic requires an operation on the topic in the path.
 func OnTopic(op auth.Operation) Access { return Access{Permission: Permission{op, auth.Topic}} }
 
+// OnGroup requires an operation on the group in the path.
 func OnGroup(op auth.Operation) Access { return Access{Permission: Permission{op, auth.Group}} }
 
+// OnCluster requires an operation on the cluster.
 func OnCluster(op auth.Operation) Access { return Access{Permission: Permission{op, auth.Cluster}} }
 
+// And sets Note.
 func (a Access) And(note string) Access {
 	a.Note = note
 	return a
 }
 
+// Strictly sets Strict.
 func (a Access) Strictly() Access {
 	a.Strict = true
 	return a
 }
 
+// ChargedByHandler sets handlerCharges.
 func (a Access) ChargedByHandler() Access {
 	a.handlerCharges = true
 	return a
@@ -138,9 +144,9 @@ func (z *Authorizer) requireAdmin(r *http.Request, who *auth.Identity, a *Access
 	return nil
 }
 
-// challenge tells clients how to log in; browsers open a dialog of their own for
-// it, which the console's calls do without. On plain HTTP beyond loopback browsers
-// send no Sec-Fetch-Mode, so that the console marks its calls itself.
+// challenge tells the client how to authenticate. Browsers respond with a login dialog of their own, so the
+// console's requests get no challenge. Over plain HTTP beyond loopback, browsers send no Sec-Fetch-Mode, so the
+// console also sets X-Requested-With.
 func challenge(w http.ResponseWriter, r *http.Request) {
 	mode := r.Header.Get("Sec-Fetch-Mode")
 	if mode != "cors" && mode != "same-origin" && r.Header.Get("X-Requested-With") == "" {

@@ -147,7 +147,9 @@ func (a Account) AdmitRequest(bytes string) error {
 // Exceeded returns the 429 for a quota that is overdrawn for the duration wait.
 func Exceeded(kind string, wait time.Duration) error {
 	wait = (wait + time.Millisecond - 1).Truncate(time.Millisecond) // retry_after_ms must be enough
-	return &problem.Error{Code: problem.CodeQuotaExceeded, Detail: "the quota " + kind + " is exceeded; retry after retry_after_ms", RetryAfter: wait}
+	return &problem.Error{
+		Code: problem.CodeQuotaExceeded, Detail: "the quota " + kind + " is exceeded; retry after retry_after_ms", RetryAfter: wait,
+	}
 }
 
 // RecordBytes is what a record costs, the same in every encoding. An empty one is not free.
