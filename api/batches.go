@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/api/internal/authz"
+	"github.com/chroniklog/chronik/api/internal/logheader"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
@@ -53,7 +54,7 @@ func (s *Server) postBatches(w http.ResponseWriter, r *http.Request) error {
 	if err := request.ParseQuery(r.URL.RawQuery, p); err != nil {
 		return err
 	}
-	for _, h := range [...]string{logKey, logHeader} {
+	for _, h := range [...]string{logheader.Key, logheader.Header} {
 		if r.Header[h] != nil && !text {
 			return problem.InvalidParameter(h, "applies only to POST …/records and to batches of text/plain; in this format, "+ownKeys)
 		}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/chroniklog/chronik/api/internal/logheader"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/request"
@@ -123,8 +124,8 @@ func (s *Server) putKey(w http.ResponseWriter, r *http.Request) error {
 	if err := request.ParseQuery(r.URL.RawQuery, p); err != nil {
 		return err
 	}
-	if r.Header[logKey] != nil {
-		return problem.InvalidParameter(logKey, "the key is already given in the path; remove this one")
+	if r.Header[logheader.Key] != nil {
+		return problem.InvalidParameter(logheader.Key, "the key is already given in the path; remove this one")
 	}
 	if err := p.readHeaders(s, r); err != nil {
 		return err

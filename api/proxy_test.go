@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/api/internal/logheader"
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/response"
 )
@@ -38,10 +39,10 @@ func TestHTTP10HeadersFitOnePage(t *testing.T) {
 	broker := newLogBroker(t)
 	broker.add("t", 1)
 	h := testHandler(t, broker, nil)
-	write := post("/v1/topics/t/records", "text/plain", []byte("v"), logKey, "k")
+	write := post("/v1/topics/t/records", "text/plain", []byte("v"), logheader.Key, "k")
 	const count = 70
 	for i := range count {
-		write.Header.Add(logHeader, fmt.Sprintf("h%d=%s", i, strings.Repeat("x", 60)))
+		write.Header.Add(logheader.Header, fmt.Sprintf("h%d=%s", i, strings.Repeat("x", 60)))
 	}
 	h.ServeHTTP(httptest.NewRecorder(), write)
 	for minor := range 2 {
@@ -50,7 +51,7 @@ func TestHTTP10HeadersFitOnePage(t *testing.T) {
 		h.ServeHTTP(w, r)
 		head, err := httputil.DumpResponse(w.Result(), false)
 		omitted, _ := strconv.Atoi(w.Header().Get("Log-Headers-Omitted"))
-		if err != nil || w.Header().Get(logKey) == "" || len(w.Header()[logHeader])+omitted != count+1 || // and content-type
+		if err != nil || w.Header().Get(logheader.Key) == "" || len(w.Header()[logheader.Header])+omitted != count+1 || // and content-type
 			(omitted > 0) != (minor == 0) || minor == 0 && len(head) > response.ProxyHeadBytes-100 {
 			t.Errorf("HTTP/1.%d: %d bytes, %v:\n%s", minor, len(head), err, head)
 		}
@@ -62,26 +63,5 @@ func TestHTTP10HeadersFitOnePage(t *testing.T) {
 	fitMissedHeaders(r, head)
 	if omitted, _ := strconv.Atoi(head.Get(logMissedOmitted)); response.HeaderRoom(r, head) < 0 || len(head[logMissed])+omitted != count {
 		t.Errorf("%v", head)
-	}
-}
-
-func TestJoinedLogHeaders(t *testing.T) {
-	for line, want := range map[string]string{
-		"source=:d2Vi:, tenant=:Nw==:": "source=web|tenant=7",
-		"a=::,\t:w6Q=:=:eA==: ,a=::":   "a=|ä=x|a=",
-		"accept=a, b=c":                "accept=a, b=c",
-		"a=x, b=:eA==:":                "a=x, b=:eA==:",
-		"a=:eA==:, b":                  "a=:eA==:, b",
-		"a,b=:eA==:":                   "a,b=x",
-		"a=:eA==:, b=:!:":              "",
-	} {
-		headers, err := appendLogHeaders(nil, []string{line})
-		var got []string
-		for _, h := range headers {
-			got = append(got, h.Key+"="+string(h.Value))
-		}
-		if (err != nil) != (want == "") || err == nil && strings.Join(got, "|") != want {
-			t.Errorf("%q: %q, %v; want %q", line, got, err, want)
-		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/chroniklog/chronik/api/internal/logheader"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
@@ -204,9 +205,9 @@ func (s *Server) writeRecord(
 	h["X-Content-Type-Options"] = []string{"nosniff"}
 	h["Content-Security-Policy"] = []string{sandbox}
 	if rec.Value != nil {
-		h["Content-Type"] = []string{mediaTypeOf(rec.Headers)}
+		h["Content-Type"] = []string{logheader.MediaType(rec.Headers)}
 	}
-	setLogHeaders(h, rec, min(maxLogBytes, response.HeaderRoom(r, h)))
+	logheader.Set(h, rec, min(logheader.MaxBytes, response.HeaderRoom(r, h)))
 	if rec.Value == nil {
 		w.WriteHeader(http.StatusNoContent) // a tombstone is not an empty value
 		return

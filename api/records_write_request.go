@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/bufpool"
+	"github.com/chroniklog/chronik/api/internal/logheader"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/api/internal/request"
@@ -20,6 +21,9 @@ import (
 	"github.com/chroniklog/chronik/server/when"
 	"github.com/chroniklog/chronik/storage/record"
 )
+
+// defaultForm is the Content-Type that curl -d sends by default. It says nothing about the body.
+const defaultForm = "application/x-www-form-urlencoded"
 
 // writeRequest holds the parsed query and headers of a write to a topic, and buffers that
 // are reused from one request to the next.
@@ -134,9 +138,9 @@ func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Requ
 	if p.IdempotencyKey != "" {
 		p.hash = write.BodyHash(p.key, p.body, p.headers, p.timestamp)
 	}
-	if v := r.Header["Content-Type"]; len(v) > 0 && v[0] != "" && v[0] != defaultForm && len(v[0]) <= maxMediaType {
-		if _, given := recordHeader(p.headers, contentType); !given {
-			p.headers = append(p.headers, record.HeaderKV{Key: contentType, Value: []byte(v[0])})
+	if v := r.Header["Content-Type"]; len(v) > 0 && v[0] != "" && v[0] != defaultForm && len(v[0]) <= logheader.MaxMediaType {
+		if _, given := logheader.Find(p.headers, logheader.ContentType); !given {
+			p.headers = append(p.headers, record.HeaderKV{Key: logheader.ContentType, Value: []byte(v[0])})
 		}
 	}
 	return nil
@@ -200,18 +204,18 @@ func parseAcks(v string) (partition.Acks, error) {
 // indexes the header map directly, which avoids the canonicalization in http.Header.Get.
 func (p *writeRequest) readHeaders(s *Server, r *http.Request) error {
 	h := r.Header
-	if v := h[logKey]; len(v) > 0 {
+	if v := h[logheader.Key]; len(v) > 0 {
 		if p.key != nil || len(v) > 1 {
-			return problem.InvalidParameter(logKey, "pass the key either as the query parameter key or as the Log-Key header, not both")
+			return problem.InvalidParameter(logheader.Key, "pass the key either as the query parameter key or as the Log-Key header, not both")
 		}
-		key, err := decodeBytes(logKey, v[0])
+		key, err := logheader.Decode(logheader.Key, v[0])
 		if err != nil {
 			return err
 		}
 		p.key = key
 	}
 	var err error
-	if p.headers, err = appendLogHeaders(p.headers, h[logHeader]); err != nil {
+	if p.headers, err = logheader.AppendHeaders(p.headers, h[logheader.Header]); err != nil {
 		return err
 	}
 	if v := h["Idempotency-Key"]; len(v) > 0 {
@@ -275,5 +279,15 @@ func (p *writeRequest) readProducer(s *Server, r *http.Request) error {
 	} else {
 		p.seq.ID, err = s.broker.ProducerID(r.Context(), id[0])
 	}
+	return err
+}
+
+// AddHeader implements request.HeaderParams.
+func (p *writeRequest) AddHeader(v string) error {
+	if v == "" {
+		return problem.InvalidParameter(request.HeaderParam, "is empty: use header=name=value, or omit it")
+	}
+	kv, err := logheader.DecodeHeader(request.HeaderParam, v)
+	p.headers = append(p.headers, kv)
 	return err
 }

@@ -1,13 +1,13 @@
-package api
+package logheader
 
 import (
 	"bytes"
 	"encoding/base64"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
-	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -26,19 +26,18 @@ import (
 //
 // The repeatable query parameter header takes the same forms, except for the list.
 const (
-	logKey       = "Log-Key"
-	logHeader    = "Log-Header"
-	contentType  = "content-type" // the record header that keeps a request's Content-Type
-	defaultForm  = "application/x-www-form-urlencoded"
-	maxMediaType = 256
+	Key          = "Log-Key"
+	Header       = "Log-Header"
+	ContentType  = "content-type" // the record header that keeps a request's Content-Type
+	MaxMediaType = 256
 )
 
 // strictBase64 refuses non-zero trailing bits; line breaks are looked for
 // apart, since the package skips them.
 var strictBase64 = base64.StdEncoding.Strict()
 
-// decodeBytes reads a Log-* value: text, or base64 between colons.
-func decodeBytes(name, v string) ([]byte, error) {
+// Decode reads a Log-* value: text, or base64 between colons.
+func Decode(name, v string) ([]byte, error) {
 	if !betweenColons(v) {
 		return []byte(v), nil
 	}
@@ -52,8 +51,8 @@ func decodeBytes(name, v string) ([]byte, error) {
 	return b, nil
 }
 
-// appendLogHeaders appends the record headers of Log-Header lines to dst.
-func appendLogHeaders(dst []record.HeaderKV, lines []string) ([]record.HeaderKV, error) {
+// AppendHeaders appends the record headers of Log-Header lines to dst.
+func AppendHeaders(dst []record.HeaderKV, lines []string) ([]record.HeaderKV, error) {
 	for _, line := range lines {
 		items := []string{line}
 		if joined(line) {
@@ -63,7 +62,7 @@ func appendLogHeaders(dst []record.HeaderKV, lines []string) ([]record.HeaderKV,
 			}
 		}
 		for _, item := range items {
-			kv, err := decodeHeader(item)
+			kv, err := decodeLine(item)
 			if err != nil {
 				return dst, err
 			}
@@ -89,34 +88,24 @@ func joined(line string) bool {
 
 func betweenColons(v string) bool { return len(v) >= 2 && v[0] == ':' && v[len(v)-1] == ':' }
 
-// AddHeader implements request.HeaderParams.
-func (p *writeRequest) AddHeader(v string) error {
-	if v == "" {
-		return problem.InvalidParameter(request.HeaderParam, "is empty: use header=name=value, or omit it")
-	}
-	kv, err := decodeHeaderOf(request.HeaderParam, v)
-	p.headers = append(p.headers, kv)
-	return err
-}
+// decodeLine reads one record header of Log-Header.
+func decodeLine(line string) (record.HeaderKV, error) { return DecodeHeader(Header, line) }
 
-// decodeHeader reads one record header of Log-Header.
-func decodeHeader(line string) (record.HeaderKV, error) { return decodeHeaderOf(logHeader, line) }
-
-// decodeHeaderOf reads one record header. Errors name param as its source.
-func decodeHeaderOf(param, line string) (record.HeaderKV, error) {
+// DecodeHeader reads one record header. Errors name param as its source.
+func DecodeHeader(param, line string) (record.HeaderKV, error) {
 	name, value, found := cutHeader(line)
 	if head, rest, ok := strings.Cut(name, ": "); ok && head != "" {
 		return record.HeaderKV{}, problem.InvalidParameter(param, "must have the form Name=value: write %s",
 			problem.Clip(head+"="+strings.TrimLeft(rest, " ")+line[len(name):]))
 	}
-	n, err := decodeBytes(param, name)
+	n, err := Decode(param, name)
 	if err != nil {
 		return record.HeaderKV{}, err
 	}
 	if !found {
 		return record.HeaderKV{Key: string(n)}, nil
 	}
-	v, err := decodeBytes(param, value)
+	v, err := Decode(param, value)
 	return record.HeaderKV{Key: string(n), Value: v}, err
 }
 
@@ -139,15 +128,15 @@ func cutHeader(line string) (name, value string, found bool) {
 // What Log-Key and Log-Header may take of an answer's head together: of that, Node
 // reads 16 KiB and Python 100 lines, the others included.
 const (
-	maxLogBytes = 12 << 10
-	maxLogLines = 80
+	MaxBytes = 12 << 10
+	maxLines = 80
 )
 
-// logRoom is what is left of it.
-type logRoom struct{ bytes, lines int }
+// budget is what is left of it.
+type budget struct{ bytes, lines int }
 
-// has takes a line of name with a value of n bytes, if it fits.
-func (l *logRoom) has(name string, n int) bool {
+// take takes a line of name with a value of n bytes, if it fits.
+func (l *budget) take(name string, n int) bool {
 	n = response.HeaderLineBytes(name, n)
 	if n > l.bytes || l.lines == 0 {
 		return false
@@ -157,15 +146,15 @@ func (l *logRoom) has(name string, n int) bool {
 	return true
 }
 
-// setLogHeaders puts a record's key and headers into an answer's, the key first.
+// Set puts a record's key and headers into an answer's, the key first.
 // What exceeds maxBytes is counted; format=json has it.
-func setLogHeaders(h http.Header, rec *record.Record, maxBytes int) {
-	room := logRoom{bytes: maxBytes, lines: maxLogLines}
+func Set(h http.Header, rec *record.Record, maxBytes int) {
+	room := budget{bytes: maxBytes, lines: maxLines}
 	if rec.Key != nil {
-		if room.has(logKey, 2+base64.StdEncoding.EncodedLen(len(rec.Key))) {
-			h[logKey] = []string{string(encodeBytes(nil, rec.Key))}
+		if room.take(Key, 2+base64.StdEncoding.EncodedLen(len(rec.Key))) {
+			h[Key] = []string{string(encodeBytes(nil, rec.Key))}
 		} else {
-			h["Log-Key-Omitted"] = []string{itoa(int64(len(rec.Key)))}
+			h["Log-Key-Omitted"] = []string{strconv.Itoa(len(rec.Key))}
 		}
 	}
 	if len(rec.Headers) == 0 {
@@ -177,26 +166,26 @@ func setLogHeaders(h http.Header, rec *record.Record, maxBytes int) {
 		if len(kv.Key)+len(kv.Value) > room.bytes {
 			continue // need not be encoded to know that
 		}
-		if line := encodeHeader(nil, kv); room.has(logHeader, len(line)) {
+		if line := encodeHeader(nil, kv); room.take(Header, len(line)) {
 			lines = append(lines, string(line))
 		}
 	}
 	if len(lines) > 0 {
-		h[logHeader] = lines
+		h[Header] = lines
 	}
 	if omitted := len(rec.Headers) - len(lines); omitted > 0 {
-		h["Log-Headers-Omitted"] = []string{itoa(int64(omitted))}
+		h["Log-Headers-Omitted"] = []string{strconv.Itoa(omitted)}
 	}
 }
 
-// encodeBytes is the inverse of decodeBytes.
+// encodeBytes is the inverse of Decode.
 func encodeBytes(dst, b []byte) []byte {
 	dst = append(dst, ':')
 	dst = base64.StdEncoding.AppendEncode(dst, b)
 	return append(dst, ':')
 }
 
-// encodeHeader is the inverse of decodeHeader.
+// encodeHeader is the inverse of decodeLine.
 func encodeHeader(dst []byte, h *record.HeaderKV) []byte {
 	if plainName(h.Key) {
 		dst = append(dst, h.Key...)
@@ -223,9 +212,9 @@ func plainName(name string) bool {
 	return true
 }
 
-// recordHeader finds the first header of a name, which is matched without
+// Find finds the first header of a name, which is matched without
 // regard to case.
-func recordHeader(headers []record.HeaderKV, name string) ([]byte, bool) {
+func Find(headers []record.HeaderKV, name string) ([]byte, bool) {
 	for i := range headers {
 		if len(headers[i].Key) == len(name) && strings.EqualFold(headers[i].Key, name) {
 			return headers[i].Value, true
@@ -234,11 +223,11 @@ func recordHeader(headers []record.HeaderKV, name string) ([]byte, bool) {
 	return nil, false
 }
 
-// mediaTypeOf is the Content-Type that a record is answered with: its own, if
+// MediaType is the Content-Type that a record is answered with: its own, if
 // a header can hold it.
-func mediaTypeOf(headers []record.HeaderKV) string {
-	v, ok := recordHeader(headers, contentType)
-	if !ok || len(v) == 0 || len(v) > maxMediaType || bytes.IndexByte(v, '/') < 1 {
+func MediaType(headers []record.HeaderKV) string {
+	v, ok := Find(headers, ContentType)
+	if !ok || len(v) == 0 || len(v) > MaxMediaType || bytes.IndexByte(v, '/') < 1 {
 		return response.TypeOctetStream
 	}
 	for _, c := range v {

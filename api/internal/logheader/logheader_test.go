@@ -1,57 +1,14 @@
-package api
+package logheader
 
 import (
-	"net/url"
 	"reflect"
 	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 
-	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/storage/record"
 )
-
-// collected is a sink that keeps what it is given.
-type collected struct {
-	known  []string
-	values map[string]string
-}
-
-func (c *collected) Names() []string { return c.known }
-
-func (c *collected) Set(name, value string) error {
-	c.values[name] = value
-	return nil
-}
-
-// FuzzQuery holds the parser against net/url: what it accepts, net/url reads
-// the same, each name once.
-func FuzzQuery(f *testing.F) {
-	for _, seed := range []string{
-		"", "key=u1&partition=0", "offset=5&end=6&limit=1", "key=%00%ff+a", "clamp", "key=%zz", "key=a&key=b", "a;b=c", "&&key=1&",
-	} {
-		f.Add(seed)
-	}
-	f.Fuzz(func(t *testing.T, raw string) {
-		got := collected{known: append(recordParams, partitionParamNames...), values: map[string]string{}}
-		if len(got.known) > 32 {
-			t.Fatal("the sink has too many names")
-		}
-		if err := request.ParseQuery(raw, &got); err != nil {
-			return
-		}
-		want, err := url.ParseQuery(raw)
-		if err != nil && !strings.Contains(raw, ";") { // net/url refuses semicolons, we take them as text
-			t.Fatalf("accepted %q, net/url: %v", raw, err)
-		}
-		for name, values := range want {
-			if name != "" && (len(values) != 1 || got.values[name] != values[0]) {
-				t.Fatalf("%q: %s is %q, net/url has %q", raw, name, got.values[name], values)
-			}
-		}
-	})
-}
 
 func TestLogHeaders(t *testing.T) {
 	tests := []struct {
@@ -71,20 +28,20 @@ func TestLogHeaders(t *testing.T) {
 		{"=v", record.HeaderKV{Key: "", Value: []byte("v")}},
 	}
 	for _, tt := range tests {
-		got, err := decodeHeader(tt.line)
+		got, err := decodeLine(tt.line)
 		if err != nil || !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%q: %q, %v", tt.line, got, err)
 		}
 	}
 	for _, bad := range []string{"Name=:!:", ":?:=x", "Name=:AAE:"} {
-		if _, err := decodeHeader(bad); err == nil {
+		if _, err := decodeLine(bad); err == nil {
 			t.Errorf("%q was accepted", bad)
 		}
 	}
 	for line, hint := range map[string]string{
 		"trace: abc": "write trace=abc", "trace:  a=b": "write trace=a=b", "a:b: c": "write a:b=c",
 	} {
-		if _, err := decodeHeader(line); err == nil || !strings.HasSuffix(err.Error(), hint) {
+		if _, err := decodeLine(line); err == nil || !strings.HasSuffix(err.Error(), hint) {
 			t.Errorf("%q: %v, want %s", line, err, hint)
 		}
 	}
@@ -113,10 +70,31 @@ func TestLogHeadersRoundTrip(t *testing.T) {
 			if strings.ContainsAny(line, "\r\n\x00") || strings.TrimSpace(line) != line {
 				t.Fatalf("%q can't be a header", line)
 			}
-			got, err := decodeHeader(line)
+			got, err := decodeLine(line)
 			if err != nil || !reflect.DeepEqual(got, h) {
 				t.Fatalf("%q became %q as %q: %v", h, got, line, err)
 			}
 		}
 	})
+}
+
+func TestJoinedLogHeaders(t *testing.T) {
+	for line, want := range map[string]string{
+		"source=:d2Vi:, tenant=:Nw==:": "source=web|tenant=7",
+		"a=::,\t:w6Q=:=:eA==: ,a=::":   "a=|ä=x|a=",
+		"accept=a, b=c":                "accept=a, b=c",
+		"a=x, b=:eA==:":                "a=x, b=:eA==:",
+		"a=:eA==:, b":                  "a=:eA==:, b",
+		"a,b=:eA==:":                   "a,b=x",
+		"a=:eA==:, b=:!:":              "",
+	} {
+		headers, err := AppendHeaders(nil, []string{line})
+		var got []string
+		for _, h := range headers {
+			got = append(got, h.Key+"="+string(h.Value))
+		}
+		if (err != nil) != (want == "") || err == nil && strings.Join(got, "|") != want {
+			t.Errorf("%q: %q, %v; want %q", line, got, err, want)
+		}
+	}
 }
