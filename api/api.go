@@ -16,6 +16,7 @@
 //	write       the write pipeline for single records, batches and transactions
 //	upload      streamed uploads of lines, on top of write
 //	recordjson  records as JSON, and strict decoding of other bodies
+//	logheader   keys and headers of records as HTTP headers
 //	authz       authentication, permissions and the audit of denials
 //	quota       charging requests to quotas
 //	request     parsing of paths, queries, headers and bodies

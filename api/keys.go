@@ -174,7 +174,7 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := request.ParseQuery(r.URL.RawQuery, request.NoParams{}); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, request.KnownParams(nil)); err != nil {
 		return err
 	}
 	match, err := write.ParseIfMatch(r.Header["If-Match"])

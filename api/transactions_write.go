@@ -28,7 +28,7 @@ import (
 // postTransaction implements POST /v1/transactions: records for several topics, and a
 // group's offsets, are applied together or not at all.
 func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
-	if err := request.ParseQuery(r.URL.RawQuery, request.NoParams{}); err != nil {
+	if err := request.ParseQuery(r.URL.RawQuery, request.KnownParams(nil)); err != nil {
 		return err
 	}
 	if request.BodyType(r) != response.TypeJSON {

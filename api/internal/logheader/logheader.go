@@ -1,3 +1,16 @@
+// Package logheader encodes a record's key and headers as the HTTP headers Log-Key and Log-Header.
+// Bytes that a header can't hold are written as base64 between colons, as
+// RFC 9651 writes byte sequences; responses always do that for keys and values.
+//
+//	Log-Key: u1
+//	Log-Key: :AAEC:
+//	Log-Header: Source=sensor 7
+//	Log-Header: Source=:AAEC:
+//	Log-Header: Source             (a null value)
+//	Log-Header: :w6Q=:=x           (a name that a header can't hold)
+//	Log-Header: a=:AA==:, b=:AQ==: (two headers: fetch and some proxies join repeated lines)
+//
+// The repeatable query parameter header takes the same forms, except for the list.
 package logheader
 
 import (
@@ -12,31 +25,20 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Record keys and headers travel in the HTTP headers Log-Key and Log-Header.
-// Bytes that a header can't hold are written as base64 between colons, as
-// RFC 9651 writes byte sequences; answers always do that for keys and values.
-//
-//	Log-Key: u1
-//	Log-Key: :AAEC:
-//	Log-Header: Source=sensor 7
-//	Log-Header: Source=:AAEC:
-//	Log-Header: Source             (a null value)
-//	Log-Header: :w6Q=:=x           (a name that a header can't hold)
-//	Log-Header: a=:AA==:, b=:AQ==: (two headers: fetch and some proxies join repeated lines)
-//
-// The repeatable query parameter header takes the same forms, except for the list.
 const (
-	Key          = "Log-Key"
-	Header       = "Log-Header"
-	ContentType  = "content-type" // the record header that keeps a request's Content-Type
+	// Key and Header are the names of the HTTP headers.
+	Key    = "Log-Key"
+	Header = "Log-Header"
+	// ContentType is the record header that stores a request's Content-Type.
+	ContentType = "content-type"
+	// MaxMediaType is the longest Content-Type that is stored or returned, in bytes.
 	MaxMediaType = 256
 )
 
-// strictBase64 refuses non-zero trailing bits; line breaks are looked for
-// apart, since the package skips them.
+// strictBase64 rejects non-zero trailing bits.
 var strictBase64 = base64.StdEncoding.Strict()
 
-// Decode reads a Log-* value: text, or base64 between colons.
+// Decode parses a value: text, or base64 between colons. Errors name the parameter name.
 func Decode(name, v string) ([]byte, error) {
 	if !betweenColons(v) {
 		return []byte(v), nil
@@ -62,7 +64,7 @@ func AppendHeaders(dst []record.HeaderKV, lines []string) ([]record.HeaderKV, er
 			}
 		}
 		for _, item := range items {
-			kv, err := decodeLine(item)
+			kv, err := DecodeHeader(Header, item)
 			if err != nil {
 				return dst, err
 			}
@@ -87,9 +89,6 @@ func joined(line string) bool {
 }
 
 func betweenColons(v string) bool { return len(v) >= 2 && v[0] == ':' && v[len(v)-1] == ':' }
-
-// decodeLine reads one record header of Log-Header.
-func decodeLine(line string) (record.HeaderKV, error) { return DecodeHeader(Header, line) }
 
 // DecodeHeader reads one record header. Errors name param as its source.
 func DecodeHeader(param, line string) (record.HeaderKV, error) {
@@ -125,17 +124,17 @@ func cutHeader(line string) (name, value string, found bool) {
 	return strings.Cut(line, "=")
 }
 
-// What Log-Key and Log-Header may take of an answer's head together: of that, Node
-// reads 16 KiB and Python 100 lines, the others included.
+// The limits of Log-Key and Log-Header together in one response. Node.js accepts 16 KiB of
+// response headers in all, and Python 100 lines.
 const (
 	MaxBytes = 12 << 10
 	maxLines = 80
 )
 
-// budget is what is left of it.
+// budget is what remains of those limits.
 type budget struct{ bytes, lines int }
 
-// take takes a line of name with a value of n bytes, if it fits.
+// take deducts a header line whose value has n bytes, and reports whether it fits.
 func (l *budget) take(name string, n int) bool {
 	n = response.HeaderLineBytes(name, n)
 	if n > l.bytes || l.lines == 0 {
@@ -146,8 +145,8 @@ func (l *budget) take(name string, n int) bool {
 	return true
 }
 
-// Set puts a record's key and headers into an answer's, the key first.
-// What exceeds maxBytes is counted; format=json has it.
+// Set adds a record's key and then its headers to a response's headers. What does not fit maxBytes is counted in
+// Log-Key-Omitted and Log-Headers-Omitted; format=json returns all of it.
 func Set(h http.Header, rec *record.Record, maxBytes int) {
 	room := budget{bytes: maxBytes, lines: maxLines}
 	if rec.Key != nil {
@@ -164,7 +163,7 @@ func Set(h http.Header, rec *record.Record, maxBytes int) {
 	for i := range rec.Headers {
 		kv := &rec.Headers[i]
 		if len(kv.Key)+len(kv.Value) > room.bytes {
-			continue // need not be encoded to know that
+			continue // too large even before encoding
 		}
 		if line := encodeHeader(nil, kv); room.take(Header, len(line)) {
 			lines = append(lines, string(line))
@@ -198,8 +197,8 @@ func encodeHeader(dst []byte, h *record.HeaderKV) []byte {
 	return encodeBytes(append(dst, '='), h.Value)
 }
 
-// plainName tells names that a Log-Header line can hold as they are: visible
-// ASCII without "=" and "," that is not empty and does not begin with a colon.
+// plainName reports whether a name needs no base64: it is visible ASCII without "=" and ",", not empty, and does
+// not begin with a colon.
 func plainName(name string) bool {
 	if name == "" || name[0] == ':' {
 		return false
@@ -212,8 +211,7 @@ func plainName(name string) bool {
 	return true
 }
 
-// Find finds the first header of a name, which is matched without
-// regard to case.
+// Find returns the value of the first header with a name, ignoring case.
 func Find(headers []record.HeaderKV, name string) ([]byte, bool) {
 	for i := range headers {
 		if len(headers[i].Key) == len(name) && strings.EqualFold(headers[i].Key, name) {
@@ -223,8 +221,8 @@ func Find(headers []record.HeaderKV, name string) ([]byte, bool) {
 	return nil, false
 }
 
-// MediaType is the Content-Type that a record is answered with: its own, if
-// a header can hold it.
+// MediaType returns the Content-Type of a response with one record: the record's own, if it is a valid header
+// value.
 func MediaType(headers []record.HeaderKV) string {
 	v, ok := Find(headers, ContentType)
 	if !ok || len(v) == 0 || len(v) > MaxMediaType || bytes.IndexByte(v, '/') < 1 {

@@ -28,20 +28,20 @@ func TestLogHeaders(t *testing.T) {
 		{"=v", record.HeaderKV{Key: "", Value: []byte("v")}},
 	}
 	for _, tt := range tests {
-		got, err := decodeLine(tt.line)
+		got, err := DecodeHeader(Header, tt.line)
 		if err != nil || !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%q: %q, %v", tt.line, got, err)
 		}
 	}
 	for _, bad := range []string{"Name=:!:", ":?:=x", "Name=:AAE:"} {
-		if _, err := decodeLine(bad); err == nil {
+		if _, err := DecodeHeader(Header, bad); err == nil {
 			t.Errorf("%q was accepted", bad)
 		}
 	}
 	for line, hint := range map[string]string{
 		"trace: abc": "write trace=abc", "trace:  a=b": "write trace=a=b", "a:b: c": "write a:b=c",
 	} {
-		if _, err := decodeLine(line); err == nil || !strings.HasSuffix(err.Error(), hint) {
+		if _, err := DecodeHeader(Header, line); err == nil || !strings.HasSuffix(err.Error(), hint) {
 			t.Errorf("%q: %v, want %s", line, err, hint)
 		}
 	}
@@ -70,7 +70,7 @@ func TestLogHeadersRoundTrip(t *testing.T) {
 			if strings.ContainsAny(line, "\r\n\x00") || strings.TrimSpace(line) != line {
 				t.Fatalf("%q can't be a header", line)
 			}
-			got, err := decodeLine(line)
+			got, err := DecodeHeader(Header, line)
 			if err != nil || !reflect.DeepEqual(got, h) {
 				t.Fatalf("%q became %q as %q: %v", h, got, line, err)
 			}

@@ -92,13 +92,6 @@ func unknownParameter(name string, params Params) error {
 	return &problem.Error{Code: problem.CodeUnknownParameter, Detail: detail, Members: problem.Members{Parameter: problem.Clip(name)}}
 }
 
-// NoParams is the Params of an operation without query parameters.
-type NoParams struct{}
-
-func (NoParams) Names() []string { return nil }
-
-func (NoParams) Set(string, string) error { return nil }
-
 // KnownParams is a Params that checks the names and discards the values.
 type KnownParams []string
 

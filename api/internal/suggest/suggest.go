@@ -67,7 +67,7 @@ func intended(name string, known []string) string {
 	return ""
 }
 
-// Name proposes the intended name, or else lists the known ones.
+// Name returns a suffix for the detail of an unknown name: the intended name, or else a list of the known ones.
 func Name(name string, known []string) string {
 	if near := intended(name, known); near != "" {
 		return "; did you mean " + near + "?" + unit(near)
@@ -130,6 +130,8 @@ func intendedPath(path string, patterns []string) string {
 	return best
 }
 
+// misspellings counts the segments of have that are misspelled forms of those in want. ok is false if one is
+// unrelated.
 func misspellings(have, want []string) (n int, ok bool) {
 	if len(have) != len(want) {
 		return 0, false
@@ -146,7 +148,7 @@ func misspellings(have, want []string) (n int, ok bool) {
 	return n, true
 }
 
-// Method names the operation that a request with the wrong method probably wanted.
+// Method returns a suffix for the detail of a 405: the operation that the request probably wanted, or "".
 func Method(method, pattern string, allow []string) string {
 	const topic = "/v1/topics/{topic}"
 	switch method + " " + pattern {
@@ -170,7 +172,7 @@ func Method(method, pattern string, allow []string) string {
 	return ""
 }
 
-// JSONSyntax names the likely reason why a body is not JSON.
+// JSONSyntax returns a suffix for the detail of invalid JSON: the likely cause, or "".
 func JSONSyntax(body []byte) string {
 	switch body = bytes.TrimSpace(body); {
 	case formBody.Match(body):
