@@ -80,9 +80,11 @@ func (s *Server) parseRead(r *http.Request, scope read.Scope, known []string) (*
 			p.format = response.NDJSON
 		}
 	}
-	// A reconnecting EventSource repeats its first URL, so the header takes precedence over the query.
-	if id := r.Header.Get(lastEventID); id != "" && p.format.IsEventStream() {
-		p.Cursor, p.cursorName, p.Reconnect = id, lastEventID, true
+	if p.format.IsEventStream() {
+		// A reconnecting EventSource repeats its first URL, so the header takes precedence over the query.
+		if id := r.Header.Get(lastEventID); id != "" {
+			p.Cursor, p.cursorName, p.Reconnect = id, lastEventID, true
+		}
 	}
 	p.Live = p.follow || p.format.IsEventStream()
 	p.ShortCursors = p.format == response.Value // the cursor is a response header, see response.HeaderRoom
