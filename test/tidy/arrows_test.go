@@ -55,6 +55,7 @@ var arrows = []arrow{
 
 	// Adapters turn a protocol into calls of the broker; they never meet.
 	{"api/client", nil},
+	{"api/internal/read", []string{"api/internal/cpuload", "api/internal/timerpool", "server/...", "storage/..."}},
 	{"api/...", []string{"api/...", "server/...", "raft/...", "storage/..."}},
 	{"kafka/...", []string{"kafka/...", "server/...", "raft/...", "storage/..."}},
 	{"web", nil},
@@ -163,6 +164,9 @@ func checkImport(t *testing.T, from, imported string, allowed []string) {
 		if strings.HasPrefix(imported, library) && !anyMatches(strings.Fields(owner), from) {
 			t.Errorf("%s imports %s, which only %s may", from, imported, owner)
 		}
+	}
+	if from == "api/internal/read" && matches("net/http/...", imported) {
+		t.Errorf("%s imports %s: the read engine must not depend on HTTP", from, imported)
 	}
 	if !ours(imported) {
 		return
