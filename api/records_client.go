@@ -17,25 +17,26 @@ type readClient struct {
 	s       *Server
 	who     *auth.Identity
 	account quota.Account
-	auths   []authz.Lease // one for each resource, in the order of their first checks
+	leases  []authz.Lease  // one for each resource, in the order of their first checks
+	inline  [2]authz.Lease // room for a topic and a group, without an allocation
 }
 
 // attach makes a read check the client's permissions and charge its quota.
 func (c *readClient) attach(opts *read.Options) {
 	if c.s.security != nil {
-		opts.Authorizer, opts.Quota = c, c
+		opts.Authorizer, opts.Quota, c.leases = c, c, c.inline[:0]
 	}
 }
 
 // authFor returns the authorization to read a resource. It is valid until the next call.
 func (c *readClient) authFor(on auth.Resource) *authz.Lease {
-	for i := range c.auths {
-		if c.auths[i].On == on {
-			return &c.auths[i]
+	for i := range c.leases {
+		if c.leases[i].On == on {
+			return &c.leases[i]
 		}
 	}
-	c.auths = append(c.auths, authz.Lease{Who: c.who, Op: auth.Read, On: on})
-	return &c.auths[len(c.auths)-1]
+	c.leases = append(c.leases, authz.Lease{Who: c.who, Op: auth.Read, On: on})
+	return &c.leases[len(c.leases)-1]
 }
 
 func (c *readClient) Authorize(on auth.Resource) error { return c.authFor(on).Check(c.s.authz) }
@@ -58,7 +59,7 @@ func (c *readClient) throttle(ctx context.Context, out *response.Writer, delay t
 			return nil
 		}
 		step := min(wait, c.s.limits.Heartbeat/2)
-		err := c.s.pause(ctx, &c.auths[0], step, nil) // the fetch that was charged has added it
+		err := c.s.pause(ctx, &c.leases[0], step, nil) // the fetch that was charged has added it
 		if wait -= step; err != nil || wait <= 0 {
 			return err
 		}
