@@ -2,6 +2,7 @@ package api
 
 import (
 	"errors"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -64,6 +65,28 @@ func TestReadQueryRejects(t *testing.T) {
 		}
 		if e.Code != tt.code || e.Members.Parameter != tt.parameter || !strings.Contains(e.Detail, tt.detail) {
 			t.Errorf("%s: %s %q %q", tt.raw, e.Code, e.Members.Parameter, e.Detail)
+		}
+	}
+}
+
+// Each error of the engine has a problem, and a cursor's problem names its parameter.
+func TestReadErrorsHaveProblems(t *testing.T) {
+	s, p := &Server{}, &readParams{cursorName: lastEventID}
+	for code, sentinels := range map[string][]error{
+		problem.CodeCorruptLog:        {read.ErrUnreadable},
+		problem.CodeTopicIDMismatch:   {read.ErrTopicRecreated},
+		problem.CodeThrottled:         {read.ErrTooManyScans},
+		problem.CodeInvalidPartitions: {read.ErrTooManyPartitions},
+		problem.CodeOffsetTrimmed:     {read.ErrMaySkip},
+		problem.CodeInvalidCursor: {
+			read.ErrBadCursor, read.ErrCursorMismatch, read.ErrCursorOfSeveral, read.ErrCursorOfTopic, read.ErrCursorOfKeys, read.ErrCursorOrder,
+		},
+	} {
+		for _, sentinel := range sentinels {
+			got, _ := problem.From(s.readProblem(p.cursorProblem(&read.Error{Err: sentinel, Cause: io.EOF})))
+			if got.Code != code || (got.Parameter == lastEventID) != (code == problem.CodeInvalidCursor) {
+				t.Errorf("%v: %+v, want %s", sentinel, got, code)
+			}
 		}
 	}
 }
