@@ -230,7 +230,7 @@ func (p *writeRequest) readHeaders(s *Server, r *http.Request) error {
 	if err := p.readProducer(s, r); err != nil {
 		return err
 	}
-	if err := s.limits.record().Check("", p.key, p.headers); err != nil {
+	if err := s.limits.record().Check(p.key, p.headers); err != nil {
 		return err
 	}
 	switch { // a condition on a partition that the broker chooses would be meaningless

@@ -149,7 +149,7 @@ func (r *reference) record(raw []byte, routed bool) Record {
 		rec.SourcePartition, rec.Partition = max(rec.Partition, 0), server.AnyPartition
 	}
 	r.require(rec.HasOffset || f["timestamp"] == nil || rec.Timestamp >= 0)
-	r.require(testLimits.Check("", rec.Key, rec.Headers) == nil)
+	r.require(testLimits.Check(rec.Key, rec.Headers) == nil)
 	return rec
 }
 

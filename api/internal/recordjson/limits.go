@@ -13,21 +13,20 @@ type Limits struct {
 	MaxRecords     int // in a batch or a transaction
 }
 
-// Check returns an error if a key or headers exceed the limits. prefix is the path of the
-// record in a JSON body, such as "records[3].", or empty.
-func (l Limits) Check(prefix string, key []byte, headers []record.HeaderKV) error {
+// Check returns an error if a record's key or headers exceed the limits.
+func (l Limits) Check(key []byte, headers []record.HeaderKV) error {
 	if len(key) > l.MaxKeyBytes {
-		return problem.RecordTooLarge(prefix+"key", "the key has %d bytes, at most %d are allowed", len(key), l.MaxKeyBytes)
+		return problem.RecordTooLarge("key", "the key has %d bytes, at most %d are allowed", len(key), l.MaxKeyBytes)
 	}
 	if len(headers) > l.MaxHeaders {
-		return problem.RecordTooLarge(prefix+"headers", "the record has %d headers, at most %d are allowed", len(headers), l.MaxHeaders)
+		return problem.RecordTooLarge("headers", "the record has %d headers, at most %d are allowed", len(headers), l.MaxHeaders)
 	}
 	size := 0
 	for i := range headers {
 		size += len(headers[i].Key) + len(headers[i].Value)
 	}
 	if size > l.MaxHeaderBytes {
-		return problem.RecordTooLarge(prefix+"headers", "the record headers have %d bytes, at most %d are allowed", size, l.MaxHeaderBytes)
+		return problem.RecordTooLarge("headers", "the record headers have %d bytes, at most %d are allowed", size, l.MaxHeaderBytes)
 	}
 	return nil
 }

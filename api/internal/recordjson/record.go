@@ -62,8 +62,8 @@ func NewScanner(limits Limits) *Scanner {
 }
 
 // Reset reuses the scanner's memory, which invalidates the records that it has returned.
-func (s *Scanner) Reset(b []byte) {
-	s.buf, s.pos = b, 0
+func (s *Scanner) Reset() {
+	s.buf = nil
 	s.arena = s.arena[:0]
 	if cap(s.arena) > bufpool.MaxSize {
 		s.arena = make([]byte, 0, bufpool.InitialSize)
@@ -281,7 +281,7 @@ func (s *Scanner) finish(rec *Record, seen int, base64Key, base64Value bool) (er
 			return problem.InField(err, "value")
 		}
 	}
-	return s.limits.Check("", rec.Key, rec.Headers)
+	return s.limits.Check(rec.Key, rec.Headers)
 }
 
 // Reasons in the end line of a read that stopped before it was complete.

@@ -209,7 +209,7 @@ func BenchmarkRecordScanner(b *testing.B) {
 			b.SetBytes(int64(len(text)))
 			b.ReportAllocs()
 			for b.Loop() {
-				s.Reset(nil)
+				s.Reset()
 				if err := s.Line(text, &rec); err != nil {
 					b.Fatal(err)
 				}

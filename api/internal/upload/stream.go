@@ -263,7 +263,7 @@ func (st *stream) appendChunk(lines []byte) (rest []byte, err error) {
 	}
 	c, _ := chunkPool.Get().(*chunk)
 	c.bytes, c.charged = 0, maxCost > 0
-	st.scan.Reset(nil)
+	st.scan.Reset()
 	st.batcher.Begin()
 	for len(lines) > 0 && len(c.results) < maxChunkLines && (maxCost == 0 || cost < maxCost) {
 		line := lines
