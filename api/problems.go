@@ -1,11 +1,6 @@
 package api
 
-import (
-	"net/http"
-
-	"github.com/chroniklog/chronik/api/internal/authz"
-	"github.com/chroniklog/chronik/api/internal/problem"
-)
+import "github.com/chroniklog/chronik/api/internal/problem"
 
 // The types of error responses (RFC 9457). Package internal/problem implements them.
 type (
@@ -126,17 +121,3 @@ const (
 	CodeStoreFailed          = problem.CodeStoreFailed
 	CodeDiskFull             = problem.CodeDiskFull
 )
-
-// RefuseFraming rejects a request whose length is ambiguous.
-func RefuseFraming(w http.ResponseWriter, r *http.Request, why error) {
-	problem.Write(w, r, problem.New(problem.CodeBadRequest, "the request's framing is ambiguous: %v", why))
-}
-
-// RefusePlaintext rejects a request without TLS on a listener that requires it.
-func RefusePlaintext(w http.ResponseWriter, r *http.Request) {
-	detail := "this node requires TLS: use https:// and trust the cluster's ca.crt, which is next to the secret file"
-	if authz.Credentials(r) != "" {
-		detail += ". The credentials in this request were sent unencrypted: change them"
-	}
-	problem.Write(w, r, problem.New(problem.CodeTLSRequired, "%s", detail))
-}

@@ -196,3 +196,17 @@ func writeMethodProblem(mux *chi.Mux, w http.ResponseWriter, r *http.Request) {
 	e.Allow = strings.Join(allow, ", ")
 	problem.Write(w, r, e)
 }
+
+// RefuseFraming rejects a request whose length is ambiguous.
+func RefuseFraming(w http.ResponseWriter, r *http.Request, why error) {
+	problem.Write(w, r, problem.New(problem.CodeBadRequest, "the request's framing is ambiguous: %v", why))
+}
+
+// RefusePlaintext rejects a request without TLS on a listener that requires it.
+func RefusePlaintext(w http.ResponseWriter, r *http.Request) {
+	detail := "this node requires TLS: use https:// and trust the cluster's ca.crt, which is next to the secret file"
+	if authz.Credentials(r) != "" {
+		detail += ". The credentials in this request were sent unencrypted: change them"
+	}
+	problem.Write(w, r, problem.New(problem.CodeTLSRequired, "%s", detail))
+}
