@@ -33,3 +33,12 @@
     - "openapi.yaml GET /v1/topics/{topic}/records: `query` request parameter `timestamp` list-of-types was narrowed by removing types `integer`"
     - "openapi.yaml POST /v1/topics/{topic}/partitions/{partition}/records: `query` request parameter `timestamp` list-of-types was narrowed by removing types `integer`"
     - "openapi.yaml POST /v1/topics/{topic}/records: `query` request parameter `timestamp` list-of-types was narrowed by removing types `integer`"
+
+- reason: The types moved, and the old names are aliases.
+  changes:
+    - "api: Error: changed from Error to api/internal/problem.Error"
+    - "api: Members: changed from Members to api/internal/problem.Members"
+    - "api: NotApplied: changed from Outcome to api/internal/problem.Outcome"
+    - "api: Outcome: changed from Outcome to api/internal/problem.Outcome"
+    - "api: Problem: changed from Problem to api/internal/problem.Problem"
+    - "api: Unknown: changed from Outcome to api/internal/problem.Outcome"
