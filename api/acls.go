@@ -113,7 +113,7 @@ func (s *Server) CreateACL(ctx context.Context, req gen.CreateACLRequestObject) 
 func (s *Server) DeleteACLs(ctx context.Context, req gen.DeleteACLsRequestObject) (gen.DeleteACLsResponseObject, error) {
 	match, named, err := aclFilter(gen.ListACLsParams(req.Params))
 	if err == nil && !named {
-		err = problem.New(problem.CodeBadRequest, "select the ACLs with at least one of principal, operation, type and name")
+		err = problem.Errorf(problem.CodeBadRequest, "select the ACLs with at least one of principal, operation, type and name")
 	}
 	if err != nil {
 		return nil, err

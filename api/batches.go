@@ -140,7 +140,7 @@ func (s *Server) appendRawBatches(u *upload.Upload, p *writeRequest, name string
 	case p.Partition == server.AnyPartition:
 		return partitionRequired("partition", "record batches are written to one partition")
 	case p.Producer != nil || p.IdempotencyKey != "":
-		return problem.New(problem.CodeInvalidProducer, "a record batch carries its own producer id; omit this header")
+		return problem.Errorf(problem.CodeInvalidProducer, "a record batch carries its own producer id; omit this header")
 	}
 	body, err := request.ReadBody(u.W, u.R, nil, s.limits.MaxBatchBytes) // not pooled: the partition owns the bytes
 	if err != nil {

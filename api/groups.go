@@ -60,7 +60,7 @@ const maxGroupID = 249
 // checkGroup validates a group id.
 func checkGroup(id string) error {
 	if !request.IsPlainText(id, maxGroupID) {
-		return problem.New(problem.CodeInvalidGroup, "group %s: expected 1 to %d bytes of UTF-8 without control characters",
+		return problem.Errorf(problem.CodeInvalidGroup, "group %s: expected 1 to %d bytes of UTF-8 without control characters",
 			problem.Quote(id), maxGroupID)
 	}
 	return nil

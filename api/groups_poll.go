@@ -85,7 +85,7 @@ func (s *Server) knownTopics(r *http.Request, who *auth.Identity, names []string
 		}
 		t, err := s.resolveTopic(ctx, &mutations, name, s.authz.RequireCreate(who, name) == nil)
 		if err == nil && t.Internal {
-			err = problem.New(problem.CodeReservedTopic, "topic %s is internal and cannot be consumed by a group", problem.Clip(name))
+			err = problem.Errorf(problem.CodeReservedTopic, "topic %s is internal and cannot be consumed by a group", problem.Clip(name))
 		}
 		if err != nil {
 			return err

@@ -80,7 +80,7 @@ func (s *Server) parsePoll(w http.ResponseWriter, r *http.Request) (*pollParams,
 		return nil, err
 	}
 	if t, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); t != response.TypeJSON {
-		return nil, problem.New(problem.CodeUnsupportedMediaType, "a poll requires application/json (with curl, use --json)")
+		return nil, problem.Errorf(problem.CodeUnsupportedMediaType, "a poll requires application/json (with curl, use --json)")
 	}
 	data, err := request.ReadBody(w, r, nil, pollContentMax)
 	if err != nil {

@@ -45,10 +45,10 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case len(failed) > 0 && !verbose && s.authz.LoginRequired():
 		// Do not describe disks and peers to anonymous clients.
-		problem.Write(w, r, problem.New(problem.CodeNotReady, "%s; add ?verbose for the reasons (requires Describe on the cluster)",
+		problem.Write(w, r, problem.Errorf(problem.CodeNotReady, "%s; add ?verbose for the reasons (requires Describe on the cluster)",
 			strings.Join(failed, ", ")))
 	case len(failed) > 0:
-		problem.Write(w, r, problem.New(problem.CodeNotReady, "%s", strings.TrimSuffix(list.String(), "\n")))
+		problem.Write(w, r, problem.Errorf(problem.CodeNotReady, "%s", strings.TrimSuffix(list.String(), "\n")))
 	case verbose:
 		writeText(w, list.String()+"ok\n")
 	default:

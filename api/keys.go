@@ -94,7 +94,7 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 			return nil
 		}
 	}
-	return problem.New(problem.CodeConflict, "the key is being overwritten faster than it can be read; retry")
+	return problem.Errorf(problem.CodeConflict, "the key is being overwritten faster than it can be read; retry")
 }
 
 // keyOffset is the offset of a key's live value, NoOffset when it has none.

@@ -22,7 +22,7 @@ func (s *Server) listKeys(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if p.format != response.JSON && p.format != response.NDJSON {
-		return problem.New(problem.CodeNotAcceptable, "keys are listed as %s or %s, not %s", response.TypeJSON, response.TypeNDJSON, p.format)
+		return problem.Errorf(problem.CodeNotAcceptable, "keys are listed as %s or %s, not %s", response.TypeJSON, response.TypeNDJSON, p.format)
 	}
 	t, err := s.pinnedTopic(name, p.topicID)
 	if err != nil {
@@ -32,7 +32,7 @@ func (s *Server) listKeys(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !s.broker.TopicLimits(t).Compacted {
-		return problem.New(problem.CodeNotCompacted,
+		return problem.Errorf(problem.CodeNotCompacted,
 			"topic %s is not compacted, so it has no key index; search by key with /v1/topics/%s/records?key=…", t.Name, t.Name)
 	}
 	return s.serveRead(w, r, p, t)

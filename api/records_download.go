@@ -27,7 +27,7 @@ func download(routes http.Handler, w http.ResponseWriter, r *http.Request) {
 	// An error must not replace the console's page either.
 	h.Set("Content-Disposition", "attachment")
 	if r.Method != http.MethodPost {
-		e := problem.New(problem.CodeMethodNotAllowed, "this path supports POST, not %s", problem.Clip(r.Method))
+		e := problem.Errorf(problem.CodeMethodNotAllowed, "this path supports POST, not %s", problem.Clip(r.Method))
 		e.Allow = http.MethodPost
 		problem.Write(w, r, e)
 		return
@@ -47,12 +47,12 @@ func download(routes http.Handler, w http.ResponseWriter, r *http.Request) {
 func parseDownload(w http.ResponseWriter, r *http.Request) (inner *http.Request, name string, err error) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	if err := r.ParseForm(); err != nil {
-		return nil, "", problem.New(problem.CodeBadRequest, "expected a form of at most %d bytes", maxForm)
+		return nil, "", problem.Errorf(problem.CodeBadRequest, "expected a form of at most %d bytes", maxForm)
 	}
 	login := r.PostForm.Get("login")
 	to, err := url.ParseRequestURI(r.PostForm.Get("path"))
 	if err != nil || to.Host != "" || !strings.HasPrefix(to.Path, "/v1/topics/") || login == "" {
-		return nil, "", problem.New(problem.CodeBadRequest, "expected a form with a records path and a session token")
+		return nil, "", problem.Errorf(problem.CodeBadRequest, "expected a form with a records path and a session token")
 	}
 	// Otherwise chi would take the existing route context for that of a parent router.
 	inner = r.Clone(context.WithValue(r.Context(), chi.RouteCtxKey, nil))

@@ -18,17 +18,17 @@ func (s *Server) readProblem(err error) error {
 	case e.Err == read.ErrTopicRecreated:
 		return topicIDMismatch(e.Topic)
 	case e.Err == read.ErrTooManyScans:
-		return problem.New(problem.CodeThrottled,
+		return problem.Errorf(problem.CodeThrottled,
 			"this node is already running %d searches, which is its limit: retry later, or use another node", s.limits.MaxScans)
 	case e.Err == read.ErrTooManyPartitions && e.Topic == "":
-		return problem.New(problem.CodeInvalidPartitions, "the topics have more than %d partitions in total: read fewer topics, "+
+		return problem.Errorf(problem.CodeInvalidPartitions, "the topics have more than %d partitions in total: read fewer topics, "+
 			"or use a consumer group (POST /v1/groups/{group}/poll)", read.MaxPartitions)
 	case e.Err == read.ErrTooManyPartitions:
-		return problem.New(problem.CodeInvalidPartitions,
+		return problem.Errorf(problem.CodeInvalidPartitions,
 			"topic %s has %d partitions, and one request can follow at most %d: use a consumer group (POST /v1/groups/{group}/poll)",
 			e.Topic, e.Partitions, read.MaxPartitions)
 	case e.Err == read.ErrMaySkip:
-		return problem.New(problem.CodeOffsetTrimmed, "topic %s was trimmed since the previous page, "+
+		return problem.Errorf(problem.CodeOffsetTrimmed, "topic %s was trimmed since the previous page, "+
 			"and its cursor has no room for an offset per partition, so records could be skipped: "+
 			"start again with format=ndjson, which has no pages, or continue with clamp=true", e.Topic)
 	}
@@ -67,7 +67,7 @@ func invalidCursor(name, format string, args ...any) error {
 }
 
 func topicIDMismatch(topic string) error {
-	return problem.New(problem.CodeTopicIDMismatch, "topic %s was deleted and re-created: start over without cursor and topic_id", topic)
+	return problem.Errorf(problem.CodeTopicIDMismatch, "topic %s was deleted and re-created: start over without cursor and topic_id", topic)
 }
 
 // retryable reports whether a client may retry after an error of a read.

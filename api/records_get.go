@@ -167,7 +167,7 @@ func (s *Server) hiddenRecord(
 		return err
 	}
 	if one.found {
-		return problem.New(problem.CodeRecordAborted, "the transaction that wrote %s/%d, offset %d, was aborted; "+
+		return problem.Errorf(problem.CodeRecordAborted, "the transaction that wrote %s/%d, offset %d, was aborted; "+
 			"use isolation=read_uncommitted to read the record anyway", t.Name, number, offset)
 	}
 	return e
@@ -175,7 +175,7 @@ func (s *Server) hiddenRecord(
 
 // unknownRecord is the error for an offset that is unwritten, compacted or a control record.
 func unknownRecord(topic string, p int32, offset, hw int64) *problem.Error {
-	e := problem.New(problem.CodeUnknownRecord, "%s/%d has no record at offset %d", topic, p, offset)
+	e := problem.Errorf(problem.CodeUnknownRecord, "%s/%d has no record at offset %d", topic, p, offset)
 	e.Members.HighWatermark = &hw
 	return e
 }

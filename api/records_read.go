@@ -58,7 +58,7 @@ func (s *Server) readTopic(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if p.format == response.RecordBatch {
-		return problem.New(problem.CodeNotAcceptable,
+		return problem.Errorf(problem.CodeNotAcceptable,
 			"record batches do not carry their partition: read /v1/topics/%s/partitions/N/records", problem.Clip(name))
 	}
 	t, err := s.pinnedTopic(name, p.topicID)
@@ -82,7 +82,7 @@ func (s *Server) readTopics(w http.ResponseWriter, r *http.Request) error {
 		return problem.InvalidParameter("topics", "is required, as in topics=orders,payments; GET /v1/topics lists the topics")
 	}
 	if p.format == response.RecordBatch {
-		return problem.New(problem.CodeNotAcceptable,
+		return problem.Errorf(problem.CodeNotAcceptable,
 			"record batches do not carry their topic: read /v1/topics/{topic}/partitions/{partition}/records")
 	}
 	who := middleware.Identity(w)

@@ -257,10 +257,10 @@ func (p *writeRequest) readProducer(s *Server, r *http.Request) error {
 		return nil
 	}
 	if len(id) != 1 || len(epoch) != 1 || len(seq) != 1 {
-		return problem.New(problem.CodeInvalidProducer, "send Producer-Id, Producer-Epoch and Producer-Seq together, once each")
+		return problem.Errorf(problem.CodeInvalidProducer, "send Producer-Id, Producer-Epoch and Producer-Seq together, once each")
 	}
 	if p.IdempotencyKey != "" {
-		return problem.New(problem.CodeInvalidProducer, "send Producer-* headers or an Idempotency-Key, not both")
+		return problem.Errorf(problem.CodeInvalidProducer, "send Producer-* headers or an Idempotency-Key, not both")
 	}
 	e, err := request.ParseDigits("Producer-Epoch", epoch[0], math.MaxInt16)
 	if err != nil {

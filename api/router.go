@@ -153,7 +153,7 @@ func servePage(pages http.Handler, w http.ResponseWriter, r *http.Request) {
 		pages.ServeHTTP(w, r)
 		return
 	}
-	e := problem.New(problem.CodeMethodNotAllowed, "this path supports GET, HEAD, not %s", problem.Clip(r.Method))
+	e := problem.Errorf(problem.CodeMethodNotAllowed, "this path supports GET, HEAD, not %s", problem.Clip(r.Method))
 	e.Allow = "GET, HEAD"
 	problem.Write(w, r, e)
 }
@@ -164,7 +164,7 @@ func NewOps(d Deps) http.Handler {
 	s := newServer(d)
 	mux := chi.NewRouter()
 	mux.NotFound(func(w http.ResponseWriter, r *http.Request) {
-		problem.Write(w, r, problem.New(problem.CodeNotFound,
+		problem.Write(w, r, problem.Errorf(problem.CodeNotFound,
 			"this address serves only /livez, /readyz and /metrics; the API is on the node's --http address"))
 	})
 	mux.MethodNotAllowed(func(w http.ResponseWriter, r *http.Request) { writeMethodProblem(mux, w, r) })
@@ -188,10 +188,10 @@ func writeMethodProblem(mux *chi.Mux, w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if len(allow) == 0 {
-		problem.Write(w, r, problem.New(problem.CodeNotFound, "no operation has the path %s", problem.Clip(r.URL.Path)))
+		problem.Write(w, r, problem.Errorf(problem.CodeNotFound, "no operation has the path %s", problem.Clip(r.URL.Path)))
 		return
 	}
-	e := problem.New(problem.CodeMethodNotAllowed, "this path supports %s, not %s", strings.Join(allow, ", "), problem.Clip(r.Method))
+	e := problem.Errorf(problem.CodeMethodNotAllowed, "this path supports %s, not %s", strings.Join(allow, ", "), problem.Clip(r.Method))
 	e.Detail += suggest.Method(r.Method, mux.Find(chi.NewRouteContext(), allow[0], path), allow)
 	e.Allow = strings.Join(allow, ", ")
 	problem.Write(w, r, e)
@@ -199,7 +199,7 @@ func writeMethodProblem(mux *chi.Mux, w http.ResponseWriter, r *http.Request) {
 
 // RefuseFraming rejects a request whose length is ambiguous.
 func RefuseFraming(w http.ResponseWriter, r *http.Request, why error) {
-	problem.Write(w, r, problem.New(problem.CodeBadRequest, "the request's framing is ambiguous: %v", why))
+	problem.Write(w, r, problem.Errorf(problem.CodeBadRequest, "the request's framing is ambiguous: %v", why))
 }
 
 // RefusePlaintext rejects a request without TLS on a listener that requires it.
@@ -208,5 +208,5 @@ func RefusePlaintext(w http.ResponseWriter, r *http.Request) {
 	if authz.Credentials(r) != "" {
 		detail += ". The credentials in this request were sent unencrypted: change them"
 	}
-	problem.Write(w, r, problem.New(problem.CodeTLSRequired, "%s", detail))
+	problem.Write(w, r, problem.Errorf(problem.CodeTLSRequired, "%s", detail))
 }

@@ -56,7 +56,7 @@ var _ sessionEnder = (*security.Service)(nil)
 func (s *Server) deleteLogins(w http.ResponseWriter, r *http.Request) error {
 	ender, ok := s.security.(sessionEnder)
 	if !ok {
-		return problem.New(problem.CodeNotFound, "this node does not support revoking other users' sessions")
+		return problem.Errorf(problem.CodeNotFound, "this node does not support revoking other users' sessions")
 	}
 	name, err := request.PathParam(r, "user")
 	if err != nil {

@@ -85,7 +85,7 @@ func (s *Starting) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Starting) writeNotReady(w http.ResponseWriter, r *http.Request) {
-	problem.Write(w, r, problem.New(problem.CodeNotReady, "[-]started: %v", s.reason()))
+	problem.Write(w, r, problem.Errorf(problem.CodeNotReady, "[-]started: %v", s.reason()))
 }
 
 // LocalData is a node's own metadata and logs; server.LocalData implements it.
@@ -106,7 +106,7 @@ func NewLocal(d Deps, data LocalData) http.Handler {
 	s := newServer(d)
 	chain, mux := s.newChain(d, nil), chi.NewRouter()
 	mux.NotFound(func(w http.ResponseWriter, r *http.Request) {
-		problem.Write(w, r, problem.New(problem.CodeNotReady, "the node has not finished starting"))
+		problem.Write(w, r, problem.Errorf(problem.CodeNotReady, "the node has not finished starting"))
 	})
 	handlers := map[string]http.HandlerFunc{
 		"GET " + knownPath: handle(func(w http.ResponseWriter, r *http.Request) error {

@@ -123,7 +123,7 @@ func (s *Server) createIfAbsent(ctx context.Context, spec server.TopicSpec) (t s
 // checkSameTopic returns an error if a setting in spec differs from the existing topic.
 func (s *Server) checkSameTopic(ctx context.Context, t server.Topic, spec server.TopicSpec) error {
 	differs := func(what string, have, want any) error {
-		return problem.New(problem.CodeTopicExists, "topic %s exists with %s %v, not %v; PATCH changes configs, "+
+		return problem.Errorf(problem.CodeTopicExists, "topic %s exists with %s %v, not %v; PATCH changes configs, "+
 			"POST …/partitions adds partitions", t.Name, what, have, want)
 	}
 	if spec.Partitions != 0 && spec.Partitions != t.Partitions {
@@ -148,7 +148,7 @@ func (s *Server) checkSameTopic(ctx context.Context, t server.Topic, spec server
 		stored, set := t.Configs[entry.Name]
 		if want, stated := spec.Configs[entry.Name]; stated && want != entry.Value && (!set || want != stored) {
 			if !visible {
-				return problem.New(problem.CodeTopicExists,
+				return problem.Errorf(problem.CodeTopicExists,
 					"topic %s exists with different configs; viewing them requires DescribeConfigs on the topic", t.Name)
 			}
 			return differs(entry.Name, entry.Value, want)

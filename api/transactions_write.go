@@ -94,7 +94,7 @@ func (s *Server) transactionTopic(ctx context.Context, who *auth.Identity, m *qu
 	case err != nil:
 		return t, limits, err
 	case t.Internal:
-		return t, limits, problem.New(problem.CodeReservedTopic, "topic %s is internal", problem.Clip(name))
+		return t, limits, problem.Errorf(problem.CodeReservedTopic, "topic %s is internal", problem.Clip(name))
 	}
 	return t, s.broker.TopicLimits(t), nil
 }

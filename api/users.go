@@ -37,7 +37,7 @@ func (s *Server) ListUsers(context.Context, gen.ListUsersRequestObject) (gen.Lis
 func (s *Server) user(name string) (gen.User, error) {
 	u := s.security.Accounts().User(name)
 	if u == nil {
-		return gen.User{}, problem.New(problem.CodeUnknownUser, "user %s does not exist", problem.Quote(name))
+		return gen.User{}, problem.Errorf(problem.CodeUnknownUser, "user %s does not exist", problem.Quote(name))
 	}
 	return userJSON(u), nil
 }

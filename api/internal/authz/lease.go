@@ -30,7 +30,7 @@ func (l *Lease) Check(z *Authorizer) error {
 	}
 	now := z.security.Current(l.Who)
 	if now == nil {
-		return problem.New(problem.CodeCredentialsExpired,
+		return problem.Errorf(problem.CodeCredentialsExpired,
 			"the credentials that started this request were revoked or have expired; authenticate again")
 	}
 	l.Who, l.version, l.previewed = now, version, time.Time{}

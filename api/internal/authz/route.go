@@ -80,7 +80,7 @@ func (p Permission) resource(r *http.Request) (on auth.Resource, err error) {
 func (z *Authorizer) Guard(a Access) func(w http.ResponseWriter, r *http.Request) error {
 	if z.security == nil && a.Strict {
 		return func(http.ResponseWriter, *http.Request) error {
-			return problem.New(problem.CodeNotFound,
+			return problem.Errorf(problem.CodeNotFound,
 				`authentication is not enabled; create a secret file with "chronik secret new" and start every node with --secret-file`)
 		}
 	}

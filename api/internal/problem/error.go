@@ -24,8 +24,8 @@ func (e *Error) Error() string { return e.Code + ": " + e.Detail }
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// New returns an error with a code and a formatted detail.
-func New(code, format string, args ...any) *Error {
+// Errorf returns an error with a code and a formatted detail.
+func Errorf(code, format string, args ...any) *Error {
 	return &Error{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
@@ -47,7 +47,7 @@ func InvalidParameter(name, format string, args ...any) *Error {
 
 // RecordTooLarge returns the error for an exceeded record limit. format takes have and limit; field may be empty.
 func RecordTooLarge(field, format string, have, limit int) error {
-	e := New(CodeRecordTooLarge, format, have, limit)
+	e := Errorf(CodeRecordTooLarge, format, have, limit)
 	if field != "" {
 		e.Detail = field + ": " + e.Detail
 	}
@@ -84,7 +84,7 @@ func InField(err error, name string) error {
 
 // UnknownPartition returns the error for partition p of a topic that has only count partitions.
 func UnknownPartition(topic string, p, count int32) error {
-	return New(CodeUnknownPartition, "topic %s has no partition %d: it has %d, numbered from 0", topic, p, count)
+	return Errorf(CodeUnknownPartition, "topic %s has no partition %d: it has %d, numbered from 0", topic, p, count)
 }
 
 // CorruptLog wraps the error, if any, of decoding a stored batch. The same error from a client's batch would blame

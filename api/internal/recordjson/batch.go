@@ -9,7 +9,7 @@ import (
 // ParseBatch parses the body {"records":[…]}. The records alias body.
 func ParseBatch(body []byte, limits Limits) ([]Record, error) {
 	if len(body) == 0 {
-		return nil, problem.New(problem.CodeInvalidJSON, `the body is empty; send {"records":[…]}`)
+		return nil, problem.Errorf(problem.CodeInvalidJSON, `the body is empty; send {"records":[…]}`)
 	}
 	body, err := TrimJSONBOM(body)
 	if err != nil {
@@ -18,7 +18,7 @@ func ParseBatch(body []byte, limits Limits) ([]Record, error) {
 	s := NewScanner(limits)
 	s.buf = body
 	if s.peek() == '[' {
-		return nil, problem.New(problem.CodeInvalidField, `expected an object, got an array; the body must be {"records":[…]}`)
+		return nil, problem.Errorf(problem.CodeInvalidField, `expected an object, got an array; the body must be {"records":[…]}`)
 	}
 	var records []Record
 	seen := false

@@ -30,9 +30,9 @@ func Decode(body []byte, v any) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case len(bytes.TrimSpace(body)) == 0:
-		return nil, problem.New(problem.CodeInvalidJSON, "the body is empty; send a JSON object")
+		return nil, problem.Errorf(problem.CodeInvalidJSON, "the body is empty; send a JSON object")
 	case !utf8.Valid(body):
-		return nil, problem.New(problem.CodeInvalidJSON, "the body is not valid UTF-8")
+		return nil, problem.Errorf(problem.CodeInvalidJSON, "the body is not valid UTF-8")
 	}
 	normal, err := normalize(body)
 	if err != nil {
@@ -44,7 +44,7 @@ func Decode(body []byte, v any) ([]byte, error) {
 		return nil, suggestField(jsonProblem(err), reflect.TypeOf(v))
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, problem.New(problem.CodeInvalidJSON, "unexpected data after the JSON document")
+		return nil, problem.Errorf(problem.CodeInvalidJSON, "unexpected data after the JSON document")
 	}
 	return normal, nil
 }
@@ -73,7 +73,7 @@ func normalize(body []byte) ([]byte, error) {
 		depth := dec.StackDepth()
 		switch container, tokens := dec.StackIndex(depth); {
 		case depth > maxJSONDepth:
-			return nil, problem.New(problem.CodeInvalidJSON, "the document nests deeper than %d levels", maxJSONDepth)
+			return nil, problem.Errorf(problem.CodeInvalidJSON, "the document nests deeper than %d levels", maxJSONDepth)
 		case token.Kind() == '{':
 			seen[depth] = map[string]string{}
 		case container == '{' && tokens%2 == 1:
@@ -149,11 +149,11 @@ func jsonProblem(err error) error {
 	)
 	switch {
 	case errors.As(err, &syntax):
-		return problem.New(problem.CodeInvalidJSON, "at byte %d: %s", syntax.Offset-1, syntax.Error())
+		return problem.Errorf(problem.CodeInvalidJSON, "at byte %d: %s", syntax.Offset-1, syntax.Error())
 	case errors.As(err, &typ):
 		field := typ.Field
 		if field == "" {
-			return problem.New(problem.CodeInvalidField, "the body must be %s, not %s", kindName(typ.Type), typ.Value)
+			return problem.Errorf(problem.CodeInvalidField, "the body must be %s, not %s", kindName(typ.Type), typ.Value)
 		}
 		have := problem.Clip(typ.Value)
 		switch kind := typ.Type.Kind(); {
@@ -166,7 +166,7 @@ func jsonProblem(err error) error {
 		}
 		return problem.InvalidField(field, "expected %s, got %s", kindName(typ.Type), have)
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
-		return problem.New(problem.CodeInvalidJSON, "the JSON document is truncated")
+		return problem.Errorf(problem.CodeInvalidJSON, "the JSON document is truncated")
 	}
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		return unknownField(strings.Trim(name, `"`), "unknown field")

@@ -48,7 +48,7 @@ func trimBOM(b []byte) ([]byte, error) {
 }
 
 func errUTF16() error {
-	return problem.New(problem.CodeInvalidEncoding, "the body is UTF-16: send UTF-8 (iconv -f UTF-16 -t UTF-8)")
+	return problem.Errorf(problem.CodeInvalidEncoding, "the body is UTF-16: send UTF-8 (iconv -f UTF-16 -t UTF-8)")
 }
 
 // decodeBase64 appends the decoded form of src to dst. Unlike package base64, it rejects line breaks.

@@ -38,7 +38,7 @@ func (s *Scanner) header(h *record.HeaderKV) error {
 			bit = seenName
 			var b []byte
 			if b, err = s.stringOrNull(); err == nil && b == nil {
-				err = problem.New(problem.CodeInvalidField, "expected a string, got null")
+				err = problem.Errorf(problem.CodeInvalidField, "expected a string, got null")
 			}
 			h.Key = s.intern(b)
 		case "value":
@@ -114,7 +114,7 @@ func (s *Scanner) encoding() (bool, error) {
 	case string(b) == "base64":
 		return true, nil
 	}
-	return false, problem.New(problem.CodeInvalidField, `expected "utf8" or "base64", got %s`, problem.Quote(string(b)))
+	return false, problem.Errorf(problem.CodeInvalidField, `expected "utf8" or "base64", got %s`, problem.Quote(string(b)))
 }
 
 // base64 decodes into the arena.

@@ -26,7 +26,7 @@ type parser struct {
 
 // syntaxError returns the error for invalid JSON at the current position.
 func (p *parser) syntaxError(format string, args ...any) error {
-	e := problem.New(problem.CodeInvalidJSON, format, args...)
+	e := problem.Errorf(problem.CodeInvalidJSON, format, args...)
 	e.Detail += " (byte " + strconv.Itoa(p.pos) + ")"
 	return e
 }
@@ -213,7 +213,7 @@ func (p *parser) integer(limit int64) (int64, error) {
 		if p.skipNegative(0) {
 			return 0, nil
 		}
-		return 0, problem.New(problem.CodeInvalidField, "expected an integer from 0 to %d, got a negative number", limit)
+		return 0, problem.Errorf(problem.CodeInvalidField, "expected an integer from 0 to %d, got a negative number", limit)
 	}
 	if c < '0' || c > '9' {
 		return 0, p.typeError("an integer")
@@ -233,7 +233,7 @@ func (p *parser) integer(limit int64) (int64, error) {
 		return 0, p.syntaxError("a number must not have a leading zero")
 	}
 	if n > limit {
-		return 0, problem.New(problem.CodeInvalidField, "expected an integer from 0 to %d", limit)
+		return 0, problem.Errorf(problem.CodeInvalidField, "expected an integer from 0 to %d", limit)
 	}
 	return n, nil
 }
@@ -263,7 +263,7 @@ func (p *parser) fraction(start int, limit int64) (int64, error) {
 	p.pos = end
 	n, ok := wholeInt(p.buf[start:end])
 	if !ok || n > limit {
-		return 0, problem.New(problem.CodeInvalidField, "expected an integer from 0 to %d", limit)
+		return 0, problem.Errorf(problem.CodeInvalidField, "expected an integer from 0 to %d", limit)
 	}
 	return n, nil
 }
@@ -289,7 +289,7 @@ func wholeInt(number []byte) (int64, bool) {
 func (p *parser) typeError(kind string) error {
 	c := p.peek()
 	if strings.IndexByte(`"{[-0123456789`, c) >= 0 || p.nextLiteral() != "" {
-		return problem.New(problem.CodeInvalidField, "expected %s, got %s", kind, p.describeNext())
+		return problem.Errorf(problem.CodeInvalidField, "expected %s, got %s", kind, p.describeNext())
 	}
 	return p.syntaxError("expected %s, got %s", kind, p.describeNext())
 }

@@ -35,7 +35,7 @@ type CommitOffset struct {
 // ParseTransaction parses the body of a transaction. The records alias body.
 func ParseTransaction(body []byte, limits Limits) (*Transaction, error) {
 	if len(body) == 0 {
-		return nil, problem.New(problem.CodeInvalidJSON,
+		return nil, problem.Errorf(problem.CodeInvalidJSON,
 			`the body is empty; send a transaction such as {"id":"order-1","produce":[{"topic":"paid","value":"19.90"}]}`)
 	}
 	body, err := TrimJSONBOM(body)
@@ -56,7 +56,7 @@ func ParseTransaction(body []byte, limits Limits) (*Transaction, error) {
 			b, err = s.str()
 			t.ID = string(b)
 			if err == nil && (len(b) == 0 || len(b) > MaxTransactionID || bytes.ContainsFunc(b, unicode.IsControl)) {
-				err = problem.New(problem.CodeInvalidField, "expected 1 to %d bytes without control characters", MaxTransactionID)
+				err = problem.Errorf(problem.CodeInvalidField, "expected 1 to %d bytes without control characters", MaxTransactionID)
 			}
 		case "produce":
 			err = t.scanRecords(s)

@@ -101,6 +101,6 @@ func UnsupportedType(r *http.Request, types ...string) *problem.Error {
 	if v := r.Header.Get("Content-Type"); v != "" {
 		have = "Content-Type " + problem.Clip(v)
 	}
-	return problem.New(problem.CodeUnsupportedMediaType, "this operation requires %s, but the request has %s",
+	return problem.Errorf(problem.CodeUnsupportedMediaType, "this operation requires %s, but the request has %s",
 		strings.Join(types, ", "), have)
 }

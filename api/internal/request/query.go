@@ -39,7 +39,7 @@ func ParseQuery(raw string, params Params) error {
 		name, value, _ := strings.Cut(pair, "=")
 		name, err := unescapeQuery(name)
 		if err != nil {
-			return problem.New(problem.CodeInvalidParameter, "the query has invalid percent-encoding: %s", problem.Quote(pair))
+			return problem.Errorf(problem.CodeInvalidParameter, "the query has invalid percent-encoding: %s", problem.Quote(pair))
 		}
 		known := params.Names()
 		i := slices.Index(known, name)

@@ -105,7 +105,7 @@ func Negotiate(lines []string) (Format, error) {
 		}
 	}
 	if bestQ == 0 && ranges {
-		return 0, problem.New(problem.CodeNotAcceptable, "Accept: the supported response types are %s, %s, %s, %s and %s",
+		return 0, problem.Errorf(problem.CodeNotAcceptable, "Accept: the supported response types are %s, %s, %s, %s and %s",
 			TypeJSON, TypeNDJSON, TypeSSE, TypeRecordBatch, TypeOctetStream)
 	}
 	return best, nil

@@ -97,7 +97,7 @@ var (
 // NotFound is the 404 for a path without a route. Released clients match the first
 // words of its detail. A DELETE gets no guess, because a wrong one would delete something else.
 func NotFound(method, path string, patterns []string) *problem.Error {
-	e := problem.New(problem.CodeNotFound, "no operation has the path %s; ", problem.Clip(path))
+	e := problem.Errorf(problem.CodeNotFound, "no operation has the path %s; ", problem.Clip(path))
 	if configPath.MatchString(path) {
 		e.Detail += "a topic's configs are read with GET and changed with PATCH /v1/topics/{topic}; "
 	} else if near := intendedPath(path, patterns); near != "" && method != http.MethodDelete {

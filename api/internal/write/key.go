@@ -51,7 +51,7 @@ func (w *Writer) PutKey(ctx context.Context, s *Single, match *IfMatch) (existed
 		}
 		return live || match != nil, a, err
 	}
-	return false, a, problem.New(problem.CodeConflict, "the key is being written concurrently; retry")
+	return false, a, problem.Errorf(problem.CodeConflict, "the key is being written concurrently; retry")
 }
 
 // IfMatch is the condition of an If-Match header. A key's ETag is the offset of its value.

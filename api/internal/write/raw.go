@@ -43,7 +43,7 @@ func SplitBatches(body []byte, topic *server.TopicLimits) ([]partition.BatchAppe
 	}
 	where := func(i int, err error) error {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
-			return problem.New(problem.CodeCorruptBatch, "batch %d of the body is truncated", i)
+			return problem.Errorf(problem.CodeCorruptBatch, "batch %d of the body is truncated", i)
 		}
 		return fmt.Errorf("batch %d of the body: %w", i, err)
 	}
@@ -72,7 +72,7 @@ func SplitBatches(body []byte, topic *server.TopicLimits) ([]partition.BatchAppe
 		rest = tail
 	}
 	if len(appends) == 0 {
-		return nil, problem.New(problem.CodeInvalidBatch, "the body is empty; send record batches in format version 2")
+		return nil, problem.Errorf(problem.CodeInvalidBatch, "the body is empty; send record batches in format version 2")
 	}
 	return appends, nil
 }

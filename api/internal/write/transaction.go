@@ -99,12 +99,12 @@ func (w *Writer) PlanTransaction(
 		p := b.partition(number)
 		switch limit := b.req.Limits.MaxMessageBytes; {
 		case p.op != nil && limit > 0 && p.builder.Len()+sizeOf(&rec) > limit:
-			return nil, atIndex(problem.New(problem.CodeRecordTooLarge,
+			return nil, atIndex(problem.Errorf(problem.CodeRecordTooLarge,
 				"%s: the total size of the records for %s/%d exceeds the topic's max.message.bytes, %d",
 				field, problem.Clip(rec.Topic), number, limit), i)
 		case p.op != nil:
 		case len(t.batches) == MaxTransactionPartitions:
-			return nil, atIndex(problem.New(problem.CodeBodyTooLarge,
+			return nil, atIndex(problem.Errorf(problem.CodeBodyTooLarge,
 				"%s: a transaction can write to at most %d partitions", field, MaxTransactionPartitions), i)
 		default:
 			b.open(p)
