@@ -38,7 +38,7 @@ func (s *Server) routes() []route {
 	)
 	g := gen.ServerInterfaceWrapper{
 		Handler: gen.NewStrictHandlerWithOptions(s, nil, gen.StrictHTTPServerOptions{
-			RequestErrorHandlerFunc: problem.Write, ResponseErrorHandlerFunc: problem.Write,
+			RequestErrorHandlerFunc: writeBodyProblem, ResponseErrorHandlerFunc: problem.Write,
 		}),
 		ErrorHandlerFunc: writeBindingProblem,
 	}

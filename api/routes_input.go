@@ -104,6 +104,14 @@ func (in *input) checkBody(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// writeBodyProblem reports a body that the generated code cannot decode, on a route without jsonBody.
+func writeBodyProblem(w http.ResponseWriter, r *http.Request, err error) {
+	if problem.CodeOf(err) == problem.CodeInternal {
+		err = &problem.Error{Code: problem.CodeInvalidJSON, Detail: "the body must be a JSON object with this operation's fields", Cause: err}
+	}
+	problem.Write(w, r, err)
+}
+
 // writeBindingProblem reports a parameter that the generated code cannot parse.
 func writeBindingProblem(w http.ResponseWriter, r *http.Request, err error) {
 	var format *gen.InvalidParamFormatError

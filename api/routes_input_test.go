@@ -1,6 +1,7 @@
 package api
 
 import (
+	"net/http"
 	"net/url"
 	"strings"
 	"testing"
@@ -47,4 +48,15 @@ func FuzzQuery(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestMalformedProviderLoginIsTheClientsError(t *testing.T) {
+	d := testDeps(t, &fakeBroker{})
+	d.Security = &guards{}
+	h := New(d)
+	for _, body := range []string{"", "x", `{"code":1}`} {
+		if w := (exchange{method: "POST", path: "/v1/login/oidc", body: body, bad: true}).do(t, h); w.Code != http.StatusBadRequest {
+			t.Errorf("%q: %d %s", body, w.Code, w.Body)
+		}
+	}
 }
