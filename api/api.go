@@ -119,8 +119,7 @@ var errDraining = errors.New("the node is shutting down")
 // New returns the handler of the HTTP address. It registers metrics, so it can be called only once for each
 // registry. It panics if Deps is invalid.
 func New(d Deps) http.Handler {
-	h, _ := newServer(d).router(d)
-	return h
+	return newServer(d).router(d)
 }
 
 func newServer(d Deps) *Server {

@@ -104,15 +104,8 @@ func TestRefusedLinesAreNoSuccess(t *testing.T) {
 func TestRefusalsDoNotWaitForEver(t *testing.T) {
 	n := servertest.Start(t)
 	create(t, n, `{"name":"t"}`)
-	body, in := io.Pipe()
-	r := request(t, n, "POST /v1/topics/t/batches", nil, header{"Content-Type", ndjson})
-	r.Body = body
-	go func() { _, _ = io.WriteString(in, "nonsense\n") }()
 	began := time.Now()
-	resp, err := n.Client.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	in, resp := startUpload(t, n, `nonsense`)
 	defer resp.Body.Close()
 	if took := time.Since(began); resp.StatusCode != http.StatusOK || took < 900*time.Millisecond {
 		t.Errorf("%s after %s", resp.Status, took)

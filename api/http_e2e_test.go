@@ -87,14 +87,7 @@ func TestSlowBodies(t *testing.T) {
 // A stream of lines may be silent for long: it is that of tail -F.
 func TestSilentLines(t *testing.T) {
 	n := servertest.Start(t, servertest.Unchecked(), patientFor(time.Hour))
-	body, in := io.Pipe()
-	r := request(t, n, "POST /v1/topics/t/batches", nil, header{"Content-Type", ndjson})
-	r.Body = body
-	go func() { _, _ = io.WriteString(in, "{\"value\":\"a\"}\n") }()
-	resp, err := n.Client.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	in, resp := startUpload(t, n, `{"value":"a"}`)
 	defer resp.Body.Close()
 	out := bufio.NewScanner(resp.Body)
 	for i := range 2 {

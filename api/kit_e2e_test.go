@@ -253,3 +253,17 @@ func (a answer) lines() (records []wire) {
 	}
 	return records
 }
+
+// startUpload begins an NDJSON upload to topic t with one line, and returns the rest of its body and the response.
+func startUpload(t *testing.T, n *servertest.Node, line string) (*io.PipeWriter, *http.Response) {
+	t.Helper()
+	body, in := io.Pipe()
+	r := request(t, n, "POST /v1/topics/t/batches", nil, header{"Content-Type", ndjson})
+	r.Body = body
+	go func() { _, _ = io.WriteString(in, line+"\n") }()
+	resp, err := n.Client.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return in, resp
+}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/recordjson"
@@ -75,34 +76,27 @@ func DefaultLimits() Limits {
 
 func (l Limits) withDefaults() Limits {
 	d := DefaultLimits()
-	orDefault(&l.MaxRecordBytes, d.MaxRecordBytes)
-	orDefault(&l.MaxBatchBytes, d.MaxBatchBytes)
-	orDefault(&l.MaxBatchRecords, d.MaxBatchRecords)
-	orDefault(&l.MaxControlBytes, d.MaxControlBytes)
-	orDefault(&l.MaxInFlightBytes, d.MaxInFlightBytes)
-	orDefault(&l.MaxReadRecords, d.MaxReadRecords)
-	orDefault(&l.MaxReadBytes, d.MaxReadBytes)
-	orDefault(&l.MaxWait, d.MaxWait)
-	orDefault(&l.MaxHeaders, d.MaxHeaders)
-	orDefault(&l.MaxHeaderBytes, d.MaxHeaderBytes)
-	orDefault(&l.MaxKeyBytes, d.MaxKeyBytes)
-	orDefault(&l.MaxRatio, d.MaxRatio)
-	orDefault(&l.Heartbeat, d.Heartbeat)
-	orDefault(&l.AppendTimeout, d.AppendTimeout)
-	orDefault(&l.BodyTimeout, d.BodyTimeout)
-	orDefault(&l.LinesTimeout, d.LinesTimeout)
-	orDefault(&l.MaxPage, d.MaxPage)
-	orDefault(&l.MaxScans, d.MaxScans)
-	orDefault(&l.ScanWait, d.ScanWait)
-	orDefault(&l.ScanTime, d.ScanTime)
+	l.MaxRecordBytes = cmp.Or(l.MaxRecordBytes, d.MaxRecordBytes)
+	l.MaxBatchBytes = cmp.Or(l.MaxBatchBytes, d.MaxBatchBytes)
+	l.MaxBatchRecords = cmp.Or(l.MaxBatchRecords, d.MaxBatchRecords)
+	l.MaxControlBytes = cmp.Or(l.MaxControlBytes, d.MaxControlBytes)
+	l.MaxInFlightBytes = cmp.Or(l.MaxInFlightBytes, d.MaxInFlightBytes)
+	l.MaxReadRecords = cmp.Or(l.MaxReadRecords, d.MaxReadRecords)
+	l.MaxReadBytes = cmp.Or(l.MaxReadBytes, d.MaxReadBytes)
+	l.MaxWait = cmp.Or(l.MaxWait, d.MaxWait)
+	l.MaxHeaders = cmp.Or(l.MaxHeaders, d.MaxHeaders)
+	l.MaxHeaderBytes = cmp.Or(l.MaxHeaderBytes, d.MaxHeaderBytes)
+	l.MaxKeyBytes = cmp.Or(l.MaxKeyBytes, d.MaxKeyBytes)
+	l.MaxRatio = cmp.Or(l.MaxRatio, d.MaxRatio)
+	l.Heartbeat = cmp.Or(l.Heartbeat, d.Heartbeat)
+	l.AppendTimeout = cmp.Or(l.AppendTimeout, d.AppendTimeout)
+	l.BodyTimeout = cmp.Or(l.BodyTimeout, d.BodyTimeout)
+	l.LinesTimeout = cmp.Or(l.LinesTimeout, d.LinesTimeout)
+	l.MaxPage = cmp.Or(l.MaxPage, d.MaxPage)
+	l.MaxScans = cmp.Or(l.MaxScans, d.MaxScans)
+	l.ScanWait = cmp.Or(l.ScanWait, d.ScanWait)
+	l.ScanTime = cmp.Or(l.ScanTime, d.ScanTime)
 	return l
-}
-
-func orDefault[T comparable](v *T, d T) {
-	var zero T
-	if *v == zero {
-		*v = d
-	}
 }
 
 // record returns the limits of a record's key and headers.

@@ -78,13 +78,12 @@ func (s *Server) partition(ctx context.Context, topic string, p int32) (server.P
 	return s.broker.Partition(ctx, topic, p)
 }
 
-// offsetHeaders are nil where this node does not know the offsets.
+// offsetHeaders returns the values of Log-Start-Offset and Log-High-Watermark, or nil if this node does not know them.
 func offsetHeaders(info server.PartitionInfo) (start, hw *int) {
 	if !info.OffsetsKnown {
 		return nil, nil
 	}
-	s, h := int(info.Offsets.LogStart), int(info.Offsets.HighWatermark)
-	return &s, &h
+	return new(int(info.Offsets.LogStart)), new(int(info.Offsets.HighWatermark))
 }
 
 func partitionJSON(info server.PartitionInfo) gen.Partition {

@@ -10,8 +10,6 @@ import (
 	"github.com/chroniklog/chronik/api/internal/response"
 )
 
-func getRequest(path string) *http.Request { return httptest.NewRequest(http.MethodGet, path, nil) }
-
 // discard is a ResponseWriter that keeps nothing.
 type discard struct {
 	h http.Header

@@ -15,7 +15,7 @@ import (
 func TestReadQueryOfTopicHints(t *testing.T) {
 	s := &Server{limits: DefaultLimits(), now: time.Now}
 	for _, raw := range []string{"offset=3", "end=3", "partition=0", "from=3"} {
-		_, err := s.parseRead(getRequest("/?"+raw), read.WholeTopic, topicParamNames)
+		_, err := s.parseRead(get("/?"+raw), read.WholeTopic, topicParamNames)
 		var e *problem.Error
 		if !errors.As(err, &e) || !strings.Contains(e.Detail, "/partitions/{partition}/records?offset=") {
 			t.Errorf("%s: %v", raw, err)
@@ -57,7 +57,7 @@ func TestReadQueryRejects(t *testing.T) {
 	}
 	s := &Server{limits: DefaultLimits(), now: time.Now}
 	for _, tt := range tests {
-		_, err := s.parseRead(getRequest("/?"+tt.raw), read.OnePartition, partitionParamNames)
+		_, err := s.parseRead(get("/?"+tt.raw), read.OnePartition, partitionParamNames)
 		var e *problem.Error
 		if !errors.As(err, &e) {
 			t.Errorf("%s: %v", tt.raw, err)

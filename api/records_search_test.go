@@ -26,7 +26,7 @@ func searchServer(t *testing.T, limits Limits) (*Server, http.Handler) {
 		return c.now()
 	}
 	s := newServer(d)
-	h, _ := s.router(d)
+	h := s.router(d)
 	return s, h
 }
 

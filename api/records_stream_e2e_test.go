@@ -350,14 +350,7 @@ func TestLineStreamEnds(t *testing.T) {
 func TestLineStreamShutdown(t *testing.T) {
 	n := servertest.Start(t)
 	create(t, n, `{"name":"t"}`)
-	body, in := io.Pipe()
-	r := request(t, n, "POST /v1/topics/t/batches", nil, header{"Content-Type", ndjson})
-	r.Body = body
-	go func() { _, _ = io.WriteString(in, "{\"value\":\"a\"}\n") }()
-	resp, err := n.Client.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	in, resp := startUpload(t, n, `{"value":"a"}`)
 	defer resp.Body.Close()
 	out := bufio.NewScanner(resp.Body)
 	if !out.Scan() || !strings.HasPrefix(out.Text(), `{"partition":0,"offset":0`) {

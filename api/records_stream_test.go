@@ -34,7 +34,7 @@ func (c *clock) now() time.Time          { return time.Unix(0, c.ns.Load()) }
 func (c *clock) advance(d time.Duration) { c.ns.Add(int64(d)) }
 
 func get(path string, headers ...string) *http.Request {
-	r := getRequest(path)
+	r := httptest.NewRequest(http.MethodGet, path, nil)
 	r.Host = "localhost"
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])

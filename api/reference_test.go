@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"testing"
-
-	"go.yaml.in/yaml/v3"
 
 	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -28,25 +25,14 @@ import (
 // docs/reference/ERRORS.md lists every code of problem.Table with its description from openapi.yaml.
 func TestReferenceErrors(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../openapi.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var spec struct {
-		Components struct {
-			Problems map[string]struct{ Description string } `yaml:"x-problems"`
-		}
-	}
-	if err := yaml.Unmarshal(text, &spec); err != nil {
-		t.Fatal(err)
-	}
+	described := readDescription(t).Parts.Problems
 	rows := slices.SortedFunc(slices.Values(problem.Table[:]), func(a, b problem.Row) int {
 		return cmp.Or(cmp.Compare(a.Status, b.Status), cmp.Compare(a.Code, b.Code))
 	})
 	var table strings.Builder
 	table.WriteString("| Code | Status | Title | Retryable | Cause and remedy |\n|-|-|-|-|-|\n")
 	for _, r := range rows {
-		remedy := spec.Components.Problems[r.Code].Description
+		remedy := described[r.Code].Description
 		if remedy == "" || strings.ContainsAny(remedy, "|\n") {
 			t.Errorf("openapi.yaml: components.x-problems.%s needs a description that fits a table cell, has %q", r.Code, remedy)
 		}

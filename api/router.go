@@ -114,7 +114,7 @@ func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
 }
 
 // router builds the whole handler.
-func (s *Server) router(d Deps) (http.Handler, *chi.Mux) {
+func (s *Server) router(d Deps) http.Handler {
 	chain := s.newChain(d, s.broker.Draining())
 	d.Registry.MustRegister(s.reads.Scans.Collectors()...)
 	mux := chi.NewRouter()
@@ -144,7 +144,7 @@ func (s *Server) router(d Deps) (http.Handler, *chi.Mux) {
 		}
 	}
 	patterns = slices.Compact(slices.Sorted(slices.Values(patterns)))
-	return chain.Wrap(front, opsPath), mux
+	return chain.Wrap(front, opsPath)
 }
 
 // servePage serves a path of the console.

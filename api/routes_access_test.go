@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -14,8 +13,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.yaml.in/yaml/v3"
 
-	"github.com/chroniklog/chronik/api/gen"
 	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/middleware"
@@ -101,30 +100,17 @@ func TestPagesMayReadHeaders(t *testing.T) {
 	w := httptest.NewRecorder()
 	New(d).ServeHTTP(w, r)
 	shown := strings.Split(w.Header().Get("Access-Control-Expose-Headers"), ", ")
-	var spec any
-	if err := json.Unmarshal(gen.Spec, &spec); err != nil {
-		t.Fatal(err)
-	}
-	var look func(any)
-	look = func(v any) {
-		switch v := v.(type) {
-		case []any:
-			for _, e := range v {
-				look(e)
-			}
-		case map[string]any:
-			headers, _ := v["headers"].(map[string]any)
-			for name := range headers {
-				if v["description"] != nil && strings.ToLower(name) != name && name != "Cache-Control" && !slices.Contains(shown, name) {
-					t.Errorf("pages can't read %s", name)
-				}
-			}
-			for _, e := range v {
-				look(e)
+	walkYAML(servedSpec(t), func(n *yaml.Node) {
+		headers := lookup(n, "headers")
+		if headers == nil || lookup(n, "description") == nil {
+			return
+		}
+		for i := 0; i < len(headers.Content); i += 2 {
+			if name := headers.Content[i].Value; strings.ToLower(name) != name && name != "Cache-Control" && !slices.Contains(shown, name) {
+				t.Errorf("pages can't read %s", name)
 			}
 		}
-	}
-	look(spec)
+	})
 	if len(shown) < 10 {
 		t.Errorf("pages can read %v", shown)
 	}
@@ -183,36 +169,25 @@ func TestEveryRouteAsksWhoCalls(t *testing.T) {
 	}
 }
 
-// acquainted is a Security that knows its one user already.
-type acquainted struct {
-	guards
-	who auth.Identity
-}
-
-func (a *acquainted) HTTP(context.Context, string, netip.Addr, *tls.ConnectionState) (*auth.Identity, error) {
-	return &a.who, nil
-}
-
 // measured is a page that calls f.
 type measured func(http.ResponseWriter)
 
 func (measured) Has(path string) bool                               { return path == "/page" }
 func (f measured) ServeHTTP(w http.ResponseWriter, _ *http.Request) { f(w) }
 
-// To judge a request that writes a record allocates nothing: it is what most requests
-// are.
+// Authorizing a single-record write, the most frequent request, allocates nothing.
 func TestGuardAllocatesNothing(t *testing.T) {
 	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
-	d.Security = &acquainted{
+	d.Security = &openCluster{
 		guards: guards{rights: map[authz.Permission]bool{{Op: auth.Write, On: auth.Topic}: true}}, who: auth.Identity{Principal: "User:alice"},
 	}
-	judge := newServer(d).authz.Guard(authz.OnTopic(auth.Write))
+	guard := newServer(d).authz.Guard(authz.OnTopic(auth.Write))
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/topics/t/records", http.NoBody)
 	r.Header.Set("Authorization", "Basic YWxpY2U6cGFzc3dvcmQ=")
 	var n float64
 	d.Console = measured(func(w http.ResponseWriter) { // behind the chain, which makes what keeps the identity
 		n = testing.AllocsPerRun(1000, func() {
-			if err := judge(w, r); err != nil {
+			if err := guard(w, r); err != nil {
 				t.Error(err)
 			}
 		})

@@ -1,7 +1,6 @@
 package api_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
@@ -53,24 +53,6 @@ func (n securedNode) acl(user, acl string) {
 	f := strings.Fields(acl)
 	n.send(n.admin, "POST /v1/acls", fmt.Sprintf(`{"principal":"User:%s","deny":%t,"operation":%q,"type":%q,"name":%q}`,
 		user, f[0] == "deny", f[1], f[2], f[3])).want(http.StatusCreated)
-}
-
-// apiRoutes are the operations of the node's OpenAPI document, as "METHOD /path".
-func apiRoutes(t *testing.T, n *servertest.Node) (routes []string) {
-	t.Helper()
-	var spec struct {
-		Paths map[string]map[string]json.RawMessage
-	}
-	call(t, n, "GET /openapi.json", nil).want(http.StatusOK).decode(&spec)
-	for path, item := range spec.Paths {
-		for _, method := range []string{"get", "head", "put", "post", "patch", "delete"} {
-			if item[method] != nil {
-				routes = append(routes, strings.ToUpper(method)+" "+path)
-			}
-		}
-	}
-	slices.Sort(routes)
-	return routes
 }
 
 // indirectRequests name a resource, NAME, in the query or the body. The caller may use the
@@ -127,7 +109,7 @@ func TestHiddenResourcesLookAbsent(t *testing.T) {
 		return strings.NewReplacer("{topic}", topic, "{group}", group, "{id}", group, "{user}", group, "{member}", "m",
 			"{partition}", "0", "{offset}", "0", "{key}", "k", "{node}", "1").Replace(route)
 	}
-	routes, requests := apiRoutes(t, n.Node), indirectRequests()
+	routes, requests := slices.Sorted(maps.Keys(api.RegisteredRoutes(t))), indirectRequests()
 	for _, route := range routes {
 		if what := path(route, "NAME", "NAME"); strings.Contains(what, "NAME") || strings.Contains(what, "{token}") {
 			requests = append(requests, [2]string{what, ""})

@@ -163,14 +163,9 @@ func tryAll(t *testing.T, n *servertest.Node, ops map[string]map[string]describe
 // transactionalID is one that was used.
 func transactionalID(t *testing.T, n *servertest.Node) string {
 	t.Helper()
-	resp, err := n.Client.Get(n.URL + "/v1/transactions")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	var page struct{ Transactions []struct{ ID string } }
-	if err := json.NewDecoder(resp.Body).Decode(&page); err != nil || len(page.Transactions) == 0 {
-		t.Fatalf("%+v %v", page, err)
+	page := get[struct{ Transactions []struct{ ID string } }](t, n, "/v1/transactions")
+	if len(page.Transactions) == 0 {
+		t.Fatal("no transaction is listed")
 	}
 	return page.Transactions[0].ID
 }
@@ -229,25 +224,12 @@ func example(t *testing.T, op described) (mediaType, body string) {
 
 func try(t *testing.T, n *servertest.Node, route, mediaType, body string) {
 	t.Helper()
-	method, path, _ := strings.Cut(route, " ")
-	req, err := http.NewRequestWithContext(t.Context(), method, n.URL+path, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	var headers []header
 	if mediaType != "" {
-		req.Header.Set("Content-Type", mediaType)
+		headers = append(headers, header{"Content-Type", mediaType})
 	}
-	resp, err := n.Client.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if resp.StatusCode >= http.StatusBadRequest {
-		t.Errorf("%s %s: %d %s", method, path, resp.StatusCode, text)
+	if a := call(t, n, route, []byte(body), headers...); a.StatusCode >= http.StatusBadRequest {
+		t.Errorf("%s: %d %s", route, a.StatusCode, a.body)
 	}
 }
 

@@ -3,7 +3,7 @@ package api
 import (
 	"encoding/json"
 	"fmt"
-	"net/http"
+	"maps"
 	"os"
 	"os/exec"
 	"reflect"
@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/go-chi/chi/v5"
 	"github.com/google/go-cmp/cmp"
 	"go.yaml.in/yaml/v3"
 
@@ -32,10 +31,11 @@ type description struct {
 }
 
 type problemDoc struct {
-	Status    int
-	Title     string
-	Retryable bool
-	Outcome   problem.Outcome
+	Description string
+	Status      int
+	Title       string
+	Retryable   bool
+	Outcome     problem.Outcome
 }
 
 type operation struct {
@@ -80,26 +80,16 @@ func (d description) eachOperation(t testing.TB, visit func(route string, op ope
 // Every route of the router is described, and everything described is a route.
 // HEAD goes without saying: it works wherever GET does.
 func TestRoutesAreDescribed(t *testing.T) {
-	s := newServer(testDeps(t, &fakeBroker{}))
-	_, mux := s.router(testDeps(t, s.broker))
-	var routed, described []string
-	err := chi.Walk(mux, func(method, route string, _ http.Handler, _ ...func(http.Handler) http.Handler) error {
-		routed = append(routed, method+" "+route)
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	var described []string
 	readDescription(t).eachOperation(t, func(route string, _ operation) {
 		described = append(described, route)
 		if path, ok := strings.CutPrefix(route, "GET "); ok {
 			described = append(described, "HEAD "+path)
 		}
 	})
-	slices.Sort(routed)
 	slices.Sort(described)
 	described = slices.Compact(described)
-	if diff := cmp.Diff(described, routed); diff != "" {
+	if diff := cmp.Diff(described, slices.Sorted(maps.Keys(routeAccess(t)))); diff != "" {
 		t.Errorf("openapi.yaml (-) and the router (+) differ:\n%s", diff)
 	}
 }
@@ -116,7 +106,7 @@ func TestCodesAreDescribed(t *testing.T) {
 	table := make(map[string]problemDoc)
 	for _, r := range problem.Table {
 		codes = append(codes, r.Code)
-		table[r.Code] = problemDoc{r.Status, r.Title, r.Retryable, r.Outcome}
+		table[r.Code] = problemDoc{d.Parts.Problems[r.Code].Description, r.Status, r.Title, r.Retryable, r.Outcome}
 	}
 	slices.Sort(codes)
 	slices.Sort(schema.Enum)

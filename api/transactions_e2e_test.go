@@ -2,7 +2,6 @@ package api_test
 
 import (
 	"bufio"
-	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -33,28 +32,14 @@ type transacted struct {
 
 func transact(t *testing.T, n *servertest.Node, body string) (status int, a transacted) {
 	t.Helper()
-	resp, err := n.Client.Post(n.URL+"/v1/transactions", "application/json", strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if err := json.NewDecoder(resp.Body).Decode(&a); err != nil {
-		t.Fatal(err)
-	}
-	return resp.StatusCode, a
+	status = post(t, n, "/v1/transactions", body, &a)
+	return status, a
 }
 
 // get reads a document.
 func get[T any](t *testing.T, n *servertest.Node, path string) (v T) {
 	t.Helper()
-	resp, err := n.Client.Get(n.URL + path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if err := json.NewDecoder(resp.Body).Decode(&v); err != nil || resp.StatusCode != http.StatusOK {
-		t.Fatalf("GET %s: %d %v", path, resp.StatusCode, err)
-	}
+	call(t, n, "GET "+path, nil).want(http.StatusOK).decode(&v)
 	return v
 }
 
@@ -62,17 +47,11 @@ type valuesPage struct{ Records []struct{ Key, Value string } }
 
 func post(t *testing.T, n *servertest.Node, path, body string, v any) int {
 	t.Helper()
-	resp, err := n.Client.Post(n.URL+path, "application/json", strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
+	a := call(t, n, "POST "+path, []byte(body), asJSON)
 	if v != nil {
-		if err := json.NewDecoder(resp.Body).Decode(v); err != nil {
-			t.Fatal(err)
-		}
+		a.decode(v)
 	}
-	return resp.StatusCode
+	return a.StatusCode
 }
 
 // Records for two topics are there together, and once, however often the request is
