@@ -1,13 +1,54 @@
-// The fields of the API's responses (see openapi.yaml) that the type-checked scripts read.
+// The fields of the API's requests and responses (see openapi.yaml) that the type-checked scripts use.
 declare namespace API {
-  interface Problem { status?: number; code?: string; detail: string; parameter?: string; retryable?: boolean }
+  interface Problem {
+    status?: number; code?: string; title?: string; detail: string; parameter?: string; retryable?: boolean;
+    outcome?: 'not_applied' | 'unknown'; trace_id?: string;
+  }
+
   interface Node { id: number; alive: boolean; http?: string; kafka?: string; down_since?: string }
   interface Cluster { node_id: number; nodes: Node[]; trace_url?: string }
-  interface Partition { partition: number; leader?: number; last_stable_offset: number; high_watermark: number }
+  interface Counters { appended_records: number; appended_bytes: number; read_bytes: number; commit_cycles: number[] }
+  type NodeLoad = { id: number; disk_full?: boolean } & ({ answered: false } | { answered: true } & Counters);
+
+  interface Topic { name: string; partitions: number; internal: boolean }
+  interface TopicSpec { name: string; partitions?: number; replication_factor?: number; configs?: object }
+  interface TopicPartition { topic: string; partition: number }
+  interface Partition {
+    partition: number; leader?: number; log_start_offset: number; last_stable_offset: number; high_watermark: number;
+  }
+
   interface Header { name: string; value: string | null; encoding?: string }
-  interface Record { value: string | null; headers: Header[] }
-  interface GroupSummary { group: string; lag: number }
-  interface GroupPartition { topic: string; partition: number; lag: number; committed?: number; log_start_offset?: number }
-  interface Group extends GroupSummary { partitions: GroupPartition[] }
-  interface Transaction { state: string; started: number }
+  interface Record {
+    partition: number; offset: number; timestamp: number; key: string | null; key_encoding?: string;
+    value: string | null; encoding?: string; headers: Header[];
+  }
+  interface NewRecord { partition?: number; key?: string; value: string | null; headers?: Header[] }
+  interface RecordPage { records: Record[]; next_offset: number; high_watermark: number; log_start_offset: number }
+  interface TopicPage { records: Record[]; cursor: string; more?: boolean }
+  // Where a read resumes: at a cursor for all partitions, or at an offset for one.
+  interface Position { cursor?: string; next_offset?: number }
+  interface Search { scanned_records: number; left_records: number; failed: number; first_failure?: string }
+
+  interface GroupSummary {
+    group: string; lag: number; members?: number; topics: string[]; committed?: number; error?: string;
+  }
+  interface GroupMember { topics: string[]; assignment: TopicPartition[] }
+  interface GroupPartition extends TopicPartition {
+    lag: number; committed?: number; log_start_offset?: number; error?: string;
+  }
+  interface Group { group: string; lag: number; members: GroupMember[]; partitions: GroupPartition[] }
+  interface Transaction {
+    id: string; state: string; producer_id: number; timeout_ms: number; started: number; changed: number;
+  }
+
+  interface Login { principal: string; roles: string[]; token?: string; expires_at?: string; enforced: boolean }
+  interface User { name: string; roles: string[]; password: 'made' | 'chosen' | 'none'; password_changed_at?: string }
+  interface UserSpec { roles?: string[]; password?: string; no_password?: boolean }
+  interface Resource { type: string; name: string; pattern?: string }
+  interface ACL extends Resource { principal: string; operation: string; host?: string; deny?: boolean }
+  interface Grant extends Resource { operations: string[] }
+  interface Token { id: string; owner: string; note?: string; scope?: Grant[]; expires_at?: string }
+  interface TokenSpec { owner: string; note?: string; scope?: Grant[]; expires_in_seconds: number }
+  // In a change, a null limit is removed.
+  interface Quota { user?: string; client_id?: string; limits: { [name: string]: number | null } }
 }

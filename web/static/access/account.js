@@ -56,5 +56,6 @@ export function Account() {
     <h2>Your API tokens</h2>
     <${Tokens} own />
     ${changing && html`
-      <${ChangePassword} user=${{name: userName(identity.principal)}} old close=${() => setChanging(false)} />`}`;
+      <${ChangePassword} user=${{name: userName(/** @type {API.Login} */ (identity).principal)}} old
+        close=${() => setChanging(false)} />`}`;
 }

@@ -11,12 +11,12 @@ import {href} from '../ui/route.js';
 import {parseResource, resourceText} from './tokens.js';
 
 // ACLs lists all ACLs, or those of the principal in the URL parameter who ("User:alice").
-export function ACLs({query}) {
+export function ACLs(/** @type {{query: UI.Query}} */ {query}) {
   const {who} = query;
   const options = {query: {principal: who}};
   const load = useLoad((signal) => get('/v1/acls', {...options, signal}), [who], 10_000);
   const [creating, setCreating] = useState(false);
-  const [deleting, setDeleting] = useState();
+  const [deleting, setDeleting] = /** @type {UI.State<API.ACL | undefined>} */ (useState());
   const close = () => { setCreating(false); setDeleting(undefined); load.reload(); };
   return html`
     <div class="bar">
@@ -25,7 +25,7 @@ export function ACLs({query}) {
       <span class="grow"></span>
       <${CurlButton} commands=${[['List ACLs', curl('GET', '/v1/acls', options)]]} />
       <${GuardedButton} needs="admin" class="main" onClick=${() => setCreating(true)}>New ACL<//></div>
-    <${Loaded} load=${load}>${({acls}) => (acls.length === 0
+    <${Loaded} load=${load}>${(/** @type {{acls: API.ACL[]}} */ {acls}) => (acls.length === 0
       ? html`<p class="empty">No ACLs. Users other than administrators need an ACL for every operation.</p>`
       : html`<${Table} label="ACLs" head=${['Principal', 'Permission', 'Operation', 'Resource', 'Host', 'Actions']}>
         ${acls.map((acl) => html`<${Row} key=${JSON.stringify(acl)} acl=${acl} remove=${setDeleting} />`)}<//>`)}<//>
@@ -34,9 +34,9 @@ export function ACLs({query}) {
     ${deleting && html`<${DeleteACL} acl=${deleting} close=${close} />`}`;
 }
 
-const aclText = (acl) => `${acl.principal} ${acl.operation.toLowerCase()} ${resourceText(acl)}`;
+const aclText = (/** @type {API.ACL} */ acl) => `${acl.principal} ${acl.operation.toLowerCase()} ${resourceText(acl)}`;
 
-function Row({acl, remove}) {
+function Row(/** @type {{acl: API.ACL, remove: (acl: API.ACL) => void}} */ {acl, remove}) {
   return html`
     <tr data-rule=${aclText(acl)}>
       <th scope="row"><a data-row href=${href(['access', 'rights'], {who: acl.principal})}>${acl.principal}</a></th>
@@ -52,9 +52,11 @@ function Row({acl, remove}) {
 const operations = ['Read', 'Write', 'Create', 'Delete', 'Alter', 'Describe', 'DescribeConfigs', 'AlterConfigs', 'All'];
 
 // NewACL is the dialog that creates an ACL. The caller can prefill it, for example from a denied request.
-export function NewACL({who = 'User:', operation = 'Read', on = '', close}) {
+export function NewACL(/** @type {UI.Dialog & {who?: string, operation?: string, on?: string}} */
+  {who = 'User:', operation = 'Read', on = '', close}) {
   const [form, set] = useForm({who, verb: 'allow', operation, on, host: ''});
   const resource = parseResource(form.on.trim());
+  /** @type {Partial<API.ACL>} */
   const body = {principal: form.who.trim(), operation: form.operation, ...resource};
   if (form.verb === 'deny') body.deny = true;
   if (form.host.trim()) body.host = form.host.trim();
@@ -81,7 +83,7 @@ export function NewACL({who = 'User:', operation = 'Read', on = '', close}) {
 }
 
 // DeleteACL filters by every field of the ACL, so that similar ones are not deleted.
-function DeleteACL({acl, close}) {
+function DeleteACL(/** @type {UI.Dialog & {acl: API.ACL}} */ {acl, close}) {
   const {act, busy, error} = useAction();
   const {principal, operation, type, name, pattern, host = '*', deny = false} = acl;
   const options = {query: {principal, operation, type, name, pattern, host, deny}};

@@ -12,26 +12,28 @@ import {href, navigate} from '../ui/route.js';
 import {startOIDCLogin} from './oidc.js';
 
 // basicAuth builds the Authorization header. btoa takes bytes, so the text is encoded as UTF-8 first.
-const basicAuth = (user, password) =>
+const basicAuth = (/** @type {string} */ user, /** @type {string} */ password) =>
   'Basic ' + btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)));
 
 // logInWithPassword resolves to a session token that is valid for 12 hours.
-export async function logInWithPassword(user, password) {
+export async function logInWithPassword(/** @type {string} */ user, /** @type {string} */ password) {
   const {token} = await post('/v1/login', {headers: {Authorization: basicAuth(user, password)}, quiet: true});
   return token;
 }
 
-const incorrect = (what) => new Problem({title: 'Authentication failed', detail: `The ${what} is incorrect.`});
+const incorrect = (/** @type {string} */ what) =>
+  new Problem({title: 'Authentication failed', detail: `The ${what} is incorrect.`});
 
 // verifyToken resolves to the owner of an API token, which then serves as the session token. Without enforcement, a
 // node treats an invalid token as anonymous instead of rejecting it.
-async function verifyToken(token) {
+async function verifyToken(/** @type {string} */ token) {
   const identity = await get('/v1/login', {headers: {Authorization: 'Bearer ' + token}, quiet: true});
   if (!isAuthenticated(identity)) throw incorrect('token');
   return identity.principal;
 }
 
 // messages explain the login page, by error code.
+/** @type {Record<string, string>} */
 const messages = {
   credentials_expired: 'Your session has expired. Log in to continue.',
   invalid_credentials: 'Your session is no longer valid. Log in to continue.',
@@ -39,11 +41,12 @@ const messages = {
 
 // The browser does not send a token that it knows has expired, so any error code with a stored principal means
 // expiry.
-const messageFor = ({code, principal}) => messages[code] ?? (code && principal && messages.credentials_expired);
+const messageFor = (/** @type {UI.Prompt} */ {code, principal}) =>
+  messages[/** @type {string} */ (code)] ?? (code && principal && messages.credentials_expired);
 
 // LoginPage is the form. prompt is the problem that caused it.
-export function LoginPage({prompt}) {
-  const [form, set, setForm] = useForm({user: '', password: '', token: undefined});
+export function LoginPage(/** @type {{prompt: UI.Prompt}} */ {prompt}) {
+  const [form, set, setForm] = useForm({user: '', password: '', token: /** @type {string | undefined} */ (undefined)});
   const {act, busy, error} = useAction();
   const anonymousAccess = useLoad((signal) => get('/v1/login', {signal, quiet: true}), []).data;
   const provider = useLoad((signal) => get('/v1/login/oidc', {signal, quiet: true}), []).data;
@@ -57,14 +60,16 @@ export function LoginPage({prompt}) {
       removeEventListener('hashchange', endSession);
     };
   }, []);
-  const submit = async (event) => {
+  const submit = async (/** @type {Event} */ event) => {
     event.preventDefault();
-    const user = form.user.trim(), token = form.token?.trim();
+    const user = form.user.trim(), token = /** @type {string} */ (form.token?.trim());
+    /** @type {[token: string, principal: string] | undefined} */
     const session = await act(async () => {
       try {
         if (withPassword) return [await logInWithPassword(user, form.password), 'User:' + user];
         return [token, await verifyToken(token)];
-      } catch (problem) {
+      } catch (caught) {
+        const problem = /** @type {UI.Problem} */ (caught);
         if (problem.status !== 401 || problem.code === 'credentials_expired') throw problem;
         throw incorrect(withPassword ? 'username or password' : 'token');
       }
@@ -105,9 +110,10 @@ export function LoginPage({prompt}) {
 }
 
 // LoginOverlay shows the form above a page that has an unfinished form, and hides that page.
-export function LoginOverlay({prompt}) {
+export function LoginOverlay(/** @type {{prompt: UI.Prompt}} */ {prompt}) {
   const ref = useModalDialog();
   return html`
-    <dialog ref=${ref} class="over" aria-label="Log in" onCancel=${(event) => event.preventDefault()}
+    <dialog ref=${ref} class="over" aria-label="Log in"
+      onCancel=${(/** @type {Event} */ event) => event.preventDefault()}
       onClose=${() => ref.current?.showModal()}><div class="dialog"><${LoginPage} prompt=${prompt} /></div></dialog>`;
 }

@@ -10,6 +10,7 @@ import {useLoad} from '../ui/load.js';
 import {GuardedButton, onCluster, requirePermission} from '../ui/permissions.js';
 
 // limits lists [name, label, format] for each limit.
+/** @type {[string, string, (n: number | null) => string][]} */
 const limits = [
   ['producer_byte_rate', 'Bytes written', bytes],
   ['consumer_byte_rate', 'Bytes read', bytes],
@@ -18,7 +19,7 @@ const limits = [
 ];
 
 // In a quota, <default> stands for each user or client without a quota of its own.
-const entityText = (name) => (name === '<default>' ? 'default' : name ?? 'any');
+const entityText = (/** @type {string | undefined} */ name) => (name === '<default>' ? 'default' : name ?? 'any');
 
 // Quotas is the tab's content.
 export function Quotas() {
@@ -26,14 +27,14 @@ export function Quotas() {
     await requirePermission(onCluster('DescribeConfigs'));
     return get('/v1/quotas', {signal});
   }, [], 10_000);
-  const [open, setOpen] = useState();
+  const [open, setOpen] = /** @type {UI.State<API.Quota | undefined>} */ (useState());
   const close = () => { setOpen(undefined); load.reload(); };
   const needs = onCluster('AlterConfigs');
   return html`
     <div class="bar"><span class="grow"></span>
       <${CurlButton} commands=${[['List quotas', curl('GET', '/v1/quotas')]]} />
       <${GuardedButton} needs=${needs} class="main" onClick=${() => setOpen({limits: {}})}>New quota<//></div>
-    <${Loaded} load=${load}>${({quotas}) => (quotas.length === 0
+    <${Loaded} load=${load}>${(/** @type {{quotas: API.Quota[]}} */ {quotas}) => (quotas.length === 0
       ? html`<p class="empty">No quotas. Users and clients are not rate limited.</p>`
       : html`<${Table} label="Quotas" head=${['User', 'Client ID', ...limits.map(([, name]) => '#' + name), 'Actions']}>
         ${quotas.map((quota) => html`
@@ -49,12 +50,15 @@ export function Quotas() {
     ${open && html`<${QuotaDialog} quota=${open} close=${close} />`}`;
 }
 
-const quotaText = ({user, client_id: client}) => `user ${entityText(user)}, client ${entityText(client)}`;
+const quotaText = (/** @type {API.Quota} */ {user, client_id: client}) =>
+  `user ${entityText(user)}, client ${entityText(client)}`;
 
 // QuotaDialog creates or edits a quota. Clearing all limits deletes it.
-function QuotaDialog({quota, close}) {
-  const [form, set] = useForm({user: quota.user ?? '', client: quota.client_id ?? '', ...quota.limits});
+function QuotaDialog(/** @type {UI.Dialog & {quota: API.Quota}} */ {quota, close}) {
+  const [form, set] = useForm(/** @type {{user: string, client: string} & Record<string, string | number>} */
+    ({user: quota.user ?? '', client: quota.client_id ?? '', ...quota.limits}));
   const exists = quota.user !== undefined || quota.client_id !== undefined;
+  /** @type {API.Quota} */
   const body = {limits: Object.fromEntries(limits.map(([name]) => [name, form[name] ? Number(form[name]) : null]))};
   if (form.user.trim()) body.user = form.user.trim();
   if (form.client.trim()) body.client_id = form.client.trim();

@@ -11,20 +11,21 @@ import {SecretDialog} from './secret.js';
 
 // Tokens lists all tokens for an administrator, and their own for other users. own shows only the user's own in
 // both cases.
-export function Tokens({own}) {
+export function Tokens(/** @type {{own?: boolean}} */ {own}) {
   const load = useLoad((signal) => get('/v1/tokens', {signal}), [], 10_000);
   const identity = useIdentity();
   const [creating, setCreating] = useState(false);
-  const [revoking, setRevoking] = useState();
+  const [revoking, setRevoking] = /** @type {UI.State<API.Token | undefined>} */ (useState());
   const close = () => { setCreating(false); setRevoking(undefined); load.reload(); };
-  const shown = ({tokens}) => tokens.filter((t) => !own || t.owner === userName(identity?.principal ?? ''));
+  const shown = (/** @type {{tokens: API.Token[]}} */ {tokens}) =>
+    tokens.filter((t) => !own || t.owner === userName(identity?.principal ?? ''));
   return html`
     <div class="bar"><span class="grow"></span>
       <${CurlButton} commands=${[['List API tokens', curl('GET', '/v1/tokens')]]} />
       <button type="button" class="main" disabled=${!isAuthenticated(identity) || Boolean(identity.token)}
         title=${identity?.token ? 'An API token cannot create tokens. Log in with a password.' : ''}
         onClick=${() => setCreating(true)}>New token</button></div>
-    <${Loaded} load=${load}>${(list) => (shown(list).length === 0
+    <${Loaded} load=${load}>${(/** @type {{tokens: API.Token[]}} */ list) => (shown(list).length === 0
       ? html`<p class="empty">No API tokens.</p>`
       : html`<${Table} label="API tokens" head=${['Token ID', 'Owner', 'Note', 'Scope', 'Expires', 'Actions']}>
         ${shown(list).map((token) => html`<${Row} key=${token.id} token=${token} revoke=${setRevoking} />`)}<//>`)}<//>
@@ -32,7 +33,7 @@ export function Tokens({own}) {
     ${revoking && html`<${RevokeToken} token=${revoking} close=${close} />`}`;
 }
 
-function Row({token, revoke}) {
+function Row(/** @type {{token: API.Token, revoke: (token: API.Token) => void}} */ {token, revoke}) {
   const {id, owner, note, scope, expires_at: expires} = token;
   return html`
     <tr data-token=${id}>
@@ -47,21 +48,22 @@ function Row({token, revoke}) {
 }
 
 // resourceText formats a resource as the CLI does: topic:orders*.
-export const resourceText = ({type, name, pattern}) =>
+export const resourceText = (/** @type {API.Resource} */ {type, name, pattern}) =>
   (type === 'Cluster' ? 'cluster' : `${type.toLowerCase()}:${nameText(name, pattern === 'prefixed')}`);
 
 // nameText writes a * that is part of a name as \*, and doubles the backslashes before any *.
-function nameText(name, prefixed) {
+function nameText(/** @type {string} */ name, /** @type {boolean} */ prefixed) {
   if (name === '*' && !prefixed) return name;
   const text = name.replace(/(\\*)\*/g, '$1$1\\*');
   return prefixed ? text.replace(/\\*$/, '$&$&*') : text;
 }
 
-const grantText = (grant) => `${grant.operations.join(',').toLowerCase()} ${resourceText(grant)}`;
+const grantText = (/** @type {API.Grant} */ grant) =>
+  `${grant.operations.join(',').toLowerCase()} ${resourceText(grant)}`;
 
 // parseResource is the inverse of resourceText, and returns undefined for invalid input. A lone * matches every
 // name.
-export function parseResource(text) {
+export function parseResource(/** @type {string} */ text) {
   if (text === 'cluster') return {type: 'Cluster', name: 'kafka-cluster'};
   const [, type, written] = /^([\w-]+):(.+)$/.exec(text) ?? [];
   if (!type || written === '\\*') return undefined;
@@ -71,7 +73,7 @@ export function parseResource(text) {
 }
 
 // parseScope parses lines such as "read,write topic:orders*". It throws on an invalid line.
-function parseScope(text) {
+function parseScope(/** @type {string} */ text) {
   return text.split('\n').map((line) => line.trim()).filter(Boolean).map((line) => {
     const [operations, name, more] = line.split(/\s+/);
     const on = parseResource(name ?? '');
@@ -82,12 +84,13 @@ function parseScope(text) {
 
 const secondsPerDay = 24 * 3600;
 
-function NewToken({close}) {
+function NewToken(/** @type {UI.Dialog} */ {close}) {
   const identity = useIdentity();
   const [form, set] = useForm({owner: userName(identity?.principal ?? ''), note: '', scope: '', days: '90'});
-  const [secret, setSecret] = useState();
+  const [secret, setSecret] = /** @type {UI.State<string | undefined>} */ (useState());
   const bodyOf = () => {
-    const body = {owner: form.owner.trim(), expires_in_seconds: form.days * secondsPerDay};
+    /** @type {API.TokenSpec} */
+    const body = {owner: form.owner.trim(), expires_in_seconds: Number(form.days) * secondsPerDay};
     const scope = parseScope(form.scope);
     if (form.note.trim()) body.note = form.note.trim();
     if (scope.length > 0) body.scope = scope;
@@ -117,7 +120,7 @@ function NewToken({close}) {
     <//>`;
 }
 
-function RevokeToken({token, close}) {
+function RevokeToken(/** @type {UI.Dialog & {token: API.Token}} */ {token, close}) {
   const vars = {token: token.id};
   const submit = () => del('/v1/tokens/{token}', {vars}).then(close);
   return html`

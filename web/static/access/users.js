@@ -12,16 +12,22 @@ import {href} from '../ui/route.js';
 import {logInWithPassword} from './login.js';
 import {SecretDialog} from './secret.js';
 
+/**
+ * @typedef {UI.Dialog & {user: API.User}} DialogProps
+ * @typedef {[dialog: (props: DialogProps) => UI.Children, user?: API.User]} OpenDialog
+ * @typedef {(field: string) => (event: UI.InputEvent) => void} SetField
+ */
+
 // Users is the tab's content.
 export function Users() {
   const load = useLoad((signal) => get('/v1/users', {signal}), [], 10_000);
-  const [open, setOpen] = useState();
+  const [open, setOpen] = /** @type {UI.State<OpenDialog | undefined>} */ (useState());
   const close = () => { setOpen(undefined); load.reload(); };
   return html`
     <div class="bar"><span class="grow"></span>
       <${CurlButton} commands=${[['List users', curl('GET', '/v1/users')]]} />
       <${GuardedButton} needs="admin" class="main" onClick=${() => setOpen([NewUser])}>New user<//></div>
-    <${Loaded} load=${load}>${({users}) => (users.length === 0
+    <${Loaded} load=${load}>${(/** @type {{users: API.User[]}} */ {users}) => (users.length === 0
       ? html`<p class="empty">No users yet.</p>`
       : html`<${Table} label="Users" head=${['Name', 'Roles', 'Password', 'Password changed', 'Actions']}>
         ${users.map((user) => html`<${Row} key=${user.name} user=${user} open=${setOpen} />`)}<//>`)}<//>
@@ -33,9 +39,10 @@ const passwordKinds = {
   chosen: html`<span class="warn" title="Anyone with a backup can try to guess this password">user-chosen</span>`,
 };
 
-function Row({user, open}) {
+function Row(/** @type {{user: API.User, open: (dialog: OpenDialog) => void}} */ {user, open}) {
   const {name, roles, password, password_changed_at: changed} = user;
-  const button = (text, dialog, className) => html`
+  const button = (/** @type {string} */ text, /** @type {OpenDialog[0]} */ dialog,
+    /** @type {string} */ className) => html`
     <${GuardedButton} needs="admin" class=${className} aria-label=${`${text}: ${name}`}
       onClick=${() => open([dialog, user])}>${text}<//>`;
   return html`
@@ -51,7 +58,8 @@ function Row({user, open}) {
 }
 
 // PasswordChoice offers a generated password first, because it cannot be guessed.
-function PasswordChoice({choice, password, set, none}) {
+function PasswordChoice(/** @type {{choice: string, password: string, set: SetField, none?: boolean}} */
+  {choice, password, set, none}) {
   return html`
     <div class="fields">
       <${Field} label="Password">
@@ -66,12 +74,12 @@ function PasswordChoice({choice, password, set, none}) {
     </div>`;
 }
 
-const parseRoles = (text) => text.split(/[\s,]+/).filter(Boolean);
+const parseRoles = (/** @type {string} */ text) => text.split(/[\s,]+/).filter(Boolean);
 
-function NewUser({close}) {
+function NewUser(/** @type {UI.Dialog} */ {close}) {
   const [form, set] = useForm({name: '', roles: '', choice: 'made', password: ''});
-  const [generated, setGenerated] = useState();
-  const vars = {user: form.name.trim()}, body = {};
+  const [generated, setGenerated] = /** @type {UI.State<string | undefined>} */ (useState());
+  const vars = {user: form.name.trim()}, body = /** @type {API.UserSpec} */ ({});
   if (parseRoles(form.roles).length > 0) body.roles = parseRoles(form.roles);
   if (form.choice === 'none') body.no_password = true;
   const commands = vars.user ? [['Create the user', curl('PUT', '/v1/users/{user}', {vars, body})]] : [];
@@ -92,14 +100,14 @@ function NewUser({close}) {
     <//>`;
 }
 
-function RolesField({value, set}) {
+function RolesField(/** @type {{value: string, set: SetField}} */ {value, set}) {
   return html`
     <${Field} label="Roles" hint="Separate roles with spaces. The admin role has all permissions and manages users.">
       <input name="roles" autocomplete="off" autocapitalize="off" spellcheck=${false} value=${value}
         onInput=${set('roles')} /><//>`;
 }
 
-function EditRoles({user, close}) {
+function EditRoles(/** @type {DialogProps} */ {user, close}) {
   const [{roles}, set] = useForm({roles: user.roles.join(' ')});
   const vars = {user: user.name}, body = {roles: parseRoles(roles)};
   const submit = () => patch('/v1/users/{user}', {vars, body, type: 'application/json'}).then(close);
@@ -113,12 +121,12 @@ function EditRoles({user, close}) {
 
 // ChangePassword sets a user's password. With old it asks for the current one, which the API requires from users
 // who are not administrators.
-export function ChangePassword({user, close, old}) {
+export function ChangePassword(/** @type {UI.Dialog & {user: {name: string}, old?: boolean}} */ {user, close, old}) {
   const identity = useIdentity(), own = identity?.principal === 'User:' + user.name;
   const [form, set] = useForm({old: '', choice: 'made', password: ''});
-  const [generated, setGenerated] = useState();
+  const [generated, setGenerated] = /** @type {UI.State<string | undefined>} */ (useState());
   const change = async () => {
-    const body = {};
+    const body = /** @type {{old_password?: string, password?: string}} */ ({});
     if (old) body.old_password = form.old;
     if (form.choice === 'chosen') body.password = form.password;
     const response = await put('/v1/users/{user}/password', {vars: {user: user.name}, body, quiet: own});
@@ -140,7 +148,7 @@ export function ChangePassword({user, close, old}) {
     <//>`;
 }
 
-function DeleteUser({user, close}) {
+function DeleteUser(/** @type {DialogProps} */ {user, close}) {
   const vars = {user: user.name};
   const submit = () => del('/v1/users/{user}', {vars}).then(close);
   return html`

@@ -8,28 +8,29 @@ const requestTimeout = 40_000;
 const contentType = 'Content-Type';
 const unconfirmedNodes = 'Log-Unconfirmed-Nodes';
 
-export const mediaTypeOf = (response) => response.headers.get(contentType) ?? '';
+export const mediaTypeOf = (/** @type {Response} */ response) => response.headers.get(contentType) ?? '';
 
 // Problem is a failed request. It has the fields of problem+json (code, title, detail, retryable, outcome,
 // trace_id) if the node responded. reads is true if the request was read-only.
 export class Problem extends Error {
-  constructor(fields) {
+  constructor(/** @type {Partial<UI.Problem>} */ fields) {
     super(fields.detail || fields.title);
     Object.assign(this, fields);
   }
 }
 
 // url fills in a path's placeholders and appends the query, without undefined values.
-export function url(path, {vars = {}, query = {}} = {}) {
+export function url(/** @type {string} */ path, /** @type {UI.Target} */ {vars = {}, query = {}} = {}) {
   const filled = path.replace(/\{(\w+)\}/g, (_, name) => encodeURIComponent(vars[name]));
   const kept = Object.entries(query).filter(([, value]) => value !== undefined);
-  const search = new URLSearchParams(kept).toString();
+  const search = new URLSearchParams(/** @type {string[][]} */ (kept)).toString();
   return filled + (search && '?' + search);
 }
 
 // authFetch is fetch with the session's token. X-Requested-With prevents the browser's own password dialog. A 401
 // opens the login page, unless the call is quiet because it checks other credentials or is optional.
-export async function authFetch(address, /** @type {RequestInit & {quiet?: boolean}} */ init = {}) {
+export async function authFetch(/** @type {string} */ address,
+  /** @type {RequestInit & {quiet?: boolean}} */ init = {}) {
   const {headers, quiet, ...options} = init;
   const sent = sessionToken();
   const response = await fetch(address, {
@@ -43,8 +44,10 @@ export async function authFetch(address, /** @type {RequestInit & {quiet?: boole
 // request resolves to the response body, parsed if it is JSON. Options: vars, query, body (sent as JSON), type (of
 // the body), headers, signal, quiet and timeout (ms). Set timeout only for requests that a node serves immediately:
 // when it elapses, the node is reported as unreachable.
-async function request(method, path, options = {}) {
+async function request(/** @type {string} */ method, /** @type {string} */ path,
+  /** @type {UI.RequestOptions} */ options = {}) {
   const {body, type = 'application/json', signal, quiet, timeout} = options;
+  /** @type {Record<string, string>} */
   const headers = {Accept: 'application/json', ...options.headers};
   if (body !== undefined) headers[contentType] = type;
   const deadline = AbortSignal.timeout(timeout ?? requestTimeout);
@@ -57,9 +60,9 @@ async function request(method, path, options = {}) {
     text = await response.text();
   } catch (error) {
     if (signal?.aborted) throw error;
-    const slow = error.name === 'TimeoutError' && !timeout;
+    const slow = /** @type {Error} */ (error).name === 'TimeoutError' && !timeout;
     if (!slow) reportReachable(false);
-    throw slow ? timedOut(method) : unreachable(method, error);
+    throw slow ? timedOut(method) : unreachable(method, /** @type {Error} */ (error));
   }
   reportReachable(true);
   reportUnconfirmed(response);
@@ -67,7 +70,7 @@ async function request(method, path, options = {}) {
   return /[/+]json\b/.test(mediaTypeOf(response)) ? JSON.parse(text) : text;
 }
 
-function timedOut(method) {
+function timedOut(/** @type {string} */ method) {
   return new Problem({
     code: 'timeout', title: 'The request timed out', retryable: true,
     outcome: method === 'GET' ? 'not_applied' : 'unknown',
@@ -76,7 +79,7 @@ function timedOut(method) {
 }
 
 // unreachable returns the Problem for a request that got no response.
-export function unreachable(method, error) {
+export function unreachable(/** @type {string} */ method, /** @type {Error} */ error) {
   return new Problem({
     code: 'unreachable', title: 'The node is unreachable', retryable: true, reads: method === 'GET',
     outcome: method === 'GET' ? 'not_applied' : 'unknown',
@@ -85,7 +88,7 @@ export function unreachable(method, error) {
 }
 
 // problemOf parses an error response, which may be a proxy's and not JSON.
-export function problemOf(response, text) {
+export function problemOf(/** @type {Response} */ response, /** @type {string} */ text) {
   try {
     return new Problem(JSON.parse(text));
   } catch {
@@ -96,20 +99,24 @@ export function problemOf(response, text) {
   }
 }
 
-export const get = (path, options) => request('GET', path, options);
-export const post = (path, options) => request('POST', path, options);
-export const put = (path, options) => request('PUT', path, options);
-export const del = (path, options) => request('DELETE', path, options);
+/** @typedef {(path: string, options?: UI.RequestOptions) => ReturnType<typeof request>} Call */
+
+/** @type {Call} */ export const get = (path, options) => request('GET', path, options);
+/** @type {Call} */ export const post = (path, options) => request('POST', path, options);
+/** @type {Call} */ export const put = (path, options) => request('PUT', path, options);
+/** @type {Call} */ export const del = (path, options) => request('DELETE', path, options);
 
 // patch sends a merge patch unless type says otherwise.
+/** @type {Call} */
 export const patch = (path, options) =>
   request('PATCH', path, {type: 'application/merge-patch+json', ...options});
 
 // reportReachable tells the banner (ui/banners.js) whether a request got a response, whatever its status.
-export const reportReachable = (responded) => dispatchEvent(new CustomEvent('reach', {detail: responded}));
+export const reportReachable = (/** @type {boolean} */ responded) =>
+  dispatchEvent(new CustomEvent('reach', {detail: responded}));
 
 // reportUnconfirmed tells the banner which nodes have not confirmed a change of users, tokens or ACLs.
-function reportUnconfirmed(response) {
+function reportUnconfirmed(/** @type {Response} */ response) {
   const nodes = response.headers.get(unconfirmedNodes);
   if (nodes) dispatchEvent(new CustomEvent('unconfirmed', {detail: nodes}));
 }

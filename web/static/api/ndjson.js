@@ -41,7 +41,7 @@ export async function* readNDJSON(/** @type {string} */ address, /** @type {Abor
   } catch (error) {
     if (signal.aborted || error instanceof Problem) throw error;
     reportReachable(false);
-    throw unreachable('GET', error);
+    throw unreachable('GET', /** @type {Error} */ (error));
   }
   if (!ended) throw unreachable('GET', new Error('it broke off'));
 }

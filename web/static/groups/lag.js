@@ -10,10 +10,11 @@ const stalledSeconds = 10;
 
 // LagTracker samples the committed offsets and lag of groups.
 export class LagTracker {
-  #samples = new Map(); // by group: [{at, committed, lag}], oldest first
+  /** @type {Map<string, {at: number, committed: number, lag: number}[]>} */
+  #samples = new Map(); // by group, oldest first
 
   // add records group summaries. at is in ms, from a monotonic clock.
-  add(groups, at) {
+  add(/** @type {API.GroupSummary[]} */ groups, /** @type {number} */ at) {
     const next = new Map();
     for (const {group, committed = 0, lag} of groups) {
       const before = (this.#samples.get(group) ?? []).filter((r) => at - r.at <= windowMs);
@@ -25,9 +26,9 @@ export class LagTracker {
 
   // of returns {seconds, commitRate, catchUpRate}, in records per second, or undefined until there are enough
   // samples.
-  of(group) {
+  of(/** @type {string} */ group) {
     const samples = this.#samples.get(group) ?? [];
-    const first = samples[0], last = samples.at(-1);
+    const first = samples[0], last = /** @type {typeof first} */ (samples.at(-1));
     if (!first || last.at - first.at < minWindowMs) return undefined;
     const seconds = (last.at - first.at) / 1000;
     const commitRate = (last.committed - first.committed) / seconds;
@@ -36,23 +37,25 @@ export class LagTracker {
 }
 
 // summarize converts a described group, or its part for one topic, to the form of the group list.
-export const summarize = ({group, members, partitions, lag}) => ({
+export const summarize = (/** @type {API.Group} */ {group, members, partitions, lag}) => ({
   group, lag, members: members.length, topics: [...new Set(partitions.map((p) => p.topic))],
   error: partitions.find((p) => p.error)?.error, committed: committedOf(partitions),
 });
 
 // committedOf returns the sum of the committed offsets, or undefined if there are none.
-function committedOf(partitions) {
+function committedOf(/** @type {API.GroupPartition[]} */ partitions) {
   const offsets = partitions.map((p) => p.committed).filter((offset) => offset !== undefined);
   return offsets.length === 0 ? undefined : offsets.reduce((sum, offset) => sum + offset, 0);
 }
 
 // isStalled reports whether a group has members and lag, but has stopped committing.
+/** @type {(group: {members: number, lag: number, committed?: number}, rates?: UI.LagRates) => boolean} */
 export const isStalled = ({members, lag, committed}, rates) =>
   members > 0 && lag > 0 && committed !== undefined && rates?.commitRate === 0 && rates.seconds >= stalledSeconds;
 
 // lagStatus returns [CSS class, text] for a summary and its rates from LagTracker.
-export function lagStatus({members, topics, lag, error, committed}, rates) {
+export function lagStatus(/** @type {API.GroupSummary} */ {members, topics, lag, error, committed},
+  /** @type {UI.LagRates | undefined} */ rates) {
   if (members === undefined) return ['bad', 'coordinator unreachable'];
   if (error) return ['bad', 'partition unavailable'];
   if (topics.length === 0) return ['', members > 0 ? 'no partitions assigned' : 'no committed offsets'];

@@ -12,11 +12,11 @@ import {BehindSince, BehindTracker} from './behindsince.js';
 import {describeGroups, fetchGroups, mostLagging} from './fetch.js';
 import {lagStatus, LagTracker} from './lag.js';
 
-const nameOf = ({group}) => group;
+const nameOf = (/** @type {API.GroupSummary} */ {group}) => group;
 
 // Groups sorts by lag, and shows since when the most lagging groups are behind. URL parameters: q (part of a name),
 // page.
-export function Groups({query}) {
+export function Groups(/** @type {{query: UI.Query}} */ {query}) {
   const {q = '', page} = query;
   const tracker = useRef(new LagTracker()), behind = useRef(new BehindTracker());
   const load = useLoad(async (signal) => {
@@ -31,8 +31,8 @@ export function Groups({query}) {
       <${CurlButton} commands=${[['List consumer groups', curl('GET', '/v1/groups', {query: {lag: true}})]]} />
     </div>
     <${FilterInput} label="Filter by name" value=${q}
-      changed=${(value) => navigate(href(['groups'], {q: value}), true)} />
-    <${Loaded} load=${load}>${({groups, more}) => {
+      changed=${(/** @type {string} */ value) => navigate(href(['groups'], {q: value}), true)} />
+    <${Loaded} load=${load}>${(/** @type {{groups: API.GroupSummary[], more: boolean}} */ {groups, more}) => {
       const found = filterByName(groups, nameOf, q);
       return html`
         ${found.length === 0
@@ -43,7 +43,8 @@ export function Groups({query}) {
     }}<//>`;
 }
 
-function List({groups, page, tracker, behind}) {
+function List(/** @type {{groups: API.GroupSummary[], page: string, tracker: LagTracker, behind: BehindTracker}} */
+  {groups, page, tracker, behind}) {
   const {order, hoverHandlers} = useFrozenOrder(groups.toSorted((a, b) => (b.lag ?? 0) - (a.lag ?? 0)).map(nameOf));
   const byName = new Map(groups.map((group) => [group.group, group]));
   const head = ['Name', '#Lag', 'Status', 'Behind since', '#Members', 'Topics'];
@@ -54,7 +55,7 @@ function List({groups, page, tracker, behind}) {
     <//></div>`;
 }
 
-function Row({group, rates, since}) {
+function Row(/** @type {{group: API.GroupSummary, rates?: UI.LagRates, since?: number}} */ {group, rates, since}) {
   const {group: name, lag, members, topics} = group;
   return html`
     <tr data-group=${name}>
@@ -68,13 +69,13 @@ function Row({group, rates, since}) {
 }
 
 // LagStatus shows lagStatus for a group summary.
-export function LagStatus({group, rates}) {
+export function LagStatus(/** @type {{group: API.GroupSummary, rates?: UI.LagRates}} */ {group, rates}) {
   const [severity, text] = lagStatus(group, rates);
   return html`<span class=${severity} data-means>${text}</span>`;
 }
 
 // GroupState shows a group's state as a badge.
-export function GroupState({state}) {
+export function GroupState(/** @type {{state: string}} */ {state}) {
   const severity = state === 'Stable' ? 'good' : state === 'Empty' ? '' : 'warn';
   return html`<span class=${'badge ' + severity}>${state}</span>`;
 }

@@ -16,19 +16,23 @@ import {Toolbar} from './toolbar.js';
 const maxReplayed = 10_000;
 
 // consumeFlags returns the flags of "chronik consume" for a search and its start position.
-function consumeFlags(partition, {time, offset, order}, {key, where}) {
+function consumeFlags(/** @type {string} */ partition, /** @type {UI.Query} */ {time, offset, order},
+  /** @type {{key?: string, where?: string}} */ {key, where}) {
   return [
     ...(partition === 'all' ? [] : ['--partition', partition]), ...(offset ? ['--from', offset] : []),
     ...(time ? [order === 'newest' ? '--until' : '--since', new Date(Number(time)).toISOString()] : []),
-    ...(key ? ['--key', key] : ['--where', where]), '--output', 'json',
+    ...(key ? ['--key', key] : ['--where', /** @type {string} */ (where)]), '--output', 'json',
   ];
 }
 
+/** @typedef {Omit<UI.RecordsView, 'version'> & {reload: () => void, commands?: UI.Command[], fault?: string}} Props */
+
 // ActionsToolbar is Toolbar with these actions in its menu. commands are added to the curl commands.
-export function ActionsToolbar({topic, partition, query, to, reload, commands = [], fault}) {
+export function ActionsToolbar(/** @type {Props} */ {topic, partition, query, to, reload, commands = [], fault}) {
   const [replaying, setReplaying] = useState(false);
   const search = searchOf(query), filter = filterParams(search);
   const [path, page] = pageRequest(topic, partition, query), [, from] = readRequest(topic, partition, query);
+  /** @type {UI.Params} */
   const {limit, max_bytes, ...begin} = search ? {...from.query, ...filter} : page.query;
   const whole = {...from, query: {...begin, format: 'ndjson'}}; // to the end
   const equivalents = search
@@ -41,7 +45,7 @@ export function ActionsToolbar({topic, partition, query, to, reload, commands = 
   // only continue to older records.
   const {order, ...oldest} = from.query;
   const onward = oldest.cursor || oldest.end ? from.query : oldest;
-  const readDeadLetters = async (signal) => {
+  const readDeadLetters = async (/** @type {AbortSignal} */ signal) => {
     const read = await collectRecords(path, {...from, query: {...onward, ...filter}}, signal, maxReplayed);
     return onward.order === 'newest' ? {...read, records: read.records.toReversed()} : read; // oldest first
   };
@@ -53,7 +57,8 @@ export function ActionsToolbar({topic, partition, query, to, reload, commands = 
         href=${url(path, {...whole, query: {...whole.query, strict: true}})}>Export<//>
       <${CurlButton} commands=${[...equivalents, ...commands]} />
       <button type="button" onClick=${() => setReplaying(true)}>Replay dead letters</button>
-      <${ColumnsForm} columns=${columnsOf(query)} to=${(cols) => to({...positionOf(query), open: query.open, cols})} />
+      <${ColumnsForm} columns=${columnsOf(query)}
+        to=${(/** @type {string} */ cols) => to({...positionOf(query), open: query.open, cols})} />
       <${SavedViews} topic=${topic.name} />
       ${replaying && html`<${ReplayDeadLetters} read=${readDeadLetters} close=${() => setReplaying(false)} />`}
     <//>`;

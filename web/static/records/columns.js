@@ -3,7 +3,8 @@ import {useRef} from 'preact/hooks';
 import {html} from '../ui/html.js';
 import {navigate} from '../ui/route.js';
 
-export const columnsOf = ({cols}) => (cols ? cols.split(',').map((path) => path.trim()).filter(Boolean) : []);
+export const columnsOf = (/** @type {UI.Query} */ {cols}) =>
+  (cols ? cols.split(',').map((path) => path.trim()).filter(Boolean) : []);
 
 // toggleColumn returns the cols parameter with a path added or removed.
 export const toggleColumn = (columns, path) =>

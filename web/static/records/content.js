@@ -4,14 +4,19 @@ import {bytes, fromBase64, hex, hexLimit, jsonTokens, prettyJSON} from '../ui/fo
 import {html} from '../ui/html.js';
 import {withPaths} from './columns.js';
 
+/**
+ * @typedef {(path: string) => string} ColumnLink
+ * @typedef {{text: string, encoding?: string, what: string, columnTo?: ColumnLink, children?: UI.Children}} Props
+ */
+
 // Content offers the formats that fit the data, and always a hex dump. columnTo(path), if given, is the link that
 // toggles a field's column. children are extra buttons.
-export function Content({text, encoding, what, columnTo, children}) {
+export function Content(/** @type {Props} */ {text, encoding, what, columnTo, children}) {
   const binary = encoding === 'base64';
   const pretty = binary ? undefined : prettyJSON(text);
   const data = binary ? fromBase64(text) : undefined;
   const formats = [...(pretty === undefined ? [] : ['JSON']), ...(binary ? [] : ['Text']),
-    ...(binary && isImage(data) ? ['Image'] : []), 'Hex'];
+    ...(binary && isImage(/** @type {Uint8Array} */ (data)) ? ['Image'] : []), 'Hex'];
   const [format, setFormat] = useState(formats[0]);
   const size = data?.length ?? new TextEncoder().encode(text).length;
   return html`
@@ -33,9 +38,9 @@ export function Content({text, encoding, what, columnTo, children}) {
 // maxHighlighted is the longest document, in characters, that is highlighted. Each token costs an element.
 const maxHighlighted = 64 << 10;
 
-function HighlightedJSON({json, columnTo}) {
+function HighlightedJSON(/** @type {{json: string, columnTo?: ColumnLink}} */ {json, columnTo}) {
   if (json.length > maxHighlighted) return json;
-  return withPaths(jsonTokens(json)).map(([kind, text, path]) => {
+  return withPaths(jsonTokens(json)).map((/** @type {[string, string, string?]} */ [kind, text, path]) => {
     if (!kind) return text;
     if (!path || !columnTo) return html`<span class=${'json ' + kind}>${text}</span>`;
     return html`<a class=${'json ' + kind} href=${columnTo(path)} title="Show or hide as a column">${text}</a>`;
@@ -45,23 +50,24 @@ function HighlightedJSON({json, columnTo}) {
 // imageSignatures match PNG, JPEG, GIF and WebP, which every browser decodes.
 const imageSignatures = [/^\x89PNG\r\n\x1a\n/, /^\xff\xd8\xff/, /^GIF8[79]a/, /^RIFF[^]{4}WEBP/];
 
-const isImage = (data) => imageSignatures.some((start) => start.test(String.fromCharCode(...data.subarray(0, 12))));
+const isImage = (/** @type {Uint8Array} */ data) =>
+  imageSignatures.some((start) => start.test(String.fromCharCode(...data.subarray(0, 12))));
 
 // maxPixels limits the width and height of an image.
 const maxPixels = 2000;
 
 // Picture draws on a canvas, because the Content Security Policy blocks data: and blob: images.
-function Picture({text, what}) {
-  const canvas = useRef();
+function Picture(/** @type {{text: string, what: string}} */ {text, what}) {
+  const canvas = /** @type {UI.Ref<HTMLCanvasElement>} */ (useRef());
   const [size, setSize] = useState('');
   useEffect(() => {
     let unmounted = false;
-    const draw = (image) => {
+    const draw = (/** @type {ImageBitmap} */ image) => {
       if (unmounted) return;
       const scale = Math.min(1, maxPixels / Math.max(image.width, image.height));
       const [width, height] = [image.width, image.height].map((n) => Math.max(1, Math.round(n * scale)));
       Object.assign(canvas.current, {width, height});
-      canvas.current.getContext('2d').drawImage(image, 0, 0, width, height);
+      /** @type {CanvasRenderingContext2D} */ (canvas.current.getContext('2d')).drawImage(image, 0, 0, width, height);
       setSize(`${image.width} × ${image.height}`);
       image.close();
     };
@@ -82,7 +88,8 @@ const leadingContext = 15;
 
 // Preview shows a key or value on one line, and binary data as hex. highlight is a text to mark; if it is far from
 // the start, the preview begins shortly before it.
-export function Preview({text, encoding, none, highlight}) {
+export function Preview(/** @type {{text?: string | null, encoding?: string, none: string, highlight: string}} */
+  {text, encoding, none, highlight}) {
   if (text === null || text === undefined) return html`<span class="muted">${none}</span>`;
   if (encoding === 'base64') {
     const data = fromBase64(text);
@@ -92,7 +99,8 @@ export function Preview({text, encoding, none, highlight}) {
   if (text === '') return html`<span class="muted">empty</span>`;
   const at = highlight ? text.toLowerCase().indexOf(highlight.toLowerCase()) : -1;
   const from = at > 2 * leadingContext ? at - leadingContext : 0;
-  const part = (start, end = text.length) => text.slice(start, Math.min(end, from + previewLength));
+  const part = (/** @type {number} */ start, end = text.length) =>
+    text.slice(start, Math.min(end, from + previewLength));
   return html`<code>${from > 0 && '…'}${at < 0 ? part(0) : html`${part(from, at)}<mark>${
     part(at, at + highlight.length)}</mark>${part(at + highlight.length)}`}${
     text.length > from + previewLength && '…'}</code>`;

@@ -18,11 +18,14 @@ import {recordId, Rows, useLinkedRecords} from './table.js';
 import {Tail} from './tail.js';
 import {maxTailPartitions} from './toolbar.js';
 
+/** @typedef {{page: API.RecordPage & API.TopicPage, partition: string, query: UI.Query}} LoadedPage */
+
 // emptyPollMs is the refresh interval of a page without records.
 const emptyPollMs = 2000;
 
 // A URL without a partition means partition 0 if the topic has no other. The same holds for links of the first
 // release to a topic with too many partitions for its combined view.
+/** @type {(topic: API.Topic, query: UI.Query) => boolean} */
 const defaultsToFirstPartition = (topic, {offset, tail, time, from, order}) => topic.partitions === 1
   || topic.partitions > maxTailPartitions && Boolean(offset || tail || !order && (time || from));
 
@@ -31,10 +34,10 @@ const defaultsToFirstPartition = (topic, {offset, tail, time, from, order}) => t
 // and cols for JSON columns. version changes when the records may have changed.
 //
 // The components below it get to(change), which returns the current URL with another position or other parameters.
-export function Records({topic, query, version}) {
+export function Records(/** @type {{topic: API.Topic, query: UI.Query, version: number}} */ {topic, query, version}) {
   const partition = query.partition ?? (defaultsToFirstPartition(topic, query) ? '0' : 'all');
   const {q, key, where, input, cols} = query, shown = useRef([]);
-  const to = (change) =>
+  const to = (/** @type {UI.Params} */ change) =>
     href(['topics', topic.name], {partition: query.partition, q, key, where, input, cols, ...change});
   const part = {topic, partition, query, to, version};
   const kind = query.tail ? 'tail' : searchOf(query) ? 'found' : 'page';
@@ -47,23 +50,25 @@ export function Records({topic, query, version}) {
 }
 
 // focusTargets maps the toolbar controls, which each view renders separately, to the element to focus.
+/** @type {Record<string, string>} */
 const focusTargets = {'.find': '[data-search]', '[data-from]': '[data-from] > button', '[data-live]': '[data-live]'};
 
 // useKeptFocus restores the focus when the view changes, unless that would open an on-screen keyboard.
-function useKeptFocus(kind) {
-  const box = useRef(), last = useRef();
+function useKeptFocus(/** @type {string} */ kind) {
+  const box = /** @type {UI.Ref<HTMLElement>} */ (useRef()), last = /** @type {UI.Ref<string>} */ (useRef());
   useLayoutEffect(() => {
     const lost = document.activeElement === document.body && last.current && !matchMedia('(pointer: coarse)').matches;
-    if (lost) box.current.querySelector(last.current)?.focus({preventScroll: true});
+    if (lost) /** @type {HTMLElement | null} */ (box.current.querySelector(last.current))?.focus({preventScroll: true});
   }, [kind]);
-  const onFocusIn = ({target}) => {
-    last.current = focusTargets[Object.keys(focusTargets).find((control) => target.closest(control))];
+  const onFocusIn = (/** @type {UI.ElementEvent} */ {target}) => {
+    last.current =
+      focusTargets[/** @type {string} */ (Object.keys(focusTargets).find((control) => target.closest(control)))];
   };
   return {box, onFocusIn};
 }
 
 // kcatOffset returns kcat's -o argument for a position, or undefined if kcat cannot express it.
-function kcatOffset({offset, before, time, from, cursor, back, order}) {
+function kcatOffset(/** @type {UI.Query} */ {offset, before, time, from, cursor, back, order}) {
   if (cursor || back || before || time && order === 'newest') return undefined;
   if (time) return `s@${time}`;
   return offset ?? (from ? 'beginning' : String(-pageLength));
@@ -71,9 +76,9 @@ function kcatOffset({offset, before, time, from, cursor, back, order}) {
 
 const none = new Set();
 
-function Page({topic, partition, query, to, version}) {
+function Page(/** @type {UI.RecordsView} */ {topic, partition, query, to, version}) {
   const [path, options] = pageRequest(topic, partition, query);
-  const read = async (signal) => {
+  const read = async (/** @type {AbortSignal} */ signal) => {
     await requirePermission(['Read', 'Topic', topic.name], {unlessOpen: true}); // every link to a topic opens this tab
     return {page: await readPage(path, options, query, signal), partition, query};
   };
@@ -85,8 +90,8 @@ function Page({topic, partition, query, to, version}) {
   // The newest page changes, so a link to it fetches its expanded records separately.
   const open = Object.values(positionOf(query)).some(Boolean) ? none : new Set(query.open?.split('.'));
   const linked = useLinkedRecords(topic.name, partition, open);
-  const shown = ({page, partition: of, query: at}) => {
-    const name = (r) => recordId(r, of === 'all'), here = new Set(page.records.map(name));
+  const shown = (/** @type {LoadedPage} */ {page, partition: of, query: at}) => {
+    const name = (/** @type {API.Record} */ r) => recordId(r, of === 'all'), here = new Set(page.records.map(name));
     const records = [...linked.filter((r) => open.has(name(r)) && !here.has(name(r))), ...page.records];
     return html`
       <div class=${load.loading ? 'stale' : ''}>
@@ -105,7 +110,8 @@ function Page({topic, partition, query, to, version}) {
 }
 
 // OffsetPagination pages through one partition. When reading from the newest record, Next shows older ones.
-function OffsetPagination({page, query: {offset, before, time, from}, to}) {
+function OffsetPagination(/** @type {{page: API.RecordPage, query: UI.Query, to: UI.Link}} */
+  {page, query: {offset, before, time, from}, to}) {
   const {records, next_offset: next, high_watermark: end, log_start_offset: start} = page;
   const offsets = records.map((r) => r.offset);
   const first = offsets.length > 0 ? Math.min(...offsets) : next, last = Math.max(...offsets);
@@ -123,7 +129,7 @@ function OffsetPagination({page, query: {offset, before, time, from}, to}) {
 }
 
 // CursorPagination pages through all partitions.
-function CursorPagination({previous, next, onClick}) {
+function CursorPagination(/** @type {ReturnType<typeof adjacentPages>} */ {previous, next, onClick}) {
   return html`
     <nav class="pages" aria-label="Pages">
       <${PageLink} name="Previous" shortcut="data-prev" href=${previous} onClick=${onClick} />

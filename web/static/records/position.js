@@ -9,6 +9,8 @@
 import {get} from '../api/client.js';
 import {readStored, writeStored} from '../ui/storage.js';
 
+/** @typedef {[path: string, options: Required<UI.Target>]} Read */
+
 // A page has at most pageLength records and about pageBytes bytes.
 export const pageLength = 50;
 const pageBytes = 1 << 20;
@@ -16,15 +18,18 @@ const pageBytes = 1 << 20;
 const positionParams = ['offset', 'before', 'time', 'from', 'cursor', 'order', 'back', 'tail'];
 
 // positionOf picks the position from a URL's query.
-export const positionOf = (query) => Object.fromEntries(positionParams.map((name) => [name, query[name]]));
+export const positionOf = (/** @type {UI.Params} */ query) =>
+  Object.fromEntries(positionParams.map((name) => [name, query[name]]));
 
-const isRoundRobin = ({order, time, from, cursor}) => !order && Boolean(time || from || cursor);
+const isRoundRobin = (/** @type {UI.Query} */ {order, time, from, cursor}) => !order && Boolean(time || from || cursor);
 
 // fromNewest reports whether the API reads a page of all partitions newest first.
-const fromNewest = ({order, back}) => (order !== 'time') !== Boolean(back);
+const fromNewest = (/** @type {UI.Query} */ {order, back}) => (order !== 'time') !== Boolean(back);
 
+/** @returns {Read} */
 // readRequest returns [path, options] for reading from a position, without a limit.
-export function readRequest(topic, partition, query) {
+export function readRequest(/** @type {API.Topic} */ topic, /** @type {string} */ partition,
+  /** @type {UI.Query} */ query) {
   const {offset, before: end, time, from, cursor} = query;
   const vars = {topic: topic.name, partition};
   if (partition !== 'all') {
@@ -39,14 +44,17 @@ export function readRequest(topic, partition, query) {
   return ['/v1/topics/{topic}/records', {vars: {topic: topic.name}, query: {...start, order}}];
 }
 
+/** @returns {Read} */
 // pageRequest is readRequest limited to one page.
-export function pageRequest(topic, partition, query) {
+export function pageRequest(/** @type {API.Topic} */ topic, /** @type {string} */ partition,
+  /** @type {UI.Query} */ query) {
   const [path, options] = readRequest(topic, partition, query);
   return [path, {...options, query: {...options.query, limit: pageLength, max_bytes: pageBytes}}];
 }
 
 // readPage fetches a page. With back, the API reads in the opposite order, so the records are reversed.
-export async function readPage(path, options, {back}, signal) {
+export async function readPage(/** @type {string} */ path, /** @type {UI.Target} */ options,
+  /** @type {UI.Query} */ {back}, /** @type {AbortSignal} */ signal) {
   const page = await get(path, {...options, signal});
   return back ? {...page, records: page.records.toReversed()} : page;
 }
@@ -54,10 +62,11 @@ export async function readPage(path, options, {back}, signal) {
 // adjacentPages returns {previous, next, onClick} for a page of all partitions. Cursors only go forward, so onClick
 // records each step for the way back. A page opened from a link goes back by the timestamp of its first record,
 // which may repeat records with the same timestamp.
-export function adjacentPages(page, query, to) {
+export function adjacentPages(/** @type {API.TopicPage} */ page, /** @type {UI.Query} */ query,
+  /** @type {UI.Link} */ to) {
   const {time, cursor, back} = query, roundRobin = isRoundRobin(query);
   const order = roundRobin ? undefined : query.order ?? 'newest';
-  const at = (position) => to(positionOf({order, ...position}));
+  const at = (/** @type {UI.Params} */ position) => to(positionOf({order, ...position}));
   const times = page.records.map((r) => r.timestamp);
   const first = times.length === 0 ? undefined : fromNewest(query) ? Math.max(...times) : Math.min(...times) + 1;
   const here = to(positionOf(query)), other = back ? undefined : 1;
@@ -74,13 +83,14 @@ export function adjacentPages(page, query, to) {
 const storageKey = 'chronik.back';
 const maxSteps = 200;
 
+/** @returns {Map<string | undefined, string>} */
 function steps() {
   const stored = readStored('sessionStorage', storageKey);
-  return new Map(Array.isArray(stored) ? stored.filter(Array.isArray) : []);
+  return new Map(Array.isArray(stored) ? /** @type {[string, string][]} */ (stored.filter(Array.isArray)) : []);
 }
 
 // recordStep remembers that next was reached from page.
-function recordStep(page, next) {
+function recordStep(/** @type {string} */ page, /** @type {string | undefined} */ next) {
   const known = steps();
   known.delete(next); // moves it to the end, so that it is evicted last
   known.set(next, page);
@@ -88,4 +98,4 @@ function recordStep(page, next) {
 }
 
 // previousPage returns the fragment from which a page was reached, if known.
-const previousPage = (page) => steps().get(page);
+const previousPage = (/** @type {string} */ page) => steps().get(page);

@@ -12,14 +12,28 @@ import {RecordDetails} from './details.js';
 import {positionOf} from './position.js';
 import {ShownRecords} from './search/sample.js';
 
+/**
+ * @typedef {object} SharedProps What the table passes to every row.
+ * @property {string} topic
+ * @property {boolean} many
+ * @property {string[]} columns
+ * @property {(path: string) => string} columnTo
+ * @property {string} [highlight]
+ *
+ * @typedef {{records: API.Record[], open: Set<string>, toggle: (id: string) => void, label?: string}} TableProps
+ * @typedef {{record: API.Record, day: string | false, open: boolean, toggle: () => void}} RowProps
+ */
+
 // recordId identifies a record in a URL: its offset, or "partition-offset" if many partitions are shown.
-export const recordId = (record, many) => (many ? `${record.partition}-${record.offset}` : String(record.offset));
+export const recordId = (/** @type {API.Record} */ record, /** @type {boolean} */ many) =>
+  (many ? `${record.partition}-${record.offset}` : String(record.offset));
 
 // RecordTable shows each date once, above its records. many is true if they come from several partitions. open is
 // the set of expanded record IDs, which toggle(id) changes. columns are paths of JSON fields, and columnTo(path) is
 // the link that toggles one. highlight is a text to mark.
-function RecordTable({records, many, columns, columnTo, open, toggle, label = 'Records', ...rest}) {
-  const dayOf = (record) => time(record.timestamp).slice(0, 10);
+function RecordTable(/** @type {SharedProps & TableProps} */
+  {records, many, columns, columnTo, open, toggle, label = 'Records', ...rest}) {
+  const dayOf = (/** @type {API.Record} */ record) => time(record.timestamp).slice(0, 10);
   return html`
     <div class="scroll" tabindex="0" role="region" aria-label=${label}>
       <table class="records" ...${rowClicks}>
@@ -40,7 +54,8 @@ function RecordTable({records, many, columns, columnTo, open, toggle, label = 'R
 }
 
 // Row is its own tbody, which groups it with its details.
-function Row({topic, record, many, columns, columnTo, highlight, day, open, toggle}) {
+function Row(/** @type {SharedProps & RowProps} */
+  {topic, record, many, columns, columnTo, highlight, day, open, toggle}) {
   const width = 4 + columns.length, {partition, offset} = record;
   const position = many ? `${record.partition} / ${record.offset}` : String(record.offset);
   return html`
@@ -66,13 +81,15 @@ function Row({topic, record, many, columns, columnTo, highlight, day, open, togg
 }
 
 // Rows is RecordTable with the expanded records and the columns from the URL.
-export function Rows({topic, partition, query, to, records, label}) {
+export function Rows(/** @type {Omit<UI.RecordsView, 'version'> & {records: API.Record[], label?: string}} */
+  {topic, partition, query, to, records, label}) {
   const many = partition === 'all', position = positionOf(query), columns = columnsOf(query);
   const open = new Set(query.open?.split('.'));
-  const toggle = (name) =>
+  const toggle = (/** @type {string} */ name) =>
     navigate(to({...position, open: [...open.symmetricDifference(new Set([name]))].join('.')}), true);
-  const columnTo = (path) => to({...position, open: query.open, cols: toggleColumn(columns, path)});
-  const {q: highlight} = query, isOpen = (record) => Number(open.has(recordId(record, many)));
+  const columnTo = (/** @type {string} */ path) =>
+    to({...position, open: query.open, cols: toggleColumn(columns, path)});
+  const {q: highlight} = query, isOpen = (/** @type {API.Record} */ record) => Number(open.has(recordId(record, many)));
   useContext(ShownRecords).current = records.toSorted((a, b) => isOpen(b) - isOpen(a));
   return html`<${RecordTable} topic=${topic.name}
     ...${{records, many, open, toggle, columns, columnTo, highlight, label}} />`;
@@ -82,14 +99,16 @@ const maxLinked = 20;
 
 // useLinkedRecords fetches the records that the URL expands (a set of recordId), once. They may no longer be on the
 // page.
-export function useLinkedRecords(topic, partition, open) {
+export function useLinkedRecords(/** @type {string} */ topic, /** @type {string} */ partition,
+  /** @type {Set<string>} */ open) {
   const {data} = useLoad(async (signal) => {
     const positions = [...open].map((name) => (partition === 'all' ? name.split('-') : [partition, name]));
     const read = positions.slice(0, maxLinked).map(async ([of, offset]) => {
       const vars = {topic, partition: of}, query = {offset, limit: 1};
       return (await get('/v1/topics/{topic}/partitions/{partition}/records', {vars, query, signal})).records;
     });
-    return (await Promise.allSettled(read)).flatMap((result) => result.value ?? []);
+    return (await Promise.allSettled(read))
+      .flatMap((result) => /** @type {{value?: API.Record[]}} */ (result).value ?? []);
   }, []);
-  return data ?? [];
+  return /** @type {API.Record[]} */ (data ?? []);
 }

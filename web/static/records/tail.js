@@ -33,25 +33,25 @@ const stateLabels = {
 
 // Tail shows records as they are written, newest first. The list is frozen while the pointer is on it or a record
 // is expanded.
-export function Tail({topic, partition, query, to}) {
+export function Tail(/** @type {UI.RecordsView} */ {topic, partition, query, to}) {
   const {name} = topic, many = partition === 'all', filter = filterParams(searchOf(query));
   const {latest, state, problem, stream} = useTailStream(name, partition, filter);
   const open = new Set(query.open?.split('.'));
   const linked = useLinkedRecords(name, partition, open);
-  const last = useRef([]); // the records of the previous render
+  const last = useRef(/** @type {API.Record[]} */ ([])); // the records of the previous render
   const expanded = useExpanded(open, many, linked, latest.records, last.current);
   const {shown, frozen, hoverHandlers, refresh} = useFrozen(latest, expanded.length > 0);
   last.current = shown.records;
   const unreachable = useUnreachableSince() && state === 'live';
   const columns = columnsOf(query);
-  const withColumns = (cols) => to({tail: 1, open: query.open, cols});
+  const withColumns = (/** @type {string} */ cols) => to({tail: 1, open: query.open, cols});
   const address = kafkaAddress(useCluster());
   const kcatFlags = ['-C', '-t', name, ...(many ? [] : ['-p', partition]), '-o', 'end'];
   const commands = [['Stream new records', curlCommand(name, partition, filter)],
     ...(searchOf(query) ? [] : kcatCommands('Stream new records', address, kcatFlags))];
   const stopped = state === 'stopped' || state === 'failed';
   const {seen} = latest, waiting = seen - shown.seen;
-  const known = new Set(shown.records.map((r) => recordId(r, many)));
+  const known = new Set(shown.records.map((/** @type {API.Record} */ r) => recordId(r, many)));
   const records = [...shown.records, ...expanded.filter((r) => !known.has(recordId(r, many)))];
   return html`
     <${Toolbar} ...${{topic, partition, query, to}} fault=${searchErrorOf(problem)}>
@@ -79,8 +79,9 @@ export function Tail({topic, partition, query, to}) {
 }
 
 // useExpanded returns the expanded records, and keeps them after newer records have pushed them out of the lists.
-function useExpanded(open, many, ...lists) {
-  const seen = useRef(new Map());
+function useExpanded(/** @type {Set<string>} */ open, /** @type {boolean} */ many,
+  /** @type {API.Record[][]} */ ...lists) {
+  const seen = useRef(/** @type {Map<string, API.Record>} */ (new Map()));
   for (const record of lists.flat()) {
     const name = recordId(record, many);
     if (open.has(name)) seen.current.set(name, record);
@@ -89,10 +90,10 @@ function useExpanded(open, many, ...lists) {
   return [...seen.current.values()];
 }
 
-const receivedText = (seen) => `${count(seen)} ${seen === 1 ? 'record' : 'records'} received`;
+const receivedText = (/** @type {number} */ seen) => `${count(seen)} ${seen === 1 ? 'record' : 'records'} received`;
 
 // CountAnnouncer gives screen readers the count, less often than it changes.
-function CountAnnouncer({seen}) {
+function CountAnnouncer(/** @type {{seen: number}} */ {seen}) {
   const [announced, setAnnounced] = useState(0);
   const latest = useRef(seen);
   latest.current = seen;
@@ -104,7 +105,7 @@ function CountAnnouncer({seen}) {
     <span class="unseen" role="status" data-told=${announced}>${announced > 0 && receivedText(announced)}</span>`;
 }
 
-function curlCommand(topic, partition, filter) {
+function curlCommand(/** @type {string} */ topic, /** @type {string} */ partition, /** @type {UI.Params} */ filter) {
   const path = partition === 'all'
     ? '/v1/topics/{topic}/records' : '/v1/topics/{topic}/partitions/{partition}/records';
   return curl('GET', path, {
@@ -113,12 +114,14 @@ function curlCommand(topic, partition, filter) {
 }
 
 // useTailStream streams while the component is mounted. filter has the API parameters of a search.
-function useTailStream(topic, partition, filter) {
-  const [state, setState] = useState({name: 'connecting', problem: undefined});
-  const [rendered, setRendered] = useState({records: [], seen: 0});
-  const stream = useRef();
+function useTailStream(/** @type {string} */ topic, /** @type {string} */ partition, /** @type {UI.Params} */ filter) {
+  const [state, setState] =
+    useState(/** @type {{name: UI.TailState, problem?: UI.Problem}} */ ({name: 'connecting', problem: undefined}));
+  const [rendered, setRendered] = useState({records: /** @type {API.Record[]} */ ([]), seen: 0});
+  const stream = /** @type {UI.Ref<TailStream>} */ (useRef());
   useEffect(() => {
-    let records = [], seen = 0, fresh = 0, shown = 0, renderMs = 0, timer;
+    let /** @type {API.Record[]} */ records = [], seen = 0, fresh = 0, shown = 0, renderMs = 0,
+      /** @type {number | undefined} */ timer;
     const schedule = () => { timer ??= setTimeout(flush, Math.max(minRenderMs, 3 * renderMs)); };
     const flush = () => {
       const begin = performance.now();

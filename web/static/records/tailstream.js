@@ -9,21 +9,33 @@ import {FetchEventSource} from '../api/eventsource.js';
 import {maxSilenceMs} from '../api/ndjson.js';
 import {sessionToken} from '../api/session.js';
 
+/**
+ * @typedef {object} Options
+ * @property {string} topic
+ * @property {string} partition
+ * @property {UI.Params} filter
+ * @property {(records: API.Record[]) => void} onRecords
+ * @property {(state: UI.TailState, problem?: UI.Problem) => void} onState
+ *
+ * @typedef {Event & {data?: string}} SourceEvent A lost connection has no data.
+ */
+
 const retryMs = 1000;
 
 // TailStream follows one partition, or all with partition 'all'. filter has the API parameters of a search. It
 // calls onRecords(records) and onState(state, problem). The states are connecting, live, waiting (to reconnect),
 // stopped and failed.
 export class TailStream {
-  #attempt; // identifies the current connection attempt; earlier ones must stop
-  #source;
-  #watchdog; // the timer for maxSilenceMs
-  #position; // the query that resumes after the last event
+  /** @type {object | undefined} */ #attempt; // identifies the current connection attempt; earlier ones must stop
+  /** @type {EventSource | FetchEventSource | undefined} */ #source;
+  /** @type {number | undefined} */ #watchdog; // the timer for maxSilenceMs
+  /** @type {UI.Params | undefined} */ #position; // the query that resumes after the last event
 
-  constructor({topic, partition, filter, onRecords, onState}) {
+  constructor(/** @type {Options} */ {topic, partition, filter, onRecords, onState}) {
     const all = partition === 'all';
     this.path = all ? '/v1/topics/{topic}/records' : '/v1/topics/{topic}/partitions/{partition}/records';
-    this.positionAfter = (data) => (all ? {cursor: data.cursor} : {offset: data.next_offset});
+    this.positionAfter = (/** @type {API.Position} */ data) =>
+      (all ? {cursor: data.cursor} : {offset: data.next_offset});
     this.vars = {topic, partition};
     this.filter = filter;
     this.onRecords = onRecords;
@@ -49,13 +61,14 @@ export class TailStream {
 
   // #ready checks that a stream can start, and gets the start position if there is none yet. It returns false if
   // the check should be retried.
-  async #ready(attempt) {
+  async #ready(/** @type {object} */ attempt) {
     try {
       const query = {...this.#position ?? {from: 'latest'}, ...this.filter, limit: 1};
       const page = await get(this.path, {vars: this.vars, query});
       if (attempt === this.#attempt) this.#position ??= this.positionAfter(page);
       return true;
-    } catch (problem) {
+    } catch (caught) {
+      const problem = /** @type {UI.Problem} */ (caught);
       if (attempt !== this.#attempt) return true;
       if (problem.retryable) this.onState('waiting', problem);
       else this.#end('failed', problem);
@@ -63,7 +76,7 @@ export class TailStream {
     }
   }
 
-  #connect(attempt) {
+  #connect(/** @type {object} */ attempt) {
     const address = url(this.path, {vars: this.vars, query: {...this.#position, ...this.filter, format: 'sse'}});
     const source = sessionToken() ? new FetchEventSource(address) : new EventSource(address);
     this.#source = source;
@@ -71,9 +84,9 @@ export class TailStream {
       clearTimeout(this.#watchdog);
       this.#watchdog = setTimeout(() => this.open(), maxSilenceMs);
     };
-    const receive = (event) => {
+    const receive = (/** @type {SourceEvent} */ event) => {
       resetWatchdog();
-      const data = JSON.parse(event.data);
+      const data = JSON.parse(/** @type {string} */ (event.data));
       this.#position = this.positionAfter(data);
       return data;
     };
@@ -90,7 +103,7 @@ export class TailStream {
   }
 
   // #onError handles both an error event from the node and a lost connection.
-  #onError(source, event) {
+  #onError(/** @type {EventSource | FetchEventSource} */ source, /** @type {SourceEvent} */ event) {
     const problem = event.data ? JSON.parse(event.data) : undefined;
     if (problem?.status === 401) get('/v1/login').catch(() => {}); // opens the login page
     if (problem && !problem.retryable) this.#end('failed', problem);
@@ -98,6 +111,7 @@ export class TailStream {
     if (source.readyState === EventSource.CLOSED && source === this.#source) this.open();
   }
 
+  /** @type {Options['onState']} */
   #end(state, problem) {
     this.#attempt = undefined;
     clearTimeout(this.#watchdog);

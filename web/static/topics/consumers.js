@@ -15,14 +15,14 @@ import {href} from '../ui/route.js';
 const maxGroups = 300;
 
 // restrictToTopic keeps only the partitions, members and lag of a group that belong to one topic.
-function restrictToTopic(group, topic) {
+function restrictToTopic(/** @type {API.Group} */ group, /** @type {string} */ topic) {
   const partitions = group.partitions.filter((p) => p.topic === topic);
   const members = group.members.filter((m) => m.topics.includes(topic) || m.assignment.some((p) => p.topic === topic));
   return {...group, partitions, members, lag: partitions.reduce((sum, p) => sum + (p.lag ?? 0), 0)};
 }
 
 // Consumers lists the groups that read the topic, by lag.
-export function Consumers({name}) {
+export function Consumers(/** @type {{name: string}} */ {name}) {
   const tracker = useRef(new LagTracker());
   const load = useLoad(async (signal) => {
     const readers = (await fetchGroups(signal)).items.filter((group) => group.topics.includes(name));
@@ -34,13 +34,13 @@ export function Consumers({name}) {
   return html`
     <div class="bar"><span class="grow"></span>
       <${CurlButton} commands=${[['List consumer groups', curl('GET', '/v1/groups', {query: {lag: true}})]]} /></div>
-    <${Loaded} load=${load}>${({groups, omitted}) => html`
+    <${Loaded} load=${load}>${(/** @type {{groups: API.Group[], omitted: number}} */ {groups, omitted}) => html`
       <${List} groups=${groups.toSorted((a, b) => b.lag - a.lag)} tracker=${tracker.current} />
       ${omitted > 0 && html`<p class="muted small">Showing only the first ${maxGroups} groups by name.</p>`}`}
     <//>`;
 }
 
-function List({groups, tracker}) {
+function List(/** @type {{groups: API.Group[], tracker: LagTracker}} */ {groups, tracker}) {
   if (groups.length === 0) return html`<p class="empty">No consumer group reads this topic.</p>`;
   const head = ['Group', '#Lag in this topic', 'Status', '#Members', '#Partitions'];
   return html`<${Table} label="Consumers" lines head=${head}>

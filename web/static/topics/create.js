@@ -8,7 +8,7 @@ import {href, navigate} from '../ui/route.js';
 import {parseValue, suggestions} from '../ui/units.js';
 
 // parseConfigs parses "name=value" lines.
-function parseConfigs(text) {
+function parseConfigs(/** @type {string} */ text) {
   const lines = text.split('\n').map((line) => line.trim()).filter(Boolean);
   return Object.fromEntries(lines.map((line) => {
     const [name, ...value] = line.split('=');
@@ -19,7 +19,8 @@ function parseConfigs(text) {
 // configFields are the configs that have their own input.
 const configFields = {keep: 'retention.ms', cleanup: 'cleanup.policy', size: 'retention.bytes'};
 
-function requestBody(form) {
+function requestBody(/** @type {Record<string, string>} */ form) {
+  /** @type {API.TopicSpec} */
   const body = {name: form.name.trim()};
   if (form.partitions) body.partitions = Number(form.partitions);
   if (form.replicas) body.replication_factor = Number(form.replicas);
@@ -31,7 +32,7 @@ function requestBody(form) {
 }
 
 // NewTopic opens the topic after creating it.
-export function NewTopic({close}) {
+export function NewTopic(/** @type {UI.Dialog} */ {close}) {
   const [form, set] = useForm(
     {name: '', partitions: '1', replicas: '', keep: '', cleanup: '', size: '', configs: ''});
   const body = requestBody(form);
@@ -76,9 +77,10 @@ export function NewTopic({close}) {
 }
 
 // ConfigInput is the input for the config named by of, with suggestions. current is the config's value.
-export function ConfigInput({of, current, changed, ...input}) {
+export function ConfigInput(/** @type {{of: string, current?: string, changed: (event: UI.InputEvent) => void}} */
+  {of, current, changed, ...input}) {
   return html`
     <input ...${input} list=${'values-' + of} autocomplete="off" spellcheck=${false} onInput=${changed} />
     <datalist id=${'values-' + of}>${
-      suggestions(of, current).map((value) => html`<option value=${value} />`)}</datalist>`;
+      suggestions(of, current).map((/** @type {string} */ value) => html`<option value=${value} />`)}</datalist>`;
 }

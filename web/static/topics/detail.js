@@ -18,7 +18,7 @@ import {Consumers} from './consumers.js';
 import {Partitions} from './partitions.js';
 
 // Topic shows the tab named in the path: "#/topics/NAME/partitions".
-export function Topic({name, part = 'records', query}) {
+export function Topic(/** @type {{name: string, part?: string, query: UI.Query}} */ {name, part = 'records', query}) {
   const vars = {topic: name};
   const load = useLoad((signal) => get('/v1/topics/{topic}', {vars, signal}), [part]);
   const [version, setVersion] = useState(0);
@@ -28,7 +28,7 @@ export function Topic({name, part = 'records', query}) {
     ['consumers', 'Consumers', href(['topics', name, 'consumers'])],
     ['configs', 'Configs', href(['topics', name, 'configs'])],
   ];
-  const renderTab = (topic) => {
+  const renderTab = (/** @type {API.Topic} */ topic) => {
     if (part === 'partitions') return html`<${Partitions} name=${name} />`;
     if (part === 'consumers') return html`<${Consumers} name=${name} />`;
     if (part === 'configs') return html`<${Configs} topic=${topic} changed=${load.reload} />`;
@@ -46,7 +46,8 @@ export function Topic({name, part = 'records', query}) {
 
 // Actions are disabled until the topic is loaded, so that the layout does not shift, and for internal topics.
 // changed is called when the records may have changed.
-function Actions({name, query, topic, changed}) {
+function Actions(/** @type {{name: string, query: UI.Query, topic?: API.Topic, changed: () => void}} */
+  {name, query, topic, changed}) {
   const [open, setOpen] = useState('');
   const close = () => { setOpen(''); if (open !== 'delete') changed(); };
   const disabled = !topic || topic.internal;
@@ -64,7 +65,7 @@ function Actions({name, query, topic, changed}) {
     ${open === 'produce' && html`<${Produce} topic=${topic} close=${close} />`}`;
 }
 
-function DeleteTopic({topic, close}) {
+function DeleteTopic(/** @type {UI.Dialog & {topic: API.Topic}} */ {topic, close}) {
   const vars = {topic: topic.name};
   const submit = () => del('/v1/topics/{topic}', {vars}).then(() => navigate(href(['topics'])));
   return html`
@@ -79,11 +80,14 @@ function DeleteTopic({topic, close}) {
 const recordsPath = '/v1/topics/{topic}/partitions/{partition}/records';
 
 // EmptyTopic deletes the records that exist when the dialog opens.
-function EmptyTopic({topic: {name}, close}) {
+function EmptyTopic(/** @type {UI.Dialog & {topic: API.Topic}} */ {topic: {name}, close}) {
   const vars = {topic: name};
   const {data, error} = useLoad((signal) => get('/v1/topics/{topic}/partitions', {vars, signal}), []);
-  const nonEmpty = (data?.partitions ?? []).filter((p) => p.high_watermark > p.log_start_offset);
+  /** @type {API.Partition[]} */
+  const nonEmpty = (data?.partitions ?? []).filter((/** @type {API.Partition} */ p) =>
+    p.high_watermark > p.log_start_offset);
   const length = nonEmpty.reduce((sum, p) => sum + p.high_watermark - p.log_start_offset, 0);
+  /** @type {(p: API.Partition) => [string, UI.Target]} */
   const request = (p) =>
     [recordsPath, {vars: {...vars, partition: p.partition}, query: {before: p.high_watermark}}];
   const submit = () => mapConcurrently(nonEmpty, (p) => del(...request(p))).then(close);

@@ -6,7 +6,7 @@ import {rowClicks} from './rowclick.js';
 
 // Notice shows a Problem, whether the request was applied, and whether it can be retried. retry adds a "Try again"
 // button. Reads from an unreachable node are not shown, because a banner reports that once for the whole page.
-export function Notice({problem, retry}) {
+export function Notice(/** @type {{problem?: UI.Problem, retry?: () => void}} */ {problem, retry}) {
   if (!problem || problem.code === 'unreachable' && problem.reads) return null;
   if (problem.code === 'forbidden') return html`<${PermissionDenied} problem=${problem} />`;
   const outcome = problem.outcome === 'unknown'
@@ -25,7 +25,7 @@ export function Notice({problem, retry}) {
 }
 
 // PermissionDenied is not styled as an error, because nothing is broken.
-function PermissionDenied({problem}) {
+function PermissionDenied(/** @type {{problem: UI.Problem}} */ {problem}) {
   return html`
     <div class="notice" role="status" data-refused>
       <strong>Permission denied</strong>
@@ -34,14 +34,20 @@ function PermissionDenied({problem}) {
 }
 
 // Advice shows a message, and formats a trailing chronik command as code.
-export function Advice({text}) {
+export function Advice(/** @type {{text: string}} */ {text}) {
   const [, words, command] = /^(.*): (chronik .*)$/s.exec(text) ?? [, text];
   return html`<p>${words}${command && html`:<code class="command">${command}</code>`}</p>`;
 }
 
+/**
+ * @template T
+ * @typedef {{load: {data?: T, error?: UI.Problem, reload: () => void}, children: (data: T) => UI.Children}} LoadedProps
+ */
+
+/** @template T */
 // Loaded calls children with the data of a useLoad result once it has arrived. An error is shown above the last
 // data.
-export function Loaded({load, children}) {
+export function Loaded(/** @type {LoadedProps<T>} */ {load, children}) {
   return html`
     <${Notice} problem=${load.error} retry=${load.reload} />
     ${load.data === undefined
@@ -51,9 +57,9 @@ export function Loaded({load, children}) {
 
 // useModalDialog returns the ref for a dialog element, which is then open while the component is mounted.
 export function useModalDialog() {
-  const ref = useRef();
+  const ref = /** @type {UI.Ref<HTMLDialogElement>} */ (useRef());
   useEffect(() => {
-    const dialog = ref.current, opener = document.activeElement;
+    const dialog = ref.current, opener = /** @type {HTMLElement | null} */ (document.activeElement);
     dialog.showModal();
     return () => {
       dialog.close();
@@ -63,16 +69,18 @@ export function useModalDialog() {
   return ref;
 }
 
+/** @typedef {UI.Dialog & {title: string, children: UI.Children, wide?: boolean, persistent?: boolean}} ModalProps */
+
 // Modal is a dialog that is open while it is mounted. Esc and a click on the backdrop close it; a second Esc in a
 // row skips onCancel and fires onClose. A persistent one ignores the backdrop, for content that cannot be shown
 // again.
-export function Modal({title, close, children, wide, persistent}) {
+export function Modal(/** @type {ModalProps} */ {title, close, children, wide, persistent}) {
   const ref = useModalDialog();
-  const onBackdrop = (event) => !persistent && event.target === ref.current && close();
+  const onBackdrop = (/** @type {Event} */ event) => !persistent && event.target === ref.current && close();
   return html`
     <dialog ref=${ref} class=${wide ? 'wide' : ''} aria-label=${title} onMouseDown=${onBackdrop}
       onClose=${() => ref.current && close()}
-      onCancel=${(event) => { event.preventDefault(); close(); }}>
+      onCancel=${(/** @type {Event} */ event) => { event.preventDefault(); close(); }}>
       <div class="dialog">
         <header>
           <h2>${title}</h2>
@@ -84,38 +92,48 @@ export function Modal({title, close, children, wide, persistent}) {
 }
 
 // NameHeading is the title of a topic, group or transaction. A long name gets a smaller font.
-export function NameHeading({name}) {
+export function NameHeading(/** @type {{name: string}} */ {name}) {
   return html`<h1 class=${name.length > 60 ? 'name long' : 'name'}>${name}</h1>`;
 }
 
 // Field is an input with a label and an optional hint.
-export function Field({label, hint, children}) {
+export function Field(/** @type {{label: UI.Children, hint?: string, children: UI.Children}} */
+  {label, hint, children}) {
   return html`<label class="field"><span>${label}</span>${children}${hint && html`<small>${hint}</small>`}</label>`;
 }
 
 // FilterInput filters a list, and is the target of the "/" shortcut. changed is called on every keystroke.
-export function FilterInput({label, value, changed}) {
+export function FilterInput(/** @type {{label: string, value: string, changed: (value: string) => void}} */
+  {label, value, changed}) {
   return html`
     <input type="search" data-search class="search" aria-label=${label} placeholder=${label + '  ( / )'}
-      autocomplete="off" spellcheck=${false} value=${value} onInput=${(event) => changed(event.target.value)} />`;
+      autocomplete="off" spellcheck=${false} value=${value}
+      onInput=${(/** @type {UI.InputEvent} */ event) => changed(event.target.value)} />`;
 }
+
+/**
+ * @typedef {{name: string, to?: string, sorted?: 'ascending' | 'descending'}} ColumnProps
+ * @typedef {{label: string, head: (string | ColumnProps)[], lines?: boolean, children: UI.Children}} TableProps
+ */
 
 // Table scrolls horizontally if it is too wide. In head, the prefix "#" marks a numeric column and "~" one that
 // small screens hide. A sortable column is {name, to, sorted}: the link's target, and the current order as in
 // aria-sort. With lines, a phone shows each row as a name with its cells below, labeled by data-of.
-export function Table({label, head, lines, children}) {
+export function Table(/** @type {TableProps} */ {label, head, lines, children}) {
   return html`
     <div class="scroll" tabindex="0" role="region" aria-label=${label}>
       <table class=${lines && 'lines'}>
-        <thead><tr>${head.map((column) => html`<${Column} ...${column.name ? column : {name: column}} />`)}</tr></thead>
+        <thead><tr>${head.map((column) =>
+          html`<${Column} ...${/** @type {ColumnProps} */ (column).name ? column : {name: column}} />`)}</tr></thead>
         <tbody ...${rowClicks}>${children}</tbody>
       </table>
     </div>`;
 }
 
+/** @type {Record<string, string>} */
 const columnClasses = {'#': 'number', '~': 'spare'};
 
-function Column({name, to, sorted}) {
+function Column(/** @type {ColumnProps} */ {name, to, sorted}) {
   const text = columnClasses[name[0]] ? name.slice(1) : name;
   return html`
     <th scope="col" class=${columnClasses[name[0]]} aria-sort=${sorted}>${to ? html`<a href=${to}>${text}${
@@ -123,32 +141,38 @@ function Column({name, to, sorted}) {
 }
 
 // Minute shows an RFC 3339 timestamp to the minute.
-export function Minute({at}) {
+export function Minute(/** @type {{at: string}} */ {at}) {
   return html`<time title=${at}>${time(Date.parse(at)).slice(0, 16)}</time>`;
 }
 
 // Tabs shows [[id, name, href]], and marks the tab whose id is at.
-export function Tabs({tabs, at}) {
+export function Tabs(/** @type {{tabs: [string, string, string][], at: string}} */ {tabs, at}) {
   return html`<nav class="tabs" aria-label="Tabs">${tabs.map(([id, name, to]) =>
     html`<a href=${to} aria-current=${id === at ? 'page' : undefined}>${name}</a>`)}</nav>`;
 }
 
 // PageLink is a Previous or Next link. Without href it is disabled but stays in place, so that it keeps the focus.
 // shortcut is the attribute by which shortcuts.js finds it.
-export function PageLink({name, shortcut, href, onClick}) {
+export function PageLink(/** @type {{name: string, shortcut: string, href?: string | false, onClick?: () => void}} */
+  {name, shortcut, href, onClick}) {
   if (!href) return html`<a class="button off" role="link" aria-disabled="true" tabindex="-1">${name}</a>`;
   return html`<a class="button" ...${{[shortcut]: true}} href=${href} onClick=${onClick}>${name}</a>`;
 }
 
 // Menu is a button with a drop-down. Its children stay mounted, so that a dialog that one of them opens outlives
 // it. It closes on Esc, on a link or form inside it, and on a click or focus outside it.
-export function Menu({name, label, children, ...attributes}) {
+export function Menu(/** @type {{name: UI.Children, label?: string, children: UI.Children}} */
+  {name, label, children, ...attributes}) {
   const [open, setOpen] = useState(false);
-  const box = useRef();
-  const closeAndFocus = () => { setOpen(false); box.current.firstElementChild.focus(); };
+  const box = /** @type {UI.Ref<HTMLElement>} */ (useRef());
+  const closeAndFocus = () => {
+    setOpen(false);
+    /** @type {HTMLElement} */ (box.current.firstElementChild).focus();
+  };
   useEffect(() => {
     if (!open) return undefined;
-    const closeIfOutside = (event) => box.current.contains(event.target) || setOpen(false);
+    const closeIfOutside = (/** @type {Event} */ event) =>
+      box.current.contains(/** @type {Node} */ (event.target)) || setOpen(false);
     addEventListener('pointerdown', closeIfOutside);
     addEventListener('focusin', closeIfOutside);
     return () => {
@@ -156,13 +180,15 @@ export function Menu({name, label, children, ...attributes}) {
       removeEventListener('focusin', closeIfOutside);
     };
   }, [open]);
-  const notInDialog = (event) => !event.target.closest('dialog');
-  const onKeyDown = (event) => open && event.key === 'Escape' && notInDialog(event) && closeAndFocus();
+  const notInDialog = (/** @type {UI.ElementEvent} */ event) => !event.target.closest('dialog');
+  const onKeyDown = (/** @type {UI.ElementEvent & KeyboardEvent} */ event) =>
+    open && event.key === 'Escape' && notInDialog(event) && closeAndFocus();
   return html`
     <div class="menu" ref=${box} ...${attributes} onKeyDown=${onKeyDown}>
       <button type="button" aria-expanded=${open} aria-label=${label} onClick=${() => setOpen(!open)}>${name}</button>
       <div class="sheet" hidden=${!open}
-        onClick=${(event) => notInDialog(event) && event.target.closest('a') && closeAndFocus()}
-        onSubmit=${(event) => notInDialog(event) && closeAndFocus()}>${children}</div>
+        onClick=${(/** @type {UI.ElementEvent} */ event) =>
+          notInDialog(event) && event.target.closest('a') && closeAndFocus()}
+        onSubmit=${(/** @type {UI.ElementEvent} */ event) => notInDialog(event) && closeAndFocus()}>${children}</div>
     </div>`;
 }

@@ -7,9 +7,11 @@ import {shellQuote} from './format.js';
 import {html} from './html.js';
 import {isAuthenticated, useIdentity, userName} from './permissions.js';
 
+/** @typedef {UI.Target & {body?: unknown, type?: string, headers?: string[], stream?: boolean}} Options */
+
 // curl returns the command for a request. Options: vars, query, body (sent as JSON), type (of a body that is not
 // plain JSON), headers ("Name: value"), stream.
-export function curl(method, path, options = {}) {
+export function curl(/** @type {string} */ method, /** @type {string} */ path, /** @type {Options} */ options = {}) {
   const {body, type, headers = [], stream} = options;
   const words = ['curl'];
   if (stream) words.push('-N');
@@ -27,15 +29,18 @@ export function curl(method, path, options = {}) {
 }
 
 // consumeCommands returns a "chronik consume" command in the form that CurlButton takes.
+/** @type {(what: string, topic: string, flags: string[]) => UI.Command[]} */
 export const consumeCommands = (what, topic, flags) => [[`${what}, with chronik`, ['chronik', 'consume', topic,
   '--server', location.host, ...flags].map(shellQuote).join(' ')]];
 
 // kcatCommands does the same for kcat. It returns no command while the node's Kafka address is unknown.
+/** @type {(what: string, address: string | undefined, words: string[]) => UI.Command[]} */
 export const kcatCommands = (what, address, words) =>
   (address ? [[`${what}, with kcat`, ['kcat', '-b', address, ...words].map(shellQuote).join(' ')]] : []);
 
 // kcatWriteCommands returns the command that writes a record. kcat can only do so for a value of one line.
-export function kcatWriteCommands(address, topic, {partition, key, value, headers = []}) {
+export function kcatWriteCommands(/** @type {string | undefined} */ address, /** @type {string} */ topic,
+  /** @type {API.NewRecord} */ {partition, key, value, headers = []}) {
   if (!address || value === null || /[\n\r]/.test(value)) return [];
   const words = ['kcat', '-b', address, '-P', '-t', topic];
   if (partition !== undefined) words.push('-p', String(partition));
@@ -46,7 +51,7 @@ export function kcatWriteCommands(address, topic, {partition, key, value, header
 
 // withCredentials adds the current user to a command. curl prompts for a password; tokens and kcat's password are
 // shell variables.
-function withCredentials(command, identity) {
+function withCredentials(/** @type {string} */ command, /** @type {UI.Identity} */ identity) {
   if (!isAuthenticated(identity)) return command;
   const user = shellQuote(identity.token ?? userName(identity.principal));
   const secret = identity.token ? '$TOKEN' : '$PASSWORD';
@@ -59,7 +64,7 @@ function withCredentials(command, identity) {
 }
 
 // CurlButton opens a dialog with commands, given as [[description, command]]. Without any it is disabled.
-export function CurlButton({commands}) {
+export function CurlButton(/** @type {{commands: UI.Command[]}} */ {commands}) {
   const [open, setOpen] = useState(false);
   const identity = useIdentity();
   return html`
@@ -74,16 +79,16 @@ export function CurlButton({commands}) {
 }
 
 // Example shows a command in the page instead of a dialog.
-export const Example = ({what, command}) =>
+export const Example = (/** @type {{what: string, command: string}} */ {what, command}) =>
   html`<${Command} what=${what} command=${withCredentials(command, useIdentity())} />`;
 
 // Command shows a command with a Copy button. If the browser blocks copying, it selects the text instead.
-export function Command({what, command}) {
+export function Command(/** @type {{what: string, command: string}} */ {what, command}) {
   const [done, setDone] = useState('');
-  const copy = async (event) => {
-    const text = event.target.closest('.command').querySelector('pre');
+  const copy = async (/** @type {UI.ElementEvent} */ event) => {
+    const text = /** @type {Element} */ (event.target.closest('.command')).querySelector('pre');
     const copied = await copyText(command);
-    if (!copied) getSelection().selectAllChildren(text);
+    if (!copied) /** @type {Selection} */ (getSelection()).selectAllChildren(/** @type {Element} */ (text));
     setDone(copied ? 'Copied' : 'Selected');
   };
   return html`

@@ -11,19 +11,20 @@ import {useAction} from './load.js';
  * @property {string} button The label of the submit button.
  * @property {() => Promise<unknown>} submit Sends the request. If it throws, the dialog shows the error.
  * @property {() => void} close
- * @property {import('preact').ComponentChildren} children
- * @property {[string, string][]} [commands] For CurlButton.
+ * @property {UI.Children} children
+ * @property {UI.Command[]} [commands] For CurlButton.
  * @property {boolean} [danger] The action destroys something.
  * @property {boolean} [disabled] The form cannot be submitted yet.
  * @property {Error} [problem] An error to show while the request has none.
  */
 
+/** @template {object} Form */
 // useForm returns [form, set, setForm]. set(field) is the event handler that copies an input's value to a field.
-export function useForm(/** @type {Record<string, string>} */ initial) {
+export function useForm(/** @type {Form} */ initial) {
   const [form, setForm] = useState(initial);
-  const set = (/** @type {string} */ field) => (/** @type {{target: HTMLInputElement}} */ event) =>
+  const set = (/** @type {string} */ field) => (/** @type {UI.InputEvent} */ event) =>
     setForm({...form, [field]: event.target.value});
-  return [form, set, setForm];
+  return /** @type {const} */ ([form, set, setForm]);
 }
 
 // FormDialog is a modal form with Cancel and submit buttons. It sends one request at a time.
@@ -56,7 +57,7 @@ export function TypedConfirm(/** @type {DialogProps & {name: string}} */ {name, 
       ${children}
       <${Field} label=${html`Type <code>${name}</code> to confirm`}>
         <input autofocus autocomplete="off" spellcheck=${false} value=${typed}
-          onInput=${(/** @type {{target: HTMLInputElement}} */ event) => setTyped(event.target.value)} />
+          onInput=${(/** @type {UI.InputEvent} */ event) => setTyped(event.target.value)} />
       <//>
     <//>`;
 }

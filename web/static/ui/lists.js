@@ -8,27 +8,32 @@ import {href} from './route.js';
 const pageLength = 100;
 
 // listPollMs is the refresh interval for a list: 5 s, or more for a long one.
-export const listPollMs = (length) => Math.max(5000, 10 * length);
+export const listPollMs = (/** @type {number} */ length) => Math.max(5000, 10 * length);
 
+/** @template T */
 // filterByName returns the items whose name contains q, ignoring case. Prefix matches come first.
-export function filterByName(items, nameOf, q) {
+export function filterByName(/** @type {T[]} */ items, /** @type {(item: T) => string} */ nameOf,
+  /** @type {string} */ q) {
   const needle = q.toLowerCase();
-  const matches = items.map((item) => [nameOf(item).toLowerCase().indexOf(needle), item]).filter(([at]) => at >= 0);
+  const matches = items.map((item) => /** @type {const} */ ([nameOf(item).toLowerCase().indexOf(needle), item]))
+    .filter(([at]) => at >= 0);
   return [...matches.filter(([at]) => at === 0), ...matches.filter(([at]) => at > 0)].map(([, item]) => item);
 }
 
+/** @template T */
 // pageOf returns one page of items. page is the number from the URL.
-export function pageOf(items, page) {
+export function pageOf(/** @type {T[]} */ items, /** @type {string} */ page) {
   const from = (pageNumber(page) - 1) * pageLength;
   return items.slice(from, from + pageLength);
 }
 
-const pageNumber = (page) => (/^[1-9]\d{0,4}$/.test(page) ? Number(page) : 1);
+const pageNumber = (/** @type {string} */ page) => (/^[1-9]\d{0,4}$/.test(page) ? Number(page) : 1);
 
 // Pagination links to the previous and next page. query holds the other URL parameters to keep.
-export function Pagination({section, q, query, page, length}) {
+export function Pagination(/** @type {{section: string, q: string, query?: UI.Params, page: string, length: number}} */
+  {section, q, query, page, length}) {
   const at = pageNumber(page), last = Math.ceil(length / pageLength);
-  const to = (number) => href([section], {...query, q, page: number > 1 ? number : undefined});
+  const to = (/** @type {number} */ number) => href([section], {...query, q, page: number > 1 ? number : undefined});
   if (last <= 1 && at === 1) return null;
   return html`<nav class="pages" aria-label="Pages">
     <${PageLink} name="Previous" shortcut="data-prev" href=${at > 1 && to(at - 1)} />
@@ -38,7 +43,7 @@ export function Pagination({section, q, query, page, length}) {
 }
 
 // TruncationNote says that fetchAll did not get the whole list.
-export function TruncationNote({more}) {
+export function TruncationNote(/** @type {{more: boolean}} */ {more}) {
   return more && html`<p class="muted small">
     Only the first ${count(maxItems)} entries by name are listed, filtered and sorted.</p>`;
 }

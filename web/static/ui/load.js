@@ -51,7 +51,8 @@ export function useLoad(/** @type {(signal: AbortSignal) => Promise<any>} */ loa
 // or to undefined if it failed. The error stays until the next act or clear.
 export function useAction() {
   const [state, setState] = useState(/** @type {{busy: boolean, error?: any}} */ ({busy: false}));
-  const act = async (/** @type {() => unknown} */ fn) => {
+  /** @type {<T>(fn: () => T | Promise<T>) => Promise<T | undefined>} */
+  const act = async (fn) => {
     if (state.busy) return undefined;
     setState({busy: true, error: undefined});
     try {

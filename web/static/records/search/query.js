@@ -7,10 +7,12 @@ export const searchKinds = {q: 'Text', key: 'Key', where: 'Expression'};
 // noSearch removes the search from a URL's query.
 export const noSearch = {q: '', key: '', where: '', input: ''};
 
+/** @typedef {{kind: string, text: string}} Search */
+
 // searchOf returns {kind, text} from a URL's query, or undefined if it has no search.
 export function searchOf(/** @type {Record<string, string>} */ query) {
   const kind = Object.keys(searchKinds).find((name) => query[name]);
-  return kind && {kind, text: query[kind]};
+  return /** @type {Search | undefined} */ (kind && {kind, text: query[kind]});
 }
 
 // expressions match input that is already CEL: it starts with a variable of the record or
@@ -153,7 +155,7 @@ function testOf({head, steps, operator, quoted, word}) {
 }
 
 // filterParams returns the API parameters for a search.
-export function filterParams(/** @type {{kind: string, text: string} | undefined} */ search) {
+export function filterParams(/** @type {Search | undefined} */ search) {
   if (!search) return {};
   return search.kind === 'q' ? {where: containsExpression(search.text.toWellFormed())} : {[search.kind]: search.text};
 }
@@ -172,5 +174,5 @@ function containsExpression(/** @type {string} */ text) {
 export const searchErrorOf = (/** @type {API.Problem | undefined} */ problem) =>
   (problem?.parameter === 'key' || problem?.parameter === 'where' ? problem.detail.replace(/^\w+: /, '') : undefined);
 
-export const noMatchText = (/** @type {{kind: string, text: string}} */ {kind, text}) => (kind === 'where'
+export const noMatchText = (/** @type {Search} */ {kind, text}) => (kind === 'where'
   ? 'No record matches.' : kind === 'key' ? `No record has the key “${text}”.` : `No record contains “${text}”.`);

@@ -9,9 +9,11 @@ import {Rows} from '../table.js';
 import {filterParams, noMatchText, searchErrorOf, searchOf} from './query.js';
 import {useSearch} from './scan.js';
 
+/** @import {ScanProgress} from './scan.js' */
+
 // SearchResults starts searching when it is mounted, so that a link to a search repeats it.
-export function SearchResults({topic, partition, query, to, version}) {
-  const search = searchOf(query);
+export function SearchResults(/** @type {UI.RecordsView} */ {topic, partition, query, to, version}) {
+  const search = /** @type {import('./query.js').Search} */ (searchOf(query));
   const [path, options] = readRequest(topic, partition, query);
   const filtered = {...options, query: {...options.query, ...filterParams(search)}};
   const {progress, resume, stop, restart} = useSearch(path, filtered, version);
@@ -30,14 +32,16 @@ export function SearchResults({topic, partition, query, to, version}) {
 
 // Progress also reports records for which the expression failed. If it fails for all, a field name is probably
 // wrong.
-function Progress({state, records, scanned, left, failed, failure, stop}) {
+function Progress(/** @type {ScanProgress & {stop: () => void}} */
+  {state, records, scanned, left, failed, failure, stop}) {
   const all = left === undefined ? undefined : scanned + left;
   const searching = state === 'searching';
   return html`
     <div class="bar searched" data-search-state=${state} data-scanned=${scanned} aria-busy=${searching}>
       <strong>${count(records.length)} found</strong>
       <span class="muted">${all === undefined ? searching && 'searching…'
-        : left > 0 ? `searched ${count(scanned)} of ${count(all)} records` : `in ${count(all)} records`}</span>
+        : /** @type {number} */ (left) > 0
+          ? `searched ${count(scanned)} of ${count(all)} records` : `in ${count(all)} records`}</span>
       ${searching && html`
         <progress value=${all && scanned} max=${all} aria-label="Search progress"></progress>
         <button type="button" class="stop" onClick=${stop}>■ Stop</button>`}

@@ -4,6 +4,17 @@ import {unreachable, url} from '../../api/client.js';
 import {readNDJSON} from '../../api/ndjson.js';
 import {recordId} from '../table.js';
 
+/**
+ * @typedef {object} ScanProgress
+ * @property {'searching' | 'full' | 'stopped' | 'failed' | 'done'} state
+ * @property {API.Record[]} records The matches.
+ * @property {number} scanned
+ * @property {number} [left] Unknown until the first heartbeat or end line.
+ * @property {number} failed The number of records for which the expression failed.
+ * @property {string} [failure] The first of those errors.
+ * @property {UI.Problem} [problem]
+ */
+
 // matchesPerRequest is the number of matches after which the user must ask for more.
 const matchesPerRequest = 100;
 
@@ -15,22 +26,25 @@ const interruptions = ['shutdown', 'slow_reader'];
 
 // resumeQuery returns the parameters that resume at a heartbeat or end line. A cursor overrides any other start,
 // but the API rejects an offset together with another start.
-function resumeQuery({cursor, next_offset: next}, {order}) {
+function resumeQuery(/** @type {API.Position} */ {cursor, next_offset: next}, /** @type {UI.Params} */ {order}) {
   if (cursor) return {cursor};
   return order === 'newest' ? {end: next} : {offset: next, timestamp: undefined, from: undefined};
 }
 
-// Scan sends one request after another, each resuming where the last one stopped. It calls onChange({state,
-// records, scanned, left, failed, failure, problem}). The states are searching, full (there may be more matches),
-// stopped, failed and done.
+// Scan sends one request after another, each resuming where the last one stopped. It reports its progress to
+// onChange. In the state full, there may be more matches.
 class Scan {
-  #controller;
-  #position = {};
+  /** @type {AbortController | undefined} */ #controller;
+  /** @type {UI.Params} */ #position = {};
   #before = {scanned: 0, failed: 0}; // totals of the earlier requests
-  #retry;
+  /** @type {number | undefined} */ #retry;
 
-  constructor(path, options, onChange) {
-    Object.assign(this, {path, options, onChange});
+  constructor(/** @type {string} */ path, /** @type {Required<UI.Target>} */ options,
+    /** @type {(progress: ScanProgress) => void} */ onChange) {
+    this.path = path;
+    this.options = options;
+    this.onChange = onChange;
+    /** @type {ScanProgress} */
     this.progress = {state: 'searching', records: [], scanned: 0, left: undefined, failed: 0};
   }
 
@@ -47,9 +61,12 @@ class Scan {
         if (status) this.#advance(status);
         else if (!known.has(recordId(line, true))) this.#change({records: [...this.progress.records, line]});
         if (interruptions.includes(line.end?.reason)) throw unreachable('GET', new Error(line.end.reason));
-        if (line.end) this.#change({state: line.end.reason === 'limit' && this.progress.left > 0 ? 'full' : 'done'});
+        if (line.end) this.#change({
+          state: line.end.reason === 'limit' && /** @type {number} */ (this.progress.left) > 0 ? 'full' : 'done',
+        });
       }
-    } catch (problem) {
+    } catch (caught) {
+      const problem = /** @type {UI.Problem} */ (caught);
       if (controller.signal.aborted) return;
       this.#change({state: 'failed', problem});
       if (problem.retryable) this.#retry = setTimeout(() => this.resume(), retryMs);
@@ -59,11 +76,11 @@ class Scan {
   // stop keeps the results and the position for resume.
   stop() {
     clearTimeout(this.#retry);
-    this.#controller.abort();
+    /** @type {AbortController} */ (this.#controller).abort();
     this.#change({state: 'stopped'});
   }
 
-  #advance(status) {
+  #advance(/** @type {API.Position & {search: API.Search}} */ status) {
     const {scanned_records: scanned, left_records: left, failed, first_failure: failure} = status.search;
     this.#position = resumeQuery(status, this.options.query);
     this.#change({
@@ -72,7 +89,7 @@ class Scan {
     });
   }
 
-  #change(change) {
+  #change(/** @type {Partial<ScanProgress>} */ change) {
     this.progress = {...this.progress, ...change};
     this.onChange(this.progress);
   }
@@ -80,14 +97,16 @@ class Scan {
 
 // useSearch searches while the component is mounted, and returns {progress, resume, stop, restart}. options are
 // those of get. A change of version restarts the search.
-export function useSearch(path, options, version) {
-  const [progress, setProgress] = useState({state: 'searching', records: [], scanned: 0, failed: 0});
+export function useSearch(/** @type {string} */ path, /** @type {Required<UI.Target>} */ options,
+  /** @type {number} */ version) {
+  const [progress, setProgress] =
+    useState(/** @type {ScanProgress} */ ({state: 'searching', records: [], scanned: 0, failed: 0}));
   const [restarts, setRestarts] = useState(0);
-  const search = useRef();
+  const search = /** @type {UI.Ref<Scan>} */ (useRef());
   useEffect(() => {
-    let timer, latest;
+    let /** @type {number | undefined} */ timer, /** @type {ScanProgress} */ latest;
     const flush = () => { timer = undefined; setProgress(latest); };
-    const changed = (next) => {
+    const changed = (/** @type {ScanProgress} */ next) => {
       latest = next;
       timer ??= setTimeout(flush, next.state === 'searching' ? minRenderMs : 0);
     };
@@ -103,7 +122,8 @@ export function useSearch(path, options, version) {
 }
 
 // collectRecords reads up to limit records, and returns {records, more}.
-export async function collectRecords(path, options, signal, limit) {
+export async function collectRecords(/** @type {string} */ path, /** @type {UI.Target} */ options,
+  /** @type {AbortSignal} */ signal, /** @type {number} */ limit) {
   const records = [], query = {...options.query, format: 'ndjson', limit};
   let more = false;
   for await (const line of readNDJSON(url(path, {...options, query}), signal)) {
