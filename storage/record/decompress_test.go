@@ -93,6 +93,21 @@ func TestLZ4FrameOptions(t *testing.T) {
 	}
 }
 
+func TestLZ4ReservedBits(t *testing.T) {
+	for _, bits := range [][2]byte{{0, 0}, {0x02, 0}, {0, 0x80}, {0, 0x08}, {0, 0x01}} {
+		frame := appendLZ4(nil, kafkaRecords(sample()), 0)
+		frame[4], frame[5] = frame[4]|bits[0], frame[5]|bits[1]
+		frame[6] = byte(xxh32(frame[4:6]) >> 8)
+		batch := rawBatch(CodecLZ4, sample(), frame)
+		if _, err := Validate(batch, Limits{}); (err == nil) != (bits == [2]byte{}) {
+			t.Errorf("producing a frame with bits %x: %v", bits, err)
+		}
+		if got := readAll(t, batch); len(got) != len(sample()) {
+			t.Errorf("reading a stored frame with bits %x: %d records", bits, len(got))
+		}
+	}
+}
+
 // TestLZ4LinkedBlocks decodes blocks that refer to the block before, which
 // the library can't write: a literal run, then a match into it.
 func TestLZ4LinkedBlocks(t *testing.T) {

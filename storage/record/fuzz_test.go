@@ -175,7 +175,7 @@ func FuzzDecompress(f *testing.F) {
 		switch {
 		case codec == CodecSnappy && !bytes.HasPrefix(src, xerialMagic):
 			want, err = s2.Decode(nil, src)
-		case codec == CodecLZ4:
+		case codec == CodecLZ4 && !hasLZ4ReservedBits(src):
 			want, err = io.ReadAll(lz4.NewReader(bytes.NewReader(src)))
 		default:
 			return

@@ -39,7 +39,14 @@ var (
 	errLZ4Checksum = errors.New("checksum mismatch")
 	errLZ4Size     = errors.New("content size mismatch")
 	errLZ4Tail     = errors.New("bytes after the frame")
+	errLZ4Reserved = errors.New("reserved bits of the frame descriptor are set")
 )
+
+// hasLZ4ReservedBits reports whether a frame sets descriptor bits for which other decoders reject it.
+// Only new batches are checked: earlier releases stored such frames, and they must stay readable.
+func hasLZ4ReservedBits(frame []byte) bool {
+	return len(frame) > 5 && (frame[4]&0x02 != 0 || frame[5]&0x8f != 0)
+}
 
 // lz4Frame is a frame's descriptor.
 type lz4Frame struct {

@@ -79,6 +79,9 @@ func ValidateTimes(b []byte, lim Limits) (Header, Times, error) {
 			return Header{}, Times{}, err
 		}
 		*buf = records
+		if codec == CodecLZ4 && hasLZ4ReservedBits(b[HeaderLen:]) {
+			return Header{}, Times{}, damaged(codec, errLZ4Reserved)
+		}
 	}
 	times, err := validateRecords(&h, records, &lim)
 	if err != nil {
