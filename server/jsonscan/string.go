@@ -45,8 +45,8 @@ func String(text []byte, i int) (end int, escaped bool) {
 // PlainPrefix returns the length of the longest prefix of b that is ASCII and needs no escapes.
 func PlainPrefix(b []byte) int {
 	i := 0
-	for ; i+8 <= len(b); i += 8 {
-		eight := binary.LittleEndian.Uint64(b[i:])
+	for ; i <= len(b)-8; i += 8 {
+		eight := binary.LittleEndian.Uint64(b[i : i+8])
 		if mask := special(eight) | eight&highBits; mask != 0 {
 			return i + bits.TrailingZeros64(mask)/8
 		}

@@ -33,10 +33,12 @@ func (p *parser) syntaxError(format string, args ...any) error {
 
 // peek skips white space and returns the next byte, or 0 at the end.
 func (p *parser) peek() byte {
-	if p.pos = jsonscan.Space(p.buf, p.pos); p.pos == len(p.buf) {
-		return 0
+	for ; p.pos < len(p.buf); p.pos++ {
+		if c := p.buf[p.pos]; c > ' ' || c != ' ' && c != '\n' && c != '\r' && c != '\t' {
+			return c
+		}
 	}
-	return p.buf[p.pos]
+	return 0
 }
 
 // end returns an error unless only white space is left.
