@@ -65,7 +65,7 @@ func (s *Server) postBatches(w http.ResponseWriter, r *http.Request) error {
 	p.Forwarded = r.Header[logHop] != nil
 	// A trace that the client did not start and that is not sampled is not worth the bytes in a record.
 	p.Traced = r.Header["Traceparent"] != nil || trace.SpanContextFromContext(r.Context()).IsSampled()
-	if responded, err := s.directBatch(w, r, p, name); responded || err != nil {
+	if responded, err := s.routeBatchToLeader(w, r, p, name); responded || err != nil {
 		return err
 	}
 	u := &upload.Upload{W: w, R: r, Request: &p.Request, Minimal: text || request.Prefers(r, preferMinimal), NewResponse: s.newResponse}
@@ -78,16 +78,16 @@ func (s *Server) postBatches(w http.ResponseWriter, r *http.Request) error {
 	return s.appendLines(u, p, name, text)
 }
 
-// directBatch is direct for many records. Their partition is known before the body is read
+// routeBatchToLeader is routeToLeader for many records. Their partition is known before the body is read
 // only if the query names it. Otherwise each record that was forwarded to the wrong node is rejected.
-func (s *Server) directBatch(w http.ResponseWriter, r *http.Request, p *writeRequest, name string) (responded bool, err error) {
-	if !directed(r) || p.Partition == server.AnyPartition {
+func (s *Server) routeBatchToLeader(w http.ResponseWriter, r *http.Request, p *writeRequest, name string) (responded bool, err error) {
+	if !hasRoutingHeaders(r) || p.Partition == server.AnyPartition {
 		return false, nil
 	}
 	if err := p.resolve(r.Context(), s, name); err != nil || p.NewTopic() {
 		return false, err
 	}
-	return s.direct(w, r, p.Topic.Name, p.Partition)
+	return s.routeToLeader(w, r, p.Topic.Name, p.Partition)
 }
 
 // streamTypes are the types of a body whose lines are appended while it arrives: text, and
@@ -163,7 +163,7 @@ func (s *Server) appendValidated(u *upload.Upload, p *writeRequest, send func() 
 		if err := p.create(u.R, s); err != nil {
 			return err
 		}
-		if responded, err := s.directBatch(u.W, u.R, p, p.Topic.Name); responded || err != nil {
+		if responded, err := s.routeBatchToLeader(u.W, u.R, p, p.Topic.Name); responded || err != nil {
 			return err
 		}
 	}

@@ -70,8 +70,8 @@ func TestScrapesAtOnce(t *testing.T) {
 	g := slowGatherer{came: make(chan struct{}), leave: make(chan struct{})}
 	d.Gatherer = g
 	h := New(d)
-	answered := make(chan int, maxScrapes)
-	scrape := func() { answered <- exchange{method: "GET", path: "/metrics"}.do(t, h).Code }
+	responded := make(chan int, maxScrapes)
+	scrape := func() { responded <- exchange{method: "GET", path: "/metrics"}.do(t, h).Code }
 	for range maxScrapes {
 		go scrape()
 		<-g.came
@@ -81,14 +81,14 @@ func TestScrapesAtOnce(t *testing.T) {
 	}
 	for range maxScrapes {
 		g.leave <- struct{}{}
-		if code := <-answered; code != http.StatusOK {
+		if code := <-responded; code != http.StatusOK {
 			t.Errorf("a scrape: %d", code)
 		}
 	}
 	go scrape()
 	<-g.came
 	g.leave <- struct{}{}
-	if code := <-answered; code != http.StatusOK {
+	if code := <-responded; code != http.StatusOK {
 		t.Errorf("the next scrape: %d", code)
 	}
 }

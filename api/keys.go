@@ -63,7 +63,7 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if responded, err := s.direct(w, r, t.Name, p); responded || err != nil {
+	if responded, err := s.routeToLeader(w, r, t.Name, p); responded || err != nil {
 		return err
 	}
 	if _, err := s.reads.Confirm(r.Context(), params.linearizable, t.Name, p); err != nil {
@@ -138,7 +138,7 @@ func (s *Server) putKey(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	p.forKey, p.mustExist = true, match != nil // a new topic has no key that could match
-	if responded, err := s.directRecord(w, r, p, name); responded || err != nil {
+	if responded, err := s.routeRecordToLeader(w, r, p, name); responded || err != nil {
 		return err
 	}
 	if err := p.readRecord(s, w, r); err != nil {
@@ -189,7 +189,7 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if responded, err := s.direct(w, r, t.Name, number); responded || err != nil {
+	if responded, err := s.routeToLeader(w, r, t.Name, number); responded || err != nil {
 		return err
 	}
 	_, appended, err := s.writer.PutKey(r.Context(), &write.Single{

@@ -28,7 +28,7 @@ func (s *Server) listKeys(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := s.directTopic(r, t); err != nil {
+	if err := s.requireTopicLeader(r, t); err != nil {
 		return err
 	}
 	if !s.broker.TopicLimits(t).Compacted {

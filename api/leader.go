@@ -89,15 +89,17 @@ func (s *Server) setKnownLeader(w http.ResponseWriter, r *http.Request, l *serve
 	return hint.url
 }
 
-// directed reports whether a request says how it wants to reach the leader.
-func directed(r *http.Request) bool { return r.Header[prefer] != nil || r.Header[logHop] != nil }
+// hasRoutingHeaders reports whether a request says how it wants to reach the leader.
+func hasRoutingHeaders(r *http.Request) bool {
+	return r.Header[prefer] != nil || r.Header[logHop] != nil
+}
 
-// direct sets Log-Leader, and applies the request's routing headers if another node leads:
+// routeToLeader sets Log-Leader, and applies the request's routing headers if another node leads:
 // Prefer: redirect gets a redirect, and Log-Hop, which marks a forwarded request, an error.
-func (s *Server) direct(w http.ResponseWriter, r *http.Request, topic string, p int32) (responded bool, err error) {
+func (s *Server) routeToLeader(w http.ResponseWriter, r *http.Request, topic string, p int32) (responded bool, err error) {
 	l, url := s.setLeader(w, r, topic, p)
 	switch {
-	case !directed(r) || l.Here:
+	case !hasRoutingHeaders(r) || l.Here:
 	case r.Header[logHop] != nil:
 		return false, write.NotLeader(l.Node, url)
 	case url != "" && request.Prefers(r, preferRedirect):
@@ -107,9 +109,9 @@ func (s *Server) direct(w http.ResponseWriter, r *http.Request, topic string, p 
 	return false, nil
 }
 
-// directTopic is direct for all partitions of a topic. They may have several
+// requireTopicLeader is routeToLeader for all partitions of a topic. They may have several
 // leaders, so there is none to name or to redirect to.
-func (s *Server) directTopic(r *http.Request, t server.Topic) error {
+func (s *Server) requireTopicLeader(r *http.Request, t server.Topic) error {
 	if r.Header[logHop] == nil {
 		return nil
 	}

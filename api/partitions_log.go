@@ -81,7 +81,7 @@ func (s *Server) getOffsets(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if redirected, err := s.direct(w, r, p.topic, p.partition); err != nil || redirected {
+	if redirected, err := s.routeToLeader(w, r, p.topic, p.partition); err != nil || redirected {
 		return err
 	}
 	find := s.broker.Offsets
@@ -121,7 +121,7 @@ func (s *Server) deleteRecords(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
-	if redirected, err := s.direct(w, r, p.topic, p.partition); err != nil || redirected {
+	if redirected, err := s.routeToLeader(w, r, p.topic, p.partition); err != nil || redirected {
 		return err
 	}
 	start, err := s.broker.Trim(ctx, p.topic, p.partition, p.n)
@@ -145,7 +145,7 @@ func (s *Server) putFence(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if redirected, err := s.direct(w, r, p.topic, p.partition); err != nil || redirected {
+	if redirected, err := s.routeToLeader(w, r, p.topic, p.partition); err != nil || redirected {
 		return err
 	}
 	if media := request.BodyType(r); media != response.TypeJSON {

@@ -112,7 +112,7 @@ func (s *Server) readRecord(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if answered, err := s.direct(w, r, t.Name, number); answered || err != nil {
+	if responded, err := s.routeToLeader(w, r, t.Name, number); responded || err != nil {
 		return err
 	}
 	if one.minWatermark, err = s.reads.Confirm(r.Context(), one.linearizable, t.Name, number); err != nil {

@@ -41,7 +41,7 @@ func (s *Server) readPartition(w http.ResponseWriter, r *http.Request) error {
 	if p.Partition = number; number >= t.Partitions {
 		return problem.UnknownPartition(t.Name, number, t.Partitions)
 	}
-	if answered, err := s.direct(w, r, t.Name, number); answered || err != nil {
+	if responded, err := s.routeToLeader(w, r, t.Name, number); responded || err != nil {
 		return err
 	}
 	return s.serveRead(w, r, p, t)
@@ -65,7 +65,7 @@ func (s *Server) readTopic(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := s.directTopic(r, t); err != nil {
+	if err := s.requireTopicLeader(r, t); err != nil {
 		return err
 	}
 	return s.serveRead(w, r, p, t)
@@ -97,7 +97,7 @@ func (s *Server) readTopics(w http.ResponseWriter, r *http.Request) error {
 		if topics[i], err = s.broker.Topic(name); err != nil {
 			return err
 		}
-		if err := s.directTopic(r, topics[i]); err != nil {
+		if err := s.requireTopicLeader(r, topics[i]); err != nil {
 			return err
 		}
 	}

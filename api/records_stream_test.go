@@ -267,11 +267,11 @@ func TestThrottledLines(t *testing.T) {
 	h := testHandler(t, broker, nil)
 	line := `{"value":"` + strings.Repeat("x", 1000) + "\"}\n"
 	resume := broker.stall("t")
-	answered := make(chan *httptest.ResponseRecorder)
+	responded := make(chan *httptest.ResponseRecorder)
 	go func() {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, post("/v1/topics/t/batches", response.TypeNDJSON, []byte(strings.Repeat(line, 300))))
-		answered <- w
+		responded <- w
 	}()
 	for { // until there is no room
 		w := httptest.NewRecorder()
@@ -281,7 +281,7 @@ func TestThrottledLines(t *testing.T) {
 		}
 	}
 	resume()
-	w := <-answered
+	w := <-responded
 	if got := strings.Count(w.Body.String(), `"duplicate":false`); got != 300 {
 		t.Errorf("%d of 300 lines were written: %.300s", got, w.Body)
 	}

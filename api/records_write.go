@@ -49,7 +49,7 @@ func (s *Server) produceRecord(w http.ResponseWriter, r *http.Request, params []
 	if err := p.readHeaders(s, r); err != nil {
 		return err
 	}
-	if responded, err := s.directRecord(w, r, p, name); responded || err != nil {
+	if responded, err := s.routeRecordToLeader(w, r, p, name); responded || err != nil {
 		return err
 	}
 	if err := p.readRecord(s, w, r); err != nil {
@@ -58,10 +58,10 @@ func (s *Server) produceRecord(w http.ResponseWriter, r *http.Request, params []
 	return s.appendRecord(w, r, p, name)
 }
 
-// directRecord is direct for a single record. It finds the partition before the body is
+// routeRecordToLeader is routeToLeader for a single record. It finds the partition before the body is
 // read, so that a client that is redirected need not send the body.
-func (s *Server) directRecord(w http.ResponseWriter, r *http.Request, p *writeRequest, name string) (responded bool, err error) {
-	if !directed(r) {
+func (s *Server) routeRecordToLeader(w http.ResponseWriter, r *http.Request, p *writeRequest, name string) (responded bool, err error) {
+	if !hasRoutingHeaders(r) {
 		return false, nil
 	}
 	if err := p.resolve(r.Context(), s, name); err != nil || p.NewTopic() {
@@ -76,7 +76,7 @@ func (s *Server) directRecord(w http.ResponseWriter, r *http.Request, p *writeRe
 	if p.IdempotencyKey == "" { // otherwise the append chooses again: an earlier attempt without an owner is found by its body
 		p.Partition = number
 	}
-	return s.direct(w, r, p.Topic.Name, number)
+	return s.routeToLeader(w, r, p.Topic.Name, number)
 }
 
 // resolveForRecord finds the topic, or creates it if the record is valid for it.
@@ -91,7 +91,7 @@ func (s *Server) resolveForRecord(w http.ResponseWriter, r *http.Request, p *wri
 	if err := p.create(r, s); err != nil {
 		return false, err
 	}
-	return s.directRecord(w, r, p, p.Topic.Name)
+	return s.routeRecordToLeader(w, r, p, p.Topic.Name)
 }
 
 // appendRecord appends the record and responds. It normally calls the broker once, and looks

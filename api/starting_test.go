@@ -38,10 +38,10 @@ func TestStarting(t *testing.T) {
 	left, leave := context.WithCancel(t.Context())
 	leave()
 	ask(left, "/v1/topics")
-	answered := make(chan *httptest.ResponseRecorder)
-	go func() { answered <- ask(t.Context(), "/v1/topics") }()
+	responded := make(chan *httptest.ResponseRecorder)
+	go func() { responded <- ask(t.Context(), "/v1/topics") }()
 	s.Ready(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }))
-	for _, w := range []*httptest.ResponseRecorder{<-answered, ask(t.Context(), "/livez")} {
+	for _, w := range []*httptest.ResponseRecorder{<-responded, ask(t.Context(), "/livez")} {
 		if w.Code != http.StatusTeapot {
 			t.Errorf("once it is ready: %d", w.Code)
 		}

@@ -22,9 +22,8 @@ func (b *Broker) ResolveTopic(ctx context.Context, name string, autoCreate bool)
 	return b.ResolveSpec(ctx, TopicSpec{Name: name}, autoCreate)
 }
 
-// ResolveSpec is ResolveTopic for who wants more of a new topic than defaults.
-// With spec.ValidateOnly none is created: the answer is what it would be, and
-// has no ID.
+// ResolveSpec is ResolveTopic with the settings for a new topic. With spec.ValidateOnly,
+// it returns the topic that it would create, without an ID.
 func (b *Broker) ResolveSpec(ctx context.Context, spec TopicSpec, autoCreate bool) (Topic, error) {
 	name := spec.Name
 	e, err := b.cache.topic(name)
@@ -97,7 +96,7 @@ func (b *Broker) AppendInternal(ctx context.Context, topic string, value []byte)
 	if err != nil {
 		return err
 	}
-	if !e.topic.Internal { // a client has made it, before the name was the broker's
+	if !e.topic.Internal { // a client created it before the name was reserved
 		return fmt.Errorf("append to %s: %w: a client created it, so it is not an internal topic", topic, ErrTopicExists)
 	}
 	pending, err := b.send(ctx, e, part, partition.RecordAppend{Value: value, Timestamp: -1, Cond: partition.NoConditions})
@@ -156,7 +155,7 @@ func (b *Broker) stageRecord(ctx context.Context, e *topicEntry, part *partition
 		r.Trace = span.Trace()
 	}
 	own := r.Headers
-	// A context that nobody keeps is not worth the bytes.
+	// Store the trace context only if this node or the client records the trace.
 	if sc := trace.SpanContextFromContext(ctx); sc.IsSampled() || sc.IsRemote() {
 		r.Headers = telemetry.InjectHeaders(ctx, r.Headers)
 	}
@@ -166,7 +165,7 @@ func (b *Broker) stageRecord(ctx context.Context, e *topicEntry, part *partition
 		pending, err = rep.BeginRecord(*r)
 	}
 	if err != nil {
-		return b.confirmAppendRejection(ctx, e, rep, b.refused(span, e, p, err))
+		return b.confirmAppendRejection(ctx, e, rep, b.appendFailed(span, e, p, err))
 	}
 	b.counters.records.Inc()
 	b.counters.recordBytes.Add(float64(len(r.Key) + len(r.Value)))
@@ -210,7 +209,7 @@ func (b *Broker) beginBatch(ctx context.Context, e *topicEntry, part *partitionE
 func (b *Broker) stageBatch(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.BatchAppend,
 ) (*replica.Pending, error) {
 	topic, p := e.topic.Name, part.number
-	// Each record was judged where the batch came in; only the highest time is in the header.
+	// The node that received the batch checked each record; the header has only the highest time.
 	newest := record.Times{First: r.Header.MaxTimestamp, Last: r.Header.MaxTimestamp}
 	if err := b.checkTimes(&e.values, newest); err != nil {
 		return nil, err
@@ -232,7 +231,7 @@ func (b *Broker) stageBatch(ctx context.Context, e *topicEntry, part *partitionE
 		pending, err = b.beginTransactional(ctx, e, rep, r)
 	}
 	if err != nil {
-		return b.confirmAppendRejection(ctx, e, rep, b.refused(span, e, p, err))
+		return b.confirmAppendRejection(ctx, e, rep, b.appendFailed(span, e, p, err))
 	}
 	b.counters.batchRecords.Add(float64(r.Header.Count))
 	b.counters.batchBytes.Add(float64(size))
@@ -250,9 +249,8 @@ func (b *Broker) SetFence(ctx context.Context, topic string, p int32, token stri
 	return callLeader(ctx, b, topic, p, "set fence of", &forward.SetFence, forward.Fence{Token: token, Expect: expect})
 }
 
-// checkTimes judges the clients' timestamps by message.timestamp.before.max.ms
-// and after.max.ms (KIP-937). The broker's own clock needs no judge, and what
-// has no timestamp gives none to judge.
+// checkTimes validates clients' timestamps against message.timestamp.before.max.ms and
+// after.max.ms (KIP-937). Log append times and records without a timestamp are exempt.
 func (b *Broker) checkTimes(v *topicconfig.Values, t record.Times) error {
 	if v.LogAppendTime || t.First == record.NoTimestamp {
 		return nil
@@ -269,8 +267,8 @@ func (b *Broker) checkTimes(v *topicconfig.Values, t record.Times) error {
 	return nil
 }
 
-// refused explains and counts an append that did not begin.
-func (b *Broker) refused(span *telemetry.Append, e *topicEntry, p int32, err error) error {
+// appendFailed counts an append that was rejected, and adds context to its error.
+func (b *Broker) appendFailed(span *telemetry.Append, e *topicEntry, p int32, err error) error {
 	switch {
 	case errors.Is(err, partition.ErrThrottled):
 		b.o.Metrics.Rejected.WithLabelValues("throttled").Inc()
@@ -291,7 +289,7 @@ func follow(span *telemetry.Append, pending *replica.Pending) {
 	}
 }
 
-// checkWritable refuses clients' appends to the broker's own topics.
+// checkWritable rejects clients' appends to internal topics.
 func (e *topicEntry) checkWritable(p int32) error {
 	if e.topic.Internal {
 		return fmt.Errorf("append %s/%d: %w", e.topic.Name, p, ErrReservedTopic)

@@ -36,7 +36,7 @@ func (b *Broker) Read(ctx context.Context, req ReadRequest) (ReadResult, error) 
 		case leader == nil:
 			res, err = b.read(ctx, e, part, req)
 		default:
-			res, err = b.readThere(ctx, leader, e, req)
+			res, err = b.readRemote(ctx, leader, e, req)
 		}
 		if err == nil && res.Offsets.HighWatermark < req.AtLeast {
 			return fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, partition.ErrOffsetNotAvailable)
@@ -46,25 +46,24 @@ func (b *Broker) Read(ctx context.Context, req ReadRequest) (ReadResult, error) 
 	return res, err
 }
 
-// readThere reads from the node that leads. When this node begins to shut down
-// it asks again without waiting: what it says must be the leader's answer.
-// Looks that find nothing leave no spans: streams look for ever.
-func (b *Broker) readThere(ctx context.Context, leader *forward.Client, e *topicEntry, req ReadRequest) (ReadResult, error) {
+// readRemote reads from the leader on another node. If this node begins to shut down, it
+// repeats the read without waiting, so that the offsets still come from the leader.
+func (b *Broker) readRemote(ctx context.Context, leader *forward.Client, e *topicEntry, req ReadRequest) (ReadResult, error) {
 	there := forward.Read{Offset: req.Offset, MaxBytes: req.MaxBytes, Isolation: req.Isolation, Wait: req.Wait}
 	ctx, end := telemetry.StartForward(ctx, b.o.Tracer, e.topic.Name, req.Partition)
 	call := func(ctx context.Context) ([]byte, partition.Offsets, error) {
 		return leader.Read(ctx, logID(e.topic.ID, req.Partition), there)
 	}
-	patient := there.Wait > 0 && b.drained.Err() == nil
+	mayWait := there.Wait > 0 && b.drained.Err() == nil
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if patient {
+	if mayWait {
 		defer context.AfterFunc(b.drained, cancel)()
 	} else {
 		there.Wait = 0
 	}
 	batches, offsets, err := call(waiting)
-	if err != nil && patient && waiting.Err() != nil && ctx.Err() == nil {
+	if err != nil && mayWait && waiting.Err() != nil && ctx.Err() == nil {
 		there.Wait = 0
 		batches, offsets, err = call(ctx)
 	}
@@ -78,8 +77,8 @@ func (b *Broker) readThere(ctx context.Context, leader *forward.Client, e *topic
 	return ReadResult{TopicID: e.topic.ID, Batches: batches, Offsets: offsets}, nil
 }
 
-// worthSpan tells whether a look is shown in its trace: one that found something,
-// or failed. That the reader left while it waited is neither.
+// worthSpan reports whether a read found something or failed. Empty and canceled reads get no
+// span, because a stream repeats them indefinitely.
 func worthSpan(batches []byte, err error) bool {
 	return len(batches) > 0 || err != nil && !errors.Is(err, context.Canceled)
 }
@@ -100,7 +99,7 @@ func (b *Broker) read(ctx context.Context, e *topicEntry, part *partitionEntry, 
 	timer := time.NewTimer(req.Wait)
 	defer timer.Stop()
 	for {
-		// Read once more after subscribing: what came between is not signalled.
+		// Read once more after subscribing: records appended before that send no signal.
 		res, err = b.readOnce(ctx, e, rep, req)
 		if err != nil || len(res.Batches) > 0 || res.Stream != nil {
 			return res, err
@@ -132,8 +131,8 @@ func (b *Broker) readOnce(ctx context.Context, e *topicEntry, rep *replica.Repli
 	return ReadResult{TopicID: e.topic.ID, Batches: batches, Offsets: offsets}, nil
 }
 
-// Offsets tells a partition's offsets. A leader that does not know yet where
-// the committed log ends answers ErrOffsetNotAvailable of package partition.
+// Offsets returns a partition's offsets. A leader that does not know yet where
+// the committed log ends returns partition.ErrOffsetNotAvailable.
 func (b *Broker) Offsets(ctx context.Context, topic string, p int32) (partition.Offsets, error) {
 	return callLeaderWithRetry(ctx, b, topic, p, "offsets of", &forward.Offsets, struct{}{})
 }
@@ -196,12 +195,11 @@ func (b *Broker) KeyOffset(ctx context.Context, topic string, p int32, key []byt
 	return at.Offset, at.Live, err
 }
 
-// keysAtOnce bounds what one message asks for, in bytes.
-const keysAtOnce = 1 << 20
+// maxKeyLookupBytes limits the keys in one request to the leader.
+const maxKeyLookupBytes = 1 << 20
 
-// KeyOffsets is KeyOffset for many keys that were all written at or after an offset:
-// who reads the log from there, and asks for those that it finds, costs much less than
-// one key after the other.
+// KeyOffsets is KeyOffset for many keys that were all written at or after from. A caller
+// that reads the log from that offset can look up its keys in bulk, which is much cheaper.
 func (b *Broker) KeyOffsets(ctx context.Context, topic string, p int32, from int64, keys [][]byte) (
 	[]partition.KeyState, error,
 ) {
@@ -209,7 +207,7 @@ func (b *Broker) KeyOffsets(ctx context.Context, topic string, p int32, from int
 	for len(found) < len(keys) {
 		part, size := keys[len(found):], 0
 		for i, key := range part {
-			if size += len(key) + 1; size > keysAtOnce && i > 0 {
+			if size += len(key) + 1; size > maxKeyLookupBytes && i > 0 {
 				part = part[:i]
 				break
 			}

@@ -73,7 +73,7 @@ func (v *activation) ResolveName(name string) (any, bool) {
 	return nil, false
 }
 
-// textOf is b, or null if it is no text.
+// textOf is b, or null if it is not valid UTF-8.
 func textOf(b []byte) ref.Val {
 	if b == nil || !utf8.Valid(b) {
 		return types.NullValue
@@ -81,7 +81,7 @@ func textOf(b []byte) ref.Val {
 	return types.String(b)
 }
 
-// headers are a record's, as entries.
+// headers exposes a record's headers as the entries of a CEL map.
 type headers []record.HeaderKV
 
 func (h *headers) count() int          { return len(*h) }

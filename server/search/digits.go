@@ -21,35 +21,34 @@ func significantDigitsOf(n int64) significantDigits {
 	return significantDigits(strings.TrimRight(strings.TrimPrefix(strconv.FormatInt(n, 10), "-"), "0"))
 }
 
-// exactDigits are as many as a double keeps apart.
+// exactDigits is the number of decimal digits that a float64 always preserves.
 const exactDigits = 15
 
-func (f significantDigits) in(b []byte) bool {
+func (d significantDigits) in(b []byte) bool {
 	for at := 0; ; at++ {
 		i := bytes.IndexByte(b[at:], '.')
 		if i < 0 {
-			return bigPower(b)
+			return hasLongMantissa(b)
 		}
 		at += i
 		before, after := digits(b[:at], -1), digits(b[at+1:], 1)
-		if before+after > exactDigits || f.parted(b[at-before:at], b[at+1:at+1+after]) {
+		if before+after > exactDigits || d.splitByPoint(b[at-before:at], b[at+1:at+1+after]) {
 			return true
 		}
 	}
 }
 
-// parted tells whether the digits go on after a point.
-func (f significantDigits) parted(before, after []byte) bool {
-	for n := max(1, len(f)-len(after)); n <= min(len(before), len(f)-1); n++ {
-		if string(before[len(before)-n:]) == string(f[:n]) && string(after[:len(f)-n]) == string(f[n:]) {
+// splitByPoint reports whether the digits begin before a decimal point and continue after it.
+func (d significantDigits) splitByPoint(before, after []byte) bool {
+	for n := max(1, len(d)-len(after)); n <= min(len(before), len(d)-1); n++ {
+		if string(before[len(before)-n:]) == string(d[:n]) && string(after[:len(d)-n]) == string(d[n:]) {
 			return true
 		}
 	}
 	return false
 }
 
-// digits counts those that b begins with, or, with step -1, ends with; no more than
-// one has to know.
+// digits counts the leading digits of b or, with step -1, the trailing ones. It stops a little past exactDigits.
 func digits(b []byte, step int) (n int) {
 	i := 0
 	if step < 0 {
@@ -62,9 +61,9 @@ func digits(b []byte, step int) (n int) {
 	return n
 }
 
-// bigPower tells whether b has a number with more than exactDigits before its
-// exponent, and no point. Eight bytes at a time are enough to meet it.
-func bigPower(b []byte) bool {
+// hasLongMantissa reports whether b has a number with more than exactDigits before its exponent,
+// and no point. Such a number always contains an aligned run of eight digits.
+func hasLongMantissa(b []byte) bool {
 	for i := 0; i+8 <= len(b); i += 8 {
 		if eight := binary.LittleEndian.Uint64(b[i:]); eight&0xf0f0f0f0f0f0f0f0 != 0x3030303030303030 {
 			continue

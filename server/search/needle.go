@@ -72,8 +72,8 @@ func (s *needle) index(b []byte) int {
 	return -1
 }
 
-// indexAnyCase looks for the rarest letter as a small and as a capital one: each is
-// looked for again only when its last place has been tried.
+// indexAnyCase searches for the rarest letter in lowercase and uppercase. It repeats each
+// search only after it has tried that search's last match.
 func (s *needle) indexAnyCase(b []byte) int {
 	end := len(b) - len(s.text) + s.rare + 1
 	next := func(c byte, from int) int {

@@ -13,7 +13,7 @@ import (
 const protocolHTTP = "http"
 
 // denial is the Cause of a *problem.Error that denies a request. Creating one has no side effect:
-// it is recorded only if it reaches the client, by recordDenial.
+// it is recorded only if it reaches the client, by RecordDenial.
 type denial struct {
 	reason auth.Reason
 	op     auth.Operation
@@ -23,7 +23,7 @@ type denial struct {
 // Error implements error.
 func (d *denial) Error() string { return "denied: " + string(d.reason) }
 
-// forbidden returns a 403 that recordDenial records with its reason.
+// forbidden returns a 403 that RecordDenial records with its reason.
 func forbidden(detail string, reason auth.Reason, op auth.Operation, on auth.Resource) *problem.Error {
 	return &problem.Error{Code: problem.CodeForbidden, Detail: detail, Cause: &denial{reason: reason, op: op, on: on}}
 }
@@ -147,7 +147,7 @@ func (z *Authorizer) previewStream(l *Lease) {
 }
 
 // PreviewConflict records an explicit request to create a topic that exists, which
-// needCreate leaves out. A client that tolerates today's 409 will get 403.
+// RequireCreate leaves out. A client that tolerates today's 409 will get 403.
 func (z *Authorizer) PreviewConflict(who *auth.Identity, topic string) {
 	if z.previewer() != nil && z.topicExists(topic) {
 		z.preview(auth.ReasonACL, who, auth.Create, Topic(topic))
