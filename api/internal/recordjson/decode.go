@@ -35,7 +35,13 @@ func Decode(body []byte, v any) ([]byte, error) {
 		return nil, problem.Errorf(problem.CodeInvalidJSON, "the body is not valid UTF-8")
 	}
 	normal, err := normalize(body)
-	if err != nil {
+	switch {
+	case errors.Is(err, io.ErrUnexpectedEOF): // either the document or data after it is cut off
+		if json.NewDecoder(bytes.NewReader(body)).Decode(new(json.RawMessage)) == nil {
+			return nil, trailingData()
+		}
+		return nil, jsonProblem(err)
+	case err != nil:
 		return nil, withSyntaxHint(err, body)
 	}
 	dec := json.NewDecoder(bytes.NewReader(normal))
@@ -44,9 +50,13 @@ func Decode(body []byte, v any) ([]byte, error) {
 		return nil, suggestField(jsonProblem(err), reflect.TypeOf(v))
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, problem.Errorf(problem.CodeInvalidJSON, "unexpected data after the JSON document")
+		return nil, trailingData()
 	}
 	return normal, nil
+}
+
+func trailingData() error {
+	return problem.Errorf(problem.CodeInvalidJSON, "unexpected data after the JSON document")
 }
 
 // normalize checks the depth and the field names of a body, and respells what encoding/json
@@ -66,7 +76,7 @@ func normalize(body []byte) ([]byte, error) {
 		case errors.Is(err, io.EOF):
 			return out.Bytes(), nil
 		case errors.Is(err, io.ErrUnexpectedEOF):
-			return body, nil // the caller's decoder says whether the document or trailing data is cut off
+			return nil, io.ErrUnexpectedEOF
 		case err != nil:
 			return nil, jsonProblem(json.Unmarshal(body, new(json.RawMessage))) // for its message
 		}

@@ -48,6 +48,13 @@ func FuzzStrictJSON(f *testing.F) {
 	})
 }
 
+func TestStrayQuoteIsNotBlamedOnAField(t *testing.T) {
+	_, err := Decode([]byte(`{"partitions":3.0}"`), new(struct{ Partitions int32 }))
+	if p, _ := problem.From(err); p.Code != problem.CodeInvalidJSON {
+		t.Errorf("got %s: %s", p.Code, p.Detail)
+	}
+}
+
 func TestDecodeNormalizesOrRejects(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"a":10.0,"b":[1e3,-2.50E+1,0.0],"c":"1.0 \" 2.0\u002B"}`:      `{"a":10,"b":[1000,-25,0],"c":"1.0 \" 2.0+"}`,

@@ -3,6 +3,7 @@ package recordjson
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -175,16 +176,34 @@ func (p *parser) document() ([]byte, error) {
 	}
 	rest := p.buf[p.pos:]
 	end := jsonscan.Value(rest, 0)
-	if end < 0 && utf8.Valid(rest) {
-		return nil, p.syntaxError("%s", json.Unmarshal(rest, new(json.RawMessage))) // for its message
+	if end < 0 || end < len(rest) && isBare(rest[end-1]) && isBare(rest[end]) { // such as an unquoted 2024-01-01
+		return nil, p.documentError(rest)
 	}
-	if end < 0 || !utf8.Valid(rest[:end]) {
+	if !utf8.Valid(rest[:end]) {
 		return nil, p.invalidUTF8()
 	}
 	begin := len(p.arena)
 	p.arena = appendCompact(p.arena, rest[:end])
 	p.pos += end
 	return slices.Clip(p.arena[begin:]), nil
+}
+
+// isBare reports whether c is neither white space nor a character that ends a value.
+func isBare(c byte) bool { return c > ' ' && c != '"' && c != ',' && c != '}' && c != ']' }
+
+// documentError explains why the value that rest begins with is invalid. Later values are not its concern.
+func (p *parser) documentError(rest []byte) error {
+	err := json.Unmarshal(rest, new(json.RawMessage))
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		n := int(syntax.Offset)
+		for n < len(rest) && !utf8.RuneStart(rest[n]) {
+			n++
+		}
+		if !utf8.Valid(rest[:n]) {
+			return p.invalidUTF8()
+		}
+	}
+	return p.syntaxError("%s", err)
 }
 
 // stringOrNull reads a string, or null as nil.
