@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -30,6 +32,30 @@ func TestFairShare(t *testing.T) {
 	next(2, 45)
 	if got := s.next(0, 0); got != 0 {
 		t.Errorf("a share of %d of nothing", got)
+	}
+}
+
+// emptyLog is a partition without records.
+type emptyLog struct {
+	Broker
+	reads int
+}
+
+func (l *emptyLog) Read(context.Context, server.ReadRequest) (server.ReadResult, error) {
+	l.reads++
+	return server.ReadResult{}, nil
+}
+
+func TestCanceledPageReadsNothing(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	log := &emptyLog{}
+	r := &Reader{
+		engine: &Engine{Broker: log, Now: time.Now, Scans: &ScanLimiter{}}, opts: DefaultOptions(), recordsLeft: 1, bytesLeft: 1,
+		parts: []partitionState{{topicState: &topicState{}, end: NoLimit}},
+	}
+	if complete, err := r.fillPage(ctx, nil); !complete || err != nil || log.reads > 0 {
+		t.Errorf("complete %v, error %v, %d reads", complete, err, log.reads)
 	}
 }
 
