@@ -218,7 +218,7 @@ func TestForeignPagesSendNoLines(t *testing.T) {
 // Lines are appended as they come, and may be silent for long: it is the way of
 // tail -F.
 func TestSilentText(t *testing.T) {
-	n := servertest.Start(t, servertest.Unchecked(), patientFor(time.Hour))
+	n := servertest.Start(t, servertest.Unchecked(), withLinesTimeout(time.Hour))
 	create(t, n, `{"name":"t"}`)
 	body, in := io.Pipe()
 	r := request(t, n, "POST /v1/topics/t/batches", nil, asText)
@@ -234,7 +234,7 @@ func TestSilentText(t *testing.T) {
 			t.Errorf("%s", a.body)
 		}
 		if i == 0 {
-			time.Sleep(2 * patience) // longer than any other body may be silent
+			time.Sleep(2 * bodyTimeout) // longer than any other body may be silent
 		}
 	}
 	_ = in.Close()

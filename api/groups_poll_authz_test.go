@@ -11,7 +11,7 @@ import (
 
 // deniesTopic is a Security that allows everything except one topic.
 type deniesTopic struct {
-	guards
+	fakeSecurity
 	topic string
 }
 

@@ -37,7 +37,7 @@ func TestReadyzTellsStrangersNoReasons(t *testing.T) {
 		"why, by a wrong name of it": {query: "?VERBOSE", status: 200, lacks: "raft"},
 	} {
 		d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
-		d.Security = &guards{rights: map[authz.Permission]bool{{Op: tc.right, On: auth.Cluster}: true}}
+		d.Security = &fakeSecurity{permissions: map[authz.Permission]bool{{Op: tc.right, On: auth.Cluster}: true}}
 		d.Ready = func() []Check { return []Check{{Name: "raft", Err: tc.fails}} }
 		h := New(d)
 		if tc.ops {

@@ -16,15 +16,14 @@ import (
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
-// patience is the silence that the nodes of these tests allow.
-const patience = time.Second
+// bodyTimeout is how long a request body may be idle in these tests.
+const bodyTimeout = time.Second
 
-func patientFor(lines time.Duration) servertest.Option {
-	return servertest.WithConfig(func(c *config.Config) { c.BodyTimeout, c.LinesTimeout = patience, lines })
+func withLinesTimeout(lines time.Duration) servertest.Option {
+	return servertest.WithConfig(func(c *config.Config) { c.BodyTimeout, c.LinesTimeout = bodyTimeout, lines })
 }
 
-// trickle gives a body in parts, with pauses that are shorter than patience but
-// longer than it together.
+// trickle returns a body in parts. Each pause is shorter than bodyTimeout, but their sum is longer.
 type trickle struct {
 	rest []byte
 	part int
@@ -34,15 +33,15 @@ func (r *trickle) Read(p []byte) (int, error) {
 	if len(r.rest) == 0 {
 		return 0, io.EOF
 	}
-	time.Sleep(patience / 5)
+	time.Sleep(bodyTimeout / 5)
 	n := copy(p, r.rest[:min(r.part, len(r.rest))])
 	r.rest = r.rest[n:]
 	return n, nil
 }
 
-// What counts of a slow body is that something comes, not how long it takes.
+// The timeout of a body applies to each pause, not to the total time.
 func TestSlowBodies(t *testing.T) {
-	n := servertest.Start(t, servertest.Unchecked(), patientFor(time.Hour))
+	n := servertest.Start(t, servertest.Unchecked(), withLinesTimeout(time.Hour))
 	produce(t, n, "t", "first")
 	text := func(s string) []byte { return []byte(s + strings.Repeat(" ", 200)) }
 	for _, tt := range []struct {
@@ -84,9 +83,9 @@ func TestSlowBodies(t *testing.T) {
 	}
 }
 
-// A stream of lines may be silent for long: it is that of tail -F.
+// A stream of lines may be idle for a long time, as one from tail -F is.
 func TestSilentLines(t *testing.T) {
-	n := servertest.Start(t, servertest.Unchecked(), patientFor(time.Hour))
+	n := servertest.Start(t, servertest.Unchecked(), withLinesTimeout(time.Hour))
 	in, resp := startUpload(t, n, `{"value":"a"}`)
 	defer resp.Body.Close()
 	out := bufio.NewScanner(resp.Body)
@@ -97,7 +96,7 @@ func TestSilentLines(t *testing.T) {
 		if i > 0 {
 			break
 		}
-		time.Sleep(2 * patience)
+		time.Sleep(2 * bodyTimeout)
 		if _, err := io.WriteString(in, "{\"value\":\"b\"}\n"); err != nil {
 			t.Fatal(err)
 		}
@@ -107,7 +106,7 @@ func TestSilentLines(t *testing.T) {
 
 // A body that is cut for its silence is no success.
 func TestCutLines(t *testing.T) {
-	n := servertest.Start(t, servertest.Unchecked(), patientFor(patience))
+	n := servertest.Start(t, servertest.Unchecked(), withLinesTimeout(bodyTimeout))
 	for _, tt := range []struct {
 		name, sent string
 		as         header

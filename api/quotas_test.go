@@ -67,9 +67,9 @@ func quotaService(t *testing.T, kind string, rate float64) *security.Service {
 	return security.New(security.Options{Metadata: log, Now: time.Now, Logger: slog.New(slog.DiscardHandler)})
 }
 
-// limited is guards with real quotas.
+// limited is a fakeSecurity with real quotas.
 type limited struct {
-	guards
+	fakeSecurity
 	quotas *security.Service
 }
 
@@ -106,7 +106,7 @@ func withQuota(t *testing.T, kind string, rate float64, test func(*testing.T, qu
 	defer emptyPools()
 	synctest.Test(t, func(t *testing.T) {
 		l := &limited{quotas: quotaService(t, kind, rate)}
-		l.rights = map[authz.Permission]bool{{Op: auth.Read, On: auth.Topic}: true, {Op: auth.Write, On: auth.Topic}: true}
+		l.permissions = map[authz.Permission]bool{{Op: auth.Read, On: auth.Topic}: true, {Op: auth.Write, On: auth.Topic}: true}
 		broker := newLogBroker(t)
 		broker.add("t", 1)
 		test(t, quotaNode{broker, testHandler(t, broker, func(d *Deps) { d.Security = l }), l.quotas})

@@ -146,7 +146,7 @@ func TestReadsGetPastHoles(t *testing.T) {
 	}
 }
 
-// watched tells when somebody subscribes.
+// watched reports when a reader subscribes.
 type watched struct {
 	*logBroker
 	subscribed chan struct{}

@@ -22,52 +22,51 @@ import (
 	"github.com/chroniklog/chronik/server/security"
 )
 
-// guards is a Security with one user, who has some rights, each on everything of
-// a type.
-type guards struct {
+// fakeSecurity is a Security with one user. Each of its permissions applies to all resources of a type.
+type fakeSecurity struct {
 	securityAdmin
 	providerSecurity
-	rights map[authz.Permission]bool
-	roles  []string
+	permissions map[authz.Permission]bool
+	roles       []string
 }
 
-func (g *guards) HTTP(_ context.Context, header string, from netip.Addr, _ *tls.ConnectionState) (*auth.Identity, error) {
+func (g *fakeSecurity) HTTP(_ context.Context, header string, from netip.Addr, _ *tls.ConnectionState) (*auth.Identity, error) {
 	if header != "Bearer alice" {
 		return nil, security.ErrUnauthenticated
 	}
 	return &auth.Identity{Principal: "User:alice", Roles: g.roles, Host: from}, nil
 }
 
-func (g *guards) Current(who *auth.Identity) *auth.Identity { return who }
-func (g *guards) Version() uint64                           { return 1 }
-func (g *guards) Watch(func()) (cancel func())              { return func() {} }
-func (g *guards) Accounts() *auth.Accounts {
+func (g *fakeSecurity) Current(who *auth.Identity) *auth.Identity { return who }
+func (g *fakeSecurity) Version() uint64                           { return 1 }
+func (g *fakeSecurity) Watch(func()) (cancel func())              { return func() {} }
+func (g *fakeSecurity) Accounts() *auth.Accounts {
 	a, _ := auth.NewAccounts(1, nil) // nothing to read
 	a.Policy.Enforced = true
 	return a
 }
 
-func (g *guards) Allowed(_ *auth.Identity, op auth.Operation, on auth.Resource) bool {
-	return g.rights[authz.Permission{Op: op, On: on.Type}]
+func (g *fakeSecurity) Allowed(_ *auth.Identity, op auth.Operation, on auth.Resource) bool {
+	return g.permissions[authz.Permission{Op: op, On: on.Type}]
 }
 
-func (g *guards) AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
+func (g *fakeSecurity) AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
 	return g.Allowed(who, op, on)
 }
 
-func (g *guards) Granted(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
+func (g *fakeSecurity) Granted(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
 	return g.Allowed(who, op, on)
 }
 
-func (g *guards) Throttle(*auth.Identity, string, string, int) time.Duration { return 0 }
-func (g *guards) Allowance(*auth.Identity, string, string) int               { return 0 }
+func (g *fakeSecurity) Throttle(*auth.Identity, string, string, int) time.Duration { return 0 }
+func (g *fakeSecurity) Allowance(*auth.Identity, string, string) int               { return 0 }
 
 // A browser shows its user's certificate to a page that has rebound its name to this
 // node, too. Programs, and who logs in, may use any name.
 func TestReboundNamesHaveNoCertificates(t *testing.T) {
 	t.Parallel()
 	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
-	d.Security = &guards{}
+	d.Security = &fakeSecurity{}
 	handler := New(d)
 	for _, c := range []struct {
 		header, value string
@@ -120,7 +119,7 @@ func TestPagesMayReadHeaders(t *testing.T) {
 // lacks its right, and lets pass who has just that.
 func TestEveryRouteAsksWhoCalls(t *testing.T) {
 	t.Parallel()
-	g := &guards{}
+	g := &fakeSecurity{}
 	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
 	d.Security = g
 	handler := New(d)
@@ -150,7 +149,7 @@ func TestEveryRouteAsksWhoCalls(t *testing.T) {
 			}
 			continue
 		}
-		g.rights, g.roles = nil, nil
+		g.permissions, g.roles = nil, nil
 		if got := refused(route, ""); got != problem.CodeUnauthenticated {
 			t.Errorf("%s without a login: %q", route, got)
 		}
@@ -162,7 +161,7 @@ func TestEveryRouteAsksWhoCalls(t *testing.T) {
 		if a.Admin {
 			g.roles = []string{auth.AdminRole}
 		}
-		g.rights = map[authz.Permission]bool{a.Permission: true}
+		g.permissions = map[authz.Permission]bool{a.Permission: true}
 		if got := refused(route, "Bearer alice"); got != "" && a.Note == "" {
 			t.Errorf("%s with just its right: %q", route, got)
 		}
@@ -179,7 +178,8 @@ func (f measured) ServeHTTP(w http.ResponseWriter, _ *http.Request) { f(w) }
 func TestGuardAllocatesNothing(t *testing.T) {
 	d := testDeps(t, &fakeBroker{draining: make(chan struct{})})
 	d.Security = &openCluster{
-		guards: guards{rights: map[authz.Permission]bool{{Op: auth.Write, On: auth.Topic}: true}}, who: auth.Identity{Principal: "User:alice"},
+		fakeSecurity: fakeSecurity{permissions: map[authz.Permission]bool{{Op: auth.Write, On: auth.Topic}: true}},
+		who:          auth.Identity{Principal: "User:alice"},
 	}
 	guard := newServer(d).authz.Guard(authz.OnTopic(auth.Write))
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/topics/t/records", http.NoBody)
@@ -204,7 +204,7 @@ func TestGuardAllocatesNothing(t *testing.T) {
 
 // openCluster is the Security of one node of an open cluster, at which who has logged in.
 type openCluster struct {
-	guards
+	fakeSecurity
 	strict bool
 	who    auth.Identity
 }
@@ -245,7 +245,7 @@ func TestAdminRoutesInAnOpenCluster(t *testing.T) {
 
 // auditedGuards records denials. If open is set, it acts as a node that serves everybody.
 type auditedGuards struct {
-	guards
+	fakeSecurity
 	open, everything bool
 	denials          []auth.Denial
 }
@@ -255,7 +255,7 @@ func (g *auditedGuards) LoginRequired() bool        { return !g.open }
 func (g *auditedGuards) RecordDenial(d auth.Denial) { g.denials = append(g.denials, d) }
 
 func (g *auditedGuards) HTTP(ctx context.Context, header string, from netip.Addr, state *tls.ConnectionState) (*auth.Identity, error) {
-	who, err := g.guards.HTTP(ctx, header, from, state)
+	who, err := g.fakeSecurity.HTTP(ctx, header, from, state)
 	if err != nil && g.open {
 		return &auth.Identity{Principal: auth.Anonymous, Host: from}, nil
 	}

@@ -52,7 +52,7 @@ func FuzzQuery(f *testing.F) {
 
 func TestMalformedProviderLoginIsTheClientsError(t *testing.T) {
 	d := testDeps(t, &fakeBroker{})
-	d.Security = &guards{}
+	d.Security = &fakeSecurity{}
 	h := New(d)
 	for _, body := range []string{"", "x", `{"code":1}`} {
 		if w := (exchange{method: "POST", path: "/v1/login/oidc", body: body, bad: true}).do(t, h); w.Code != http.StatusBadRequest {

@@ -115,16 +115,11 @@ func TestUsersOverHTTP(t *testing.T) {
 	}
 	call(t, n, "GET /v1/topics", nil, alice).problem(http.StatusUnauthorized, "invalid_credentials")
 
-	// What happened can be read by who may do all, and by nobody else.
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+	// An administrator can read these events in the audit log.
+	wait.UntilState(t, "the audit entries", func() (bool, any) {
 		log := string(call(t, n, "GET /v1/topics/__audit/records?from=earliest", nil, admin).body)
-		if strings.Contains(log, `deleting user \\\"alice`) && strings.Contains(log, "refused") && strings.Contains(log, "login_failed") {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatalf("the audit log has %s", log)
-		}
-	}
+		return strings.Contains(log, `deleting user \\\"alice`) && strings.Contains(log, "refused") && strings.Contains(log, "login_failed"), log
+	})
 }
 
 // A quota counts what comes and goes in every form, not only what says its size and

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
 	"github.com/chroniklog/chronik/test/jsontest"
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // transacted is the answer to a transaction.
@@ -151,16 +151,13 @@ func TestPollThenTransact(t *testing.T) {
 			t.Errorf("%q", codes)
 		}
 	}
-	for { // until the aborts of the others are known, too: readers wait for what began first
+	wait.Until(t, "the aborts of the other workers", func() bool { // readers stop at the first open transaction
 		o, err := n.Broker.Offsets(t.Context(), "paid", 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if o.LastStable == o.HighWatermark {
-			break
-		}
-		time.Sleep(time.Millisecond)
-	}
+		return o.LastStable == o.HighWatermark
+	})
 	if got := get[valuesPage](t, n, "/v1/topics/paid/records?from=earliest"); won != 1 || len(got.Records) != 1 {
 		t.Errorf("%d workers won, %d records: %q", won, len(got.Records), codes)
 	}

@@ -129,10 +129,10 @@ func TestReassignments(t *testing.T) {
 	}
 }
 
-// logHolders are the nodes that tell of a log of t/0.
+// logHolders returns the nodes that report a log of t/0.
 func (c *cluster) logHolders() (nodes []int32) {
 	c.t.Helper()
-	for c.ctx.Err() == nil { // what a node gave away it drops a moment later
+	wait.UntilState(c.t, "two nodes with the log", func() (bool, any) { // a node removes a moved log a moment later
 		nodes = nodes[:0]
 		all, err := c.adm.DescribeAllLogDirs(c.ctx, kadm.TopicsSet{"t": {0: {}}})
 		if err != nil {
@@ -147,11 +147,8 @@ func (c *cluster) logHolders() (nodes []int32) {
 			}
 		})
 		slices.Sort(nodes)
-		if len(nodes) == 2 {
-			break
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+		return len(nodes) == 2, nodes
+	})
 	return nodes
 }
 

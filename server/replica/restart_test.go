@@ -102,9 +102,7 @@ func TestSnapshotByTime(t *testing.T) {
 		t.Error("a timer runs though there is nothing to remember")
 	}
 	b.put(idem("k", 1))
-	for b.log.get(&b.log.hw) != 2 { // the hint follows the snapshot
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "the hint that follows the snapshot", func() bool { return b.log.get(&b.log.hw) == 2 })
 	b.hasSnapshot(1)
 }
 
@@ -246,9 +244,7 @@ func TestSnapshotEndsWhereABatchEnds(t *testing.T) {
 	b.begin(idem("b", 1)) // the batch is open when the snapshot is taken
 	done := make(chan error)
 	go func() { done <- b.r.snapshot(context.Background()) }()
-	for b.log.EndOffset() < 2 { // sealed by the snapshot, not by a cycle
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "the snapshot, not a cycle, to seal the batch", func() bool { return b.log.EndOffset() >= 2 })
 	b.begin(idem("c", 1))
 	b.log.cycle()
 	if err := <-done; err != nil {

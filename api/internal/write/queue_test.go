@@ -457,7 +457,7 @@ func TestQueueEndsWithItsRequest(t *testing.T) {
 	}
 	b.expect(t, "all", "1")
 	if err := list[0].err; !outcomeUnknown(err) {
-		t.Errorf("under way when the request ended: %v", err)
+		t.Errorf("in flight when the request ended: %v", err)
 	}
 	if prob, _ := problem.From(list[1].err); prob.Outcome != problem.NotApplied || outcomeUnknown(list[1].err) {
 		t.Errorf("not sent when the request ended: %v", list[1].err)
