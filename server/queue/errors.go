@@ -1,0 +1,23 @@
+package queue
+
+import "errors"
+
+// Errors of this package. They are wrapped with a text that says what to do.
+var (
+	// ErrUnknownQueue means that no queue has this name.
+	ErrUnknownQueue = errors.New("unknown queue")
+	// ErrInvalidSettings means that a queue's name or one of its settings is invalid.
+	ErrInvalidSettings = errors.New("invalid queue settings")
+	// ErrNameInUse means that a consumer group has the name of a new queue.
+	ErrNameInUse = errors.New("a consumer group has this name")
+	// ErrTooManyQueues means that the cluster has reached its limit of queues.
+	ErrTooManyQueues = errors.New("too many queues")
+	// ErrNotUpgraded means that the cluster has a node of a release without queues.
+	ErrNotUpgraded = errors.New("queues are not available until every node is upgraded")
+	// ErrNotSubscribed means that a topic is not one of the queue's topics.
+	ErrNotSubscribed = errors.New("the queue does not read this topic")
+	// ErrInvalidReceipt means that a receipt was altered, or belongs to another queue.
+	ErrInvalidReceipt = errors.New("invalid receipt")
+	// ErrLockExpired means that the sender of an acknowledgement no longer holds the record.
+	ErrLockExpired = errors.New("the lock has expired")
+)

@@ -1,0 +1,68 @@
+package queue
+
+import "time"
+
+// Settings are what users configure for a queue. They are stored as JSON in the metadata log.
+type Settings struct {
+	Topics []string `json:"topics"`
+	// From is where the queue starts in a topic when that topic is added to Topics.
+	From          Start         `json:"from"`
+	Lock          time.Duration `json:"lock"`
+	MaxDeliveries int           `json:"max_deliveries"`
+	// MaxLocked limits the locked records of each partition.
+	MaxLocked int `json:"max_locked"`
+	// Backoff is the delay after the first, second and later failures. The last entry
+	// repeats, and an empty list means no delay.
+	Backoff []time.Duration `json:"backoff,omitempty"`
+	// DeadLetterTopic is empty if dead records are not copied anywhere.
+	DeadLetterTopic string `json:"dead_letter_topic,omitempty"`
+	OrderByKey      bool   `json:"order_by_key,omitempty"`
+	Paused          bool   `json:"paused,omitempty"`
+	ReadUncommitted bool   `json:"read_uncommitted,omitempty"`
+	Push            *Push  `json:"push,omitempty"`
+	// KafkaConfigs are the share.* configs that were set and have no field above.
+	KafkaConfigs map[string]string `json:"kafka_configs,omitempty"`
+}
+
+// Start is a position in a topic. The zero value is its earliest record.
+type Start struct {
+	Latest bool `json:"latest,omitempty"`
+	// Time, in Unix milliseconds, selects the first record at or after it.
+	Time int64 `json:"time,omitempty"`
+	// Age selects the first record that is at most this old (Kafka's by_duration).
+	Age time.Duration `json:"age,omitempty"`
+}
+
+// Push configures delivery to an HTTP endpoint.
+type Push struct {
+	URL string `json:"url"`
+	// Secret signs requests. PreviousSecret also does until PreviousExpires (Unix milliseconds).
+	Secret          string `json:"secret"`
+	PreviousSecret  string `json:"previous_secret,omitempty"`
+	PreviousExpires int64  `json:"previous_expires,omitempty"`
+	Authorization   string `json:"authorization,omitempty"`
+	// Concurrency limits the requests in flight from each node.
+	Concurrency int           `json:"concurrency"`
+	Timeout     time.Duration `json:"timeout"`
+	// Owner is the principal whose permissions and quota apply. It is empty without authentication.
+	Owner string `json:"owner,omitempty"`
+}
+
+// Defaults of Push.
+const (
+	DefaultPushConcurrency = 16
+	DefaultPushTimeout     = 15 * time.Second
+)
+
+// Defaults returns the settings of a queue that is created over HTTP.
+func Defaults(name string) Settings {
+	s := KafkaDefaults()
+	s.From, s.ReadUncommitted, s.DeadLetterTopic = Start{}, false, name+".dead"
+	s.Backoff = []time.Duration{time.Second, 10 * time.Second, time.Minute, 10 * time.Minute}
+	return s
+}
+
+// KafkaDefaults returns the settings of a queue that a Kafka client creates.
+func KafkaDefaults() Settings {
+	return Settings{From: Start{Latest: true}, Lock: 30 * time.Second, MaxDeliveries: 5, MaxLocked: 2000, ReadUncommitted: true}
+}
