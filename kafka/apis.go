@@ -46,6 +46,8 @@ type api struct {
 	note string
 	// transactional APIs exist only on a listener that has Transactions.
 	transactional bool
+	// share APIs exist only on a listener that has Queues.
+	share bool
 }
 
 // table lists the APIs that a listener supports and advertises, sorted by key. The group and
@@ -168,10 +170,15 @@ func adminAPIs() []api {
 
 // find returns the row of an API key, or nil if the listener does not support it.
 func (k *Listener) find(key int16) *api {
-	if a := find(k.apis, key); a != nil && (!a.transactional || k.transactions != nil) {
+	if a := find(k.apis, key); a != nil && k.supports(a) {
 		return a
 	}
 	return nil
+}
+
+// supports reports whether the listener has the services that an API needs.
+func (k *Listener) supports(a *api) bool {
+	return (!a.transactional || k.transactions != nil) && (!a.share || k.queues != nil)
 }
 
 func find(rows []api, key int16) *api {

@@ -65,7 +65,7 @@ func (k *Listener) judgeClient(req *kmsg.ApiVersionsRequest) int16 {
 func (k *Listener) advertised() []kmsg.ApiVersionsResponseApiKey {
 	list := make([]kmsg.ApiVersionsResponseApiKey, 0, len(k.apis))
 	for i := range k.apis {
-		if k.apis[i].transactional && k.transactions == nil {
+		if !k.supports(&k.apis[i]) {
 			continue
 		}
 		a := kmsg.NewApiVersionsResponseApiKey()

@@ -95,6 +95,10 @@ const (
 	codeMismatchedEndpoint      int16 = 114
 	codeUnsupportedEndpoint     int16 = 115
 	codeTransactionAbortable    int16 = 120
+	codeInvalidRecordState      int16 = 121
+	codeShareSessionNotFound    int16 = 122
+	codeShareSessionEpoch       int16 = 123
 	codeInvalidRegex            int16 = 128
 	codeRebootstrapRequired     int16 = 129
+	codeShareSessionLimit       int16 = 133
 )

@@ -30,8 +30,10 @@ type Options struct {
 	// Admissions lets TxnOffsetCommit report a fenced producer even if the group rejects
 	// its member, too. If nil, the group's error is returned.
 	Admissions Admissions
-	Logger     *slog.Logger          // nil: discards
-	Registry   prometheus.Registerer // nil: counts for nobody
+	// Queues serves share groups. If nil, their APIs are not supported.
+	Queues   *Queues
+	Logger   *slog.Logger          // nil: discards
+	Registry prometheus.Registerer // nil: counts for nobody
 	// Security tells who clients are and what they may do; nil: everybody may do
 	// everything.
 	Security Security
@@ -119,6 +121,7 @@ type Listener struct {
 	groups       Groups
 	transactions Transactions // nil: there are none
 	admissions   Admissions
+	queues       *Queues // nil: there are no share groups
 	log          *slog.Logger
 	limits       Limits
 	settings     []Setting
@@ -155,7 +158,7 @@ func New(o Options) *Listener {
 	k := &Listener{
 		broker: o.Broker, logs: o.Logs, groups: o.Groups, transactions: o.Transactions, log: o.Logger, limits: lim,
 		tracer: o.Tracer, settings: o.Settings, apis: table(o.Groups != nil, o.Security != nil),
-		security: o.Security, admissions: o.Admissions, followers: o.Followers,
+		security: o.Security, admissions: o.Admissions, followers: o.Followers, queues: o.Queues,
 		metrics: newMetrics(o.Registry), room: newRoom(lim.InFlightBytes),
 		sessions: newSessions(lim.FetchSessions), conns: map[*conn]struct{}{},
 	}
