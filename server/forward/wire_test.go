@@ -115,6 +115,8 @@ func TestWire(t *testing.T) {
 		func() { _, _ = c.LogStats(ctx, []plog.ID{someID, {Partition: 1}}) },
 		func() { _, _ = c.ListOffsets(ctx, OffsetsQuery{IDs: []plog.ID{someID, {Partition: 1}}, Confirm: true}) },
 		func() { _, _ = c.ListTimes(ctx, []TimeQuery{{ID: someID, Timestamp: 7, From: 3, Isolation: 1}, {}}) },
+		func() { _, _ = c.Queues(ctx, []byte("receive")) },
+		func() { _, _ = c.QueueState(ctx, []byte("open")) },
 	}
 	for _, call := range calls {
 		call()
@@ -142,6 +144,14 @@ func (someGroups) Serve(_ context.Context, request []byte) ([]byte, error) {
 
 func (someGroups) ServeTransactions(_ context.Context, request []byte) ([]byte, error) {
 	return append([]byte("did "), request...), nil
+}
+
+func (someGroups) ServeQueues(_ context.Context, request []byte) ([]byte, error) {
+	return append([]byte("queue "), request...), nil
+}
+
+func (someGroups) ServeQueueState(_ context.Context, request []byte) ([]byte, error) {
+	return append([]byte("state "), request...), nil
 }
 
 func (l *leader) Trimmed(ctx context.Context, id plog.ID, start int64) error {

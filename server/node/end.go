@@ -73,6 +73,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	n.groups.Close() // joins that wait are sent elsewhere
 	note("kafka", n.kafka.shutdown(ctx))
 	note("http", n.web.shutdown(ctx))
+	n.closeQueues()
 	n.txns.Close() // requests that were being carried out have ended
 	n.flushAudit()
 	n.auditor.close(ctx) // nobody is left to cause events, and the broker still takes them
@@ -164,6 +165,7 @@ func (n *Node) Abort(ctx context.Context) error {
 	if n.kafka != nil {
 		errs = append(errs, n.kafka.close())
 	}
+	n.closeQueues()
 	if n.txns != nil {
 		n.txns.Close()
 	}

@@ -42,6 +42,7 @@ import (
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/coordinator"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -129,6 +130,7 @@ type Node struct {
 	groups   *coordinator.Coordinator
 	txns     *transactions.Coordinator
 	front    *transactions.Front // of the transactions of all nodes
+	queues   *queue.Service
 	progress *progress
 	history  *loadHistory
 	ready    atomic.Bool
@@ -250,7 +252,8 @@ func (n *Node) open(ctx context.Context) error {
 	n.groups = n.newCoordinator()
 	n.registry.MustRegister(coordinator.NewCollector(n.groups, n.broker))
 	n.openTransactions()
-	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns})
+	n.openQueues()
+	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns, n.queues})
 	if err := n.broker.Start(ctx, n.raft, n.store); err != nil {
 		return err
 	}

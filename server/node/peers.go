@@ -21,6 +21,7 @@ import (
 	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
@@ -122,6 +123,7 @@ func (n *Node) join() error {
 func forwardedErrors() forward.Errors {
 	all := server.ForwardedErrors()
 	maps.Copy(all, coordinator.ForwardedErrors())
+	maps.Copy(all, queue.ForwardedErrors())
 	return all
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
 )
@@ -56,6 +57,7 @@ func (n *Node) knowsTransactions() func() bool {
 type coordinators struct {
 	*coordinator.Coordinator
 	transactions *transactions.Coordinator
+	queues       *queue.Service
 }
 
 // ServeTransactions implements forward.Transactions.

@@ -1,0 +1,43 @@
+package forward
+
+import (
+	"context"
+
+	"github.com/chroniklog/chronik/server/peer"
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// Queues is a Groups that also runs work queues. It encodes its requests and responses itself.
+type Queues interface {
+	// ServeQueues executes a request for the partitions that this node leads.
+	ServeQueues(ctx context.Context, request []byte) (response []byte, err error)
+	// ServeQueueState executes a request for the delivery state that this node stores.
+	ServeQueueState(ctx context.Context, request []byte) (response []byte, err error)
+}
+
+var (
+	queues     = queueMethod(80, Queues.ServeQueues)
+	queueState = queueMethod(81, Queues.ServeQueueState)
+)
+
+func queueMethod(number peer.Method, serve func(Queues, context.Context, []byte) ([]byte, error)) Method[[]byte, []byte] {
+	return Method[[]byte, []byte]{number, ErrUnreachable, blob, blob,
+		func(ctx context.Context, h *Handler, _ plog.ID, request []byte) ([]byte, error) {
+			q, ok := h.Groups.(Queues)
+			if !ok {
+				return nil, errUnknownMethod
+			}
+			return serve(q, ctx, request)
+		}, false}
+}
+
+// Queues calls the node's Queues.ServeQueues. The response belongs to the caller. A lost
+// request may have been applied.
+func (c *Client) Queues(ctx context.Context, request []byte) ([]byte, error) {
+	return queues.There(ctx, c, plog.ID{}, request)
+}
+
+// QueueState is like Queues, but calls Queues.ServeQueueState.
+func (c *Client) QueueState(ctx context.Context, request []byte) ([]byte, error) {
+	return queueState.There(ctx, c, plog.ID{}, request)
+}

@@ -1,0 +1,61 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/cluster"
+	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+// openQueues creates the node's queue service. The broker has not started yet.
+func (n *Node) openQueues() {
+	n.queues = queue.New(queue.Options{
+		Broker: n.broker, Node: n.cfg.NodeID, Now: n.o.Now, Logger: n.log.With("part", "queues"), Tracer: n.tracing.Tracer(),
+		Peers:       peerMethod{n.peers.cluster, (*forward.Client).Queues},
+		StatePeers:  peerMethod{n.peers.cluster, (*forward.Client).QueueState},
+		GroupExists: n.groupExists,
+	})
+}
+
+// closeQueues stops the queue service. It runs after the listeners have finished their
+// requests, and while the broker still accepts writes.
+func (n *Node) closeQueues() {
+	if n.queues != nil {
+		n.queues.Close()
+	}
+}
+
+// Queues returns the service that accepts requests about any queue of the cluster.
+func (n *Node) Queues() *queue.Service { return n.queues }
+
+func (n *Node) groupExists(ctx context.Context, name string) (bool, error) {
+	_, err := n.groupFront().Describe(ctx, name)
+	if errors.Is(err, group.ErrUnknownGroup) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// peerMethod implements route.Peers with one method of forward.Client.
+type peerMethod struct {
+	cluster *cluster.Cluster
+	call    func(*forward.Client, context.Context, []byte) ([]byte, error)
+}
+
+func (m peerMethod) Send(ctx context.Context, node server.NodeID, request []byte) ([]byte, error) {
+	return m.call(m.cluster.Leader(node), ctx, request)
+}
+
+// ServeQueues implements forward.Queues.
+func (c coordinators) ServeQueues(ctx context.Context, request []byte) ([]byte, error) {
+	return c.queues.Serve(ctx, request)
+}
+
+// ServeQueueState implements forward.Queues.
+func (c coordinators) ServeQueueState(ctx context.Context, request []byte) ([]byte, error) {
+	return c.queues.ServeState(ctx, request)
+}
