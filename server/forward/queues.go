@@ -16,8 +16,8 @@ type Queues interface {
 }
 
 var (
-	queues     = queueMethod(80, Queues.ServeQueues)
-	queueState = queueMethod(81, Queues.ServeQueueState)
+	queues     = queueMethod(96, Queues.ServeQueues)
+	queueState = queueMethod(97, Queues.ServeQueueState)
 )
 
 func queueMethod(number peer.Method, serve func(Queues, context.Context, []byte) ([]byte, error)) Method[[]byte, []byte] {
