@@ -4,10 +4,11 @@
 //
 //   - Write with [Client.Append], [Client.AppendBatch] or [Client.Stream].
 //   - Read as a group member with [Client.Poll], without a group with [Client.Lines], or as stored batches with [Client.Fetch].
+//   - Process the records of a work queue with [Client.Receive] and [Client.Ack].
 //   - [Client.Call] sends any JSON operation that has no method of its own.
 //
 // An error response is returned as a [*Problem], which says whether a retry may succeed and whether anything was
-// applied. The client does not retry it. It only tries the next address when a node refuses the connection.
+// applied. Only [Client.Ack] retries it. Other methods try the next address only when a node refuses the connection.
 package client
 
 import (
@@ -90,6 +91,14 @@ func (c *Client) Call(ctx context.Context, method, path string, in, out any) err
 }
 
 func (c *Client) call(ctx context.Context, method, path, contentType string, in, out any) error {
+	header := http.Header{}
+	if in != nil {
+		header.Set("Content-Type", contentType)
+	}
+	return c.callWithHeader(ctx, method, path, header, in, out)
+}
+
+func (c *Client) callWithHeader(ctx context.Context, method, path string, header http.Header, in, out any) error {
 	var body io.Reader
 	if in != nil {
 		text, err := json.Marshal(in)
@@ -102,9 +111,7 @@ func (c *Client) call(ctx context.Context, method, path, contentType string, in,
 	if err != nil {
 		return err
 	}
-	if in != nil {
-		req.Header.Set("Content-Type", contentType)
-	}
+	req.Header = header
 	req.Header.Set("Accept", "application/json")
 	resp, err := c.do(req)
 	if err != nil {

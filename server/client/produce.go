@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 	"unicode/utf8"
 )
 
@@ -35,6 +36,10 @@ type ProduceOptions struct {
 	IdempotencyKey string
 	// Producer deduplicates retries of AppendBatch and streams by sequence number. It needs a partition.
 	Producer *Producer
+	// Delay keeps queues from delivering the records for this long after the write, and DeliverAt until that time.
+	// Set at most one. Other readers see the records immediately.
+	Delay     time.Duration
+	DeliverAt time.Time
 }
 
 // name puts what makes a repeat safe into a request's headers.
@@ -63,6 +68,12 @@ func (o ProduceOptions) query() url.Values {
 	}
 	if o.Acks != "" {
 		query.Set("acks", o.Acks)
+	}
+	if o.Delay != 0 {
+		query.Set("delay", o.Delay.String())
+	}
+	if !o.DeliverAt.IsZero() {
+		query.Set("deliver_at", o.DeliverAt.UTC().Format(time.RFC3339Nano))
 	}
 	return query
 }

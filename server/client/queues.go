@@ -1,0 +1,156 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// Queue is a work queue with its settings and the counts of all its partitions.
+type Queue struct {
+	Name            string     `json:"name"`
+	Topics          []string   `json:"topics"`
+	From            string     `json:"from"`
+	LockMs          int64      `json:"lock_ms"`
+	MaxDeliveries   int        `json:"max_deliveries"`
+	MaxLocked       int        `json:"max_locked"`
+	BackoffMs       []int64    `json:"backoff_ms"`
+	DeadLetterTopic *string    `json:"dead_letter_topic"` // nil: dead records are not copied
+	Ordering        string     `json:"ordering"`          // none or key
+	Paused          bool       `json:"paused"`
+	Push            *QueuePush `json:"push"`
+	CreatedAt       time.Time  `json:"created_at"`
+	QueueCounts
+	Partitions []QueuePartition `json:"partitions,omitempty"` // only from Client.Queue
+}
+
+// QueueCounts describe the records of a queue or of one partition.
+type QueueCounts struct {
+	Waiting  int64  `json:"waiting"`
+	Locked   int64  `json:"locked"`
+	Delayed  int64  `json:"delayed"`
+	Dead     int64  `json:"dead"`
+	Expired  int64  `json:"expired"`           // deleted from the topic before they were done
+	OldestMs int64  `json:"oldest_ms"`         // age of the oldest unfinished record that is due
+	Blocked  string `json:"blocked,omitempty"` // why no new records are delivered
+	// Unavailable means that a partition's leader did not respond, so its records are not counted.
+	Unavailable bool `json:"unavailable,omitempty"`
+}
+
+// QueuePartition is one partition of a Queue.
+type QueuePartition struct {
+	TopicPartition
+	QueueCounts
+	LastFailure   string    `json:"last_failure,omitempty"`
+	LastFailureAt time.Time `json:"last_failure_at,omitzero"`
+}
+
+// QueuePush describes the delivery of a Queue to an HTTP endpoint.
+type QueuePush struct {
+	URL              string    `json:"url"`
+	Concurrency      int       `json:"concurrency"`
+	TimeoutMs        int64     `json:"timeout_ms"`
+	HasAuthorization bool      `json:"has_authorization"`
+	Owner            string    `json:"owner,omitempty"`
+	Secret           string    `json:"secret,omitempty"` // only in the response that generated it
+	Error            string    `json:"error,omitempty"`
+	ErrorSince       time.Time `json:"error_since,omitzero"`
+	Probing          bool      `json:"probing,omitempty"` // delivery has stopped until a probe succeeds
+}
+
+// QueueSpec holds the settings to send. A zero field has its default in a new queue, and is unchanged in an existing one.
+type QueueSpec struct {
+	Topics          []string  `json:"topics,omitempty"`
+	From            string    `json:"from,omitempty"` // earliest, latest or a time
+	LockMs          int64     `json:"lock_ms,omitempty"`
+	MaxDeliveries   int       `json:"max_deliveries,omitempty"`
+	MaxLocked       int       `json:"max_locked,omitempty"`
+	BackoffMs       []int64   `json:"backoff_ms,omitzero"` // empty but not nil: no backoff
+	DeadLetterTopic string    `json:"dead_letter_topic,omitempty"`
+	Ordering        string    `json:"ordering,omitempty"`
+	Paused          *bool     `json:"paused,omitempty"`
+	Push            *PushSpec `json:"push,omitempty"`
+
+	NoDeadLetters bool `json:"-"` // overrides DeadLetterTopic
+	NoPush        bool `json:"-"` // overrides Push
+}
+
+// PushSpec is the part of a QueueSpec that configures push delivery.
+type PushSpec struct {
+	URL           string `json:"url,omitempty"`
+	Concurrency   int    `json:"concurrency,omitempty"`
+	TimeoutMs     int64  `json:"timeout_ms,omitempty"`
+	Authorization string `json:"authorization,omitempty"` // the value of the Authorization header
+	RotateSecret  bool   `json:"rotate_secret,omitempty"`
+
+	NoAuthorization bool `json:"-"` // overrides Authorization
+}
+
+// MarshalJSON writes null for the settings that are turned off.
+func (s QueueSpec) MarshalJSON() ([]byte, error) {
+	type fields QueueSpec
+	return marshalWithNulls(fields(s), map[string]bool{"dead_letter_topic": s.NoDeadLetters, "push": s.NoPush})
+}
+
+// MarshalJSON writes null for an authorization that is removed.
+func (s PushSpec) MarshalJSON() ([]byte, error) {
+	type fields PushSpec
+	return marshalWithNulls(fields(s), map[string]bool{"authorization": s.NoAuthorization})
+}
+
+func marshalWithNulls(object any, isNull map[string]bool) ([]byte, error) {
+	text, err := json.Marshal(object)
+	if err != nil {
+		return nil, err
+	}
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(text, &fields); err != nil {
+		return nil, err
+	}
+	for name, null := range isNull {
+		if null {
+			fields[name] = json.RawMessage("null")
+		}
+	}
+	return json.Marshal(fields)
+}
+
+// Queues calls each for every queue whose name begins with prefix, in order.
+func (c *Client) Queues(ctx context.Context, prefix string, each func(Queue) error) error {
+	return eachItem(ctx, c, "queues", prefix, url.Values{}, each)
+}
+
+// Queue describes a queue and its partitions.
+func (c *Client) Queue(ctx context.Context, name string) (q Queue, err error) {
+	err = c.Call(ctx, http.MethodGet, Path("queues", name), nil, &q)
+	return q, err
+}
+
+// CreateQueue creates a queue. If it exists, nothing changes and the error is a [*Problem] with status 412.
+func (c *Client) CreateQueue(ctx context.Context, name string, spec QueueSpec) (q Queue, err error) {
+	header := http.Header{"Content-Type": {"application/json"}, "If-None-Match": {"*"}}
+	err = c.callWithHeader(ctx, http.MethodPut, Path("queues", name), header, spec, &q)
+	return q, err
+}
+
+// AlterQueue changes the settings that are set in spec.
+func (c *Client) AlterQueue(ctx context.Context, name string, spec QueueSpec) (q Queue, err error) {
+	err = c.Call(ctx, http.MethodPatch, Path("queues", name), spec, &q)
+	return q, err
+}
+
+// DeleteQueue deletes a queue and its delivery state. Its topics and dead letters remain.
+func (c *Client) DeleteQueue(ctx context.Context, name string) error {
+	return c.Call(ctx, http.MethodDelete, Path("queues", name), nil, nil)
+}
+
+// RedriveQueue delivers the dead records of a queue again, and returns their number.
+func (c *Client) RedriveQueue(ctx context.Context, name string) (int64, error) {
+	var response struct {
+		Redriven int64 `json:"redriven"`
+	}
+	err := c.Call(ctx, http.MethodPost, Path("queues", name, "redrive"), nil, &response)
+	return response.Redriven, err
+}

@@ -1,0 +1,173 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+)
+
+const (
+	// ackAttempts with pauses that double from ackPause take about six seconds, which outlasts a leader election.
+	ackAttempts = 7
+	ackPause    = 100 * time.Millisecond
+	// ackTimeout limits one attempt, so that a node that hangs is replaced.
+	ackTimeout = 15 * time.Second
+)
+
+// Receive is a request for records of a queue.
+type Receive struct {
+	Topics []string `json:"topics,omitempty"` // creates the queue if it does not exist
+	Limit  int      `json:"limit,omitempty"`  // 0: one record
+	WaitMs int64    `json:"wait_ms"`
+	LockMs int64    `json:"lock_ms,omitempty"` // 0: the queue's
+	Acks            // applied first
+}
+
+// Received is the response to a Receive.
+type Received struct {
+	Records []QueueRecord `json:"records"`
+	Results []AckResult   `json:"results"` // of the request's Acks
+}
+
+// QueueRecord is a locked record.
+type QueueRecord struct {
+	GroupRecord
+	Delivery int    `json:"delivery"` // 1 for the first
+	Receipt  string `json:"receipt"`
+}
+
+// Acks acknowledge records by their receipts.
+type Acks struct {
+	Accept  []string  `json:"accept,omitempty"`
+	Release []Release `json:"release,omitempty"`
+	Reject  []Reject  `json:"reject,omitempty"`
+	Renew   []Renew   `json:"renew,omitempty"`
+}
+
+// Release returns a record to its queue. At the delivery limit, it becomes a dead letter.
+type Release struct {
+	Receipt string `json:"receipt"`
+	DelayMs *int64 `json:"delay_ms,omitempty"` // nil: the queue's backoff
+	Reason  string `json:"reason,omitempty"`
+}
+
+// Reject makes a record a dead letter.
+type Reject struct {
+	Receipt string `json:"receipt"`
+	Reason  string `json:"reason,omitempty"`
+}
+
+// Renew extends the lock of a record.
+type Renew struct {
+	Receipt string `json:"receipt"`
+	LockMs  int64  `json:"lock_ms,omitempty"` // 0: the queue's
+}
+
+// Values of AckResult.Status. With any other, AckResult.Error is set.
+const (
+	AckOK      = "ok"
+	AckExpired = "expired" // the sender no longer holds the record
+)
+
+// AckResult is the result of one acknowledgment.
+type AckResult struct {
+	Receipt string   `json:"receipt"`
+	Status  string   `json:"status"`
+	Error   *Problem `json:"error,omitempty"`
+}
+
+// Receive locks records of a queue and returns them. It is not retried, because the records of a lost response stay
+// locked until their lock expires. After an error, call [Client.Turn], and send the request's Acks again.
+func (c *Client) Receive(ctx context.Context, queue string, r Receive) (got Received, err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(r.WaitMs)*time.Millisecond+time.Minute)
+	defer cancel()
+	err = c.Call(ctx, http.MethodPost, Path("queues", queue, "receive"), r, &got)
+	return got, err
+}
+
+// Ack applies acknowledgments and returns the result of each. They are safe to send twice, so those that fail because a
+// node or partition is unavailable are retried at other nodes for a few seconds. An error means that there are no results.
+// If the response to a release or a rejection was lost, its retry may report AckExpired.
+func (c *Client) Ack(ctx context.Context, queue string, acks Acks) ([]AckResult, error) {
+	var results []AckResult
+	for attempt := range ackAttempts {
+		at := c.Server()
+		latest, err := c.ackOnce(ctx, queue, acks)
+		if err == nil {
+			results = mergeResults(results, latest)
+			if acks = acks.unavailable(latest); len(acks.Accept)+len(acks.Release)+len(acks.Reject)+len(acks.Renew) == 0 {
+				break
+			}
+		}
+		if attempt == ackAttempts-1 || err != nil && !isUnavailable(err) || !c.pauseAndTurn(ctx, ackPause<<attempt, at) {
+			if results == nil {
+				return nil, err
+			}
+			break
+		}
+	}
+	return results, nil
+}
+
+func (c *Client) ackOnce(ctx context.Context, queue string, acks Acks) ([]AckResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
+	defer cancel()
+	var response struct {
+		Results []AckResult `json:"results"`
+	}
+	err := c.Call(ctx, http.MethodPost, Path("queues", queue, "ack"), acks, &response)
+	return response.Results, err
+}
+
+// pauseAndTurn prepares a retry, and reports whether it may be sent.
+func (c *Client) pauseAndTurn(ctx context.Context, pause time.Duration, failed string) bool {
+	select {
+	case <-time.After(pause):
+		return !errors.Is(c.Turn(ctx, failed), ErrOtherCluster)
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// isUnavailable reports whether a request failed because of a node, a proxy or the network.
+func isUnavailable(err error) bool {
+	if p, ok := errors.AsType[*Problem](err); ok {
+		return p.Status >= http.StatusInternalServerError && (p.Retryable || p.Code == "")
+	}
+	return !errors.Is(err, ErrUntrusted) && !errors.Is(err, ErrPlaintext) && !errors.Is(err, ErrNoTLS)
+}
+
+// unavailable returns the acknowledgments whose results call for a retry.
+func (a Acks) unavailable(results []AckResult) Acks {
+	retry := map[string]bool{}
+	for _, r := range results {
+		if r.Error != nil && r.Error.Retryable {
+			retry[r.Receipt] = true
+		}
+	}
+	return Acks{
+		Accept:  slices.DeleteFunc(slices.Clone(a.Accept), func(receipt string) bool { return !retry[receipt] }),
+		Release: slices.DeleteFunc(slices.Clone(a.Release), func(r Release) bool { return !retry[r.Receipt] }),
+		Reject:  slices.DeleteFunc(slices.Clone(a.Reject), func(r Reject) bool { return !retry[r.Receipt] }),
+		Renew:   slices.DeleteFunc(slices.Clone(a.Renew), func(r Renew) bool { return !retry[r.Receipt] }),
+	}
+}
+
+// mergeResults replaces the failures among results with the results of their retry.
+func mergeResults(results, retried []AckResult) []AckResult {
+	if results == nil {
+		return retried
+	}
+	byReceipt := make(map[string]AckResult, len(retried))
+	for _, r := range retried {
+		byReceipt[r.Receipt] = r
+	}
+	for i, r := range results {
+		if latest, ok := byReceipt[r.Receipt]; ok && r.Error != nil {
+			results[i] = latest
+		}
+	}
+	return results
+}
