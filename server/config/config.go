@@ -140,6 +140,8 @@ type Security struct {
 
 	AllowedOrigins []string `name:"allowed-origins" env:"CHRONIK_ALLOWED_ORIGINS" placeholder:"SCHEME://HOST" group:"Browsers and the console:" help:"Origins of other web pages that may use the API (CORS). https://*.example.com matches subdomains, http://localhost:* all ports."`
 
+	PushAllow []string `name:"push-allow" env:"CHRONIK_PUSH_ALLOW" placeholder:"HOST:PORT" group:"Webhooks:" help:"Destinations that queues may push to: hooks.example.com:443, *.example.com:443, 10.0.0.0/8, or * for all public addresses. Without it, push delivery is off. Use the same list on every node."`
+
 	TraceURL string `name:"trace-url" env:"CHRONIK_TRACE_URL" default:"http://127.0.0.1:16686/trace/{trace_id}" group:"Browsers and the console:" help:"URL template for the console's trace links, such as a Jaeger URL. {trace_id} is replaced by the trace ID. An empty value disables the links."`
 }
 

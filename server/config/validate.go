@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/chroniklog/chronik/server/internal/allowlist"
 )
 
 // ErrInvalid marks a configuration that Validate refuses; its text names the
@@ -52,6 +54,9 @@ func (c *Config) validateNode() error {
 		if _, err := ParseOriginPattern(o); err != nil {
 			faults = append(faults, invalid("allowed-origins", "%q %v", o, err))
 		}
+	}
+	if _, err := allowlist.Parse(c.PushAllow); err != nil {
+		faults = append(faults, invalid("push-allow", "%v", err))
 	}
 	if u, err := url.Parse(c.TraceURL); c.TraceURL != "" && (err != nil || u.Host == "" ||
 		u.Scheme != "http" && u.Scheme != "https" || !strings.Contains(c.TraceURL, "{trace_id}")) {

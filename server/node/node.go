@@ -43,6 +43,7 @@ import (
 	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/queue/push"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -64,6 +65,8 @@ type Options struct {
 	Fatal func(error)
 	// DialPeer connects to other nodes; nil: TCP. For tests of broken networks.
 	DialPeer func(ctx context.Context, addr string) (net.Conn, error)
+	// PushNetwork resolves and dials the destinations of push delivery. For tests.
+	PushNetwork push.Network
 	// CompactEvery and CompactKeep are raft.Options'; 0: its defaults. For tests
 	// of nodes that were away for longer than the metadata log reaches back.
 	CompactEvery, CompactKeep uint64
@@ -131,6 +134,7 @@ type Node struct {
 	txns     *transactions.Coordinator
 	front    *transactions.Front // of the transactions of all nodes
 	queues   *queue.Service
+	push     pushDelivery
 	progress *progress
 	history  *loadHistory
 	ready    atomic.Bool
@@ -190,6 +194,9 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	if err := n.open(ctx); err != nil {
+		return err
+	}
+	if err := n.openPush(); err != nil {
 		return err
 	}
 	n.registry.MustRegister(telemetry.NewStateCollector(n.state))

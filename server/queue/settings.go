@@ -46,6 +46,7 @@ type Push struct {
 	Timeout     time.Duration `json:"timeout"`
 	// Owner is the principal whose permissions and quota apply. It is empty without authentication.
 	Owner string `json:"owner,omitempty"`
+	Login *Login `json:"login,omitempty"` // of Owner; SetOwner sets both
 }
 
 // Defaults of Push.

@@ -37,7 +37,7 @@ var arrows = []arrow{
 	{"server/client", []string{"storage/record"}},
 	{"server/loadgen", nil},
 	{"server/backup", []string{"server/client", "server/partition", "server/txn", "storage/record"}}, // and the stored formats
-	{"server/config", []string{"server/internal/duration", "server/internal/suggest"}},
+	{"server/config", []string{"server/internal/allowlist", "server/internal/duration", "server/internal/suggest"}},
 
 	// Wiring and commands stand on top of everything.
 	{"server/chronik", []string{"server/...", "api/...", "kafka/...", "web", "storage/record"}},

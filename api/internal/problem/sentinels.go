@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue/push"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/server/shard"
@@ -107,6 +108,7 @@ var sentinels = [...]mapping{
 	{group.ErrCorrupt, CodeInternal},
 
 	{coordinator.ErrAcknowledged, CodeAcknowledged},
+	{push.ErrDestination, CodeInvalidField},
 
 	{transactions.ErrUnsupported, CodeNoCoordinator},
 	{transactions.ErrOtherRequest, CodeIdempotencyMismatch},

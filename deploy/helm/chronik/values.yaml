@@ -51,6 +51,10 @@ automountServiceAccountToken: false
 # Host names that clients use for the HTTP API, in addition to the chart's Service names.
 allowedHosts: []
 
+# Destinations that queues may push webhooks to, such as billing.shop.svc:8080 or
+# "*.example.com:443". Push delivery is off while the list is empty: see docs/WEBHOOKS.md.
+pushAllow: []
+
 storage:
   size: 20Gi
   className: ""  # default: the cluster's

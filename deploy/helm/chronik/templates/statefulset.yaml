@@ -150,6 +150,9 @@ spec:
             - --peers={{ include "chronik.peers" $root }}
             {{- end }}
             - --allowed-hosts={{ include "chronik.hosts" $root }}
+            {{- with $root.Values.pushAllow }}
+            - {{ printf "--push-allow=%s" (join "," .) | quote }}
+            {{- end }}
             - --shutdown-timeout={{ $root.Values.shutdownTimeout }}s
             - --shutdown-delay={{ $root.Values.shutdownDelay }}s
             {{- if .join }}
