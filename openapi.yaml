@@ -57,6 +57,10 @@ tags:
     description: Use a compacted topic as a key-value store.
   - name: groups
     description: Consume records as a group and manage committed offsets. A group can have both HTTP and Kafka members.
+  - name: queues
+    description: >-
+      Process records as jobs, with an acknowledgement for each record, retries, delays and dead letters. A queue is a
+      Kafka share group, so it can have both HTTP and Kafka workers.
   - name: transactions
     description: Write records and commit offsets atomically.
   - name: security
@@ -484,6 +488,8 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/RecordHeader'}
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/DeliverAt'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -630,6 +636,8 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/RecordHeader'}
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/DeliverAt'}
       requestBody:
         required: true
         content:
@@ -802,6 +810,8 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/RecordHeader'}
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/DeliverAt'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -1406,6 +1416,8 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/RecordHeader'}
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/DeliverAt'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200':
@@ -1451,6 +1463,8 @@ paths:
         - {$ref: '#/components/parameters/IfMatch'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/DeliverAt'}
       responses:
         '204':
           description: The key no longer has a value.
@@ -1668,6 +1682,9 @@ paths:
 
         409 `acknowledged` means that another request has already acknowledged the same records, and 409
         `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
+      parameters:
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/DeliverAt'}
       requestBody:
         required: true
         content:
@@ -1840,6 +1857,275 @@ paths:
       responses:
         '204':
           description: The member was removed.
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues:
+    get:
+      operationId: listQueues
+      tags: [queues]
+      summary: List queues
+      description: Lists all queues with their settings and counts, including the share groups of Kafka clients.
+      parameters:
+        - name: prefix
+          in: query
+          description: Return only queues whose name starts with this prefix.
+          schema: {type: string, maxLength: 249}
+          example: mail
+        - name: limit
+          in: query
+          description: Maximum number of queues per page. Defaults to 100.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - name: page_token
+          in: query
+          description: The `next_page_token` of the previous page.
+          schema: {type: string, maxLength: 512}
+      responses:
+        '200':
+          description: A page of queues, sorted by name.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueList'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    get:
+      operationId: describeQueue
+      tags: [queues]
+      summary: Get a queue
+      description: Returns the queue's settings and counts, in total and for each partition.
+      responses:
+        '200':
+          description: The queue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Queue'}
+              example:
+                {name: mailers, topics: [greetings], from: earliest, lock_ms: 30000, max_deliveries: 5, max_locked: 2000,
+                 backoff_ms: [1000, 10000, 60000, 600000], dead_letter_topic: mailers.dead, ordering: none,
+                 paused: false, push: null, created_at: '2026-01-01T00:00:00Z', waiting: 12, locked: 2, delayed: 1,
+                 dead: 0, expired: 0, oldest_ms: 840,
+                 partitions: [{topic: greetings, partition: 0, waiting: 12, locked: 2, delayed: 1, dead: 0, expired: 0,
+                               oldest_ms: 840}]}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    put:
+      operationId: putQueue
+      tags: [queues]
+      summary: Create a queue or replace its settings
+      description: >-
+        `topics` is required, and omitted settings get their defaults. An existing queue keeps the state of its records
+        and its signing secret. A missing dead-letter topic is created.
+      parameters:
+        - name: If-None-Match
+          in: header
+          description: With `*`, only create the queue. If it exists, the response is 412 `queue_exists`.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueueSettings'}
+            example: {topics: [greetings], max_deliveries: 10}
+      responses:
+        '200':
+          description: The queue, which already existed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Queue'}
+        '201':
+          description: The created queue.
+          headers:
+            Location: {$ref: '#/components/headers/Location'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Queue'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '412': {$ref: '#/components/responses/Problem412'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    patch:
+      operationId: alterQueue
+      tags: [queues]
+      summary: Change a queue's settings
+      description: >-
+        A JSON merge patch: omitted settings stay as they are, and so do the omitted fields of `push`. Null turns
+        `dead_letter_topic`, `push` or `push.authorization` off, and resets any other setting to its default.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueueSettings'}
+            example: {lock_ms: 60000}
+          application/merge-patch+json:
+            schema: {$ref: '#/components/schemas/QueueSettings'}
+      responses:
+        '200':
+          description: The changed queue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Queue'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    delete:
+      operationId: deleteQueue
+      tags: [queues]
+      summary: Delete a queue
+      description: Deletes the queue and the state of its records. Its topics and its dead-letter topic remain.
+      responses:
+        '204':
+          description: The queue was deleted.
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/receive:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    post:
+      operationId: receiveFromQueue
+      tags: [queues]
+      summary: Receive records from a queue
+      description: >-
+        Locks records and returns each with a receipt. A record is delivered again unless it is accepted or rejected
+        before its lock expires. The first request creates the queue with default settings. Each request can go to any
+        node.
+
+
+        The request can also acknowledge earlier records, with the fields of the `ack` operation. They are applied first.
+        If receiving then fails, the response has their results and no records, and the next request gets the error.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueueReceive'}
+            example: {topics: [greetings], wait_ms: 1000}
+      responses:
+        '200':
+          description: The locked records, or none if `wait_ms` has elapsed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueuePage'}
+              example:
+                records:
+                  - {topic: greetings, partition: 0, offset: 0, timestamp: 1767225600000, key: null, value: hello,
+                     encoding: utf8, headers: [], delivery: 1, receipt: AQd3b3JrZXJz}
+        '207':
+          description: As for 200, but at least one acknowledgement failed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueuePage'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/ack:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    post:
+      operationId: acknowledgeInQueue
+      tags: [queues]
+      summary: Accept, release, reject or renew records
+      description: >-
+        Each receipt gets its own result, and the request is safe to retry. An accept that arrives after the lock has
+        expired still succeeds, unless another worker holds the record or the record is dead. A request takes up to 1,000
+        receipts in total.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueueAck'}
+            example: {accept: [AQd3b3JrZXJz]}
+      responses:
+        '200':
+          description: All acknowledgements succeeded.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueAckResults'}
+              example: {results: [{receipt: AQd3b3JrZXJz, status: ok}], failed: 0}
+        '207':
+          description: At least one acknowledgement failed. The others were applied.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueAckResults'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/redrive:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    post:
+      operationId: redriveQueue
+      tags: [queues]
+      summary: Deliver a queue's dead records again
+      description: >-
+        Makes the dead records available again, with a delivery count of zero. Nothing is written to the queue's topics,
+        so their other readers see no duplicates. The dead-letter topic keeps its copies. The request is safe to retry.
+      responses:
+        '200':
+          description: The records are available again.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueRedriven'}
+              example: {redriven: 3}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -3024,6 +3310,13 @@ components:
       description: 'The group ID, shared with Kafka consumers: 1 to 249 bytes of UTF-8 without control characters.'
       schema: {type: string}
       example: workers
+    QueueName:
+      name: queue
+      in: path
+      required: true
+      description: The queue's name, which is also its Kafka share group ID. A consumer group cannot have the same name.
+      schema: {type: string}
+      example: mailers
     UserName:
       name: user
       in: path
@@ -3071,6 +3364,20 @@ components:
         seconds, and one with 16 digits as microseconds. A record that is already older than `retention.ms` when it
         arrives is retained for `retention.ms` from its arrival.
       schema: {type: string, x-go-type: int64} # client generators mishandle an integer/string union
+    Delay:
+      name: delay
+      in: query
+      description: >-
+        How long queues wait before they deliver the written records: a duration such as `90s`, `10m` or `1d12h`, or a
+        number of seconds. It sets the record header `chronik-deliver-at`, and must not exceed the topic's
+        `retention.ms`. Reads and consumer groups see the records immediately. In a batch or transaction, it applies to
+        the records that have no `delay` or `deliver_at` field.
+      schema: {type: string}
+    DeliverAt:
+      name: deliver_at
+      in: query
+      description: Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
+      schema: {type: string}
     Acks:
       name: acks
       in: query
@@ -3945,6 +4252,12 @@ components:
         partition: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
         topic: {type: string, description: The topic that the record was read from. Allowed only with `offset`.}
         offset: {$ref: '#/components/schemas/Offset'}
+        delay:
+          type: string
+          description: As the query parameter `delay`, for this record. The server also accepts a number of seconds.
+        deliver_at:
+          type: string
+          description: As the query parameter `deliver_at`, for this record. The server also accepts a number.
     BatchDocument:
       type: object
       description: A `BatchRecord` with `json`. Use `BatchRecord` in new code.
@@ -4060,6 +4373,8 @@ components:
           items: {$ref: '#/components/schemas/Header'}
         timestamp: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
         partition: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
+        delay: {type: string, description: See `BatchRecord`.}
+        deliver_at: {type: string, description: See `BatchRecord`.}
     TransactionCommit:
       type: object
       description: >-
@@ -4906,6 +5221,364 @@ components:
         headers:
           type: array
           items: {$ref: '#/components/schemas/Header'}
+    QueueSettings:
+      type: object
+      additionalProperties: false
+      properties:
+        topics:
+          type: array
+          minItems: 1
+          maxItems: 100
+          items: {type: string}
+          description: The topics to read. As with a write, a missing topic is created if automatic creation is allowed.
+        from:
+          type: [string, 'null']
+          description: >-
+            Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in
+            the format of a read's `from` parameter.
+        lock_ms:
+          type: [integer, 'null']
+          format: int64
+          minimum: 100
+          maximum: 43200000
+          description: How long a worker holds a record, in milliseconds. Defaults to 30,000.
+        max_deliveries:
+          type: [integer, 'null']
+          format: int32
+          minimum: 1
+          maximum: 1000
+          description: The number of failed deliveries after which a record is dead. Defaults to 5.
+        max_locked:
+          type: [integer, 'null']
+          format: int32
+          minimum: 1
+          maximum: 100000
+          description: Maximum number of locked records in each partition. Defaults to 2,000.
+        backoff_ms:
+          type: [array, 'null']
+          maxItems: 32
+          items: {type: integer, format: int64, minimum: 0, maximum: 604800000}
+          description: >-
+            The delays after the first, second and later failures, in milliseconds, before jitter. The last one repeats,
+            and an empty list means no delay. Defaults to `[1000, 10000, 60000, 600000]`.
+        dead_letter_topic:
+          type: [string, 'null']
+          description: >-
+            The topic that dead records are copied to, or null for none. Defaults to the queue's name followed by `.dead`.
+        ordering:
+          type: [string, 'null']
+          description: >-
+            `none` (the default) or `key`. With `key`, a record is delivered only after all earlier records with its key in
+            its partition are done or dead.
+        paused:
+          type: [boolean, 'null']
+          description: A paused queue delivers nothing, but still takes acknowledgements.
+        push: {$ref: '#/components/schemas/QueuePushSettings'}
+    QueuePushSettings:
+      type: [object, 'null']
+      description: Sends each record to an HTTP endpoint as a signed webhook.
+      additionalProperties: false
+      properties:
+        url:
+          type: string
+          description: >-
+            The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it
+            discards the stored `authorization`.
+        concurrency:
+          type: [integer, 'null']
+          format: int32
+          minimum: 1
+          maximum: 1000
+          description: Maximum number of requests in flight from each node. Defaults to 16.
+        timeout_ms:
+          type: [integer, 'null']
+          format: int64
+          minimum: 100
+          maximum: 300000
+          description: The timeout of each request, in milliseconds. Defaults to 15,000.
+        authorization:
+          type: [string, 'null']
+          description: The value of each request's `Authorization` header. It is never returned.
+        rotate_secret:
+          type: [boolean, 'null']
+          description: If true, generate a new signing secret. Requests are also signed with the previous one for 24 hours.
+    QueuePush:
+      type: [object, 'null']
+      description: Push delivery, or null if it is off.
+      required: [url, concurrency, timeout_ms, has_authorization]
+      properties:
+        url: {type: string}
+        concurrency: {type: integer, format: int32}
+        timeout_ms: {type: integer, format: int64}
+        has_authorization: {type: boolean}
+        owner:
+          type: string
+          description: The user who last changed the queue, and whose permissions and quota apply to push delivery.
+        secret: {type: string, description: The signing secret. Only the response that generated it has it.}
+        error: {type: string, description: The latest error. Absent unless the endpoint is failing.}
+        error_since: {type: string, format: date-time, description: When the endpoint began to fail.}
+        probing: {type: boolean, description: True if delivery has stopped until a probe of the endpoint succeeds.}
+    Queue:
+      type: object
+      description: >-
+        A queue's settings, which `QueueSettings` describes, and its counts. Topics that the user may not describe are
+        omitted, also from the counts.
+      required: [name, topics, from, lock_ms, max_deliveries, max_locked, backoff_ms, ordering, paused, created_at,
+                 waiting, locked, delayed, dead, expired, oldest_ms]
+      properties:
+        name: {type: string}
+        topics:
+          type: array
+          items: {type: string}
+        from: {type: string}
+        lock_ms: {type: integer, format: int64}
+        max_deliveries: {type: integer, format: int32}
+        max_locked: {type: integer, format: int32}
+        backoff_ms:
+          type: array
+          items: {type: integer, format: int64}
+        dead_letter_topic:
+          type: [string, 'null']
+          description: Null if there is none. Absent if the user may not describe it.
+        ordering: {type: string}
+        paused: {type: boolean}
+        push: {$ref: '#/components/schemas/QueuePush'}
+        created_at: {type: string, format: date-time}
+        waiting:
+          type: integer
+          format: int64
+          description: >-
+            Records that wait for a worker. For the part of the log that the queue has not examined yet, this counts
+            offsets, which can include delayed records and transaction markers.
+        locked: {type: integer, format: int64, description: Records that a worker holds.}
+        delayed: {type: integer, format: int64, description: Records that wait for their delivery time or a retry.}
+        dead: {type: integer, format: int64, description: Dead records that have not been redriven.}
+        expired:
+          type: integer
+          format: int64
+          description: Records that retention or a trim deleted before they were done.
+        oldest_ms:
+          type: integer
+          format: int64
+          description: How long the oldest unfinished record has been due, in milliseconds, or 0 if there is none.
+        blocked: {$ref: '#/components/schemas/QueueBlocked'}
+        incomplete:
+          type: boolean
+          description: True if some partitions are unavailable. The counts then cover only the others.
+        partitions:
+          type: array
+          items: {$ref: '#/components/schemas/QueuePartition'}
+          description: Present only when you get a single queue.
+    QueuePartition:
+      type: object
+      description: The counts of one partition, as in `Queue`. They are absent if the partition is unavailable.
+      required: [topic, partition]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        waiting: {type: integer, format: int64}
+        locked: {type: integer, format: int64}
+        delayed: {type: integer, format: int64}
+        dead: {type: integer, format: int64}
+        expired: {type: integer, format: int64}
+        oldest_ms: {type: integer, format: int64}
+        blocked: {$ref: '#/components/schemas/QueueBlocked'}
+        unavailable: {type: boolean, description: True if the partition's leader did not report its state.}
+        last_failure:
+          type: string
+          description: The latest reason for a release, a rejection or a failed dead letter since the leader last changed.
+        last_failure_at: {type: string, format: date-time}
+    QueueBlocked:
+      type: string
+      description: >-
+        Why a partition delivers no new records: `max_locked`, `max_delayed` or `dead_letter_failed`. Absent if nothing is
+        blocked.
+    QueueList:
+      type: object
+      required: [queues]
+      properties:
+        queues:
+          type: array
+          items: {$ref: '#/components/schemas/Queue'}
+        next_page_token:
+          type: string
+          description: Pass as `page_token` to get the next page. Absent on the last page.
+    QueueReceive:
+      type: object
+      additionalProperties: false
+      properties:
+        topics:
+          type: array
+          maxItems: 100
+          items: {type: string}
+          description: >-
+            Required to create the queue. As with a write, a missing topic is created if automatic creation is allowed.
+            For an existing queue, omit the field or name exactly the queue's topics.
+        limit:
+          type: integer
+          format: int32
+          minimum: 1
+          maximum: 1000
+          description: Maximum number of records to return. Defaults to 1.
+        max_bytes:
+          type: integer
+          format: int64
+          minimum: 1
+          maximum: 10485760
+          description: >-
+            Approximate maximum size of the records, in bytes. Defaults to 1 MiB. At least one record is returned if any is
+            available.
+        wait_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 60000
+          description: How long to wait for the first record, in milliseconds. Defaults to 0.
+        lock_ms:
+          type: integer
+          format: int64
+          minimum: 100
+          maximum: 43200000
+          description: How long to lock the records, in milliseconds. Defaults to the queue's `lock_ms`.
+        value:
+          type: string
+          description: Set to `json` to embed values that are valid JSON in a `json` field.
+        accept:
+          type: array
+          maxItems: 1000
+          items: {type: string}
+          description: The receipts of records that are done.
+        release:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueRelease'}
+        reject:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueReject'}
+        renew:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueRenew'}
+    QueuePage:
+      type: object
+      description: "`results` and `failed` are present if the request had acknowledgements."
+      required: [records]
+      properties:
+        records:
+          type: array
+          items: {$ref: '#/components/schemas/QueueRecord'}
+        results:
+          type: array
+          items: {$ref: '#/components/schemas/QueueAckResult'}
+          description: One result for each receipt, in the order `accept`, `release`, `reject`, `renew`.
+        failed: {type: integer, format: int32, description: The number of results that are not `ok`.}
+        retry_after_ms:
+          type: integer
+          format: int64
+          description: >-
+            Present if no records were returned because the `consumer_byte_rate` quota is exceeded. The value is the
+            remaining throttle time, in milliseconds.
+    QueueRecord:
+      type: object
+      description: A record, as in `GroupRecord`, with its delivery count and receipt.
+      required: [topic, partition, offset, timestamp, key, headers, delivery, receipt]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        offset: {$ref: '#/components/schemas/Offset'}
+        timestamp: {type: integer, format: int64}
+        key: {type: [string, 'null']}
+        key_encoding: {$ref: '#/components/schemas/Encoding'}
+        value: {type: [string, 'null']}
+        encoding: {$ref: '#/components/schemas/Encoding'}
+        json: {description: See `GroupRecord`.}
+        headers:
+          type: array
+          items: {$ref: '#/components/schemas/Header'}
+        delivery: {type: integer, format: int32, description: 'The number of deliveries, including this one.'}
+        receipt: {type: string, description: Acknowledges this delivery on any node.}
+    QueueAck:
+      type: object
+      additionalProperties: false
+      properties:
+        accept:
+          type: array
+          maxItems: 1000
+          items: {type: string}
+          description: The receipts of records that are done.
+        release:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueRelease'}
+        reject:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueReject'}
+        renew:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueRenew'}
+    QueueRelease:
+      type: object
+      description: A record to deliver again. After `max_deliveries` deliveries, it is dead instead.
+      additionalProperties: false
+      required: [receipt]
+      properties:
+        receipt: {type: string}
+        delay_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 604800000
+          description: The delay before the next delivery, in milliseconds. Defaults to the queue's backoff.
+        reason: {type: string, description: As in `QueueReject`.}
+    QueueReject:
+      type: object
+      description: A record that is dead, without further deliveries.
+      additionalProperties: false
+      required: [receipt]
+      properties:
+        receipt: {type: string}
+        reason:
+          type: string
+          description: Why the record failed. It becomes a header of the dead letter. A long text is truncated.
+    QueueRenew:
+      type: object
+      description: A record whose lock is extended. Its receipt stays valid.
+      additionalProperties: false
+      required: [receipt]
+      properties:
+        receipt: {type: string}
+        lock_ms:
+          type: integer
+          format: int64
+          minimum: 100
+          maximum: 43200000
+          description: How long to lock the record from now, in milliseconds. Defaults to the queue's `lock_ms`.
+    QueueAckResults:
+      type: object
+      required: [results, failed]
+      properties:
+        results:
+          type: array
+          items: {$ref: '#/components/schemas/QueueAckResult'}
+          description: One result for each receipt, in the order `accept`, `release`, `reject`, `renew`.
+        failed: {type: integer, format: int32, description: The number of results that are not `ok`.}
+    QueueAckResult:
+      type: object
+      required: [receipt, status]
+      properties:
+        receipt: {type: string}
+        status:
+          type: string
+          description: "`ok`, `expired` if the worker no longer holds the record, or `error`."
+        error: {$ref: '#/components/schemas/Problem'}
+    QueueRedriven:
+      type: object
+      required: [redriven]
+      properties:
+        redriven: {type: integer, format: int64, description: The number of records that are available again.}
     Cluster:
       type: object
       required:
@@ -5408,6 +6081,14 @@ components:
         - invalid_producer
         - invalid_group
         - invalid_ack
+        - unknown_queue
+        - invalid_queue
+        - invalid_receipt
+        - name_in_use
+        - too_many_queues
+        - not_upgraded
+        - lock_expired
+        - queue_exists
         - corrupt_batch
         - invalid_batch
         - invalid_compression
@@ -6117,6 +6798,54 @@ components:
       description: >-
         The node is starting, or a readiness check fails. Retry, or use another node. `GET /readyz?verbose` lists the
         checks.
+    unknown_queue:
+      title: The queue does not exist
+      status: 404
+      retryable: false
+      outcome: not_applied
+      description: Check the name with `GET /v1/queues`. To create the queue, use PUT, or receive with `topics`.
+    invalid_queue:
+      title: The queue's name or settings are not valid
+      status: 400
+      retryable: false
+      outcome: not_applied
+      description: Correct what `detail` names.
+    invalid_receipt:
+      title: The receipt is not valid for this queue
+      status: 400
+      retryable: false
+      outcome: not_applied
+      description: Send the receipt unchanged, to the queue that returned it. Receipts of a deleted queue are not valid.
+    name_in_use:
+      title: A queue and a consumer group cannot have the same name
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Choose another name, or delete the group or queue that has this one.
+    too_many_queues:
+      title: The cluster has reached its limit of queues
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Delete queues that are no longer used.
+    not_upgraded:
+      title: Not all nodes support this feature yet
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Upgrade every node of the cluster, then retry.
+    lock_expired:
+      title: The lock has expired
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: The record is or will be delivered again. Renew locks in time, or use a longer `lock_ms`.
+    queue_exists:
+      title: The queue already exists
+      status: 412
+      retryable: false
+      outcome: not_applied
+      description: The request had `If-None-Match`. To change the existing queue, omit that header, or use PATCH.
     canceled:
       title: The request was canceled
       status: 503

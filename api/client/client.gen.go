@@ -81,10 +81,14 @@ const (
 	InvalidParameter            ErrorCode = "invalid_parameter"
 	InvalidPartitions           ErrorCode = "invalid_partitions"
 	InvalidProducer             ErrorCode = "invalid_producer"
+	InvalidQueue                ErrorCode = "invalid_queue"
+	InvalidReceipt              ErrorCode = "invalid_receipt"
 	InvalidReplicationFactor    ErrorCode = "invalid_replication_factor"
 	InvalidTopic                ErrorCode = "invalid_topic"
 	KeyPrecondition             ErrorCode = "key_precondition"
+	LockExpired                 ErrorCode = "lock_expired"
 	MethodNotAllowed            ErrorCode = "method_not_allowed"
+	NameInUse                   ErrorCode = "name_in_use"
 	NoController                ErrorCode = "no_controller"
 	NoLeader                    ErrorCode = "no_leader"
 	NodeState                   ErrorCode = "node_state"
@@ -96,12 +100,14 @@ const (
 	NotLeader                   ErrorCode = "not_leader"
 	NotReady                    ErrorCode = "not_ready"
 	NotRestoring                ErrorCode = "not_restoring"
+	NotUpgraded                 ErrorCode = "not_upgraded"
 	OffsetBeyondEnd             ErrorCode = "offset_beyond_end"
 	OffsetConflict              ErrorCode = "offset_conflict"
 	OffsetNotAvailable          ErrorCode = "offset_not_available"
 	OffsetTrimmed               ErrorCode = "offset_trimmed"
 	OutcomeUnknown              ErrorCode = "outcome_unknown"
 	PartitionRequired           ErrorCode = "partition_required"
+	QueueExists                 ErrorCode = "queue_exists"
 	QuotaExceeded               ErrorCode = "quota_exceeded"
 	RecordAborted               ErrorCode = "record_aborted"
 	RecordTooLarge              ErrorCode = "record_too_large"
@@ -116,6 +122,7 @@ const (
 	TlsRequired                 ErrorCode = "tls_required"
 	TooManyBytesInFlight        ErrorCode = "too_many_bytes_in_flight"
 	TooManyLogins               ErrorCode = "too_many_logins"
+	TooManyQueues               ErrorCode = "too_many_queues"
 	TopicExists                 ErrorCode = "topic_exists"
 	TopicIdMismatch             ErrorCode = "topic_id_mismatch"
 	TransactionalBatch          ErrorCode = "transactional_batch"
@@ -128,6 +135,7 @@ const (
 	UnknownNode                 ErrorCode = "unknown_node"
 	UnknownParameter            ErrorCode = "unknown_parameter"
 	UnknownPartition            ErrorCode = "unknown_partition"
+	UnknownQueue                ErrorCode = "unknown_queue"
 	UnknownRecord               ErrorCode = "unknown_record"
 	UnknownTopic                ErrorCode = "unknown_topic"
 	UnknownTransaction          ErrorCode = "unknown_transaction"
@@ -227,13 +235,21 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case InvalidProducer:
 		return true
+	case InvalidQueue:
+		return true
+	case InvalidReceipt:
+		return true
 	case InvalidReplicationFactor:
 		return true
 	case InvalidTopic:
 		return true
 	case KeyPrecondition:
 		return true
+	case LockExpired:
+		return true
 	case MethodNotAllowed:
+		return true
+	case NameInUse:
 		return true
 	case NoController:
 		return true
@@ -257,6 +273,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case NotRestoring:
 		return true
+	case NotUpgraded:
+		return true
 	case OffsetBeyondEnd:
 		return true
 	case OffsetConflict:
@@ -268,6 +286,8 @@ func (e ErrorCode) Valid() bool {
 	case OutcomeUnknown:
 		return true
 	case PartitionRequired:
+		return true
+	case QueueExists:
 		return true
 	case QuotaExceeded:
 		return true
@@ -297,6 +317,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case TooManyLogins:
 		return true
+	case TooManyQueues:
+		return true
 	case TopicExists:
 		return true
 	case TopicIdMismatch:
@@ -320,6 +342,8 @@ func (e ErrorCode) Valid() bool {
 	case UnknownParameter:
 		return true
 	case UnknownPartition:
+		return true
+	case UnknownQueue:
 		return true
 	case UnknownRecord:
 		return true
@@ -1515,8 +1539,13 @@ type BatchDocument struct {
 //
 // Set either `value` or `json`. If both are present, exactly one must be null, and that one is ignored.
 type BatchRecord struct {
-	Encoding *Encoding `json:"encoding,omitempty"`
-	Headers  *[]Header `json:"headers,omitempty"`
+	// Delay As the query parameter `delay`, for this record. The server also accepts a number of seconds.
+	Delay *string `json:"delay,omitempty"`
+
+	// DeliverAt As the query parameter `deliver_at`, for this record. The server also accepts a number.
+	DeliverAt *string   `json:"deliver_at,omitempty"`
+	Encoding  *Encoding `json:"encoding,omitempty"`
+	Headers   *[]Header `json:"headers,omitempty"`
 
 	// Json The value as any JSON document, including a string or null. It is stored as JSON text.
 	Json        interface{} `json:"json,omitempty"`
@@ -2446,6 +2475,277 @@ type ProducerBackup struct {
 	Name      string    `json:"name"`
 }
 
+// Queue A queue's settings, which `QueueSettings` describes, and its counts. Topics that the user may not describe are omitted, also from the counts.
+type Queue struct {
+	BackoffMs []int64 `json:"backoff_ms"`
+
+	// Blocked Why a partition delivers no new records: `max_locked`, `max_delayed` or `dead_letter_failed`. Absent if nothing is blocked.
+	Blocked   *QueueBlocked `json:"blocked,omitempty"`
+	CreatedAt time.Time     `json:"created_at"`
+
+	// Dead Dead records that have not been redriven.
+	Dead int64 `json:"dead"`
+
+	// DeadLetterTopic Null if there is none. Absent if the user may not describe it.
+	DeadLetterTopic *string `json:"dead_letter_topic,omitempty"`
+
+	// Delayed Records that wait for their delivery time or a retry.
+	Delayed int64 `json:"delayed"`
+
+	// Expired Records that retention or a trim deleted before they were done.
+	Expired int64  `json:"expired"`
+	From    string `json:"from"`
+
+	// Incomplete True if some partitions are unavailable. The counts then cover only the others.
+	Incomplete *bool `json:"incomplete,omitempty"`
+	LockMs     int64 `json:"lock_ms"`
+
+	// Locked Records that a worker holds.
+	Locked        int64  `json:"locked"`
+	MaxDeliveries int32  `json:"max_deliveries"`
+	MaxLocked     int32  `json:"max_locked"`
+	Name          string `json:"name"`
+
+	// OldestMs How long the oldest unfinished record has been due, in milliseconds, or 0 if there is none.
+	OldestMs int64  `json:"oldest_ms"`
+	Ordering string `json:"ordering"`
+
+	// Partitions Present only when you get a single queue.
+	Partitions *[]QueuePartition `json:"partitions,omitempty"`
+	Paused     bool              `json:"paused"`
+
+	// Push Push delivery, or null if it is off.
+	Push   *QueuePush `json:"push,omitempty"`
+	Topics []string   `json:"topics"`
+
+	// Waiting Records that wait for a worker. For the part of the log that the queue has not examined yet, this counts offsets, which can include delayed records and transaction markers.
+	Waiting int64 `json:"waiting"`
+}
+
+// QueueAck defines model for QueueAck.
+type QueueAck struct {
+	// Accept The receipts of records that are done.
+	Accept  *[]string       `json:"accept,omitempty"`
+	Reject  *[]QueueReject  `json:"reject,omitempty"`
+	Release *[]QueueRelease `json:"release,omitempty"`
+	Renew   *[]QueueRenew   `json:"renew,omitempty"`
+}
+
+// QueueAckResult defines model for QueueAckResult.
+type QueueAckResult struct {
+	// Error An error, in the problem details format of RFC 9457.
+	Error   *Problem `json:"error,omitempty"`
+	Receipt string   `json:"receipt"`
+
+	// Status `ok`, `expired` if the worker no longer holds the record, or `error`.
+	Status string `json:"status"`
+}
+
+// QueueAckResults defines model for QueueAckResults.
+type QueueAckResults struct {
+	// Failed The number of results that are not `ok`.
+	Failed int32 `json:"failed"`
+
+	// Results One result for each receipt, in the order `accept`, `release`, `reject`, `renew`.
+	Results []QueueAckResult `json:"results"`
+}
+
+// QueueBlocked Why a partition delivers no new records: `max_locked`, `max_delayed` or `dead_letter_failed`. Absent if nothing is blocked.
+type QueueBlocked = string
+
+// QueueList defines model for QueueList.
+type QueueList struct {
+	// NextPageToken Pass as `page_token` to get the next page. Absent on the last page.
+	NextPageToken *string `json:"next_page_token,omitempty"`
+	Queues        []Queue `json:"queues"`
+}
+
+// QueuePage `results` and `failed` are present if the request had acknowledgements.
+type QueuePage struct {
+	// Failed The number of results that are not `ok`.
+	Failed  *int32        `json:"failed,omitempty"`
+	Records []QueueRecord `json:"records"`
+
+	// Results One result for each receipt, in the order `accept`, `release`, `reject`, `renew`.
+	Results *[]QueueAckResult `json:"results,omitempty"`
+
+	// RetryAfterMs Present if no records were returned because the `consumer_byte_rate` quota is exceeded. The value is the remaining throttle time, in milliseconds.
+	RetryAfterMs *int64 `json:"retry_after_ms,omitempty"`
+}
+
+// QueuePartition The counts of one partition, as in `Queue`. They are absent if the partition is unavailable.
+type QueuePartition struct {
+	// Blocked Why a partition delivers no new records: `max_locked`, `max_delayed` or `dead_letter_failed`. Absent if nothing is blocked.
+	Blocked *QueueBlocked `json:"blocked,omitempty"`
+	Dead    *int64        `json:"dead,omitempty"`
+	Delayed *int64        `json:"delayed,omitempty"`
+	Expired *int64        `json:"expired,omitempty"`
+
+	// LastFailure The latest reason for a release, a rejection or a failed dead letter since the leader last changed.
+	LastFailure   *string    `json:"last_failure,omitempty"`
+	LastFailureAt *time.Time `json:"last_failure_at,omitempty"`
+	Locked        *int64     `json:"locked,omitempty"`
+	OldestMs      *int64     `json:"oldest_ms,omitempty"`
+	Partition     int32      `json:"partition"`
+	Topic         string     `json:"topic"`
+
+	// Unavailable True if the partition's leader did not report its state.
+	Unavailable *bool  `json:"unavailable,omitempty"`
+	Waiting     *int64 `json:"waiting,omitempty"`
+}
+
+// QueuePush Push delivery, or null if it is off.
+type QueuePush struct {
+	Concurrency int32 `json:"concurrency"`
+
+	// Error The latest error. Absent unless the endpoint is failing.
+	Error *string `json:"error,omitempty"`
+
+	// ErrorSince When the endpoint began to fail.
+	ErrorSince       *time.Time `json:"error_since,omitempty"`
+	HasAuthorization bool       `json:"has_authorization"`
+
+	// Owner The user who last changed the queue, and whose permissions and quota apply to push delivery.
+	Owner *string `json:"owner,omitempty"`
+
+	// Probing True if delivery has stopped until a probe of the endpoint succeeds.
+	Probing *bool `json:"probing,omitempty"`
+
+	// Secret The signing secret. Only the response that generated it has it.
+	Secret    *string `json:"secret,omitempty"`
+	TimeoutMs int64   `json:"timeout_ms"`
+	Url       string  `json:"url"`
+}
+
+// QueuePushSettings Sends each record to an HTTP endpoint as a signed webhook.
+type QueuePushSettings struct {
+	// Authorization The value of each request's `Authorization` header. It is never returned.
+	Authorization *string `json:"authorization,omitempty"`
+
+	// Concurrency Maximum number of requests in flight from each node. Defaults to 16.
+	Concurrency *int32 `json:"concurrency,omitempty"`
+
+	// RotateSecret If true, generate a new signing secret. Requests are also signed with the previous one for 24 hours.
+	RotateSecret *bool `json:"rotate_secret,omitempty"`
+
+	// TimeoutMs The timeout of each request, in milliseconds. Defaults to 15,000.
+	TimeoutMs *int64 `json:"timeout_ms,omitempty"`
+
+	// Url The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it discards the stored `authorization`.
+	Url *string `json:"url,omitempty"`
+}
+
+// QueueReceive defines model for QueueReceive.
+type QueueReceive struct {
+	// Accept The receipts of records that are done.
+	Accept *[]string `json:"accept,omitempty"`
+
+	// Limit Maximum number of records to return. Defaults to 1.
+	Limit *int32 `json:"limit,omitempty"`
+
+	// LockMs How long to lock the records, in milliseconds. Defaults to the queue's `lock_ms`.
+	LockMs *int64 `json:"lock_ms,omitempty"`
+
+	// MaxBytes Approximate maximum size of the records, in bytes. Defaults to 1 MiB. At least one record is returned if any is available.
+	MaxBytes *int64          `json:"max_bytes,omitempty"`
+	Reject   *[]QueueReject  `json:"reject,omitempty"`
+	Release  *[]QueueRelease `json:"release,omitempty"`
+	Renew    *[]QueueRenew   `json:"renew,omitempty"`
+
+	// Topics Required to create the queue. As with a write, a missing topic is created if automatic creation is allowed. For an existing queue, omit the field or name exactly the queue's topics.
+	Topics *[]string `json:"topics,omitempty"`
+
+	// Value Set to `json` to embed values that are valid JSON in a `json` field.
+	Value *string `json:"value,omitempty"`
+
+	// WaitMs How long to wait for the first record, in milliseconds. Defaults to 0.
+	WaitMs *int64 `json:"wait_ms,omitempty"`
+}
+
+// QueueRecord A record, as in `GroupRecord`, with its delivery count and receipt.
+type QueueRecord struct {
+	// Delivery The number of deliveries, including this one.
+	Delivery int32     `json:"delivery"`
+	Encoding *Encoding `json:"encoding,omitempty"`
+	Headers  []Header  `json:"headers"`
+
+	// Json See `GroupRecord`.
+	Json        interface{} `json:"json,omitempty"`
+	Key         *string     `json:"key"`
+	KeyEncoding *Encoding   `json:"key_encoding,omitempty"`
+	Offset      Offset      `json:"offset"`
+	Partition   int32       `json:"partition"`
+
+	// Receipt Acknowledges this delivery on any node.
+	Receipt   string  `json:"receipt"`
+	Timestamp int64   `json:"timestamp"`
+	Topic     string  `json:"topic"`
+	Value     *string `json:"value,omitempty"`
+}
+
+// QueueRedriven defines model for QueueRedriven.
+type QueueRedriven struct {
+	// Redriven The number of records that are available again.
+	Redriven int64 `json:"redriven"`
+}
+
+// QueueReject A record that is dead, without further deliveries.
+type QueueReject struct {
+	// Reason Why the record failed. It becomes a header of the dead letter. A long text is truncated.
+	Reason  *string `json:"reason,omitempty"`
+	Receipt string  `json:"receipt"`
+}
+
+// QueueRelease A record to deliver again. After `max_deliveries` deliveries, it is dead instead.
+type QueueRelease struct {
+	// DelayMs The delay before the next delivery, in milliseconds. Defaults to the queue's backoff.
+	DelayMs *int64 `json:"delay_ms,omitempty"`
+
+	// Reason As in `QueueReject`.
+	Reason  *string `json:"reason,omitempty"`
+	Receipt string  `json:"receipt"`
+}
+
+// QueueRenew A record whose lock is extended. Its receipt stays valid.
+type QueueRenew struct {
+	// LockMs How long to lock the record from now, in milliseconds. Defaults to the queue's `lock_ms`.
+	LockMs  *int64 `json:"lock_ms,omitempty"`
+	Receipt string `json:"receipt"`
+}
+
+// QueueSettings defines model for QueueSettings.
+type QueueSettings struct {
+	// BackoffMs The delays after the first, second and later failures, in milliseconds, before jitter. The last one repeats, and an empty list means no delay. Defaults to `[1000, 10000, 60000, 600000]`.
+	BackoffMs *[]int64 `json:"backoff_ms,omitempty"`
+
+	// DeadLetterTopic The topic that dead records are copied to, or null for none. Defaults to the queue's name followed by `.dead`.
+	DeadLetterTopic *string `json:"dead_letter_topic,omitempty"`
+
+	// From Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in the format of a read's `from` parameter.
+	From *string `json:"from,omitempty"`
+
+	// LockMs How long a worker holds a record, in milliseconds. Defaults to 30,000.
+	LockMs *int64 `json:"lock_ms,omitempty"`
+
+	// MaxDeliveries The number of failed deliveries after which a record is dead. Defaults to 5.
+	MaxDeliveries *int32 `json:"max_deliveries,omitempty"`
+
+	// MaxLocked Maximum number of locked records in each partition. Defaults to 2,000.
+	MaxLocked *int32 `json:"max_locked,omitempty"`
+
+	// Ordering `none` (the default) or `key`. With `key`, a record is delivered only after all earlier records with its key in its partition are done or dead.
+	Ordering *string `json:"ordering,omitempty"`
+
+	// Paused A paused queue delivers nothing, but still takes acknowledgements.
+	Paused *bool `json:"paused,omitempty"`
+
+	// Push Sends each record to an HTTP endpoint as a signed webhook.
+	Push *QueuePushSettings `json:"push,omitempty"`
+
+	// Topics The topics to read. As with a write, a missing topic is created if automatic creation is allowed.
+	Topics *[]string `json:"topics,omitempty"`
+}
+
 // Quota defines model for Quota.
 type Quota struct {
 	// ClientId The client ID: `client.id` for Kafka clients, or the `Log-Client-Id` header over HTTP.
@@ -2926,8 +3226,13 @@ type TransactionPlace struct {
 
 // TransactionRecord A `BatchRecord` with its destination topic.
 type TransactionRecord struct {
-	Encoding *Encoding `json:"encoding,omitempty"`
-	Headers  *[]Header `json:"headers,omitempty"`
+	// Delay See `BatchRecord`.
+	Delay *string `json:"delay,omitempty"`
+
+	// DeliverAt See `BatchRecord`.
+	DeliverAt *string   `json:"deliver_at,omitempty"`
+	Encoding  *Encoding `json:"encoding,omitempty"`
+	Headers   *[]Header `json:"headers,omitempty"`
 
 	// Json See `BatchRecord`.
 	Json        interface{} `json:"json,omitempty"`
@@ -3032,6 +3337,12 @@ type Clamp = bool
 // Cursor defines model for Cursor.
 type Cursor = string
 
+// Delay defines model for Delay.
+type Delay = string
+
+// DeliverAt defines model for DeliverAt.
+type DeliverAt = string
+
 // ExpectOffset defines model for ExpectOffset.
 type ExpectOffset = Offset
 
@@ -3115,6 +3426,9 @@ type ProducerId = string
 
 // ProducerSeq defines model for ProducerSeq.
 type ProducerSeq = int32
+
+// QueueName defines model for QueueName.
+type QueueName = string
 
 // RecordFormat defines model for RecordFormat.
 type RecordFormat string
@@ -3422,6 +3736,12 @@ type ProduceBatchParams struct {
 	// Header A record header, as `name=value` or `name=:base64:`. Can be repeated, and is never split at commas. These headers are stored before those from `Log-Header`. For a batch, applies only to `text/plain`.
 	Header *RecordHeader `form:"header,omitempty" json:"header,omitempty"`
 
+	// Delay How long queues wait before they deliver the written records: a duration such as `90s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-deliver-at`, and must not exceed the topic's `retention.ms`. Reads and consumer groups see the records immediately. In a batch or transaction, it applies to the records that have no `delay` or `deliver_at` field.
+	Delay *Delay `form:"delay,omitempty" json:"delay,omitempty"`
+
+	// DeliverAt Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
+	DeliverAt *DeliverAt `form:"deliver_at,omitempty" json:"deliver_at,omitempty"`
+
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
 
@@ -3503,6 +3823,12 @@ type ListKeysParamsLogHop string
 
 // DeleteKeyParams defines parameters for DeleteKey.
 type DeleteKeyParams struct {
+	// Delay How long queues wait before they deliver the written records: a duration such as `90s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-deliver-at`, and must not exceed the topic's `retention.ms`. Reads and consumer groups see the records immediately. In a batch or transaction, it applies to the records that have no `delay` or `deliver_at` field.
+	Delay *Delay `form:"delay,omitempty" json:"delay,omitempty"`
+
+	// DeliverAt Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
+	DeliverAt *DeliverAt `form:"deliver_at,omitempty" json:"deliver_at,omitempty"`
+
 	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
 
@@ -3595,6 +3921,12 @@ type PutKeyParams struct {
 
 	// Header A record header, as `name=value` or `name=:base64:`. Can be repeated, and is never split at commas. These headers are stored before those from `Log-Header`. For a batch, applies only to `text/plain`.
 	Header *RecordHeader `form:"header,omitempty" json:"header,omitempty"`
+
+	// Delay How long queues wait before they deliver the written records: a duration such as `90s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-deliver-at`, and must not exceed the topic's `retention.ms`. Reads and consumer groups see the records immediately. In a batch or transaction, it applies to the records that have no `delay` or `deliver_at` field.
+	Delay *Delay `form:"delay,omitempty" json:"delay,omitempty"`
+
+	// DeliverAt Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
+	DeliverAt *DeliverAt `form:"deliver_at,omitempty" json:"deliver_at,omitempty"`
 
 	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
@@ -3816,6 +4148,12 @@ type ProduceToPartitionParams struct {
 
 	// Header A record header, as `name=value` or `name=:base64:`. Can be repeated, and is never split at commas. These headers are stored before those from `Log-Header`. For a batch, applies only to `text/plain`.
 	Header *RecordHeader `form:"header,omitempty" json:"header,omitempty"`
+
+	// Delay How long queues wait before they deliver the written records: a duration such as `90s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-deliver-at`, and must not exceed the topic's `retention.ms`. Reads and consumer groups see the records immediately. In a batch or transaction, it applies to the records that have no `delay` or `deliver_at` field.
+	Delay *Delay `form:"delay,omitempty" json:"delay,omitempty"`
+
+	// DeliverAt Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
+	DeliverAt *DeliverAt `form:"deliver_at,omitempty" json:"deliver_at,omitempty"`
 
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
@@ -4065,6 +4403,12 @@ type ProduceRecordParams struct {
 
 	// Header A record header, as `name=value` or `name=:base64:`. Can be repeated, and is never split at commas. These headers are stored before those from `Log-Header`. For a batch, applies only to `text/plain`.
 	Header *RecordHeader `form:"header,omitempty" json:"header,omitempty"`
+
+	// Delay How long queues wait before they deliver the written records: a duration such as `90s`, `10m` or `1d12h`, or a number of seconds. It sets the record header `chronik-deliver-at`, and must not exceed the topic's `retention.ms`. Reads and consumer groups see the records immediately. In a batch or transaction, it applies to the records that have no `delay` or `deliver_at` field.
+	Delay *Delay `form:"delay,omitempty" json:"delay,omitempty"`
+
+	// DeliverAt Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
+	DeliverAt *DeliverAt `form:"deliver_at,omitempty" json:"deliver_at,omitempty"`
 
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
@@ -9619,6 +9963,30 @@ func NewProduceBatchRequestWithBody(server string, topic TopicName, params *Prod
 
 		}
 
+		if params.Delay != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "delay", *params.Delay, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.DeliverAt != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "deliver_at", *params.DeliverAt, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -9930,6 +10298,45 @@ func NewDeleteKeyRequest(server string, topic TopicName, key string, params *Del
 	queryURL, err := serverURL.Parse(operationPath)
 	if err != nil {
 		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Delay != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "delay", *params.Delay, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.DeliverAt != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "deliver_at", *params.DeliverAt, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
 	}
 
 	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
@@ -10292,6 +10699,30 @@ func NewPutKeyRequestWithBody(server string, topic TopicName, key string, params
 		if params.Header != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "header", *params.Header, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "array", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Delay != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "delay", *params.Delay, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.DeliverAt != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "deliver_at", *params.DeliverAt, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -11408,6 +11839,30 @@ func NewProduceToPartitionRequestWithBody(server string, topic TopicName, partit
 		if params.Header != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "header", *params.Header, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "array", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Delay != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "delay", *params.Delay, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.DeliverAt != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "deliver_at", *params.DeliverAt, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -12538,6 +12993,30 @@ func NewProduceRecordRequestWithBody(server string, topic TopicName, params *Pro
 		if params.Header != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "header", *params.Header, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "array", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Delay != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "delay", *params.Delay, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.DeliverAt != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "deliver_at", *params.DeliverAt, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {

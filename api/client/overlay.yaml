@@ -5,3 +5,6 @@ actions:
   - description: These methods were released without a params argument. A RequestEditorFn can add the query.
     target: $.paths['/v1/transactions/{id}'].parameters[?(@.name == 'owner')]
     remove: true
+  - description: So was this one.
+    target: $.paths['/v1/transactions'].post.parameters
+    remove: true

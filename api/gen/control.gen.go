@@ -63,10 +63,14 @@ const (
 	InvalidParameter            ErrorCode = "invalid_parameter"
 	InvalidPartitions           ErrorCode = "invalid_partitions"
 	InvalidProducer             ErrorCode = "invalid_producer"
+	InvalidQueue                ErrorCode = "invalid_queue"
+	InvalidReceipt              ErrorCode = "invalid_receipt"
 	InvalidReplicationFactor    ErrorCode = "invalid_replication_factor"
 	InvalidTopic                ErrorCode = "invalid_topic"
 	KeyPrecondition             ErrorCode = "key_precondition"
+	LockExpired                 ErrorCode = "lock_expired"
 	MethodNotAllowed            ErrorCode = "method_not_allowed"
+	NameInUse                   ErrorCode = "name_in_use"
 	NoController                ErrorCode = "no_controller"
 	NoLeader                    ErrorCode = "no_leader"
 	NodeState                   ErrorCode = "node_state"
@@ -78,12 +82,14 @@ const (
 	NotLeader                   ErrorCode = "not_leader"
 	NotReady                    ErrorCode = "not_ready"
 	NotRestoring                ErrorCode = "not_restoring"
+	NotUpgraded                 ErrorCode = "not_upgraded"
 	OffsetBeyondEnd             ErrorCode = "offset_beyond_end"
 	OffsetConflict              ErrorCode = "offset_conflict"
 	OffsetNotAvailable          ErrorCode = "offset_not_available"
 	OffsetTrimmed               ErrorCode = "offset_trimmed"
 	OutcomeUnknown              ErrorCode = "outcome_unknown"
 	PartitionRequired           ErrorCode = "partition_required"
+	QueueExists                 ErrorCode = "queue_exists"
 	QuotaExceeded               ErrorCode = "quota_exceeded"
 	RecordAborted               ErrorCode = "record_aborted"
 	RecordTooLarge              ErrorCode = "record_too_large"
@@ -98,6 +104,7 @@ const (
 	TlsRequired                 ErrorCode = "tls_required"
 	TooManyBytesInFlight        ErrorCode = "too_many_bytes_in_flight"
 	TooManyLogins               ErrorCode = "too_many_logins"
+	TooManyQueues               ErrorCode = "too_many_queues"
 	TopicExists                 ErrorCode = "topic_exists"
 	TopicIdMismatch             ErrorCode = "topic_id_mismatch"
 	TransactionalBatch          ErrorCode = "transactional_batch"
@@ -110,6 +117,7 @@ const (
 	UnknownNode                 ErrorCode = "unknown_node"
 	UnknownParameter            ErrorCode = "unknown_parameter"
 	UnknownPartition            ErrorCode = "unknown_partition"
+	UnknownQueue                ErrorCode = "unknown_queue"
 	UnknownRecord               ErrorCode = "unknown_record"
 	UnknownTopic                ErrorCode = "unknown_topic"
 	UnknownTransaction          ErrorCode = "unknown_transaction"
@@ -209,13 +217,21 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case InvalidProducer:
 		return true
+	case InvalidQueue:
+		return true
+	case InvalidReceipt:
+		return true
 	case InvalidReplicationFactor:
 		return true
 	case InvalidTopic:
 		return true
 	case KeyPrecondition:
 		return true
+	case LockExpired:
+		return true
 	case MethodNotAllowed:
+		return true
+	case NameInUse:
 		return true
 	case NoController:
 		return true
@@ -239,6 +255,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case NotRestoring:
 		return true
+	case NotUpgraded:
+		return true
 	case OffsetBeyondEnd:
 		return true
 	case OffsetConflict:
@@ -250,6 +268,8 @@ func (e ErrorCode) Valid() bool {
 	case OutcomeUnknown:
 		return true
 	case PartitionRequired:
+		return true
+	case QueueExists:
 		return true
 	case QuotaExceeded:
 		return true
@@ -279,6 +299,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case TooManyLogins:
 		return true
+	case TooManyQueues:
+		return true
 	case TopicExists:
 		return true
 	case TopicIdMismatch:
@@ -302,6 +324,8 @@ func (e ErrorCode) Valid() bool {
 	case UnknownParameter:
 		return true
 	case UnknownPartition:
+		return true
+	case UnknownQueue:
 		return true
 	case UnknownRecord:
 		return true
@@ -1519,6 +1543,9 @@ type NodePath = int32
 
 // PartitionPath defines model for PartitionPath.
 type PartitionPath = int32
+
+// QueueName defines model for QueueName.
+type QueueName = string
 
 // TokenID defines model for TokenID.
 type TokenID = string
