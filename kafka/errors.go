@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/server/transactions"
@@ -61,6 +62,15 @@ var sentinels = [...]mapping{
 	{group.ErrForeignAck, codeInvalidRequest},
 
 	{coordinator.ErrAcknowledged, codeInvalidRequest}, // of HTTP members only
+
+	{queue.ErrUnknownQueue, codeUnknownGroup},
+	{queue.ErrInvalidSettings, codeInvalidRequest},
+	{queue.ErrNameInUse, codeUnknownGroup}, // as for any group of another type
+	{queue.ErrTooManyQueues, codeGroupFull},
+	{queue.ErrNotUpgraded, codeUnsupportedVersion},
+	{queue.ErrNotSubscribed, codeUnknownTopic},
+	{queue.ErrInvalidReceipt, codeInvalidRequest}, // of HTTP workers only
+	{queue.ErrLockExpired, codeInvalidRecordState},
 
 	{transactions.ErrUnsupported, codeInvalidRequest},
 	{transactions.ErrOtherRequest, codeInvalidRequest}, // of HTTP requests only

@@ -170,7 +170,8 @@ func (d LocalData) Copy(topic string, p int32, from int64, maxBytes int) (c Copy
 // would be wrong in another and belong into no backup.
 func ofThisCluster(space string) bool {
 	return space == restoreSpace || space == meta.VersionSpace || space == meta.FullSpace || space == meta.DownSpace ||
-		space == listenersSpace || space == meta.RackSpace || space == spreadSpace || space == auth.PolicySpace || space == compactedSpace
+		space == listenersSpace || space == meta.RackSpace || space == spreadSpace || space == auth.PolicySpace ||
+		space == compactedSpace || space == queueGuardSpace
 }
 
 func backupTopic(t *meta.Topic) BackupTopic {

@@ -54,6 +54,7 @@ type Broker struct {
 	pending    pendingChanges
 	scans      scanCache
 	redirects  redirects
+	queues     QueueEntries
 
 	sharedBytes atomic.Int64 // in all sharedReads
 
@@ -111,6 +112,7 @@ func New(o Options) *Broker {
 		builders: new(replica.Builders), replaced: make(chan struct{}, 1), originsDue: make(chan struct{}, 1),
 		deleted: recentDeletions{at: map[string]time.Time{}}, rackDue: make(chan struct{}, 1), spreadDue: make(chan struct{}, 1),
 	}
+	b.queues.b = b
 	b.local = &Local{b: b, pace: replication.NewPace(o.Now)}
 	return b
 }
@@ -133,6 +135,7 @@ func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error
 		return fmt.Errorf("start broker: %w", err)
 	}
 	b.recoverPartitions()
+	b.queues.start()
 	b.wg.Go(b.reconciler)
 	b.wg.Go(b.roleLoop)
 	b.wg.Go(b.isrLoop)

@@ -36,6 +36,7 @@ func newPendingChanges() pendingChanges {
 func (b *Broker) Applied(index uint64, events []meta.Event) {
 	b.addresses.applied(events)
 	b.pids.applied(events)
+	b.queues.applied(events)
 	if slices.ContainsFunc(events, affectsRack) {
 		signal(b.rackDue)
 	}

@@ -28,7 +28,7 @@ type Subscription struct {
 	TopicID    server.TopicID `json:"topic_id"`
 	Generation uint32         `json:"generation"`
 	// Origins omits the partitions that start at their earliest record in Generation.
-	Origins map[int32]Origin `json:"origins,omitempty"`
+	Origins Origins `json:"origins,omitempty"`
 }
 
 // Origin is where the delivery state of a partition begins.

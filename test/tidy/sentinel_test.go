@@ -13,7 +13,7 @@ import (
 func TestEverySentinelHasACode(t *testing.T) {
 	both := []string{
 		"server", "server/partition", "server/replica", "storage/record", "storage/plog", "raft", "raft/meta",
-		"server/group", "server/coordinator", "server/shard", "server/txn", "server/transactions",
+		"server/group", "server/coordinator", "server/shard", "server/txn", "server/transactions", "server/queue",
 	}
 	declared, files := map[string][]string{}, map[string]*ast.File{}
 	for _, s := range sources(t) {

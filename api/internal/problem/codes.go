@@ -54,6 +54,14 @@ const (
 	CodeUnknownNode          = "unknown_node"
 	CodeUnknownGroup         = "unknown_group"
 	CodeUnknownMember        = "unknown_member"
+	CodeUnknownQueue         = "unknown_queue"
+	CodeInvalidQueue         = "invalid_queue"
+	CodeInvalidReceipt       = "invalid_receipt"
+	CodeQueueExists          = "queue_exists"
+	CodeNameInUse            = "name_in_use"
+	CodeTooManyQueues        = "too_many_queues"
+	CodeNotUpgraded          = "not_upgraded"
+	CodeLockExpired          = "lock_expired"
 	CodeNodeState            = "node_state"
 	CodeClusterNotEmpty      = "cluster_not_empty"
 	CodeNotRestoring         = "not_restoring"
@@ -157,6 +165,8 @@ var Table = [...]Row{
 	permanent(400, CodeInvalidProducer, "The producer headers are not valid"),
 	permanent(400, CodeInvalidGroup, "The group id is not valid"),
 	permanent(400, CodeInvalidAck, "The ack is not valid for this member"),
+	permanent(400, CodeInvalidQueue, "The queue's name or settings are not valid"),
+	permanent(400, CodeInvalidReceipt, "The receipt is not valid for this queue"),
 	permanent(400, CodeCorruptBatch, "The record batch is corrupt"),
 	permanent(400, CodeInvalidBatch, "The record batch is not valid"),
 	permanent(400, CodeInvalidCompression, "The body cannot be decompressed"),
@@ -182,6 +192,7 @@ var Table = [...]Row{
 	permanent(404, CodeUnknownKey, "The key does not exist"),
 	permanent(404, CodeUnknownRecord, "There is no record at the offset"),
 	permanent(404, CodeRecordAborted, "The record's transaction was aborted"),
+	permanent(404, CodeUnknownQueue, "The queue does not exist"),
 	permanent(404, CodeUnknownNode, "The node does not exist"),
 	permanent(404, CodeUnknownGroup, "The group does not exist"),
 	permanent(404, CodeUnknownMember, "The group member does not exist"),
@@ -202,6 +213,10 @@ var Table = [...]Row{
 	permanent(409, CodeGroupNotEmpty, "The group has active members"),
 	permanent(409, CodeInconsistentProtocol, "The group's members use incompatible protocols"),
 	permanent(409, CodeGroupFull, "The group has reached its member limit"),
+	permanent(409, CodeNameInUse, "A queue and a consumer group cannot have the same name"),
+	permanent(409, CodeTooManyQueues, "The cluster has reached its limit of queues"),
+	permanent(409, CodeNotUpgraded, "Not all nodes support this feature yet"),
+	permanent(409, CodeLockExpired, "The lock has expired"),
 	permanent(409, CodeAcknowledged, "The records are already acknowledged"),
 	temporary(409, CodeInProgress, "The same request is already in progress", time.Second),
 	temporary(409, CodeInTransaction, "An open transaction blocks the request", time.Second),
@@ -209,6 +224,7 @@ var Table = [...]Row{
 	permanent(412, CodeOffsetConflict, "The partition's next offset does not match the expected offset"),
 	permanent(412, CodeFenced, "The fence token does not match"),
 	permanent(412, CodeKeyPrecondition, "The precondition on the key failed"),
+	permanent(412, CodeQueueExists, "The queue already exists"),
 	permanent(412, CodeTopicIDMismatch, "The topic was deleted and re-created"),
 	permanent(413, CodeBodyTooLarge, "The body is too large"),
 	permanent(413, CodeRecordTooLarge, "The record or batch is too large"),

@@ -12,6 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/security"
@@ -109,6 +110,15 @@ var sentinels = [...]mapping{
 
 	{coordinator.ErrAcknowledged, CodeAcknowledged},
 	{push.ErrDestination, CodeInvalidField},
+
+	{queue.ErrUnknownQueue, CodeUnknownQueue},
+	{queue.ErrInvalidSettings, CodeInvalidQueue},
+	{queue.ErrNameInUse, CodeNameInUse},
+	{queue.ErrTooManyQueues, CodeTooManyQueues},
+	{queue.ErrNotUpgraded, CodeNotUpgraded},
+	{queue.ErrNotSubscribed, CodeInvalidQueue},
+	{queue.ErrInvalidReceipt, CodeInvalidReceipt},
+	{queue.ErrLockExpired, CodeLockExpired},
 
 	{transactions.ErrUnsupported, CodeNoCoordinator},
 	{transactions.ErrOtherRequest, CodeIdempotencyMismatch},

@@ -49,6 +49,9 @@ const (
 	// Racks are the entries with the nodes' racks and with a running spread. An older
 	// node would place replicas without them, and copy them into backups.
 	Racks Feature = 6
+	// Queues are the entries with the queues' definitions, and the topic with their state.
+	// An older node would lead their partitions without delivering any record.
+	Queues Feature = 6
 )
 
 // Allowed reports whether f may be stored under the agreed version.

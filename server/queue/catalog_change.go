@@ -1,0 +1,265 @@
+package queue
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	mathrand "math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/chroniklog/chronik/raft/meta"
+)
+
+const (
+	// changeTimeout limits a change, including its attempts after concurrent changes.
+	changeTimeout = 30 * time.Second
+	// maxConflictPause limits the random pause that keeps nodes from invalidating each other's guards in turn.
+	maxConflictPause = 100 * time.Millisecond
+)
+
+// Configure creates or changes a queue. change receives a copy of the settings, or nil if the
+// queue does not exist, and is called again after a concurrent change. Equal settings cause no
+// write. A missing dead-letter topic is created. On return, all reachable nodes know the result.
+func (c *Catalog) Configure(ctx context.Context, name string, change func(current *Settings) (Settings, error),
+) (q *Queue, created bool, err error) {
+	if err := CheckName(name); err != nil {
+		return nil, false, err
+	}
+	return c.update(ctx, name, func(ctx context.Context, old *Queue) (*Queue, error) {
+		var current *Settings
+		if old != nil {
+			current = new(old.Settings.clone())
+		}
+		s, err := change(current)
+		if err != nil {
+			return nil, err
+		}
+		return c.withSettings(ctx, name, old, s)
+	})
+}
+
+// Validate returns the error with which Configure would reject s, and changes nothing.
+func (c *Catalog) Validate(ctx context.Context, name string, s Settings) error {
+	if err := CheckName(name); err != nil {
+		return err
+	}
+	if err := c.checkUpgraded(ctx); err != nil {
+		return err
+	}
+	old, _ := c.Lookup(name)
+	q, err := c.withSettings(ctx, name, old, s)
+	if err != nil {
+		return err
+	}
+	return c.check(ctx, old, q)
+}
+
+func (c *Catalog) checkUpgraded(ctx context.Context) error {
+	if !c.entries.Allowed(ctx) {
+		return fmt.Errorf("%w: upgrade and start all nodes, and remove those that are permanently down", ErrNotUpgraded)
+	}
+	return nil
+}
+
+// Reset discards the delivery state of partitions and restarts them at the given offsets, by topic
+// and partition. It adds the topics that the queue does not read yet.
+func (c *Catalog) Reset(ctx context.Context, name string, offsets map[string]map[int32]int64) error {
+	_, _, err := c.update(ctx, name, func(ctx context.Context, old *Queue) (*Queue, error) {
+		if old == nil {
+			return nil, unknownQueue(name)
+		}
+		s := old.Settings
+		s.Topics = slices.AppendSeq(slices.Clone(s.Topics), maps.Keys(offsets))
+		next, err := c.withSettings(ctx, name, old, s)
+		if err != nil {
+			return nil, err
+		}
+		return next, c.restart(next, offsets)
+	})
+	return err
+}
+
+// Delete deletes a queue and its delivery state. Its topics and dead letters remain.
+func (c *Catalog) Delete(ctx context.Context, name string) error {
+	return c.untilNoConflict(ctx, name, func(ctx context.Context, d definition) error {
+		if d.version == 0 {
+			return unknownQueue(name)
+		}
+		index, err := c.entries.Set(ctx, name, nil, d.version, 0)
+		if err == nil {
+			err = c.entries.AwaitVisible(ctx, index)
+		}
+		if err != nil {
+			return fmt.Errorf("delete queue %q: %w", name, err)
+		}
+		return nil
+	})
+}
+
+// untilNoConflict calls attempt with the latest definition until no concurrent change interferes.
+func (c *Catalog) untilNoConflict(ctx context.Context, name string, attempt func(context.Context, definition) error) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	for limit := 4 * time.Millisecond; ; limit = min(2*limit, maxConflictPause) {
+		d, err := c.latest(ctx, name)
+		if err == nil {
+			err = attempt(ctx, d)
+		}
+		if !errors.Is(err, meta.ErrConflict) && !errors.Is(err, meta.ErrOvertaken) {
+			return err
+		}
+		select {
+		case <-time.After(mathrand.N(limit)):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// update replaces a queue, which may be nil, with the result of next.
+func (c *Catalog) update(ctx context.Context, name string, next func(ctx context.Context, old *Queue) (*Queue, error),
+) (q *Queue, created bool, err error) {
+	if err := c.checkUpgraded(ctx); err != nil {
+		return nil, false, err
+	}
+	err = c.untilNoConflict(ctx, name, func(ctx context.Context, d definition) (err error) {
+		if d.unreadable() {
+			return invalid("the stored definition of queue %q cannot be read; delete the queue and create it again", name)
+		}
+		if q, err = next(ctx, d.queue); err != nil {
+			return err
+		}
+		created = d.queue == nil
+		return c.store(ctx, d, q)
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	if known, ok := c.Lookup(name); ok && bytes.Equal(encodeQueue(known), encodeQueue(q)) {
+		q = known
+	}
+	return q, created, nil
+}
+
+func encodeQueue(q *Queue) []byte {
+	value, _ := json.Marshal(q) // none of its types can fail
+	return value
+}
+
+// withSettings validates s, and returns the next version of old, which may be nil.
+func (c *Catalog) withSettings(ctx context.Context, name string, old *Queue, s Settings) (*Queue, error) {
+	s = s.clone()
+	slices.Sort(s.Topics)
+	s.Topics = slices.Compact(s.Topics)
+	if err := s.check(name); err != nil {
+		return nil, err
+	}
+	q := &Queue{Name: name}
+	if old != nil {
+		*q = *old
+	} else {
+		_, _ = rand.Read(q.ID[:]) // never fails
+		q.CreatedAt = c.o.Now().UTC().Truncate(time.Millisecond)
+	}
+	q.Settings = s
+	return q, c.subscribe(ctx, q)
+}
+
+// check applies the rules that involve other queues, groups or topics.
+func (c *Catalog) check(ctx context.Context, old, q *Queue) error {
+	if size := len(encodeQueue(q)); size > meta.MaxEntry {
+		return invalid("the definition of queue %q needs %d bytes, and the limit is %d; divide its topics among several queues",
+			q.Name, size, meta.MaxEntry)
+	}
+	if old == nil {
+		if err := c.checkNameIsFree(ctx, q.Name); err != nil {
+			return err
+		}
+	}
+	if affectsOthers(old, q) {
+		if err := c.checkAgainstOthers(q); err != nil {
+			return err
+		}
+	}
+	return c.checkDeadLetterTopic(ctx, old, q)
+}
+
+// store writes q in place of old. The checks precede the creation of the dead-letter topic, so
+// that a rejected request leaves nothing behind.
+func (c *Catalog) store(ctx context.Context, old definition, q *Queue) error {
+	if err := c.check(ctx, old.queue, q); err != nil {
+		return err
+	}
+	if err := c.ensureDeadLetterTopic(ctx, q); err != nil {
+		return err
+	}
+	value := encodeQueue(q)
+	index, err := old.version, error(nil)
+	switch {
+	case affectsOthers(old.queue, q):
+		index, err = c.setGuarded(ctx, q, value, old.version)
+	case !bytes.Equal(value, encodeQueue(old.queue)):
+		index, err = c.entries.Set(ctx, q.Name, value, old.version, 0)
+	}
+	if err == nil {
+		err = c.entries.AwaitVisible(ctx, index)
+	}
+	if err != nil {
+		return fmt.Errorf("configure queue %q: %w", q.Name, err)
+	}
+	return nil
+}
+
+func (c *Catalog) checkNameIsFree(ctx context.Context, name string) error {
+	exists, err := c.o.GroupExists(ctx, name)
+	switch {
+	case err != nil:
+		return fmt.Errorf("check whether a consumer group is named %q: %w", name, err)
+	case exists:
+		return fmt.Errorf("%w: %q; choose another name for the queue, or delete the group first", ErrNameInUse, name)
+	}
+	return nil
+}
+
+// affectsOthers reports whether a change can exceed MaxQueues or close a cycle of dead letters.
+func affectsOthers(old, q *Queue) bool {
+	if old == nil {
+		return true
+	}
+	was, s := &old.Settings, &q.Settings
+	return s.DeadLetterTopic != "" && (s.DeadLetterTopic != was.DeadLetterTopic || !slices.Equal(s.Topics, was.Topics))
+}
+
+func (c *Catalog) checkAgainstOthers(q *Queue) error {
+	others := slices.DeleteFunc(c.List(), func(other *Queue) bool { return other.Name == q.Name })
+	if len(others) >= MaxQueues {
+		return fmt.Errorf("%w: the limit is %d; delete queues that are no longer used", ErrTooManyQueues, MaxQueues)
+	}
+	return checkDeadLetterCycle(q, others)
+}
+
+// setGuarded repeats checkAgainstOthers, and writes q only if the result still holds.
+func (c *Catalog) setGuarded(ctx context.Context, q *Queue, value []byte, version uint64) (index uint64, err error) {
+	select {
+	case c.guarded <- struct{}{}:
+		defer func() { <-c.guarded }()
+	case <-ctx.Done():
+		return 0, fmt.Errorf("%w: too many queues are being changed at once", meta.ErrConflict)
+	}
+	if c.definition(q.Name).version != version { // many workers may create the same queue
+		return 0, meta.ErrConflict
+	}
+	guard, err := c.entries.Guard(ctx)
+	if err == nil {
+		err = c.checkAgainstOthers(q)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return c.entries.Set(ctx, q.Name, value, version, guard)
+}
