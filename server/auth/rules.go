@@ -180,7 +180,8 @@ func judge(rules []rule, who *Identity, op Operation, on Resource) (allowed, den
 // internal tells the topics that hold what others may not see: they are reached
 // only by a rule with their own name.
 func internal(on Resource) bool {
-	return on.Type == Topic && (on.Name == "__consumer_offsets" || on.Name == "__transaction_state" || on.Name == "__audit")
+	return on.Type == Topic &&
+		(on.Name == "__consumer_offsets" || on.Name == "__transaction_state" || on.Name == "__share_group_state" || on.Name == "__audit")
 }
 
 // AllowedAny tells whether somebody may do something on at least one resource

@@ -70,7 +70,8 @@ func (s *Service) RecordDenial(d auth.Denial) {
 
 // reserved reports whether a resource is one of the topics that wildcards do not cover.
 func reserved(on auth.Resource) bool {
-	return on.Type == auth.Topic && (on.Name == auditTopic || on.Name == "__consumer_offsets" || on.Name == "__transaction_state")
+	return on.Type == auth.Topic &&
+		(on.Name == auditTopic || on.Name == "__consumer_offsets" || on.Name == "__transaction_state" || on.Name == "__share_group_state")
 }
 
 // Refusals returns what this node denied or would deny, newest first. It omits what has

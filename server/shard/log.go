@@ -212,9 +212,11 @@ func (l *Log) write(t *partition.Transaction, add func(b *record.Builder, now in
 	if err != nil {
 		return nil, err
 	}
-	p, err := o.Logs.BeginBatch(l.host.ctx, o.Topic, l.Partition, partition.BatchAppend{
-		Batch: batch, Header: h, Acks: partition.AcksAll, Cond: partition.NoConditions, Transaction: t,
-	})
+	r := partition.BatchAppend{Batch: batch, Header: h, Acks: partition.AcksAll, Cond: partition.NoConditions, Transaction: t}
+	if o.Pinned {
+		r.Pin = partition.PinTo(l.Epoch)
+	}
+	p, err := o.Logs.BeginBatch(l.host.ctx, o.Topic, l.Partition, r)
 	if err != nil {
 		return nil, moved(err)
 	}

@@ -73,6 +73,9 @@ type Options struct {
 	LoadWait, WriteWait time.Duration
 	// Sweep is called every ten minutes while there are shards, one call at a time.
 	Sweep func()
+	// Pinned rejects a write if the partition has left the shard's leader epoch, even if this
+	// node leads it again.
+	Pinned bool
 }
 
 // Set is the shards of a topic that this node leads.

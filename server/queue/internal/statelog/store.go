@@ -2,20 +2,25 @@
 //
 // The state of one queue and partition is a set of numbered pages, whose contents are opaque
 // here. A write replaces some pages atomically, so it costs the same however large the state is.
+//
+// A key hashes to a partition of the topic, whose leader keeps its states in memory (shard.go).
+// The leader of the queue's partition may be another node. It opens a session, which fences all
+// earlier ones, and numbers its writes (session.go). Every write stores the session and the number
+// in the same batch as its pages, so the next leader of the topic also rejects a delayed write.
 package statelog
 
 import (
 	"context"
 	"errors"
+	"hash/crc32"
 	"log/slog"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/route"
+	"github.com/chroniklog/chronik/server/queue/staterecord"
+	"github.com/chroniklog/chronik/server/shard"
 )
-
-// Topic is the name of the internal topic. Its records do not have Kafka's format.
-const Topic = "__share_group_state"
 
 // MaxWriteBytes limits the pages of one write.
 const MaxWriteBytes = 512 << 10
@@ -29,6 +34,10 @@ type Key struct {
 	Topic      server.TopicID
 	Partition  int32
 	Generation uint32
+}
+
+func (k Key) stored() staterecord.Key {
+	return staterecord.Key{Queue: k.Queue, Topic: k.Topic, Partition: k.Partition, Generation: k.Generation}
 }
 
 // Page is a part of a state. In a write, nil Data deletes the page.
@@ -48,33 +57,48 @@ type Options struct {
 	Obsolete func(ctx context.Context, keys []Key) ([]Key, error)
 }
 
-// Store reaches the state of any key, and keeps the states whose log this node leads.
-type Store struct{}
+// cluster is what a Store needs from the broker.
+type cluster interface {
+	route.Metadata
+	route.Cluster
+}
 
-// New returns a Store that has loaded nothing.
-func New(o Options) *Store { return &Store{} }
+// Store reaches the state of any key, and keeps the states whose log this node leads.
+type Store struct {
+	o      Options
+	router route.Router[struct{}, struct{}] // only for its retries: messages are binary
+	shards *shard.Set[*stateShard]
+}
+
+// New returns a Store that has loaded nothing. The first Open creates the topic.
+func New(o Options) *Store { return newStore(o, o.Broker, o.Broker.LedLogs()) }
+
+func newStore(o Options, c cluster, logs shard.Logs) *Store {
+	topic := route.Topic{Metadata: c, Spec: topicSpec(), PartitionOf: partitionOf}
+	s := &Store{o: o, router: route.Router[struct{}, struct{}]{Topic: topic, Now: o.Now, Cluster: c, Find: topic.Find}}
+	s.shards = shard.New(shard.Options{
+		Topic: staterecord.Topic, What: "queue states", Topics: c, Logs: logs, Node: o.Node, Logger: o.Logger,
+		Clock: shard.NewClock(o.Now, nil), Pinned: true,
+	}, newStateShard)
+	if o.Obsolete != nil {
+		s.shards.Go(s.sweepPeriodically)
+	}
+	return s
+}
+
+// topicSpec returns the settings of the topic. Every acknowledgement writes to it, and a new
+// leader replays all that compaction has not reached, so its segments are small.
+func topicSpec() server.TopicSpec {
+	spec := route.CompactedSpec(staterecord.Topic, 12) // spreads evenly over 1, 2, 3, 4 or 6 nodes
+	spec.Configs["segment.bytes"] = "8388608"
+	spec.Configs["delete.retention.ms"] = "3600000"
+	return spec
+}
+
+// partitionOf is part of the stored format. It gets an encoded key.
+func partitionOf(key string, partitions int32) int32 {
+	return int32(crc32.ChecksumIEEE([]byte(key)) % uint32(partitions))
+}
 
 // Close waits for the Store's goroutines.
-func (s *Store) Close() {}
-
-// Serve executes an encoded request from another node.
-func (s *Store) Serve(ctx context.Context, request []byte) ([]byte, error) {
-	return nil, errors.ErrUnsupported
-}
-
-// Open durably fences all earlier sessions of a key, and returns its pages in order. It fails with
-// ErrFenced if the key has been opened in a later leader epoch.
-func (s *Store) Open(ctx context.Context, key Key, leaderEpoch int32) (*Session, []Page, error) {
-	return nil, nil, errors.ErrUnsupported
-}
-
-// Session is the right to write one state.
-type Session struct {
-	// Number is higher than that of all earlier sessions of the key.
-	Number uint32
-}
-
-// Write replaces pages atomically and returns when that is durable. Calls must not overlap. It
-// retries during a failover. After an error the write may still be applied, but never after a
-// later write.
-func (s *Session) Write(ctx context.Context, pages []Page) error { return errors.ErrUnsupported }
+func (s *Store) Close() { s.shards.Close() }

@@ -1,0 +1,94 @@
+package statelog
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/chroniklog/chronik/server/internal/route"
+	"github.com/chroniklog/chronik/server/queue/staterecord"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+const (
+	sweepEvery = time.Minute
+	// deletionsPerBatch keeps a batch of tombstones below MaxWriteBytes.
+	deletionsPerBatch = 4096
+)
+
+func (s *Store) sweepPeriodically() {
+	ctx := s.shards.Context()
+	ticker := time.NewTicker(sweepEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+		if err := s.Sweep(ctx); err != nil && ctx.Err() == nil && !route.Retryable(err) {
+			s.o.Logger.Warn("the state of deleted queues was not removed; retrying in a minute", "error", err)
+		}
+	}
+}
+
+// Sweep deletes the obsolete states among those whose log this node leads. The keys are listed
+// before Options.Obsolete is called, so the queue of each one was defined before that call.
+func (s *Store) Sweep(ctx context.Context) error {
+	return s.shards.Each(ctx, s.router.Topic.Partitions(), func(sh *stateShard) error {
+		obsolete, err := s.o.Obsolete(ctx, sh.keys())
+		if err != nil {
+			return err
+		}
+		for _, key := range obsolete {
+			if err := sh.remove(ctx, key.stored()); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (s *stateShard) keys() (keys []Key) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for k := range s.states {
+		keys = append(keys, Key{Queue: k.Queue, Topic: k.Topic, Partition: k.Partition, Generation: k.Generation})
+	}
+	return keys
+}
+
+// remove deletes a state, and waits until that is committed.
+func (s *stateShard) remove(ctx context.Context, key staterecord.Key) error {
+	s.mu.Lock()
+	err := s.writeTombstones(key)
+	last := s.last
+	s.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return s.await(ctx, last)
+}
+
+// writeTombstones deletes the head last, so that a later sweep finds an interrupted deletion.
+func (s *stateShard) writeTombstones(key staterecord.Key) error {
+	state := s.states[key]
+	if state == nil {
+		return nil
+	}
+	for numbers := range slices.Chunk(state.Numbers(), deletionsPerBatch) {
+		pages := make([]Page, len(numbers))
+		for i, n := range numbers {
+			pages[i].Number = n
+		}
+		if err := s.write(key, state.Head, pages); err != nil {
+			return err
+		}
+	}
+	pending, err := s.log.Write(func(b *record.Builder, now int64) { staterecord.AddHead(b, now, key, nil) })
+	if err == nil {
+		s.last = pending
+		delete(s.states, key)
+	}
+	return err
+}
