@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"slices"
 	"sort"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -53,7 +54,7 @@ type api struct {
 // table lists the APIs that a listener supports and advertises, sorted by key. The group and
 // transaction APIs need a coordinator, and the SASL and token APIs need a Security.
 func table(groups, security bool) []api {
-	list := append(recordAPIs(), adminAPIs()...)
+	list := slices.Concat(recordAPIs(), shareRecordAPIs(), adminAPIs())
 	if groups {
 		list = append(append(list, groupAPIs()...), transactionAPIs()...)
 	}

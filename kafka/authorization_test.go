@@ -143,6 +143,13 @@ func permissionTable() map[int16][]requirement {
 		69: one(1, group(auth.Describe)),
 		74: one(1, cluster(auth.DescribeConfigs)),
 		75: one(0, topic(auth.Describe)),
+		// Their topics are named by id, within a session: see TestSharePermissions.
+		78: {{version: 2, rights: []auth.ACL{group(auth.Read)}, change: func(req kmsg.Request) {
+			req.(*kmsg.ShareFetchRequest).GroupID = new(theGroup)
+		}}},
+		79: {{version: 2, rights: []auth.ACL{group(auth.Read)}, change: func(req kmsg.Request) {
+			req.(*kmsg.ShareAcknowledgeRequest).GroupID = new(theGroup)
+		}}},
 	}
 }
 

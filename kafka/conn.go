@@ -87,6 +87,7 @@ func (c *conn) run() {
 		c.cancel(err) // nobody waits for what is queued
 	}
 	c.writers.Wait()
+	c.k.shareSessions.disconnect(c)
 	if finish {
 		c.linger()
 	}

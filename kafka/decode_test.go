@@ -92,7 +92,7 @@ func FuzzRequest(f *testing.F) {
 		}
 	}
 	f.Add(keyProduce, int16(9), sampleProduce(9).AppendTo(nil))
-	k := New(Options{Groups: (*coordinator.Coordinator)(nil)})
+	k := New(Options{Groups: (*coordinator.Coordinator)(nil), Queues: &Queues{}})
 	f.Fuzz(func(t *testing.T, key, version int16, body []byte) {
 		if len(body) > 1<<16 || k.find(key) == nil || key == keyProduce {
 			return

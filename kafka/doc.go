@@ -27,6 +27,12 @@
 // in that rack, which then serves it (KIP-392, fetchrack.go). Only leaders serve
 // other requests for a partition.
 //
+// # Share consumers
+//
+// ShareFetch and ShareAcknowledge lock and acknowledge records at the queue's leader
+// (package server/queue). The listener holds only the share sessions
+// (sharesession.go). A session owns its locks, and closes with its connection.
+//
 // # Authentication and authorization
 //
 // With a Security (security.go), clients authenticate first. The reader does this,

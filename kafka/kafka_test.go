@@ -56,6 +56,7 @@ func startWith(t *testing.T, set func(*kafka.Options), opts ...servertest.Option
 	})
 	o := kafka.Options{
 		Broker: b.Broker, Logs: b.Broker.LedLogs(), Groups: b.groups, Transactions: b.Node.Node().ServedTransactions(),
+		Queues: kafka.QueuesOf(b.Node.Node().Queues()),
 	}
 	wait.Until(t, "the node serves transactions", o.Transactions.Ready)
 	set(&o)

@@ -15,6 +15,8 @@ func TestReferenceLimits(t *testing.T) {
 		{Name: "Any other request", Value: manual.Size(l.RequestBytes)},
 		{Name: "Fetch response; down to 16 MiB with less memory for requests in flight", Value: manual.Size(l.FetchBytes)},
 		{Name: "Fetch sessions per node", Value: manual.Count(l.FetchSessions)},
+		{Name: "Share sessions per node", Value: manual.Count(l.ShareSessions)},
+		{Name: "Partitions of a share session", Value: manual.Count(sessionParts)},
 		{Name: "Time to authenticate", Value: manual.Duration(l.Login)},
 		{Name: "Idle connection", Value: manual.Duration(l.Idle)},
 		{Name: "Lowest `session.timeout.ms`", Value: manual.Duration(c.GroupMinSessionTimeout), Flag: "--group-min-session-timeout"},

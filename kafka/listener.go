@@ -84,6 +84,8 @@ type Limits struct {
 	Transfer time.Duration
 	// FetchSessions is how many fetch sessions are kept. Default 1000.
 	FetchSessions int
+	// ShareSessions limits the share consumers that fetch from the node. Default 10,000.
+	ShareSessions int
 	// Login is how long a client may take until it has logged in, if it has to.
 	// Default 30 s: after a restart all others come, too.
 	Login time.Duration
@@ -100,6 +102,7 @@ func (l Limits) withDefaults() Limits {
 	set(&l.Rest, time.Second)
 	set(&l.Transfer, 30*time.Second)
 	set(&l.FetchSessions, 1000)
+	set(&l.ShareSessions, 10_000)
 	set(&l.Login, 30*time.Second)
 	return l
 }
@@ -134,6 +137,8 @@ type Listener struct {
 	buffers      sync.Pool // of *output
 	readers      sync.Pool // of *bufio.Reader
 
+	shareSessions *shareSessions
+
 	keys []kmsg.ApiVersionsResponseApiKey // of apis: every connection asks
 
 	mu       sync.Mutex
@@ -163,6 +168,7 @@ func New(o Options) *Listener {
 		sessions: newSessions(lim.FetchSessions), conns: map[*conn]struct{}{},
 	}
 	k.keys = k.advertised()
+	k.shareSessions = newShareSessions(lim.ShareSessions, k.releaseShared)
 	k.buffers.New = func() any { return new(output) }
 	k.readers.New = func() any { return bufio.NewReaderSize(nil, readBuffer) }
 	k.unwatch = func() {}

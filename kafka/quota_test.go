@@ -86,6 +86,7 @@ func TestEveryAPIIsCharged(t *testing.T) {
 		kmsg.DescribeTransactions, kmsg.ListTransactions, kmsg.DescribeACLs, kmsg.CreateACLs, kmsg.DeleteACLs,
 		kmsg.DescribeClientQuotas, kmsg.AlterClientQuotas, kmsg.DescribeUserSCRAMCredentials, kmsg.AlterUserSCRAMCredentials,
 		kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken,
+		kmsg.ShareFetch, kmsg.ShareAcknowledge, // TestShareFetchIsCharged covers the bytes
 	} {
 		rows[plain] = row{bill: bill{requests: 1}}
 	}

@@ -1,0 +1,202 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+// Kafka's acknowledge types.
+const (
+	ackGap int8 = iota
+	ackAccept
+	ackRelease
+	ackReject
+	ackRenew
+)
+
+const (
+	// maxAckRanges limits the ranges that one request acknowledges in a partition. No queue locks more records.
+	maxAckRanges = 100_000
+	// ackTimeout limits the wait for acknowledgements to become durable. Clients wait 30 s for a response.
+	ackTimeout = 10 * time.Second
+)
+
+// ackBatch is an acknowledgement batch of either request.
+type ackBatch = kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch
+
+// partitionAcks are the acknowledgements of one partition, and their result.
+type partitionAcks struct {
+	sharePart
+	batches []ackBatch
+	pending *queue.PendingAcks
+	err     *shareError
+}
+
+// shareAcks are the acknowledgements of one request.
+type shareAcks struct {
+	renews bool // the request may renew locks
+	parts  []*partitionAcks
+	index  map[sharePart]*partitionAcks
+}
+
+// of returns the entry of a partition. One that a request lists twice has one entry.
+func (a *shareAcks) of(p sharePart) *partitionAcks {
+	if a.index[p] == nil {
+		if a.index == nil {
+			a.index = map[sharePart]*partitionAcks{}
+		}
+		a.index[p] = &partitionAcks{sharePart: p}
+		a.parts = append(a.parts, a.index[p])
+	}
+	return a.index[p]
+}
+
+// start applies the acknowledgements of all partitions, so that they can share a sync.
+func (a *shareAcks) start(ctx context.Context, c *call, s *shareSession) {
+	if len(a.parts) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
+	defer cancel()
+	for _, p := range a.parts {
+		if _, p.err = c.shareTopic(p.sharePart); p.err != nil {
+			continue
+		}
+		var acks []queue.Ack
+		if acks, p.err = decodeAcks(p.batches, a.renews); len(acks) == 0 {
+			continue
+		}
+		pending, err := c.frame.c.k.queues.Leader.Acknowledge(ctx, s.partition(p.sharePart), s.holder, acks)
+		p.pending, p.err = pending, shareErrorOf(err)
+	}
+}
+
+// wait returns when each partition's acknowledgements are durable or have failed.
+func (a *shareAcks) wait(ctx context.Context) {
+	if len(a.parts) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
+	defer cancel()
+	for _, p := range a.parts {
+		if p.pending == nil {
+			continue
+		}
+		results, err := p.pending.Wait(ctx)
+		if err == nil {
+			err = errors.Join(results...)
+		}
+		p.err = shareErrorOf(err)
+	}
+}
+
+// decodeAcks validates a partition's batches and converts them to ranges with one action each.
+// Its cost depends on the size of the request, not on the offsets.
+func decodeAcks(batches []ackBatch, renews bool) ([]queue.Ack, *shareError) {
+	var acks []queue.Ack
+	previous := int64(-1)
+	for _, b := range batches {
+		types := int64(len(b.AcknowledgeTypes))
+		switch {
+		case b.FirstOffset <= previous || b.LastOffset < b.FirstOffset:
+			return nil, shareErrorf(codeInvalidRequest,
+				"acknowledgement of offsets %d to %d: ranges must ascend from 0 and must not overlap", b.FirstOffset, b.LastOffset)
+		case types != 1 && types-1 != b.LastOffset-b.FirstOffset:
+			return nil, shareErrorf(codeInvalidRequest,
+				"acknowledgement of offsets %d to %d has %d types; send one, or one per offset", b.FirstOffset, b.LastOffset, types)
+		}
+		previous = b.LastOffset
+		for i, kind := range b.AcknowledgeTypes {
+			outcome, err := outcomeOf(kind, renews)
+			if err != nil {
+				return nil, err
+			}
+			first := b.FirstOffset + int64(i)
+			last := first
+			if types == 1 {
+				last = b.LastOffset
+			}
+			if n := len(acks); n > 0 && acks[n-1].Last == first-1 && acks[n-1].Action == outcome.Action {
+				acks[n-1].Last = last
+				continue
+			}
+			if len(acks) == maxAckRanges {
+				return nil, shareErrorf(codeInvalidRequest, "a request can acknowledge at most %d ranges per partition", maxAckRanges)
+			}
+			acks = append(acks, queue.Ack{First: first, Last: last, Outcome: outcome})
+		}
+	}
+	return acks, nil
+}
+
+func outcomeOf(kind int8, renews bool) (queue.Outcome, *shareError) {
+	switch kind {
+	case ackGap:
+		return queue.Outcome{Action: queue.Gap}, nil
+	case ackAccept:
+		return queue.Outcome{Action: queue.Accept}, nil
+	case ackRelease:
+		return queue.Outcome{Action: queue.Release, Delay: queue.UseBackoff, Reason: "released by a Kafka consumer"}, nil
+	case ackReject:
+		return queue.Outcome{Action: queue.Reject, Reason: "rejected by a Kafka consumer"}, nil
+	case ackRenew:
+		if renews {
+			return queue.Outcome{Action: queue.Renew}, nil
+		}
+		return queue.Outcome{}, shareErrorf(codeInvalidRequest, "renewing a lock requires version 2 and IsRenewAck")
+	}
+	return queue.Outcome{}, shareErrorf(codeInvalidRequest, "unknown acknowledge type %d", kind)
+}
+
+// shareAcknowledge acknowledges records, and closes the session if the epoch is the final one.
+func (k *Listener) shareAcknowledge(ctx context.Context, c *call, req *kmsg.ShareAcknowledgeRequest) kmsg.Response {
+	resp := kmsg.NewPtrShareAcknowledgeResponse()
+	key, err := c.shareKey(req.GroupID, req.MemberID)
+	var s *shareSession
+	if err == nil {
+		s, err = k.shareSessions.resume(key, req.ShareSessionEpoch)
+	}
+	if err != nil {
+		resp.ErrorCode, resp.ErrorMessage = err.fields()
+		return resp
+	}
+	acks := shareAcks{renews: req.IsRenewAck}
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			part := acks.of(sharePart{t.TopicID, p.Partition})
+			part.batches = append(part.batches, p.AcknowledgementBatches...)
+		}
+	}
+	acks.start(ctx, c, s)
+	acks.wait(ctx)
+	if req.ShareSessionEpoch == shareFinalEpoch {
+		k.shareSessions.close(s)
+	}
+
+	resp.AcquisitionLockTimeoutMillis = k.lockMillis(key.group)
+	var h hints
+	for _, p := range acks.parts {
+		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].TopicID != p.topic {
+			resp.Topics = append(resp.Topics, kmsg.ShareAcknowledgeResponseTopic{TopicID: p.topic})
+		}
+		result := kmsg.ShareAcknowledgeResponseTopicPartition{Partition: p.index}
+		result.ErrorCode, result.ErrorMessage = p.err.fields()
+		l := k.shareLeader(p.sharePart, p.err)
+		result.CurrentLeader.LeaderID, result.CurrentLeader.LeaderEpoch = l.id, l.epoch
+		if l.id > 0 {
+			h.add(l)
+		}
+		t := &resp.Topics[len(resp.Topics)-1]
+		t.Partitions = append(t.Partitions, result)
+	}
+	for _, e := range h.endpoints(ctx, k.broker) {
+		resp.NodeEndpoints = append(resp.NodeEndpoints,
+			kmsg.ShareAcknowledgeResponseNodeEndpoint{NodeID: e.id, Host: e.host, Port: e.port, Rack: e.rack})
+	}
+	return resp
+}

@@ -1,0 +1,393 @@
+package kafka
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/telemetry"
+)
+
+// Values of ShareAcquireMode (KIP-1206).
+const (
+	acquireWholeBatches int8 = iota
+	acquireRecordLimit
+)
+
+const (
+	// shareRetryPause is the longest wait of a ShareFetch in which a partition has failed. Clients
+	// send the next request at once, so an immediate response would make them spin.
+	shareRetryPause = 250 * time.Millisecond
+	// shareLoadTimeout limits one pass over the partitions, which may have to load their state.
+	shareLoadTimeout = 5 * time.Second
+	// maxShareLinger limits the wait for MinBytes once records are locked. So does a quarter of the lock duration.
+	maxShareLinger = 5 * time.Second
+)
+
+// shareResult is what a ShareFetch has found in one partition.
+type shareResult struct {
+	sharePart
+	position int  // in the session
+	added    bool // to the session by this request, so the response must list it
+	name     string
+	err      *shareError
+	data     [][]byte // record batches in offset order; read-only
+	size     int
+	runs     []queue.Run
+	// unchanged is false if the partition must be read in the next pass.
+	unchanged atomic.Bool
+}
+
+// shareFetch is one ShareFetch request in progress.
+type shareFetch struct {
+	k       *Listener
+	call    *call
+	req     *kmsg.ShareFetchRequest
+	session *shareSession
+	acks    shareAcks
+	results []shareResult
+	err     *shareError // of the whole request
+
+	lockMillis int32
+	maxBytes   int
+	deadline   time.Time // of the response
+	grant      int64     // of the memory for responses
+	bytes      int
+	records    int
+}
+
+// handleShareFetch applies the request's acknowledgements, and locks records while they are being
+// synced. It responds when they are durable, and MinBytes are locked or the client's time is over.
+func handleShareFetch(ctx context.Context, c *call, out *output) error {
+	f := &shareFetch{k: c.frame.c.k, call: c, req: c.req.(*kmsg.ShareFetchRequest)}
+	f.waitAtMost(min(time.Duration(f.req.MaxWaitMillis)*time.Millisecond, f.k.limits.Idle/2))
+	var err error
+	if f.err = f.open(); f.err == nil {
+		err = f.run(ctx)
+	} else if f.err.code == codeShareSessionLimit {
+		err = f.sleep(ctx, nil) // as in Kafka, to slow the client's retries
+	}
+	out.held = f.grant
+	if err != nil {
+		return err
+	}
+	c.wait = c.count(consumerByteRate, f.bytes)
+	if f.bytes > 0 {
+		c.traced = f.trace(ctx)
+	}
+	f.encode(ctx, out, c.throttle())
+	return nil
+}
+
+// open validates the request and applies it to its session.
+func (f *shareFetch) open() *shareError {
+	req := f.req
+	key, err := f.call.shareKey(req.GroupID, req.MemberID)
+	if err != nil {
+		return err
+	}
+	u := shareUpdate{conn: f.call.frame.c, epoch: req.ShareSessionEpoch}
+	f.acks.renews = req.IsRenewAck
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			part := sharePart{t.TopicID, p.Partition}
+			if len(u.add) == sessionParts {
+				return shareErrorf(codeInvalidRequest, "a request can list at most %d partitions", sessionParts)
+			}
+			u.add = append(u.add, part)
+			for _, b := range p.AcknowledgementBatches {
+				acks := f.acks.of(part)
+				acks.batches = append(acks.batches, ackBatch(b))
+			}
+		}
+	}
+	for _, t := range req.ForgottenTopicsData {
+		for _, index := range t.Partitions {
+			u.forget = append(u.forget, sharePart{t.TopicID, index})
+		}
+	}
+	switch {
+	case req.IsRenewAck && (req.MaxBytes != 0 || req.MinBytes != 0 || req.MaxRecords != 0 || req.MaxWaitMillis != 0):
+		return shareErrorf(codeInvalidRequest, "with IsRenewAck, MaxBytes, MinBytes, MaxRecords and MaxWaitMs must be 0")
+	case req.ShareAcquireMode != acquireWholeBatches && req.ShareAcquireMode != acquireRecordLimit:
+		return shareErrorf(codeInvalidRequest, "unknown ShareAcquireMode %d", req.ShareAcquireMode)
+	case u.epoch == shareOpenEpoch && len(f.acks.parts) > 0:
+		return shareErrorf(codeInvalidRequest, "the request that opens a share session cannot acknowledge records")
+	case u.epoch == shareFinalEpoch:
+		f.session, err = f.k.shareSessions.resume(key, u.epoch)
+	default:
+		f.session, f.results, err = f.k.shareSessions.fetch(key, u)
+	}
+	return err
+}
+
+func (f *shareFetch) run(ctx context.Context) error {
+	c := f.call
+	f.lockMillis = f.k.lockMillis(f.session.key.group)
+	f.maxBytes = c.allowance(consumerByteRate, min(int(max(f.req.MaxBytes, 1)), f.k.limits.FetchBytes))
+	c.rejected, c.served = c.farOver(consumerByteRate), len(f.acks.parts) > 0
+
+	f.acks.start(ctx, c, f.session)
+	if f.req.MaxRecords > 0 && f.req.ShareSessionEpoch != shareFinalEpoch && !c.rejected {
+		if err := f.collect(ctx); err != nil {
+			return err
+		}
+		f.doubtLeadership()
+	}
+	f.acks.wait(ctx)
+	if f.req.ShareSessionEpoch == shareFinalEpoch || f.err != nil {
+		f.k.shareSessions.close(f.session)
+	}
+	return nil
+}
+
+// collect locks records until the response is due.
+func (f *shareFetch) collect(ctx context.Context) error {
+	if err := f.pass(ctx); err != nil || f.due() {
+		return err
+	}
+	wake := make(chan struct{}, 1)
+	defer f.watch(ctx, wake)()
+	for {
+		// The first of these passes finds what arrived before the watches began.
+		if err := f.pass(ctx); err != nil || f.due() {
+			return err
+		}
+		if err := f.sleep(ctx, wake); err != nil {
+			return err
+		}
+		if f.err = shareErrorOf(f.call.authorize(auth.Group, f.session.key.group)); f.err != nil {
+			f.bytes = 0
+			return nil
+		}
+	}
+}
+
+// due reports whether the wait for records is over.
+func (f *shareFetch) due() bool {
+	return len(f.results) == 0 || f.full() || f.bytes >= int(f.req.MinBytes) || !time.Now().Before(f.deadline)
+}
+
+func (f *shareFetch) full() bool { return f.bytes >= f.maxBytes || f.records >= int(f.req.MaxRecords) }
+
+// waitAtMost moves the deadline forward, if it is later than d from now.
+func (f *shareFetch) waitAtMost(d time.Duration) {
+	if end := time.Now().Add(d); f.deadline.IsZero() || end.Before(f.deadline) {
+		f.deadline = end
+	}
+}
+
+// watch signals wake, until cancel, whenever a partition may have records to lock.
+func (f *shareFetch) watch(ctx context.Context, wake chan<- struct{}) (cancel func()) {
+	ctx, stop := context.WithDeadline(ctx, f.deadline)
+	defer stop()
+	cancels := make([]func(), 0, len(f.results))
+	for i := range f.results {
+		r := &f.results[i]
+		if r.err != nil {
+			continue
+		}
+		r.unchanged.Store(false)
+		cancel, err := f.k.queues.Leader.Watch(ctx, f.session.partition(r.sharePart), func() {
+			r.unchanged.Store(false)
+			select {
+			case wake <- struct{}{}:
+			default:
+			}
+		})
+		if err != nil {
+			f.waitAtMost(shareRetryPause) // the next pass reports the cause
+			continue
+		}
+		cancels = append(cancels, cancel)
+	}
+	return func() {
+		for _, cancel := range cancels {
+			cancel()
+		}
+	}
+}
+
+// sleep waits for a signal, a change of permissions or the deadline.
+func (f *shareFetch) sleep(ctx context.Context, wake <-chan struct{}) error {
+	var permissions, closed <-chan struct{}
+	if client := f.call.frame.c.client; client != nil {
+		permissions = client.changed
+	}
+	if f.session != nil {
+		closed = f.session.closed
+	}
+	timer := time.NewTimer(time.Until(f.deadline))
+	defer timer.Stop()
+	select {
+	case <-wake:
+	case <-timer.C:
+	case <-permissions:
+		for i := range f.results {
+			f.results[i].unchanged.Store(false)
+		}
+	case <-closed:
+		f.waitAtMost(0)
+	case <-f.k.broker.Draining():
+		f.waitAtMost(0)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return nil
+}
+
+// pass reads the partitions that may have changed, within the memory that it is granted.
+// Afterwards the request holds only the memory of its records.
+func (f *shareFetch) pass(ctx context.Context) error {
+	if err := f.reserve(ctx); err != nil {
+		return err
+	}
+	loading, cancel := context.WithTimeout(ctx, shareLoadTimeout)
+	defer cancel()
+	for i := range f.results {
+		if r := &f.results[i]; r.err == nil && !r.unchanged.Swap(true) {
+			f.read(loading, r)
+		}
+	}
+	need := min(int64(f.bytes), f.k.limits.InFlightBytes)
+	if need <= f.grant {
+		f.k.room.answers.Release(f.grant - need)
+		f.grant = need
+		return nil
+	}
+	// The last batch was larger than the grant. Waiting while holding memory could deadlock.
+	f.k.room.answers.Release(f.grant)
+	f.grant = 0
+	if err := f.k.take(ctx, f.k.room.answers, need); err != nil {
+		return err
+	}
+	f.grant = need
+	return nil
+}
+
+// reserve takes memory for MaxBytes if that is free, and otherwise less.
+func (f *shareFetch) reserve(ctx context.Context) error {
+	want := min(int64(f.maxBytes), f.k.limits.InFlightBytes)
+	switch {
+	case want <= f.grant:
+	case f.k.room.answers.TryAcquire(want - f.grant):
+		f.grant = want
+	case f.grant > 0:
+		f.waitAtMost(0) // others need the memory of the records that it has
+	default:
+		want = min(want, leastGrant)
+		if err := f.k.take(ctx, f.k.room.answers, want); err != nil {
+			return err
+		}
+		f.grant = want
+	}
+	return nil
+}
+
+// read authorizes a partition and locks records in it.
+func (f *shareFetch) read(ctx context.Context, r *shareResult) {
+	t, denied := f.call.shareTopic(r.sharePart)
+	if denied != nil {
+		f.fail(ctx, r, denied)
+		return
+	}
+	room := min(f.maxBytes, int(f.grant)) - f.bytes
+	if room <= 0 || f.full() || f.session.isClosed() {
+		f.waitAtMost(0)
+		return
+	}
+	found, err := f.k.queues.Leader.AcquireBatches(ctx, f.session.partition(r.sharePart), queue.AcquireRequest{
+		Member: f.session.holder, MaxRecords: int(f.req.MaxRecords) - f.records, MaxBytes: room,
+		WholeBatches: f.req.ShareAcquireMode == acquireWholeBatches,
+	})
+	switch {
+	case err != nil:
+		f.fail(ctx, r, shareErrorOf(err))
+	case len(found.Runs) == 0 || !f.k.shareSessions.acquired(f.session, r):
+	case len(r.runs) > 0 && found.Runs[0].First < endOf(r.data[len(r.data)-1], 0):
+		// Records became available again during the wait for MinBytes. Clients need ascending batches.
+		f.giveBack(ctx, r.sharePart, found.Runs)
+		f.waitAtMost(0)
+	default:
+		r.name, r.data, r.runs = t.Name, append(r.data, found.Data), append(r.runs, found.Runs...)
+		r.size += len(found.Data)
+		f.bytes += len(found.Data)
+		for _, run := range found.Runs {
+			f.records += int(run.Last - run.First + 1)
+		}
+		f.waitAtMost(min(time.Duration(f.lockMillis)*time.Millisecond/4, maxShareLinger))
+	}
+}
+
+// fail sets the error of a partition, and drops the records that earlier passes locked in it.
+func (f *shareFetch) fail(ctx context.Context, r *shareResult, err *shareError) {
+	f.waitAtMost(shareRetryPause)
+	switch err.code {
+	case codeNotLeader, codeFencedLeaderEpoch:
+		if f.k.shareLeader(r.sharePart, err).id > 0 {
+			f.waitAtMost(0) // the client can continue at the leader
+		}
+	case codeTopicForbidden, codeUnknownTopic, codeUnknownTopicID, codeStorageError, codeCorruptMessage, codeUnknown:
+	default:
+		// The delivery state is being loaded or cannot be reached. The Java consumer throws on any
+		// code that is not listed above, so the partition is reported as having no more records.
+		return
+	}
+	f.giveBack(ctx, r.sharePart, r.runs)
+	f.bytes -= r.size
+	r.err, r.data, r.runs, r.size = err, nil, nil, 0
+}
+
+// giveBack unlocks records that the client will not receive, without counting a delivery.
+func (f *shareFetch) giveBack(ctx context.Context, p sharePart, runs []queue.Run) {
+	if len(runs) == 0 {
+		return
+	}
+	acks := make([]queue.Ack, len(runs))
+	for i, run := range runs {
+		acks[i] = queue.Ack{First: run.First, Last: run.Last, Outcome: queue.Outcome{Action: queue.Return}}
+	}
+	// It fails only if the locks are gone, with the leadership or the queue.
+	_, _ = f.k.queues.Leader.Acknowledge(ctx, f.session.partition(p), f.session.holder, acks)
+}
+
+// doubtLeadership is fetch.doubtLeadership for a share consumer.
+func (f *shareFetch) doubtLeadership() {
+	if f.k.followers == nil || !f.call.frame.c.isolation.due(f.k.followers.Isolated(), f.call.received) {
+		return
+	}
+	for i := range f.results {
+		if r := &f.results[i]; r.err == nil && r.size == 0 {
+			r.err = shareErrorf(codeNotLeader, "this node is cut off from the cluster")
+		}
+	}
+}
+
+// trace records the spans of a response that has records, and returns the response's own.
+func (f *shareFetch) trace(ctx context.Context) (sc trace.SpanContext) {
+	ctx, end := telemetry.StartFetch(ctx, f.k.tracer, f.call.clientID)
+	if end == nil {
+		return sc
+	}
+	defer end()
+	for i := range f.results {
+		r := &f.results[i]
+		if len(r.runs) == 0 {
+			continue
+		}
+		at := telemetry.ReceivedAt{Topic: r.name, Partition: r.index, Offset: r.runs[0].First}
+		if t, err := f.k.broker.Topic(r.name); err == nil {
+			at.MaxDecompressed = f.k.broker.TopicLimits(t).MaxDecompressed
+		}
+		for _, batches := range r.data {
+			telemetry.Batches(ctx, f.k.tracer, at, batches)
+			at.Offset = endOf(batches, at.Offset)
+		}
+	}
+	return trace.SpanContextFromContext(ctx)
+}

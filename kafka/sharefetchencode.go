@@ -1,0 +1,115 @@
+package kafka
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"math"
+	"slices"
+)
+
+// encode writes the response by hand, so that the record batches are not copied. Versions 1 and 2
+// have the same fields.
+func (f *shareFetch) encode(ctx context.Context, out *output, throttleMillis int32) {
+	w := writer{b: out.buf, compact: true}
+	w.int32(throttleMillis)
+	w.shareError(f.err)
+	var topics [][]*shareResult
+	if f.err == nil {
+		w.int32(f.lockMillis)
+		topics = f.reported()
+	} else {
+		w.int32(0)
+	}
+	var h hints
+	w.count(len(topics))
+	for _, parts := range topics {
+		w.b = append(w.b, parts[0].topic[:]...)
+		w.count(len(parts))
+		for _, r := range parts {
+			f.encodePart(&w, out, r, &h)
+		}
+		w.noTags()
+	}
+	nodes := h.endpoints(ctx, f.k.broker)
+	w.count(len(nodes))
+	for _, e := range nodes {
+		w.int32(e.id)
+		w.string(e.host)
+		w.int32(e.port)
+		w.nullableString(e.rack)
+		w.noTags()
+	}
+	w.noTags()
+	out.buf = w.b
+}
+
+// reported returns the partitions of the response, grouped by topic: those that are new in the
+// session, or have records, an error or acknowledgements.
+func (f *shareFetch) reported() (topics [][]*shareResult) {
+	var list []*shareResult
+	for i := range f.results {
+		if r := &f.results[i]; r.added || r.size > 0 || r.err != nil {
+			list = append(list, r)
+		}
+	}
+	for _, p := range f.acks.parts {
+		list = append(list, &shareResult{sharePart: p.sharePart})
+	}
+	// The stable sort keeps a result ahead of the empty one for its acknowledgements.
+	slices.SortStableFunc(list, func(a, b *shareResult) int {
+		return cmp.Or(bytes.Compare(a.topic[:], b.topic[:]), cmp.Compare(a.index, b.index))
+	})
+	list = slices.CompactFunc(list, func(a, b *shareResult) bool { return a.sharePart == b.sharePart })
+	for from, to := 0, 1; from < len(list); to++ {
+		if to == len(list) || list[to].topic != list[from].topic {
+			topics, from = append(topics, list[from:to]), to
+		}
+	}
+	return topics
+}
+
+func (f *shareFetch) encodePart(w *writer, out *output, r *shareResult, h *hints) {
+	var ackErr *shareError
+	if acks := f.acks.index[r.sharePart]; acks != nil {
+		ackErr = acks.err
+	}
+	w.int32(r.index)
+	w.shareError(r.err)
+	w.shareError(ackErr)
+	l := f.k.shareLeader(r.sharePart, r.err, ackErr)
+	if l.id > 0 {
+		h.add(l)
+	}
+	w.int32(l.id)
+	w.int32(l.epoch)
+	w.noTags()
+	w.count(r.size)
+	out.buf = w.b
+	for _, batches := range r.data {
+		out.records(batches)
+	}
+	w.count(len(r.runs))
+	for _, run := range r.runs {
+		w.int64(run.First)
+		w.int64(run.Last)
+		w.int16(int16(min(run.Count, math.MaxInt16)))
+		w.noTags()
+	}
+	w.noTags()
+}
+
+func (w *writer) shareError(e *shareError) {
+	code, message := e.fields()
+	w.int16(code)
+	w.nullableString(message)
+}
+
+// nullableString is for flexible versions only.
+func (w *writer) nullableString(s *string) {
+	if s == nil {
+		w.count(-1)
+		return
+	}
+	w.string(*s)
+}
