@@ -129,7 +129,7 @@ func editList(t *target, c *kmsg.IncrementalAlterConfigsRequestResourceConfig) (
 	return strings.Join(words, ","), nil
 }
 
-// target is a topic, a node or all nodes: what has configs.
+// target is a topic, a group, a node or all nodes: what has configs.
 type target struct {
 	set     map[string]string   // what is not a default
 	entries []topicconfig.Entry // all, with their values
@@ -142,6 +142,8 @@ func (k *Listener) target(r resource) (*target, error) {
 	switch r.kind {
 	case kmsg.ConfigResourceTypeTopic:
 		return k.topicTarget(r.name)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return k.groupTarget(r.name)
 	case kmsg.ConfigResourceTypeBroker:
 		id := int64(server.AllNodes)
 		if r.name != "" {

@@ -19,6 +19,7 @@ const (
 	keyApiVersions       int16 = 18 // spelled as in the protocol
 	keyAuthenticate      int16 = 36
 	keyConsumerHeartbeat int16 = 68
+	keyShareHeartbeat    int16 = 76
 )
 
 // handlerFunc executes a call and appends its response to out. It runs in the connection's
@@ -56,7 +57,7 @@ type api struct {
 func table(groups, security bool) []api {
 	list := slices.Concat(recordAPIs(), shareRecordAPIs(), adminAPIs())
 	if groups {
-		list = append(append(list, groupAPIs()...), transactionAPIs()...)
+		list = slices.Concat(list, groupAPIs(), shareGroupAPIs(), transactionAPIs())
 	}
 	if security {
 		list = append(append(list, loginAPIs()...), securityAPIs()...)
@@ -128,17 +129,17 @@ func adminAPIs() []api {
 		{key: 20, name: "DeleteTopics", min: 1, max: 6, handle: plain((*Listener).deleteTopics),
 			permissions: permissions{auth.Topic: auth.Delete, auth.Cluster: auth.Delete}, policy: clusterOrResource},
 		{key: 32, name: "DescribeConfigs", min: 1, max: 4, handle: plain((*Listener).describeConfigs),
-			permissions: permissions{auth.Topic: auth.DescribeConfigs, auth.Cluster: auth.DescribeConfigs},
-			note:        "Supports topics and nodes."},
+			permissions: permissions{auth.Topic: auth.DescribeConfigs, auth.Group: auth.DescribeConfigs, auth.Cluster: auth.DescribeConfigs},
+			note:        "Supports topics, share groups and nodes."},
 		{key: 33, name: "AlterConfigs", min: 0, max: 2, handle: plain((*Listener).alterConfigs),
-			permissions: permissions{auth.Topic: auth.AlterConfigs, auth.Cluster: auth.AlterConfigs},
-			note:        "Supports topics and nodes. Changing a config that is set by a flag requires a restart."},
+			permissions: permissions{auth.Topic: auth.AlterConfigs, auth.Group: auth.AlterConfigs, auth.Cluster: auth.AlterConfigs},
+			note:        "Supports topics, share groups and nodes. Changing a config that is set by a flag requires a restart."},
 		{key: 37, name: "CreatePartitions", min: 0, max: 3, handle: plain((*Listener).createPartitions),
 			permissions: permissions{auth.Topic: auth.Alter},
 			note:        "Rejected for a compacted topic. The HTTP API allows it with `force`."},
 		{key: 44, name: "IncrementalAlterConfigs", min: 0, max: 1, handle: plain((*Listener).incrementalAlterConfigs),
-			permissions: permissions{auth.Topic: auth.AlterConfigs, auth.Cluster: auth.AlterConfigs},
-			note:        "Supports topics and nodes. Changing a config that is set by a flag requires a restart."},
+			permissions: permissions{auth.Topic: auth.AlterConfigs, auth.Group: auth.AlterConfigs, auth.Cluster: auth.AlterConfigs},
+			note:        "Supports topics, share groups and nodes. Changing a config that is set by a flag requires a restart."},
 		{key: 35, name: "DescribeLogDirs", min: 1, max: 4, handle: plain((*Listener).describeLogDirs),
 			permissions: permissions{auth.Cluster: auth.Describe},
 			note:        "A node has one directory. Partitions that were never written to have no log."},
@@ -147,10 +148,10 @@ func adminAPIs() []api {
 			note:        "A node has one directory. Any other directory gets LOG_DIR_NOT_FOUND."},
 		{key: 57, name: "UpdateFeatures", min: 0, max: 2, handle: plain((*Listener).updateFeatures),
 			permissions: permissions{auth.Cluster: auth.Alter},
-			note:        "The only feature is `transaction.version`, at level 2. Any change gets INVALID_UPDATE_VERSION."},
+			note:        "The features are `transaction.version` (2) and `share.version` (1). Any change gets INVALID_UPDATE_VERSION."},
 		{key: 74, name: "ListConfigResources", min: 0, max: 1, handle: plain((*Listener).listConfigResources),
 			permissions: permissions{auth.Cluster: auth.DescribeConfigs},
-			note:        "Lists nodes, and the topics that the client may describe."},
+			note:        "Lists nodes, and the topics and configured share groups that the client may describe."},
 		{key: 43, name: "ElectLeaders", min: 0, max: 2, handle: plain((*Listener).electLeaders),
 			permissions: permissions{auth.Cluster: auth.Alter},
 			note:        "An unclean election applies only to a partition without a leader, and picks the live replica with the latest log."},

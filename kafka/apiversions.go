@@ -21,18 +21,20 @@ func handleApiVersions(_ context.Context, c *call, out *output) error {
 	k := c.frame.c.k
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = c.version
-	// Clients cache this response, so it must not change while the node runs. Transactions are
+	// Clients cache this response, so its keys must not change while the node runs. Transactions are
 	// advertised before all nodes have agreed on them; FindCoordinator waits for that.
 	resp.ApiKeys = k.keys
-	if k.transactions != nil {
-		final := kmsg.NewApiVersionsResponseFinalizedFeature()
-		final.Name, final.MinVersionLevel, final.MaxVersionLevel = transactionName, transactionLevel, transactionLevel
-		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{final}
-		resp.FinalizedFeaturesEpoch = 1
+	for _, f := range k.features() {
+		if f.level > 0 {
+			final := kmsg.NewApiVersionsResponseFinalizedFeature()
+			final.Name, final.MinVersionLevel, final.MaxVersionLevel = f.name, f.level, f.level
+			resp.FinalizedFeatures = append(resp.FinalizedFeatures, final)
+			resp.FinalizedFeaturesEpoch = int64(len(resp.FinalizedFeatures)) // features are only ever added
+		}
 		if c.version >= featuresFromZero {
 			supported := kmsg.NewApiVersionsResponseSupportedFeature()
-			supported.Name, supported.MaxVersion = transactionName, transactionLevel
-			resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{supported}
+			supported.Name, supported.MaxVersion = f.name, f.supported
+			resp.SupportedFeatures = append(resp.SupportedFeatures, supported)
 		}
 	}
 	if c.unsupported {
@@ -45,6 +47,26 @@ func handleApiVersions(_ context.Context, c *call, out *output) error {
 	}
 	out.buf = resp.AppendTo(out.buf)
 	return nil
+}
+
+// feature is one of Kafka's versioned features (KIP-584). Its level is 0 while it is not finalized.
+type feature struct {
+	name             string
+	level, supported int16
+}
+
+func (k *Listener) features() (list []feature) {
+	if k.transactions != nil {
+		list = append(list, feature{transactionName, transactionLevel, transactionLevel})
+	}
+	if k.queues != nil {
+		share := feature{name: shareFeature, supported: shareLevel}
+		if k.queues.Catalog.Available() {
+			share.level = shareLevel
+		}
+		list = append(list, share)
+	}
+	return list
 }
 
 // judgeClient checks what a client tells of itself and whom it takes this node

@@ -33,6 +33,7 @@ type requirement struct {
 
 const (
 	theGroup       = "g"
+	theQueue       = "q" // a share group
 	theTransaction = "x" // transactional id
 )
 
@@ -58,8 +59,10 @@ func permissionTable() map[int16][]requirement {
 		return []requirement{
 			{version: version, rights: []auth.ACL{topic(op)}, change: resource(kmsg.ConfigResourceTypeTopic, "")},
 			{version: version, rights: []auth.ACL{cluster(op)}, change: resource(kmsg.ConfigResourceTypeBroker, "1")},
+			{version: version, rights: []auth.ACL{group(op)}, change: resource(kmsg.ConfigResourceTypeGroupConfig, theGroup)},
 		}
 	}
+	inTheQueue := func(req kmsg.Request) { reflect.ValueOf(req).Elem().FieldByName("GroupID").SetString(theQueue) }
 	noGroups := func(resp kmsg.Response) bool { return len(resp.(*kmsg.ListGroupsResponse).Groups) == 0 }
 	noTransactions := func(resp kmsg.Response) bool {
 		return len(resp.(*kmsg.ListTransactionsResponse).TransactionStates) == 0
@@ -82,6 +85,10 @@ func permissionTable() map[int16][]requirement {
 			{version: 4, rights: []auth.ACL{transaction(auth.Describe)}, change: func(req kmsg.Request) {
 				r := req.(*kmsg.FindCoordinatorRequest)
 				r.CoordinatorType, r.CoordinatorKeys = 1, []string{theTransaction}
+			}},
+			{version: 6, rights: []auth.ACL{cluster(auth.ClusterAction)}, change: func(req kmsg.Request) {
+				r := req.(*kmsg.FindCoordinatorRequest)
+				r.CoordinatorType, r.CoordinatorKeys = 2, []string{theQueue + ":AAAAAAAAAAAAAAAAAAAAAQ:0"}
 			}},
 		},
 		11: one(9, group(auth.Read)),
@@ -143,6 +150,11 @@ func permissionTable() map[int16][]requirement {
 		69: one(1, group(auth.Describe)),
 		74: one(1, cluster(auth.DescribeConfigs)),
 		75: one(0, topic(auth.Describe)),
+		76: one(1, group(auth.Read), topic(auth.Describe)),
+		77: one(1, group(auth.Describe)),
+		90: one(1, group(auth.Describe), topic(auth.Describe)),
+		91: {{version: 0, rights: []auth.ACL{allow(auth.Read, auth.Group, theQueue), topic(auth.Read)}, change: inTheQueue}},
+		92: {{version: 0, rights: []auth.ACL{allow(auth.Delete, auth.Group, theQueue), topic(auth.Read)}, change: inTheQueue}},
 		// Their topics are named by id, within a session: see TestSharePermissions.
 		78: {{version: 2, rights: []auth.ACL{group(auth.Read)}, change: func(req kmsg.Request) {
 			req.(*kmsg.ShareFetchRequest).GroupID = new(theGroup)
@@ -198,7 +210,7 @@ func fill(v reflect.Value, field, topic string) {
 		switch field {
 		case "Topic", "Topics", "TopicNames", "ResourceName", "SubscribedTopicNames":
 			v.SetString(topic)
-		case "Group", "Groups", "CoordinatorKey", "CoordinatorKeys":
+		case "Group", "Groups", "GroupID", "GroupIDs", "CoordinatorKey", "CoordinatorKeys":
 			v.SetString(theGroup)
 		case "TransactionalID", "TransactionalIDs":
 			v.SetString(theTransaction)
@@ -265,7 +277,7 @@ func TestEveryAPINeedsItsPermissions(t *testing.T) {
 	}
 }
 
-// makeGroup commits an offset of theGroup, once its coordinator is there.
+// makeGroup commits an offset of theGroup, once its coordinator is there, and creates theQueue.
 func (r *raw) makeGroup(topic string) {
 	r.t.Helper()
 	r.ask((&requirement{version: 4}).request(10, topic))
@@ -276,6 +288,9 @@ func (r *raw) makeGroup(topic string) {
 		}
 		code = codes(reflect.ValueOf(r.ask((&requirement{version: 9}).request(8, topic))))[0]
 	}
+	create := (&requirement{}).request(91, topic).(*kmsg.AlterShareGroupOffsetsRequest)
+	create.GroupID = theQueue
+	wantCode(r.t, r.ask(create).(*kmsg.AlterShareGroupOffsetsResponse).ErrorCode, nil)
 }
 
 // beginTransaction begins theTransaction, which has a topic.

@@ -60,7 +60,7 @@ func (c *conn) receive(f *frame) (*call, error) {
 		if call.api.begin != nil {
 			call.last = &p.read
 		}
-		if key == keyHeartbeat || key == keyConsumerHeartbeat {
+		if key == keyHeartbeat || key == keyConsumerHeartbeat || key == keyShareHeartbeat {
 			p.member.Store(true)
 		}
 	}

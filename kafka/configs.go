@@ -108,10 +108,13 @@ func (k *Listener) describeConfigs(_ context.Context, call *call, req *kmsg.Desc
 	return resp
 }
 
-// authorizeConfigs is authorize for the configs of a topic or a node.
+// authorizeConfigs is authorize for the configs of a topic, a group or a node.
 func (c *call) authorizeConfigs(kind kmsg.ConfigResourceType, name string) error {
-	if kind == kmsg.ConfigResourceTypeTopic {
+	switch kind {
+	case kmsg.ConfigResourceTypeTopic:
 		return c.authorize(auth.Topic, name)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return c.authorize(auth.Group, name)
 	}
 	return c.authorizeCluster()
 }
@@ -135,6 +138,8 @@ func (k *Listener) configsOf(call *call, want *kmsg.DescribeConfigsRequestResour
 			return nil, err
 		}
 		return k.nodeConfigs(), nil
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return k.groupConfigs(want.ResourceName)
 	}
 	return nil, fmt.Errorf("%w: resource type %d has no configs", errResource, want.ResourceType)
 }

@@ -18,7 +18,9 @@ func (k *Listener) deleteGroups(ctx context.Context, call *call, req *kmsg.Delet
 	for _, id := range req.Groups {
 		g := kmsg.NewDeleteGroupsResponseGroup()
 		err := call.authorize(auth.Group, id)
-		if err == nil {
+		if err == nil && k.isQueue(id) {
+			err = k.deleteShareGroup(ctx, id)
+		} else if err == nil {
 			err = k.groups.Delete(ctx, id)
 		}
 		g.Group, g.ErrorCode, g.ErrorMessage = id, codeOf(err), message(err)
@@ -101,6 +103,10 @@ func (k *Listener) listGroups(ctx context.Context, call *call, req *kmsg.ListGro
 		g := kmsg.NewListGroupsResponseGroup()
 		g.Group, g.ProtocolType, g.GroupState, g.GroupType = md.Group, md.ProtocolType, md.State.String(), kind
 		resp.Groups = append(resp.Groups, g)
+	}
+	if err == nil {
+		shared, err := k.listShareGroups(ctx, call, req)
+		resp.ErrorCode, resp.Groups = codeOf(err), append(resp.Groups, shared...)
 	}
 	return resp
 }

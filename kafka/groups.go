@@ -42,7 +42,8 @@ func groupAPIs() []api {
 	return []api{
 		{key: 10, name: "FindCoordinator", min: 0, max: 6, handle: plain((*Listener).findCoordinator),
 			permissions: permissions{auth.Group: auth.Describe, auth.TransactionalID: auth.Describe},
-			note:        "Supports groups and transactions, but not share groups (INVALID_REQUEST)."},
+			note: "Share groups use the GROUP key type. The SHARE type, which only Kafka's own brokers use, " +
+				"requires ClusterAction and returns the group's coordinator."},
 		{key: 11, name: "JoinGroup", min: 0, max: 9, handle: handleJoinGroup,
 			permissions: permissions{auth.Group: auth.Read}},
 		{key: keyHeartbeat, name: "Heartbeat", min: 0, max: 4, handle: plain((*Listener).heartbeat),
@@ -99,8 +100,15 @@ func (k *Listener) coordinatorOf(ctx context.Context, call *call, key string, ki
 	if kind == 1 {
 		on = auth.TransactionalID
 	}
-	if err := call.authorize(on, key); err != nil {
-		c.ErrorCode, c.ErrorMessage = codeOf(err), message(err)
+	var err error
+	if kind == shareCoordinator && k.queues != nil {
+		key, err = call.groupOfShareKey(key)
+		kind = 0
+	} else {
+		err = call.authorize(on, key)
+	}
+	if err != nil {
+		c.ErrorCode, c.ErrorMessage = requestCode(err), requestMessage(err)
 		return c
 	}
 	find := k.groups.Find

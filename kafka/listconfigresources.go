@@ -8,10 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
 )
 
-// listConfigResources handles ListConfigResources (KIP-1142). Only nodes and topics have
-// configs, so the lists of Kafka's other resource types are empty. Version 0 lists client
+// listConfigResources handles ListConfigResources (KIP-1142). Only nodes, topics and share groups
+// have configs, so the lists of Kafka's other resource types are empty. Version 0 lists client
 // metrics subscriptions only.
 func (k *Listener) listConfigResources(ctx context.Context, call *call, req *kmsg.ListConfigResourcesRequest) kmsg.Response {
 	resp := kmsg.NewPtrListConfigResourcesResponse()
@@ -47,6 +48,13 @@ func (k *Listener) listConfigResources(ctx context.Context, call *call, req *kms
 				add(kmsg.ConfigResourceTypeTopic, t.Name)
 			}
 		})
+	}
+	if wanted(kmsg.ConfigResourceTypeGroupConfig) && k.queues != nil {
+		for _, q := range k.queues.Catalog.List() {
+			if len(setShareConfigs(&q.Settings)) > 0 && call.allowedQuietly(auth.Describe, auth.Resource{Type: auth.Group, Name: q.Name}) {
+				add(kmsg.ConfigResourceTypeGroupConfig, q.Name)
+			}
+		}
 	}
 	return resp
 }

@@ -7,16 +7,23 @@ import (
 )
 
 // Queues are the work queues that share groups (KIP-932) consume. A share group is the queue of the same name.
+// QueuesOf creates them.
 type Queues struct {
 	Catalog QueueCatalog
 	Leader  QueueLeader
+
+	members shareMembers
 }
 
 // QueuesOf returns the Queues of a node's queue service.
-func QueuesOf(s *queue.Service) *Queues { return &Queues{Catalog: s, Leader: s.Leader()} }
+func QueuesOf(s *queue.Service) *Queues {
+	return &Queues{Catalog: s, Leader: s.Leader(), members: shareMembers{now: s.Now}}
+}
 
 // QueueCatalog describes and changes the queues of the cluster. *queue.Service implements it.
 type QueueCatalog interface {
+	Available() bool
+	Validate(ctx context.Context, name string, s queue.Settings) error
 	Lookup(name string) (*queue.Queue, bool)
 	Get(ctx context.Context, name string) (*queue.Queue, error)
 	List() []*queue.Queue

@@ -72,7 +72,7 @@ func TestEveryAPIIsCharged(t *testing.T) {
 	}
 	for _, free := range []kmsg.Key{
 		kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.FindCoordinator, kmsg.JoinGroup, kmsg.SyncGroup,
-		kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.OffsetCommit, kmsg.OffsetFetch, kmsg.ConsumerGroupHeartbeat,
+		kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.OffsetCommit, kmsg.OffsetFetch, kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat,
 	} {
 		rows[free] = row{}
 	}
@@ -86,6 +86,7 @@ func TestEveryAPIIsCharged(t *testing.T) {
 		kmsg.DescribeTransactions, kmsg.ListTransactions, kmsg.DescribeACLs, kmsg.CreateACLs, kmsg.DeleteACLs,
 		kmsg.DescribeClientQuotas, kmsg.AlterClientQuotas, kmsg.DescribeUserSCRAMCredentials, kmsg.AlterUserSCRAMCredentials,
 		kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken,
+		kmsg.ShareGroupDescribe, kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets,
 		kmsg.ShareFetch, kmsg.ShareAcknowledge, // TestShareFetchIsCharged covers the bytes
 	} {
 		rows[plain] = row{bill: bill{requests: 1}}

@@ -35,7 +35,7 @@ var errMutations = errors.New("the quota for creating and deleting partitions is
 func (a *api) free() bool {
 	switch kmsg.Key(a.key) {
 	case kmsg.FindCoordinator, kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.OffsetCommit,
-		kmsg.OffsetFetch, kmsg.ConsumerGroupHeartbeat:
+		kmsg.OffsetFetch, kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat:
 		return true
 	}
 	return a.policy == beforeLogin

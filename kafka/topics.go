@@ -31,7 +31,8 @@ const (
 // requestCode is codeOf with the errors of the request itself.
 func requestCode(err error) int16 {
 	switch {
-	case errors.Is(err, errTwice), errors.Is(err, errBoth), errors.Is(err, errResource):
+	case errors.Is(err, errTwice), errors.Is(err, errBoth), errors.Is(err, errResource), errors.Is(err, errPushQueue),
+		errors.Is(err, errShareKey):
 		return codeInvalidRequest
 	case errors.Is(err, errAssignment), errors.Is(err, errPlacement):
 		return codeInvalidAssignment

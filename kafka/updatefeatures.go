@@ -38,6 +38,10 @@ func (k *Listener) checkFeatureUpdate(u *kmsg.UpdateFeaturesRequestFeatureUpdate
 	switch {
 	case u.UpgradeType < featureUpgrade || u.UpgradeType > featureUnsafeDowngrade:
 		return fmt.Errorf("unknown upgrade type %d", u.UpgradeType)
+	case u.Feature == shareFeature && k.queues != nil:
+		if u.MaxVersionLevel != shareLevel || !k.queues.Catalog.Available() {
+			return fmt.Errorf("%s becomes %d when all nodes are upgraded, and can't be set", shareFeature, shareLevel)
+		}
 	case u.Feature != transactionName || k.transactions == nil:
 		return fmt.Errorf("feature %.128q is not supported: Chronik enables its features when all nodes are upgraded", u.Feature)
 	case u.MaxVersionLevel != transactionLevel:

@@ -1,0 +1,282 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/topicconfig"
+)
+
+// shareConfig is a group config of Kafka. Settings.KafkaConfigs has its text once a Kafka client has set it.
+// If it also has a field in the settings, the field takes precedence, because the HTTP API changes only that.
+type shareConfig struct {
+	name, initial, doc string
+	kind               kmsg.ConfigType
+	// parse returns the canonical form of a value, or says what the value must be.
+	parse func(value string) (string, error)
+	// get and set access the field as a canonical value. They are nil if there is no field.
+	get func(s *queue.Settings) string
+	set func(s *queue.Settings, value string)
+}
+
+// The names of the configs that have no field.
+const (
+	shareSessionTimeout    = "share.session.timeout.ms"
+	shareHeartbeatInterval = "share.heartbeat.interval.ms"
+	shareRenewEnable       = "share.renew.acknowledge.enable"
+)
+
+// Their defaults, in milliseconds.
+const (
+	defaultShareSession   = 45_000
+	defaultShareHeartbeat = 5_000
+)
+
+// shareConfigs lists the configs by name, with the defaults and ranges of Apache Kafka.
+func shareConfigs() []shareConfig {
+	return []shareConfig{
+		{name: "share.assignment.interval.ms", initial: "1000", kind: kmsg.ConfigTypeInt, parse: intBetween(0, 15_000),
+			doc: "Has no effect: every heartbeat gets the current assignment."},
+		{name: "share.auto.offset.reset", initial: "latest", kind: kmsg.ConfigTypeString, parse: canonicalStart,
+			doc: "Where the group starts in a topic that it has not read before: earliest, latest or by_duration:PnDTnHnMnS.",
+			get: func(s *queue.Settings) string { return formatStart(s.From) },
+			set: func(s *queue.Settings, v string) { s.From, _ = parseStart(v) }},
+		{name: "share.delivery.count.limit", initial: "5", kind: kmsg.ConfigTypeInt, parse: intBetween(2, 10),
+			doc: "How often a record is delivered before it is dead.",
+			get: func(s *queue.Settings) string { return strconv.Itoa(s.MaxDeliveries) },
+			set: func(s *queue.Settings, v string) { s.MaxDeliveries = intOr(v, 0) }},
+		{name: shareHeartbeatInterval, initial: strconv.Itoa(defaultShareHeartbeat), kind: kmsg.ConfigTypeInt,
+			parse: intBetween(5_000, 15_000), doc: "The time between the heartbeats of a member."},
+		{name: "share.isolation.level", initial: "read_uncommitted", kind: kmsg.ConfigTypeString,
+			parse: oneOf("read_committed", "read_uncommitted"),
+			doc:   "Whether records of open and aborted transactions are delivered (read_uncommitted) or not (read_committed).",
+			get: func(s *queue.Settings) string {
+				if s.ReadUncommitted {
+					return "read_uncommitted"
+				}
+				return "read_committed"
+			},
+			set: func(s *queue.Settings, v string) { s.ReadUncommitted = v == "read_uncommitted" }},
+		{name: "share.partition.max.record.locks", initial: "2000", kind: kmsg.ConfigTypeInt, parse: intBetween(100, 4_000),
+			doc: "How many records of one partition can be locked at a time.",
+			get: func(s *queue.Settings) string { return strconv.Itoa(s.MaxLocked) },
+			set: func(s *queue.Settings, v string) { s.MaxLocked = intOr(v, 0) }},
+		{name: "share.record.lock.duration.ms", initial: "30000", kind: kmsg.ConfigTypeInt, parse: intBetween(15_000, 60_000),
+			doc: "How long a delivered record stays locked for its consumer.",
+			get: func(s *queue.Settings) string { return strconv.FormatInt(s.Lock.Milliseconds(), 10) },
+			set: func(s *queue.Settings, v string) { s.Lock = time.Duration(intOr(v, 0)) * time.Millisecond }},
+		{name: shareRenewEnable, initial: "true", kind: kmsg.ConfigTypeBoolean, parse: oneOf("true", "false"),
+			doc: "Whether Kafka consumers may renew locks."},
+		{name: shareSessionTimeout, initial: strconv.Itoa(defaultShareSession), kind: kmsg.ConfigTypeInt,
+			parse: intBetween(45_000, 60_000), doc: "How long a member stays in the group without a heartbeat."},
+	}
+}
+
+// shareTimes returns the session timeout and the heartbeat interval of a queue's members.
+func shareTimes(s *queue.Settings) (session, heartbeat time.Duration) {
+	return time.Duration(intOr(s.KafkaConfigs[shareSessionTimeout], defaultShareSession)) * time.Millisecond,
+		time.Duration(intOr(s.KafkaConfigs[shareHeartbeatInterval], defaultShareHeartbeat)) * time.Millisecond
+}
+
+// renewAllowed reports whether the Kafka consumers of a queue may renew locks.
+func renewAllowed(s *queue.Settings) bool { return s.KafkaConfigs[shareRenewEnable] != "false" }
+
+func intOr(value string, fallback int) int {
+	if n, err := strconv.Atoi(value); err == nil {
+		return n
+	}
+	return fallback
+}
+
+func intBetween(least, most int) func(string) (string, error) {
+	return func(value string) (string, error) {
+		n, err := strconv.Atoi(value)
+		if err != nil || n < least || n > most {
+			return "", fmt.Errorf("must be an integer from %d to %d", least, most)
+		}
+		return strconv.Itoa(n), nil
+	}
+}
+
+func oneOf(values ...string) func(string) (string, error) {
+	return func(value string) (string, error) {
+		if value = strings.ToLower(value); !slices.Contains(values, value) {
+			return "", fmt.Errorf("must be %s", strings.Join(values, " or "))
+		}
+		return value, nil
+	}
+}
+
+// byDuration matches a lowercase start with an ISO 8601 duration, and captures its days and the rest.
+var byDuration = regexp.MustCompile(`^by_duration:p(?:(\d{1,5})d)?(?:t((?:\d{1,10}h)?(?:\d{1,10}m)?(?:\d{1,10}(?:\.\d{1,9})?s)?))?$`)
+
+var errStart = errors.New("must be earliest, latest or by_duration: with an ISO 8601 duration, such as by_duration:PT12H")
+
+func parseStart(value string) (queue.Start, error) {
+	value = strings.ToLower(value)
+	if value == "earliest" || value == "latest" {
+		return queue.Start{Latest: value == "latest"}, nil
+	}
+	parts := byDuration.FindStringSubmatch(value)
+	if parts == nil || strings.HasSuffix(value, "p") || strings.HasSuffix(value, "t") {
+		return queue.Start{}, errStart
+	}
+	age, err := time.ParseDuration(fmt.Sprintf("%dh%s", 24*intOr(parts[1], 0), parts[2]))
+	if err != nil {
+		return queue.Start{}, errStart
+	}
+	return queue.Start{Age: age, Latest: age == 0}, nil
+}
+
+// formatStart shows a point in time, which only the HTTP API can set, in RFC 3339.
+func formatStart(s queue.Start) string {
+	switch {
+	case s.Latest:
+		return "latest"
+	case s.Age > 0:
+		return "by_duration:PT" + strconv.FormatFloat(s.Age.Seconds(), 'f', -1, 64) + "S"
+	case s.Time != 0:
+		return time.UnixMilli(s.Time).UTC().Format(time.RFC3339Nano)
+	}
+	return "earliest"
+}
+
+func canonicalStart(value string) (string, error) {
+	start, err := parseStart(value)
+	return formatStart(start), err
+}
+
+// value returns the config's value, and whether it was set. It keeps the client's spelling.
+func (c *shareConfig) value(s *queue.Settings) (value string, set bool) {
+	value, set = s.KafkaConfigs[c.name]
+	if !set {
+		value = c.initial
+	}
+	if canonical, _ := c.parse(value); c.get != nil && c.get(s) != canonical {
+		return c.get(s), true
+	}
+	return value, set
+}
+
+// changeShareConfigs applies changes to s. A nil value restores the default.
+func changeShareConfigs(s *queue.Settings, changes map[string]*string) error {
+	configs := shareConfigs()
+	texts := map[string]string{}
+	maps.Copy(texts, s.KafkaConfigs)
+	for _, name := range slices.Sorted(maps.Keys(changes)) {
+		i := slices.IndexFunc(configs, func(c shareConfig) bool { return c.name == name })
+		switch {
+		case i < 0 && changes[name] == nil:
+			continue
+		case i < 0:
+			return fmt.Errorf("%w: %.128q is not a group config; describe the group with --all to list them", server.ErrInvalidConfig, name)
+		}
+		c, value := &configs[i], configs[i].initial
+		if delete(texts, name); changes[name] != nil {
+			value = strings.TrimSpace(*changes[name])
+			texts[name] = value
+		}
+		canonical, err := c.parse(value)
+		if err != nil {
+			return fmt.Errorf("%w: %s %w, not %.128q", server.ErrInvalidConfig, name, err, value)
+		}
+		if c.kind != kmsg.ConfigTypeString && changes[name] != nil {
+			texts[name] = canonical
+		}
+		if c.set != nil {
+			c.set(s, canonical)
+		}
+	}
+	if s.KafkaConfigs = texts; len(texts) == 0 {
+		s.KafkaConfigs = nil
+	}
+	return nil
+}
+
+// shareSettings returns a copy of a queue's settings, or those that it would be created with.
+func (k *Listener) shareSettings(name string) (queue.Settings, error) {
+	if k.queues == nil {
+		return queue.Settings{}, fmt.Errorf("%w: groups have no configs on this listener", errResource)
+	}
+	if name == "" {
+		return queue.Settings{}, fmt.Errorf("%w: the group id is empty", errResource)
+	}
+	if q, ok := k.queues.Catalog.Lookup(name); ok {
+		return q.Settings, nil
+	}
+	return queue.KafkaDefaults(), nil
+}
+
+// groupConfigs describes the configs of a group.
+func (k *Listener) groupConfigs(name string) (list []described, err error) {
+	s, err := k.shareSettings(name)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range shareConfigs() {
+		value, set := c.value(&s)
+		d := describe(c.name, value, kmsg.ConfigSourceDefaultConfig, c.kind)
+		if set {
+			d = describe(c.name, value, kmsg.ConfigSourceGroupConfig, c.kind)
+			addSynonym(&d, c.name, value, d.Source)
+		}
+		d.Documentation = &c.doc
+		list = append(list, d)
+	}
+	return list, nil
+}
+
+// setShareConfigs returns the configs that were set.
+func setShareConfigs(s *queue.Settings) map[string]string {
+	values := map[string]string{}
+	for _, c := range shareConfigs() {
+		if value, set := c.value(s); set {
+			values[c.name] = value
+		}
+	}
+	return values
+}
+
+// groupTarget changes the configs of a group. Setting one before the group exists creates a queue
+// without topics, which keeps it for the first member.
+func (k *Listener) groupTarget(name string) (*target, error) {
+	s, err := k.shareSettings(name)
+	if err != nil {
+		return nil, err
+	}
+	t := &target{set: setShareConfigs(&s)}
+	for _, c := range shareConfigs() {
+		t.entries = append(t.entries, topicconfig.Entry{Name: c.name, Kind: topicconfig.KindEnum}) // none is a list
+	}
+	t.change = func(ctx context.Context, changes map[string]*string, validateOnly bool) error {
+		if err := changeShareConfigs(&s, changes); err != nil {
+			return err
+		}
+		if len(s.KafkaConfigs) == 0 { // only defaults are restored, for which no queue is created
+			if _, err := k.queues.Catalog.Get(ctx, name); errors.Is(err, queue.ErrUnknownQueue) {
+				return nil
+			}
+		}
+		if validateOnly {
+			return k.queues.Catalog.Validate(ctx, name, s)
+		}
+		_, _, err := k.queues.Catalog.Configure(ctx, name, func(current *queue.Settings) (queue.Settings, error) {
+			s := settingsOrDefaults(current)
+			err := changeShareConfigs(&s, changes)
+			return s, err
+		})
+		return err
+	}
+	return t, nil
+}

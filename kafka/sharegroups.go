@@ -1,0 +1,286 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/queue/membership"
+)
+
+// The feature that tells clients and tools that share groups are available.
+const (
+	shareFeature = "share.version"
+	shareLevel   = 1
+)
+
+// shareGroup is the type of a share group, and its protocol type.
+const shareGroup = "share"
+
+// shareAssignor is the name of Kafka's only assignor for share groups.
+const shareAssignor = "simple"
+
+// shareTimeout limits requests about share groups, which have no timeout of their own.
+const shareTimeout = allocateTimeout
+
+// shareGroupAPIs manage the members and offsets of share groups.
+func shareGroupAPIs() []api {
+	list := []api{
+		{key: keyShareHeartbeat, name: "ShareGroupHeartbeat", min: 1, max: 1, handle: plain((*Listener).shareHeartbeat),
+			permissions: permissions{auth.Group: auth.Read, auth.Topic: auth.Describe},
+			note:        "Creates the queue and adds topics to it. Members join again when the coordinator changes."},
+		{key: 77, name: "ShareGroupDescribe", min: 1, max: 1, handle: plain((*Listener).describeShareGroups),
+			permissions: permissions{auth.Group: auth.Describe, auth.Topic: auth.Describe},
+			note:        "HTTP workers and push delivery are not members."},
+		{key: 90, name: "DescribeShareGroupOffsets", min: 0, max: 1, handle: plain((*Listener).describeShareOffsets),
+			permissions: permissions{auth.Group: auth.Describe, auth.Topic: auth.Describe},
+			note:        "The lag is the number of waiting, locked and delayed records."},
+		{key: 91, name: "AlterShareGroupOffsets", min: 0, max: 0, handle: plain((*Listener).alterShareOffsets),
+			permissions: permissions{auth.Group: auth.Read, auth.Topic: auth.Read}},
+		{key: 92, name: "DeleteShareGroupOffsets", min: 0, max: 0, handle: plain((*Listener).deleteShareOffsets),
+			permissions: permissions{auth.Group: auth.Delete, auth.Topic: auth.Read},
+			note:        "Removes the topics from the queue."},
+	}
+	for i := range list {
+		list[i].share = true
+	}
+	return list
+}
+
+// coordinatedQueue returns the queue of a share group that this node coordinates. The error is
+// queue.ErrUnknownQueue if the name is free, and group.ErrUnknownGroup if a consumer group has it.
+func (k *Listener) coordinatedQueue(ctx context.Context, name string) (*queue.Queue, error) {
+	_, err := k.groups.Describe(ctx, name)
+	if err != nil && !errors.Is(err, group.ErrUnknownGroup) {
+		return nil, err
+	}
+	if q, ok := k.queues.Catalog.Lookup(name); ok {
+		return q, nil
+	}
+	if err == nil {
+		return nil, fmt.Errorf("%w: %q is a consumer group, not a share group; use another group id", group.ErrUnknownGroup, name)
+	}
+	return k.queues.Catalog.Get(ctx, name)
+}
+
+// emptyQueue is coordinatedQueue for a change that requires a group without members.
+func (k *Listener) emptyQueue(ctx context.Context, name string) (*queue.Queue, error) {
+	q, err := k.coordinatedQueue(ctx, name)
+	if err == nil && !k.queues.members.empty(name) {
+		return nil, fmt.Errorf("%w: stop the consumers of share group %q first", group.ErrNotEmpty, name)
+	}
+	return q, err
+}
+
+// isQueue reports whether this node knows a queue of that name.
+func (k *Listener) isQueue(name string) bool {
+	if k.queues == nil {
+		return false
+	}
+	_, ok := k.queues.Catalog.Lookup(name)
+	return ok
+}
+
+// addTopics creates a queue if necessary, and makes it read topics for which the client has Read.
+func (k *Listener) addTopics(ctx context.Context, call *call, name string, topics []string) (*queue.Queue, error) {
+	q, _, err := k.queues.Catalog.Configure(ctx, name, func(current *queue.Settings) (queue.Settings, error) {
+		s := settingsOrDefaults(current)
+		for _, topic := range topics {
+			if slices.Contains(s.Topics, topic) {
+				continue
+			}
+			if err := call.authorizeNewTopic(name, &s, topic); err != nil {
+				return s, err
+			}
+			s.Topics = append(s.Topics, topic)
+		}
+		return s, nil
+	})
+	return q, err
+}
+
+func settingsOrDefaults(current *queue.Settings) queue.Settings {
+	if current == nil {
+		return queue.KafkaDefaults()
+	}
+	return *current
+}
+
+// errPushQueue means that a Kafka client tried to add a topic to a queue with push delivery.
+var errPushQueue = errors.New("a Kafka client cannot add topics to a push queue")
+
+// authorizeNewTopic checks the places to which a queue would send the records of one more topic.
+func (c *call) authorizeNewTopic(name string, s *queue.Settings, topic string) error {
+	if s.Push != nil {
+		c.denyOther(errPushQueue.Error())
+		return fmt.Errorf("%w: %q does not read %q; use another group id, or add the topic over HTTP", errPushQueue, name, topic)
+	}
+	if s.DeadLetterTopic == "" {
+		return nil
+	}
+	if err := c.require(auth.Write, auth.Resource{Type: auth.Topic, Name: s.DeadLetterTopic}); err != nil {
+		return fmt.Errorf("add %q to queue %q, which has a dead-letter topic: %w", topic, name, err)
+	}
+	return nil
+}
+
+// require is authorize for a permission that is not in the API's row.
+func (c *call) require(op auth.Operation, on auth.Resource) error {
+	if !c.allowed(op, on) {
+		return c.deny(&permissionError{who: c.who(), op: op, on: on})
+	}
+	if c.frame.c.client.previewing() && !c.granted(op, on) {
+		c.preview(auth.ReasonACL, op, on)
+	}
+	return nil
+}
+
+// FindCoordinator's key type for the state of a share partition, and the first version that has it.
+const (
+	shareCoordinator        = 2
+	shareCoordinatorVersion = 6
+)
+
+var errShareKey = errors.New("a share coordinator requires version 6 and a key of the form GROUP:TOPIC_ID:PARTITION")
+
+// shareCoordinatorKey captures the group, which may contain colons. A topic id is 16 bytes in base64.
+var shareCoordinatorKey = regexp.MustCompile(`^(.+):[\w-]{22}:\d{1,10}$`)
+
+// groupOfShareKey authorizes a key of the type shareCoordinator, and returns its group.
+func (c *call) groupOfShareKey(key string) (string, error) {
+	if c.version < shareCoordinatorVersion {
+		return "", errShareKey
+	}
+	if err := c.require(auth.ClusterAction, auth.TheCluster()); err != nil {
+		return "", err
+	}
+	parts := shareCoordinatorKey.FindStringSubmatch(key)
+	if parts == nil {
+		return "", errShareKey
+	}
+	return parts[1], nil
+}
+
+// shareGroupError returns the code and message for an error about a whole share group. Clients treat
+// a timeout or an error of a partition as fatal there, and retry only errors of the coordinator.
+func shareGroupError(err error) (int16, *string) {
+	code := requestCode(err)
+	switch code {
+	case codeRequestTimedOut, codeNotLeader, codeLeaderNotAvailable, codeOffsetNotAvailable, codeNotEnoughReplicas,
+		codeStorageError, codeUnknownTopic:
+		code = codeCoordinatorNotAvailable
+	case codeInvalidConfig, codeInvalidTopic:
+		code = codeInvalidRequest
+	}
+	return code, requestMessage(err)
+}
+
+func shareState(empty bool) string {
+	if empty {
+		return group.Empty.String()
+	}
+	return group.Stable.String()
+}
+
+// describeShareGroups handles ShareGroupDescribe.
+func (k *Listener) describeShareGroups(ctx context.Context, call *call, req *kmsg.ShareGroupDescribeRequest) kmsg.Response {
+	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
+	defer cancel()
+	resp := kmsg.NewPtrShareGroupDescribeResponse()
+	seen := once[string]{}
+	for _, name := range req.GroupIDs {
+		if !seen.again(name) {
+			resp.Groups = append(resp.Groups, k.describeShareGroup(ctx, call, name, req.IncludeAuthorizedOperations))
+		}
+	}
+	return resp
+}
+
+func (k *Listener) describeShareGroup(ctx context.Context, call *call, name string, withOperations bool,
+) kmsg.ShareGroupDescribeResponseGroup {
+	g := kmsg.NewShareGroupDescribeResponseGroup()
+	g.GroupID = name
+	err := call.authorize(auth.Group, name)
+	if err == nil {
+		_, err = k.coordinatedQueue(ctx, name)
+	}
+	if err != nil {
+		g.ErrorCode, g.ErrorMessage = shareGroupError(err)
+		return g
+	}
+	epoch, members := k.queues.members.describe(name)
+	for i := range members {
+		for _, topic := range members[i].Topics {
+			if denied := call.authorize(auth.Topic, topic); denied != nil {
+				g.ErrorCode, g.ErrorMessage = codeOf(denied), kmsg.StringPtr(hiddenTopics)
+				return g
+			}
+		}
+	}
+	g.GroupState, g.GroupEpoch, g.AssignmentEpoch, g.Assignor = shareState(len(members) == 0), epoch, epoch, shareAssignor
+	g.AuthorizedOperations = call.operations(withOperations, auth.Resource{Type: auth.Group, Name: name})
+	for i := range members {
+		g.Members = append(g.Members, showShareMember(&members[i]))
+	}
+	return g
+}
+
+func showShareMember(from *membership.Member) kmsg.ShareGroupDescribeResponseGroupMember {
+	m := kmsg.NewShareGroupDescribeResponseGroupMember()
+	m.MemberID, m.MemberEpoch, m.SubscribedTopicNames = from.ID, from.Epoch, from.Topics
+	m.ClientID, m.ClientHost = from.Client.ID, from.Client.Host
+	if from.Client.Rack != "" {
+		m.RackID = &from.Client.Rack
+	}
+	for _, share := range from.Assignment {
+		t := kmsg.NewShareGroupDescribeResponseGroupMemberAssignmentTopicPartition()
+		t.TopicID, t.Topic, t.Partitions = share.Topic.ID, share.Topic.Name, share.Partitions()
+		m.Assignment.TopicPartitions = append(m.Assignment.TopicPartitions, t)
+	}
+	return m
+}
+
+// listShareGroups lists the queues that this node coordinates, so that each appears once in the cluster.
+// As in Kafka, a group without a coordinator is not listed.
+func (k *Listener) listShareGroups(ctx context.Context, call *call, req *kmsg.ListGroupsRequest,
+) (list []kmsg.ListGroupsResponseGroup, err error) {
+	if k.queues == nil || !wanted(req.TypesFilter, shareGroup) {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
+	defer cancel()
+	self := k.broker.Cluster().NodeID
+	for _, q := range k.queues.Catalog.List() {
+		state := shareState(k.queues.members.empty(q.Name))
+		if !wanted(req.StatesFilter, state) || !call.lists(auth.Group, q.Name) {
+			continue
+		}
+		node, err := k.groups.Find(ctx, q.Name)
+		if err != nil && ctx.Err() != nil {
+			return nil, err
+		}
+		if err == nil && node == self {
+			g := kmsg.NewListGroupsResponseGroup()
+			g.Group, g.ProtocolType, g.GroupState, g.GroupType = q.Name, shareGroup, state, shareGroup
+			list = append(list, g)
+		}
+	}
+	return list, nil
+}
+
+// deleteShareGroup deletes the queue of a share group without members.
+func (k *Listener) deleteShareGroup(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
+	defer cancel()
+	if _, err := k.emptyQueue(ctx, name); err != nil {
+		return err
+	}
+	return k.queues.Catalog.Delete(ctx, name)
+}
