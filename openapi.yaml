@@ -5288,7 +5288,7 @@ components:
           type: [integer, 'null']
           format: int32
           minimum: 1
-          maximum: 1000
+          maximum: 256
           description: Maximum number of requests in flight from each node. Defaults to 16.
         timeout_ms:
           type: [integer, 'null']

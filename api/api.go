@@ -6,9 +6,9 @@
 // span, authorization and quotas, admission by size, decompression, the input check and the handler. See
 // router.go and package middleware.
 //
-// Handlers are in files named by resource: topics, partitions, records, batches, keys, groups, transactions,
-// cluster, backup, sessions, users, tokens, acls, quotas, security and health. The exported methods of Server
-// implement the strict server of package gen, which is frozen. All other handlers are plain HTTP handlers.
+// Handlers are in files named by resource: topics, partitions, records, batches, keys, groups, queues,
+// transactions, cluster, backup, sessions, users, tokens, acls, quotas, security and health. The exported methods of
+// Server implement the strict server of package gen, which is frozen. All other handlers are plain HTTP handlers.
 //
 // The packages under internal/ do the work:
 //
@@ -77,6 +77,10 @@ type Deps struct {
 	SplitOps bool
 	// LoadHistory returns recent samples of the nodes' counters, oldest first. Nil: the history is empty.
 	LoadHistory func() []LoadSample
+	// Queues are those of the cluster. Nil: there are none.
+	Queues Queues
+	// PushPolicy checks the URLs of push queues. Nil: none is allowed.
+	PushPolicy PushPolicy
 }
 
 // Console serves pages.
@@ -97,6 +101,8 @@ type Server struct {
 	writer       write.Writer
 	groups       Groups
 	transactions Transactions
+	queues       Queues
+	pushPolicy   PushPolicy
 	logger       *slog.Logger
 	now          func() time.Time
 	limits       Limits
@@ -141,7 +147,7 @@ func newServer(d Deps) *Server {
 			RestBytes: int(limits.MaxInFlightBytes / 4),
 		},
 		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
-		security: d.Security, loadHistory: d.LoadHistory,
+		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy,
 		authz: authz.New(d.Security, topicExists, now),
 	}
 }

@@ -33,6 +33,7 @@ func (s *Server) routes() []route {
 		partition = topic + "/partitions/{partition}"
 		key       = topic + "/keys/{key}"
 		group     = "/v1/groups/{group}"
+		queue     = "/v1/queues/{queue}"
 		node      = "/v1/cluster/nodes/{node}"
 		user      = "/v1/users/{user}"
 
@@ -51,6 +52,8 @@ func (s *Server) routes() []route {
 		produces      = authz.OnTopic(auth.Write).And("Create on the topic or the cluster if the request creates the topic")
 		describeGroup = authz.OnGroup(auth.Describe).And("shows only the topics that the user may describe")
 		commits       = authz.OnGroup(auth.Read).And("Read on the topics")
+		works         = authz.OnGroup(auth.Read).And("Read on the queue's topics")
+		configures    = authz.OnGroup(auth.Read).And("Read on the old and new topics; Write on the dead-letter topic if it or the topics change")
 		ownAccount    = anyUser.Strictly().And("the `admin` role to act for another user")
 
 		noInput   = params()
@@ -107,6 +110,18 @@ func (s *Server) routes() []route {
 		{"PUT " + group + "/offsets", g.ResetGroup, commits, jsonBody[gen.OffsetReset]()},
 		{"DELETE " + group + "/members/{member}", g.RemoveMember, authz.OnGroup(auth.Read), noInput},
 		{"POST " + group + "/poll", handle(s.pollGroup), commits.ChargedByHandler(), raw}, // a poll over its quota is still a heartbeat
+
+		{"GET /v1/queues", s.withQueues(s.listQueues), filtered, params("prefix", "limit", "page_token")},
+		{"GET " + queue, s.withQueues(s.describeQueue), describeGroup, noInput},
+		{"PUT " + queue, s.withQueues(s.putQueue), configures, jsonBody[queueSettingsJSON]()},
+		{"PATCH " + queue, s.withQueues(s.alterQueue), configures, mergePatch[queueSettingsJSON]()},
+		{"DELETE " + queue, s.withQueues(s.deleteQueue), authz.OnGroup(auth.Delete), noInput},
+		{
+			"POST " + queue + "/receive", s.withQueues(s.receiveFromQueue),
+			works.And(works.Note + "; Write on the dead-letter topic if the request creates the queue"), raw,
+		},
+		{"POST " + queue + "/ack", s.withQueues(s.acknowledgeInQueue), works, raw},
+		{"POST " + queue + "/redrive", s.withQueues(s.redriveQueue), works, noInput},
 
 		{"GET /v1/transactions", handle(s.getTransactions), filtered, raw},
 		{

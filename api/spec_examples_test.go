@@ -132,6 +132,7 @@ func tryAll(t *testing.T, n *servertest.Node, ops map[string]map[string]describe
 		"POST /v1/topics/{topic}/partitions/{partition}/records", "POST /v1/topics/{topic}/records",
 		"POST /v1/topics/{topic}/batches", "PUT /v1/topics/{topic}/partitions/{partition}/fence",
 		"PUT /v1/topics/{topic}/keys/{key}", "POST /v1/groups/{group}/poll", "POST /v1/transactions",
+		"PUT /v1/queues/{queue}",
 		"PUT /v1/users/{user}", "PATCH /v1/users/{user}", "PUT /v1/users/{user}/password", "POST /v1/tokens", "POST /v1/acls",
 		"POST /v1/acls/check", "PUT /v1/security", "PATCH /v1/quotas", "POST /v1/login", "DELETE /v1/login",
 		"DELETE /v1/logins/{user}", "PUT", "POST", "PATCH", "GET", "HEAD", "DELETE",
@@ -188,7 +189,8 @@ func fill(path string, op described) string {
 		topic = "profiles"
 	}
 	path = strings.NewReplacer("{topic}", topic, "{partition}", "0", "{key}", "u1", "{offset}", "0",
-		"{node}", "1", "{user}", "alice", "{group}", "workers", "{member}", "http.5f3c1c76-8f0e-4a27-9f0b-6f1f9a1f4c55").Replace(path)
+		"{node}", "1", "{user}", "alice", "{group}", "workers", "{member}", "http.5f3c1c76-8f0e-4a27-9f0b-6f1f9a1f4c55",
+		"{queue}", "mailers").Replace(path)
 	if op.OperationID == "trimPartition" {
 		path += "?before=1"
 	}

@@ -35,6 +35,15 @@ func (s *Service) audit(e Event) {
 	}
 }
 
+// RecordChange audits a change that a user has made outside the security data, such as that of a queue.
+func (s *Service) RecordChange(who *auth.Identity, detail string, outcomeUnknown bool) {
+	e := Event{Event: "change", Principal: who.Principal, Host: who.Host, Detail: detail}
+	if outcomeUnknown {
+		e.Outcome = "unknown"
+	}
+	s.audit(e)
+}
+
 // Limits of the events that clients can cause at will, for each auditWindow. Every event
 // is kept for months.
 const (

@@ -18,5 +18,14 @@ func recordDenial(security any, d *auth.Denial) {
 func (j *httpJudge) Previewing() bool           { return previewing(j.Security) }
 func (j *httpJudge) RecordDenial(d auth.Denial) { recordDenial(j.Security, &d) }
 
+// RecordChange is optional, too.
+func (j *httpJudge) RecordChange(who *auth.Identity, detail string, outcomeUnknown bool) {
+	if a, ok := j.Security.(interface {
+		RecordChange(*auth.Identity, string, bool)
+	}); ok {
+		a.RecordChange(who, detail, outcomeUnknown)
+	}
+}
+
 func (j *kafkaJudge) Previewing() bool           { return previewing(j.Security) }
 func (j *kafkaJudge) RecordDenial(d auth.Denial) { recordDenial(j.Security, &d) }

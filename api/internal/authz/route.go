@@ -21,7 +21,7 @@ type Permission struct {
 
 // Access is what a route requires of its caller. The zero value requires authentication only.
 type Access struct {
-	// permission is on the cluster, or on the topic or group in the path. Zero: none.
+	// permission is on the cluster, or on the topic, group or queue in the path. Zero: none.
 	Permission
 	// Public routes require nothing: probes, the console and clients that log in have no credentials yet.
 	Public bool
@@ -39,7 +39,7 @@ type Access struct {
 // OnTopic requires an operation on the topic in the path.
 func OnTopic(op auth.Operation) Access { return Access{Permission: Permission{op, auth.Topic}} }
 
-// OnGroup requires an operation on the group in the path.
+// OnGroup requires an operation on the group or queue in the path.
 func OnGroup(op auth.Operation) Access { return Access{Permission: Permission{op, auth.Group}} }
 
 // OnCluster requires an operation on the cluster.
@@ -69,7 +69,9 @@ func (p Permission) resource(r *http.Request) (on auth.Resource, err error) {
 	case auth.Topic:
 		on.Name, err = request.PathTopic(r)
 	case auth.Group:
-		on.Name, err = request.PathParam(r, "group")
+		if on.Name, err = request.PathParam(r, "group"); on.Name == "" && err == nil {
+			on.Name, err = request.PathParam(r, "queue") // a queue is a share group
+		}
 	case auth.Cluster:
 		on = auth.TheCluster()
 	}

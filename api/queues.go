@@ -1,0 +1,148 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/api/internal/authz"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+// Queues are the cluster's work queues; *queue.Service implements it. It checks no permissions.
+type Queues interface {
+	Get(ctx context.Context, name string) (*queue.Queue, error)
+	List() []*queue.Queue
+	Validate(ctx context.Context, name string, s queue.Settings) error
+	Configure(ctx context.Context, name string, change func(current *queue.Settings) (queue.Settings, error),
+	) (q *queue.Queue, created bool, err error)
+	Delete(ctx context.Context, name string) error
+	Receive(ctx context.Context, q *queue.Queue, r queue.ReceiveRequest) (records []queue.Received, acks []error, err error)
+	Ack(ctx context.Context, q *queue.Queue, acks []queue.ReceiptAck) []error
+	Status(ctx context.Context, queues ...*queue.Queue) []queue.Status
+	Redrive(ctx context.Context, q *queue.Queue) (int64, error)
+}
+
+// withQueues adapts the handler of a queue route. name is the {queue} of the path, if there is one.
+func (s *Server) withQueues(h func(w http.ResponseWriter, r *http.Request, name string) error) http.HandlerFunc {
+	return handle(func(w http.ResponseWriter, r *http.Request) error {
+		if s.queues == nil {
+			return problem.Errorf(problem.CodeNotFound, "this node does not serve queues")
+		}
+		name, err := request.PathParam(r, "queue")
+		if err != nil {
+			return err
+		}
+		return h(w, r, name)
+	})
+}
+
+// readableQueue returns a queue if the caller may read all of its topics.
+func (s *Server) readableQueue(ctx context.Context, who *auth.Identity, name string) (*queue.Queue, error) {
+	q, err := s.queues.Get(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return q, s.requireQueueTopics(who, q.Settings.Topics)
+}
+
+// requireQueueTopics requires Read on the stored topics of a queue. The caller has not named
+// them, so the error names only a topic that the caller may describe.
+func (s *Server) requireQueueTopics(who *auth.Identity, topics []string) error {
+	for _, topic := range topics {
+		err := s.authz.Require(who, auth.Read, authz.Topic(topic))
+		if denial, ok := errors.AsType[*problem.Error](err); ok && !s.authz.MayDescribe(who, auth.Topic, topic) {
+			denial.Detail = "the queue has a topic that you are not allowed to read; an administrator can grant Read on each of its topics"
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// listQueues implements GET /v1/queues.
+func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, _ string) error {
+	query, who := s.newListQuery(), middleware.Identity(w)
+	if err := request.ParseQuery(r.URL.RawQuery, &query); err != nil {
+		return err
+	}
+	list, next, err := listing[*queue.Queue]{
+		fetch: func(after string, _ int) ([]*queue.Queue, bool, error) {
+			return slices.DeleteFunc(slices.Clone(s.queues.List()), func(q *queue.Queue) bool {
+				return q.Name <= after || !strings.HasPrefix(q.Name, query.prefix)
+			}), false, nil
+		},
+		name:    func(q *queue.Queue) string { return q.Name },
+		visible: func(q *queue.Queue) bool { return s.authz.MayDescribe(who, auth.Group, q.Name) },
+	}.page(query.after, query.limit)
+	if err != nil {
+		return err
+	}
+	out := queueListJSON{Queues: make([]queueJSON, len(list)), NextPageToken: next}
+	for i, status := range s.queues.Status(r.Context(), list...) {
+		out.Queues[i] = s.queueJSON(who, list[i], &status)
+		out.Queues[i].Partitions = nil
+	}
+	return response.WriteJSON(w, out)
+}
+
+// describeQueue implements GET /v1/queues/{queue}.
+func (s *Server) describeQueue(w http.ResponseWriter, r *http.Request, name string) error {
+	q, err := s.queues.Get(r.Context(), name)
+	if err != nil {
+		return err
+	}
+	return response.WriteJSON(w, s.queueJSON(middleware.Identity(w), q, &s.queues.Status(r.Context(), q)[0]))
+}
+
+// deleteQueue implements DELETE /v1/queues/{queue}.
+func (s *Server) deleteQueue(w http.ResponseWriter, r *http.Request, name string) error {
+	err := s.queues.Delete(r.Context(), name)
+	s.authz.RecordChange(r.Context(), middleware.Identity(w), fmt.Sprintf("delete queue %q", name), err)
+	if err == nil {
+		w.WriteHeader(http.StatusNoContent)
+	}
+	return err
+}
+
+// redriveQueue implements POST /v1/queues/{queue}/redrive.
+func (s *Server) redriveQueue(w http.ResponseWriter, r *http.Request, name string) error {
+	who := middleware.Identity(w)
+	q, err := s.readableQueue(r.Context(), who, name)
+	if err != nil {
+		return err
+	}
+	n, err := s.queues.Redrive(r.Context(), q)
+	if err != nil && !errors.Is(err, queue.ErrUnknownQueue) { // other partitions may have succeeded
+		p, _ := problem.From(err)
+		err = &problem.Error{Code: problem.CodeOutcomeUnknown, Cause: err, Detail: "some records may have been redriven; retry: " + p.Detail}
+	}
+	if n > 0 || err != nil {
+		s.authz.RecordChange(r.Context(), who, fmt.Sprintf("redrive queue %q: records=%d", name, n), err)
+	}
+	if err != nil {
+		return err
+	}
+	return response.WriteJSON(w, struct {
+		Redriven int64 `json:"redriven"`
+	}{n})
+}
+
+// writeCreated is response.WriteJSON with status 201.
+func writeCreated(w http.ResponseWriter, location string, v any) error {
+	b, err := json.Marshal(v)
+	if err == nil {
+		response.WriteSmall(w, http.StatusCreated, location, append(b, '\n'))
+	}
+	return err
+}

@@ -1,0 +1,60 @@
+package api
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+// auditedSetting is a setting's value, and what the audit log shows of it.
+type auditedSetting struct{ name, value, shown string }
+
+// describeQueueChange returns the audit log's text for a change, or "" if the settings are equal.
+// before is nil for a new queue.
+func describeQueueChange(name string, before, after *queue.Settings) string {
+	verb := "alter"
+	if before == nil {
+		verb, before = "create", &queue.Settings{}
+	}
+	var changed []string
+	old := auditedSettings(before)
+	for i, s := range auditedSettings(after) {
+		if s.value != old[i].value {
+			changed = append(changed, s.name+"="+s.shown)
+		}
+	}
+	if len(changed) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s queue %q: %s", verb, name, strings.Join(changed, " "))
+}
+
+// auditedSettings lists the same names for all settings. It shows no secret, and only the host of
+// a URL, because some endpoints have a token in the path or the query.
+func auditedSettings(s *queue.Settings) []auditedSetting {
+	plain := func(name string, value any) auditedSetting {
+		text := fmt.Sprint(value)
+		return auditedSetting{name, text, text}
+	}
+	concealed := func(name, value, shown string) auditedSetting {
+		if value == "" {
+			shown = "null"
+		}
+		return auditedSetting{name, value, shown}
+	}
+	p, origin := deref(s.Push), ""
+	if u, err := url.Parse(p.URL); err == nil {
+		origin = u.Scheme + "://" + u.Host
+	}
+	return []auditedSetting{
+		plain("topics", strings.Join(s.Topics, ",")), plain("from", startText(s.From)), plain("lock_ms", s.Lock.Milliseconds()),
+		plain("max_deliveries", s.MaxDeliveries), plain("max_locked", s.MaxLocked), plain("backoff_ms", millisOf(s.Backoff)),
+		concealed("dead_letter_topic", s.DeadLetterTopic, s.DeadLetterTopic),
+		plain("ordering", orderingText(s.OrderByKey)), plain("paused", s.Paused),
+		concealed("push.url", p.URL, origin), plain("push.concurrency", p.Concurrency), plain("push.timeout_ms", p.Timeout.Milliseconds()),
+		concealed("push.authorization", p.Authorization, "(set)"), concealed("push.secret", p.Secret, "(new)"),
+		concealed("push.owner", p.Owner, p.Owner),
+	}
+}

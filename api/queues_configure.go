@@ -1,0 +1,211 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/api/internal/authz"
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+// PushPolicy decides which destinations push queues may have; *push.Policy implements it.
+type PushPolicy interface {
+	Check(ctx context.Context, url string) error
+}
+
+// putQueue implements PUT /v1/queues/{queue}.
+func (s *Server) putQueue(w http.ResponseWriter, r *http.Request, name string) error {
+	lines := r.Header["If-None-Match"]
+	if len(lines) > 1 || len(lines) == 1 && strings.TrimSpace(lines[0]) != "*" {
+		return problem.InvalidParameter("If-None-Match", "supports only *, which requires that the queue does not exist")
+	}
+	return s.changeQueue(w, r, &settingsChange{name: name, replace: true}, func(exists bool) error {
+		if exists && len(lines) > 0 {
+			return problem.Errorf(problem.CodeQueueExists, "queue %s already exists; to change its settings, use PATCH", problem.Quote(name))
+		}
+		return nil
+	})
+}
+
+// alterQueue implements PATCH /v1/queues/{queue}.
+func (s *Server) alterQueue(w http.ResponseWriter, r *http.Request, name string) error {
+	return s.changeQueue(w, r, &settingsChange{name: name}, func(exists bool) error {
+		if !exists {
+			return problem.Errorf(problem.CodeUnknownQueue, "queue %s does not exist; create it with PUT", problem.Quote(name))
+		}
+		return nil
+	})
+}
+
+// changeQueue applies the settings in a request's body, and responds with the queue.
+func (s *Server) changeQueue(w http.ResponseWriter, r *http.Request, c *settingsChange, precondition func(exists bool) error) error {
+	who := middleware.Identity(w)
+	if c.owner, c.now = who, s.now(); s.security != nil {
+		c.accounts = s.security.Accounts()
+	}
+	if err := readSettingsChange(r, c); err != nil {
+		return err
+	}
+	q, created, err := s.configureQueue(r, who, c.name, func(current *queue.Settings) (queue.Settings, error) {
+		if err := precondition(current != nil); err != nil {
+			return queue.Settings{}, err
+		}
+		return c.apply(current)
+	})
+	if err != nil {
+		return err
+	}
+	out := s.queueJSON(who, q, &s.queues.Status(r.Context(), q)[0])
+	if p := q.Settings.Push; p != nil && p.Secret == c.secret {
+		out.Push.Secret = c.secret
+		w.Header().Set("Cache-Control", "no-store")
+	}
+	if created {
+		return writeCreated(w, "/v1/queues/"+url.PathEscape(q.Name), out)
+	}
+	return response.WriteJSON(w, out)
+}
+
+// configureQueue authorizes, applies and audits a change of a queue. It tries the change on the
+// current settings before it creates missing topics, so that an invalid request leaves none behind.
+func (s *Server) configureQueue(
+	r *http.Request, who *auth.Identity, name string, change func(current *queue.Settings) (queue.Settings, error),
+) (q *queue.Queue, created bool, err error) {
+	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
+	defer cancel()
+	var before *queue.Settings // of the latest attempt
+	var after queue.Settings
+	attempt := func(current *queue.Settings) (_ queue.Settings, err error) {
+		before = current
+		if after, err = change(current); err == nil {
+			err = s.authorizeSettings(who, current, &after)
+		}
+		return after, err
+	}
+	switch q, err = s.queues.Get(ctx, name); {
+	case err == nil:
+		_, err = attempt(&q.Settings)
+	case errors.Is(err, queue.ErrUnknownQueue):
+		_, err = attempt(nil)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	mutations := &quota.Mutations{Account: s.accountOf(r, who)}
+	if err := s.prepareQueue(ctx, who, mutations, name, deref(before), &after); err != nil {
+		return nil, false, err
+	}
+	err = s.chargeDeadLetterTopic(ctx, mutations, deref(before), &after, func() (err error) {
+		q, created, err = s.queues.Configure(ctx, name, attempt)
+		return err
+	})
+	if detail := describeQueueChange(name, before, &after); detail != "" {
+		s.authz.RecordChange(ctx, who, detail, err)
+	}
+	return q, created, err
+}
+
+func pushURL(s *queue.Settings) string {
+	if s.Push == nil {
+		return ""
+	}
+	return s.Push.URL
+}
+
+// authorizeSettings checks the permissions for a change of settings. current is nil for a new queue.
+func (s *Server) authorizeSettings(who *auth.Identity, current, next *queue.Settings) error {
+	before := deref(current)
+	if err := s.requireQueueTopics(who, before.Topics); err != nil {
+		return err
+	}
+	for _, topic := range next.Topics {
+		if err := s.authz.Require(who, auth.Read, authz.Topic(topic)); err != nil {
+			return err
+		}
+	}
+	if !redirectsDeadLetters(&before, next) {
+		return nil
+	}
+	err := s.authz.Require(who, auth.Write, authz.Topic(next.DeadLetterTopic))
+	if denial, ok := errors.AsType[*problem.Error](err); ok {
+		denial.Detail = `the queue writes dead letters to a topic; to have none, send "dead_letter_topic": null with PUT or PATCH. ` +
+			denial.Detail
+	}
+	return err
+}
+
+// redirectsDeadLetters reports whether a change lets other records reach a dead-letter topic.
+func redirectsDeadLetters(before, after *queue.Settings) bool {
+	return after.DeadLetterTopic != "" && (after.DeadLetterTopic != before.DeadLetterTopic || !sameTopics(before.Topics, after.Topics))
+}
+
+// sameTopics reports whether two lists without duplicates have the same names, in any order.
+func sameTopics(a, b []string) bool {
+	return slices.Equal(a, b) || len(a) == len(b) && slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}
+
+// prepareQueue validates new settings, and then creates the added topics that are missing.
+func (s *Server) prepareQueue(
+	ctx context.Context, who *auth.Identity, m *quota.Mutations, name string, before queue.Settings, after *queue.Settings,
+) error {
+	var missing []string
+	for _, topic := range after.Topics {
+		if slices.Contains(before.Topics, topic) {
+			continue
+		}
+		mayCreate := s.authz.RequireCreate(who, topic) == nil
+		switch t, err := s.broker.ResolveSpec(ctx, server.TopicSpec{Name: topic, ValidateOnly: true}, mayCreate); {
+		case err != nil:
+			return err
+		case t.Internal:
+			return problem.Errorf(problem.CodeReservedTopic, "topic %s is internal and cannot be read by a queue", problem.Clip(topic))
+		case t.ID == server.TopicID{}:
+			missing = append(missing, topic)
+		}
+	}
+	if u := pushURL(after); u != "" && u != pushURL(&before) { // an endpoint that is no longer allowed must not prevent a pause
+		if s.pushPolicy == nil {
+			return problem.InvalidField("push.url", "this node does not deliver webhooks")
+		}
+		if err := s.pushPolicy.Check(ctx, u); err != nil {
+			return problem.InvalidField("push.url", "%v", err)
+		}
+	}
+	if err := s.queues.Validate(ctx, name, *after); err != nil {
+		return err
+	}
+	for _, topic := range missing {
+		if _, err := s.resolveTopic(ctx, m, topic, true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// chargeDeadLetterTopic runs configure, and charges the partitions of a dead-letter topic that it creates.
+func (s *Server) chargeDeadLetterTopic(
+	ctx context.Context, m *quota.Mutations, before queue.Settings, after *queue.Settings, configure func() error,
+) error {
+	topic := after.DeadLetterTopic
+	if !redirectsDeadLetters(&before, after) {
+		return configure()
+	}
+	if _, err := s.broker.Topic(topic); err == nil {
+		return configure()
+	}
+	return m.Apply(ctx, 1, func() (int32, error) {
+		err := configure()
+		t, _ := s.broker.Topic(topic) // it has no partitions if it was not created
+		return t.Partitions, err
+	})
+}

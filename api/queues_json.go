@@ -1,0 +1,161 @@
+package api
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+// The values of the setting "ordering".
+const (
+	orderingNone = "none"
+	orderingKey  = "key"
+)
+
+// queueListJSON is schema QueueList.
+type queueListJSON struct {
+	Queues        []queueJSON `json:"queues"`
+	NextPageToken *string     `json:"next_page_token,omitempty"`
+}
+
+// queueJSON is schema Queue.
+type queueJSON struct {
+	Name          string   `json:"name"`
+	Topics        []string `json:"topics"`
+	From          string   `json:"from"`
+	LockMs        int64    `json:"lock_ms"`
+	MaxDeliveries int      `json:"max_deliveries"`
+	MaxLocked     int      `json:"max_locked"`
+	BackoffMs     []int64  `json:"backoff_ms"`
+	// DeadLetterTopic is nil if the topic is hidden, and points to nil if there is none.
+	DeadLetterTopic **string  `json:"dead_letter_topic,omitempty"`
+	Ordering        string    `json:"ordering"`
+	Paused          bool      `json:"paused"`
+	Push            *pushJSON `json:"push"`
+	CreatedAt       time.Time `json:"created_at"`
+	queueCountsJSON
+	Incomplete bool                 `json:"incomplete,omitempty"`
+	Partitions []queuePartitionJSON `json:"partitions,omitzero"`
+}
+
+type queueCountsJSON struct {
+	Waiting  int64         `json:"waiting"`
+	Locked   int64         `json:"locked"`
+	Delayed  int64         `json:"delayed"`
+	Dead     int64         `json:"dead"`
+	Expired  int64         `json:"expired"`
+	OldestMs int64         `json:"oldest_ms"`
+	Blocked  queue.Blocked `json:"blocked,omitempty"`
+}
+
+// queuePartitionJSON is schema QueuePartition.
+type queuePartitionJSON struct {
+	Topic            string    `json:"topic"`
+	Partition        int32     `json:"partition"`
+	*queueCountsJSON           // nil if the partition is unavailable: zeros would look like an empty one
+	Unavailable      bool      `json:"unavailable,omitempty"`
+	LastFailure      string    `json:"last_failure,omitempty"`
+	LastFailureAt    time.Time `json:"last_failure_at,omitzero"`
+}
+
+// pushJSON is schema QueuePush.
+type pushJSON struct {
+	URL              string    `json:"url"`
+	Concurrency      int       `json:"concurrency"`
+	TimeoutMs        int64     `json:"timeout_ms"`
+	HasAuthorization bool      `json:"has_authorization"`
+	Owner            string    `json:"owner,omitempty"`
+	Secret           string    `json:"secret,omitempty"`
+	Error            string    `json:"error,omitempty"`
+	ErrorSince       time.Time `json:"error_since,omitzero"`
+	Probing          bool      `json:"probing,omitempty"`
+}
+
+// queueJSON describes a queue without its secrets, and without the topics that the caller may not describe.
+func (s *Server) queueJSON(who *auth.Identity, q *queue.Queue, status *queue.Status) queueJSON {
+	set := &q.Settings
+	hidden := func(topic string) bool { return !s.authz.MayDescribe(who, auth.Topic, topic) }
+	out := queueJSON{
+		Name: q.Name, Topics: slices.DeleteFunc(append([]string{}, set.Topics...), hidden), From: startText(set.From),
+		LockMs: set.Lock.Milliseconds(), MaxDeliveries: set.MaxDeliveries, MaxLocked: set.MaxLocked, BackoffMs: millisOf(set.Backoff),
+		Ordering: orderingText(set.OrderByKey), Paused: set.Paused, CreatedAt: q.CreatedAt.UTC(), Partitions: []queuePartitionJSON{},
+	}
+	if set.DeadLetterTopic == "" || !hidden(set.DeadLetterTopic) {
+		out.DeadLetterTopic = new(optional(set.DeadLetterTopic))
+	}
+	if p := set.Push; p != nil {
+		out.Push = &pushJSON{
+			URL: p.URL, Concurrency: p.Concurrency, TimeoutMs: p.Timeout.Milliseconds(), HasAuthorization: p.Authorization != "",
+			Owner: p.Owner, Error: status.Push.Error, ErrorSince: timeOrZero(status.Push.Since), Probing: status.Push.Probing,
+		}
+	}
+	now := s.now().UnixMilli()
+	for i := range status.Partitions {
+		if p := &status.Partitions[i]; slices.Contains(out.Topics, p.Topic) {
+			out.addPartition(p, now)
+		}
+	}
+	return out
+}
+
+func (q *queueJSON) addPartition(p *queue.PartitionStatus, now int64) {
+	out := queuePartitionJSON{
+		Topic: p.Topic, Partition: p.Index, Unavailable: p.Unavailable, LastFailure: p.LastFailure, LastFailureAt: timeOrZero(p.LastFailureAt),
+	}
+	if p.Unavailable {
+		q.Incomplete, q.Partitions = true, append(q.Partitions, out)
+		return
+	}
+	out.queueCountsJSON = &queueCountsJSON{
+		Waiting: p.Waiting, Locked: p.Locked, Delayed: p.Delayed, Dead: p.Dead, Expired: p.Expired, Blocked: p.Blocked,
+	}
+	if p.Oldest != 0 {
+		out.OldestMs = max(now-p.Oldest, 0)
+	}
+	q.Waiting += p.Waiting
+	q.Locked += p.Locked
+	q.Delayed += p.Delayed
+	q.Dead += p.Dead
+	q.Expired += p.Expired
+	q.OldestMs, q.Blocked = max(q.OldestMs, out.OldestMs), cmp.Or(q.Blocked, p.Blocked)
+	q.Partitions = append(q.Partitions, out)
+}
+
+// startText is the inverse of parseStart.
+func startText(start queue.Start) string {
+	switch {
+	case start.Latest:
+		return fromLatest
+	case start.Age > 0:
+		return "-" + start.Age.String()
+	case start.Time > 0:
+		return time.UnixMilli(start.Time).UTC().Format(time.RFC3339Nano)
+	}
+	return fromEarliest
+}
+
+func orderingText(byKey bool) string {
+	if byKey {
+		return orderingKey
+	}
+	return orderingNone
+}
+
+func millisOf(list []time.Duration) []int64 {
+	out := make([]int64, len(list))
+	for i, d := range list {
+		out[i] = d.Milliseconds()
+	}
+	return out
+}
+
+// timeOrZero converts Unix milliseconds, of which 0 means none.
+func timeOrZero(ms int64) time.Time {
+	if ms == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms).UTC()
+}

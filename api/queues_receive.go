@@ -1,0 +1,224 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
+	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+// receiveBytes is the default of max_bytes.
+const receiveBytes = 1 << 20
+
+// receiver is one request for records of a queue.
+type receiver struct {
+	readClient
+	queue   *queue.Queue
+	request queue.ReceiveRequest
+
+	records    []queue.Received
+	results    []error       // of request.Acks
+	retryAfter time.Duration // until the quota allows records, if that is longer than the wait
+	revoked    error         // why the caller may no longer receive
+}
+
+// receiveFromQueue implements POST /v1/queues/{queue}/receive.
+func (s *Server) receiveFromQueue(w http.ResponseWriter, r *http.Request, name string) error {
+	limits := recordjson.ReceiveLimits{
+		Topics: queue.MaxTopics, Records: min(int64(s.limits.MaxReadRecords), recordjson.MaxReceipts),
+		Bytes: min(s.limits.MaxReadBytes, maxPollBytes), Wait: s.limits.MaxWait,
+	}
+	body, err := parseWorkerBody(w, r, func(b []byte) (recordjson.Receive, error) { return recordjson.ParseReceive(b, limits) })
+	if err != nil {
+		return err
+	}
+	who := middleware.Identity(w)
+	rc := &receiver{readClient: readClient{s: s, who: who, account: s.accountOf(r, who)}, request: body.ReceiveRequest}
+	rc.request.MaxRecords = cmp.Or(body.MaxRecords, 1)
+	rc.request.MaxBytes = int(rc.account.PageSize(cmp.Or(int64(body.MaxBytes), min(receiveBytes, limits.Bytes))))
+	if rc.queue, err = s.queueToReceiveFrom(r, who, name, body.Topics); err != nil {
+		return err
+	}
+	// After acknowledgements, an error is left to the next request: a problem would say that nothing was applied.
+	if err := rc.receive(r.Context()); err != nil && len(rc.results) == 0 {
+		return err
+	}
+	rc.respond(w, r, body.Embed)
+	return nil
+}
+
+// queueToReceiveFrom finds or creates a queue, and checks that the caller may read its topics.
+func (s *Server) queueToReceiveFrom(r *http.Request, who *auth.Identity, name string, topics []string) (*queue.Queue, error) {
+	q, err := s.readableQueue(r.Context(), who, name)
+	switch unknown := errors.Is(err, queue.ErrUnknownQueue); {
+	case unknown && len(topics) == 0:
+		return nil, problem.Errorf(problem.CodeUnknownQueue, `queue %s does not exist; to create it, add "topics":["TOPIC"] to the body`,
+			problem.Quote(name))
+	case unknown:
+		q, _, err = s.configureQueue(r, who, name, func(current *queue.Settings) (queue.Settings, error) {
+			if current != nil { // another worker was faster
+				return *current, nil
+			}
+			settings := queue.Defaults(name)
+			settings.Topics = topics
+			return settings, nil
+		})
+	}
+	if err == nil && len(topics) > 0 && !sameTopics(topics, q.Settings.Topics) {
+		err = problem.InvalidField("topics", "the queue reads [%s]: omit the field, or change the queue's topics with PATCH /v1/queues/{queue}",
+			problem.Clip(strings.Join(q.Settings.Topics, ", ")))
+	}
+	return q, err
+}
+
+// receive applies the acknowledgements and locks records.
+func (rc *receiver) receive(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, rc.request.Wait+rc.s.limits.AppendTimeout)
+	defer cancel()
+	if rc.s.security == nil {
+		err = rc.lock(ctx, rc.request)
+	} else {
+		err = rc.lockIfAllowed(ctx)
+	}
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		rc.returnRecords(ctx)
+		return err
+	}
+	if rc.s.security != nil {
+		cost := 0
+		for i := range rc.records {
+			cost += rc.Cost(&rc.records[i].Record)
+		}
+		rc.Charge(cost)
+	}
+	return nil
+}
+
+func (rc *receiver) lock(ctx context.Context, request queue.ReceiveRequest) (err error) {
+	var results []error
+	if rc.records, results, err = rc.s.queues.Receive(ctx, rc.queue, request); len(request.Acks) > 0 {
+		rc.results = results
+	}
+	return err
+}
+
+// lockIfAllowed is lock under the caller's quota, for as long as the caller has the permissions.
+func (rc *receiver) lockIfAllowed(ctx context.Context) error {
+	request := rc.request
+	if delay := rc.account.Wait(auth.ConsumerByteRate); delay > 0 {
+		if len(request.Acks) > 0 { // locks must not expire because of a quota
+			rc.results, request.Acks = rc.s.queues.Ack(ctx, rc.queue, request.Acks), nil
+		}
+		if delay > request.Wait {
+			rc.retryAfter = delay
+			return quota.Exceeded(auth.ConsumerByteRate, delay)
+		}
+		if err := rc.s.pause(ctx, rc.authFor(rc.group()), delay, nil); err != nil {
+			return err
+		}
+		request.Wait -= delay
+	}
+	rc.account.TakeTurn(auth.ConsumerByteRate)
+	stop := func() {}
+	if request.Wait > 0 {
+		ctx, stop = rc.untilRevoked(ctx)
+	}
+	err := rc.lock(ctx, request)
+	stop()
+	return cmp.Or(rc.authorize(), err)
+}
+
+func (rc *receiver) group() auth.Resource {
+	return auth.Resource{Type: auth.Group, Name: rc.queue.Name}
+}
+
+// authorize checks the permissions again if the security data has changed. A denial is final,
+// although a lease reports it only once.
+func (rc *receiver) authorize() error {
+	if rc.revoked == nil {
+		rc.revoked = rc.Authorize(rc.group())
+	}
+	for _, topic := range rc.queue.Settings.Topics {
+		if rc.revoked == nil {
+			rc.revoked = rc.Authorize(auth.Resource{Type: auth.Topic, Name: topic})
+		}
+	}
+	return rc.revoked
+}
+
+// untilRevoked returns a context that ends when authorize fails. The caller must not call
+// authorize itself before stop has returned.
+func (rc *receiver) untilRevoked(parent context.Context) (ctx context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(parent)
+	changed, done := make(chan struct{}, 1), make(chan struct{})
+	unwatch := rc.Watch(func() {
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	})
+	go func() {
+		defer close(done)
+		defer cancel()
+		for rc.authorize() == nil {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return ctx, func() {
+		unwatch()
+		cancel()
+		<-done
+	}
+}
+
+// returnRecords unlocks records that the client will not get, without counting a delivery.
+func (rc *receiver) returnRecords(ctx context.Context) {
+	if len(rc.records) == 0 {
+		return
+	}
+	acks := make([]queue.ReceiptAck, len(rc.records))
+	for i := range rc.records {
+		acks[i] = queue.ReceiptAck{Receipt: rc.records[i].Receipt, Outcome: queue.Outcome{Action: queue.Return}}
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rc.s.limits.AppendTimeout)
+	defer cancel()
+	rc.s.queues.Ack(ctx, rc.queue, acks) // after a failure, the locks expire
+	rc.records = nil
+}
+
+func (rc *receiver) respond(w http.ResponseWriter, r *http.Request, embed bool) {
+	setReadHeaders(w.Header())
+	pg := page{out: rc.s.newAckResponse(w, rc.results)}
+	defer pg.out.Release()
+	buf := pg.out.Buf
+	buf.B = append(buf.B, `{"records":[`...)
+	for i := range rc.records {
+		if i > 0 {
+			buf.B = append(buf.B, ',')
+		}
+		if buf.B = recordjson.AppendReceived(buf.B, &rc.records[i], embed); !pg.EndRound() {
+			return
+		}
+	}
+	if buf.B = append(buf.B, ']'); len(rc.results) > 0 {
+		buf.B = appendAckResults(append(buf.B, ','), w, r, rc.request.Acks, rc.results)
+	}
+	if rc.retryAfter > 0 {
+		buf.B = appendNumber(buf.B, `,"retry_after_ms":`, (rc.retryAfter + time.Millisecond - 1).Milliseconds())
+	}
+	buf.B = append(buf.B, "}\n"...)
+	pg.out.Finish()
+}

@@ -1,0 +1,237 @@
+package api
+
+import (
+	"encoding/json"
+	"io"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/queue/push"
+	"github.com/chroniklog/chronik/server/when"
+)
+
+const (
+	// secretOverlap is how long webhooks are also signed with the secret that a rotation replaced.
+	secretOverlap = 24 * time.Hour
+	// maxAuthorization is the usual limit of a header in HTTP servers.
+	maxAuthorization = 8 << 10
+)
+
+// queueSettingsJSON is schema QueueSettings.
+type queueSettingsJSON struct {
+	Topics          []string          `json:"topics"`
+	From            *string           `json:"from"`
+	LockMs          *int64            `json:"lock_ms"`
+	MaxDeliveries   *int              `json:"max_deliveries"`
+	MaxLocked       *int              `json:"max_locked"`
+	BackoffMs       []int64           `json:"backoff_ms"`
+	DeadLetterTopic *string           `json:"dead_letter_topic"`
+	Ordering        *string           `json:"ordering"`
+	Paused          *bool             `json:"paused"`
+	Push            *pushSettingsJSON `json:"push"`
+}
+
+// pushSettingsJSON is schema QueuePushSettings.
+type pushSettingsJSON struct {
+	URL           *string `json:"url"`
+	Concurrency   *int    `json:"concurrency"`
+	TimeoutMs     *int64  `json:"timeout_ms"`
+	Authorization *string `json:"authorization"`
+	RotateSecret  bool    `json:"rotate_secret"`
+}
+
+// settingsChange is what a request does to the settings of a queue. apply depends only on these
+// fields, because it runs again after a concurrent change.
+type settingsChange struct {
+	queueSettingsJSON
+	name     string
+	replace  bool            // omitted settings get their defaults
+	nulls    map[string]bool // the fields that are null, such as "push.authorization"
+	owner    *auth.Identity
+	accounts *auth.Accounts // nil without authentication
+	now      time.Time
+	secret   string // the signing secret, if a new one is needed
+}
+
+// readSettingsChange decodes a body that checkInput has validated.
+func readSettingsChange(r *http.Request, c *settingsChange) error {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(body, &c.queueSettingsJSON); err != nil {
+		return err
+	}
+	if c.Push != nil {
+		c.secret = push.NewSecret()
+	}
+	c.nulls = map[string]bool{}
+	return findNulls(c.nulls, "", body)
+}
+
+// findNulls adds the paths of an object's null fields. They are in lower case, because encoding/json ignores case.
+func findNulls(nulls map[string]bool, prefix string, object []byte) error {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(object, &fields); err != nil {
+		return err
+	}
+	for name, value := range fields {
+		switch path := prefix + strings.ToLower(name); value[0] {
+		case 'n':
+			nulls[path] = true
+		case '{':
+			if err := findNulls(nulls, path+".", value); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// resets reports whether a setting gets its default unless the request has a value for it.
+func (c *settingsChange) resets(field string) bool { return c.replace || c.nulls[field] }
+
+// merge sets one setting to the request's value, resets it, or leaves it as it is.
+func merge[T any](setting, value *T, reset bool, defaultValue T) {
+	if value != nil {
+		*setting = *value
+	} else if reset {
+		*setting = defaultValue
+	}
+}
+
+// apply returns the changed settings. current is nil for a new queue, and is not modified. The
+// catalog checks the ranges.
+func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err error) {
+	defaults := queue.Defaults(c.name)
+	if s = defaults; current != nil {
+		s = *current
+	}
+	if c.Topics != nil || c.resets("topics") {
+		if len(c.Topics) == 0 || len(c.Topics) > queue.MaxTopics {
+			return s, problem.InvalidField("topics", "expected 1 to %d topic names, got %d", queue.MaxTopics, len(c.Topics))
+		}
+		s.Topics = slices.Compact(slices.Sorted(slices.Values(c.Topics)))
+	}
+	from, err := parseStart(c.From, c.now)
+	if err != nil {
+		return s, err
+	}
+	byKey, err := parseOrdering(c.Ordering)
+	if err != nil {
+		return s, err
+	}
+	if c.DeadLetterTopic != nil && *c.DeadLetterTopic == "" {
+		return s, problem.InvalidField("dead_letter_topic", "is empty: use a topic name, or null to turn dead letters off")
+	}
+	if c.nulls["dead_letter_topic"] {
+		defaults.DeadLetterTopic = ""
+	}
+	merge(&s.From, from, c.resets("from"), defaults.From)
+	merge(&s.Lock, durationOf(c.LockMs), c.resets("lock_ms"), defaults.Lock)
+	merge(&s.MaxDeliveries, c.MaxDeliveries, c.resets("max_deliveries"), defaults.MaxDeliveries)
+	merge(&s.MaxLocked, c.MaxLocked, c.resets("max_locked"), defaults.MaxLocked)
+	merge(&s.Backoff, durationsOf(c.BackoffMs), c.resets("backoff_ms"), defaults.Backoff)
+	merge(&s.DeadLetterTopic, c.DeadLetterTopic, c.resets("dead_letter_topic"), defaults.DeadLetterTopic)
+	merge(&s.OrderByKey, byKey, c.resets("ordering"), defaults.OrderByKey)
+	merge(&s.Paused, c.Paused, c.resets("paused"), defaults.Paused)
+	s.Push, err = c.applyPush(s.Push)
+	return s, err
+}
+
+// applyPush returns the changed push settings. The caller becomes the owner with any change of the
+// queue: otherwise a user could have records delivered on another user's permissions and quota.
+func (c *settingsChange) applyPush(current *queue.Push) (*queue.Push, error) {
+	in := c.Push
+	if in == nil && (current == nil || c.resets("push")) {
+		return nil, nil
+	}
+	p := queue.Push{Secret: c.secret, Concurrency: queue.DefaultPushConcurrency, Timeout: queue.DefaultPushTimeout}
+	if current != nil {
+		p = *current
+	}
+	if p.SetOwner(c.owner, c.accounts); in == nil {
+		return &p, nil
+	}
+	previousURL := p.URL
+	merge(&p.URL, trimmed(in.URL), c.resets("push.url"), "")
+	merge(&p.Concurrency, in.Concurrency, c.resets("push.concurrency"), queue.DefaultPushConcurrency)
+	merge(&p.Timeout, durationOf(in.TimeoutMs), c.resets("push.timeout_ms"), queue.DefaultPushTimeout)
+	// Another endpoint must not receive the credentials of this one.
+	merge(&p.Authorization, trimmed(in.Authorization), c.resets("push.authorization") || p.URL != previousURL, "")
+	switch {
+	case p.URL == "":
+		return nil, problem.InvalidField("push.url", `is required; to turn push off, send "push": null`)
+	case p.Authorization != "" && !request.IsPlainText(p.Authorization, maxAuthorization):
+		return nil, problem.InvalidField("push.authorization",
+			`expected a header value such as "Bearer TOKEN": at most %d bytes, without line breaks or control characters`, maxAuthorization)
+	case in.RotateSecret && current != nil:
+		p.Secret, p.PreviousSecret, p.PreviousExpires = c.secret, current.Secret, c.now.Add(secretOverlap).UnixMilli()
+	}
+	return &p, nil
+}
+
+// parseStart parses the setting "from". A relative time stays relative, so that repeating a PUT changes nothing.
+func parseStart(from *string, now time.Time) (*queue.Start, error) {
+	if from == nil {
+		return nil, nil
+	}
+	text := strings.TrimSpace(*from)
+	if latest := strings.EqualFold(text, fromLatest); latest || strings.EqualFold(text, fromEarliest) {
+		return &queue.Start{Latest: latest}, nil
+	}
+	switch at, err := when.Parse(text, now.UTC()); {
+	case err != nil:
+		return nil, problem.InvalidField("from", "expected earliest, latest or a time, got %s; %v", problem.Quote(text), err)
+	case text[0] != '-' || at.UnixMilli() == 0:
+		return &queue.Start{Time: at.UnixMilli()}, nil
+	default:
+		return &queue.Start{Age: now.Sub(at), Latest: now.Equal(at)}, nil
+	}
+}
+
+// parseOrdering reports whether the setting "ordering" is by key.
+func parseOrdering(ordering *string) (*bool, error) {
+	if ordering == nil {
+		return nil, nil
+	}
+	text := strings.ToLower(strings.TrimSpace(*ordering))
+	if text != orderingNone && text != orderingKey {
+		return nil, problem.InvalidField("ordering", "expected none or key, got %s", problem.Quote(*ordering))
+	}
+	return new(text == orderingKey), nil
+}
+
+func trimmed(text *string) *string {
+	if text == nil {
+		return nil
+	}
+	return new(strings.TrimSpace(*text))
+}
+
+// durationOf converts milliseconds. It saturates, so that an overflow cannot pass the range check.
+func durationOf(ms *int64) *time.Duration {
+	if ms == nil {
+		return nil
+	}
+	const most = int64(math.MaxInt64 / time.Millisecond)
+	return new(time.Duration(min(max(*ms, -most), most)) * time.Millisecond)
+}
+
+func durationsOf(ms []int64) *[]time.Duration {
+	if ms == nil {
+		return nil
+	}
+	var list []time.Duration
+	for i := range ms {
+		list = append(list, *durationOf(&ms[i]))
+	}
+	return &list
+}
