@@ -41,6 +41,8 @@ type AcquireRequest struct {
 	// Probe makes an attempt that never counts as a delivery if it fails, and prefers the
 	// record that was attempted least recently.
 	Probe bool
+	// ReturnOnExpiry makes an expired lock a Return instead of a Release.
+	ReturnOnExpiry bool
 }
 
 // Delivery is a locked record. The record is read-only and stays valid.
