@@ -269,7 +269,7 @@ func TestEveryAPINeedsItsPermissions(t *testing.T) {
 		}
 		for i := range rows {
 			t.Run(kmsg.NameForKey(k.ApiKey), func(t *testing.T) {
-				admin.makeGroup("kept") // one of the requests deletes it
+				admin.prepare(k.ApiKey, "kept")
 				r.t = t
 				rows[i].try(t, g, b, r, k.ApiKey)
 			})
@@ -277,7 +277,7 @@ func TestEveryAPINeedsItsPermissions(t *testing.T) {
 	}
 }
 
-// makeGroup commits an offset of theGroup, once its coordinator is there, and creates theQueue.
+// makeGroup commits an offset of theGroup, once its coordinator is there.
 func (r *raw) makeGroup(topic string) {
 	r.t.Helper()
 	r.ask((&requirement{version: 4}).request(10, topic))
@@ -287,6 +287,14 @@ func (r *raw) makeGroup(topic string) {
 			r.t.Fatalf("no offset can be committed: %v", kerr.ErrorForCode(code))
 		}
 		code = codes(reflect.ValueOf(r.ask((&requirement{version: 9}).request(8, topic))))[0]
+	}
+}
+
+// prepare creates what the requests of an API need, and what an earlier API may have deleted.
+func (r *raw) prepare(key int16, topic string) {
+	r.t.Helper()
+	if r.makeGroup(topic); key != kmsg.DeleteShareGroupOffsets.Int16() {
+		return
 	}
 	create := (&requirement{}).request(91, topic).(*kmsg.AlterShareGroupOffsetsRequest)
 	create.GroupID = theQueue

@@ -77,7 +77,7 @@ func TestEveryKeyRecordsItsDenials(t *testing.T) {
 				return g.take()
 			}
 			list := k.ApiKey == kmsg.ListGroups.Int16() || k.ApiKey == kmsg.ListTransactions.Int16()
-			admin.makeGroup("kept") // one of the requests deletes it
+			admin.prepare(k.ApiKey, "kept")
 			for i, missing := range n.rights {
 				others := slices.Delete(slices.Clone(n.rights), i, i+1)
 				// Where a request has alternative rights, its first is the one that is named.
