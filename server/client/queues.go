@@ -17,12 +17,13 @@ type Queue struct {
 	MaxDeliveries   int        `json:"max_deliveries"`
 	MaxLocked       int        `json:"max_locked"`
 	BackoffMs       []int64    `json:"backoff_ms"`
-	DeadLetterTopic *string    `json:"dead_letter_topic"` // nil: dead records are not copied
+	DeadLetterTopic *string    `json:"dead_letter_topic"` // nil: none, or the user may not describe it
 	Ordering        string     `json:"ordering"`          // none or key
 	Paused          bool       `json:"paused"`
 	Push            *QueuePush `json:"push"`
 	CreatedAt       time.Time  `json:"created_at"`
 	QueueCounts
+	Incomplete bool             `json:"incomplete,omitempty"` // the counts omit partitions that are unavailable
 	Partitions []QueuePartition `json:"partitions,omitempty"` // only from Client.Queue
 }
 
@@ -35,14 +36,13 @@ type QueueCounts struct {
 	Expired  int64  `json:"expired"`           // deleted from the topic before they were done
 	OldestMs int64  `json:"oldest_ms"`         // age of the oldest unfinished record that is due
 	Blocked  string `json:"blocked,omitempty"` // why no new records are delivered
-	// Unavailable means that a partition's leader did not respond, so its records are not counted.
-	Unavailable bool `json:"unavailable,omitempty"`
 }
 
 // QueuePartition is one partition of a Queue.
 type QueuePartition struct {
 	TopicPartition
 	QueueCounts
+	Unavailable   bool      `json:"unavailable,omitempty"` // its leader did not respond, and the counts are zero
 	LastFailure   string    `json:"last_failure,omitempty"`
 	LastFailureAt time.Time `json:"last_failure_at,omitzero"`
 }
@@ -128,7 +128,7 @@ func (c *Client) Queue(ctx context.Context, name string) (q Queue, err error) {
 	return q, err
 }
 
-// CreateQueue creates a queue. If it exists, nothing changes and the error is a [*Problem] with status 412.
+// CreateQueue creates a queue. If it exists, nothing changes and the error is a [*Problem] with the code queue_exists.
 func (c *Client) CreateQueue(ctx context.Context, name string, spec QueueSpec) (q Queue, err error) {
 	header := http.Header{"Content-Type": {"application/json"}, "If-None-Match": {"*"}}
 	err = c.callWithHeader(ctx, http.MethodPut, Path("queues", name), header, spec, &q)

@@ -29,6 +29,8 @@ type Receive struct {
 type Received struct {
 	Records []QueueRecord `json:"records"`
 	Results []AckResult   `json:"results"` // of the request's Acks
+	// RetryAfterMs is set if there are no records because of a quota.
+	RetryAfterMs int64 `json:"retry_after_ms,omitempty"`
 }
 
 // QueueRecord is a locked record.
