@@ -28,6 +28,7 @@ type CLI struct {
 	Produce     ProduceCmd     `cmd:"" help:"Write records from stdin or from files."`
 	Consume     ConsumeCmd     `cmd:"" help:"Read records and print them to stdout."`
 	Group       GroupCmd       `cmd:"" help:"List, describe, reset and delete consumer groups."`
+	Queue       QueueCmd       `cmd:"" help:"Manage work queues, and run a command for each of their records."`
 	Transaction TransactionCmd `cmd:"" help:"List, describe and abort transactions."`
 	Cluster     ClusterCmd     `cmd:"" help:"Show cluster status, drain or remove nodes, spread replicas, back up and restore."`
 	Health      HealthCmd      `cmd:"" help:"Check whether a node is ready."`

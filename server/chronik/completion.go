@@ -48,7 +48,7 @@ func (c CompletionCmd) Run(streams Streams, parser *kong.Kong) error {
 // NamesCmd prints the names that completion offers, one on each line.
 type NamesCmd struct {
 	Remote `embed:""`
-	Of     string `arg:"" enum:"topic,group"`
+	Of     string `arg:"" enum:"topic,group,queue"`
 	Prefix string `arg:"" optional:""`
 }
 
@@ -81,9 +81,12 @@ func (c NamesCmd) Run(ctx context.Context, streams Streams) error {
 		_, err := fmt.Fprintln(streams.Out, name)
 		return err
 	}
-	if c.Of == "topic" {
+	switch c.Of {
+	case "topic":
 		_ = api.Topics(ctx, c.Prefix, func(t client.Topic) error { return show(t.Name) })
-	} else {
+	case "queue":
+		_ = api.Queues(ctx, c.Prefix, func(q client.Queue) error { return show(q.Name) })
+	default:
 		_ = api.Groups(ctx, c.Prefix, func(g client.GroupSummary) error { return show(g.Group) })
 	}
 	return nil
@@ -127,10 +130,10 @@ func (n completionNode) words() []string {
 	return words
 }
 
-// names are of what names may stand after the command: topic, group.
+// names are of what names may stand after the command: topic, group, queue.
 func (n completionNode) names() (of []string) {
 	for _, p := range n.positional {
-		if p.Name == "topic" || p.Name == "group" {
+		if p.Name == "topic" || p.Name == "group" || p.Name == "queue" {
 			of = append(of, p.Name)
 		}
 	}

@@ -25,14 +25,15 @@ const (
 // ProduceCmd appends records.
 type ProduceCmd struct {
 	Remote       `embed:""`
-	Topic        string      `arg:"" help:"Topic to write to. The node creates it if automatic topic creation is on."`
-	Key          string      `name:"key" short:"k" help:"Key for every record."`
-	Header       []string    `name:"header" short:"H" sep:"none" placeholder:"NAME=VALUE" help:"Add a header to every record. Repeatable."`
-	KeySeparator string      `name:"key-separator" short:"K" placeholder:"TEXT" help:"Split each line into key and value at the first occurrence of this text. A line without it has no key."`
-	Partition    partitionID `name:"partition" short:"p" default:"-1" placeholder:"N" help:"Write every record to this partition. Default: chosen automatically."`
-	Acks         string      `name:"acks" enum:"all,leader,none" default:"all" help:"Acknowledgment to wait for: all, leader or none."`
-	File         []string    `name:"file" short:"f" sep:"none" placeholder:"FILE" help:"Write this whole file as one record instead of reading lines. Use - for stdin. Repeatable."`
-	Quiet        bool        `name:"quiet" short:"q" help:"Print only errors to stderr."`
+	Topic        string       `arg:"" help:"Topic to write to. The node creates it if automatic topic creation is on."`
+	Key          string       `name:"key" short:"k" help:"Key for every record."`
+	Header       []string     `name:"header" short:"H" sep:"none" placeholder:"NAME=VALUE" help:"Add a header to every record. Repeatable."`
+	KeySeparator string       `name:"key-separator" short:"K" placeholder:"TEXT" help:"Split each line into key and value at the first occurrence of this text. A line without it has no key."`
+	Partition    partitionID  `name:"partition" short:"p" default:"-1" placeholder:"N" help:"Write every record to this partition. Default: chosen automatically."`
+	Acks         string       `name:"acks" enum:"all,leader,none" default:"all" help:"Acknowledgment to wait for: all, leader or none."`
+	Delay        milliseconds `name:"delay" placeholder:"DURATION" help:"Keep queues from delivering each record for this long. Other readers see it immediately."`
+	File         []string     `name:"file" short:"f" sep:"none" placeholder:"FILE" help:"Write this whole file as one record instead of reading lines. Use - for stdin. Repeatable."`
+	Quiet        bool         `name:"quiet" short:"q" help:"Print only errors to stderr."`
 	Retry        `embed:""`
 }
 
@@ -58,7 +59,8 @@ Examples:
     echo hello | chronik produce greetings
     tail -F access.log | chronik produce access -H host=web1
     printf 'u1:{"n":1}\nu2:{"n":2}\n' | chronik produce users --key-separator :
-    chronik produce images --file a.png -k a.png`
+    chronik produce images --file a.png -k a.png
+    echo 'send reminder' | chronik produce jobs --delay 10m`
 }
 
 // Run appends files or lines.
@@ -75,7 +77,7 @@ func (c ProduceCmd) Run(ctx context.Context, streams Streams) error {
 	if c.For != nil && *c.For > mostPatience {
 		return usagef("--retry-for %v: the maximum is 24h, because nodes deduplicate retries for that long", *c.For)
 	}
-	o := client.ProduceOptions{Partition: int32(c.Partition), Acks: c.Acks}
+	o := client.ProduceOptions{Partition: int32(c.Partition), Acks: c.Acks, Delay: c.Delay.duration()}
 	p := &producer{
 		cmd: c, record: record, streams: streams, progress: newProgress(streams, "records", c.Quiet),
 		api: api, options: o, patience: c.patience(api, streams.Err, c.Quiet),

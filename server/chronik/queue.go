@@ -1,0 +1,279 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/client"
+)
+
+// QueueCmd groups the commands for work queues.
+type QueueCmd struct {
+	Create   QueueCreateCmd   `cmd:"" help:"Create a queue."`
+	List     QueueListCmd     `cmd:"" aliases:"ls" help:"List queues."`
+	Describe QueueDescribeCmd `cmd:"" help:"Show a queue's settings, counts and failures."`
+	Alter    QueueAlterCmd    `cmd:"" help:"Change a queue's settings, or pause or resume it."`
+	Delete   QueueDeleteCmd   `cmd:"" aliases:"rm" help:"Delete queues and their delivery state."`
+	Redrive  QueueRedriveCmd  `cmd:"" help:"Deliver a queue's dead records again."`
+	Work     QueueWorkCmd     `cmd:"" help:"Run a command for each record of a queue."`
+}
+
+// QueueCreateCmd creates one queue.
+type QueueCreateCmd struct {
+	Remote      `embed:""`
+	Name        string   `arg:"" name:"queue" help:"Name of the new queue."`
+	Topics      []string `name:"topic" short:"t" required:"" placeholder:"TOPIC" help:"Topic to read. Repeatable."`
+	QueueFlags  `embed:""`
+	Paused      bool `name:"paused" help:"Deliver nothing until the queue is resumed."`
+	IfNotExists bool `name:"if-not-exists" help:"Succeed if the queue already exists, and leave it unchanged."`
+}
+
+// Help shows examples.
+func (QueueCreateCmd) Help() string {
+	return `By default, a queue starts at the earliest record, locks a record for 30s, delivers it up to
+5 times with a backoff of 1s, 10s, 1m and 10m, and then copies it to the topic QUEUE.dead.
+
+With --push-url, the nodes send each record to that URL. The secret that signs the requests
+is printed once, to stdout.
+
+Examples:
+
+    chronik queue create workers --topic jobs
+    chronik queue create mail --topic orders --ordering key --max-deliveries 10 --backoff 5s,1m
+    chronik queue create billing --topic orders --push-url http://localhost:3000/hook`
+}
+
+// Run creates the queue unless it exists.
+func (c QueueCreateCmd) Run(ctx context.Context, streams Streams) error {
+	spec, err := c.spec(streams.In)
+	if err != nil {
+		return err
+	}
+	if spec.Push != nil && spec.Push.URL == "" {
+		return usagef("the --push flags require --push-url")
+	}
+	if spec.Topics = c.Topics; c.Paused {
+		spec.Paused = new(true)
+	}
+	api, err := c.client(ctx, streams)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	q, err := api.CreateQueue(ctx, c.Name, spec)
+	result := "created"
+	if isCode(err, "queue_exists") {
+		if !c.IfNotExists {
+			return fmt.Errorf("queue %s already exists: change it with \"chronik queue alter\", or add --if-not-exists", c.Name)
+		}
+		q, err = api.Queue(ctx, c.Name)
+		result = "already exists"
+	}
+	if err != nil {
+		return err
+	}
+	return reportQueue(streams, c.JSON(), &q, result)
+}
+
+// reportQueue prints the result of a change, with the signing secret if the change generated one.
+func reportQueue(streams Streams, asJSON bool, q *client.Queue, result string) error {
+	if asJSON {
+		return writeJSON(streams.Out, q)
+	}
+	fmt.Fprintf(streams.Err, "queue %s %s\n", q.Name, result)
+	if q.Push == nil || q.Push.Secret == "" {
+		return nil
+	}
+	fmt.Fprintln(streams.Err, "save the secret that signs its requests; it is not shown again")
+	_, err := fmt.Fprintln(streams.Out, q.Push.Secret)
+	return err
+}
+
+// QueueAlterCmd changes one queue.
+type QueueAlterCmd struct {
+	Remote          `embed:""`
+	Name            string   `arg:"" name:"queue" help:"Name of the queue."`
+	Topics          []string `name:"topic" short:"t" placeholder:"TOPIC" help:"Replace the queue's topics. Repeatable."`
+	QueueFlags      `embed:""`
+	NoAuthorization bool `name:"no-push-authorization" xor:"authorization" help:"Stop sending an Authorization header."`
+	RotateSecret    bool `name:"rotate-push-secret" help:"Generate a new signing secret and print it."`
+	NoPush          bool `name:"no-push" help:"Turn push delivery off."`
+	Pause           bool `name:"pause" xor:"pause" help:"Stop delivering records. Locked records can still be acknowledged."`
+	Resume          bool `name:"resume" xor:"pause" help:"Deliver records again."`
+}
+
+// Help shows examples.
+func (QueueAlterCmd) Help() string {
+	return `Settings that you do not name stay as they are. --from applies only to topics that are added.
+A new --push-url discards the Authorization header unless you set it again.
+
+Examples:
+
+    chronik queue alter workers --max-deliveries 10 --lock 2m
+    chronik queue alter workers --pause
+    chronik queue alter billing --push-authorization-file authorization.txt
+    chronik queue alter billing --rotate-push-secret`
+}
+
+// Run sends the settings that were given.
+func (c QueueAlterCmd) Run(ctx context.Context, streams Streams) error {
+	spec, err := c.spec(streams.In)
+	if err != nil {
+		return err
+	}
+	spec.Topics, spec.NoPush = c.Topics, c.NoPush
+	if c.Pause || c.Resume {
+		spec.Paused = new(c.Pause)
+	}
+	if c.NoAuthorization || c.RotateSecret {
+		spec.Push = cmp.Or(spec.Push, &client.PushSpec{})
+		spec.Push.NoAuthorization, spec.Push.RotateSecret = c.NoAuthorization, c.RotateSecret
+	}
+	if spec.NoPush && spec.Push != nil {
+		return usagef("--no-push cannot be used with other push flags")
+	}
+	if reflect.ValueOf(spec).IsZero() {
+		return usagef("nothing to change: name a setting, such as --max-deliveries 10 or --pause")
+	}
+	api, err := c.client(ctx, streams)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	q, err := api.AlterQueue(ctx, c.Name, spec)
+	if err != nil {
+		return err
+	}
+	return reportQueue(streams, c.JSON(), &q, "altered")
+}
+
+// QueueListCmd lists queues.
+type QueueListCmd struct {
+	Remote `embed:""`
+	Prefix string `arg:"" optional:"" help:"List only queues whose names start with this prefix."`
+}
+
+// Help shows examples.
+func (QueueListCmd) Help() string {
+	return `The list includes Kafka share groups. "chronik queue describe --help" explains the columns.
+With --output json, each line is one queue.
+
+Examples:
+
+    chronik queue list
+    chronik queue list billing. --output json`
+}
+
+// Run lists the queues page by page.
+func (c QueueListCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	if c.JSON() {
+		return api.Queues(ctx, c.Prefix, func(q client.Queue) error { return writeJSON(streams.Out, q) })
+	}
+	var rows [][]any
+	err := api.Queues(ctx, c.Prefix, func(q client.Queue) error {
+		rows = append(rows, slices.Concat([]any{printable(q.Name)}, countCells(q.QueueCounts),
+			[]any{queueStatus(&q), orDash(strings.Join(q.Topics, ","))}))
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return writeTable(streams.Out, "QUEUE "+countColumns+" STATUS TOPICS", rows)
+}
+
+// QueueDescribeCmd shows one queue.
+type QueueDescribeCmd struct {
+	Remote `embed:""`
+	Name   string `arg:"" name:"queue" help:"Name of the queue."`
+}
+
+// Help shows examples.
+func (QueueDescribeCmd) Help() string {
+	return `WAITING records are not delivered yet, and LOCKED ones are with a worker. DELAYED records wait
+for their delivery time or a retry. DEAD records were rejected or reached the delivery limit.
+EXPIRED records were deleted from the topic before they were done. OLDEST is the age of the
+oldest unfinished record that is due.
+
+Examples:
+
+    chronik queue describe workers
+    chronik queue describe workers --output json`
+}
+
+// Run shows the queue and its partitions.
+func (c QueueDescribeCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	q, err := api.Queue(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	if c.JSON() {
+		return writeJSON(streams.Out, q)
+	}
+	return writeQueue(streams.Out, &q)
+}
+
+// QueueDeleteCmd deletes queues.
+type QueueDeleteCmd struct {
+	Remote   `embed:""`
+	Names    []string `arg:"" name:"queue" help:"Names of the queues."`
+	IfExists bool     `name:"if-exists" help:"Succeed if a queue does not exist."`
+}
+
+// Help shows examples.
+func (QueueDeleteCmd) Help() string {
+	return `The queue's topics and its dead-letter topic remain. A new queue with the same name delivers
+all records again.
+
+Examples:
+
+    chronik queue delete workers
+    chronik queue delete scratch-1 scratch-2 --if-exists`
+}
+
+// Run deletes the queues in order and stops at the first that fails.
+func (c QueueDeleteCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	for _, name := range c.Names {
+		err := api.DeleteQueue(ctx, name)
+		if c.IfExists && isCode(err, "unknown_queue") {
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("delete queue %s: %w", name, err)
+		}
+		fmt.Fprintf(streams.Err, "queue %s deleted\n", name)
+	}
+	return nil
+}
+
+// QueueRedriveCmd redrives one queue.
+type QueueRedriveCmd struct {
+	Remote `embed:""`
+	Name   string `arg:"" name:"queue" help:"Name of the queue."`
+}
+
+// Help shows examples.
+func (QueueRedriveCmd) Help() string {
+	return `The records are delivered to this queue only, and their delivery count starts again. Their
+copies stay in the dead-letter topic.
+
+Examples:
+
+    chronik queue redrive workers`
+}
+
+// Run redrives the queue and prints the number of records.
+func (c QueueRedriveCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	n, err := api.RedriveQueue(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	if c.JSON() {
+		return writeJSON(streams.Out, map[string]int64{"redriven": n})
+	}
+	_, err = fmt.Fprintf(streams.Err, "queue %s: %d record(s) redriven\n", c.Name, n)
+	return err
+}

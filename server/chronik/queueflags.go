@@ -1,0 +1,113 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/when"
+)
+
+// QueueFlags are the settings that "queue create" and "queue alter" share. The node checks their ranges.
+type QueueFlags struct {
+	From              string       `name:"from" placeholder:"WHERE" help:"Where to start in a topic: earliest, latest, or a time (in your time zone unless it includes one)."`
+	Lock              milliseconds `name:"lock" placeholder:"DURATION" help:"How long a worker holds a record unless it renews the lock."`
+	MaxDeliveries     count        `name:"max-deliveries" placeholder:"N" help:"Number of deliveries after which a failing record is dead."`
+	MaxLocked         count        `name:"max-locked" placeholder:"N" help:"Limit of locked records in each partition."`
+	Backoff           backoff      `name:"backoff" placeholder:"DURATION,..." help:"Delays after the first, second and later failures, or none. The last one repeats."`
+	DeadLetterTopic   string       `name:"dead-letter-topic" xor:"dead-letters" placeholder:"TOPIC" help:"Topic to copy dead records to."`
+	NoDeadLetters     bool         `name:"no-dead-letter-topic" xor:"dead-letters" help:"Do not copy dead records to a topic."`
+	Ordering          string       `name:"ordering" placeholder:"none|key" help:"With key, a record is delivered only after earlier records with its key are done or dead."`
+	PushURL           string       `name:"push-url" placeholder:"URL" help:"Send each record to this URL. The nodes must allow it with --push-allow."`
+	PushConcurrency   count        `name:"push-concurrency" placeholder:"N" help:"Limit of push requests in flight from each node."`
+	PushTimeout       milliseconds `name:"push-timeout" placeholder:"DURATION" help:"Timeout of a push request."`
+	AuthorizationFile string       `name:"push-authorization-file" xor:"authorization" placeholder:"FILE" help:"File containing the value of the Authorization header for push requests. Use - for stdin."`
+}
+
+// spec returns the settings that were given.
+func (f *QueueFlags) spec(stdin io.Reader) (client.QueueSpec, error) {
+	spec := client.QueueSpec{
+		From: f.From, LockMs: int64(f.Lock), MaxDeliveries: int(f.MaxDeliveries), MaxLocked: int(f.MaxLocked), BackoffMs: f.Backoff,
+		DeadLetterTopic: f.DeadLetterTopic, NoDeadLetters: f.NoDeadLetters, Ordering: f.Ordering,
+	}
+	if f.Ordering != "" && f.Ordering != "none" && f.Ordering != "key" {
+		return spec, usagef("--ordering %q: use none or key", f.Ordering)
+	}
+	if f.From != "" && f.From != "earliest" && f.From != "latest" {
+		t, err := when.Parse(f.From, time.Now())
+		if err != nil {
+			return spec, usagef("--from %q: use earliest, latest, or a time such as 2026-01-31T12:00:00Z; %v", f.From, err)
+		}
+		spec.From = t.UTC().Format(time.RFC3339Nano)
+	}
+	authorization, err := f.authorization(stdin)
+	push := client.PushSpec{URL: f.PushURL, Concurrency: int(f.PushConcurrency), TimeoutMs: int64(f.PushTimeout), Authorization: authorization}
+	if push != (client.PushSpec{}) {
+		spec.Push = &push
+	}
+	return spec, err
+}
+
+func (f *QueueFlags) authorization(stdin io.Reader) (string, error) {
+	const flag = "--push-authorization-file"
+	switch f.AuthorizationFile {
+	case "":
+		return "", nil
+	case "-":
+		value, err := readLine(stdin)
+		if err != nil {
+			return "", fmt.Errorf("%s: stdin: %w", flag, err)
+		}
+		return value, nil
+	}
+	return readSecret(flag, f.AuthorizationFile)
+}
+
+// milliseconds is a flag that takes a duration of at least 1ms. It is 0 if the flag is not given.
+type milliseconds int64
+
+// Decode is called by kong.
+func (m *milliseconds) Decode(ctx *kong.DecodeContext) error {
+	var text string
+	if err := ctx.Scan.PopValueInto("duration", &text); err != nil {
+		return err
+	}
+	d, err := config.ParseSpan(text)
+	if err == nil && d < time.Millisecond {
+		err = fmt.Errorf("must be at least 1ms, got %s", text)
+	}
+	*m = milliseconds(d.Milliseconds())
+	return err
+}
+
+func (m milliseconds) duration() time.Duration { return time.Duration(m) * time.Millisecond }
+
+// backoff is a list of delays in milliseconds. It is nil if the flag is not given, and empty for "none".
+type backoff []int64
+
+// Decode is called by kong.
+func (b *backoff) Decode(ctx *kong.DecodeContext) error {
+	var text string
+	if err := ctx.Scan.PopValueInto("durations", &text); err != nil {
+		return err
+	}
+	if *b == nil {
+		*b = backoff{}
+	}
+	if text == "none" {
+		return nil
+	}
+	for item := range strings.SplitSeq(text, ",") {
+		d, err := config.ParseSpan(item)
+		if err != nil || d < 0 {
+			return fmt.Errorf("%q: use durations such as 1s,10s,5m, or none", text)
+		}
+		*b = append(*b, d.Milliseconds())
+	}
+	return nil
+}

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/server/client"
+)
+
+const countColumns = "WAITING LOCKED DELAYED DEAD EXPIRED OLDEST"
+
+// countCells returns the values of countColumns.
+func countCells(c client.QueueCounts) []any {
+	oldest := "-"
+	if c.OldestMs > 0 {
+		oldest = milliseconds(c.OldestMs).duration().Round(time.Second).String()
+	}
+	return []any{c.Waiting, c.Locked, c.Delayed, c.Dead, c.Expired, oldest}
+}
+
+// queueStatus names the most important reason why a queue does not deliver.
+func queueStatus(q *client.Queue) string {
+	switch {
+	case q.Paused:
+		return "paused"
+	case q.Push != nil && q.Push.Error != "":
+		return "push failing"
+	case q.Incomplete:
+		return "partly unavailable"
+	}
+	return blockedStatus(q.Blocked)
+}
+
+func blockedStatus(reason string) string {
+	if reason != "" {
+		return "blocked: " + reason
+	}
+	return "active"
+}
+
+// writeQueue prints the output of "queue describe".
+func writeQueue(w io.Writer, q *client.Queue) error {
+	field := func(name string, value any) { fmt.Fprintf(w, "%-19s %v\n", name, value) }
+	delays := make([]string, len(q.BackoffMs))
+	for i, ms := range q.BackoffMs {
+		delays[i] = milliseconds(ms).duration().String()
+	}
+	field("queue", printable(q.Name))
+	field("status", queueStatus(q))
+	field("topics", orDash(strings.Join(q.Topics, ",")))
+	field("from", q.From)
+	field("lock", milliseconds(q.LockMs).duration())
+	field("max deliveries", q.MaxDeliveries)
+	field("max locked", q.MaxLocked)
+	field("backoff", cmp.Or(strings.Join(delays, ","), "none"))
+	field("dead-letter topic", *cmp.Or(q.DeadLetterTopic, new("-")))
+	field("ordering", q.Ordering)
+	if p := q.Push; p != nil {
+		field("push url", printable(p.URL))
+		field("push concurrency", p.Concurrency)
+		field("push timeout", milliseconds(p.TimeoutMs).duration())
+		field("push authorization", p.HasAuthorization)
+		field("push owner", orDash(printable(p.Owner)))
+		if p.Error != "" {
+			field("push error", printable(p.Error))
+			field("push failing since", p.ErrorSince.Local().Format(time.DateTime))
+			field("push probing", p.Probing)
+		}
+	}
+	fmt.Fprintln(w)
+
+	var rows [][]any
+	for i := range q.Partitions {
+		p := &q.Partitions[i]
+		cells, status, failure := countCells(p.QueueCounts), blockedStatus(p.Blocked), "-"
+		if p.Unavailable {
+			cells, status = slices.Repeat([]any{"-"}, len(cells)), "unavailable"
+		}
+		if p.LastFailure != "" {
+			failure = p.LastFailureAt.Local().Format(time.DateTime) + " " + printable(p.LastFailure)
+		}
+		rows = append(rows, slices.Concat([]any{p.Topic, p.Partition}, cells, []any{status, failure}))
+	}
+	if len(rows) > 1 {
+		rows = append(rows, slices.Concat([]any{"total", "-"}, countCells(q.QueueCounts), []any{"-", "-"}))
+	}
+	return writeTable(w, "TOPIC PARTITION "+countColumns+" STATUS LAST-FAILURE", rows)
+}
+
+// printable quotes text from other users if it could break a table or control the terminal.
+func printable(text string) string {
+	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(text)
+	}
+	return text
+}

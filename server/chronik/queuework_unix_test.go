@@ -1,0 +1,169 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+// backgroundWorker is "chronik queue work" in this process.
+type backgroundWorker struct {
+	out, err  lockedBuffer
+	interrupt context.CancelFunc
+	done      chan struct{}
+	code      int
+}
+
+func startWorker(t *testing.T, flags, script string, args ...string) *backgroundWorker {
+	ctx, interrupt := context.WithCancel(t.Context())
+	w := &backgroundWorker{interrupt: interrupt, done: make(chan struct{})}
+	line := append(append(strings.Fields("queue work "+flags), "--", "sh", "-c", script, "job"), args...)
+	go func() {
+		defer close(w.done)
+		w.code = run(ctx, line, Streams{Out: &w.out, Err: &w.err})
+	}()
+	t.Cleanup(func() { <-w.done })
+	return w
+}
+
+func (w *backgroundWorker) expectExit(t *testing.T, code int, message string) {
+	t.Helper()
+	if <-w.done; w.code != code || !strings.Contains(w.err.String(), message) {
+		t.Errorf("exit code %d, want %d with %q:\n%s", w.code, code, message, &w.err)
+	}
+}
+
+// awaitGate is a script that runs until the file $1 exists, or its directory is removed.
+const awaitGate = `while [ ! -e "$1" ] && [ -d "${1%/*}" ]; do sleep 0.02; done; `
+
+func newGate(t *testing.T) (path string, open func()) {
+	path = filepath.Join(t.TempDir(), "gate")
+	return path, func() {
+		if err := os.WriteFile(path, nil, 0o600); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestQueueWork(t *testing.T) {
+	withNode(t)
+
+	t.Run("passes the record and the arguments unchanged", func(t *testing.T) {
+		must(t, "k$(id):\xff\x00v\n", "produce", "a", "-K", ":", "-H", "h=x\x00")
+		w := startWorker(t, "qa --topic a --exit-when-empty", `cat; printf '|%s' "$@" "$CHRONIK_JOB_QUEUE" "$CHRONIK_JOB_TOPIC" `+
+			`"$CHRONIK_JOB_PARTITION" "$CHRONIK_JOB_OFFSET" "$CHRONIK_JOB_DELIVERY" "$CHRONIK_JOB_KEY" "$CHRONIK_JOB_HEADERS"`, "--help", "a,b $c")
+		w.expectExit(t, exitOK, "1 accepted, 0 released")
+		const want = "\xff\x00v|--help|a,b $c|qa|a|0|0|1|k$(id)|" + `[{"name":"h","value":"x\u0000","encoding":"utf8"}]`
+		if got := w.out.String(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+
+	t.Run("retries a failing command that ignores stdin", func(t *testing.T) {
+		must(t, strings.Repeat(strings.Repeat("x", 200<<10)+"\n", 3), "produce", "b")
+		must(t, "", strings.Fields("queue create qb -t b --max-deliveries 2 --backoff 50ms")...)
+		startWorker(t, "qb -c 2 --exit-when-empty", `[ "$CHRONIK_JOB_OFFSET" != 1 ] || exit 3`).expectExit(t, exitOK, "2 accepted, 2 released")
+		if dead := must(t, "", "consume", "qb.dead", "-o", "json"); strings.Count(dead, "\n") != 1 || !strings.Contains(dead, "exit status 3") {
+			t.Errorf("dead letters: %.100s", dead)
+		}
+	})
+
+	t.Run("runs commands concurrently and finishes them when interrupted", func(t *testing.T) {
+		must(t, "1\n2\n3\n4\n", "produce", "c")
+		gate, open := newGate(t)
+		defer open()
+		w := startWorker(t, "qc -t c -c 3", "cat; "+awaitGate, gate)
+		wait.Until(t, "three commands run", func() bool { return len(w.out.String()) == 3 })
+		w.interrupt()
+		open()
+		w.expectExit(t, exitOK, "3 accepted")
+		if q := describeQueue(t, "qc"); q.Waiting != 1 || q.Locked != 0 {
+			t.Errorf("%+v", q.QueueCounts)
+		}
+	})
+
+	t.Run("stops a command and its child when the lock is lost", func(t *testing.T) {
+		must(t, "1\n", "produce", "d")
+		gate, open := newGate(t)
+		defer open()
+		w := startWorker(t, "qd -t d --lock 1500ms", `trap 'wait; exit 0' TERM; (trap 'echo stopped; exit' TERM; echo started; `+awaitGate+`) & wait`, gate)
+		w.out.awaitText(t, "started")
+		must(t, "", "queue", "delete", "qd")
+		w.expectExit(t, exitFailed, "the command was stopped because the lock was lost")
+		if !strings.Contains(w.out.String(), "stopped") || !strings.Contains(w.err.String(), "unknown_queue") {
+			t.Errorf("stdout %q, stderr %q", &w.out, &w.err)
+		}
+	})
+
+	t.Run("ends after one delivery if the command cannot be started", func(t *testing.T) {
+		must(t, "1\n2\n3\n", "produce", "e")
+		must(t, "", strings.Fields("queue create qe -t e --max-deliveries 1")...)
+		broken := filepath.Join(t.TempDir(), "broken")
+		if err := os.WriteFile(broken, []byte("#!/no/such/interpreter\n"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		for _, tc := range []struct {
+			command, says string
+			waiting       int64
+		}{{"no such program", "no shell is used", 3}, {broken, "cannot start the command", 2}} {
+			got := chronik(t, "", "queue", "work", "qe", "-c", "3", "--", tc.command)
+			if q := describeQueue(t, "qe"); got.code != exitFailed || !strings.Contains(got.err, tc.says) || q.Waiting != tc.waiting {
+				t.Errorf("%s: %+v, %+v", tc.command, got, q.QueueCounts)
+			}
+		}
+	})
+
+	t.Run("names the flag that creates a queue", func(t *testing.T) {
+		startWorker(t, "missing", "true").expectExit(t, exitFailed, "add --topic")
+	})
+
+	t.Run("stops commands at the second signal", func(t *testing.T) {
+		must(t, "1\n", "produce", "f")
+		gate, open := newGate(t)
+		defer open()
+		var out, stderr lockedBuffer
+		p := exec.CommandContext(t.Context(), installCommand(t, t.TempDir()),
+			"queue", "work", "qf", "-t", "f", "--", "sh", "-c", "echo started; "+awaitGate, "job", gate)
+		p.Stdout, p.Stderr = &out, &stderr
+		if err := p.Start(); err != nil {
+			t.Fatal(err)
+		}
+		out.awaitText(t, "started")
+		for _, message := range []string{"waiting for running commands", "0 accepted, 1 released"} {
+			if err := p.Process.Signal(syscall.SIGTERM); err != nil {
+				t.Fatal(err)
+			}
+			stderr.awaitText(t, message)
+		}
+		if err := p.Wait(); err != nil || describeQueue(t, "qf").Waiting != 1 {
+			t.Errorf("%v: %s", err, &stderr)
+		}
+	})
+}
+
+func TestQueueWorkSurvivesARestart(t *testing.T) {
+	n := withRestartableNode(t)
+	must(t, "before\n", "produce", "jobs")
+	gate, open := newGate(t)
+	defer open()
+	w := startWorker(t, "q -t jobs", "cat; "+awaitGate, gate)
+	w.out.awaitText(t, "before")
+	n.stop(t)
+	open()
+	n.start(t)
+	must(t, "after\n", "produce", "jobs")
+	w.out.awaitText(t, "after")
+	w.interrupt()
+	w.expectExit(t, exitOK, "2 accepted")
+	if q := describeQueue(t, "q"); q.Waiting+q.Locked+q.Delayed+q.Dead != 0 {
+		t.Errorf("%+v", q.QueueCounts)
+	}
+}

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/chroniklog/chronik/server/client"
+)
+
+// ackResponder responds to acknowledgments with the status that it returns, and fails if that is empty.
+type ackResponder func() string
+
+func (status ackResponder) RoundTrip(r *http.Request) (*http.Response, error) {
+	if strings.HasSuffix(r.URL.Path, "/ack") {
+		if s := status(); s != "" {
+			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"results":[{"status":"` + s + `"}]}`))}, nil
+		}
+	}
+	return nil, io.ErrUnexpectedEOF
+}
+
+func TestWorkerRenewsUntilTheLockIsLost(t *testing.T) {
+	const lock, healthy = 30 * time.Second, 105 * time.Second
+	for name, tc := range map[string]struct {
+		then   string
+		lostAt time.Duration
+	}{
+		"the next renewal is rejected": {client.AckExpired, 110 * time.Second},
+		"the cluster is unreachable":   {"", 100*time.Second + lock},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				start, renewals := time.Now(), 0
+				api, err := client.New("")
+				if err != nil {
+					t.Fatal(err)
+				}
+				api = api.Through(ackResponder(func() string {
+					if time.Since(start) > healthy {
+						return tc.then
+					}
+					renewals++
+					return client.AckOK
+				}))
+				w := &worker{api: api, lock: lock, patience: Retry{}.patience(api, io.Discard, true)}
+				err = w.renew(t.Context(), "receipt")
+				if time.Since(start) != tc.lostAt || renewals != 10 || errors.Is(err, errLockExpired) != (tc.then != "") {
+					t.Errorf("lost after %v and %d renewals: %v", time.Since(start), renewals, err)
+				}
+			})
+		})
+	}
+}
