@@ -76,6 +76,22 @@ func (q *QueueEntries) List() (list []Entry) {
 	return list
 }
 
+// TopicName finds a topic in this node's metadata. Unlike Broker.TopicByID, it is up to date after Sync.
+func (q *QueueEntries) TopicName(id TopicID) (name string, ok bool) {
+	q.b.meta.View(func(img *meta.Image) {
+		if t, found := img.TopicByID(id); found {
+			name, ok = t.Name, true
+		}
+	})
+	return name, ok
+}
+
+// Restoring reports whether this node knows of a restore in progress.
+func (q *QueueEntries) Restoring() (yes bool) {
+	q.b.meta.View(func(img *meta.Image) { _, yes = img.Entry(restoreSpace, restoreKey) })
+	return yes
+}
+
 // Sync waits until this node has every change that was committed before the call.
 func (q *QueueEntries) Sync(ctx context.Context) error { return q.b.awaitCommitted(ctx) }
 

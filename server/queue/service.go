@@ -18,7 +18,9 @@ type Service struct {
 // New returns the queue service of a node. It may be called before the broker has started.
 func New(o Options) *Service {
 	s := &Service{Catalog: newCatalog(o)}
-	s.states = statelog.New(statelog.Options{Broker: o.Broker, Node: o.Node, Now: o.Now, Logger: o.Logger, Peers: o.StatePeers})
+	s.states = statelog.New(statelog.Options{
+		Broker: o.Broker, Node: o.Node, Now: o.Now, Logger: o.Logger, Peers: o.StatePeers, Obsolete: s.obsolete,
+	})
 	s.leader = newLeader(o, s.Catalog, s.states)
 	return s
 }
