@@ -19,6 +19,7 @@ func (n *Node) openQueues() {
 		StatePeers:  peerMethod{n.peers.cluster, (*forward.Client).QueueState},
 		GroupExists: n.groupExists,
 	})
+	n.registry.MustRegister(queue.NewCollector(n.queues))
 }
 
 // closeQueues stops the queue service. It runs after the listeners have finished their
