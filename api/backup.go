@@ -16,6 +16,8 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/queue/push"
 	"github.com/chroniklog/chronik/server/replica"
 )
 
@@ -45,7 +47,7 @@ func (s *Server) BackupCluster(
 	if err != nil {
 		return nil, err
 	}
-	s.redactSecurity(ctx, &m)
+	s.prepareBackup(ctx, &m)
 	return gen.BackupCluster200JSONResponse(clusterBackup(&m)), nil
 }
 
@@ -58,19 +60,29 @@ func (s *Server) KnownCluster(
 
 func (s *Server) knownCluster(ctx context.Context, data LocalData) gen.ClusterBackup {
 	m := data.KnownMetadata()
-	s.redactSecurity(ctx, &m)
+	s.prepareBackup(ctx, &m)
 	out := clusterBackup(&m)
 	out.AppliedIndex, out.InternalTopics = new(int64(m.Applied)), new(topicBackups(m.Internal))
 	return out
 }
 
+// prepareBackup removes the security data and webhook secrets that the caller may not see, and pauses push queues.
+func (s *Server) prepareBackup(ctx context.Context, m *server.BackupMetadata) {
+	s.redactSecurity(ctx, m)
+	m.Entries = queue.PrepareBackup(m.Entries, s.seesSecurity(ctx))
+}
+
+func (s *Server) seesSecurity(ctx context.Context) bool {
+	who := identityOf(ctx)
+	return s.security == nil || who != nil && who.Admin()
+}
+
 // redactSecurity removes users and ACLs from metadata unless the caller is an administrator. In an open cluster,
 // any client can back up and restore.
 func (s *Server) redactSecurity(ctx context.Context, m *server.BackupMetadata) {
-	if who := identityOf(ctx); s.security == nil || who != nil && who.Admin() {
-		return
+	if !s.seesSecurity(ctx) {
+		m.Entries = slices.DeleteFunc(m.Entries, isSecurityEntry)
 	}
-	m.Entries = slices.DeleteFunc(m.Entries, isSecurityEntry)
 }
 
 func clusterBackup(m *server.BackupMetadata) gen.ClusterBackup {
@@ -118,6 +130,7 @@ func (s *Server) BeginRestore(
 		m.Producers = append(m.Producers, server.Producer{Name: p.Name, ID: p.Id, ExpiresMs: p.ExpiresAt.UnixMilli()})
 	}
 	s.redactSecurity(ctx, &m)
+	m.Entries = queue.PrepareRestore(m.Entries, push.NewSecret)
 	resumed, err := s.beginRestore(ctx, body.BackupId, m)
 	if err != nil {
 		return nil, err

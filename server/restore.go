@@ -27,9 +27,12 @@ const (
 	restoreKey   = "backup"
 )
 
-// transactionsTopic is the only internal topic that a restore creates. It brings
-// the ids of committed HTTP transactions.
-const transactionsTopic = "__transaction_state"
+// The internal topics that a restore creates. They bring the ids of committed HTTP
+// transactions, and the delivery state of queues.
+const (
+	transactionsTopic = "__transaction_state"
+	queueStateTopic   = "__share_group_state"
+)
 
 const (
 	// MaxBackupID bounds the id of a backup in bytes.
@@ -48,6 +51,11 @@ func (b *Broker) BeginRestore(ctx context.Context, id string, m BackupMetadata) 
 	}
 	if err := b.checkRestoredConfigs(ctx, m); err != nil {
 		return false, fmt.Errorf("restore backup %s: %w", id, err)
+	}
+	if slices.ContainsFunc(m.Entries, func(e Entry) bool { return e.Space == QueueSpace }) {
+		if err := b.checkRestoreAllowed(ctx, format.Queues, "queues"); err != nil {
+			return false, fmt.Errorf("restore backup %s: %w", id, err)
+		}
 	}
 	if resumed, err = b.markRestore(ctx, id); err != nil {
 		return false, fmt.Errorf("restore backup %s: %w", id, err)
@@ -193,14 +201,22 @@ func (b *Broker) restoring(ctx context.Context) error {
 // CreateTopic.
 func (b *Broker) RestoreTopic(ctx context.Context, t BackupTopic) (Topic, error) {
 	op := fmt.Sprintf("restore topic %q", t.Name)
-	internal := t.Name == transactionsTopic
-	if internal {
+	internal := t.Name == transactionsTopic || t.Name == queueStateTopic
+	switch t.Name {
+	case transactionsTopic:
 		if err := b.checkRestoreAllowed(ctx, format.Transactions, "transactions"); err != nil {
 			return Topic{}, fmt.Errorf("%s: %w", op, err)
 		}
 		t.CreatedAt = b.o.Now() // older markers are not from this cluster's coordinators
-	} else if err := b.checkNewName(ctx, t.Name); err != nil {
-		return Topic{}, err
+	case queueStateTopic:
+		if err := b.checkRestoreAllowed(ctx, format.Queues, "queues"); err != nil {
+			return Topic{}, fmt.Errorf("%s: %w", op, err)
+		}
+		t.Replication = 0 // it grows with the cluster, whatever the restore chose for other topics
+	default:
+		if err := b.checkNewName(ctx, t.Name); err != nil {
+			return Topic{}, err
+		}
 	}
 	if err := b.restoring(ctx); err != nil {
 		return Topic{}, fmt.Errorf("%s: %w", op, err)

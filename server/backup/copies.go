@@ -58,7 +58,7 @@ func knownState(ctx context.Context, c *client.Client) (s client.KnownState, err
 		return s, err
 	}
 	s.Applied = status.Raft.Applied
-	s.InternalTopics, err = internalTopics(ctx, c)
+	s.InternalTopics, err = internalTopics(ctx, c, &s.ClusterBackup)
 	return s, err
 }
 

@@ -129,7 +129,7 @@ func (c *cut) find(ctx context.Context) error {
 func phases() []func(*topicTaking) bool {
 	return []func(*topicTaking) bool{
 		func(t *topicTaking) bool { return t.Name == transactionsTopic },
-		func(t *topicTaking) bool { return t.Name == offsetsTopic },
+		func(t *topicTaking) bool { return t.Name == offsetsTopic || t.Name == queueStateTopic },
 		func(t *topicTaking) bool { return !t.internal },
 	}
 }

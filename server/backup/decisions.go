@@ -140,9 +140,12 @@ func uuidText(id [16]byte) string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
 }
 
-// withoutIDs is the manifest without idsTopic, as callers see it.
-func (m *Manifest) withoutIDs() *Manifest {
-	out, id := *m, m.idsTopicID()
+// withoutInternal is the manifest without idsTopic and queueStateTopic, as callers see it.
+func (m *Manifest) withoutInternal() *Manifest { return m.without(m.idsTopicID()).without(m.queueStateID()) }
+
+// without returns a copy of the manifest that lacks the topic with this id.
+func (m *Manifest) without(id string) *Manifest {
+	out := *m
 	out.Cluster.Topics = slices.DeleteFunc(slices.Clone(m.Cluster.Topics), func(t client.TopicBackup) bool { return t.ID == id })
 	out.Logs = slices.DeleteFunc(slices.Clone(m.Logs), func(l Log) bool { return l.TopicID == id })
 	return &out

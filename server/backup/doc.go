@@ -10,9 +10,10 @@
 //
 // The cluster keeps serving during a backup. Each partition in a backup is a prefix
 // of its log, up to a point: a committed end offset plus the leader's state at that
-// offset. Points are taken in this order: the transaction log, the group log, all
-// other partitions. So no committed offset is beyond the records, and a transaction
-// that was complete at the first points has all its markers below the later ones.
+// offset. Points are taken in this order: the transaction log, the logs of groups and
+// queues, all other partitions. So no committed offset or delivery state is ahead of the
+// records or dead letters, and a transaction that was complete at the first points has
+// all its markers below the later ones.
 // Topics created later are not in the backup. Topics deleted during it are skipped
 // and reported.
 //
@@ -51,7 +52,8 @@
 // The log or state file is omitted if it would be empty. Batches carry their own
 // CRC, and a gap between two batches stands for records that compaction removed.
 // The state may be from an offset before the end, in which case the later batches
-// are replayed. The last topic of the manifest may hold transaction ids; see idsTopic.
+// are replayed. The last topics of the manifest may hold the delivery state of queues
+// (queueStateTopic) and transaction ids (idsTopic).
 //
 // # Restoring
 //

@@ -51,13 +51,15 @@ func Restore(ctx context.Context, c *client.Client, dir string, o Options) (*Man
 			t.Name = transactionsTopic
 		}
 	}
-	r.meter = newMeter(&r.o, len(m.withoutIDs().Logs))
-	for _, step := range []func(context.Context) error{r.fits, r.checkRelease, r.begin, r.topics, r.logs, r.inSync, r.trims, r.groups} {
+	r.meter = newMeter(&r.o, len(m.withoutInternal().Logs))
+	for _, step := range []func(context.Context) error{
+		r.fits, r.checkRelease, r.checkQueueSupport, r.begin, r.topics, r.logs, r.inSync, r.trims, r.groups,
+	} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
 	}
-	return r.m.withoutIDs(), again(ctx, func() error { return c.EndRestore(ctx) })
+	return r.m.withoutInternal(), again(ctx, func() error { return c.EndRestore(ctx) })
 }
 
 // fits refuses what the cluster can't hold, before anything is written.
@@ -95,11 +97,14 @@ func (r *restoring) checkRelease(ctx context.Context) error {
 }
 
 func (r *restoring) replication(t *client.TopicBackup) int16 {
-	if r.o.Replication > 0 && t.Name != transactionsTopic { // an internal topic grows with the cluster
+	if r.o.Replication > 0 && !restoredInternal(t.Name) { // an internal topic grows with the cluster
 		return r.o.Replication
 	}
 	return t.Replication
 }
+
+// restoredInternal reports whether a topic of a backup becomes an internal topic.
+func restoredInternal(name string) bool { return name == transactionsTopic || name == queueStateTopic }
 
 const minInsyncConfig = "min.insync.replicas"
 
@@ -149,7 +154,7 @@ func (r *restoring) topics(ctx context.Context) error {
 		logs = logs[t.Partitions:]
 		err := again(ctx, func() error { return r.c.RestoreTopic(ctx, t) })
 		if t.ID == r.m.idsTopicID() && code(err) == "reserved_topic" {
-			r.m = r.m.withoutIDs()
+			r.m = r.m.without(t.ID)
 			r.m.Skipped = append(r.m.Skipped, "transaction ids, which the node's release cannot restore: "+
 				"a retried transaction is applied again")
 		} else if err != nil {

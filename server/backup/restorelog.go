@@ -120,7 +120,7 @@ func (l *logRestoring) abort(ctx context.Context, open producers) (end int64, er
 }
 
 func (l *logRestoring) progress(done, records, bytes int64) {
-	if l.topic != transactionsTopic {
+	if !restoredInternal(l.topic) {
 		l.r.meter.add(done, records, bytes)
 	}
 }

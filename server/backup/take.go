@@ -82,6 +82,9 @@ func (t *taking) complete(ctx context.Context, groups []Group, aborted map[decis
 		}
 	}
 	t.keep(groups, t.current())
+	if err := t.keepQueueState(ctx); err != nil {
+		return nil, err
+	}
 	if err := t.keepIDs(ctx, aborted); err != nil {
 		return nil, err
 	}
@@ -89,7 +92,7 @@ func (t *taking) complete(ctx context.Context, groups []Group, aborted map[decis
 		return nil, err
 	}
 	t.m.Ended = t.o.Now().UTC()
-	return t.m.withoutIDs(), t.write()
+	return t.m.withoutInternal(), t.write()
 }
 
 // begin makes a backup without anything in it.
@@ -116,16 +119,24 @@ func (t *taking) refresh(ctx context.Context) error {
 	if err := again(ctx, func() (err error) { now, err = t.c.Backup(ctx); return err }); err != nil {
 		return err
 	}
-	internal, err := internalTopics(ctx, t.c)
+	internal, err := internalTopics(ctx, t.c, &now)
 	if err == nil {
 		t.merge(now, internal)
 	}
 	return err
 }
 
-// internalTopics returns those that a backup reads, as far as they exist.
-func internalTopics(ctx context.Context, c *client.Client) (list []client.TopicBackup, err error) {
-	for _, name := range []string{transactionsTopic, offsetsTopic} {
+// internalNames returns the internal topics that a backup of this metadata reads.
+func internalNames(of *client.ClusterBackup) []string {
+	if countQueues(of) == 0 {
+		return []string{transactionsTopic, offsetsTopic}
+	}
+	return []string{transactionsTopic, offsetsTopic, queueStateTopic}
+}
+
+// internalTopics describes the topics of internalNames that exist.
+func internalTopics(ctx context.Context, c *client.Client, of *client.ClusterBackup) (list []client.TopicBackup, err error) {
+	for _, name := range internalNames(of) {
 		var t client.Topic
 		switch err := again(ctx, func() (err error) { t, err = c.Topic(ctx, name); return err }); {
 		case gone(err):
@@ -145,7 +156,7 @@ func (t *taking) merge(now client.ClusterBackup, internal []client.TopicBackup) 
 	t.m.Cluster = now
 	for i, b := range slices.Concat(now.Topics, internal) {
 		isInternal := i >= len(now.Topics)
-		if isInternal && b.Name != transactionsTopic && b.Name != offsetsTopic {
+		if isInternal && !slices.Contains(internalNames(&now), b.Name) {
 			continue
 		}
 		topic := t.byName[b.Name]

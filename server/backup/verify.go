@@ -33,7 +33,7 @@ func Verify(ctx context.Context, dir string, o Options) (*Manifest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
-	return m.withoutIDs(), nil
+	return m.withoutInternal(), nil
 }
 
 func verify(ctx context.Context, root *os.Root, o Options) (*Manifest, error) {
@@ -73,7 +73,10 @@ func verify(ctx context.Context, root *os.Root, o Options) (*Manifest, error) {
 			return verifyLog(ctx, root, &m.Logs[i], sums, meter)
 		})
 	}
-	return m, g.Wait()
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	return m, verifyQueueState(root, m)
 }
 
 // complete holds the files that are there against the manifest and the sums.

@@ -1,0 +1,153 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+
+	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/queue/staterecord"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+const (
+	// queueStateTopic is the log of the queues' delivery state. A backup stores its current
+	// records as a topic of the same name, so that the tool of 227633b can restore it too.
+	queueStateTopic = staterecord.Topic
+	// queueSpace has the metadata entries that define queues.
+	queueSpace = "queues"
+	// stateBatchBytes is the size at which a batch of delivery state is closed.
+	stateBatchBytes = 256 << 10
+)
+
+// Queues returns the number of queues in the backup.
+func (m *Manifest) Queues() int { return countQueues(&m.Cluster) }
+
+func countQueues(c *client.ClusterBackup) (n int) {
+	for _, e := range c.Entries {
+		if e.Space == queueSpace {
+			n++
+		}
+	}
+	return n
+}
+
+// statePartition is a partition that a delivery state refers to.
+type statePartition struct {
+	topicID   string
+	partition int32
+}
+
+// keepQueueState adds queueStateTopic. The logs of the other topics must be in the manifest.
+func (t *taking) keepQueueState(ctx context.Context) error {
+	source := t.byName[queueStateTopic]
+	if source == nil || t.m.Queues() == 0 {
+		return nil
+	}
+	ends := make(map[statePartition]int64, len(t.m.Logs))
+	for _, l := range t.m.Logs {
+		ends[statePartition{l.TopicID, l.Partition}] = l.End
+	}
+	topic := source.TopicBackup
+	topic.Replication, topic.Born = 0, topic.Partitions
+	logs := make([]Log, topic.Partitions)
+	err := t.each(ctx, source.logs, func(_ context.Context, l *logTaking) error {
+		states := staterecord.Table{}
+		if err := l.scan(func(batch []byte, _ *record.Header) error { return replayStates(states, batch) }); err != nil {
+			return err
+		}
+		p := l.log.Partition
+		logs[p] = Log{TopicID: topic.ID, Partition: p}
+		to := &logTaking{t: t, log: &logs[p], quiet: true}
+		return to.finish(to.writeStates(states, ends))
+	})
+	t.m.Cluster.Topics, t.m.Logs = append(t.m.Cluster.Topics, topic), append(t.m.Logs, logs...)
+	return err
+}
+
+func replayStates(states staterecord.Table, batch []byte) error {
+	var reader record.Reader
+	if _, err := reader.Reset(batch, 0); err != nil {
+		return err
+	}
+	return states.Replay(&reader)
+}
+
+// writeStates writes the states of the partitions that are in the backup.
+func (l *logTaking) writeStates(states staterecord.Table, ends map[statePartition]int64) error {
+	now := l.t.m.Began.UnixMilli()
+	builder := record.NewBuilder(record.CodecNone)
+	builder.Reset(0, 0)
+	flush := func() error {
+		l.log.End += int64(builder.Count())
+		err := l.write(builder.Build(nil), l.log.End)
+		builder.Reset(l.log.End, 0)
+		return err
+	}
+	byEncoding := func(a, b staterecord.Key) int { return bytes.Compare(a.Append(nil), b.Append(nil)) }
+	for _, key := range slices.SortedFunc(maps.Keys(states), byEncoding) {
+		if _, ok := ends[statePartition{uuidText(key.Topic), key.Partition}]; !ok {
+			continue
+		}
+		state := states[key]
+		for _, number := range state.Numbers() {
+			staterecord.AddPage(builder, now, key, number, state.Pages[number])
+			if builder.Len() >= stateBatchBytes {
+				if err := flush(); err != nil {
+					return err
+				}
+			}
+		}
+		// A restored partition may begin in a lower leader epoch than the one that wrote the state.
+		staterecord.AddHead(builder, now, key, &staterecord.Head{Session: state.Head.Session})
+		if err := flush(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// verifyQueueState checks that the delivery state in a backup can be loaded.
+func verifyQueueState(root *os.Root, m *Manifest) error {
+	id := m.queueStateID()
+	for _, l := range m.Logs {
+		if l.TopicID != id || l.Bytes == 0 {
+			continue
+		}
+		states := staterecord.Table{}
+		err := eachBatch(root, l.file(), io.Discard, func(batch []byte, _ record.Header) error { return replayStates(states, batch) })
+		if err != nil {
+			return fmt.Errorf("%w: %s: %w", ErrCorrupt, l.file(), err)
+		}
+	}
+	return nil
+}
+
+// queueStateID returns the id of queueStateTopic, or "" if the backup lacks it.
+func (m *Manifest) queueStateID() string {
+	for _, t := range m.Cluster.Topics {
+		if t.Name == queueStateTopic {
+			return t.ID
+		}
+	}
+	return ""
+}
+
+// checkQueueSupport rejects a node of a release without queues, which would store their
+// definitions but not their state. Later releases check their cluster themselves.
+func (r *restoring) checkQueueSupport(ctx context.Context) error {
+	if r.m.Queues() == 0 {
+		return nil
+	}
+	err := again(ctx, func() error { return r.c.Call(ctx, http.MethodGet, client.Path("queues")+"?limit=1", nil, &struct{}{}) })
+	if code(err) == "not_found" {
+		return fmt.Errorf("%w: the backup has %d queue(s), which the node's release does not support: upgrade every node first",
+			ErrNewer, r.m.Queues())
+	}
+	return err
+}
