@@ -29,6 +29,7 @@ var arrows = []arrow{
 	{"server/jsonscan", nil},
 	{"server/search", []string{"server/internal/suggest", "server/jsonscan", "storage/record"}},
 	{"server/txn", []string{"storage/record"}},
+	{"server/queue/staterecord", []string{"server/queue/internal/delivery", "storage/binread", "storage/record"}},
 
 	{"storage/...", []string{"storage/..."}},
 	{"raft/...", []string{"raft/...", "storage/..."}},
@@ -36,7 +37,9 @@ var arrows = []arrow{
 	// What clients see: they know the wire, not the server.
 	{"server/client", []string{"storage/record"}},
 	{"server/loadgen", nil},
-	{"server/backup", []string{"server/client", "server/partition", "server/txn", "storage/record"}}, // and the stored formats
+	{"server/backup", []string{ // and the stored formats
+		"server/client", "server/partition", "server/queue/staterecord", "server/txn", "storage/record",
+	}},
 	{"server/config", []string{"server/internal/allowlist", "server/internal/duration", "server/internal/suggest"}},
 
 	// Wiring and commands stand on top of everything.
