@@ -199,14 +199,9 @@ func (s *Server) writeRecord(
 		out.Finish()
 		return
 	}
-	h["Log-Partition"] = []string{itoa(int64(p))}
-	h["Log-Offset"] = []string{itoa(rec.Offset)}
-	h["Log-Timestamp"] = []string{itoa(rec.Timestamp)}
+	setRecordHeaders(h, p, rec)
 	h["X-Content-Type-Options"] = []string{"nosniff"}
 	h["Content-Security-Policy"] = []string{sandbox}
-	if rec.Value != nil {
-		h["Content-Type"] = []string{logheader.MediaType(rec.Headers)}
-	}
 	logheader.Set(h, rec, min(logheader.MaxBytes, response.HeaderRoom(r, h)))
 	if rec.Value == nil {
 		w.WriteHeader(http.StatusNoContent) // a tombstone is not an empty value

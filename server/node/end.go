@@ -62,6 +62,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	n.ready.Store(false)
 	n.progress.close()
 	n.history.close()
+	n.push.close(ctx)
 	n.handOver(ctx)
 	n.broker.Drain()
 	var errs []error
@@ -152,6 +153,9 @@ func (n *Node) abandon() error {
 func (n *Node) Abort(ctx context.Context) error {
 	n.progress.close()
 	n.history.close()
+	gone, cancel := context.WithCancel(ctx)
+	cancel()
+	n.push.close(gone)
 	var errs []error
 	for _, w := range []*webServer{n.web, n.ops} {
 		if w != nil {
@@ -169,8 +173,6 @@ func (n *Node) Abort(ctx context.Context) error {
 	if n.txns != nil {
 		n.txns.Close()
 	}
-	gone, cancel := context.WithCancel(ctx)
-	cancel()
 	n.auditor.close(gone)
 	if n.broker != nil {
 		errs = append(errs, n.broker.Close(ctx))

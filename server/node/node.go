@@ -43,7 +43,6 @@ import (
 	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/queue"
-	"github.com/chroniklog/chronik/server/queue/push"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -65,8 +64,6 @@ type Options struct {
 	Fatal func(error)
 	// DialPeer connects to other nodes; nil: TCP. For tests of broken networks.
 	DialPeer func(ctx context.Context, addr string) (net.Conn, error)
-	// PushNetwork resolves and dials the destinations of push delivery. For tests.
-	PushNetwork push.Network
 	// CompactEvery and CompactKeep are raft.Options'; 0: its defaults. For tests
 	// of nodes that were away for longer than the metadata log reaches back.
 	CompactEvery, CompactKeep uint64

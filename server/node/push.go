@@ -1,26 +1,48 @@
 package node
 
 import (
+	"context"
 	"maps"
 	"net"
 	"slices"
+	"sync/atomic"
 
+	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push"
 )
 
 // pushDelivery is the node's part in delivering webhooks.
 type pushDelivery struct {
-	policy *push.Policy
+	policy  *push.Policy
+	service atomic.Pointer[push.Service] // other nodes may request its status before it starts
 }
 
 // openPush starts push delivery. The broker has started.
 func (n *Node) openPush() (err error) {
-	n.push.policy, err = push.NewPolicy(n.cfg.PushAllow, n.clusterListeners, n.o.PushNetwork)
-	return err
+	if n.push.policy, err = push.NewPolicy(n.cfg.PushAllow, n.clusterListeners, push.Network{}); err != nil {
+		return err
+	}
+	n.push.service.Store(push.Start(push.Options{
+		Queues: n.queues, Broker: n.broker, Security: n.Security(), Policy: n.push.policy, Describe: api.DescribeRecord,
+		Version: n.o.Version, Now: n.o.Now, Logger: n.log.With("part", "push"), Tracer: n.tracing.Tracer(), Registry: n.registry,
+	}))
+	return nil
 }
 
-// PushPolicy returns the policy of --push-allow.
-func (n *Node) PushPolicy() *push.Policy { return n.push.policy }
+// close runs while the node still leads its partitions, so that it can acknowledge what was in flight.
+func (p *pushDelivery) close(ctx context.Context) {
+	if s := p.service.Load(); s != nil {
+		s.Close(ctx)
+	}
+}
+
+func (p *pushDelivery) status(name string) queue.PushStatus {
+	if s := p.service.Load(); s != nil {
+		return s.Status(name)
+	}
+	return queue.PushStatus{}
+}
 
 // clusterListeners returns the addresses at which the cluster may be listening. Other nodes publish
 // only what they advertise, so each of their hosts is combined with each of their ports, and with

@@ -18,6 +18,7 @@ func (n *Node) openQueues() {
 		Peers:       peerMethod{n.peers.cluster, (*forward.Client).Queues},
 		StatePeers:  peerMethod{n.peers.cluster, (*forward.Client).QueueState},
 		GroupExists: n.groupExists,
+		PushStatus:  n.push.status,
 	})
 	n.registry.MustRegister(queue.NewCollector(n.queues))
 }

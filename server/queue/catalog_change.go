@@ -156,6 +156,9 @@ func (c *Catalog) withSettings(ctx context.Context, name string, old *Queue, s S
 	s = s.clone()
 	slices.Sort(s.Topics)
 	s.Topics = slices.Compact(s.Topics)
+	if s.Push != nil && !s.Paused {
+		s.Push.GoneAt = 0
+	}
 	if err := s.check(name); err != nil {
 		return nil, err
 	}

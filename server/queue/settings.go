@@ -47,6 +47,8 @@ type Push struct {
 	// Owner is the principal whose permissions and quota apply. It is empty without authentication.
 	Owner string `json:"owner,omitempty"`
 	Login *Login `json:"login,omitempty"` // of Owner; SetOwner sets both
+	// GoneAt, in Unix milliseconds, is when a 410 response paused the queue. Resuming clears it.
+	GoneAt int64 `json:"gone_at,omitempty"`
 }
 
 // Defaults of Push.

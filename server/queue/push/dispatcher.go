@@ -1,0 +1,388 @@
+package push
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/queue/push/internal/breaker"
+)
+
+const (
+	// leaderTimeout limits a call to the leader, which may have to load a partition's state.
+	leaderTimeout = time.Second
+	// warnInterval is the least time between two warnings about one queue.
+	warnInterval = time.Minute
+	// holdMargin and lockMargin are added to multiples of a queue's timeout.
+	holdMargin, lockMargin = 5 * time.Second, 10 * time.Second
+)
+
+// maxHold is how long a failure may wait for its verdict: long enough for two more requests in a row.
+func maxHold(p *queue.Push) time.Duration { return 2*p.Timeout + holdMargin }
+
+// lockTime outlasts a request and the wait for its verdict.
+func lockTime(p *queue.Push) time.Duration { return p.Timeout + maxHold(p) + lockMargin }
+
+// ticket identifies a lock without keeping its record in memory.
+type ticket struct {
+	partition  *partition
+	offset     int64
+	lease      queue.Lease
+	generation uint32
+}
+
+// request is one POST. Its goroutine sets the result and sends it back to the dispatcher.
+type request struct {
+	breaker.Attempt[ticket]
+	message
+
+	status  int
+	failure breaker.Failure
+}
+
+// dispatcher pushes one queue. One goroutine owns its state, and starts another for each request.
+type dispatcher struct {
+	s                *Service
+	leader           *queue.Leader
+	accepted, failed prometheus.Counter
+
+	wake     chan struct{}
+	stale    atomic.Bool // the queue, its partitions or its owner may have changed
+	finished chan *request
+	status   atomic.Pointer[queue.PushStatus]
+	requests sync.WaitGroup
+
+	queue           *queue.Queue
+	breaker         *breaker.Breaker[ticket] // of this version of the queue
+	owner           *auth.Identity           // nil while denied is set
+	denied          queue.PushStatus
+	securityVersion uint64
+	gone            bool // the endpoint has responded with 410, and the queue is not paused yet
+	partitions      partitions
+	warned          time.Time // real time
+	load            load
+	acks            map[*partition][]queue.Ack
+}
+
+func newDispatcher(s *Service, q *queue.Queue) *dispatcher {
+	d := &dispatcher{
+		s: s, leader: s.o.Queues.Leader(), queue: q, breaker: breaker.New[ticket](maxHold(q.Settings.Push)),
+		accepted: s.metrics.requests.WithLabelValues(q.Name, "accepted"), failed: s.metrics.requests.WithLabelValues(q.Name, "failed"),
+		wake: make(chan struct{}, 1), finished: make(chan *request, queue.DefaultPushConcurrency), acks: map[*partition][]queue.Ack{},
+	}
+	d.partitions.wake = d.signal
+	d.status.Store(&queue.PushStatus{})
+	d.stale.Store(true)
+	return d
+}
+
+func (d *dispatcher) signal() {
+	select {
+	case d.wake <- struct{}{}:
+	default:
+	}
+}
+
+// notify makes the dispatcher refresh.
+func (d *dispatcher) notify() {
+	d.stale.Store(true)
+	d.signal()
+}
+
+// run dispatches until running ends or the queue no longer pushes. Canceling requests ends those in flight.
+func (d *dispatcher) run(running, requests context.Context) {
+	requests, cancel := context.WithCancel(requests)
+	defer cancel()
+	defer d.drain(requests)
+	timer := time.NewTimer(pollInterval)
+	defer timer.Stop()
+	for running.Err() == nil {
+		if d.outdated() && !d.refresh(running) {
+			cancel()
+			return
+		}
+		d.partitions.retry()
+		d.apply(d.breaker.Tick(d.s.o.Now(), !d.partitions.anyReady()))
+		d.acknowledge(requests)
+		d.dispatch(running, requests)
+		d.publishStatus()
+
+		var poll <-chan time.Time
+		if d.breaker.Holding() || len(d.partitions.failed) > 0 || d.partitions.anyReady() && !d.saturated() {
+			timer.Reset(pollInterval)
+			poll = timer.C
+		}
+		select {
+		case r := <-d.finished:
+			d.finish(r)
+			for range len(d.finished) {
+				d.finish(<-d.finished)
+			}
+		case <-d.wake:
+		case <-poll:
+		case <-running.Done():
+		}
+	}
+}
+
+func (d *dispatcher) saturated() bool { return d.load.requests >= d.queue.Settings.Push.Concurrency }
+
+// outdated reports whether the dispatcher must refresh before it sends another record.
+func (d *dispatcher) outdated() bool {
+	q, _ := d.s.o.Queues.Lookup(d.queue.Name)
+	return q != d.queue || d.securityVersion != d.s.o.Security.Version() || d.stale.Load()
+}
+
+// refresh reads the queue, its owner and its partitions again. It returns false if the queue no longer pushes.
+func (d *dispatcher) refresh(ctx context.Context) bool {
+	d.stale.Store(false)
+	if d.gone {
+		d.pause(ctx)
+	}
+	q := d.s.pushing(d.queue.Name, d.queue.ID)
+	if q == nil {
+		return false
+	}
+	if q != d.queue { // the change may have fixed what was failing
+		d.apply(d.breaker.Abandon())
+		d.queue, d.breaker, d.gone = q, breaker.New[ticket](maxHold(q.Settings.Push)), false
+	}
+	d.authorize()
+	var led []queue.Partition
+	if d.owner != nil && !q.Settings.Paused && !d.gone {
+		led = d.leader.Partitions(q)
+	}
+	d.partitions.set(led, func(p queue.Partition) (string, bool) {
+		t, err := d.s.o.Broker.TopicByID(p.TopicID)
+		return t.Name, err == nil
+	})
+	if len(led) == 0 {
+		d.apply(d.breaker.Abandon())
+	}
+	return true
+}
+
+func (d *dispatcher) authorize() {
+	d.securityVersion = d.s.o.Security.Version()
+	owner, denial, err := authorize(d.s.o.Security, d.queue)
+	d.owner = owner
+	if err == nil {
+		d.denied = queue.PushStatus{}
+	} else if err.Error() != d.denied.Error {
+		d.denied = queue.PushStatus{Error: err.Error(), Since: d.s.o.Now().UnixMilli()}
+		d.s.o.Security.RecordDenial(denial)
+	}
+}
+
+// pause pauses the queue after a 410, unless its URL has changed. After an error, the next refresh retries.
+func (d *dispatcher) pause(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	_, _, err := d.s.o.Queues.Configure(ctx, d.queue.Name, func(current *queue.Settings) (queue.Settings, error) {
+		if current == nil {
+			return queue.Settings{}, queue.ErrUnknownQueue
+		}
+		if current.Push != nil && current.Push.URL == d.queue.Settings.Push.URL && !current.Paused {
+			push := *current.Push
+			push.GoneAt = d.s.o.Now().UnixMilli()
+			current.Paused, current.Push = true, &push
+		}
+		return *current, nil
+	})
+	if err != nil {
+		d.s.o.Logger.Warn("pausing a queue after a 410 response failed; retrying", "queue", d.queue.Name, "error", err)
+		return
+	}
+	d.s.o.Logger.Warn("a queue was paused because its endpoint responded with 410 Gone", "queue", d.queue.Name)
+}
+
+// room returns how many requests may start now.
+func (d *dispatcher) room() load {
+	if d.owner == nil || d.gone {
+		return load{}
+	}
+	room := d.s.budget.room(d.load)
+	room.requests = min(room.requests, d.queue.Settings.Push.Concurrency-d.load.requests)
+	if d.breaker.Open() {
+		if !d.breaker.ProbeDue(d.s.o.Now()) {
+			return load{}
+		}
+		room.requests = min(room.requests, 1)
+	}
+	return withinQuota(d.s.o.Security, d.owner, room)
+}
+
+// dispatch starts requests until it has no room or no partition has records.
+func (d *dispatcher) dispatch(running, requests context.Context) {
+	for room := d.room(); room.requests > 0 && room.bytes > 0 && running.Err() == nil; room = d.room() {
+		p, waiting := d.partitions.next()
+		if p == nil {
+			return
+		}
+		probe := d.breaker.Open()
+		deliveries := d.acquire(running, p, queue.AcquireRequest{
+			MaxRecords: max(room.requests/waiting, 1), MaxBytes: room.bytes,
+			Lock: lockTime(d.queue.Settings.Push), Probe: probe, ReturnOnExpiry: true,
+		})
+		if len(deliveries) == 0 {
+			continue
+		}
+		d.partitions.markReady(p)
+		// The leader finds a queue by name, so these records may already belong to a newer version.
+		if q, _ := d.s.o.Queues.Lookup(d.queue.Name); q != d.queue {
+			for i := range deliveries {
+				d.queueAck(ticketOf(p, &deliveries[i]), queue.Outcome{Action: queue.Return})
+			}
+			d.signal()
+			return
+		}
+		for _, delivery := range deliveries {
+			d.start(requests, message{queue: d.queue, partition: p, Delivery: delivery}, probe)
+		}
+	}
+}
+
+func (d *dispatcher) acquire(ctx context.Context, p *partition, r queue.AcquireRequest) (deliveries []queue.Delivery) {
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	err := d.partitions.watch(ctx, d.leader, p)
+	if err == nil {
+		deliveries, err = d.leader.Acquire(ctx, p.Partition, r)
+	}
+	if err != nil {
+		d.s.o.Logger.Debug("a partition cannot be pushed; retrying", "queue", p.Queue, "topic", p.topic, "partition", p.Index, "error", err)
+		d.partitions.fail(p, time.Since(began))
+	}
+	return deliveries
+}
+
+func ticketOf(p *partition, d *queue.Delivery) ticket {
+	return ticket{partition: p, offset: d.Offset, lease: d.Lease, generation: d.Generation}
+}
+
+func (d *dispatcher) start(ctx context.Context, m message, probe bool) {
+	r := &request{message: m}
+	r.Attempt = breaker.Attempt[ticket]{Record: m.id(), Counted: m.Count > 1, Probe: probe, Ticket: ticketOf(m.partition, &m.Delivery)}
+	d.breaker.Start(&r.Attempt)
+	bytes := size(&m.Record)
+	d.s.budget.add(&d.load, 1, bytes)
+	charge(d.s.o.Security, d.owner, load{requests: 1, bytes: bytes})
+	d.requests.Go(func() {
+		began := time.Now()
+		r.status, r.failure = d.s.send(ctx, r.Attempt.Record, &r.message)
+		d.s.metrics.duration.Observe(time.Since(began).Seconds())
+		d.finished <- r
+	})
+}
+
+// finish handles the result of a request.
+func (d *dispatcher) finish(r *request) {
+	d.s.budget.add(&d.load, -1, -size(&r.message.Record))
+	current := r.queue == d.queue // otherwise the result says nothing about the present endpoint
+	if r.failure.Kind == 0 {
+		d.accepted.Inc()
+		d.queueAck(r.Ticket, queue.Outcome{Action: queue.Accept})
+		if current {
+			d.apply(d.breaker.Succeeded(&r.Attempt))
+		}
+		return
+	}
+	d.failed.Inc()
+	if current && r.status == http.StatusGone {
+		d.gone = true
+		d.stale.Store(true)
+	}
+	if !current || d.gone {
+		d.queueAck(r.Ticket, queue.Outcome{Action: queue.Return, Delay: r.failure.RetryAfter, Reason: r.failure.Reason})
+		return
+	}
+	d.apply(d.breaker.Failed(d.s.o.Now(), &r.Attempt, r.failure))
+}
+
+func (d *dispatcher) apply(verdicts []breaker.Verdict[ticket]) {
+	for _, v := range verdicts {
+		o := queue.Outcome{Action: queue.Return, Delay: v.Delay, Reason: v.Reason}
+		if v.Counts {
+			o.Action, o.Delay = queue.Release, cmp.Or(v.Delay, queue.UseBackoff)
+		}
+		d.queueAck(v.Ticket, o)
+	}
+}
+
+func (d *dispatcher) queueAck(t ticket, o queue.Outcome) {
+	d.acks[t.partition] = append(d.acks[t.partition], queue.Ack{
+		First: t.offset, Last: t.offset, Lease: t.lease, Generation: t.generation, Outcome: o,
+	})
+}
+
+// acknowledge sends the queued acknowledgements without waiting for their sync. A record whose
+// acknowledgement is lost is delivered again.
+func (d *dispatcher) acknowledge(ctx context.Context) {
+	if len(d.acks) == 0 {
+		return
+	}
+	defer clear(d.acks)
+	if q, ok := d.s.o.Queues.Lookup(d.queue.Name); !ok || q.ID != d.queue.ID {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaderTimeout)
+	defer cancel()
+	for p, acks := range d.acks {
+		pending, err := d.leader.Acknowledge(ctx, p.Partition, "", acks)
+		if err != nil {
+			d.s.o.Logger.Debug("pushed records cannot be acknowledged", "queue", p.Queue, "topic", p.topic, "partition", p.Index, "error", err)
+			continue
+		}
+		p.unsynced = pending
+	}
+}
+
+// drain waits for the requests in flight, and returns the records of those that fail. It then
+// waits for the acknowledgements, so that the next leader does not deliver those records again.
+func (d *dispatcher) drain(ctx context.Context) {
+	d.apply(d.breaker.Abandon())
+	d.acknowledge(ctx)
+	for d.load.requests > 0 {
+		r := <-d.finished
+		d.s.budget.add(&d.load, -1, -size(&r.message.Record))
+		outcome := queue.Outcome{Action: queue.Accept}
+		if r.failure.Kind != 0 {
+			outcome = queue.Outcome{Action: queue.Return, Delay: r.failure.RetryAfter}
+		}
+		d.queueAck(r.Ticket, outcome)
+		d.acknowledge(ctx)
+	}
+	d.requests.Wait()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaderTimeout)
+	defer cancel()
+	for _, p := range d.partitions.all {
+		p.stopWatching()
+		if p.unsynced != nil {
+			_, _ = p.unsynced.Wait(ctx) // after an error, the records are delivered again
+		}
+	}
+}
+
+// publishStatus updates the status that other goroutines read, and warns when delivery stops.
+func (d *dispatcher) publishStatus() {
+	status := d.denied
+	if state := d.breaker.State(); status.Error == "" && state.Reason != "" && len(d.partitions.all) > 0 {
+		status = queue.PushStatus{Error: state.Reason, Since: state.Since.UnixMilli(), Probing: state.Open}
+	}
+	if status == *d.status.Load() {
+		return
+	}
+	d.status.Store(new(status))
+	if stopped := status.Probing || d.owner == nil; stopped && time.Since(d.warned) >= warnInterval {
+		d.warned = time.Now()
+		d.s.o.Logger.Warn("push delivery has stopped", "queue", d.queue.Name, "error", status.Error)
+	}
+}

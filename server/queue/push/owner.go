@@ -1,0 +1,87 @@
+package push
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/security"
+)
+
+// quotaChunks is how many parts of a second's quota a dispatcher takes at a time.
+const quotaChunks = 4
+
+// authorize returns the identity that a queue pushes with, or why it must not push. An error
+// comes with the denial to record.
+func authorize(s *security.Service, q *queue.Queue) (*auth.Identity, auth.Denial, error) {
+	p := q.Settings.Push
+	denial := auth.Denial{Protocol: "http", Request: "push", Detail: "queue " + q.Name}
+	who, err := identify(s, p)
+	if err != nil {
+		denial.Who, denial.Reason = &auth.Identity{Principal: p.Owner}, auth.ReasonRevoked
+		if p.Owner == "" {
+			denial.Who.Principal = auth.Anonymous
+		}
+		return nil, denial, fmt.Errorf("%w; set push again as a user who may read the queue", err)
+	}
+	resources := []auth.Resource{{Type: auth.Group, Name: q.Name}}
+	for _, topic := range q.Settings.Topics {
+		resources = append(resources, auth.Resource{Type: auth.Topic, Name: topic})
+	}
+	for _, on := range resources {
+		if !s.Allowed(who, auth.Read, on) {
+			denial.Who, denial.Reason, denial.Operation, denial.Resource = who, auth.ReasonACL, auth.Read, on
+			return nil, denial, fmt.Errorf("the owner %s does not have Read on %s %q; grant it, or set push again as another user",
+				who.Principal, strings.ToLower(on.Type.String()), on.Name)
+		}
+	}
+	return who, auth.Denial{}, nil
+}
+
+// identify returns the owner as it is now. A new password or the end of a session does not affect
+// it, but the end of the API token that configured the queue does.
+func identify(s *security.Service, p *queue.Push) (*auth.Identity, error) {
+	if p.Owner == "" || p.Login == nil {
+		if who := s.Anonymous(netip.Addr{}); who != nil {
+			return who, nil
+		}
+		return nil, errors.New("the queue has no owner, and authentication is required")
+	}
+	who := &auth.Identity{Principal: p.Owner, Token: p.Login.Token, External: p.Login.External, Roles: p.Login.Roles, Host: p.Login.Host}
+	if who.External || who.Principal == auth.RootPrincipal {
+		return who, nil
+	}
+	user := s.Accounts().User(who.User())
+	if user == nil || user.CreatedMs != p.Login.UserCreated {
+		return nil, fmt.Errorf("the owner %s was deleted", p.Owner)
+	}
+	who.Epoch = user.Epoch
+	if who = s.Current(who); who == nil {
+		return nil, fmt.Errorf("the API token of the owner %s has expired or was revoked", p.Owner)
+	}
+	return who, nil
+}
+
+// withinQuota reduces room to what the owner's quotas allow now.
+func withinQuota(s *security.Service, who *auth.Identity, room load) load {
+	limit := func(kind string, n int) int {
+		switch rate := s.Allowance(who, "", kind); {
+		case rate == 0:
+			return n
+		case s.Throttle(who, "", kind, 0) > 0:
+			return 0
+		default:
+			return min(n, max(rate/quotaChunks, 1))
+		}
+	}
+	return load{requests: limit(auth.RequestRate, room.requests), bytes: limit(auth.ConsumerByteRate, room.bytes)}
+}
+
+// charge counts requests against the owner's quotas.
+func charge(s *security.Service, who *auth.Identity, used load) {
+	s.Throttle(who, "", auth.RequestRate, used.requests)
+	s.Throttle(who, "", auth.ConsumerByteRate, used.bytes)
+}

@@ -1,0 +1,167 @@
+package push
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/security"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+const (
+	// pollInterval is how soon changes of leaders and permissions, and a jump of the clock, are noticed.
+	pollInterval = 100 * time.Millisecond
+	// refreshPolls is the number of polls after which dispatchers refresh anyway, as tokens expire silently.
+	refreshPolls = 10
+	// shutdownGrace is how long Close lets requests finish, so that few records are delivered twice.
+	shutdownGrace = 2 * time.Second
+)
+
+// Options configure a Service.
+type Options struct {
+	Queues   *queue.Service
+	Broker   *server.Broker
+	Security *security.Service
+	Policy   *Policy
+	// Describe adds the content type and the Log-* headers of a single-record read.
+	Describe func(h http.Header, partition int32, rec *record.Record)
+	Version  string // of the node, for User-Agent
+	Now      func() time.Time
+	Logger   *slog.Logger
+	Tracer   trace.Tracer // nil: tracing is off
+	Registry prometheus.Registerer
+}
+
+// Service pushes the records of the partitions that this node leads.
+type Service struct {
+	o         Options
+	transport *http.Transport
+	metrics   metrics
+	budget    budget
+
+	stop  context.CancelFunc // no more requests start
+	abort context.CancelFunc // requests in flight are canceled
+	wg    sync.WaitGroup
+
+	mu          sync.Mutex
+	dispatchers map[queue.ID]*dispatcher
+}
+
+// Start starts push delivery. The broker must have started.
+func Start(o Options) *Service {
+	s := &Service{o: o, transport: newTransport(o.Policy), dispatchers: map[queue.ID]*dispatcher{}}
+	s.metrics = newMetrics(o.Registry, s)
+	var running, requests context.Context
+	running, s.stop = context.WithCancel(context.Background())
+	requests, s.abort = context.WithCancel(context.Background())
+	s.wg.Go(func() { s.supervise(running, requests) })
+	return s
+}
+
+// Close stops delivery. Requests that outlast ctx or a short grace period are canceled, and do not
+// count as deliveries.
+func (s *Service) Close(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, shutdownGrace)
+	defer cancel()
+	context.AfterFunc(ctx, s.abort)
+	s.stop()
+	s.wg.Wait()
+	s.transport.CloseIdleConnections()
+}
+
+// Status returns why this node cannot deliver a queue's records, or the zero value.
+func (s *Service) Status(name string) queue.PushStatus {
+	q, ok := s.o.Queues.Lookup(name)
+	if !ok || q.Settings.Push == nil {
+		return queue.PushStatus{}
+	}
+	if at := q.Settings.Push.GoneAt; at != 0 {
+		return queue.PushStatus{Error: goneReason, Since: at}
+	}
+	s.mu.Lock()
+	d := s.dispatchers[q.ID]
+	s.mu.Unlock()
+	if d == nil {
+		return queue.PushStatus{}
+	}
+	return *d.status.Load()
+}
+
+// supervise starts dispatchers, and notifies them of changes. It has no timer while no queue pushes.
+func (s *Service) supervise(running, requests context.Context) {
+	for running.Err() == nil {
+		changed := s.o.Queues.Changed()
+		if s.startDispatchers(running, requests) {
+			s.poll(running, changed)
+			continue
+		}
+		select {
+		case <-changed:
+		case <-running.Done():
+		}
+	}
+}
+
+// startDispatchers reports whether any queue pushes. A dispatcher ends itself when its queue is
+// deleted or no longer pushes.
+func (s *Service) startDispatchers(running, requests context.Context) (pushing bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, q := range s.o.Queues.List() {
+		if q.Settings.Push != nil && s.dispatchers[q.ID] == nil {
+			d := newDispatcher(s, q)
+			s.dispatchers[q.ID] = d
+			s.wg.Go(func() { d.run(running, requests) })
+		}
+	}
+	for _, d := range s.dispatchers {
+		d.notify()
+	}
+	return len(s.dispatchers) > 0
+}
+
+// pushing returns a dispatcher's queue, or unregisters the dispatcher and returns nil. Deciding that
+// under the lock ensures that a queue whose push URL is set again gets a new dispatcher.
+func (s *Service) pushing(name string, id queue.ID) *queue.Queue {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if q, ok := s.o.Queues.Lookup(name); ok && q.ID == id && q.Settings.Push != nil {
+		return q
+	}
+	delete(s.dispatchers, id)
+	s.metrics.requests.DeletePartialMatch(prometheus.Labels{"queue": name})
+	return nil
+}
+
+// poll notifies the dispatchers of changes to topics and permissions, until a queue changes.
+func (s *Service) poll(running context.Context, changed <-chan struct{}) {
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
+	var seen [2]uint64
+	for polls, pushing := 1, true; pushing; polls++ {
+		select {
+		case <-changed:
+			return
+		case <-running.Done():
+			return
+		case <-ticker.C:
+		}
+		if versions := [2]uint64{s.o.Broker.TopicsVersion(), s.o.Security.Version()}; versions != seen || polls%refreshPolls == 0 {
+			seen = versions
+			s.mu.Lock()
+			for _, d := range s.dispatchers {
+				d.notify()
+			}
+			pushing = len(s.dispatchers) > 0
+			s.mu.Unlock()
+		}
+	}
+}
