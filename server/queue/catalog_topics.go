@@ -36,6 +36,12 @@ func (c *Catalog) subscribe(ctx context.Context, q *Queue) error {
 		}
 		q.Subscriptions[name] = sub
 	}
+	for name := range old {
+		if _, kept := q.Subscriptions[name]; !kept {
+			q.Generation++ // so that a leader that still has the topic knows that it is behind
+			break
+		}
+	}
 	return nil
 }
 

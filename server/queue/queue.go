@@ -17,7 +17,7 @@ type Queue struct {
 	Settings  Settings  `json:"settings"`
 	// Subscriptions has an entry for each of Settings.Topics.
 	Subscriptions map[string]Subscription `json:"subscriptions,omitempty"`
-	// Generation is the highest generation of any subscription or reset so far.
+	// Generation increases when a topic is added or removed, and with each reset. No other generation is higher.
 	Generation uint32 `json:"generation"`
 }
 

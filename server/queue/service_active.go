@@ -1,0 +1,116 @@
+package queue
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// idleInterval is how long a queue stays active after its last request, at least.
+	idleInterval = 30 * time.Second
+	// refreshPause combines the changes of a busy metadata log.
+	refreshPause = 10 * time.Millisecond
+)
+
+// activeQueue is what a Service keeps for a queue while workers use it.
+type activeQueue struct {
+	ready     *readySet  // of the partitions that this node leads
+	receivers *receivers // of the requests that this node has accepted
+	cancel    context.CancelFunc
+
+	// Guarded by Service.mu.
+	users  int
+	recent bool // used in the current idleInterval
+}
+
+// use returns the state of a queue, and keeps it until done is called.
+func (s *Service) use(name string, id ID) *activeQueue {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := s.active[id]
+	if a == nil {
+		ctx, cancel := context.WithCancel(s.ctx)
+		a = &activeQueue{ready: newReadySet(ctx, s, name, id), receivers: newReceivers(ctx, s, name, id), cancel: cancel}
+		s.active[id] = a
+	}
+	a.users++
+	return a
+}
+
+func (s *Service) done(a *activeQueue) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a.users--
+	a.recent = true
+}
+
+// lookupID returns the current definition of a queue, unless it has been deleted.
+func (s *Service) lookupID(name string, id ID) (*Queue, error) {
+	q, ok := s.Lookup(name)
+	if !ok || q.ID != id {
+		return nil, unknownQueue(name)
+	}
+	return q, nil
+}
+
+// followMetadata applies changes of queues, topics and leaders to the requests that wait, and
+// drops the queues that nobody uses. It runs until Close.
+func (s *Service) followMetadata() {
+	idle := time.NewTicker(idleInterval)
+	defer idle.Stop()
+	for changed := s.o.Broker.MetadataChanged(); ; {
+		select {
+		case <-changed:
+			changed = s.o.Broker.MetadataChanged()
+			s.mu.Lock()
+			list := slices.Collect(maps.Values(s.active))
+			s.mu.Unlock()
+			for _, a := range list {
+				a.ready.refreshIfUsed()
+				a.receivers.refreshIfWaiting()
+			}
+			pauseFor(s.ctx, refreshPause)
+		case <-idle.C:
+			s.dropIdle()
+		case <-s.ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Service) dropIdle() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, a := range s.active {
+		if a.users == 0 && !a.recent {
+			a.cancel()
+			delete(s.active, id)
+		}
+		a.recent = false
+	}
+}
+
+// spawn runs f in a goroutine that Close waits for. It returns false after Close.
+func (s *Service) spawn(f func()) bool {
+	s.spawning.RLock()
+	defer s.spawning.RUnlock()
+	if s.ctx.Err() != nil {
+		return false
+	}
+	s.goroutines.Go(f)
+	return true
+}
+
+// pauseFor returns false if ctx is done first.
+func pauseFor(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

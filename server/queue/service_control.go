@@ -1,0 +1,139 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"sync"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/route"
+	"github.com/chroniklog/chronik/server/shard"
+)
+
+// controlRequest is any request between nodes that carries no records. Exactly one field is set.
+type controlRequest struct {
+	AwaitRecords *queueRef       `json:",omitempty"`
+	Status       []queueRef      `json:",omitempty"`
+	Redrive      *redriveRequest `json:",omitempty"`
+}
+
+type redriveRequest struct {
+	Queue   queueRef
+	TopicID server.TopicID
+	Index   int32
+}
+
+type controlResponse struct {
+	Ready    bool     `json:",omitempty"`
+	Status   []Status `json:",omitempty"` // of the node's own partitions, without the sums
+	Redriven int64    `json:",omitempty"`
+}
+
+func (s *Service) newRouter() route.Router[controlRequest, controlResponse] {
+	return route.Router[controlRequest, controlResponse]{
+		Node: s.o.Node, Now: s.o.Now, Peers: s.o.Peers, Cluster: s.o.Broker, Handle: s.serveControl, Errors: exchangeErrors(),
+		AlsoRetryable: func(_ context.Context, err error) bool {
+			return server.LeaderMoved(err) || errors.Is(err, server.ErrShuttingDown)
+		},
+	}
+}
+
+func (s *Service) serveControl(ctx context.Context, r *controlRequest) (response controlResponse, err error) {
+	switch {
+	case r.AwaitRecords != nil:
+		var q *Queue
+		if q, err = s.resolve(ctx, *r.AwaitRecords); err == nil {
+			a := s.use(q.Name, q.ID)
+			defer s.done(a)
+			response.Ready, err = a.ready.awaitReady(ctx, readyTimeout)
+		}
+	case r.Redrive != nil:
+		if _, err = s.resolve(ctx, r.Redrive.Queue); err == nil {
+			response.Redriven, err = s.leader.Redrive(ctx, Partition{r.Redrive.Queue.Name, r.Redrive.TopicID, r.Redrive.Index})
+		}
+	case len(r.Status) > 0 && len(r.Status) <= MaxQueues:
+		response.Status = s.localStatus(ctx, r.Status)
+	default:
+		err = fmt.Errorf("%w: unknown queue request", forward.ErrMalformed)
+	}
+	return response, err
+}
+
+// awaitRecordsAt reports whether a node may have records within readyTimeout. It locks none.
+func (s *Service) awaitRecordsAt(ctx context.Context, node server.NodeID, name string, id ID) (bool, error) {
+	response, err := s.router.Send(ctx, node, &controlRequest{AwaitRecords: &queueRef{Name: name, ID: id}}, readyTimeout+callTimeout)
+	return response.Ready, err
+}
+
+// placedPartition is a partition of a queue with its leader, as far as this node knows.
+type placedPartition struct {
+	Partition
+	topic  server.Topic
+	leader server.Leader
+}
+
+// partitionsOf yields the partitions of a queue's existing topics, sorted by topic and number.
+func (s *Service) partitionsOf(q *Queue) iter.Seq[placedPartition] {
+	return func(yield func(placedPartition) bool) {
+		for _, name := range q.Settings.Topics {
+			t, _ := s.o.Broker.Topic(name) // one that does not exist has no partitions
+			for i := range t.Partitions {
+				leader, _ := s.o.Broker.Leader(name, i) // none, if the topic has just been deleted
+				if !yield(placedPartition{Partition{q.Name, t.ID, i}, t, leader}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Redrive delivers the dead records of a queue again, and returns their number. It can be
+// repeated after an error.
+func (s *Service) Redrive(ctx context.Context, q *Queue) (total int64, err error) {
+	var partitions []placedPartition
+	for p := range s.partitionsOf(q) {
+		partitions = append(partitions, p)
+	}
+	var mu sync.Mutex
+	forEachPartition(len(partitions), func(i int) {
+		mu.Lock()
+		failed := err != nil // each of the remaining partitions might take as long to fail
+		mu.Unlock()
+		if failed {
+			return
+		}
+		n, failure := s.redrive(ctx, q, partitions[i])
+		mu.Lock()
+		defer mu.Unlock()
+		if total += n; failure != nil {
+			err = failure
+		}
+	})
+	if err != nil && total > 0 {
+		err = fmt.Errorf("%w: %d records were redriven; redrive again for the others: %v", server.ErrOutcomeUnknown, total, err)
+	}
+	return total, err
+}
+
+func (s *Service) redrive(ctx context.Context, q *Queue, p placedPartition) (int64, error) {
+	router := s.router
+	router.Find = func(context.Context, string) (server.NodeID, error) {
+		leader, err := s.o.Broker.Leader(p.topic.Name, p.Index)
+		if err == nil && leader.Node == 0 {
+			err = fmt.Errorf("%w: %w", shard.ErrNotCoordinator, server.ErrNoLeader) // which tells the router that nothing was applied
+		}
+		return leader.Node, err
+	}
+	request := &controlRequest{Redrive: &redriveRequest{refOf(q), p.TopicID, p.Index}}
+	res, err := router.Do(ctx, route.Call[controlRequest]{Request: request, Timeout: redriveTimeout, Write: true})
+	if err != nil {
+		return 0, fmt.Errorf("redrive %s/%d: %w", p.topic.Name, p.Index, err)
+	}
+	return res.Response.Redriven, nil
+}
+
+// redriveTimeout limits one attempt on one partition.
+const redriveTimeout = 3 * callTimeout

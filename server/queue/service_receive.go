@@ -1,0 +1,319 @@
+package queue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/chroniklog/chronik/server"
+)
+
+// MaxReceiveRecords limits ReceiveRequest.MaxRecords.
+const MaxReceiveRecords = 10_000
+
+const (
+	// maxReceiveBytes leaves room for one more record of the largest size in a message between nodes.
+	maxReceiveBytes = 6 << 20
+	// slowNode is how long a request waits for one node before it also tries the next.
+	slowNode = 500 * time.Millisecond
+	// minTrustingWait is the shortest wait that leaves time for a watch to report a record. A
+	// request with a shorter one also asks the idle nodes.
+	minTrustingWait = 100 * time.Millisecond
+)
+
+// ReceiveRequest asks for records from any partition of a queue.
+type ReceiveRequest struct {
+	// Acks are applied first. They are durable when Receive returns.
+	Acks       []ReceiptAck
+	MaxRecords int
+	MaxBytes   int           // the last record may exceed it
+	Wait       time.Duration // for the first record
+	Lock       time.Duration // 0: the queue's
+}
+
+// Received is a locked record with the receipt that acknowledges it.
+type Received struct {
+	Delivery
+	Topic     string
+	Partition int32
+	Receipt   string
+}
+
+// Receive locks records of the topics of q, for which the caller has checked permissions. acks
+// is as for Ack, and is also valid with an error. Cancelling ctx ends the wait with its error.
+//
+// The wait ends early, without records, if the node shuts down or a topic is added to the queue.
+// A node that is unavailable causes an error only if all are.
+func (s *Service) Receive(ctx context.Context, q *Queue, r ReceiveRequest) (records []Received, acks []error, err error) {
+	a := s.use(q.Name, q.ID)
+	defer s.done(a)
+	want := demand{
+		records: min(max(r.MaxRecords, 1), MaxReceiveRecords), bytes: min(cmp.Or(max(r.MaxBytes, 0), maxReceiveBytes), maxReceiveBytes),
+		lock: r.Lock, recheck: r.Wait < minTrustingWait,
+	}
+	c := &receiveCall{s: s, receivers: a.receivers, collection: newCollection(q, want), deadline: time.Now().Add(r.Wait)}
+	if len(r.Acks) > 0 {
+		acks = c.acknowledge(ctx, r.Acks)
+	}
+	err = c.run(ctx)
+	a.receivers.leave()
+	c.abandonCalls()
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		for i, part := range c.parts {
+			s.giveBack(q, c.sources[i], part)
+		}
+		return nil, acks, err
+	}
+	return c.received(), acks, nil
+}
+
+// receiveCall is one call of Receive.
+type receiveCall struct {
+	collection
+	s         *Service
+	receivers *receivers
+	deadline  time.Time
+	sources   []server.NodeID // of each of parts
+
+	calls   []*queueLeader // in flight
+	replies chan nodeReply // nil before the first of them
+	ended   chan struct{}  // closed when nobody reads replies any more
+
+	// The outcome of the current round.
+	responded bool
+	failure   error
+}
+
+type nodeReply struct {
+	from  *queueLeader
+	parts []lockedRecords
+	err   error
+}
+
+// acknowledge applies acks and tries one node while they are being stored. If that node has acks
+// too, both travel in one message, so that it applies them first.
+func (c *receiveCall) acknowledge(ctx context.Context, acks []ReceiptAck) []error {
+	results, groups := c.s.groupAcks(c.queue, acks)
+	byNode := c.s.acksByLeader(groups)
+	order, _ := c.receivers.candidates()
+	var wg sync.WaitGroup
+	var first *queueLeader
+	if len(order) > 0 && !order[0].wasIdle {
+		first = order[0].queueLeader
+	}
+	for node, groups := range byNode {
+		if first == nil || node != first.node {
+			wg.Go(func() { _, _ = c.s.acknowledgeAt(ctx, c.queue, node, groups, demand{}) })
+		}
+	}
+	switch {
+	case first == nil:
+	case len(byNode[first.node]) > 0:
+		parts, err := c.s.acknowledgeAt(ctx, c.queue, first.node, byNode[first.node], c.want)
+		c.handle(nodeReply{first, parts, err})
+	default:
+		c.ask(ctx, first, false)
+	}
+	wg.Wait()
+	return results
+}
+
+// run collects records until it has some, or until the request must end.
+func (c *receiveCall) run(ctx context.Context) error {
+	var giveUp time.Time // after the first round in which no node responded
+	for !c.full() {
+		generation, extended, err := c.checkQueue()
+		if err != nil || extended {
+			return err
+		}
+		c.round(ctx)
+		if !c.empty() {
+			return nil
+		}
+		if time.Now().Before(c.deadline) && c.wait(ctx, generation) {
+			continue
+		}
+		for len(c.calls) > 0 && c.empty() && !c.stopped(ctx) {
+			c.awaitReply(ctx, nil)
+		}
+		switch {
+		case !c.empty() || c.responded || c.failure == nil || c.stopped(ctx):
+			return nil
+		case giveUp.IsZero():
+			giveUp = time.Now().Add(server.FailoverTime)
+		case time.Now().After(giveUp):
+			return fmt.Errorf("receive from queue %q: %w", c.queue.Name, c.failure)
+		}
+		c.want.recheck = true
+		c.s.o.Broker.AwaitLeader(ctx)
+	}
+	return nil
+}
+
+func (c *receiveCall) stopped(ctx context.Context) bool {
+	return ctx.Err() != nil || isClosed(c.s.o.Broker.Draining()) || c.s.ctx.Err() != nil
+}
+
+// checkQueue returns the queue's current generation, and whether it has a topic that the caller
+// has not checked permissions for.
+func (c *receiveCall) checkQueue() (generation uint32, extended bool, err error) {
+	q, err := c.s.lookupID(c.queue.Name, c.queue.ID)
+	if err != nil {
+		return 0, false, err
+	}
+	if q.Generation != c.queue.Generation {
+		for _, sub := range q.Subscriptions {
+			extended = extended || sub.Generation > c.queue.Generation
+		}
+	}
+	return q.Generation, extended, nil
+}
+
+// round asks each node that may have records, until the response is full.
+func (c *receiveCall) round(ctx context.Context) {
+	order, err := c.receivers.candidates()
+	c.responded, c.failure = false, err
+	for _, l := range order {
+		switch {
+		case c.full() || ctx.Err() != nil:
+			return
+		case slices.Contains(c.sources, l.node):
+		case slices.Contains(c.calls, l.queueLeader):
+			c.setSlow(l.queueLeader)
+		case !l.wasIdle || c.want.recheck && c.empty():
+			c.ask(ctx, l.queueLeader, len(order) == 1)
+		case l.hadFailed:
+			c.failure = noResponse(l.node)
+		default:
+			c.responded = true
+		}
+	}
+}
+
+func noResponse(node server.NodeID) error {
+	return fmt.Errorf("%w: node %d did not respond", server.ErrNoLeader, node)
+}
+
+func (c *receiveCall) setSlow(l *queueLeader) {
+	c.failure = noResponse(l.node)
+	c.receivers.setIdle(l, c.failure)
+}
+
+// ask requests records from a node. If the node is slow, it returns with the call still in flight.
+func (c *receiveCall) ask(ctx context.Context, l *queueLeader, only bool) {
+	s, request := c.s, newExchange(c.queue, nil, c.remaining())
+	if only && l.node == s.o.Node {
+		parts, err := s.acquireAt(ctx, l.node, request)
+		c.handle(nodeReply{l, parts, err})
+		return
+	}
+	if c.replies == nil {
+		c.replies, c.ended = make(chan nodeReply), make(chan struct{})
+	}
+	q, replies, ended := c.queue, c.replies, c.ended
+	started := s.spawn(func() {
+		// The call outlives a canceled request, because only its response says what to give back.
+		parts, err := s.acquireAt(s.ctx, l.node, request)
+		select {
+		case replies <- nodeReply{l, parts, err}:
+		case <-ended:
+			s.giveBack(q, l.node, parts...)
+		}
+	})
+	if !started {
+		return
+	}
+	c.calls = append(c.calls, l)
+	slow := time.NewTimer(slowNode)
+	defer slow.Stop()
+	for slices.Contains(c.calls, l) && ctx.Err() == nil {
+		if !c.awaitReply(ctx, slow.C) {
+			c.setSlow(l)
+			return
+		}
+	}
+}
+
+// awaitReply handles the next reply, if one arrives before ctx is done. It returns false after the timeout.
+func (c *receiveCall) awaitReply(ctx context.Context, timeout <-chan time.Time) bool {
+	select {
+	case reply := <-c.replies:
+		c.handle(reply)
+	case <-timeout:
+		return false
+	case <-ctx.Done():
+	}
+	return true
+}
+
+func (c *receiveCall) handle(r nodeReply) {
+	c.calls = slices.DeleteFunc(c.calls, func(l *queueLeader) bool { return l == r.from })
+	switch {
+	case errors.Is(r.err, context.Canceled):
+	case r.err != nil:
+		c.failure = r.err
+		c.receivers.setIdle(r.from, r.err)
+	case len(r.parts) == 0:
+		c.responded = true
+		c.receivers.setIdle(r.from, nil)
+	case c.add(r.parts...):
+		for range r.parts {
+			c.sources = append(c.sources, r.from.node)
+		}
+	default: // that node comes first in a later request
+		c.s.giveBack(c.queue, r.from.node, r.parts...)
+	}
+}
+
+// wait blocks until another round may find records. It returns false if the wait is over.
+func (c *receiveCall) wait(ctx context.Context, generation uint32) bool {
+	if c.stopped(ctx) {
+		return false
+	}
+	c.want.recheck = false
+	place, woken := c.receivers.enqueue(generation)
+	if place == nil {
+		return true
+	}
+	defer c.receivers.dequeue(place)
+	timeout := time.NewTimer(time.Until(c.deadline))
+	defer timeout.Stop()
+	select {
+	case <-woken:
+		return true
+	case reply := <-c.replies:
+		c.handle(reply)
+		return true
+	case <-timeout.C:
+	case <-ctx.Done():
+	case <-c.s.o.Broker.Draining():
+	case <-c.s.ctx.Done():
+	}
+	return false
+}
+
+func (c *receiveCall) abandonCalls() {
+	if c.ended != nil {
+		close(c.ended)
+	}
+}
+
+func (c *receiveCall) received() []Received {
+	if c.empty() {
+		return nil
+	}
+	signer := c.s.signers.Get().(*receiptSigner)
+	defer c.s.signers.Put(signer)
+	records := make([]Received, 0, c.records)
+	for _, part := range c.parts {
+		for _, d := range part.deliveries {
+			text := signer.encode(c.queue.ID, receipt{part.topicID, part.index, d.Generation, d.Offset, d.Lease})
+			records = append(records, Received{Delivery: d, Topic: part.topic, Partition: part.index, Receipt: text})
+		}
+	}
+	return records
+}

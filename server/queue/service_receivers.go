@@ -1,0 +1,215 @@
+package queue
+
+import (
+	"container/list"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/chroniklog/chronik/server"
+)
+
+// readyTimeout limits one wait for a node to have records.
+const readyTimeout = 20 * time.Second
+
+// receivers coordinates the receive requests of one queue on the node that accepted them.
+//
+// A leader that had no records is idle. One goroutine waits until it has some again, and then
+// wakes one waiting request. A request that ends wakes the next while any leader is not idle, so
+// the work is proportional to the records, however many requests wait.
+type receivers struct {
+	ctx  context.Context
+	s    *Service
+	name string
+	id   ID
+
+	mu         sync.Mutex
+	metadata   <-chan struct{} // closed when leaders may be out of date
+	generation uint32          // of the queue at that time
+	leaders    []*queueLeader
+	leaderless error     // set if there are partitions, but none has a leader
+	turn       int       // the index of the leader that the next request tries first
+	waiters    list.List // of chan struct{}
+}
+
+// queueLeader is a node that leads partitions of the queue.
+type queueLeader struct {
+	node server.NodeID
+	// Guarded by receivers.mu.
+	idle    bool
+	failure error              // of the request that made it idle
+	cancel  context.CancelFunc // ends the wait for an idle leader
+}
+
+// candidate is a queueLeader as one request sees it.
+type candidate struct {
+	*queueLeader
+	wasIdle, hadFailed bool
+}
+
+func newReceivers(ctx context.Context, s *Service, name string, id ID) *receivers {
+	return &receivers{ctx: ctx, s: s, name: name, id: id}
+}
+
+func (r *receivers) refreshIfWaiting() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.waiters.Len() > 0 {
+		r.refresh()
+	}
+}
+
+// refresh updates the leaders if the metadata has changed. It needs r.mu.
+func (r *receivers) refresh() {
+	if r.metadata != nil && !isClosed(r.metadata) {
+		return
+	}
+	r.metadata = r.s.o.Broker.MetadataChanged()
+	q, err := r.s.lookupID(r.name, r.id)
+	if err != nil || q.Generation != r.generation {
+		for r.wakeOne() { // each checks whether it may continue
+		}
+	}
+	var nodes []server.NodeID
+	r.leaderless = nil
+	if err == nil {
+		r.generation = q.Generation
+		for p := range r.s.partitionsOf(q) {
+			if !slices.Contains(nodes, p.leader.Node) {
+				nodes = append(nodes, p.leader.Node)
+			}
+		}
+	}
+	if slices.Equal(nodes, []server.NodeID{0}) {
+		r.leaderless = fmt.Errorf("%w: all partitions of queue %q are offline", server.ErrNoLeader, r.name)
+	}
+	r.leaders = slices.DeleteFunc(r.leaders, func(l *queueLeader) bool {
+		gone := !slices.Contains(nodes, l.node)
+		if gone && l.idle {
+			l.cancel()
+		}
+		return gone
+	})
+	for _, node := range nodes {
+		if node != 0 && !slices.ContainsFunc(r.leaders, func(l *queueLeader) bool { return l.node == node }) {
+			r.leaders = append(r.leaders, &queueLeader{node: node})
+			r.wakeOne()
+		}
+	}
+}
+
+func isClosed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
+}
+
+// candidates returns the leaders in the order in which a request tries them: those that are not
+// idle take turns at the front, and those that have failed come last.
+func (r *receivers) candidates() ([]candidate, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.refresh()
+	order := make([]candidate, len(r.leaders))
+	for i := range order {
+		l := r.leaders[(r.turn+i)%len(order)]
+		order[i] = candidate{l, l.idle, l.idle && l.failure != nil}
+	}
+	slices.SortStableFunc(order, func(a, b candidate) int { return a.rank() - b.rank() })
+	if len(order) > 0 {
+		r.turn = slices.Index(r.leaders, order[0].queueLeader) + 1
+	}
+	return order, r.leaderless
+}
+
+func (c candidate) rank() int {
+	switch {
+	case c.hadFailed:
+		return 2
+	case c.wasIdle:
+		return 1
+	}
+	return 0
+}
+
+// setIdle records that a leader had no records, or has failed.
+func (r *receivers) setIdle(l *queueLeader, failure error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if l.failure = failure; l.idle || !slices.Contains(r.leaders, l) {
+		return
+	}
+	ctx, cancel := context.WithCancel(r.ctx)
+	l.idle, l.cancel = true, cancel
+	r.s.spawn(func() {
+		defer cancel()
+		r.watch(ctx, l)
+	})
+}
+
+// watch waits until an idle leader has records, fails, or is no longer needed.
+func (r *receivers) watch(ctx context.Context, l *queueLeader) {
+	for {
+		ready, err := r.s.awaitRecordsAt(ctx, l.node, r.name, r.id)
+		if err != nil {
+			pauseFor(ctx, retryPause)
+		}
+		r.mu.Lock()
+		if ready || err != nil || r.waiters.Len() == 0 {
+			l.idle = false
+			r.wakeOne()
+			r.mu.Unlock()
+			return
+		}
+		r.mu.Unlock()
+	}
+}
+
+// enqueue adds a request of the given generation to the waiters. It returns nil instead if the
+// request has a reason to try again.
+func (r *receivers) enqueue(generation uint32) (place *list.Element, woken <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.refresh(); r.anyBusy() {
+		return nil, nil
+	}
+	if q, err := r.s.lookupID(r.name, r.id); err != nil || q.Generation != generation {
+		return nil, nil
+	}
+	ch := make(chan struct{})
+	return r.waiters.PushBack(ch), ch
+}
+
+// dequeue may be called for a waiter that has been woken.
+func (r *receivers) dequeue(place *list.Element) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.waiters.Remove(place)
+}
+
+// leave passes on the wake-up that a request may have consumed.
+func (r *receivers) leave() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.anyBusy() {
+		r.wakeOne()
+	}
+}
+
+// anyBusy and wakeOne need r.mu.
+func (r *receivers) anyBusy() bool {
+	return slices.ContainsFunc(r.leaders, func(l *queueLeader) bool { return !l.idle })
+}
+
+func (r *receivers) wakeOne() bool {
+	first := r.waiters.Front()
+	if first != nil {
+		close(r.waiters.Remove(first).(chan struct{}))
+	}
+	return first != nil
+}
