@@ -19,12 +19,13 @@ import (
 	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
 )
 
 var (
-	batchParams = []string{"partition", "acks", "expect_offset", "fence"}
+	batchParams = []string{"partition", "acks", "expect_offset", "fence", "delay", "deliver_at"}
 	// textParams are those of a text body, whose lines share a key and headers.
-	textParams = []string{"key", "partition", "acks", "expect_offset", "fence", request.HeaderParam}
+	textParams = []string{"key", "partition", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at"}
 )
 
 const (
@@ -141,6 +142,8 @@ func (s *Server) appendRawBatches(u *upload.Upload, p *writeRequest, name string
 		return partitionRequired("partition", "record batches are written to one partition")
 	case p.Producer != nil || p.IdempotencyKey != "":
 		return problem.Errorf(problem.CodeInvalidProducer, "a record batch carries its own producer id; omit this header")
+	case p.Delay.IsSet():
+		return p.Delay.Errorf("record batches are stored as they are; set the header %s in their records instead", queue.DeliverAtHeader)
 	}
 	body, err := request.ReadBody(u.W, u.R, nil, s.limits.MaxBatchBytes) // not pooled: the partition owns the bytes
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/logheader"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/write"
@@ -18,7 +19,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-var keyPutParams = []string{"acks", request.HeaderParam}
+var keyPutParams = []string{"acks", request.HeaderParam, "delay", "deliver_at"}
 
 // keyReadTries limits how often a read starts again because another request has changed the key.
 const keyReadTries = 5
@@ -141,7 +142,7 @@ func (s *Server) putKey(w http.ResponseWriter, r *http.Request) error {
 	if responded, err := s.routeRecordToLeader(w, r, p, name); responded || err != nil {
 		return err
 	}
-	if err := p.readRecord(s, w, r); err != nil {
+	if err := p.readRecord(s, w, r, name); err != nil {
 		return err
 	}
 	if responded, err := s.resolveForRecord(w, r, p, name); responded || err != nil {
@@ -174,7 +175,8 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := request.ParseQuery(r.URL.RawQuery, request.KnownParams(nil)); err != nil {
+	tombstone := recordjson.Record{Timestamp: -1}
+	if err := request.ParseQuery(r.URL.RawQuery, &tombstone.Delay); err != nil {
 		return err
 	}
 	match, err := write.ParseIfMatch(r.Header["If-Match"])
@@ -185,6 +187,12 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if tombstone.Delay.IsSet() {
+		to := write.Request{Topic: t, Limits: s.broker.TopicLimits(t), Now: s.now}
+		if err := to.ApplyDelay(&tombstone); err != nil {
+			return err
+		}
+	}
 	number, err := s.broker.ChoosePartition(r.Context(), t, key, "")
 	if err != nil {
 		return err
@@ -193,8 +201,10 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	_, appended, err := s.writer.PutKey(r.Context(), &write.Single{
-		Topic: t.Name, Partition: number, Account: s.accountOf(r, middleware.Identity(w)), Cost: quota.RecordBytes(key, nil, nil),
-		RecordAppend: partition.RecordAppend{Key: key, Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions},
+		Topic: t.Name, Partition: number, Account: s.accountOf(r, middleware.Identity(w)), Cost: quota.RecordBytes(key, nil, tombstone.Headers),
+		RecordAppend: partition.RecordAppend{
+			Key: key, Headers: tombstone.Headers, Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,
+		},
 	}, match)
 	if err != nil {
 		return err

@@ -119,7 +119,9 @@ func (rc *receiver) lockIfAllowed(ctx context.Context) error {
 			rc.results, request.Acks = rc.s.queues.Ack(ctx, rc.queue, request.Acks), nil
 		}
 		if delay > request.Wait {
-			rc.retryAfter = delay
+			if rc.retryAfter = delay; len(rc.results) == 0 { // a rejected request costs nothing
+				rc.account.Charge(auth.RequestRate, -1)
+			}
 			return quota.Exceeded(auth.ConsumerByteRate, delay)
 		}
 		if err := rc.s.pause(ctx, rc.authFor(rc.group()), delay, nil); err != nil {

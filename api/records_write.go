@@ -15,9 +15,9 @@ import (
 )
 
 var (
-	recordParams = []string{"key", "partition", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam}
+	recordParams = []string{"key", "partition", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at"}
 	// partitionRecordParams are those of a path that names the partition.
-	partitionRecordParams = []string{"key", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam}
+	partitionRecordParams = []string{"key", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at"}
 )
 
 // postRecord appends one record whose value is the body, whatever its type. This is the
@@ -52,7 +52,7 @@ func (s *Server) produceRecord(w http.ResponseWriter, r *http.Request, params []
 	if responded, err := s.routeRecordToLeader(w, r, p, name); responded || err != nil {
 		return err
 	}
-	if err := p.readRecord(s, w, r); err != nil {
+	if err := p.readRecord(s, w, r, name); err != nil {
 		return err
 	}
 	return s.appendRecord(w, r, p, name)

@@ -6,12 +6,12 @@ import (
 	"net/http"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/chroniklog/chronik/api/internal/bufpool"
 	"github.com/chroniklog/chronik/api/internal/logheader"
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
@@ -31,7 +31,6 @@ type writeRequest struct {
 	write.Request
 	known     []string // query parameters
 	who       *auth.Identity
-	now       func() time.Time
 	forKey    bool // it writes the value of a key, so a new topic is compacted
 	mustExist bool // a missing topic is not created
 
@@ -54,7 +53,7 @@ var writeRequests = sync.Pool{New: func() any {
 
 func (s *Server) newWriteRequest(w http.ResponseWriter, r *http.Request, known []string) *writeRequest {
 	p, _ := writeRequests.Get().(*writeRequest)
-	p.who, p.now, p.known, p.timestamp = middleware.Identity(w), s.now, known, -1
+	p.who, p.Now, p.known, p.timestamp = middleware.Identity(w), s.now, known, -1
 	p.User, p.Account = userOf(p.who), s.accountOf(r, p.who)
 	p.Partition, p.Acks, p.Cond = server.AnyPartition, partition.AcksAll, partition.NoConditions
 	return p
@@ -130,13 +129,18 @@ var keyTopic = map[string]string{"cleanup.policy": "compact"}
 // readRecord reads the body as the value of a single record, and hashes what the client sent.
 // It then adds the Content-Type as a record header, so that a read of the record can return
 // it, except for the type that curl -d sends by default. The broker adds the trace context.
-func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Request) (err error) {
+func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Request, topic string) (err error) {
 	if p.body, err = request.ReadBody(w, r, p.body, s.limits.MaxRecordBytes); err != nil {
 		return err
 	}
+	if p.Delay.IsSet() {
+		if err := p.addDelay(r.Context(), s, topic); err != nil {
+			return err
+		}
+	}
 	p.cost = quota.RecordBytes(p.key, p.body, p.headers)
 	if p.IdempotencyKey != "" {
-		p.hash = write.BodyHash(p.key, p.body, p.headers, p.timestamp)
+		p.hash = write.BodyHash(p.key, p.body, p.Delay.AsSent(p.headers), p.timestamp)
 	}
 	if v := r.Header["Content-Type"]; len(v) > 0 && v[0] != "" && v[0] != defaultForm && len(v[0]) <= logheader.MaxMediaType {
 		if _, given := logheader.Find(p.headers, logheader.ContentType); !given {
@@ -144,6 +148,17 @@ func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Requ
 		}
 	}
 	return nil
+}
+
+// addDelay adds the header of the request's delay to the single record.
+func (p *writeRequest) addDelay(ctx context.Context, s *Server, topic string) error {
+	if err := p.resolve(ctx, s, topic); err != nil {
+		return err
+	}
+	rec := recordjson.Record{Headers: p.headers, Timestamp: p.timestamp}
+	err := p.ApplyDelay(&rec)
+	p.headers = rec.Headers
+	return err
 }
 
 // single describes the write of the record from readRecord. The caller sets its Partition.
@@ -174,7 +189,9 @@ func (p *writeRequest) Set(name, v string) (err error) {
 	case "partition":
 		p.Partition, err = request.ParsePartition(v)
 	case "timestamp":
-		p.timestamp, p.exact, err = request.ParseTime(name, v, p.now)
+		p.timestamp, p.exact, err = request.ParseTime(name, v, p.Now)
+	case recordjson.DelayName, recordjson.DeliverAtName:
+		err = p.Delay.Set(name, v)
 	case "acks":
 		p.Acks, err = parseAcks(v)
 	case "expect_offset":

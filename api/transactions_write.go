@@ -28,7 +28,8 @@ import (
 // postTransaction implements POST /v1/transactions: records for several topics, and a
 // group's offsets, are applied together or not at all.
 func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
-	if err := request.ParseQuery(r.URL.RawQuery, request.KnownParams(nil)); err != nil {
+	var delay recordjson.Delay
+	if err := request.ParseQuery(r.URL.RawQuery, &delay); err != nil {
 		return err
 	}
 	if request.BodyType(r) != response.TypeJSON {
@@ -47,6 +48,11 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	for i := range parsed.Records {
+		if rec := &parsed.Records[i]; !rec.Delay.IsSet() {
+			rec.Delay = delay
+		}
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
 	mutations := &quota.Mutations{Account: account}
@@ -63,6 +69,9 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 		t.ID = rand.Text()
 	}
 	begin := transactions.Request{ID: t.ID, Owner: t.Owner, Unnamed: parsed.ID == "", Partitions: t.Partitions()}
+	if delay.IsSet() { // the same body with another delay is another request
+		body = slices.Concat(body, []byte(r.URL.RawQuery))
+	}
 	begin.Hash, begin.Fingerprint = write.TransactionDigests(body, parsed)
 	begun, err := s.beginTransaction(ctx, t, begin)
 	if err != nil {

@@ -32,7 +32,7 @@ func (b *Broker) newTopicEntry(t *meta.Topic) *topicEntry {
 		limits: TopicLimits{
 			MaxMessageBytes: min(values.MaxMessageBytes, b.store.MaxBatchBytes()), MaxDecompressed: b.o.MaxDecompressed,
 			MaxBatchRecords: b.o.MaxBatchRecords, Compacted: values.Compact, Deletes: values.Delete, LogAppendTime: values.LogAppendTime,
-			Compression: partitionConfig(&values).Compression, Partitioner: record.Partitioner(values.Partitioner),
+			Compression: partitionConfig(&values).Compression, Partitioner: record.Partitioner(values.Partitioner), Retention: values.Retention,
 			WasCompacted: b.wasCompacted(t.ID), CheckTimes: func(t record.Times) error { return b.checkTimes(&values, t) },
 		},
 		partitions: make([]*partitionEntry, len(t.Partitions)), initialCount: t.Born, former: b.formerLayouts(t),

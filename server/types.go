@@ -171,6 +171,8 @@ type TopicLimits struct {
 	Compression record.Codec
 	// Partitioner maps keys to partitions (chronik.partitioner).
 	Partitioner record.Partitioner
+	// Retention is retention.ms, which applies if Deletes is set; negative: unlimited.
+	Retention time.Duration
 }
 
 // EverCompacted reports whether compaction may have removed records, so that two copies of the

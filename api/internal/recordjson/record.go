@@ -28,6 +28,7 @@ type Record struct {
 	HasOffset       bool
 	SourcePartition int32
 	Topic           string // the destination; only in transactions
+	Delay           Delay
 }
 
 // Millis returns the timestamp in milliseconds. That of a record with an offset is never rescaled.
@@ -84,12 +85,14 @@ const (
 	seenJSON
 	seenOffset
 	seenTopic
+	seenDelay
+	seenDeliverAt
 	seenName
 )
 
 var (
 	recordFields = []string{
-		"key", "key_encoding", "value", "encoding", "headers", "timestamp", "partition", "json", "offset", "topic",
+		"key", "key_encoding", "value", "encoding", "headers", "timestamp", "partition", "json", "offset", "topic", DelayName, DeliverAtName,
 	}
 	headerFields = []string{"name", "value", "encoding"}
 )
@@ -235,6 +238,12 @@ func (s *Scanner) record(rec *Record) error {
 			var n int64
 			n, err = s.integer(math.MaxInt32)
 			rec.Partition = int32(n)
+		case DelayName:
+			bit = seenDelay
+			err = s.delay(DelayName, &rec.Delay)
+		case DeliverAtName:
+			bit = seenDeliverAt
+			err = s.delay(DeliverAtName, &rec.Delay)
 		default:
 			return unknownRecordField(name, recordFields)
 		}

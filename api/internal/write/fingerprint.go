@@ -29,7 +29,7 @@ func TransactionDigests(body []byte, t *recordjson.Transaction) (hash, fingerpri
 				kind, value = 'j', canonical
 			}
 		}
-		sum := BodyHash(rec.Key, value, rec.Headers, -1)
+		sum := BodyHash(rec.Key, value, rec.Delay.AsSent(rec.Headers), -1)
 		b = appendSized(append(append(b, kind), sum[:]...), rec.Topic)
 		b = binary.AppendVarint(binary.AppendVarint(b, int64(rec.Partition)), rec.Timestamp)
 	}

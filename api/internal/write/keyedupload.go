@@ -100,7 +100,8 @@ func (b *Batcher) planUpload() {
 // the plan shows that no attempt of that kind has reached its partition. A duplicate gets
 // its first result whatever the conditions are; a new record must meet them at its own offset.
 func (b *Batcher) addByLineKey(rec *recordjson.Record) (res Result, ok bool) {
-	key, hash := partition.LineKey(b.req.IdempotencyKey, b.upload.accepted-1), BodyHash(rec.Key, rec.Value, rec.Headers, rec.Timestamp)
+	key := partition.LineKey(b.req.IdempotencyKey, b.upload.accepted-1)
+	hash := BodyHash(rec.Key, rec.Value, rec.Delay.AsSent(rec.Headers), rec.Timestamp)
 	var number int32
 	var err error
 	if plan := b.upload.plan; plan == nil {
@@ -144,9 +145,10 @@ func (b *Batcher) partitionOfLine(rec *recordjson.Record, line int64) int32 {
 func (u *keyedUpload) lineDigest(rec *recordjson.Record) uint32 {
 	b := append(binary.AppendUvarint(u.scratch[:0], nullableLen(rec.Key)), rec.Key...)
 	b = binary.AppendUvarint(b, uint64(rec.Timestamp+1))
-	b = binary.AppendUvarint(b, uint64(len(rec.Headers)))
-	for i := range rec.Headers {
-		h := &rec.Headers[i]
+	headers := rec.Delay.AsSent(rec.Headers)
+	b = binary.AppendUvarint(b, uint64(len(headers)))
+	for i := range headers {
+		h := &headers[i]
 		b = append(binary.AppendUvarint(b, uint64(len(h.Key))), h.Key...)
 		b = append(binary.AppendUvarint(b, nullableLen(h.Value)), h.Value...)
 	}

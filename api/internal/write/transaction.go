@@ -85,7 +85,7 @@ func (w *Writer) PlanTransaction(
 			if err != nil {
 				return nil, atIndex(problem.InField(err, field), i)
 			}
-			b = w.newBatcher(ctx, &Request{Topic: topic, Limits: limits, Partition: server.AnyPartition})
+			b = w.newBatcher(ctx, &Request{Topic: topic, Limits: limits, Partition: server.AnyPartition, Now: w.Now})
 			b.now, topics[rec.Topic] = now, b
 		}
 		if err := b.req.Check(&rec, ""); err != nil {

@@ -63,6 +63,8 @@ type Request struct {
 	Acks      partition.Acks
 	Cond      partition.Conditions
 	Producer  *partition.ProducerSeq
+	Delay     recordjson.Delay // of the records that have none
+	Now       func() time.Time
 
 	IdempotencyKey string
 	Owner          partition.Owner // of IdempotencyKey
@@ -80,8 +82,8 @@ func (r *Request) scoped(idempotencyKey string) partition.ScopedKey {
 	return partition.ScopedKey{Owner: r.Owner, Key: idempotencyKey}
 }
 
-// Check validates a record against the topic. idempotencyKey, which may be empty, counts
-// toward its size.
+// Check validates a record against the topic, and adds the header of its delay. idempotencyKey,
+// which may be empty, counts toward its size.
 func (r *Request) Check(rec *recordjson.Record, idempotencyKey string) error {
 	switch {
 	case rec.Partition >= r.Topic.Partitions:
@@ -90,6 +92,11 @@ func (r *Request) Check(rec *recordjson.Record, idempotencyKey string) error {
 		return problem.InvalidField("partition", "is %d, but the query has partition=%d", rec.Partition, r.Partition)
 	case r.Limits.Compacted && rec.Key == nil:
 		return problem.InvalidField("key", "is required because topic %s is compacted", r.Topic.Name)
+	}
+	if rec.Delay.IsSet() || r.Delay.IsSet() {
+		if err := r.ApplyDelay(rec); err != nil {
+			return err
+		}
 	}
 	a := partition.RecordAppend{Key: rec.Key, Value: rec.Value, Headers: rec.Headers, IdempotencyKey: idempotencyKey}
 	if size, limit := a.Size(), r.Limits.MaxMessageBytes; limit > 0 && size > limit {
