@@ -197,7 +197,7 @@ model: ## check all features under faults against a model for MODEL_TIME (5m); M
 	MODEL_TIME=$${MODEL_TIME:-5m} $(TEST) -count=1 -timeout 0 -v -run '^TestSeeds$$' ./test/servertest/internal/model; fi
 
 browser: ## test every console screen in headless Chromium (needs it: apt-get install chromium-headless-shell)
-	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} $(TEST) -count=1 -timeout 14m -parallel 2 -v -run '^TestBrowser(Login|Provider|Racks|Reference)?$$' ./web
+	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} $(TEST) -count=1 -timeout 14m -parallel 2 -v -run '^TestBrowser(Login|Provider|Queues|Racks|Reference)?$$' ./web
 
 demo: build ## start one node and Jaeger, and write one traced record (builds Jaeger once if it is not installed)
 	@./deploy/demo

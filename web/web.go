@@ -18,6 +18,7 @@
 //	cluster/       the overview with its plots, and the nodes
 //	access/        login, the account, users, API tokens, ACLs and quotas
 //	records/       a topic's records: pages, live tail, writing, and search/
+//	queues/        work queues, their dead letters, and redrive
 //	topics/        the topic list, and a topic's other tabs
 //
 // A folder's list.js is the screen for all items, and its detail.js the one for one item.

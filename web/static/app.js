@@ -12,6 +12,8 @@ import {NoControllerNotice, Nodes} from './cluster/nodes.js';
 import {Overview} from './cluster/overview.js';
 import {Group} from './groups/detail.js';
 import {Groups} from './groups/list.js';
+import {Queue} from './queues/detail.js';
+import {Queues} from './queues/list.js';
 import {Topic} from './topics/detail.js';
 import {Topics} from './topics/list.js';
 import {Transaction} from './transactions/detail.js';
@@ -29,6 +31,7 @@ const sections = [
   ['', 'Overview'],
   ['topics', 'Topics'],
   ['groups', 'Groups'],
+  ['queues', 'Queues'],
   ['transactions', 'Transactions'],
   ['nodes', 'Nodes'],
 ];
@@ -51,6 +54,8 @@ function View({path, query}) {
   if (section === 'topics') return html`<${Topic} key=${name} name=${name} part=${path[2]} query=${query} />`;
   if (section === 'groups' && name === undefined) return html`<${Groups} query=${query} />`;
   if (section === 'groups') return html`<${Group} key=${name} name=${name} query=${query} />`;
+  if (section === 'queues' && name === undefined) return html`<${Queues} query=${query} />`;
+  if (section === 'queues') return html`<${Queue} key=${name} name=${name} />`;
   if (section === 'transactions' && name === undefined) return html`<${Transactions} query=${query} />`;
   if (section === 'transactions') return html`<${Transaction} key=${name} id=${name} />`;
   if (section === 'nodes') return html`<${Nodes} />`;
@@ -153,7 +158,7 @@ function Console() {
         class=${`${section === 'topics' && path[1] ? 'wide' : ''} ${lost ? 'old' : ''}`}>
         ${lost && html`<${UnreachableBanner} since=${lost} cluster=${cluster.data} />`}
         <${UnconfirmedBanner} />
-        ${cluster.data && ['topics', 'groups'].includes(section) && html`
+        ${cluster.data && ['topics', 'groups', 'queues'].includes(section) && html`
           <${NoControllerNotice} cluster=${cluster.data} />`}
         <${View} key=${section} path=${path} query=${query} />
       </main>

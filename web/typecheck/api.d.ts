@@ -47,6 +47,23 @@ declare namespace API {
     id: string; state: string; producer_id: number; timeout_ms: number; started: number; changed: number;
   }
 
+  interface QueueCounts {
+    waiting: number; locked: number; delayed: number; dead: number; expired: number; oldest_ms: number;
+    blocked?: string;
+  }
+  interface QueuePartition extends TopicPartition, Partial<QueueCounts> {
+    unavailable?: boolean; last_failure?: string; last_failure_at?: string;
+  }
+  interface QueuePush {
+    url: string; concurrency: number; timeout_ms: number; has_authorization: boolean; owner?: string; error?: string;
+    error_since?: string; probing?: boolean;
+  }
+  interface Queue extends QueueCounts {
+    name: string; topics: string[]; from: string; lock_ms: number; max_deliveries: number; max_locked: number;
+    backoff_ms: number[]; dead_letter_topic?: string | null; ordering: string; paused: boolean; push?: QueuePush | null;
+    incomplete?: boolean; partitions?: QueuePartition[];
+  }
+
   interface Login { principal: string; roles: string[]; token?: string; expires_at?: string; enforced: boolean }
   interface User { name: string; roles: string[]; password: 'made' | 'chosen' | 'none'; password_changed_at?: string }
   interface UserSpec { roles?: string[]; password?: string; no_password?: boolean }
