@@ -2,66 +2,193 @@ package queue
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
 
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/server/queue/internal/statelog"
+	"github.com/chroniklog/chronik/server/shard"
 )
+
+// Mutation disables safeguards of the state machine, to check that tests then fail.
+type Mutation = delivery.Mutation
 
 // Leader runs the queues of the partitions that this node leads. Its methods load a partition's
 // state when they first need it. They fail with server.ErrNotLeader for another node's partition,
 // and with shard.ErrUnavailable or shard.ErrLoading while the state cannot be reached.
-type Leader struct{}
+type Leader struct {
+	o       Options
+	catalog *Catalog
+	states  *statelog.Store
+	logs    *server.LedLogs
 
-func newLeader(o Options, catalog *Catalog, states *statelog.Store) *Leader { return &Leader{} }
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 
-func (l *Leader) close() {}
+	cachedBytes atomic.Int64  // of all batchCaches
+	letterSlots chan struct{} // limits the partitions that write dead letters at the same time
+	added       chan struct{} // signals that led has grown
+	watchers    watchers
 
-// Acquire locks the records that are available now, and returns them. It does not wait for more.
-func (l *Leader) Acquire(ctx context.Context, p Partition, r AcquireRequest) ([]Delivery, error) {
-	return nil, errors.ErrUnsupported
+	mu     sync.RWMutex // never acquired before a ledPartition's
+	led    map[Partition]*ledPartition
+	totals map[string]*queueTotals
 }
 
-// AcquireBatches is Acquire for a Kafka consumer, which decodes the batches itself.
-func (l *Leader) AcquireBatches(ctx context.Context, p Partition, r AcquireRequest) (Batches, error) {
-	return Batches{}, errors.ErrUnsupported
+func newLeader(o Options, catalog *Catalog, states *statelog.Store) *Leader {
+	l := &Leader{
+		o: o, catalog: catalog, states: states, logs: o.Broker.LedLogs(),
+		letterSlots: make(chan struct{}, maxLetterWriters), added: make(chan struct{}, 1),
+		led: map[Partition]*ledPartition{}, totals: map[string]*queueTotals{},
+	}
+	l.ctx, l.cancel = context.WithCancel(context.Background())
+	l.wg.Go(l.runClock)
+	l.wg.Go(l.runSweeps)
+	return l
 }
 
-// Acknowledge applies acknowledgements and starts to store them. Those of a Kafka member are
-// applied all or not at all, and only to records that the member holds.
-func (l *Leader) Acknowledge(ctx context.Context, p Partition, member string, acks []Ack) (*PendingAcks, error) {
-	return nil, errors.ErrUnsupported
+func (l *Leader) close() {
+	l.mu.Lock()
+	l.cancel() // no partition is added from here on
+	l.mu.Unlock()
+	for _, p := range l.all() {
+		p.stop(errLeaderClosed)
+	}
+	l.wg.Wait()
 }
 
-// PendingAcks are acknowledgements that may not be durable yet. Calling Wait is optional.
-type PendingAcks struct{}
+var errLeaderClosed = fmt.Errorf("%w: %w", server.ErrNotLeader, server.ErrShuttingDown)
 
-// Wait returns when they are durable, with nil or ErrLockExpired for each. After an error they may
-// or may not have been stored, and can be sent again.
-func (p *PendingAcks) Wait(ctx context.Context) ([]error, error) { return nil, errors.ErrUnsupported }
-
-// ReleaseMember releases the records that a Kafka member holds in a partition.
-func (l *Leader) ReleaseMember(p Partition, member string) {}
-
-// Watch calls changed whenever Acquire may have a new result: records arrived or became due, a limit
-// no longer applies, the queue changed, or the leader did. Call it before the Acquire that finds
-// nothing. changed must not block or call the Leader.
-func (l *Leader) Watch(ctx context.Context, p Partition, changed func()) (cancel func(), err error) {
-	return nil, errors.ErrUnsupported
+// leadership is what a loaded state depends on. The state is dropped when any of it changes.
+type leadership struct {
+	queueID ID
+	topic   string
+	origin  Origin
+	epoch   int32
 }
 
-// Status describes a partition.
-func (l *Leader) Status(ctx context.Context, p Partition) (PartitionStatus, error) {
-	return PartitionStatus{}, errors.ErrUnsupported
+// leadershipOf checks that this node leads a partition of a queue.
+func (l *Leader) leadershipOf(id Partition) (*Queue, leadership, error) {
+	q, ok := l.catalog.Lookup(id.Queue)
+	if !ok {
+		return nil, leadership{}, fmt.Errorf("%w: %q", ErrUnknownQueue, id.Queue)
+	}
+	topic, err := l.o.Broker.TopicByID(id.TopicID)
+	if err != nil {
+		return nil, leadership{}, err
+	}
+	origin, ok := q.Origin(topic, id.Index)
+	if !ok {
+		return nil, leadership{}, fmt.Errorf("%w: add %q to the topics of queue %q", ErrNotSubscribed, topic.Name, q.Name)
+	}
+	leader, err := l.o.Broker.Leader(topic.Name, id.Index)
+	if err != nil {
+		return nil, leadership{}, err
+	}
+	if !leader.Here {
+		return nil, leadership{}, fmt.Errorf("%s/%d: %w", topic.Name, id.Index, server.ErrNotLeader)
+	}
+	return q, leadership{queueID: q.ID, topic: topic.Name, origin: origin, epoch: leader.Epoch}, nil
 }
 
-// Redrive makes a partition's dead records available again with a delivery count of zero, and
-// returns their number once that is durable.
-func (l *Leader) Redrive(ctx context.Context, p Partition) (int64, error) {
-	return 0, errors.ErrUnsupported
+// enter returns a partition that is loaded, locked and at the current time. The caller calls leave.
+func (l *Leader) enter(ctx context.Context, id Partition) (*ledPartition, error) {
+	for {
+		p, err := l.partition(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		select {
+		case <-p.loaded:
+		default:
+			select {
+			case <-p.loaded:
+			case <-ctx.Done():
+				return nil, fmt.Errorf("%s: %w: %w", p, shard.ErrLoading, context.Cause(ctx))
+			}
+		}
+		switch err := p.enter(); {
+		case err == nil:
+			return p, nil
+		case err != errSuperseded || ctx.Err() != nil:
+			return nil, err
+		}
+	}
+}
+
+// partition returns the runtime of a partition, which may still be loading.
+func (l *Leader) partition(ctx context.Context, id Partition) (*ledPartition, error) {
+	if _, ok := l.catalog.Lookup(id.Queue); !ok {
+		if _, err := l.catalog.Get(ctx, id.Queue); err != nil {
+			return nil, err
+		}
+	}
+	_, current, err := l.leadershipOf(id)
+	if err != nil {
+		return nil, err
+	}
+	if p := l.lookup(id); p != nil {
+		if p.leadership == current {
+			return p, nil
+		}
+		p.stopIfSuperseded()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ctx.Err() != nil {
+		return nil, errLeaderClosed
+	}
+	if l.led[id] == nil {
+		if l.totals[id.Queue] == nil {
+			l.totals[id.Queue] = new(queueTotals)
+		}
+		p := newLedPartition(l, id, current, l.totals[id.Queue])
+		l.led[id] = p
+		l.wg.Go(p.load)
+		select {
+		case l.added <- struct{}{}:
+		default:
+		}
+	}
+	return l.led[id], nil
+}
+
+func (l *Leader) lookup(id Partition) *ledPartition {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.led[id]
+}
+
+func (l *Leader) all() []*ledPartition {
+	return l.where(func(*ledPartition) bool { return true })
+}
+
+func (l *Leader) where(match func(*ledPartition) bool) (list []*ledPartition) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, p := range l.led {
+		if match(p) {
+			list = append(list, p)
+		}
+	}
+	return list
 }
 
 // Partitions returns the partitions of a queue that this node leads.
-func (l *Leader) Partitions(q *Queue) []Partition { return nil }
-
-// Totals returns the events of a queue on this node.
-func (l *Leader) Totals(queue string) Totals { return Totals{} }
+func (l *Leader) Partitions(q *Queue) (list []Partition) {
+	for _, name := range q.Settings.Topics {
+		topic, err := l.o.Broker.Topic(name)
+		if err != nil {
+			continue // a queue may name a topic that does not exist
+		}
+		for i := range topic.Partitions {
+			if leader, err := l.o.Broker.Leader(name, i); err == nil && leader.Here {
+				list = append(list, Partition{Queue: q.Name, TopicID: topic.ID, Index: i})
+			}
+		}
+	}
+	return list
+}

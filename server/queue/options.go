@@ -24,4 +24,6 @@ type Options struct {
 	GroupExists func(ctx context.Context, name string) (bool, error)
 	// PushStatus returns the state of this node's push delivery for a queue. Optional.
 	PushStatus func(queue string) PushStatus
+	// Mutation is for tests that check that other tests detect a bug.
+	Mutation Mutation
 }

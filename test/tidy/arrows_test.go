@@ -29,6 +29,7 @@ var arrows = []arrow{
 	{"server/jsonscan", nil},
 	{"server/search", []string{"server/internal/suggest", "server/jsonscan", "storage/record"}},
 	{"server/txn", []string{"storage/record"}},
+	{"server/queue/internal/delivery", []string{"storage/binread"}},
 	{"server/queue/staterecord", []string{"server/queue/internal/delivery", "storage/binread", "storage/record"}},
 
 	{"storage/...", []string{"storage/..."}},

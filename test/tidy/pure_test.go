@@ -12,7 +12,7 @@ import (
 var pure = []string{
 	"storage/record", "raft/meta", "server/partition", "server/group", "server/search", "server/jsonscan", "server/txn",
 	"server/auth", "server/internal/election", "server/internal/spread", "server/topicconfig", "storage/binread", "server/internal/suggest",
-	"server/queue/membership", "server/queue/staterecord",
+	"server/queue/membership", "server/queue/staterecord", "server/queue/internal/delivery",
 }
 
 // impureImports reach a clock, a device, a log or chance.

@@ -1,0 +1,199 @@
+package delivery
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+)
+
+// Action is what an acknowledgement does with a record.
+type Action uint8
+
+// The actions, as package queue describes them.
+const (
+	Accept Action = iota + 1
+	Release
+	Reject
+	Renew
+	Return
+	Gap
+)
+
+// UseBackoff is the Delay of a release that follows Config.Backoff.
+const UseBackoff time.Duration = -1
+
+// Reasons of failures for which the worker gave none.
+const (
+	reasonReleased    = "released by the worker"
+	reasonRejected    = "rejected by the worker"
+	reasonLockExpired = "the lock expired"
+	reasonMemberLeft  = "the consumer left"
+)
+
+// Ack acknowledges the offsets from First to Last.
+type Ack struct {
+	First, Last int64
+	Lease       uint64
+	Action      Action
+	Delay       time.Duration // of Release and Return
+	Lock        time.Duration // of Renew
+	Reason      string
+}
+
+// Acknowledge applies the acknowledgement of a worker that presents a lease, and reports whether
+// it was valid. Its offsets must have been examined. It can be confirmed once all changes are stored.
+func (s *State) Acknowledge(a Ack) bool {
+	if a.First < 0 || a.First > a.Last || a.Last >= s.next {
+		return false
+	}
+	list := s.between(a.First, a.Last+1)
+	held := int64(0)
+	for i := range list {
+		switch e := &list[i]; {
+		case e.phase == locked && s.locks[e.offset].lease == a.Lease:
+			held++
+		case e.phase == locked || e.phase == dying:
+			return false
+		}
+	}
+	// Only an accept is valid without the lock: the work has been done.
+	if held <= a.Last-a.First && (a.Action != Accept || s.dead.anyBetween(a.First, a.Last)) {
+		return false
+	}
+	for i := range list {
+		if list[i].unfinished() {
+			s.apply(&list[i], &a)
+		}
+	}
+	return true
+}
+
+// AcknowledgeMember applies all acknowledgements of a Kafka member, or none if it does not hold
+// all of their records. As in Kafka, offsets below the log's start are ignored.
+func (s *State) AcknowledgeMember(member string, acks []Ack) bool {
+	for _, a := range acks {
+		if a.First < 0 || a.First > a.Last || a.Last >= s.next {
+			return false
+		}
+		unheld := a.Last + 1 - max(a.First, s.logStart)
+		for _, e := range s.between(max(a.First, s.logStart), a.Last+1) {
+			if e.phase == locked && s.locks[e.offset].member == member {
+				unheld--
+			} else if e.unfinished() {
+				return false
+			}
+		}
+		if unheld > 0 && a.Action != Gap {
+			return false
+		}
+	}
+	for _, a := range acks {
+		list := s.between(a.First, a.Last+1)
+		for i := range list {
+			if e := &list[i]; e.phase == locked && (e.offset >= s.logStart || s.locks[e.offset].member == member) {
+				s.apply(e, &a)
+			}
+		}
+	}
+	return true
+}
+
+func (s *State) apply(e *entry, a *Ack) {
+	switch a.Action {
+	case Accept, Gap:
+		s.events.Accepted++
+		s.finish(e)
+		if !s.cfg.Mutation.UnstoredAccepts {
+			s.changed(e.offset)
+		}
+	case Renew:
+		s.setLock(e.offset, s.locks[e.offset], a.Lock)
+	case Release:
+		s.events.Released++
+		s.fail(e, s.now, a.Delay, cmp.Or(a.Reason, reasonReleased))
+	case Return:
+		s.events.Released++
+		if a.Reason != "" {
+			s.NoteFailure(a.Reason)
+		}
+		s.retry(e, s.now, a.Delay)
+	case Reject:
+		s.events.Rejected++
+		e.countFailure()
+		reason := cmp.Or(a.Reason, reasonRejected)
+		s.NoteFailure(reason)
+		s.kill(e, reason)
+	}
+}
+
+// ReleaseMember releases the records that a Kafka member holds.
+func (s *State) ReleaseMember(member string) {
+	for _, offset := range s.lockedWhere(func(l lock) bool { return l.member == member }) {
+		s.events.Released++
+		s.fail(s.find(offset), s.now, UseBackoff, reasonMemberLeft)
+	}
+}
+
+func (s *State) expireLocks() {
+	s.nextExpiry = Never
+	for _, offset := range s.lockedWhere(func(l lock) bool { return l.deadline <= s.now }) {
+		s.events.LocksExpired++
+		if e, l := s.find(offset), s.locks[offset]; l.returnOnExpiry {
+			s.retry(e, l.deadline, 0)
+		} else {
+			s.fail(e, l.deadline, UseBackoff, reasonLockExpired)
+		}
+	}
+	for _, l := range s.locks {
+		s.nextExpiry = min(s.nextExpiry, l.deadline)
+	}
+}
+
+// lockedWhere returns the offsets of the matching locks, in order.
+func (s *State) lockedWhere(match func(lock) bool) (offsets []int64) {
+	for offset, l := range s.locks {
+		if match(l) {
+			offsets = append(offsets, offset)
+		}
+	}
+	slices.Sort(offsets)
+	return offsets
+}
+
+// fail ends a delivery that failed at a time.
+func (s *State) fail(e *entry, at int64, delay time.Duration, reason string) {
+	s.NoteFailure(reason)
+	if !s.locks[e.offset].probe {
+		if e.countFailure(); int(e.failures) >= s.cfg.MaxDeliveries {
+			s.kill(e, reason)
+			return
+		}
+	}
+	s.retry(e, at, delay)
+}
+
+func (e *entry) countFailure() {
+	if e.failures < math.MaxUint16 {
+		e.failures++
+	}
+}
+
+func (s *State) retry(e *entry, from int64, delay time.Duration) {
+	if delay < 0 {
+		delay = s.backoff(e)
+	}
+	e.due = after(from, delay)
+	s.schedule(e)
+	s.changed(e.offset)
+}
+
+// backoff returns the delay after a record's last failure, lengthened by up to a fifth.
+func (s *State) backoff(e *entry) time.Duration {
+	if len(s.cfg.Backoff) == 0 {
+		return 0
+	}
+	d := s.cfg.Backoff[min(max(int(e.failures), 1), len(s.cfg.Backoff))-1]
+	s.seed = s.seed*6364136223846793005 + 1442695040888963407 // Knuth's linear congruential generator
+	return d + d/5/1024*time.Duration(s.seed>>54)
+}

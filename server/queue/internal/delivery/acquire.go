@@ -1,0 +1,144 @@
+package delivery
+
+import (
+	"cmp"
+	"time"
+)
+
+// lock is a worker's hold on a record.
+type lock struct {
+	lease          uint64
+	deadline       int64
+	member         string
+	probe          bool
+	returnOnExpiry bool
+}
+
+// Request is one request for records. Candidate and Lock keep its progress in it.
+type Request struct {
+	Member     string
+	MaxRecords int
+	// Through lets records up to this offset exceed MaxRecords.
+	Through int64
+	Lock    time.Duration // 0: Config.Lock
+	// Probe makes attempts that do not count as deliveries, and varies the record.
+	Probe bool
+	// ReturnOnExpiry makes locks whose expiry does not count as a delivery.
+	ReturnOnExpiry bool
+
+	taken int
+	limit int // the lowest that a taken record allows; 0: none
+}
+
+// Full reports whether the request takes no more records at or after an offset.
+func (r *Request) Full(offset int64) bool {
+	return r.limit > 0 && r.taken >= r.limit || r.taken >= r.MaxRecords && (r.taken == 0 || offset > r.Through)
+}
+
+// Item describes an unfinished record.
+type Item struct {
+	Offset   int64
+	Count    int // of deliveries, including the one that is offered or has just ended
+	Redrives int
+	HasKey   bool
+	// Letter is where a redriven record was dead-lettered, or NoLetter.
+	Letter Location
+}
+
+func (s *State) item(e *entry, count int) Item {
+	it := Item{Offset: e.offset, Count: count, Redrives: int(e.redrives), HasKey: e.key != 0, Letter: NoLetter()}
+	if at, ok := s.dead.redriven[e.offset]; ok {
+		it.Letter = at
+	}
+	return it
+}
+
+// HasRoom reports whether MaxLocked allows another lock.
+func (s *State) HasRoom() bool { return s.count[locked]+s.count[dying] < s.cfg.MaxLocked }
+
+// Stalled reports whether MaxDelayed keeps new records from being examined.
+func (s *State) Stalled() bool {
+	return s.stalled && s.count[delayed]+s.count[queued] >= s.cfg.MaxDelayed
+}
+
+// Candidate returns the ready record that the request gets next: the one with the lowest offset.
+// The caller reads it, and then calls Lock, Missing or Postpone, or ends the request.
+func (s *State) Candidate(r *Request) (Item, bool) {
+	e := s.firstReady()
+	if e != nil && r.Probe {
+		e = s.probeTarget()
+	}
+	if e == nil || !s.HasRoom() || r.Full(e.offset) {
+		return Item{}, false
+	}
+	if limit := s.deliveredWith(e, r); limit > 0 && r.taken >= limit {
+		return Item{}, false
+	}
+	return s.item(e, int(e.failures)+1), true
+}
+
+// Lock locks the record that Candidate has just returned, and returns the lease.
+func (s *State) Lock(r *Request, offset int64) uint64 {
+	e := s.find(offset)
+	if limit := s.deliveredWith(e, r); limit > 0 && (r.limit == 0 || limit < r.limit) {
+		r.limit = limit
+	}
+	r.taken++
+	if r.Probe {
+		s.lastProbe = offset
+	}
+	s.setPhase(e, locked)
+	e.tried = true
+	s.lease = s.lease&^0xffffffff | uint64(uint32(s.lease)+1)
+	s.setLock(offset, lock{lease: s.lease, member: r.Member, probe: r.Probe, returnOnExpiry: r.ReturnOnExpiry}, r.Lock)
+	s.events.Delivered++
+	s.firstReady() // drops the record from the heap
+	return s.lease
+}
+
+func (s *State) setLock(offset int64, l lock, d time.Duration) {
+	l.deadline = after(s.now, cmp.Or(d, s.cfg.Lock))
+	s.locks[offset] = l
+	s.nextExpiry = min(s.nextExpiry, l.deadline)
+}
+
+func (s *State) firstReady() *entry {
+	for len(s.ready) > 0 {
+		if e := s.find(int64(s.ready[0])); e != nil && e.phase == ready {
+			return e
+		}
+		s.ready.pop()
+	}
+	return nil
+}
+
+// probeTarget returns the first ready record that has not been tried. If there is none, it takes
+// the ready records in turn.
+func (s *State) probeTarget() *entry {
+	var first, following *entry
+	s.ready = s.ready[:0] // probes leave outdated elements below the top
+	for i := range s.entries {
+		if e := &s.entries[i]; e.phase == ready {
+			s.ready.push(byOffset(e.offset))
+			if first == nil && !e.tried && e.failures == 0 {
+				first = e
+			}
+			if following == nil && e.offset > s.lastProbe {
+				following = e
+			}
+		}
+	}
+	return cmp.Or(first, following, s.firstReady())
+}
+
+// deliveredWith returns how many records a request may take if this one is among them, or 0 for
+// any number. A record that crashes its worker must not take others to the delivery limit.
+func (s *State) deliveredWith(e *entry, r *Request) int {
+	switch count := int(e.failures) + 1; {
+	case count > 1 && count >= s.cfg.MaxDeliveries:
+		return 1
+	case count >= 3:
+		return max(min(r.MaxRecords, s.cfg.MaxLocked)>>(count-2), 1)
+	}
+	return 0
+}

@@ -1,0 +1,221 @@
+package delivery
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// letterRetry is the pause after a dead letter could not be written.
+const letterRetry = time.Second
+
+// Location is the position of a dead letter in the dead-letter topic.
+type Location struct {
+	Partition int32
+	Offset    int64
+}
+
+// NoLetter returns the Location of a record without a dead letter.
+func NoLetter() Location { return Location{Partition: -1, Offset: -1} }
+
+// Exists reports whether there is a dead letter.
+func (l Location) Exists() bool { return l.Partition >= 0 }
+
+// Letter is a dead letter that has to be written.
+type Letter struct {
+	Item
+	Reason string
+}
+
+// deadRecord has what a redrive needs.
+type deadRecord struct {
+	offset          int64
+	key             uint64
+	letterOffset    int64
+	letterPartition int32
+	redrives        uint16
+}
+
+func (d deadRecord) letter() Location { return Location{d.letterPartition, d.letterOffset} }
+
+// pendingLetter belongs to a dying entry.
+type pendingLetter struct {
+	reason    string
+	attemptAt int64 // Never while it is in flight
+	failed    bool
+}
+
+type deadRecords struct {
+	pages       map[int64][]deadRecord // by page number, sorted by offset
+	count       int
+	pending     map[int64]pendingLetter
+	nextAttempt int64              // no pending letter is due earlier
+	redriven    map[int64]Location // the letters of unfinished records
+}
+
+func searchDead(list []deadRecord, offset int64) int {
+	i, _ := slices.BinarySearchFunc(list, offset, func(d deadRecord, offset int64) int { return cmp.Compare(d.offset, offset) })
+	return i
+}
+
+func (d *deadRecords) add(r deadRecord) {
+	n := pageOf(r.offset)
+	d.pages[n] = slices.Insert(d.pages[n], searchDead(d.pages[n], r.offset), r)
+	d.count++
+}
+
+func (d *deadRecords) anyBetween(first, last int64) bool {
+	for n := pageOf(first); n <= pageOf(last); n++ {
+		list := d.pages[n]
+		if i := searchDead(list, first); i < len(list) && list[i].offset <= last {
+			return true
+		}
+	}
+	return false
+}
+
+// kill ends a record's deliveries. It is dead once its letter is written.
+func (s *State) kill(e *entry, reason string) {
+	if !s.cfg.DeadLetters || s.cfg.Mutation.SkipsDeadLetters {
+		s.bury(e, NoLetter())
+		return
+	}
+	s.setPhase(e, dying)
+	s.dead.pending[e.offset] = pendingLetter{reason: reason, attemptAt: s.now}
+	s.dead.nextAttempt = min(s.dead.nextAttempt, s.now)
+}
+
+func (s *State) bury(e *entry, at Location) {
+	s.events.DeadLettered++
+	s.dead.add(deadRecord{offset: e.offset, key: e.key, redrives: e.redrives, letterPartition: at.Partition, letterOffset: at.Offset})
+	s.finish(e)
+	s.changed(e.offset)
+	if s.dead.count > s.cfg.MaxDead {
+		excess := s.dead.count - s.cfg.MaxDead + s.cfg.MaxDead/100 // in bulk, because forget visits every page
+		s.forget(func(deadRecord) bool { excess--; return excess >= 0 })
+	}
+}
+
+// buryAll gives up the pending letters.
+func (s *State) buryAll() {
+	for _, offset := range slices.Sorted(maps.Keys(s.dead.pending)) {
+		s.bury(s.find(offset), NoLetter())
+	}
+}
+
+// LettersDue reports whether TakeLetters may return any.
+func (s *State) LettersDue() bool { return s.dead.nextAttempt <= s.now }
+
+// TakeLetters returns the dead letters to write now, in offset order. The caller reports each to
+// LetterDone, LetterFailed or Missing.
+func (s *State) TakeLetters() (letters []Letter) {
+	s.dead.nextAttempt = Never
+	for _, offset := range slices.Sorted(maps.Keys(s.dead.pending)) {
+		p := s.dead.pending[offset]
+		if p.attemptAt <= s.now {
+			e := s.find(offset)
+			letters = append(letters, Letter{s.item(e, int(e.failures)), p.reason})
+			p.attemptAt = Never
+			s.dead.pending[offset] = p
+		}
+		s.dead.nextAttempt = min(s.dead.nextAttempt, p.attemptAt)
+	}
+	return letters
+}
+
+// LetterDone reports that a dead letter is durable.
+func (s *State) LetterDone(l Letter, at Location) {
+	if e := s.find(l.Offset); e != nil && e.phase == dying && int(e.redrives) == l.Redrives {
+		s.bury(e, at)
+	}
+}
+
+// LetterFailed reports that a dead letter may not have been written. It is retried after a pause.
+func (s *State) LetterFailed(l Letter, cause string) {
+	p, ok := s.dead.pending[l.Offset]
+	if !ok {
+		return
+	}
+	if !p.failed {
+		s.changed(l.Offset) // so that the next leader continues, instead of delivering the record
+	}
+	p.failed, p.attemptAt = true, after(s.now, letterRetry)
+	s.dead.pending[l.Offset] = p
+	s.dead.nextAttempt = min(s.dead.nextAttempt, p.attemptAt)
+	s.NoteFailure(cause)
+}
+
+// AwaitsLetter reports whether a record from first to last waits for the first attempt to write its
+// dead letter. An acknowledgement is confirmed only after that attempt.
+func (s *State) AwaitsLetter(first, last int64) bool {
+	if len(s.dead.pending) == 0 {
+		return false
+	}
+	return slices.ContainsFunc(s.between(first, last+1), func(e entry) bool { return e.phase == dying && !s.dead.pending[e.offset].failed })
+}
+
+// Redrive makes the dead records available with a delivery count of zero, and returns their number.
+func (s *State) Redrive() int64 {
+	s.forget(func(d deadRecord) bool { return d.offset < s.logStart && !d.letter().Exists() })
+	n := s.dead.count
+	if n == 0 {
+		return 0
+	}
+	// A record whose death is not stored yet still has an entry.
+	isDead := func(offset int64) bool { return s.dead.anyBetween(offset, offset) }
+	s.entries = slices.DeleteFunc(s.entries, func(e entry) bool { return isDead(e.offset) })
+	s.store.finished = slices.DeleteFunc(s.store.finished, isDead)
+	s.store.flushed = slices.DeleteFunc(s.store.flushed, isDead)
+	for number, list := range s.dead.pages {
+		s.store.dirty[number] = struct{}{}
+		for _, d := range list {
+			s.entries = append(s.entries, entry{offset: d.offset, due: s.now, key: d.key, redrives: max(d.redrives+1, 1)})
+			if d.letter().Exists() {
+				s.dead.redriven[d.offset] = d.letter()
+			}
+		}
+	}
+	s.dead.pages, s.dead.count = map[int64][]deadRecord{}, 0
+	slices.SortFunc(s.entries, func(a, b entry) int { return cmp.Compare(a.offset, b.offset) })
+	s.reindex()
+	return int64(n)
+}
+
+// TrimmedDead returns the partitions with the letters of dead records below the log's start, and
+// whether there are such records.
+func (s *State) TrimmedDead() (partitions []int32, found bool) {
+	set := map[int32]struct{}{}
+	for _, list := range s.dead.pages {
+		for _, d := range list[:searchDead(list, s.logStart)] {
+			if found = true; d.letter().Exists() {
+				set[d.letterPartition] = struct{}{}
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(set)), found
+}
+
+// ForgetDead forgets the dead records that are neither in the log nor in the dead-letter topic.
+// letterStarts has the log start offsets of that topic's partitions, as far as they are known.
+func (s *State) ForgetDead(letterStarts map[int32]int64) {
+	s.forget(func(d deadRecord) bool {
+		return d.offset < s.logStart && (!d.letter().Exists() || d.letterOffset < letterStarts[d.letterPartition])
+	})
+}
+
+// forget drops the matching dead records, which it visits in offset order.
+func (s *State) forget(match func(deadRecord) bool) {
+	for _, number := range slices.Sorted(maps.Keys(s.dead.pages)) {
+		before := len(s.dead.pages[number])
+		list := slices.DeleteFunc(s.dead.pages[number], match)
+		if len(list) == before {
+			continue
+		}
+		s.dead.count -= before - len(list)
+		s.store.dirty[number] = struct{}{}
+		if s.dead.pages[number] = list; len(list) == 0 {
+			delete(s.dead.pages, number)
+		}
+	}
+}

@@ -1,0 +1,54 @@
+package delivery
+
+import "hash/fnv"
+
+// HashKey returns the stored hash of a record's key, or 0 for a null key. Two keys with the same
+// hash are ordered as one.
+func HashKey(key []byte) uint64 {
+	if key == nil {
+		return 0
+	}
+	h := fnv.New64a()
+	h.Write(key)
+	return max(h.Sum64(), 1)
+}
+
+// keyChains link the entries of each key in offset order. They are empty without OrderByKey.
+type keyChains struct {
+	last      map[uint64]int64 // by key
+	successor map[int64]int64  // by offset
+}
+
+// link appends an entry to the chain of its key.
+func (s *State) link(e *entry) {
+	e.behind = false
+	if !s.cfg.OrderByKey || e.key == 0 {
+		return
+	}
+	if s.keys.last == nil {
+		s.keys = keyChains{last: map[uint64]int64{}, successor: map[int64]int64{}}
+	}
+	if previous, ok := s.keys.last[e.key]; ok {
+		s.keys.successor[previous], e.behind = e.offset, true
+	}
+	s.keys.last[e.key] = e.offset
+}
+
+// retire removes a finished entry and unblocks its successor. An entry that finished out of
+// order, by a late accept for example, stays until it is the first of its chain.
+func (s *State) retire(e *entry) {
+	s.setPhase(e, retired)
+	for e.phase == retired && !e.behind {
+		s.setPhase(e, removed)
+		offset, ok := s.keys.successor[e.offset]
+		if !ok {
+			delete(s.keys.last, e.key)
+			return
+		}
+		delete(s.keys.successor, e.offset)
+		e = s.find(offset)
+		if e.behind = false; e.phase == queued {
+			s.schedule(e)
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package delivery
+
+// Record is what the state machine needs to know about a record in the log.
+type Record struct {
+	Offset    int64
+	Key       uint64 // from HashKey
+	Timestamp int64  // 0 or less: none
+	DeliverAt int64  // 0: no delay
+}
+
+// Next returns the first offset that has not been examined.
+func (s *State) Next() int64 { return s.next }
+
+// Ready returns the number of examined records that can be delivered.
+func (s *State) Ready() int { return s.count[ready] }
+
+// Examine adds the first record at or after Next. It returns false, and adds nothing, if
+// MaxDelayed holds the record back.
+func (s *State) Examine(r Record) bool {
+	if waiting := s.count[delayed] + s.count[queued]; waiting >= s.cfg.MaxDelayed {
+		_, behind := s.keys.last[r.Key]
+		if waiting > s.cfg.MaxDelayed || behind || r.DeliverAt > s.now {
+			s.stalled = true
+			return false
+		}
+	}
+	s.Admit(r)
+	return true
+}
+
+// Admit is Examine without the limit, for the records that a previous leader has examined.
+func (s *State) Admit(r Record) {
+	s.SkipTo(r.Offset)
+	due := s.now
+	if r.Timestamp > 0 {
+		due = min(due, r.Timestamp)
+	}
+	s.entries = append(s.entries, entry{offset: r.Offset, due: max(due, r.DeliverAt), key: r.Key})
+	s.count[ready]++
+	e := &s.entries[len(s.entries)-1]
+	s.link(e)
+	s.schedule(e)
+	s.next, s.stalled = r.Offset+1, false
+}
+
+// SkipTo reports that the log has no record to deliver from Next to offset-1.
+func (s *State) SkipTo(offset int64) {
+	if offset <= s.next {
+		return
+	}
+	if s.store.frontier == s.next {
+		s.store.frontier = offset
+	}
+	s.next, s.stalled = offset, false
+}
+
+// Trim expires the unfinished records below the log's start. Unexamined offsets count as one record
+// each. Records that can still be read from their dead letter remain.
+func (s *State) Trim(logStart int64) {
+	if logStart <= s.logStart {
+		return
+	}
+	trimmed := s.between(s.logStart, logStart)
+	s.logStart = logStart
+	for i := range trimmed {
+		e := &trimmed[i]
+		// A dying record's letter may be in flight. If it is not, the caller reports it as Missing.
+		if _, hasLetter := s.dead.redriven[e.offset]; e.phase < dying && !hasLetter {
+			s.Missing(e.offset)
+		}
+	}
+	if logStart > s.next {
+		s.countExpired(logStart - s.next)
+		s.advanceFrontier(logStart)
+		s.next, s.stalled = logStart, false
+	}
+}
+
+// Missing ends an unfinished record that can no longer be read. It counts as expired unless
+// compaction or an aborted transaction has removed it.
+func (s *State) Missing(offset int64) {
+	e := s.find(offset)
+	if e == nil || !e.unfinished() {
+		return
+	}
+	if offset < s.logStart || e.redrives > 0 {
+		s.countExpired(1)
+	}
+	s.finish(e)
+	s.changed(offset)
+}
+
+// Postpone delays a ready record that cannot be read now, so that it does not block the others.
+func (s *State) Postpone(offset, until int64) {
+	if e := s.find(offset); e != nil && e.phase == ready {
+		e.due = until
+		s.schedule(e)
+	}
+}
+
+func (s *State) countExpired(n int64) {
+	s.expired += n
+	s.events.Expired += uint64(n)
+}

@@ -1,0 +1,16 @@
+package delivery
+
+// Mutation disables safeguards of the state machine, to check that tests then fail.
+// The zero value is the production code, and only tests use another.
+type Mutation struct {
+	// UnstoredAccepts confirms an accept without starting a write.
+	UnstoredAccepts bool
+	// ForgetsDueTimes makes all stored records available after a reload.
+	ForgetsDueTimes bool
+	// SkipsDeadLetters marks records dead without writing their dead letters.
+	SkipsDeadLetters bool
+	// ForgetsLocked stores locked records as done.
+	ForgetsLocked bool
+	// EarlySuccessors delivers the next record of a key before the end of the previous one is stored.
+	EarlySuccessors bool
+}

@@ -1,0 +1,245 @@
+package delivery
+
+import (
+	"math"
+	"slices"
+	"sort"
+	"time"
+)
+
+// Never is later than any time.
+const Never int64 = math.MaxInt64
+
+// Config holds the settings of a queue. They can change at any time.
+type Config struct {
+	Lock          time.Duration
+	MaxDeliveries int
+	// MaxLocked limits the records that are locked or wait for their dead letter.
+	MaxLocked int
+	// MaxDelayed limits the records that are delayed or wait for their key. Only new records are
+	// held back, so retries can exceed it.
+	MaxDelayed int
+	// MaxDead limits the dead records that are remembered for a redrive.
+	MaxDead     int
+	Backoff     []time.Duration
+	OrderByKey  bool
+	DeadLetters bool
+	Mutation    Mutation
+}
+
+// phase is the state of an entry.
+type phase uint8
+
+const (
+	ready    phase = iota // can be delivered
+	delayed               // until its due time
+	queued                // behind an earlier record with its key
+	locked                // has a lock
+	dying                 // waits for its dead letter
+	finished              // done or dead, but still blocks its key until that is stored
+	retired               // finished and stored; stays only to link the records of its key
+	removed               // a free slot
+	phases
+)
+
+// entry is an unfinished record. It takes 32 bytes and has no pointers.
+type entry struct {
+	offset   int64
+	due      int64  // when it became or becomes available
+	key      uint64 // hash; 0: no key
+	failures uint16 // deliveries that have ended; a current lock is not included
+	redrives uint16
+	phase    phase
+	behind   bool // an earlier entry has its key
+	tried    bool // it was locked in this session
+}
+
+func (e *entry) unfinished() bool { return e.phase < finished }
+func (e *entry) available() bool  { return e.phase < locked }
+
+// Events count what has happened since the last call of TakeEvents.
+type Events struct {
+	Delivered, Accepted, Released, Rejected, LocksExpired, DeadLettered, Expired uint64
+}
+
+// Failure is the reason of a release, a rejection or a failed dead letter.
+type Failure struct {
+	Reason string
+	At     int64
+}
+
+// State is the delivery state of one queue in one partition.
+type State struct {
+	cfg   Config
+	now   int64
+	seed  uint64 // of the jitter
+	lease uint64 // the last one issued
+
+	logStart int64
+	next     int64 // the first offset that has not been examined
+	stalled  bool  // MaxDelayed held back the record at next
+	expired  int64
+
+	entries []entry // sorted by offset
+	hint    int     // the index that search returned last
+	count   [phases]int
+	// The heaps may contain outdated elements, which are dropped when they reach the top.
+	ready   minHeap[byOffset]
+	delayed minHeap[byDue]
+
+	locks      map[int64]lock
+	nextExpiry int64 // no lock expires earlier
+	lastProbe  int64
+
+	keys  keyChains
+	dead  deadRecords
+	store storeState
+
+	events      Events
+	lastFailure Failure
+}
+
+// Configure applies new settings.
+func (s *State) Configure(cfg Config) {
+	reorder := cfg.OrderByKey != s.cfg.OrderByKey
+	s.cfg = cfg
+	if reorder {
+		s.reindex()
+	}
+	if !cfg.DeadLetters {
+		s.buryAll()
+	}
+}
+
+// Advance sets the time, expires locks and makes due records available. Call it before any other
+// method whenever time may have passed.
+func (s *State) Advance(now int64) {
+	s.now = now
+	if s.nextExpiry <= now {
+		s.expireLocks()
+	}
+	for len(s.delayed) > 0 && s.delayed[0].due <= now {
+		top := s.delayed[0]
+		s.delayed.pop()
+		if e := s.find(top.offset); e != nil && e.phase == delayed && e.due == top.due {
+			s.schedule(e)
+		}
+	}
+	s.compact()
+}
+
+// WakeAt returns the earliest time at which Advance or TakeLetters may have work, or Never.
+func (s *State) WakeAt() int64 {
+	at := min(s.nextExpiry, s.dead.nextAttempt)
+	if len(s.delayed) > 0 {
+		at = min(at, s.delayed[0].due)
+	}
+	return at
+}
+
+// TakeEvents returns the events since its last call.
+func (s *State) TakeEvents() Events {
+	events := s.events
+	s.events = Events{}
+	return events
+}
+
+// NoteFailure records the most recent failure.
+func (s *State) NoteFailure(reason string) { s.lastFailure = Failure{reason, s.now} }
+
+// search returns the index of the first entry at or after an offset.
+func (s *State) search(offset int64) int {
+	for i := s.hint; i < min(s.hint+2, len(s.entries)); i++ { // most accesses are sequential
+		if s.entries[i].offset == offset {
+			s.hint = i
+			return i
+		}
+	}
+	s.hint = sort.Search(len(s.entries), func(i int) bool { return s.entries[i].offset >= offset })
+	return s.hint
+}
+
+// find returns the entry at an offset, or nil. It is valid until entries are added or compacted.
+func (s *State) find(offset int64) *entry {
+	if i := s.search(offset); i < len(s.entries) && s.entries[i].offset == offset && s.entries[i].phase != removed {
+		return &s.entries[i]
+	}
+	return nil
+}
+
+// between returns the entries at the offsets from first to end-1, free slots included.
+func (s *State) between(first, end int64) []entry {
+	i := s.search(first)
+	return s.entries[i:max(i, s.search(end))]
+}
+
+func (s *State) setPhase(e *entry, to phase) {
+	switch e.phase {
+	case locked:
+		if delete(s.locks, e.offset); len(s.locks) == 0 {
+			s.nextExpiry = Never
+		}
+	case dying:
+		delete(s.dead.pending, e.offset)
+	}
+	s.count[e.phase]--
+	s.count[to]++
+	e.phase = to
+}
+
+// schedule makes a record available as soon as its key and its due time allow.
+func (s *State) schedule(e *entry) {
+	switch {
+	case e.behind:
+		s.setPhase(e, queued)
+	case e.due > s.now:
+		s.setPhase(e, delayed)
+		s.delayed.push(byDue{e.due, e.offset})
+	default:
+		s.setPhase(e, ready)
+		s.ready.push(byOffset(e.offset))
+	}
+}
+
+// finish ends a record. The caller marks it as changed.
+func (s *State) finish(e *entry) {
+	if e.redrives > 0 {
+		delete(s.dead.redriven, e.offset)
+	}
+	if e.key == 0 || s.cfg.Mutation.EarlySuccessors {
+		s.retire(e)
+		return
+	}
+	s.setPhase(e, finished)
+	s.store.finished = append(s.store.finished, e.offset)
+}
+
+// compact drops the free slots when they are an eighth of all, which takes constant time for each.
+func (s *State) compact() {
+	if n := s.count[removed]; n > 0 && (n == len(s.entries) || n >= 64+len(s.entries)/8) {
+		s.entries = shrink(slices.DeleteFunc(s.entries, func(e entry) bool { return e.phase == removed }))
+		s.count[removed] = 0
+	}
+}
+
+// reindex derives the counts, heaps and key chains from the entries.
+func (s *State) reindex() {
+	s.entries = slices.DeleteFunc(s.entries, func(e entry) bool { return e.phase >= retired })
+	s.count, s.ready, s.delayed, s.keys = [phases]int{}, nil, nil, keyChains{}
+	for i := range s.entries {
+		e := &s.entries[i]
+		s.count[e.phase]++
+		s.link(e)
+		if e.available() {
+			s.schedule(e)
+		}
+	}
+}
+
+// after returns t+d, or Never if that overflows.
+func after(t int64, d time.Duration) int64 {
+	if d > 0 && t > Never-int64(d) {
+		return Never
+	}
+	return t + int64(d)
+}

@@ -1,0 +1,39 @@
+package delivery
+
+// Status describes the examined records.
+type Status struct {
+	// Waiting are due and not locked. That includes those that wait for their key or dead letter.
+	Waiting, Locked, Delayed, Dead, Expired int64
+	// Start is the first offset that is not finished.
+	Start int64
+	// Oldest is the earliest due time of an unfinished record that is due, or Never.
+	Oldest        int64
+	LetterFailing bool
+	LastFailure   Failure
+}
+
+// Status takes time in proportion to the unfinished records.
+func (s *State) Status() Status {
+	st := Status{Dead: int64(s.dead.count), Expired: s.expired, Start: s.next, Oldest: Never, LastFailure: s.lastFailure}
+	for i := range s.entries {
+		e := &s.entries[i]
+		if !e.unfinished() {
+			continue
+		}
+		st.Start = min(st.Start, e.offset)
+		switch {
+		case e.phase == delayed || e.phase == queued && e.due > s.now:
+			st.Delayed++
+			continue
+		case e.phase == locked:
+			st.Locked++
+		default:
+			st.Waiting++
+		}
+		st.Oldest = min(st.Oldest, e.due)
+	}
+	for _, p := range s.dead.pending {
+		st.LetterFailing = st.LetterFailing || p.failed
+	}
+	return st
+}

@@ -1,0 +1,165 @@
+package delivery
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+)
+
+// Page is a part of the stored state. In a write, nil Data deletes the page.
+type Page struct {
+	Number int64
+	Data   []byte
+}
+
+// pageOverhead is the most that the store adds to a page.
+const pageOverhead = 128
+
+// storeState tracks the difference between the state and its pages.
+type storeState struct {
+	// frontier is the offset below which the pages describe the records. Nothing has happened to
+	// those from there on, so a new leader can examine them again.
+	frontier int64
+	header   header // as last flushed
+	dirty    map[int64]struct{}
+	// finished and flushed are the entries whose end is in no write yet, and in the current one.
+	finished, flushed []int64
+}
+
+// Session describes the leader that loads a state.
+type Session struct {
+	// Number is unique among the sessions of a state, and makes their leases differ.
+	Number uint32
+	Seed   uint64 // random
+	Now    int64
+	// Origin is the first offset of a state without pages.
+	Origin int64
+	// LogEnd is the end of the log. It is below stored offsets if the log has lost records, whose
+	// offsets will be used again.
+	LogEnd int64
+}
+
+// Load restores a state from its pages, which are in order. It has no locks.
+func Load(cfg Config, session Session, pages []Page) (*State, error) {
+	s := &State{
+		cfg: cfg, now: session.Now, seed: session.Seed, lease: uint64(session.Number) << 32,
+		locks: map[int64]lock{}, nextExpiry: Never, lastProbe: -1,
+		dead: deadRecords{
+			pages: map[int64][]deadRecord{}, pending: map[int64]pendingLetter{}, redriven: map[int64]Location{}, nextAttempt: Never,
+		},
+		store: storeState{header: header{frontier: -1}, dirty: map[int64]struct{}{}},
+	}
+	s.next = min(session.Origin, session.LogEnd)
+	for i, page := range pages {
+		var err error
+		switch {
+		case i == 0 && page.Number == headerPage:
+			s.store.header, err = decodeHeader(page.Data)
+			s.next, s.expired = min(s.store.header.frontier, session.LogEnd), s.store.header.expired
+		case i == 0 || page.Number <= pages[i-1].Number || page.Number > pageOf(maxOffset):
+			err = fmt.Errorf("%w: unexpected page number", ErrCorrupt)
+		default:
+			err = s.decodePage(page)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("page %d: %w", page.Number, err)
+		}
+	}
+	s.store.frontier = s.next
+	s.reindex()
+	s.Configure(cfg)
+	return s, nil
+}
+
+// Truncate returns the pages of a state whose log has lost the records from end on.
+func Truncate(pages map[int64][]byte, end int64) (map[int64][]byte, error) {
+	if len(pages) == 0 {
+		return pages, nil
+	}
+	var list []Page
+	for _, number := range slices.Sorted(maps.Keys(pages)) {
+		list = append(list, Page{number, pages[number]})
+	}
+	s, err := Load(Config{DeadLetters: true}, Session{LogEnd: end}, list)
+	if err != nil {
+		return nil, err
+	}
+	changed, _ := s.Flush(math.MaxInt)
+	pages = maps.Clone(pages)
+	for _, page := range changed {
+		if pages[page.Number] = page.Data; page.Data == nil {
+			delete(pages, page.Number)
+		}
+	}
+	return pages, nil
+}
+
+// changed marks a record for the next write.
+func (s *State) changed(offset int64) {
+	s.advanceFrontier(offset + 1)
+	s.store.dirty[pageOf(offset)] = struct{}{}
+}
+
+func (s *State) advanceFrontier(to int64) {
+	if to <= s.store.frontier {
+		return
+	}
+	marked := int64(headerPage)
+	for i := s.search(s.store.frontier); i < len(s.entries) && s.entries[i].offset < to; i++ {
+		if n := pageOf(s.entries[i].offset); n != marked {
+			s.store.dirty[n], marked = struct{}{}, n
+		}
+	}
+	s.store.frontier = to
+}
+
+// Dirty reports whether there are changes that Flush has not returned.
+func (s *State) Dirty() bool {
+	return len(s.store.dirty) > 0 || s.store.header != header{s.store.frontier, s.expired}
+}
+
+// Flush returns the changed pages, to be written atomically. If they exceed maxBytes, it returns
+// the first of them and complete is false. Call Stored before the next Flush. If the write fails,
+// discard the state and load it again.
+func (s *State) Flush(maxBytes int) (pages []Page, complete bool) {
+	// Pass the offsets without a record, so that they do not count as expired after a reload.
+	if i := s.search(s.store.frontier); i < len(s.entries) {
+		s.store.frontier = s.entries[i].offset
+	} else {
+		s.store.frontier = s.next
+	}
+	h := header{s.store.frontier, s.expired}
+	pages, complete = []Page{{Number: headerPage}}, true
+	size := 2 * pageOverhead // the header
+	for _, number := range slices.Sorted(maps.Keys(s.store.dirty)) {
+		data := s.encodePage(number)
+		if size += len(data) + pageOverhead; size > maxBytes && len(pages) > 1 {
+			// A record below the header's frontier is done unless a page lists it.
+			h.frontier, complete = min(h.frontier, max(s.store.header.frontier, firstOffset(number))), false
+			break
+		}
+		pages = append(pages, Page{number, data})
+		delete(s.store.dirty, number)
+	}
+	if complete {
+		s.store.flushed, s.store.finished = s.store.finished, s.store.flushed
+		if len(pages) > 8 {
+			s.store.dirty = map[int64]struct{}{} // a map keeps its size, and iterating takes that long
+		}
+	}
+	if h == s.store.header {
+		return pages[1:], complete
+	}
+	pages[0].Data, s.store.header = h.encode(), h
+	return pages, complete
+}
+
+// Stored reports that the pages of the last Flush are durable.
+func (s *State) Stored() {
+	for _, offset := range s.store.flushed {
+		s.retire(s.find(offset))
+	}
+	s.store.flushed = shrink(s.store.flushed[:0])
+	s.compact()
+}

@@ -1,0 +1,150 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
+	"github.com/chroniklog/chronik/server/shard"
+)
+
+// Acknowledge applies acknowledgements and starts to store them. Those of a Kafka member are
+// applied all or not at all, and only to records that the member holds.
+func (l *Leader) Acknowledge(ctx context.Context, id Partition, member string, acks []Ack) (*PendingAcks, error) {
+	p, err := l.enter(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	defer p.leave()
+	pending := &PendingAcks{p: p, results: make([]error, len(acks))}
+	if member != "" {
+		p.acknowledgeMember(member, acks, pending.results)
+	} else if err := p.acknowledgeLeases(acks, pending.results); err != nil {
+		return nil, err
+	}
+	for i, a := range acks {
+		if pending.results[i] != nil || a.Action == Renew {
+			continue
+		}
+		pending.round = p.currentRound()
+		if p.state.AwaitsLetter(a.First, a.Last) {
+			pending.dying = append(pending.dying, Run{First: a.First, Last: a.Last})
+		}
+	}
+	return pending, nil
+}
+
+func (a *Ack) event() delivery.Ack {
+	return delivery.Ack{
+		First: a.First, Last: a.Last, Lease: uint64(a.Lease), Action: delivery.Action(a.Action), Delay: a.Delay, Lock: a.Lock, Reason: a.Reason,
+	}
+}
+
+func (p *ledPartition) acknowledgeMember(member string, acks []Ack, results []error) {
+	events := make([]delivery.Ack, len(acks))
+	for i := range acks {
+		events[i] = acks[i].event()
+	}
+	if !p.state.AcknowledgeMember(member, events) {
+		for i := range results {
+			results[i] = ErrLockExpired
+		}
+	}
+}
+
+func (p *ledPartition) acknowledgeLeases(acks []Ack, results []error) error {
+	// A late accept may be for a record that only the previous leader has examined.
+	x := examination{through: -1, budget: math.MaxInt}
+	for _, a := range acks {
+		if a.Action == Accept && a.Generation == p.origin.Generation {
+			x.through = max(x.through, a.Last)
+		}
+	}
+	if x.through >= p.state.Next() {
+		if err := p.refresh(); err != nil {
+			return err
+		}
+		if err := p.examine(&x); err != nil {
+			return err
+		}
+	}
+	for i := range acks {
+		if acks[i].Generation != p.origin.Generation || !p.state.Acknowledge(acks[i].event()) {
+			results[i] = ErrLockExpired
+		}
+	}
+	return nil
+}
+
+// PendingAcks are acknowledgements that may not be durable yet. Calling Wait is optional.
+type PendingAcks struct {
+	p       *ledPartition
+	results []error
+	round   *writeRound
+	dying   []Run // the offsets whose dead letters are written first
+}
+
+// Wait returns when they are durable, with nil or ErrLockExpired for each. After an error they may
+// or may not have been stored, and can be sent again.
+//
+// For a record that is dead, Wait includes one attempt to write its dead letter. If that fails, the
+// state says that the letter is due, and the record is not delivered again.
+func (a *PendingAcks) Wait(ctx context.Context) ([]error, error) {
+	round := a.round
+	for p := a.p; len(a.dying) > 0; {
+		if err := p.enter(); err != nil {
+			return nil, err
+		}
+		if !slices.ContainsFunc(a.dying, func(r Run) bool { return p.state.AwaitsLetter(r.First, r.Last) }) {
+			round = p.currentRound()
+			p.leave()
+			break
+		}
+		ended := p.letterWait()
+		p.leave()
+		select {
+		case <-ended:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("write a dead letter of %s: %w: %w", p, shard.ErrUnavailable, context.Cause(ctx))
+		}
+	}
+	if err := round.wait(ctx); err != nil {
+		return nil, err
+	}
+	return a.results, nil
+}
+
+// ReleaseMember releases the records that a Kafka member holds in a partition.
+func (l *Leader) ReleaseMember(id Partition, member string) {
+	if p := l.lookup(id); member != "" && p != nil && p.isLoaded() && p.enter() == nil {
+		p.state.ReleaseMember(member)
+		p.leave()
+	}
+}
+
+// Redrive makes a partition's dead records available again with a delivery count of zero, and
+// returns their number once that is durable.
+func (l *Leader) Redrive(ctx context.Context, id Partition) (int64, error) {
+	p, err := l.enter(ctx, id)
+	if err != nil {
+		return 0, err
+	}
+	err = p.refresh()
+	p.leave()
+	if err != nil {
+		return 0, err
+	}
+	p.forgetDead(ctx)
+	if err := p.enter(); err != nil {
+		return 0, err
+	}
+	n := p.state.Redrive()
+	round := p.currentRound()
+	p.leave()
+	if err := round.wait(ctx); err != nil {
+		return 0, err
+	}
+	return n, nil
+}

@@ -1,0 +1,218 @@
+package queue
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"sort"
+	"strconv"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+const (
+	// maxChunks limits the cached reads of a partition.
+	maxChunks = 8
+	// maxCachedBytes limits the caches of a node. Above half of it, each keeps only one chunk.
+	maxCachedBytes = 256 << 20
+)
+
+// logName names the log of a chunk: a queue's partition, or one with its dead letters.
+type logName struct {
+	topic string
+	index int32
+}
+
+// chunk is the result of one read of a log.
+type chunk struct {
+	log        logName
+	first, end int64 // the offsets that it covers
+	data       []byte
+	batches    []storedBatch
+	size       int64
+	used       bool // since the last sweep
+}
+
+// storedBatch is a batch of a chunk. It is decompressed and indexed once, when it is first used.
+type storedBatch struct {
+	header   record.Header
+	chunk    *chunk
+	position int // in chunk.data
+	indexed  bool
+	body     []byte // the decompressed records
+	slots    []recordSlot
+}
+
+// recordSlot is a record of a storedBatch.
+type recordSlot struct {
+	delivery.Record
+	start, end uint32 // in the body
+}
+
+func newChunk(log logName, from int64, data []byte) (*chunk, error) {
+	c := &chunk{log: log, first: from, data: data}
+	for rest := data; len(rest) > 0; {
+		b := storedBatch{chunk: c, position: len(data) - len(rest)}
+		raw, following, err := record.Split(rest)
+		if err == nil {
+			b.header, err = record.ParseHeader(raw)
+		}
+		if err != nil {
+			return nil, err
+		}
+		c.batches, c.end, rest = append(c.batches, b), b.header.NextOffset(), following
+	}
+	c.size = int64(len(data) + cap(c.batches)*int(unsafe.Sizeof(storedBatch{})))
+	return c, nil
+}
+
+// from returns the batches that end at or after an offset.
+func (c *chunk) from(offset int64) []storedBatch {
+	return c.batches[sort.Search(len(c.batches), func(i int) bool { return c.batches[i].header.LastOffset() >= offset }):]
+}
+
+func (b *storedBatch) raw() []byte {
+	end := b.position + b.header.Size()
+	return b.chunk.data[b.position:end:end]
+}
+
+// from returns the records of an indexed batch at or after an offset.
+func (b *storedBatch) from(offset int64) []recordSlot {
+	if i := offset - b.header.BaseOffset; i >= 0 && i < int64(len(b.slots)) && b.slots[i].Offset == offset {
+		return b.slots[i:]
+	}
+	return b.slots[sort.Search(len(b.slots), func(i int) bool { return b.slots[i].Offset >= offset }):]
+}
+
+// batchCache keeps the recent reads of a ledPartition, so that a request for one record neither
+// reads nor decompresses its batch again.
+type batchCache struct {
+	chunks    []*chunk // the most recently used first
+	nodeBytes *atomic.Int64
+	decoder   record.Reader
+}
+
+func (c *batchCache) find(log logName, offset int64) *chunk {
+	for i, found := range c.chunks {
+		if found.first <= offset && offset < found.end && found.log == log {
+			copy(c.chunks[1:], c.chunks[:i])
+			c.chunks[0], found.used = found, true
+			return found
+		}
+	}
+	return nil
+}
+
+func (c *batchCache) add(added *chunk) {
+	added.used = true
+	c.nodeBytes.Add(added.size)
+	c.chunks = slices.Insert(c.chunks, 0, added)
+	if c.nodeBytes.Load() > maxCachedBytes/2 {
+		c.keep(1)
+	}
+	c.keep(maxChunks)
+}
+
+// index decodes a batch of the chunk that was found or added last. A control batch has no records.
+func (c *batchCache) index(b *storedBatch) error {
+	if b.indexed || b.header.Control() || b.header.Count == 0 {
+		return nil
+	}
+	reader := &c.decoder
+	compressed := b.header.Codec() != record.CodecNone
+	if compressed {
+		reader = new(record.Reader) // the batch keeps its buffer
+	}
+	if _, err := reader.Reset(b.raw(), 0); err != nil {
+		return err
+	}
+	body := reader.Rest()
+	slots := make([]recordSlot, 0, b.header.Count)
+	var r record.Record
+	for start := uint32(0); reader.Next(&r); {
+		end := uint32(len(body) - len(reader.Rest()))
+		slots = append(slots, recordSlot{
+			Record: delivery.Record{Offset: r.Offset, Key: delivery.HashKey(r.Key), Timestamp: nanos(r.Timestamp), DeliverAt: deliverAt(r.Headers)},
+			start:  start, end: end,
+		})
+		start = end
+	}
+	if err := reader.Err(); err != nil {
+		return err
+	}
+	b.body, b.slots, b.indexed = body, slots, true
+	size := int64(len(slots)) * int64(unsafe.Sizeof(recordSlot{}))
+	if compressed {
+		size += int64(cap(body))
+	}
+	b.chunk.size += size
+	c.nodeBytes.Add(size)
+	return nil
+}
+
+// decode returns a record as a read of the log shows it.
+func (c *batchCache) decode(b *storedBatch, slot *recordSlot) (r record.Record, err error) {
+	if err := c.decoder.Decode(&b.header, b.body[slot.start:slot.end], &r); err != nil {
+		return r, err
+	}
+	partition.HideIdempotency(&b.header, &r)
+	r.Headers = append([]record.HeaderKV(nil), r.Headers...) // the decoder reuses the slice
+	return r, nil
+}
+
+func (c *batchCache) drop(match func(*chunk) bool) {
+	c.chunks = slices.DeleteFunc(c.chunks, func(dropped *chunk) bool {
+		if !match(dropped) {
+			return false
+		}
+		c.nodeBytes.Add(-dropped.size)
+		c.decoder = record.Reader{} // it may refer to the chunk
+		return true
+	})
+}
+
+func (c *batchCache) keep(n int) {
+	c.drop(func(*chunk) bool { n--; return n < 0 })
+}
+
+func (c *batchCache) clear() { c.keep(0) }
+
+// limit enforces the node's limit at the end of a request.
+func (c *batchCache) limit() {
+	if c.nodeBytes.Load() > maxCachedBytes {
+		c.clear()
+	}
+}
+
+// sweep drops the chunks that were not used since its last call.
+func (c *batchCache) sweep() {
+	c.drop(func(swept *chunk) bool {
+		used := swept.used
+		swept.used = false
+		return !used
+	})
+}
+
+// deliverAt returns the latest valid DeliverAtHeader in Unix nanoseconds, or 0.
+func deliverAt(headers []record.HeaderKV) (at int64) {
+	for _, h := range headers {
+		if h.Key != DeliverAtHeader {
+			continue
+		}
+		if ms, err := strconv.ParseInt(string(bytes.TrimSpace(h.Value)), 10, 64); err == nil {
+			at = max(at, nanos(ms))
+		}
+	}
+	return at
+}
+
+// nanos converts Unix milliseconds, and clamps them to the range of the result.
+func nanos(ms int64) int64 {
+	const perMilli = int64(time.Millisecond)
+	return min(max(ms, 0), math.MaxInt64/perMilli) * perMilli
+}

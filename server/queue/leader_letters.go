@@ -1,0 +1,235 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
+	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+const (
+	// maxLetterWriters limits the partitions of a node that write dead letters at the same time, and
+	// letterGroupBytes the letters that each has in flight.
+	maxLetterWriters = 64
+	letterGroupBytes = 1 << 20
+	letterTimeout    = 5 * time.Second
+	deadHeaderPrefix = "chronik-dead-"
+)
+
+// letterAttempt is one attempt to write a dead letter.
+type letterAttempt struct {
+	delivery.Letter
+	append  partition.RecordAppend
+	pending *replica.Pending
+	at      delivery.Location
+	err     error
+}
+
+// writeLetters writes dead letters until none is due.
+func (p *ledPartition) writeLetters() {
+	select {
+	case p.l.letterSlots <- struct{}{}:
+		defer func() { <-p.l.letterSlots }()
+	case <-p.ctx.Done():
+		return
+	}
+	if p.enter() != nil {
+		return
+	}
+	for letters := p.state.TakeLetters(); len(letters) > 0; {
+		var group []letterAttempt
+		group, letters = p.prepareLetters(letters)
+		topic := p.queue.Settings.DeadLetterTopic
+		p.leave()
+		p.appendLetters(topic, group)
+		if p.enter() != nil {
+			return
+		}
+		for _, a := range group {
+			if a.err == nil {
+				p.state.LetterDone(a.Letter, a.at)
+			} else {
+				p.state.LetterFailed(a.Letter, fmt.Sprintf("cannot write the dead letter of offset %d to %s: %v", a.Offset, topic, a.err))
+			}
+		}
+		p.endLetterWait()
+	}
+	p.lettering = false
+	p.leave() // starts another goroutine if more letters are due, so that partitions take turns
+}
+
+// prepareLetters reads the records of the first letters.
+func (p *ledPartition) prepareLetters(letters []delivery.Letter) (group []letterAttempt, rest []delivery.Letter) {
+	for size := 0; len(letters) > 0 && size < letterGroupBytes; letters = letters[1:] {
+		a := letterAttempt{Letter: letters[0]}
+		source, found, err := p.locate(a.Item)
+		if err == nil && !found {
+			p.state.Missing(a.Offset)
+			continue
+		}
+		var r record.Record
+		if err == nil {
+			r, err = p.decode(source)
+		}
+		if a.err = err; err != nil {
+			return append(group, a), letters[1:] // the read may have been slow, and the partition is locked
+		}
+		a.append = p.letterOf(r, a.Letter)
+		size += a.append.Size()
+		group = append(group, a)
+	}
+	return group, letters
+}
+
+func (p *ledPartition) letterOf(r record.Record, letter delivery.Letter) partition.RecordAppend {
+	headers := slices.DeleteFunc(r.Headers, func(h record.HeaderKV) bool {
+		return h.Key == DeliverAtHeader || h.Key == partition.IdempotencyHeader || strings.HasPrefix(h.Key, deadHeaderPrefix)
+	})
+	headers = append(append(headers, p.originHeaders(r.Offset)...),
+		record.HeaderKV{Key: DeadDeliveriesHeader, Value: []byte(strconv.Itoa(letter.Count))},
+		record.HeaderKV{Key: DeadReasonHeader, Value: []byte(letter.Reason)})
+	// The key has no BodyHash, because another leader may repeat the letter with another reason. The
+	// timestamp distinguishes records that had the same offset before and after an unclean election.
+	key := fmt.Sprintf("dead-%x-%x-%d-%d-%d-%d-%d",
+		p.queueID[:], p.id.TopicID[:], p.id.Index, p.origin.Generation, r.Offset, letter.Redrives, r.Timestamp)
+	return partition.RecordAppend{
+		Key: r.Key, Value: r.Value, Headers: headers, Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,
+		IdempotencyKey: key, Owner: partition.OwnerOf("Queue:" + p.id.Queue),
+	}
+}
+
+// originHeaders identify the record of a dead letter.
+func (p *ledPartition) originHeaders(offset int64) []record.HeaderKV {
+	return []record.HeaderKV{
+		{Key: DeadQueueHeader, Value: []byte(p.id.Queue)},
+		{Key: DeadTopicHeader, Value: []byte(p.topic)},
+		{Key: DeadPartitionHeader, Value: strconv.AppendInt(nil, int64(p.id.Index), 10)},
+		{Key: DeadOffsetHeader, Value: strconv.AppendInt(nil, offset, 10)},
+	}
+}
+
+// appendLetters starts all appends before it waits, so that they share a sync.
+func (p *ledPartition) appendLetters(name string, group []letterAttempt) {
+	if len(group) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(p.ctx, letterTimeout)
+	defer cancel()
+	broker := p.l.o.Broker
+	topic, topicErr := broker.Topic(name)
+	if errors.Is(topicErr, server.ErrUnknownTopic) {
+		topic, _, topicErr = broker.EnsureTopic(ctx, deadLetterSpec(name))
+	}
+	for i := range group {
+		a := &group[i]
+		if a.err = errors.Join(a.err, topicErr); a.err != nil {
+			continue
+		}
+		if a.append.Key == nil && broker.TopicLimits(topic).Compacted {
+			a.append.Key = fmt.Appendf(nil, "%s/%d/%d", p.topic, p.id.Index, a.Offset)
+		}
+		var placed server.Placed
+		placed, a.pending, a.err = broker.Append(ctx, name, server.AnyPartition, a.append)
+		a.at.Partition = placed.Partition
+	}
+	for i := range group {
+		if a := &group[i]; a.err == nil {
+			var appended partition.Appended
+			appended, a.err = a.pending.Wait(ctx)
+			a.at.Offset = appended.Offset
+		}
+	}
+}
+
+// letterWait returns a channel that is closed when the next attempts to write dead letters have ended.
+func (p *ledPartition) letterWait() <-chan struct{} {
+	if p.lettersEnded == nil {
+		p.lettersEnded = make(chan struct{})
+	}
+	return p.lettersEnded
+}
+
+func (p *ledPartition) endLetterWait() {
+	if p.lettersEnded != nil {
+		close(p.lettersEnded)
+		p.lettersEnded = nil
+	}
+}
+
+// readLetter restores a redriven record from its dead letter.
+func (p *ledPartition) readLetter(it delivery.Item) (r record.Record, found bool, err error) {
+	topic := p.queue.Settings.DeadLetterTopic
+	if topic == "" {
+		return r, false, nil
+	}
+	letter, found, err := p.locateIn(logName{topic, it.Letter.Partition}, it.Letter.Offset)
+	if letterLogGone(err) || errors.Is(err, server.ErrOffsetBeyondEnd) {
+		return r, false, nil
+	}
+	if errors.Is(err, errNotReadable) { // a new leader may lag, or the topic was created again
+		ctx, cancel := context.WithTimeout(p.ctx, readRetry)
+		defer cancel()
+		if offsets, err := p.l.o.Broker.Offsets(ctx, topic, it.Letter.Partition); err == nil && offsets.HighWatermark <= it.Letter.Offset {
+			return r, false, nil
+		}
+	}
+	if !found {
+		return r, false, err
+	}
+	if r, err = p.decode(letter); err != nil {
+		return r, false, err
+	}
+	// The offset has another record if the queue's dead-letter topic was replaced.
+	for _, want := range p.originHeaders(it.Offset) {
+		if !slices.ContainsFunc(r.Headers, func(h record.HeaderKV) bool { return h.Key == want.Key && string(h.Value) == string(want.Value) }) {
+			return r, false, nil
+		}
+	}
+	r.Offset = it.Offset
+	r.Headers = slices.DeleteFunc(r.Headers, func(h record.HeaderKV) bool { return strings.HasPrefix(h.Key, deadHeaderPrefix) })
+	if !it.HasKey {
+		r.Key = nil
+	}
+	return r, true, nil
+}
+
+func letterLogGone(err error) bool {
+	return errors.Is(err, server.ErrUnknownTopic) || errors.Is(err, server.ErrUnknownPartition)
+}
+
+// forgetDead forgets the dead records that retention has deleted from both topics.
+func (p *ledPartition) forgetDead(ctx context.Context) {
+	if p.enter() != nil {
+		return
+	}
+	partitions, found := p.state.TrimmedDead()
+	topic := p.queue.Settings.DeadLetterTopic
+	p.leave()
+	if !found {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, readRetry)
+	defer cancel()
+	starts := map[int32]int64{}
+	for _, i := range partitions {
+		if offsets, err := p.l.o.Broker.Offsets(ctx, topic, i); err == nil {
+			starts[i] = offsets.LogStart
+		} else if letterLogGone(err) {
+			starts[i] = math.MaxInt64
+		}
+	}
+	if p.enter() == nil {
+		p.state.ForgetDead(starts)
+		p.leave()
+	}
+}

@@ -1,0 +1,307 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
+	"github.com/chroniklog/chronik/server/queue/internal/statelog"
+	"github.com/chroniklog/chronik/server/shard"
+)
+
+// Limits of each queue and partition.
+const (
+	// MaxDelayed limits the records that are delayed or wait for their key.
+	MaxDelayed = 100_000
+	// MaxDead limits the dead records that can be redriven. Beyond it, the oldest are forgotten.
+	MaxDead = 1_000_000
+)
+
+// stateTimeout limits loading and writing a state. It allows for a failover of the state's log.
+const stateTimeout = 15 * time.Second
+
+// errSuperseded ends a ledPartition whose leadership has changed.
+var errSuperseded = fmt.Errorf("%w: the partition's leader or its queue has changed", server.ErrNotLeader)
+
+// ledPartition runs the state machine of one queue and partition for one leadership. It has
+// goroutines only while it loads, writes its state or writes dead letters.
+type ledPartition struct {
+	l  *Leader
+	id Partition
+	leadership
+	totals *queueTotals
+	ctx    context.Context // ends when the partition stops
+	cancel context.CancelFunc
+	loaded chan struct{} // closed when loading has ended, also by an error
+
+	wakeAt    atomic.Int64              // when the state machine has work, in Unix nanoseconds
+	confirmed atomic.Pointer[time.Time] // when the last successful check of the leadership began
+
+	mu      sync.Mutex
+	stopped error // not nil: the state must not be used
+	state   *delivery.State
+	queue   *Queue
+	now     int64
+	open    bool // Acquire may have found a record at the last leave
+
+	end         int64 // of the readable log, as last seen
+	cache       batchCache
+	examineErr  error // why the log could not be examined; returned until examineNext
+	examineNext int64
+	forgetNext  int64
+
+	session  *statelog.Session
+	writing  bool
+	flushed  *writeRound // of the changes that are being written
+	upcoming *writeRound // of the later changes; nil if nobody waits for them
+
+	lettering    bool
+	lettersEnded chan struct{} // closed when attempts to write dead letters end; nil if nobody waits
+}
+
+func newLedPartition(l *Leader, id Partition, current leadership, totals *queueTotals) *ledPartition {
+	p := &ledPartition{l: l, id: id, leadership: current, totals: totals, loaded: make(chan struct{})}
+	p.ctx, p.cancel = context.WithCancel(l.ctx)
+	p.cache.nodeBytes = &l.cachedBytes
+	p.wakeAt.Store(delivery.Never)
+	return p
+}
+
+func (p *ledPartition) String() string {
+	return fmt.Sprintf("queue %s in %s/%d", p.id.Queue, p.topic, p.id.Index)
+}
+
+func (p *ledPartition) load() {
+	defer close(p.loaded)
+	if err := p.loadState(); err != nil {
+		p.stop(p.unavailable("load", err))
+	} else if p.enter() == nil {
+		p.leave() // stores the origin of a new state
+	}
+}
+
+func (p *ledPartition) loadState() error {
+	ctx, cancel := context.WithTimeout(p.ctx, stateTimeout)
+	defer cancel()
+	key := statelog.Key{Queue: p.queueID, Topic: p.id.TopicID, Partition: p.id.Index, Generation: p.origin.Generation}
+	offsets, err := p.offsets() // before the state is opened, which takes a write
+	if err != nil {
+		return err
+	}
+	session, stored, err := p.l.states.Open(ctx, key, p.epoch)
+	if err != nil {
+		return err
+	}
+	q, current, err := p.l.leadershipOf(p.id)
+	if err != nil || current != p.leadership {
+		return errSuperseded
+	}
+	pages := make([]delivery.Page, len(stored))
+	for i, page := range stored {
+		pages[i] = delivery.Page(page)
+	}
+	start := delivery.Session{
+		Number: session.Number, Seed: rand.Uint64(), Now: p.l.o.Now().UnixNano(), Origin: p.origin.Offset, LogEnd: offsets.LogEnd,
+	}
+	if start.Origin < 0 {
+		start.Origin = offsets.LogStart
+	}
+	state, err := delivery.Load(p.config(q), start, pages)
+	if err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.session, p.state, p.queue = session, state, q
+	p.noteOffsets(offsets)
+	return nil
+}
+
+func (p *ledPartition) config(q *Queue) delivery.Config {
+	s := &q.Settings
+	return delivery.Config{
+		Lock: s.Lock, MaxDeliveries: s.MaxDeliveries, MaxLocked: s.MaxLocked, MaxDelayed: MaxDelayed, MaxDead: MaxDead,
+		Backoff: s.Backoff, OrderByKey: s.OrderByKey, DeadLetters: s.DeadLetterTopic != "", Mutation: p.l.o.Mutation,
+	}
+}
+
+// unavailable turns the failure of an operation into one of the errors that the Leader documents.
+func (p *ledPartition) unavailable(operation string, err error) error {
+	switch {
+	case err == errSuperseded:
+		return err
+	case errors.Is(err, partition.ErrOffsetNotAvailable):
+		return fmt.Errorf("%s %s: %w: %v", operation, p, shard.ErrLoading, err)
+	case errors.Is(err, statelog.ErrFenced), errors.Is(err, server.ErrNotLeader), errors.Is(err, server.ErrNoLeader):
+		return fmt.Errorf("%s %s: %w: %v", operation, p, server.ErrNotLeader, err)
+	}
+	return fmt.Errorf("%s %s: %w: %v", operation, p, shard.ErrUnavailable, err)
+}
+
+// enter locks a partition that has finished loading, and applies the current settings and time.
+func (p *ledPartition) enter() error {
+	p.mu.Lock()
+	return p.enterLocked()
+}
+
+// enterLocked is enter for a caller that holds the mutex. It unlocks it on an error.
+func (p *ledPartition) enterLocked() error {
+	if err := p.stopped; err != nil {
+		p.mu.Unlock()
+		return err
+	}
+	if q, ok := p.l.catalog.Lookup(p.id.Queue); ok && q != p.queue && q.ID == p.queueID {
+		if q.Settings.ReadUncommitted != p.queue.Settings.ReadUncommitted {
+			p.cache.clear()
+		}
+		p.queue = q
+		p.state.Configure(p.config(q))
+		p.l.watchers.notify(p.id)
+	}
+	p.now = p.l.o.Now().UnixNano()
+	p.state.Advance(p.now)
+	return nil
+}
+
+// leave starts the work that the state machine asks for, unlocks the partition and wakes its watchers.
+func (p *ledPartition) leave() {
+	if !p.writing && p.state.Dirty() {
+		p.writing = true
+		p.l.wg.Go(p.writeState)
+	}
+	if !p.lettering && p.state.LettersDue() {
+		p.lettering = true
+		p.l.wg.Go(p.writeLetters)
+	}
+	p.wakeAt.Store(p.state.WakeAt())
+	p.totals.add(p.state.TakeEvents())
+	p.cache.limit()
+	wasOpen := p.open
+	p.open = p.mayDeliver() && (p.state.Ready() > 0 || p.state.Next() < p.end && !p.state.Stalled() && p.examineErr == nil)
+	opened := p.open && !wasOpen
+	p.mu.Unlock()
+	if opened {
+		p.l.watchers.notify(p.id)
+	}
+}
+
+func (p *ledPartition) mayDeliver() bool { return !p.queue.Settings.Paused && p.state.HasRoom() }
+
+func (p *ledPartition) stopIfSuperseded() bool {
+	_, current, err := p.l.leadershipOf(p.id)
+	if err == nil && current == p.leadership {
+		return false
+	}
+	p.stop(errSuperseded)
+	return true
+}
+
+// stop drops the state. Requests that wait for it fail with cause, and the next one loads it again.
+func (p *ledPartition) stop(cause error) {
+	p.cancel()
+	p.mu.Lock()
+	if p.stopped != nil {
+		p.mu.Unlock()
+		return
+	}
+	p.stopped = cause
+	wasLoaded := p.state != nil
+	p.cache.clear()
+	p.flushed.end(cause)
+	p.upcoming.end(cause)
+	p.flushed, p.upcoming = nil, nil
+	p.endLetterWait()
+	p.l.mu.Lock()
+	delete(p.l.led, p.id)
+	p.l.mu.Unlock()
+	p.mu.Unlock()
+	// After a failed load, watchers would start the next one without a pause.
+	if wasLoaded || cause == errSuperseded {
+		p.l.watchers.notify(p.id)
+	}
+}
+
+// writeRound lets the requests whose changes are in the same write wait for it.
+type writeRound struct {
+	done chan struct{}
+	err  error
+}
+
+// end completes a round, if there is one.
+func (r *writeRound) end(err error) {
+	if r != nil {
+		r.err = err
+		close(r.done)
+	}
+}
+
+// wait returns when the changes are durable. A nil round has none.
+func (r *writeRound) wait(ctx context.Context) error {
+	if r == nil {
+		return nil
+	}
+	select {
+	case <-r.done:
+		return r.err
+	case <-ctx.Done():
+		return fmt.Errorf("store the queue's state: %w: %w", shard.ErrUnavailable, context.Cause(ctx))
+	}
+}
+
+// currentRound returns the round that makes all changes so far durable, or nil if they are.
+func (p *ledPartition) currentRound() *writeRound {
+	if !p.state.Dirty() {
+		return p.flushed
+	}
+	if p.upcoming == nil {
+		p.upcoming = &writeRound{done: make(chan struct{})}
+	}
+	return p.upcoming
+}
+
+// writeState writes until nothing has changed. The changes made during one write share the next.
+func (p *ledPartition) writeState() {
+	if p.enter() != nil {
+		return
+	}
+	for p.state.Dirty() {
+		round := p.currentRound()
+		changed, complete := p.state.Flush(statelog.MaxWriteBytes)
+		if complete {
+			p.flushed, p.upcoming = round, nil
+		}
+		p.leave()
+		if err := p.writePages(changed); err != nil {
+			if p.ctx.Err() == nil {
+				p.l.o.Logger.Warn("cannot store a queue's state", "queue", p.id.Queue, "topic", p.topic, "partition", p.id.Index, "error", err)
+				p.stop(p.unavailable("store", err))
+			}
+			return
+		}
+		if p.enter() != nil {
+			return
+		}
+		p.state.Stored()
+		p.flushed.end(nil)
+		p.flushed = nil
+	}
+	p.writing = false
+	p.leave()
+}
+
+func (p *ledPartition) writePages(changed []delivery.Page) error {
+	pages := make([]statelog.Page, len(changed))
+	for i, page := range changed {
+		pages[i] = statelog.Page(page)
+	}
+	ctx, cancel := context.WithTimeout(p.ctx, stateTimeout)
+	defer cancel()
+	return p.session.Write(ctx, pages)
+}

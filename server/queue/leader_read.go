@@ -1,0 +1,212 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+const (
+	// examineReadBytes is the size of a read of new records, and lookupReadBytes that of a read for
+	// one record, whose neighbors may be finished.
+	examineReadBytes = 256 << 10
+	lookupReadBytes  = 32 << 10
+	// acquireBudget limits the bytes that one Acquire examines, and backgroundBudget those of a
+	// Status or a sweep.
+	acquireBudget    = 64 << 20
+	backgroundBudget = 16 << 20
+	// lookahead limits the ready records that are examined before a worker asks for them.
+	lookahead = 10_000
+	// readRetry is the pause after a record could not be read.
+	readRetry = time.Second
+)
+
+// errNotReadable means that an offset is at or after the readable end of its log.
+var errNotReadable = fmt.Errorf("%w: the offset is not readable yet", partition.ErrOffsetNotAvailable)
+
+func (p *ledPartition) offsets() (partition.Offsets, error) {
+	offsets, err := p.l.logs.Offsets(p.topic, p.id.Index)
+	if err == nil && offsets.LeaderEpoch != p.epoch {
+		err = fmt.Errorf("%w: the log is in leader epoch %d, not %d", partition.ErrOffsetNotAvailable, offsets.LeaderEpoch, p.epoch)
+	}
+	return offsets, err
+}
+
+// refresh updates the start and end of the log.
+func (p *ledPartition) refresh() error {
+	offsets, err := p.offsets()
+	if err != nil {
+		return p.unavailable("read", err)
+	}
+	p.noteOffsets(offsets)
+	return nil
+}
+
+func (p *ledPartition) noteOffsets(offsets partition.Offsets) {
+	p.state.Trim(offsets.LogStart)
+	if p.end = offsets.LastStable; p.queue.Settings.ReadUncommitted {
+		p.end = offsets.HighWatermark
+	}
+}
+
+func (p *ledPartition) source() logName { return logName{p.topic, p.id.Index} }
+
+// chunkAt returns a chunk that covers an offset.
+func (p *ledPartition) chunkAt(log logName, offset int64, maxBytes int) (*chunk, error) {
+	if c := p.cache.find(log, offset); c != nil {
+		return c, nil
+	}
+	res, err := p.read(server.ReadRequest{Topic: log.topic, Partition: log.index, Offset: offset, MaxBytes: maxBytes})
+	if err != nil {
+		return nil, err
+	}
+	c, err := newChunk(log, offset, res.Batches)
+	if err != nil {
+		return nil, err
+	}
+	if c.end <= offset {
+		return nil, errNotReadable
+	}
+	p.cache.add(c)
+	return c, nil
+}
+
+func (p *ledPartition) read(req server.ReadRequest) (server.ReadResult, error) {
+	if req.Topic != p.topic { // dead letters, which may be on another node
+		ctx, cancel := context.WithTimeout(p.ctx, readRetry)
+		defer cancel()
+		req.Isolation = partition.ReadUncommitted
+		return p.l.o.Broker.Read(ctx, req)
+	}
+	if req.Isolation = partition.ReadCommitted; p.queue.Settings.ReadUncommitted {
+		req.Isolation = partition.ReadUncommitted
+	}
+	res, err := p.l.logs.Read(p.ctx, req)
+	if trimmed, ok := errors.AsType[*server.OffsetTrimmedError](err); ok {
+		p.state.Trim(trimmed.LogStart)
+	}
+	if err == nil && res.TopicID != p.id.TopicID {
+		err = errSuperseded
+	}
+	return res, err
+}
+
+// examination says how far examine goes.
+type examination struct {
+	ready int // until this many records are ready, and then to the end of the batch
+	// through is an offset that a previous leader has delivered. No limit applies before it.
+	through int64
+	budget  int // bytes; examine lowers it
+}
+
+// examine passes new records to the state machine. It never skips a batch that it cannot read.
+func (p *ledPartition) examine(x *examination) error {
+	if p.examineErr != nil && p.now < p.examineNext {
+		return p.examineErr
+	}
+	p.examineErr = nil
+	for more := true; more && p.wants(x) && p.state.Next() < p.end && x.budget > 0; {
+		c, err := p.chunkAt(p.source(), p.state.Next(), examineReadBytes)
+		if err == nil {
+			more, err = p.examineChunk(c, x)
+		}
+		if err == nil || errors.Is(err, server.ErrOffsetTrimmed) {
+			continue
+		}
+		err = fmt.Errorf("offset %d: %w", p.state.Next(), err)
+		if errors.Is(err, server.ErrNotLeader) || errors.Is(err, partition.ErrOffsetNotAvailable) {
+			return p.unavailable("read", err)
+		}
+		p.state.NoteFailure("cannot read " + err.Error())
+		p.examineErr, p.examineNext = fmt.Errorf("read %s: %w", p, err), p.now+int64(readRetry)
+		return p.examineErr
+	}
+	return nil
+}
+
+func (p *ledPartition) wants(x *examination) bool {
+	return p.state.Ready() < x.ready || p.state.Next() <= x.through
+}
+
+func (p *ledPartition) examineChunk(c *chunk, x *examination) (more bool, err error) {
+	allDelayed := p.state.Next() == c.first
+	batches := c.from(p.state.Next())
+	for i := range batches {
+		b := &batches[i]
+		if !p.wants(x) {
+			return false, nil
+		}
+		if err := p.cache.index(b); err != nil {
+			p.cache.clear() // the replica may be repaired before the next read
+			return false, err
+		}
+		x.budget -= max(b.header.Size(), len(b.body))
+		for _, slot := range b.from(p.state.Next()) {
+			if p.state.Next() <= x.through {
+				p.state.Admit(slot.Record)
+			} else if p.state.Ready() >= x.ready+lookahead || !p.state.Examine(slot.Record) {
+				return false, nil
+			}
+			allDelayed = allDelayed && slot.DeliverAt > p.now
+		}
+		p.state.SkipTo(b.header.NextOffset())
+	}
+	if allDelayed {
+		p.cache.drop(func(cached *chunk) bool { return cached == c })
+	}
+	return true, nil
+}
+
+// located is a record in a batch of its partition or, if batch is nil, a copy from its dead letter.
+type located struct {
+	batch    *storedBatch
+	slot     *recordSlot
+	restored *record.Record
+}
+
+func (r located) size() int {
+	if r.batch == nil {
+		return record.RecordSize(r.restored.Key, r.restored.Value, r.restored.Headers)
+	}
+	return int(r.slot.end - r.slot.start)
+}
+
+func (p *ledPartition) decode(r located) (record.Record, error) {
+	if r.batch == nil {
+		return *r.restored, nil
+	}
+	return p.cache.decode(r.batch, r.slot)
+}
+
+// locate finds an unfinished record. found is false if it no longer exists.
+func (p *ledPartition) locate(it delivery.Item) (r located, found bool, err error) {
+	if r, found, err = p.locateIn(p.source(), it.Offset); found || err != nil || !it.Letter.Exists() {
+		return r, found, err
+	}
+	restored, found, err := p.readLetter(it)
+	return located{restored: &restored}, found, err
+}
+
+func (p *ledPartition) locateIn(log logName, offset int64) (r located, found bool, err error) {
+	c, err := p.chunkAt(log, offset, lookupReadBytes)
+	if errors.Is(err, server.ErrOffsetTrimmed) {
+		return r, false, nil
+	} else if err != nil {
+		return r, false, err
+	}
+	b := &c.from(offset)[0]
+	if err := p.cache.index(b); err != nil {
+		p.cache.clear()
+		return r, false, err
+	}
+	if slots := b.from(offset); len(slots) > 0 && slots[0].Offset == offset {
+		return located{batch: b, slot: &slots[0]}, true, nil
+	}
+	return r, false, nil
+}

@@ -1,0 +1,75 @@
+package queue
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
+)
+
+// Status describes a partition.
+func (l *Leader) Status(ctx context.Context, id Partition) (PartitionStatus, error) {
+	p, err := l.enter(ctx, id)
+	if err != nil {
+		return PartitionStatus{}, err
+	}
+	defer p.leave()
+	if err := p.refresh(); err != nil {
+		return PartitionStatus{}, err
+	}
+	// Only examined records are known to be delayed. A batch that cannot be read becomes LastFailure.
+	_ = p.examine(&examination{ready: lookahead, through: -1, budget: backgroundBudget})
+	s := p.state.Status()
+	status := PartitionStatus{
+		Topic: p.topic, TopicID: id.TopicID, Index: id.Index, Start: s.Start, End: p.end, LeaderEpoch: p.epoch,
+		Counts:      Counts{Waiting: s.Waiting + max(p.end-p.state.Next(), 0), Locked: s.Locked, Delayed: s.Delayed, Dead: s.Dead, Expired: s.Expired},
+		LastFailure: s.LastFailure.Reason, LastFailureAt: s.LastFailure.At / int64(time.Millisecond),
+	}
+	if s.Oldest != delivery.Never {
+		status.Oldest = s.Oldest / int64(time.Millisecond)
+	}
+	switch {
+	case s.LetterFailing:
+		status.Blocked = BlockedByDeadLetter
+	case !p.state.HasRoom():
+		status.Blocked = BlockedByLocked
+	case p.state.Stalled():
+		status.Blocked = BlockedByDelayed
+	}
+	return status, nil
+}
+
+// queueTotals sums the events of a queue's partitions.
+type queueTotals struct {
+	mu  sync.Mutex
+	sum Totals
+}
+
+func (t *queueTotals) add(e delivery.Events) {
+	if e == (delivery.Events{}) {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sum.Delivered += e.Delivered
+	t.sum.Accepted += e.Accepted
+	t.sum.Released += e.Released
+	t.sum.Rejected += e.Rejected
+	t.sum.LocksExpired += e.LocksExpired
+	t.sum.DeadLettered += e.DeadLettered
+	t.sum.Expired += e.Expired
+}
+
+// Totals returns the events of a queue on this node.
+func (l *Leader) Totals(queue string) Totals {
+	l.mu.RLock()
+	t := l.totals[queue]
+	l.mu.RUnlock()
+	if t == nil {
+		return Totals{}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.sum
+}

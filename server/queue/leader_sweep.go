@@ -1,0 +1,140 @@
+package queue
+
+import (
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// clockInterval is how often the node's clock is compared with the partitions' deadlines. The
+	// clock is injected and can jump, so a timer cannot be set for the next one.
+	clockInterval = 20 * time.Millisecond
+	// sweepInterval is how soon a partition without requests notices a change of its leader or log.
+	sweepInterval  = time.Second
+	forgetInterval = time.Minute
+	// maxBackgroundLoads limits the states that a node loads at once without a request for them.
+	maxBackgroundLoads = 16
+)
+
+func (p *ledPartition) isLoaded() bool {
+	select {
+	case <-p.loaded:
+		return true
+	default:
+		return false
+	}
+}
+
+// runClock expires locks and ends delays in all partitions. It sleeps while there are none.
+func (l *Leader) runClock() {
+	timer := time.NewTimer(clockInterval)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+		case <-l.added:
+		case <-l.ctx.Done():
+			return
+		}
+		now, idle := l.o.Now().UnixNano(), true
+		for _, p := range l.where(func(p *ledPartition) bool { idle = false; return p.wakeAt.Load() <= now }) {
+			// A busy partition must not delay the others. It is still due at the next tick.
+			if p.mu.TryLock() && p.enterLocked() == nil {
+				p.leave()
+			}
+		}
+		if !idle {
+			timer.Reset(clockInterval)
+		}
+	}
+}
+
+// runSweeps keeps the loaded partitions equal to those that this node leads, so that records expire
+// and dead letters are written even if no worker polls.
+func (l *Leader) runSweeps() {
+	tick := time.NewTicker(sweepInterval)
+	defer tick.Stop()
+	var loading, tending atomic.Bool
+	start := func(running *atomic.Bool, task func()) {
+		if running.CompareAndSwap(false, true) {
+			l.wg.Go(func() {
+				defer running.Store(false)
+				task()
+			})
+		}
+	}
+	for changed := l.catalog.Changed(); ; {
+		select {
+		case <-tick.C:
+			start(&tending, l.tendAll)
+		case <-changed:
+		case <-l.ctx.Done():
+			return
+		}
+		changed = l.catalog.Changed()
+		for _, p := range l.all() {
+			if !p.stopIfSuperseded() && p.isLoaded() && p.enter() == nil { // applies new settings
+				p.leave()
+			}
+		}
+		start(&loading, l.loadAll)
+	}
+}
+
+// loadAll loads the partitions that no request has used yet. The next sweep retries a failure.
+func (l *Leader) loadAll() {
+	var g errgroup.Group
+	g.SetLimit(maxBackgroundLoads)
+	for _, q := range l.catalog.List() {
+		for _, id := range l.Partitions(q) {
+			if l.lookup(id) == nil {
+				g.Go(func() error {
+					p, err := l.partition(l.ctx, id)
+					if err == nil {
+						<-p.loaded
+					}
+					return err
+				})
+			}
+		}
+	}
+	_ = g.Wait()
+}
+
+// tendAll follows the logs of the loaded partitions, and frees what they no longer need.
+func (l *Leader) tendAll() {
+	for _, p := range l.all() {
+		if p.isLoaded() {
+			p.tend()
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.totals, func(name string, _ *queueTotals) bool {
+		_, exists := l.catalog.Lookup(name)
+		return !exists
+	})
+}
+
+func (p *ledPartition) tend() {
+	if p.enter() != nil {
+		return
+	}
+	p.cache.sweep()
+	if p.refresh() == nil {
+		// Pass transaction markers before retention deletes them, or they would count as expired.
+		// A failure becomes LastFailure.
+		_ = p.examine(&examination{ready: 1, through: -1, budget: backgroundBudget})
+	}
+	forget := p.now >= p.forgetNext
+	if forget {
+		p.forgetNext = p.now + int64(forgetInterval)
+	}
+	p.leave()
+	if forget {
+		p.forgetDead(p.ctx)
+	}
+}
