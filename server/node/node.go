@@ -102,6 +102,8 @@ type Tuning struct {
 	Monotonic func() time.Duration
 	// AbortMarkers is that of plog.Options.
 	AbortMarkers int
+	// QueueMutation disables safeguards of queues, to check that tests then fail.
+	QueueMutation queue.Mutation
 }
 
 // Node is a running node.

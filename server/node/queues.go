@@ -19,6 +19,7 @@ func (n *Node) openQueues() {
 		StatePeers:  peerMethod{n.peers.cluster, (*forward.Client).QueueState},
 		GroupExists: n.groupExists,
 		PushStatus:  n.push.status,
+		Mutation:    n.o.Tuning.QueueMutation,
 	})
 	n.registry.MustRegister(queue.NewCollector(n.queues))
 }
