@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"time"
 
 	"github.com/chroniklog/chronik/server/client"
 )
@@ -156,4 +157,46 @@ func ExampleConnect() {
 	}
 	defer c.Close()
 	fmt.Println(c.WhoAmI(context.Background()))
+}
+
+// Process the records of a work queue. The delayed record is not delivered yet.
+func ExampleClient_Receive() {
+	ctx := context.Background()
+	c, err := client.New(os.Getenv("CHRONIK_SERVER"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	for job, delay := range map[string]time.Duration{"resize 17.png": 0, "send reminder": time.Hour} {
+		options := client.ProduceOptions{Partition: -1, Delay: delay}
+		if _, err := c.Append(ctx, "jobs", client.OutRecord{Value: []byte(job)}, "text/plain", options); err != nil {
+			log.Fatal(err)
+		}
+	}
+
+	// A service would do this in a loop. The first request creates the queue.
+	got, err := c.Receive(ctx, "workers", client.Receive{Topics: []string{"jobs"}, Limit: 10, WaitMs: 20_000})
+	if err != nil {
+		log.Fatal(err)
+	}
+	var acks client.Acks
+	for _, job := range got.Records {
+		r, err := job.Record()
+		if err != nil {
+			acks.Reject = append(acks.Reject, client.Reject{Receipt: job.Receipt, Reason: err.Error()})
+			continue
+		}
+		fmt.Printf("delivery %d: %s\n", job.Delivery, r.Value)
+		acks.Accept = append(acks.Accept, job.Receipt)
+	}
+	results, err := c.Ack(ctx, "workers", acks)
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, result := range results {
+		fmt.Println(result.Status)
+	}
+	// Output:
+	// delivery 1: resize 17.png
+	// ok
 }
