@@ -261,6 +261,58 @@ groups:
           summary: 'The lag of group {{ $labels.group }} has been growing for 30 minutes, by {{ $value | humanize }} records per second.'
           runbook: 'docs/OPERATIONS.md#chronikgroupfallsbehind'
           runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikgroupfallsbehind'
+      - alert: ChronikQueueFallsBehind
+        expr: >-
+          max by (job, queue) (chronik_queue_oldest_record_age_seconds) > 1800
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The oldest record of queue {{ $labels.queue }} has been due for {{ $value | humanizeDuration }}.'
+          runbook: 'docs/OPERATIONS.md#chronikqueuefallsbehind'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuefallsbehind'
+      - alert: ChronikQueueDeadLetters
+        expr: >-
+          sum by (job, queue) (increase(chronik_queue_events_total{event="dead_lettered"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'Records of queue {{ $labels.queue }} have failed permanently in the last 15 minutes.'
+          runbook: 'docs/OPERATIONS.md#chronikqueuedeadletters'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuedeadletters'
+      - alert: ChronikQueueRecordsExpired
+        expr: >-
+          sum by (job, queue) (increase(chronik_queue_events_total{event="expired"}[15m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'Records of queue {{ $labels.queue }} were deleted before they were processed.'
+          runbook: 'docs/OPERATIONS.md#chronikqueuerecordsexpired'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuerecordsexpired'
+      - alert: ChronikQueueBlocked
+        expr: >-
+          sum by (job, queue, reason) (chronik_queue_blocked_partitions) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Queue {{ $labels.queue }} delivers no new records from {{ $value }} partition(s): {{ $labels.reason }}.'
+          runbook: 'docs/OPERATIONS.md#chronikqueueblocked'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueueblocked'
+      - alert: ChronikQueueUnavailable
+        expr: >-
+          sum by (job, queue) (chronik_queue_unavailable_partitions) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Queue {{ $labels.queue }} cannot load the delivery state of {{ $value }} partition(s).'
+          runbook: 'docs/OPERATIONS.md#chronikqueueunavailable'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueueunavailable'
+      - alert: ChronikQueuePushFailing
+        expr: >-
+          max by (job, queue) (chronik_queue_push_failing) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Queue {{ $labels.queue }} has not been able to push its records for 10 minutes.'
+          runbook: 'docs/OPERATIONS.md#chronikqueuepushfailing'
+          runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuepushfailing'
       - alert: ChronikTransactionHangs
         expr: >-
           chronik_transaction_oldest_seconds > 960

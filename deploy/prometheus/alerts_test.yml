@@ -750,3 +750,80 @@ tests:
               runbook: 'docs/OPERATIONS.md#chronikquorumneedsonerack'
               runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikquorumneedsonerack'
       - {alertname: ChronikQuorumNeedsOneRack, eval_time: 45m, exp_alerts: []}
+
+  - name: a queue is reported once for the cluster, and a healthy one not at all
+    interval: 1m
+    input_series:
+      - {series: 'chronik_queue_oldest_record_age_seconds{job="chronik",instance="a",queue="q"}', values: '3600x20 0x30'}
+      - {series: 'chronik_queue_oldest_record_age_seconds{job="chronik",instance="b",queue="q"}', values: '2000x20 0x30'}
+      - {series: 'chronik_queue_oldest_record_age_seconds{job="chronik",instance="a",queue="healthy"}', values: '20x50'}
+      - {series: 'chronik_queue_events_total{job="chronik",instance="a",queue="q",event="dead_lettered"}', values: '0x5 3x45'}
+      - {series: 'chronik_queue_events_total{job="chronik",instance="a",queue="q",event="expired"}', values: '0x10 7x40'}
+      - {series: 'chronik_queue_events_total{job="chronik",instance="a",queue="healthy",event="accepted"}', values: '0+100x50'}
+      - {series: 'chronik_queue_blocked_partitions{job="chronik",instance="a",queue="q",reason="max_delayed"}', values: '1x20 0x30'}
+      - {series: 'chronik_queue_blocked_partitions{job="chronik",instance="b",queue="q",reason="max_delayed"}', values: '2x20 0x30'}
+      - {series: 'chronik_queue_blocked_partitions{job="chronik",instance="a",queue="healthy",reason="max_locked"}', values: '1x5 0x45'}
+      - {series: 'chronik_queue_unavailable_partitions{job="chronik",instance="a",queue="q"}', values: '2x20 0x30'}
+      - {series: 'chronik_queue_push_failing{job="chronik",instance="a",queue="q"}', values: '1x20 0x30'}
+      - {series: 'chronik_queue_push_failing{job="chronik",instance="b",queue="q"}', values: '1x20 0x30'}
+    alert_rule_test:
+      - {alertname: ChronikQueueFallsBehind, eval_time: 9m, exp_alerts: []}
+      - alertname: ChronikQueueFallsBehind
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, queue: q}
+            exp_annotations:
+              summary: 'The oldest record of queue q has been due for 1h 0m 0s.'
+              runbook: 'docs/OPERATIONS.md#chronikqueuefallsbehind'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuefallsbehind'
+      - {alertname: ChronikQueueFallsBehind, eval_time: 25m, exp_alerts: []}
+      - {alertname: ChronikQueueDeadLetters, eval_time: 4m, exp_alerts: []}
+      - alertname: ChronikQueueDeadLetters
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, queue: q}
+            exp_annotations:
+              summary: 'Records of queue q have failed permanently in the last 15 minutes.'
+              runbook: 'docs/OPERATIONS.md#chronikqueuedeadletters'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuedeadletters'
+      - {alertname: ChronikQueueDeadLetters, eval_time: 25m, exp_alerts: []}
+      - {alertname: ChronikQueueRecordsExpired, eval_time: 9m, exp_alerts: []}
+      - alertname: ChronikQueueRecordsExpired
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, queue: q}
+            exp_annotations:
+              summary: 'Records of queue q were deleted before they were processed.'
+              runbook: 'docs/OPERATIONS.md#chronikqueuerecordsexpired'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuerecordsexpired'
+      - {alertname: ChronikQueueRecordsExpired, eval_time: 30m, exp_alerts: []}
+      - {alertname: ChronikQueueBlocked, eval_time: 14m, exp_alerts: []}
+      - alertname: ChronikQueueBlocked
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, queue: q, reason: max_delayed}
+            exp_annotations:
+              summary: 'Queue q delivers no new records from 3 partition(s): max_delayed.'
+              runbook: 'docs/OPERATIONS.md#chronikqueueblocked'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueueblocked'
+      - {alertname: ChronikQueueBlocked, eval_time: 25m, exp_alerts: []}
+      - {alertname: ChronikQueueUnavailable, eval_time: 4m, exp_alerts: []}
+      - alertname: ChronikQueueUnavailable
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, queue: q}
+            exp_annotations:
+              summary: 'Queue q cannot load the delivery state of 2 partition(s).'
+              runbook: 'docs/OPERATIONS.md#chronikqueueunavailable'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueueunavailable'
+      - {alertname: ChronikQueueUnavailable, eval_time: 25m, exp_alerts: []}
+      - {alertname: ChronikQueuePushFailing, eval_time: 9m, exp_alerts: []}
+      - alertname: ChronikQueuePushFailing
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, queue: q}
+            exp_annotations:
+              summary: 'Queue q has not been able to push its records for 10 minutes.'
+              runbook: 'docs/OPERATIONS.md#chronikqueuepushfailing'
+              runbook_url: 'https://github.com/chroniklog/chronik/blob/main/docs/OPERATIONS.md#chronikqueuepushfailing'
+      - {alertname: ChronikQueuePushFailing, eval_time: 25m, exp_alerts: []}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"regexp"
 	"slices"
@@ -66,7 +67,11 @@ func scrape(t *testing.T, n *Node, into map[string]*family) {
 func liveMetrics(t *testing.T) map[string]*family {
 	t.Helper()
 	file := secretFile(t)
-	c := StartCluster(t, 3, WithConfig(func(c *config.Config) { c.SecretFile = file }))
+	endpoint := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer endpoint.Close()
+	c := StartCluster(t, 3, WithConfig(func(c *config.Config) {
+		c.SecretFile, c.PushAllow = file, []string{endpoint.Listener.Addr().String()}
+	}))
 	create(t, c.Nodes[0], `{"name":"t","partitions":3,"replication_factor":3}`)
 	for i, n := range c.Nodes {
 		produce(t, n, "t", "x")
@@ -90,12 +95,14 @@ func liveMetrics(t *testing.T) map[string]*family {
 		t.Fatal(err)
 	}
 	call(t, c.Nodes[0], "PUT /v1/groups/h/offsets", `{"topic":"t","to":"earliest"}`, jsonType).want(t, http.StatusOK)
+	call(t, c.Nodes[0], "PUT /v1/queues/q", fmt.Sprintf(`{"topics":["t"],"push":{"url":%q}}`, endpoint.URL), jsonType).
+		want(t, http.StatusCreated)
 	live := map[string]*family{}
-	wait.Until(t, "the group's coordinator shows its lag", func() bool { // once it knows where the partitions end
+	wait.Until(t, "a push, and the group's coordinator shows its lag", func() bool { // once it knows where the partitions end
 		for _, n := range c.Nodes {
 			scrape(t, n, live)
 		}
-		return live["chronik_group_lag"] != nil
+		return live["chronik_group_lag"] != nil && live["chronik_queue_push_requests_total"] != nil
 	})
 	return live
 }

@@ -26,6 +26,7 @@ import (
 var quietPanels = map[string]string{
 	`panel "Failed requests", query 1`:           "no request was answered 5xx",
 	`panel "Groups and omitted series", query 2`: "every group has series",
+	`panel "Stalled queues", query 3`:            "no push queue is failing",
 }
 
 // scrapes are some scrapes of some nodes: the values of each series, of which
@@ -106,6 +107,7 @@ func work(t *testing.T, c *Cluster, cl *kgo.Client) {
 		t.Fatal(err)
 	}
 	call(t, c.Nodes[0], "POST /v1/groups/g/poll", `{"topics":["t"],"limit":1,"wait_ms":0}`, jsonType).want(t, http.StatusOK)
+	call(t, c.Nodes[0], "POST /v1/queues/q/receive", `{"topics":["t"],"wait_ms":0}`, jsonType).want(t, http.StatusOK)
 	call(t, c.Nodes[0], "POST /v1/topics", `{"name":"u","partitions":1}`, jsonType).want(t, http.StatusCreated)
 	call(t, c.Nodes[0], "DELETE /v1/topics/u", "").want(t, http.StatusNoContent)
 }
