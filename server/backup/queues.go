@@ -91,10 +91,15 @@ func (l *logTaking) writeStates(states staterecord.Table, ends map[statePartitio
 	}
 	byEncoding := func(a, b staterecord.Key) int { return bytes.Compare(a.Append(nil), b.Append(nil)) }
 	for _, key := range slices.SortedFunc(maps.Keys(states), byEncoding) {
-		if _, ok := ends[statePartition{uuidText(key.Topic), key.Partition}]; !ok {
+		end, ok := ends[statePartition{uuidText(key.Topic), key.Partition}]
+		if !ok {
 			continue
 		}
 		state := states[key]
+		if err := state.Truncate(end); err != nil { // a survivor's replica may end before the state does
+			l.t.skipState(key, err)
+			continue
+		}
 		for _, number := range state.Numbers() {
 			staterecord.AddPage(builder, now, key, number, state.Pages[number])
 			if builder.Len() >= stateBatchBytes {
@@ -112,6 +117,14 @@ func (l *logTaking) writeStates(states staterecord.Table, ends map[statePartitio
 	return nil
 }
 
+// skipState reports a state that cannot be read. It does not keep the records from being backed up.
+func (t *taking) skipState(key staterecord.Key, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.m.Skipped = append(t.m.Skipped, fmt.Sprintf("the delivery state of a queue in partition %d of the topic with id %s: %v",
+		key.Partition, uuidText(key.Topic), err))
+}
+
 // verifyQueueState checks that the delivery state in a backup can be loaded.
 func verifyQueueState(root *os.Root, m *Manifest) error {
 	id := m.queueStateID()
@@ -121,6 +134,11 @@ func verifyQueueState(root *os.Root, m *Manifest) error {
 		}
 		states := staterecord.Table{}
 		err := eachBatch(root, l.file(), io.Discard, func(batch []byte, _ record.Header) error { return replayStates(states, batch) })
+		for _, state := range states {
+			if err == nil {
+				err = state.Truncate(maxOffset) // only decodes the pages
+			}
+		}
 		if err != nil {
 			return fmt.Errorf("%w: %s: %w", ErrCorrupt, l.file(), err)
 		}

@@ -11,6 +11,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/storage/binread"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -102,6 +103,16 @@ func (s *State) SetPage(number int64, data []byte) {
 
 // Numbers returns the numbers of the pages in order.
 func (s *State) Numbers() []int64 { return slices.Sorted(maps.Keys(s.Pages)) }
+
+// Truncate forgets the records from an offset on, so that new records with those offsets are
+// delivered. It fails if a page cannot be decoded.
+func (s *State) Truncate(end int64) error {
+	pages, err := delivery.Truncate(s.Pages, end)
+	if err == nil {
+		s.Pages = pages
+	}
+	return err
+}
 
 // Table holds the states of one partition of Topic.
 type Table map[Key]*State
