@@ -117,7 +117,11 @@ func (s *State) apply(e *entry, a *Ack) {
 		if a.Reason != "" {
 			s.NoteFailure(a.Reason)
 		}
-		s.retry(e, s.now, a.Delay)
+		if a.Delay == 0 {
+			s.schedule(e) // as before the lock: the record keeps its age, and there is nothing to store
+		} else {
+			s.retry(e, s.now, a.Delay)
+		}
 	case Reject:
 		s.events.Rejected++
 		e.countFailure()
@@ -140,7 +144,7 @@ func (s *State) expireLocks() {
 	for _, offset := range s.lockedWhere(func(l lock) bool { return l.deadline <= s.now }) {
 		s.events.LocksExpired++
 		if e, l := s.find(offset), s.locks[offset]; l.returnOnExpiry {
-			s.retry(e, l.deadline, 0)
+			s.schedule(e)
 		} else {
 			s.fail(e, l.deadline, UseBackoff, reasonLockExpired)
 		}
