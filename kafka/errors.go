@@ -61,6 +61,7 @@ var sentinels = [...]mapping{
 	{group.ErrInvalidAck, codeInvalidRequest}, // of HTTP members only
 	{group.ErrForeignAck, codeInvalidRequest},
 
+	{coordinator.ErrQueueName, codeUnknownGroup},
 	{coordinator.ErrAcknowledged, codeInvalidRequest}, // of HTTP members only
 
 	{queue.ErrUnknownQueue, codeUnknownGroup},

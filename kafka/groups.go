@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"crypto/rand"
 	"encoding/hex"
 	"net"
@@ -163,6 +164,9 @@ func handleJoinGroup(ctx context.Context, c *call, out *output) error {
 	}
 	resp := kmsg.NewPtrJoinGroupResponse()
 	resp.Version, resp.ErrorCode, resp.MemberID = c.version, codeOf(err), r.MemberID
+	if errors.Is(err, coordinator.ErrQueueName) {
+		resp.ErrorCode = codeInconsistentProtocol // JoinGroup alone has this code for a group of another type
+	}
 	resp.Generation, resp.LeaderID = -1, r.Leader
 	switch {
 	case err == nil:

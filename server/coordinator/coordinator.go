@@ -59,6 +59,8 @@ type Options struct {
 	// LoadWait is how long a request waits for a shard that loads, and
 	// WriteWait for a write. Defaults 5 s, 15 s.
 	LoadWait, WriteWait time.Duration
+	// IsQueue reports whether a queue has this name, which no new group may then take. Optional.
+	IsQueue func(name string) bool
 }
 
 func (o *Options) setDefaults() {

@@ -39,7 +39,7 @@ func (c *Coordinator) Commit(ctx context.Context, who Committer, offsets map[gro
 	e, err := s.entry(who.Group, who.Generation < 0)
 	if err != nil {
 		s.mu.Unlock()
-		return fmt.Errorf("%w: %w", group.ErrIllegalGeneration, err)
+		return commitError(err)
 	}
 	claim := who.claim()
 	claim.Partitions = slices.Collect(maps.Keys(offsets))

@@ -71,6 +71,9 @@ func (s *shard) entry(id string, create bool) (*entry, error) {
 	case len(s.groups) >= s.c.o.MaxGroups:
 		return nil, fmt.Errorf("%w: the limit of %d groups is reached", ErrUnavailable, len(s.groups))
 	}
+	if err := s.c.checkNewName(id); err != nil {
+		return nil, err
+	}
 	e = newEntry(group.New(id, s.c.o.Group))
 	s.groups[id] = e
 	return e, nil

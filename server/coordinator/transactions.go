@@ -189,7 +189,7 @@ func (s *shard) mayPromise(ctx context.Context, id string, create bool, claim *g
 		e, err := s.entry(id, create)
 		if err != nil {
 			s.mu.Unlock()
-			return nil, fmt.Errorf("%w: %w", group.ErrIllegalGeneration, err)
+			return nil, commitError(err)
 		}
 		err = e.g.MayCommit(s.c.steady(), claim)
 		wait := false

@@ -134,6 +134,6 @@ func ForwardedErrors() forward.Errors {
 		77: group.ErrUnknownGroup, 78: group.ErrInvalidGroup, 79: group.ErrMetadataTooLarge, 80: group.ErrCorrupt,
 		81: group.ErrFencedEpoch, 82: group.ErrStaleEpoch, 83: group.ErrUnreleasedInstance,
 		84: group.ErrUnsupportedAssignor, 85: group.ErrInvalidRegex, 86: group.ErrOldRequest, 87: ErrAcknowledged,
-		88: txn.ErrUnknownProducer, 89: txn.ErrInvalidEpoch, 90: txn.ErrAbortable, 91: txn.ErrConcurrent,
+		88: txn.ErrUnknownProducer, 89: txn.ErrInvalidEpoch, 90: txn.ErrAbortable, 91: txn.ErrConcurrent, 92: ErrQueueName,
 	}
 }

@@ -16,6 +16,10 @@ func (n *Node) newCoordinator() *coordinator.Coordinator {
 		Topics: n.broker, Logs: n.broker.LedLogs(), Node: n.cfg.NodeID, Now: n.o.Now,
 		Logger: n.log.With("part", "groups"),
 		Group:  group.Config{InitialDelay: delay, MinSession: n.cfg.GroupMinSessionTimeout, MaxSession: n.cfg.GroupMaxSessionTimeout},
+		IsQueue: func(name string) bool {
+			_, exists := n.queues.Lookup(name)
+			return exists
+		},
 	})
 }
 

@@ -108,6 +108,7 @@ var sentinels = [...]mapping{
 	{group.ErrMetadataTooLarge, CodeBadRequest},
 	{group.ErrCorrupt, CodeInternal},
 
+	{coordinator.ErrQueueName, CodeNameInUse},
 	{coordinator.ErrAcknowledged, CodeAcknowledged},
 	{push.ErrDestination, CodeInvalidField},
 
