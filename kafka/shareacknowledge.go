@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -63,6 +64,7 @@ func (a *shareAcks) start(ctx context.Context, c *call, s *shareSession) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
 	defer cancel()
+	k := c.frame.c.k
 	for _, p := range a.parts {
 		if _, p.err = c.shareTopic(p.sharePart); p.err != nil {
 			continue
@@ -71,9 +73,19 @@ func (a *shareAcks) start(ctx context.Context, c *call, s *shareSession) {
 		if acks, p.err = decodeAcks(p.batches, a.renews); len(acks) == 0 {
 			continue
 		}
-		pending, err := c.frame.c.k.queues.Leader.Acknowledge(ctx, s.partition(p.sharePart), s.holder, acks)
+		if a.renews && renewalDisabled(k.queues.Catalog, s.key.group, acks) {
+			p.err = shareErrorf(codeInvalidRecordState, "renewing locks is disabled by the group config share.renew.acknowledge.enable")
+			continue
+		}
+		pending, err := k.queues.Leader.Acknowledge(ctx, s.partition(p.sharePart), s.holder, acks)
 		p.pending, p.err = pending, shareErrorOf(err)
 	}
+}
+
+// renewalDisabled reports whether acks renew a lock although the group does not allow it.
+func renewalDisabled(catalog QueueCatalog, group string, acks []queue.Ack) bool {
+	q, ok := catalog.Lookup(group)
+	return ok && !renewAllowed(&q.Settings) && slices.ContainsFunc(acks, func(a queue.Ack) bool { return a.Action == queue.Renew })
 }
 
 // wait returns when each partition's acknowledgements are durable or have failed.
