@@ -123,10 +123,6 @@ func (s *Server) redriveQueue(w http.ResponseWriter, r *http.Request, name strin
 		return err
 	}
 	n, err := s.queues.Redrive(r.Context(), q)
-	if err != nil && !errors.Is(err, queue.ErrUnknownQueue) { // other partitions may have succeeded
-		p, _ := problem.From(err)
-		err = &problem.Error{Code: problem.CodeOutcomeUnknown, Cause: err, Detail: "some records may have been redriven; retry: " + p.Detail}
-	}
 	if n > 0 || err != nil {
 		s.authz.RecordChange(r.Context(), who, fmt.Sprintf("redrive queue %q: records=%d", name, n), err)
 	}

@@ -113,7 +113,11 @@ func quotaRows() map[string]*charged {
 		"POST /v1/groups/{group}/poll": {
 			"/v1/groups/readers/poll", `{"topics":["r"],"from":"earliest","limit":2,"wait_ms":20000}`, bill{read: 202},
 		},
+		"POST /v1/queues/{queue}/receive": {
+			"/v1/queues/workers/receive", `{"limit":2,"wait_ms":20000}`, bill{read: 202},
+		},
 
+		"PUT /v1/queues/{queue}":        {"/v1/queues/new", `{"topics":["queued"]}`, bill{partitions: 4}}, // and its dead-letter topic
 		"POST /v1/topics":               {"", `{"name":"posted"}`, bill{partitions: 2}},
 		"PUT " + topic:                  {"/v1/topics/put", `{"partitions":3}`, bill{partitions: 3}},
 		"DELETE " + topic:               {"/v1/topics/doomed", "", bill{partitions: 3}},
@@ -126,6 +130,7 @@ func quotaRows() map[string]*charged {
 func TestEveryRouteIsCharged(t *testing.T) {
 	t.Parallel()
 	n, l, admin := startLedger(t)
+	call(t, n, "PUT /v1/queues/workers", []byte(`{"topics":["r"]}`), asJSON, admin).want(http.StatusCreated)
 	rows, routes := quotaRows(), api.RegisteredRoutes(t)
 	names := strings.NewReplacer("{topic}", "none", "{partition}", "0", "{node}", "9", "{", "", "}", "")
 	for route := range rows {

@@ -36,6 +36,9 @@ func API(t testing.TB, d api.Deps) http.Handler {
 	d.Broker = broker.withWatcher()
 	d.Groups = &httpGroups{Groups: d.Groups, book: book}
 	d.Transactions = &httpTransactions{Transactions: d.Transactions, book: book}
+	if d.Queues != nil {
+		d.Queues = &httpQueues{Queues: d.Queues, book: book}
+	}
 	h := api.New(d)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, end := book.Begin(r.Context())

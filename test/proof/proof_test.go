@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/server/queue"
 )
 
 // heard is a test that keeps its errors.
@@ -35,6 +36,7 @@ func TestEveryMethodTakesProof(t *testing.T) {
 			return &httpBroker{judged: judged{book: b}, judgedRecords: judgedRecords{note: b.as("Broker")}}
 		}},
 		{reflect.TypeFor[api.Groups](), "Groups", func(b *Book) any { return &httpGroups{book: b} }},
+		{reflect.TypeFor[api.Queues](), "Queues", func(b *Book) any { return &httpQueues{book: b} }},
 		{reflect.TypeFor[kafka.Broker](), "Broker", func(b *Book) any { return &kafkaBroker{judged: judged{book: b}} }},
 		{reflect.TypeFor[kafka.Logs](), "Logs", func(b *Book) any {
 			return &kafkaLogs{judgedRecords: judgedRecords{note: b.as("Logs")}, book: b}
@@ -79,9 +81,13 @@ func call(method reflect.Value) {
 	defer func() { _ = recover() }()
 	in := make([]reflect.Value, method.Type().NumIn())
 	for i := range in {
-		in[i] = reflect.Zero(method.Type().In(i))
-		if method.Type().In(i) == reflect.TypeFor[context.Context]() {
+		switch param := method.Type().In(i); param {
+		case reflect.TypeFor[context.Context]():
 			in[i] = reflect.ValueOf(context.Background())
+		case reflect.TypeFor[*queue.Queue](), reflect.TypeFor[[]*queue.Queue]():
+			in[i] = reflect.ValueOf(new(queue.Queue))
+		default:
+			in[i] = reflect.Zero(param)
 		}
 	}
 	method.Call(in)

@@ -1,0 +1,75 @@
+package proof
+
+import (
+	"context"
+
+	"github.com/chroniklog/chronik/api"
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+// httpQueues checks the calls of the HTTP API to the queue service.
+type httpQueues struct {
+	api.Queues
+	book *Book
+}
+
+// touchQueue checks a call that concerns the records of a queue's topics.
+func (j *httpQueues) touchQueue(ctx context.Context, method, name string, topics []string) {
+	j.book.touch(ctx, method, name)
+	for _, topic := range topics {
+		j.book.touch(ctx, method+"/topics", topic)
+	}
+}
+
+func (j *httpQueues) Get(ctx context.Context, name string) (*queue.Queue, error) {
+	j.book.touch(ctx, "Queues.Get", name)
+	return j.Queues.Get(ctx, name)
+}
+
+func (j *httpQueues) Validate(ctx context.Context, name string, s queue.Settings) error {
+	j.touchQueue(ctx, "Queues.Validate", name, s.Topics)
+	return j.Queues.Validate(ctx, name, s)
+}
+
+func (j *httpQueues) Configure(ctx context.Context, name string, change func(*queue.Settings) (queue.Settings, error),
+) (q *queue.Queue, created bool, err error) {
+	j.book.touch(ctx, "Queues.Configure", name)
+	return j.Queues.Configure(ctx, name, func(current *queue.Settings) (queue.Settings, error) {
+		next, err := change(current)
+		if err != nil {
+			return next, err
+		}
+		j.touchQueue(ctx, "Queues.Configure", name, next.Topics)
+		if next.DeadLetterTopic != "" && (current == nil || current.DeadLetterTopic != next.DeadLetterTopic) {
+			j.book.touch(ctx, "Queues.Configure/dead", next.DeadLetterTopic)
+		}
+		return next, nil
+	})
+}
+
+func (j *httpQueues) Delete(ctx context.Context, name string) error {
+	j.book.touch(ctx, "Queues.Delete", name)
+	return j.Queues.Delete(ctx, name)
+}
+
+func (j *httpQueues) Receive(ctx context.Context, q *queue.Queue, r queue.ReceiveRequest) ([]queue.Received, []error, error) {
+	j.touchQueue(ctx, "Queues.Receive", q.Name, q.Settings.Topics)
+	return j.Queues.Receive(ctx, q, r)
+}
+
+func (j *httpQueues) Ack(ctx context.Context, q *queue.Queue, acks []queue.ReceiptAck) []error {
+	j.touchQueue(ctx, "Queues.Ack", q.Name, q.Settings.Topics)
+	return j.Queues.Ack(ctx, q, acks)
+}
+
+func (j *httpQueues) Status(ctx context.Context, queues ...*queue.Queue) []queue.Status {
+	for _, q := range queues {
+		j.touchQueue(ctx, "Queues.Status", q.Name, q.Settings.Topics)
+	}
+	return j.Queues.Status(ctx, queues...)
+}
+
+func (j *httpQueues) Redrive(ctx context.Context, q *queue.Queue) (int64, error) {
+	j.touchQueue(ctx, "Queues.Redrive", q.Name, q.Settings.Topics)
+	return j.Queues.Redrive(ctx, q)
+}
