@@ -117,7 +117,7 @@ func quotaRows() map[string]*charged {
 			"/v1/queues/workers/receive", `{"limit":2,"wait_ms":20000}`, bill{read: 202},
 		},
 
-		"PUT /v1/queues/{queue}":        {"/v1/queues/new", `{"topics":["queued"]}`, bill{partitions: 4}}, // and its dead-letter topic
+		"PUT /v1/queues/{queue}":        {"/v1/queues/new", `{"topics":["queued"]}`, bill{partitions: 3}}, // one is the dead-letter topic's
 		"POST /v1/topics":               {"", `{"name":"posted"}`, bill{partitions: 2}},
 		"PUT " + topic:                  {"/v1/topics/put", `{"partitions":3}`, bill{partitions: 3}},
 		"DELETE " + topic:               {"/v1/topics/doomed", "", bill{partitions: 3}},

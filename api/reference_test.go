@@ -115,6 +115,8 @@ func TestReferenceLimits(t *testing.T) {
 		{Name: "Records per group poll", Value: manual.Count(min(l.MaxReadRecords, group.MaxAckPartitions))},
 		{Name: "Session timeout of a group member", Value: manual.Duration(minSession) + " to " + manual.Duration(maxSession)},
 		{Name: "Metadata of a committed offset", Value: manual.Size(maxCommitMetadata)},
+		{Name: "Records per receive from a queue", Value: manual.Count(min(l.MaxReadRecords, recordjson.MaxReceipts))},
+		{Name: "Receipts per request", Value: manual.Count(recordjson.MaxReceipts)},
 		{Name: "Transaction id", Value: manual.Size(recordjson.MaxTransactionID)},
 		{Name: "Partitions per transaction", Value: manual.Count(write.MaxTransactionPartitions)},
 	}))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
@@ -16,6 +17,9 @@ const MaxReceipts = 1000
 
 // maxReceiptBytes is far above the length of a receipt. It limits what a response repeats.
 const maxReceiptBytes = 1024
+
+// maxReasonBytes is where a reason is truncated. Rejecting a long one, such as a stack trace, would lose the outcome.
+const maxReasonBytes = 1024
 
 // ReceiveLimits are the largest values of a receive's fields.
 type ReceiveLimits struct {
@@ -173,7 +177,7 @@ func (p *queueParser) ack(a *queue.ReceiptAck) (err error) {
 		case "reason":
 			var reason []byte
 			reason, err = p.str()
-			a.Reason = string(reason)
+			a.Reason = strings.ToValidUTF8(string(reason[:min(len(reason), maxReasonBytes)]), "")
 		}
 		return err
 	})

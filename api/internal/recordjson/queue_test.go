@@ -43,6 +43,13 @@ func TestReceiveSpellings(t *testing.T) {
 	}
 }
 
+func TestLongReasonIsTruncatedBetweenCharacters(t *testing.T) {
+	acks, err := ParseAcks([]byte(`{"reject":[{"receipt":"A","reason":"x` + strings.Repeat("é", maxReasonBytes) + `"}]}`))
+	if err != nil || acks[0].Reason != "x"+strings.Repeat("é", maxReasonBytes/2-1) {
+		t.Errorf("%+v, %v", acks, err)
+	}
+}
+
 func TestInvalidReceives(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"limit":0}`:                  "limit: expected an integer from 1 to 1000, got 0",
