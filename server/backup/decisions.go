@@ -141,7 +141,9 @@ func uuidText(id [16]byte) string {
 }
 
 // withoutInternal is the manifest without idsTopic and queueStateTopic, as callers see it.
-func (m *Manifest) withoutInternal() *Manifest { return m.without(m.idsTopicID()).without(m.queueStateID()) }
+func (m *Manifest) withoutInternal() *Manifest {
+	return m.without(m.idsTopicID()).without(m.queueStateID())
+}
 
 // without returns a copy of the manifest that lacks the topic with this id.
 func (m *Manifest) without(id string) *Manifest {
