@@ -2299,8 +2299,8 @@ paths:
       summary: Restore a topic
       description: >-
         Creates a topic from the backup, without records. Its partitions have no leader until their records are
-        restored. An existing topic with the same ID is left unchanged. The only internal topic that can be restored is
-        `__transaction_state`.
+        restored. An existing topic with the same ID is left unchanged. The only internal topics that can be restored are
+        `__transaction_state` and `__share_group_state`.
       requestBody:
         required: true
         content:

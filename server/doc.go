@@ -39,6 +39,7 @@
 //	metadata_*.go           proposing commands; the cache and its reconciler
 //	node_*.go               a node's registration, listeners, rack and configs
 //	cluster*.go             describing the cluster, draining, reassigning, spreading, the agreed version
+//	queue_entries.go        the metadata entries that define queues
 //	backup.go, restore.go   the broker's side of package backup
 //	metrics.go              gauges for a metrics scrape, and log sizes
 //
@@ -84,7 +85,16 @@
 //	internal/wireerr     carries an error to another node
 //	internal/format      which stored formats the cluster's agreed version allows
 //
-// Shared by the group and transaction coordinators:
+// Work queues:
+//
+//	queue                    definitions, partition leaders, and routing to those leaders
+//	queue/internal/delivery  the pure state machine of one queue and partition
+//	queue/internal/statelog  stores that state in an internal topic
+//	queue/staterecord        the records of that topic, for nodes and backups
+//	queue/membership         the pure state machine of a Kafka share group's members
+//	queue/push               delivers records as webhooks
+//
+// Shared by the coordinators and the queues:
 //
 //	shard                stores a coordinator's state in an internal topic
 //	internal/route       sends a request to its key's coordinator, and retries it

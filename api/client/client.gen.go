@@ -4824,7 +4824,7 @@ type ClientInterface interface {
 
 	// RestoreTopicWithBody Restore a topic
 	//
-	// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topic that can be restored is `__transaction_state`.
+	// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topics that can be restored are `__transaction_state` and `__share_group_state`.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -4833,7 +4833,7 @@ type ClientInterface interface {
 
 	// RestoreTopic Restore a topic
 	//
-	// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topic that can be restored is `__transaction_state`.
+	// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topics that can be restored are `__transaction_state` and `__share_group_state`.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -6007,7 +6007,7 @@ func (c *Client) BeginRestore(ctx context.Context, body BeginRestoreJSONRequestB
 
 // RestoreTopicWithBody Restore a topic
 //
-// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topic that can be restored is `__transaction_state`.
+// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topics that can be restored are `__transaction_state` and `__share_group_state`.
 //
 // Takes any type of body and a specified content type.
 //
@@ -6026,7 +6026,7 @@ func (c *Client) RestoreTopicWithBody(ctx context.Context, contentType string, b
 
 // RestoreTopic Restore a topic
 //
-// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topic that can be restored is `__transaction_state`.
+// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topics that can be restored are `__transaction_state` and `__share_group_state`.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -13866,7 +13866,7 @@ type ClientWithResponsesInterface interface {
 
 	// RestoreTopicWithBodyWithResponse Restore a topic
 	//
-	// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topic that can be restored is `__transaction_state`.
+	// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topics that can be restored are `__transaction_state` and `__share_group_state`.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -13875,7 +13875,7 @@ type ClientWithResponsesInterface interface {
 
 	// RestoreTopicWithResponse Restore a topic
 	//
-	// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topic that can be restored is `__transaction_state`.
+	// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topics that can be restored are `__transaction_state` and `__share_group_state`.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -25456,7 +25456,7 @@ func (c *ClientWithResponses) BeginRestoreWithResponse(ctx context.Context, body
 
 // RestoreTopicWithBodyWithResponse Restore a topic
 //
-// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topic that can be restored is `__transaction_state`.
+// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topics that can be restored are `__transaction_state` and `__share_group_state`.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -25471,7 +25471,7 @@ func (c *ClientWithResponses) RestoreTopicWithBodyWithResponse(ctx context.Conte
 
 // RestoreTopicWithResponse Restore a topic
 //
-// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topic that can be restored is `__transaction_state`.
+// Creates a topic from the backup, without records. Its partitions have no leader until their records are restored. An existing topic with the same ID is left unchanged. The only internal topics that can be restored are `__transaction_state` and `__share_group_state`.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
