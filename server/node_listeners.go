@@ -46,6 +46,8 @@ type Listeners struct {
 	HTTP, Kafka map[string]string
 	// TLS applies to all of the node's listeners, named or not.
 	TLS TLSMode `json:",omitempty"`
+	// Bound are the addresses of all of the node's sockets, which push delivery must not connect to.
+	Bound []string `json:",omitempty"`
 }
 
 // HTTPSListener is the name of an HTTP listener whose clients always use TLS, if
@@ -97,7 +99,7 @@ func (l *Leader) HTTPFor(v Via) string {
 	return v.address(nil, l.HTTP)
 }
 
-// listenersSpace has a metadata entry for each node whose listeners have names or TLS. They
+// listenersSpace has a metadata entry for each node with listener names, TLS or push. They
 // are not part of the registration, which older releases must be able to decode. Those
 // releases keep entries that they do not know.
 const listenersSpace = "listeners"
@@ -115,7 +117,7 @@ func listenersKey(id NodeID) string { return strconv.Itoa(int(id)) }
 // registration, so that the listeners of a live node are always known.
 func (b *Broker) publishListeners(ctx context.Context) error {
 	cmd := &meta.SetEntry{Space: listenersSpace, Key: listenersKey(b.o.Node)}
-	if len(b.o.Listeners.HTTP)+len(b.o.Listeners.Kafka) > 0 || b.o.Listeners.TLS != TLSUnknown {
+	if len(b.o.Listeners.HTTP)+len(b.o.Listeners.Kafka)+len(b.o.Listeners.Bound) > 0 || b.o.Listeners.TLS != TLSUnknown {
 		value, err := json.Marshal(listenersEntry{hex.EncodeToString(b.o.Incarnation[:]), b.o.Listeners})
 		if err != nil {
 			return err

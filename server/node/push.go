@@ -44,10 +44,11 @@ func (p *pushDelivery) status(name string) queue.PushStatus {
 	return queue.PushStatus{}
 }
 
-// clusterListeners returns the addresses at which the cluster may be listening. Other nodes publish
-// only what they advertise, so each of their hosts is combined with each of their ports, and with
-// the ports that this node has bound.
-func (n *Node) clusterListeners() []string {
+// deniedToPush returns the addresses that this node has bound, or none while push delivery is off.
+func (n *Node) deniedToPush() []string {
+	if len(n.cfg.PushAllow) == 0 {
+		return nil
+	}
 	bound := []string{n.peers.endpoint.Addr().String()}
 	entrances := slices.Concat(n.web.entrances, n.kafka.entrances)
 	if n.ops != nil {
@@ -56,15 +57,25 @@ func (n *Node) clusterListeners() []string {
 	for _, e := range entrances {
 		bound = append(bound, e.Addr().String())
 	}
-	all := slices.Clone(bound)
+	return bound
+}
+
+// clusterListeners returns the addresses at which the cluster may be listening. A socket that is
+// bound to all addresses of another machine is reachable at each host that its node advertises.
+func (n *Node) clusterListeners() []string {
+	all := n.deniedToPush()
 	for _, node := range n.broker.Cluster().Nodes {
 		advertised := []string{node.HTTP, node.Kafka, node.Peer}
 		advertised = slices.AppendSeq(advertised, maps.Values(node.Listeners.HTTP))
 		advertised = slices.AppendSeq(advertised, maps.Values(node.Listeners.Kafka))
-		for _, withHost := range advertised {
-			for _, withPort := range slices.Concat(advertised, bound) {
-				host, _, _ := net.SplitHostPort(withHost)
-				if _, port, _ := net.SplitHostPort(withPort); host != "" {
+		all = slices.Concat(all, advertised, node.Listeners.Bound)
+		for _, bound := range node.Listeners.Bound {
+			if !everyAddress(bound) {
+				continue
+			}
+			_, port, _ := net.SplitHostPort(bound)
+			for _, address := range advertised {
+				if host, _, err := net.SplitHostPort(address); err == nil {
 					all = append(all, net.JoinHostPort(host, port))
 				}
 			}

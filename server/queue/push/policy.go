@@ -193,7 +193,7 @@ func (p *Policy) resolve(ctx context.Context, host string) ([]netip.Addr, error)
 }
 
 // ownAddresses returns a test for the addresses at which the cluster listens on a port. A listener
-// on this machine may be bound to all of its addresses, so it rules out all of them.
+// on the unspecified address rules out all addresses of this machine.
 func (p *Policy) ownAddresses(ctx context.Context, port uint16) (func(netip.Addr) bool, error) {
 	var own []netip.Addr
 	for _, listener := range p.listeners() {
@@ -209,22 +209,20 @@ func (p *Policy) ownAddresses(ctx context.Context, port uint16) (func(netip.Addr
 			own = append(own, allowlist.Canonical(addr))
 		}
 	}
-	if len(own) == 0 {
-		return func(netip.Addr) bool { return false }, nil
+	everywhere := slices.ContainsFunc(own, netip.Addr.IsUnspecified)
+	if everywhere {
+		interfaces, err := p.network.Interfaces()
+		if err != nil {
+			return nil, fmt.Errorf("list this machine's addresses: %w", err)
+		}
+		for _, a := range interfaces {
+			if prefix, err := netip.ParsePrefix(a.String()); err == nil {
+				own = append(own, prefix.Addr())
+			}
+		}
 	}
-	interfaces, err := p.network.Interfaces()
-	if err != nil {
-		return nil, fmt.Errorf("list this machine's addresses: %w", err)
-	}
-	local := func(addr netip.Addr) bool {
-		return addr.IsLoopback() || addr.IsUnspecified() || slices.ContainsFunc(interfaces, func(a net.Addr) bool {
-			n, ok := a.(*net.IPNet)
-			return ok && n.IP.Equal(addr.AsSlice())
-		})
-	}
-	listensHere := slices.ContainsFunc(own, local)
 	return func(addr netip.Addr) bool {
 		addr = allowlist.Canonical(addr)
-		return slices.Contains(own, addr) || listensHere && local(addr)
+		return slices.Contains(own, addr) || everywhere && addr.IsLoopback()
 	}, nil
 }
