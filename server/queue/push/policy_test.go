@@ -38,7 +38,9 @@ func (f *fakeNetwork) policy(t *testing.T, allow string, listeners ...string) *P
 			f.dialed = append(f.dialed, to.String())
 			return nil, errFakeDial
 		},
-		Interfaces: func() ([]net.Addr, error) { return []net.Addr{&net.IPNet{IP: net.IPv4(10, 0, 0, 1)}}, nil },
+		Interfaces: func() ([]net.Addr, error) {
+			return []net.Addr{&net.IPNet{IP: net.IPv4(10, 0, 0, 1), Mask: net.CIDRMask(24, 32)}}, nil
+		},
 	})
 	if err != nil {
 		t.Fatal(err)

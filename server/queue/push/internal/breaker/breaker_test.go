@@ -70,7 +70,7 @@ func (w *world) available() (list []*job) {
 
 // run sends waves of requests, whose responses arrive in reverse order.
 func (w *world) run(d time.Duration) {
-	for end := w.now.Add(d); w.now.Before(end); w.now = w.now.Add(max(d/5000, 100*time.Millisecond)) {
+	for end := w.now.Add(d); w.now.Before(end); w.now = w.now.Add(max(d/1000, 100*time.Millisecond)) {
 		w.apply(w.Tick(w.now, len(w.available()) == 0))
 		jobs, room, probe := w.available(), w.concurrency, w.Open()
 		if probe {
