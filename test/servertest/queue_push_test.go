@@ -367,7 +367,7 @@ func TestPushFailover(t *testing.T) {
 	e.await(4 + 50)
 	pushAwait(t, survivor, "the backlog", pushQueue.finished)
 	c.Nodes[first].Restart()
-	expectPlaced(t, c, "t")
+	wait.Until(t, "three in-sync replicas", func() bool { return len(partitions(t, survivor, "t")[0].ISR) == 3 })
 
 	e.hang()
 	sent := len(e.requests())
@@ -401,7 +401,7 @@ func TestPushFollowsSettings(t *testing.T) {
 	if got := e.await(30)[0]; got.Get("Authorization") != "" {
 		t.Errorf("the new URL received %q", got.Get("Authorization"))
 	}
-	call(t, n, "PATCH /v1/topics/t", `{"partitions":2}`, jsonType).want(t, http.StatusOK)
+	call(t, n, "POST /v1/topics/t/partitions", `{"count":2}`, jsonType).want(t, http.StatusOK)
 	produce(t, n, "t?partition=1", "added")
 	e.await(31)
 	if got := len(slow.requests()); got != 16 {

@@ -34,3 +34,13 @@ func TestRetryAfter(t *testing.T) {
 		}
 	}
 }
+
+func FuzzRetryAfter(f *testing.F) {
+	f.Add("4294967296")
+	f.Add("Wed, 01 Jan 9999 00:00:30 GMT")
+	f.Fuzz(func(t *testing.T, text string) {
+		if got := retryAfter(text, time.Unix(1e9, 0)); got < 0 || got > maxRetryAfter {
+			t.Errorf("%q: %s", text, got)
+		}
+	})
+}

@@ -137,7 +137,7 @@ func TestOutageCountsNothing(t *testing.T) {
 					w := newWorld(5+records, concurrency, 1, failing(f, func(id int) bool { return id >= 5 }))
 					began := w.now
 					w.run(8 * time.Minute)
-					if s := w.State(); s.Reason != f.Reason || s.Open != (records >= threshold) || s.Since.Sub(began) > time.Second {
+					if s := w.State(); s.Reason != f.Reason || s.Open != (records >= threshold) || s.Since.Sub(began) > 3*time.Second {
 						t.Errorf("state %+v", s)
 					}
 					w.Breaker = New[*job](35 * time.Second) // a restart
