@@ -41,6 +41,7 @@ type readySet struct {
 	ready    list.List // of *watchedPartition; the front is served next
 	recheck  int       // the next index of all to recheck
 	loading  int       // partitions in their first attempt to load
+	loads    uint64    // such attempts so far
 	watching int       // partitions that are available
 	graceEnd time.Time
 	failure  error         // the latest of any partition
@@ -140,7 +141,20 @@ func (r *readySet) add(w *watchedPartition) {
 	if r.s.spawn(func() { r.load(ctx, w) }) {
 		r.all = append(r.all, w)
 		r.loading++
+		r.loads++
 		r.graceEnd = time.Now().Add(loadGrace)
+	}
+}
+
+// reload replaces a partition whose state the Leader has dropped.
+func (r *readySet) reload(w *watchedPartition) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if i := slices.Index(r.all, w); i >= 0 {
+		w.stop()
+		r.setUnavailable(w)
+		r.all = slices.Delete(r.all, i, i+1)
+		r.add(&watchedPartition{watchKey: w.watchKey, topic: w.topic, subscribed: w.subscribed})
 	}
 }
 
@@ -163,7 +177,12 @@ func (r *readySet) retry(ctx context.Context, w *watchedPartition) {
 }
 
 func (r *readySet) watch(ctx context.Context, w *watchedPartition) error {
-	cancel, err := r.s.leader.Watch(ctx, w.Partition, func() { r.signal(w) })
+	var cancel func()
+	p, err := r.s.leader.enter(ctx, w.Partition) // waits for the state, as a request would
+	if err == nil {
+		p.leave()
+		cancel, err = r.s.leader.Watch(ctx, w.Partition, func() { r.signal(w) })
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err != nil {
@@ -272,7 +291,7 @@ func (r *readySet) acquire(ctx context.Context, generation uint32, want demand) 
 	c := newCollection(q, want)
 	for {
 		r.mu.Lock()
-		loading, ready, all := r.loading, r.ready.Len(), len(r.all)
+		finished, ready, all := r.loads-uint64(r.loading), r.ready.Len(), len(r.all)
 		r.mu.Unlock()
 		current := r.collect(ctx, &c, generation, ready, r.nextReady)
 		if current && c.empty() && want.recheck {
@@ -284,7 +303,10 @@ func (r *readySet) acquire(ctx context.Context, generation uint32, want demand) 
 		if errors.Is(ctx.Err(), context.Canceled) {
 			return nil, ctx.Err()
 		}
-		if loading == 0 || ctx.Err() != nil || r.ctx.Err() != nil {
+		r.mu.Lock()
+		triedAll := r.loads == finished
+		r.mu.Unlock()
+		if triedAll || ctx.Err() != nil || r.ctx.Err() != nil {
 			return nil, r.unavailable()
 		}
 		_ = r.await(ctx, func() bool { return r.loading == 0 || r.ready.Len() > 0 }) // the next pass sees why it failed
@@ -349,6 +371,10 @@ func (r *readySet) collect(ctx context.Context, c *collection, generation uint32
 		r.mu.Unlock()
 		if w.subscribed > generation {
 			return false
+		}
+		if p := r.s.leader.lookup(w.Partition); p == nil || !p.isLoaded() {
+			r.reload(w)
+			continue
 		}
 
 		want := c.remaining()
