@@ -121,7 +121,9 @@ func TestQueueWork(t *testing.T) {
 		}
 	})
 
-	t.Run("names the flag that creates a queue", func(t *testing.T) {
+	t.Run("explains a missing or different --topic", func(t *testing.T) {
+		must(t, "", "queue", "create", "qg", "-t", "g")
+		startWorker(t, "qg -t other", "true").expectExit(t, exitFailed, "reads other topics (g)")
 		startWorker(t, "missing", "true").expectExit(t, exitFailed, "add --topic")
 	})
 

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -79,7 +81,7 @@ func (w *worker) run(ctx, abort context.Context) error {
 
 // receive calls handle for each record, after it has taken one of slots for it.
 func (w *worker) receive(ctx context.Context, slots chan struct{}, handle func(*client.QueueRecord)) error {
-	if err := w.chooseLock(ctx); err != nil {
+	if err := w.prepare(ctx); err != nil {
 		return err
 	}
 	request := client.Receive{Topics: w.cmd.Topics, LockMs: w.lock.Milliseconds()}
@@ -119,22 +121,24 @@ func (w *worker) receive(ctx context.Context, slots chan struct{}, handle func(*
 	}
 }
 
-// chooseLock sets the duration that every request names, so that a change of the queue cannot shorten a lock unnoticed.
-func (w *worker) chooseLock(ctx context.Context) error {
-	if w.lock = w.cmd.Lock.duration(); w.lock > 0 {
-		return nil
-	}
+// prepare checks the queue and chooses the lock duration. Every request names that duration, so that a change of the
+// queue cannot shorten a lock unnoticed.
+func (w *worker) prepare(ctx context.Context) error {
 	q, err := w.describe(ctx)
-	w.lock = milliseconds(q.LockMs).duration()
-	if !isCode(err, "unknown_queue") {
-		return err
-	}
-	if len(w.cmd.Topics) == 0 {
+	w.lock = cmp.Or(w.cmd.Lock.duration(), milliseconds(q.LockMs).duration(), newQueueLock)
+	switch missing := isCode(err, "unknown_queue"); {
+	case missing && len(w.cmd.Topics) == 0:
 		return fmt.Errorf("queue %s does not exist: add --topic to create it, or use \"chronik queue create\"", w.cmd.Name)
+	case missing:
+		return nil
+	case err == nil && len(w.cmd.Topics) > 0 && !slices.Equal(sortedSet(q.Topics), sortedSet(w.cmd.Topics)):
+		return fmt.Errorf("queue %s reads other topics (%s): omit --topic, or change them with \"chronik queue alter\"",
+			w.cmd.Name, list(q.Topics))
 	}
-	w.lock = newQueueLock
-	return nil
+	return err
 }
+
+func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
 func (w *worker) describe(ctx context.Context) (q client.Queue, err error) {
 	err = w.patience.insist(ctx, func(context.Context) (err error) {
