@@ -37,8 +37,8 @@ function Newest(/** @type {{queue: string, topic: string}} */ {queue, topic}) {
           ${own.map((record) => html`<${Row} key=${record.partition + '/' + record.offset} topic=${topic}
             record=${record} />`)}
         <//>`}
-      <p class="muted small">Of the newest records in <a href=${href(['topics', topic])}>${topic}</a>, at most ${limit},
-        ${own.length > 0 ? ' these' : ' none'} came from this queue. Redriven records stay in that topic.</p>`;
+      <p class="muted small">${own.length > 0 ? 'Showing' : 'There are no'} dead letters of this queue among the newest
+        ${' ' + limit} records of <a href=${href(['topics', topic])}>${topic}</a>. Redrive does not remove them.</p>`;
   }}<//>`;
 }
 
