@@ -84,7 +84,8 @@ func TestQueueCommands(t *testing.T) {
 		t.Fatalf("%+v, %v", received, err)
 	}
 	reject := client.Reject{Receipt: received.Records[0].Receipt, Reason: "bad \u202einput"}
-	if results, err := api.Ack(t.Context(), "q", client.Acks{Reject: []client.Reject{reject}}); err != nil || results[0].Status != client.AckOK {
+	results, err := api.Ack(t.Context(), "q", client.Acks{Reject: []client.Reject{reject}})
+	if err != nil || results[0].Status != client.AckOK {
 		t.Fatalf("%+v, %v", results, err)
 	}
 	if got := must(t, "", "queue", "describe", "q"); !strings.Contains(got, "0s,1m0s") || !strings.Contains(got, `"bad \u202einput"`) {
@@ -167,7 +168,8 @@ func TestJobEnvironment(t *testing.T) {
 		strings.Repeat("k", maxJobVariable+1): {"CHRONIK_JOB_KEY_ENCODING=omitted"},
 	} {
 		env := jobEnvironment([]string{"CHRONIK_JOB_KEY=inherited"}, "q", &client.QueueRecord{}, []byte(key))
-		if got := slices.DeleteFunc(env, func(v string) bool { return !strings.HasPrefix(v, "CHRONIK_JOB_KEY") }); !slices.Equal(got, want) {
+		got := slices.DeleteFunc(env, func(v string) bool { return !strings.HasPrefix(v, "CHRONIK_JOB_KEY") })
+		if !slices.Equal(got, want) {
 			t.Errorf("key %.20q: %.100q", key, got)
 		}
 	}

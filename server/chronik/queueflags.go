@@ -46,7 +46,9 @@ func (f *QueueFlags) spec(stdin io.Reader) (client.QueueSpec, error) {
 		spec.From = t.UTC().Format(time.RFC3339Nano)
 	}
 	authorization, err := f.authorization(stdin)
-	push := client.PushSpec{URL: f.PushURL, Concurrency: int(f.PushConcurrency), TimeoutMs: int64(f.PushTimeout), Authorization: authorization}
+	push := client.PushSpec{
+		URL: f.PushURL, Concurrency: int(f.PushConcurrency), TimeoutMs: int64(f.PushTimeout), Authorization: authorization,
+	}
 	if push != (client.PushSpec{}) {
 		spec.Push = &push
 	}

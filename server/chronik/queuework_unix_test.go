@@ -59,7 +59,8 @@ func TestQueueWork(t *testing.T) {
 	t.Run("passes the record and the arguments unchanged", func(t *testing.T) {
 		must(t, "k$(id):\xff\x00v\n", "produce", "a", "-K", ":", "-H", "h=x\x00")
 		w := startWorker(t, "qa --topic a --exit-when-empty", `cat; printf '|%s' "$@" "$CHRONIK_JOB_QUEUE" "$CHRONIK_JOB_TOPIC" `+
-			`"$CHRONIK_JOB_PARTITION" "$CHRONIK_JOB_OFFSET" "$CHRONIK_JOB_DELIVERY" "$CHRONIK_JOB_KEY" "$CHRONIK_JOB_HEADERS"`, "--help", "a,b $c")
+			`"$CHRONIK_JOB_PARTITION" "$CHRONIK_JOB_OFFSET" "$CHRONIK_JOB_DELIVERY" "$CHRONIK_JOB_KEY" "$CHRONIK_JOB_HEADERS"`,
+			"--help", "a,b $c")
 		w.expectExit(t, exitOK, "1 accepted, 0 released")
 		const want = "\xff\x00v|--help|a,b $c|qa|a|0|0|1|k$(id)|" + `[{"name":"h","value":"x\u0000","encoding":"utf8"}]`
 		if got := w.out.String(); got != want {
@@ -70,8 +71,10 @@ func TestQueueWork(t *testing.T) {
 	t.Run("retries a failing command that ignores stdin", func(t *testing.T) {
 		must(t, strings.Repeat(strings.Repeat("x", 200<<10)+"\n", 3), "produce", "b")
 		must(t, "", strings.Fields("queue create qb -t b --max-deliveries 2 --backoff 50ms")...)
-		startWorker(t, "qb -c 2 --exit-when-empty", `[ "$CHRONIK_JOB_OFFSET" != 1 ] || exit 3`).expectExit(t, exitOK, "2 accepted, 2 released")
-		if dead := must(t, "", "consume", "qb.dead", "-o", "json"); strings.Count(dead, "\n") != 1 || !strings.Contains(dead, "exit status 3") {
+		w := startWorker(t, "qb -c 2 --exit-when-empty", `[ "$CHRONIK_JOB_OFFSET" != 1 ] || exit 3`)
+		w.expectExit(t, exitOK, "2 accepted, 2 released")
+		dead := must(t, "", "consume", "qb.dead", "-o", "json")
+		if strings.Count(dead, "\n") != 1 || !strings.Contains(dead, "exit status 3") {
 			t.Errorf("dead letters: %.100s", dead)
 		}
 	})
@@ -94,7 +97,8 @@ func TestQueueWork(t *testing.T) {
 		must(t, "1\n", "produce", "d")
 		gate, open := newGate(t)
 		defer open()
-		w := startWorker(t, "qd -t d --lock 1500ms", `trap 'wait; exit 0' TERM; (trap 'echo stopped; exit' TERM; echo started; `+awaitGate+`) & wait`, gate)
+		const script = `trap 'wait; exit 0' TERM; (trap 'echo stopped; exit' TERM; echo started; ` + awaitGate + `) & wait`
+		w := startWorker(t, "qd -t d --lock 1500ms", script, gate)
 		w.out.awaitText(t, "started")
 		must(t, "", "queue", "delete", "qd")
 		w.expectExit(t, exitFailed, "the command was stopped because the lock was lost")

@@ -18,7 +18,8 @@ type ackResponder func() string
 func (status ackResponder) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.HasSuffix(r.URL.Path, "/ack") {
 		if s := status(); s != "" {
-			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"results":[{"status":"` + s + `"}]}`))}, nil
+			body := strings.NewReader(`{"results":[{"status":"` + s + `"}]}`)
+			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(body)}, nil
 		}
 	}
 	return nil, io.ErrUnexpectedEOF
