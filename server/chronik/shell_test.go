@@ -73,7 +73,7 @@ func (sh *shell) program(name string, args []string, in string, mayFail bool) st
 		}
 		followCurl(sh.t, c, sh.address)
 	case name == "bin/chronik":
-		return runChronik(sh.t, in, append(args, "--server", sh.address))
+		return runChronik(sh.t, in, append([]string{"--server", sh.address}, args...))
 	case name == "jq":
 		text, err := jq(args, in)
 		sh.check(err)
