@@ -17,7 +17,8 @@ import (
 // identities are the fields that name an element of a list, in the order in
 // which they are looked for: lists are compared by name, not by position.
 var identities = []string{
-	"Topic", "Name", "User", "ConfigName", "ResourceName", "Group", "Partition", "ApiKey", "APIKey", "NodeID", "ReplicaID", "Dir",
+	"Topic", "Name", "User", "ConfigName", "ResourceName", "Group", "GroupID", "Partition", "ApiKey", "APIKey", "NodeID", "ReplicaID",
+	"Dir",
 }
 
 // chosen are fields that a broker fills as it likes: only whether they are set

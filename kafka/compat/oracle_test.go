@@ -63,6 +63,7 @@ func TestOracle(t *testing.T) {
 	o.withoutSecurity()
 	o.frames()
 	o.deletions()
+	o.shareGroups()
 	if full {
 		o.transactionCodes()
 	}
