@@ -49,7 +49,7 @@ func shareConfigs() []shareConfig {
 		{name: "share.assignment.interval.ms", initial: "1000", kind: kmsg.ConfigTypeInt, parse: intBetween(0, 15_000),
 			doc: "Has no effect: every heartbeat gets the current assignment."},
 		{name: "share.auto.offset.reset", initial: "latest", kind: kmsg.ConfigTypeString, parse: canonicalStart,
-			doc: "Where the group starts in a topic that it has not read before: earliest, latest or by_duration:PnDTnHnMnS.",
+			doc: "Where the group starts in a topic that it has not read before.",
 			get: func(s *queue.Settings) string { return formatStart(s.From) },
 			set: func(s *queue.Settings, v string) { s.From, _ = parseStart(v) }},
 		{name: "share.delivery.count.limit", initial: "5", kind: kmsg.ConfigTypeInt, parse: intBetween(2, 10),
@@ -121,7 +121,7 @@ func oneOf(values ...string) func(string) (string, error) {
 // byDuration matches a lowercase start with an ISO 8601 duration, and captures its days and the rest.
 var byDuration = regexp.MustCompile(`^by_duration:p(?:(\d{1,5})d)?(?:t((?:\d{1,10}h)?(?:\d{1,10}m)?(?:\d{1,10}(?:\.\d{1,9})?s)?))?$`)
 
-var errStart = errors.New("must be earliest, latest or by_duration: with an ISO 8601 duration, such as by_duration:PT12H")
+var errStart = errors.New("must be earliest, latest or an age in ISO 8601, such as by_duration:PT12H")
 
 func parseStart(value string) (queue.Start, error) {
 	value = strings.ToLower(value)
@@ -145,7 +145,8 @@ func formatStart(s queue.Start) string {
 	case s.Latest:
 		return "latest"
 	case s.Age > 0:
-		return "by_duration:PT" + strconv.FormatFloat(s.Age.Seconds(), 'f', -1, 64) + "S"
+		seconds := strings.TrimRight(fmt.Sprintf("%d.%09d", s.Age/time.Second, s.Age%time.Second), "0")
+		return "by_duration:PT" + strings.TrimSuffix(seconds, ".") + "S"
 	case s.Time != 0:
 		return time.UnixMilli(s.Time).UTC().Format(time.RFC3339Nano)
 	}

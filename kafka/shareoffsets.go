@@ -194,7 +194,10 @@ func (k *Listener) deleteShareOffsets(ctx context.Context, call *call, req *kmsg
 		t := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
 		t.Topic = req.Topics[i].Topic
 		topic, err := k.authorizedTopic(call, t.Topic)
-		if err == nil && !slices.Contains(q.Settings.Topics, t.Topic) {
+		switch reads := slices.Contains(q.Settings.Topics, t.Topic); {
+		case reads && errors.Is(err, server.ErrUnknownTopic): // a deleted topic still counts toward the queue's limit
+			err = nil
+		case !reads && err == nil:
 			err = fmt.Errorf("%w: the share group has no offsets for it", server.ErrUnknownTopic)
 		}
 		if t.ErrorCode, t.ErrorMessage = codeOf(err), message(err); err == nil {
