@@ -1,0 +1,63 @@
+package servertest
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+const httpQueueJSON = "Content-Type: application/json"
+
+// Each request can go to another node, and the status never counts an unavailable partition as empty.
+func TestHTTPQueueInACluster(t *testing.T) {
+	t.Parallel()
+	c := StartCluster(t, 3)
+	first, second, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	create(t, first, `{"name":"jobs","partitions":3,"replication_factor":1}`)
+	for p := range 3 {
+		call(t, first, fmt.Sprintf("POST /v1/topics/jobs/records?partition=%d", p), "job").want(t, http.StatusCreated)
+	}
+	call(t, first, "PUT /v1/queues/workers", `{"topics":["jobs"],"lock_ms":600000}`, httpQueueJSON).want(t, http.StatusCreated)
+	receipts := map[int32]string{}
+	for range 3 {
+		var page struct {
+			Records []struct {
+				Partition int32
+				Receipt   string
+			}
+		}
+		call(t, second, "POST /v1/queues/workers/receive", `{"wait_ms":20000}`, httpQueueJSON).want(t, http.StatusOK).decode(t, &page)
+		for _, r := range page.Records {
+			receipts[r.Partition] = r.Receipt
+		}
+	}
+	if len(receipts) != 3 {
+		t.Fatalf("received %v", receipts)
+	}
+	lost := int32(slices.IndexFunc(partitions(t, first, "jobs"), func(p partitionView) bool { return p.Leader == 3 }))
+	accept := fmt.Sprintf(`{"accept":[%q]}`, receipts[(lost+1)%3])
+	call(t, third, "POST /v1/queues/workers/ack", accept, httpQueueJSON).want(t, http.StatusOK)
+
+	c.Stop(third)
+	type status struct {
+		Waiting, Locked int64
+		Incomplete      bool
+		Partitions      []struct {
+			Locked      *int64
+			Unavailable bool
+		}
+	}
+	wait.UntilState(t, "an incomplete status", func() (bool, any) {
+		var q status
+		call(t, first, "GET /v1/queues/workers", "").want(t, http.StatusOK).decode(t, &q)
+		p := q.Partitions[lost]
+		return q.Incomplete && q.Waiting == 0 && q.Locked == 1 && p.Unavailable && p.Locked == nil, q
+	})
+	var list struct{ Queues []status }
+	if call(t, second, "GET /v1/queues", "").want(t, http.StatusOK).decode(t, &list); !list.Queues[0].Incomplete {
+		t.Errorf("the list has %+v", list.Queues)
+	}
+}
