@@ -149,13 +149,17 @@ func (s *State) NoteFailure(reason string) { s.lastFailure = Failure{reason, s.n
 
 // search returns the index of the first entry at or after an offset.
 func (s *State) search(offset int64) int {
-	for i := s.hint; i < min(s.hint+2, len(s.entries)); i++ { // most accesses are sequential
-		if s.entries[i].offset == offset {
-			s.hint = i
-			return i
-		}
+	n := len(s.entries)
+	if n == 0 || offset > s.entries[n-1].offset {
+		return n
 	}
-	s.hint = sort.Search(len(s.entries), func(i int) bool { return s.entries[i].offset >= offset })
+	// Most accesses are near the previous one, among consecutive offsets.
+	from := min(s.hint, n-1)
+	if i := int64(from) + offset - s.entries[from].offset; i >= 0 && i < int64(n) && s.entries[i].offset == offset {
+		s.hint = int(i)
+		return s.hint
+	}
+	s.hint = sort.Search(n, func(i int) bool { return s.entries[i].offset >= offset })
 	return s.hint
 }
 
