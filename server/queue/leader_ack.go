@@ -38,7 +38,8 @@ func (l *Leader) Acknowledge(ctx context.Context, id Partition, member string, a
 
 func (a *Ack) event() delivery.Ack {
 	return delivery.Ack{
-		First: a.First, Last: a.Last, Lease: uint64(a.Lease), Action: delivery.Action(a.Action), Delay: a.Delay, Lock: a.Lock, Reason: a.Reason,
+		First: a.First, Last: a.Last, Lease: uint64(a.Lease),
+		Action: delivery.Action(a.Action), Delay: a.Delay, Lock: a.Lock, Reason: a.Reason,
 	}
 }
 

@@ -79,24 +79,37 @@ func (l *Leader) enterToDeliver(ctx context.Context, id Partition) (*ledPartitio
 		p.leave()
 		return nil, err
 	}
-	if at := p.confirmed.Load(); at != nil && time.Since(*at) < confirmLifetime {
+	if p.recentlyConfirmed() {
 		return p, nil
 	}
 	p.open = true // this request takes the records, so watchers need not wake
 	p.leave()
-	began := time.Now()
-	offsets, err := l.o.Broker.Local().Confirmed(ctx, plog.ID{Topic: id.TopicID, Partition: id.Index})
-	if err == nil && offsets.LeaderEpoch != p.epoch {
-		err = errSuperseded
+	if err := p.confirmLeadership(ctx); err != nil {
+		return nil, err
 	}
-	if err != nil {
-		return nil, p.unavailable("confirm the leader of", err)
-	}
-	p.confirmed.Store(&began)
 	if err := p.enter(); err != nil {
 		return nil, err
 	}
 	return p, nil
+}
+
+func (p *ledPartition) recentlyConfirmed() bool {
+	at := p.confirmed.Load()
+	return at != nil && time.Since(*at) < confirmLifetime
+}
+
+// confirmLeadership checks with the other replicas that this node has not been replaced.
+func (p *ledPartition) confirmLeadership(ctx context.Context) error {
+	began := time.Now()
+	offsets, err := p.l.o.Broker.Local().Confirmed(ctx, plog.ID{Topic: p.id.TopicID, Partition: p.id.Index})
+	if err == nil && offsets.LeaderEpoch != p.epoch {
+		err = errSuperseded
+	}
+	if err != nil {
+		return p.unavailable("confirm the leader of", err)
+	}
+	p.confirmed.Store(&began)
+	return nil
 }
 
 // acquire locks records in offset order. cost returns the bytes that a record adds to the response.
@@ -141,8 +154,8 @@ func (p *ledPartition) acquire(r AcquireRequest, cost func(next, previous locate
 			req.Through = next.batch.header.LastOffset()
 		}
 	}
-	if len(list) == 0 && err == nil {
-		p.open = false // if the budget or a read ended the search, leave wakes the watchers to continue it
+	if len(list) < r.MaxRecords && err == nil {
+		p.open = false // the result looks like the end, so leave wakes the watchers if it is not
 	}
 	return list, err
 }

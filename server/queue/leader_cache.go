@@ -136,10 +136,10 @@ func (c *batchCache) index(b *storedBatch) error {
 	var r record.Record
 	for start := uint32(0); reader.Next(&r); {
 		end := uint32(len(body) - len(reader.Rest()))
-		slots = append(slots, recordSlot{
-			Record: delivery.Record{Offset: r.Offset, Key: delivery.HashKey(r.Key), Timestamp: nanos(r.Timestamp), DeliverAt: deliverAt(r.Headers)},
-			start:  start, end: end,
-		})
+		summary := delivery.Record{
+			Offset: r.Offset, Key: delivery.HashKey(r.Key), Timestamp: nanos(r.Timestamp), DeliverAt: deliverAt(r.Headers),
+		}
+		slots = append(slots, recordSlot{summary, start, end})
 		start = end
 	}
 	if err := reader.Err(); err != nil {

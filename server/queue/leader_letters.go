@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,13 +127,17 @@ func (p *ledPartition) appendLetters(name string, group []letterAttempt) {
 	ctx, cancel := context.WithTimeout(p.ctx, letterTimeout)
 	defer cancel()
 	broker := p.l.o.Broker
-	topic, topicErr := broker.Topic(name)
-	if errors.Is(topicErr, server.ErrUnknownTopic) {
-		topic, _, topicErr = broker.EnsureTopic(ctx, deadLetterSpec(name))
+	topic, err := broker.Topic(name)
+	if errors.Is(err, server.ErrUnknownTopic) {
+		topic, _, err = broker.EnsureTopic(ctx, deadLetterSpec(name))
+	}
+	if err == nil && !p.recentlyConfirmed() {
+		// The locks of a replaced leader expire, although its successor may have stored their accepts.
+		err = p.confirmLeadership(ctx)
 	}
 	for i := range group {
 		a := &group[i]
-		if a.err = errors.Join(a.err, topicErr); a.err != nil {
+		if a.err = cmp.Or(a.err, err); a.err != nil {
 			continue
 		}
 		if a.append.Key == nil && broker.TopicLimits(topic).Compacted {
@@ -191,7 +196,8 @@ func (p *ledPartition) readLetter(it delivery.Item) (r record.Record, found bool
 	}
 	// The offset has another record if the queue's dead-letter topic was replaced.
 	for _, want := range p.originHeaders(it.Offset) {
-		if !slices.ContainsFunc(r.Headers, func(h record.HeaderKV) bool { return h.Key == want.Key && string(h.Value) == string(want.Value) }) {
+		same := func(h record.HeaderKV) bool { return h.Key == want.Key && string(h.Value) == string(want.Value) }
+		if !slices.ContainsFunc(r.Headers, same) {
 			return r, false, nil
 		}
 	}

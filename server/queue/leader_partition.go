@@ -280,7 +280,8 @@ func (p *ledPartition) writeState() {
 		p.leave()
 		if err := p.writePages(changed); err != nil {
 			if p.ctx.Err() == nil {
-				p.l.o.Logger.Warn("cannot store a queue's state", "queue", p.id.Queue, "topic", p.topic, "partition", p.id.Index, "error", err)
+				p.l.o.Logger.Warn("cannot store a queue's state",
+					"queue", p.id.Queue, "topic", p.topic, "partition", p.id.Index, "error", err)
 				p.stop(p.unavailable("store", err))
 			}
 			return

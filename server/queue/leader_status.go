@@ -23,7 +23,9 @@ func (l *Leader) Status(ctx context.Context, id Partition) (PartitionStatus, err
 	s := p.state.Status()
 	status := PartitionStatus{
 		Topic: p.topic, TopicID: id.TopicID, Index: id.Index, Start: s.Start, End: p.end, LeaderEpoch: p.epoch,
-		Counts:      Counts{Waiting: s.Waiting + max(p.end-p.state.Next(), 0), Locked: s.Locked, Delayed: s.Delayed, Dead: s.Dead, Expired: s.Expired},
+		Counts: Counts{
+			Waiting: s.Waiting + max(p.end-p.state.Next(), 0), Locked: s.Locked, Delayed: s.Delayed, Dead: s.Dead, Expired: s.Expired,
+		},
 		LastFailure: s.LastFailure.Reason, LastFailureAt: s.LastFailure.At / int64(time.Millisecond),
 	}
 	if s.Oldest != delivery.Never {

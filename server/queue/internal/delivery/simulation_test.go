@@ -295,7 +295,8 @@ func (m *simulation) drain() {
 
 func simulate(seed uint64, mutation Mutation) error {
 	m := &simulation{
-		rng: rand.New(rand.NewPCG(seed, 0)), now: epoch, disk: disk{}, sparse: seed%2 == 0, logStart: simulatedOrigin, logEnd: simulatedOrigin,
+		rng: rand.New(rand.NewPCG(seed, 0)), now: epoch, disk: disk{}, sparse: seed%2 == 0,
+		logStart: simulatedOrigin, logEnd: simulatedOrigin,
 		cfg: Config{
 			Lock: 20 * time.Second, MaxDeliveries: 3, MaxLocked: 5, MaxDelayed: 8, MaxDead: 1000, Backoff: []time.Duration{5 * time.Second},
 			OrderByKey: seed%4 < 2, DeadLetters: true, Mutation: mutation,
