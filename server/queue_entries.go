@@ -103,6 +103,10 @@ func (q *QueueEntries) Allowed(ctx context.Context) bool {
 // Guard is Sync, and also invalidates all earlier guards. A change that carries the result
 // therefore fails unless its proposer has seen every other guarded change.
 func (q *QueueEntries) Guard(ctx context.Context) (guard uint64, err error) {
+	// A single node is Allowed before its first heartbeat, but a guarded change needs the agreed version.
+	if err := q.b.cache.await(ctx, func() bool { return q.b.agreedOn(format.Queues) }); err != nil {
+		return 0, fmt.Errorf("%w: the cluster has not agreed on a version yet: %v", ErrUnavailable, err)
+	}
 	res, err := q.b.propose(IgnoreWrites(ctx), &meta.SetEntry{Space: queueGuardSpace, Key: queueGuardSpace})
 	if err == nil {
 		err = q.b.cache.awaitIndex(ctx, res.Index)
