@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,6 +30,7 @@ type demo struct {
 	binary       string
 	jaeger, otlp string
 
+	hook  string // the address of the webhook endpoint
 	dir   string
 	nodes []*process
 }
@@ -55,6 +57,9 @@ func (d *demo) run(ctx context.Context) (r *result, err error) {
 		return nil, err
 	}
 	defer os.RemoveAll(d.dir)
+	endpoint := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer endpoint.Close()
+	d.hook = endpoint.Listener.Addr().String()
 	defer d.stop()
 	if err := d.start(ctx); err != nil {
 		return nil, err
@@ -65,6 +70,10 @@ func (d *demo) run(ctx context.Context) (r *result, err error) {
 func (d *demo) show(ctx context.Context) (*result, error) {
 	leader, err := d.topic(ctx)
 	if err != nil {
+		return nil, err
+	}
+	queue := fmt.Sprintf(`{"topics":["demo"],"push":{"url":"http://%s/hook"}}`, d.hook)
+	if _, err := d.ask(ctx, request{node: 1, what: "PUT /v1/queues/demo", body: queue}); err != nil {
 		return nil, err
 	}
 	r := &result{leader: leader, front: leader%members + 1}
@@ -81,7 +90,7 @@ func (d *demo) show(ctx context.Context) (*result, error) {
 	}
 	r.produced, err = d.await(ctx, producing, func(t *jaegerTrace) bool {
 		return t.count("commit") == 1 && t.count("replicate") == members-1 && t.count("forward") == 1 &&
-			t.count("POST /v1/topics/{topic}/records") == 1 && t.count("append") == 1 && t.count("peer/append") == 1
+			t.count("POST /v1/topics/{topic}/records") == 1 && t.count("append") == 1 && t.count("peer/append") == 1 && t.count("push") == 1
 	})
 	if err != nil {
 		return nil, err
@@ -170,7 +179,7 @@ func (d *demo) start(ctx context.Context) error {
 	for i := range members {
 		cmd := exec.Command(d.binary, "serve", "--node-id", fmt.Sprint(i+1), "--http", addrs[i],
 			"--peer", addrs[members+i], "--kafka", "127.0.0.1:0", "--peers", strings.Join(peers, ","),
-			"--data-dir", filepath.Join(d.dir, fmt.Sprint(i+1)))
+			"--data-dir", filepath.Join(d.dir, fmt.Sprint(i+1)), "--push-allow", d.hook)
 		cmd.Env = append(os.Environ(), "OTEL_EXPORTER_OTLP_ENDPOINT="+d.otlp,
 			"OTEL_TRACES_SAMPLER=parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG=0", "OTEL_BSP_SCHEDULE_DELAY=100")
 		log, err := os.Create(d.log(i + 1))

@@ -83,6 +83,7 @@ func TestTraceInJaeger(t *testing.T) {
   peer/append %[2]d
    append %[2]d
     commit %[2]d
+    push %[2]d
     replicate %[3]d
     replicate %[4]d
 `, r.front, r.leader, min(r.front, third), max(r.front, third))

@@ -1,7 +1,7 @@
 // Command tracedemo shows the trace of one record in Jaeger. It starts three nodes
 // that export every span, writes a record through a node that is not the partition's
-// leader, and reads it from another node. It then prints the span trees and their
-// Jaeger URLs.
+// leader, receives it as a webhook, and reads it from another node. It then prints the
+// span trees and their Jaeger URLs.
 //
 //	make jaeger        starts Jaeger in the background
 //	make trace-demo    starts Jaeger if needed, then runs this command
