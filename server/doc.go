@@ -98,6 +98,7 @@
 //
 //	shard                stores a coordinator's state in an internal topic
 //	internal/route       sends a request to its key's coordinator, and retries it
+//	internal/allowlist   the hosts and addresses that webhooks may be sent to
 //	internal/outcome     tracks whether a failed request may have changed anything
 //
 // Topics and reads:
