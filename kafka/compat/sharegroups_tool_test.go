@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -36,6 +37,20 @@ func TestShareGroupTools(t *testing.T) {
 	wait.UntilState(t, "the member joins", func() (bool, any) {
 		resp, err := client.Request(ctx, shareBeat("busy", "m1", 0, "jobs"))
 		return err == nil && resp.(*kmsg.ShareGroupHeartbeatResponse).ErrorCode == 0, fmt.Sprint(resp, err)
+	})
+	alive, stop := context.WithCancel(t.Context())
+	var heartbeats sync.WaitGroup
+	defer heartbeats.Wait()
+	defer stop()
+	heartbeats.Go(func() {
+		for {
+			select {
+			case <-alive.Done():
+				return
+			case <-time.After(time.Second):
+				_, _ = client.Request(alive, shareBeat("busy", "m1", 0, "jobs")) // the steps notice a member that is missing
+			}
+		}
 	})
 
 	const (

@@ -2,6 +2,7 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.lang.reflect.InvocationTargetException;
 import java.util.Arrays;
+import java.util.concurrent.atomic.AtomicReference;
 
 import org.apache.kafka.common.utils.Exit;
 
@@ -10,20 +11,16 @@ import org.apache.kafka.common.utils.Exit;
  * A line of dashes ends the output of each.
  */
 public class Tools {
-    /** Ends a tool instead of the JVM. It is an Error so that the tools do not catch it. */
-    static class Exited extends Error {
-        Exited(int status) {
-            super(status == 0 ? "" : "exit status " + status);
-        }
-    }
-
     public static void main(String[] args) throws Exception {
-        Exit.setExitProcedure((status, message) -> {
-            throw new Exited(status);
-        });
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             String[] words = line.split(" ");
+            // Exiting ends the tool instead of the JVM. Some tools catch that and exit again.
+            AtomicReference<Error> firstExit = new AtomicReference<>();
+            Exit.setExitProcedure((status, message) -> {
+                firstExit.compareAndSet(null, new Error(status == 0 ? "" : "exit status " + status));
+                throw firstExit.get();
+            });
             try {
                 Class.forName(words[0]).getMethod("main", String[].class).invoke(null, (Object) Arrays.copyOfRange(words, 1, words.length));
             } catch (InvocationTargetException e) {
