@@ -137,7 +137,8 @@ func TestPushTraceHasNoSecrets(t *testing.T) {
 		tree := traceTree(receiver.Spans(), traceOne)
 		return strings.Count(tree, "replicate") == 2 && strings.Contains(tree, "\n    push @"), tree
 	})
-	if want := fmt.Sprintf("00-%s-%x-01", traceOne, spanNamed(t, receiver.Spans(), "push", traceOne).GetSpanId()); got.Get("Traceparent") != want {
+	span := spanNamed(t, receiver.Spans(), "push", traceOne)
+	if want := fmt.Sprintf("00-%s-%x-01", traceOne, span.GetSpanId()); got.Get("Traceparent") != want {
 		t.Errorf("traceparent is %q, want %q", got.Get("Traceparent"), want)
 	}
 

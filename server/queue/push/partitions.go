@@ -2,6 +2,7 @@ package push
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -51,6 +52,9 @@ func (ps *partitions) set(led []queue.Partition, topicOf func(queue.Partition) (
 		}
 	}
 	ps.all = next
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.ready = slices.DeleteFunc(ps.ready, func(p *partition) bool { return p.removed })
 }
 
 func (p *partition) stopWatching() {

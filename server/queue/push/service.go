@@ -133,11 +133,13 @@ func (s *Service) startDispatchers(running, requests context.Context) (pushing b
 func (s *Service) pushing(name string, id queue.ID) *queue.Queue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if q, ok := s.o.Queues.Lookup(name); ok && q.ID == id && q.Settings.Push != nil {
+	q, ok := s.o.Queues.Lookup(name)
+	if !ok || q.Settings.Push == nil {
+		s.metrics.requests.DeletePartialMatch(prometheus.Labels{"queue": name})
+	} else if q.ID == id { // otherwise a new queue has the name, and its counters
 		return q
 	}
 	delete(s.dispatchers, id)
-	s.metrics.requests.DeletePartialMatch(prometheus.Labels{"queue": name})
 	return nil
 }
 
