@@ -2,9 +2,9 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"net"
 	"time"
 

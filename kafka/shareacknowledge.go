@@ -45,16 +45,17 @@ type shareAcks struct {
 	index  map[sharePart]*partitionAcks
 }
 
-// of returns the entry of a partition. One that a request lists twice has one entry.
-func (a *shareAcks) of(p sharePart) *partitionAcks {
-	if a.index[p] == nil {
+// add appends a batch to a partition. One that a request lists twice has one entry.
+func (a *shareAcks) add(p sharePart, b ackBatch) {
+	entry := a.index[p]
+	if entry == nil {
 		if a.index == nil {
 			a.index = map[sharePart]*partitionAcks{}
 		}
-		a.index[p] = &partitionAcks{sharePart: p}
-		a.parts = append(a.parts, a.index[p])
+		entry = &partitionAcks{sharePart: p}
+		a.parts, a.index[p] = append(a.parts, entry), entry
 	}
-	return a.index[p]
+	entry.batches = append(entry.batches, b)
 }
 
 // start applies the acknowledgements of all partitions, so that they can share a sync.
@@ -70,7 +71,7 @@ func (a *shareAcks) start(ctx context.Context, c *call, s *shareSession) {
 			continue
 		}
 		var acks []queue.Ack
-		if acks, p.err = decodeAcks(p.batches, a.renews); len(acks) == 0 {
+		if acks, p.err = decodeAcks(p.batches, a.renews); p.err != nil {
 			continue
 		}
 		if a.renews && renewalDisabled(k.queues.Catalog, s.key.group, acks) {
@@ -180,8 +181,9 @@ func (k *Listener) shareAcknowledge(ctx context.Context, c *call, req *kmsg.Shar
 	acks := shareAcks{renews: req.IsRenewAck}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			part := acks.of(sharePart{t.TopicID, p.Partition})
-			part.batches = append(part.batches, p.AcknowledgementBatches...)
+			for _, b := range p.AcknowledgementBatches {
+				acks.add(sharePart{t.TopicID, p.Partition}, b)
+			}
 		}
 	}
 	acks.start(ctx, c, s)

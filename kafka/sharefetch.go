@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/telemetry"
+	"github.com/chroniklog/chronik/storage/record"
 )
 
 // Values of ShareAcquireMode (KIP-1206).
@@ -101,8 +102,7 @@ func (f *shareFetch) open() *shareError {
 			}
 			u.add = append(u.add, part)
 			for _, b := range p.AcknowledgementBatches {
-				acks := f.acks.of(part)
-				acks.batches = append(acks.batches, ackBatch(b))
+				f.acks.add(part, ackBatch(b))
 			}
 		}
 	}
@@ -309,11 +309,14 @@ func (f *shareFetch) read(ctx context.Context, r *shareResult) {
 	case err != nil:
 		f.fail(ctx, r, shareErrorOf(err))
 	case len(found.Runs) == 0 || !f.k.shareSessions.acquired(f.session, r):
-	case len(r.runs) > 0 && found.Runs[0].First < endOf(r.data[len(r.data)-1], 0):
+	case len(r.data) > 0 && !follows(found.Data, r.data[len(r.data)-1]):
 		// Records became available again during the wait for MinBytes. Clients need ascending batches.
 		f.giveBack(ctx, r.sharePart, found.Runs)
 		f.waitAtMost(0)
 	default:
+		if f.req.ShareAcquireMode == acquireWholeBatches && f.req.BatchSize > 0 {
+			found.Runs = splitRuns(found, int64(f.req.BatchSize))
+		}
 		r.name, r.data, r.runs = t.Name, append(r.data, found.Data), append(r.runs, found.Runs...)
 		r.size += len(found.Data)
 		f.bytes += len(found.Data)
@@ -322,6 +325,32 @@ func (f *shareFetch) read(ctx context.Context, r *shareResult) {
 		}
 		f.waitAtMost(min(time.Duration(f.lockMillis)*time.Millisecond/4, maxShareLinger))
 	}
+}
+
+// splitRuns cuts the runs into ranges of at least batchSize records, at the starts of record batches.
+func splitRuns(found queue.Batches, batchSize int64) (runs []queue.Run) {
+	rest := found.Data
+	for _, run := range found.Runs {
+		for run.Last-run.First >= batchSize {
+			h, err := record.ParseHeader(rest)
+			if err != nil || h.BaseOffset > run.Last {
+				break
+			}
+			rest = rest[h.Size():]
+			if h.BaseOffset-run.First >= batchSize {
+				runs = append(runs, queue.Run{First: run.First, Last: h.BaseOffset - 1, Count: run.Count})
+				run.First = h.BaseOffset
+			}
+		}
+		runs = append(runs, run)
+	}
+	return runs
+}
+
+// follows reports whether some batches begin after the end of others.
+func follows(later, earlier []byte) bool {
+	h, err := record.ParseHeader(later)
+	return err == nil && h.BaseOffset >= endOf(earlier, 0)
 }
 
 // fail sets the error of a partition, and drops the records that earlier passes locked in it.

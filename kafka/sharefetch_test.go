@@ -401,6 +401,12 @@ func TestShareFetchLimits(t *testing.T) {
 	m.want(limited(0, 500, 1), "0:3-5#1")
 	m.want(limited(1, 4, 1<<20), "0:6-9#1")
 	m.want(limited(1, 1, 1<<20), "0:10-10#1")
+	for range 3 {
+		j.put(0, "a", "b", "c")
+	}
+	split := m.waiting()
+	split.BatchSize = 4
+	m.want(split, "0:11-14#1 0:15-20#1")
 	m.want(limited(2, 1, 1<<20), "INVALID_REQUEST")
 }
 

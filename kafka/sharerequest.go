@@ -14,7 +14,7 @@ func shareRecordAPIs() []api {
 	read := permissions{auth.Group: auth.Read, auth.Topic: auth.Read}
 	return []api{
 		{key: 78, name: "ShareFetch", min: 1, max: 2, handle: handleShareFetch, permissions: read, share: true,
-			note: "A response can exceed `MaxBytes` by one batch. `BatchSize` has no effect, because each record has its own state. " +
+			note: "A response can exceed `MaxBytes` by one batch. " +
 				"A partition that the queue does not read gets UNKNOWN_TOPIC_OR_PARTITION."},
 		{key: 79, name: "ShareAcknowledge", min: 1, max: 2, handle: plain((*Listener).shareAcknowledge), permissions: read, share: true,
 			note: "A released record is delivered again after the queue's backoff. " +
