@@ -11,6 +11,7 @@
 //	kcat         Debian's build, based on librdkafka 2.0
 //	librdkafka   its own suite, built from npm's @confluentinc/kafka-javascript
 //	Java         Apache Kafka's command line tools, MirrorMaker and Kafka Streams, from Maven
+//	share groups the share consumers of Java and librdkafka, with a worker program for each
 //	Flink        its runtime and Kafka connector, from Maven, with a test job
 //	matrix       eight client libraries, from Maven, PyPI, npm and Go modules: drivers/README.md
 //

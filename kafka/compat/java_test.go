@@ -58,13 +58,19 @@ type javaProgram struct {
 // launch starts a program in a directory. It is killed when the test ends.
 func launch(t *testing.T, dir string, args ...string) *javaProgram {
 	t.Helper()
+	args = append([]string{"-Djava.io.tmpdir=" + t.TempDir()}, args...) // a killed JVM leaves libraries there
+	return launchProgram(t, dir, "java", args...)
+}
+
+// launchProgram is launch for any executable.
+func launchProgram(t *testing.T, dir, name string, args ...string) *javaProgram {
+	t.Helper()
 	log, err := os.CreateTemp(dir, "log")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	args = append([]string{"-Djava.io.tmpdir=" + t.TempDir()}, args...) // who is killed leaves libraries there
-	p := &javaProgram{cmd: exec.Command("java", args...), log: log.Name(), ended: make(chan struct{})}
+	p := &javaProgram{cmd: exec.Command(name, args...), log: log.Name(), ended: make(chan struct{})}
 	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = dir, log, log
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)

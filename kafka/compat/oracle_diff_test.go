@@ -32,7 +32,7 @@ var chosen = map[string]bool{
 
 // passed over are fields that say nothing of the protocol.
 var passedOver = map[string]bool{
-	"Version": true, "ThrottleMillis": true, "UnknownTags": true, "ErrorMessage": true,
+	"Version": true, "ThrottleMillis": true, "UnknownTags": true, "ErrorMessage": true, "AcknowledgeErrorMessage": true,
 }
 
 // flatten lists what an answer says: a value per path.

@@ -64,6 +64,7 @@ func TestOracle(t *testing.T) {
 	o.frames()
 	o.deletions()
 	o.shareGroups()
+	o.shareRecords()
 	if full {
 		o.transactionCodes()
 	}
