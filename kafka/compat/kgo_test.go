@@ -16,10 +16,6 @@ import (
 var kgoSkipped = map[string]string{
 	"TestSCRAMAuth":               "users: TestDocumentedSettings",
 	"TestSCRAMAuthBadCredentials": "users: TestDocumentedSettings",
-	"TestShareGroup":              "share groups",
-	"TestShareGroupETL":           "share groups",
-	"TestShareGroupAckOnClose":    "share groups",
-	"TestShareGroupOffsetsAdmin":  "share groups",
 }
 
 // TestKgo runs franz-go's own suite: on one node with replication factor 1, and
