@@ -11,8 +11,8 @@ import (
 	"github.com/chroniklog/chronik/server/peer"
 )
 
-// MaxAcks limits the acknowledgements of one request. The caller enforces it.
-const MaxAcks = 10_000
+// maxAcks limits the acknowledgements of a message between nodes. Requests have far fewer.
+const maxAcks = 10_000
 
 // ReceiptAck acknowledges the record of a receipt.
 type ReceiptAck struct {

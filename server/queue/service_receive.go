@@ -12,8 +12,8 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// MaxReceiveRecords limits ReceiveRequest.MaxRecords.
-const MaxReceiveRecords = 10_000
+// maxReceiveRecords limits ReceiveRequest.MaxRecords.
+const maxReceiveRecords = 10_000
 
 const (
 	// maxReceiveBytes leaves room for one more record of the largest size in a message between nodes.
@@ -52,7 +52,7 @@ func (s *Service) Receive(ctx context.Context, q *Queue, r ReceiveRequest) (reco
 	a := s.use(q.Name, q.ID)
 	defer s.done(a)
 	want := demand{
-		records: min(max(r.MaxRecords, 1), MaxReceiveRecords), bytes: min(cmp.Or(max(r.MaxBytes, 0), maxReceiveBytes), maxReceiveBytes),
+		records: min(max(r.MaxRecords, 1), maxReceiveRecords), bytes: min(cmp.Or(max(r.MaxBytes, 0), maxReceiveBytes), maxReceiveBytes),
 		lock: r.Lock, recheck: r.Wait < minTrustingWait,
 	}
 	c := &receiveCall{s: s, receivers: a.receivers, collection: newCollection(q, want), deadline: time.Now().Add(r.Wait)}

@@ -129,13 +129,13 @@ func decodeExchange(b []byte) (x exchange, err error) {
 	x.queue.Name = r.string()
 	r.Fill(x.queue.ID[:])
 	x.queue.Generation = r.uint32()
-	x.want = demand{int(r.UvarintMax(MaxReceiveRecords)), int(r.UvarintMax(maxReceiveBytes)), r.duration(), r.Bool()}
-	x.acks = make([]partitionAcks, r.count(18, MaxAcks))
+	x.want = demand{int(r.UvarintMax(maxReceiveRecords)), int(r.UvarintMax(maxReceiveBytes)), r.duration(), r.Bool()}
+	x.acks = make([]partitionAcks, r.count(18, maxAcks))
 	for i := range x.acks {
 		g := &x.acks[i]
 		r.Fill(g.topicID[:])
 		g.index = r.int32()
-		g.acks = make([]Ack, r.count(7, MaxAcks))
+		g.acks = make([]Ack, r.count(7, maxAcks))
 		for j := range g.acks {
 			a := &g.acks[j]
 			a.First, a.Lease, a.Generation = r.offset(), Lease(r.Uvarint()), r.uint32()
@@ -183,22 +183,22 @@ func (x *exchangeResponse) encode() []byte {
 func decodeExchangeResponse(b []byte) (x exchangeResponse, err error) {
 	r := wireReader{binread.New(b)}
 	x.err = r.error()
-	x.acks = make([]ackResults, r.count(2, MaxAcks))
+	x.acks = make([]ackResults, r.count(2, maxAcks))
 	for i := range x.acks {
 		results := &x.acks[i]
 		results.err = r.error()
-		results.each = make([]error, r.count(1, MaxAcks))
+		results.each = make([]error, r.count(1, maxAcks))
 		for j := range results.each {
 			results.each[j] = r.error()
 		}
 	}
-	x.parts = make([]lockedRecords, r.count(19, MaxReceiveRecords))
+	x.parts = make([]lockedRecords, r.count(19, maxReceiveRecords))
 	for i := range x.parts {
 		part := &x.parts[i]
 		part.topic = r.string()
 		r.Fill(part.topicID[:])
 		part.index = r.int32()
-		part.deliveries = make([]Delivery, r.count(9, MaxReceiveRecords))
+		part.deliveries = make([]Delivery, r.count(9, maxReceiveRecords))
 		for j := range part.deliveries {
 			r.delivery(&part.deliveries[j])
 		}
