@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/storage/record"
@@ -290,6 +291,44 @@ func TestQueueLeaderSendsStoredBatchesUnlessMostlyUnwanted(t *testing.T) {
 	}
 	q.leader().ReleaseMember(q.id, "m")
 	q.expect(queue.Counts{Waiting: 1000})
+}
+
+func TestQueueLeaderSkipsCompactedRecords(t *testing.T) {
+	t.Parallel()
+	q := newLedQueue(t, Start(t, WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 50 * time.Millisecond })), nil)
+	alter := func(name, value string) {
+		_, err := q.n.Broker.AlterConfigs(t.Context(), "jobs", map[string]*string{name: &value})
+		q.must(err)
+	}
+	alter("segment.bytes", "65536")
+	alter("min.cleanable.dirty.ratio", "0")
+	const records = 40
+	for range records {
+		q.write(partition.RecordAppend{Key: []byte("k"), Value: make([]byte, 4000)})
+	}
+	q.configure(func(s *queue.Settings) { s.MaxLocked = 2 })
+	q.must(q.ack(queue.Outcome{Action: queue.Release}, q.receive(0, 1)...)) // these are stored, and the others are not
+	alter("cleanup.policy", "compact")
+	q.n.Restart() // moves the records from the journal to segments
+	var first int64
+	wait.Until(t, "the log is compacted", func() bool {
+		res, err := q.n.Broker.Read(t.Context(), server.ReadRequest{Topic: "jobs", MaxBytes: 1 << 20})
+		if err == nil {
+			first = q.decode(res.Batches)[0].Offset
+		}
+		return first > 1
+	})
+	q.n.Restart() // drops the cached batches
+	var list []queue.Delivery
+	wait.UntilState(t, "the partition is available", func() (bool, any) {
+		var err error
+		list, err = q.leader().Acquire(t.Context(), q.id, queue.AcquireRequest{MaxRecords: 1})
+		return err == nil, err
+	})
+	status, err := q.leader().Status(t.Context(), q.id)
+	if err != nil || len(list) != 1 || list[0].Offset < first || status.Start != list[0].Offset || status.Expired != 0 {
+		t.Fatalf("%d records, the log starts at %d, status %+v: %v", len(list), first, status, err)
+	}
 }
 
 func TestQueueLeaderAppliesSettingsAndResets(t *testing.T) {
