@@ -55,14 +55,23 @@ public class ShareWorker {
     private record Decision(ConsumerRecord<String, String> record, AcknowledgeType type) {}
 
     private void process(ConsumerRecords<String, String> records) {
-        if (records.isEmpty()) {
+        List<Decision> renewals = new ArrayList<>();
+        List<Decision> others = new ArrayList<>();
+        for (var record : records) {
+            AcknowledgeType type = decide(record.value());
+            (type == AcknowledgeType.RENEW ? renewals : others).add(new Decision(record, type));
+        }
+        // The 4.3.1 client can stall if one commitSync sends renewals to only some of its brokers.
+        commit(others);
+        commit(renewals);
+    }
+
+    private void commit(List<Decision> decisions) {
+        if (decisions.isEmpty()) {
             return;
         }
-        List<Decision> decisions = new ArrayList<>();
-        for (var record : records) {
-            Decision decision = new Decision(record, decide(record.value()));
-            consumer.acknowledge(record, decision.type());
-            decisions.add(decision);
+        for (Decision decision : decisions) {
+            consumer.acknowledge(decision.record(), decision.type());
         }
         Map<TopicPartition, Optional<KafkaException>> results = consumer.commitSync().entrySet().stream()
                 .collect(Collectors.toMap(e -> e.getKey().topicPartition(), Map.Entry::getValue));
