@@ -96,7 +96,9 @@ func (c *serviceCluster) poll(ctx context.Context, node int) (result func() ([]q
 	var running sync.WaitGroup
 	service, q := c.at(node), c.q
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	running.Go(func() { records, _, err = service.Receive(ctx, q, queue.ReceiveRequest{MaxRecords: 1, Wait: time.Hour}) })
+	running.Go(func() {
+		records, _, err = service.Receive(ctx, q, queue.ReceiveRequest{MaxRecords: 1, Wait: time.Hour})
+	})
 	c.receive(node, queue.ReceiveRequest{Wait: 100 * time.Millisecond}) // most likely, the poll waits by now
 	return func() ([]queue.Received, error) {
 		defer cancel()
