@@ -129,8 +129,10 @@ func adminAPIs() []api {
 		{key: 20, name: "DeleteTopics", min: 1, max: 6, handle: plain((*Listener).deleteTopics),
 			permissions: permissions{auth.Topic: auth.Delete, auth.Cluster: auth.Delete}, policy: clusterOrResource},
 		{key: 32, name: "DescribeConfigs", min: 1, max: 4, handle: plain((*Listener).describeConfigs),
-			permissions: permissions{auth.Topic: auth.DescribeConfigs, auth.Group: auth.DescribeConfigs, auth.Cluster: auth.DescribeConfigs},
-			note:        "Supports topics, share groups and nodes."},
+			permissions: permissions{
+				auth.Topic: auth.DescribeConfigs, auth.Group: auth.DescribeConfigs, auth.Cluster: auth.DescribeConfigs,
+			},
+			note: "Supports topics, share groups and nodes."},
 		{key: 33, name: "AlterConfigs", min: 0, max: 2, handle: plain((*Listener).alterConfigs),
 			permissions: permissions{auth.Topic: auth.AlterConfigs, auth.Group: auth.AlterConfigs, auth.Cluster: auth.AlterConfigs},
 			note:        "Supports topics, share groups and nodes. Changing a config that is set by a flag requires a restart."},

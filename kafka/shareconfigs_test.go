@@ -55,7 +55,9 @@ func TestShareConfigsChangeSettings(t *testing.T) {
 }
 
 func FuzzParseStart(f *testing.F) {
-	for _, seed := range []string{"earliest", "LATEST", "by_duration:PT0S", "by_duration:P99999DT1H2M3.000000001S", "by_duration:P999999D"} {
+	for _, seed := range []string{
+		"earliest", "LATEST", "by_duration:PT0S", "by_duration:P99999DT1H2M3.000000001S", "by_duration:P999999D",
+	} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, value string) {

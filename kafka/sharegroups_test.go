@@ -81,7 +81,8 @@ func groupConfig(group, name string, value *string) *kmsg.IncrementalAlterConfig
 		c.Op = kmsg.IncrementalAlterConfigOpDelete
 	}
 	return &kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c},
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c},
 	}}}
 }
 
@@ -208,7 +209,8 @@ func TestShareConfigsBeforeTheFirstMember(t *testing.T) {
 	}
 	r.firstError(nil, groupConfig("s", reset, new("earliest")))
 	r.firstError(nil, groupConfig("s", "share.heartbeat.interval.ms", new("7000")))
-	if resp, got := r.beat(nil, "s", 0, "jobs"), r.shareOffsets("s"); resp.HeartbeatIntervalMillis != 7000 || got != "jobs/0=0+1 jobs/1=0+0" {
+	resp := r.beat(nil, "s", 0, "jobs")
+	if got := r.shareOffsets("s"); resp.HeartbeatIntervalMillis != 7000 || got != "jobs/0=0+1 jobs/1=0+0" {
 		t.Errorf("offsets %q, response %+v", got, resp)
 	}
 	r.beat(nil, "unconfigured", 0, "jobs")

@@ -207,10 +207,11 @@ func (o *oracle) shareConfigs() {
 	}}
 	change := func(name, value string, op kmsg.IncrementalAlterConfigOp, validateOnly bool) {
 		o.each(fmt.Sprintf("of a group, %s %s=%s", op, name, value), func(*side, int16) kmsg.Request {
-			return &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: validateOnly, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			resources := []kmsg.IncrementalAlterConfigsRequestResource{{
 				ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "sg",
 				Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Op: op, Value: &value}},
-			}}}
+			}}
+			return &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: validateOnly, Resources: resources}
 		})
 	}
 	o.each("of a group, defaults", func(*side, int16) kmsg.Request { return describe })

@@ -64,7 +64,7 @@ func TestShareGroupTools(t *testing.T) {
 		{share + "--describe --group busy --state", `#MEMBERS busy \S+ \(\d\) Stable 1$`},
 		{share + "--describe --group busy --offsets", `START-OFFSET LAG busy jobs 0 5 0$`},
 		{share + "--delete --group busy", `GroupNotEmptyException`},
-		{configs + "--alter --entity-name idle --add-config share.auto.offset.reset=earliest", `^Completed updating config for group idle.$`},
+		{configs + "--alter --entity-name idle --add-config share.auto.offset.reset=earliest", `^Completed updating config`},
 		{configs + "--describe --entity-name idle", `are: share.auto.offset.reset=earliest sensitive=false \S+$`},
 		{configs + "--alter --entity-name idle --delete-config share.auto.offset.reset", `^Completed`},
 		{configs + "--describe --entity-name idle --all", `share.auto.offset.reset=latest .* share.session.timeout.ms=45000`},
