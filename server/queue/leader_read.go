@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
+	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -62,7 +63,12 @@ func (p *ledPartition) chunkAt(log logName, offset int64, maxBytes int) (*chunk,
 	if c := p.cache.find(log, offset); c != nil {
 		return c, nil
 	}
-	res, err := p.read(server.ReadRequest{Topic: log.topic, Partition: log.index, Offset: offset, MaxBytes: maxBytes})
+	req := server.ReadRequest{Topic: log.topic, Partition: log.index, Offset: offset, MaxBytes: maxBytes}
+	res, err := p.read(req)
+	if errors.Is(err, plog.ErrCorrupt) { // the damage may be in a later batch
+		req.MaxBytes = 1
+		res, err = p.read(req)
+	}
 	if err != nil {
 		return nil, err
 	}
