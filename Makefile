@@ -194,7 +194,7 @@ sim: ## run the simulator for SIM_TIME (24h), starting at seed SIM_FROM; SIM_SEE
 
 model: ## check all features under faults against a model for MODEL_TIME (5m); MODEL_SEED=n replays one seed
 	@if [ -n "$$MODEL_SEED" ]; then $(TEST) -count=1 -v -run '^TestSeed$$' ./test/servertest/internal/model; else \
-	MODEL_TIME=$${MODEL_TIME:-5m} $(TEST) -count=1 -timeout 0 -v -run '^TestSeeds$$' ./test/servertest/internal/model; fi
+	MODEL_TIME=$${MODEL_TIME:-5m} $(TEST) -count=1 -timeout 0 -v -run '^Test(Seeds|Mutations)$$' ./test/servertest/internal/model; fi
 
 browser: ## test every console screen in headless Chromium (needs it: apt-get install chromium-headless-shell)
 	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} $(TEST) -count=1 -timeout 14m -parallel 2 -v -run '^TestBrowser(Login|Provider|Queues|Racks|Reference)?$$' ./web

@@ -29,6 +29,9 @@ func addPartitions(w *worker) {
 // anyPartitions returns two partitions of a topic. It prefers the table, where most features meet.
 func (w *worker) anyPartitions() []partitionID {
 	topic := pick(w.rng, table, table, table, table, events, groupOffsets, transactions)
+	if w.usesQueue() && w.chance(0.5) {
+		topic = pick(w.rng, jobs, queueStates)
+	}
 	return []partitionID{{topic, 0}, {topic, 1}}
 }
 

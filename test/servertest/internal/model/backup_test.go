@@ -18,8 +18,8 @@ import (
 const restoredBackups = 2
 
 type savedBackup struct {
-	dir   string
-	began time.Time
+	dir          string
+	began, ended time.Time
 }
 
 // backups are taken under load and during faults. One may fail; one that succeeds must be right.
@@ -30,6 +30,7 @@ func backups(w *worker) {
 		ctx, cancel := context.WithTimeout(w.active, requestTimeout)
 		_, err := backup.Take(ctx, w.cluster.api(w.anyNode()), b.dir, backup.Options{Release: "test", Now: w.clock.now})
 		cancel()
+		b.ended = time.Now()
 		// A backup must be read within delete.retention.ms.
 		if err == nil && !w.clock.jumped(b.began.Add(-time.Second), time.Now()) {
 			w.note("  backup %d, begun at %s, is complete", i, timestamp(b.began))
@@ -63,6 +64,7 @@ func (r *run) verifyBackups() {
 		r.report(where, check.run())
 		r.wait(0)
 		r.retryRestored(where, c, check)
+		r.verifyQueue(where, c, r.jobs.inBackup(b))
 		n.Kill()
 	}
 }

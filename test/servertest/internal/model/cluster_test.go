@@ -139,6 +139,7 @@ func (r *run) smallLimits() servertest.Option {
 			Controller: func(rules *controller.Rules) {
 				rules.SessionMs, rules.DoubtMs, rules.CareMs, rules.SpaceMs = 900, 400, 100, 300
 			},
+			QueueMutation: mutations()[r.plan.mutation].Mutation,
 			// Logs read the wall clock once per monotonic second. This makes that ten times a second.
 			Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
 		}),
@@ -168,6 +169,9 @@ func (r *run) createTopics() {
 		{Name: expiring, Partitions: 1, Configs: map[string]string{"retention.ms": hour}},
 		{Name: table, Partitions: tablePartitions, Configs: compacted(r.plan.dirtyRatio)},
 		{Name: input, Partitions: 1, Configs: map[string]string{"retention.ms": "-1"}},
+		{Name: jobs, Partitions: jobPartitions, Configs: map[string]string{"retention.ms": "-1"}},
+		{Name: deadJobs, Partitions: 1, Configs: map[string]string{"retention.ms": "-1"}},
+		{Name: queueStates, Partitions: 2, Configs: compacted(eagerCompaction)},
 		{Name: groupOffsets, Partitions: 2, Configs: compacted(eagerCompaction)},
 		{Name: transactions, Partitions: 2, Configs: compacted(eagerCompaction)},
 	} {

@@ -6,14 +6,16 @@
 // the cluster to recover, and compares every replica with the history of writes.
 //
 //	seeds_test.go       the tests; each seed runs in its own process
+//	mutations_test.go   checks that the model notices a broken queue
 //	plan_test.go        what a seed selects
 //	run_test.go         the phases of a run, and its report
 //	cluster_test.go     nodes, limits, topics and the clock
 //	operations_test.go  the table of operations; they are in http_test.go, keys_test.go,
-//	                    kafka_test.go, admin_test.go and backup_test.go
+//	                    kafka_test.go, queue_test.go, admin_test.go and backup_test.go
 //	faults_test.go      the table of faults
 //	client_test.go      requests and their outcomes
 //	history_test.go     the model: every write and what is known about it
+//	jobs_test.go        the model of the queue: every job and how it ended
 //	observe_test.go     reads the state of a cluster
 //	check_test.go       compares a state with the model
 //	verify_test.go      recovery, every replica as leader, resource bounds

@@ -43,7 +43,7 @@ type partitionState struct {
 // partitions returns all partitions as a node sees them.
 func (c *client) partitions(node int32) (map[partitionID]partitionState, error) {
 	states := map[partitionID]partitionState{}
-	for _, topic := range []string{events, expiring, table, input, groupOffsets, transactions} {
+	for _, topic := range []string{events, expiring, table, input, jobs, deadJobs, groupOffsets, transactions, queueStates} {
 		var list struct{ Partitions []partitionState }
 		res := c.send(c.ctx, node, "GET /v1/topics/"+topic+"/partitions", "")
 		if res.problem.Code == "unknown_topic" && len(c.httpAddrs) == 1 && strings.HasPrefix(topic, "__") {

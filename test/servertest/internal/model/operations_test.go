@@ -28,6 +28,7 @@ func operations() map[string]operation {
 		"keys":              {1, keyRequests},
 		"kafka-produce":     {1, kafkaProduces},
 		"kafka-transaction": {3, kafkaTransactions},
+		"queue":             {4, queueClients},
 		"trim":              {1, trims},
 		"add-partitions":    {1, addPartitions},
 		"move-leader":       {1, moveLeaders},
@@ -42,6 +43,8 @@ type worker struct {
 	rng       *rand.Rand
 	operation string
 	name      string
+	index     int // among the workers of its operation
+	jobs      *jobModel
 	values    int // created so far
 	keys      int // chosen so far
 	committed int // the last group offset
@@ -59,7 +62,7 @@ func (r *run) startOperations() {
 
 func (r *run) newWorker(operation string, i int) *worker {
 	name := fmt.Sprint(operation, i)
-	return &worker{run: r, rng: r.plan.random("worker " + name), operation: operation, name: name}
+	return &worker{run: r, rng: r.plan.random("worker " + name), operation: operation, name: name, index: i, jobs: r.jobs}
 }
 
 // next waits up to so many milliseconds, and reports whether the worker is to continue.

@@ -16,11 +16,16 @@ type selection struct {
 	seed uint64
 	// operations and faults are lists of names, "all" or "none". If empty, the seed selects.
 	operations, faults string
-	steps              int // the number of faults; 0: the seed selects
+	steps              int    // the number of faults; 0: the seed selects
+	mutation           string // a name in mutations, or empty
 }
 
 func (s selection) environment() []string {
-	return []string{fmt.Sprint("MODEL_SEED=", s.seed), "MODEL_OPERATIONS=" + s.operations, "MODEL_FAULTS=" + s.faults}
+	variables := []string{fmt.Sprint("MODEL_SEED=", s.seed), "MODEL_OPERATIONS=" + s.operations, "MODEL_FAULTS=" + s.faults}
+	if s.mutation != "" {
+		variables = append(variables, "MODEL_MUTATION="+s.mutation)
+	}
+	return variables
 }
 
 // plan is the part of a run that its seed determines. The timing of threads and sockets
@@ -42,6 +47,9 @@ type plan struct {
 
 func newPlan(s selection) (plan, error) {
 	p := plan{selection: s}
+	if _, ok := mutations()[s.mutation]; !ok && s.mutation != "" {
+		return p, fmt.Errorf("%q is not one of %v", s.mutation, slices.Sorted(maps.Keys(mutations())))
+	}
 	enabledOperations, err := enabled(p, s.operations, operations(), 0.6)
 	if err != nil {
 		return p, err

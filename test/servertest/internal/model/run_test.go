@@ -29,6 +29,7 @@ type run struct {
 	clock   clock
 	cluster *cluster
 	history *history
+	jobs    *jobModel
 	backups []savedBackup // written by the backup operation, read after it has stopped
 
 	eventPartitions atomic.Int32 // known to exist
@@ -48,7 +49,7 @@ type run struct {
 }
 
 func newRun(t *testing.T, p plan) *run {
-	r := &run{t: t, plan: p}
+	r := &run{t: t, plan: p, jobs: newJobModel()}
 	r.history = newHistory(&r.clock, p.fewIdempotencyKeys)
 	r.eventPartitions.Store(initialEventPartitions)
 	r.ctx, r.cancel = context.WithCancel(t.Context())
@@ -68,6 +69,9 @@ func (r *run) execute() {
 	defer r.workers.Wait()
 	defer r.cancel()
 	r.createTopics()
+	if r.usesQueue() {
+		r.createQueue()
+	}
 	baseline := measureUsage()
 
 	r.note("operations start")
@@ -89,6 +93,7 @@ func (r *run) execute() {
 
 	r.clock.jump(transactionTimeout + time.Second) // abandoned transactions expire while leaders move
 	r.verifyReplicas()
+	r.verifyQueue("after the faults", r.cluster.client, r.jobs)
 	r.verifyUsage(baseline)
 	r.verifyBackups()
 }

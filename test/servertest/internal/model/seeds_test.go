@@ -64,11 +64,15 @@ func TestSavedSeedsAreValid(t *testing.T) {
 	}
 }
 
-func runProcess(t *testing.T, s selection) {
-	began := time.Now()
+func seedProcess(t *testing.T, s selection) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSeed$", "-test.v", "-test.timeout=4m")
 	cmd.Env = append(os.Environ(), s.environment()...)
-	out, err := cmd.CombinedOutput()
+	return cmd
+}
+
+func runProcess(t *testing.T, s selection) {
+	began := time.Now()
+	out, err := seedProcess(t, s).CombinedOutput()
 	if err != nil {
 		t.Errorf("seed %d failed: %v\n%s", s.seed, err, out)
 		return
@@ -126,7 +130,9 @@ func savedSeeds(t *testing.T) (saved []selection) {
 }
 
 func selected(seed uint64) selection {
-	return selection{seed: seed, operations: os.Getenv("MODEL_OPERATIONS"), faults: os.Getenv("MODEL_FAULTS")}
+	return selection{
+		seed: seed, operations: os.Getenv("MODEL_OPERATIONS"), faults: os.Getenv("MODEL_FAULTS"), mutation: os.Getenv("MODEL_MUTATION"),
+	}
 }
 
 func number(t *testing.T, variable string, fallback uint64) uint64 {

@@ -1,0 +1,51 @@
+package model
+
+import (
+	"bytes"
+	"os"
+	"testing"
+
+	"github.com/chroniklog/chronik/server/queue"
+)
+
+// mutation disables a safeguard of queues. violation is what the model must then report.
+type mutation struct {
+	queue.Mutation
+	violation string
+}
+
+func mutations() map[string]mutation {
+	return map[string]mutation{
+		"unstored-accepts":   {queue.Mutation{UnstoredAccepts: true}, "delivered after its accept"},
+		"forgets-due-times":  {queue.Mutation{ForgetsDueTimes: true}, "delivered early"},
+		"skips-dead-letters": {queue.Mutation{SkipsDeadLetters: true}, "job lost"},
+		"forgets-locked":     {queue.Mutation{ForgetsLocked: true}, "job lost"},
+	}
+}
+
+// TestMutations requires the model to notice each mutation. Most show only if a fault hits at
+// the right moment, so each gets several seeds.
+func TestMutations(t *testing.T) {
+	if os.Getenv("MODEL_TIME") == "" {
+		t.Skip("run by make model")
+	}
+	const seeds = 10
+	for name, m := range mutations() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for seed := range uint64(seeds) {
+				cmd := seedProcess(t, selection{seed: seed, operations: "move-leader,queue", faults: "crash,crash-all", mutation: name})
+				cmd.Env = append(cmd.Env, "TMPDIR="+t.TempDir()) // for the logs that a failed run keeps
+				out, err := cmd.CombinedOutput()
+				if err != nil && bytes.Contains(out, []byte(m.violation)) {
+					t.Logf("noticed with seed %d", seed)
+					return
+				}
+				if err != nil {
+					t.Fatalf("seed %d failed without %q: %v\n%s", seed, m.violation, err, out)
+				}
+			}
+			t.Errorf("none of %d seeds reported %q", seeds, m.violation)
+		})
+	}
+}
