@@ -237,13 +237,16 @@ func (b *bench) startNoop(ctx context.Context) (*process, error) {
 
 // startNode starts a node on the directory of that name; one that exists is
 // opened again.
-func (b *bench) startNode(ctx context.Context, name string) (*process, error) {
+func (b *bench) startNode(ctx context.Context, name string, flags ...string) (*process, error) {
 	address, err := freeAddress()
 	if err != nil {
 		return nil, err
 	}
-	p, err := b.start(name, address, b.chronik, "serve", "--data-dir", b.file("data-"+name), "--http", address,
-		"--kafka", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--log-level", "warn")
+	args := []string{
+		"serve", "--data-dir", b.file("data-" + name), "--http", address,
+		"--kafka", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--log-level", "warn",
+	}
+	p, err := b.start(name, address, b.chronik, append(args, flags...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func (b *bench) runKafka(ctx context.Context) error {
 		run  func(context.Context, time.Time) error
 	}{
 		{"one", b.oneNode}, {"consume", b.consumeAlone}, {"three", b.threeNodes}, {"txn", b.transactions},
-		{"txnalone", b.transactionsAlone}, {"idle", b.idleKafka},
+		{"txnalone", b.transactionsAlone}, {"share", b.shareGroups}, {"idle", b.idleKafka},
 	} {
 		if !b.wanted(w.name) {
 			continue

@@ -61,6 +61,8 @@ func run(ctx context.Context, args []string) error {
 			return serveTLS(ctx, args[1:])
 		case "fetch":
 			return fetchMain(args[1:])
+		case "post":
+			return postMain(ctx, args[1:])
 		case "unpack":
 			return unpackMain(args[1:])
 		}

@@ -77,6 +77,9 @@ func goals() []goal {
 		sseGoals(),
 		pollGoals(),
 		ackGoals(),
+		jobGoals(),
+		delayedGoals(),
+		pushGoals(),
 		mergeGoals(),
 	)
 }
