@@ -69,6 +69,14 @@ func jobValues(n int) (values []string) {
 	return values
 }
 
+// compileShareWorker returns the directory with the class ShareWorker.
+func compileShareWorker(t *testing.T, lib string) string {
+	t.Helper()
+	classes := t.TempDir()
+	command{limit: 3 * time.Minute}.must(t, "javac", "-proc:none", "-d", classes, "-cp", lib+"/*", "testdata/ShareWorker.java")
+	return classes
+}
+
 // checkWorker runs a program that behaves like testdata/ShareWorker.java.
 func checkWorker(t *testing.T, n *servertest.Node, name string, renews bool, program ...string) {
 	t.Helper()
@@ -102,8 +110,7 @@ func checkWorker(t *testing.T, n *servertest.Node, name string, renews bool, pro
 func TestShareConsumers(t *testing.T) {
 	wanted(t)
 	lib, python := jars(t), pythonDriver("librdkafka")(t)[0]
-	classes := t.TempDir()
-	command{limit: 3 * time.Minute}.must(t, "javac", "-proc:none", "-d", classes, "-cp", lib+"/*", "testdata/ShareWorker.java")
+	classes := compileShareWorker(t, lib)
 	t.Parallel()
 	n := servertest.StartCluster(t, 3, servertest.Unchecked()).Nodes[0]
 	tool := func(t *testing.T, class, name string, args ...string) string {
