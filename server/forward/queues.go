@@ -3,7 +3,6 @@ package forward
 import (
 	"context"
 
-	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
@@ -16,20 +15,23 @@ type Queues interface {
 }
 
 var (
-	queues     = queueMethod(96, Queues.ServeQueues)
-	queueState = queueMethod(97, Queues.ServeQueueState)
-)
-
-func queueMethod(number peer.Method, serve func(Queues, context.Context, []byte) ([]byte, error)) Method[[]byte, []byte] {
-	return Method[[]byte, []byte]{number, ErrUnreachable, blob, blob,
+	queues = Method[[]byte, []byte]{96, ErrUnreachable, blob, blob,
 		func(ctx context.Context, h *Handler, _ plog.ID, request []byte) ([]byte, error) {
 			q, ok := h.Groups.(Queues)
 			if !ok {
 				return nil, errUnknownMethod
 			}
-			return serve(q, ctx, request)
+			return q.ServeQueues(ctx, request)
 		}, false}
-}
+	queueState = Method[[]byte, []byte]{97, ErrUnreachable, blob, blob,
+		func(ctx context.Context, h *Handler, _ plog.ID, request []byte) ([]byte, error) {
+			q, ok := h.Groups.(Queues)
+			if !ok {
+				return nil, errUnknownMethod
+			}
+			return q.ServeQueueState(ctx, request)
+		}, false}
+)
 
 // Queues calls the node's Queues.ServeQueues. The response belongs to the caller. A lost
 // request may have been applied.

@@ -207,7 +207,8 @@ func TestPushQueueIsRestoredPaused(t *testing.T) {
 		t.Fatal(err)
 	}
 	storedRestore(t, dir, anonymous)
-	if s := restoredSettings(anonymous); !s.Paused || s.Push.Secret == "" || s.Push.Secret == created.Push.Secret || s.Push.Authorization != "" {
+	s := restoredSettings(anonymous)
+	if !s.Paused || s.Push.Secret == "" || s.Push.Secret == created.Push.Secret || s.Push.Authorization != "" {
 		t.Errorf("restored without secrets: %+v", s)
 	}
 }
