@@ -35,11 +35,6 @@ type backups interface {
 	EndRestorePartition(ctx context.Context, topic string, p int32, end int64) error
 }
 
-// queueRestorer adjusts restored queues to the restored logs; *queue.Service implements it.
-type queueRestorer interface {
-	FinishRestore(context.Context) error
-}
-
 // maxRestoreBytes limits the body of a restore request. The largest batch or partition state that a node can hold
 // fits.
 const maxRestoreBytes = 64 << 20
@@ -188,8 +183,8 @@ func (s *Server) RestoreTopic(
 func (s *Server) EndRestore(
 	ctx context.Context, _ gen.EndRestoreRequestObject,
 ) (gen.EndRestoreResponseObject, error) {
-	if q, ok := s.queues.(queueRestorer); ok {
-		if err := q.FinishRestore(ctx); err != nil {
+	if s.queues != nil {
+		if err := s.queues.FinishRestore(ctx); err != nil {
 			return nil, err
 		}
 	}

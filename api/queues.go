@@ -30,6 +30,7 @@ type Queues interface {
 	Ack(ctx context.Context, q *queue.Queue, acks []queue.ReceiptAck) []error
 	Status(ctx context.Context, queues ...*queue.Queue) []queue.Status
 	Redrive(ctx context.Context, q *queue.Queue) (int64, error)
+	FinishRestore(ctx context.Context) error
 }
 
 // withQueues adapts the handler of a queue route. name is the {queue} of the path, if there is one.

@@ -52,6 +52,11 @@ func (j *httpQueues) Delete(ctx context.Context, name string) error {
 	return j.Queues.Delete(ctx, name)
 }
 
+func (j *httpQueues) FinishRestore(ctx context.Context) error {
+	j.book.touch(ctx, "Queues.FinishRestore", "")
+	return j.Queues.FinishRestore(ctx)
+}
+
 func (j *httpQueues) Receive(ctx context.Context, q *queue.Queue, r queue.ReceiveRequest) ([]queue.Received, []error, error) {
 	j.touchQueue(ctx, "Queues.Receive", q.Name, q.Settings.Topics)
 	return j.Queues.Receive(ctx, q, r)

@@ -161,6 +161,7 @@ func methodRows() map[string]row {
 		"Queues.Configure":        group(read),
 		"Queues.Configure/topics": topic(read),
 		"Queues.Configure/dead":   topic(write),
+		"Queues.FinishRestore":    admin,
 		"Queues.Delete":           group(remove),
 		"Queues.Receive":          group(read),
 		"Queues.Receive/topics":   topic(read),
