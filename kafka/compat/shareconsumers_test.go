@@ -119,8 +119,8 @@ func TestShareConsumers(t *testing.T) {
 	}
 
 	t.Run("Java, explicit", func(t *testing.T) {
-		program := slices.Concat([]string{"java", "-Djava.io.tmpdir=" + t.TempDir()}, java(classes+":"+lib, "256m"), []string{"ShareWorker"})
-		checkWorker(t, n, "java", true, program...)
+		program := append([]string{"java", "-Djava.io.tmpdir=" + t.TempDir()}, java(classes+":"+lib, "256m")...)
+		checkWorker(t, n, "java", true, append(program, "ShareWorker")...)
 	})
 	t.Run("librdkafka", func(t *testing.T) {
 		script, err := filepath.Abs("drivers/python/share_worker.py")
@@ -142,7 +142,8 @@ func TestShareConsumers(t *testing.T) {
 	})
 	t.Run("performance test, implicit", func(t *testing.T) {
 		j := newJobQueue(t, n, "perf", jobValues(20_000))
-		if out := tool(t, "ShareConsumerPerformance", "perf", "--num-records", "20000", "--timeout", "30000"); !strings.Contains(out, ", 20000, ") {
+		out := tool(t, "ShareConsumerPerformance", "perf", "--num-records", "20000", "--timeout", "30000")
+		if !strings.Contains(out, ", 20000, ") {
 			t.Errorf("it did not consume 20000 records:\n%s", tail(out))
 		}
 		j.awaitEmpty(0)
