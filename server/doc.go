@@ -93,8 +93,7 @@
 //	queue/staterecord        the records of that topic, for nodes and backups
 //	queue/membership         the pure state machine of a Kafka share group's members
 //	queue/push               delivers records as webhooks
-//	queue/push/internal/breaker
-//	                         the pure state machine that tells outages from bad records
+//	queue/push/internal/breaker  the pure state machine that tells outages from bad records
 //
 // Shared by the coordinators and the queues:
 //
