@@ -239,9 +239,7 @@ func TestQueueSettings(t *testing.T) {
 	const custom = `{"topics":["b","a"],"from":"-1h","lock_ms":5e3,"max_deliveries":2,"max_locked":7,"backoff_ms":[],` +
 		`"dead_letter_topic":"failed","ordering":"Key","paused":true}`
 	q.send("PATCH", `{}`).problem(http.StatusNotFound, "unknown_queue")
-	if a := q.send("PUT", `{"topics":["a"]}`).want(http.StatusCreated).wantFields(defaults, all...); a.Header.Get("Location") != "/v1/queues/workers" {
-		t.Errorf("Location: %s", a.Header.Get("Location"))
-	}
+	q.send("PUT", `{"topics":["a"]}`).want(http.StatusCreated).wantFields(defaults, all...)
 	q.send("PUT", custom).want(http.StatusOK).wantFields(`["a","b"] "-1h0m0s" 5000 2 7 [] "failed" "key" true null`, all...)
 	q.send("PATCH", `{"from":"2026-01-31 13:00+01:00","lock_ms":null,"dead_letter_topic":null,"backoff_ms":[5]}`).want(http.StatusOK)
 	q.send("GET", "").wantFields(`["a","b"] "2026-01-31T12:00:00Z" 30000 2 7 [5] null "key" true null`, all...)

@@ -57,7 +57,8 @@ func TestQueuePermissions(t *testing.T) {
 	}
 	admin.name = "hidden"
 	admin.send("PUT", `{"topics":["jobs"]}`).want(http.StatusCreated)
-	for _, a := range []answer{alice.send("GET", "").wantFields("0 1", "waiting", "locked"), call(t, n, "GET /v1/queues", nil, alice.headers...)} {
+	one, list := alice.send("GET", "").wantFields("0 1", "waiting", "locked"), call(t, n, "GET /v1/queues", nil, alice.headers...)
+	for _, a := range []answer{one, list} {
 		if text := string(a.want(http.StatusOK).body); strings.Contains(text, "hidden") || !strings.Contains(text, `"topics":["jobs"]`) {
 			t.Errorf("alice sees %s", text)
 		}
@@ -153,7 +154,8 @@ func TestPushSettingsAndTheirAudit(t *testing.T) {
 	for _, fields := range []string{
 		`"authorization":"CONCEALED\r\nX-Other: 1"`, fmt.Sprintf(`"url":"http://user:CONCEALED@%s/"`, endpoint.Listener.Addr()),
 	} {
-		if p := bob.send("PATCH", `{"push":{%s}}`, fields).problem(http.StatusBadRequest, "invalid_field"); strings.Contains(p.Detail, "CONCEALED") {
+		p := bob.send("PATCH", `{"push":{%s}}`, fields).problem(http.StatusBadRequest, "invalid_field")
+		if strings.Contains(p.Detail, "CONCEALED") {
 			t.Errorf("the error has a secret: %s", p.Detail)
 		}
 	}
@@ -164,7 +166,8 @@ func TestPushSettingsAndTheirAudit(t *testing.T) {
 	want := []string{
 		`create queue "hooks": topics=orders`, `alter queue "hooks": lock_ms=60000 push.owner=User:bob`,
 		`alter queue "hooks": push.concurrency=16 push.timeout_ms=500`, `alter queue "hooks": push.secret=(new)`,
-		`alter queue "hooks": push.url=` + endpoint.URL + " push.authorization=null", `alter queue "hooks": push.url=null`, `delete queue "hooks"`,
+		`alter queue "hooks": push.url=` + endpoint.URL + " push.authorization=null", `alter queue "hooks": push.url=null`,
+		`delete queue "hooks"`,
 	}
 	wait.UntilState(t, "the audit events", func() (bool, any) {
 		var page struct {

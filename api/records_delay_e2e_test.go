@@ -90,7 +90,9 @@ func TestDeliverAtSpellings(t *testing.T) {
 	t.Parallel()
 	n := servertest.Start(t, servertest.Unchecked())
 	create(t, n, `{"name":"t","configs":{"retention.ms":"-1"}}`)
-	for _, text := range []string{"4102444800000", "4102444800", "4102444800.0", "2100-01-01", "2100-01-01T01:00+01:00", "%202100-01-01t00:00z"} {
+	for _, text := range []string{
+		"4102444800000", "4102444800", "4102444800.0", "2100-01-01", "2100-01-01T01:00+01:00", "%202100-01-01t00:00z",
+	} {
 		call(t, n, "POST /v1/topics/t/records?deliver_at="+text, []byte("a")).want(http.StatusCreated)
 	}
 	for _, value := range []string{`4102444800000`, `4.1024448E12`, `"2100-01-01 00:00"`, `4102444800,"delay":null`} {
