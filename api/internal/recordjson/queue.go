@@ -37,7 +37,7 @@ type Receive struct {
 
 var (
 	ackFields     = []string{"accept", "release", "reject", "renew"}
-	receiveFields = slices.Concat([]string{"topics", "limit", "max_bytes", "wait_ms", "lock_ms", "value"}, ackFields)
+	receiveFields = []string{"topics", "limit", "max_bytes", "wait_ms", "lock_ms", "value", "accept", "release", "reject", "renew"}
 	// outcomeFields are the fields of an element of release, reject and renew.
 	outcomeFields = [...][]string{
 		queue.Release: {"receipt", "delay_ms", "reason"}, queue.Reject: {"receipt", "reason"}, queue.Renew: {"receipt", "lock_ms"},
