@@ -311,14 +311,22 @@ func TestFeaturesOfOlderClients(t *testing.T) {
 	n := Start(t)
 	// All nodes have to be heard once before there are transactions.
 	call(t, n, "POST /v1/transactions", `{"produce":[{"topic":"others","value":""}]}`, jsonType).want(t, 200)
-	for versions, want := range map[*kversion.Versions]int{kversion.V3_7_0(): 0, kversion.V4_0_0(): 1} {
+	features := []string{"transaction.version", "share.version"}
+	for versions, want := range map[*kversion.Versions][]string{kversion.V3_7_0(): nil, kversion.V4_0_0(): features} {
 		cl := kafkaClient(t, []*Node{n}, kgo.MaxVersions(versions))
 		resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(t.Context(), cl)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := resp.SupportedFeatures; len(got) != want || len(resp.FinalizedFeatures) != 1 {
-			t.Errorf("version %d has %+v, of them finalized %+v", resp.Version, got, resp.FinalizedFeatures)
+		var supported, finalized []string
+		for _, f := range resp.SupportedFeatures {
+			supported = append(supported, f.Name)
+		}
+		for _, f := range resp.FinalizedFeatures {
+			finalized = append(finalized, f.Name)
+		}
+		if !slices.Equal(supported, want) || !slices.Equal(finalized, features) {
+			t.Errorf("version %d: supported %q, finalized %q; want %q, %q", resp.Version, supported, finalized, want, features)
 		}
 	}
 }
