@@ -105,7 +105,9 @@ func newJobClient(ctx context.Context, node *process, name string, limit int) *j
 	return c
 }
 
-func queueURL(node *process, name string) string { return "http://" + node.address + "/v1/queues/" + name }
+func queueURL(node *process, name string) string {
+	return "http://" + node.address + "/v1/queues/" + name
+}
 
 // receive accepts the previous records, and returns the number of new ones.
 func (c *jobClient) receive(ctx context.Context) (n int, err error) {
