@@ -223,9 +223,9 @@ func TestPushRequest(t *testing.T) {
 func TestPushDeadLettersOnlyBadRecords(t *testing.T) {
 	t.Parallel()
 	e := newPushEndpoint(t).listen()
-	e.handle(func(w http.ResponseWriter, r *http.Request, body string) {
+	e.handle(func(w http.ResponseWriter, _ *http.Request, body string) {
 		if strings.HasSuffix(body, "07") {
-			http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
+			w.WriteHeader(http.StatusUnprocessableEntity)
 		}
 	})
 	n := Start(t, pushAllow(e.addr))
@@ -237,13 +237,13 @@ func TestPushDeadLettersOnlyBadRecords(t *testing.T) {
 	}
 	first := e.requests()
 	ids := pushIDs(t, first)
-	if len(ids) != 500 || slices.ContainsFunc(first, func(r pushed) bool { return r.path != "/hook" }) {
-		t.Errorf("%d records arrived, or a redirect was followed", len(ids))
+	if len(ids) != 500 {
+		t.Errorf("%d records arrived", len(ids))
 	}
 	if got := e.connections.Load(); got > 20 {
 		t.Errorf("%d connections for 4 concurrent requests", got)
 	}
-	if dead := call(t, n, "GET /v1/topics/q.dead/records", "").body; !strings.Contains(string(dead), "307 Temporary Redirect") {
+	if dead := call(t, n, "GET /v1/topics/q.dead/records", "").body; !strings.Contains(string(dead), "422 Unprocessable") {
 		t.Errorf("the dead letters lack the reason: %s", dead)
 	}
 
@@ -254,6 +254,41 @@ func TestPushDeadLettersOnlyBadRecords(t *testing.T) {
 			t.Errorf("record %s has its old id after the redrive", r.body)
 		}
 	}
+}
+
+func TestPushRedirectIsAnOutage(t *testing.T) {
+	t.Parallel()
+	e := newPushEndpoint(t).listen()
+	e.handle(func(w http.ResponseWriter, r *http.Request, _ string) {
+		http.Redirect(w, r, "/maintenance", http.StatusTemporaryRedirect)
+	})
+	n := Start(t, pushAllow(e.addr))
+	create(t, n, `{"name":"t"}`)
+	pushBacklog(t, n, 1)
+	pushCreate(t, n, e, `"max_deliveries":1,`, "")
+	pushAwait(t, n, "the error", pushFails("redirects are not followed"))
+	if retry := e.await(2)[1]; retry.path != "/hook" || retry.Get("Log-Delivery") != "1" {
+		t.Errorf("%+v", retry)
+	}
+}
+
+func TestPushGivesUpOnInvalidRecords(t *testing.T) {
+	t.Parallel()
+	e, clock := newPushEndpoint(t).listen(), new(pushClock)
+	e.status(http.StatusUnprocessableEntity)
+	n := Start(t, pushAllow(e.addr), WithClock(clock.now))
+	create(t, n, `{"name":"t"}`)
+	pushBacklog(t, n, 3)
+	pushCreate(t, n, e, `"ordering":"key",`, "")
+	pushAwait(t, n, "probes", func(q pushQueue) bool { return q.Push.Probing })
+	var sent int
+	pushAwait(t, n, "a dead letter", func(q pushQueue) bool {
+		if now := len(e.requests()); now > sent && q.Locked == 0 {
+			sent = now
+			clock.skip(4 * time.Hour)
+		}
+		return q.Dead > 0
+	})
 }
 
 func TestPushOutageOfAnHour(t *testing.T) {

@@ -310,7 +310,9 @@ func (d *dispatcher) finish(r *request) {
 func (d *dispatcher) apply(verdicts []breaker.Verdict[ticket]) {
 	for _, v := range verdicts {
 		o := queue.Outcome{Action: queue.Return, Delay: v.Delay, Reason: v.Reason}
-		if v.Counts {
+		if v.Dead {
+			o.Action = queue.Reject
+		} else if v.Counts {
 			o.Action, o.Delay = queue.Release, cmp.Or(v.Delay, queue.UseBackoff)
 		}
 		d.queueAck(v.Ticket, o)

@@ -38,7 +38,12 @@ func responseFailure(resp *http.Response, now time.Time) breaker.Failure {
 		status >= 520: // proxies of CDNs use these for an origin that is down
 		f.Kind = breaker.Unavailable
 	case status/100 == 3:
-		f.Reason += "; redirects are not followed"
+		f.Kind, f.Reason = breaker.Misconfigured, f.Reason+"; redirects are not followed"
+	case status >= http.StatusUnauthorized && status <= http.StatusProxyAuthRequired: // proxies use 404 for a service that is down
+		f.Kind = breaker.Misconfigured
+	case status == http.StatusBadRequest, status == http.StatusConflict, status == http.StatusRequestEntityTooLarge,
+		status == http.StatusUnprocessableEntity:
+		f.Kind = breaker.Invalid
 	}
 	return f
 }

@@ -10,6 +10,7 @@
 package breaker
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -26,15 +27,17 @@ const (
 	maxDelay   = 30 * time.Second
 	// maxSearchDelay replaces maxDelay while probes may be passing through a run of bad records.
 	maxSearchDelay = time.Second
-	// maxStall is how long the breaker stays open if the endpoint rejects the only record that can be
-	// sent. With ordering by key, no other record might ever show that the endpoint works.
+	// maxStall is how long probes may find no new record while the endpoint rejects the old ones.
+	// With ordering by key, no other record might ever show that the endpoint works.
 	maxStall = 6 * time.Hour
+	// recoveryDoubt is how many successes are outweighed by a record that succeeds after it has failed.
+	recoveryDoubt = 10
 
 	// maxHistories limits each of the two generations of histories.
 	maxHistories = 10_000
 )
 
-// Kind says how likely it is that a record has caused a failure.
+// Kind says how likely it is that a record has caused a failure. A higher one is more likely.
 type Kind uint8
 
 // The kinds of failure.
@@ -43,8 +46,12 @@ const (
 	Unprocessed Kind = iota + 1
 	// Unavailable is typical of an outage. It counts once it keeps recurring between successes.
 	Unavailable
+	// Misconfigured is typical of a wrong URL or secret. It is like Rejected, but needs a success of another record to count.
+	Misconfigured
 	// Rejected is typical of a bad record. It counts unless several different records fail in a row.
 	Rejected
+	// Invalid is like Rejected, but the endpoint says that the record is at fault.
+	Invalid
 )
 
 // Failure is why a request failed.
@@ -69,6 +76,7 @@ type Attempt[T any] struct {
 type Verdict[T any] struct {
 	Ticket T
 	Counts bool
+	Dead   bool // the record gets no further attempt
 	Reason string
 	// Delay is the time until the next attempt. If the failure counts, 0 means the queue's backoff.
 	Delay time.Duration
@@ -83,17 +91,22 @@ type State struct {
 
 // history is what is known about a record that has failed.
 type history struct {
+	kind     Kind
 	reason   string
 	failures int
 	failedAt uint64 // the number of the newest attempt at its last failure
-	// recurrences counts how often it failed in the same way again after another record had succeeded.
+	// recurrences counts how often in a row it failed in the same way again while the endpoint worked.
 	recurrences int
+	credit      int64  // of reason, at its last failure
+	counted     string // the reason of its last failure that counted
 }
 
 // heldFailure is a failure whose verdict is pending.
 type heldFailure[T any] struct {
 	Failure
+	record   string
 	ticket   T
+	retry    time.Duration // the delay if nothing shows whose fault it is
 	knownBad bool
 	at       time.Time
 	failedAt uint64
@@ -112,15 +125,20 @@ type Breaker[T any] struct {
 	last          Failure
 	since         time.Time // of the first failure after the last success
 
+	successes int64
+	// doubt weighs the signs that a reason hits records at random, as when an endpoint sheds load. It has
+	// a key for each reason that can count.
+	doubt map[string]int64
+
 	probes     int
 	nextProbe  time.Time
 	lastProbed string
-	stalled    time.Time // since when only lastProbed has been probed and rejected
+	stalled    time.Time // since when probes have been rejected without finding a new record
 }
 
 // New returns a closed breaker that holds no failure for longer than maxHold.
 func New[T any](maxHold time.Duration) *Breaker[T] {
-	return &Breaker[T]{maxHold: maxHold, run: map[string]uint64{}, recent: map[string]history{}}
+	return &Breaker[T]{maxHold: maxHold, run: map[string]uint64{}, recent: map[string]history{}, doubt: map[string]int64{}}
 }
 
 // Open reports whether only probes may be sent.
@@ -134,7 +152,7 @@ func (b *Breaker[T]) Holding() bool { return len(b.held) > 0 }
 
 // State returns the state of the endpoint.
 func (b *Breaker[T]) State() State {
-	if b.Open() || len(b.run) > 0 && b.last.Kind != Rejected {
+	if b.Open() || len(b.run) > 0 && b.last.Kind < Rejected {
 		return State{Reason: b.last.Reason, Since: b.since, Open: b.Open()}
 	}
 	return State{}
@@ -151,6 +169,11 @@ func (b *Breaker[T]) Start(a *Attempt[T]) {
 func (b *Breaker[T]) Succeeded(a *Attempt[T]) []Verdict[T] {
 	b.inFlight--
 	b.lastSuccess = max(b.lastSuccess, a.number)
+	b.successes++
+	past := b.history(a.Record)
+	if past.kind > Unprocessed {
+		b.doubt[past.reason] += recoveryDoubt
+	}
 	delete(b.recent, a.Record)
 	delete(b.older, a.Record)
 	// A slow request from before an outage says nothing about those that were sent after it.
@@ -159,15 +182,18 @@ func (b *Breaker[T]) Succeeded(a *Attempt[T]) []Verdict[T] {
 		return nil
 	}
 	b.endProbing()
-	return b.decide(func(h *heldFailure[T]) (due, counts bool) { return h.failedAt < a.number, true })
+	return b.decide(func(h *heldFailure[T]) (due, counts bool) {
+		repaired := h.Kind == Misconfigured && h.Reason == past.reason
+		return h.failedAt < a.number, !repaired
+	})
 }
 
 // Failed ends an attempt. Its verdict is either returned or held.
 func (b *Breaker[T]) Failed(now time.Time, a *Attempt[T], f Failure) []Verdict[T] {
 	b.inFlight--
-	h, recurred := b.remember(a.Record, f.Reason)
-	knownBad := f.Kind == Unavailable && h.recurrences >= 2 ||
-		f.Kind == Rejected && (h.recurrences >= 1 || a.Counted && b.lastSuccess > 0)
+	h, recurred := b.remember(a.Record, f)
+	countedAlike := a.Counted && b.lastSuccess > 0 && cmp.Or(h.counted, f.Reason) == f.Reason
+	knownBad := f.Kind == Unavailable && h.recurrences >= 2 || f.Kind > Unavailable && (h.recurrences >= 1 || countedAlike)
 	if !knownBad && !a.Probe && a.number > b.lastSuccess {
 		if len(b.run) == 0 {
 			b.since = now
@@ -176,31 +202,51 @@ func (b *Breaker[T]) Failed(now time.Time, a *Attempt[T], f Failure) []Verdict[T
 	}
 	b.last = f
 	if b.Open() {
-		b.scheduleProbe(now, a, f, h.failures == 1)
+		if a.Probe && b.stalledTooLong(now, a, f, h.failures == 1) {
+			clear(b.run)
+			b.endProbing()
+			return []Verdict[T]{{Ticket: a.Ticket, Dead: f.Kind == Invalid, Reason: f.Reason, Delay: f.RetryAfter}}
+		}
+		b.scheduleProbe(now, f, h.failures == 1)
 	}
-	if !a.Probe && (f.Kind == Rejected || knownBad && recurred) {
-		b.held = append(b.held, heldFailure[T]{Failure: f, ticket: a.Ticket, knownBad: knownBad, at: now, failedAt: b.sent})
+	retry := max(f.RetryAfter, backoff(firstRetry, h.failures-1))
+	if !a.Probe && (f.Kind > Unavailable || knownBad && recurred) {
+		b.held = append(b.held, heldFailure[T]{
+			Failure: f, record: a.Record, ticket: a.Ticket, retry: retry, knownBad: knownBad, at: now, failedAt: b.sent,
+		})
 		return nil
 	}
 	v := Verdict[T]{Ticket: a.Ticket, Reason: f.Reason, Delay: f.RetryAfter}
 	if !b.Open() { // otherwise the probes set the pace
-		v.Delay = max(v.Delay, backoff(firstRetry, h.failures-1))
+		v.Delay = retry
 	}
 	return []Verdict[T]{v}
 }
 
+func (b *Breaker[T]) history(record string) history {
+	if h, ok := b.recent[record]; ok {
+		return h
+	}
+	return b.older[record]
+}
+
+// credit grows while the endpoint works, apart from records that always fail for this reason.
+func (b *Breaker[T]) credit(reason string) int64 { return b.successes - b.doubt[reason] }
+
 // remember adds a failure to a record's history, and reports whether it is a recurrence.
-func (b *Breaker[T]) remember(record, reason string) (h history, recurred bool) {
-	h, ok := b.recent[record]
-	if !ok {
-		h = b.older[record]
-	}
-	if h.reason != reason {
+func (b *Breaker[T]) remember(record string, f Failure) (h history, recurred bool) {
+	switch h = b.history(record); {
+	case h.reason != f.Reason:
+		if h.recurrences = 0; f.Kind == Unavailable {
+			b.doubt[f.Reason]++
+		}
+	case b.lastSuccess <= h.failedAt: // nothing new is known
+	case b.credit(f.Reason) > h.credit:
+		h.recurrences, recurred = h.recurrences+1, true
+	default:
 		h.recurrences = 0
-	} else if recurred = b.lastSuccess > h.failedAt; recurred {
-		h.recurrences++
 	}
-	h.reason, h.failedAt = reason, b.sent
+	h.kind, h.reason, h.failedAt, h.credit = f.Kind, f.Reason, b.sent, b.credit(f.Reason)
 	h.failures++
 	if len(b.recent) >= maxHistories {
 		b.older, b.recent = b.recent, map[string]history{}
@@ -209,19 +255,24 @@ func (b *Breaker[T]) remember(record, reason string) (h history, recurred bool) 
 	return h, recurred
 }
 
-func (b *Breaker[T]) scheduleProbe(now time.Time, a *Attempt[T], f Failure, firstFailure bool) {
-	if a.Probe {
-		b.probes++
-		if a.Record != b.lastProbed || f.Kind != Rejected {
-			b.lastProbed, b.stalled = a.Record, now
-		} else if now.Sub(b.stalled) >= maxStall {
-			clear(b.run)
-			b.endProbing()
-			return
-		}
+// stalledTooLong notes a failed probe. Delivery is stalled while the only record that can be sent is
+// Rejected, or all of them are Invalid.
+func (b *Breaker[T]) stalledTooLong(now time.Time, a *Attempt[T], f Failure, firstFailure bool) bool {
+	stalled := f.Kind == Rejected && a.Record == b.lastProbed || f.Kind == Invalid && !firstFailure
+	if !stalled || b.probes == 0 {
+		b.stalled = now
 	}
+	b.probes++
+	b.lastProbed = a.Record
+	return now.Sub(b.stalled) >= maxStall
+}
+
+func (b *Breaker[T]) scheduleProbe(now time.Time, f Failure, firstFailure bool) {
 	delay := backoff(firstProbe, b.probes)
-	if f.Kind == Rejected && firstFailure {
+	switch {
+	case firstFailure && f.Kind == Invalid:
+		delay = firstProbe
+	case firstFailure && f.Kind > Unavailable:
 		delay = min(delay, maxSearchDelay)
 	}
 	if next := now.Add(max(delay, f.RetryAfter)); next.After(b.nextProbe) {
@@ -244,7 +295,10 @@ func (b *Breaker[T]) Tick(now time.Time, exhausted bool) []Verdict[T] {
 	return b.decide(func(h *heldFailure[T]) (due, counts bool) {
 		age := now.Sub(h.at)
 		if quiet && exhausted && age >= settleTime {
-			return true, true
+			if counts = h.knownBad || h.Kind >= Rejected; !counts {
+				h.RetryAfter = h.retry
+			}
+			return true, counts
 		}
 		return age >= b.maxHold, h.knownBad && !b.Open()
 	})
@@ -262,6 +316,11 @@ func (b *Breaker[T]) decide(rule func(*heldFailure[T]) (due, counts bool)) (verd
 		due, counts := rule(h)
 		if !due {
 			break
+		}
+		if counts {
+			past := b.history(h.record)
+			past.counted = h.Reason
+			b.recent[h.record] = past
 		}
 		verdicts = append(verdicts, Verdict[T]{Ticket: h.ticket, Counts: counts, Reason: h.Reason, Delay: h.RetryAfter})
 	}

@@ -2,6 +2,7 @@ package breaker
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"testing"
@@ -11,6 +12,8 @@ import (
 func refused() Failure     { return Failure{Kind: Unprocessed, Reason: "refused"} }
 func unavailable() Failure { return Failure{Kind: Unavailable, Reason: "503"} }
 func rejected() Failure    { return Failure{Kind: Rejected, Reason: "500"} }
+func notFound() Failure    { return Failure{Kind: Misconfigured, Reason: "404"} }
+func invalid() Failure     { return Failure{Kind: Invalid, Reason: "422"} }
 
 type job struct {
 	id, counted, attempts int
@@ -24,7 +27,7 @@ type world struct {
 	now                        time.Time
 	jobs                       []*job
 	concurrency, maxDeliveries int
-	ordered                    bool // all records have one key
+	keys                       int // with ordering by key
 	respond                    func(id int) Failure
 	requests                   int
 }
@@ -45,7 +48,7 @@ func (w *world) write(records int) {
 func (w *world) apply(verdicts []Verdict[*job]) {
 	for _, v := range verdicts {
 		j := v.Ticket
-		j.locked, j.due = false, w.now.Add(v.Delay)
+		j.locked, j.dead, j.due = false, v.Dead, w.now.Add(v.Delay)
 		if v.Counts {
 			j.counted++
 			j.dead = j.counted == w.maxDeliveries
@@ -54,15 +57,16 @@ func (w *world) apply(verdicts []Verdict[*job]) {
 }
 
 func (w *world) available() (list []*job) {
+	taken := map[int]bool{}
 	for _, j := range w.jobs {
-		if j.done || j.dead {
+		if j.done || j.dead || w.keys > 0 && taken[j.id%w.keys] {
 			continue
 		}
 		if !j.locked && !j.due.After(w.now) {
 			list = append(list, j)
 		}
-		if w.ordered {
-			break
+		if w.keys > 0 {
+			taken[j.id%w.keys] = true
 		}
 	}
 	return list
@@ -126,10 +130,10 @@ func failing(f Failure, bad func(id int) bool) func(int) Failure {
 }
 
 func TestOutageCountsNothing(t *testing.T) {
-	for _, f := range []Failure{refused(), unavailable(), rejected()} {
+	for _, f := range []Failure{refused(), unavailable(), notFound(), rejected(), invalid()} {
 		for _, records := range []int{1, 2, 3, 100} {
 			for _, concurrency := range []int{1, 16} {
-				if f.Kind == Rejected && records < threshold {
+				if f.Kind >= Rejected && records < threshold {
 					continue // these look like bad records
 				}
 				t.Run(fmt.Sprint(f.Reason, records, concurrency), func(t *testing.T) {
@@ -140,6 +144,7 @@ func TestOutageCountsNothing(t *testing.T) {
 					if s := w.State(); s.Reason != f.Reason || s.Open != (records >= threshold) || s.Since.Sub(began) > 3*time.Second {
 						t.Errorf("state %+v", s)
 					}
+					w.apply(w.Abandon())
 					w.Breaker = New[*job](35 * time.Second) // a restart
 					w.run(time.Hour)
 					w.expect(t, 5, 0)
@@ -159,7 +164,7 @@ func TestOutageCountsNothing(t *testing.T) {
 }
 
 func TestFalseRecoveryCountsNothing(t *testing.T) {
-	for _, tc := range [][2]Failure{{unavailable(), unavailable()}, {refused(), rejected()}} {
+	for _, tc := range [][2]Failure{{unavailable(), unavailable()}, {refused(), rejected()}, {rejected(), rejected()}} {
 		w := newWorld(20, 16, 1, always(tc[0]))
 		w.run(time.Hour)
 		w.respond = func(int) Failure {
@@ -207,11 +212,69 @@ func TestProbesPassARunOfBadRecords(t *testing.T) {
 
 func TestBadRecordsWithOneKeyDoNotStallForever(t *testing.T) {
 	w := newWorld(5, 16, 1, failing(rejected(), func(id int) bool { return id < 4 }))
-	w.ordered = true
+	w.keys = 1
 	w.run(maxStall - time.Hour)
 	w.expect(t, 0, 2)
 	w.run(2 * time.Hour)
 	w.expect(t, 1, 4)
+}
+
+func TestInvalidRecordsOfEveryKeyDoNotStallForever(t *testing.T) {
+	w := newWorld(40, 16, 2, failing(invalid(), func(id int) bool { return id < 4 }))
+	w.keys = 4
+	w.run(maxStall - time.Hour)
+	w.expect(t, 0, 0)
+	w.run(2 * time.Hour)
+	w.expect(t, 36, 4)
+}
+
+func TestOutageOfDaysCountsNothing(t *testing.T) {
+	for _, tc := range []struct {
+		Failure
+		keys int
+	}{{notFound(), 1}, {unavailable(), 1}, {notFound(), 4}, {rejected(), 4}} {
+		w := newWorld(40, 16, 1, always(tc.Failure))
+		w.keys = tc.keys
+		w.run(72 * time.Hour)
+		w.expect(t, 0, 0)
+	}
+}
+
+func TestOverloadCountsNothing(t *testing.T) {
+	for _, percent := range []int{30, 60, 90} {
+		for _, concurrency := range []int{1, 16} {
+			t.Run(fmt.Sprint(percent, concurrency), func(t *testing.T) {
+				random := rand.New(rand.NewPCG(1, 2))
+				w := newWorld(300, concurrency, 2, failing(unavailable(), func(int) bool { return random.IntN(100) < percent }))
+				w.run(time.Minute)
+				w.run(time.Hour)
+				w.respond = always(Failure{})
+				w.run(2 * time.Minute)
+				w.expect(t, 300, 0)
+			})
+		}
+	}
+}
+
+func TestEarlierFailuresDoNotMakeAnOutageCount(t *testing.T) {
+	w := newWorld(20, 1, 2, failing(Failure{Kind: Rejected, Reason: "500", RetryAfter: time.Minute}, func(id int) bool { return id%2 == 0 }))
+	w.run(30 * time.Second)
+	w.respond = always(notFound())
+	w.run(time.Hour)
+	w.expect(t, 10, 0)
+}
+
+func TestSteadyShareOfBadRecordsDies(t *testing.T) {
+	for _, f := range []Failure{unavailable(), notFound(), rejected(), invalid()} {
+		w := newWorld(0, 16, 2, failing(f, func(id int) bool { return id%5 == 0 }))
+		for range 30 {
+			w.write(10)
+			w.run(5 * time.Second)
+		}
+		if i := slices.IndexFunc(w.jobs, func(j *job) bool { return !j.done && !j.dead }); i >= 0 && i < 150 {
+			t.Errorf("%s: record %d is unfinished", f.Reason, i)
+		}
+	}
 }
 
 func TestProbesHonorRetryAfter(t *testing.T) {
