@@ -51,6 +51,11 @@ func startJob(abort context.Context, command []string, queue string, r *client.Q
 		return j
 	}
 	p.Stdin, p.Stdout, p.Stderr = bytes.NewReader(decoded.Value), streams.Out, streams.Err
+	// If the worker is killed while it writes to a pipe, the command takes a part of the value for all of it.
+	if f := unlinkedFile(decoded.Value); f != nil {
+		defer f.Close()
+		p.Stdin = f
+	}
 	p.Env = jobEnvironment(os.Environ(), queue, r, decoded.Key)
 	p.SysProcAttr, p.WaitDelay = ownProcessGroup(), stopGrace
 	p.Cancel = func() error {

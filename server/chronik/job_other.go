@@ -3,6 +3,7 @@
 package main
 
 import (
+	"io"
 	"os"
 	"syscall"
 	"time"
@@ -13,5 +14,9 @@ import (
 func ownProcessGroup() *syscall.SysProcAttr { return nil }
 
 func terminateGroup(leader *os.Process) error { return leader.Kill() }
+
+func hasNoReader(io.Writer) bool { return false }
+
+func unlinkedFile([]byte) *os.File { return nil }
 
 func killGroup(*os.Process, time.Time) {}

@@ -123,6 +123,41 @@ func TestQueueWork(t *testing.T) {
 				t.Errorf("%s: %+v, %+v", tc.command, got, q.QueueCounts)
 			}
 		}
+		must(t, "", strings.Fields("queue alter qe --max-deliveries 2 --backoff 1h")...)
+		chronik(t, "", "queue", "work", "qe", "--", broken)
+		if q := describeQueue(t, "qe"); q.Delayed != 1 {
+			t.Errorf("a restarted worker would get the record again at once: %+v", q.QueueCounts)
+		}
+	})
+
+	t.Run("ends when its output is closed", func(t *testing.T) {
+		must(t, "1\n2\n3\n", "produce", "h")
+		must(t, "", strings.Fields("queue create qh -t h --backoff none")...)
+		r, out, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Close()
+		defer out.Close()
+		var stderr lockedBuffer
+		code := run(t.Context(), strings.Fields("queue work qh --exit-when-empty -- cat"), Streams{Out: out, Err: &stderr})
+		if q := describeQueue(t, "qh"); code != exitFailed || q.Waiting != 3 {
+			t.Errorf("exit code %d, %+v: %s", code, q.QueueCounts, &stderr)
+		}
+	})
+
+	t.Run("leaves a command its whole input when it is killed", func(t *testing.T) {
+		must(t, strings.Repeat("x", 500_000)+"\n", "produce", "i")
+		out, _ := exec.CommandContext(t.Context(), installCommand(t, t.TempDir()),
+			"queue", "work", "qi", "-t", "i", "--", "sh", "-c", "kill -KILL $PPID; wc -c").Output()
+		if got := strings.TrimSpace(string(out)); got != "500000" {
+			t.Errorf("the command read %q bytes", got)
+		}
+	})
+
+	t.Run("says that the queue is paused", func(t *testing.T) {
+		must(t, "", strings.Fields("queue create qj -t j --paused")...)
+		startWorker(t, "qj --exit-when-empty", "true").expectExit(t, exitOK, "is paused")
 	})
 
 	t.Run("explains a missing or different --topic", func(t *testing.T) {

@@ -126,6 +126,9 @@ func (w *worker) receive(ctx context.Context, slots chan struct{}, handle func(*
 func (w *worker) prepare(ctx context.Context) error {
 	q, err := w.describe(ctx)
 	w.lock = cmp.Or(w.cmd.Lock.duration(), milliseconds(q.LockMs).duration(), newQueueLock)
+	if q.Paused {
+		w.logf("queue %s is paused: resume it with \"chronik queue alter --resume\"", w.cmd.Name)
+	}
 	switch missing := isCode(err, "unknown_queue"); {
 	case missing && len(w.cmd.Topics) == 0:
 		return fmt.Errorf("queue %s does not exist: add --topic to create it, or use \"chronik queue create\"", w.cmd.Name)
@@ -214,8 +217,9 @@ func (w *worker) finish(abort context.Context, j *job) error {
 	acks, counter := client.Acks{Accept: []string{j.record.Receipt}}, &w.accepted
 	if failure != nil {
 		release := client.Release{Receipt: j.record.Receipt, Reason: failure.Error()}
-		if j.startErr != nil || errors.Is(failure, errAborted) {
-			release.DelayMs = new(int64(0)) // the record is not at fault
+		// Other failures keep the backoff, or a broken worker that is restarted would use up the deliveries at once.
+		if errors.Is(failure, errAborted) {
+			release.DelayMs = new(int64(0))
 		}
 		acks, counter = client.Acks{Release: []client.Release{release}}, &w.released
 	}
@@ -231,6 +235,9 @@ func (w *worker) finish(abort context.Context, j *job) error {
 		if counter.Add(1); failure != nil && j.startErr == nil {
 			w.logf("%s: delivery %d failed: %v", j, j.record.Delivery, failure)
 		}
+	}
+	if failure != nil && (hasNoReader(w.streams.Out) || hasNoReader(w.streams.Err)) {
+		return errors.New("the worker's output is closed, so further commands would fail too")
 	}
 	return nil
 }
