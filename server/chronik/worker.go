@@ -268,7 +268,13 @@ var errLockExpired = errors.New("it expired, or the partition has a new leader")
 func (w *worker) ack(ctx context.Context, acks client.Acks) error {
 	var expired bool
 	err := w.patience.insist(ctx, func(context.Context) error {
-		results, err := w.api.Ack(ctx, w.cmd.Name, acks)
+		attempt := ctx
+		if len(acks.Renew) > 0 { // a node that hangs must leave time to try another
+			var cancel context.CancelFunc
+			attempt, cancel = context.WithTimeout(ctx, max(w.lock/(2*renewalsPerLock), time.Second))
+			defer cancel()
+		}
+		results, err := w.api.Ack(attempt, w.cmd.Name, acks)
 		switch {
 		case err != nil:
 			return err

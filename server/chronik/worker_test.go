@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -23,6 +24,34 @@ func (status ackResponder) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 	}
 	return nil, io.ErrUnexpectedEOF
+}
+
+// hangsOnce never responds to the first acknowledgment.
+type hangsOnce struct{ hung bool }
+
+func (h *hangsOnce) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !h.hung && strings.HasSuffix(r.URL.Path, "/ack") {
+		h.hung = true
+		<-r.Context().Done()
+		return nil, r.Context().Err()
+	}
+	return ackResponder(func() string { return client.AckOK }).RoundTrip(r)
+}
+
+func TestWorkerKeepsItsLockIfARenewalHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api, err := client.New("")
+		if err != nil {
+			t.Fatal(err)
+		}
+		api = api.Through(&hangsOnce{})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		w := &worker{api: api, lock: 15 * time.Second, patience: Retry{For: new(time.Hour)}.patience(api, io.Discard, true)}
+		if err := w.renew(ctx, "receipt"); ctx.Err() == nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestWorkerRenewsUntilTheLockIsLost(t *testing.T) {
