@@ -77,4 +77,13 @@ func TestBrowserQueues(t *testing.T) {
 		t.Errorf("the page is %d px wide on a phone", width)
 	}
 	s.shot("queue on a phone")
+
+	const odd = markup + `/é?#%2F'`
+	if _, err := api.CreateQueue(t.Context(), odd, client.QueueSpec{Topics: []string{"jobs"}, NoDeadLetters: true}); err != nil {
+		t.Fatal(err)
+	}
+	s.show("queues")
+	s.awaitText(odd)
+	value[bool](s.tab, `document.querySelector("[data-queue^='<'] a").click(), true`)
+	s.awaitText(odd, "This queue has no dead-letter topic")
 }
