@@ -68,7 +68,7 @@ func TestPushRunsAsItsOwner(t *testing.T) {
 	n.must(s.Enforce(ctx, root, true))
 	stopsUntil("has no owner", func() { setOwner(alice) })
 	revoke(topic)
-	stopsUntil(`Read on topic "t"`, func() { allow("User:alice", topic) })
+	stopsUntil("Read on one of the queue's topics", func() { allow("User:alice", topic) })
 	revoke(group)
 	stopsUntil(`Read on group "q"`, func() { allow("User:alice", group) })
 

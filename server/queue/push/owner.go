@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"strings"
 
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/queue"
@@ -34,8 +33,12 @@ func authorize(s *security.Service, q *queue.Queue) (*auth.Identity, auth.Denial
 	for _, on := range resources {
 		if !s.Allowed(who, auth.Read, on) {
 			denial.Who, denial.Reason, denial.Operation, denial.Resource = who, auth.ReasonACL, auth.Read, on
-			return nil, denial, fmt.Errorf("the owner %s does not have Read on %s %q; grant it, or set push again as another user",
-				who.Principal, strings.ToLower(on.Type.String()), on.Name)
+			what := fmt.Sprintf("group %q", q.Name)
+			if on.Type == auth.Topic { // users who may not describe the topic see this error too
+				what = "one of the queue's topics, which the audit log names"
+			}
+			return nil, denial, fmt.Errorf("the owner %s does not have Read on %s; grant it, or set push again as another user",
+				who.Principal, what)
 		}
 	}
 	return who, auth.Denial{}, nil
