@@ -58,8 +58,14 @@ func (p *ledPartition) acknowledgeMember(member string, acks []Ack, results []er
 func (p *ledPartition) acknowledgeLeases(acks []Ack, results []error) error {
 	// A late accept may be for a record that only the previous leader has examined.
 	x := examination{through: -1, budget: math.MaxInt}
-	for _, a := range acks {
-		if a.Action == Accept && a.Generation == p.origin.Generation {
+	for i, a := range acks {
+		end, err := p.epochEnd(p.state.LeaseEpoch(uint64(a.Lease)))
+		switch {
+		case err != nil:
+			return p.unavailable("read", err)
+		case a.Generation != p.origin.Generation || a.Last >= end:
+			results[i] = ErrLockExpired
+		case a.Action == Accept:
 			x.through = max(x.through, a.Last)
 		}
 	}
@@ -72,7 +78,7 @@ func (p *ledPartition) acknowledgeLeases(acks []Ack, results []error) error {
 		}
 	}
 	for i := range acks {
-		if acks[i].Generation != p.origin.Generation || !p.state.Acknowledge(acks[i].event()) {
+		if results[i] == nil && !p.state.Acknowledge(acks[i].event()) {
 			results[i] = ErrLockExpired
 		}
 	}

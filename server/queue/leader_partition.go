@@ -108,10 +108,18 @@ func (p *ledPartition) loadState() error {
 		pages[i] = delivery.Page(page)
 	}
 	start := delivery.Session{
-		Number: session.Number, Seed: rand.Uint64(), Now: p.l.o.Now().UnixNano(), Origin: p.origin.Offset, LogEnd: offsets.LogEnd,
+		Number: session.Number, Epoch: p.epoch, Seed: rand.Uint64(), Now: p.l.o.Now().UnixNano(),
+		Origin: p.origin.Offset, LogEnd: offsets.LogEnd,
 	}
 	if start.Origin < 0 {
 		start.Origin = offsets.LogStart
+	}
+	if epoch, ok := delivery.StoredEpoch(pages); ok {
+		end, err := p.epochEnd(epoch)
+		if err != nil {
+			return err
+		}
+		start.LogEnd = min(start.LogEnd, end)
 	}
 	state, err := delivery.Load(p.config(q), start, pages)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -37,6 +38,19 @@ func (p *ledPartition) offsets() (partition.Offsets, error) {
 		err = fmt.Errorf("%w: the log is in leader epoch %d, not %d", partition.ErrOffsetNotAvailable, offsets.LeaderEpoch, p.epoch)
 	}
 	return offsets, err
+}
+
+// epochEnd returns the first offset whose record the leader of an epoch cannot have seen. After an
+// unclean election, that leader may have delivered other records at the offsets from there on.
+func (p *ledPartition) epochEnd(epoch int32) (int64, error) {
+	if epoch < 0 || epoch >= p.epoch {
+		return math.MaxInt64, nil
+	}
+	end, err := p.l.logs.LeaderEpochEnd(p.topic, p.id.Index, epoch)
+	if end.End < 0 {
+		return math.MaxInt64, err
+	}
+	return end.End, err
 }
 
 // refresh updates the start and end of the log.

@@ -35,10 +35,14 @@ const (
 func pageOf(offset int64) int64      { return offset/pageOffsets + 1 }
 func firstOffset(number int64) int64 { return (number - 1) * pageOffsets }
 
-type header struct{ frontier, expired int64 }
+type header struct {
+	frontier, expired int64
+	epoch             int32 // of the leader that wrote it
+}
 
 func (h header) encode() []byte {
-	return binary.AppendUvarint(binary.AppendUvarint([]byte{pageVersion}, uint64(h.frontier)), uint64(h.expired))
+	b := binary.AppendUvarint(binary.AppendUvarint([]byte{pageVersion}, uint64(h.frontier)), uint64(h.expired))
+	return binary.AppendUvarint(b, uint64(h.epoch))
 }
 
 func openPage(data []byte) binread.Reader {
@@ -52,6 +56,7 @@ func openPage(data []byte) binread.Reader {
 func decodeHeader(data []byte) (header, error) {
 	r := openPage(data)
 	h := header{frontier: int64(r.UvarintMax(maxOffset)), expired: int64(r.UvarintMax(math.MaxInt64))}
+	h.epoch = int32(r.UvarintMax(math.MaxInt32))
 	return h, r.End(ErrCorrupt)
 }
 

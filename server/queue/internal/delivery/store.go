@@ -21,6 +21,7 @@ type storeState struct {
 	// frontier is the offset below which the pages describe the records. Nothing has happened to
 	// those from there on, so a new leader can examine them again.
 	frontier int64
+	epoch    int32
 	header   header // as last flushed
 	dirty    map[int64]struct{}
 	// finished and flushed are the entries whose end is in no write yet, and in the current one.
@@ -31,24 +32,43 @@ type storeState struct {
 type Session struct {
 	// Number is unique among the sessions of a state, and makes their leases differ.
 	Number uint32
+	Epoch  int32  // the leader epoch of the partition
 	Seed   uint64 // random
 	Now    int64
 	// Origin is the first offset of a state without pages.
 	Origin int64
-	// LogEnd is the end of the log. It is below stored offsets if the log has lost records, whose
-	// offsets will be used again.
+	// LogEnd is where the log's records up to StoredEpoch end. It is below stored offsets if the log
+	// has lost records, whose offsets are used again.
 	LogEnd int64
+}
+
+// StoredEpoch returns the leader epoch in which pages were last written, or false if they have no
+// valid header. They describe no record of a later epoch.
+func StoredEpoch(pages []Page) (int32, bool) {
+	if len(pages) == 0 || pages[0].Number != headerPage {
+		return 0, false
+	}
+	h, err := decodeHeader(pages[0].Data)
+	return h.epoch, err == nil
+}
+
+// firstLease has the low 16 bits of the epoch and of the session's number, and a counter of 32 bits.
+func (s Session) firstLease() uint64 { return uint64(s.Epoch)<<48 | uint64(uint16(s.Number))<<32 }
+
+// LeaseEpoch returns the leader epoch in which a lease was issued.
+func (s *State) LeaseEpoch(lease uint64) int32 {
+	return s.store.epoch + int32(int16(lease>>48)-int16(s.store.epoch))
 }
 
 // Load restores a state from its pages, which are in order. It has no locks.
 func Load(cfg Config, session Session, pages []Page) (*State, error) {
 	s := &State{
-		cfg: cfg, now: session.Now, seed: session.Seed, lease: uint64(session.Number) << 32,
+		cfg: cfg, now: session.Now, seed: session.Seed, lease: session.firstLease(),
 		locks: map[int64]lock{}, nextExpiry: Never, lastProbe: -1,
 		dead: deadRecords{
 			pages: map[int64][]deadRecord{}, pending: map[int64]pendingLetter{}, redriven: map[int64]Location{}, nextAttempt: Never,
 		},
-		store: storeState{header: header{frontier: -1}, dirty: map[int64]struct{}{}},
+		store: storeState{epoch: session.Epoch, header: header{frontier: -1}, dirty: map[int64]struct{}{}},
 	}
 	s.next = min(session.Origin, session.LogEnd)
 	for i, page := range pages {
@@ -81,7 +101,8 @@ func Truncate(pages map[int64][]byte, end int64) (map[int64][]byte, error) {
 	for _, number := range slices.Sorted(maps.Keys(pages)) {
 		list = append(list, Page{number, pages[number]})
 	}
-	s, err := Load(Config{DeadLetters: true}, Session{LogEnd: end}, list)
+	epoch, _ := StoredEpoch(list) // Load reports a corrupt header
+	s, err := Load(Config{DeadLetters: true}, Session{Epoch: epoch, LogEnd: end}, list)
 	if err != nil {
 		return nil, err
 	}
@@ -116,8 +137,10 @@ func (s *State) advanceFrontier(to int64) {
 
 // Dirty reports whether there are changes that Flush has not returned.
 func (s *State) Dirty() bool {
-	return len(s.store.dirty) > 0 || s.store.header != header{s.store.frontier, s.expired}
+	return len(s.store.dirty) > 0 || s.store.header != s.header()
 }
+
+func (s *State) header() header { return header{s.store.frontier, s.expired, s.store.epoch} }
 
 // Flush returns the changed pages, to be written atomically. If they exceed maxBytes, it returns
 // the first of them and complete is false. Call Stored before the next Flush. If the write fails,
@@ -129,7 +152,7 @@ func (s *State) Flush(maxBytes int) (pages []Page, complete bool) {
 	} else {
 		s.store.frontier = s.next
 	}
-	h := header{s.store.frontier, s.expired}
+	h := s.header()
 	pages, complete = []Page{{Number: headerPage}}, true
 	size := 2 * pageOverhead // the header
 	for _, number := range slices.Sorted(maps.Keys(s.store.dirty)) {

@@ -1,0 +1,61 @@
+package servertest
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/test/wait"
+)
+
+func (c *serviceCluster) awaitPartition(topic string, p int32, what string, ok func(server.PartitionInfo) bool) {
+	c.t.Helper()
+	wait.UntilState(c.t, what, func() (bool, any) {
+		s, err := c.Nodes[0].Broker.PartitionState(topic, p)
+		return err == nil && ok(s), s
+	})
+}
+
+func TestQueueDeliversOffsetsThatAnUncleanElectionReuses(t *testing.T) {
+	t.Parallel()
+	c := &serviceCluster{Cluster: StartCluster(t, 3), t: t}
+	front, leader, lagging := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	_, err := front.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "t", Assignment: [][]server.NodeID{{2, 3}}})
+	c.must(err)
+	c.configure(catalogTopics("t"))
+	receive := func(want string) []queue.Received {
+		t.Helper()
+		wait.Until(t, "the partition is available", func() bool { return !c.status().Partitions[0].Unavailable })
+		records := c.receive(1, queue.ReceiveRequest{MaxRecords: 10, Wait: 20 * time.Second})
+		c.expect(records, want)
+		return records
+	}
+	accept := func(records ...queue.Received) (err error) {
+		wait.Until(t, "the accept has a result", func() bool {
+			err = c.ack(1, queue.Accept, records...)
+			return err == nil || errors.Is(err, queue.ErrLockExpired)
+		})
+		return err
+	}
+	c.write("t", 0, 1)
+	kept := receive("t/0@0")
+	c.must(accept(kept...))
+
+	lagging.Kill()
+	c.awaitPartition("t", 0, "node 3 leaves the ISR", func(s server.PartitionInfo) bool { return len(s.ISR) == 1 })
+	c.write("t", 0, 2)
+	lost := receive("t/0@1 t/0@2")
+	c.must(accept(lost[0]))
+	leader.Kill()
+	c.must(lagging.tryStart())
+	wait.Until(t, "node 3 is elected", func() bool { return front.Broker.ElectUnclean(t.Context(), "t", 0, 3) == nil })
+	c.write("t", 0, 3) // most likely before the next sweep loads the state
+
+	if err := accept(lost[1]); err == nil {
+		t.Error("the receipt of a lost record accepted the new record at its offset")
+	}
+	c.must(accept(kept...))
+	receive("t/0@1 t/0@2 t/0@3")
+}
