@@ -82,7 +82,6 @@ func (l *Leader) enterToDeliver(ctx context.Context, id Partition) (*ledPartitio
 	if p.recentlyConfirmed() {
 		return p, nil
 	}
-	p.open = true // this request takes the records, so watchers need not wake
 	p.leave()
 	if err := p.confirmLeadership(ctx); err != nil {
 		return nil, err

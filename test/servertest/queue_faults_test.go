@@ -2,11 +2,13 @@ package servertest
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -58,4 +60,23 @@ func TestQueueDeliversOffsetsThatAnUncleanElectionReuses(t *testing.T) {
 	}
 	c.must(accept(kept...))
 	receive("t/0@1 t/0@2 t/0@3")
+}
+
+func TestQueueWakesWatchersForDueRecordsThatARequestLeaves(t *testing.T) {
+	t.Parallel()
+	clock, advance := ledClock()
+	q := newLedQueue(t, Start(t, clock), func(s *queue.Settings) { s.Lock = time.Hour })
+	q.writeBatch(record.CodecNone, 2)
+	q.must(q.ack(queue.Outcome{Action: queue.Release, Delay: 10 * time.Minute}, q.receive(0, 1)...))
+	q.n.Restart() // so that the next delivery confirms the leadership
+	q.expect(queue.Counts{Delayed: 2})
+	var woken atomic.Bool
+	cancel, err := q.leader().Watch(t.Context(), q.id, func() { woken.Store(true) })
+	q.must(err)
+	defer cancel()
+
+	advance(10 * time.Minute)
+	_, err = q.leader().Acquire(t.Context(), q.id, queue.AcquireRequest{MaxRecords: 1})
+	q.must(err)
+	wait.Until(t, "the watcher wakes", woken.Load)
 }
