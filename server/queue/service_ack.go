@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
@@ -129,6 +130,7 @@ func (s *Service) acknowledgeAt(ctx context.Context, q *Queue, node server.NodeI
 	}
 	ctx, cancel := context.WithTimeout(ctx, server.FailoverTime)
 	defer cancel()
+	kept := s.hold(q, want, node, response.parts)
 	for len(failed) > 0 && s.o.Broker.AwaitLeader(ctx) {
 		byNode := s.acksByLeader(failed)
 		failed = nil
@@ -140,7 +142,7 @@ func (s *Service) acknowledgeAt(ctx context.Context, q *Queue, node server.NodeI
 			failed = append(failed, again...)
 		})
 	}
-	return response.parts, response.err
+	return kept(), response.err
 }
 
 // tryAcks makes one attempt, and returns the groups for which another one may succeed.
@@ -180,6 +182,20 @@ func (s *Service) tryAcks(ctx context.Context, q *Queue, node server.NodeID, gro
 		}
 	}
 	return failed, response
+}
+
+// hold gives records back unless kept is called within maxHold. kept then returns nil instead of them.
+func (s *Service) hold(q *Queue, want demand, node server.NodeID, parts []lockedRecords) (kept func() []lockedRecords) {
+	if len(parts) == 0 {
+		return func() []lockedRecords { return nil }
+	}
+	timer := time.AfterFunc(want.maxHold(q), func() { s.giveBack(q, node, parts...) })
+	return func() []lockedRecords {
+		if timer.Stop() {
+			return parts
+		}
+		return nil
+	}
 }
 
 // giveBack unlocks records that no worker has seen, without counting the delivery. If that fails,

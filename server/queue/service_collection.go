@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/chroniklog/chronik/server"
@@ -14,6 +15,10 @@ type demand struct {
 	// recheck is set if the request will not wait for a watch to report a record.
 	recheck bool
 }
+
+// maxHold is how long a request may keep locked records while it waits for something else. Their
+// locks are running, so a node that hangs would use up deliveries that no worker has seen.
+func (d demand) maxHold(q *Queue) time.Duration { return cmp.Or(d.lock, q.Settings.Lock) / 10 }
 
 // lockedRecords are the deliveries of one partition.
 type lockedRecords struct {
@@ -29,7 +34,8 @@ type collection struct {
 	want           demand
 	parts          []lockedRecords
 	records, bytes int
-	limit          int // of records; lower than want.records after one that has failed repeatedly
+	limit          int       // of records; lower than want.records after one that has failed repeatedly
+	holdUntil      time.Time // set with the first record
 }
 
 func newCollection(q *Queue, want demand) collection {
@@ -38,6 +44,9 @@ func newCollection(q *Queue, want demand) collection {
 
 func (c *collection) empty() bool { return c.records == 0 }
 func (c *collection) full() bool  { return c.records >= c.limit || c.bytes >= c.want.bytes }
+
+// done reports whether the request must not look for more records.
+func (c *collection) done() bool { return c.full() || !c.empty() && time.Now().After(c.holdUntil) }
 
 func (c *collection) remaining() demand {
 	d := c.want
@@ -59,6 +68,9 @@ func (c *collection) add(parts ...lockedRecords) bool {
 	}
 	if !c.empty() && records > limit {
 		return false
+	}
+	if c.empty() {
+		c.holdUntil = time.Now().Add(c.want.maxHold(c.queue))
 	}
 	c.parts = append(c.parts, parts...)
 	c.records, c.bytes, c.limit = records, bytes, limit

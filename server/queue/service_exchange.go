@@ -138,6 +138,7 @@ func (s *Service) serveExchange(ctx context.Context, x exchange) exchangeRespons
 		response.parts, response.err = a.ready.acquire(limited, x.queue.Generation, x.want)
 		s.done(a)
 	}
+	kept := s.hold(q, x.want, s.o.Node, response.parts)
 	for i := range pending {
 		if results := &response.acks[i]; results.err == nil {
 			if results.each, err = pending[i].Wait(limited); err != nil {
@@ -145,6 +146,7 @@ func (s *Service) serveExchange(ctx context.Context, x exchange) exchangeRespons
 			}
 		}
 	}
+	response.parts = kept()
 
 	// The Leader finds a queue by name, so the records could be those of its successor.
 	if _, err = s.lookupID(q.Name, q.ID); err == nil {

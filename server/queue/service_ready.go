@@ -360,7 +360,7 @@ func (r *readySet) nextToRecheck() *watchedPartition {
 // collect tries up to n partitions. It returns false if it meets a topic that was added after
 // the given generation, for which the request has not been authorized.
 func (r *readySet) collect(ctx context.Context, c *collection, generation uint32, n int, next func() *watchedPartition) bool {
-	for ; n > 0 && !c.full() && ctx.Err() == nil; n-- {
+	for ; n > 0 && !c.done() && ctx.Err() == nil; n-- {
 		r.mu.Lock()
 		w := next()
 		if w == nil || w.unwatch == nil {
@@ -377,8 +377,7 @@ func (r *readySet) collect(ctx context.Context, c *collection, generation uint32
 			continue
 		}
 
-		want := c.remaining()
-		deliveries, err := r.s.leader.Acquire(ctx, w.Partition, AcquireRequest{MaxRecords: want.records, MaxBytes: want.bytes, Lock: want.lock})
+		deliveries, err := r.acquireFrom(ctx, w, c)
 		part := lockedRecords{topic: w.topic, topicID: w.TopicID, index: w.Index, deliveries: deliveries}
 		deferred := len(deliveries) > 0 && !c.add(part)
 		if deferred {
@@ -402,4 +401,19 @@ func (r *readySet) collect(ctx context.Context, c *collection, generation uint32
 		}
 	}
 	return true
+}
+
+// acquireFrom fails with context.Canceled if the request cannot wait for the partition any longer.
+func (r *readySet) acquireFrom(ctx context.Context, w *watchedPartition, c *collection) ([]Delivery, error) {
+	if !c.empty() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadlineCause(ctx, c.holdUntil, context.Canceled)
+		defer cancel()
+	}
+	want := c.remaining()
+	deliveries, err := r.s.leader.Acquire(ctx, w.Partition, AcquireRequest{MaxRecords: want.records, MaxBytes: want.bytes, Lock: want.lock})
+	if err != nil && errors.Is(context.Cause(ctx), context.Canceled) {
+		err = context.Canceled
+	}
+	return deliveries, err
 }

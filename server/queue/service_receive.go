@@ -112,13 +112,19 @@ func (c *receiveCall) acknowledge(ctx context.Context, acks []ReceiptAck) []erro
 	}
 	switch {
 	case first == nil:
+		wg.Wait()
+		return results
 	case len(byNode[first.node]) > 0:
 		parts, err := c.s.acknowledgeAt(ctx, c.queue, first.node, byNode[first.node], c.want)
 		c.handle(nodeReply{first, parts, err})
 	default:
 		c.ask(ctx, first, false)
 	}
+	kept := c.s.hold(c.queue, c.want, first.node, c.parts)
 	wg.Wait()
+	if kept() == nil {
+		c.collection, c.sources = newCollection(c.queue, c.want), nil
+	}
 	return results
 }
 
@@ -179,7 +185,7 @@ func (c *receiveCall) round(ctx context.Context) {
 	c.responded, c.failure = false, err
 	for _, l := range order {
 		switch {
-		case c.full() || ctx.Err() != nil:
+		case c.done() || ctx.Err() != nil:
 			return
 		case slices.Contains(c.sources, l.node):
 		case slices.Contains(c.calls, l.queueLeader):
@@ -218,17 +224,27 @@ func (c *receiveCall) ask(ctx context.Context, l *queueLeader, only bool) {
 	started := s.spawn(func() {
 		// The call outlives a canceled request, because only its response says what to give back.
 		parts, err := s.acquireAt(s.ctx, l.node, request)
-		select {
-		case replies <- nodeReply{l, parts, err}:
-		case <-ended:
-			s.giveBack(q, l.node, parts...)
+		for overdue := time.After(request.want.maxHold(q)); ; parts = nil {
+			select {
+			case replies <- nodeReply{l, parts, err}:
+				return
+			case <-ended:
+				s.giveBack(q, l.node, parts...)
+				return
+			case <-overdue: // the request still waits for its acknowledgements
+				s.giveBack(q, l.node, parts...)
+			}
 		}
 	})
 	if !started {
 		return
 	}
 	c.calls = append(c.calls, l)
-	slow := time.NewTimer(slowNode)
+	timeout := slowNode
+	if !c.empty() {
+		timeout = min(timeout, time.Until(c.holdUntil))
+	}
+	slow := time.NewTimer(timeout)
 	defer slow.Stop()
 	for slices.Contains(c.calls, l) && ctx.Err() == nil {
 		if !c.awaitReply(ctx, slow.C) {

@@ -1,7 +1,9 @@
 package servertest
 
 import (
+	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -79,4 +81,33 @@ func TestQueueWakesWatchersForDueRecordsThatARequestLeaves(t *testing.T) {
 	_, err = q.leader().Acquire(t.Context(), q.id, queue.AcquireRequest{MaxRecords: 1})
 	q.must(err)
 	wait.Until(t, "the watcher wakes", woken.Load)
+}
+
+func TestQueueGivesRecordsBackWhileAcknowledgementsHang(t *testing.T) {
+	t.Parallel()
+	c := &serviceCluster{Cluster: StartCluster(t, 3, WithNetwork(new(Network))), t: t}
+	for name, node := range map[string]server.NodeID{"t": 1, "q.dead": 3} {
+		_, err := c.Nodes[0].Broker.CreateTopic(t.Context(), server.TopicSpec{Name: name, Assignment: [][]server.NodeID{{node}}})
+		c.must(err)
+	}
+	c.configure(catalogTopics("t"))
+	c.write("t", 0, 2)
+	rejects := serviceAcks(queue.Reject, c.receive(1, queue.ReceiveRequest{Wait: time.Minute, Lock: time.Hour})...)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var receiving sync.WaitGroup
+	defer receiving.Wait()
+	defer cancel()
+	defer c.Nodes[2].Pause()()
+	receiving.Go(func() {
+		_, _, _ = c.at(1).Receive(ctx, c.q, queue.ReceiveRequest{Acks: rejects, Lock: 3 * time.Second})
+	})
+	var totals queue.Totals
+	wait.Until(t, "the second record is unlocked", func() bool {
+		totals = c.at(1).Leader().Totals("q")
+		return totals.Released+totals.LocksExpired > 0
+	})
+	if totals.LocksExpired > 0 {
+		t.Errorf("the record used up a delivery: %+v", totals)
+	}
 }
