@@ -119,13 +119,13 @@ func (p *ledPartition) acquire(r AcquireRequest, cost func(next, previous locate
 	}
 	x := examination{ready: 1, through: -1, budget: acquireBudget}
 	if r.Probe {
-		x.ready = min(p.state.Ready()+1, lookahead) // find a record that has not failed yet
+		x.ready = min(p.state.Ready()+1, probeLookahead) // find a record that has not failed yet
 	}
 	if r.MaxBytes <= 0 {
 		r.MaxBytes = math.MaxInt
 	}
 	var previous located
-	for size := 0; p.mayDeliver(); x.ready = 1 {
+	for size, batchBytes := 0, 0; p.mayDeliver(); x.ready = 1 {
 		if err == nil && p.state.Ready() < x.ready && !req.Full(p.state.Next()) {
 			err = p.examine(&x)
 		}
@@ -144,6 +144,11 @@ func (p *ledPartition) acquire(r AcquireRequest, cost func(next, previous locate
 		}
 		if size += cost(next, previous); size > r.MaxBytes && len(list) > 0 && cost(next, previous) > 0 {
 			break
+		}
+		if next.batch != nil && next.batch != previous.batch {
+			if batchBytes += len(next.batch.body); batchBytes > acquireBudget && len(list) > 0 {
+				break
+			}
 		}
 		if list == nil {
 			list = make([]acquired, 0, min(r.MaxRecords, p.state.Ready()))

@@ -16,9 +16,13 @@ import (
 )
 
 const (
-	// maxChunks limits the cached reads of a partition.
-	maxChunks = 8
-	// maxCachedBytes limits the caches of a node. Above half of it, each keeps only one chunk.
+	// maxChunks limits the cached reads of a partition. Beyond recentChunks, it keeps only those with
+	// records to deliver: keys and delays make a queue take turns among many batches.
+	recentChunks = 8
+	maxChunks    = 256
+	// maxIndexedBytes limits what a chunk keeps decompressed, apart from the latest batch.
+	maxIndexedBytes = 16 << 20
+	// maxCachedBytes limits the caches of a node. Above half of it, each read replaces older ones.
 	maxCachedBytes = 256 << 20
 )
 
@@ -35,10 +39,11 @@ type chunk struct {
 	data       []byte
 	batches    []storedBatch
 	size       int64
-	used       bool // since the last sweep
+	indexed    int64 // the part of size that indexing has added
+	used       bool  // since the last sweep
 }
 
-// storedBatch is a batch of a chunk. It is decompressed and indexed once, when it is first used.
+// storedBatch is a batch of a chunk. It is decompressed and indexed when it is first used.
 type storedBatch struct {
 	header   record.Header
 	chunk    *chunk
@@ -108,12 +113,17 @@ func (c *batchCache) find(log logName, offset int64) *chunk {
 	return nil
 }
 
-func (c *batchCache) add(added *chunk) {
+func (c *batchCache) add(added *chunk, needed func(*chunk) bool) {
 	added.used = true
 	c.nodeBytes.Add(added.size)
 	c.chunks = slices.Insert(c.chunks, 0, added)
-	if c.nodeBytes.Load() > maxCachedBytes/2 {
-		c.keep(1)
+	if len(c.chunks) > recentChunks {
+		if old := c.chunks[recentChunks]; !needed(old) {
+			c.drop(func(cached *chunk) bool { return cached == old })
+		}
+	}
+	for len(c.chunks) > 1 && c.nodeBytes.Load() > maxCachedBytes/2 {
+		c.keep(len(c.chunks) - 1)
 	}
 	c.keep(maxChunks)
 }
@@ -122,6 +132,9 @@ func (c *batchCache) add(added *chunk) {
 func (c *batchCache) index(b *storedBatch) error {
 	if b.indexed || b.header.Control() || b.header.Count == 0 {
 		return nil
+	}
+	if b.chunk.indexed > maxIndexedBytes {
+		c.unindex(b.chunk)
 	}
 	reader := &c.decoder
 	compressed := b.header.Codec() != record.CodecNone
@@ -150,14 +163,28 @@ func (c *batchCache) index(b *storedBatch) error {
 	if compressed {
 		size += int64(cap(body))
 	}
-	b.chunk.size += size
-	c.nodeBytes.Add(size)
+	c.addIndexed(b.chunk, size)
 	return nil
 }
 
-// decode returns a record as a read of the log shows it.
-func (c *batchCache) decode(b *storedBatch, slot *recordSlot) (r record.Record, err error) {
-	if err := c.decoder.Decode(&b.header, b.body[slot.start:slot.end], &r); err != nil {
+func (c *batchCache) unindex(of *chunk) {
+	for i := range of.batches {
+		b := &of.batches[i]
+		b.body, b.slots, b.indexed = nil, nil, false
+	}
+	c.addIndexed(of, -of.indexed)
+}
+
+func (c *batchCache) addIndexed(to *chunk, size int64) {
+	to.size += size
+	to.indexed += size
+	c.nodeBytes.Add(size)
+}
+
+// decode returns a record as a read of the log shows it. It is a copy, so that a small record does
+// not keep a large batch in memory.
+func (c *batchCache) decode(b *storedBatch, encoded []byte) (r record.Record, err error) {
+	if err := c.decoder.Decode(&b.header, bytes.Clone(encoded), &r); err != nil {
 		return r, err
 	}
 	partition.HideIdempotency(&b.header, &r)

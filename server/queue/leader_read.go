@@ -19,12 +19,15 @@ const (
 	// one record, whose neighbors may be finished.
 	examineReadBytes = 256 << 10
 	lookupReadBytes  = 32 << 10
-	// acquireBudget limits the bytes that one Acquire examines, and backgroundBudget those of a
-	// Status or a sweep.
+	// acquireBudget limits the bytes that one Acquire examines, and the batches that it takes records
+	// from. backgroundBudget limits what a Status or a sweep examines.
 	acquireBudget    = 64 << 20
 	backgroundBudget = 16 << 20
-	// lookahead limits the ready records that are examined before a worker asks for them.
-	lookahead = 10_000
+	// lookahead limits the ready records that are examined before a worker asks for them. They take
+	// memory in every queue and partition with a backlog.
+	lookahead = 500
+	// probeLookahead limits the ready records among which probes take turns.
+	probeLookahead = 10_000
 	// readRetry is the pause after a record could not be read.
 	readRetry = time.Second
 )
@@ -93,7 +96,7 @@ func (p *ledPartition) chunkAt(log logName, offset int64, maxBytes int) (*chunk,
 	if c.end <= offset {
 		return nil, errNotReadable
 	}
-	p.cache.add(c)
+	p.cache.add(c, func(old *chunk) bool { return old.log == p.source() && p.state.AnyAvailable(old.first, old.end) })
 	return c, nil
 }
 
@@ -119,7 +122,7 @@ func (p *ledPartition) read(req server.ReadRequest) (server.ReadResult, error) {
 
 // examination says how far examine goes.
 type examination struct {
-	ready int // until this many records are ready, and then to the end of the batch
+	ready int // until this many records are ready, and then up to lookahead more of the batch
 	// through is an offset that a previous leader has delivered. No limit applies before it.
 	through int64
 	budget  int // bytes; examine lowers it
@@ -159,7 +162,7 @@ func (p *ledPartition) examineChunk(c *chunk, x *examination) (more bool, err er
 	batches := c.from(p.state.Next())
 	for i := range batches {
 		b := &batches[i]
-		if !p.wants(x) {
+		if !p.wants(x) || x.budget <= 0 {
 			return false, nil
 		}
 		if err := p.cache.index(b); err != nil {
@@ -186,7 +189,7 @@ func (p *ledPartition) examineChunk(c *chunk, x *examination) (more bool, err er
 // located is a record in a batch of its partition or, if batch is nil, a copy from its dead letter.
 type located struct {
 	batch    *storedBatch
-	slot     *recordSlot
+	encoded  []byte // a part of the batch's body
 	restored *record.Record
 }
 
@@ -194,14 +197,14 @@ func (r located) size() int {
 	if r.batch == nil {
 		return record.RecordSize(r.restored.Key, r.restored.Value, r.restored.Headers)
 	}
-	return int(r.slot.end - r.slot.start)
+	return len(r.encoded)
 }
 
 func (p *ledPartition) decode(r located) (record.Record, error) {
 	if r.batch == nil {
 		return *r.restored, nil
 	}
-	return p.cache.decode(r.batch, r.slot)
+	return p.cache.decode(r.batch, r.encoded)
 }
 
 // locate finds an unfinished record. found is false if it no longer exists.
@@ -226,7 +229,7 @@ func (p *ledPartition) locateIn(log logName, offset int64) (r located, found boo
 		return r, false, err
 	}
 	if slots := b.from(offset); len(slots) > 0 && slots[0].Offset == offset {
-		return located{batch: b, slot: &slots[0]}, true, nil
+		return located{batch: b, encoded: b.body[slots[0].start:slots[0].end]}, true, nil
 	}
 	return r, false, nil
 }

@@ -1,5 +1,7 @@
 package delivery
 
+import "slices"
+
 // Record is what the state machine needs to know about a record in the log.
 type Record struct {
 	Offset    int64
@@ -13,6 +15,11 @@ func (s *State) Next() int64 { return s.next }
 
 // Ready returns the number of examined records that can be delivered.
 func (s *State) Ready() int { return s.count[ready] }
+
+// AnyAvailable reports whether an examined record from first to end-1 still has to be delivered.
+func (s *State) AnyAvailable(first, end int64) bool {
+	return slices.ContainsFunc(s.between(first, end), func(e entry) bool { return e.available() })
+}
 
 // Examine adds the first record at or after Next. It returns false, and adds nothing, if
 // MaxDelayed holds the record back.
