@@ -29,6 +29,7 @@ type Leader struct {
 	wg     sync.WaitGroup
 
 	cachedBytes atomic.Int64  // of all batchCaches
+	wakeAt      atomic.Int64  // no partition's wakeAt is earlier
 	letterSlots chan struct{} // limits the partitions that write dead letters at the same time
 	added       chan struct{} // signals that led has grown
 	watchers    watchers

@@ -188,7 +188,9 @@ func (p *ledPartition) leave() {
 		p.lettering = true
 		p.l.wg.Go(p.writeLetters)
 	}
-	p.wakeAt.Store(p.state.WakeAt())
+	wakeAt := p.state.WakeAt()
+	p.wakeAt.Store(wakeAt)
+	p.l.wakeBy(wakeAt)
 	p.totals.add(p.state.TakeEvents())
 	p.cache.limit()
 	wasOpen := p.open

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 )
 
 const (
@@ -39,16 +41,36 @@ func (l *Leader) runClock() {
 		case <-l.ctx.Done():
 			return
 		}
-		now, idle := l.o.Now().UnixNano(), true
-		for _, p := range l.where(func(p *ledPartition) bool { idle = false; return p.wakeAt.Load() <= now }) {
-			// A busy partition must not delay the others. It is still due at the next tick.
-			if p.mu.TryLock() && p.enterLocked() == nil {
-				p.leave()
-			}
+		if now := l.o.Now().UnixNano(); l.wakeAt.Load() <= now {
+			l.wakeDue(now)
 		}
-		if !idle {
+		l.mu.RLock()
+		if len(l.led) > 0 {
 			timer.Reset(clockInterval)
 		}
+		l.mu.RUnlock()
+	}
+}
+
+func (l *Leader) wakeDue(now int64) {
+	l.wakeAt.Store(delivery.Never)
+	due := l.where(func(p *ledPartition) bool {
+		at := p.wakeAt.Load()
+		l.wakeBy(at)
+		return at <= now
+	})
+	for _, p := range due {
+		// A busy partition must not delay the others. It is still due at the next tick.
+		if p.mu.TryLock() && p.enterLocked() == nil {
+			p.leave()
+		}
+	}
+}
+
+// wakeBy makes the clock visit the partitions no later than a time.
+func (l *Leader) wakeBy(at int64) {
+	for old := l.wakeAt.Load(); at < old && !l.wakeAt.CompareAndSwap(old, at); {
+		old = l.wakeAt.Load()
 	}
 }
 
