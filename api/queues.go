@@ -21,6 +21,8 @@ import (
 // Queues are the cluster's work queues; *queue.Service implements it. It checks no permissions.
 type Queues interface {
 	Get(ctx context.Context, name string) (*queue.Queue, error)
+	Latest(ctx context.Context, name string) (*queue.Queue, error)
+	Recognizes(q *queue.Queue, acks []queue.ReceiptAck) bool
 	List() []*queue.Queue
 	Validate(ctx context.Context, name string, s queue.Settings) error
 	Configure(ctx context.Context, name string, change func(current *queue.Settings) (queue.Settings, error),
@@ -47,9 +49,17 @@ func (s *Server) withQueues(h func(w http.ResponseWriter, r *http.Request, name 
 	})
 }
 
-// readableQueue returns a queue if the caller may read all of its topics.
-func (s *Server) readableQueue(ctx context.Context, who *auth.Identity, name string) (*queue.Queue, error) {
+// readableQueue returns a queue if the caller may read all of its topics. If the topics or
+// receipts of a request do not match the queue, this node catches up first: their errors are permanent.
+func (s *Server) readableQueue(
+	ctx context.Context, who *auth.Identity, name string, topics []string, acks []queue.ReceiptAck,
+) (*queue.Queue, error) {
 	q, err := s.queues.Get(ctx, name)
+	if err == nil && (len(topics) > 0 && !sameTopics(topics, q.Settings.Topics) || !s.queues.Recognizes(q, acks)) {
+		ctx, cancel := context.WithTimeout(ctx, s.limits.AppendTimeout)
+		defer cancel()
+		q, err = s.queues.Latest(ctx, name)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +129,10 @@ func (s *Server) deleteQueue(w http.ResponseWriter, r *http.Request, name string
 // redriveQueue implements POST /v1/queues/{queue}/redrive.
 func (s *Server) redriveQueue(w http.ResponseWriter, r *http.Request, name string) error {
 	who := middleware.Identity(w)
-	q, err := s.readableQueue(r.Context(), who, name)
+	q, err := s.queues.Latest(r.Context(), name) // or the dead records of a new topic could be omitted
+	if err == nil {
+		err = s.requireQueueTopics(who, q.Settings.Topics)
+	}
 	if err != nil {
 		return err
 	}

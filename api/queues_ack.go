@@ -24,7 +24,7 @@ func (s *Server) acknowledgeInQueue(w http.ResponseWriter, r *http.Request, name
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
-	q, err := s.readableQueue(ctx, middleware.Identity(w), name)
+	q, err := s.readableQueue(ctx, middleware.Identity(w), name, nil, acks)
 	if err != nil {
 		return err
 	}

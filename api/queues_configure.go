@@ -92,7 +92,7 @@ func (s *Server) configureQueue(
 		}
 		return after, err
 	}
-	switch q, err = s.queues.Get(ctx, name); {
+	switch q, err = s.queues.Latest(ctx, name); {
 	case err == nil:
 		_, err = attempt(&q.Settings)
 	case errors.Is(err, queue.ErrUnknownQueue):

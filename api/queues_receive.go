@@ -45,7 +45,7 @@ func (s *Server) receiveFromQueue(w http.ResponseWriter, r *http.Request, name s
 	rc := &receiver{readClient: readClient{s: s, who: who, account: s.accountOf(r, who)}, request: body.ReceiveRequest}
 	rc.request.MaxRecords = cmp.Or(body.MaxRecords, 1)
 	rc.request.MaxBytes = int(rc.account.PageSize(cmp.Or(int64(body.MaxBytes), min(receiveBytes, limits.Bytes))))
-	if rc.queue, err = s.queueToReceiveFrom(r, who, name, body.Topics); err != nil {
+	if rc.queue, err = s.queueToReceiveFrom(r, who, name, body.Topics, body.Acks); err != nil {
 		return err
 	}
 	// After acknowledgements, an error is left to the next request: a problem would say that nothing was applied.
@@ -57,8 +57,10 @@ func (s *Server) receiveFromQueue(w http.ResponseWriter, r *http.Request, name s
 }
 
 // queueToReceiveFrom finds or creates a queue, and checks that the caller may read its topics.
-func (s *Server) queueToReceiveFrom(r *http.Request, who *auth.Identity, name string, topics []string) (*queue.Queue, error) {
-	q, err := s.readableQueue(r.Context(), who, name)
+func (s *Server) queueToReceiveFrom(
+	r *http.Request, who *auth.Identity, name string, topics []string, acks []queue.ReceiptAck,
+) (*queue.Queue, error) {
+	q, err := s.readableQueue(r.Context(), who, name, topics, acks)
 	switch unknown := errors.Is(err, queue.ErrUnknownQueue); {
 	case unknown && len(topics) == 0:
 		return nil, problem.Errorf(problem.CodeUnknownQueue, `queue %s does not exist; to create it, add "topics":["TOPIC"] to the body`,

@@ -95,6 +95,14 @@ func (q *QueueEntries) Restoring() (yes bool) {
 // Sync waits until this node has every change that was committed before the call.
 func (q *QueueEntries) Sync(ctx context.Context) error { return q.b.awaitCommitted(ctx) }
 
+// AwaitTopics waits until Broker.Topic and Broker.TopicByID show every change that this node has applied.
+func (q *QueueEntries) AwaitTopics(ctx context.Context) error {
+	q.b.pending.mu.Lock()
+	index := q.b.pending.index
+	q.b.pending.mu.Unlock()
+	return q.b.cache.awaitIndex(ctx, index)
+}
+
 // Allowed reports whether every node supports queues. It waits briefly in a cluster that has just started.
 func (q *QueueEntries) Allowed(ctx context.Context) bool {
 	return q.b.allows(format.Queues) || q.b.awaitAllowed(ctx, format.Queues)

@@ -161,11 +161,22 @@ func (c *Catalog) Get(ctx context.Context, name string) (*Queue, error) {
 	if q, ok := c.Lookup(name); ok {
 		return q, nil
 	}
+	return c.Latest(ctx, name)
+}
+
+// Latest returns a queue after this node has caught up with all changes of queues and topics.
+func (c *Catalog) Latest(ctx context.Context, name string) (*Queue, error) {
 	d, err := c.latest(ctx, name)
-	if err == nil && d.queue == nil {
-		err = unknownQueue(name)
+	if err != nil {
+		return nil, err
 	}
-	return d.queue, err
+	if err := c.entries.AwaitTopics(ctx); err != nil {
+		return nil, fmt.Errorf("look up queue %q: %w: %w", name, server.ErrUnavailable, err)
+	}
+	if d.queue == nil {
+		return nil, unknownQueue(name)
+	}
+	return d.queue, nil
 }
 
 func unknownQueue(name string) error { return fmt.Errorf("%w: %.249q", ErrUnknownQueue, name) }

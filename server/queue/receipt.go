@@ -21,6 +21,8 @@ const (
 	receiptVersion   = 1
 	receiptMACBytes  = 12
 	maxReceiptLength = 80
+	// receiptTopicLength is the number of leading characters that depend only on the version and the topic id.
+	receiptTopicLength = 22
 )
 
 // receipt identifies one lock of one record.
@@ -86,6 +88,26 @@ func (s *receiptSigner) decode(queue ID, text string) (r receipt, err error) {
 	r.partition, r.generation = int32(in.UvarintMax(math.MaxInt32)), uint32(in.UvarintMax(math.MaxUint32))
 	r.offset, r.lease = int64(in.UvarintMax(math.MaxInt64)), Lease(in.Uvarint())
 	return r, in.End(ErrInvalidReceipt)
+}
+
+// Recognizes reports whether receipts seem to belong to q and its topics as this node knows them. If
+// not, the node may be behind the one that issued them, so the caller uses Latest before Ack or
+// Receive. Of consecutive receipts of one topic, it verifies only the first.
+func (s *Service) Recognizes(q *Queue, acks []ReceiptAck) bool {
+	signer := s.signers.Get().(*receiptSigner)
+	defer s.signers.Put(signer)
+	verified := ""
+	for i := range acks {
+		text := strings.TrimSpace(acks[i].Receipt)
+		if len(text) < receiptTopicLength || text[:receiptTopicLength] == verified {
+			continue
+		}
+		if r, err := signer.decode(q.ID, text); err != nil || s.checkSubscribed(q, r.topic) != nil {
+			return false
+		}
+		verified = text[:receiptTopicLength]
+	}
+	return true
 }
 
 func invalidReceipt(reason string) error {
