@@ -90,15 +90,19 @@ func (c *Catalog) Delete(ctx context.Context, name string) error {
 		if d.version == 0 {
 			return unknownQueue(name)
 		}
-		index, err := c.entries.Set(ctx, name, nil, d.version, 0)
-		if err == nil {
-			err = c.entries.AwaitVisible(ctx, index)
-		}
-		if err != nil {
-			return fmt.Errorf("delete queue %q: %w", name, err)
-		}
-		return nil
+		return c.remove(ctx, name, d.version)
 	})
+}
+
+func (c *Catalog) remove(ctx context.Context, name string, version uint64) error {
+	index, err := c.entries.Set(ctx, name, nil, version, 0)
+	if err == nil {
+		err = c.entries.AwaitVisible(ctx, index)
+	}
+	if err != nil {
+		return fmt.Errorf("delete queue %q: %w", name, err)
+	}
+	return nil
 }
 
 // untilNoConflict calls attempt with the latest definition until no concurrent change interferes.
@@ -215,7 +219,29 @@ func (c *Catalog) store(ctx context.Context, old definition, q *Queue) error {
 	if err != nil {
 		return fmt.Errorf("configure queue %q: %w", q.Name, err)
 	}
+	if old.queue == nil {
+		return c.yieldToNewGroup(ctx, q)
+	}
 	return nil
+}
+
+// yieldToNewGroup deletes a new queue if a consumer group has taken its name since check. All live
+// coordinators know the queue by now, so no group can do that later.
+func (c *Catalog) yieldToNewGroup(ctx context.Context, q *Queue) error {
+	inUse := c.checkNameIsFree(ctx, q.Name)
+	if !errors.Is(inUse, ErrNameInUse) {
+		return inUse
+	}
+	err := c.untilNoConflict(context.WithoutCancel(ctx), q.Name, func(ctx context.Context, d definition) error {
+		if d.queue == nil || d.queue.ID != q.ID {
+			return nil
+		}
+		return c.remove(ctx, q.Name, d.version)
+	})
+	if err != nil {
+		return fmt.Errorf("%w; the new queue may still exist, so delete it: %v", inUse, err)
+	}
+	return inUse
 }
 
 func (c *Catalog) checkNameIsFree(ctx context.Context, name string) error {

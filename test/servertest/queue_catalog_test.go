@@ -1,14 +1,17 @@
 package servertest
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -196,4 +199,21 @@ func TestQueuesAndGroupsHaveDistinctNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	call(t, n, "POST /v1/groups/q/poll", `{"topics":["t"]}`, jsonType).want(t, 200)
+}
+
+func TestQueueYieldsToAGroupCreatedMeanwhile(t *testing.T) {
+	t.Parallel()
+	n := Start(t)
+	queues := queue.New(queue.Options{
+		Broker: n.Broker, Node: 1, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
+		GroupExists: func(_ context.Context, name string) (bool, error) { // the group appears just as the queue is stored
+			_, stored := n.Broker.QueueEntries().Get(name)
+			return stored, nil
+		},
+	})
+	defer queues.Close()
+	_, _, err := queues.Configure(t.Context(), "q", func(*queue.Settings) (queue.Settings, error) { return queue.KafkaDefaults(), nil })
+	if _, exists := queues.Lookup("q"); exists || !errors.Is(err, queue.ErrNameInUse) {
+		t.Errorf("the queue exists: %t, error: %v", exists, err)
+	}
 }
