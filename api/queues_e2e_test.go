@@ -302,3 +302,13 @@ func TestInvalidQueueRequestsChangeNothing(t *testing.T) {
 		call(t, n, "GET /v1/topics/"+topic, nil).want(http.StatusNotFound)
 	}
 }
+
+func TestQueuePauseCreatesNoTopic(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	q := queueClient{t: t, n: n, name: "q"}
+	q.send("PUT", `{"topics":["t"]}`).want(http.StatusCreated)
+	call(t, n, "DELETE /v1/topics/q.dead", nil).want(http.StatusNoContent)
+	q.send("PATCH", `{"paused":true}`).want(http.StatusOK)
+	call(t, n, "GET /v1/topics/q.dead", nil).want(http.StatusNotFound)
+}

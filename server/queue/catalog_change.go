@@ -24,7 +24,8 @@ const (
 
 // Configure creates or changes a queue. change receives a copy of the settings, or nil if the
 // queue does not exist, and is called again after a concurrent change. Equal settings cause no
-// write. A missing dead-letter topic is created. On return, all reachable nodes know the result.
+// write. A missing dead-letter topic is created if it or the topics change.
+// On return, all reachable nodes know the result.
 func (c *Catalog) Configure(ctx context.Context, name string, change func(current *Settings) (Settings, error),
 ) (q *Queue, created bool, err error) {
 	if err := CheckName(name); err != nil {
@@ -202,13 +203,14 @@ func (c *Catalog) store(ctx context.Context, old definition, q *Queue) error {
 	if err := c.check(ctx, old.queue, q); err != nil {
 		return err
 	}
-	if err := c.ensureDeadLetterTopic(ctx, q); err != nil {
-		return err
-	}
 	value := encodeQueue(q)
 	index, err := old.version, error(nil)
 	switch {
 	case affectsOthers(old.queue, q):
+		// Other changes require no permission on the dead-letter topic, so they must not create it.
+		if err := c.ensureDeadLetterTopic(ctx, q); err != nil {
+			return err
+		}
 		index, err = c.setGuarded(ctx, q, value, old.version)
 	case !bytes.Equal(value, encodeQueue(old.queue)):
 		index, err = c.entries.Set(ctx, q.Name, value, old.version, 0)
