@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chroniklog/chronik/server/auth"
@@ -94,11 +95,22 @@ func (s *Server) queueJSON(who *auth.Identity, q *queue.Queue, status *queue.Sta
 	}
 	now := s.now().UnixMilli()
 	for i := range status.Partitions {
-		if p := &status.Partitions[i]; slices.Contains(out.Topics, p.Topic) {
-			out.addPartition(p, now)
+		if p := status.Partitions[i]; slices.Contains(out.Topics, p.Topic) {
+			p.LastFailure = visibleFailure(p.LastFailure, hidden)
+			out.addPartition(&p, now)
 		}
 	}
 	return out
+}
+
+// visibleFailure removes the topic and the cause from the failure of a dead letter if that topic is
+// hidden. It may be an earlier dead-letter topic of the queue, so its name is taken from the text.
+func visibleFailure(text string, hidden func(topic string) bool) string {
+	what, rest, _ := strings.Cut(text, " to ")
+	if topic, _, _ := strings.Cut(rest, ":"); strings.HasPrefix(what, "cannot write the dead letter") && hidden(topic) {
+		return what + "; to see why, you need Describe on the dead-letter topic"
+	}
+	return text
 }
 
 func (q *queueJSON) addPartition(p *queue.PartitionStatus, now int64) {

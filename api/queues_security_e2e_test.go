@@ -65,6 +65,27 @@ func TestQueuePermissions(t *testing.T) {
 	}
 }
 
+func TestQueueFailureOmitsAHiddenDeadLetterTopic(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t, servertest.WithSecret(t), servertest.WithEnforced())
+	q := queueClient{t: t, n: n, name: "workers"}
+	admin, alice := q.as(n.Administrator()), q.as(n.Login("alice"))
+	grantACL(t, n, "alice", auth.Describe, auth.Group, "workers")
+	grantACL(t, n, "alice", auth.Describe, auth.Topic, "jobs")
+	const tooSmall = `{"name":"hidden","configs":{"max.message.bytes":"1024"}}`
+	value := strings.Repeat("a", 2000)
+	call(t, n, "POST /v1/topics", []byte(tooSmall), asJSON, admin.headers[0]).want(http.StatusCreated)
+	call(t, n, "POST /v1/topics/jobs/records", []byte(value), admin.headers...).want(http.StatusCreated)
+	admin.send("PUT", `{"topics":["jobs"],"dead_letter_topic":"hidden"}`).want(http.StatusCreated)
+	admin.ack("ok", `{"reject":[{"receipt":%q}]}`, admin.receive(value+"#1", `{"wait_ms":20000}`).Records[0].Receipt)
+	if got := admin.send("GET", "").fields("partitions"); !strings.Contains(got, "max.message.bytes") {
+		t.Errorf("the administrator sees %s", got)
+	}
+	if got := alice.send("GET", "").fields("partitions"); strings.Contains(got, "hidden") || !strings.Contains(got, "dead letter") {
+		t.Errorf("alice sees %s", got)
+	}
+}
+
 // observedQueues calls its functions around each Receive that waits.
 type observedQueues struct {
 	api.Queues
