@@ -312,3 +312,15 @@ func TestQueuePauseCreatesNoTopic(t *testing.T) {
 	q.send("PATCH", `{"paused":true}`).want(http.StatusOK)
 	call(t, n, "GET /v1/topics/q.dead", nil).want(http.StatusNotFound)
 }
+
+func TestQueueReasonWithALoneSurrogate(t *testing.T) {
+	t.Parallel()
+	n := servertest.Start(t)
+	q := queueClient{t: t, n: n, name: "q"}
+	call(t, n, "POST /v1/topics/t/records", []byte("a")).want(http.StatusCreated)
+	receipt := q.receive("a#1", `{"topics":["t"],"wait_ms":20000}`).Records[0].Receipt
+	q.ack("ok", `{"release":[{"receipt":%q,"reason":"\udc80 bad \ud83d"}]}`, receipt)
+	if got := q.send("GET", "").fields("partitions"); !strings.Contains(got, "\uFFFD bad \uFFFD") {
+		t.Errorf("partitions: %s", got)
+	}
+}

@@ -176,7 +176,10 @@ func (p *queueParser) ack(a *queue.ReceiptAck) (err error) {
 			a.Lock, err = p.millis(queue.MinLock, queue.MaxLock)
 		case "reason":
 			var reason []byte
+			// Error texts have lone surrogates, such as half of a truncated emoji. They must not cost the outcome.
+			p.loneSurrogate = func(dst []byte, _ rune) []byte { return append(dst, "\uFFFD"...) }
 			reason, err = p.str()
+			p.loneSurrogate = nil
 			a.Reason = strings.ToValidUTF8(string(reason[:min(len(reason), maxReasonBytes)]), "")
 		}
 		return err
