@@ -34,7 +34,7 @@ func (s *Server) pollGroup(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	p.MaxBytes = account.PageSize(p.MaxBytes)
-	if err := s.knownTopics(r, who, p.topics); err != nil {
+	if err := s.knownTopics(r, who, p.group, p.topics); err != nil {
 		return err
 	}
 	return s.poll(w, r, p)
@@ -75,13 +75,18 @@ func (p *pollParams) attend(newMember bool) group.Attend {
 }
 
 // knownTopics authorizes the topics, creates them if allowed, and rejects internal ones.
-func (s *Server) knownTopics(r *http.Request, who *auth.Identity, names []string) error {
+func (s *Server) knownTopics(r *http.Request, who *auth.Identity, groupID string, names []string) error {
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
 	mutations := quota.Mutations{Account: s.accountOf(r, who)}
 	for _, name := range names {
 		if err := s.authz.Require(who, auth.Read, authz.Topic(name)); err != nil {
 			return err
+		}
+		if _, err := s.broker.Topic(name); err != nil && s.queues != nil {
+			if _, taken := s.queues.Lookup(groupID); taken { // the coordinator would reject the poll after the topic is created
+				return coordinator.QueueNameError(groupID)
+			}
 		}
 		t, err := s.resolveTopic(ctx, &mutations, name, s.authz.RequireCreate(who, name) == nil)
 		if err == nil && t.Internal {

@@ -20,6 +20,7 @@ import (
 
 // Queues are the cluster's work queues; *queue.Service implements it. It checks no permissions.
 type Queues interface {
+	Lookup(name string) (*queue.Queue, bool)
 	Get(ctx context.Context, name string) (*queue.Queue, error)
 	Latest(ctx context.Context, name string) (*queue.Queue, error)
 	Recognizes(q *queue.Queue, acks []queue.ReceiptAck) bool

@@ -158,6 +158,10 @@ func TestQueuesAndGroupsHaveDistinctNames(t *testing.T) {
 	}
 
 	catalogMustPut(t, n, "q", catalogTopics("t"))
+	call(t, n, "POST /v1/groups/q/poll", `{"topics":["new"]}`, jsonType).want(t, 409)
+	if _, err := n.Broker.Topic("new"); err == nil {
+		t.Error("the rejected poll has created its topic")
+	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka))
 	if err != nil {
 		t.Fatal(err)
