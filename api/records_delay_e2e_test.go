@@ -92,6 +92,7 @@ func TestDeliverAtSpellings(t *testing.T) {
 	create(t, n, `{"name":"t","configs":{"retention.ms":"-1"}}`)
 	for _, text := range []string{
 		"4102444800000", "4102444800", "4102444800.0", "2100-01-01", "2100-01-01T01:00+01:00", "%202100-01-01t00:00z",
+		"4102444800000000", "4102444799999001", "4102444799.9991", "4102444799999.1", "2099-12-31T23:59:59.999001Z",
 	} {
 		call(t, n, "POST /v1/topics/t/records?deliver_at="+text, []byte("a")).want(http.StatusCreated)
 	}

@@ -115,6 +115,18 @@ func Fractional(text string) (ms int64, ok bool) {
 	return unixTime(text)
 }
 
+// RoundsDown reports whether Parse or Millis drop a fraction of a millisecond from a Unix time.
+func RoundsDown(text string) bool {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return n >= 1e15 && n%1000 != 0
+	}
+	f, _ := strconv.ParseFloat(text, 64) // 0 unless it is a number
+	if f < 1e10 {
+		f = math.Round(f*1e6) / 1000
+	}
+	return f > math.Floor(f)
+}
+
 // unixTime also takes whole seconds: JavaScript prints Date.now()/1000 without a point
 // once in a thousand times.
 func unixTime(text string) (ms int64, ok bool) {

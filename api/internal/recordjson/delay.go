@@ -59,12 +59,16 @@ func (d *Delay) parse(name, text string) (detail string) {
 		return ""
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
-	if d.millis = when.Millis(int64(n)); err == nil && n <= uint64(server.MaxOffset) {
+	var up int64 // so that the record is never early
+	if when.RoundsDown(text) {
+		up = 1
+	}
+	if d.millis = when.Millis(int64(n)) + up; err == nil && n <= uint64(server.MaxOffset) {
 		return ""
 	}
 	// A time relative to now would differ in a retry, so no clock is needed.
 	at, err := when.Parse(text, time.Unix(0, 0).UTC())
-	if d.millis = at.UnixMilli(); err == nil && text[0] != '-' {
+	if d.millis = at.Add(time.Millisecond-1).UnixMilli() + up; err == nil && text[0] != '-' {
 		return ""
 	}
 	detail = "expected a time, got " + problem.Quote(text) + "; write a time such as 2026-01-31T12:00:00Z, or Unix milliseconds"
