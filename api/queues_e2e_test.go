@@ -324,3 +324,12 @@ func TestQueueReasonWithALoneSurrogate(t *testing.T) {
 		t.Errorf("partitions: %s", got)
 	}
 }
+
+func TestQueueInputIsNotIgnored(t *testing.T) {
+	t.Parallel()
+	q := queueClient{t: t, n: servertest.Start(t, servertest.Unchecked()), name: "q"}
+	q.send("PUT", `{"topics":["t"]}`).want(http.StatusCreated)
+	q.send("PATCH", `{"backoff_ms":[1000,null]}`).problem(http.StatusBadRequest, "invalid_field")
+	q.send("POST /redrive", `{"limit":1}`).problem(http.StatusBadRequest, "unknown_field")
+	q.send("POST /redrive", `{}`).want(http.StatusOK)
+}

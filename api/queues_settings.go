@@ -31,7 +31,7 @@ type queueSettingsJSON struct {
 	LockMs          *int64            `json:"lock_ms"`
 	MaxDeliveries   *int              `json:"max_deliveries"`
 	MaxLocked       *int              `json:"max_locked"`
-	BackoffMs       []int64           `json:"backoff_ms"`
+	BackoffMs       []*int64          `json:"backoff_ms"`
 	DeadLetterTopic *string           `json:"dead_letter_topic"`
 	Ordering        *string           `json:"ordering"`
 	Paused          *bool             `json:"paused"`
@@ -127,6 +127,9 @@ func (c *settingsChange) apply(current *queue.Settings) (s queue.Settings, err e
 	byKey, err := parseOrdering(c.Ordering)
 	if err != nil {
 		return s, err
+	}
+	if slices.Contains(c.BackoffMs, nil) { // JavaScript sends NaN and Infinity as null
+		return s, problem.InvalidField("backoff_ms", "expected a list of milliseconds, but an entry is null")
 	}
 	if c.DeadLetterTopic != nil && *c.DeadLetterTopic == "" {
 		return s, problem.InvalidField("dead_letter_topic", "is empty: use a topic name, or null to turn dead letters off")
@@ -225,13 +228,13 @@ func durationOf(ms *int64) *time.Duration {
 	return new(time.Duration(min(max(*ms, -most), most)) * time.Millisecond)
 }
 
-func durationsOf(ms []int64) *[]time.Duration {
+func durationsOf(ms []*int64) *[]time.Duration {
 	if ms == nil {
 		return nil
 	}
 	var list []time.Duration
 	for i := range ms {
-		list = append(list, *durationOf(&ms[i]))
+		list = append(list, *durationOf(ms[i]))
 	}
 	return &list
 }

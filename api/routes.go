@@ -121,7 +121,7 @@ func (s *Server) routes() []route {
 			works.And(works.Note + "; Write on the dead-letter topic if the request creates the queue"), raw,
 		},
 		{"POST " + queue + "/ack", s.withQueues(s.acknowledgeInQueue), works, raw},
-		{"POST " + queue + "/redrive", s.withQueues(s.redriveQueue), works, noInput},
+		{"POST " + queue + "/redrive", s.withQueues(s.redriveQueue), works, optionalBody[struct{}]()},
 
 		{"GET /v1/transactions", handle(s.getTransactions), filtered, raw},
 		{
