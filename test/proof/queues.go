@@ -26,6 +26,11 @@ func (j *httpQueues) Get(ctx context.Context, name string) (*queue.Queue, error)
 	return j.Queues.Get(ctx, name)
 }
 
+func (j *httpQueues) Latest(ctx context.Context, name string) (*queue.Queue, error) {
+	j.book.touch(ctx, "Queues.Latest", name)
+	return j.Queues.Latest(ctx, name)
+}
+
 func (j *httpQueues) Validate(ctx context.Context, name string, s queue.Settings) error {
 	j.touchQueue(ctx, "Queues.Validate", name, s.Topics)
 	return j.Queues.Validate(ctx, name, s)

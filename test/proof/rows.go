@@ -156,6 +156,7 @@ func methodRows() map[string]row {
 		"Transactions.AbortIn":              cluster(auth.ClusterAction),
 
 		"Queues.Get":              group(describe, read),
+		"Queues.Latest":           group(read),
 		"Queues.Validate":         group(read),
 		"Queues.Validate/topics":  topic(read),
 		"Queues.Configure":        group(read),
@@ -213,6 +214,8 @@ func exceptions() map[string]string {
 		"Groups.OffsetsFor/topics":  "the answer takes what it shows out of all offsets: TestHiddenOffsets of package kafka",
 		"Groups.Secret":             "signs acks, and is told to nobody",
 		"Queues.List":               "reads only the metadata; Status checks each queue that a response shows",
+		"Queues.Lookup":             "tells a poll only that its group id is taken, as the coordinator would",
+		"Queues.Recognizes":         "decides only whether the node catches up; no response shows its result",
 		"Transactions.Begin":        "the id of a request is no resource; what it writes is judged",
 		"Transactions.Finish":       "ends what the same request has begun",
 		"Transactions.Ready":        "tells of the cluster's release only",
