@@ -71,7 +71,7 @@ func TestDelayOnEveryWrite(t *testing.T) {
 			if a := send(delay); a.StatusCode >= http.StatusMultiStatus || strings.Contains(string(a.body), `"error"`) {
 				t.Errorf("%s with %s: %s %s", tt.route, delay, a.Status, a.body)
 			}
-			clock.advance(time.Second)
+			clock.advance(time.Millisecond) // transactions wait for a new cluster only in its first seconds
 		}
 		if a := send("11m"); !strings.Contains(string(a.body), "idempotency_") {
 			t.Errorf("%s with another delay: %s %s", tt.route, a.Status, a.body)
