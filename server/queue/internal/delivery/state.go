@@ -52,6 +52,9 @@ type entry struct {
 	phase    phase
 	behind   bool // an earlier entry has its key
 	tried    bool // it was locked in this session
+	// follows means that it is delayed, but enters the heap only when the delay of the previous offset
+	// ends. Records that are written with the same delay thus share one element.
+	follows bool
 }
 
 func (e *entry) unfinished() bool { return e.phase < finished }
@@ -179,6 +182,12 @@ func (s *State) between(first, end int64) []entry {
 
 func (s *State) setPhase(e *entry, to phase) {
 	switch e.phase {
+	case delayed:
+		e.follows = false
+		if next := s.find(e.offset + 1); next != nil && next.follows {
+			next.follows = false
+			s.delayed.push(byDue{next.due, next.offset})
+		}
 	case locked:
 		if delete(s.locks, e.offset); len(s.locks) == 0 {
 			s.nextExpiry = Never
@@ -198,7 +207,10 @@ func (s *State) schedule(e *entry) {
 		s.setPhase(e, queued)
 	case e.due > s.now:
 		s.setPhase(e, delayed)
-		s.delayed.push(byDue{e.due, e.offset})
+		previous := s.find(e.offset - 1)
+		if e.follows = previous != nil && previous.phase == delayed && previous.due <= e.due; !e.follows {
+			s.delayed.push(byDue{e.due, e.offset})
+		}
 	default:
 		s.setPhase(e, ready)
 		s.ready.push(byOffset(e.offset))
@@ -230,6 +242,9 @@ func (s *State) compact() {
 func (s *State) reindex() {
 	s.entries = slices.DeleteFunc(s.entries, func(e entry) bool { return e.phase >= retired })
 	s.count, s.ready, s.delayed, s.keys = [phases]int{}, nil, nil, keyChains{}
+	for i := range s.entries {
+		s.entries[i].follows = false
+	}
 	for i := range s.entries {
 		e := &s.entries[i]
 		s.count[e.phase]++

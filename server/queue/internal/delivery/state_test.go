@@ -391,6 +391,23 @@ func TestDelayedRecordsAreCheap(t *testing.T) {
 	}
 }
 
+func TestDelayedRecordsShareAHeapElement(t *testing.T) {
+	f := newFixture(t, 0, nil)
+	for _, seconds := range []int64{2, 2, 3, 5, 1, 4} {
+		f.add(1, Record{DeliverAt: epoch + seconds*second})
+	}
+	f.reindex()
+	if len(f.delayed) != 2 {
+		t.Errorf("the heap is %v, want one element for each ascending run", f.delayed)
+	}
+	f.Missing(2) // splits the first run
+	f.Trim(1)    // removes its head
+	for _, want := range [][]int64{nil, {4}, {1}, nil, {5}, {3}} {
+		f.receive(want...)
+		f.pass(time.Second)
+	}
+}
+
 func BenchmarkReceiveAndAccept(b *testing.B) {
 	f := newFixture(b, 0, nil)
 	f.add(50_000, Record{DeliverAt: epoch + second})
