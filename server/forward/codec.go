@@ -21,8 +21,9 @@ import (
 var ErrMalformed = errors.New("malformed forwarded request")
 
 const (
-	// maxHeaders bounds a record's headers before they are allocated.
-	maxHeaders = 4096
+	// maxHeaders limits a record's headers before they are allocated. A dead letter has a few more
+	// than a Kafka producer can write.
+	maxHeaders = record.HardMaxHeaders + 16
 	// maxCycles bounds the buckets of a load.
 	maxCycles = 256
 )
