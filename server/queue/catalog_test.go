@@ -77,6 +77,27 @@ func TestDeadLetterCycles(t *testing.T) {
 	}
 }
 
+func TestOrigin(t *testing.T) {
+	added, recreated := server.Topic{Name: "t", ID: server.TopicID{1}}, server.Topic{Name: "t", ID: server.TopicID{2}}
+	q := &Queue{Subscriptions: map[string]Subscription{
+		"t": {TopicID: added.ID, Generation: 1, Earliest: 2, Origins: Origins{0: {Offset: 7, Generation: 2}}},
+	}}
+	for name, c := range map[string]struct {
+		topic     server.Topic
+		partition int32
+		want      Origin
+	}{
+		"reset":              {added, 0, Origin{7, 2}},
+		"existing partition": {added, 1, Origin{-1, 1}},
+		"new partition":      {added, 2, Origin{0, 1}},
+		"new topic":          {recreated, 0, Origin{0, 1}},
+	} {
+		if got, ok := q.Origin(c.topic, c.partition); !ok || got != c.want {
+			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
 func sampleDefinition(partitions int32) *Queue {
 	q := &Queue{Name: "q", ID: ID{1}, CreatedAt: time.Unix(1, 0).UTC(), Settings: Defaults("q"), Generation: 2}
 	origins := Origins{0: {Offset: -1, Generation: 2}}

@@ -29,7 +29,9 @@ func (c *Catalog) subscribe(ctx context.Context, q *Queue) error {
 			sub.Generation = q.Generation
 			if t, err := c.o.Broker.Topic(name); err == nil {
 				sub.TopicID = t.ID
-				if sub.Origins, err = c.resolveStart(ctx, t, &q.Settings, sub.Generation); err != nil {
+				if q.Settings.From == (Start{}) {
+					sub.Earliest = t.Partitions
+				} else if sub.Origins, err = c.resolveStart(ctx, t, &q.Settings, sub.Generation); err != nil {
 					return fmt.Errorf("find where queue %q starts in topic %q: %w", q.Name, name, err)
 				}
 			}
@@ -54,9 +56,6 @@ func (c *Catalog) isInternal(topic string) bool {
 
 // resolveStart returns the origins that s.From selects now.
 func (c *Catalog) resolveStart(ctx context.Context, t server.Topic, s *Settings, generation uint32) (Origins, error) {
-	if s.From == (Start{}) {
-		return nil, nil
-	}
 	since := s.From.Time
 	if s.From.Age > 0 {
 		since = max(c.o.Now().Add(-s.From.Age).UnixMilli(), 0)
@@ -104,6 +103,8 @@ func (c *Catalog) restart(q *Queue, offsets map[string]map[int32]int64) error {
 		sub, origins := q.Subscriptions[name], Origins{}
 		if sub.TopicID == t.ID {
 			maps.Copy(origins, sub.Origins)
+		} else {
+			sub.Earliest = 0
 		}
 		for p, offset := range partitions {
 			if p < 0 || p >= t.Partitions {

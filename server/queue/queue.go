@@ -27,7 +27,11 @@ type Subscription struct {
 	// TopicID is the topic that Origins refers to. A topic with another id is read from its start.
 	TopicID    server.TopicID `json:"topic_id"`
 	Generation uint32         `json:"generation"`
-	// Origins omits the partitions that start at their earliest record in Generation.
+	// Earliest is the number of partitions that the topic had when it was added from its earliest
+	// record. They start at their log start offset. Other partitions start at offset 0, so that
+	// records count as expired even if they are deleted before the first read.
+	Earliest int32 `json:"earliest,omitempty"`
+	// Origins has the partitions that start elsewhere, or in a later generation.
 	Origins Origins `json:"origins,omitempty"`
 }
 
@@ -45,5 +49,9 @@ func (q *Queue) Origin(t server.Topic, p int32) (Origin, bool) {
 	if origin, set := sub.Origins[p]; set && sub.TopicID == t.ID {
 		return origin, true
 	}
-	return Origin{Offset: -1, Generation: sub.Generation}, ok
+	origin := Origin{Generation: sub.Generation}
+	if sub.TopicID == t.ID && p < sub.Earliest {
+		origin.Offset = -1
+	}
+	return origin, ok
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/wait"
@@ -83,14 +84,20 @@ func TestQueueWakesWatchersForDueRecordsThatARequestLeaves(t *testing.T) {
 	wait.Until(t, "the watcher wakes", woken.Load)
 }
 
-func TestQueueGivesRecordsBackWhileAcknowledgementsHang(t *testing.T) {
-	t.Parallel()
+// startWithRemoteDeadLetters puts topic "t" on node 1, and the dead letters of its queue on node 3.
+func startWithRemoteDeadLetters(t *testing.T) *serviceCluster {
 	c := &serviceCluster{Cluster: StartCluster(t, 3, WithNetwork(new(Network))), t: t}
 	for name, node := range map[string]server.NodeID{"t": 1, "q.dead": 3} {
 		_, err := c.Nodes[0].Broker.CreateTopic(t.Context(), server.TopicSpec{Name: name, Assignment: [][]server.NodeID{{node}}})
 		c.must(err)
 	}
 	c.configure(catalogTopics("t"))
+	return c
+}
+
+func TestQueueGivesRecordsBackWhileAcknowledgementsHang(t *testing.T) {
+	t.Parallel()
+	c := startWithRemoteDeadLetters(t)
 	c.write("t", 0, 2)
 	rejects := serviceAcks(queue.Reject, c.receive(1, queue.ReceiveRequest{Wait: time.Minute, Lock: time.Hour})...)
 
@@ -109,5 +116,42 @@ func TestQueueGivesRecordsBackWhileAcknowledgementsHang(t *testing.T) {
 	})
 	if totals.LocksExpired > 0 {
 		t.Errorf("the record used up a delivery: %+v", totals)
+	}
+}
+
+// Kafka producers can write far more headers than HTTP allows.
+func TestQueueForwardsADeadLetterWithManyHeaders(t *testing.T) {
+	t.Parallel()
+	c := startWithRemoteDeadLetters(t)
+	r := partition.RecordAppend{
+		Headers: make([]record.HeaderKV, record.HardMaxHeaders), Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,
+	}
+	c.write("t", 0, 1) // waits for the leader
+	_, err := c.Nodes[0].Broker.BeginRecord(t.Context(), "t", 0, r)
+	c.must(err)
+	for range 2 {
+		c.must(c.ack(2, queue.Reject, c.receive(2, queue.ReceiveRequest{Wait: time.Minute})...))
+	}
+	wait.UntilState(t, "both records are dead", func() (bool, any) {
+		status := c.status().Partitions[0]
+		return status.Dead == 2, status
+	})
+}
+
+func TestQueueCountsRecordsThatExpireBeforeItsFirstRead(t *testing.T) {
+	t.Parallel()
+	c := &serviceCluster{Cluster: StartCluster(t, 1), t: t}
+	writeAndTrim := func(topic string) {
+		c.write(topic, 0, 3)
+		_, err := c.Nodes[0].Broker.Trim(t.Context(), topic, 0, 2)
+		c.must(err)
+	}
+	writeAndTrim("earlier") // these records never belong to the queue
+	c.configure(catalogTopics("earlier", "later"))
+	c.expect(c.receive(1, queue.ReceiveRequest{Wait: time.Minute}), "earlier/0@2")
+	writeAndTrim("later")
+	c.expect(c.receive(1, queue.ReceiveRequest{Wait: time.Minute}), "later/0@2")
+	if got := c.status().Partitions; got[0].Expired != 0 || got[1].Expired != 2 {
+		t.Errorf("%+v, want 0 and 2 expired records", got)
 	}
 }
