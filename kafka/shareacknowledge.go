@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/shard"
 )
 
 // Kafka's acknowledge types.
@@ -63,9 +64,9 @@ func (a *shareAcks) start(ctx context.Context, c *call, s *shareSession) {
 	if len(a.parts) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
-	defer cancel()
 	k := c.frame.c.k
+	ctx, cancel := context.WithTimeout(ctx, loadGrace(k.lockDuration(s.key.group)))
+	defer cancel()
 	for _, p := range a.parts {
 		if _, p.err = c.shareTopic(p.sharePart); p.err != nil {
 			continue
@@ -79,6 +80,9 @@ func (a *shareAcks) start(ctx context.Context, c *call, s *shareSession) {
 			continue
 		}
 		pending, err := k.queues.Leader.Acknowledge(ctx, s.partition(p.sharePart), s.holder, acks)
+		if errors.Is(err, shard.ErrLoading) {
+			err = queue.ErrLockExpired // a state that is being loaded has no locks
+		}
 		p.pending, p.err = pending, shareErrorOf(err)
 	}
 }
@@ -192,7 +196,7 @@ func (k *Listener) shareAcknowledge(ctx context.Context, c *call, req *kmsg.Shar
 		k.shareSessions.close(s)
 	}
 
-	resp.AcquisitionLockTimeoutMillis = k.lockMillis(key.group)
+	resp.AcquisitionLockTimeoutMillis = int32(k.lockDuration(key.group).Milliseconds())
 	var h hints
 	for _, p := range acks.parts {
 		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].TopicID != p.topic {

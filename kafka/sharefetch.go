@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -24,8 +26,9 @@ const (
 	// shareRetryPause is the longest wait of a ShareFetch in which a partition has failed. Clients
 	// send the next request at once, so an immediate response would make them spin.
 	shareRetryPause = 250 * time.Millisecond
-	// shareLoadTimeout limits one pass over the partitions, which may have to load their state.
-	shareLoadTimeout = 5 * time.Second
+	// shareLoadGrace limits how long partitions that are loading their state delay the others. So does a
+	// quarter of the lock duration.
+	shareLoadGrace = 250 * time.Millisecond
 	// maxShareLinger limits the wait for MinBytes once records are locked. So does a quarter of the lock duration.
 	maxShareLinger = 5 * time.Second
 )
@@ -54,12 +57,15 @@ type shareFetch struct {
 	results []shareResult
 	err     *shareError // of the whole request
 
-	lockMillis int32
-	maxBytes   int
-	deadline   time.Time // of the response
-	grant      int64     // of the memory for responses
-	bytes      int
-	records    int
+	wake chan struct{} // signals that another pass is needed
+
+	lock     time.Duration
+	lockedAt time.Time // of the first record
+	maxBytes int
+	deadline time.Time // of the response
+	grant    int64     // of the memory for responses
+	bytes    int
+	records  int
 }
 
 // handleShareFetch applies the request's acknowledgements, and locks records while they are being
@@ -71,7 +77,7 @@ func handleShareFetch(ctx context.Context, c *call, out *output) error {
 	if f.err = f.open(); f.err == nil {
 		err = f.run(ctx)
 	} else if f.err.code == codeShareSessionLimit {
-		err = f.sleep(ctx, nil) // as in Kafka, to slow the client's retries
+		err = f.sleep(ctx) // as in Kafka, to slow the client's retries
 	}
 	out.held = f.grant
 	if err != nil {
@@ -128,7 +134,7 @@ func (f *shareFetch) open() *shareError {
 
 func (f *shareFetch) run(ctx context.Context) error {
 	c := f.call
-	f.lockMillis = f.k.lockMillis(f.session.key.group)
+	f.lock = f.k.lockDuration(f.session.key.group)
 	f.maxBytes = c.allowance(consumerByteRate, min(int(max(f.req.MaxBytes, 1)), f.k.limits.FetchBytes))
 	c.rejected, c.served = c.farOver(consumerByteRate), len(f.acks.parts) > 0
 
@@ -139,26 +145,50 @@ func (f *shareFetch) run(ctx context.Context) error {
 		}
 		f.doubtLeadership()
 	}
-	f.acks.wait(ctx)
+	f.awaitAcks(ctx)
 	if f.req.ShareSessionEpoch == shareFinalEpoch || f.err != nil {
 		f.k.shareSessions.close(f.session)
 	}
 	return nil
 }
 
+// awaitAcks waits for the acknowledgements. If that takes half of the lock duration, it unlocks the records
+// of the response, whose locks would otherwise expire before the client has had time to process them.
+func (f *shareFetch) awaitAcks(ctx context.Context) {
+	if f.bytes == 0 || len(f.acks.parts) == 0 {
+		f.acks.wait(ctx)
+		return
+	}
+	dropped := make(chan struct{})
+	timer := time.AfterFunc(f.lock/2-time.Since(f.lockedAt), func() {
+		defer close(dropped)
+		ctx, cancel := context.WithTimeout(ctx, loadGrace(f.lock))
+		defer cancel()
+		for i := range f.results {
+			f.drop(ctx, &f.results[i])
+		}
+	})
+	f.acks.wait(ctx)
+	if !timer.Stop() {
+		<-dropped
+	}
+}
+
+func loadGrace(lock time.Duration) time.Duration { return min(lock/4, shareLoadGrace) }
+
 // collect locks records until the response is due.
 func (f *shareFetch) collect(ctx context.Context) error {
 	if err := f.pass(ctx); err != nil || f.due() {
 		return err
 	}
-	wake := make(chan struct{}, 1)
-	defer f.watch(ctx, wake)()
+	f.wake = make(chan struct{}, 1)
+	defer f.watch(ctx)()
 	for {
 		// The first of these passes finds what arrived before the watches began.
 		if err := f.pass(ctx); err != nil || f.due() {
 			return err
 		}
-		if err := f.sleep(ctx, wake); err != nil {
+		if err := f.sleep(ctx); err != nil {
 			return err
 		}
 		if f.err = shareErrorOf(f.call.authorize(auth.Group, f.session.key.group)); f.err != nil {
@@ -182,8 +212,17 @@ func (f *shareFetch) waitAtMost(d time.Duration) {
 	}
 }
 
-// watch signals wake, until cancel, whenever a partition may have records to lock.
-func (f *shareFetch) watch(ctx context.Context, wake chan<- struct{}) (cancel func()) {
+// readAgain asks for a pass that reads a partition.
+func (f *shareFetch) readAgain(r *shareResult) {
+	r.unchanged.Store(false)
+	select {
+	case f.wake <- struct{}{}:
+	default:
+	}
+}
+
+// watch calls readAgain, until cancel, whenever a partition may have records to lock.
+func (f *shareFetch) watch(ctx context.Context) (cancel func()) {
 	ctx, stop := context.WithDeadline(ctx, f.deadline)
 	defer stop()
 	cancels := make([]func(), 0, len(f.results))
@@ -193,13 +232,7 @@ func (f *shareFetch) watch(ctx context.Context, wake chan<- struct{}) (cancel fu
 			continue
 		}
 		r.unchanged.Store(false)
-		cancel, err := f.k.queues.Leader.Watch(ctx, f.session.partition(r.sharePart), func() {
-			r.unchanged.Store(false)
-			select {
-			case wake <- struct{}{}:
-			default:
-			}
-		})
+		cancel, err := f.k.queues.Leader.Watch(ctx, f.session.partition(r.sharePart), func() { f.readAgain(r) })
 		if err != nil {
 			f.waitAtMost(shareRetryPause) // the next pass reports the cause
 			continue
@@ -214,7 +247,7 @@ func (f *shareFetch) watch(ctx context.Context, wake chan<- struct{}) (cancel fu
 }
 
 // sleep waits for a signal, a change of permissions or the deadline.
-func (f *shareFetch) sleep(ctx context.Context, wake <-chan struct{}) error {
+func (f *shareFetch) sleep(ctx context.Context) error {
 	var permissions, closed <-chan struct{}
 	if client := f.call.frame.c.client; client != nil {
 		permissions = client.changed
@@ -225,7 +258,7 @@ func (f *shareFetch) sleep(ctx context.Context, wake <-chan struct{}) error {
 	timer := time.NewTimer(time.Until(f.deadline))
 	defer timer.Stop()
 	select {
-	case <-wake:
+	case <-f.wake:
 	case <-timer.C:
 	case <-permissions:
 		for i := range f.results {
@@ -247,7 +280,7 @@ func (f *shareFetch) pass(ctx context.Context) error {
 	if err := f.reserve(ctx); err != nil {
 		return err
 	}
-	loading, cancel := context.WithTimeout(ctx, shareLoadTimeout)
+	loading, cancel := context.WithTimeout(ctx, loadGrace(f.lock))
 	defer cancel()
 	for i := range f.results {
 		if r := &f.results[i]; r.err == nil && !r.unchanged.Swap(true) {
@@ -289,7 +322,8 @@ func (f *shareFetch) reserve(ctx context.Context) error {
 	return nil
 }
 
-// read authorizes a partition and locks records in it.
+// read authorizes a partition and locks records in it. Once ctx has ended, only a loaded partition
+// delivers, and only to a request that has no records yet.
 func (f *shareFetch) read(ctx context.Context, r *shareResult) {
 	t, denied := f.call.shareTopic(r.sharePart)
 	if denied != nil {
@@ -301,11 +335,17 @@ func (f *shareFetch) read(ctx context.Context, r *shareResult) {
 		f.waitAtMost(0)
 		return
 	}
+	if f.bytes > 0 && ctx.Err() != nil {
+		f.readAgain(r)
+		return
+	}
 	found, err := f.k.queues.Leader.AcquireBatches(ctx, f.session.partition(r.sharePart), queue.AcquireRequest{
 		Member: f.session.holder, MaxRecords: int(f.req.MaxRecords) - f.records, MaxBytes: room,
 		WholeBatches: f.req.ShareAcquireMode == acquireWholeBatches,
 	})
 	switch {
+	case ctx.Err() != nil && (errors.Is(err, shard.ErrLoading) || errors.Is(err, ctx.Err())):
+		f.readAgain(r)
 	case err != nil:
 		f.fail(ctx, r, shareErrorOf(err))
 	case len(found.Runs) == 0 || !f.k.shareSessions.acquired(f.session, r):
@@ -317,13 +357,16 @@ func (f *shareFetch) read(ctx context.Context, r *shareResult) {
 		if f.req.ShareAcquireMode == acquireWholeBatches && f.req.BatchSize > 0 {
 			found.Runs = splitRuns(found, int64(f.req.BatchSize))
 		}
+		if f.bytes == 0 {
+			f.lockedAt = time.Now()
+		}
 		r.name, r.data, r.runs = t.Name, append(r.data, found.Data), append(r.runs, found.Runs...)
 		r.size += len(found.Data)
 		f.bytes += len(found.Data)
 		for _, run := range found.Runs {
 			f.records += int(run.Last - run.First + 1)
 		}
-		f.waitAtMost(min(time.Duration(f.lockMillis)*time.Millisecond/4, maxShareLinger))
+		f.waitAtMost(min(f.lock/4, maxShareLinger))
 	}
 }
 
@@ -367,9 +410,15 @@ func (f *shareFetch) fail(ctx context.Context, r *shareResult, err *shareError) 
 		// code that is not listed above, so the partition is reported as having no more records.
 		return
 	}
+	f.drop(ctx, r)
+	r.err = err
+}
+
+// drop removes the records of a partition from the response.
+func (f *shareFetch) drop(ctx context.Context, r *shareResult) {
 	f.giveBack(ctx, r.sharePart, r.runs)
 	f.bytes -= r.size
-	r.err, r.data, r.runs, r.size = err, nil, nil, 0
+	r.data, r.runs, r.size = nil, nil, 0
 }
 
 // giveBack unlocks records that the client will not receive, without counting a delivery.

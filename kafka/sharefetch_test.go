@@ -20,6 +20,8 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -64,6 +66,11 @@ type jobs struct {
 
 func startJobs(t *testing.T, partitions int32, options ...func(*kafka.Options)) *jobs {
 	t.Helper()
+	return startJobsOn(t, nil, partitions, options...)
+}
+
+func startJobsOn(t *testing.T, node []servertest.Option, partitions int32, options ...func(*kafka.Options)) *jobs {
+	t.Helper()
 	j := &jobs{t: t}
 	j.broker = startWith(t, func(o *kafka.Options) {
 		for _, set := range options {
@@ -71,7 +78,7 @@ func startJobs(t *testing.T, partitions int32, options ...func(*kafka.Options)) 
 		}
 		j.leader = &watchCounter{QueueLeader: o.Queues.Leader}
 		o.Queues.Leader = j.leader
-	})
+	}, node...)
 	j.topic = j.broker.topic(t, "jobs", partitions, nil)
 	j.producer = j.as(t, "admin")
 	j.configure(func(s *queue.Settings) { s.Topics, s.From = []string{"jobs"}, queue.Start{} })
@@ -427,6 +434,7 @@ func TestShareFetchRotatesOverPartitions(t *testing.T) {
 	for p := range int32(3) {
 		j.put(p, "a", "b")
 	}
+	j.awaitCounts("all partitions are loaded", func(c queue.Counts) bool { return c.Waiting == 6 })
 	m := j.member("m")
 	for i := range 6 {
 		req := m.waiting()
@@ -595,6 +603,91 @@ func TestShareFetchWithoutItsState(t *testing.T) {
 	m := j.member("m")
 	m.want(m.waiting(), "")
 	m.want(m.waiting(acked(0, 0, accept)), "ack:COORDINATOR_NOT_AVAILABLE")
+}
+
+// loadingLeader never finishes loading partition 0. It notes whether a call would have waited for half of a lock.
+type loadingLeader struct {
+	kafka.QueueLeader
+	tooLong atomic.Bool
+}
+
+const loadingLock = 8 * time.Second
+
+func (l *loadingLeader) load(ctx context.Context) error {
+	if end, ok := ctx.Deadline(); !ok || time.Until(end) > loadingLock/2 {
+		l.tooLong.Store(true)
+	} else {
+		<-ctx.Done()
+	}
+	return shard.ErrLoading
+}
+
+func (l *loadingLeader) AcquireBatches(ctx context.Context, p queue.Partition, r queue.AcquireRequest) (queue.Batches, error) {
+	if p.Index == 0 {
+		return queue.Batches{}, l.load(ctx)
+	}
+	return l.QueueLeader.AcquireBatches(ctx, p, r)
+}
+
+func (l *loadingLeader) Acknowledge(ctx context.Context, _ queue.Partition, _ string, _ []queue.Ack) (*queue.PendingAcks, error) {
+	return nil, l.load(ctx)
+}
+
+func TestLoadingPartitionDoesNotUseUpOtherLocks(t *testing.T) {
+	t.Parallel()
+	var leader loadingLeader
+	j := startJobs(t, 3, func(o *kafka.Options) {
+		leader.QueueLeader, o.Queues.Leader = &lastingLocks{QueueLeader: o.Queues.Leader}, &leader
+	})
+	j.configure(func(s *queue.Settings) { s.Lock = loadingLock })
+	j.put(1, "a")
+	j.put(2, "b")
+	j.awaitCounts("the other partitions are loaded", func(c queue.Counts) bool { return c.Waiting == 2 })
+	m := j.member("m")
+	m.want(m.waiting(), "1:0-0#1")
+	m.want(m.waiting(), "2:0-0#1")
+	m.want(m.acknowledgement(acked(0, 0, accept)), "ack:INVALID_RECORD_STATE")
+	if leader.tooLong.Load() {
+		t.Error("a request would have waited for the partition for more than half of the lock duration")
+	}
+}
+
+// lastingLocks never lets a lock expire, and reports whether records were given back.
+type lastingLocks struct {
+	kafka.QueueLeader
+	returned atomic.Bool
+}
+
+func (l *lastingLocks) AcquireBatches(ctx context.Context, p queue.Partition, r queue.AcquireRequest) (queue.Batches, error) {
+	r.Lock = time.Hour
+	return l.QueueLeader.AcquireBatches(ctx, p, r)
+}
+
+func (l *lastingLocks) Acknowledge(ctx context.Context, p queue.Partition, member string, acks []queue.Ack) (*queue.PendingAcks, error) {
+	l.returned.Store(acks[0].Action == queue.Return)
+	return l.QueueLeader.Acknowledge(ctx, p, member, acks)
+}
+
+func TestSlowAcknowledgementsDoNotUseUpNewLocks(t *testing.T) {
+	t.Parallel()
+	var leader lastingLocks
+	disk := vfs.NewFault(vfs.OS())
+	defer disk.Clear()
+	j := startJobsOn(t, []servertest.Option{servertest.WithFS(disk)}, 1,
+		func(o *kafka.Options) { leader.QueueLeader, o.Queues.Leader = o.Queues.Leader, &leader })
+	j.configure(func(s *queue.Settings) { s.Lock = 100 * time.Millisecond })
+	m := j.member("m")
+	j.put(0, "a")
+	m.want(m.waiting(), "0:0-0#1")
+	j.put(0, "b")
+
+	disk.Add(vfs.Rule{Op: vfs.OpSync, Block: true})
+	req := m.waiting(acked(0, 0, accept))
+	id := m.send(req)
+	wait.Until(t, "the new record is unlocked", leader.returned.Load)
+	disk.Clear()
+	m.wantResponse(req, id, "")
+	m.want(m.waiting(), "0:1-1#1")
 }
 
 func TestShareLeaderHints(t *testing.T) {

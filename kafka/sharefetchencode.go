@@ -16,7 +16,7 @@ func (f *shareFetch) encode(ctx context.Context, out *output, throttleMillis int
 	w.shareError(f.err)
 	var topics [][]*shareResult
 	if f.err == nil {
-		w.int32(f.lockMillis)
+		w.int32(int32(f.lock.Milliseconds()))
 		topics = f.reported()
 	} else {
 		w.int32(0)

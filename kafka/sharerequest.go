@@ -3,6 +3,7 @@ package kafka
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -102,10 +103,10 @@ func (k *Listener) shareLeader(p sharePart, errs ...*shareError) leader {
 	return leader{}
 }
 
-// lockMillis is the lock duration of a share group.
-func (k *Listener) lockMillis(group string) int32 {
+// lockDuration is the lock duration of a share group.
+func (k *Listener) lockDuration(group string) time.Duration {
 	if q, ok := k.queues.Catalog.Lookup(group); ok {
-		return int32(q.Settings.Lock.Milliseconds())
+		return q.Settings.Lock
 	}
-	return int32(queue.KafkaDefaults().Lock.Milliseconds())
+	return queue.KafkaDefaults().Lock
 }
