@@ -138,12 +138,12 @@ type target struct {
 }
 
 // target finds what a resource names.
-func (k *Listener) target(r resource) (*target, error) {
+func (k *Listener) target(call *call, r resource) (*target, error) {
 	switch r.kind {
 	case kmsg.ConfigResourceTypeTopic:
 		return k.topicTarget(r.name)
 	case kmsg.ConfigResourceTypeGroupConfig:
-		return k.groupTarget(r.name)
+		return k.groupTarget(call, r.name)
 	case kmsg.ConfigResourceTypeBroker:
 		id := int64(server.AllNodes)
 		if r.name != "" {
@@ -211,7 +211,7 @@ func (k *Listener) alter(ctx context.Context, call *call, r resource, seen map[r
 	if err := call.authorizeConfigs(r.kind, r.name); err != nil {
 		return err
 	}
-	t, err := k.target(r)
+	t, err := k.target(call, r)
 	if err != nil {
 		return err
 	}

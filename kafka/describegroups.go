@@ -19,7 +19,7 @@ func (k *Listener) deleteGroups(ctx context.Context, call *call, req *kmsg.Delet
 		g := kmsg.NewDeleteGroupsResponseGroup()
 		err := call.authorize(auth.Group, id)
 		if err == nil && k.isQueue(id) {
-			err = k.deleteShareGroup(ctx, id)
+			err = k.deleteShareGroup(ctx, call, id)
 		} else if err == nil {
 			err = k.groups.Delete(ctx, id)
 		}

@@ -251,7 +251,7 @@ func setShareConfigs(s *queue.Settings) map[string]string {
 
 // groupTarget changes the configs of a group. Setting one before the group exists creates a queue
 // without topics, which keeps it for the first member.
-func (k *Listener) groupTarget(name string) (*target, error) {
+func (k *Listener) groupTarget(call *call, name string) (*target, error) {
 	s, err := k.shareSettings(name)
 	if err != nil {
 		return nil, err
@@ -272,7 +272,7 @@ func (k *Listener) groupTarget(name string) (*target, error) {
 		if validateOnly {
 			return k.queues.Catalog.Validate(ctx, name, s)
 		}
-		_, _, err := k.queues.Catalog.Configure(ctx, name, func(current *queue.Settings) (queue.Settings, error) {
+		_, err := call.configureQueue(ctx, name, func(current *queue.Settings) (queue.Settings, error) {
 			s := settingsOrDefaults(current)
 			err := changeShareConfigs(&s, changes)
 			return s, err

@@ -90,7 +90,7 @@ func (k *Listener) isQueue(name string) bool {
 
 // addTopics creates a queue if necessary, and makes it read topics for which the client has Read.
 func (k *Listener) addTopics(ctx context.Context, call *call, name string, topics []string) (*queue.Queue, error) {
-	q, _, err := k.queues.Catalog.Configure(ctx, name, func(current *queue.Settings) (queue.Settings, error) {
+	return call.configureQueue(ctx, name, func(current *queue.Settings) (queue.Settings, error) {
 		s := settingsOrDefaults(current)
 		for _, topic := range topics {
 			if slices.Contains(s.Topics, topic) {
@@ -103,7 +103,6 @@ func (k *Listener) addTopics(ctx context.Context, call *call, name string, topic
 		}
 		return s, nil
 	})
-	return q, err
 }
 
 func settingsOrDefaults(current *queue.Settings) queue.Settings {
@@ -276,11 +275,13 @@ func (k *Listener) listShareGroups(ctx context.Context, call *call, req *kmsg.Li
 }
 
 // deleteShareGroup deletes the queue of a share group without members.
-func (k *Listener) deleteShareGroup(ctx context.Context, name string) error {
+func (k *Listener) deleteShareGroup(ctx context.Context, call *call, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	if _, err := k.emptyQueue(ctx, name); err != nil {
 		return err
 	}
-	return k.queues.Catalog.Delete(ctx, name)
+	return call.audited(ctx, func(ctx context.Context) (string, error) {
+		return fmt.Sprintf("delete queue %q", name), k.queues.Catalog.Delete(ctx, name)
+	})
 }

@@ -269,6 +269,43 @@ func TestShareMembersCannotDivertRecords(t *testing.T) {
 	}
 }
 
+// changeGuard records audited changes.
+type changeGuard struct {
+	*guard
+	changes []string
+}
+
+func (g *changeGuard) RecordChange(who *auth.Identity, detail string, outcomeUnknown bool) {
+	g.change(func() { g.changes = append(g.changes, fmt.Sprint(who.Principal, " ", detail, " ", outcomeUnknown)) })
+}
+
+func TestShareGroupChangesAreAudited(t *testing.T) {
+	g := &changeGuard{guard: newGuard()}
+	_, r := startShareGroups(t, unproved{g})
+	r.beat(kerr.InvalidRequest, "s", 0, "__consumer_offsets")
+	for range 2 { // the second round changes nothing
+		r.beat(nil, "s", 0, "jobs")
+		r.firstError(nil, groupConfig("s", "share.delivery.count.limit", new("2")))
+	}
+	r.firstError(kerr.NonEmptyGroup, shareReset("s", "jobs", 0))
+	r.beat(nil, "s", -1)
+	r.firstError(nil, shareReset("s", "jobs", 0))
+	r.firstError(nil, shareForget("s", "jobs"))
+	r.firstError(nil, &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{"s"}})
+	want := []string{
+		`User:admin create queue "s": topics=jobs false`,
+		`User:admin alter queue "s": share.delivery.count.limit=2 false`,
+		`User:admin reset queue "s": jobs/0=0 false`,
+		`User:admin alter queue "s": topics= false`,
+		`User:admin delete queue "s" false`,
+	}
+	g.change(func() {
+		if !slices.Equal(g.changes, want) {
+			t.Errorf("audited:\n%s", strings.Join(g.changes, "\n"))
+		}
+	})
+}
+
 // switchedCatalog is a catalog whose cluster is upgraded when the test says so.
 type switchedCatalog struct {
 	kafka.QueueCatalog

@@ -171,7 +171,9 @@ func (k *Listener) resetQueue(ctx context.Context, call *call, name string, offs
 	if _, err := k.addTopics(ctx, call, name, slices.Sorted(maps.Keys(offsets))); err != nil {
 		return err
 	}
-	return k.queues.Catalog.Reset(ctx, name, offsets)
+	return call.audited(ctx, func(ctx context.Context) (string, error) {
+		return describeQueueReset(name, offsets), k.queues.Catalog.Reset(ctx, name, offsets)
+	})
 }
 
 // deleteShareOffsets handles DeleteShareGroupOffsets. It removes topics from the queue, so the next
@@ -205,18 +207,18 @@ func (k *Listener) deleteShareOffsets(ctx context.Context, call *call, req *kmsg
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	if err := k.removeTopics(ctx, q.Name, removed); err != nil {
+	if err := k.removeTopics(ctx, call, q.Name, removed); err != nil {
 		resp.Topics = nil
 		resp.ErrorCode, resp.ErrorMessage = shareGroupError(err)
 	}
 	return resp
 }
 
-func (k *Listener) removeTopics(ctx context.Context, name string, topics map[string]bool) error {
+func (k *Listener) removeTopics(ctx context.Context, call *call, name string, topics map[string]bool) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	_, _, err := k.queues.Catalog.Configure(ctx, name, func(s *queue.Settings) (queue.Settings, error) {
+	_, err := call.configureQueue(ctx, name, func(s *queue.Settings) (queue.Settings, error) {
 		if s == nil {
 			return queue.Settings{}, fmt.Errorf("%w: %q was deleted", group.ErrUnknownGroup, name)
 		}
