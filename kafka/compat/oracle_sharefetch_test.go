@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -103,11 +102,7 @@ func (o *oracle) shareRecords() {
 	produce := func(batches int) {
 		for _, s := range o.sides() {
 			for range batches {
-				req := produceTo(s, 9, shareFetchTopic, 0, values(record.CodecNone, "a", "b", "c"))
-				req.Version = 9
-				if _, err := s.ask(req); err != nil {
-					o.t.Fatal(err)
-				}
+				s.writeBatch(shareFetchTopic, "a", "b", "c")
 			}
 		}
 	}

@@ -157,15 +157,21 @@ func deleteShareOffsets(group, topic string) *kmsg.DeleteShareGroupOffsetsReques
 	return &kmsg.DeleteShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: topic}}}
 }
 
+// writeBatch writes to partition 0.
+func (s *side) writeBatch(topic string, list ...string) {
+	s.t.Helper()
+	req := produceTo(s, 9, topic, 0, values(record.CodecNone, list...))
+	req.Version = 9
+	if resp, err := s.ask(req); err != nil || resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode != 0 {
+		s.t.Fatalf("%s: write to %s: %+v %v", s.name, topic, resp, err)
+	}
+}
+
 func (o *oracle) shareOffsets() {
 	const group, topic = "sg-offsets", "o-reset"
 	for _, s := range o.sides() {
 		s.create(topic, 1)
-		produce := produceTo(s, 9, topic, 0, values(record.CodecNone, "a", "b", "c", "d", "e"))
-		produce.Version = 9
-		if _, err := s.ask(produce); err != nil {
-			o.t.Fatal(err)
-		}
+		s.writeBatch(topic, "a", "b", "c", "d", "e")
 	}
 	send := func(what string, req kmsg.Request) { o.each(what, func(*side, int16) kmsg.Request { return req }) }
 	describe := func(what, group string) {

@@ -183,12 +183,32 @@ func (s *side) await(name string, partitions int32) {
 				led++
 			}
 		}
-		if t.ErrorCode == 0 && led == partitions {
+		if t.ErrorCode == 0 && led == partitions && s.serves(name, partitions) {
 			return
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
 	s.t.Fatalf("%s: topic %s does not come up", s.name, name)
+}
+
+// serves reports whether the partitions take requests. Kafka's metadata names their leader before that.
+func (s *side) serves(name string, partitions int32) bool {
+	s.t.Helper()
+	req, topic := kmsg.NewPtrListOffsetsRequest(), kmsg.ListOffsetsRequestTopic{Topic: name}
+	for p := range partitions {
+		topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, Timestamp: -1})
+	}
+	req.Version, req.Topics = 1, append(req.Topics, topic)
+	resp, err := s.ask(req)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for _, p := range resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions {
+		if p.ErrorCode != 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // warmUp waits until the side gives producer ids and leads groups: the first
