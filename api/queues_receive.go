@@ -65,13 +65,15 @@ func (s *Server) queueToReceiveFrom(
 	case unknown && len(topics) == 0:
 		return nil, problem.Errorf(problem.CodeUnknownQueue, `queue %s does not exist; to create it, add "topics":["TOPIC"] to the body`,
 			problem.Quote(name))
-	case unknown:
+	case unknown, err == nil && len(topics) > 0 && awaitsTopics(&q.Settings):
 		q, _, err = s.configureQueue(r, who, name, func(current *queue.Settings) (queue.Settings, error) {
-			if current != nil { // another worker was faster
-				return *current, nil
-			}
 			settings := queue.Defaults(name)
-			settings.Topics = topics
+			if current != nil {
+				settings = *current
+			}
+			if awaitsTopics(&settings) { // unless another worker was faster
+				settings.Topics = topics
+			}
 			return settings, nil
 		})
 	}
@@ -81,6 +83,10 @@ func (s *Server) queueToReceiveFrom(
 	}
 	return q, err
 }
+
+// awaitsTopics reports whether a worker may choose a queue's topics. Kafka clients create queues
+// without any. A push queue is excluded, because it would send the worker's records to its endpoint.
+func awaitsTopics(s *queue.Settings) bool { return len(s.Topics) == 0 && s.Push == nil }
 
 // receive applies the acknowledgements and locks records.
 func (rc *receiver) receive(ctx context.Context) (err error) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -59,5 +60,16 @@ func TestHTTPQueueInACluster(t *testing.T) {
 	var list struct{ Queues []status }
 	if call(t, second, "GET /v1/queues", "").want(t, http.StatusOK).decode(t, &list); !list.Queues[0].Incomplete {
 		t.Errorf("the list has %+v", list.Queues)
+	}
+}
+
+func TestHTTPWorkerSetsTheTopicsOfAnEmptyShareGroup(t *testing.T) {
+	t.Parallel()
+	n := Start(t)
+	catalogMustPut(t, n, "q", func(s *queue.Settings) { *s = queue.KafkaDefaults() })
+	call(t, n, "POST /v1/queues/q/receive", `{"topics":["jobs"]}`, httpQueueJSON).want(t, http.StatusOK)
+	call(t, n, "POST /v1/queues/q/receive", `{"topics":["other"]}`, httpQueueJSON).want(t, http.StatusBadRequest)
+	if q, _ := n.Node().Queues().Lookup("q"); !slices.Equal(q.Settings.Topics, []string{"jobs"}) || !q.Settings.From.Latest {
+		t.Errorf("settings %+v, want Kafka's defaults with the topic jobs", q.Settings)
 	}
 }
