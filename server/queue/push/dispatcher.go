@@ -20,6 +20,8 @@ const (
 	leaderTimeout = time.Second
 	// warnInterval is the least time between two warnings about one queue.
 	warnInterval = time.Minute
+	// acceptDelay is how long a busy dispatcher collects accepts, so that they share a sync.
+	acceptDelay = 5 * time.Millisecond
 	// holdMargin and lockMargin are added to multiples of a queue's timeout.
 	holdMargin, lockMargin = 5 * time.Second, 10 * time.Second
 )
@@ -38,7 +40,7 @@ type ticket struct {
 	generation uint32
 }
 
-// request is one POST. Its goroutine sets the result and sends it back to the dispatcher.
+// request is one POST. Its sender sets the result and sends it back to the dispatcher.
 type request struct {
 	breaker.Attempt[ticket]
 	message
@@ -47,14 +49,15 @@ type request struct {
 	failure breaker.Failure
 }
 
-// dispatcher pushes one queue. One goroutine owns its state, and starts another for each request.
+// dispatcher pushes one queue. One goroutine owns its state, and senders make the requests.
 type dispatcher struct {
 	s                *Service
 	leader           *queue.Leader
 	accepted, failed prometheus.Counter
 
 	wake     chan struct{}
-	stale    atomic.Bool // the queue, its partitions or its owner may have changed
+	stale    atomic.Bool   // the queue, its partitions or its owner may have changed
+	started  chan *request // nil ends a sender
 	finished chan *request
 	status   atomic.Pointer[queue.PushStatus]
 	requests sync.WaitGroup
@@ -68,14 +71,17 @@ type dispatcher struct {
 	partitions      partitions
 	warned          time.Time // real time
 	load            load
+	senders         int
 	acks            map[*partition][]queue.Ack
+	acksDue         time.Time // real time
 }
 
 func newDispatcher(s *Service, q *queue.Queue) *dispatcher {
 	d := &dispatcher{
 		s: s, leader: s.o.Queues.Leader(), queue: q, breaker: breaker.New[ticket](maxHold(q.Settings.Push)),
 		accepted: s.metrics.requests.WithLabelValues(q.Name, "accepted"), failed: s.metrics.requests.WithLabelValues(q.Name, "failed"),
-		wake: make(chan struct{}, 1), finished: make(chan *request, queue.DefaultPushConcurrency), acks: map[*partition][]queue.Ack{},
+		started: make(chan *request, queue.DefaultPushConcurrency), finished: make(chan *request, queue.DefaultPushConcurrency),
+		wake: make(chan struct{}, 1), acks: map[*partition][]queue.Ack{},
 	}
 	d.partitions.wake = d.signal
 	d.status.Store(&queue.PushStatus{})
@@ -110,12 +116,21 @@ func (d *dispatcher) run(running, requests context.Context) {
 		}
 		d.partitions.retry()
 		d.apply(d.breaker.Tick(d.s.o.Now(), !d.partitions.anyReady()))
-		d.acknowledge(requests)
+		if !time.Now().Before(d.acksDue) {
+			d.acknowledge(requests)
+		}
 		d.dispatch(running, requests)
+		if !d.saturated() { // further records may be waiting for these accepts
+			d.acknowledge(requests)
+			d.stopIdleSenders()
+		}
 		d.publishStatus()
 
 		var poll <-chan time.Time
-		if d.breaker.Holding() || len(d.partitions.failed) > 0 || d.partitions.anyReady() && !d.saturated() {
+		if len(d.acks) > 0 {
+			timer.Reset(time.Until(d.acksDue))
+			poll = timer.C
+		} else if d.breaker.Holding() || len(d.partitions.failed) > 0 || d.partitions.anyReady() && !d.saturated() {
 			timer.Reset(pollInterval)
 			poll = timer.C
 		}
@@ -275,12 +290,27 @@ func (d *dispatcher) start(ctx context.Context, m message, probe bool) {
 	bytes := size(&m.Record)
 	d.s.budget.add(&d.load, 1, bytes)
 	charge(d.s.o.Security, d.owner, load{requests: 1, bytes: bytes})
-	d.requests.Go(func() {
+	if d.senders < d.load.requests {
+		d.senders++
+		d.requests.Go(func() { d.runSender(ctx) })
+	}
+	d.started <- r
+}
+
+// runSender makes one request after another, because a new goroutine would have to grow its stack.
+func (d *dispatcher) runSender(ctx context.Context) {
+	for r := <-d.started; r != nil; r = <-d.started {
 		began := time.Now()
 		r.status, r.failure = d.s.send(ctx, r.Attempt.Record, &r.message)
 		d.s.metrics.duration.Observe(time.Since(began).Seconds())
 		d.finished <- r
-	})
+	}
+}
+
+func (d *dispatcher) stopIdleSenders() {
+	for ; d.senders > d.load.requests; d.senders-- {
+		d.started <- nil
+	}
 }
 
 // finish handles the result of a request.
@@ -320,6 +350,11 @@ func (d *dispatcher) apply(verdicts []breaker.Verdict[ticket]) {
 }
 
 func (d *dispatcher) queueAck(t ticket, o queue.Outcome) {
+	if o.Action != queue.Accept {
+		d.acksDue = time.Time{}
+	} else if len(d.acks) == 0 {
+		d.acksDue = time.Now().Add(acceptDelay)
+	}
 	d.acks[t.partition] = append(d.acks[t.partition], queue.Ack{
 		First: t.offset, Last: t.offset, Lease: t.lease, Generation: t.generation, Outcome: o,
 	})
@@ -362,6 +397,7 @@ func (d *dispatcher) drain(ctx context.Context) {
 		d.queueAck(r.Ticket, outcome)
 		d.acknowledge(ctx)
 	}
+	d.stopIdleSenders()
 	d.requests.Wait()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaderTimeout)
 	defer cancel()

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -111,14 +112,18 @@ func (s *Service) newRequest(ctx context.Context, id string, m *message) (*http.
 	if err != nil {
 		return nil, err
 	}
-	req.Header = http.Header{
-		"User-Agent":        {"chronik/" + s.o.Version},
-		"Webhook-Id":        {id},
-		"Webhook-Timestamp": {strconv.FormatInt(now.Unix(), 10)},
-		"Webhook-Signature": {signature},
-		"Log-Queue":         {url.PathEscape(m.queue.Name)},
-		"Log-Topic":         {m.partition.topic},
-		"Log-Delivery":      {strconv.Itoa(m.Count)},
+	fields := []string{
+		"User-Agent", "chronik/" + s.o.Version,
+		"Webhook-Id", id,
+		"Webhook-Timestamp", strconv.FormatInt(now.Unix(), 10),
+		"Webhook-Signature", signature,
+		"Log-Queue", url.PathEscape(m.queue.Name),
+		"Log-Topic", m.partition.topic,
+		"Log-Delivery", strconv.Itoa(m.Count),
+	}
+	req.Header = make(http.Header, len(fields)) // with room for as many of the record
+	for field := range slices.Chunk(fields, 2) {
+		req.Header[field[0]] = field[1:]
 	}
 	if p.Authorization != "" {
 		req.Header["Authorization"] = []string{p.Authorization}
