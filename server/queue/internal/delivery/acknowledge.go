@@ -51,7 +51,7 @@ func (s *State) Acknowledge(a Ack) bool {
 	held := int64(0)
 	for i := range list {
 		switch e := &list[i]; {
-		case e.phase == locked && s.locks[e.offset].lease == a.Lease:
+		case e.phase == locked && s.locks.get(e.offset).lease == a.Lease:
 			held++
 		case e.phase == locked || e.phase == dying:
 			return false
@@ -78,7 +78,7 @@ func (s *State) AcknowledgeMember(member string, acks []Ack) bool {
 		}
 		unheld := a.Last + 1 - max(a.First, s.logStart)
 		for _, e := range s.between(max(a.First, s.logStart), a.Last+1) {
-			if e.phase == locked && s.locks[e.offset].member == member {
+			if e.phase == locked && s.locks.get(e.offset).member == member {
 				unheld--
 			} else if e.unfinished() {
 				return false
@@ -91,7 +91,7 @@ func (s *State) AcknowledgeMember(member string, acks []Ack) bool {
 	for _, a := range acks {
 		list := s.between(a.First, a.Last+1)
 		for i := range list {
-			if e := &list[i]; e.phase == locked && (e.offset >= s.logStart || s.locks[e.offset].member == member) {
+			if e := &list[i]; e.phase == locked && (e.offset >= s.logStart || s.locks.get(e.offset).member == member) {
 				s.apply(e, &a)
 			}
 		}
@@ -108,7 +108,7 @@ func (s *State) apply(e *entry, a *Ack) {
 			s.changed(e.offset)
 		}
 	case Renew:
-		s.setLock(e.offset, s.locks[e.offset], a.Lock)
+		s.setLock(e.offset, s.locks.get(e.offset), a.Lock)
 	case Release:
 		s.events.Released++
 		s.fail(e, s.now, a.Delay, cmp.Or(a.Reason, reasonReleased))
@@ -143,20 +143,20 @@ func (s *State) expireLocks() {
 	s.nextExpiry = Never
 	for _, offset := range s.lockedWhere(func(l lock) bool { return l.deadline <= s.now }) {
 		s.events.LocksExpired++
-		if e, l := s.find(offset), s.locks[offset]; l.returnOnExpiry {
+		if e, l := s.find(offset), s.locks.get(offset); l.returnOnExpiry {
 			s.schedule(e)
 		} else {
 			s.fail(e, l.deadline, UseBackoff, reasonLockExpired)
 		}
 	}
-	for _, l := range s.locks {
+	for _, l := range s.locks.all() {
 		s.nextExpiry = min(s.nextExpiry, l.deadline)
 	}
 }
 
 // lockedWhere returns the offsets of the matching locks, in order.
 func (s *State) lockedWhere(match func(lock) bool) (offsets []int64) {
-	for offset, l := range s.locks {
+	for offset, l := range s.locks.all() {
 		if match(l) {
 			offsets = append(offsets, offset)
 		}
@@ -168,7 +168,7 @@ func (s *State) lockedWhere(match func(lock) bool) (offsets []int64) {
 // fail ends a delivery that failed at a time.
 func (s *State) fail(e *entry, at int64, delay time.Duration, reason string) {
 	s.NoteFailure(reason)
-	if !s.locks[e.offset].probe {
+	if !s.locks.get(e.offset).probe {
 		if e.countFailure(); int(e.failures) >= s.cfg.MaxDeliveries {
 			s.kill(e, reason)
 			return

@@ -5,15 +5,6 @@ import (
 	"time"
 )
 
-// lock is a worker's hold on a record.
-type lock struct {
-	lease          uint64
-	deadline       int64
-	member         string
-	probe          bool
-	returnOnExpiry bool
-}
-
 // Request is one request for records. Candidate and Lock keep its progress in it.
 type Request struct {
 	Member     string
@@ -98,13 +89,13 @@ func (s *State) Lock(r *Request, offset int64) uint64 {
 
 func (s *State) setLock(offset int64, l lock, d time.Duration) {
 	l.deadline = after(s.now, cmp.Or(d, s.cfg.Lock))
-	s.locks[offset] = l
+	s.locks.set(offset, l)
 	s.nextExpiry = min(s.nextExpiry, l.deadline)
 }
 
 func (s *State) firstReady() *entry {
-	for len(s.ready) > 0 {
-		if e := s.find(int64(s.ready[0])); e != nil && e.phase == ready {
+	for !s.ready.empty() {
+		if e := s.find(s.ready.first()); e != nil && e.phase == ready {
 			return e
 		}
 		s.ready.pop()
@@ -116,10 +107,10 @@ func (s *State) firstReady() *entry {
 // the ready records in turn.
 func (s *State) probeTarget() *entry {
 	var first, following *entry
-	s.ready = s.ready[:0] // probes leave outdated elements below the top
+	s.ready = offsetHeap{} // probes leave outdated elements below the top
 	for i := range s.entries {
 		if e := &s.entries[i]; e.phase == ready {
-			s.ready.push(byOffset(e.offset))
+			s.ready.push(e.offset)
 			if first == nil && !e.tried && e.failures == 0 {
 				first = e
 			}

@@ -45,6 +45,38 @@ func shrink[T any](list []T) []T {
 	return list
 }
 
+// offsetHeap is a heap in which ascending offsets, as a log provides them, take constant time.
+type offsetHeap struct {
+	ascending []int64
+	others    minHeap[byOffset] // below the last of ascending
+}
+
+func (h *offsetHeap) empty() bool { return len(h.ascending) == 0 }
+
+func (h *offsetHeap) push(offset int64) {
+	if h.empty() || offset >= h.ascending[len(h.ascending)-1] {
+		h.ascending = append(h.ascending, offset)
+	} else {
+		h.others.push(byOffset(offset))
+	}
+}
+
+func (h *offsetHeap) first() int64 {
+	if len(h.others) > 0 {
+		return min(int64(h.others[0]), h.ascending[0])
+	}
+	return h.ascending[0]
+}
+
+// pop removes the first offset.
+func (h *offsetHeap) pop() {
+	if h.first() < h.ascending[0] {
+		h.others.pop()
+	} else if h.ascending = h.ascending[1:]; h.empty() {
+		h.ascending = nil
+	}
+}
+
 // byOffset orders ready records.
 type byOffset int64
 

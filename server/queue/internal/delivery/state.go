@@ -10,6 +10,9 @@ import (
 // Never is later than any time.
 const Never int64 = math.MaxInt64
 
+// shrinkInterval is how long unused memory is kept, so that a busy partition reuses it.
+const shrinkInterval = time.Second
+
 // Config holds the settings of a queue. They can change at any time.
 type Config struct {
 	Lock          time.Duration
@@ -83,14 +86,15 @@ type State struct {
 	stalled  bool  // MaxDelayed held back the record at next
 	expired  int64
 
-	entries []entry // sorted by offset
-	hint    int     // the index that search returned last
-	count   [phases]int
+	entries    []entry // sorted by offset
+	hint       int     // the index that search returned last
+	nextShrink int64
+	count      [phases]int
 	// The heaps may contain outdated elements, which are dropped when they reach the top.
-	ready   minHeap[byOffset]
+	ready   offsetHeap
 	delayed minHeap[byDue]
 
-	locks      map[int64]lock
+	locks      lockTable
 	nextExpiry int64 // no lock expires earlier
 	lastProbe  int64
 
@@ -129,6 +133,9 @@ func (s *State) Advance(now int64) {
 		}
 	}
 	s.compact()
+	if now >= s.nextShrink {
+		s.entries, s.locks.spare, s.nextShrink = shrink(s.entries), nil, after(now, shrinkInterval)
+	}
 }
 
 // WakeAt returns the earliest time at which Advance or TakeLetters may have work, or Never.
@@ -189,7 +196,7 @@ func (s *State) setPhase(e *entry, to phase) {
 			s.delayed.push(byDue{next.due, next.offset})
 		}
 	case locked:
-		if delete(s.locks, e.offset); len(s.locks) == 0 {
+		if s.locks.remove(e.offset); s.locks.empty() {
 			s.nextExpiry = Never
 		}
 	case dying:
@@ -213,7 +220,7 @@ func (s *State) schedule(e *entry) {
 		}
 	default:
 		s.setPhase(e, ready)
-		s.ready.push(byOffset(e.offset))
+		s.ready.push(e.offset)
 	}
 }
 
@@ -233,7 +240,7 @@ func (s *State) finish(e *entry) {
 // compact drops the free slots when they are an eighth of all, which takes constant time for each.
 func (s *State) compact() {
 	if n := s.count[removed]; n > 0 && (n == len(s.entries) || n >= 64+len(s.entries)/8) {
-		s.entries = shrink(slices.DeleteFunc(s.entries, func(e entry) bool { return e.phase == removed }))
+		s.entries = slices.DeleteFunc(s.entries, func(e entry) bool { return e.phase == removed })
 		s.count[removed] = 0
 	}
 }
@@ -241,7 +248,7 @@ func (s *State) compact() {
 // reindex derives the counts, heaps and key chains from the entries.
 func (s *State) reindex() {
 	s.entries = slices.DeleteFunc(s.entries, func(e entry) bool { return e.phase >= retired })
-	s.count, s.ready, s.delayed, s.keys = [phases]int{}, nil, nil, keyChains{}
+	s.count, s.ready, s.delayed, s.keys = [phases]int{}, offsetHeap{}, nil, keyChains{}
 	for i := range s.entries {
 		s.entries[i].follows = false
 	}

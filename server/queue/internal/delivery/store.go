@@ -64,7 +64,7 @@ func (s *State) LeaseEpoch(lease uint64) int32 {
 func Load(cfg Config, session Session, pages []Page) (*State, error) {
 	s := &State{
 		cfg: cfg, now: session.Now, seed: session.Seed, lease: session.firstLease(),
-		locks: map[int64]lock{}, nextExpiry: Never, lastProbe: -1,
+		locks: lockTable{blocks: map[int64]*lockBlock{}}, nextExpiry: Never, lastProbe: -1,
 		dead: deadRecords{
 			pages: map[int64][]deadRecord{}, pending: map[int64]pendingLetter{}, redriven: map[int64]Location{}, nextAttempt: Never,
 		},

@@ -1,0 +1,79 @@
+package delivery
+
+import "iter"
+
+// lock is a worker's hold on a record.
+type lock struct {
+	lease          uint64
+	deadline       int64
+	member         string
+	probe          bool
+	returnOnExpiry bool
+}
+
+// blockOffsets is the number of bits in lockBlock.used.
+const blockOffsets = 16
+
+// lockBlock holds the locks of consecutive offsets.
+type lockBlock struct {
+	number int64
+	used   uint16
+	locks  [blockOffsets]lock
+}
+
+// lockTable maps offsets to locks. Workers take runs of records, so most accesses are to the
+// same block as the previous one and need no map lookup.
+type lockTable struct {
+	blocks map[int64]*lockBlock // none is empty
+	recent *lockBlock
+	spare  []*lockBlock
+}
+
+func (t *lockTable) block(offset int64) *lockBlock {
+	if number := offset / blockOffsets; t.recent == nil || t.recent.number != number {
+		t.recent = t.blocks[number]
+	}
+	return t.recent
+}
+
+// get returns the lock of a locked record.
+func (t *lockTable) get(offset int64) lock { return t.block(offset).locks[offset%blockOffsets] }
+
+func (t *lockTable) set(offset int64, l lock) {
+	b := t.block(offset)
+	if b == nil {
+		if last := len(t.spare) - 1; last >= 0 {
+			b, t.spare = t.spare[last], t.spare[:last]
+		} else {
+			b = new(lockBlock)
+		}
+		b.number = offset / blockOffsets
+		t.blocks[b.number], t.recent = b, b
+	}
+	b.locks[offset%blockOffsets] = l
+	b.used |= 1 << (offset % blockOffsets)
+}
+
+// remove removes the lock of a locked record.
+func (t *lockTable) remove(offset int64) {
+	b := t.block(offset)
+	if b.used &^= 1 << (offset % blockOffsets); b.used == 0 {
+		delete(t.blocks, b.number)
+		t.recent, t.spare = nil, append(t.spare, b)
+	}
+}
+
+func (t *lockTable) empty() bool { return len(t.blocks) == 0 }
+
+// all yields the offsets and their locks in no particular order.
+func (t *lockTable) all() iter.Seq2[int64, lock] {
+	return func(yield func(int64, lock) bool) {
+		for _, b := range t.blocks {
+			for i := range int64(blockOffsets) {
+				if b.used&(1<<i) != 0 && !yield(b.number*blockOffsets+i, b.locks[i]) {
+					return
+				}
+			}
+		}
+	}
+}
