@@ -120,6 +120,9 @@ func (c *receiveCall) acknowledge(ctx context.Context, acks []ReceiptAck) []erro
 	default:
 		c.ask(ctx, first, false)
 	}
+	if len(byNode) == 1 && len(byNode[first.node]) > 0 { // no other node to wait for
+		return results
+	}
 	kept := c.s.hold(c.queue, c.want, first.node, c.parts)
 	wg.Wait()
 	if kept() == nil {
