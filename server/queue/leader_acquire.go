@@ -8,7 +8,6 @@ import (
 
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
 	"github.com/chroniklog/chronik/storage/plog"
-	"github.com/chroniklog/chronik/storage/record"
 )
 
 // confirmLifetime is how long a check of the leadership is reused. A successor needs an election and
@@ -30,7 +29,8 @@ func (l *Leader) Acquire(ctx context.Context, id Partition, r AcquireRequest) ([
 	}
 	defer p.leave()
 	r.WholeBatches = false
-	list, err := p.acquire(r, func(next, _ located) int { return next.size() })
+	list := make([]acquired, 0, min(r.MaxRecords, p.state.Ready()))
+	err = p.acquire(r, located.size, func(a acquired) { list = append(list, a) })
 	if len(list) == 0 {
 		return nil, err
 	}
@@ -52,20 +52,11 @@ func (l *Leader) AcquireBatches(ctx context.Context, id Partition, r AcquireRequ
 		return Batches{}, err
 	}
 	defer p.leave()
-	list, err := p.acquire(r, func(next, previous located) int {
-		switch {
-		case next.batch == nil:
-			return record.HeaderLen + next.size()
-		case sameBatch(next, previous):
-			return 0
-		}
-		return next.batch.header.Size()
-	})
-	if len(list) == 0 {
+	var selected batchSelection
+	if err := p.acquire(r, selected.cost, selected.add); len(selected.runs) == 0 {
 		return Batches{}, err
 	}
-	data, err := p.encodeBatches(list)
-	return Batches{Data: data, Runs: runsOf(list)}, err
+	return Batches{Data: selected.encode(p.epoch), Runs: selected.runs}, nil
 }
 
 // enterToDeliver is enter for a leader that has confirmed that it was not replaced: its successor may
@@ -111,9 +102,9 @@ func (p *ledPartition) confirmLeadership(ctx context.Context) error {
 	return nil
 }
 
-// acquire locks records in offset order. cost returns the bytes that a record adds to the response.
-// The error says why it could not continue.
-func (p *ledPartition) acquire(r AcquireRequest, cost func(next, previous located) int) (list []acquired, err error) {
+// acquire locks records in offset order, and passes them to take. cost returns the bytes that a record
+// adds to the response. The error says why it could not continue.
+func (p *ledPartition) acquire(r AcquireRequest, cost func(located) int, take func(acquired)) (err error) {
 	req := delivery.Request{
 		Member: r.Member, MaxRecords: r.MaxRecords, Through: -1, Lock: r.Lock, Probe: r.Probe, ReturnOnExpiry: r.ReturnOnExpiry,
 	}
@@ -124,7 +115,8 @@ func (p *ledPartition) acquire(r AcquireRequest, cost func(next, previous locate
 	if r.MaxBytes <= 0 {
 		r.MaxBytes = math.MaxInt
 	}
-	var previous located
+	var previous *storedBatch
+	taken := 0
 	for size, batchBytes := 0, 0; p.mayDeliver(); x.ready = 1 {
 		if err == nil && p.state.Ready() < x.ready && !req.Full(p.state.Next()) {
 			err = p.examine(&x)
@@ -142,93 +134,22 @@ func (p *ledPartition) acquire(r AcquireRequest, cost func(next, previous locate
 			p.state.Missing(it.Offset)
 			continue
 		}
-		if size += cost(next, previous); size > r.MaxBytes && len(list) > 0 && cost(next, previous) > 0 {
+		if size += cost(next); size > r.MaxBytes && taken > 0 && cost(next) > 0 {
 			break
 		}
-		if next.batch != nil && next.batch != previous.batch {
-			if batchBytes += len(next.batch.body); batchBytes > acquireBudget && len(list) > 0 {
+		if next.batch != nil && next.batch != previous {
+			if batchBytes += len(next.batch.body); batchBytes > acquireBudget && taken > 0 {
 				break
 			}
 		}
-		if list == nil {
-			list = make([]acquired, 0, min(r.MaxRecords, p.state.Ready()))
-		}
-		list, previous = append(list, acquired{next, it, Lease(p.state.Lock(&req, it.Offset))}), next
+		take(acquired{next, it, Lease(p.state.Lock(&req, it.Offset))})
+		taken, previous = taken+1, next.batch
 		if r.WholeBatches && next.batch != nil {
 			req.Through = next.batch.header.LastOffset()
 		}
 	}
-	if len(list) < r.MaxRecords && err == nil {
+	if taken < r.MaxRecords && err == nil {
 		p.open = false // the result looks like the end, so leave wakes the watchers if it is not
 	}
-	return list, err
-}
-
-func sameBatch(a, b located) bool {
-	return a.batch != nil && b.batch != nil && a.batch.header.BaseOffset == b.batch.header.BaseOffset
-}
-
-func runsOf(list []acquired) (runs []Run) {
-	for _, a := range list {
-		if last := len(runs) - 1; last >= 0 && runs[last].Last+1 == a.Offset && runs[last].Count == a.Count {
-			runs[last].Last = a.Offset
-		} else {
-			runs = append(runs, Run{First: a.Offset, Last: a.Offset, Count: a.Count})
-		}
-	}
-	return runs
-}
-
-// encodeBatches returns batches that contain the records. A stored batch is sent as it is, unless the
-// records are a small part of it. Consecutive batches of one read are not copied.
-func (p *ledPartition) encodeBatches(list []acquired) (data []byte, err error) {
-	const slack = 1 << 10 // a batch this small is never worth rebuilding
-	// A stored batch could span the offset of a record that compaction has removed from it.
-	rebuild := false
-	for i := range list {
-		rebuild = rebuild || list[i].batch == nil
-	}
-	var aliased *storedBatch // the first batch of data, while data is a part of its chunk
-	for len(list) > 0 {
-		b, n, size := list[0].batch, 1, list[0].size()
-		for ; n < len(list) && sameBatch(list[n].located, list[0].located); n++ {
-			size += list[n].size()
-		}
-		switch {
-		case rebuild || b.header.Size() > 2*size+slack:
-			if data, err = p.appendRebuilt(data, list[:n]); err != nil {
-				return nil, err
-			}
-			aliased = nil
-		case data == nil:
-			data, aliased = b.raw(), b
-		case aliased != nil && b.chunk == aliased.chunk && b.position == aliased.position+len(data):
-			end := b.position + b.header.Size()
-			data = b.chunk.data[aliased.position:end:end]
-		default:
-			data, aliased = append(data, b.raw()...), nil
-		}
-		list = list[n:]
-	}
-	return data, nil
-}
-
-// appendRebuilt appends a new batch with records of one stored batch.
-func (p *ledPartition) appendRebuilt(data []byte, list []acquired) ([]byte, error) {
-	builder := record.NewBuilder(record.CodecNone)
-	builder.Reset(list[0].Offset, p.epoch)
-	if b := list[0].batch; b != nil {
-		builder.Reset(list[0].Offset, b.header.LeaderEpoch)
-		if b.header.LogAppendTime() {
-			builder.SetAppendTime(b.header.MaxTimestamp)
-		}
-	}
-	for _, a := range list {
-		r, err := p.decode(a.located)
-		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", p, err)
-		}
-		builder.AppendAt(r.Offset, r.Timestamp, r.Key, r.Value, r.Headers)
-	}
-	return builder.Build(data), nil
+	return err
 }
