@@ -2,6 +2,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Scanner;
 import java.util.concurrent.Callable;
 import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicLong;
@@ -13,15 +14,22 @@ import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
 /**
- * Consumes a topic with a new share group, and prints the records per second. The consumers have default settings.
- * Joining and the first third of the records, during which the JVM compiles, are not measured.
+ * For each bootstrap address on stdin, consumes a topic with a new share group and prints the records per second. The
+ * consumers have default settings. Joining and the first third of the records are not measured.
  *
- * <p>Arguments: BOOTSTRAP GROUP TOPIC RECORDS CONSUMERS
+ * <p>Arguments: TOPIC RECORDS CONSUMERS
  */
 public final class ShareLoad {
     public static void main(String[] args) throws Exception {
-        String bootstrap = args[0], group = args[1], topic = args[2];
-        long records = Long.parseLong(args[3]), warmup = records / 3;
+        var addresses = new Scanner(System.in);
+        for (int group = 0; addresses.hasNext(); group++) {
+            double rate = measure(addresses.next(), "workers" + group, args[0], Long.parseLong(args[1]), Integer.parseInt(args[2]));
+            System.out.println("rate " + rate);
+        }
+    }
+
+    private static double measure(String bootstrap, String group, String topic, long records, int members) throws Exception {
+        long warmup = records / 3;
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
             var earliest = new AlterConfigOp(new ConfigEntry("share.auto.offset.reset", "earliest"), AlterConfigOp.OpType.SET);
             admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.GROUP, group), List.of(earliest))).all().get();
@@ -42,11 +50,11 @@ public final class ShareLoad {
         var threads = Executors.newCachedThreadPool();
         try {
             List<Callable<Void>> consumers = new ArrayList<>();
-            for (int i = 0; i < Integer.parseInt(args[4]); i++) consumers.add(consume);
+            for (int i = 0; i < members; i++) consumers.add(consume);
             for (var result : threads.invokeAll(consumers)) result.get();
         } finally {
             threads.shutdown();
         }
-        System.out.println((records - warmup) * 1e9 / (ended.get() - began.get()));
+        return (records - warmup) * 1e9 / (ended.get() - began.get());
     }
 }

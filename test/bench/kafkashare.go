@@ -1,13 +1,17 @@
 package main
 
 import (
-	"bytes"
+	"bufio"
+	"cmp"
 	"context"
 	_ "embed"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -44,20 +48,7 @@ func (b *bench) shareGroups(ctx context.Context, began time.Time) error {
 	}
 	defer kafka.kill()
 	chronik.name, kafka.name = chronikName, defaultName
-	servers, groups := []*kafkaServer{chronik, kafka}, 0
-	consume := func(s *kafkaServer) (float64, error) {
-		ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
-		defer cancel()
-		groups++
-		args := b.kafkaClass([]string{"-Xmx512m"}, source,
-			s.seeds[0], fmt.Sprint("workers", groups), topic, fmt.Sprint(records), fmt.Sprint(shareConsumers))
-		text, err := exec.CommandContext(ctx, b.java, args...).CombinedOutput()
-		if err != nil {
-			return 0, fmt.Errorf("%s: %w: %s%s", s.name, err, text, s.logs())
-		}
-		text = bytes.TrimSpace(text)
-		return strconv.ParseFloat(string(text[bytes.LastIndexByte(text, '\n')+1:]), 64)
-	}
+	servers := []*kafkaServer{chronik, kafka}
 	for _, s := range servers {
 		if err := s.create(ctx, topic, shareConsumers); err != nil {
 			return fmt.Errorf("%s: %w%s", s.name, err, s.logs())
@@ -67,15 +58,25 @@ func (b *bench) shareGroups(ctx context.Context, began time.Time) error {
 			return err
 		}
 	}
-	if _, err := consume(kafka); err != nil { // warms up its JVM
+	client, err := b.startShareClient(ctx, b.kafkaClass([]string{"-Xmx512m"}, source, topic, fmt.Sprint(records), fmt.Sprint(shareConsumers)))
+	if err != nil {
 		return err
 	}
+	defer client.kill()
+	for _, s := range slices.Repeat(servers, b.rounds) { // warms up both JVMs
+		if _, err := client.consume(s); err != nil {
+			return err
+		}
+	}
 	unix.Sync()
+	if b.only == "share" && !b.short {
+		b.rounds = consumeRounds
+	}
 	row := kafkaRow{phase: "1 node, share group", what: "100 B, 4 partitions: 4 Java share consumers", unit: "records/s"}
 	row.goals[0] = 1.2
 	return b.inRounds(began, func() error {
 		for _, s := range servers {
-			rate, err := consume(s)
+			rate, err := client.consume(s)
 			if err != nil {
 				return err
 			}
@@ -83,4 +84,45 @@ func (b *bench) shareGroups(ctx context.Context, began time.Time) error {
 		}
 		return nil
 	})
+}
+
+// shareClient runs ShareLoad.java. One JVM serves all rounds and servers, because a new one would
+// spend its first half minute compiling.
+type shareClient struct {
+	*process
+	in  io.Writer
+	out *bufio.Scanner
+}
+
+func (b *bench) startShareClient(ctx context.Context, args []string) (*shareClient, error) {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Minute)
+	cmd := exec.CommandContext(ctx, b.java, args...)
+	cmd.Stderr = os.Stderr
+	in, inErr := cmd.StdinPipe()
+	out, outErr := cmd.StdoutPipe()
+	if err := cmp.Or(inErr, outErr, cmd.Start()); err != nil {
+		cancel()
+		return nil, err
+	}
+	p := &process{name: "share consumers", cmd: cmd, ended: make(chan struct{})}
+	go func() {
+		defer close(p.ended)
+		defer cancel()
+		_ = cmd.Wait() // it runs until it is killed
+	}()
+	b.servers = append(b.servers, p) // its CPU is not that of another process
+	return &shareClient{p, in, bufio.NewScanner(out)}, nil
+}
+
+// consume returns the records per second of a new group.
+func (c *shareClient) consume(s *kafkaServer) (float64, error) {
+	if _, err := fmt.Fprintln(c.in, s.seeds[0]); err != nil {
+		return 0, err
+	}
+	for c.out.Scan() {
+		if rate, ok := strings.CutPrefix(c.out.Text(), "rate "); ok {
+			return strconv.ParseFloat(rate, 64)
+		}
+	}
+	return 0, fmt.Errorf("%s: the share consumers exited or timed out%s", s.name, s.logs())
 }
