@@ -63,13 +63,13 @@ func (b *bench) shareGroups(ctx context.Context, began time.Time) error {
 		return err
 	}
 	defer client.kill()
-	for _, s := range slices.Repeat(servers, b.rounds) { // warms up both JVMs
+	for _, s := range slices.Repeat(servers, min(b.rounds, kafkaRounds)) { // warms up both JVMs
 		if _, err := client.consume(s); err != nil {
 			return err
 		}
 	}
 	unix.Sync()
-	if b.only == "share" && !b.short {
+	if !b.short {
 		b.rounds = consumeRounds
 	}
 	row := kafkaRow{phase: "1 node, share group", what: "100 B, 4 partitions: 4 Java share consumers", unit: "records/s"}
