@@ -402,7 +402,10 @@ func TestPushFailover(t *testing.T) {
 	e.await(4 + 50)
 	pushAwait(t, survivor, "the backlog", pushQueue.finished)
 	c.Nodes[first].Restart()
-	wait.Until(t, "three in-sync replicas", func() bool { return len(partitions(t, survivor, "t")[0].ISR) == 3 })
+	wait.Until(t, "the preferred replica leads again", func() bool { // that change would interrupt the next write
+		p := partitions(t, survivor, "t")[0]
+		return len(p.ISR) == 3 && p.Leader == p.Replicas[0]
+	})
 
 	e.hang()
 	sent := len(e.requests())
