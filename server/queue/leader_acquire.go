@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/queue/internal/delivery"
+	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
@@ -23,7 +24,7 @@ type acquired struct {
 
 // Acquire locks the records that are available now, and returns them. It does not wait for more.
 func (l *Leader) Acquire(ctx context.Context, id Partition, r AcquireRequest) ([]Delivery, error) {
-	p, err := l.enterToDeliver(ctx, id)
+	p, err := l.enterToDeliver(ctx, id, r.HoldsRecords)
 	if p == nil {
 		return nil, err
 	}
@@ -47,7 +48,7 @@ func (l *Leader) Acquire(ctx context.Context, id Partition, r AcquireRequest) ([
 
 // AcquireBatches is Acquire for a Kafka consumer, which decodes the batches itself.
 func (l *Leader) AcquireBatches(ctx context.Context, id Partition, r AcquireRequest) (Batches, error) {
-	p, err := l.enterToDeliver(ctx, id)
+	p, err := l.enterToDeliver(ctx, id, r.HoldsRecords)
 	if p == nil {
 		return Batches{}, err
 	}
@@ -61,7 +62,7 @@ func (l *Leader) AcquireBatches(ctx context.Context, id Partition, r AcquireRequ
 
 // enterToDeliver is enter for a leader that has confirmed that it was not replaced: its successor may
 // have stored accepts that it does not know. It returns nil if there is nothing to deliver.
-func (l *Leader) enterToDeliver(ctx context.Context, id Partition) (*ledPartition, error) {
+func (l *Leader) enterToDeliver(ctx context.Context, id Partition, holdsRecords bool) (*ledPartition, error) {
 	p, err := l.enter(ctx, id)
 	if err != nil {
 		return nil, err
@@ -73,8 +74,12 @@ func (l *Leader) enterToDeliver(ctx context.Context, id Partition) (*ledPartitio
 	if p.recentlyConfirmed() {
 		return p, nil
 	}
+	confirm := p.confirmLeadership
+	if holdsRecords {
+		confirm = p.startConfirming()
+	}
 	p.leave()
-	if err := p.confirmLeadership(ctx); err != nil {
+	if err := confirm(ctx); err != nil {
 		return nil, err
 	}
 	if err := p.enter(); err != nil {
@@ -88,7 +93,7 @@ func (p *ledPartition) recentlyConfirmed() bool {
 	return at != nil && time.Since(*at) < confirmLifetime
 }
 
-// confirmLeadership checks with the other replicas that this node has not been replaced.
+// confirmLeadership checks with the other replicas that this node has not been replaced. It may outlast ctx.
 func (p *ledPartition) confirmLeadership(ctx context.Context) error {
 	began := time.Now()
 	offsets, err := p.l.o.Broker.Local().Confirmed(ctx, plog.ID{Topic: p.id.TopicID, Partition: p.id.Index})
@@ -100,6 +105,20 @@ func (p *ledPartition) confirmLeadership(ctx context.Context) error {
 	}
 	p.confirmed.Store(&began)
 	return nil
+}
+
+// startConfirming runs confirmLeadership in the background. It needs p.mu, and wait does not.
+func (p *ledPartition) startConfirming() (wait func(context.Context) error) {
+	result := make(chan error, 1)
+	p.l.wg.Go(func() { result <- p.confirmLeadership(p.ctx) })
+	return func(ctx context.Context) error {
+		select {
+		case err := <-result:
+			return err
+		case <-ctx.Done():
+			return fmt.Errorf("confirm the leader of %s: %w: %w", p, shard.ErrLoading, context.Cause(ctx))
+		}
+	}
 }
 
 // acquire locks records in offset order, and passes them to take. cost returns the bytes that a record

@@ -386,12 +386,13 @@ func (r *readySet) collect(ctx context.Context, c *collection, generation uint32
 
 		r.mu.Lock()
 		switch {
-		case errors.Is(err, context.Canceled):
+		case deferred || errors.Is(err, context.Canceled):
+			if w.place != nil { // it comes first in the next request, and so cannot starve
+				r.ready.MoveToFront(w.place)
+			}
 		case err != nil:
 			r.failure = err
 			r.setUnavailable(w)
-		case deferred && w.place != nil: // it comes first in the next request, and so cannot starve
-			r.ready.MoveToFront(w.place)
 		case len(deliveries) == 0 && w.signals == signals:
 			r.setUnready(w)
 		}
@@ -411,7 +412,9 @@ func (r *readySet) acquireFrom(ctx context.Context, w *watchedPartition, c *coll
 		defer cancel()
 	}
 	want := c.remaining()
-	deliveries, err := r.s.leader.Acquire(ctx, w.Partition, AcquireRequest{MaxRecords: want.records, MaxBytes: want.bytes, Lock: want.lock})
+	deliveries, err := r.s.leader.Acquire(ctx, w.Partition, AcquireRequest{
+		MaxRecords: want.records, MaxBytes: want.bytes, Lock: want.lock, HoldsRecords: !c.empty(),
+	})
 	if err != nil && errors.Is(context.Cause(ctx), context.Canceled) {
 		err = context.Canceled
 	}

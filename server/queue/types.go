@@ -43,6 +43,9 @@ type AcquireRequest struct {
 	Probe bool
 	// ReturnOnExpiry makes an expired lock a Return instead of a Release.
 	ReturnOnExpiry bool
+	// HoldsRecords says that the caller has locked records in other partitions. The call then ends with
+	// its context, even while a replica is slow to confirm the leadership.
+	HoldsRecords bool
 }
 
 // Delivery is a locked record. The record is read-only and stays valid.

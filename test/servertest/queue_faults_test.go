@@ -119,6 +119,22 @@ func TestQueueGivesRecordsBackWhileAcknowledgementsHang(t *testing.T) {
 	}
 }
 
+func TestQueueDoesNotHoldRecordsWhileAReplicaHangs(t *testing.T) {
+	t.Parallel()
+	c := startServiceCluster(t, WithNetwork(new(Network)))
+	c.write("t", 0, 1)
+	topic, err := c.Nodes[0].Broker.Topic("t")
+	c.must(err)
+	defer c.Nodes[2].Pause()()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err = c.at(1).Leader().Acquire(ctx, queue.Partition{Queue: "q", TopicID: topic.ID},
+		queue.AcquireRequest{MaxRecords: 1, HoldsRecords: true})
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("the call waited for the replica: %v", err)
+	}
+}
+
 // Kafka producers can write far more headers than HTTP allows.
 func TestQueueForwardsADeadLetterWithManyHeaders(t *testing.T) {
 	t.Parallel()
