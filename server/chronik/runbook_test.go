@@ -93,6 +93,7 @@ func TestRunbook(t *testing.T) {
 	must(t, "", "topic", "create", "t", "--partitions", "3", "--replication-factor", "3")
 	must(t, "a\nb\n", "produce", "t")
 	must(t, "", "consume", "t", "--group", "g", "--limit", "1")
+	must(t, "", "queue", "create", "q", "--topic", "t")
 	operator := exec.CommandContext(t.Context(), "bash", "-euc", onCall(t))
 	operator.Dir = dir
 	if out, err := operator.CombinedOutput(); err != nil {
@@ -110,7 +111,7 @@ func TestRunbook(t *testing.T) {
 		var out, complaints bytes.Buffer
 		cmd := exec.CommandContext(ctx, "bash", "-uc", prelude+block)
 		cmd.Stdout, cmd.Stderr = &out, &complaints
-		cmd.Env = append(os.Environ(), "GROUP=g", "no_proxy=*")
+		cmd.Env = append(os.Environ(), "GROUP=g", "QUEUE=q", "no_proxy=*")
 		err := cmd.Run() // a last grep that finds nothing is no failure
 		late := ctx.Err()
 		cancel()
@@ -156,7 +157,7 @@ func checkPatterns(t *testing.T, metrics []byte, text string) {
 	for _, command := range regexp.MustCompile(`(?m)^log \|.*`).FindAllString(text, -1) {
 		for _, m := range regexp.MustCompile(`(?:grep|-e) ('[^']+'|"[^"]+"|msg=\w+)`).FindAllStringSubmatch(command, -1) {
 			what := strings.TrimPrefix(strings.Trim(m[1], `'"`), "msg=")
-			if strings.HasPrefix(what, "isr=") || strings.HasPrefix(what, "level=") {
+			if strings.HasPrefix(what, "isr=") || strings.HasPrefix(what, "level=") || strings.HasPrefix(what, "part=") {
 				continue // attributes
 			}
 			seen++
