@@ -26,6 +26,10 @@ info:
     `Accept-Encoding`.
 
 
+    **Schemas.** Every node serves Confluent's Schema Registry REST API under `/registry`, which this document does not
+    describe. Use `schema` to write JSON as Avro, Protobuf or JSON Schema records, and `value=decoded` to read them as JSON.
+
+
     **Limits.** These are the defaults. `GET /v1/cluster` returns the limits of a node.
 
 
@@ -490,6 +494,9 @@ paths:
         - {$ref: '#/components/parameters/RecordHeader'}
         - {$ref: '#/components/parameters/Delay'}
         - {$ref: '#/components/parameters/DeliverAt'}
+        - {$ref: '#/components/parameters/ValueSchema'}
+        - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/SchemaMessage'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -638,6 +645,9 @@ paths:
         - {$ref: '#/components/parameters/RecordHeader'}
         - {$ref: '#/components/parameters/Delay'}
         - {$ref: '#/components/parameters/DeliverAt'}
+        - {$ref: '#/components/parameters/ValueSchema'}
+        - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/SchemaMessage'}
       requestBody:
         required: true
         content:
@@ -812,6 +822,9 @@ paths:
         - {$ref: '#/components/parameters/RecordHeader'}
         - {$ref: '#/components/parameters/Delay'}
         - {$ref: '#/components/parameters/DeliverAt'}
+        - {$ref: '#/components/parameters/ValueSchema'}
+        - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/SchemaMessage'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -961,6 +974,8 @@ paths:
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Partition: {$ref: '#/components/headers/Log-Partition'}
+            Log-Schema-Id: {$ref: '#/components/headers/Log-Schema-Id'}
+            Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Offset: {$ref: '#/components/headers/Log-Offset'}
             Log-Timestamp: {$ref: '#/components/headers/Log-Timestamp'}
             Log-Key: {$ref: '#/components/headers/Log-Key'}
@@ -1017,6 +1032,8 @@ paths:
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Partition: {$ref: '#/components/headers/Log-Partition'}
+            Log-Schema-Id: {$ref: '#/components/headers/Log-Schema-Id'}
+            Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Offset: {$ref: '#/components/headers/Log-Offset'}
             Log-Timestamp: {$ref: '#/components/headers/Log-Timestamp'}
             Log-Key: {$ref: '#/components/headers/Log-Key'}
@@ -1334,6 +1351,7 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Linearizable'}
+        - {$ref: '#/components/parameters/KeySchema'}
       responses:
         '200':
           description: The value, with the `Content-Type` that it was written with.
@@ -1342,6 +1360,8 @@ paths:
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Partition: {$ref: '#/components/headers/Log-Partition'}
+            Log-Schema-Id: {$ref: '#/components/headers/Log-Schema-Id'}
+            Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Offset: {$ref: '#/components/headers/Log-Offset'}
             Log-Timestamp: {$ref: '#/components/headers/Log-Timestamp'}
             Log-Key: {$ref: '#/components/headers/Log-Key'}
@@ -1360,6 +1380,7 @@ paths:
         '403': {$ref: '#/components/responses/Problem403'}
         '404': {$ref: '#/components/responses/Problem404'}
         '409': {$ref: '#/components/responses/Problem409'}
+        '422': {$ref: '#/components/responses/Problem422'}
         '429': {$ref: '#/components/responses/Problem429'}
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
@@ -1375,6 +1396,7 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Linearizable'}
+        - {$ref: '#/components/parameters/KeySchema'}
       responses:
         '200':
           description: The key has a value. The `ETag` is the offset of its record.
@@ -1383,6 +1405,8 @@ paths:
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Partition: {$ref: '#/components/headers/Log-Partition'}
+            Log-Schema-Id: {$ref: '#/components/headers/Log-Schema-Id'}
+            Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Offset: {$ref: '#/components/headers/Log-Offset'}
             Log-Timestamp: {$ref: '#/components/headers/Log-Timestamp'}
             Log-Key: {$ref: '#/components/headers/Log-Key'}
@@ -1395,6 +1419,7 @@ paths:
         '403': {description: 'The caller lacks a permission, or the `Host` header is not allowed.'}
         '404': {description: The topic or key does not exist.}
         '409': {description: The topic is not compacted.}
+        '422': {description: The key does not match its schema.}
         '429': {description: A quota or a limit on concurrent work was exceeded. Retry after `Retry-After` seconds.}
         '500': {description: An internal error occurred.}
         '503': {description: The service is temporarily unavailable.}
@@ -1418,6 +1443,9 @@ paths:
         - {$ref: '#/components/parameters/RecordHeader'}
         - {$ref: '#/components/parameters/Delay'}
         - {$ref: '#/components/parameters/DeliverAt'}
+        - {$ref: '#/components/parameters/ValueSchema'}
+        - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/SchemaMessage'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200':
@@ -1465,6 +1493,7 @@ paths:
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Delay'}
         - {$ref: '#/components/parameters/DeliverAt'}
+        - {$ref: '#/components/parameters/KeySchema'}
       responses:
         '204':
           description: The key no longer has a value.
@@ -1478,6 +1507,7 @@ paths:
         '404': {$ref: '#/components/responses/Problem404'}
         '409': {$ref: '#/components/responses/Problem409'}
         '412': {$ref: '#/components/responses/Problem412'}
+        '422': {$ref: '#/components/responses/Problem422'}
         '429': {$ref: '#/components/responses/Problem429'}
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
@@ -1685,6 +1715,9 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/Delay'}
         - {$ref: '#/components/parameters/DeliverAt'}
+        - {$ref: '#/components/parameters/ValueSchema'}
+        - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/SchemaMessage'}
       requestBody:
         required: true
         content:
@@ -3381,6 +3414,24 @@ components:
       in: query
       description: Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
       schema: {type: string}
+    ValueSchema:
+      name: schema
+      in: query
+      description: >-
+        Encode each value, a JSON document, with this version of the topic's subject: `latest` or a version number. The
+        subject is the topic's `chronik.value.schema`, or else `TOPIC-value`.
+      schema: {type: string}
+    KeySchema:
+      name: key_schema
+      in: query
+      description: >-
+        Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
+      schema: {type: string}
+    SchemaMessage:
+      name: schema_message
+      in: query
+      description: The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
+      schema: {type: string}
     Acks:
       name: acks
       in: query
@@ -3538,9 +3589,9 @@ components:
       description: >-
         Return only records that match this CEL (https://cel.dev) expression, for example `json.total > 6000 &&
         headers.source == "web"`. The variables include `topic`, `partition`, `offset`, `timestamp` (Unix milliseconds),
-        `key`, `value`, `json` (the value parsed as JSON) and `headers`. At most 4 KiB. Records that cannot be
-        evaluated, for example because a field is missing, are skipped and counted. Use `has(json.total)` to test for a
-        field.
+        `key`, `value`, `json` (the value parsed as JSON, or decoded with its schema) and `headers`. At most 4 KiB.
+        Records that cannot be evaluated, for example because a field is missing, are skipped and counted. Use
+        `has(json.total)` to test for a field.
       schema: {type: string}
       example: json.total > 6000
     Order:
@@ -3646,7 +3697,12 @@ components:
       description: >-
         Set to `json` to embed values that are valid JSON in a `json` field, which replaces `value` and `encoding`. For
         a single record, requires `format=json`.
-      schema: {type: string, enum: [json]}
+
+
+        Set to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON with their registered schema. A
+        record that cannot be decoded is returned as stored, with `schema_error`. With `format=value`, and for a single
+        record without `format=json`, the JSON document replaces the stored value.
+      schema: {type: string, enum: [json, decoded]}
     TopicId:
       name: topic_id
       in: query
@@ -3748,6 +3804,12 @@ components:
     Log-Missed-Omitted:
       description: The number of additional partitions with missed records. Absent if `Log-Missed` lists them all.
       schema: {type: integer}
+    Log-Schema-Id:
+      description: With `value=decoded`, the ID of the schema that the body was decoded with.
+      schema: {type: integer, format: int32}
+    Log-Schema-Error:
+      description: With `value=decoded`, why the value could not be decoded. The body is the value as stored.
+      schema: {type: string}
   requestBodies:
     RecordBody:
       description: The record's value. May be empty.
@@ -3868,7 +3930,7 @@ components:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem422:
-      description: The `Idempotency-Key` was already used with a different body.
+      description: A record does not match its schema, or the `Idempotency-Key` was already used with a different body.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
@@ -4149,7 +4211,13 @@ components:
         encoding: {$ref: '#/components/schemas/Encoding'}
         json:
           description: >-
-            The value as a JSON document. Present if the request has `value=json` and the value is valid JSON.
+            The value as a JSON document. Present if the request has `value=json` and the value is valid JSON, or
+            `value=decoded` and the value is valid JSON or was decoded.
+        schema_id: {type: integer, format: int32, description: The ID of the schema that `json` was decoded with.}
+        schema_error: {type: string, description: Why the value could not be decoded. It is in `value` as stored.}
+        key_json: {description: 'The decoded key, if it has a schema ID. `key` has the key as stored.'}
+        key_schema_id: {type: integer, format: int32, description: The ID of the schema that `key_json` was decoded with.}
+        key_schema_error: {type: string, description: Why a key with a schema ID could not be decoded.}
         headers:
           type: array
           items: {$ref: '#/components/schemas/Header'}
@@ -5156,8 +5224,10 @@ components:
           description: Wait until about this many bytes are available or `wait_ms` elapses.
         value:
           type: string
-          enum: [json]
-          description: Set to `json` to embed values that are valid JSON in a `json` field.
+          enum: [json, decoded]
+          description: >-
+            Set to `json` to embed values that are valid JSON in a `json` field, or to `decoded` to also convert Avro,
+            Protobuf and JSON Schema records to JSON.
         wait_ms:
           type: integer
           format: int64
@@ -5220,7 +5290,13 @@ components:
         encoding: {$ref: '#/components/schemas/Encoding'}
         json:
           description: >-
-            The value as a JSON document. Present if the poll has `"value":"json"` and the value is valid JSON.
+            The value as a JSON document. Present if the poll has `"value":"json"` and the value is valid JSON, or
+            `"value":"decoded"` and the value is valid JSON or was decoded.
+        schema_id: {type: integer, format: int32, description: The ID of the schema that `json` was decoded with.}
+        schema_error: {type: string, description: Why the value could not be decoded. It is in `value` as stored.}
+        key_json: {description: 'The decoded key, if it has a schema ID. `key` has the key as stored.'}
+        key_schema_id: {type: integer, format: int32, description: The ID of the schema that `key_json` was decoded with.}
+        key_schema_error: {type: string, description: Why a key with a schema ID could not be decoded.}
         headers:
           type: array
           items: {$ref: '#/components/schemas/Header'}
@@ -5302,6 +5378,10 @@ components:
         authorization:
           type: [string, 'null']
           description: The value of each request's `Authorization` header. It is never returned.
+        value:
+          type: [string, 'null']
+          description: >-
+            `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON.
         rotate_secret:
           type: [boolean, 'null']
           description: If true, generate a new signing secret. Requests are also signed with the previous one for 24 hours.
@@ -5314,6 +5394,7 @@ components:
         concurrency: {type: integer, format: int32}
         timeout_ms: {type: integer, format: int64}
         has_authorization: {type: boolean}
+        value: {type: string, description: '`decoded` if records are sent as JSON. Otherwise absent.'}
         owner:
           type: string
           description: The user who last changed the queue, and whose permissions and quota apply to push delivery.
@@ -5445,7 +5526,9 @@ components:
           description: How long to lock the records, in milliseconds. Defaults to the queue's `lock_ms`.
         value:
           type: string
-          description: Set to `json` to embed values that are valid JSON in a `json` field.
+          description: >-
+            Set to `json` to embed values that are valid JSON in a `json` field, or to `decoded` to also convert Avro,
+            Protobuf and JSON Schema records to JSON.
         accept:
           type: array
           maxItems: 1000
@@ -5496,6 +5579,11 @@ components:
         value: {type: [string, 'null']}
         encoding: {$ref: '#/components/schemas/Encoding'}
         json: {description: See `GroupRecord`.}
+        schema_id: {type: integer, format: int32, description: The ID of the schema that `json` was decoded with.}
+        schema_error: {type: string, description: Why the value could not be decoded. It is in `value` as stored.}
+        key_json: {description: 'The decoded key, if it has a schema ID. `key` has the key as stored.'}
+        key_schema_id: {type: integer, format: int32, description: The ID of the schema that `key_json` was decoded with.}
+        key_schema_error: {type: string, description: Why a key with a schema ID could not be decoded.}
         headers:
           type: array
           items: {$ref: '#/components/schemas/Header'}
@@ -6092,6 +6180,8 @@ components:
         - not_upgraded
         - lock_expired
         - queue_exists
+        - invalid_schema
+        - schema_not_found
         - corrupt_batch
         - invalid_batch
         - invalid_compression
@@ -6849,6 +6939,18 @@ components:
       retryable: false
       outcome: not_applied
       description: The request had `If-None-Match`. To change the existing queue, omit that header, or use PATCH.
+    invalid_schema:
+      title: A record does not match its schema
+      status: 422
+      retryable: false
+      outcome: not_applied
+      description: Correct the record and field that `detail` names, or register a schema that allows them.
+    schema_not_found:
+      title: The subject or version does not exist
+      status: 404
+      retryable: false
+      outcome: not_applied
+      description: Register a schema under the subject that `detail` names, or use one of its existing versions.
     canceled:
       title: The request was canceled
       status: 503

@@ -84,6 +84,7 @@ const (
 	InvalidQueue                ErrorCode = "invalid_queue"
 	InvalidReceipt              ErrorCode = "invalid_receipt"
 	InvalidReplicationFactor    ErrorCode = "invalid_replication_factor"
+	InvalidSchema               ErrorCode = "invalid_schema"
 	InvalidTopic                ErrorCode = "invalid_topic"
 	KeyPrecondition             ErrorCode = "key_precondition"
 	LockExpired                 ErrorCode = "lock_expired"
@@ -113,6 +114,7 @@ const (
 	RecordTooLarge              ErrorCode = "record_too_large"
 	RequestTimeout              ErrorCode = "request_timeout"
 	ReservedTopic               ErrorCode = "reserved_topic"
+	SchemaNotFound              ErrorCode = "schema_not_found"
 	SecurityNotReady            ErrorCode = "security_not_ready"
 	SequenceGap                 ErrorCode = "sequence_gap"
 	ShuttingDown                ErrorCode = "shutting_down"
@@ -241,6 +243,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case InvalidReplicationFactor:
 		return true
+	case InvalidSchema:
+		return true
 	case InvalidTopic:
 		return true
 	case KeyPrecondition:
@@ -298,6 +302,8 @@ func (e ErrorCode) Valid() bool {
 	case RequestTimeout:
 		return true
 	case ReservedTopic:
+		return true
+	case SchemaNotFound:
 		return true
 	case SecurityNotReady:
 		return true
@@ -386,12 +392,15 @@ func (e GroupMemberProtocol) Valid() bool {
 
 // Defines values for GroupPollValue.
 const (
-	GroupPollValueJson GroupPollValue = "json"
+	GroupPollValueDecoded GroupPollValue = "decoded"
+	GroupPollValueJson    GroupPollValue = "json"
 )
 
 // Valid indicates whether the value is a known member of the GroupPollValue enum.
 func (e GroupPollValue) Valid() bool {
 	switch e {
+	case GroupPollValueDecoded:
+		return true
 	case GroupPollValueJson:
 		return true
 	default:
@@ -674,12 +683,15 @@ func (e RecordFormat) Valid() bool {
 
 // Defines values for Value.
 const (
-	ValueJson Value = "json"
+	ValueDecoded Value = "decoded"
+	ValueJson    Value = "json"
 )
 
 // Valid indicates whether the value is a known member of the Value enum.
 func (e Value) Valid() bool {
 	switch e {
+	case ValueDecoded:
+		return true
 	case ValueJson:
 		return true
 	default:
@@ -755,12 +767,15 @@ func (e ReadTopicsParamsFormat) Valid() bool {
 
 // Defines values for ReadTopicsParamsValue.
 const (
-	ReadTopicsParamsValueJson ReadTopicsParamsValue = "json"
+	ReadTopicsParamsValueDecoded ReadTopicsParamsValue = "decoded"
+	ReadTopicsParamsValueJson    ReadTopicsParamsValue = "json"
 )
 
 // Valid indicates whether the value is a known member of the ReadTopicsParamsValue enum.
 func (e ReadTopicsParamsValue) Valid() bool {
 	switch e {
+	case ReadTopicsParamsValueDecoded:
+		return true
 	case ReadTopicsParamsValueJson:
 		return true
 	default:
@@ -839,12 +854,15 @@ func (e ListKeysParamsFormat) Valid() bool {
 
 // Defines values for ListKeysParamsValue.
 const (
-	ListKeysParamsValueJson ListKeysParamsValue = "json"
+	ListKeysParamsValueDecoded ListKeysParamsValue = "decoded"
+	ListKeysParamsValueJson    ListKeysParamsValue = "json"
 )
 
 // Valid indicates whether the value is a known member of the ListKeysParamsValue enum.
 func (e ListKeysParamsValue) Valid() bool {
 	switch e {
+	case ListKeysParamsValueDecoded:
+		return true
 	case ListKeysParamsValueJson:
 		return true
 	default:
@@ -899,12 +917,15 @@ func (e GetKeyParamsFormat) Valid() bool {
 
 // Defines values for GetKeyParamsValue.
 const (
-	GetKeyParamsValueJson GetKeyParamsValue = "json"
+	GetKeyParamsValueDecoded GetKeyParamsValue = "decoded"
+	GetKeyParamsValueJson    GetKeyParamsValue = "json"
 )
 
 // Valid indicates whether the value is a known member of the GetKeyParamsValue enum.
 func (e GetKeyParamsValue) Valid() bool {
 	switch e {
+	case GetKeyParamsValueDecoded:
+		return true
 	case GetKeyParamsValueJson:
 		return true
 	default:
@@ -944,12 +965,15 @@ func (e HeadKeyParamsFormat) Valid() bool {
 
 // Defines values for HeadKeyParamsValue.
 const (
-	HeadKeyParamsValueJson HeadKeyParamsValue = "json"
+	HeadKeyParamsValueDecoded HeadKeyParamsValue = "decoded"
+	HeadKeyParamsValueJson    HeadKeyParamsValue = "json"
 )
 
 // Valid indicates whether the value is a known member of the HeadKeyParamsValue enum.
 func (e HeadKeyParamsValue) Valid() bool {
 	switch e {
+	case HeadKeyParamsValueDecoded:
+		return true
 	case HeadKeyParamsValueJson:
 		return true
 	default:
@@ -1121,12 +1145,15 @@ func (e ReadPartitionParamsFormat) Valid() bool {
 
 // Defines values for ReadPartitionParamsValue.
 const (
-	ReadPartitionParamsValueJson ReadPartitionParamsValue = "json"
+	ReadPartitionParamsValueDecoded ReadPartitionParamsValue = "decoded"
+	ReadPartitionParamsValueJson    ReadPartitionParamsValue = "json"
 )
 
 // Valid indicates whether the value is a known member of the ReadPartitionParamsValue enum.
 func (e ReadPartitionParamsValue) Valid() bool {
 	switch e {
+	case ReadPartitionParamsValueDecoded:
+		return true
 	case ReadPartitionParamsValueJson:
 		return true
 	default:
@@ -1220,12 +1247,15 @@ func (e GetRecordParamsFormat) Valid() bool {
 
 // Defines values for GetRecordParamsValue.
 const (
-	GetRecordParamsValueJson GetRecordParamsValue = "json"
+	GetRecordParamsValueDecoded GetRecordParamsValue = "decoded"
+	GetRecordParamsValueJson    GetRecordParamsValue = "json"
 )
 
 // Valid indicates whether the value is a known member of the GetRecordParamsValue enum.
 func (e GetRecordParamsValue) Valid() bool {
 	switch e {
+	case GetRecordParamsValueDecoded:
+		return true
 	case GetRecordParamsValueJson:
 		return true
 	default:
@@ -1283,12 +1313,15 @@ func (e HeadRecordParamsFormat) Valid() bool {
 
 // Defines values for HeadRecordParamsValue.
 const (
-	HeadRecordParamsValueJson HeadRecordParamsValue = "json"
+	HeadRecordParamsValueDecoded HeadRecordParamsValue = "decoded"
+	HeadRecordParamsValueJson    HeadRecordParamsValue = "json"
 )
 
 // Valid indicates whether the value is a known member of the HeadRecordParamsValue enum.
 func (e HeadRecordParamsValue) Valid() bool {
 	switch e {
+	case HeadRecordParamsValueDecoded:
+		return true
 	case HeadRecordParamsValueJson:
 		return true
 	default:
@@ -1379,12 +1412,15 @@ func (e ReadTopicParamsFormat) Valid() bool {
 
 // Defines values for ReadTopicParamsValue.
 const (
-	ReadTopicParamsValueJson ReadTopicParamsValue = "json"
+	ReadTopicParamsValueDecoded ReadTopicParamsValue = "decoded"
+	ReadTopicParamsValueJson    ReadTopicParamsValue = "json"
 )
 
 // Valid indicates whether the value is a known member of the ReadTopicParamsValue enum.
 func (e ReadTopicParamsValue) Valid() bool {
 	switch e {
+	case ReadTopicParamsValueDecoded:
+		return true
 	case ReadTopicParamsValueJson:
 		return true
 	default:
@@ -1954,14 +1990,14 @@ type GroupPoll struct {
 	// Topics The topics to read. As with a write, a missing topic is created if automatic creation is allowed.
 	Topics []string `json:"topics"`
 
-	// Value Set to `json` to embed values that are valid JSON in a `json` field.
+	// Value Set to `json` to embed values that are valid JSON in a `json` field, or to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON.
 	Value *GroupPollValue `json:"value,omitempty"`
 
 	// WaitMs How long to wait for records or a rebalance, in milliseconds.
 	WaitMs *int64 `json:"wait_ms,omitempty"`
 }
 
-// GroupPollValue Set to `json` to embed values that are valid JSON in a `json` field.
+// GroupPollValue Set to `json` to embed values that are valid JSON in a `json` field, or to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON.
 type GroupPollValue string
 
 // GroupRecord defines model for GroupRecord.
@@ -1969,12 +2005,27 @@ type GroupRecord struct {
 	Encoding *Encoding `json:"encoding,omitempty"`
 	Headers  []Header  `json:"headers"`
 
-	// Json The value as a JSON document. Present if the poll has `"value":"json"` and the value is valid JSON.
+	// Json The value as a JSON document. Present if the poll has `"value":"json"` and the value is valid JSON, or `"value":"decoded"` and the value is valid JSON or was decoded.
 	Json        interface{} `json:"json,omitempty"`
 	Key         *string     `json:"key"`
 	KeyEncoding *Encoding   `json:"key_encoding,omitempty"`
-	Offset      Offset      `json:"offset"`
-	Partition   int32       `json:"partition"`
+
+	// KeyJson The decoded key, if it has a schema ID. `key` has the key as stored.
+	KeyJson interface{} `json:"key_json,omitempty"`
+
+	// KeySchemaError Why a key with a schema ID could not be decoded.
+	KeySchemaError *string `json:"key_schema_error,omitempty"`
+
+	// KeySchemaId The ID of the schema that `key_json` was decoded with.
+	KeySchemaId *int32 `json:"key_schema_id,omitempty"`
+	Offset      Offset `json:"offset"`
+	Partition   int32  `json:"partition"`
+
+	// SchemaError Why the value could not be decoded. It is in `value` as stored.
+	SchemaError *string `json:"schema_error,omitempty"`
+
+	// SchemaId The ID of the schema that `json` was decoded with.
+	SchemaId *int32 `json:"schema_id,omitempty"`
 
 	// Timestamp The record's timestamp, in Unix milliseconds.
 	Timestamp int64  `json:"timestamp"`
@@ -2615,6 +2666,9 @@ type QueuePush struct {
 	Secret    *string `json:"secret,omitempty"`
 	TimeoutMs int64   `json:"timeout_ms"`
 	Url       string  `json:"url"`
+
+	// Value `decoded` if records are sent as JSON. Otherwise absent.
+	Value *string `json:"value,omitempty"`
 }
 
 // QueuePushSettings Sends each record to an HTTP endpoint as a signed webhook.
@@ -2633,6 +2687,9 @@ type QueuePushSettings struct {
 
 	// Url The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it discards the stored `authorization`.
 	Url *string `json:"url,omitempty"`
+
+	// Value `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON.
+	Value *string `json:"value,omitempty"`
 }
 
 // QueueReceive defines model for QueueReceive.
@@ -2655,7 +2712,7 @@ type QueueReceive struct {
 	// Topics Required to create the queue. As with a write, a missing topic is created if automatic creation is allowed. For an existing queue, omit the field or name exactly the queue's topics.
 	Topics *[]string `json:"topics,omitempty"`
 
-	// Value Set to `json` to embed values that are valid JSON in a `json` field.
+	// Value Set to `json` to embed values that are valid JSON in a `json` field, or to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON.
 	Value *string `json:"value,omitempty"`
 
 	// WaitMs How long to wait for the first record, in milliseconds. Defaults to 0.
@@ -2673,11 +2730,26 @@ type QueueRecord struct {
 	Json        interface{} `json:"json,omitempty"`
 	Key         *string     `json:"key"`
 	KeyEncoding *Encoding   `json:"key_encoding,omitempty"`
-	Offset      Offset      `json:"offset"`
-	Partition   int32       `json:"partition"`
+
+	// KeyJson The decoded key, if it has a schema ID. `key` has the key as stored.
+	KeyJson interface{} `json:"key_json,omitempty"`
+
+	// KeySchemaError Why a key with a schema ID could not be decoded.
+	KeySchemaError *string `json:"key_schema_error,omitempty"`
+
+	// KeySchemaId The ID of the schema that `key_json` was decoded with.
+	KeySchemaId *int32 `json:"key_schema_id,omitempty"`
+	Offset      Offset `json:"offset"`
+	Partition   int32  `json:"partition"`
 
 	// Receipt Acknowledges this delivery on any node.
-	Receipt   string  `json:"receipt"`
+	Receipt string `json:"receipt"`
+
+	// SchemaError Why the value could not be decoded. It is in `value` as stored.
+	SchemaError *string `json:"schema_error,omitempty"`
+
+	// SchemaId The ID of the schema that `json` was decoded with.
+	SchemaId  *int32  `json:"schema_id,omitempty"`
 	Timestamp int64   `json:"timestamp"`
 	Topic     string  `json:"topic"`
 	Value     *string `json:"value,omitempty"`
@@ -2809,12 +2881,27 @@ type Record struct {
 	Encoding *Encoding `json:"encoding,omitempty"`
 	Headers  []Header  `json:"headers"`
 
-	// Json The value as a JSON document. Present if the request has `value=json` and the value is valid JSON.
+	// Json The value as a JSON document. Present if the request has `value=json` and the value is valid JSON, or `value=decoded` and the value is valid JSON or was decoded.
 	Json        interface{} `json:"json,omitempty"`
 	Key         *string     `json:"key"`
 	KeyEncoding *Encoding   `json:"key_encoding,omitempty"`
-	Offset      Offset      `json:"offset"`
-	Partition   int32       `json:"partition"`
+
+	// KeyJson The decoded key, if it has a schema ID. `key` has the key as stored.
+	KeyJson interface{} `json:"key_json,omitempty"`
+
+	// KeySchemaError Why a key with a schema ID could not be decoded.
+	KeySchemaError *string `json:"key_schema_error,omitempty"`
+
+	// KeySchemaId The ID of the schema that `key_json` was decoded with.
+	KeySchemaId *int32 `json:"key_schema_id,omitempty"`
+	Offset      Offset `json:"offset"`
+	Partition   int32  `json:"partition"`
+
+	// SchemaError Why the value could not be decoded. It is in `value` as stored.
+	SchemaError *string `json:"schema_error,omitempty"`
+
+	// SchemaId The ID of the schema that `json` was decoded with.
+	SchemaId *int32 `json:"schema_id,omitempty"`
 
 	// Timestamp The record's timestamp, in Unix milliseconds.
 	Timestamp int64 `json:"timestamp"`
@@ -3376,6 +3463,9 @@ type Isolation string
 // KeyFilter defines model for KeyFilter.
 type KeyFilter = string
 
+// KeySchema defines model for KeySchema.
+type KeySchema = string
+
 // LastEventId defines model for LastEventId.
 type LastEventId = string
 
@@ -3442,6 +3532,9 @@ type RecordKey = string
 // RecordTimestamp defines model for RecordTimestamp.
 type RecordTimestamp = int64
 
+// SchemaMessage defines model for SchemaMessage.
+type SchemaMessage = string
+
 // Strict defines model for Strict.
 type Strict = bool
 
@@ -3468,6 +3561,9 @@ type UserName = string
 
 // Value defines model for Value.
 type Value string
+
+// ValueSchema defines model for ValueSchema.
+type ValueSchema = string
 
 // Wait defines model for Wait.
 type Wait = string
@@ -3630,7 +3726,7 @@ type ReadTopicsParams struct {
 	// Key Return only records with this key, from any partition. Can be any bytes, percent-encoded. An empty value matches the empty key.
 	Key *KeyFilter `form:"key,omitempty" json:"key,omitempty"`
 
-	// Where Return only records that match this CEL (https://cel.dev) expression, for example `json.total > 6000 && headers.source == "web"`. The variables include `topic`, `partition`, `offset`, `timestamp` (Unix milliseconds), `key`, `value`, `json` (the value parsed as JSON) and `headers`. At most 4 KiB. Records that cannot be evaluated, for example because a field is missing, are skipped and counted. Use `has(json.total)` to test for a field.
+	// Where Return only records that match this CEL (https://cel.dev) expression, for example `json.total > 6000 && headers.source == "web"`. The variables include `topic`, `partition`, `offset`, `timestamp` (Unix milliseconds), `key`, `value`, `json` (the value parsed as JSON, or decoded with its schema) and `headers`. At most 4 KiB. Records that cannot be evaluated, for example because a field is missing, are skipped and counted. Use `has(json.total)` to test for a field.
 	Where *Where `form:"where,omitempty" json:"where,omitempty"`
 
 	// Order Merge partitions by timestamp. `time` returns the oldest records first. `newest` returns the newest first, from `until` or now back to the start, and cannot follow. Order within a partition takes precedence: a record with an earlier timestamp than its predecessor still sorts after it. By default, partitions are read round-robin.
@@ -3668,6 +3764,8 @@ type ReadTopicsParams struct {
 	Follow *Follow `form:"follow,omitempty" json:"follow,omitempty"`
 
 	// Value Set to `json` to embed values that are valid JSON in a `json` field, which replaces `value` and `encoding`. For a single record, requires `format=json`.
+	//
+	// Set to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON with their registered schema. A record that cannot be decoded is returned as stored, with `schema_error`. With `format=value`, and for a single record without `format=json`, the JSON document replaces the stored value.
 	Value *ReadTopicsParamsValue `form:"value,omitempty" json:"value,omitempty"`
 
 	// Linearizable Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to the start of the stream.
@@ -3742,6 +3840,15 @@ type ProduceBatchParams struct {
 	// DeliverAt Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
 	DeliverAt *DeliverAt `form:"deliver_at,omitempty" json:"deliver_at,omitempty"`
 
+	// Schema Encode each value, a JSON document, with this version of the topic's subject: `latest` or a version number. The subject is the topic's `chronik.value.schema`, or else `TOPIC-value`.
+	Schema *ValueSchema `form:"schema,omitempty" json:"schema,omitempty"`
+
+	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
+	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
+
+	// SchemaMessage The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
+	SchemaMessage *SchemaMessage `form:"schema_message,omitempty" json:"schema_message,omitempty"`
+
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
 
@@ -3784,7 +3891,7 @@ type ListKeysParams struct {
 	// Prefix Return only keys that start with this prefix. Can be any bytes, percent-encoded.
 	Prefix *string `form:"prefix,omitempty" json:"prefix,omitempty"`
 
-	// Where Return only records that match this CEL (https://cel.dev) expression, for example `json.total > 6000 && headers.source == "web"`. The variables include `topic`, `partition`, `offset`, `timestamp` (Unix milliseconds), `key`, `value`, `json` (the value parsed as JSON) and `headers`. At most 4 KiB. Records that cannot be evaluated, for example because a field is missing, are skipped and counted. Use `has(json.total)` to test for a field.
+	// Where Return only records that match this CEL (https://cel.dev) expression, for example `json.total > 6000 && headers.source == "web"`. The variables include `topic`, `partition`, `offset`, `timestamp` (Unix milliseconds), `key`, `value`, `json` (the value parsed as JSON, or decoded with its schema) and `headers`. At most 4 KiB. Records that cannot be evaluated, for example because a field is missing, are skipped and counted. Use `has(json.total)` to test for a field.
 	Where *Where `form:"where,omitempty" json:"where,omitempty"`
 
 	// Cursor The opaque cursor from the previous response. Overrides `from`, `timestamp`, `tail` and `offset`, so you can add it to the same URL. Send the read's bounds and filters again with each request.
@@ -3800,6 +3907,8 @@ type ListKeysParams struct {
 	Format *ListKeysParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Value Set to `json` to embed values that are valid JSON in a `json` field, which replaces `value` and `encoding`. For a single record, requires `format=json`.
+	//
+	// Set to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON with their registered schema. A record that cannot be decoded is returned as stored, with `schema_error`. With `format=value`, and for a single record without `format=json`, the JSON document replaces the stored value.
 	Value *ListKeysParamsValue `form:"value,omitempty" json:"value,omitempty"`
 
 	// Linearizable Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to the start of the stream.
@@ -3829,6 +3938,9 @@ type DeleteKeyParams struct {
 	// DeliverAt Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
 	DeliverAt *DeliverAt `form:"deliver_at,omitempty" json:"deliver_at,omitempty"`
 
+	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
+	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
+
 	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
 
@@ -3852,10 +3964,15 @@ type GetKeyParams struct {
 	Format *GetKeyParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Value Set to `json` to embed values that are valid JSON in a `json` field, which replaces `value` and `encoding`. For a single record, requires `format=json`.
+	//
+	// Set to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON with their registered schema. A record that cannot be decoded is returned as stored, with `schema_error`. With `format=value`, and for a single record without `format=json`, the JSON document replaces the stored value.
 	Value *GetKeyParamsValue `form:"value,omitempty" json:"value,omitempty"`
 
 	// Linearizable Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to the start of the stream.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
+
+	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
+	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
 
 	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
@@ -3886,10 +4003,15 @@ type HeadKeyParams struct {
 	Format *HeadKeyParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Value Set to `json` to embed values that are valid JSON in a `json` field, which replaces `value` and `encoding`. For a single record, requires `format=json`.
+	//
+	// Set to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON with their registered schema. A record that cannot be decoded is returned as stored, with `schema_error`. With `format=value`, and for a single record without `format=json`, the JSON document replaces the stored value.
 	Value *HeadKeyParamsValue `form:"value,omitempty" json:"value,omitempty"`
 
 	// Linearizable Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to the start of the stream.
 	Linearizable *Linearizable `form:"linearizable,omitempty" json:"linearizable,omitempty"`
+
+	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
+	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
 
 	// IfNoneMatch On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has no value.
 	IfNoneMatch *IfNoneMatch `json:"If-None-Match,omitempty"`
@@ -3927,6 +4049,15 @@ type PutKeyParams struct {
 
 	// DeliverAt Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
 	DeliverAt *DeliverAt `form:"deliver_at,omitempty" json:"deliver_at,omitempty"`
+
+	// Schema Encode each value, a JSON document, with this version of the topic's subject: `latest` or a version number. The subject is the topic's `chronik.value.schema`, or else `TOPIC-value`.
+	Schema *ValueSchema `form:"schema,omitempty" json:"schema,omitempty"`
+
+	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
+	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
+
+	// SchemaMessage The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
+	SchemaMessage *SchemaMessage `form:"schema_message,omitempty" json:"schema_message,omitempty"`
 
 	// IfMatch Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412 `key_precondition`. A weak ETag never matches.
 	IfMatch *IfMatch `json:"If-Match,omitempty"`
@@ -4048,7 +4179,7 @@ type ReadPartitionParams struct {
 	// Key Return only records with this key, from any partition. Can be any bytes, percent-encoded. An empty value matches the empty key.
 	Key *KeyFilter `form:"key,omitempty" json:"key,omitempty"`
 
-	// Where Return only records that match this CEL (https://cel.dev) expression, for example `json.total > 6000 && headers.source == "web"`. The variables include `topic`, `partition`, `offset`, `timestamp` (Unix milliseconds), `key`, `value`, `json` (the value parsed as JSON) and `headers`. At most 4 KiB. Records that cannot be evaluated, for example because a field is missing, are skipped and counted. Use `has(json.total)` to test for a field.
+	// Where Return only records that match this CEL (https://cel.dev) expression, for example `json.total > 6000 && headers.source == "web"`. The variables include `topic`, `partition`, `offset`, `timestamp` (Unix milliseconds), `key`, `value`, `json` (the value parsed as JSON, or decoded with its schema) and `headers`. At most 4 KiB. Records that cannot be evaluated, for example because a field is missing, are skipped and counted. Use `has(json.total)` to test for a field.
 	Where *Where `form:"where,omitempty" json:"where,omitempty"`
 
 	// Order Merge partitions by timestamp. `time` returns the oldest records first. `newest` returns the newest first, from `until` or now back to the start, and cannot follow. Order within a partition takes precedence: a record with an earlier timestamp than its predecessor still sorts after it. By default, partitions are read round-robin.
@@ -4086,6 +4217,8 @@ type ReadPartitionParams struct {
 	Follow *Follow `form:"follow,omitempty" json:"follow,omitempty"`
 
 	// Value Set to `json` to embed values that are valid JSON in a `json` field, which replaces `value` and `encoding`. For a single record, requires `format=json`.
+	//
+	// Set to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON with their registered schema. A record that cannot be decoded is returned as stored, with `schema_error`. With `format=value`, and for a single record without `format=json`, the JSON document replaces the stored value.
 	Value *ReadPartitionParamsValue `form:"value,omitempty" json:"value,omitempty"`
 
 	// TopicId The expected topic ID. A mismatch returns 412 `topic_id_mismatch`, which detects a topic that was deleted and re-created under the same name. With `topic_id`, a closed range can be cached indefinitely.
@@ -4155,6 +4288,15 @@ type ProduceToPartitionParams struct {
 	// DeliverAt Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
 	DeliverAt *DeliverAt `form:"deliver_at,omitempty" json:"deliver_at,omitempty"`
 
+	// Schema Encode each value, a JSON document, with this version of the topic's subject: `latest` or a version number. The subject is the topic's `chronik.value.schema`, or else `TOPIC-value`.
+	Schema *ValueSchema `form:"schema,omitempty" json:"schema,omitempty"`
+
+	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
+	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
+
+	// SchemaMessage The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
+	SchemaMessage *SchemaMessage `form:"schema_message,omitempty" json:"schema_message,omitempty"`
+
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
 
@@ -4201,6 +4343,8 @@ type GetRecordParams struct {
 	Format *GetRecordParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Value Set to `json` to embed values that are valid JSON in a `json` field, which replaces `value` and `encoding`. For a single record, requires `format=json`.
+	//
+	// Set to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON with their registered schema. A record that cannot be decoded is returned as stored, with `schema_error`. With `format=value`, and for a single record without `format=json`, the JSON document replaces the stored value.
 	Value *GetRecordParamsValue `form:"value,omitempty" json:"value,omitempty"`
 
 	// TopicId The expected topic ID. A mismatch returns 412 `topic_id_mismatch`, which detects a topic that was deleted and re-created under the same name. With `topic_id`, a closed range can be cached indefinitely.
@@ -4244,6 +4388,8 @@ type HeadRecordParams struct {
 	Format *HeadRecordParamsFormat `form:"format,omitempty" json:"format,omitempty"`
 
 	// Value Set to `json` to embed values that are valid JSON in a `json` field, which replaces `value` and `encoding`. For a single record, requires `format=json`.
+	//
+	// Set to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON with their registered schema. A record that cannot be decoded is returned as stored, with `schema_error`. With `format=value`, and for a single record without `format=json`, the JSON document replaces the stored value.
 	Value *HeadRecordParamsValue `form:"value,omitempty" json:"value,omitempty"`
 
 	// TopicId The expected topic ID. A mismatch returns 412 `topic_id_mismatch`, which detects a topic that was deleted and re-created under the same name. With `topic_id`, a closed range can be cached indefinitely.
@@ -4310,7 +4456,7 @@ type ReadTopicParams struct {
 	// Key Return only records with this key, from any partition. Can be any bytes, percent-encoded. An empty value matches the empty key.
 	Key *KeyFilter `form:"key,omitempty" json:"key,omitempty"`
 
-	// Where Return only records that match this CEL (https://cel.dev) expression, for example `json.total > 6000 && headers.source == "web"`. The variables include `topic`, `partition`, `offset`, `timestamp` (Unix milliseconds), `key`, `value`, `json` (the value parsed as JSON) and `headers`. At most 4 KiB. Records that cannot be evaluated, for example because a field is missing, are skipped and counted. Use `has(json.total)` to test for a field.
+	// Where Return only records that match this CEL (https://cel.dev) expression, for example `json.total > 6000 && headers.source == "web"`. The variables include `topic`, `partition`, `offset`, `timestamp` (Unix milliseconds), `key`, `value`, `json` (the value parsed as JSON, or decoded with its schema) and `headers`. At most 4 KiB. Records that cannot be evaluated, for example because a field is missing, are skipped and counted. Use `has(json.total)` to test for a field.
 	Where *Where `form:"where,omitempty" json:"where,omitempty"`
 
 	// Order Merge partitions by timestamp. `time` returns the oldest records first. `newest` returns the newest first, from `until` or now back to the start, and cannot follow. Order within a partition takes precedence: a record with an earlier timestamp than its predecessor still sorts after it. By default, partitions are read round-robin.
@@ -4348,6 +4494,8 @@ type ReadTopicParams struct {
 	Follow *Follow `form:"follow,omitempty" json:"follow,omitempty"`
 
 	// Value Set to `json` to embed values that are valid JSON in a `json` field, which replaces `value` and `encoding`. For a single record, requires `format=json`.
+	//
+	// Set to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON with their registered schema. A record that cannot be decoded is returned as stored, with `schema_error`. With `format=value`, and for a single record without `format=json`, the JSON document replaces the stored value.
 	Value *ReadTopicParamsValue `form:"value,omitempty" json:"value,omitempty"`
 
 	// TopicId The expected topic ID. A mismatch returns 412 `topic_id_mismatch`, which detects a topic that was deleted and re-created under the same name. With `topic_id`, a closed range can be cached indefinitely.
@@ -4409,6 +4557,15 @@ type ProduceRecordParams struct {
 
 	// DeliverAt Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
 	DeliverAt *DeliverAt `form:"deliver_at,omitempty" json:"deliver_at,omitempty"`
+
+	// Schema Encode each value, a JSON document, with this version of the topic's subject: `latest` or a version number. The subject is the topic's `chronik.value.schema`, or else `TOPIC-value`.
+	Schema *ValueSchema `form:"schema,omitempty" json:"schema,omitempty"`
+
+	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
+	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
+
+	// SchemaMessage The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
+	SchemaMessage *SchemaMessage `form:"schema_message,omitempty" json:"schema_message,omitempty"`
 
 	// LogKey The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with `key`.
 	LogKey *LogKey `json:"Log-Key,omitempty"`
@@ -9987,6 +10144,42 @@ func NewProduceBatchRequestWithBody(server string, topic TopicName, params *Prod
 
 		}
 
+		if params.Schema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "schema", *params.Schema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.KeySchema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "key_schema", *params.KeySchema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.SchemaMessage != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "schema_message", *params.SchemaMessage, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -10333,6 +10526,18 @@ func NewDeleteKeyRequest(server string, topic TopicName, key string, params *Del
 
 		}
 
+		if params.KeySchema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "key_schema", *params.KeySchema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -10462,6 +10667,18 @@ func NewGetKeyRequest(server string, topic TopicName, key string, params *GetKey
 
 		}
 
+		if params.KeySchema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "key_schema", *params.KeySchema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -10582,6 +10799,18 @@ func NewHeadKeyRequest(server string, topic TopicName, key string, params *HeadK
 		if params.Linearizable != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "linearizable", *params.Linearizable, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.KeySchema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "key_schema", *params.KeySchema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -10723,6 +10952,42 @@ func NewPutKeyRequestWithBody(server string, topic TopicName, key string, params
 		if params.DeliverAt != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "deliver_at", *params.DeliverAt, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Schema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "schema", *params.Schema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.KeySchema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "key_schema", *params.KeySchema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.SchemaMessage != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "schema_message", *params.SchemaMessage, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -11863,6 +12128,42 @@ func NewProduceToPartitionRequestWithBody(server string, topic TopicName, partit
 		if params.DeliverAt != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "deliver_at", *params.DeliverAt, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Schema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "schema", *params.Schema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.KeySchema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "key_schema", *params.KeySchema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.SchemaMessage != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "schema_message", *params.SchemaMessage, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -13017,6 +13318,42 @@ func NewProduceRecordRequestWithBody(server string, topic TopicName, params *Pro
 		if params.DeliverAt != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "deliver_at", *params.DeliverAt, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Schema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "schema", *params.Schema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.KeySchema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "key_schema", *params.KeySchema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.SchemaMessage != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "schema_message", *params.SchemaMessage, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -20575,6 +20912,8 @@ type DeleteKeyResponse struct {
 	ApplicationproblemJSON409 *Problem409
 	// ApplicationproblemJSON412 the response for an HTTP 412 `application/problem+json` response
 	ApplicationproblemJSON412 *Problem412
+	// ApplicationproblemJSON422 the response for an HTTP 422 `application/problem+json` response
+	ApplicationproblemJSON422 *Problem422
 	// ApplicationproblemJSON429 the response for an HTTP 429 `application/problem+json` response
 	ApplicationproblemJSON429 *Problem429
 	// ApplicationproblemJSON500 the response for an HTTP 500 `application/problem+json` response
@@ -20623,6 +20962,11 @@ func (r DeleteKeyResponse) GetApplicationproblemJSON409() *Problem409 {
 // GetApplicationproblemJSON412 returns the response for an HTTP 412 `application/problem+json` response
 func (r DeleteKeyResponse) GetApplicationproblemJSON412() *Problem412 {
 	return r.ApplicationproblemJSON412
+}
+
+// GetApplicationproblemJSON422 returns the response for an HTTP 422 `application/problem+json` response
+func (r DeleteKeyResponse) GetApplicationproblemJSON422() *Problem422 {
+	return r.ApplicationproblemJSON422
 }
 
 // GetApplicationproblemJSON429 returns the response for an HTTP 429 `application/problem+json` response
@@ -20690,6 +21034,8 @@ type GetKeyResponse200Headers struct {
 	LogLeader         *string
 	LogOffset         *int
 	LogPartition      *int
+	LogSchemaError    *string
+	LogSchemaId       *int32
 	LogTimestamp      *int
 }
 
@@ -20729,6 +21075,8 @@ type GetKeyResponse struct {
 	ApplicationproblemJSON404 *Problem404
 	// ApplicationproblemJSON409 the response for an HTTP 409 `application/problem+json` response
 	ApplicationproblemJSON409 *Problem409
+	// ApplicationproblemJSON422 the response for an HTTP 422 `application/problem+json` response
+	ApplicationproblemJSON422 *Problem422
 	// ApplicationproblemJSON429 the response for an HTTP 429 `application/problem+json` response
 	ApplicationproblemJSON429 *Problem429
 	// ApplicationproblemJSON500 the response for an HTTP 500 `application/problem+json` response
@@ -20772,6 +21120,11 @@ func (r GetKeyResponse) GetApplicationproblemJSON404() *Problem404 {
 // GetApplicationproblemJSON409 returns the response for an HTTP 409 `application/problem+json` response
 func (r GetKeyResponse) GetApplicationproblemJSON409() *Problem409 {
 	return r.ApplicationproblemJSON409
+}
+
+// GetApplicationproblemJSON422 returns the response for an HTTP 422 `application/problem+json` response
+func (r GetKeyResponse) GetApplicationproblemJSON422() *Problem422 {
+	return r.ApplicationproblemJSON422
 }
 
 // GetApplicationproblemJSON429 returns the response for an HTTP 429 `application/problem+json` response
@@ -20834,6 +21187,8 @@ type HeadKeyResponse200Headers struct {
 	LogLeader         *string
 	LogOffset         *int
 	LogPartition      *int
+	LogSchemaError    *string
+	LogSchemaId       *int32
 	LogTimestamp      *int
 }
 
@@ -22553,6 +22908,8 @@ type GetRecordResponse200Headers struct {
 	LogLeader         *string
 	LogOffset         *int
 	LogPartition      *int
+	LogSchemaError    *string
+	LogSchemaId       *int32
 	LogTimestamp      *int
 }
 
@@ -22725,6 +23082,8 @@ type HeadRecordResponse200Headers struct {
 	LogLeader         *string
 	LogOffset         *int
 	LogPartition      *int
+	LogSchemaError    *string
+	LogSchemaId       *int32
 	LogTimestamp      *int
 }
 
@@ -32422,6 +32781,13 @@ func ParseDeleteKeyResponse(rsp *http.Response) (*DeleteKeyResponse, error) {
 		}
 		response.ApplicationproblemJSON412 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 422:
+		var dest Problem422
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.ApplicationproblemJSON422 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 429:
 		var dest Problem429
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32581,6 +32947,13 @@ func ParseGetKeyResponse(rsp *http.Response) (*GetKeyResponse, error) {
 		}
 		response.ApplicationproblemJSON409 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 422:
+		var dest Problem422
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.ApplicationproblemJSON422 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 429:
 		var dest Problem429
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -32676,6 +33049,20 @@ func ParseGetKeyResponse(rsp *http.Response) (*GetKeyResponse, error) {
 				return nil, err
 			}
 			headers.LogPartition = &value
+		}
+		if values := rsp.Header.Values("Log-Schema-Error"); len(values) > 0 {
+			var value string
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Schema-Error", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogSchemaError = &value
+		}
+		if values := rsp.Header.Values("Log-Schema-Id"); len(values) > 0 {
+			var value int32
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Schema-Id", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: "int32"}); err != nil {
+				return nil, err
+			}
+			headers.LogSchemaId = &value
 		}
 		if values := rsp.Header.Values("Log-Timestamp"); len(values) > 0 {
 			var value int
@@ -32829,6 +33216,20 @@ func ParseHeadKeyResponse(rsp *http.Response) (*HeadKeyResponse, error) {
 				return nil, err
 			}
 			headers.LogPartition = &value
+		}
+		if values := rsp.Header.Values("Log-Schema-Error"); len(values) > 0 {
+			var value string
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Schema-Error", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogSchemaError = &value
+		}
+		if values := rsp.Header.Values("Log-Schema-Id"); len(values) > 0 {
+			var value int32
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Schema-Id", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: "int32"}); err != nil {
+				return nil, err
+			}
+			headers.LogSchemaId = &value
 		}
 		if values := rsp.Header.Values("Log-Timestamp"); len(values) > 0 {
 			var value int
@@ -34917,6 +35318,20 @@ func ParseGetRecordResponse(rsp *http.Response) (*GetRecordResponse, error) {
 			}
 			headers.LogPartition = &value
 		}
+		if values := rsp.Header.Values("Log-Schema-Error"); len(values) > 0 {
+			var value string
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Schema-Error", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogSchemaError = &value
+		}
+		if values := rsp.Header.Values("Log-Schema-Id"); len(values) > 0 {
+			var value int32
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Schema-Id", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: "int32"}); err != nil {
+				return nil, err
+			}
+			headers.LogSchemaId = &value
+		}
 		if values := rsp.Header.Values("Log-Timestamp"); len(values) > 0 {
 			var value int
 			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Timestamp", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: ""}); err != nil {
@@ -35128,6 +35543,20 @@ func ParseHeadRecordResponse(rsp *http.Response) (*HeadRecordResponse, error) {
 				return nil, err
 			}
 			headers.LogPartition = &value
+		}
+		if values := rsp.Header.Values("Log-Schema-Error"); len(values) > 0 {
+			var value string
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Schema-Error", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			}
+			headers.LogSchemaError = &value
+		}
+		if values := rsp.Header.Values("Log-Schema-Id"); len(values) > 0 {
+			var value int32
+			if err := runtime.BindStyledParameterWithOptions("simple", "Log-Schema-Id", values[0], &value, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "integer", Format: "int32"}); err != nil {
+				return nil, err
+			}
+			headers.LogSchemaId = &value
 		}
 		if values := rsp.Header.Values("Log-Timestamp"); len(values) > 0 {
 			var value int

@@ -66,6 +66,7 @@ const (
 	InvalidQueue                ErrorCode = "invalid_queue"
 	InvalidReceipt              ErrorCode = "invalid_receipt"
 	InvalidReplicationFactor    ErrorCode = "invalid_replication_factor"
+	InvalidSchema               ErrorCode = "invalid_schema"
 	InvalidTopic                ErrorCode = "invalid_topic"
 	KeyPrecondition             ErrorCode = "key_precondition"
 	LockExpired                 ErrorCode = "lock_expired"
@@ -95,6 +96,7 @@ const (
 	RecordTooLarge              ErrorCode = "record_too_large"
 	RequestTimeout              ErrorCode = "request_timeout"
 	ReservedTopic               ErrorCode = "reserved_topic"
+	SchemaNotFound              ErrorCode = "schema_not_found"
 	SecurityNotReady            ErrorCode = "security_not_ready"
 	SequenceGap                 ErrorCode = "sequence_gap"
 	ShuttingDown                ErrorCode = "shutting_down"
@@ -223,6 +225,8 @@ func (e ErrorCode) Valid() bool {
 		return true
 	case InvalidReplicationFactor:
 		return true
+	case InvalidSchema:
+		return true
 	case InvalidTopic:
 		return true
 	case KeyPrecondition:
@@ -280,6 +284,8 @@ func (e ErrorCode) Valid() bool {
 	case RequestTimeout:
 		return true
 	case ReservedTopic:
+		return true
+	case SchemaNotFound:
 		return true
 	case SecurityNotReady:
 		return true
