@@ -36,7 +36,7 @@ func typeOf(kind topicconfig.Kind) kmsg.ConfigType {
 		return kmsg.ConfigTypeList
 	case topicconfig.KindRatio:
 		return kmsg.ConfigTypeDouble
-	case topicconfig.KindEnum:
+	case topicconfig.KindEnum, topicconfig.KindSubject:
 	}
 	return kmsg.ConfigTypeString
 }

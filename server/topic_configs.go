@@ -34,6 +34,7 @@ func (b *Broker) newTopicEntry(t *meta.Topic) *topicEntry {
 			MaxBatchRecords: b.o.MaxBatchRecords, Compacted: values.Compact, Deletes: values.Delete, LogAppendTime: values.LogAppendTime,
 			Compression: partitionConfig(&values).Compression, Partitioner: record.Partitioner(values.Partitioner), Retention: values.Retention,
 			WasCompacted: b.wasCompacted(t.ID), CheckTimes: func(t record.Times) error { return b.checkTimes(&values, t) },
+			Validation: values.Validation,
 		},
 		partitions: make([]*partitionEntry, len(t.Partitions)), initialCount: t.Born, former: b.formerLayouts(t),
 	}

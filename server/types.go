@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -173,6 +174,8 @@ type TopicLimits struct {
 	Partitioner record.Partitioner
 	// Retention is retention.ms, which applies if Deletes is set; negative: unlimited.
 	Retention time.Duration
+	// Validation is what the caller must check before it appends records; see ErrNeedsValidation.
+	Validation topicconfig.Validation
 }
 
 // EverCompacted reports whether compaction may have removed records, so that two copies of the

@@ -11,18 +11,19 @@ type Kind int8
 
 // The kinds of values.
 const (
-	KindInt    Kind = iota // a decimal integer
-	KindSmall              // one that fits 32 bits
-	KindBool               // true or false
-	KindEnum               // one word of a list
-	KindList               // words of a list, separated by commas
-	KindRatio              // a number between 0 and 1
-	KindPlaces             // partition:node pairs, separated by commas, or *
+	KindInt     Kind = iota // a decimal integer
+	KindSmall               // one that fits 32 bits
+	KindBool                // true or false
+	KindEnum                // one word of a list
+	KindList                // words of a list, separated by commas
+	KindRatio               // a number between 0 and 1
+	KindPlaces              // partition:node pairs, separated by commas, or *
+	KindSubject             // a subject of the schema registry, or empty
 )
 
 // String names the kind as Kafka's DescribeConfigs does.
 func (k Kind) String() string {
-	return [...]string{"long", "int", "boolean", "string", "list", "double", "list"}[k]
+	return [...]string{"long", "int", "boolean", "string", "list", "double", "list", "string"}[k]
 }
 
 // IsList tells whether a value of the kind has parts that can be added and
@@ -46,6 +47,7 @@ type definition struct {
 	min, max int64  // KindInt
 	notZero  bool   // of min to max, 0 is refused
 	words    []string
+	prefix   string // may precede a word
 	doc      string
 	// idle marks a config without effect, which is accepted for clients that set it or copy it
 	// from another cluster.
@@ -62,6 +64,10 @@ var definitions = []definition{
 		since: 6, // an older node would write a key to another partition
 		doc: "The hash that maps a key to a partition for HTTP writes: murmur2 as in the Java client, crc32 as in librdkafka, " +
 			"fnv1a as in Sarama.",
+	},
+	{
+		name: ValueSchema, kind: KindSubject, since: validationVersion,
+		doc: "The subject in the schema registry that the content of each value must conform to; empty accepts any value.",
 	},
 	{
 		name: "cleanup.policy", node: "log.cleanup.policy", kind: KindList, value: "delete", words: []string{"compact", "delete"},
@@ -84,6 +90,22 @@ var definitions = []definition{
 	{
 		name: "compression.zstd.level", node: "compression.zstd.level", kind: KindSmall, value: "3", min: -131072, max: 22,
 		doc: "The compression level when compression.type is zstd: levels below 3 are the fastest, and levels from 6 compress best.",
+	},
+	{
+		name: KeyValidation, kind: KindBool, value: "false", since: validationVersion,
+		doc: "Whether each key that is not null must carry the id of a schema that is registered under its subject.",
+	},
+	{
+		name: KeyStrategy, kind: KindEnum, value: string(TopicName), words: strategies, prefix: strategyPackage, since: validationVersion,
+		doc: "How confluent.key.schema.validation finds the subject; the name may include Confluent's Java package.",
+	},
+	{
+		name: ValueValidation, kind: KindBool, value: "false", since: validationVersion,
+		doc: "Whether each value that is not null must carry the id of a schema that is registered under its subject.",
+	},
+	{
+		name: ValueStrategy, kind: KindEnum, value: string(TopicName), words: strategies, prefix: strategyPackage, since: validationVersion,
+		doc: "How confluent.value.schema.validation finds the subject; the name may include Confluent's Java package.",
 	},
 	{
 		name: "delete.retention.ms", node: "log.cleaner.delete.retention.ms", value: "86400000", max: math.MaxInt64,
@@ -237,6 +259,8 @@ type Values struct {
 	MinCleanableRatio float64
 	// Partitioner is chronik.partitioner.
 	Partitioner string
+	// Validation is what the schema configs require of records.
+	Validation Validation
 }
 
 // Parse returns the effective values of a topic with the given stored configs
@@ -262,6 +286,7 @@ func Parse(configs map[string]string, replicas int32) (Values, error) {
 		MaxCompactionLag:  p.millis("max.compaction.lag.ms"),
 		MinCleanableRatio: p.ratio("min.cleanable.dirty.ratio"),
 		Partitioner:       p.text(Partitioner),
+		Validation:        p.validation(),
 	}
 	for _, policy := range splitList(p.text("cleanup.policy")) {
 		v.Delete = v.Delete || policy == "delete"

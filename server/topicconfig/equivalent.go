@@ -44,7 +44,7 @@ func (d *definition) remedy(value string) string {
 		return d.propose(ms, " for "+spanText(ms))
 	case d.unit() != "":
 		return d.sizeRemedy(text)
-	case d.kind != KindPlaces:
+	case d.kind != KindPlaces && d.kind != KindSubject:
 		return d.propose(integer(text, func(unit string) int64 { return oneIf(unit == "") }), "")
 	}
 	return ""

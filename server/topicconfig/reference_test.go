@@ -58,6 +58,8 @@ func shownValues(d *definition) string {
 		return "0 to 1"
 	case KindPlaces:
 		return "`*`, or `partition:node` pairs"
+	case KindSubject:
+		return "a subject, or empty"
 	case KindList:
 		return "one or more of `" + strings.Join(d.words, "`, `") + "`"
 	}

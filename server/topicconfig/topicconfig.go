@@ -151,8 +151,10 @@ func (d *definition) validate(v string) string {
 		return d.validateWords(splitList(v))
 	case KindPlaces:
 		return validatePlaces(v)
+	case KindSubject:
+		return validateSubject(v)
 	case KindBool, KindEnum:
-		return d.validateWords([]string{v})
+		return d.validateWords([]string{strings.TrimPrefix(v, d.prefix)})
 	}
 	return ""
 }

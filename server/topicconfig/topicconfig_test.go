@@ -55,6 +55,12 @@ func TestCheck(t *testing.T) {
 		name, value string
 		wantErr     string // empty: valid
 	}{
+		{ValueSchema, "", ""},
+		{ValueSchema, "shop/Bestellung ü", ""},
+		{ValueSchema, "orders-value ", "without surrounding spaces"},
+		{ValueSchema, `{"type":"object"}`, "the name of a subject"},
+		{KeyStrategy, "io.confluent.kafka.serializers.subject.RecordNameStrategy", ""},
+		{ValueStrategy, "com.example.RecordNameStrategy", "TopicNameStrategy or RecordNameStrategy or TopicRecordNameStrategy"},
 		{"retention.ms", "-1", ""},
 		{"retention.ms", "-2", "milliseconds, -1 or more"},
 		{"retention.ms", "1d", `retention.ms="1d"`},
@@ -215,7 +221,8 @@ func TestKafkasConfigsAreKnown(t *testing.T) {
 		message.timestamp.after.max.ms message.timestamp.before.max.ms message.timestamp.type min.cleanable.dirty.ratio
 		min.compaction.lag.ms min.insync.replicas preallocate remote.storage.enable retention.bytes retention.ms segment.bytes
 		segment.ms unclean.leader.election.enable`)
-	effective = append(effective, Partitioner) // Chronik's own
+	effective = append(effective, Partitioner, ValueSchema)                                   // Chronik's own
+	effective = append(effective, KeyValidation, KeyStrategy, ValueValidation, ValueStrategy) // Confluent's
 	idle := strings.Fields(`file.delete.delay.ms follower.replication.throttled.replicas index.interval.bytes
 		leader.replication.throttled.replicas local.retention.bytes local.retention.ms remote.log.copy.disable
 		remote.log.delete.on.disable segment.index.bytes segment.jitter.ms`)

@@ -55,6 +55,8 @@ const (
 	CodeUnknownGroup         = "unknown_group"
 	CodeUnknownMember        = "unknown_member"
 	CodeUnknownQueue         = "unknown_queue"
+	CodeSchemaNotFound       = "schema_not_found"
+	CodeInvalidSchema        = "invalid_schema"
 	CodeInvalidQueue         = "invalid_queue"
 	CodeInvalidReceipt       = "invalid_receipt"
 	CodeQueueExists          = "queue_exists"
@@ -193,6 +195,7 @@ var Table = [...]Row{
 	permanent(404, CodeUnknownRecord, "There is no record at the offset"),
 	permanent(404, CodeRecordAborted, "The record's transaction was aborted"),
 	permanent(404, CodeUnknownQueue, "The queue does not exist"),
+	permanent(404, CodeSchemaNotFound, "The subject or schema version does not exist"),
 	permanent(404, CodeUnknownNode, "The node does not exist"),
 	permanent(404, CodeUnknownGroup, "The group does not exist"),
 	permanent(404, CodeUnknownMember, "The group member does not exist"),
@@ -233,6 +236,7 @@ var Table = [...]Row{
 	permanent(415, CodeUnsupportedEncoding, "The Content-Encoding is not supported"),
 	permanent(416, CodeOffsetBeyondEnd, "The offset is beyond the end of the log"),
 	permanent(422, CodeIdempotencyMismatch, "The Idempotency-Key was already used with a different body"),
+	permanent(422, CodeInvalidSchema, "The record does not conform to its schema"),
 	temporary(429, CodeTooManyLogins, "Too many logins are in progress", time.Second),
 	temporary(429, CodeQuotaExceeded, "The quota is exceeded", time.Second),
 	temporary(429, CodeThrottled, "Too many requests are in flight", time.Second),
