@@ -1,0 +1,88 @@
+package jsonschema
+
+import (
+	"slices"
+	"strings"
+
+	lib "github.com/santhosh-tekuri/jsonschema/v6"
+)
+
+// recursiveAnchor stands for $recursiveAnchor, which is a dynamic anchor without a name.
+const recursiveAnchor = "#"
+
+// A dynamicRef points at the anchor in the outermost resource that validation has entered, or else at the fallback.
+type dynamicRef struct {
+	anchor   string
+	fallback *node
+}
+
+func (d *dynamicRef) resolve(scope []*node) *node {
+	for _, entered := range scope {
+		if target := entered.anchors[d.anchor]; target != nil {
+			return target
+		}
+	}
+	return d.fallback
+}
+
+// addDynamicRef converts $recursiveRef and $dynamicRef. They act as $ref unless their target has the matching anchor.
+func (g *graph) addDynamicRef(n *node, s *lib.Schema) {
+	if target := s.RecursiveRef; target != nil && target.RecursiveAnchor {
+		n.dynamicRef = &dynamicRef{recursiveAnchor, g.add(target)}
+	} else if target != nil {
+		n.allOf = append(n.allOf, g.add(target))
+	}
+	if ref := s.DynamicRef; ref != nil && ref.Anchor != "" && ref.Anchor == ref.Ref.DynamicAnchor {
+		n.dynamicRef = &dynamicRef{ref.Anchor, g.add(ref.Ref)}
+	} else if ref != nil {
+		n.allOf = append(n.allOf, g.add(ref.Ref))
+	}
+}
+
+// resources has the dynamic anchors of each document, and of each subschema with an $id, by location.
+type resources map[string]map[string]*node
+
+func (r resources) enclosing(location string) map[string]*node {
+	for r[location] == nil {
+		location = location[:strings.LastIndex(location, "/")]
+	}
+	return r[location]
+}
+
+// linkDynamicRefs finds the dynamic anchors, which the library does not export. Candidates are by document, parents first.
+func (g *graph) linkDynamicRefs(compiler *lib.Compiler, candidates map[string][]string) error {
+	if !slices.ContainsFunc(g.nodes, func(n *node) bool { return n.dynamicRef != nil }) {
+		return nil
+	}
+	found, targets := resources{}, map[string]int{}
+	for i := 0; i < len(g.nodes); i++ { // anchors add nodes
+		document, _, _ := strings.Cut(g.nodes[i].location, "#")
+		if root := document + "#"; found[root] == nil {
+			for _, location := range slices.Compact(append([]string{root}, candidates[document]...)) {
+				s, err := compiler.Compile(location)
+				if err != nil {
+					return err
+				}
+				if s.ID != "" || location == root {
+					found[location] = map[string]*node{}
+				}
+				if s.RecursiveAnchor && found[location] != nil {
+					found[location][recursiveAnchor] = g.add(s)
+					targets[recursiveAnchor]++
+				}
+				if s.DynamicAnchor != "" {
+					found.enclosing(location)[s.DynamicAnchor] = g.add(s)
+					targets[s.DynamicAnchor]++
+				}
+			}
+		}
+		g.nodes[i].anchors = found.enclosing(g.nodes[i].location)
+	}
+	for _, n := range g.nodes {
+		// With one possible target, it is a plain $ref, which can be compared.
+		if n.dynamicRef != nil && targets[n.dynamicRef.anchor] <= 1 {
+			n.allOf, n.dynamicRef = append(n.allOf, n.dynamicRef.fallback), nil
+		}
+	}
+	return nil
+}

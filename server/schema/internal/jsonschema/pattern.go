@@ -1,0 +1,172 @@
+package jsonschema
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+
+	lib "github.com/santhosh-tekuri/jsonschema/v6"
+)
+
+const (
+	maxPatternBytes = 8 << 10
+	// maxPatternCost limits all patterns of a schema, in about the instructions that they compile to.
+	maxPatternCost = 200_000
+
+	// The contents of the classes \s and \S of ECMA-262. In RE2, they are ASCII.
+	spaces    = `\t-\r\x{a0}\x{1680}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}\x{feff} \x{2000}-\x{200a}`
+	nonSpaces = `\x00-\x08\x0e-\x1f!-\x9f\xa1-\x{167f}\x{1681}-\x{1fff}\x{200b}-\x{2027}\x{202a}-\x{202e}\x{2030}-\x{205e}` +
+		`\x{2060}-\x{2fff}\x{3001}-\x{fefe}\x{ff00}-\x{10ffff}`
+)
+
+type pattern struct {
+	*regexp.Regexp
+	source string
+	size   int
+}
+
+func (p *pattern) String() string { return p.source }
+
+// steps is the worst case of a match, in which every instruction runs for every byte.
+func (p *pattern) steps(text string) int {
+	return 1 + int(min(int64(len(text)+1)*int64(p.size)/16, maxSteps))
+}
+
+// patternCompiler compiles each pattern of a schema once. It keeps the first error, which the library would bury.
+type patternCompiler struct {
+	compiled map[string]*pattern
+	cost     int
+	err      error
+}
+
+func (c *patternCompiler) compile(source string) (lib.Regexp, error) {
+	if c.err == nil && c.compiled[source] == nil {
+		c.compiled[source], c.err = c.newPattern(source)
+	}
+	return c.compiled[source], c.err
+}
+
+func (c *patternCompiler) newPattern(source string) (*pattern, error) {
+	if len(source) > maxPatternBytes {
+		return nil, limitErrorf("the pattern %s has %d bytes, and the limit is %d", shown{source}, len(source), maxPatternBytes)
+	}
+	translated := toRE2(source)
+	if err := c.charge(parseCost(translated)); err != nil {
+		return nil, err
+	}
+	tree, err := syntax.Parse(translated, syntax.Perl)
+	if err != nil {
+		return nil, patternError(source, err)
+	}
+	size, ranges := programSize(tree)
+	if err := c.charge(size + ranges/16); err != nil {
+		return nil, err
+	}
+	compiled, err := regexp.Compile(translated)
+	if err != nil {
+		return nil, patternError(source, err)
+	}
+	return &pattern{compiled, source, size}, nil
+}
+
+func (c *patternCompiler) charge(cost int) error {
+	if c.cost += cost; c.cost > maxPatternCost {
+		return limitErrorf("its patterns expand to more than %d instructions; use maxLength instead of large repeat counts", maxPatternCost)
+	}
+	return nil
+}
+
+func patternError(source string, err error) error {
+	if invalid, ok := errors.AsType[*syntax.Error](err); ok {
+		err = fmt.Errorf("%s %s", invalid.Code, shown{invalid.Expr})
+	}
+	return fmt.Errorf("cannot compile the pattern %s: %w; patterns use RE2, which has no lookahead, lookbehind, "+
+		"backreferences or repeat counts over 1000", shown{source}, err)
+}
+
+// parseCost counts what is slow to parse: Unicode classes and, under the flag i, ranges, which are folded rune by rune.
+func parseCost(expr string) int {
+	cost := 50 * (strings.Count(expr, `\p`) + strings.Count(expr, `\P`))
+	for _, group := range strings.Split(expr, "(?")[1:] {
+		if strings.HasPrefix(strings.TrimLeft(group, "msU"), "i") {
+			return cost + 500*strings.Count(expr, "-")
+		}
+	}
+	return cost
+}
+
+// programSize estimates the instructions and character ranges of a pattern once its repeats are expanded.
+func programSize(tree *syntax.Regexp) (size, ranges int) {
+	if tree.Op == syntax.OpLiteral {
+		return len(tree.Rune), 0
+	}
+	for _, sub := range tree.Sub {
+		subSize, subRanges := programSize(sub)
+		size, ranges = size+subSize, ranges+subRanges
+	}
+	copies := 1
+	if tree.Op == syntax.OpRepeat {
+		copies = max(tree.Min, tree.Max, 1)
+	}
+	return 1 + copies*size, copies*ranges + len(tree.Rune)/2
+}
+
+// toRE2 translates the syntax of ECMA-262 that RE2 lacks or reads differently.
+func toRE2(source string) string {
+	var out strings.Builder
+	for inClass := false; source != ""; {
+		text, length := source[:1], 1
+		switch {
+		case text == `\` && len(source) > 1:
+			text, length = translateEscape(source, inClass)
+		case !inClass && strings.HasPrefix(source, "[^]"):
+			text, length = `[\s\S]`, 3
+		case text == "[" || text == "]":
+			inClass = text == "["
+		}
+		out.WriteString(text)
+		source = source[length:]
+	}
+	return out.String()
+}
+
+// translateEscape returns the RE2 form of the escape that source starts with, and the bytes that it replaces.
+func translateEscape(source string, inClass bool) (string, int) {
+	if r, ok := codeUnit(source); ok {
+		if low, ok := codeUnit(source[6:]); ok && utf16.DecodeRune(r, low) != unicode.ReplacementChar {
+			return fmt.Sprintf(`\x{%x}`, utf16.DecodeRune(r, low)), 12
+		}
+		return fmt.Sprintf(`\x{%x}`, r), 6
+	}
+	switch letter := source[1]; {
+	case strings.HasPrefix(source, `\u{`):
+		return `\x`, 2
+	case letter == 'c' && len(source) > 2 && source[2] < unicode.MaxASCII && unicode.IsLetter(rune(source[2])):
+		return fmt.Sprintf(`\x{%x}`, source[2]%32), 3
+	case letter == 'b' && inClass:
+		return `\x08`, 2
+	case letter == 's' && inClass:
+		return spaces, 2
+	case letter == 'S' && inClass:
+		return nonSpaces, 2
+	case letter == 's':
+		return "[" + spaces + "]", 2
+	case letter == 'S':
+		return "[^" + spaces + "]", 2
+	}
+	return source[:2], 2
+}
+
+// codeUnit reads \uXXXX.
+func codeUnit(source string) (rune, bool) {
+	if len(source) < 6 || !strings.HasPrefix(source, `\u`) {
+		return 0, false
+	}
+	unit, err := strconv.ParseUint(source[2:6], 16, 16)
+	return rune(unit), err == nil
+}
