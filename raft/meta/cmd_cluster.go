@@ -66,40 +66,24 @@ func (c *SetEntry) encode(e *encoder) {
 	e.bool(c.Check)
 	e.u64(c.IfVersion)
 	if e.version >= ConditionsVersion {
-		e.u64(uint64(len(c.While)))
-		for _, w := range c.While {
-			e.str(w.Space)
-			e.str(w.Key)
-			e.u64(w.Version)
-		}
+		e.conditions(c.While)
 	}
 }
 
 func (c *SetEntry) decode(d *decoder) {
 	c.Space, c.Key, c.Value = d.str(), d.str(), d.bytes()
 	c.Delete, c.Check, c.IfVersion = d.Bool(), d.Bool(), d.Uvarint()
-	if d.version < ConditionsVersion {
-		return
-	}
-	n := d.Count(1)
-	if n > MaxConditions {
-		d.Fail("too many conditions")
-		return
-	}
-	for range n {
-		c.While = append(c.While, EntryAt{Space: d.str(), Key: d.str(), Version: d.Uvarint()})
+	if d.version >= ConditionsVersion {
+		c.While = d.conditions()
 	}
 }
 
 func (c *SetEntry) apply(s *step) Result {
-	if c.Space == "" || c.Key == "" || len(c.Space)+len(c.Key) > 1024 || len(c.Value) > MaxEntry ||
-		bytes.IndexByte([]byte(c.Space), 0) >= 0 {
+	if !validEntryName(c.Space, c.Key) || len(c.Value) > MaxEntry {
 		return refuse(ErrInvalidCommand, "an entry needs a space and a key, and at most %d bytes", MaxEntry)
 	}
-	for _, w := range c.While {
-		if now := s.entries[w.Space][w.Key].Version; now != w.Version {
-			return refuse(ErrOvertaken, "%s/%s is at version %d, not %d", w.Space, w.Key, now, w.Version)
-		}
+	if rejection, ok := s.checkConditions(c.While); !ok {
+		return rejection
 	}
 	old, ok := s.entries[c.Space][c.Key]
 	if c.Check && old.Version != c.IfVersion {

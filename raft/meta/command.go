@@ -41,6 +41,7 @@ const (
 	kindRestoreTopic
 	kindRestoreProducers
 	kindDemoteReplica
+	kindSetEntries
 	kindEnd
 )
 
@@ -70,6 +71,7 @@ var commands = [kindEnd]struct {
 	kindRestoreTopic:        {firstVersion, func() Command { return new(RestoreTopic) }},
 	kindRestoreProducers:    {firstVersion, func() Command { return new(RestoreProducers) }},
 	kindDemoteReplica:       {EligibleVersion, func() Command { return new(DemoteReplica) }},
+	kindSetEntries:          {EntriesVersion, func() Command { return new(SetEntries) }},
 }
 
 // Encode makes the bytes that the log carries, in the request's version:

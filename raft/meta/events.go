@@ -58,6 +58,13 @@ type EntryChanged struct {
 	Deleted    bool
 }
 
+// EntriesChanged carries the values of a SetEntries, so that a copy of the space can change atomically.
+type EntriesChanged struct {
+	Space   string
+	Changes []EntryChange
+	Version uint64
+}
+
 // ProducersRestored: no producer id below Next is to be given out any more,
 // those of blocks that brokers hold among them.
 type ProducersRestored struct{ Next int64 }
@@ -76,4 +83,5 @@ func (BrokerRemoved) event()     {}
 func (ClusterInfoSet) event()    {}
 func (MembersChanged) event()    {}
 func (EntryChanged) event()      {}
+func (EntriesChanged) event()    {}
 func (ProducersRestored) event() {}

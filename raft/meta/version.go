@@ -25,6 +25,9 @@ const TransactionsVersion = 5
 // repeating a reassignment that is in progress keeps the partition epoch.
 const EligibleVersion = 6
 
+// EntriesVersion is the first version of commands that has SetEntries.
+const EntriesVersion = 6
+
 // The entry that says what the cluster has agreed on.
 const (
 	// VersionSpace is not the users' and belongs into no backup.
