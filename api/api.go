@@ -40,6 +40,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/api/internal/write"
+	"github.com/chroniklog/chronik/server/schema"
 )
 
 // Deps is what the API is built from. Broker, Groups, Logger, Registry and Gatherer
@@ -81,6 +82,8 @@ type Deps struct {
 	Queues Queues
 	// PushPolicy checks the URLs of push queues. Nil: none is allowed.
 	PushPolicy PushPolicy
+	// Schemas is the schema registry. Nil: there is none.
+	Schemas *schema.Registry
 }
 
 // Console serves pages.
@@ -103,6 +106,7 @@ type Server struct {
 	transactions Transactions
 	queues       Queues
 	pushPolicy   PushPolicy
+	schemas      *schema.Registry
 	logger       *slog.Logger
 	now          func() time.Time
 	limits       Limits
@@ -147,7 +151,7 @@ func newServer(d Deps) *Server {
 			RestBytes: int(limits.MaxInFlightBytes / 4),
 		},
 		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
-		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy,
+		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,
 		authz: authz.New(d.Security, topicExists, now),
 	}
 }

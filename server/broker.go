@@ -55,6 +55,7 @@ type Broker struct {
 	scans      scanCache
 	redirects  redirects
 	queues     QueueEntries
+	schemas    SchemaEntries
 
 	sharedBytes atomic.Int64 // in all sharedReads
 
@@ -112,7 +113,7 @@ func New(o Options) *Broker {
 		builders: new(replica.Builders), replaced: make(chan struct{}, 1), originsDue: make(chan struct{}, 1),
 		deleted: recentDeletions{at: map[string]time.Time{}}, rackDue: make(chan struct{}, 1), spreadDue: make(chan struct{}, 1),
 	}
-	b.queues.b = b
+	b.queues.b, b.schemas.b = b, b
 	b.local = &Local{b: b, pace: replication.NewPace(o.Now)}
 	return b
 }
@@ -136,6 +137,7 @@ func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error
 	}
 	b.recoverPartitions()
 	b.queues.start()
+	b.schemas.start()
 	b.wg.Go(b.reconciler)
 	b.wg.Go(b.roleLoop)
 	b.wg.Go(b.isrLoop)

@@ -37,6 +37,7 @@ func (b *Broker) Applied(index uint64, events []meta.Event) {
 	b.addresses.applied(events)
 	b.pids.applied(events)
 	b.queues.applied(events)
+	b.schemas.applied(events)
 	if slices.ContainsFunc(events, affectsRack) {
 		signal(b.rackDue)
 	}

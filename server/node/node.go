@@ -43,6 +43,7 @@ import (
 	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/storage/plog"
@@ -133,6 +134,7 @@ type Node struct {
 	txns     *transactions.Coordinator
 	front    *transactions.Front // of the transactions of all nodes
 	queues   *queue.Service
+	schemas  *schema.Registry
 	push     pushDelivery
 	progress *progress
 	history  *loadHistory
@@ -260,6 +262,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.groups = n.newCoordinator()
 	n.registry.MustRegister(coordinator.NewCollector(n.groups, n.broker))
 	n.openTransactions()
+	n.openSchemas()
 	n.openQueues()
 	n.peers.run(n.broker.Local(), coordinators{n.groups, n.txns, n.queues})
 	if err := n.broker.Start(ctx, n.raft, n.store); err != nil {

@@ -52,6 +52,8 @@ const (
 	// Queues are the entries with the queues' definitions, and the topic with their state.
 	// An older node would lead their partitions without delivering any record.
 	Queues Feature = 6
+	// Schemas are the entries of the schema registry, which the SetEntries command writes.
+	Schemas Feature = meta.EntriesVersion
 )
 
 // Allowed reports whether f may be stored under the agreed version.

@@ -1,0 +1,126 @@
+package schema
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/schema/internal/catalog"
+)
+
+const (
+	// changeTimeout limits a change, with its wait for a turn and its retries.
+	changeTimeout = 25 * time.Second
+	// electionWait is how long a change waits for a controller, and electionPoll how often it looks for one.
+	electionWait = 5 * time.Second
+	electionPoll = 50 * time.Millisecond
+)
+
+// change commits what plan returns, and plans again after a concurrent change. Plan may call View
+// several times: its result is committed only if the registry has not changed since before the first.
+func (r *Registry) change(ctx context.Context, plan func() ([]catalog.Change, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	if err := r.awaitSync(ctx); err != nil {
+		return err
+	}
+	if r.changing.Acquire(ctx, 1) != nil {
+		return fmt.Errorf("%w: the registry is busy with other changes; retry", server.ErrUnavailable)
+	}
+	defer r.changing.Release(1)
+	for {
+		var version uint64
+		if err := r.View(func(*Catalog) error { version = r.version; return nil }); err != nil {
+			return err
+		}
+		planned, err := plan()
+		if err != nil || len(planned) == 0 {
+			return err
+		}
+		changes := make([]meta.EntryChange, len(planned))
+		for i, change := range planned {
+			changes[i] = meta.EntryChange(change)
+		}
+		if err := r.store.Commit(ctx, version, changes); !errors.Is(err, meta.ErrOvertaken) {
+			return err
+		}
+		r.metrics.conflicts.Inc()
+		if err := r.awaitSync(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitSync is Sync, and waits for the election of a controller.
+func (r *Registry) awaitSync(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, electionWait)
+	defer cancel()
+	for {
+		err := r.Sync(ctx)
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(electionPoll):
+		}
+	}
+}
+
+// changeCatalog is change for a plan that needs only the catalog.
+func (r *Registry) changeCatalog(ctx context.Context, plan func(*Catalog) ([]catalog.Change, error)) error {
+	return r.change(ctx, func() (changes []catalog.Change, err error) {
+		err = r.View(func(c *Catalog) error { changes, err = plan(c); return err })
+		return changes, err
+	})
+}
+
+// DeleteSubject deletes a subject with its settings, and returns the numbers of the deleted versions.
+func (r *Registry) DeleteSubject(ctx context.Context, subject string, permanent bool) (numbers []int32, err error) {
+	err = r.changeCatalog(ctx, func(c *Catalog) (changes []catalog.Change, err error) {
+		numbers, changes, err = catalog.DeleteSubject(c, subject, permanent)
+		return changes, err
+	})
+	return numbers, err
+}
+
+// DeleteVersion deletes a version, or Latest, and returns its number.
+func (r *Registry) DeleteVersion(ctx context.Context, subject string, number int32, permanent bool) (deleted int32, err error) {
+	err = r.changeCatalog(ctx, func(c *Catalog) (changes []catalog.Change, err error) {
+		deleted, changes, err = catalog.DeleteVersion(c, subject, number, permanent)
+		return changes, err
+	})
+	return deleted, err
+}
+
+// SetConfig sets the fields that config has, for a subject or Global.
+func (r *Registry) SetConfig(ctx context.Context, subject string, config Config) error {
+	return r.changeCatalog(ctx, func(c *Catalog) ([]catalog.Change, error) { return catalog.SetConfig(c, subject, config) })
+}
+
+// DeleteConfig removes the config of a subject or Global, and returns the one that applied.
+func (r *Registry) DeleteConfig(ctx context.Context, subject string) (old Config, err error) {
+	err = r.changeCatalog(ctx, func(c *Catalog) (changes []catalog.Change, err error) {
+		old, changes, err = catalog.DeleteConfig(c, subject)
+		return changes, err
+	})
+	return old, err
+}
+
+// SetMode sets the mode of a subject or Global. Force allows Import where schemas are registered.
+func (r *Registry) SetMode(ctx context.Context, subject string, mode Mode, force bool) error {
+	return r.changeCatalog(ctx, func(c *Catalog) ([]catalog.Change, error) { return catalog.SetMode(c, subject, mode, force) })
+}
+
+// DeleteMode removes the mode of a subject or Global, and returns it.
+func (r *Registry) DeleteMode(ctx context.Context, subject string) (old Mode, err error) {
+	err = r.changeCatalog(ctx, func(c *Catalog) (changes []catalog.Change, err error) {
+		old, changes, err = catalog.DeleteMode(c, subject)
+		return changes, err
+	})
+	return old, err
+}

@@ -1,0 +1,119 @@
+package catalog
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"math"
+	"slices"
+)
+
+// FormatGUID returns a GUID in the usual 8-4-4-4-12 form.
+func FormatGUID(g [16]byte) string {
+	return fmt.Sprintf("%x-%x-%x-%x-%x", g[:4], g[4:6], g[6:8], g[8:10], g[10:])
+}
+
+// guid depends on the content alone, so that every Chronik cluster assigns the same one.
+func (f Fingerprint) guid() [16]byte {
+	sum := sha256.Sum256(slices.Concat(f.Exact[:], f.Extras[:]))
+	return [16]byte(sum[:16])
+}
+
+// Match finds the newest version of a subject with a fingerprint. One without extras matches
+// any extras, because serializers send only the schema.
+func Match(c *Catalog, subject string, f Fingerprint, normalize, deleted bool) (Version, *Schema, error) {
+	if _, ok := c.subjects[subject].latest(deleted); !ok {
+		return Version{}, nil, subjectNotFound(subject)
+	}
+	for _, v := range slices.Backward(c.subjects[subject].Versions) {
+		s := c.schemas[v.ID]
+		if s == nil || v.Deleted && !deleted || f.Extras != (Hash{}) && f.Extras != s.Fingerprint.Extras {
+			continue
+		}
+		if f.Exact == s.Fingerprint.Exact || normalize && f.Normalized == s.Fingerprint.Normalized {
+			return v, s, nil
+		}
+	}
+	return Version{}, nil, SchemaNotFound.Errorf("Schema not found in subject '%s'.", subject)
+}
+
+// Register plans to add a schema to a subject; the caller checks compatibility. An import sets
+// s.ID, and may set s.GUID and the version number. There are no changes if it is a repeated one.
+func Register(c *Catalog, name string, s Schema, number int32) (Version, *Schema, []Change, error) {
+	if err := c.checkWritable(name); err != nil {
+		return Version{}, nil, nil, err
+	}
+	importing := s.ID != 0
+	switch mode := c.Settings(name).Mode; {
+	case importing && mode != Import:
+		return Version{}, nil, nil, NotPermitted.Errorf("Subject '%s' is not in import mode. Omit the id, or set the mode to IMPORT.", name)
+	case !importing && mode == Import:
+		return Version{}, nil, nil, NotPermitted.Errorf("Subject '%s' is in import mode. Send an id, or set the mode to READWRITE.", name)
+	}
+	stored, err := c.identify(s)
+	if err != nil {
+		return Version{}, nil, nil, err
+	}
+	for _, v := range c.uses[stored.ID][name] {
+		if !v.Deleted && (number == 0 || number == v.Number) {
+			return v, stored, nil, nil
+		}
+	}
+	v := Version{Subject: name, Number: number, ID: stored.ID}
+	subject, err := c.subjects[name].with(&v, importing)
+	if err != nil {
+		return Version{}, nil, nil, err
+	}
+	changes := []Change{state{LastID: max(c.state.LastID, v.ID), Settings: c.state.Settings}.change(), subject.change(name)}
+	if c.schemas[v.ID] == nil {
+		changes = append(changes, stored.change())
+	}
+	changes, err = c.withinLimits(changes)
+	return v, stored, changes, err
+}
+
+// identify returns the stored schema that equals s, or s with an id and a GUID.
+func (c *Catalog) identify(s Schema) (*Schema, error) {
+	if s.ID == 0 {
+		if ids := c.byFingerprint[s.Fingerprint]; len(ids) > 0 {
+			return c.Schema(ids[0])
+		}
+		if c.state.LastID == math.MaxInt32 {
+			return nil, TooLarge.Errorf("The highest id, %d, is used. Register in IMPORT mode, with an id that was never used.", math.MaxInt32)
+		}
+		s.ID, s.GUID = c.state.LastID+1, s.Fingerprint.guid()
+		return &s, nil
+	}
+	if old := c.schemas[s.ID]; old != nil {
+		if old.Fingerprint != s.Fingerprint {
+			return nil, IDMismatch.Errorf("The id %d already belongs to a different schema.", s.ID)
+		}
+		return old, nil
+	}
+	s.GUID = cmp.Or(s.GUID, s.Fingerprint.guid())
+	if old, err := c.SchemaByGUID(s.GUID); err == nil && old.Fingerprint != s.Fingerprint {
+		return nil, IDMismatch.Errorf("The GUID %s already belongs to a different schema.", FormatGUID(s.GUID))
+	}
+	return &s, nil
+}
+
+// with returns the subject with another version, which gets the next number if it has none.
+func (s subject) with(v *Version, importing bool) (subject, error) {
+	last, _ := s.latest(true)
+	if len(s.Versions) >= MaxVersions || v.Number == 0 && last.Number == math.MaxInt32 {
+		return s, TooLarge.Errorf("Subject '%s' cannot have more versions (at most %d). Permanently delete some.", v.Subject, MaxVersions)
+	}
+	if v.Number = cmp.Or(v.Number, last.Number+1); !importing && v.Number != last.Number+1 {
+		return s, InvalidSchema.Errorf("The latest version of subject '%s' is %d, so the next is not %d.", v.Subject, last.Number, v.Number)
+	}
+	s.Versions = slices.Clone(s.Versions)
+	switch i, found := s.find(v.Number); {
+	case !found:
+		s.Versions = slices.Insert(s.Versions, i, *v)
+	case s.Versions[i].ID == v.ID: // it was soft-deleted
+		s.Versions[i] = *v
+	default:
+		return s, IDMismatch.Errorf("Version %d of subject '%s' already has the id %d.", v.Number, v.Subject, s.Versions[i].ID)
+	}
+	return s, nil
+}

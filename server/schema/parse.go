@@ -1,0 +1,94 @@
+package schema
+
+import (
+	"errors"
+
+	"github.com/chroniklog/chronik/server/schema/internal/catalog"
+	"github.com/chroniklog/chronik/server/schema/internal/codec"
+)
+
+// parseSlots limits concurrent parses, and with them their memory.
+const parseSlots = 2
+
+// parser parses schemas and caches the results. Stored schemas have their own cache and slots,
+// so that requests to the registry cannot hold up reads and writes of records.
+type parser struct {
+	bodies         *bodies
+	stored         *cache[*Schema, codec.Schema]
+	candidates     *cache[catalog.Hash, *candidate]
+	storedSlots    slots
+	candidateSlots slots
+}
+
+type slots chan struct{}
+
+func (s slots) acquire() (release func()) {
+	s <- struct{}{}
+	return func() { <-s }
+}
+
+func newParser(b *bodies) *parser {
+	return &parser{
+		bodies: b, stored: newCache[*Schema, codec.Schema](), candidates: newCache[catalog.Hash, *candidate](),
+		storedSlots: make(slots, parseSlots), candidateSlots: make(slots, parseSlots),
+	}
+}
+
+// parse also returns the size of the text with all dependencies.
+func (p *parser) parse(t Type, text string, dependencies []dependency) (parsed codec.Schema, size int, err error) {
+	source, size := codec.Source{Text: text}, len(text)
+	for _, d := range dependencies {
+		definition, err := p.bodies.definition(d.schema)
+		if err != nil {
+			return nil, 0, err
+		}
+		if size += len(definition.Text); size > codec.MaxSourceBytes {
+			return nil, 0, TooLarge.Errorf("The schema and its references exceed %d MiB.", codec.MaxSourceBytes>>20)
+		}
+		source.Imports = append(source.Imports, codec.Import{Name: d.name, Text: definition.Text})
+	}
+	switch t {
+	default:
+		err = errors.New("unknown schema type")
+	}
+	switch {
+	case errors.Is(err, codec.ErrLimit):
+		return nil, 0, TooLarge.Errorf("Invalid schema of type %s: %.2000s", t, err)
+	case err != nil:
+		return nil, 0, InvalidSchema.Errorf("Invalid schema of type %s: %.2000s", t, err)
+	}
+	return parsed, size, nil
+}
+
+// codec returns a stored schema in parsed form.
+func (r *Registry) codec(s *Schema) (codec.Schema, error) {
+	return r.parser.stored.load(s, func() (codec.Schema, int, error) {
+		defer r.parser.storedSlots.acquire()()
+		var dependencies []dependency
+		err := r.View(func(c *Catalog) (err error) {
+			_, dependencies, err = resolve(c, s.Type, s.References, true)
+			return err
+		})
+		if err != nil {
+			return nil, 0, err
+		}
+		d, err := r.Definition(s)
+		if err != nil {
+			return nil, 0, err
+		}
+		return r.parser.parse(s.Type, d.Text, dependencies)
+	})
+}
+
+// Serialized is Definition, but the text of a Protobuf schema is its file descriptor in base64.
+func (r *Registry) Serialized(s *Schema) (Definition, error) {
+	d, err := r.Definition(s)
+	if err != nil || s.Type != Protobuf {
+		return d, err
+	}
+	parsed, err := r.codec(s)
+	if descriptor, ok := parsed.(codec.Serialized); ok {
+		d.Text = descriptor.Serialized()
+	}
+	return d, err
+}
