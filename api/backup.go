@@ -18,6 +18,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/replica"
 )
 
@@ -128,6 +129,9 @@ func (s *Server) BeginRestore(
 	}
 	for _, p := range body.Producers {
 		m.Producers = append(m.Producers, server.Producer{Name: p.Name, ID: p.Id, ExpiresMs: p.ExpiresAt.UnixMilli()})
+	}
+	if err := schema.CheckBackup(m.Entries); err != nil {
+		return nil, problem.InvalidField("entries", "%v", err)
 	}
 	s.redactSecurity(ctx, &m)
 	m.Entries = queue.PrepareRestore(m.Entries, push.NewSecret)

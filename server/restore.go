@@ -57,7 +57,11 @@ func (b *Broker) BeginRestore(ctx context.Context, id string, m BackupMetadata) 
 			return false, fmt.Errorf("restore backup %s: %w", id, err)
 		}
 	}
-	if resumed, err = b.markRestore(ctx, id); err != nil {
+	while, err := b.checkRestoredSchemas(ctx, m.Entries)
+	if err != nil {
+		return false, fmt.Errorf("restore backup %s: %w", id, err)
+	}
+	if resumed, err = b.markRestore(ctx, id, while); err != nil {
 		return false, fmt.Errorf("restore backup %s: %w", id, err)
 	}
 	if err := b.restoreCluster(ctx, m); err != nil {
@@ -102,7 +106,7 @@ func (b *Broker) protects(ctx context.Context, entries []Entry) error {
 }
 
 // markRestore sets the mark.
-func (b *Broker) markRestore(ctx context.Context, id string) (resumed bool, err error) {
+func (b *Broker) markRestore(ctx context.Context, id string, while []meta.EntryAt) (resumed bool, err error) {
 	if err := b.awaitCommitted(ctx); err != nil {
 		return false, err
 	}
@@ -132,10 +136,13 @@ func (b *Broker) markRestore(ctx context.Context, id string) (resumed bool, err 
 		return false, fmt.Errorf("%w: it has topics (%s); restore into a new cluster",
 			ErrNotEmpty, strings.Join(names, ", "))
 	}
-	cmd := &meta.SetEntry{Space: restoreSpace, Key: restoreKey, Value: []byte(id), Check: true}
+	cmd := &meta.SetEntry{Space: restoreSpace, Key: restoreKey, Value: []byte(id), Check: true, While: while}
 	_, err = b.propose(ctx, cmd)
 	if errors.Is(err, meta.ErrConflict) {
 		return false, fmt.Errorf("%w: another restore has just started", ErrNotEmpty)
+	}
+	if errors.Is(err, meta.ErrOvertaken) {
+		return false, fmt.Errorf("%w: a client has just changed its schema registry", ErrNotEmpty)
 	}
 	return false, err
 }
@@ -155,7 +162,7 @@ func (b *Broker) restoreCluster(ctx context.Context, m BackupMetadata) error {
 		if isBackedUpOrigin(e) {
 			e.Value = b.originValue(format.Current)
 		}
-		if ofThisCluster(e.Space) {
+		if ofThisCluster(e.Space) || isSchemaEntry(e) {
 			continue
 		}
 		// Users and rights that are there by now are newer than the backup's.
@@ -166,6 +173,9 @@ func (b *Broker) restoreCluster(ctx context.Context, m BackupMetadata) error {
 		if _, err := b.propose(ctx, cmd); err != nil && (!cmd.Check || !errors.Is(err, meta.ErrConflict)) {
 			return err
 		}
+	}
+	if err := b.restoreSchemas(ctx, m.Entries); err != nil {
+		return err
 	}
 	for rest := m.Producers; ; rest = rest[min(len(rest), producersPerCommand):] {
 		cmd := &meta.RestoreProducers{Next: m.NextProducer, Names: rest[:min(len(rest), producersPerCommand)]}

@@ -2,8 +2,8 @@ package meta
 
 import "strings"
 
-// MaxEntryChanges limits the entries of one SetEntries.
-const MaxEntryChanges = 16 << 10
+// MaxEntryChanges limits the entries of one SetEntries, which are stored in one transaction.
+const MaxEntryChanges = 12_000
 
 // SetEntries sets and deletes several entries of one space, all or none. Their values
 // are limited only by MaxCommand.

@@ -49,6 +49,7 @@ func everyCommand() []Command {
 			TopicID: id, Partition: 1, PartitionEpoch: 2, Broker: 3, BrokerEpoch: 4, Successor: 5, SuccessorEpoch: 6,
 			Trim: Trim{Offset: 7, Epoch: 1},
 		},
+		&SetEntries{Space: "s", Changes: []EntryChange{{"a", []byte{1}}, {"b", nil}}, While: []EntryAt{{"t", "c", 2}}},
 	}
 }
 
@@ -166,6 +167,8 @@ func genCommand(t *rapid.T) Command {
 		return &AllocateProducerIDs{Count: small("n")}
 	case kindMapProducer:
 		return &MapProducer{Name: name, TTLMs: int64(small("ttl"))}
+	case kindSetEntries:
+		return &SetEntries{Space: "s", Changes: []EntryChange{{"k", []byte{2}}, {name, rapid.SliceOfN(rapid.Byte(), 0, 1).Draw(t, "value")}}}
 	case kindSetClusterInfo:
 		return &SetClusterInfo{ID: name}
 	default:

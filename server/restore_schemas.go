@@ -1,0 +1,71 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/format"
+)
+
+// Limits of one command that restores entries of the schema registry. A larger entry gets its own.
+const (
+	schemaBytesPerCommand   = 512 << 10
+	schemaEntriesPerCommand = 4000
+)
+
+func isSchemaEntry(e Entry) bool { return e.Space == SchemaSpace }
+
+// checkRestoredSchemas rejects a backup with schemas if this cluster has its own, whose ids would
+// change their meaning. The restore may begin only under the returned condition.
+func (b *Broker) checkRestoredSchemas(ctx context.Context, entries []Entry) (while []meta.EntryAt, err error) {
+	if !slices.ContainsFunc(entries, isSchemaEntry) {
+		return nil, nil
+	}
+	if err := b.checkRestoreAllowed(ctx, format.Schemas, "schemas"); err != nil {
+		return nil, err
+	}
+	if err := b.schemas.awaitAgreed(ctx); err != nil {
+		return nil, err
+	}
+	if err := b.awaitCommitted(ctx); err != nil {
+		return nil, err
+	}
+	b.meta.View(func(img *meta.Image) {
+		state, _ := img.Entry(SchemaSpace, schemaStateKey)
+		while = []meta.EntryAt{{Space: SchemaSpace, Key: schemaStateKey, Version: state.Version}}
+		if _, resumed := img.Entry(restoreSpace, restoreKey); !resumed && len(img.Entries(SchemaSpace)) > 1 {
+			err = fmt.Errorf("%w: its schema registry has subjects; restore into a new cluster", ErrNotEmpty)
+		}
+	})
+	return while, err
+}
+
+// restoreSchemas writes the registry's entries. The state goes first, so that even an abandoned
+// restore cannot lead to an id being assigned twice.
+func (b *Broker) restoreSchemas(ctx context.Context, entries []Entry) error {
+	var changes []meta.EntryChange
+	for _, e := range entries {
+		switch change := (meta.EntryChange{Key: e.Key, Value: e.Value}); {
+		case !isSchemaEntry(e):
+		case e.Key == schemaStateKey:
+			changes = slices.Insert(changes, 0, change)
+		default:
+			changes = append(changes, change)
+		}
+	}
+	for len(changes) > 0 {
+		n := 0
+		for size := 0; n < min(len(changes), schemaEntriesPerCommand); n++ {
+			if size += len(changes[n].Key) + len(changes[n].Value); n > 0 && size > schemaBytesPerCommand {
+				break
+			}
+		}
+		if _, err := b.propose(ctx, &meta.SetEntries{Space: SchemaSpace, Changes: changes[:n]}); err != nil {
+			return err
+		}
+		changes = changes[n:]
+	}
+	return nil
+}
