@@ -12,11 +12,11 @@ import (
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
 )
 
-// compile returns the graph of a schema and the number of its nodes.
-func compile(document any, imports []codec.Import) (*node, int, error) {
+// compile returns the graph of a schema. Its first node is the root.
+func compile(document any, imports []codec.Import) (*graph, error) {
 	loader, err := newLoader(document, imports)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	patterns := &patternCompiler{compiled: map[string]*pattern{}}
 	compiler := lib.NewCompiler()
@@ -25,29 +25,33 @@ func compile(document any, imports []codec.Import) (*node, int, error) {
 	compiler.UseRegexpEngine(patterns.compile)
 	compiled, err := compiler.Compile(rootURL)
 	if err != nil {
-		return nil, 0, cmp.Or(patterns.err, compileError(err))
+		return nil, cmp.Or(patterns.err, compileError(err))
 	}
 	g := &graph{bySource: map[*lib.Schema]*node{}}
-	root := g.add(compiled)
+	g.add(compiled)
 	if err := g.linkDynamicRefs(compiler, loader.anchors); err != nil {
-		return nil, 0, compileError(err)
+		return nil, compileError(err)
 	}
 	expansions := map[*node]expansion{}
 	for _, n := range g.nodes {
 		// A $ref can reach places that the metaschema does not check, and the library would divide by zero.
 		if factor := n.assertions.MultipleOf; factor != nil && factor.Sign() <= 0 {
-			return nil, 0, fmt.Errorf("%s: multipleOf must be greater than 0", shortLocation(n.location))
+			return nil, fmt.Errorf("%s: multipleOf must be greater than 0", shortLocation(n.location))
 		}
 		if _, err := expand(n, expansions); err != nil {
-			return nil, 0, err
+			return nil, err
 		}
 	}
-	return root, len(g.nodes), nil
+	for _, n := range g.nodes {
+		n.findTags()
+	}
+	return g, nil
 }
 
 // An expansion describes the subschemas that one schema applies to the same value. It is zero while it is computed.
 type expansion struct{ count, depth int }
 
+// expand rejects cycles and excessive expansion, and summarizes each node after its subschemas.
 func expand(n *node, known map[*node]expansion) (expansion, error) {
 	if e, ok := known[n]; ok {
 		if e.count == 0 {
@@ -71,6 +75,7 @@ func expand(n *node, known map[*node]expansion) (expansion, error) {
 		return e, limitErrorf("%s: $ref, allOf, anyOf and oneOf expand to more than %d subschemas", shortLocation(n.location), maxExpansion)
 	}
 	known[n] = e
+	n.summarize()
 	return e, nil
 }
 

@@ -39,6 +39,10 @@ func (g *graph) addDynamicRef(n *node, s *lib.Schema) {
 	}
 }
 
+func (g *graph) hasDynamicRefs() bool {
+	return slices.ContainsFunc(g.nodes, func(n *node) bool { return n.dynamicRef != nil })
+}
+
 // resources has the dynamic anchors of each document, and of each subschema with an $id, by location.
 type resources map[string]map[string]*node
 
@@ -51,7 +55,7 @@ func (r resources) enclosing(location string) map[string]*node {
 
 // linkDynamicRefs finds the dynamic anchors, which the library does not export. Candidates are by document, parents first.
 func (g *graph) linkDynamicRefs(compiler *lib.Compiler, candidates map[string][]string) error {
-	if !slices.ContainsFunc(g.nodes, func(n *node) bool { return n.dynamicRef != nil }) {
+	if !g.hasDynamicRefs() {
 		return nil
 	}
 	found, targets := resources{}, map[string]int{}

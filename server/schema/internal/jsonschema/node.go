@@ -2,10 +2,7 @@ package jsonschema
 
 import (
 	"cmp"
-	"maps"
-	"math"
 	"slices"
-	"strings"
 
 	lib "github.com/santhosh-tekuri/jsonschema/v6"
 )
@@ -16,6 +13,11 @@ type node struct {
 	types      typeSet // empty for the schema false
 	enum       *enum   // also const
 	hasDefault bool
+
+	// These are set once the graph is complete.
+	possible typeSet  // the types that remain after enum and the subschemas
+	alias    *node    // its target, if it is only a $ref
+	tags     []string // the properties that have an enum
 
 	// assertions has the keywords that the library checks, and asserted the types to which they apply.
 	assertions *lib.Schema
@@ -34,19 +36,28 @@ type node struct {
 	propertyNames         *node
 	dependencies          []dependency
 
-	prefixItems              []*node
-	items                    *node // after prefixItems
-	unevaluatedItems         *node
-	uniqueItems              bool
-	contains                 *node
-	minContains, maxContains int
-	containsEvaluates        bool // from draft 2020-12, for unevaluatedItems
+	prefixItems       []*node
+	items             *node // after prefixItems
+	unevaluatedItems  *node
+	uniqueItems       bool
+	contains          *node
+	minContains       int
+	maxContains       *int
+	containsEvaluates bool // from draft 2020-12, for unevaluatedItems
 }
 
 type enum struct {
 	values []any
 	keys   map[string]bool
 	types  typeSet
+}
+
+// covers reports whether the enum lists every value of the types.
+func (e *enum) covers(types typeSet) bool {
+	if e.keys[string(appendKey(nil, true))] && e.keys[string(appendKey(nil, false))] {
+		types &^= booleanType
+	}
+	return types&^(e.types&nullType) == 0
 }
 
 type patternProperty struct {
@@ -63,10 +74,9 @@ type dependency struct {
 
 func (n *node) isFalse() bool { return n != nil && n.types == 0 }
 
-// isEnum looks through one $ref.
-func (n *node) isEnum() bool {
-	return n != nil && (n.enum != nil || len(n.allOf) == 1 && n.allOf[0].enum != nil)
-}
+func (n *node) String() string { return cmp.Or(shortLocation(n.location), "that path") }
+
+func (n *node) target() *node { return cmp.Or(n.alias, n) }
 
 func (n *node) item(i int) *node {
 	if i < len(n.prefixItems) {
@@ -84,157 +94,40 @@ func (n *node) inPlace() []*node {
 	return slices.DeleteFunc(subs, func(sub *node) bool { return sub == nil })
 }
 
-// A graph converts the library's schemas to nodes.
-type graph struct {
-	bySource map[*lib.Schema]*node
-	nodes    []*node
-}
-
-func (g *graph) add(s *lib.Schema) *node {
-	if s == nil || g.bySource[s] != nil {
-		return g.bySource[s]
+// summarize sets possible and alias from those of the subschemas in inPlace.
+func (n *node) summarize() {
+	n.possible = n.types
+	if n.enum != nil {
+		n.possible &= n.enum.types
 	}
-	n := booleanNode(s.Location, s.Bool == nil || *s.Bool)
-	g.bySource[s], g.nodes = n, append(g.nodes, n)
-	n.hasDefault = s.Default != nil
-	if s.Ref != nil {
-		n.allOf = []*node{g.add(s.Ref)}
-		n.hasDefault = n.hasDefault || n.allOf[0].hasDefault
-		if s.DraftVersion < 2019 { // these drafts ignore the keywords next to $ref
-			return n
+	for _, part := range n.allOf {
+		n.possible &= part.possible
+	}
+	for _, alternatives := range [][]*node{n.anyOf, n.oneOf} {
+		var union typeSet
+		for _, alternative := range alternatives {
+			union |= alternative.possible
+		}
+		if len(alternatives) > 0 {
+			n.possible &= union
 		}
 	}
-	if s.Types != nil {
-		n.types = typesNamed(s.Types.ToStrings())
-	}
-	n.enum = newEnum(s)
-	n.setAssertions(s)
-	n.allOf, n.anyOf, n.oneOf = append(n.allOf, g.addAll(s.AllOf)...), g.addAll(s.AnyOf), g.addAll(s.OneOf)
-	n.not, n.when, n.then, n.orElse = g.add(s.Not), g.add(s.If), g.add(s.Then), g.add(s.Else)
-	g.addDynamicRef(n, s)
-	g.addObjectKeywords(n, s)
-	g.addArrayKeywords(n, s)
-	// Where no subschema evaluates anything, "unevaluated" means "additional", which can be compared.
-	if len(n.inPlace()) == 0 && n.dynamicRef == nil && n.contains == nil {
-		n.additionalProperties, n.unevaluatedProperties = cmp.Or(n.additionalProperties, n.unevaluatedProperties), nil
-		n.items, n.unevaluatedItems = cmp.Or(n.items, n.unevaluatedItems), nil
-	}
-	return n
-}
-
-func booleanNode(location string, accepts bool) *node {
-	n := &node{location: location, assertions: &lib.Schema{}}
-	if accepts {
-		n.types = allTypes
-	}
-	return n
-}
-
-func (g *graph) addAll(schemas []*lib.Schema) []*node {
-	var nodes []*node
-	for _, s := range schemas {
-		nodes = append(nodes, g.add(s))
-	}
-	return nodes
-}
-
-func (g *graph) addBoolOrSchema(value any, parent *node, keyword string) *node {
-	if accepts, ok := value.(bool); ok {
-		return booleanNode(parent.location+"/"+keyword, accepts)
-	}
-	s, _ := value.(*lib.Schema)
-	return g.add(s)
-}
-
-func newEnum(s *lib.Schema) *enum {
-	switch {
-	case s.Const == nil && s.Enum == nil:
-		return nil
-	case s.Const == nil:
-		return enumOf(s.Enum.Values...)
-	case s.Enum == nil || enumOf(s.Enum.Values...).keys[string(appendKey(nil, *s.Const))]:
-		return enumOf(*s.Const)
-	}
-	return enumOf()
-}
-
-func enumOf(values ...any) *enum {
-	e := &enum{values: values, keys: make(map[string]bool, len(values))}
-	for _, value := range values {
-		e.keys[string(appendKey(nil, value))] = true
-		e.types |= typeOf(value)
-	}
-	return e
-}
-
-func (n *node) setAssertions(s *lib.Schema) {
-	a := n.assertions
-	*a = lib.Schema{
-		Minimum: s.Minimum, Maximum: s.Maximum, ExclusiveMinimum: s.ExclusiveMinimum, ExclusiveMaximum: s.ExclusiveMaximum,
-		MultipleOf: s.MultipleOf, MinLength: s.MinLength, MaxLength: s.MaxLength, Pattern: s.Pattern,
-		MinItems: s.MinItems, MaxItems: s.MaxItems, MinProperties: s.MinProperties, MaxProperties: s.MaxProperties, Required: s.Required,
-	}
-	// Checking the format regex would compile a record's text, and reject valid expressions that RE2 lacks.
-	if s.Format != nil && s.Format.Name != "regex" {
-		a.Format = s.Format
-	}
-	if cmp.Or(a.Minimum, a.Maximum, a.ExclusiveMinimum, a.ExclusiveMaximum, a.MultipleOf) != nil {
-		n.asserted |= numberType
-	}
-	if cmp.Or(a.MinLength, a.MaxLength) != nil || a.Pattern != nil || a.Format != nil {
-		n.asserted |= stringType
-	}
-	if cmp.Or(a.MinItems, a.MaxItems) != nil {
-		n.asserted |= arrayType
-	}
-	if cmp.Or(a.MinProperties, a.MaxProperties) != nil || len(a.Required) > 0 {
-		n.asserted |= objectType
+	if len(n.allOf) == 1 {
+		bare := booleanNode("", true)
+		own := *n
+		bare.allOf, own.anchors = n.allOf, nil
+		keywords, subs := own.signature()
+		if bareKeywords, bareSubs := bare.signature(); keywords == bareKeywords && slices.Equal(subs, bareSubs) {
+			n.alias = n.allOf[0].target()
+		}
 	}
 }
 
-func (g *graph) addObjectKeywords(n *node, s *lib.Schema) {
-	n.properties = make(map[string]*node, len(s.Properties))
-	for _, name := range sortedKeys(s.Properties) {
-		n.properties[name] = g.add(s.Properties[name])
+// findTags needs the aliases of all nodes.
+func (n *node) findTags() {
+	for _, name := range sortedKeys(n.properties) {
+		if e := n.properties[name].target().enum; e != nil && e.types&(objectType|arrayType) == 0 {
+			n.tags = append(n.tags, name)
+		}
 	}
-	bySource := func(a, b lib.Regexp) int { return strings.Compare(a.String(), b.String()) }
-	for _, p := range slices.SortedFunc(maps.Keys(s.PatternProperties), bySource) {
-		n.patternProperties = append(n.patternProperties, patternProperty{p.(*pattern), g.add(s.PatternProperties[p])})
-	}
-	n.additionalProperties = g.addBoolOrSchema(s.AdditionalProperties, n, "additionalProperties")
-	n.unevaluatedProperties, n.propertyNames = g.add(s.UnevaluatedProperties), g.add(s.PropertyNames)
-	for _, name := range sortedKeys(s.Dependencies) {
-		required, _ := s.Dependencies[name].([]string)
-		sub, _ := s.Dependencies[name].(*lib.Schema)
-		n.dependencies = append(n.dependencies, dependency{name, required, g.add(sub)})
-	}
-	for _, name := range sortedKeys(s.DependentRequired) {
-		n.dependencies = append(n.dependencies, dependency{name: name, required: s.DependentRequired[name]})
-	}
-	for _, name := range sortedKeys(s.DependentSchemas) {
-		n.dependencies = append(n.dependencies, dependency{name: name, schema: g.add(s.DependentSchemas[name])})
-	}
-}
-
-func (g *graph) addArrayKeywords(n *node, s *lib.Schema) {
-	switch items := s.Items.(type) {
-	case *lib.Schema:
-		n.items = g.add(items)
-	case []*lib.Schema:
-		n.prefixItems, n.items = g.addAll(items), g.addBoolOrSchema(s.AdditionalItems, n, "additionalItems")
-	default:
-		n.prefixItems, n.items = g.addAll(s.PrefixItems), g.add(s.Items2020)
-	}
-	n.unevaluatedItems, n.uniqueItems = g.add(s.UnevaluatedItems), s.UniqueItems
-	if s.Contains != nil {
-		n.contains, n.containsEvaluates = g.add(s.Contains), s.DraftVersion >= 2020
-		n.minContains, n.maxContains = countOr(s.MinContains, 1), countOr(s.MaxContains, math.MaxInt)
-	}
-}
-
-func countOr(count *int, absent int) int {
-	if count == nil {
-		return absent
-	}
-	return *count
 }

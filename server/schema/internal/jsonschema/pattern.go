@@ -28,9 +28,14 @@ type pattern struct {
 	*regexp.Regexp
 	source string
 	size   int
+	prefix string // every matching text starts with it
 }
 
 func (p *pattern) String() string { return p.source }
+
+func (p *pattern) mayOverlap(other *pattern) bool {
+	return strings.HasPrefix(p.prefix, other.prefix) || strings.HasPrefix(other.prefix, p.prefix)
+}
 
 // steps is the worst case of a match, in which every instruction runs for every byte.
 func (p *pattern) steps(text string) int {
@@ -71,7 +76,16 @@ func (c *patternCompiler) newPattern(source string) (*pattern, error) {
 	if err != nil {
 		return nil, patternError(source, err)
 	}
-	return &pattern{compiled, source, size}, nil
+	return &pattern{compiled, source, size, anchoredPrefix(tree)}, nil
+}
+
+func anchoredPrefix(tree *syntax.Regexp) string {
+	if tree.Op == syntax.OpConcat && tree.Sub[0].Op == syntax.OpBeginText {
+		if next := tree.Sub[1]; next.Op == syntax.OpLiteral && next.Flags&syntax.FoldCase == 0 {
+			return string(next.Rune)
+		}
+	}
+	return ""
 }
 
 func (c *patternCompiler) charge(cost int) error {

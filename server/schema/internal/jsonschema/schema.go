@@ -17,6 +17,7 @@ type schema struct {
 	title            string
 	root             *node
 	subschemas       int
+	dynamic          bool
 }
 
 // Parse compiles a schema. One without $schema is draft 7.
@@ -28,10 +29,11 @@ func Parse(source codec.Source) (codec.Schema, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &schema{title: stringField(document, "title")}
-	if s.root, s.subschemas, err = compile(document, source.Imports); err != nil {
+	g, err := compile(document, source.Imports)
+	if err != nil {
 		return nil, err
 	}
+	s := &schema{title: stringField(document, "title"), root: g.nodes[0], subschemas: len(g.nodes), dynamic: g.hasDynamicRefs()}
 	if s.text, err = formatSchema(source.Text, false); err != nil {
 		return nil, err
 	}

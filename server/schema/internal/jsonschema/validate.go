@@ -147,22 +147,23 @@ func nameSteps(names ...string) (steps int) {
 }
 
 func (v *validator) object(n *node, object map[string]any, seen evaluated) *violation {
-	var names []string
-	if len(n.properties)+len(n.patternProperties) > 0 || cmp.Or(n.additionalProperties, n.unevaluatedProperties, n.propertyNames) != nil {
-		names = sortedKeys(object)
-		v.spend(nameSteps(names...))
-	}
 	// Tags such as "kind": {"const": "circle"} come first. They rule out the wrong alternatives of a recursive oneOf
 	// before those descend, which would take exponential time.
-	for _, name := range names {
-		if tag := n.properties[name]; tag.isEnum() && !isContainer(object[name]) {
-			if err := v.validate(tag, object[name], nil); err != nil {
+	v.spend(nameSteps(n.tags...) / 8)
+	for _, name := range n.tags {
+		if value, ok := object[name]; ok {
+			if err := v.validate(n.properties[name], value, nil); err != nil {
 				return err.inField(name)
 			}
 		}
 	}
 	if err := v.assert(n, object, objectType); err != nil {
 		return err
+	}
+	var names []string
+	if len(n.properties)+len(n.patternProperties) > 0 || cmp.Or(n.additionalProperties, n.unevaluatedProperties, n.propertyNames) != nil {
+		names = sortedKeys(object)
+		v.spend(nameSteps(names...))
 	}
 	for i, name := range names {
 		checked, err := v.property(n, name, object[name])
@@ -303,8 +304,8 @@ func (v *validator) contains(n *node, array []any, seen evaluated) *violation {
 	switch {
 	case matches < n.minContains:
 		return violationf(`the number of items that match "contains" is %d, and the minimum is %d`, matches, n.minContains)
-	case matches > n.maxContains:
-		return violationf(`the number of items that match "contains" is %d, and the maximum is %d`, matches, n.maxContains)
+	case n.maxContains != nil && matches > *n.maxContains:
+		return violationf(`the number of items that match "contains" is %d, and the maximum is %d`, matches, *n.maxContains)
 	}
 	return nil
 }
