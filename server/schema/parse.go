@@ -3,8 +3,11 @@ package schema
 import (
 	"errors"
 
+	"github.com/chroniklog/chronik/server/schema/internal/avro"
 	"github.com/chroniklog/chronik/server/schema/internal/catalog"
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
+	"github.com/chroniklog/chronik/server/schema/internal/jsonschema"
+	"github.com/chroniklog/chronik/server/schema/internal/protobuf"
 )
 
 // parseSlots limits concurrent parses, and with them their memory.
@@ -48,6 +51,12 @@ func (p *parser) parse(t Type, text string, dependencies []dependency) (parsed c
 		source.Imports = append(source.Imports, codec.Import{Name: d.name, Text: definition.Text})
 	}
 	switch t {
+	case Avro:
+		parsed, err = avro.Parse(source)
+	case JSON:
+		parsed, err = jsonschema.Parse(source)
+	case Protobuf:
+		parsed, err = protobuf.Parse(source)
 	default:
 		err = errors.New("unknown schema type")
 	}
