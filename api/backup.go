@@ -40,6 +40,9 @@ type backups interface {
 // fits.
 const maxRestoreBytes = 64 << 20
 
+// maxMetadataBytes limits the metadata that begins a restore. A full schema registry takes about half of it.
+const maxMetadataBytes = 192 << 20
+
 // BackupCluster implements GET /v1/cluster/backup.
 func (s *Server) BackupCluster(
 	ctx context.Context, _ gen.BackupClusterRequestObject,

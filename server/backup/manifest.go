@@ -279,3 +279,13 @@ func (m *Manifest) checkGroups(ends map[client.TopicPartition]int64) error {
 	}
 	return nil
 }
+
+// Schemas returns the number of schema ids in the backup.
+func (m *Manifest) Schemas() (n int) {
+	for _, e := range m.Cluster.Entries {
+		if e.Space == "schemas" && strings.HasPrefix(e.Key, "id/") {
+			n++
+		}
+	}
+	return n
+}
