@@ -101,7 +101,8 @@ func (s *schema) Decode(dst, payload []byte) ([]byte, error) {
 	if len(payload) > codec.MaxDocumentBytes {
 		return dst, tooLarge().fieldError()
 	}
-	d := decoder{reader: newReader(payload), out: dst, start: len(dst), steps: stepsFor(len(payload)) / 2}
+	// With fewer steps than Encode has, the decoder omits only tags that Encode can afford to infer.
+	d := decoder{reader: newReader(payload), out: dst, start: len(dst), steps: stepsFor(len(payload)) / 4}
 	if err := d.finish(d.value(s.root, 0)); err != nil {
 		return dst, err
 	}

@@ -2,7 +2,9 @@ package avro
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -15,7 +17,7 @@ import (
 // The library does not get defaults, which it expands without a limit, nor aliases and logical types,
 // of which it rejects some that Java accepts.
 func checkStructure(roots []*node) error {
-	o := outliner{defined: map[string]bool{}, namespaces: strings.NewReplacer("-", "_2d", "$", "_24")}
+	o := outliner{defined: map[string]bool{}, namespaces: map[string]string{}}
 	files := &node{kind: kindRecord, name: "_chronik_files"}
 	for i, root := range roots {
 		files.fields = append(files.fields, field{name: "file" + strconv.Itoa(i), typ: root})
@@ -25,15 +27,28 @@ func checkStructure(roots []*node) error {
 		return err
 	}
 	if _, err := avro.Parse(string(text), avro.WithLaxNames(checkName)); err != nil {
-		return failf("%s", strings.TrimPrefix(err.Error(), "invalid record field: ")).schemaError()
+		// The library adds a prefix for each level, without its name.
+		return errors.New(strings.NewReplacer("invalid record field: ", "", "invalid array: ", "", "invalid map: ", "",
+			"invalid union: ", "").Replace(err.Error()))
 	}
 	return nil
 }
 
 type outliner struct {
 	defined map[string]bool
-	// namespaces escapes characters that Java allowed in namespaces before Avro 1.12. Kafka Connect generates them.
-	namespaces *strings.Replacer
+	// namespaces has a substitute for each namespace that is not a sequence of names, such as my-db.2024.
+	// Java accepted those before Avro 1.12, and Kafka Connect generates them.
+	namespaces map[string]string
+}
+
+func (o *outliner) namespace(namespace string) string {
+	if namespace == "" || !slices.ContainsFunc(strings.Split(namespace, "."), func(part string) bool { return !isName(part) }) {
+		return namespace
+	}
+	if o.namespaces[namespace] == "" {
+		o.namespaces[namespace] = "_chronik_namespace" + strconv.Itoa(len(o.namespaces))
+	}
+	return o.namespaces[namespace]
 }
 
 // outline returns a schema with only the names and structure of n.
@@ -53,7 +68,7 @@ func (o *outliner) outline(n *node) any {
 		return n.kind.String()
 	}
 	namespace, short := splitName(n.name)
-	namespace = o.namespaces.Replace(namespace)
+	namespace = o.namespace(namespace)
 	if o.defined[n.name] {
 		return namespace + "." + short
 	}

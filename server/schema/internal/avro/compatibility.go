@@ -111,19 +111,23 @@ func kindReads(r, w kind) bool {
 
 func (c *comparison) unionReads(r, w *node) bool {
 	index := c.branchesByName(r)
+	namesakes, aliased := index[shortName(w.name)], index["."+w.name]
 	var first *node
 	// The branch with the same full name comes first, since it nearly always decides.
 	var same []*node
 	if i, ok := r.index[w.tag()]; ok && r.branches[i].name == w.name {
 		same = r.branches[i : i+1]
 	}
-	for _, candidates := range [][]*node{same, index[shortName(w.name)], index["."+w.name]} {
+	for _, candidates := range [][]*node{same, namesakes, aliased} {
 		for _, branch := range candidates {
 			if c.steps--; c.steps < 0 {
 				return false
 			}
 			if !kindReads(branch.kind, w.kind) {
 				continue
+			}
+			if w.element != nil || w.name != "" && len(namesakes)+len(aliased) == 1 {
+				return c.reads(branch, w) // It is the only candidate.
 			}
 			if c.readsQuietly(branch, w) {
 				return true
@@ -136,7 +140,10 @@ func (c *comparison) unionReads(r, w *node) bool {
 	if first == nil {
 		return c.reject("%s in %s cannot read %s in %s; add it to the union", r, c.reader, w, c.writer)
 	}
-	return !c.quiet && c.reads(first, w)
+	if !c.quiet {
+		c.reads(first, w) // For its reasons.
+	}
+	return false
 }
 
 func (c *comparison) readsQuietly(r, w *node) bool {

@@ -12,13 +12,19 @@ import (
 // A step is about the work of encoding one small value. Steps limit what defaults and union branches can multiply.
 const (
 	baseSteps       = 1 << 12
-	stepsPerByte    = 64
+	stepsPerByte    = 256
 	maxSteps        = 16 * codec.MaxValues
 	bytesPerStep    = 8
 	stepsPerFailure = 8
 )
 
-func stepsFor(inputBytes int) int { return min(baseSteps+stepsPerByte*inputBytes, maxSteps) }
+func stepsFor(inputBytes int) int {
+	return baseSteps + stepsPerByte*min(inputBytes, maxSteps/stepsPerByte)
+}
+
+func tooMuchWork() *failure {
+	return limitf("defaults, padding or union branches exceed the work limit for a value of this size; set all fields and tag unions")
+}
 
 // dialect is a way to read JSON as Avro.
 type dialect uint8
@@ -48,10 +54,10 @@ type encoder struct {
 }
 
 func (e *encoder) value(n *node, v *value, depth int) *failure {
-	e.steps -= 1 + len(n.fields) + (len(v.key)+len(v.text)+n.size)/bytesPerStep
+	e.steps -= 1 + len(n.fields) + (len(v.key)+len(v.text))/bytesPerStep
 	switch {
 	case e.steps < 0:
-		return limitf("filling in defaults and selecting union branches exceeds the work limit; set the fields and tag the unions")
+		return tooMuchWork()
 	case len(e.out)-e.start > codec.MaxDocumentBytes:
 		return tooLarge()
 	case !n.accepts(v.kind):
@@ -154,9 +160,11 @@ func (e *encoder) bytes(n *node, v *value) (f *failure) {
 		return nil
 	case e.dialect == defaultJSON:
 		raw, f = latin1Bytes(v)
+	case n.logical == logicalDecimal && n.size > e.steps:
+		return tooMuchWork()
 	case n.logical == logicalDecimal:
 		raw, f = decimalBytes(n, v)
-		e.steps -= min(len(raw), maxDecimalDigits)
+		e.steps -= len(raw)
 	default:
 		raw, f = base64Bytes(v)
 	}

@@ -100,7 +100,7 @@ func (p *parser) fullName(name, namespace string) (string, *failure) {
 		return "", limitf("the name %q is longer than %d bytes", abbreviate(name), maxNameBytes)
 	case p.resolvedBytes > maxResolvedBytes:
 		return "", limitf("its full names add up to more than %d bytes; use shorter namespaces", maxResolvedBytes)
-	case name == "" || name[0] == '.':
+	case name == "" || name[0] == '.' || unescapedPrefix([]byte(name)) < len(name): // Tags are printed without escapes.
 		return "", failf("invalid name %q", name)
 	}
 	return name, nil
