@@ -26,7 +26,8 @@ func (s *schema) Incompatibilities(writer codec.Schema, readerName, writerName s
 		results: map[pair]bool{}, unions: map[*node]map[string][]*node{},
 	}
 	if !c.reads(s.root, w.root) && len(c.reasons) == 0 {
-		return []string{fmt.Sprintf("comparing %s with %s exceeds the work limit; simplify them or use the level NONE", readerName, writerName)}
+		return []string{fmt.Sprintf("comparing %s with %s exceeds the work limit; simplify them or use the level NONE",
+			readerName, writerName)}
 	}
 	return c.reasons
 }
@@ -216,7 +217,8 @@ func (c *comparison) fieldReads(r *field, record *node) bool {
 	for _, alias := range r.aliases {
 		if i, ok := record.index[alias]; ok {
 			if found && i != match {
-				return c.reject("it matches both %s and %s in %s; remove the alias in %s", record.fields[match].name, alias, c.writer, c.reader)
+				return c.reject("it matches both %s and %s in %s; remove the alias in %s",
+					record.fields[match].name, alias, c.writer, c.reader)
 			}
 			match, found = i, true
 		}

@@ -34,7 +34,8 @@ func TestSchemaLimits(t *testing.T) {
 		"JSON depth": strings.Repeat("[", 100_000),
 		"fixed":      `{"type":"fixed","name":"F","size":2000000000}`,
 		"name":       recordOf(strings.Repeat("n", maxNameBytes+1)),
-		"full names": recordOf(strings.Repeat("n", 1000)+".R", generate(10_000, func(i int) string { return fmt.Sprintf(`f%d "R"`, i) })...),
+		"full names": recordOf(strings.Repeat("n", 1000)+".R",
+			generate(10_000, func(i int) string { return fmt.Sprintf(`f%d "R"`, i) })...),
 	} {
 		if _, err := Parse(sourceOf(text)); !errors.Is(err, codec.ErrLimit) {
 			t.Errorf("%s: %v", name, err)

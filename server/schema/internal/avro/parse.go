@@ -125,7 +125,8 @@ func (p *parser) reference(name string, in scope) (*node, *value, *failure) {
 		return nil, nil, failf("unknown type %q; define it before its first use, or add a reference to its schema", name)
 	}
 	namespace, short := splitName(found.node.name)
-	if _, reserved := primitive(short); namespace == in.namespace && !reserved && !definesName(short) && short != "array" && short != "map" {
+	_, reserved := primitive(short)
+	if namespace == in.namespace && !reserved && !definesName(short) && short != "array" && short != "map" {
 		name = short
 	}
 	return found.node, stringValue(name), nil
