@@ -4323,6 +4323,12 @@ components:
         partition: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
         topic: {type: string, description: The topic that the record was read from. Allowed only with `offset`.}
         offset: {$ref: '#/components/schemas/Offset'}
+        key_json:
+          description: The key as any JSON document. It applies if `key` is absent or the request has `key_schema`.
+        schema_id: {type: integer, format: int32, description: From a decoded read. Allowed only with `offset`.}
+        schema_error: {type: string, description: From a decoded read. Allowed only with `offset`.}
+        key_schema_id: {type: integer, format: int32, description: From a decoded read. Allowed only with `offset`.}
+        key_schema_error: {type: string, description: From a decoded read. Allowed only with `offset`.}
         delay:
           type: string
           description: As the query parameter `delay`, for this record. The server also accepts a number of seconds.
@@ -4438,6 +4444,7 @@ components:
         key_encoding: {$ref: '#/components/schemas/Encoding'}
         value: {description: See `BatchRecord`.}
         json: {description: See `BatchRecord`.}
+        key_json: {description: See `BatchRecord`.}
         encoding: {$ref: '#/components/schemas/Encoding'}
         headers:
           type: array

@@ -184,7 +184,7 @@ func (s *Server) acked(ack *group.Ack) (list []coordinator.Acked) {
 func (s *Server) serveAssignment(
 	w http.ResponseWriter, r *http.Request, p *pollParams, seat *coordinator.Seat, deadline time.Time,
 ) (served bool, err error) {
-	g := s.newGroupPage(w, p, seat)
+	g := s.newGroupPage(r.Context(), w, p, seat)
 	defer g.release()
 	if seat.Generation != 0 {
 		err = g.fill(r.Context(), deadline)

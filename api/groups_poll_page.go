@@ -29,12 +29,14 @@ type groupPage struct {
 	retryAfter time.Duration
 }
 
-func (s *Server) newGroupPage(w http.ResponseWriter, p *pollParams, seat *coordinator.Seat) *groupPage {
+func (s *Server) newGroupPage(ctx context.Context, w http.ResponseWriter, p *pollParams, seat *coordinator.Seat) *groupPage {
 	setReadHeaders(w.Header())
 	who, opts := middleware.Identity(w), p.Options
 	g := &groupPage{s: s, p: p, seat: seat, client: readClient{s: s, who: who, account: quota.NewAccount(s.security, who, p.quotaClientID)}}
-	g.scope, g.embed, g.out = read.SeveralTopics, p.embed, s.newResponse(w, response.JSON)
+	g.scope, g.out = read.SeveralTopics, s.newResponse(w, response.JSON)
 	g.client.attach(&opts)
+	g.client.attachDecoder(ctx, &opts, p.value)
+	g.style = recordStyle{withTopic: true, form: p.value, decoder: opts.Decoder}
 	g.group = s.reads.NewGroupReader(p.group, g, opts)
 
 	b := recordjson.AppendText(append(g.out.Buf.B, `{"member":`...), p.member)

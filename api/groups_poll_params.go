@@ -58,7 +58,7 @@ type pollParams struct {
 	clientID, host   string
 	quotaClientID    string
 	topics           []string
-	embed            bool
+	value            recordjson.ValueForm
 	session          time.Duration
 
 	ack           *group.Ack
@@ -129,8 +129,11 @@ func (p *pollParams) set(s *Server, b *pollBody) error {
 	if p.MinBytes > p.MaxBytes {
 		return problem.InvalidField("min_bytes", "must not exceed max_bytes, which is %d", p.MaxBytes)
 	}
-	if p.embed = b.Value != nil; p.embed && *b.Value != "json" {
-		return problem.InvalidField("value", "expected json, got %s", problem.Quote(*b.Value))
+	if b.Value != nil {
+		var reason string
+		if p.value, reason = recordjson.ParseValueForm(*b.Value); reason != "" {
+			return problem.InvalidField("value", "%s", reason)
+		}
 	}
 	switch from := deref(b.From); {
 	case b.From == nil, from == fromEarliest:

@@ -91,7 +91,7 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 		if one.found { // otherwise it was overwritten and compacted since the lookup
 			setReadHeaders(w.Header())
 			w.Header()["Cache-Control"] = []string{"private, no-cache"}
-			s.writeRecord(w, r, p, &one.rec, params.form, keyTag(offset))
+			s.writeRecord(w, r, t.Name, p, &one.rec, params.form, keyTag(offset))
 			return nil
 		}
 	}

@@ -55,6 +55,6 @@ func auditedSettings(s *queue.Settings) []auditedSetting {
 		plain("ordering", orderingText(s.OrderByKey)), plain("paused", s.Paused),
 		concealed("push.url", p.URL, origin), plain("push.concurrency", p.Concurrency), plain("push.timeout_ms", p.Timeout.Milliseconds()),
 		concealed("push.authorization", p.Authorization, "(set)"), concealed("push.secret", p.Secret, "(new)"),
-		concealed("push.owner", p.Owner, p.Owner),
+		concealed("push.owner", p.Owner, p.Owner), concealed("push.value", pushValue(&p), pushValue(&p)),
 	}
 }

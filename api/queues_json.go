@@ -68,6 +68,7 @@ type pushJSON struct {
 	Concurrency      int       `json:"concurrency"`
 	TimeoutMs        int64     `json:"timeout_ms"`
 	HasAuthorization bool      `json:"has_authorization"`
+	Value            string    `json:"value,omitempty"`
 	Owner            string    `json:"owner,omitempty"`
 	Secret           string    `json:"secret,omitempty"`
 	Error            string    `json:"error,omitempty"`
@@ -91,6 +92,7 @@ func (s *Server) queueJSON(who *auth.Identity, q *queue.Queue, status *queue.Sta
 		out.Push = &pushJSON{
 			URL: p.URL, Concurrency: p.Concurrency, TimeoutMs: p.Timeout.Milliseconds(), HasAuthorization: p.Authorization != "",
 			Owner: p.Owner, Error: status.Push.Error, ErrorSince: timeOrZero(status.Push.Since), Probing: status.Push.Probing,
+			Value: pushValue(p),
 		}
 	}
 	now := s.now().UnixMilli()

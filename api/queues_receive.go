@@ -52,7 +52,7 @@ func (s *Server) receiveFromQueue(w http.ResponseWriter, r *http.Request, name s
 	if err := rc.receive(r.Context()); err != nil && len(rc.results) == 0 {
 		return err
 	}
-	rc.respond(w, r, body.Embed)
+	rc.respond(w, r, body.Value)
 	return nil
 }
 
@@ -98,17 +98,20 @@ func (rc *receiver) receive(ctx context.Context) (err error) {
 		err = rc.lockIfAllowed(ctx)
 	}
 	if err = cmp.Or(err, ctx.Err()); err != nil {
-		rc.returnRecords(ctx)
+		rc.returnRecords(ctx, 0)
 		return err
 	}
 	if rc.s.security != nil {
-		cost := 0
-		for i := range rc.records {
-			cost += rc.Cost(&rc.records[i].Record)
-		}
-		rc.Charge(cost)
+		rc.Charge(rc.costOf(rc.records))
 	}
 	return nil
+}
+
+func (rc *receiver) costOf(records []queue.Received) (cost int) {
+	for i := range records {
+		cost += rc.Cost(&records[i].Record)
+	}
+	return cost
 }
 
 func (rc *receiver) lock(ctx context.Context, request queue.ReceiveRequest) (err error) {
@@ -194,34 +197,30 @@ func (rc *receiver) untilRevoked(parent context.Context) (ctx context.Context, s
 	}
 }
 
-// returnRecords unlocks records that the client will not get, without counting a delivery.
-func (rc *receiver) returnRecords(ctx context.Context) {
-	if len(rc.records) == 0 {
+// returnRecords unlocks the records from an index on, which the client will not get, without counting a delivery.
+func (rc *receiver) returnRecords(ctx context.Context, from int) {
+	rest := rc.records[from:]
+	if len(rest) == 0 {
 		return
 	}
-	acks := make([]queue.ReceiptAck, len(rc.records))
-	for i := range rc.records {
-		acks[i] = queue.ReceiptAck{Receipt: rc.records[i].Receipt, Outcome: queue.Outcome{Action: queue.Return}}
+	acks := make([]queue.ReceiptAck, len(rest))
+	for i := range rest {
+		acks[i] = queue.ReceiptAck{Receipt: rest[i].Receipt, Outcome: queue.Outcome{Action: queue.Return}}
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rc.s.limits.AppendTimeout)
 	defer cancel()
 	rc.s.queues.Ack(ctx, rc.queue, acks) // after a failure, the locks expire
-	rc.records = nil
+	rc.records = rc.records[:from]
 }
 
-func (rc *receiver) respond(w http.ResponseWriter, r *http.Request, embed bool) {
+func (rc *receiver) respond(w http.ResponseWriter, r *http.Request, form recordjson.ValueForm) {
 	setReadHeaders(w.Header())
 	pg := page{out: rc.s.newAckResponse(w, rc.results)}
 	defer pg.out.Release()
 	buf := pg.out.Buf
 	buf.B = append(buf.B, `{"records":[`...)
-	for i := range rc.records {
-		if i > 0 {
-			buf.B = append(buf.B, ',')
-		}
-		if buf.B = recordjson.AppendReceived(buf.B, &rc.records[i], embed); !pg.EndRound() {
-			return
-		}
+	if !rc.writeRecords(r.Context(), &pg, form) {
+		return
 	}
 	if buf.B = append(buf.B, ']'); len(rc.results) > 0 {
 		buf.B = appendAckResults(append(buf.B, ','), w, r, rc.request.Acks, rc.results)
@@ -231,4 +230,30 @@ func (rc *receiver) respond(w http.ResponseWriter, r *http.Request, embed bool) 
 	}
 	buf.B = append(buf.B, "}\n"...)
 	pg.out.Finish()
+}
+
+// writeRecords returns false if the client is disconnected. The queue has applied max_bytes to the
+// stored records, so those that exceed it once they are decoded return to the queue.
+func (rc *receiver) writeRecords(ctx context.Context, pg *page, form recordjson.ValueForm) bool {
+	style := recordStyle{withTopic: true, form: form}
+	if form == recordjson.Decoded {
+		style.decoder = rc.s.newDecoder(ctx, rc.who)
+	}
+	buf, size := pg.out.Buf, 0
+	for i := range rc.records {
+		if form == recordjson.Decoded && size >= rc.request.MaxBytes {
+			rc.Charge(-rc.costOf(rc.records[i:]))
+			rc.returnRecords(ctx, i)
+			break
+		}
+		if i > 0 {
+			buf.B = append(buf.B, ',')
+		}
+		rec, before := &rc.records[i], len(buf.B)
+		buf.B = recordjson.AppendDelivery(style.AppendRecord(buf.B, rec.Topic, rec.Partition, &rec.Record), rec)
+		if size += len(buf.B) - before; !pg.EndRound() {
+			return false
+		}
+	}
+	return true
 }

@@ -44,6 +44,7 @@ type pushSettingsJSON struct {
 	Concurrency   *int    `json:"concurrency"`
 	TimeoutMs     *int64  `json:"timeout_ms"`
 	Authorization *string `json:"authorization"`
+	Value         *string `json:"value"`
 	RotateSecret  bool    `json:"rotate_secret"`
 }
 
@@ -163,7 +164,12 @@ func (c *settingsChange) applyPush(current *queue.Push) (*queue.Push, error) {
 	if p.SetOwner(c.owner, c.accounts); in == nil {
 		return &p, nil
 	}
+	decoded, err := parsePushValue(in.Value)
+	if err != nil {
+		return nil, err
+	}
 	previousURL := p.URL
+	merge(&p.Decoded, decoded, c.resets("push.value"), false)
 	merge(&p.URL, trimmed(in.URL), c.resets("push.url"), "")
 	merge(&p.Concurrency, in.Concurrency, c.resets("push.concurrency"), queue.DefaultPushConcurrency)
 	merge(&p.Timeout, durationOf(in.TimeoutMs), c.resets("push.timeout_ms"), queue.DefaultPushTimeout)
@@ -210,6 +216,29 @@ func parseOrdering(ordering *string) (*bool, error) {
 		return nil, problem.InvalidField("ordering", "expected none or key, got %s", problem.Quote(*ordering))
 	}
 	return new(text == orderingKey), nil
+}
+
+// The values of the setting "push.value".
+const pushRaw, pushDecoded = "raw", "decoded"
+
+// parsePushValue reports whether the setting "push.value" asks for decoded records.
+func parsePushValue(value *string) (*bool, error) {
+	if value == nil {
+		return nil, nil
+	}
+	text := strings.ToLower(strings.TrimSpace(*value))
+	if text != pushRaw && text != pushDecoded {
+		return nil, problem.InvalidField("push.value", "expected raw or decoded, got %s", problem.Quote(*value))
+	}
+	return new(text == pushDecoded), nil
+}
+
+// pushValue returns the setting "push.value", or "" for the default.
+func pushValue(p *queue.Push) string {
+	if p.Decoded {
+		return pushDecoded
+	}
+	return ""
 }
 
 func trimmed(text *string) *string {

@@ -56,22 +56,26 @@ func (o *oneRecord) Set(name, v string) (err error) {
 
 // recordForm selects a single record's raw value or its whole JSON. Accept is ignored,
 // because many clients always accept JSON although they want the value.
-type recordForm struct{ whole, embed bool }
+type recordForm struct {
+	whole bool
+	value recordjson.ValueForm
+}
 
 func (f *recordForm) set(name, v string) error {
-	if v != "json" {
-		return problem.InvalidParameter(name, "expected json, got %s; omit it to get the record's raw value", problem.Quote(v))
-	}
+	var reason string
 	if name == "value" {
-		f.embed = true
-	} else {
-		f.whole = true
+		f.value, reason = recordjson.ParseValueForm(v)
+	} else if f.whole = v == "json"; !f.whole {
+		reason = "expected json, got " + problem.Quote(v)
+	}
+	if reason != "" {
+		return problem.InvalidParameter(name, "%s; omit it to get the record's raw value", reason)
 	}
 	return nil
 }
 
 func (f recordForm) check() error {
-	if f.embed && !f.whole {
+	if f.value == recordjson.Embedded && !f.whole {
 		return problem.InvalidParameter("value", "value=json requires format=json")
 	}
 	return nil
@@ -128,7 +132,7 @@ func (s *Server) readRecord(w http.ResponseWriter, r *http.Request) error {
 	tag := rangeTag(t.ID, number, itoa(offset), response.JSON)
 	setReadHeaders(w.Header())
 	s.allowCaching(w.Header(), t, one.topicID)
-	s.writeRecord(w, r, number, &one.rec, one.form, tag)
+	s.writeRecord(w, r, t.Name, number, &one.rec, one.form, tag)
 	return nil
 }
 
@@ -183,7 +187,7 @@ func unknownRecord(topic string, p int32, offset, hw int64) *problem.Error {
 // writeRecord responds with a record's value and its metadata in headers, with its JSON, or
 // with 304. Both forms have the same ETag, so that either works in a conditional request.
 func (s *Server) writeRecord(
-	w http.ResponseWriter, r *http.Request, p int32, rec *record.Record, form recordForm, tag string,
+	w http.ResponseWriter, r *http.Request, topic string, p int32, rec *record.Record, form recordForm, tag string,
 ) {
 	h := w.Header()
 	h["Etag"] = []string{tag}
@@ -192,14 +196,26 @@ func (s *Server) writeRecord(
 		return
 	}
 	s.readAccountOf(r, middleware.Identity(w)).Charge(auth.ConsumerByteRate, quota.RecordBytes(rec.Key, rec.Value, rec.Headers))
+	style := recordStyle{form: form.value}
+	if form.value == recordjson.Decoded {
+		style.decoder = s.newDecoder(r.Context(), middleware.Identity(w))
+		h["Cache-Control"] = []string{cacheNever} // the result changes with the registry and the caller's permissions
+	}
 	if form.whole {
 		out := s.newResponse(w, response.JSON)
 		defer out.Release()
-		out.Buf.B = append(recordjson.AppendRecord(out.Buf.B, p, rec, form.embed), '\n')
+		out.Buf.B = append(style.AppendRecord(out.Buf.B, topic, p, rec), '\n')
 		out.Finish()
 		return
 	}
 	setRecordHeaders(h, p, rec)
+	body := rec.Value
+	if style.decoder != nil {
+		value := style.decoder.Value(topic, rec)
+		if setDecodedHeaders(h, value); value.JSON != nil {
+			body = value.JSON
+		}
+	}
 	h["X-Content-Type-Options"] = []string{"nosniff"}
 	h["Content-Security-Policy"] = []string{sandbox}
 	logheader.Set(h, rec, min(logheader.MaxBytes, response.HeaderRoom(r, h)))
@@ -207,12 +223,12 @@ func (s *Server) writeRecord(
 		w.WriteHeader(http.StatusNoContent) // a tombstone is not an empty value
 		return
 	}
-	h["Content-Length"] = []string{itoa(int64(len(rec.Value)))}
+	h["Content-Length"] = []string{itoa(int64(len(body)))}
 	out := s.newResponse(w, response.Value)
 	defer out.Release()
 	out.Started = true
 	w.WriteHeader(http.StatusOK)
 	if r.Method != http.MethodHead {
-		out.Send(rec.Value)
+		out.Send(body)
 	}
 }

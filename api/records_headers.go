@@ -2,14 +2,20 @@ package api
 
 import (
 	"net/http"
+	"strconv"
+	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/logheader"
+	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
 // DescribeRecord adds the headers of a single-record read to a request whose body is the record's value.
-func DescribeRecord(h http.Header, p int32, rec *record.Record) {
+// value is zero unless the body is the result of decoding.
+func DescribeRecord(h http.Header, p int32, rec *record.Record, value schema.Decoded) {
 	setRecordHeaders(h, p, rec)
+	setDecodedHeaders(h, value)
 	logheader.Set(h, rec, logheader.MaxBytes)
 }
 
@@ -20,5 +26,26 @@ func setRecordHeaders(h http.Header, p int32, rec *record.Record) {
 	h["Log-Timestamp"] = []string{itoa(rec.Timestamp)}
 	if rec.Value != nil {
 		h["Content-Type"] = []string{logheader.MediaType(rec.Headers)}
+	}
+}
+
+// maxSchemaErrorBytes limits the header Log-Schema-Error.
+const maxSchemaErrorBytes = 300
+
+// setDecodedHeaders describes the result of decoding the body. The zero Decoded sets nothing.
+func setDecodedHeaders(h http.Header, value schema.Decoded) {
+	if value.JSON != nil {
+		h["Content-Type"] = []string{response.TypeJSON}
+	}
+	if value.ID != 0 {
+		h["Log-Schema-Id"] = []string{itoa(int64(value.ID))}
+	}
+	if value.Err != nil {
+		text := strconv.QuoteToASCII(value.Err.Error()) // it may quote the record
+		text = strings.ReplaceAll(text[1:len(text)-1], `\"`, `"`)
+		if len(text) > maxSchemaErrorBytes {
+			text = text[:maxSchemaErrorBytes] + "..."
+		}
+		h["Log-Schema-Error"] = []string{text}
 	}
 }

@@ -22,7 +22,7 @@ func (pg *page) Emit(topic string, partition int32, rec *record.Record) (size in
 	if pg.hasRecords {
 		b = append(b, ',')
 	}
-	b, pg.hasRecords = pg.appendRecord(b, topic, partition, rec), true
+	b, pg.hasRecords = pg.style.AppendRecord(b, topic, partition, rec), true
 	size, pg.out.Buf.B = len(b)-len(pg.out.Buf.B), b
 	if pg.search { // it holds a CPU slot, so it must not block on the client during a round
 		return size, len(b) < response.FlushSize

@@ -7,7 +7,6 @@ import (
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/response"
-	"github.com/chroniklog/chronik/storage/record"
 )
 
 // renderer writes the JSON that pages and streams share: records, positions, search
@@ -16,29 +15,12 @@ type renderer struct {
 	reader *read.Reader
 	scope  read.Scope
 	search bool
-	embed  bool // value=json
-}
-
-// recordStyle is the read.Encoder of a response.
-type recordStyle struct{ withTopic, embed bool }
-
-func (s recordStyle) AppendRecord(dst []byte, topic string, partition int32, rec *record.Record) []byte {
-	if s.withTopic {
-		return recordjson.AppendTopicRecord(dst, topic, partition, rec, s.embed)
-	}
-	return recordjson.AppendRecord(dst, partition, rec, s.embed)
+	style  recordStyle
 }
 
 func (p *readParams) renderer(reader *read.Reader) renderer {
-	return renderer{reader: reader, scope: p.Scope, search: p.Searches(), embed: p.embed}
-}
-
-func (rn *renderer) style() recordStyle {
-	return recordStyle{withTopic: rn.scope == read.SeveralTopics, embed: rn.embed}
-}
-
-func (rn *renderer) appendRecord(dst []byte, topic string, partition int32, rec *record.Record) []byte {
-	return rn.style().AppendRecord(dst, topic, partition, rec)
+	style := recordStyle{withTopic: p.Scope == read.SeveralTopics, form: p.value, decoder: p.Decoder}
+	return renderer{reader: reader, scope: p.Scope, search: p.Searches(), style: style}
 }
 
 // appendNumber appends the text before a number, such as a field name, and the number.

@@ -118,6 +118,7 @@ func (s *Server) serveRead(w http.ResponseWriter, r *http.Request, p *readParams
 	who := middleware.Identity(w)
 	p.client = readClient{s: s, who: who, account: s.readAccountOf(r, who)}
 	p.client.attach(&p.Options)
+	p.client.attachDecoder(r.Context(), &p.Options, p.value)
 	// Under a quota, a stream is paused and a page is kept small. A closed range keeps its
 	// size, because it has an ETag.
 	if page := p.format == response.JSON || p.format == response.RecordBatch && p.MaxBytes != read.NoLimit && !p.closedRange(); !page {
@@ -131,7 +132,8 @@ func (s *Server) serveRead(w http.ResponseWriter, r *http.Request, p *readParams
 	}
 	defer reader.Close()
 	setReadHeaders(w.Header())
-	if p.closedRange() && !p.Searches() && p.Order == read.RoundRobin {
+	// A decoded range changes with the registry and the caller's permissions.
+	if p.closedRange() && !p.Searches() && p.Decoder == nil && p.Order == read.RoundRobin {
 		if notModified, err := s.cacheRange(w, r, p, reader, topics[0]); notModified || err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/read"
+	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
 	"github.com/chroniklog/chronik/server"
@@ -57,7 +58,7 @@ type readParams struct {
 	cursorName string // the parameter or header that held the cursor
 	follow     bool
 	strict     bool // a stream that ends early aborts its connection
-	embed      bool
+	value      recordjson.ValueForm
 	format     response.Format
 	formatSet  bool
 	topicID    *server.TopicID
@@ -102,7 +103,9 @@ func (p *readParams) check() error {
 		return problem.InvalidParameter("follow", "requires format=ndjson (application/x-ndjson); text/event-stream always follows")
 	case p.format == response.JSON && p.MaxRecords > int64(p.limits.MaxReadRecords):
 		return problem.InvalidParameter("limit", "a JSON page has at most %d records; use NDJSON for more", p.limits.MaxReadRecords)
-	case p.embed && (p.format == response.RecordBatch || p.format == response.Value):
+	case p.value == recordjson.Decoded && p.format == response.RecordBatch:
+		return problem.InvalidParameter("value", "format=recordbatch returns batches as stored and cannot decode them: use another format")
+	case p.value == recordjson.Embedded && (p.format == response.RecordBatch || p.format == response.Value):
 		return problem.InvalidParameter("value", "value=json cannot be used with format=%s", p.format)
 	case p.Searches() && p.format == response.RecordBatch:
 		name := "where"
@@ -206,10 +209,10 @@ func (p *readParams) Set(name, v string) (err error) {
 		p.format, err = response.ParseFormat(v)
 		p.formatSet = true
 	case "value":
-		if v != "json" {
-			return problem.InvalidParameter(name, "expected json, got %s", problem.Quote(v))
+		var reason string
+		if p.value, reason = recordjson.ParseValueForm(v); reason != "" {
+			return problem.InvalidParameter(name, "%s", reason)
 		}
-		p.embed = true
 	case "topics":
 		p.topics, err = parseTopics(name, v)
 	case "topic_id":

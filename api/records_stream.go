@@ -68,7 +68,9 @@ func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams
 	case reader == nil:
 	case p.Live:
 		reader.OnGap(st.reportGaps)
-		reader.ShareEncoding(st.style())
+		if p.Decoder == nil { // what is decoded depends on the caller's permissions
+			reader.ShareEncoding(st.style)
+		}
 	case p.format == response.Value:
 		reader.OnGap(st.reportGapsInHeaders)
 		st.reportGapsInHeaders() // those found by Open

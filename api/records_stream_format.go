@@ -25,7 +25,7 @@ func (st *stream) Emit(topic string, partition int32, rec *record.Record) (size 
 	switch st.Format {
 	case response.Value:
 		if rec.Value != nil {
-			st.Buf.B = append(append(st.Buf.B, rec.Value...), '\n')
+			st.Buf.B = append(append(st.Buf.B, st.style.bareValue(topic, rec)...), '\n')
 		}
 	case response.SSE:
 		if st.eventOpen {
@@ -50,12 +50,12 @@ func (st *stream) Emit(topic string, partition int32, rec *record.Record) (size 
 	return size, st.Err == nil && len(st.Buf.B) < read.FetchBytes
 }
 
-// appendShared is appendRecord, but copies the record if another stream has encoded it.
+// appendShared encodes a record, or copies it if another stream has encoded it.
 func (st *stream) appendShared(dst []byte, topic string, partition int32, rec *record.Record) []byte {
 	if encoded := st.reader.Encoded(); encoded != nil {
 		return append(dst, encoded...)
 	}
-	return st.appendRecord(dst, topic, partition, rec)
+	return st.style.AppendRecord(dst, topic, partition, rec)
 }
 
 // closeRecordsEvent finishes the "records" event, if one is open, with the position of the given index.

@@ -1587,8 +1587,23 @@ type BatchRecord struct {
 	Json        interface{} `json:"json,omitempty"`
 	Key         *string     `json:"key,omitempty"`
 	KeyEncoding *Encoding   `json:"key_encoding,omitempty"`
-	Offset      *Offset     `json:"offset,omitempty"`
-	Partition   *int32      `json:"partition,omitempty"`
+
+	// KeyJson The key as any JSON document. It applies if `key` is absent or the request has `key_schema`.
+	KeyJson interface{} `json:"key_json,omitempty"`
+
+	// KeySchemaError From a decoded read. Allowed only with `offset`.
+	KeySchemaError *string `json:"key_schema_error,omitempty"`
+
+	// KeySchemaId From a decoded read. Allowed only with `offset`.
+	KeySchemaId *int32  `json:"key_schema_id,omitempty"`
+	Offset      *Offset `json:"offset,omitempty"`
+	Partition   *int32  `json:"partition,omitempty"`
+
+	// SchemaError From a decoded read. Allowed only with `offset`.
+	SchemaError *string `json:"schema_error,omitempty"`
+
+	// SchemaId From a decoded read. Allowed only with `offset`.
+	SchemaId *int32 `json:"schema_id,omitempty"`
 
 	// Timestamp The record's timestamp, in Unix milliseconds. An integer with 10 digits is read as seconds, and one with 16 digits as microseconds. The server also accepts seconds with a fraction.
 	Timestamp *int64 `json:"timestamp,omitempty"`
@@ -3325,9 +3340,12 @@ type TransactionRecord struct {
 	Json        interface{} `json:"json,omitempty"`
 	Key         *string     `json:"key,omitempty"`
 	KeyEncoding *Encoding   `json:"key_encoding,omitempty"`
-	Partition   *int32      `json:"partition,omitempty"`
-	Timestamp   *int64      `json:"timestamp,omitempty"`
-	Topic       string      `json:"topic"`
+
+	// KeyJson See `BatchRecord`.
+	KeyJson   interface{} `json:"key_json,omitempty"`
+	Partition *int32      `json:"partition,omitempty"`
+	Timestamp *int64      `json:"timestamp,omitempty"`
+	Topic     string      `json:"topic"`
 
 	// Value See `BatchRecord`.
 	Value interface{} `json:"value,omitempty"`

@@ -24,7 +24,7 @@ func (n *Node) openPush() (err error) {
 		return err
 	}
 	n.push.service.Store(push.Start(push.Options{
-		Queues: n.queues, Broker: n.broker, Security: n.Security(), Policy: n.push.policy, Describe: api.DescribeRecord,
+		Queues: n.queues, Broker: n.broker, Security: n.Security(), Schemas: n.schemas, Policy: n.push.policy, Describe: api.DescribeRecord,
 		Version: n.o.Version, Now: n.o.Now, Logger: n.log.With("part", "push"), Tracer: n.tracing.Tracer(), Registry: n.registry,
 	}))
 	return nil

@@ -44,6 +44,8 @@ type Push struct {
 	// Concurrency limits the requests in flight from each node.
 	Concurrency int           `json:"concurrency"`
 	Timeout     time.Duration `json:"timeout"`
+	// Decoded sends values that have a schema as JSON.
+	Decoded bool `json:"decoded,omitempty"`
 	// Owner is the principal whose permissions and quota apply. It is empty without authentication.
 	Owner string `json:"owner,omitempty"`
 	Login *Login `json:"login,omitempty"` // of Owner; SetOwner sets both

@@ -22,6 +22,8 @@ type Expression struct {
 	tree     ast.Expr
 	required []requirement
 	fast     predicate // nil if only the program can evaluate the expression
+
+	readsValue bool
 }
 
 // environment knows the record's variables. It is safe for concurrent use.
@@ -93,5 +95,7 @@ func compile(where string) (*Expression, error) {
 		return nil, syntaxErrorf("%v", err)
 	}
 	checked := parsed.NativeRep().Expr()
-	return &Expression{program: program, tree: tree, required: requirements(checked), fast: compileFast(checked)}, nil
+	return &Expression{
+		program: program, tree: tree, required: requirements(checked), fast: compileFast(checked), readsValue: readsValue(checked),
+	}, nil
 }

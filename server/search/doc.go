@@ -11,6 +11,9 @@
 // across both types, and dividing a JSON number does not truncate. A value is JSON
 // if encoding/json accepts it. If a field name occurs twice, the last one counts.
 //
+// With a Decoder, a value that was written with a schema is replaced by its JSON in
+// json, value and text. If it cannot be decoded, json fails with the reason.
+//
 // Strings also have lowerAscii(), upperAscii() and trim(). The pattern of matches()
 // must be a string literal.
 //

@@ -14,6 +14,8 @@ type Query struct {
 	HasKey bool
 	Key    []byte      // with HasKey: exactly these bytes; a record without a key never matches
 	Where  *Expression // nil: any
+	// Decoder lets Where see records with a schema as JSON. It may be nil.
+	Decoder Decoder
 }
 
 // Filter applies a Query to the records of one read. Keep it for the whole read: it starts
@@ -22,8 +24,9 @@ type Filter struct {
 	query     Query
 	vars      activation
 	at        batchRange
-	evaluated int  // bytes of the values that were evaluated
-	succeeded bool // at least one evaluation did not fail
+	decoded   record.Record // the current record, with its value as JSON
+	evaluated int           // bytes of the values that were evaluated
+	succeeded bool          // at least one evaluation did not fail
 }
 
 // prefilterAfter is how many bytes are evaluated in full before a missing substring is enough
@@ -47,7 +50,11 @@ func (f *Filter) Match(partition int32, r *record.Record) (bool, error) {
 	if where == nil {
 		return true, nil
 	}
-	if f.prefiltering() {
+	var undecodable error
+	if where.readsValue && f.query.Decoder != nil {
+		r, undecodable = f.decode(r)
+	}
+	if f.prefiltering() && undecodable == nil { // the bytes of an undecodable record do not show whether it could match
 		f.at = batchRange{string(f.vars.topic), partition, r.Offset, r.Offset, r.Timestamp, r.Timestamp}
 		for i := range where.required {
 			if !where.required[i].inRecord(&f.at, r) {
@@ -55,7 +62,9 @@ func (f *Filter) Match(partition int32, r *record.Record) (bool, error) {
 			}
 		}
 	}
-	f.vars.reset(partition, r)
+	if f.vars.reset(partition, r); undecodable != nil {
+		f.vars.opened, f.vars.noJSON = true, undecodable
+	}
 	f.evaluated += len(r.Value)
 	if where.fast != nil {
 		switch where.fast(&f.vars) {
@@ -99,7 +108,11 @@ func (f *Filter) Skip(partition int32, stored []byte, h *record.Header) bool {
 	}
 	f.at = rangeOf(string(f.vars.topic), partition, h)
 	for i := range f.query.Where.required {
-		if n := &f.query.Where.required[i]; (n.infallible || f.prefiltering()) && !n.inBatch(&f.at, records) {
+		n := &f.query.Where.required[i]
+		if !n.infallible && !f.prefiltering() || n.inBatch(&f.at, records) {
+			continue
+		}
+		if f.query.Decoder == nil || !n.readsValue() || !f.query.Decoder.MayDecode(stored) {
 			return true
 		}
 	}

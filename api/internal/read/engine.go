@@ -29,6 +29,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/search"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -72,6 +73,8 @@ type Engine struct {
 	Merges MergePool
 	// RestBytes limits the cache of batches that pages have not finished. It is clamped to 16 to 64 MiB.
 	RestBytes int
+	// SchemaSync is shared by the decoders of all reads.
+	SchemaSync schema.SyncBackoff
 
 	shared  sharedBatches
 	rests   restCache
@@ -166,6 +169,9 @@ type Options struct {
 	Query  search.Query
 	Keys   bool   // list only the latest record of each key
 	Prefix []byte // of the listed keys
+
+	// Decoder is the one that Query or the Sink uses, or nil. The Reader refreshes it for each round.
+	Decoder *schema.Decoder
 
 	Authorizer Authorizer // nil: no checks
 	Quota      Quota      // nil: none

@@ -221,6 +221,9 @@ func (r *Reader) decodeBatch(ps *partitionState, batch []byte, n int, to Sink) (
 		partition.HideIdempotency(&h, rec)
 		ps.next = rec.Offset + 1
 		if r.search != nil && !r.matches(ps, rec) {
+			if r.search.roundIsOver() {
+				return n, false, nil
+			}
 			continue
 		}
 		if n++; !r.deliver(to, ps, rec) {

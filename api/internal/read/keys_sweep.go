@@ -130,6 +130,9 @@ func (r *Reader) listByHash(ctx context.Context, ps *partitionState, to Sink) (n
 				continue
 			}
 			if r.keys.latest[rec.Offset] = true; !r.matches(ps, rec) {
+				if r.search.roundIsOver() {
+					break
+				}
 				continue
 			}
 			if n++; !r.deliver(to, ps, rec) {

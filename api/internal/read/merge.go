@@ -146,6 +146,9 @@ func (m *merge) steps(ctx context.Context, to Sink) (n int, progressed bool, err
 			m.r.timePos.advance(m.r.opts.Order, m.ranks[i], ps)
 		}
 		if !wanted {
+			if m.r.search.roundIsOver() {
+				break
+			}
 			continue
 		}
 		if n++; !m.r.deliver(to, ps, &m.rec) {

@@ -196,11 +196,15 @@ func (r *Reader) deliver(to Sink, ps *partitionState, rec *record.Record) bool {
 	r.recordsLeft--
 	size, more := to.Emit(ps.topic.Name, ps.partition, rec)
 	r.bytesLeft -= int64(size)
-	return more && !r.Full() && r.recordsLeft > r.roundEnd && (r.opts.PauseBytes == 0 || r.uncharged < r.opts.PauseBytes)
+	return more && !r.Full() && r.recordsLeft > r.roundEnd && !r.search.roundIsOver() &&
+		(r.opts.PauseBytes == 0 || r.uncharged < r.opts.PauseBytes)
 }
 
 // metered runs decode, under a search's CPU limit if there is one, and charges what it has delivered.
 func (r *Reader) metered(ctx context.Context, decode func() (int, error)) (int, error) {
+	if r.opts.Decoder != nil {
+		r.opts.Decoder.Refresh()
+	}
 	n, err := r.search.run(ctx, decode)
 	if r.uncharged > 0 {
 		r.quotaDelay, r.uncharged = r.opts.Quota.Charge(r.uncharged), 0

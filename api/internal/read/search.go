@@ -27,6 +27,8 @@ const (
 	// resumeWait limits one wait for a slot by a scan that has started. Its caller can then
 	// send a heartbeat or end its page.
 	resumeWait = time.Second
+	// maxDecodeTime limits a round that decodes records, whose stored size says little about that cost.
+	maxDecodeTime = 50 * time.Millisecond
 	// maxFailureBytes limits the error text in SearchStats.FirstFailure.
 	maxFailureBytes = 200
 )
@@ -72,13 +74,16 @@ type SearchStats struct {
 // SearchStats must be called only if Options.Searches is true.
 func (r *Reader) SearchStats() SearchStats { return r.search.SearchStats }
 
-// searchState is nil for a read that is not a search. run, resume, release and countBytes allow that.
+// searchState is nil for a read that is not a search. run, resume, release, roundIsOver and countBytes allow that.
 type searchState struct {
 	SearchStats
 	engine  *Engine
 	first   []int // indexes of the partitions to search first, because the key belongs there
 	isScan  bool  // it counts as open, and each round needs a slot
 	hasSlot bool
+
+	decodeStart time.Time // when the round had decoded its first record
+	overtime    bool      // the round has exceeded maxDecodeTime
 
 	runnable []metrics.Sample // goroutines that wait for a processor
 	others   cpuload.Monitor
@@ -201,7 +206,10 @@ func (s *searchState) cpuPressure(now time.Time) bool {
 // run runs a scan's work on one of the cores reserved for scans. Under CPU pressure it
 // then pauses for four times as long as the work took.
 func (s *searchState) run(ctx context.Context, work func() (int, error)) (int, error) {
-	if s == nil || !s.hasSlot {
+	if s == nil {
+		return work()
+	}
+	if s.decodeStart, s.overtime = (time.Time{}), false; !s.hasSlot {
 		return work()
 	}
 	select {
@@ -233,6 +241,9 @@ func (r *Reader) matches(ps *partitionState, rec *record.Record) bool {
 		return false
 	}
 	found, err := ps.filter.Match(ps.partition, rec)
+	if r.opts.Decoder != nil && r.opts.Decoder.Used() {
+		s.checkDecodeTime()
+	}
 	if err == nil {
 		return found
 	}
@@ -245,6 +256,17 @@ func (r *Reader) matches(ps *partitionState, rec *record.Record) bool {
 	}
 	return false
 }
+
+func (s *searchState) checkDecodeTime() {
+	now := s.engine.Now()
+	if s.decodeStart.IsZero() {
+		s.decodeStart = now
+	}
+	s.overtime = now.Sub(s.decodeStart) >= maxDecodeTime
+}
+
+// roundIsOver reports whether the round must end after the current record, so that the search's time limits apply.
+func (s *searchState) roundIsOver() bool { return s != nil && s.overtime }
 
 // countSkipped counts the records between two offsets of a batch that the filter has ruled out.
 func (s *searchState) countSkipped(h *record.Header, from, to int64) {

@@ -27,6 +27,13 @@ func AppendTopicRecord(dst []byte, topic string, p int32, r *record.Record, embe
 
 // appendRecordFields appends a record's object without the opening brace.
 func appendRecordFields(dst []byte, p int32, r *record.Record, embed bool) []byte {
+	if dst = appendPositionAndKey(dst, p, r); embed && valid(r.Value) {
+		return appendHeaders(appendEmbedded(dst, r.Value), r)
+	}
+	return appendHeaders(appendValue(dst, r.Value), r)
+}
+
+func appendPositionAndKey(dst []byte, p int32, r *record.Record) []byte {
 	dst = append(dst, `"partition":`...)
 	dst = strconv.AppendInt(dst, int64(p), 10)
 	dst = append(dst, `,"offset":`...)
@@ -34,18 +41,23 @@ func appendRecordFields(dst []byte, p int32, r *record.Record, embed bool) []byt
 	dst = append(dst, `,"timestamp":`...)
 	dst = strconv.AppendInt(dst, r.Timestamp, 10)
 	dst = append(dst, `,"key":`...)
-	dst = appendBytes(dst, r.Key, `,"key_encoding":"utf8"`, `,"key_encoding":"base64"`)
-	if embed && valid(r.Value) {
-		dst = append(dst, `,"json":`...)
-		if !hasLineBreak(r.Value) {
-			dst = append(dst, r.Value...)
-		} else {
-			dst = appendCompact(dst, r.Value) // a line break would end an NDJSON line or an event
-		}
-	} else {
-		dst = append(dst, `,"value":`...)
-		dst = appendBytes(dst, r.Value, `,"encoding":"utf8"`, `,"encoding":"base64"`)
+	return appendBytes(dst, r.Key, `,"key_encoding":"utf8"`, `,"key_encoding":"base64"`)
+}
+
+func appendValue(dst, value []byte) []byte {
+	return appendBytes(append(dst, `,"value":`...), value, `,"encoding":"utf8"`, `,"encoding":"base64"`)
+}
+
+// appendEmbedded appends a valid document as the field json.
+func appendEmbedded(dst, doc []byte) []byte {
+	if dst = append(dst, `,"json":`...); hasLineBreak(doc) {
+		return appendCompact(dst, doc) // a line break would end an NDJSON line or an event
 	}
+	return append(dst, doc...)
+}
+
+// appendHeaders appends a record's last field and the closing brace.
+func appendHeaders(dst []byte, r *record.Record) []byte {
 	if len(r.Headers) == 0 {
 		return append(dst, `,"headers":[]}`...)
 	}

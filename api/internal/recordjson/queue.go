@@ -32,7 +32,7 @@ type ReceiveLimits struct {
 type Receive struct {
 	queue.ReceiveRequest
 	Topics []string // sorted, without duplicates
-	Embed  bool     // "value":"json"
+	Value  ValueForm
 }
 
 var (
@@ -69,11 +69,7 @@ func ParseReceive(body []byte, limits ReceiveLimits) (r Receive, err error) {
 		case "lock_ms":
 			r.Lock, err = p.millis(queue.MinLock, queue.MaxLock)
 		case "value":
-			var form []byte
-			if form, err = p.str(); err == nil && string(form) != "json" {
-				err = problem.Errorf(problem.CodeInvalidField, "expected json, got %s", problem.Quote(string(form)))
-			}
-			r.Embed = true
+			r.Value, err = p.valueForm()
 		default:
 			err = p.ackList(name)
 		}
@@ -214,9 +210,20 @@ func (p *queueParser) millis(low, high time.Duration) (time.Duration, error) {
 	return time.Duration(n) * time.Millisecond, err
 }
 
-// AppendReceived is AppendTopicRecord with the fields that schema QueueRecord adds.
-func AppendReceived(dst []byte, r *queue.Received, embed bool) []byte {
-	dst = AppendTopicRecord(dst, r.Topic, r.Partition, &r.Record, embed)
+func (p *queueParser) valueForm() (ValueForm, error) {
+	text, err := p.str()
+	if err != nil {
+		return Stored, err
+	}
+	form, reason := ParseValueForm(string(text))
+	if reason != "" {
+		return Stored, problem.Errorf(problem.CodeInvalidField, "%s", reason)
+	}
+	return form, nil
+}
+
+// AppendDelivery adds the fields of schema QueueRecord to the record that dst ends with.
+func AppendDelivery(dst []byte, r *queue.Received) []byte {
 	dst = strconv.AppendInt(append(dst[:len(dst)-1], `,"delivery":`...), int64(r.Count), 10)
 	return append(AppendText(append(dst, `,"receipt":`...), r.Receipt), '}')
 }

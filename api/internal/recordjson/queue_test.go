@@ -18,7 +18,7 @@ const fullReceive = `{"topics":["b","a","b"],"limit":10,"max_bytes":99,"wait_ms"
 	`"release":[{"receipt":"B"},{"receipt":"C","delay_ms":0,"reason":"x"}],"reject":[{"receipt":"D","reason":"é"}],"renew":[{"receipt":"E"}]}`
 
 func TestReceiveSpellings(t *testing.T) {
-	want := Receive{Topics: []string{"a", "b"}, Embed: true, ReceiveRequest: queue.ReceiveRequest{
+	want := Receive{Topics: []string{"a", "b"}, Value: Embedded, ReceiveRequest: queue.ReceiveRequest{
 		MaxRecords: 10, MaxBytes: 99, Wait: 2 * time.Second, Lock: 500 * time.Millisecond, Acks: []queue.ReceiptAck{
 			{Receipt: "A", Outcome: queue.Outcome{Action: queue.Accept}},
 			{Receipt: "B", Outcome: queue.Outcome{Action: queue.Release, Delay: queue.UseBackoff}},

@@ -258,6 +258,10 @@ func (d *dispatcher) dispatch(running, requests context.Context) {
 			d.signal()
 			return
 		}
+		if d.queue.Settings.Push.Decoded {
+			d.startDecoded(requests, p, deliveries, room.bytes, probe)
+			continue
+		}
 		for _, delivery := range deliveries {
 			d.start(requests, message{queue: d.queue, partition: p, Delivery: delivery}, probe)
 		}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push/internal/breaker"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -51,6 +52,7 @@ type message struct {
 	queue     *queue.Queue
 	partition *partition
 	queue.Delivery
+	decoded schema.Decoded // zero unless the queue decodes; its JSON has replaced Value
 }
 
 // id returns the webhook-id, which is the same for every attempt on every node. The timestamp
@@ -128,7 +130,7 @@ func (s *Service) newRequest(ctx context.Context, id string, m *message) (*http.
 	if p.Authorization != "" {
 		req.Header["Authorization"] = []string{p.Authorization}
 	}
-	s.o.Describe(req.Header, m.partition.Index, &m.Record)
+	s.o.Describe(req.Header, m.partition.Index, &m.Record, m.decoded)
 	return req, nil
 }
 

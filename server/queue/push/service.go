@@ -12,6 +12,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -30,9 +31,10 @@ type Options struct {
 	Queues   *queue.Service
 	Broker   *server.Broker
 	Security *security.Service
+	Schemas  *schema.Registry
 	Policy   *Policy
 	// Describe adds the content type and the Log-* headers of a single-record read.
-	Describe func(h http.Header, partition int32, rec *record.Record)
+	Describe func(h http.Header, partition int32, rec *record.Record, value schema.Decoded)
 	Version  string // of the node, for User-Agent
 	Now      func() time.Time
 	Logger   *slog.Logger
@@ -46,6 +48,8 @@ type Service struct {
 	transport *http.Transport
 	metrics   metrics
 	budget    budget
+
+	schemaSync schema.SyncBackoff
 
 	stop  context.CancelFunc // no more requests start
 	abort context.CancelFunc // requests in flight are canceled

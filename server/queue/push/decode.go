@@ -1,0 +1,32 @@
+package push
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/queue"
+	"github.com/chroniklog/chronik/server/schema"
+)
+
+// startDecoded starts a request with the JSON of each delivery. Decoding can expand records beyond
+// the room that they were acquired for, and those that no longer fit return to the queue.
+func (d *dispatcher) startDecoded(ctx context.Context, p *partition, deliveries []queue.Delivery, roomBytes int, probe bool) {
+	mayDescribe := func(topic string) bool {
+		return d.s.o.Security.AllowedQuietly(d.owner, auth.Describe, auth.Resource{Type: auth.Topic, Name: topic})
+	}
+	decoder := d.s.o.Schemas.NewDecoder(ctx, schema.DecoderOptions{Topics: d.s.o.Broker, MayDescribe: mayDescribe, Backoff: &d.s.schemaSync})
+	for _, delivery := range deliveries {
+		if roomBytes <= 0 {
+			d.queueAck(ticketOf(p, &delivery), queue.Outcome{Action: queue.Return})
+			continue
+		}
+		m := message{queue: d.queue, partition: p, Delivery: delivery}
+		if m.decoded = decoder.Value(p.topic, &m.Record); m.decoded.ID != 0 {
+			m.decoded.JSON = bytes.Clone(m.decoded.JSON)
+			m.Value = m.decoded.JSON
+		}
+		roomBytes -= size(&m.Record)
+		d.start(ctx, m, probe)
+	}
+}

@@ -1,0 +1,119 @@
+package schema
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"unicode/utf8"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/jsonscan"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// maxKeptDocument limits the buffers that a Decoder keeps between fetches.
+const maxKeptDocument = 16 << 10
+
+var errNoSchema = errors.New("the value has no schema id and is not JSON")
+
+// Decoded is the result of decoding a key or value. It is zero if there is nothing to decode.
+type Decoded struct {
+	JSON []byte // on one line if ID is set; otherwise the stored value
+	ID   int32  // of the schema; 0 for plain JSON
+	Err  error
+}
+
+// DecoderOptions configure a Decoder.
+type DecoderOptions struct {
+	// Topics supplies chronik.value.schema, which every reader of a topic may use.
+	Topics interface {
+		Topic(name string) (server.Topic, error)
+		TopicLimits(server.Topic) server.TopicLimits
+	}
+	// MayDescribe reports whether the reader has Describe on a topic name. It must not block.
+	MayDescribe func(topic string) bool
+	Backoff     *SyncBackoff
+}
+
+// Decoder converts the records of one reader to JSON, with the schemas that the reader may read.
+// It implements search.Decoder, and is not safe for concurrent use.
+type Decoder struct {
+	schemas    readableSchemas
+	key, value []byte // the latest results
+	used       bool
+}
+
+// NewDecoder returns a decoder for the duration of ctx. A nil registry has no schemas.
+func (r *Registry) NewDecoder(ctx context.Context, o DecoderOptions) *Decoder {
+	return &Decoder{schemas: readableSchemas{ctx: ctx, registry: r, o: o}}
+}
+
+// Refresh makes the decoder look up schemas and permissions again. A long read calls it for each fetch.
+func (d *Decoder) Refresh() {
+	d.schemas.forget()
+	if d.used = false; cap(d.key)+cap(d.value) > maxKeptDocument {
+		d.key, d.value = nil, nil
+	}
+}
+
+// Used reports whether a schema was applied to a record since Refresh.
+func (d *Decoder) Used() bool { return d.used }
+
+// Key decodes a record's key if that has a schema id. The result is valid until the next call.
+func (d *Decoder) Key(topic string, rec *record.Record) Decoded {
+	return d.decode(&d.key, topic, rec.Key, rec.Headers, KeyHeader)
+}
+
+// Value returns a record's value as JSON, or why it cannot. The result is valid until the next call of Value or Document.
+func (d *Decoder) Value(topic string, rec *record.Record) Decoded {
+	switch value := d.decode(&d.value, topic, rec.Value, rec.Headers, ValueHeader); {
+	case value.ID != 0 || value.Err != nil || rec.Value == nil:
+		return value
+	case isJSONDocument(rec.Value):
+		return Decoded{JSON: rec.Value}
+	}
+	return Decoded{Err: errNoSchema}
+}
+
+// Document is Value, but returns nil and no error for a value without a schema id.
+func (d *Decoder) Document(topic string, rec *record.Record) ([]byte, error) {
+	if len(rec.Headers) == 0 && !mayHavePrefix(rec.Value) {
+		return nil, nil
+	}
+	value := d.decode(&d.value, topic, rec.Value, rec.Headers, ValueHeader)
+	return value.JSON, value.Err
+}
+
+func (d *Decoder) decode(buf *[]byte, topic string, data []byte, headers []record.HeaderKV, headerName string) Decoded {
+	if data == nil {
+		return Decoded{}
+	}
+	var header []byte
+	for i := range headers {
+		if headers[i].Key == headerName {
+			header = headers[i].Value
+		}
+	}
+	ref, payload, ok := parseFrame(data, header)
+	if !ok || ref.id <= 0 && ref.guid == [16]byte{} { // small big-endian integers look like id 0
+		return Decoded{}
+	}
+	s := d.schemas.find(topic, ref)
+	if s.err != nil {
+		return Decoded{Err: s.err}
+	}
+	d.used = true
+	doc, err := s.codec.Decode((*buf)[:0], payload)
+	if err != nil {
+		return Decoded{Err: fmt.Errorf("cannot decode with schema %d: %w", s.id, err)}
+	}
+	*buf = doc
+	return Decoded{JSON: doc, ID: s.id}
+}
+
+func mayHavePrefix(data []byte) bool { return len(data) > 0 && data[0] <= magicGUID }
+
+func isJSONDocument(b []byte) bool {
+	end := jsonscan.Value(b, jsonscan.Space(b, 0))
+	return end >= 0 && jsonscan.Space(b, end) == len(b) && utf8.Valid(b)
+}

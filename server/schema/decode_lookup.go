@@ -1,0 +1,145 @@
+package schema
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/chroniklog/chronik/server/schema/internal/catalog"
+	"github.com/chroniklog/chronik/server/schema/internal/codec"
+)
+
+const (
+	// Any binary value can look like an unknown schema id, so a read waits only decodeSyncTimeout for
+	// the controller, and not at all for decodeSyncPause after a failure.
+	decodeSyncTimeout = 500 * time.Millisecond
+	decodeSyncPause   = 10 * time.Second
+	// maxReaderSchemas limits the lookups that a Decoder remembers.
+	maxReaderSchemas = 32
+)
+
+// SyncBackoff is shared by decoders, so that they do not each wait for a controller that is down.
+// The zero value is ready to use.
+type SyncBackoff struct{ failed atomic.Pointer[time.Time] }
+
+// sync reports whether the registry is up to date.
+func (b *SyncBackoff) sync(ctx context.Context, r *Registry) bool {
+	if failed := b.failed.Load(); failed != nil && time.Since(*failed) < decodeSyncPause {
+		return false
+	}
+	limited, cancel := context.WithTimeout(ctx, decodeSyncTimeout)
+	defer cancel()
+	err := r.Sync(limited)
+	if err != nil && ctx.Err() == nil {
+		b.failed.Store(new(time.Now()))
+	}
+	return err == nil
+}
+
+// readableSchemas finds the schemas that one reader may use, and remembers them for one fetch.
+type readableSchemas struct {
+	ctx      context.Context
+	registry *Registry
+	o        DecoderOptions
+
+	known  []readableSchema
+	synced bool  // an unknown id has caused the one sync of this fetch
+	stale  bool  // that sync has failed
+	maxID  int32 // after that sync
+}
+
+// readableSchema is the result of a lookup: an id and a codec, or an error.
+type readableSchema struct {
+	topic string
+	ref   schemaRef
+
+	id    int32
+	codec codec.Schema
+	err   error
+}
+
+func (rs *readableSchemas) forget() {
+	clear(rs.known)
+	rs.known, rs.synced, rs.stale = rs.known[:0], false, false
+}
+
+// find returns a result that is valid until the next call.
+func (rs *readableSchemas) find(topic string, ref schemaRef) *readableSchema {
+	for i := range rs.known {
+		if s := &rs.known[i]; s.ref.id == ref.id && s.ref.guid == ref.guid && s.topic == topic {
+			return s
+		}
+	}
+	found, err := rs.lookUp(topic, ref)
+	if found == nil && err == nil && !rs.synced && rs.registry != nil {
+		rs.stale = !rs.o.Backoff.sync(rs.ctx, rs.registry)
+		rs.synced, rs.maxID = true, rs.highestID()
+		found, err = rs.lookUp(topic, ref)
+	}
+	s := readableSchema{topic: topic, ref: ref, err: err}
+	if found != nil {
+		s.id = found.ID
+		if s.codec, err = rs.registry.codec(found); err != nil {
+			s.err = fmt.Errorf("cannot load schema %d: %w", s.id, err)
+		}
+	} else if err == nil {
+		s.err = unknownSchemaError{ref, rs.stale}
+	}
+	rs.known = append(rs.known[:min(len(rs.known), maxReaderSchemas-1)], s)
+	return &rs.known[len(rs.known)-1]
+}
+
+// lookUp returns nil if the schema is unknown or the reader may not use it.
+func (rs *readableSchemas) lookUp(topic string, ref schemaRef) (found *Schema, err error) {
+	if rs.registry == nil || rs.synced && ref.id > rs.maxID {
+		return nil, nil
+	}
+	var topicSubject string
+	if t, err := rs.o.Topics.Topic(topic); err == nil {
+		topicSubject = rs.o.Topics.TopicLimits(t).Validation.ValueSubject
+	}
+	mayRead := func(subject string) bool { return subject == topicSubject || rs.o.MayDescribe(TopicOf(subject)) }
+	err = rs.registry.View(func(c *Catalog) (err error) {
+		ids := []int32{ref.id}
+		if ref.id == 0 {
+			ids = c.IDsOfGUID(ref.guid)
+		}
+		for _, id := range ids {
+			if c.Readable(id, mayRead) {
+				found, err = c.Schema(id)
+				break
+			}
+		}
+		return err
+	})
+	return found, err
+}
+
+// highestID returns 0 if no schema was ever registered.
+func (rs *readableSchemas) highestID() (id int32) {
+	if rs.registry != nil {
+		_ = rs.registry.View(func(c *Catalog) error { id = c.MaxID(); return nil }) // lookUp reports the error
+	}
+	return id
+}
+
+// unknownSchemaError does not reveal whether a schema exists. It is formatted lazily, because a
+// search may fail on millions of records and reports only the first.
+type unknownSchemaError struct {
+	ref   schemaRef
+	stale bool
+}
+
+func (e unknownSchemaError) Error() string {
+	name := strconv.Itoa(int(e.ref.id))
+	if e.ref.id == 0 {
+		name = catalog.FormatGUID(e.ref.guid)
+	}
+	text := "schema " + name + " is not registered, or you may not read it"
+	if e.stale {
+		text += "; this node cannot confirm that it has the latest schemas"
+	}
+	return text
+}
