@@ -183,7 +183,7 @@ func TestDecodedSearch(t *testing.T) {
 	filler("c")
 	filler("d")
 	for where, failed := range map[string]int{
-		`json.id == 9007199254740993`: 2, `json.id > 9007199254740992`: 2, `json.name == "ab"`: 2, `json.name + "c" == "abc"`: 2,
+		`json.id == 9007199254740993`: 2, `json.id > 9007199254740992`: 2, `json.name == "ab"`: 2, `json.id % 2 == 1`: 2,
 		`text.contains("740993")`: 0, `value.contains("740993")`: 0,
 	} {
 		for _, read := range []string{"records?", "records?value=decoded&", "records?order=time&", "records?order=newest&", "keys?"} {
