@@ -23,9 +23,9 @@ import (
 )
 
 var (
-	batchParams = []string{"partition", "acks", "expect_offset", "fence", "delay", "deliver_at"}
+	batchParams = writeParams("partition", "acks", "expect_offset", "fence")
 	// textParams are those of a text body, whose lines share a key and headers.
-	textParams = []string{"key", "partition", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at"}
+	textParams = writeParams("key", "partition", "acks", "expect_offset", "fence", request.HeaderParam)
 )
 
 const (
@@ -127,6 +127,13 @@ func (s *Server) appendJSONBatch(u *upload.Upload, p *writeRequest, name string)
 	if err := p.resolve(ctx, s, name); err != nil {
 		return err
 	}
+	if s.openSchemas(u.W, u.R, &p.Request) {
+		lines, err := s.writer.PrepareRecords(ctx, &p.Request, records)
+		if err != nil {
+			return err
+		}
+		return s.appendValidated(u, p, func() []write.Result { return s.writer.AppendLines(ctx, &p.Request, lines) })
+	}
 	for i := range records {
 		if err := p.Check(&records[i], lineKey); err != nil {
 			return problem.InField(err, "records["+strconv.Itoa(i)+"]")
@@ -153,6 +160,9 @@ func (s *Server) appendRawBatches(u *upload.Upload, p *writeRequest, name string
 		return err
 	}
 	batches, err := write.SplitBatches(body, &p.Limits)
+	if err == nil && s.openSchemas(u.W, u.R, &p.Request) {
+		err = p.PrepareBatches(batches)
+	}
 	if err != nil {
 		return err
 	}
@@ -186,6 +196,11 @@ func (s *Server) appendLines(u *upload.Upload, p *writeRequest, name string, tex
 	if p.Partition != server.AnyPartition {
 		s.setLeader(u.W, r, p.Topic.Name, p.Partition)
 	}
+	if s.openSchemas(u.W, r, &p.Request) {
+		if err := p.ResolveEncoders(); err != nil {
+			return err
+		}
+	}
 	permission := &authz.Lease{Who: p.who, Op: auth.Write, On: authz.Topic(p.Topic.Name)}
 	o := upload.StreamOptions{
 		Writer: &s.writer, RecordLimits: s.limits.record(), MaxRecordBytes: s.limits.MaxRecordBytes,
@@ -194,6 +209,7 @@ func (s *Server) appendLines(u *upload.Upload, p *writeRequest, name string, tex
 		HalfDuplex:  !r.ProtoAtLeast(1, 1) || request.Prefers(r, preferAfterBody) || strings.EqualFold(r.Header.Get(logHalfDuplex), "true"),
 		Authorize:   func() error { return permission.Check(s.authz) },
 		Pause:       func(d time.Duration) error { return s.pause(r.Context(), permission, d, nil) },
+		Refresh:     func() { s.refreshSchemas(u.W, r, &p.Request) },
 		CreateTopic: func() error { return p.create(r, s) },
 	}
 	if text {

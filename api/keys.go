@@ -19,7 +19,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-var keyPutParams = []string{"acks", request.HeaderParam, "delay", "deliver_at"}
+var keyPutParams = writeParams("acks", request.HeaderParam)
 
 // keyReadTries limits how often a read starts again because another request has changed the key.
 const keyReadTries = 5
@@ -59,6 +59,12 @@ func (s *Server) getKey(w http.ResponseWriter, r *http.Request) error {
 	t, err := s.broker.Topic(name)
 	if err != nil {
 		return err
+	}
+	if params.encoding.IsSet() {
+		to := write.Request{Topic: t, Encoding: params.encoding, Schemas: s.newSchemas(r.Context(), w)}
+		if key, err = to.EncodeKey(key); err != nil {
+			return err
+		}
 	}
 	p, err := s.broker.ChoosePartition(r.Context(), t, key, "")
 	if err != nil {
@@ -145,11 +151,21 @@ func (s *Server) putKey(w http.ResponseWriter, r *http.Request) error {
 	if err := p.readRecord(s, w, r, name); err != nil {
 		return err
 	}
+	if p.Encoding.IsSet() {
+		if err := s.applySchemas(w, r, p, name); err != nil {
+			return err
+		}
+	}
 	if responded, err := s.resolveForRecord(w, r, p, name); responded || err != nil {
 		return err
 	}
+	if p.UsesSchemas() && !p.validated {
+		if err := s.applySchemas(w, r, p, name); err != nil {
+			return err
+		}
+	}
 	single := p.single(p.Topic.Name)
-	if single.Partition, err = s.writer.ChoosePartition(r.Context(), &p.Request, key, p.IdempotencyKey, p.hash); err != nil {
+	if single.Partition, err = s.writer.ChoosePartition(r.Context(), &p.Request, p.key, p.IdempotencyKey, p.hash); err != nil {
 		return err
 	}
 	existed, appended, err := s.writer.PutKey(r.Context(), &single, match)
@@ -175,8 +191,8 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	tombstone := recordjson.Record{Timestamp: -1}
-	if err := request.ParseQuery(r.URL.RawQuery, &tombstone.Delay); err != nil {
+	query, err := parseWriteQuery(r)
+	if err != nil {
 		return err
 	}
 	match, err := write.ParseIfMatch(r.Header["If-Match"])
@@ -187,8 +203,15 @@ func (s *Server) deleteKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	tombstone := recordjson.Record{Key: key, Timestamp: -1, Delay: query.delay}
+	to := write.Request{Topic: t, Limits: s.broker.TopicLimits(t), Now: s.now, Encoding: query.encoding}
+	if s.openSchemas(w, r, &to) {
+		if err := to.ApplySchemas(&tombstone); err != nil {
+			return err
+		}
+		key = tombstone.Key
+	}
 	if tombstone.Delay.IsSet() {
-		to := write.Request{Topic: t, Limits: s.broker.TopicLimits(t), Now: s.now}
 		if err := to.ApplyDelay(&tombstone); err != nil {
 			return err
 		}
@@ -233,13 +256,17 @@ func wantsAbsent(r *http.Request) (bool, error) {
 type keyGet struct {
 	form         recordForm
 	linearizable bool
+	encoding     write.Encoding
 }
 
-var keyGetParams = []string{"format", "value", linearizable}
+var keyGetParams = []string{"format", "value", linearizable, write.KeySchemaParam}
 
 func (*keyGet) Names() []string { return keyGetParams }
 
 func (p *keyGet) Set(name, v string) (err error) {
+	if name == write.KeySchemaParam {
+		return p.encoding.Set(name, v)
+	}
 	if name != linearizable {
 		return p.form.set(name, v)
 	}

@@ -15,9 +15,9 @@ import (
 )
 
 var (
-	recordParams = []string{"key", "partition", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at"}
+	recordParams = writeParams("key", "partition", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam)
 	// partitionRecordParams are those of a path that names the partition.
-	partitionRecordParams = []string{"key", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at"}
+	partitionRecordParams = writeParams("key", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam)
 )
 
 // postRecord appends one record whose value is the body, whatever its type. This is the
@@ -55,6 +55,11 @@ func (s *Server) produceRecord(w http.ResponseWriter, r *http.Request, params []
 	if err := p.readRecord(s, w, r, name); err != nil {
 		return err
 	}
+	if p.Encoding.IsSet() {
+		if err := s.applySchemas(w, r, p, name); err != nil {
+			return err
+		}
+	}
 	return s.appendRecord(w, r, p, name)
 }
 
@@ -69,7 +74,12 @@ func (s *Server) routeRecordToLeader(w http.ResponseWriter, r *http.Request, p *
 	}
 	number := p.Partition
 	if number == server.AnyPartition {
-		if number, err = s.writer.ChoosePartition(r.Context(), &p.Request, p.key, p.IdempotencyKey, p.hash); err != nil {
+		s.openSchemas(w, r, &p.Request)
+		key, invalid := p.EncodeKey(p.key)
+		if invalid != nil {
+			return false, nil // applySchemas reports it, unless the record is a duplicate
+		}
+		if number, err = s.writer.ChoosePartition(r.Context(), &p.Request, key, p.IdempotencyKey, p.hash); err != nil {
 			return false, err
 		}
 	}
@@ -95,9 +105,12 @@ func (s *Server) resolveForRecord(w http.ResponseWriter, r *http.Request, p *wri
 }
 
 // appendRecord appends the record and responds. It normally calls the broker once, and looks
-// the topic up only if the broker does not know the topic or the partition.
+// the topic up only if the broker does not know the topic or the partition, or requires validation.
 func (s *Server) appendRecord(w http.ResponseWriter, r *http.Request, p *writeRequest, topic string) error {
 	ctx, single := r.Context(), p.single(topic)
+	if p.validated {
+		ctx = server.SkipValidation(ctx)
+	}
 	at, pending, err := s.broker.Append(ctx, topic, p.Partition, single.RecordAppend)
 	if errors.Is(err, server.ErrUnknownTopic) || errors.Is(err, server.ErrUnknownPartition) {
 		if responded, err := s.resolveForRecord(w, r, p, topic); responded || err != nil {
@@ -106,7 +119,13 @@ func (s *Server) appendRecord(w http.ResponseWriter, r *http.Request, p *writeRe
 		at, pending, err = s.broker.Append(ctx, topic, p.Partition, single.RecordAppend)
 	}
 	if at.Partition == server.AnyPartition {
-		return err
+		if !errors.Is(err, server.ErrNeedsValidation) {
+			return err
+		}
+		if err := s.applySchemas(w, r, p, topic); err != nil {
+			return err
+		}
+		return s.appendRecord(w, r, p, topic)
 	}
 	p.Account.Charge(auth.ProducerByteRate, p.cost)
 	single.Partition = at.Partition

@@ -40,7 +40,8 @@ type writeRequest struct {
 	timestamp int64 // as it was sent, see when.Millis; negative: the broker's clock
 	exact     bool  // the timestamp is in milliseconds
 	hash      [16]byte
-	cost      int // for the quota
+	cost      int  // for the quota
+	validated bool // it has passed the topic's schema validation
 
 	body, out []byte
 	seq       partition.ProducerSeq // what Producer points to
@@ -111,7 +112,12 @@ func (p *writeRequest) create(r *http.Request, s *Server) error {
 	if _, _, err := s.ensureTopic(server.IgnoreWrites(r.Context()), mutations, spec, p.Topic.Partitions); err != nil {
 		return err
 	}
-	return p.resolve(r.Context(), s, spec.Name)
+	planned, limits := p.Topic, p.Limits
+	if err := p.resolve(r.Context(), s, spec.Name); err != nil || p.Limits.Validation == limits.Validation {
+		return err
+	}
+	p.Topic, p.Limits = planned, limits // so that the other lines of a stream fail too
+	return problem.Errorf(problem.CodeConflict, "another request has just created topic %s with schema validation; retry", spec.Name)
 }
 
 // spec describes the topic that the request would create.
@@ -140,7 +146,10 @@ func (p *writeRequest) readRecord(s *Server, w http.ResponseWriter, r *http.Requ
 	}
 	p.cost = quota.RecordBytes(p.key, p.body, p.headers)
 	if p.IdempotencyKey != "" {
-		p.hash = write.BodyHash(p.key, p.body, p.Delay.AsSent(p.headers), p.timestamp)
+		p.hash = write.BodyHash(p.key, p.body, p.Encoding.AsSent(p.Delay.AsSent(p.headers)), p.timestamp)
+	}
+	if p.Encoding.Value != 0 {
+		return nil // the stored value does not have the body's type
 	}
 	if v := r.Header["Content-Type"]; len(v) > 0 && v[0] != "" && v[0] != defaultForm && len(v[0]) <= logheader.MaxMediaType {
 		if _, given := logheader.Find(p.headers, logheader.ContentType); !given {
@@ -192,6 +201,8 @@ func (p *writeRequest) Set(name, v string) (err error) {
 		p.timestamp, p.exact, err = request.ParseTime(name, v, p.Now)
 	case recordjson.DelayName, recordjson.DeliverAtName:
 		err = p.Delay.Set(name, v)
+	case write.SchemaParam, write.KeySchemaParam, write.MessageParam:
+		err = p.Encoding.Set(name, v)
 	case "acks":
 		p.Acks, err = parseAcks(v)
 	case "expect_offset":
@@ -257,7 +268,7 @@ func (p *writeRequest) readHeaders(s *Server, r *http.Request) error {
 	case p.Cond.Fence != nil:
 		return partitionRequired("fence", "fence is a condition on one partition")
 	}
-	return nil
+	return p.Encoding.Check()
 }
 
 func partitionRequired(parameter, reason string) error {

@@ -23,13 +23,14 @@ import (
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
 	"github.com/chroniklog/chronik/server/transactions"
+	"github.com/chroniklog/chronik/server/txn"
 )
 
 // postTransaction implements POST /v1/transactions: records for several topics, and a
 // group's offsets, are applied together or not at all.
 func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
-	var delay recordjson.Delay
-	if err := request.ParseQuery(r.URL.RawQuery, &delay); err != nil {
+	query, err := parseWriteQuery(r)
+	if err != nil {
 		return err
 	}
 	if request.BodyType(r) != response.TypeJSON {
@@ -50,17 +51,23 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 	}
 	for i := range parsed.Records {
 		if rec := &parsed.Records[i]; !rec.Delay.IsSet() {
-			rec.Delay = delay
+			rec.Delay = query.delay
 		}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.limits.AppendTimeout)
 	defer cancel()
+	begin := transactions.Request{ID: parsed.ID, Owner: userOf(who), Unnamed: parsed.ID == ""}
+	if query != (writeQuery{}) { // the same body with another delay or schema is another request
+		body = slices.Concat(body, []byte(r.URL.RawQuery))
+	}
+	begin.Hash, begin.Fingerprint = write.TransactionDigests(body, parsed, query.encoding)
 	mutations := &quota.Mutations{Account: account}
-	t, err := s.writer.PlanTransaction(ctx, parsed.Records, func(name string) (server.Topic, server.TopicLimits, error) {
+	resolve := func(name string) (server.Topic, server.TopicLimits, error) {
 		return s.transactionTopic(ctx, who, mutations, name)
-	})
+	}
+	t, err := s.writer.PlanTransaction(ctx, parsed.Records, query.encoding, s.newSchemas(ctx, w), resolve)
 	if err != nil {
-		return err
+		return s.respondIfCommitted(ctx, w, begin, err)
 	}
 	if t.Offsets, err = s.offsetsToCommit(ctx, who, parsed.Commit); err != nil {
 		return err
@@ -68,26 +75,52 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 	if t.ID, t.Owner, t.Account = parsed.ID, userOf(who), account; t.ID == "" {
 		t.ID = rand.Text()
 	}
-	begin := transactions.Request{ID: t.ID, Owner: t.Owner, Unnamed: parsed.ID == "", Partitions: t.Partitions()}
-	if delay.IsSet() { // the same body with another delay is another request
-		body = slices.Concat(body, []byte(r.URL.RawQuery))
-	}
-	begin.Hash, begin.Fingerprint = write.TransactionDigests(body, parsed)
+	begin.ID, begin.Partitions = t.ID, t.Partitions()
 	begun, err := s.beginTransaction(ctx, t, begin)
 	if err != nil {
 		return err
 	}
-	records, visible := begun.Answer, begun.Visible
 	if !begun.Committed {
-		if records, visible, err = t.Commit(ctx, s.transactions, s.groups, &begun); err != nil {
+		if begun.Answer, begun.Visible, err = t.Commit(ctx, s.transactions, s.groups, &begun); err != nil {
 			return err
 		}
 	}
-	id, err := json.Marshal(t.ID)
+	return respondTransaction(w, t.ID, &begun)
+}
+
+// respondIfCommitted returns rejection, unless the request is the retry of a committed transaction
+// whose schemas have changed since.
+func (s *Server) respondIfCommitted(ctx context.Context, w http.ResponseWriter, r transactions.Request, rejection error) error {
+	if code := problem.CodeOf(rejection); r.Unnamed || code != problem.CodeInvalidSchema && code != problem.CodeSchemaNotFound {
+		return rejection
+	}
+	switch d, err := s.lookUp(ctx, transactions.Lookup{ID: r.ID, Owner: r.Owner}); {
+	case errors.Is(err, txn.ErrUnknownID), err == nil && d.Request == nil:
+		return rejection
+	case err != nil:
+		return err
+	}
+	begun, err := s.transactions.Begin(ctx, r) // compares the digests, and waits for an attempt in flight
+	switch {
+	case errors.Is(err, transactions.ErrOtherRequest):
+		return rejection
+	case err != nil:
+		return err
+	case begun.Committed:
+		return respondTransaction(w, r.ID, &begun)
+	}
+	// The earlier attempt was aborted. If this abort fails, the empty transaction times out.
+	_, _ = s.transactions.Finish(ctx, transactions.Ending{ID: r.ID, Owner: r.Owner, Producer: begun.Producer})
+	return rejection
+}
+
+// respondTransaction reports a commit. b.Committed means that an earlier request made it.
+func respondTransaction(w http.ResponseWriter, name string, b *transactions.Begun) error {
+	id, err := json.Marshal(name)
 	if err != nil {
 		return err
 	}
-	out := fmt.Appendf(nil, `{"id":%s,"duplicate":%t,"visible":%t,"records":%s}`+"\n", id, begun.Committed, visible, records)
+	out := fmt.Appendf(nil, `{"id":%s,"duplicate":%t,"visible":%t,"records":%s}`+"\n", id, b.Committed, b.Visible, b.Answer)
 	response.WriteSmall(w, http.StatusOK, "", out)
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/server/transactions"
 	"github.com/chroniklog/chronik/server/txn"
@@ -108,6 +109,9 @@ var sentinels = [...]mapping{
 	{server.ErrUnavailable, codeRequestTimedOut},
 	{server.ErrTooLarge, codeMessageTooLarge},
 	{server.ErrInvalidProducer, codeInvalidRequest},
+	{server.ErrNeedsValidation, codeInvalidRecord},
+	{schema.ErrInvalidRecord, codeInvalidRecord},
+	{schema.ErrNoEncoder, codeInvalidRecord},
 	{server.ErrUnknownNode, codeBrokerNotAvailable},
 	{server.ErrNodeState, codeInvalidRequest},
 	{server.ErrNotEmpty, codeInvalidRequest},

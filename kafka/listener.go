@@ -15,6 +15,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/schema"
 )
 
 // Options make a Listener. Broker and Logs are required.
@@ -30,6 +31,8 @@ type Options struct {
 	// Admissions lets TxnOffsetCommit report a fenced producer even if the group rejects
 	// its member, too. If nil, the group's error is returned.
 	Admissions Admissions
+	// Schemas validates records. If nil, topics that require validation reject them.
+	Schemas *schema.Registry
 	// Queues serves share groups. If nil, their APIs are not supported.
 	Queues   *Queues
 	Logger   *slog.Logger          // nil: discards
@@ -125,6 +128,7 @@ type Listener struct {
 	transactions Transactions // nil: there are none
 	admissions   Admissions
 	queues       *Queues // nil: there are no share groups
+	schemas      *schema.Registry
 	log          *slog.Logger
 	limits       Limits
 	settings     []Setting
@@ -163,7 +167,7 @@ func New(o Options) *Listener {
 	k := &Listener{
 		broker: o.Broker, logs: o.Logs, groups: o.Groups, transactions: o.Transactions, log: o.Logger, limits: lim,
 		tracer: o.Tracer, settings: o.Settings, apis: table(o.Groups != nil, o.Security != nil),
-		security: o.Security, admissions: o.Admissions, followers: o.Followers, queues: o.Queues,
+		security: o.Security, admissions: o.Admissions, followers: o.Followers, queues: o.Queues, schemas: o.Schemas,
 		metrics: newMetrics(o.Registry), room: newRoom(lim.InFlightBytes),
 		sessions: newSessions(lim.FetchSessions), conns: map[*conn]struct{}{},
 	}

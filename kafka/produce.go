@@ -13,6 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/binread"
 	"github.com/chroniklog/chronik/storage/record"
@@ -168,12 +169,15 @@ type appender struct {
 	err    error // the topic is not known
 	limits record.Limits
 	times  func(record.Times) error // judges them; nil: all are good
+
+	schemas   *schema.Finder    // shared by the topics; created on first use
+	validator *schema.Validator // nil if the topic accepts any record
 }
 
 // topic begins a topic.
 func (a *appender) topic(t *produceTopic) {
 	b := a.c.k.broker
-	a.limits, a.times = record.Limits{MaxDecompressed: unknownDecompressed}, nil
+	a.limits, a.times, a.validator = record.Limits{MaxDecompressed: unknownDecompressed}, nil, nil
 	if a.call.version >= produceTopicIDs {
 		a.known, a.err = a.call.topicByID(t.id)
 		t.name = a.known.Name
@@ -192,6 +196,12 @@ func (a *appender) topic(t *produceTopic) {
 			MaxBatchBytes: lim.MaxMessageBytes, MaxDecompressed: lim.MaxDecompressed, RequireKey: lim.Compacted,
 		}
 		a.times = lim.CheckTimes
+		if lim.Validation.Enabled() {
+			if a.schemas == nil {
+				a.schemas = a.c.k.schemas.NewFinder(a.c.ctx)
+			}
+			a.validator = a.schemas.Validator(a.known.Name, lim.Validation)
+		}
 	}
 	a.p.topics = append(a.p.topics, *t)
 }
@@ -355,6 +365,9 @@ func (a *appender) validate(records []byte) (record.Header, error) {
 	if err == nil && a.times != nil {
 		err = a.times(times)
 	}
+	if err == nil && a.validator != nil {
+		err = a.validator.CheckBatch(records, a.limits.MaxDecompressed)
+	}
 	return h, err
 }
 
@@ -425,6 +438,13 @@ func (k *Listener) awaitPart(ctx context.Context, version int16, topic string, p
 		e := kmsg.NewProduceResponseTopicPartitionErrorRecord()
 		e.RelativeOffset, e.ErrorMessage = i, kmsg.StringPtr("the topic is compacted, so every record needs a key")
 		answer.ErrorRecords = append(answer.ErrorRecords, e)
+	}
+	if invalid, ok := errors.AsType[*schema.BatchError](err); ok {
+		for _, r := range invalid.Records {
+			e := kmsg.NewProduceResponseTopicPartitionErrorRecord()
+			e.RelativeOffset, e.ErrorMessage = r.Index, kmsg.StringPtr(r.Err.Error())
+			answer.ErrorRecords = append(answer.ErrorRecords, e)
+		}
 	}
 	l := k.leaderFor(topic, part.index, code)
 	answer.CurrentLeader.LeaderID, answer.CurrentLeader.LeaderEpoch = l.id, l.epoch

@@ -50,10 +50,13 @@ type Placed struct {
 }
 
 // Append appends one record to a topic, as BeginRecord does: to the partition
-// p, or to one that ChoosePartition picks.
+// p, or to one that ChoosePartition picks. See also ErrNeedsValidation.
 func (b *Broker) Append(ctx context.Context, topic string, p int32, r partition.RecordAppend,
 ) (Placed, *replica.Pending, error) {
 	e, err := b.cache.topic(topic)
+	if err == nil && e.needsValidation(ctx) {
+		err = ErrNeedsValidation
+	}
 	if err == nil && p == AnyPartition {
 		p, err = b.choosePartition(ctx, e, e.topic.Partitions, r.Key, r.Attempt())
 	}

@@ -319,7 +319,11 @@ func (b *Broker) AlterConfigs(ctx context.Context, name string, configs map[stri
 			return Topic{}, fmt.Errorf("%s: %w", op, err)
 		}
 	}
-	if err := b.proposeAndAwait(ctx, op, cmd); err != nil {
+	propose := b.proposeAndAwait
+	if values.Validation.Enabled() || e.values.Validation.Enabled() {
+		propose = b.proposeForAllNodes // the node that receives a record validates it
+	}
+	if err := propose(ctx, op, cmd); err != nil {
 		return Topic{}, err
 	}
 	// Only now: a change that fails must not give an old zero its new meaning.
@@ -327,6 +331,21 @@ func (b *Broker) AlterConfigs(ctx context.Context, name string, configs map[stri
 		return Topic{}, fmt.Errorf("%s: %w: %v", op, ErrOutcomeUnknown, err)
 	}
 	return b.TopicByID(e.topic.ID)
+}
+
+// proposeForAllNodes is proposeAndAwait for the caches of all live nodes.
+func (b *Broker) proposeForAllNodes(ctx context.Context, op string, cmd meta.Command) error {
+	res, err := b.propose(ctx, cmd)
+	if err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	if err = b.cache.awaitIndex(ctx, res.Index); err == nil {
+		err = b.awaitAllNodes(ctx, res.Index)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w: %w", op, ErrOutcomeUnknown, err)
+	}
+	return nil
 }
 
 // alterConfig builds the command that sets configs, or removes those that are nil. The zero id

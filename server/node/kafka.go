@@ -49,7 +49,7 @@ func (n *Node) serveKafka() {
 	}
 	s.k = kafka.New(kafka.Options{
 		Broker: n.broker, Logs: n.broker.LedLogs(), Followers: n.broker.LedLogs(), Groups: n.groups,
-		Transactions: n.ServedTransactions(), Admissions: n.front, Queues: kafka.QueuesOf(n.queues),
+		Transactions: n.ServedTransactions(), Admissions: n.front, Queues: kafka.QueuesOf(n.queues), Schemas: n.schemas,
 		Logger: n.log.With("part", "kafka"), Registry: n.registry,
 		Tracer:   n.tracing.Tracer(),
 		Limits:   kafka.Limits{InFlightBytes: int64(n.cfg.MaxInFlightBytes)},

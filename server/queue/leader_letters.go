@@ -124,7 +124,8 @@ func (p *ledPartition) appendLetters(name string, group []letterAttempt) {
 	if len(group) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(p.ctx, letterTimeout)
+	// A record often dies because it is malformed. If its letter were rejected, it could never leave the queue.
+	ctx, cancel := context.WithTimeout(server.SkipValidation(p.ctx), letterTimeout)
 	defer cancel()
 	broker := p.l.o.Broker
 	topic, err := broker.Topic(name)

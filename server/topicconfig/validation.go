@@ -56,13 +56,13 @@ func (p *parser) validation() Validation {
 	}
 }
 
-// maxSubjectBytes also rejects most schemas that are passed instead of their subject.
-const maxSubjectBytes = 1024
+// maxSubjectBytes is schema.MaxSubjectBytes.
+const maxSubjectBytes = 512
 
 func validateSubject(v string) string {
 	if len(v) > maxSubjectBytes || !utf8.ValidString(v) || strings.ContainsFunc(v, unicode.IsControl) ||
-		v != strings.TrimSpace(v) || strings.HasPrefix(v, "{") {
-		return "the name of a subject in the schema registry, such as orders-value, without surrounding spaces"
+		v != strings.TrimSpace(v) || strings.HasPrefix(v, "{") || strings.HasPrefix(v, ":.") {
+		return "the name of a subject in the schema registry, such as orders-value, without surrounding spaces or a context"
 	}
 	return ""
 }

@@ -55,7 +55,7 @@ type Members struct {
 	Field string `json:"field,omitempty"`
 	// Line is the invalid line of the body, from 1.
 	Line int64 `json:"line,omitempty"`
-	// Index is the invalid record of a transaction, from 0.
+	// Index is the invalid record of a transaction, or of a batch that uses schemas, from 0.
 	Index *int64 `json:"index,omitempty"`
 	// Parameter names the invalid query, path or header parameter.
 	Parameter string `json:"parameter,omitempty"`

@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push"
 	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/server/shard"
 	"github.com/chroniklog/chronik/server/transactions"
@@ -81,6 +82,10 @@ var sentinels = [...]mapping{
 	{server.ErrNotEmpty, CodeClusterNotEmpty},
 	{server.ErrNotRestoring, CodeNotRestoring},
 	{server.ErrInvalidProducer, CodeInvalidProducer},
+	{server.ErrNeedsValidation, CodeInternal},
+
+	{schema.ErrInvalidRecord, CodeInvalidSchema},
+	{schema.ErrNoEncoder, CodeSchemaNotFound},
 
 	{shard.ErrLoading, CodeCoordinatorLoading},
 	{shard.ErrNotCoordinator, CodeNoCoordinator},

@@ -2,9 +2,11 @@ package recordjson
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/chroniklog/chronik/api/internal/bufpool"
@@ -23,12 +25,29 @@ type Record struct {
 	Timestamp  int64 // as it was sent, see Millis; -1 if absent
 	Partition  int32 // server.AnyPartition if absent
 	Document   bool  // Value is the text of a nested JSON value
+	Decoded    bool  // a read has decoded Value with a schema
 	// HasOffset is set for a record that was copied from a read. Its partition field then
 	// names its origin, so it is stored in SourcePartition and not in Partition.
 	HasOffset       bool
 	SourcePartition int32
 	Topic           string // the destination; only in transactions
 	Delay           Delay
+	KeyJSON         []byte   // the field key_json; also in Key, unless the record has both
+	Sent            *Content // what identifies the record in a retry, if schemas may have changed it
+}
+
+// Content is the key, value and headers of a record.
+type Content struct {
+	Key, Value []byte
+	Headers    []record.HeaderKV
+}
+
+// AsSent returns the parts that identify a record in a retry.
+func (r *Record) AsSent() (key, value []byte, headers []record.HeaderKV) {
+	if s := r.Sent; s != nil {
+		return s.Key, s.Value, s.Headers
+	}
+	return r.Key, r.Value, r.Delay.AsSent(r.Headers)
 }
 
 // Millis returns the timestamp in milliseconds. That of a record with an offset is never rescaled.
@@ -87,12 +106,18 @@ const (
 	seenTopic
 	seenDelay
 	seenDeliverAt
+	seenKeyJSON
+	seenSchemaID
+	seenKeySchemaID
+	seenSchemaError
+	seenKeySchemaError
 	seenName
 )
 
 var (
 	recordFields = []string{
 		"key", "key_encoding", "value", "encoding", "headers", "timestamp", "partition", "json", "offset", "topic", DelayName, DeliverAtName,
+		"key_json", "schema_id", "key_schema_id", "schema_error", "key_schema_error",
 	}
 	headerFields = []string{"name", "value", "encoding"}
 )
@@ -244,6 +269,17 @@ func (s *Scanner) record(rec *Record) error {
 		case DeliverAtName:
 			bit = seenDeliverAt
 			err = s.delay(DeliverAtName, &rec.Delay)
+		case "key_json":
+			bit = seenKeyJSON
+			if rec.KeyJSON, err = s.document(); string(rec.KeyJSON) == "null" { // generated clients send null for an unset field
+				rec.KeyJSON = nil
+			}
+		case "schema_id", "key_schema_id":
+			bit = 1 << slices.Index(recordFields, string(name))
+			_, err = s.integer(math.MaxInt32)
+		case "schema_error", "key_schema_error":
+			bit = 1 << slices.Index(recordFields, string(name))
+			_, err = s.str()
 		default:
 			return unknownRecordField(name, recordFields)
 		}
@@ -266,6 +302,9 @@ func (s *Scanner) record(rec *Record) error {
 		return problem.InvalidField("encoding", "only a string can be base64")
 	case seen&seenOffset != 0:
 		rec.HasOffset, rec.SourcePartition, rec.Partition = true, max(rec.Partition, 0), server.AnyPartition
+	case seen&(seenSchemaID|seenKeySchemaID) != 0:
+		return problem.InvalidField(fieldName(cmp.Or(seen&seenSchemaID, seenKeySchemaID)),
+			"is only accepted in a record from a read; select a schema with the query parameter schema or key_schema")
 	case seen&seenTopic != 0 && !s.needsTopic:
 		return problem.InvalidField("topic", "is already given by the path; omit it")
 	case noTimestamp:
@@ -290,6 +329,10 @@ func (s *Scanner) finish(rec *Record, seen int, base64Key, base64Value bool) (er
 			return problem.InField(err, "value")
 		}
 	}
+	if rec.Key == nil {
+		rec.Key = rec.KeyJSON
+	}
+	rec.Decoded = rec.Document && seen&seenSchemaID != 0
 	return s.limits.Check(rec.Key, rec.Headers)
 }
 

@@ -57,10 +57,15 @@ func newSpool(w http.ResponseWriter, r *http.Request, mem *memory, halfDuplex bo
 		ResponseWriter: w, ctrl: http.NewResponseController(w), memory: mem, timeout: timeout, done: make(chan struct{}),
 		halfDuplex: halfDuplex,
 	}
-	sp.held = sp.halfDuplex || r.Header["Content-Length"] != nil || r.ContentLength >= 0
+	sp.held = sp.halfDuplex || hasLength(r)
 	sp.changed.L = &sp.mu
 	go sp.run()
 	return sp
+}
+
+// hasLength reports whether the client has declared the length of the body, which may be compressed.
+func hasLength(r *http.Request) bool {
+	return r.Header["Content-Length"] != nil || r.ContentLength >= 0
 }
 
 // Unwrap is for the middleware.

@@ -54,6 +54,7 @@ type StreamOptions struct {
 	Draining    <-chan struct{}           // closed when the node shuts down
 	Authorize   func() error              // fails if the client has lost its permission
 	Pause       func(time.Duration) error // waits for a quota, and fails like Authorize
+	Refresh     func()                    // updates the Request's validation
 	CreateTopic func() error              // creates the Request's new topic, and updates the Request
 }
 
@@ -61,7 +62,20 @@ type StreamOptions struct {
 type chunk struct {
 	results []write.Result
 	bytes   int64 // that it holds until its results are reported
+	cost    int   // of its records, for the quota
 	charged bool  // to a quota, and not refunded yet
+}
+
+// add appends the result of a line whose record has the given size.
+func (c *chunk) add(res *write.Result, size int) {
+	if len(c.results) > 0 && c.results[len(c.results)-1].Merge(res) {
+		return
+	}
+	c.results = append(c.results, *res)
+	c.bytes += res.Memory(size)
+	if c.charged {
+		c.cost += res.Cost
+	}
 }
 
 var chunkPool = sync.Pool{New: func() any { return new(chunk) }}
@@ -77,8 +91,9 @@ type stream struct {
 
 	buf        []byte // unread input is buf[start:end]
 	start, end int
-	line       int64 // lines seen, including blank ones
-	index      int64 // records seen, including rejected ones
+	line       int64        // lines seen, including blank ones
+	index      int64        // records seen, including rejected ones
+	prepared   []write.Line // of the current chunk, if the request uses schemas
 
 	createErr  error                   // of CreateTopic
 	rejections map[string]write.Result // by error: a file of the wrong type fails a million times
@@ -92,7 +107,7 @@ type stream struct {
 
 // Stream appends a body of JSON or text lines, and responds. An invalid line gets an error
 // as its result, and the stream continues. An error that ends the stream becomes the last
-// line of the response, or its status if nothing was sent yet.
+// line of the response, or its status if nothing was sent yet. For an exception, see validatesFirst.
 func (u *Upload) Stream(o StreamOptions) error {
 	st := &stream{
 		Upload: u, StreamOptions: o, ctrl: http.NewResponseController(u.W), batcher: o.Writer.NewStream(u.R.Context(), u.Request),
@@ -115,7 +130,11 @@ func (u *Upload) Stream(o StreamOptions) error {
 	defer out.Release()
 	var responding sync.WaitGroup
 	responding.Go(out.run)
-	err := st.readLines()
+	read := st.readLines
+	if st.validatesFirst() {
+		read = st.readValidated
+	}
+	err := read()
 	if st.spool != nil {
 		st.spool.bodyEnded()
 	}
@@ -165,7 +184,7 @@ func (st *stream) readLines() error {
 		n, err := st.read()
 		st.end += n
 		if n > 0 {
-			if err := st.appendUntil(st.start + bytes.LastIndexByte(st.buf[st.start:st.end], '\n') + 1); err != nil {
+			if err := st.appendCompleteLines(); err != nil {
 				return err
 			}
 		}
@@ -177,15 +196,20 @@ func (st *stream) readLines() error {
 		case err == nil:
 		case errors.Is(err, io.EOF):
 			return st.appendUntil(st.end)
-		case st.stop.Load():
-			return server.ErrShuttingDown
 		default:
-			if own, ok := errors.AsType[*problem.Error](err); ok {
-				return own
-			}
-			return request.BodyError(err)
+			return st.readError(err)
 		}
 	}
+}
+
+func (st *stream) readError(err error) error {
+	if st.stop.Load() {
+		return server.ErrShuttingDown
+	}
+	if own, ok := errors.AsType[*problem.Error](err); ok {
+		return own
+	}
+	return request.BodyError(err)
 }
 
 // read makes room in the buffer and reads into it.
@@ -232,40 +256,63 @@ func (st *stream) grow() error {
 	return nil
 }
 
+func (st *stream) appendCompleteLines() error {
+	return st.appendUntil(st.start + bytes.LastIndexByte(st.buf[st.start:st.end], '\n') + 1)
+}
+
 // appendUntil consumes the lines in buf[start:end], and passes them to the responder in chunks.
-func (st *stream) appendUntil(end int) (err error) {
-	lines := st.buf[st.start:end]
-	if st.start = end; len(lines) == 0 {
-		return nil
-	}
-	if err := st.Authorize(); err != nil {
-		return err
-	}
-	if st.line == 0 && st.Text != nil {
-		lines, err = recordjson.TrimLinesBOM(lines)
-	} else if st.line == 0 {
-		lines, err = recordjson.TrimJSONBOM(lines)
-	}
+func (st *stream) appendUntil(end int) error {
+	lines, err := st.take(end)
 	for err == nil && len(lines) > 0 {
 		lines, err = st.appendChunk(lines)
 	}
 	return err
 }
 
+// take consumes the lines in buf[start:end], if the client may still write.
+func (st *stream) take(end int) (lines []byte, err error) {
+	lines = st.buf[st.start:end]
+	if st.start = end; len(lines) == 0 {
+		return nil, nil
+	}
+	if err := st.Authorize(); err != nil {
+		return nil, err
+	}
+	st.Refresh()
+	if st.line == 0 && st.Text != nil {
+		lines, err = recordjson.TrimLinesBOM(lines)
+	} else if st.line == 0 {
+		lines, err = recordjson.TrimJSONBOM(lines)
+	}
+	return lines, err
+}
+
 // appendChunk begins the appends of the first lines, and returns the rest.
 func (st *stream) appendChunk(lines []byte) (rest []byte, err error) {
 	account := st.Request.Account
-	maxCost, cost := account.ChunkSize(auth.ProducerByteRate), 0
+	maxCost := account.ChunkSize(auth.ProducerByteRate)
 	if maxCost > 0 {
 		if err := st.awaitQuota(); err != nil {
 			return nil, err
 		}
 	}
 	c, _ := chunkPool.Get().(*chunk)
-	c.bytes, c.charged = 0, maxCost > 0
+	c.bytes, c.cost, c.charged = 0, 0, maxCost > 0
 	st.scan.Reset()
 	st.batcher.Begin()
-	for len(lines) > 0 && len(c.results) < maxChunkLines && (maxCost == 0 || cost < maxCost) {
+	if st.Request.UsesSchemas() {
+		rest = st.fillWithSchemas(c, lines, maxCost)
+	} else {
+		rest = st.fill(c, lines, maxCost)
+	}
+	account.Charge(auth.ProducerByteRate, c.cost)
+	st.batcher.Flush()
+	return rest, st.submit(c)
+}
+
+// fill adds the first lines to the batcher and their results to c, and returns the rest.
+func (st *stream) fill(c *chunk, lines []byte, maxCost int) (rest []byte) {
+	for len(lines) > 0 && len(c.results) < maxChunkLines && (maxCost == 0 || c.cost < maxCost) {
 		line := lines
 		if i := bytes.IndexByte(lines, '\n'); i >= 0 {
 			line, lines = lines[:i], lines[i+1:]
@@ -275,19 +322,12 @@ func (st *stream) appendChunk(lines []byte) (rest []byte, err error) {
 		if st.line++; st.Text == nil && blank(line) {
 			continue
 		}
-		res, ok := st.appendLine(line)
-		if res.Line = st.line; !ok || len(c.results) > 0 && c.results[len(c.results)-1].Merge(&res) {
-			continue
-		}
-		c.results = append(c.results, res)
-		c.bytes += res.Memory(len(line))
-		if c.charged {
-			cost += res.Cost
+		if res, ok := st.appendLine(line); ok {
+			res.Line = st.line
+			c.add(&res, len(line))
 		}
 	}
-	account.Charge(auth.ProducerByteRate, cost)
-	st.batcher.Flush()
-	return lines, st.submit(c)
+	return lines
 }
 
 func blank(line []byte) bool {
@@ -322,15 +362,20 @@ func (st *stream) appendLine(line []byte) (res write.Result, ok bool) {
 		err = st.Request.Check(&rec, st.lineKey)
 	}
 	if err == nil && st.Request.NewTopic() {
-		if st.createErr == nil { // the first valid line creates the topic; a failure applies to all lines
-			st.createErr = st.CreateTopic()
-		}
-		err = st.createErr
+		err = st.createTopic()
 	}
 	if err != nil {
 		return st.reject(err), true
 	}
 	return st.batcher.Add(&rec, st.index-1), true
+}
+
+// createTopic is called for the first valid line. A failure applies to all lines.
+func (st *stream) createTopic() error {
+	if st.createErr == nil {
+		st.createErr = st.CreateTopic()
+	}
+	return st.createErr
 }
 
 // reject returns the result of an invalid line. Lines with the same error share one.

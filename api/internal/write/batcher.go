@@ -36,6 +36,7 @@ type Batcher struct {
 	// is read no faster than it is stored.
 	streaming bool
 	upload    keyedUpload
+	prober    *Batcher // of FindLines; created on first use
 }
 
 // partitionBatch is the open batch of one partition, and the queue that it is sent to.
@@ -57,13 +58,17 @@ const (
 // AppendRecords writes the records of a body, which have passed Check, and returns their
 // final results.
 func (w *Writer) AppendRecords(ctx context.Context, req *Request, records []recordjson.Record) []Result {
+	return w.appendAll(ctx, req, len(records), totalCost(records), func(b *Batcher, i int) Result { return b.Add(&records[i], int64(i)) })
+}
+
+func (w *Writer) appendAll(ctx context.Context, req *Request, count, cost int, add func(b *Batcher, i int) Result) []Result {
 	ctx, cancel := context.WithTimeout(ctx, w.Timeout)
 	defer cancel()
-	return waitAll(ctx, req.Account, totalCost(records), func() []Result {
-		b, results := w.newBatcher(ctx, req), make([]Result, len(records))
+	return waitAll(ctx, req.Account, cost, func() []Result {
+		b, results := w.newBatcher(ctx, req), make([]Result, count)
 		b.Begin()
-		for i := range records {
-			results[i] = b.Add(&records[i], int64(i))
+		for i := range results {
+			results[i] = add(b, i)
 		}
 		b.Flush()
 		return results

@@ -15,7 +15,7 @@ import (
 // TransactionDigests returns the hash of a body's bytes and, if the transaction has an id, its
 // fingerprint, which ignores whitespace, field order and escapes. Both are stored, so their
 // input must not change between releases.
-func TransactionDigests(body []byte, t *recordjson.Transaction) (hash, fingerprint [16]byte) {
+func TransactionDigests(body []byte, t *recordjson.Transaction, encoding Encoding) (hash, fingerprint [16]byte) {
 	sum := sha256.Sum256(body)
 	if hash = [16]byte(sum[:]); t.ID == "" {
 		return hash, fingerprint
@@ -29,7 +29,11 @@ func TransactionDigests(body []byte, t *recordjson.Transaction) (hash, fingerpri
 				kind, value = 'j', canonical
 			}
 		}
-		sum := BodyHash(rec.Key, value, rec.Delay.AsSent(rec.Headers), -1)
+		key := rec.Key
+		if encoding.Key != 0 && rec.KeyJSON != nil {
+			key, _ = recordjson.Canonical(rec.KeyJSON) // the parser has validated it
+		}
+		sum := BodyHash(key, value, encoding.AsSent(rec.Delay.AsSent(rec.Headers)), -1)
 		b = appendSized(append(append(b, kind), sum[:]...), rec.Topic)
 		b = binary.AppendVarint(binary.AppendVarint(b, int64(rec.Partition)), rec.Timestamp)
 	}

@@ -22,7 +22,7 @@ func TestFingerprintCoversContentOnly(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", body, err)
 		}
-		return TransactionDigests(body, txn)
+		return TransactionDigests(body, txn, Encoding{})
 	}
 	hash, want := digests([]byte(body))
 	if sum := sha256.Sum256([]byte(body)); hash != [16]byte(sum[:]) || fmt.Sprintf("%x", want) != "54f34cd443852d85a4ad898ca8f4d09c" {

@@ -101,7 +101,8 @@ func (b *Batcher) planUpload() {
 // its first result whatever the conditions are; a new record must meet them at its own offset.
 func (b *Batcher) addByLineKey(rec *recordjson.Record) (res Result, ok bool) {
 	key := partition.LineKey(b.req.IdempotencyKey, b.upload.accepted-1)
-	hash := BodyHash(rec.Key, rec.Value, rec.Delay.AsSent(rec.Headers), rec.Timestamp)
+	recordKey, value, headers := rec.AsSent()
+	hash := BodyHash(recordKey, value, headers, rec.Timestamp)
 	var number int32
 	var err error
 	if plan := b.upload.plan; plan == nil {
@@ -143,23 +144,23 @@ func (b *Batcher) partitionOfLine(rec *recordjson.Record, line int64) int32 {
 // lineDigest is a checksum of a record as the client sent it. It only detects that a retry
 // has changed a line; the line's identity is its number.
 func (u *keyedUpload) lineDigest(rec *recordjson.Record) uint32 {
-	b := append(binary.AppendUvarint(u.scratch[:0], nullableLen(rec.Key)), rec.Key...)
+	key, value, headers := rec.AsSent()
+	b := append(binary.AppendUvarint(u.scratch[:0], nullableLen(key)), key...)
 	b = binary.AppendUvarint(b, uint64(rec.Timestamp+1))
-	headers := rec.Delay.AsSent(rec.Headers)
 	b = binary.AppendUvarint(b, uint64(len(headers)))
 	for i := range headers {
 		h := &headers[i]
 		b = append(binary.AppendUvarint(b, uint64(len(h.Key))), h.Key...)
 		b = append(binary.AppendUvarint(b, nullableLen(h.Value)), h.Value...)
 	}
-	b = binary.AppendUvarint(b, nullableLen(rec.Value))
+	b = binary.AppendUvarint(b, nullableLen(value))
 	const copyBelow = 128 // bytes that are copied faster than a second call takes
-	if len(rec.Value) < copyBelow {
-		u.scratch = append(b, rec.Value...)
+	if len(value) < copyBelow {
+		u.scratch = append(b, value...)
 		return crc32.Checksum(u.scratch, castagnoli)
 	}
 	u.scratch = b
-	return crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, rec.Value)
+	return crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, value)
 }
 
 // appendManifest appends the last record of a batch, with the manifest as its first header.

@@ -80,6 +80,14 @@ func SplitBatches(body []byte, topic *server.TopicLimits) ([]partition.BatchAppe
 // withoutIdempotency rebuilds a valid batch that was read from a log, without the attribute
 // bits and headers by which that log deduplicates. A client must not be able to store those.
 func withoutIdempotency(batch []byte, maxDecompressed int) ([]byte, record.Header, error) {
+	return rebuild(batch, maxDecompressed, func(h *record.Header, rec *record.Record) error {
+		partition.HideIdempotency(h, rec)
+		return nil
+	})
+}
+
+// rebuild copies a valid batch with its codec and producer, and passes each record to change.
+func rebuild(batch []byte, maxDecompressed int, change func(*record.Header, *record.Record) error) ([]byte, record.Header, error) {
 	var reader record.Reader
 	h, err := reader.Reset(batch, maxDecompressed)
 	if err != nil {
@@ -88,7 +96,9 @@ func withoutIdempotency(batch []byte, maxDecompressed int) ([]byte, record.Heade
 	out := record.NewBuilder(h.Codec())
 	out.SetProducer(h.ProducerID, h.ProducerEpoch, h.BaseSequence)
 	for rec := (record.Record{}); reader.Next(&rec); {
-		partition.HideIdempotency(&h, &rec)
+		if err := change(&h, &rec); err != nil {
+			return nil, h, err
+		}
 		out.Append(rec.Timestamp, rec.Key, rec.Value, rec.Headers)
 	}
 	if err := reader.Err(); err != nil {

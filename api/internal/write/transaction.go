@@ -36,6 +36,7 @@ type Transaction struct {
 
 	w       *Writer
 	records []recordjson.Record
+	cost    int                // of the records as they are stored
 	results []Result           // of records
 	batches []transactionBatch // in the order of their first record
 }
@@ -74,7 +75,8 @@ type Location struct {
 // PlanTransaction validates records and builds their batches, but sends nothing. It calls
 // resolve once for each topic, and leaves records unchanged. ctx must last until Commit returns.
 func (w *Writer) PlanTransaction(
-	ctx context.Context, records []recordjson.Record, resolve func(topic string) (server.Topic, server.TopicLimits, error),
+	ctx context.Context, records []recordjson.Record, encoding Encoding, schemas *Schemas,
+	resolve func(topic string) (server.Topic, server.TopicLimits, error),
 ) (*Transaction, error) {
 	t, topics, now := &Transaction{w: w, records: records}, map[string]*Batcher{}, w.Now().UnixMilli()
 	for i := range records {
@@ -85,9 +87,18 @@ func (w *Writer) PlanTransaction(
 			if err != nil {
 				return nil, atIndex(problem.InField(err, field), i)
 			}
-			b = w.newBatcher(ctx, &Request{Topic: topic, Limits: limits, Partition: server.AnyPartition, Now: w.Now})
+			b = w.newBatcher(ctx, &Request{
+				Topic: topic, Limits: limits, Partition: server.AnyPartition, Now: w.Now, Encoding: encoding, Schemas: schemas,
+			})
 			b.now, topics[rec.Topic] = now, b
 		}
+		if b.req.UsesSchemas() {
+			if err := b.req.ApplySchemas(&rec); err != nil {
+				return nil, atIndex(problem.InField(err, field), i)
+			}
+		}
+		cost := costOf(&rec)
+		t.cost += cost
 		if err := b.req.Check(&rec, ""); err != nil {
 			return nil, atIndex(problem.InField(err, field), i)
 		}
@@ -110,7 +121,7 @@ func (w *Writer) PlanTransaction(
 			b.open(p)
 			t.batches = append(t.batches, transactionBatch{p, b})
 		}
-		t.results = append(t.results, Result{op: p.op, delta: p.append(&rec)})
+		t.results = append(t.results, Result{op: p.op, delta: p.append(&rec), Cost: cost})
 	}
 	return t, nil
 }
@@ -144,7 +155,7 @@ func (t *Transaction) Partitions() (list []txn.Partition) {
 func (t *Transaction) Commit(ctx context.Context, c Finisher, groups OffsetCommitter, b *transactions.Begun) (
 	locations []byte, visible bool, err error,
 ) {
-	t.Account.Charge(auth.ProducerByteRate, totalCost(t.records))
+	t.Account.Charge(auth.ProducerByteRate, t.cost)
 	ending := transactions.Ending{ID: t.ID, Owner: t.Owner, Producer: b.Producer}
 	if err := t.write(ctx, groups, b); err != nil {
 		t.refundUnwritten()
@@ -216,7 +227,7 @@ func (t *Transaction) refundUnwritten() {
 	refund := 0
 	for i := range t.results {
 		if err := t.results[i].Err(); err != nil && problem.OutcomeOf(err) != problem.Unknown {
-			refund += costOf(&t.records[i])
+			refund += t.results[i].Cost
 		}
 	}
 	t.Account.Charge(auth.ProducerByteRate, -refund)

@@ -12,6 +12,9 @@
 //   - A Transaction writes one batch per partition and commits them (transaction.go).
 //     Its digests tell a retry from another request with the same id (fingerprint.go).
 //
+// If the request asks for an Encoding or the topic validates records, they first pass
+// ApplySchemas (schemas*.go).
+//
 // All of them share one retry loop: a sendQueue keeps the appends to one partition in order
 // while its leader changes (queue.go, retry.go). Each record gets a Result.
 package write
@@ -66,6 +69,10 @@ type Request struct {
 	Delay     recordjson.Delay // of the records that have none
 	Now       func() time.Time
 
+	Encoding Encoding
+	Schemas  *Schemas // required if UsesSchemas
+	resolved topicSchemas
+
 	IdempotencyKey string
 	Owner          partition.Owner // of IdempotencyKey
 	User           string          // the principal; empty if anonymous
@@ -92,6 +99,8 @@ func (r *Request) Check(rec *recordjson.Record, idempotencyKey string) error {
 		return problem.InvalidField("partition", "is %d, but the query has partition=%d", rec.Partition, r.Partition)
 	case r.Limits.Compacted && rec.Key == nil:
 		return problem.InvalidField("key", "is required because topic %s is compacted", r.Topic.Name)
+	case rec.Decoded:
+		return problem.InvalidField("schema_id", "the value was decoded: add schema=latest to encode it, or remove this field to store JSON")
 	}
 	if rec.Delay.IsSet() || r.Delay.IsSet() {
 		if err := r.ApplyDelay(rec); err != nil {
