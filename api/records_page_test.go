@@ -60,7 +60,7 @@ func TestGroupPageReadsEmptyPartitionsOnce(t *testing.T) {
 	}
 	p := &pollParams{Options: read.DefaultOptions(), group: "g", member: "m"}
 	p.MaxRecords = 1000
-	g := newServer(d).newGroupPage(httptest.NewRecorder(), p, seat)
+	g := newServer(d).newGroupPage(t.Context(), httptest.NewRecorder(), p, seat)
 	defer g.release()
 	if err := g.fill(t.Context(), time.Time{}); err != nil {
 		t.Fatal(err)
