@@ -4100,6 +4100,7 @@ components:
         partitioner: {type: string, description: The value of `chronik.partitioner`.}
         max_message_bytes: {type: integer, format: int64, description: 'Maximum size of a record batch, in bytes.'}
         compacted: {type: boolean, description: 'Whether the topic is compacted. If so, every record requires a key.'}
+        validated: {type: boolean, description: True if the topic validates records against schemas. Otherwise absent.}
     ConfigEntry:
       type: object
       required: [name, value, default, is_default]
@@ -6139,7 +6140,7 @@ components:
         index:
           type: integer
           format: int64
-          description: The index of the invalid record in a transaction, starting at 0.
+          description: The index of the invalid record in a transaction or in a batch that uses schemas, starting at 0.
         parameter: {type: string, description: The name of the invalid parameter.}
         current_offset:
           type: integer

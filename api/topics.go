@@ -233,6 +233,9 @@ func (s *Server) describedTopicJSON(who *auth.Identity, t server.Topic) gen.Topi
 		if s.authz.May(who, auth.Write, authz.Topic(t.Name)) { // a writer needs these, and can find them out by writing
 			l := s.broker.TopicLimits(t)
 			out.WriteRules = &gen.WriteRules{Partitioner: string(l.Partitioner), MaxMessageBytes: int64(l.MaxMessageBytes), Compacted: l.Compacted}
+			if l.Validation.Enabled() {
+				out.WriteRules.Validated = new(true)
+			}
 		}
 		return out
 	}

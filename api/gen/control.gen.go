@@ -1178,7 +1178,7 @@ type Problem struct {
 	// HighWatermark The offset after the last committed record.
 	HighWatermark *int64 `json:"high_watermark,omitempty"`
 
-	// Index The index of the invalid record in a transaction, starting at 0.
+	// Index The index of the invalid record in a transaction or in a batch that uses schemas, starting at 0.
 	Index *int64 `json:"index,omitempty"`
 
 	// Leader The node ID of the partition's leader.
@@ -1536,6 +1536,9 @@ type WriteRules struct {
 
 	// Partitioner The value of `chronik.partitioner`.
 	Partitioner string `json:"partitioner"`
+
+	// Validated True if the topic validates records against schemas. Otherwise absent.
+	Validated *bool `json:"validated,omitempty"`
 }
 
 // GroupName defines model for GroupName.
