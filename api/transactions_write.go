@@ -67,6 +67,7 @@ func (s *Server) postTransaction(w http.ResponseWriter, r *http.Request) error {
 	}
 	t, err := s.writer.PlanTransaction(ctx, parsed.Records, query.encoding, s.newSchemas(ctx, w), resolve)
 	if err != nil {
+		begin.Partitions = []txn.Partition{{Topic: parsed.Records[0].Topic}} // Begin needs one, even to find a duplicate
 		return s.respondIfCommitted(ctx, w, begin, err)
 	}
 	if t.Offsets, err = s.offsetsToCommit(ctx, who, parsed.Commit); err != nil {
@@ -94,13 +95,15 @@ func (s *Server) respondIfCommitted(ctx context.Context, w http.ResponseWriter, 
 	if code := problem.CodeOf(rejection); r.Unnamed || code != problem.CodeInvalidSchema && code != problem.CodeSchemaNotFound {
 		return rejection
 	}
-	switch d, err := s.lookUp(ctx, transactions.Lookup{ID: r.ID, Owner: r.Owner}); {
+	switch d, err := s.lookUp(ctx, transactions.Lookup{ID: r.ID, Owner: r.Owner, Exact: true}); {
 	case errors.Is(err, txn.ErrUnknownID), err == nil && d.Request == nil:
 		return rejection
 	case err != nil:
 		return err
+	case !d.Request.Committed:
+		return fmt.Errorf("%w: %q", transactions.ErrInProgress, r.ID)
 	}
-	begun, err := s.transactions.Begin(ctx, r) // compares the digests, and waits for an attempt in flight
+	begun, err := s.transactions.Begin(ctx, r) // compares the digests
 	switch {
 	case errors.Is(err, transactions.ErrOtherRequest):
 		return rejection
@@ -109,7 +112,7 @@ func (s *Server) respondIfCommitted(ctx context.Context, w http.ResponseWriter, 
 	case begun.Committed:
 		return respondTransaction(w, r.ID, &begun)
 	}
-	// The earlier attempt was aborted. If this abort fails, the empty transaction times out.
+	// The id has just expired. If this abort fails, the empty transaction times out.
 	_, _ = s.transactions.Finish(ctx, transactions.Ending{ID: r.ID, Owner: r.Owner, Producer: begun.Producer})
 	return rejection
 }
