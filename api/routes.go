@@ -157,7 +157,7 @@ func (s *Server) routes() []route {
 		{"GET " + knownPath, g.KnownCluster, admin, noInput},
 		{"GET " + partition + "/backup", handle(s.getBackupPoint), admin, raw},
 		{"GET " + copyPattern, s.getCopy(s.broker), admin, raw},
-		{"POST /v1/cluster/restore", g.BeginRestore, admin, jsonBody[gen.ClusterRestore]().upTo(maxRestoreBytes)},
+		{"POST /v1/cluster/restore", g.BeginRestore, admin, jsonBody[gen.ClusterRestore]().upTo(maxMetadataBytes)},
 		{"DELETE /v1/cluster/restore", g.EndRestore, admin, noInput},
 		{"POST /v1/cluster/restore/topics", g.RestoreTopic, admin, jsonBody[gen.TopicBackup]()},
 		{"PUT " + partition + "/restore", handle(s.putRestore), admin, restores},
