@@ -159,10 +159,8 @@ func (s *Server) appendRawBatches(u *upload.Upload, p *writeRequest, name string
 	if err := p.resolve(u.R.Context(), s, name); err != nil {
 		return err
 	}
-	batches, err := write.SplitBatches(body, &p.Limits)
-	if err == nil && s.openSchemas(u.W, u.R, &p.Request) {
-		err = p.PrepareBatches(batches)
-	}
+	s.openSchemas(u.W, u.R, &p.Request)
+	batches, err := p.SplitBatches(body)
 	if err != nil {
 		return err
 	}

@@ -170,14 +170,14 @@ type appender struct {
 	limits record.Limits
 	times  func(record.Times) error // judges them; nil: all are good
 
-	schemas   *schema.Finder    // shared by the topics; created on first use
-	validator *schema.Validator // nil if the topic accepts any record
+	schemas *schema.Finder             // shared by the topics; created on first use
+	check   func(*record.Reader) error // nil if the topic accepts any record
 }
 
 // topic begins a topic.
 func (a *appender) topic(t *produceTopic) {
 	b := a.c.k.broker
-	a.limits, a.times, a.validator = record.Limits{MaxDecompressed: unknownDecompressed}, nil, nil
+	a.limits, a.times, a.check = record.Limits{MaxDecompressed: unknownDecompressed}, nil, nil
 	if a.call.version >= produceTopicIDs {
 		a.known, a.err = a.call.topicByID(t.id)
 		t.name = a.known.Name
@@ -200,7 +200,7 @@ func (a *appender) topic(t *produceTopic) {
 			if a.schemas == nil {
 				a.schemas = a.c.k.schemas.NewFinder(a.c.ctx)
 			}
-			a.validator = a.schemas.Validator(a.known.Name, lim.Validation)
+			a.check = a.schemas.Validator(a.known.Name, lim.Validation).CheckBatch
 		}
 	}
 	a.p.topics = append(a.p.topics, *t)
@@ -361,12 +361,9 @@ func (a *appender) validate(records []byte) (record.Header, error) {
 	case h.Codec() == record.CodecZstd && a.call.version < produceZstd:
 		return h, errOldZstd
 	}
-	h, times, err := record.ValidateTimes(records, a.limits)
+	h, times, err := record.ValidateWith(records, a.limits, a.check)
 	if err == nil && a.times != nil {
 		err = a.times(times)
-	}
-	if err == nil && a.validator != nil {
-		err = a.validator.CheckBatch(records, a.limits.MaxDecompressed)
 	}
 	return h, err
 }

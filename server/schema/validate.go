@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/chroniklog/chronik/server/schema/internal/catalog"
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
@@ -63,15 +62,8 @@ func (v *Validator) Check(key, value []byte, headers []record.HeaderKV) error {
 	return nil
 }
 
-var batchReaders = sync.Pool{New: func() any { return new(record.Reader) }}
-
-// CheckBatch is Check for a batch that has passed record.Validate. It returns a *BatchError for invalid records.
-func (v *Validator) CheckBatch(batch []byte, maxDecompressed int) error {
-	reader, _ := batchReaders.Get().(*record.Reader)
-	defer batchReaders.Put(reader)
-	if _, err := reader.Reset(batch, maxDecompressed); err != nil {
-		return err
-	}
+// CheckBatch is Check for the records of a batch; see record.ValidateWith. It returns a *BatchError for invalid records.
+func (v *Validator) CheckBatch(reader *record.Reader) error {
 	var invalid []InvalidRecord
 	var rec record.Record
 	for i := int32(0); len(invalid) < maxInvalidRecords && reader.Next(&rec); i++ {

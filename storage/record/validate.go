@@ -56,7 +56,11 @@ func Validate(b []byte, lim Limits) (Header, error) {
 }
 
 // ValidateTimes is Validate, and tells the times of the records.
-func ValidateTimes(b []byte, lim Limits) (Header, Times, error) {
+func ValidateTimes(b []byte, lim Limits) (Header, Times, error) { return ValidateWith(b, lim, nil) }
+
+// ValidateWith is ValidateTimes, and lets check, unless it is nil, read the records of a valid batch
+// without decompressing them again. They are valid only during that call, whose error is returned as it is.
+func ValidateWith(b []byte, lim Limits, check func(*Reader) error) (Header, Times, error) {
 	h, err := ParseHeader(b)
 	if err != nil {
 		return Header{}, Times{}, err
@@ -84,6 +88,9 @@ func ValidateTimes(b []byte, lim Limits) (Header, Times, error) {
 		}
 	}
 	times, err := validateRecords(&h, records, &lim)
+	if err == nil && check != nil {
+		err = check(&Reader{h: h, rest: records, left: h.Count, last: -1})
+	}
 	if err != nil {
 		return Header{}, Times{}, err
 	}

@@ -35,8 +35,9 @@ func (w *Writer) AppendBatches(ctx context.Context, req *Request, appends []part
 	})
 }
 
-// SplitBatches splits and validates a body of record batches. The partition will own body.
-func SplitBatches(body []byte, topic *server.TopicLimits) ([]partition.BatchAppend, error) {
+// SplitBatches splits, validates and, on request, encodes a body of record batches. The partition will own body.
+func (r *Request) SplitBatches(body []byte) ([]partition.BatchAppend, error) {
+	topic := &r.Limits
 	lim := record.Limits{
 		MaxBatchBytes: topic.MaxMessageBytes, MaxDecompressed: topic.MaxDecompressed,
 		MaxRecords: topic.MaxBatchRecords, RequireKey: topic.Compacted,
@@ -45,7 +46,14 @@ func SplitBatches(body []byte, topic *server.TopicLimits) ([]partition.BatchAppe
 		if errors.Is(err, io.ErrUnexpectedEOF) {
 			return problem.Errorf(problem.CodeCorruptBatch, "batch %d of the body is truncated", i)
 		}
+		if _, ok := err.(*problem.Error); ok { // about one of its records
+			return problem.InField(err, fmt.Sprintf("batches[%d]", i))
+		}
 		return fmt.Errorf("batch %d of the body: %w", i, err)
+	}
+	var check func(*record.Reader) error
+	if topic.Validation.Enabled() && !r.Encoding.IsSet() { // encodeBatch validates what it has encoded
+		check = r.validateBatch
 	}
 	var appends []partition.BatchAppend
 	for rest := body; len(rest) > 0; {
@@ -53,7 +61,7 @@ func SplitBatches(body []byte, topic *server.TopicLimits) ([]partition.BatchAppe
 		if err != nil {
 			return nil, where(len(appends), err)
 		}
-		h, times, err := record.ValidateTimes(batch, lim)
+		h, times, err := record.ValidateWith(batch, lim, check)
 		if err == nil && topic.CheckTimes != nil {
 			err = topic.CheckTimes(times)
 		}
@@ -68,7 +76,13 @@ func SplitBatches(body []byte, topic *server.TopicLimits) ([]partition.BatchAppe
 				return nil, where(len(appends), err)
 			}
 		}
-		appends = append(appends, partition.BatchAppend{Batch: batch, Header: h})
+		a := partition.BatchAppend{Batch: batch, Header: h}
+		if r.Encoding.IsSet() {
+			if err := r.encodeBatch(&a); err != nil {
+				return nil, where(len(appends), err)
+			}
+		}
+		appends = append(appends, a)
 		rest = tail
 	}
 	if len(appends) == 0 {

@@ -51,22 +51,9 @@ func (w *Writer) AppendLines(ctx context.Context, req *Request, lines []Line) []
 	return w.appendAll(ctx, req, len(lines), cost, func(b *Batcher, i int) Result { return b.AddLine(&lines[i]) })
 }
 
-// PrepareBatches applies the schemas to the result of SplitBatches. It fails if any record is invalid.
-func (r *Request) PrepareBatches(appends []partition.BatchAppend) error {
-	apply := r.validateBatch
-	if r.Encoding.IsSet() {
-		apply = r.encodeBatch
-	}
-	for i := range appends {
-		if err := apply(&appends[i]); err != nil {
-			return problem.InField(err, "batches["+strconv.Itoa(i)+"]")
-		}
-	}
-	return nil
-}
-
-func (r *Request) validateBatch(a *partition.BatchAppend) error {
-	err := r.validator().CheckBatch(a.Batch, r.Limits.MaxDecompressed)
+// validateBatch checks the records of a batch that is stored as it is.
+func (r *Request) validateBatch(records *record.Reader) error {
+	err := r.validator().CheckBatch(records)
 	if invalid, ok := errors.AsType[*schema.BatchError](err); ok {
 		first := invalid.Records[0]
 		return inRecord(schemaProblem(first.Err, ""), int(first.Index))
