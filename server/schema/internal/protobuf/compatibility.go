@@ -48,7 +48,8 @@ type comparison struct {
 // report avoids "added" and "removed", because either schema can be the newer one.
 func (c *comparison) report(what, inReader, inWriter, fix string) {
 	if len(c.reasons) < codec.MaxIncompatibilities {
-		c.reasons = append(c.reasons, fmt.Sprintf("%s is %s in %s but %s in %s; %s", what, inReader, c.readerName, inWriter, c.writerName, fix))
+		reason := fmt.Sprintf("%s is %s in %s but %s in %s; %s", what, inReader, c.readerName, inWriter, c.writerName, fix)
+		c.reasons = append(c.reasons, reason)
 	}
 }
 
@@ -165,7 +166,7 @@ func (c *comparison) oneofs(reader, writer protoreflect.MessageDescriptor) {
 			if first == nil {
 				first = written
 			} else if written != nil && (written.ContainingOneof() == nil || written.ContainingOneof() != first.ContainingOneof()) {
-				c.report(describeField(field), inOneof+" with "+string(first.Name()), "independent of it", "use new field numbers in the oneof")
+				c.report(describeField(field), inOneof+" with "+string(first.Name()), "independent of it", "use a new field number")
 			}
 		}
 		if written := writer.Oneofs().ByName(oneof.Name()); written != nil {

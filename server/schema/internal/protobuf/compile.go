@@ -42,14 +42,16 @@ func newCompiler(imports []codec.Import) *compiler {
 }
 
 func (c *compiler) compile(path, text string) (protoreflect.FileDescriptor, error) {
-	code, err := c.budget.scan(text)
+	scanned, err := c.budget.scan(text)
 	if err != nil {
 		return nil, err
 	}
-	handler := reporter.NewHandler(reporter.NewReporter(func(err reporter.ErrorWithPos) error {
-		return fmt.Errorf("line %d, column %d: %.1000s", err.Start().Line, err.Start().Col, err.Unwrap().Error())
-	}, nil))
-	tree, err := parser.Parse(path, bytes.NewReader(code), handler)
+	handler := reporter.NewHandler(reporter.NewReporter(scanned.explain, nil))
+	tree, err := parser.Parse(path, bytes.NewReader(scanned.code), handler)
+	if err != nil {
+		return nil, err
+	}
+	optionTokens, err := c.budget.checkOptions(tree)
 	if err != nil {
 		return nil, err
 	}
@@ -63,11 +65,14 @@ func (c *compiler) compile(path, text string) (protoreflect.FileDescriptor, erro
 	if err != nil {
 		return nil, err
 	}
-	if err := c.budget.checkDescriptor(descriptor, imports); err != nil {
+	if err := c.budget.checkDescriptor(descriptor, imports, optionTokens); err != nil {
 		return nil, err
 	}
 	linked, err := linker.Link(parsed, imports, &c.symbols, handler)
 	if err != nil {
+		return nil, err
+	}
+	if err := c.budget.checkCompiledSize(descriptor); err != nil {
 		return nil, err
 	}
 	if _, err := options.InterpretOptions(linked, handler); err != nil {

@@ -27,7 +27,8 @@ func isDecimal(message protoreflect.MessageDescriptor) bool {
 		return field != nil && field.Kind() == kind && !field.IsList() && !field.HasPresence()
 	}
 	return message.FullName() == "confluent.type.Decimal" && message.Fields().Len() == 3 && message.ExtensionRanges().Len() == 0 &&
-		has(decimalValue, protoreflect.BytesKind) && has(decimalPrecision, protoreflect.Uint32Kind) && has(decimalScale, protoreflect.Int32Kind)
+		has(decimalValue, protoreflect.BytesKind) && has(decimalPrecision, protoreflect.Uint32Kind) &&
+		has(decimalScale, protoreflect.Int32Kind)
 }
 
 // exactNumber is digits × 10^-scale. The digits have no leading zeros, and are empty for zero.

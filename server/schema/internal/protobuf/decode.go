@@ -10,9 +10,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
 )
@@ -29,10 +27,7 @@ func (s *schema) Decode(dst, payload []byte) ([]byte, error) {
 		start:     len(dst),
 		limit:     int(min(baseJSONBytes+maxExpansion*int64(len(payload)), codec.MaxDocumentBytes)),
 	}
-	if err := d.checkBytes(len(body)); err != nil {
-		return dst, err
-	}
-	message, err := d.unmarshal(descriptor, body)
+	message, err := d.validator.unmarshal(descriptor, body)
 	if err != nil {
 		return dst, err
 	}
@@ -50,17 +45,6 @@ type decoder struct {
 	out       []byte
 	// The JSON begins at out[start] and may have limit bytes.
 	start, limit int
-}
-
-func (d *decoder) unmarshal(descriptor protoreflect.MessageDescriptor, data []byte) (protoreflect.Message, error) {
-	if err := d.validator.message(descriptor, data); err != nil {
-		return nil, err
-	}
-	message := dynamicpb.NewMessage(descriptor)
-	if err := (proto.UnmarshalOptions{Resolver: d.schema.types, AllowPartial: true, Merge: true}).Unmarshal(data, message); err != nil {
-		return nil, fieldError("%s", libraryReason(err))
-	}
-	return message, nil
 }
 
 // reserve checks that size more bytes of JSON are within the limit.
@@ -158,7 +142,7 @@ func (d *decoder) anyFields(url string, data []byte) error {
 	}
 	defer d.leaveAny()
 	d.validator.depth = d.depth
-	content, err := d.unmarshal(descriptor, data)
+	content, err := d.validator.unmarshal(descriptor, data)
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func linkDescriptor(data []byte, references []codec.Import) (file protoreflect.F
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := c.budget.checkDescriptor(descriptor, imports); err != nil {
+	if err := c.budget.checkDescriptor(descriptor, imports, 0); err != nil {
 		return nil, nil, err
 	}
 	descriptor.Name = new(rootPath)
@@ -66,8 +66,9 @@ func linkDescriptor(data []byte, references []codec.Import) (file protoreflect.F
 func unmarshalDescriptor(data []byte, file *descriptorpb.FileDescriptorProto, types *dynamicpb.Types) error {
 	v := validator{types: types, lenient: true}
 	err := v.message(file.ProtoReflect().Descriptor(), data)
-	if v.exceeded {
-		return limitError("its descriptor has too many elements or is nested more than %d levels deep; simplify it", codec.MaxDepth)
+	// In text, an option value takes at least two tokens.
+	if v.exceeded || 2*v.optionValues > maxOptionTokens {
+		return limitError("its descriptor has too many elements or options, or more than %d levels; simplify it", codec.MaxDepth)
 	}
 	if err == nil {
 		err = proto.UnmarshalOptions{Resolver: types, AllowPartial: true}.Unmarshal(data, file)

@@ -34,7 +34,7 @@ func (s *schema) Encode(dst, document []byte, name string) ([]byte, error) {
 		return dst, fieldError("%s", libraryReason(err))
 	}
 	// This finds missing required fields and numbers that a closed enum lacks.
-	if err := s.validate(descriptor, out[len(prefix):]); err != nil {
+	if err := s.checkWire(descriptor, out[len(prefix):]); err != nil {
 		return dst, err
 	}
 	return out, nil

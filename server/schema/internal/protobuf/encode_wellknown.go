@@ -21,7 +21,8 @@ func (e *encoder) stringMessage(message protoreflect.Message) error {
 	}
 	name, text := message.Descriptor().Name(), token.String()
 	if name == "Timestamp" {
-		text = strings.ToUpper(text) // RFC 3339 allows t and z
+		// RFC 3339 allows t and z. After a decimal comma, protojson would drop digits beyond nanoseconds.
+		text = strings.ToUpper(strings.Replace(text, ",", ".", 1))
 	}
 	e.values += strings.Count(text, ",") // the paths of a FieldMask
 	if err := e.check(e.values, codec.MaxValues, "values"); err != nil {

@@ -107,7 +107,8 @@ func appendCanonical(dst []byte, message protoreflect.Message) []byte {
 	var fields []protoreflect.FieldDescriptor
 	for field := range message.Range {
 		// Generated code lacks the options that have source retention.
-		if declared, _ := field.Options().(*descriptorpb.FieldOptions); declared.GetRetention() != descriptorpb.FieldOptions_RETENTION_SOURCE {
+		declared, _ := field.Options().(*descriptorpb.FieldOptions)
+		if declared.GetRetention() != descriptorpb.FieldOptions_RETENTION_SOURCE {
 			fields = append(fields, field)
 		}
 	}

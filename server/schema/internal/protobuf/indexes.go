@@ -43,7 +43,7 @@ func (s *schema) split(payload []byte) (protoreflect.MessageDescriptor, []byte, 
 	}
 	// Python counts map entries among the nested messages, and JavaScript does not. Where both make sense, the content decides.
 	message, other := s.countingMapEntries(indexes), s.skippingMapEntries(indexes)
-	if message == nil || other != nil && other != message && s.validate(message, body) != nil && s.validate(other, body) == nil {
+	if message == nil || other != nil && other != message && s.checkWire(message, body) != nil && s.checkWire(other, body) == nil {
 		message = other
 	}
 	if message == nil {

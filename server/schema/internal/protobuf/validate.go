@@ -6,7 +6,9 @@ import (
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
@@ -15,26 +17,46 @@ func (s *schema) Validate(payload []byte) error {
 	if err != nil {
 		return err
 	}
-	return s.validate(message, body)
-}
-
-func (s *schema) validate(message protoreflect.MessageDescriptor, body []byte) error {
 	v := validator{types: s.types}
-	if err := v.checkBytes(len(body)); err != nil {
-		return err
-	}
-	return v.message(message, body)
+	_, err = v.unmarshal(message, body)
+	return err
 }
 
-// validator checks the wire format without building messages. It also runs before every proto.Unmarshal, which has no
+// checkWire runs only the checks that precede proto.Unmarshal.
+func (s *schema) checkWire(message protoreflect.MessageDescriptor, body []byte) error {
+	v := validator{types: s.types}
+	return v.record(message, body)
+}
+
+// validator guards proto.Unmarshal by checking the wire format first. Unmarshal reports no field paths, has no
 // memory limit, truncates integers and accepts whatever does not fit the schema as unknown fields.
 type validator struct {
 	recordBudget
 	types *dynamicpb.Types
 	// lenient accepts unknown fields and enum values, which descriptors from newer compilers have.
 	lenient bool
+	// optionValues counts the values of custom options in a descriptor.
+	optionValues int
 	// skipAny leaves the content of each Any to the caller.
 	skipAny bool
+}
+
+func (v *validator) unmarshal(descriptor protoreflect.MessageDescriptor, data []byte) (protoreflect.Message, error) {
+	if err := v.record(descriptor, data); err != nil {
+		return nil, err
+	}
+	message := dynamicpb.NewMessage(descriptor)
+	if err := (proto.UnmarshalOptions{Resolver: v.types, AllowPartial: true, Merge: true}).Unmarshal(data, message); err != nil {
+		return nil, fieldError("%s", libraryReason(err))
+	}
+	return message, nil
+}
+
+func (v *validator) record(message protoreflect.MessageDescriptor, data []byte) error {
+	if err := v.checkBytes(len(data)); err != nil {
+		return err
+	}
+	return v.message(message, data)
 }
 
 // wireField is one occurrence of a field. Its data has no tag, length or end-group marker.
@@ -189,6 +211,9 @@ func (v *validator) field(field protoreflect.FieldDescriptor, wire wireField) er
 func (v *validator) value(field protoreflect.FieldDescriptor, data []byte) error {
 	if err := v.addValue(field); err != nil {
 		return err
+	}
+	if v.lenient && field.ParentFile() != descriptorpb.File_google_protobuf_descriptor_proto {
+		v.optionValues++
 	}
 	switch field.Kind() {
 	case protoreflect.MessageKind, protoreflect.GroupKind:
