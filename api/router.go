@@ -10,6 +10,7 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/authz"
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/internal/registry"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/suggest"
 	"github.com/chroniklog/chronik/api/middleware"
@@ -53,19 +54,23 @@ func trackWrites(h http.Handler) http.Handler {
 const producePattern = "/v1/topics/{topic}/records"
 
 // shortcut runs before the router. It routes single-record writes, by far the most frequent requests, without the
-// copy of the request that the router allocates.
+// copy of the request that the router allocates. The schema registry has a router of its own.
 type shortcut struct {
-	router  http.Handler
-	produce http.Handler
+	router   http.Handler
+	produce  http.Handler
+	registry http.Handler
 }
 
 // ServeHTTP implements http.Handler.
 func (s *shortcut) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if WritesRecord(r) {
+	switch {
+	case WritesRecord(r):
 		s.produce.ServeHTTP(w, r)
-		return
+	case registry.Owns(r.URL.Path):
+		s.registry.ServeHTTP(w, r)
+	default:
+		s.router.ServeHTTP(w, r)
 	}
-	s.router.ServeHTTP(w, r)
 }
 
 // WritesRecord reports whether r writes a single record. This is the most frequent request, and its response is
@@ -96,7 +101,7 @@ func (s *Server) anyHost(r *http.Request) bool {
 	}
 	certified := r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && authz.Credentials(r) == ""
 	browser := r.Header.Get("Sec-Fetch-Site") != "" || strings.HasPrefix(r.UserAgent(), "Mozilla/")
-	return !certified || !browser || !strings.HasPrefix(r.URL.Path, "/v1/")
+	return !certified || !browser || !strings.HasPrefix(r.URL.Path, "/v1/") && !registry.Owns(r.URL.Path)
 }
 
 func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
@@ -104,7 +109,7 @@ func (s *Server) newChain(d Deps, draining <-chan struct{}) *middleware.Chain {
 		Logger: s.logger, Now: s.now, Registry: d.Registry, Buckets: telemetry.Buckets(), Tracer: s.tracer,
 		Draining: draining, AllowedHosts: d.AllowedHosts, AllowedOrigins: d.AllowedOrigins,
 		MaxInFlightBytes: s.limits.MaxInFlightBytes, MaxRatio: s.limits.MaxRatio,
-		BodyTimeout: s.limits.BodyTimeout, Fail: problem.Write, AnyHost: s.anyHost, Audit: s.authz.RecordDenial,
+		BodyTimeout: s.limits.BodyTimeout, Fail: writeError, AnyHost: s.anyHost, Audit: s.authz.RecordDenial,
 	})
 	if err != nil {
 		// server/config has checked the origins: this is a programming error.
@@ -127,11 +132,14 @@ func (s *Server) router(d Deps) http.Handler {
 		case d.Console != nil && r.URL.Path == downloadPath:
 			download(mux, w, r)
 			return
+		case registry.LacksPrefix(r.URL.Path):
+			registry.WriteError(w, r, problem.Errorf(problem.CodeNotFound, "Add %s to the URL of the schema registry.", registry.Prefix))
+			return
 		}
 		problem.Write(w, r, suggest.NotFound(r.Method, r.URL.Path, patterns))
 	})
 	mux.MethodNotAllowed(func(w http.ResponseWriter, r *http.Request) { writeMethodProblem(mux, w, r) })
-	front := &shortcut{router: mux}
+	front := &shortcut{router: mux, registry: s.registryRouter(chain)}
 	routes := s.routes()
 	if !d.SplitOps {
 		routes = append(routes, s.opsRoutes()...)
@@ -199,7 +207,7 @@ func writeMethodProblem(mux *chi.Mux, w http.ResponseWriter, r *http.Request) {
 
 // RefuseFraming rejects a request whose length is ambiguous.
 func RefuseFraming(w http.ResponseWriter, r *http.Request, why error) {
-	problem.Write(w, r, problem.Errorf(problem.CodeBadRequest, "the request's framing is ambiguous: %v", why))
+	writeError(w, r, problem.Errorf(problem.CodeBadRequest, "the request's framing is ambiguous: %v", why))
 }
 
 // RefusePlaintext rejects a request without TLS on a listener that requires it.
@@ -208,5 +216,5 @@ func RefusePlaintext(w http.ResponseWriter, r *http.Request) {
 	if authz.Credentials(r) != "" {
 		detail += ". The credentials in this request were sent unencrypted: change them"
 	}
-	problem.Write(w, r, problem.Errorf(problem.CodeTLSRequired, "%s", detail))
+	writeError(w, r, problem.Errorf(problem.CodeTLSRequired, "%s", detail))
 }

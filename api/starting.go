@@ -85,7 +85,7 @@ func (s *Starting) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Starting) writeNotReady(w http.ResponseWriter, r *http.Request) {
-	problem.Write(w, r, problem.Errorf(problem.CodeNotReady, "[-]started: %v", s.reason()))
+	writeError(w, r, problem.Errorf(problem.CodeNotReady, "[-]started: %v", s.reason()))
 }
 
 // LocalData is a node's own metadata and logs; server.LocalData implements it.

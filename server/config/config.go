@@ -47,6 +47,8 @@ type Node struct {
 	Kafka   string `name:"kafka" env:"CHRONIK_KAFKA" default:"127.0.0.1:9092" help:"Listen address for Kafka clients. Use NAME://HOST:PORT,... for several listeners."`
 	Peer    string `name:"peer" env:"CHRONIK_PEER" default:"127.0.0.1:7070" help:"Listen address for traffic between nodes."`
 
+	SchemaRegistry string `name:"schema-registry" env:"CHRONIK_SCHEMA_REGISTRY" placeholder:"HOST:PORT" help:"Also serve the schema registry at the root of this address. It is always under /registry on the HTTP address."`
+
 	Rack string `name:"rack" env:"CHRONIK_RACK" placeholder:"NAME" help:"Rack or availability zone of this node. Replicas of a partition are placed in different racks. Case-sensitive."`
 
 	HTTPAdvertise  string `name:"http-advertise" env:"CHRONIK_HTTP_ADVERTISE" placeholder:"HOST:PORT" help:"HTTP address to advertise, if it differs from the listen address. Use NAME://HOST:PORT,... for several listeners."`

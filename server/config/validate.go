@@ -45,6 +45,9 @@ func (c *Config) validateNode() error {
 	if c.Ops != "" {
 		faults = append(faults, c.validateListen("ops", c.Ops))
 	}
+	if c.SchemaRegistry != "" {
+		faults = append(faults, c.validateListen("schema-registry", c.SchemaRegistry))
+	}
 	faults = append(faults,
 		validateAdvertise("peer-advertise", c.PeerAdvertise),
 		between("shutdown-timeout", c.ShutdownTimeout, time.Millisecond, time.Hour),
@@ -80,7 +83,7 @@ func (c *Config) validateListen(flag, address string) error {
 
 // Private tells whether the node listens on addresses of this machine alone.
 func (c *Config) Private() bool {
-	addresses := []string{c.Peer, c.Ops}
+	addresses := []string{c.Peer, c.Ops, c.SchemaRegistry}
 	for _, of := range []func() ([]Listener, error){c.HTTPListeners, c.KafkaListeners} {
 		list, _ := of() // Validate has judged them
 		for _, l := range list {

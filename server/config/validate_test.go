@@ -22,6 +22,7 @@ func TestValidateRefuses(t *testing.T) {
 		"named port":          {func(c *Config) { c.HTTP = "127.0.0.1:http" }, "port \"http\""},
 		"everywhere":          {func(c *Config) { c.HTTP = ":8080" }, "--insecure"},
 		"any address":         {func(c *Config) { c.HTTP = "0.0.0.0:8080" }, "--insecure"},
+		"public registry":     {func(c *Config) { c.SchemaRegistry = "10.0.0.1:1" }, "--schema-registry"},
 		"ops beyond loopback": {func(c *Config) { c.Ops = "10.0.0.1:1" }, "--ops"},
 		"advertise wildcard":  {func(c *Config) { c.HTTPAdvertise = "0.0.0.0:1" }, "use a host name"},
 		"advertise no host":   {func(c *Config) { c.PeerAdvertise = ":1" }, "use a host name"},

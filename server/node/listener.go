@@ -18,7 +18,6 @@ import (
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/api/middleware"
-	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/firstbyte"
 	"github.com/chroniklog/chronik/server/http1"
@@ -40,6 +39,7 @@ const (
 // plaintext clients choose by prior knowledge, on the same port.
 type webServer struct {
 	entrances []*entrance
+	registry  *entrance // the one that serves only the schema registry; nil: none
 	server    *http.Server
 	lanes     []*http1.Listener // before the server, for the requests that come most
 	staging   sync.Locker       // of http1.Options
@@ -69,13 +69,18 @@ func bindWeb(name, addr string, conns *connCounter, s *secured, log *slog.Logger
 	return bindWebs(name, []config.Listener{{Listen: addr}}, conns, s, log)
 }
 
+// webFront returns a function that puts the connection limit and TLS before a socket.
+func webFront(conns *connCounter, s *secured, log *slog.Logger) func(net.Listener) net.Listener {
+	return func(l net.Listener) net.Listener {
+		// net/http looks for TLS on the outside.
+		return s.front(conns.limit(l), firstbyte.Options{Protocols: []string{"h2", "http/1.1"}, Places: cap(conns.slots), Logger: log})
+	}
+}
+
 // bindWebs takes the addresses of a flag.
 func bindWebs(name string, list []config.Listener, conns *connCounter, s *secured, log *slog.Logger) (*webServer, error) {
 	log = log.With("listener", name)
-	entrances, err := enter(name, list, func(l net.Listener) net.Listener {
-		// net/http looks for TLS on the outside.
-		return s.front(conns.limit(l), firstbyte.Options{Protocols: []string{"h2", "http/1.1"}, Places: cap(conns.slots), Logger: log})
-	})
+	entrances, err := enter(name, list, webFront(conns, s, log))
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +90,6 @@ func bindWebs(name string, list []config.Listener, conns *connCounter, s *secure
 	w := &webServer{
 		entrances: entrances, log: log, staging: new(sync.Mutex),
 		server: &http.Server{
-			BaseContext:       requestsOf(entrances),
 			ReadHeaderTimeout: headerTimeout, WriteTimeout: middleware.AnswerTimeout, IdleTimeout: idleTimeout,
 			ReadTimeout: unreadTimeout, MaxHeaderBytes: maxHeaderBytes, Protocols: protocols,
 			HTTP2: &http.HTTP2Config{
@@ -105,16 +109,18 @@ func bindWebs(name string, list []config.Listener, conns *connCounter, s *secure
 func (w *webServer) serve(reason func() error) {
 	w.starting = api.NewStarting(reason)
 	handler, connContext := http.HandlerFunc(w.answer), w.server.ConnContext
-	w.server.Handler = handler
-	http1.Configure(w.server, api.RefuseFraming)
+	w.server.Handler, w.server.BaseContext = handler, w.baseContext
+	http1.Configure(w.server, func(out http.ResponseWriter, r *http.Request, why error) { api.RefuseFraming(out, w.mount(r), why) })
 	w.done = make(chan error, len(w.entrances))
 	for _, e := range w.entrances {
 		lane := http1.New(e.front, http1.Options{
-			Handler: handler, Mine: api.WritesRecord, Context: server.WithVia(context.Background(), e.via),
+			Handler: handler, Mine: api.WritesRecord, Context: w.baseContext(e.front),
 			ConnContext: connContext, Staging: w.staging, Logger: w.log,
 			FirstTimeout: headerTimeout, IdleTimeout: idleTimeout, AnswerTimeout: middleware.AnswerTimeout,
 		})
 		e.front, w.lanes = lane, append(w.lanes, lane)
+	}
+	for _, e := range w.entrances { // only now, because baseContext reads all fronts
 		go func() {
 			err := w.server.Serve(e.front)
 			if errors.Is(err, http.ErrServerClosed) || errors.Is(err, net.ErrClosed) { // whichever is closed first
@@ -131,7 +137,7 @@ func (w *webServer) answer(out http.ResponseWriter, r *http.Request) {
 	if w.leaving.Load() || r.TLS != nil && ends(r) {
 		out.Header().Set("Connection", "close")
 	}
-	if turnAway(out, r, w.plain) {
+	if r = w.mount(r); turnAway(out, r, w.plain) {
 		return
 	}
 	w.starting.ServeHTTP(out, r)

@@ -109,6 +109,9 @@ func (n *Node) bind() error {
 	if n.web, err = bindWebs("http", list, conns, n.secured, n.log); err != nil {
 		return err
 	}
+	if err := n.bindSchemaRegistry(conns); err != nil {
+		return err
+	}
 	n.web.staging = n.staging.RLocker()
 	if n.secured != nil {
 		n.web.plain = n.plain
@@ -178,7 +181,7 @@ func (n *Node) serve() {
 func (n *Node) allowedHosts() []string {
 	hosts := append([]string(nil), n.cfg.AllowedHosts...)
 	listeners, _ := n.cfg.HTTPListeners() // bind has judged them
-	addresses := []string{n.cfg.Ops}
+	addresses := []string{n.cfg.Ops, n.cfg.SchemaRegistry}
 	for _, l := range listeners {
 		addresses = append(addresses, l.Listen, l.Advertise)
 	}

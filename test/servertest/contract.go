@@ -21,6 +21,9 @@ import (
 // larger ones pass unseen.
 const maxValidated = 32 << 20
 
+// registryType is the media type of every response of the schema registry.
+const registryType = "application/vnd.schemaregistry.v1+json"
+
 // validators judge the two directions. Answers may have no member that
 // openapi.yaml does not name: generated clients would not see it.
 type validators struct{ requests, answers *apispec.Spec }
@@ -107,6 +110,12 @@ func (c *contract) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 	}
 	resp, err := c.next.RoundTrip(sent)
+	if err == nil && strings.HasPrefix(req.URL.Path+"/", "/registry/") { // Confluent's API is not in openapi.yaml
+		if have := resp.Header.Get("Content-Type"); have != registryType && req.Method != http.MethodOptions {
+			c.t.Errorf("%s %s → %d has the Content-Type %q", req.Method, req.URL, resp.StatusCode, have)
+		}
+		return resp, nil
+	}
 	if err != nil || seen == nil {
 		return resp, err
 	}

@@ -45,6 +45,13 @@ func (z *Authorizer) forbidDetail(who *auth.Identity, op auth.Operation, on auth
 	return text
 }
 
+// ForbidSchema returns the 403 for a schema id. It cannot name the missing ACL without revealing a subject.
+func ForbidSchema(who *auth.Identity, id int32) error {
+	return problem.Errorf(problem.CodeForbidden,
+		"%s lacks Describe on the subjects of schema %d; an administrator can list them at /registry/schemas/ids/%[2]d/subjects",
+		who.Principal, id)
+}
+
 // forbidAdmin returns the 403 for an operation that requires the admin role and is never allowed to an API token.
 func forbidAdmin(who *auth.Identity) error {
 	owner := *who

@@ -130,6 +130,19 @@ func (z *Authorizer) Admit(w http.ResponseWriter, r *http.Request, a *Access) er
 	return quota.NewAccount(z.security, who, quota.ClientID(r)).AdmitRequest(byteQuota(r, a))
 }
 
+// RequireAdmin applies Access.Admin to a request that Admit has accepted without it.
+func (z *Authorizer) RequireAdmin(w http.ResponseWriter, r *http.Request) error {
+	who, a := middleware.Identity(w), &Access{Admin: true}
+	if z.security == nil || who.Admin() {
+		return nil
+	}
+	err := z.requireAdmin(r, who, a)
+	if err == nil && who.Known() { // Admit has recorded an anonymous client
+		z.previewRoute(w, r, who, a, auth.Resource{})
+	}
+	return err
+}
+
 // requireAdmin authorizes a caller without the admin role for a route that needs it. Only a
 // node that serves anonymous clients waives the role, and not for security data, for a
 // token with a scope, or for the audit log.
