@@ -60,7 +60,6 @@ func appendNumber(dst []byte, number json.Number) []byte {
 }
 
 // appendKey appends a map key that two values share exactly if JSON Schema calls them equal.
-// It makes enum and uniqueItems linear; in the library, they can be quadratic.
 func appendKey(dst []byte, value any) []byte {
 	switch value := value.(type) {
 	case bool:

@@ -78,7 +78,7 @@ func (d *differences) add(more differences) {
 // A comparison decides whether a reader's schema r accepts every value that a writer's schema w accepts.
 // It reports what it cannot prove, except for two changes that Confluent allows: see required and exclusive.
 type comparison struct {
-	validator
+	budget
 	reader, writer string // names for messages
 	anything       *node
 	negated        bool // inside "not", where Confluent's exceptions would have the opposite effect
@@ -135,7 +135,7 @@ func (c *comparison) enumValues(r, w *node, types typeSet) (found differences) {
 		if !c.spend(1) || typeOf(value)&types == 0 {
 			continue
 		}
-		if err := c.validate(r, value, nil); err != nil && c.validate(w, value, nil) == nil {
+		if err := c.validate(r, value); err != nil && c.validate(w, value) == nil {
 			found.add(differencef(r, "%s allows %s in enum or const, but %s rejects it: %s", c.writer, shown{value}, c.reader, err))
 		}
 	}

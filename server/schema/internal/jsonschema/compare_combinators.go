@@ -89,7 +89,7 @@ func (c *comparison) tagDiffers(a, b *node, name string) bool {
 
 func (c *comparison) enumsDisjoint(a, b *node) bool {
 	return a.enum != nil && b.enum != nil && c.spend(len(a.enum.values)) &&
-		!slices.ContainsFunc(a.enum.values, func(value any) bool { return b.enum.keys[string(c.keyOf(value))] })
+		!slices.ContainsFunc(a.enum.values, func(value any) bool { return b.enum.keys[c.keyOf(value)] })
 }
 
 // exclusive checks that a value cannot match two alternatives of the reader's oneOf.
@@ -101,7 +101,7 @@ func (c *comparison) exclusive(r, w *node) differences {
 	}
 	for i, a := range r.oneOf {
 		if !c.spend(i) || slices.ContainsFunc(r.oneOf[:i], func(b *node) bool { return !c.disjoint(a.target(), b.target()) }) {
-			return differencef(r, "oneOf in %s rejects a value that matches several alternatives, which anyOf in %s allows", c.reader, c.writer)
+			return differencef(r, "oneOf in %s rejects a value that matches several alternatives, which %s allows", c.reader, c.writer)
 		}
 	}
 	return nil

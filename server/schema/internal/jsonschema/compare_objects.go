@@ -85,7 +85,8 @@ func (c *comparison) compareProperty(r, w *node, name string) (found differences
 			found.add(differencef(r, `%s declares this property, but %s does not and has a closed content model `+
 				`("additionalProperties": false); declare it in both`, c.writer, c.reader).under("properties", name))
 		case read != r.properties[name]:
-			found.add(differencef(r, "%s allows values for this property that %s rejects at %s", c.writer, c.reader, read).under("properties", name))
+			found.add(differencef(r, "%s allows values for this property that %s rejects at %s",
+				c.writer, c.reader, read).under("properties", name))
 		default:
 			found.add(c.compare(read, written[0], allTypes))
 		}
@@ -131,7 +132,8 @@ func (c *comparison) additionalProperties(r, w *node) (found differences) {
 	}
 	for _, p := range w.patternProperties {
 		if c.patternSchema(r, p.pattern) == nil && c.compare(read, p.schema, allTypes) != nil {
-			found.add(differencef(read, "%s rejects properties that patternProperties %s in %s allows", c.reader, shown{p.pattern.source}, c.writer))
+			found.add(differencef(read, "%s rejects properties that patternProperties %s in %s allows",
+				c.reader, shown{p.pattern.source}, c.writer))
 		}
 	}
 	return found
@@ -175,7 +177,8 @@ func (c *comparison) compareDependency(r, w *node, d dependency) (found differen
 		}
 	}
 	for _, name := range missing {
-		found.add(differencef(r, "%s requires the property %s when %s is present, but %s does not", c.reader, shown{name}, shown{d.name}, c.writer))
+		found.add(differencef(r, "%s requires the property %s when %s is present, but %s does not",
+			c.reader, shown{name}, shown{d.name}, c.writer))
 	}
 	types := allTypes // as in Confluent, two dependent schemas are compared as a whole
 	if written == w {

@@ -13,8 +13,12 @@ import (
 )
 
 // compile returns the graph of a schema. Its first node is the root.
-func compile(document any, imports []codec.Import) (*graph, error) {
-	loader, err := newLoader(document, imports)
+func compile(source codec.Source) (*graph, error) {
+	document, err := parseSchemaText(source.Text)
+	if err != nil {
+		return nil, err
+	}
+	loader, err := newLoader(document, source.Imports)
 	if err != nil {
 		return nil, err
 	}
@@ -27,7 +31,7 @@ func compile(document any, imports []codec.Import) (*graph, error) {
 	if err != nil {
 		return nil, cmp.Or(patterns.err, compileError(err))
 	}
-	g := &graph{bySource: map[*lib.Schema]*node{}}
+	g := &graph{title: stringField(document, "title"), bySource: map[*lib.Schema]*node{}}
 	g.add(compiled)
 	if err := g.linkDynamicRefs(compiler, loader.anchors); err != nil {
 		return nil, compileError(err)
@@ -45,11 +49,15 @@ func compile(document any, imports []codec.Import) (*graph, error) {
 	for _, n := range g.nodes {
 		n.findTags()
 	}
-	return g, nil
+	g.size = len(g.nodes) + (loader.cost.values+patterns.cost)/10
+	return g, g.checkDynamicCycles(expansions)
 }
 
 // An expansion describes the subschemas that one schema applies to the same value. It is zero while it is computed.
-type expansion struct{ count, depth int }
+type expansion struct {
+	count, depth int
+	dynamic      bool // one of them has a dynamic reference
+}
 
 // expand rejects cycles and excessive expansion, and summarizes each node after its subschemas.
 func expand(n *node, known map[*node]expansion) (expansion, error) {
@@ -60,13 +68,13 @@ func expand(n *node, known map[*node]expansion) (expansion, error) {
 		return e, nil
 	}
 	known[n] = expansion{}
-	e := expansion{count: 1}
+	e := expansion{count: 1, dynamic: n.searchesScope}
 	for _, sub := range n.inPlace() {
 		inner, err := expand(sub, known)
 		if err != nil {
 			return e, err
 		}
-		e = expansion{e.count + inner.count, max(e.depth, inner.depth+1)}
+		e = expansion{e.count + inner.count, max(e.depth, inner.depth+1), e.dynamic || inner.dynamic}
 	}
 	switch {
 	case e.depth > codec.MaxDepth:

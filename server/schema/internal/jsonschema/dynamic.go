@@ -1,6 +1,7 @@
 package jsonschema
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -14,15 +15,6 @@ const recursiveAnchor = "#"
 type dynamicRef struct {
 	anchor   string
 	fallback *node
-}
-
-func (d *dynamicRef) resolve(scope []*node) *node {
-	for _, entered := range scope {
-		if target := entered.anchors[d.anchor]; target != nil {
-			return target
-		}
-	}
-	return d.fallback
 }
 
 // addDynamicRef converts $recursiveRef and $dynamicRef. They act as $ref unless their target has the matching anchor.
@@ -43,6 +35,29 @@ func (g *graph) hasDynamicRefs() bool {
 	return slices.ContainsFunc(g.nodes, func(n *node) bool { return n.dynamicRef != nil })
 }
 
+// checkDynamicCycles rejects a dynamic reference that may lead to another for the same value.
+// The library would find a cycle only during validation, and guards cannot limit what that costs.
+func (g *graph) checkDynamicCycles(expansions map[*node]expansion) error {
+	for _, n := range g.nodes {
+		var targets []*node
+		if n.source.DynamicAnchor != "" || n.source.RecursiveAnchor {
+			targets = append(targets, n)
+		}
+		// The library resolves $recursiveRef to the subschema at which validation entered a resource.
+		for _, part := range n.allOf {
+			if part.anchors[recursiveAnchor] != nil && n.anchors[recursiveAnchor] == nil {
+				targets = append(targets, part)
+			}
+		}
+		for _, target := range targets {
+			if expansions[target].dynamic {
+				return fmt.Errorf("%s: possible cycle: use $dynamicRef or $recursiveRef here only for a property or item", target)
+			}
+		}
+	}
+	return nil
+}
+
 // resources has the dynamic anchors of each document, and of each subschema with an $id, by location.
 type resources map[string]map[string]*node
 
@@ -53,7 +68,8 @@ func (r resources) enclosing(location string) map[string]*node {
 	return r[location]
 }
 
-// linkDynamicRefs finds the dynamic anchors, which the library does not export. Candidates are by document, parents first.
+// linkDynamicRefs finds the dynamic anchors, which need guards too, and which the library does not export.
+// Candidates are by document, parents first.
 func (g *graph) linkDynamicRefs(compiler *lib.Compiler, candidates map[string][]string) error {
 	if !g.hasDynamicRefs() {
 		return nil
@@ -83,6 +99,7 @@ func (g *graph) linkDynamicRefs(compiler *lib.Compiler, candidates map[string][]
 		g.nodes[i].anchors = found.enclosing(g.nodes[i].location)
 	}
 	for _, n := range g.nodes {
+		n.searchesScope = n.dynamicRef != nil
 		// With one possible target, it is a plain $ref, which can be compared.
 		if n.dynamicRef != nil && targets[n.dynamicRef.anchor] <= 1 {
 			n.allOf, n.dynamicRef = append(n.allOf, n.dynamicRef.fallback), nil

@@ -11,8 +11,10 @@ import (
 
 // A graph converts the library's schemas to nodes.
 type graph struct {
+	title    string
 	bySource map[*lib.Schema]*node
 	nodes    []*node
+	size     int // its memory, in about the size of a node
 }
 
 func (g *graph) add(s *lib.Schema) *node {
@@ -21,18 +23,24 @@ func (g *graph) add(s *lib.Schema) *node {
 	}
 	n := booleanNode(s.Location, s.Bool == nil || *s.Bool)
 	g.bySource[s], g.nodes = n, append(g.nodes, n)
-	n.hasDefault = s.Default != nil
+	n.source, n.hasDefault = s, s.Default != nil
 	if s.Ref != nil {
 		n.allOf = []*node{g.add(s.Ref)}
 		n.hasDefault = n.hasDefault || n.allOf[0].hasDefault
 		if s.DraftVersion < 2019 { // these drafts ignore the keywords next to $ref
+			s.Const = nil // which the library would check
 			return n
 		}
 	}
 	if s.Types != nil {
 		n.types = typesNamed(s.Types.ToStrings())
 	}
-	n.enum = newEnum(s)
+	if n.enum = newEnum(s); s.Enum != nil {
+		n.enum.steps = valueSteps(s.Enum.Values) - len(s.Enum.Values)*31/32 // comparing two strings is far less than a step
+	}
+	if s.Const != nil {
+		n.enum.steps += valueSteps(*s.Const)
+	}
 	n.setAssertions(s)
 	n.allOf, n.anyOf, n.oneOf = append(n.allOf, g.addAll(s.AllOf)...), g.addAll(s.AnyOf), g.addAll(s.OneOf)
 	n.not, n.when, n.then, n.orElse = g.add(s.Not), g.add(s.If), g.add(s.Then), g.add(s.Else)
@@ -100,21 +108,10 @@ func (n *node) setAssertions(s *lib.Schema) {
 		MinItems: s.MinItems, MaxItems: s.MaxItems, MinProperties: s.MinProperties, MaxProperties: s.MaxProperties, Required: s.Required,
 	}
 	// Checking the format regex would compile a record's text, and reject valid expressions that RE2 lacks.
-	if s.Format != nil && s.Format.Name != "regex" {
-		a.Format = s.Format
+	if s.Format != nil && s.Format.Name == "regex" {
+		s.Format = nil
 	}
-	if cmp.Or(a.Minimum, a.Maximum, a.ExclusiveMinimum, a.ExclusiveMaximum, a.MultipleOf) != nil {
-		n.asserted |= numberType
-	}
-	if cmp.Or(a.MinLength, a.MaxLength) != nil || a.Pattern != nil || a.Format != nil {
-		n.asserted |= stringType
-	}
-	if cmp.Or(a.MinItems, a.MaxItems) != nil {
-		n.asserted |= arrayType
-	}
-	if cmp.Or(a.MinProperties, a.MaxProperties) != nil || len(a.Required) > 0 {
-		n.asserted |= objectType
-	}
+	a.Format = s.Format
 }
 
 func (g *graph) addObjectKeywords(n *node, s *lib.Schema) {

@@ -21,13 +21,13 @@ type loader struct {
 	urls      map[string]string // by import name
 	documents map[string]any    // by URL and by $id
 	bases     []string          // the directory of each $id
-	cost      compileCost
+	cost      *compileCost
 	// anchors has the locations with an $id or $dynamicAnchor, by the URL of each loaded document.
 	anchors map[string][]string
 }
 
 func newLoader(root any, imports []codec.Import) (*loader, error) {
-	l := &loader{urls: map[string]string{}, documents: map[string]any{rootURL: root}, anchors: map[string][]string{}}
+	l := &loader{urls: map[string]string{}, documents: map[string]any{rootURL: root}, anchors: map[string][]string{}, cost: newCompileCost()}
 	locations := make([]string, 0, len(imports)+1)
 	for i, imported := range imports {
 		document, err := parseSchemaText(imported.Text)
@@ -76,7 +76,8 @@ func (l *loader) Load(location string) (any, error) {
 	if err := l.cost.addDocument(location, document); err != nil {
 		return nil, err
 	}
-	l.link(document, location, "")
+	l.link(document)
+	l.findAnchors(document, location, "")
 	return document, nil
 }
 
@@ -92,12 +93,12 @@ func (l *loader) find(location string) any {
 	return l.documents[l.urls[location]]
 }
 
-// link points each $ref that spells the name of an import at that import, whatever $id is in scope. It also records anchors.
-func (l *loader) link(value any, document, pointer string) {
+// link points each $ref that spells the name of an import at that import, whatever $id is in scope.
+func (l *loader) link(value any) {
 	switch value := value.(type) {
 	case []any:
-		for i, item := range value {
-			l.link(item, document, pointer+"/"+strconv.Itoa(i))
+		for _, item := range value {
+			l.link(item)
 		}
 	case map[string]any:
 		ref := stringField(value, "$ref")
@@ -106,20 +107,34 @@ func (l *loader) link(value any, document, pointer string) {
 				value["$ref"] = target + "#" + fragment
 			}
 		}
-		if stringField(value, "$id") != "" || stringField(value, "$dynamicAnchor") != "" {
-			l.anchors[document] = append(l.anchors[document], document+"#"+pointer)
-		}
-		for _, keyword := range sortedKeys(value) {
+		for keyword := range value {
 			switch keyword {
 			case "const", "enum", "default", "examples": // data, not schemas
 			case "properties", "patternProperties", "definitions", "$defs", "dependencies", "dependentSchemas":
 				named, _ := value[keyword].(map[string]any)
-				for _, name := range sortedKeys(named) {
-					l.link(named[name], document, pointer+pointerStep(keyword)+pointerStep(name))
+				for name := range named {
+					l.link(named[name])
 				}
 			default:
-				l.link(value[keyword], document, pointer+pointerStep(keyword))
+				l.link(value[keyword])
 			}
+		}
+	}
+}
+
+// findAnchors also searches data such as default, because a $ref can turn that into a schema.
+func (l *loader) findAnchors(value any, document, pointer string) {
+	switch value := value.(type) {
+	case []any:
+		for i, item := range value {
+			l.findAnchors(item, document, pointer+"/"+strconv.Itoa(i))
+		}
+	case map[string]any:
+		if stringField(value, "$id") != "" || stringField(value, "$dynamicAnchor") != "" {
+			l.anchors[document] = append(l.anchors[document], document+"#"+pointer)
+		}
+		for _, name := range sortedKeys(value) {
+			l.findAnchors(value[name], document, pointer+pointerStep(name))
 		}
 	}
 }

@@ -7,7 +7,8 @@ import (
 	lib "github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// A node is a subschema in a form that is the same for all drafts. A nil node accepts every value.
+// A node is a subschema in a form that is the same for all drafts, for comparison and cost estimates.
+// A nil node accepts every value.
 type node struct {
 	location   string
 	types      typeSet // empty for the schema false
@@ -19,14 +20,18 @@ type node struct {
 	alias    *node    // its target, if it is only a $ref
 	tags     []string // the properties that have an enum
 
-	// assertions has the keywords that the library checks, and asserted the types to which they apply.
-	assertions *lib.Schema
-	asserted   typeSet
+	assertions *lib.Schema // the limits, pattern, format and required
+
+	// The library's schema, which is at the same index in each validator of the pool.
+	source *lib.Schema
+	pool   *validatorPool
+	index  int
 
 	allOf, anyOf, oneOf []*node // allOf includes $ref
 	not                 *node
 	when, then, orElse  *node
 	dynamicRef          *dynamicRef
+	searchesScope       bool             // the library resolves a reference dynamically
 	anchors             map[string]*node // the dynamic anchors of its resource
 
 	properties            map[string]*node
@@ -50,6 +55,7 @@ type enum struct {
 	values []any
 	keys   map[string]bool
 	types  typeSet
+	steps  int // for a linear search
 }
 
 // covers reports whether the enum lists every value of the types.

@@ -40,7 +40,8 @@ func (n *node) signature() (string, []*node) {
 		text = appendKey(text, n.enum.values)
 	}
 	subs := []*node{
-		n.not, n.when, n.then, n.orElse, n.items, n.unevaluatedItems, n.contains, n.additionalProperties, n.unevaluatedProperties, n.propertyNames,
+		n.not, n.when, n.then, n.orElse, n.items, n.unevaluatedItems, n.contains,
+		n.additionalProperties, n.unevaluatedProperties, n.propertyNames,
 	}
 	for _, list := range [][]*node{n.allOf, n.anyOf, n.oneOf, n.prefixItems} {
 		text, subs = fmt.Appendln(text, len(list)), append(subs, list...)

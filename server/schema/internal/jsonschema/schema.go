@@ -1,13 +1,14 @@
 // Package jsonschema implements [codec.Schema] for JSON Schema, drafts 4 to 2020-12.
 //
-// The library santhosh-tekuri/jsonschema checks schemas against their metaschema, resolves references and checks
-// single values. It cannot be interrupted and keeps every error that it finds, so this package measures a schema
-// before the library compiles it, and applies subschemas to a document itself, with a limit on the steps.
+// The library santhosh-tekuri/jsonschema compiles schemas and validates documents. It cannot be interrupted and keeps
+// every error that it finds, so this package measures a schema before the library compiles it (cost.go), and wraps each
+// subschema in an extension that limits time and memory (guard.go). The library does not compare schemas; compare.go does.
 package jsonschema
 
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
 )
@@ -25,15 +26,13 @@ func Parse(source codec.Source) (codec.Schema, error) {
 	if err := checkSourceSize(source); err != nil {
 		return nil, err
 	}
-	document, err := parseSchemaText(source.Text)
+	g, err := compile(source)
 	if err != nil {
 		return nil, err
 	}
-	g, err := compile(document, source.Imports)
-	if err != nil {
-		return nil, err
-	}
-	s := &schema{title: stringField(document, "title"), root: g.nodes[0], subschemas: len(g.nodes), dynamic: g.hasDynamicRefs()}
+	source.Imports = slices.Clone(source.Imports)
+	g.attachPool(func() (*graph, error) { return compile(source) })
+	s := &schema{title: g.title, root: g.nodes[0], subschemas: len(g.nodes), dynamic: g.hasDynamicRefs()}
 	if s.text, err = formatSchema(source.Text, false); err != nil {
 		return nil, err
 	}
@@ -93,10 +92,10 @@ func (s *schema) Validate(payload []byte) error {
 		return err.fieldError()
 	}
 	limit := min(baseSteps+stepsPerSubschema*s.subschemas+stepsPerByte*len(payload), maxSteps)
-	v := validator{budget: budget{steps: limit}}
-	err = v.validate(s.root, document, nil)
+	b := budget{steps: limit}
+	err = b.validate(s.root, document)
 	switch {
-	case v.exhausted():
+	case b.exhausted():
 		return &codec.FieldError{Reason: fmt.Sprintf("validation exceeds the limit of %d steps for a document of %d bytes: "+
 			"simplify the schema's allOf, anyOf, oneOf or patterns, or split the document", limit, len(payload))}
 	case err != nil:

@@ -24,13 +24,18 @@ const (
 
 // A violation says why a value is rejected. It is formatted late, because anyOf, oneOf, not and if discard most.
 type violation struct {
-	path   []any // field names and item indexes, innermost first
+	path   []step // innermost first
 	format string
 	args   []any
 	limit  bool    // a limit is exceeded
 	types  typeSet // what is expected, if the type is wrong
 	values []any   // what is expected, if enum or const does not match
 	tag    bool    // a const does not match
+}
+
+type step struct {
+	name    string
+	isIndex bool
 }
 
 func violationf(format string, args ...any) *violation {
@@ -50,21 +55,44 @@ func wrongValue(want []any, value any) *violation {
 }
 
 func (v *violation) inField(name string) *violation {
-	v.path = append(v.path, name)
+	v.path = append(v.path, step{name: name})
 	return v
 }
 
 func (v *violation) inItem(index int) *violation {
-	v.path = append(v.path, index)
+	v.path = append(v.path, step{strconv.Itoa(index), true})
+	return v
+}
+
+// at puts a location of the library, which does not tell indexes from names, before the path.
+func (v *violation) at(location []string) *violation {
+	v.path = slices.Grow(v.path, len(location))
+	for _, name := range slices.Backward(location) {
+		v.inField(name)
+	}
+	return v
+}
+
+// withIndexes follows the path through the document to find its indexes.
+func (v *violation) withIndexes(value any) *violation {
+	for i, step := range slices.Backward(v.path) {
+		switch container := value.(type) {
+		case map[string]any:
+			value = container[step.name]
+		case []any:
+			index, _ := strconv.Atoi(step.name)
+			value, v.path[i].isIndex = container[index], true
+		}
+	}
 	return v
 }
 
 func (v *violation) fieldError() *codec.FieldError {
 	var path strings.Builder
 	for _, step := range slices.Backward(v.path) {
-		switch name, ok := step.(string); {
-		case !ok:
-			fmt.Fprintf(&path, "[%d]", step)
+		switch name := step.name; {
+		case step.isIndex:
+			fmt.Fprintf(&path, "[%s]", name)
 		case name == "" || len(name) > maxQuotedBytes || strings.ContainsFunc(name, needsQuotes):
 			fmt.Fprintf(&path, "[%s]", shown{name})
 		default:
@@ -85,12 +113,30 @@ func libraryViolation(failed lib.ErrorKind) *violation {
 		return violationf("the required property is missing").inField(k.Missing[0])
 	case *kind.Dependency:
 		return missingDependency(k.Prop, k.Missing[0])
+	case *kind.DependentRequired:
+		return missingDependency(k.Prop, k.Missing[0])
+	case *kind.AdditionalProperties:
+		return violationf("the property is not in the schema, which allows no additional properties").inField(slices.Min(k.Properties))
+	case *kind.PropertyNames:
+		return violationf("the name does not match propertyNames").inField(k.Property)
+	case *kind.FalseSchema:
+		return violationf(noValueAllowed)
+	case *kind.Not:
+		return violationf(`the value matches the schema in "not"`)
+	case *kind.Contains:
+		return violationf(`no item matches "contains"`)
+	case *kind.MinContains:
+		return violationf("the number of matching items is %d, and minContains is %d", len(k.Got), k.Want)
+	case *kind.MaxContains:
+		return violationf("the number of matching items is %d, and maxContains is %d", len(k.Got), k.Want)
+	case *kind.Const:
+		return wrongValue([]any{k.Want}, k.Got)
 	case *kind.Type:
 		return violationf("expected %s, got %s", strings.Join(k.Want, " or "), k.Got)
 	case *kind.Enum:
 		return wrongValue(k.Want, k.Got)
 	case *kind.UniqueItems:
-		return duplicateItem(k.Duplicates[0], k.Duplicates[1])
+		return violationf("the item equals item %d, and items must be unique", k.Duplicates[0]).inItem(k.Duplicates[1])
 	case *kind.Format:
 		return violationf("%s does not have the format %s", shown{k.Got}, k.Want)
 	case *kind.Pattern:
@@ -123,10 +169,6 @@ func libraryViolation(failed lib.ErrorKind) *violation {
 
 func missingDependency(present, missing string) *violation {
 	return violationf("the property is required when %s is present", shown{present}).inField(missing)
-}
-
-func duplicateItem(first, second int) *violation {
-	return violationf("the item equals item %d, and items must be unique", first).inItem(second)
 }
 
 // shown prints a value for a message, in limited length.
