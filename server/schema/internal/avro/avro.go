@@ -1,14 +1,17 @@
 // Package avro parses and compares Avro schemas, and converts records between Avro's binary encoding and plain JSON.
 // docs/reference/AVRO.md describes the behavior.
 //
-// github.com/twmb/avro checks the structure of schemas, and the tests compare the binary encoding with it.
-// The types parser, encoder, reader and comparison each say why the library cannot do their job.
+// github.com/twmb/avro parses schemas (parse.go), and reads and writes payloads (wire.go). This package adds limits (guard.go),
+// the mapping between JSON and the library's values (encode.go, decode.go), identities (canonical.go) and Java's compatibility rules.
 package avro
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
+	"sync"
+
+	"github.com/twmb/avro"
 
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
 )
@@ -17,7 +20,10 @@ type schema struct {
 	root                       *node
 	text, normalized, identity string
 	// sourceBytes includes the references.
-	sourceBytes int
+	sourceBytes    int
+	reader, writer *wire
+	// decoders has idle values of type *decoder.
+	decoders sync.Pool
 }
 
 // Parse parses an Avro schema, which can use every named type that its imports define.
@@ -32,7 +38,7 @@ func Parse(source codec.Source) (codec.Schema, error) {
 	if size > codec.MaxSourceBytes {
 		return nil, fmt.Errorf("%w: it has %d bytes with its references, and the limit is %d", codec.ErrLimit, size, codec.MaxSourceBytes)
 	}
-	p := parser{named: map[string]definition{}}
+	p := normalizer{named: map[string]definition{}}
 	for _, imported := range source.Imports {
 		if _, _, f := p.file(imported.Text); f != nil {
 			return nil, fmt.Errorf("reference %q: %w", imported.Name, f.schemaError())
@@ -42,21 +48,29 @@ func Parse(source codec.Source) (codec.Schema, error) {
 	if f != nil {
 		return nil, f.schemaError()
 	}
-	if err := checkStructure(p.roots); err != nil {
+	root, err := parseOutlines(p.outlines, p.objects)
+	if err != nil {
 		return nil, err
 	}
-	if f := checkDefaults(p.records, size); f != nil {
-		return nil, f.schemaError()
-	}
 	s := &schema{
-		root:        p.roots[len(p.roots)-1],
+		root:        root,
 		text:        string(written.appendJSON(nil, asWritten)),
 		normalized:  string(canonical.appendJSON(nil, sortedKeys)),
 		identity:    string(canonical.appendJSON(nil, sortedKeysAndCanonicalNumbers)),
 		sourceBytes: size,
+		decoders:    sync.Pool{New: func() any { return new(decoder) }},
 	}
 	if len(s.normalized) > codec.MaxSchemaBytes {
 		s.normalized = s.text // Stored text must parse again.
+	}
+	if s.writer, err = newWire(root, true); err != nil {
+		return nil, err
+	}
+	if s.reader = s.writer; s.writer.replaced {
+		// Go maps are faster to read than lists of entries.
+		if s.reader, err = newWire(root, false); err != nil {
+			return nil, err
+		}
 	}
 	return s, nil
 }
@@ -86,33 +100,56 @@ func (s *schema) Encode(dst, document []byte, _ string) ([]byte, error) {
 	if f != nil {
 		return dst, f.fieldError()
 	}
-	e := encoder{out: dst, start: len(dst), steps: stepsFor(len(document)) + s.sourceBytes}
-	if f := e.value(s.root, v, 0); f != nil {
+	e := encoder{tags: s.writer.tags, steps: stepsFor(len(document)) + s.sourceBytes}
+	datum, f := e.value(s.root, v, 0)
+	if f != nil {
 		return dst, f.fieldError()
 	}
-	// The limits on reading apply too, so that what is written can be read.
-	if err := s.Validate(e.out[len(dst):]); err != nil {
-		return dst, err
+	out, err := s.writer.AppendEncode(dst, datum)
+	if err != nil {
+		return dst, libraryError(err)
 	}
-	return e.out, nil
+	// The limits on reading apply too, so that what is written can be read.
+	if f := new(guard).check(s.root, out[len(dst):]); f != nil {
+		return dst, f.fieldError()
+	}
+	return out, nil
 }
 
 func (s *schema) Decode(dst, payload []byte) ([]byte, error) {
-	if len(payload) > codec.MaxDocumentBytes {
-		return dst, tooLarge().fieldError()
+	d := s.decoders.Get().(*decoder)
+	defer func() {
+		d.reset()
+		s.decoders.Put(d)
+	}()
+	if f := d.check(s.root, payload); f != nil {
+		return dst, f.fieldError()
+	}
+	rest, err := s.reader.Decode(payload, &d.datum, avro.AliasInput())
+	if err != nil {
+		return dst, libraryError(err)
+	}
+	if len(rest) > 0 {
+		return dst, failf("the value ends after %d of %d bytes; check that it was written with this schema",
+			len(payload)-len(rest), len(payload)).fieldError()
 	}
 	// With fewer steps than Encode has, the decoder omits only tags that Encode can afford to infer.
-	d := decoder{reader: newReader(payload), out: dst, start: len(dst), steps: stepsFor(len(payload)) / 4}
-	if err := d.finish(d.value(s.root, 0)); err != nil {
-		return dst, err
+	d.out, d.start, d.steps = dst, len(dst), stepsFor(len(payload))/4
+	if f := d.value(s.root, d.datum, 0); f != nil {
+		return dst, f.fieldError()
 	}
 	return d.out, nil
 }
 
+// Validate accepts exactly the payloads that Decode accepts.
 func (s *schema) Validate(payload []byte) error {
-	if len(payload) > codec.MaxDocumentBytes {
-		return tooLarge().fieldError()
+	_, err := s.Decode(make([]byte, 0, min(len(payload), codec.MaxDocumentBytes)+256), payload)
+	return err
+}
+
+func libraryError(err error) error {
+	if semantic, ok := errors.AsType[*avro.SemanticError](err); ok && semantic.Err != nil {
+		return &codec.FieldError{Path: semantic.Field, Reason: semantic.Err.Error()}
 	}
-	r := newReader(payload)
-	return r.finish(r.validate(s.root, 0))
+	return &codec.FieldError{Reason: err.Error()}
 }

@@ -2,17 +2,22 @@ package avro
 
 import (
 	"encoding/base64"
-	"encoding/binary"
-	"math"
 	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
 )
 
-// decoder prints a payload as JSON in one pass. After a failure, its output is meaningless.
+// decoder prints the library's values as JSON. After a failure, its output is meaningless.
 type decoder struct {
-	reader
-	out []byte
+	guard
+	// nextKey and nextBranch are positions in the guard's lists.
+	nextKey, nextBranch int
+	// datum is the library's target.
+	datum any
+	out   []byte
 	// start is where the document begins in out.
 	start int
 	// steps is the work that remains for deciding whether unions need tags.
@@ -21,157 +26,122 @@ type decoder struct {
 	floats int
 }
 
-func (d *decoder) value(n *node, depth int) (f *failure) {
-	if depth >= codec.MaxDepth && n.kind.nests() {
-		return tooDeep()
+// reset drops all references to a record, but keeps the lists and the outermost map, which the library reuses.
+func (d *decoder) reset() {
+	const maxReusedValues = 1 << 10
+	used := *d
+	*d = decoder{}
+	if codec.MaxValues-used.values > maxReusedValues {
+		return
 	}
+	clear(used.keys)
+	d.keys, d.branches = used.keys[:0], used.branches[:0]
+	if fields, ok := used.datum.(map[string]any); ok {
+		clear(fields)
+		d.datum = fields
+	}
+}
+
+func (d *decoder) value(n *node, datum any, depth int) (f *failure) {
 	switch n.kind {
 	case kindNull:
 		d.out = append(d.out, "null"...)
 	case kindBoolean:
-		var b bool
-		b, f = d.boolean()
-		d.out = strconv.AppendBool(d.out, b)
-	case kindInt, kindLong:
-		var i int64
-		if i, f = d.integer(n.kind); n.logical == noLogical {
-			d.out = strconv.AppendInt(d.out, i, 10)
-		} else {
-			d.out = n.appendTime(d.out, i)
-		}
-	case kindFloat, kindDouble:
-		f = d.float(n.kind)
+		d.out = strconv.AppendBool(d.out, datum.(bool))
+	case kindInt:
+		d.out = n.appendInteger(d.out, int64(datum.(int32)))
+	case kindLong:
+		d.out = n.appendInteger(d.out, datum.(int64))
+	case kindFloat:
+		d.floats++
+		d.out = appendFloat(d.out, float64(datum.(float32)), 32)
+	case kindDouble:
+		d.out = appendFloat(d.out, datum.(float64), 64)
 	case kindBytes, kindFixed:
-		f = d.binary(n)
-	case kindString:
-		var text []byte
-		if text, f = d.text(n); f == nil {
-			f = d.quote(text)
+		if n.logical == logicalDecimal {
+			d.out, f = n.appendDecimal(d.out, datum.([]byte))
+		} else {
+			d.out = append(base64.StdEncoding.AppendEncode(append(d.out, '"'), datum.([]byte)), '"')
 		}
-	case kindEnum:
-		var symbol string
-		symbol, f = d.symbol(n)
-		d.out = append(append(append(d.out, '"'), symbol...), '"')
+	case kindString, kindEnum:
+		if f = quote(d, datum.(string)); f == nil && n.logical == logicalUUID {
+			f = checkUUID(datum.(string))
+		}
 	case kindArray:
-		f = d.collection(n, "[]", depth+1)
+		f = d.array(n, datum.([]any), depth+1)
 	case kindMap:
-		f = d.collection(n, "{}", depth+1)
+		f = d.entries(n, datum.(map[string]any), depth+1)
 	case kindRecord:
-		f = d.record(n, depth+1)
+		f = d.record(n, datum.(map[string]any), depth+1)
 	case kindUnion:
-		f = d.union(n, depth)
+		f = d.union(n, datum, depth)
 	}
-	if f == nil && d.room() < 0 {
+	if f == nil && len(d.out)-d.start > codec.MaxDocumentBytes {
 		return tooLarge()
 	}
 	return f
 }
 
-// room is the number of bytes by which the document can still grow.
-func (d *decoder) room() int { return codec.MaxDocumentBytes - (len(d.out) - d.start) }
-
-func (d *decoder) float(k kind) *failure {
-	raw, f := d.take(int64(k.bits() / 8))
-	if f != nil {
-		return f
+func quote[T string | []byte](d *decoder, text T) *failure {
+	// AppendQuote cannot stop at the limit, and most control characters become six bytes.
+	if len(text) > codec.MaxDocumentBytes/6 {
+		size := len(text)
+		for i := range len(text) {
+			if c := text[i]; c < ' ' && !strings.ContainsRune("\b\f\n\r\t", rune(c)) {
+				size += 5
+			}
+		}
+		if size > codec.MaxDocumentBytes {
+			return tooLarge()
+		}
 	}
-	if k == kindFloat {
-		d.floats++
-		d.out = appendFloat(d.out, float64(math.Float32frombits(binary.LittleEndian.Uint32(raw))), 32)
-	} else {
-		d.out = appendFloat(d.out, math.Float64frombits(binary.LittleEndian.Uint64(raw)), 64)
+	var err error
+	if d.out, err = jsontext.AppendQuote(d.out, text); err != nil {
+		return failf("the string is not valid UTF-8")
 	}
 	return nil
 }
 
-func (d *decoder) binary(n *node) *failure {
-	raw, f := d.bytes(n)
-	if f != nil {
-		return f
-	}
-	if n.logical == logicalDecimal {
-		d.out, f = n.appendDecimal(d.out, raw)
-	} else {
-		d.out = append(base64.StdEncoding.AppendEncode(append(d.out, '"'), raw), '"')
-	}
-	return f
-}
-
-// quote appends valid UTF-8 as a JSON string. Unlike jsontext.AppendQuote, it scans eight bytes at a time,
-// and stops when escapes make the document too large.
-func (d *decoder) quote(text []byte) *failure {
-	const hex = "0123456789abcdef"
-	d.out = append(d.out, '"')
-	for d.room() >= len(text) {
-		plain := unescapedPrefix(text)
-		d.out = append(d.out, text[:plain]...)
-		if plain == len(text) {
-			d.out = append(d.out, '"')
-			return nil
-		}
-		switch c := text[plain]; c {
-		case '"', '\\':
-			d.out = append(d.out, '\\', c)
-		case '\n':
-			d.out = append(d.out, `\n`...)
-		case '\r':
-			d.out = append(d.out, `\r`...)
-		case '\t':
-			d.out = append(d.out, `\t`...)
-		default:
-			d.out = append(d.out, '\\', 'u', '0', '0', hex[c>>4], hex[c&0xf])
-		}
-		text = text[plain+1:]
-	}
-	return tooLarge()
-}
-
-// unescapedPrefix counts the bytes before the first control character, quote or backslash.
-func unescapedPrefix(text []byte) int {
-	const each = 0x0101010101010101
-	rest := text
-	for ; len(rest) >= 8; rest = rest[8:] {
-		// A subtraction sets the high bit of an ASCII byte only if the word has a byte that needs an escape.
-		word := binary.LittleEndian.Uint64(rest)
-		if ((word-each*' ')|((word^each*'"')-each)|((word^each*'\\')-each))&^word&(each*0x80) != 0 {
-			break
-		}
-	}
-	for i, c := range rest {
-		if c < ' ' || c == '"' || c == '\\' {
-			return len(text) - len(rest) + i
-		}
-	}
-	return len(text)
-}
-
-func (d *decoder) collection(n *node, brackets string, depth int) *failure {
-	d.out = append(d.out, brackets[0])
-	f := d.items(n, func(index int, key []byte) *failure {
-		if index > 0 {
+func (d *decoder) array(n *node, items []any, depth int) *failure {
+	d.out = append(d.out, '[')
+	for i, item := range items {
+		if i > 0 {
 			d.out = append(d.out, ',')
 		}
-		if n.kind == kindMap {
-			if f := d.quote(key); f != nil {
-				return f
-			}
-			d.out = append(d.out, ':')
+		if f := d.value(n.element, item, depth); f != nil {
+			return f.at(i)
 		}
-		return d.value(n.element, depth)
-	})
-	d.out = append(d.out, brackets[1])
-	return f
+	}
+	d.out = append(d.out, ']')
+	return nil
 }
 
-func (d *decoder) record(n *node, depth int) *failure {
+func (d *decoder) entries(n *node, entries map[string]any, depth int) *failure {
+	d.out = append(d.out, '{')
+	for i := range len(entries) {
+		if i > 0 {
+			d.out = append(d.out, ',')
+		}
+		key := d.keys[d.nextKey]
+		d.nextKey++
+		if f := quote(d, key); f != nil {
+			return f
+		}
+		d.out = append(d.out, ':')
+		if f := d.value(n.element, entries[string(key)], depth); f != nil {
+			return f.in(string(key))
+		}
+	}
+	d.out = append(d.out, '}')
+	return nil
+}
+
+func (d *decoder) record(n *node, fields map[string]any, depth int) *failure {
 	d.out = append(d.out, '{')
 	for i := range n.fields {
 		field := &n.fields[i]
-		if f := d.spend(len(field.key)); f != nil {
-			return f
-		}
 		d.out = append(d.out, field.key...)
-		if f := d.value(field.typ, depth); f != nil {
+		if f := d.value(field.typ, fields[field.name], depth); f != nil {
 			return f.in(field.name)
 		}
 	}

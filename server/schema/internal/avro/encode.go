@@ -2,7 +2,6 @@ package avro
 
 import (
 	"encoding/base64"
-	"encoding/binary"
 	"math"
 	"strings"
 
@@ -26,78 +25,78 @@ func tooMuchWork() *failure {
 	return limitf("defaults, padding or union branches exceed the work limit for a value of this size; set all fields and tag unions")
 }
 
-// dialect is a way to read JSON as Avro.
-type dialect uint8
-
-const (
-	plainJSON dialect = iota
-	// defaultJSON is for defaults: bytes are code points, there are no tags or logical types, and unknown fields are ignored.
-	defaultJSON
-	// defaultCheck does not expand other defaults and, like Java, takes any string for bytes, fixed and enum types.
-	defaultCheck
-)
-
-// encoder converts JSON to the binary encoding.
-//
-// The library reads Avro's JSON encoding, which has no base64, and it truncates times. It also encodes maps from Go maps,
-// whose random order would send equal keys to different partitions.
+// encoder converts JSON to the library's values. The library's own DecodeJSON reads Avro's JSON encoding, which has no base64.
 type encoder struct {
-	out []byte
-	// start is where the payload begins in out.
-	start   int
-	dialect dialect
+	tags map[*node]string
+	// inDefault is set inside a default: bytes are code points, there are no tags or logical types, and unknown fields are ignored.
+	inDefault bool
 	// steps is the work that remains.
 	steps int
-	// loss is the sum of the losses that parseFloat reports.
-	loss    int
+	totals
 	choices map[choiceKey]choice
 }
 
-func (e *encoder) value(n *node, v *value, depth int) *failure {
+// totals describe the result so far, without the union branches that were tried and discarded.
+type totals struct {
+	values, records int
+	// size counts the bytes of strings, keys and binary values.
+	size int
+	// loss is the sum of the losses that parseFloat reports.
+	loss int
+}
+
+func (e *encoder) value(n *node, v *value, depth int) (any, *failure) {
 	e.steps -= 1 + len(n.fields) + (len(v.key)+len(v.text))/bytesPerStep
 	switch {
 	case e.steps < 0:
-		return tooMuchWork()
-	case len(e.out)-e.start > codec.MaxDocumentBytes:
-		return tooLarge()
+		return nil, tooMuchWork()
+	case e.size > codec.MaxDocumentBytes:
+		return nil, tooLarge()
+	case e.values > codec.MaxValues:
+		return nil, tooManyValues()
+	case e.records > maxObjects:
+		return nil, tooManyObjects()
 	case !n.accepts(v.kind):
-		return mismatch(n, v)
+		return nil, mismatch(n, v)
 	case depth >= codec.MaxDepth && n.kind.nests():
-		return tooDeep()
+		return nil, tooDeep()
 	}
 	switch n.kind {
 	case kindBoolean:
-		var b byte
-		if v.kind == jsonTrue {
-			b = 1
-		}
-		e.out = append(e.out, b)
-	case kindInt, kindLong:
+		return v.kind == jsonTrue, nil
+	case kindInt:
+		i, f := e.integer(n, v)
+		return int32(i), f
+	case kindLong:
 		return e.integer(n, v)
-	case kindFloat, kindDouble:
+	case kindFloat:
+		x, f := e.float(n, v)
+		return float32(x), f
+	case kindDouble:
 		return e.float(n, v)
 	case kindBytes, kindFixed:
 		return e.bytes(n, v)
 	case kindString:
-		e.text(v.text)
-		if n.logical == logicalUUID && e.dialect != defaultCheck {
-			return checkUUID(v.text)
+		if e.size += len(v.text); n.logical == logicalUUID {
+			return v.text, checkUUID(v.text)
 		}
+		return v.text, nil
 	case kindEnum:
-		i, ok := n.index[v.text]
-		if !ok && e.dialect != defaultCheck {
-			return failf("%s is not a symbol of %s; use one of %s", v, n, listOf(n.symbols, abbreviate))
+		if i, ok := n.index[v.text]; ok {
+			return i, nil
 		}
-		e.count(i)
-	case kindArray, kindMap:
-		return e.collection(n, v, depth+1)
+		return nil, failf("%s is not a symbol of %s; use one of %s", v, n, listOf(n.symbols, abbreviate))
+	case kindArray:
+		return e.array(n, v, depth+1)
+	case kindMap:
+		return e.entries(n, v, depth+1)
 	case kindRecord:
 		return e.record(n, v, depth+1)
 	case kindUnion:
-		_, f := e.union(n, v, depth)
-		return f
+		c := e.union(n, v, depth)
+		return c.datum, c.failure
 	}
-	return nil
+	return nil, nil
 }
 
 func mismatch(n *node, v *value) *failure {
@@ -107,77 +106,55 @@ func mismatch(n *node, v *value) *failure {
 	return failf("expected %s, got %s", n, v)
 }
 
-func (e *encoder) count(i int) { e.out = binary.AppendVarint(e.out, int64(i)) }
-
-func (e *encoder) text(text string) {
-	e.count(len(text))
-	e.out = append(e.out, text...)
-}
-
-func (e *encoder) integer(n *node, v *value) *failure {
+func (e *encoder) integer(n *node, v *value) (int64, *failure) {
 	if v.kind == jsonString {
-		if e.dialect != plainJSON {
-			return mismatch(n, v)
+		if e.inDefault {
+			return 0, mismatch(n, v)
 		}
-		ticks, f := n.parseTime(v)
-		e.out = binary.AppendVarint(e.out, ticks)
-		return f
+		return n.parseTime(v)
 	}
-	i, ok := parseInteger(v.text, n.kind.bits())
-	if !ok {
-		return failf("expected %s, a whole number of %d bits, got %s", n, n.kind.bits(), v)
+	if i, ok := parseInteger(v.text, n.kind.bits()); ok {
+		return i, nil
 	}
-	e.out = binary.AppendVarint(e.out, i)
-	return nil
+	return 0, failf("expected %s, a whole number of %d bits, got %s", n, n.kind.bits(), v)
 }
 
-func (e *encoder) float(n *node, v *value) (f *failure) {
-	x, nonFinite := parseNonFinite(v.text)
-	if !nonFinite {
-		// Java accepts a quoted number as a default.
-		if v.kind == jsonString && (e.dialect == plainJSON || !isNumber(v.text)) {
-			return mismatch(n, v)
-		}
-		var loss int
-		if x, loss, f = parseFloat(v.text, n.kind); e.dialect == plainJSON {
-			e.loss += loss
-		}
+func (e *encoder) float(n *node, v *value) (float64, *failure) {
+	if x, ok := parseNonFinite(v.text); ok {
+		return x, nil
 	}
-	if n.kind == kindFloat {
-		e.out = binary.LittleEndian.AppendUint32(e.out, math.Float32bits(float32(x)))
-	} else {
-		e.out = binary.LittleEndian.AppendUint64(e.out, math.Float64bits(x))
+	// Java accepts a quoted number as a default.
+	if v.kind == jsonString && (!e.inDefault || !isNumber(v.text)) {
+		return 0, mismatch(n, v)
 	}
-	return f
+	x, loss, f := parseFloat(v.text, n.kind)
+	if !e.inDefault {
+		e.loss += loss
+	}
+	return x, f
 }
 
-func (e *encoder) bytes(n *node, v *value) (f *failure) {
-	var raw []byte
+func (e *encoder) bytes(n *node, v *value) (raw []byte, f *failure) {
 	switch {
-	case e.dialect != plainJSON && v.kind != jsonString:
-		return failf(`expected a string with one character per byte, such as "\u0000", got %s`, v)
-	case e.dialect == defaultCheck:
-		return nil
-	case e.dialect == defaultJSON:
-		raw, f = latin1Bytes(v)
+	case e.inDefault && v.kind != jsonString:
+		return nil, failf(`expected a string with one character per byte, such as "\u0000", got %s`, v)
+	case e.inDefault:
+		if raw, f = latin1Bytes(v); f == nil && n.logical == logicalDecimal {
+			_, _, f = n.unscaledDigits(nil, raw)
+		}
 	case n.logical == logicalDecimal && n.size > e.steps:
-		return tooMuchWork()
+		return nil, tooMuchWork()
 	case n.logical == logicalDecimal:
 		raw, f = decimalBytes(n, v)
 		e.steps -= len(raw)
 	default:
 		raw, f = base64Bytes(v)
 	}
-	switch {
-	case f != nil:
-		return f
-	case n.kind == kindBytes:
-		e.count(len(raw))
-	case len(raw) != n.size:
-		return failf("expected %d bytes for %s, got %d", n.size, n, len(raw))
+	if f == nil && n.kind == kindFixed && len(raw) != n.size {
+		return nil, failf("expected %d bytes for %s, got %d", n.size, n, len(raw))
 	}
-	e.out = append(e.out, raw...)
-	return nil
+	e.size += len(raw)
+	return raw, f
 }
 
 // base64Bytes is strict, so that text which a union takes as bytes decodes to the same text.
@@ -200,63 +177,73 @@ func latin1Bytes(v *value) ([]byte, *failure) {
 	return raw, nil
 }
 
-func (e *encoder) collection(n *node, v *value, depth int) *failure {
-	if len(v.items) > 0 {
-		e.count(len(v.items))
-	}
+// array grows its result item by item, like entries, so that a union branch which fails early costs little.
+func (e *encoder) array(n *node, v *value, depth int) (any, *failure) {
+	e.values += len(v.items)
+	items := []any{}
 	for i, item := range v.items {
-		if n.kind == kindMap {
-			e.text(item.key)
+		datum, f := e.value(n.element, item, depth)
+		if f != nil {
+			return nil, f.at(i)
 		}
-		if f := e.value(n.element, item, depth); f != nil {
-			if n.kind == kindMap {
-				return f.in(item.key)
-			}
-			return f.at(i)
-		}
+		items = append(items, datum)
 	}
-	e.count(0)
-	return nil
+	return items, nil
 }
 
-func (e *encoder) record(n *node, v *value, depth int) *failure {
+func (e *encoder) entries(n *node, v *value, depth int) (any, *failure) {
+	e.values += len(v.items)
+	var entries []mapEntry
+	for _, item := range v.items {
+		e.size += len(item.key)
+		datum, f := e.value(n.element, item, depth)
+		if f != nil {
+			return nil, f.in(item.key)
+		}
+		entries = append(entries, mapEntry{item.key, datum})
+	}
+	return orderedMap{entries}, nil
+}
+
+func (e *encoder) record(n *node, v *value, depth int) (any, *failure) {
 	given := make([]*value, len(n.fields))
 	for _, item := range v.items {
 		e.steps -= 1 + len(item.key)/bytesPerStep
 		if i, ok := n.index[item.key]; ok {
 			given[i] = item
-		} else if e.dialect == plainJSON {
-			return failf("unknown field in %s; remove it or add it to the schema", n).in(item.key)
+		} else if !e.inDefault {
+			return nil, failf("unknown field in %s; remove it or add it to the schema", n).in(item.key)
 		}
 	}
+	e.records++
+	e.values += len(n.fields)
+	fields := make(map[string]any, len(n.fields))
 	for i := range n.fields {
 		field := &n.fields[i]
-		var f *failure
-		if given[i] != nil {
-			f = e.value(field.typ, given[i], depth)
-		} else {
-			f = e.missing(field, depth)
-		}
+		datum, f := e.field(field, given[i], depth)
 		if f != nil {
-			return f.in(field.name)
+			return nil, f.in(field.name)
 		}
+		fields[field.name] = datum
 	}
-	return nil
+	return fields, nil
 }
 
-func (e *encoder) missing(field *field, depth int) *failure {
+func (e *encoder) field(field *field, given *value, depth int) (any, *failure) {
 	switch {
+	case given != nil:
+		return e.value(field.typ, given, depth)
+	case field.defaultValue == nil && field.typ.nullable():
+		return nil, nil
 	case field.defaultValue == nil:
-		return failf("missing, and the schema has no default; set it to a value of type %s", field.typ)
-	case e.dialect == defaultCheck:
-		return nil
+		return nil, failf("missing, and the schema has no default; set it to a value of type %s", field.typ)
 	}
-	outer := e.dialect
-	e.dialect = defaultJSON
-	f := e.value(field.typ, field.defaultValue, depth)
-	e.dialect = outer
-	if f != nil && !f.limit && outer == plainJSON {
-		return failf("missing, and its default is invalid: %v", f.fieldError())
+	outer := e.inDefault
+	e.inDefault = true
+	datum, f := e.value(field.typ, field.defaultValue, depth)
+	e.inDefault = outer
+	if f != nil && !f.limit && !outer {
+		return nil, failf("missing, and its default is invalid: %v", f.fieldError())
 	}
-	return f
+	return datum, f
 }

@@ -41,6 +41,8 @@ type value struct {
 
 func stringValue(text string) *value { return &value{kind: jsonString, text: text} }
 
+func numberValue(i int) *value { return &value{kind: jsonNumber, text: strconv.Itoa(i)} }
+
 func parseJSON(text []byte) (*value, *failure) {
 	p := jsonParser{tokens: jsontext.NewDecoder(bytes.NewBuffer(text))}
 	v, f := p.value()

@@ -90,6 +90,7 @@ func TestRecordSizeLimits(t *testing.T) {
 	ints := mustParse(t, arrayOf(`"int"`))
 	wantRoundTrip(t, ints, append(zeros(codec.MaxValues), 0))
 	wantError(t, ints.Validate(append(zeros(codec.MaxValues+1), 0)), "1048576 values")
+	wantError(t, mustParse(t, arrayOf(recordOf("R", `a "int"`))).Validate(append(zeros(maxObjects+1), 0)), "262144 nested records")
 	_, err := ints.Encode(nil, []byte("["+strings.Repeat("0,", codec.MaxValues)+"0]"), "")
 	wantError(t, err, "1048576 values")
 	_, err = mustParse(t, `"string"`).Decode(nil, zeros(codec.MaxDocumentBytes/4))

@@ -58,7 +58,7 @@ func parseLogical(n *node, v *value) logicalType {
 }
 
 // checkUUID rejects text on which deserializers fail. Hyphens are optional, as in Python.
-func checkUUID[T string | []byte](text T) *failure {
+func checkUUID(text string) *failure {
 	valid := len(text) == 32 || len(text) == 36
 	for i := 0; valid && i < len(text); i++ {
 		if c := text[i]; len(text) == 36 && (i == 8 || i == 13 || i == 18 || i == 23) {
@@ -68,7 +68,7 @@ func checkUUID[T string | []byte](text T) *failure {
 		}
 	}
 	if !valid {
-		return failf(`expected a UUID such as "123e4567-e89b-12d3-a456-426614174000", got %q`, abbreviate(string(text)))
+		return failf(`expected a UUID such as "123e4567-e89b-12d3-a456-426614174000", got %q`, abbreviate(text))
 	}
 	return nil
 }

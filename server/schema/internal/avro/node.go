@@ -1,6 +1,9 @@
 package avro
 
-import "strings"
+import (
+	"strings"
+	"unicode"
+)
 
 type kind uint8
 
@@ -27,13 +30,18 @@ func (k kind) String() string {
 	}[k]
 }
 
-func primitive(name string) (kind, bool) {
-	for k := kindNull; k <= kindString; k++ {
+func kindOf(name string) (kind, bool) {
+	for k := range kindUnion + 1 {
 		if k.String() == name {
 			return k, true
 		}
 	}
-	return 0, false
+	return kindRecord, name == "error"
+}
+
+func isPrimitive(name string) bool {
+	k, ok := kindOf(name)
+	return ok && k <= kindString
 }
 
 // nests reports whether the kind counts toward codec.MaxDepth.
@@ -83,6 +91,11 @@ func (n *node) String() string {
 	return n.kind.String()
 }
 
+func (n *node) nullable() bool {
+	i, ok := n.index["null"]
+	return n.kind == kindNull || n.kind == kindUnion && ok && n.branches[i].kind == kindNull
+}
+
 // accepts reports whether some JSON values of a kind fit the type.
 func (n *node) accepts(k jsonKind) bool {
 	switch n.kind {
@@ -104,6 +117,23 @@ func (n *node) accepts(k jsonKind) bool {
 		return k == jsonObject
 	}
 	return true
+}
+
+// isName follows Java, which allows the letters of every script.
+func isName(name string) bool {
+	for i, r := range name {
+		if r != '_' && !unicode.IsLetter(r) && (i == 0 || !unicode.IsDigit(r)) {
+			return false
+		}
+	}
+	return name != ""
+}
+
+func qualify(name, namespace string) string {
+	if !strings.Contains(name, ".") {
+		name = namespace + "." + name
+	}
+	return strings.TrimPrefix(name, ".")
 }
 
 func splitName(full string) (namespace, short string) {

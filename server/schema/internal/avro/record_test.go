@@ -104,6 +104,12 @@ func TestJSONMapping(t *testing.T) {
 		{recordOf("R", `a "int"`, `b "int"`), `{"b":2,"a":1}`, "0204", `{"a":1,"b":2}`},
 		{recordOf("R", `a "bytes","default":"\u00ff"`, `b ["null","int"],"default":1`), `{}`, "02ff0202", `{"a":"/w==","b":1}`},
 		{recordOf("R", `a `+recordOf("S", `b "int","default":1`)+`,"default":{}`), `{}`, "02", `{"a":{"b":1}}`},
+		{recordOf("R", `a ["null","int"]`, `b ["int","string","null"]`, `c "null"`), `{}`, "0004", `{"a":null,"b":null,"c":null}`},
+		{recordOf("R", `a "string","default":null`), `{"a":""}`, "00", ""},
+		{`["null","string","bytes"]`, `{"bytes":""}`, "0400", ""},
+		{unionOf(`"null"`, `{"type":"fixed","name":"F","size":0}`), `""`, "02", ""},
+		{mapOf(`"null"`), `{"":null}`, "020000", ""},
+		{mapOf(mapOf(`["int","null"]`)), `{"b":{"d":null,"c":1},"a":{}}`, "04026204026402026300020002610000", ""},
 		{`["null","string"]`, `{"string":"a"}`, "020261", `"a"`},
 		{`["int","long"]`, `{"long":1}`, "0202", ""},
 		{`["int","long"]`, `2147483648`, "028080808010", ""},
@@ -172,6 +178,8 @@ func TestInvalidDocuments(t *testing.T) {
 		{nanos, `"2263-01-01T00:00:00Z"`, "", "outside the range"},
 		{logicalOf("int", "date"), `"2025-01-01T10:00:00Z"`, "", `such as "2025-01-31"`},
 		{logicalOf("string", "uuid"), `"abc"`, "", "expected a UUID"},
+		{recordOf("R", `a "string","default":null`), `{}`, "a", "its default is invalid: expected string, got null"},
+		{recordOf("R", "a "+decimalOf(4, 2)+`,"default":"0.00"`), `{}`, "a", "its default is invalid"},
 		{recordOf("R", "a "+fixed2+`,"default":""`), `{}`, "a", "its default is invalid"},
 	} {
 		_, err := mustParse(t, c.schema).Encode(nil, []byte(c.document), "")
@@ -194,6 +202,8 @@ func TestInvalidPayloads(t *testing.T) {
 		{mapOf(`"null"`), "040261026100", "a", "duplicate key"},
 		{arrayOf(`"int"`), "01040200", "", "ends at byte 3, but its header says 4"},
 		{arrayOf(`"null"`), "ffffffffffffffffff01", "", "1048576 values"},
+		{arrayOf(`"int"`), strings.Repeat("0200", 10_000) + "00", "", "too many blocks"},
+		{recordOf("R", `a "string"`, "b "+arrayOf(`"null"`)), "40" + strings.Repeat("61", 32) + "824000", "b", "4096"},
 		{arrayOf(`"null"`), "80897a00", "", "expansion limit"},
 		{recordOf("R", "a "+arrayOf(`"int"`)), "0402", "a[1]", "ends inside"},
 	} {

@@ -69,7 +69,17 @@ func (g *generator) schema(k kind, depth int) string {
 	return `"` + k.String() + `"`
 }
 
-func (g *generator) payload(e *encoder, n *node) {
+// payloadBuilder writes the binary encoding without the library.
+type payloadBuilder struct{ out []byte }
+
+func (e *payloadBuilder) count(i int) { e.out = binary.AppendVarint(e.out, int64(i)) }
+
+func (e *payloadBuilder) text(text string) {
+	e.count(len(text))
+	e.out = append(e.out, text...)
+}
+
+func (g *generator) payload(e *payloadBuilder, n *node) {
 	switch n.kind {
 	case kindBoolean:
 		e.out = append(e.out, pick[byte](g, 0, 1))
@@ -118,7 +128,7 @@ func TestDecodeThenEncodeGivesTheSameBytes(t *testing.T) {
 		text := g.union(2)
 		s, library := mustParse(t, text), avro.MustParse(text)
 		for range 20 {
-			var e encoder
+			var e payloadBuilder
 			g.payload(&e, s.(*schema).root)
 			wantRoundTrip(t, s, e.out)
 			if rest, err := library.Decode(e.out, new(any)); err != nil || len(rest) > 0 {
@@ -132,7 +142,7 @@ func TestEscapesAtEveryPosition(t *testing.T) {
 	s := mustParse(t, `"string"`)
 	for r := range rune(256) {
 		for position := range 17 {
-			var e encoder
+			var e payloadBuilder
 			e.text(strings.Repeat("a", position) + string(r) + "ééé")
 			wantRoundTrip(t, s, e.out)
 		}

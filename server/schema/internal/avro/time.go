@@ -37,8 +37,11 @@ func (l logicalType) split(ticks int64) (seconds, nanos int64) {
 	return seconds, nanos
 }
 
-// appendTime appends text, or the number if RFC 3339 cannot express it.
-func (l logicalType) appendTime(out []byte, ticks int64) []byte {
+// appendInteger appends a date or time as text if RFC 3339 can express it, and anything else as a number.
+func (l logicalType) appendInteger(out []byte, ticks int64) []byte {
+	if l.logical == noLogical {
+		return strconv.AppendInt(out, ticks, 10)
+	}
 	seconds, nanos := l.split(ticks)
 	if seconds < firstSecond || seconds > lastSecond || l.logical == logicalTime && (seconds < 0 || seconds >= secondsPerDay) {
 		return strconv.AppendInt(out, ticks, 10)

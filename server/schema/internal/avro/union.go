@@ -20,16 +20,17 @@ type choice struct {
 	branch int
 	// content is the value without its tag.
 	content *value
+	datum   any
 	failure *failure
 }
 
-func (e *encoder) union(n *node, v *value, depth int) (choice, *failure) {
+func (e *encoder) union(n *node, v *value, depth int) choice {
 	key := choiceKey{n, v}
 	if c, ok := e.choices[key]; ok {
 		if c.failure != nil {
-			return c, c.failure
+			return c
 		}
-		return c, e.branch(n, c, depth)
+		return e.branch(n, c.branch, c.content, depth)
 	}
 	before := e.steps
 	c := e.choose(n, v, depth)
@@ -37,34 +38,32 @@ func (e *encoder) union(n *node, v *value, depth int) (choice, *failure) {
 		if e.choices == nil {
 			e.choices = map[choiceKey]choice{}
 		}
-		e.choices[key] = c
+		e.choices[key] = choice{branch: c.branch, content: c.content, failure: c.failure} // Each use of a datum must count.
 	}
-	return c, c.failure
+	return c
 }
 
-func (e *encoder) branch(n *node, c choice, depth int) *failure {
-	e.count(c.branch)
-	f := e.value(n.branches[c.branch], c.content, depth)
+func (e *encoder) branch(n *node, i int, content *value, depth int) choice {
+	datum, f := e.value(n.branches[i], content, depth)
 	if f != nil {
 		e.steps -= stepsPerFailure + f.depth
+	} else if tag, ok := e.tags[n.branches[i]]; ok {
+		datum = map[string]any{tag: datum} // For a primitive, the library selects the branch by the Go type.
 	}
-	return f
+	return choice{i, content, datum, f}
 }
 
 // choose encodes v as the branch that its tag names, or else as the first branch with the least loss.
 // The tag has priority, since a map branch would otherwise make other branches impossible to select.
 func (e *encoder) choose(n *node, v *value, depth int) choice {
-	length, loss := len(e.out), e.loss
-	var last choice
+	before := e.totals
 	try := func(branch int, content *value) choice {
-		e.out, e.loss = e.out[:length], loss
-		last = choice{branch: branch, content: content}
-		last.failure = e.branch(n, last, depth)
-		return last
+		e.totals = before
+		return e.branch(n, branch, content, depth)
 	}
 	var closest *failure
 	closestRank := -1
-	if e.dialect == plainJSON && v.kind == jsonObject && len(v.items) == 1 {
+	if !e.inDefault && v.kind == jsonObject && len(v.items) == 1 {
 		e.steps -= len(v.items[0].key) / bytesPerStep
 		if i, ok := n.index[v.items[0].key]; ok {
 			c := try(i, v.items[0])
@@ -75,20 +74,20 @@ func (e *encoder) choose(n *node, v *value, depth int) choice {
 		}
 	}
 	var best choice
-	var bestLoss int
+	var after totals
 	for i, branch := range n.branches {
 		if e.steps--; !isCandidate(branch, v) {
 			continue
 		}
 		switch c := try(i, v); {
-		case c.failure == nil && e.loss == loss, c.failure != nil && c.failure.limit:
+		case c.failure == nil && e.loss == before.loss, c.failure != nil && c.failure.limit:
 			return c
 		case c.failure != nil:
 			if rank := knownFields(branch, v); rank > closestRank {
 				closest, closestRank = c.failure, rank
 			}
-		case best.content == nil || e.loss < bestLoss:
-			best, bestLoss = c, e.loss
+		case best.content == nil || e.loss < after.loss:
+			best, after = c, e.totals
 		}
 	}
 	switch {
@@ -96,9 +95,8 @@ func (e *encoder) choose(n *node, v *value, depth int) choice {
 		return choice{failure: mismatch(n, v)}
 	case best.content == nil:
 		return choice{failure: closest}
-	case best != last:
-		return try(best.branch, v)
 	}
+	e.totals = after
 	return best
 }
 
@@ -122,13 +120,11 @@ func knownFields(n *node, v *value) int {
 }
 
 // union appends the plain value, and tags it if the encoder would select another branch.
-func (d *decoder) union(n *node, depth int) *failure {
-	i, f := d.position(n, len(n.branches))
-	if f != nil {
-		return f
-	}
+func (d *decoder) union(n *node, datum any, depth int) *failure {
+	i := d.branches[d.nextBranch]
+	d.nextBranch++
 	branch, start, floats := n.branches[i], len(d.out), d.floats
-	if f := d.value(branch, depth); f != nil || branch.kind == kindNull {
+	if f := d.value(branch, datum, depth); f != nil || branch.kind == kindNull {
 		return f
 	}
 	rivals := n.branches[:i]
@@ -191,7 +187,7 @@ func (d *decoder) selects(union *node, branch int, plain []byte, depth int) bool
 		return false
 	}
 	e := encoder{steps: d.steps}
-	c, f := e.union(union, v, depth)
+	c := e.union(union, v, depth)
 	d.steps = e.steps
-	return f == nil && c.branch == branch && c.content == v
+	return c.failure == nil && c.branch == branch && c.content == v
 }
