@@ -44,7 +44,9 @@ var (
 func layer(t *testing.T, name string) int {
 	t.Helper()
 	folder, _, _ := strings.Cut(name, "/")
-	folders := []string{"lib", "api", "ui", "groups", "transactions", "cluster", "access", "records", "queues", "topics", "app.js"}
+	folders := []string{
+		"lib", "api", "ui", "groups", "transactions", "cluster", "access", "records", "queues", "schemas", "topics", "app.js",
+	}
 	rank := slices.Index(folders, folder)
 	if rank < 0 {
 		t.Errorf("%s is in no known folder", name)

@@ -19,6 +19,7 @@
 //	access/        login, the account, users, API tokens, ACLs and quotas
 //	records/       a topic's records: pages, live tail, writing, and search/
 //	queues/        work queues, their dead letters, and redrive
+//	schemas/       subjects, their versions and differences, and registration
 //	topics/        the topic list, and a topic's other tabs
 //
 // A folder's list.js is the screen for all items, and its detail.js the one for one item.
@@ -29,7 +30,8 @@
 // ("/v1/topics/{topic}"), and a test compares the two. The state of a view is in the
 // URL fragment. Styles and scripts are files: the Content Security Policy (see
 // policy) allows nothing inline except the import map, by its hash. Record contents
-// are never inserted as markup.
+// are never inserted as markup. The schema registry has Confluent's routes, which pages
+// call through api/registry.js.
 //
 // # Caching
 //

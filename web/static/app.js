@@ -14,6 +14,9 @@ import {Group} from './groups/detail.js';
 import {Groups} from './groups/list.js';
 import {Queue} from './queues/detail.js';
 import {Queues} from './queues/list.js';
+import {SchemaByID} from './schemas/byid.js';
+import {Subject} from './schemas/detail.js';
+import {Subjects} from './schemas/list.js';
 import {Topic} from './topics/detail.js';
 import {Topics} from './topics/list.js';
 import {Transaction} from './transactions/detail.js';
@@ -32,6 +35,7 @@ const sections = [
   ['topics', 'Topics'],
   ['groups', 'Groups'],
   ['queues', 'Queues'],
+  ['schemas', 'Schemas'],
   ['transactions', 'Transactions'],
   ['nodes', 'Nodes'],
 ];
@@ -56,6 +60,9 @@ function View({path, query}) {
   if (section === 'groups') return html`<${Group} key=${name} name=${name} query=${query} />`;
   if (section === 'queues' && name === undefined) return html`<${Queues} query=${query} />`;
   if (section === 'queues') return html`<${Queue} key=${name} name=${name} />`;
+  if (section === 'schemas' && query.id) return html`<${SchemaByID} key=${query.id} query=${query} />`;
+  if (section === 'schemas' && name === undefined) return html`<${Subjects} query=${query} />`;
+  if (section === 'schemas') return html`<${Subject} key=${name} name=${name} query=${query} />`;
   if (section === 'transactions' && name === undefined) return html`<${Transactions} query=${query} />`;
   if (section === 'transactions') return html`<${Transaction} key=${name} id=${name} />`;
   if (section === 'nodes') return html`<${Nodes} />`;
@@ -158,7 +165,7 @@ function Console() {
         class=${`${section === 'topics' && path[1] ? 'wide' : ''} ${lost ? 'old' : ''}`}>
         ${lost && html`<${UnreachableBanner} since=${lost} cluster=${cluster.data} />`}
         <${UnconfirmedBanner} />
-        ${cluster.data && ['topics', 'groups', 'queues'].includes(section) && html`
+        ${cluster.data && ['topics', 'groups', 'queues', 'schemas'].includes(section) && html`
           <${NoControllerNotice} cluster=${cluster.data} />`}
         <${View} key=${section} path=${path} query=${query} />
       </main>

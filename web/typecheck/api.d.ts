@@ -15,7 +15,7 @@ declare namespace API {
   interface Counters { appended_records: number; appended_bytes: number; read_bytes: number; commit_cycles: number[] }
   type NodeLoad = { id: number; disk_full?: boolean } & ({ answered: false } | { answered: true } & Counters);
 
-  interface Topic { name: string; partitions: number; internal: boolean }
+  interface Topic { name: string; partitions: number; internal: boolean; configs: { [name: string]: string } }
   interface TopicSpec { name: string; partitions?: number; replication_factor?: number; configs?: object }
   interface TopicPartition { topic: string; partition: number }
   interface Partition {
@@ -26,7 +26,10 @@ declare namespace API {
   interface Header { name: string; value: string | null; encoding?: string }
   interface Record {
     partition: number; offset: number; timestamp: number; key: string | null; key_encoding?: string;
-    value: string | null; encoding?: string; headers: Header[];
+    value?: string | null; encoding?: string; headers: Header[];
+    // json replaces value. It and key_json are JSON text here: see api/decoded.js.
+    json?: string; schema_id?: number; schema_error?: string;
+    key_json?: string; key_schema_id?: number; key_schema_error?: string;
   }
   interface NewRecord { partition?: number; key?: string; value: string | null; headers?: Header[] }
   interface RecordPage { records: Record[]; next_offset: number; high_watermark: number; log_start_offset: number }
@@ -56,13 +59,22 @@ declare namespace API {
   }
   interface QueuePush {
     url: string; concurrency: number; timeout_ms: number; has_authorization: boolean; owner?: string; error?: string;
-    error_since?: string; probing?: boolean;
+    error_since?: string; probing?: boolean; value?: string;
   }
   interface Queue extends QueueCounts {
     name: string; topics: string[]; from: string; lock_ms: number; max_deliveries: number; max_locked: number;
     backoff_ms: number[]; dead_letter_topic?: string | null; ordering: string; paused: boolean; push?: QueuePush | null;
     incomplete?: boolean; partitions?: QueuePartition[];
   }
+
+  // The schema registry, in Confluent's format.
+  interface SubjectVersion { subject: string; version: number }
+  interface SchemaReference extends SubjectVersion { name: string }
+  interface Schema {
+    schema: string; schemaType?: 'AVRO' | 'PROTOBUF' | 'JSON'; references?: SchemaReference[]; metadata?: object;
+    ruleSet?: object;
+  }
+  interface SchemaVersion extends Schema, SubjectVersion { id: number }
 
   interface Login { principal: string; roles: string[]; token?: string; expires_at?: string; enforced: boolean }
   interface User { name: string; roles: string[]; password: 'made' | 'chosen' | 'none'; password_changed_at?: string }

@@ -29,7 +29,7 @@ declare global {
     interface Target { vars?: Record<string, string | number>; query?: Params }
     interface RequestOptions extends Target {
       body?: unknown; type?: string; headers?: Record<string, string>; signal?: AbortSignal; quiet?: boolean;
-      timeout?: number;
+      timeout?: number; parse?: (text: string) => any;
     }
     // Problem is an error as Notice shows it. reads is true if the request was read-only.
     interface Problem extends API.Problem { reads?: boolean; message?: string }

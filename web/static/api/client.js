@@ -42,11 +42,11 @@ export async function authFetch(/** @type {string} */ address,
 }
 
 // request resolves to the response body, parsed if it is JSON. Options: vars, query, body (sent as JSON), type (of
-// the body), headers, signal, quiet and timeout (ms). Set timeout only for requests that a node serves immediately:
-// when it elapses, the node is reported as unreachable.
-async function request(/** @type {string} */ method, /** @type {string} */ path,
+// the body), headers, signal, quiet, parse (replaces JSON.parse) and timeout (ms). Set timeout only for requests
+// that a node serves immediately: when it elapses, the node is reported as unreachable.
+export async function request(/** @type {string} */ method, /** @type {string} */ path,
   /** @type {UI.RequestOptions} */ options = {}) {
-  const {body, type = 'application/json', signal, quiet, timeout} = options;
+  const {body, type = 'application/json', signal, quiet, timeout, parse = JSON.parse} = options;
   /** @type {Record<string, string>} */
   const headers = {Accept: 'application/json', ...options.headers};
   if (body !== undefined) headers[contentType] = type;
@@ -68,7 +68,7 @@ async function request(/** @type {string} */ method, /** @type {string} */ path,
   reportReachable(true, sent);
   reportUnconfirmed(response);
   if (!response.ok) throw Object.assign(problemOf(response, text), {reads: method === 'GET'});
-  return /[/+]json\b/.test(mediaTypeOf(response)) ? JSON.parse(text) : text;
+  return /[/+]json\b/.test(mediaTypeOf(response)) ? parse(text) : text;
 }
 
 function timedOut(/** @type {string} */ method) {

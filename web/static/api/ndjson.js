@@ -1,5 +1,6 @@
 // Reads streaming responses line by line.
 import {authFetch, Problem, problemOf, reportReachable, unreachable} from './client.js';
+import {parseRecords} from './decoded.js';
 
 // maxSilenceMs is the time without data after which a stream counts as broken. Nodes send a heartbeat every 15 s.
 export const maxSilenceMs = 40_000;
@@ -34,7 +35,7 @@ export async function* readNDJSON(/** @type {string} */ address, /** @type {Abor
     reportReachable(true, sent);
     if (!response.ok) throw Object.assign(problemOf(response, await response.text()), {reads: true});
     for await (const line of linesOf(response)) {
-      const document = JSON.parse(line);
+      const document = parseRecords(line);
       if (document.error) throw new Problem(document.error);
       ended = document.end !== undefined;
       yield document;

@@ -1,6 +1,6 @@
 // The newest dead letters of a queue, read from its dead-letter topic.
-import {get} from '../api/client.js';
-import {Preview} from '../records/content.js';
+import {getDecoded} from '../api/decoded.js';
+import {keyOf, Preview, valueOf} from '../records/content.js';
 import {Loaded, Table} from '../ui/components.js';
 import {clock} from '../ui/format.js';
 import {html} from '../ui/html.js';
@@ -26,7 +26,8 @@ export function DeadLetters(/** @type {{queue: API.Queue}} */ {queue: {name, dea
 function Newest(/** @type {{queue: string, topic: string}} */ {queue, topic}) {
   const load = useLoad(async (signal) => {
     await requirePermission(['Read', 'Topic', topic], {unlessOpen: true});
-    return (await get('/v1/topics/{topic}/records', {vars: {topic}, query: {order: 'newest', limit}, signal})).records;
+    const query = {order: 'newest', limit};
+    return (await getDecoded('/v1/topics/{topic}/records', {vars: {topic}, query, signal})).records;
   }, [], 5000);
   return html`<${Loaded} load=${load}>${(/** @type {API.Record[]} */ records) => {
     if (records.length === 0) return html`<p class="empty">No dead letters.</p>`;
@@ -55,7 +56,7 @@ function Row(/** @type {{topic: string, record: API.Record}} */ {topic, record})
       <td class="name" data-of="Origin"><a href=${recordLink(origin, partition, offset)}>${
         `${origin} / ${partition}, offset ${offset}`}</a></td>
       <td class="number" data-of="Deliveries">${deadHeader(record, 'deliveries')}</td>
-      <td class="clip" data-of="Key"><${Preview} text=${record.key} encoding=${record.key_encoding} none="–" /></td>
-      <td class="clip" data-of="Value"><${Preview} text=${record.value} encoding=${record.encoding} none="null" /></td>
+      <td class="clip" data-of="Key"><${Preview} ...${keyOf(record)} none="–" /></td>
+      <td class="clip" data-of="Value"><${Preview} ...${valueOf(record)} none="null" /></td>
     </tr>`;
 }

@@ -1,10 +1,10 @@
 // The screen for one queue: its counts, failures, settings and partitions, with pause and redrive.
 import {useState} from 'preact/hooks';
 import {get, patch, post} from '../api/client.js';
-import {Loaded, NameHeading, Notice, Table} from '../ui/components.js';
+import {Field, Loaded, NameHeading, Notice, Table} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
 import {clock, count} from '../ui/format.js';
-import {FormDialog} from '../ui/forms.js';
+import {FormDialog, useForm} from '../ui/forms.js';
 import {html} from '../ui/html.js';
 import {useAction, useLoad} from '../ui/load.js';
 import {GuardedButton} from '../ui/permissions.js';
@@ -47,7 +47,7 @@ export function Queue(/** @type {{name: string}} */ {name}) {
       <${Warnings} queue=${queue} />
       <${CountTiles} of=${queue} />
       <${Settings} queue=${queue} />
-      ${queue.push && html`<${PushSettings} push=${queue.push} />`}
+      ${queue.push && html`<${PushSettings} queue=${name} push=${queue.push} changed=${load.reload} />`}
       <${Partitions} partitions=${queue.partitions ?? []} />
       <${DeadLetters} key=${queue.dead_letter_topic} queue=${queue} />`}
     <//>
@@ -97,14 +97,35 @@ function Settings(/** @type {{queue: API.Queue}} */ {queue}) {
   ]} />`;
 }
 
-function PushSettings(/** @type {{push: API.QueuePush}} */ {push}) {
+function PushSettings(/** @type {{queue: string, push: API.QueuePush, changed: () => void}} */ {queue, push, changed}) {
+  const [editing, setEditing] = useState(false);
+  const value = push.value ?? 'raw', close = () => { setEditing(false); changed(); };
   return html`<${Facts} title="Push delivery" facts=${[
     ['URL', html`<code>${push.url}</code>`],
     ['Concurrency per node', count(push.concurrency)],
     ['Timeout', span(push.timeout_ms)],
     ['Authorization header', push.has_authorization ? 'set' : 'none'],
     ['Runs as', push.owner ?? '–'],
-  ]} />`;
+    ['Value', html`${value} <${GuardedButton} needs=${['Read', 'Group', queue]} class="link"
+      onClick=${() => setEditing(true)}>Change<//>`],
+  ]} />
+  ${editing && html`<${PushValue} queue=${queue} value=${value} close=${close} />`}`;
+}
+
+function PushValue(/** @type {UI.Dialog & {queue: string, value: string}} */ {queue, value, close}) {
+  const [push, set] = useForm({value});
+  const change = {vars: {queue}, body: {push}};
+  return html`
+    <${FormDialog} title="Push delivery" button="Save" close=${close}
+      submit=${() => patch('/v1/queues/{queue}', change).then(close)}
+      commands=${[['Change the setting', curl('PATCH', '/v1/queues/{queue}', change)]]}>
+      <${Field} label="Value" hint="What the endpoint receives for Avro, Protobuf and JSON Schema records">
+        <select name="value" autofocus value=${push.value} onChange=${set('value')}>
+          <option value="raw">raw: the stored bytes</option>
+          <option value="decoded">decoded: JSON</option>
+        </select>
+      <//>
+    <//>`;
 }
 
 function Partitions(/** @type {{partitions: API.QueuePartition[]}} */ {partitions}) {

@@ -43,7 +43,7 @@ export function documentOf(record) {
   if (!documents.has(record)) {
     let value;
     try {
-      value = JSON.parse(record.value, keepExactNumbers);
+      value = JSON.parse(record.json ?? record.value, keepExactNumbers);
     } catch {
       value = undefined;
     }

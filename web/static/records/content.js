@@ -6,16 +6,17 @@ import {withPaths} from './columns.js';
 
 /**
  * @typedef {(path: string) => string} ColumnLink
- * @typedef {{text: string, encoding?: string, what: string, columnTo?: ColumnLink, children?: UI.Children}} Props
+ * @typedef {{text: string, encoding?: string, decoded?: string}} Data decoded is the JSON that a schema gives for it.
+ * @typedef {Data & {what: string, columnTo?: ColumnLink, children?: UI.Children}} Props
  */
 
 // Content offers the formats that fit the data, and always a hex dump. columnTo(path), if given, is the link that
 // toggles a field's column. children are extra buttons.
-export function Content(/** @type {Props} */ {text, encoding, what, columnTo, children}) {
+export function Content(/** @type {Props} */ {text, encoding, decoded, what, columnTo, children}) {
   const binary = encoding === 'base64';
-  const pretty = binary ? undefined : prettyJSON(text);
+  const pretty = decoded ? prettyJSON(decoded) ?? decoded : binary ? undefined : prettyJSON(text);
   const data = binary ? fromBase64(text) : undefined;
-  const formats = [...(pretty === undefined ? [] : ['JSON']), ...(binary ? [] : ['Text']),
+  const formats = [...(pretty === undefined ? [] : ['JSON']), ...(binary || decoded ? [] : ['Text']),
     ...(binary && isImage(/** @type {Uint8Array} */ (data)) ? ['Image'] : []), 'Hex'];
   const [format, setFormat] = useState(formats[0]);
   const size = data?.length ?? new TextEncoder().encode(text).length;
@@ -38,7 +39,8 @@ export function Content(/** @type {Props} */ {text, encoding, what, columnTo, ch
 // maxHighlighted is the longest document, in characters, that is highlighted. Each token costs an element.
 const maxHighlighted = 64 << 10;
 
-function HighlightedJSON(/** @type {{json: string, columnTo?: ColumnLink}} */ {json, columnTo}) {
+// HighlightedJSON colors JSON text. With columnTo, field names are links.
+export function HighlightedJSON(/** @type {{json: string, columnTo?: ColumnLink}} */ {json, columnTo}) {
   if (json.length > maxHighlighted) return json;
   return withPaths(jsonTokens(json)).map((/** @type {[string, string, string?]} */ [kind, text, path]) => {
     if (!kind) return text;
@@ -79,6 +81,12 @@ function Picture(/** @type {{text: string, what: string}} */ {text, what}) {
     <canvas ref=${canvas} class="picture" role="img" aria-label=${what + ' as an image'}></canvas>
     <p class="muted small" data-picture>${size}</p>`;
 }
+
+// keyOf and valueOf return the props of Preview for a record's key and value, decoded if possible.
+export const keyOf = (/** @type {API.Record} */ {key, key_encoding: encoding, key_json: json}) =>
+  (json === undefined ? {text: key, encoding} : {text: json});
+export const valueOf = (/** @type {API.Record} */ {value, encoding, json}) =>
+  (json === undefined ? {text: value, encoding} : {text: json});
 
 // previewLength is the number of characters in a preview.
 const previewLength = 300;

@@ -4,23 +4,36 @@ import {url} from '../api/client.js';
 import {sessionToken} from '../api/session.js';
 import {traceHref, traceIdOf, useCluster} from '../cluster/context.js';
 import {CopyButton} from '../ui/clipboard.js';
+import {Loaded} from '../ui/components.js';
 import {curl, CurlButton} from '../ui/curl.js';
-import {bytes, count, fromBase64, iso, time} from '../ui/format.js';
+import {bytes, count, fromBase64, iso, prettyJSON, time} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {href} from '../ui/route.js';
 import {Content, Preview} from './content.js';
 import {DownloadButton} from './download.js';
 import {Produce} from './produce.js';
+import {useStored} from './stored.js';
 
 const recordPath = '/v1/topics/{topic}/partitions/{partition}/records/{offset}';
 
-// RecordDetails shows the value first. columnTo(path) is the link that toggles a JSON field's column.
-export function RecordDetails({topic, record, columnTo}) {
+// RecordDetails shows the value first. columnTo(path) is the link that toggles a JSON field's column. expected is
+// the result of useExpectedSchemas.
+export function RecordDetails({topic, record, ...rest}) {
+  const load = useStored(topic, record);
+  return html`
+    <${Loaded} load=${load}>${(stored) => html`<${Details} topic=${topic} record=${stored} ...${rest} />`}<//>
+    ${load.error && !load.data && html`<pre tabindex="0">${prettyJSON(record.json) ?? record.json}</pre>`}`;
+}
+
+function Details({topic, record, columnTo, expected}) {
   const {partition, offset} = record;
+  const decoded = record.schema_id && record.json;
+  const value = record.schema_id || record.key_schema_id ? 'decoded' : undefined;
   const vars = {topic, partition, offset};
   const link = href(['topics', topic], {partition, offset, open: offset});
   const actions = html`
-    ${record.value !== null && html`<${CopyButton} text=${record.value}>Copy value<//>`}
+    ${record.value !== null && html`
+      <${CopyButton} text=${decoded ?? record.value}>${decoded ? 'Copy JSON' : 'Copy value'}<//>`}
     <${CopyButton} text=${new URL(link, location.href).href}>Copy link<//>
     ${record.value !== null && html`
       <${DownloadButton} class="button" href=${url(recordPath, {vars})} data-download
@@ -29,20 +42,32 @@ export function RecordDetails({topic, record, columnTo}) {
     <${CurlButton} commands=${[
       ['Get the raw value', curl('GET', recordPath, {vars})],
       ['Get the record as JSON', curl('GET', '/v1/topics/{topic}/partitions/{partition}/records',
-        {vars, query: {offset, limit: 1}})],
+        {vars, query: {offset, limit: 1, value}})],
     ]} />`;
   return html`
     ${record.value === null
       ? html`<div class="bar"><span class="muted">Null value: this record is a tombstone, which deletes its key.</span>
           ${actions}</div>`
-      : html`<${Content} text=${record.value} encoding=${record.encoding} what="Value"
+      : html`<${Content} text=${record.value} encoding=${record.encoding} decoded=${decoded} what="Value"
           columnTo=${columnTo}>${actions}<//>`}
+    <${SchemaError} error=${record.schema_error} expected=${expected.value} />
     ${record.headers.length > 0 && html`<h2>Headers</h2><${Headers} headers=${record.headers} />`}
     ${record.key !== null && html`<h2>Key</h2>
-      <${Content} text=${record.key} encoding=${record.key_encoding} what="Key">${
+      <${Content} text=${record.key} encoding=${record.key_encoding} decoded=${record.key_json} what="Key">${
         record.key && record.key_encoding !== 'base64' && html`
           <a class="button" href=${href(['topics', topic], {key: record.key})}>Find this key</a>`}<//>`}
+    <${SchemaError} error=${record.key_schema_error} expected=${expected.key} />
     <${Facts} topic=${topic} record=${record} here=${link} />`;
+}
+
+// SchemaError is only a footnote where no schema is expected.
+function SchemaError({error, expected}) {
+  return error && html`
+    <p class=${expected ? 'notice warn' : 'muted small'} data-schema-error>Not decoded: ${error}</p>`;
+}
+
+function SchemaFact({name, id, subject}) {
+  return id && html`<div><dt>${name}</dt><dd><a href=${href(['schemas'], {id, subject})}>ID ${id}</a></dd></div>`;
 }
 
 function ReplayButton({topic, record}) {
@@ -62,6 +87,8 @@ function Facts({topic, record, here: link}) {
       <div><dt>Timestamp</dt>
         <dd>${time(record.timestamp)} <span class="muted">(${iso(record.timestamp)})</span></dd></div>
       <div><dt>Size</dt><dd data-size=${sizeOf(record)}>${bytes(sizeOf(record))}</dd></div>
+      <${SchemaFact} name="Value schema" id=${record.schema_id} subject=${topic + '-value'} />
+      <${SchemaFact} name="Key schema" id=${record.key_schema_id} subject=${topic + '-key'} />
       ${trace && html`<div><dt>Trace</dt><dd>${traces
         ? html`<a href=${traces} data-trace target="_blank" rel="noreferrer"><code>${trace}</code></a>`
         : html`<code>${trace}</code>`}</dd></div>`}

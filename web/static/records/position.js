@@ -6,7 +6,7 @@
 // All partitions: order is newest (the default) or time, and the page starts at a time or after a cursor. With
 // back=1 it ends there instead. Links of the first release have no order: with a time, a cursor or from=earliest,
 // they read the partitions round-robin, as they did then.
-import {get} from '../api/client.js';
+import {getDecoded} from '../api/decoded.js';
 import {readStored, writeStored} from '../ui/storage.js';
 
 /** @typedef {[path: string, options: Required<UI.Target>]} Read */
@@ -55,7 +55,7 @@ export function pageRequest(/** @type {API.Topic} */ topic, /** @type {string} *
 // readPage fetches a page. With back, the API reads in the opposite order, so the records are reversed.
 export async function readPage(/** @type {string} */ path, /** @type {UI.Target} */ options,
   /** @type {UI.Query} */ {back}, /** @type {AbortSignal} */ signal) {
-  const page = await get(path, {...options, signal});
+  const page = await getDecoded(path, {...options, signal});
   return back ? {...page, records: page.records.toReversed()} : page;
 }
 

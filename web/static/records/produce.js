@@ -10,6 +10,7 @@ import {html} from '../ui/html.js';
 import {useAction, useLoad} from '../ui/load.js';
 import {href} from '../ui/route.js';
 import {originalTopic} from './deadletterheaders.js';
+import {useEncoding} from './schemas.js';
 
 // newIdempotencyKey avoids crypto.randomUUID, which is missing over plain HTTP.
 export const newIdempotencyKey = () => 'console-' + Array.from(crypto.getRandomValues(new Uint8Array(12)),
@@ -51,7 +52,8 @@ function readOnlyFields(record) {
   if (!record) return {};
   const plain = JSON.stringify(record.headers.map(({name, value}) => ({name, value})));
   return {
-    key: record.key_encoding === 'base64', value: record.encoding === 'base64',
+    key: record.key_encoding === 'base64' || record.key_schema_id !== undefined,
+    value: record.encoding === 'base64' || record.schema_id !== undefined,
     headers: record.headers.some((h) => h.encoding === 'base64') ||
       JSON.stringify(parseHeaders(headersText(record.headers))) !== plain,
   };
@@ -69,7 +71,8 @@ function initialForm(topic, record) {
   const readOnly = readOnlyFields(record);
   return {
     ...form, target: originalTopic(record) ?? topic.name, none: record.value === null,
-    key: readOnly.key ? '' : record.key ?? '', value: readOnly.value ? '' : record.value ?? '',
+    key: (readOnly.key ? record.key_json : record.key) ?? '',
+    value: (readOnly.value ? record.json : record.value) ?? '',
     headers: readOnly.headers ? '' : headersText(record.headers),
   };
 }
@@ -77,8 +80,8 @@ function initialForm(topic, record) {
 // recordOf builds the record to write. Fields that were not edited are copied from the original.
 function recordOf({partition, key, value, headers, none, changed}, original) {
   const kept = original ? copyOf(original) : {};
-  const edited = (...fields) => !original || fields.some((field) => changed.includes(field));
-  if (edited('value', 'none')) {
+  const edited = (field) => !original || changed.includes(field);
+  if (edited('value') || none !== (original.value === null)) {
     delete kept.encoding;
     kept.value = none ? null : value;
   }
@@ -107,20 +110,22 @@ export function Produce({topic, record: original, close}) {
   });
   const text = (field) => (event) => set(field, event.target.value);
   const record = recordOf(form, original);
+  const renewKey = () => setForm({...form, idempotencyKey: newIdempotencyKey()});
+  const {inputs, query, loading} = useEncoding(original ? undefined : topic, record, renewKey);
   const vars = {topic: form.target.trim()}, body = {records: [record]};
   const submit = async (event) => {
     event.preventDefault();
     setWritten(undefined);
     const response = await act(() =>
-      post('/v1/topics/{topic}/batches', {vars, body, headers: {'Idempotency-Key': form.idempotencyKey}}));
+      post('/v1/topics/{topic}/batches', {vars, query, body, headers: {'Idempotency-Key': form.idempotencyKey}}));
     if (!response) return;
     setWritten({topic: vars.topic, ...response.results[0]});
-    setForm({...form, idempotencyKey: newIdempotencyKey()});
+    renewKey();
   };
   const address = kafkaAddress(useCluster());
   const commands = [
-    ['Write this record', curl('POST', '/v1/topics/{topic}/batches', {vars, body})],
-    ...(original ? [] : kcatWriteCommands(address, vars.topic, record)),
+    ['Write this record', curl('POST', '/v1/topics/{topic}/batches', {vars, query, body})],
+    ...(original || query.schema || query.key_schema ? [] : kcatWriteCommands(address, vars.topic, record)),
   ];
   return html`
     <${Modal} title=${original ? 'Replay record' : 'Write a record to ' + topic.name} close=${close}>
@@ -142,6 +147,7 @@ export function Produce({topic, record: original, close}) {
             disabled=${form.none || readOnly.value} onInput=${text('value')}></textarea>
         <//>
         <p class="warn small" role="status" data-json>${!form.none && jsonWarning(form.value)}</p>
+        ${inputs}
         <label class="check"><input type="checkbox" name="none" checked=${form.none}
           onChange=${(e) => set('none', e.target.checked)} /> Null value (a tombstone, which deletes the key)</label>
         <${Field} label="Headers" hint=${readOnly.headers ? readOnlyHint : 'One per line, for example Source: test'}>
@@ -153,7 +159,7 @@ export function Produce({topic, record: original, close}) {
         <footer>
           <${CurlButton} commands=${commands} />
           <button type="button" onClick=${close}>Close</button>
-          <button class="main" disabled=${busy || !vars.topic}>${original ? 'Replay' : 'Write'}</button>
+          <button class="main" disabled=${busy || loading || !vars.topic}>${original ? 'Replay' : 'Write'}</button>
         </footer>
       </form>
     <//>`;

@@ -1,15 +1,16 @@
 // The table of records. A row expands to show the record's details.
 import {useContext} from 'preact/hooks';
-import {get} from '../api/client.js';
+import {getDecoded} from '../api/decoded.js';
 import {iso, time} from '../ui/format.js';
 import {html} from '../ui/html.js';
 import {useLoad} from '../ui/load.js';
 import {href, navigate} from '../ui/route.js';
 import {rowClicks} from '../ui/rowclick.js';
 import {columnsOf, fieldOf, toggleColumn} from './columns.js';
-import {Preview} from './content.js';
+import {keyOf, Preview, valueOf} from './content.js';
 import {RecordDetails} from './details.js';
 import {positionOf} from './position.js';
+import {useExpectedSchemas} from './schemas.js';
 import {ShownRecords} from './search/sample.js';
 
 /**
@@ -19,6 +20,7 @@ import {ShownRecords} from './search/sample.js';
  * @property {string[]} columns
  * @property {(path: string) => string} columnTo
  * @property {string} [highlight]
+ * @property {import('./schemas.js').Expected} expected
  *
  * @typedef {{records: API.Record[], open: Set<string>, toggle: (id: string) => void, label?: string}} TableProps
  * @typedef {{record: API.Record, day: string | false, open: boolean, toggle: () => void}} RowProps
@@ -53,9 +55,12 @@ function RecordTable(/** @type {SharedProps & TableProps} */
     </div>`;
 }
 
+const errorBadge = (/** @type {string | undefined} */ error) =>
+  error && html`<span class="badge warn" title=${error}>not decoded</span>${' '}`;
+
 // Row is its own tbody, which groups it with its details.
 function Row(/** @type {SharedProps & RowProps} */
-  {topic, record, many, columns, columnTo, highlight, day, open, toggle}) {
+  {topic, record, many, columns, columnTo, highlight, expected, day, open, toggle}) {
   const width = 4 + columns.length, {partition, offset} = record;
   const position = many ? `${record.partition} / ${record.offset}` : String(record.offset);
   return html`
@@ -68,15 +73,15 @@ function Row(/** @type {SharedProps & RowProps} */
           <small class="at">${time(record.timestamp).slice(11, 19)}</small>
         </th>
         <td class="when"><time title=${iso(record.timestamp)}>${time(record.timestamp).slice(11)}</time></td>
-        <td class="key"><${Preview} text=${record.key} encoding=${record.key_encoding} none="–"
-          highlight=${highlight} /></td>
+        <td class="key">${expected.key && errorBadge(record.key_schema_error)}
+          <${Preview} ...${keyOf(record)} none="–" highlight=${highlight} /></td>
         ${columns.map((path) => html`<td class="field">${
           fieldOf(record, path) ?? html`<span class="muted">–</span>`}</td>`)}
-        <td class="value"><${Preview} text=${record.value} encoding=${record.encoding} none="tombstone"
-          highlight=${highlight} /></td>
+        <td class="value">${expected.value && errorBadge(record.schema_error)}
+          <${Preview} ...${valueOf(record)} none="tombstone" highlight=${highlight} /></td>
       </tr>
       ${open && html`<tr class="details"><td colspan=${width}>
-        <${RecordDetails} topic=${topic} record=${record} columnTo=${columnTo} /></td></tr>`}
+        <${RecordDetails} topic=${topic} record=${record} columnTo=${columnTo} expected=${expected} /></td></tr>`}
     </tbody>`;
 }
 
@@ -91,8 +96,9 @@ export function Rows(/** @type {Omit<UI.RecordsView, 'version'> & {records: API.
     to({...position, open: query.open, cols: toggleColumn(columns, path)});
   const {q: highlight} = query, isOpen = (/** @type {API.Record} */ record) => Number(open.has(recordId(record, many)));
   useContext(ShownRecords).current = records.toSorted((a, b) => isOpen(b) - isOpen(a));
+  const expected = useExpectedSchemas(topic, records);
   return html`<${RecordTable} topic=${topic.name}
-    ...${{records, many, open, toggle, columns, columnTo, highlight, label}} />`;
+    ...${{records, many, open, toggle, columns, columnTo, highlight, expected, label}} />`;
 }
 
 const maxLinked = 20;
@@ -105,7 +111,7 @@ export function useLinkedRecords(/** @type {string} */ topic, /** @type {string}
     const positions = [...open].map((name) => (partition === 'all' ? name.split('-') : [partition, name]));
     const read = positions.slice(0, maxLinked).map(async ([of, offset]) => {
       const vars = {topic, partition: of}, query = {offset, limit: 1};
-      return (await get('/v1/topics/{topic}/partitions/{partition}/records', {vars, query, signal})).records;
+      return (await getDecoded('/v1/topics/{topic}/partitions/{partition}/records', {vars, query, signal})).records;
     });
     return (await Promise.allSettled(read))
       .flatMap((result) => /** @type {{value?: API.Record[]}} */ (result).value ?? []);

@@ -5,6 +5,7 @@
 // that fails before its first event needs a position to resume from, and EventSource does not expose error
 // responses.
 import {get, url} from '../api/client.js';
+import {parseRecords} from '../api/decoded.js';
 import {FetchEventSource} from '../api/eventsource.js';
 import {maxSilenceMs} from '../api/ndjson.js';
 import {sessionToken} from '../api/session.js';
@@ -77,7 +78,8 @@ export class TailStream {
   }
 
   #connect(/** @type {object} */ attempt) {
-    const address = url(this.path, {vars: this.vars, query: {...this.#position, ...this.filter, format: 'sse'}});
+    const query = {...this.#position, ...this.filter, format: 'sse', value: 'decoded'};
+    const address = url(this.path, {vars: this.vars, query});
     const source = sessionToken() ? new FetchEventSource(address) : new EventSource(address);
     this.#source = source;
     const resetWatchdog = () => {
@@ -86,7 +88,7 @@ export class TailStream {
     };
     const receive = (/** @type {SourceEvent} */ event) => {
       resetWatchdog();
-      const data = JSON.parse(/** @type {string} */ (event.data));
+      const data = parseRecords(/** @type {string} */ (event.data));
       this.#position = this.positionAfter(data);
       return data;
     };

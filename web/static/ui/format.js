@@ -57,6 +57,9 @@ export function hex(data) {
   return lines.join('\n');
 }
 
+// maxIndent, in levels, keeps the size of formatted JSON linear in its input.
+const maxIndent = 40;
+
 // prettyJSON indents a JSON object or array, and returns undefined for other text. It copies literals unchanged,
 // because parsing would round numbers above 2^53.
 export function prettyJSON(text) {
@@ -67,19 +70,12 @@ export function prettyJSON(text) {
     return undefined;
   }
   let out = '', depth = 0, before = '';
-  const line = () => '\n' + '  '.repeat(depth);
+  const line = () => '\n' + '  '.repeat(Math.min(depth, maxIndent));
   for (const [token] of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{},:]|[^\s[\]{},:"]+/g)) {
-    if (token === '{' || token === '[') {
-      depth++;
-      out += token + line();
-    } else if (token === '}' || token === ']') {
-      depth--;
-      out = before === '{' || before === '[' ? out.trimEnd() + token : out + line() + token;
-    } else if (token === ',') {
-      out += token + line();
-    } else {
-      out += token === ':' ? ': ' : token;
-    }
+    const opened = before === '{' || before === '[', closes = token === '}' || token === ']';
+    depth += opened - closes;
+    if (opened !== closes || before === ',') out += line();
+    out += token === ':' ? ': ' : token;
     before = token;
   }
   return out;

@@ -1,7 +1,7 @@
 // The sample of a topic's records from which the search field learns field names.
 import {createContext} from 'preact';
 import {useContext, useMemo, useRef, useState} from 'preact/hooks';
-import {get} from '../../api/client.js';
+import {getDecoded} from '../../api/decoded.js';
 import {requirePermission} from '../../ui/permissions.js';
 import {fieldsOf} from './completion.js';
 import {layoutOf} from './fieldsearch.js';
@@ -40,7 +40,7 @@ async function fetchNewest(/** @type {string} */ topic) {
   const options = {vars: {topic}, query: {order: 'newest', limit: newest}, quiet: true};
   try {
     await requirePermission(['Read', 'Topic', topic], {unlessOpen: true});
-    return (await get('/v1/topics/{topic}/records', options)).records;
+    return (await getDecoded('/v1/topics/{topic}/records', options)).records;
   } catch {
     return [];
   }

@@ -53,7 +53,9 @@ class Scan {
     const controller = this.#controller = new AbortController();
     this.#change({state: 'searching', problem: undefined});
     this.#before = {scanned: this.progress.scanned, failed: this.progress.failed};
-    const query = {...this.options.query, ...this.#position, format: 'ndjson', limit: matchesPerRequest};
+    const query = {
+      ...this.options.query, ...this.#position, format: 'ndjson', value: 'decoded', limit: matchesPerRequest,
+    };
     const known = new Set(this.progress.records.map((r) => recordId(r, true))); // a retry can repeat records
     try {
       for await (const line of readNDJSON(url(this.path, {...this.options, query}), controller.signal)) {
@@ -121,7 +123,7 @@ export function useSearch(/** @type {string} */ path, /** @type {Required<UI.Tar
   return {progress, resume: () => search.current.resume(), stop: () => search.current.stop(), restart};
 }
 
-// collectRecords reads up to limit records, and returns {records, more}.
+// collectRecords reads up to limit records as they are stored, and returns {records, more}.
 export async function collectRecords(/** @type {string} */ path, /** @type {UI.Target} */ options,
   /** @type {AbortSignal} */ signal, /** @type {number} */ limit) {
   const records = [], query = {...options.query, format: 'ndjson', limit};
