@@ -48,7 +48,7 @@ func (c CompletionCmd) Run(streams Streams, parser *kong.Kong) error {
 // NamesCmd prints the names that completion offers, one on each line.
 type NamesCmd struct {
 	Remote `embed:""`
-	Of     string `arg:"" enum:"topic,group,queue"`
+	Of     string `arg:"" enum:"topic,group,queue,subject"`
 	Prefix string `arg:"" optional:""`
 }
 
@@ -86,6 +86,13 @@ func (c NamesCmd) Run(ctx context.Context, streams Streams) error {
 		_ = api.Topics(ctx, c.Prefix, func(t client.Topic) error { return show(t.Name) })
 	case "queue":
 		_ = api.Queues(ctx, c.Prefix, func(q client.Queue) error { return show(q.Name) })
+	case "subject":
+		subjects, _ := api.Registry().Subjects(ctx, c.Prefix, false)
+		for _, name := range subjects {
+			if show(name) != nil {
+				break
+			}
+		}
 	default:
 		_ = api.Groups(ctx, c.Prefix, func(g client.GroupSummary) error { return show(g.Group) })
 	}
@@ -130,14 +137,19 @@ func (n completionNode) words() []string {
 	return words
 }
 
-// names are of what names may stand after the command: topic, group, queue.
+// names are of what names may stand after the command: topic, group, queue, subject.
 func (n completionNode) names() (of []string) {
 	for _, p := range n.positional {
-		if p.Name == "topic" || p.Name == "group" || p.Name == "queue" {
+		if p.Name == "topic" || p.Name == "group" || p.Name == "queue" || p.Name == "subject" {
 			of = append(of, p.Name)
 		}
 	}
 	return of
+}
+
+// takesFile reports whether a file follows a name. The names must then not hide the files.
+func (n completionNode) takesFile() bool {
+	return len(n.positional) > 1 && n.positional[1].Name == "file"
 }
 
 // named are the flags whose value is such a name.
@@ -169,6 +181,11 @@ func writeBash(w io.Writer, nodes []completionNode) error {
 	}
 	b.WriteString("    *) case \"$path\" in\n")
 	for _, n := range nodes {
+		if n.takesFile() {
+			fmt.Fprintf(&b, "      %q) case \"$cur\" in -*) words=%q ;; esac; [ \"$prev\" = \"${path##* }\" ] && names=%q ;;\n",
+				pathKey(n.path), strings.Join(n.words(), " "), strings.Join(n.names(), " "))
+			continue
+		}
 		fmt.Fprintf(&b, "      %q) words=%q names=%q ;;\n", pathKey(n.path), strings.Join(n.words(), " "), strings.Join(n.names(), " "))
 	}
 	// compgen would run what stands in $( ) within a name.
@@ -203,6 +220,9 @@ func writeFish(w io.Writer, nodes []completionNode) error {
 		}
 		for _, name := range n.names() {
 			fmt.Fprintf(&b, "complete -c chronik -f -n %s -a %s\n", quote(at), quote(fishNames(name)))
+		}
+		if n.takesFile() {
+			fmt.Fprintf(&b, "complete -c chronik -F -n %s\n", quote(at))
 		}
 		for _, f := range n.flags {
 			fmt.Fprintf(&b, "complete -c chronik -n %s -l %s", quote(at), f.Name)

@@ -27,6 +27,7 @@ type ConsumeCmd struct {
 	Until        string      `name:"until" placeholder:"TIME" help:"Print only records before this time."`
 	Key          *string     `name:"key" short:"k" placeholder:"TEXT" help:"Print only records with this key."`
 	Where        string      `name:"where" short:"w" placeholder:"EXPRESSION" help:"Print only records that match this CEL expression, such as 'json.total > 6000'."`
+	Decode       bool        `name:"decode" help:"Print Avro, Protobuf and JSON Schema records as JSON."`
 	Group        string      `name:"group" short:"g" placeholder:"NAME" help:"Read as a member of this consumer group, and commit offsets."`
 	Follow       bool        `name:"follow" short:"f" help:"Wait for new records until interrupted, instead of stopping at the end."`
 	Limit        count       `name:"limit" short:"n" placeholder:"N" help:"Stop after this many records."`
@@ -49,6 +50,9 @@ With --key or --where, the nodes search all partitions. A --where expression can
 partition, offset, timestamp, key, value, json (the parsed value) and headers. Records that
 cannot be evaluated (a missing field, for example) are skipped and counted.
 
+With --decode, the nodes decode values and keys with their registered schemas. A record that
+cannot be decoded is printed as stored and reported on stderr.
+
 With --group, offsets are committed after the records are printed, and the next run resumes
 from there. Run several copies to share the partitions. Ctrl-C leaves the group. A missing
 topic is created if automatic topic creation is on.
@@ -65,6 +69,7 @@ Examples:
     chronik consume orders --from -10
     chronik consume orders --since '2026-01-31 12:00' --until '2026-01-31 12:15'
     chronik consume orders --where 'json.customer.id == "c17"' --since 2h
+    chronik consume orders --decode
     chronik consume orders --key u1 --output json
     chronik consume orders --group billing --follow
     chronik consume images --partition 0 --from 7 -n 1 --exact > a.png`
@@ -96,7 +101,9 @@ func (c ConsumeCmd) Run(ctx context.Context, streams Streams) error {
 	defer api.Close()
 	patience := c.patience(api, streams.Err, c.Quiet)
 	var partitions []part
-	if c.Group == "" && !c.searches() {
+	// The nodes merge the partitions of a decoded read, but accept an offset only for a single one.
+	merged := c.searches() || c.Decode && start.offset == nil
+	if c.Group == "" && !merged {
 		if partitions, err = c.partitions(ctx, api, patience); err != nil {
 			return err
 		}
@@ -105,18 +112,19 @@ func (c ConsumeCmd) Run(ctx context.Context, streams Streams) error {
 	defer cancel()
 	sink := &sink{
 		out: bufio.NewWriterSize(streams.Out, 256<<10), format: format, limit: int64(c.Limit), full: cancel,
-		progress: newProgress(streams, "records", c.Quiet || isTerminal(streams.Out)),
+		progress: newProgress(streams, "records", c.Quiet || isTerminal(streams.Out)), warnings: streams.Err,
 	}
 	r := &reader{api: api, cmd: c, start: start, sink: sink, streams: streams, patience: patience}
 	switch {
 	case c.Group != "":
 		err = r.group(ctx)
-	case c.searches():
+	case merged:
 		err = r.search(ctx)
 	default:
 		err = c.read(ctx, r, partitions)
 	}
 	sink.progress.clear()
+	sink.summarizeUndecoded()
 	if flushed := sink.out.Flush(); flushed != nil {
 		return flushed // even at the limit: records were counted that are not in the output
 	}
@@ -167,10 +175,14 @@ func (c ConsumeCmd) partitions(ctx context.Context, api *client.Client, patience
 func (c ConsumeCmd) read(ctx context.Context, r *reader, partitions []part) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	read := r.partition
+	if c.Decode {
+		read = r.decodedPartition
+	}
 	var group sync.WaitGroup
 	for _, p := range partitions {
 		group.Go(func() {
-			if err := r.partition(ctx, p); err != nil {
+			if err := read(ctx, p); err != nil {
 				cancel(err)
 			}
 		})
@@ -181,7 +193,7 @@ func (c ConsumeCmd) read(ctx context.Context, r *reader, partitions []part) erro
 
 // format is the form of one record of the output.
 func (c ConsumeCmd) format() (format, error) {
-	f := format{json: c.JSON(), topics: len(c.Topics) > 1, keySeparator: c.KeySeparator}
+	f := format{json: c.JSON(), decoded: c.Decode, topics: len(c.Topics) > 1, keySeparator: c.KeySeparator}
 	if c.Exact {
 		return f, nil
 	}

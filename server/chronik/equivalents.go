@@ -94,6 +94,12 @@ func commandEquivalents() []commandEquivalent {
 		{"group --reset-offsets", "group reset --dry-run", resetsNow},
 		{"group seek", "group reset", resetsNow},
 
+		{"registry schema|subject", "schema", ""},
+		{"schemas|subjects|registry", "schema", ""},
+		{"schema create", "schema register", ""},
+		{"schema check-compatibility", "schema check", ""},
+		{"schema describe", "schema get", ""},
+
 		{"cluster info|metadata|health|describe", "cluster status", ""},
 
 		{"acl --list", "acl list", ""},
@@ -210,6 +216,13 @@ func flagEquivalents() []flagEquivalent {
 		{"group reset", "--by-duration --shift-by", anyValue, noEquivalent, "Use --to with an offset, or with a time such as --to=-2h."},
 		{"group reset", "--all-topics", "", noEquivalent, "Run group reset once for each topic."},
 		{"group describe", "--members --offsets --state --verbose", "", "", "group describe always shows the state, members and offsets."},
+
+		{"schema register,schema check", "--schema --file -f", anyValue, "<file> $0", ""},
+		{"schema get,schema delete", "--schema-version", anyValue, "--version $0", ""},
+		{"schema get,schema delete", surplus, `latest|\d+`, "--version $0", ""},
+		{"schema compatibility,schema mode", surplus, anyValue, "--set $0", ""},
+		{"", "--subject", anyValue, "<subject> $0", ""},
+		{"consume", "--use-schema-registry", "", "--decode", ""},
 
 		{"serve", surplus, `.*\.ya?ml`, "--config $0", ""},
 		{"serve", surplus, `.*\.properties`, noEquivalent,

@@ -11,6 +11,7 @@ import (
 // format is how consume prints a record.
 type format struct {
 	json         bool
+	decoded      bool
 	topics       bool // there are several: JSON tells which
 	delimiter    string
 	keySeparator string

@@ -71,6 +71,9 @@ func (r *reader) group(ctx context.Context) error {
 	if r.cmd.Follow {
 		m.poll.WaitMs = groupWait.Milliseconds()
 	}
+	if r.cmd.Decode {
+		m.poll.Value = client.ValueDecoded
+	}
 	err := m.read(ctx)
 	leave, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTime)
 	defer cancel()
@@ -216,12 +219,21 @@ func (s *sink) page(records []client.GroupRecord) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range records {
+		if s.limit > 0 && s.records >= s.limit {
+			break // another partition's reader was faster
+		}
 		rec, err := records[i].Record()
 		if err != nil {
 			return err
 		}
-		s.line = s.format.append(s.line[:0], records[i].Topic, records[i].Partition, &rec)
-		if _, err := s.out.Write(s.line); err != nil {
+		s.reportUndecoded(&records[i])
+		if s.format.json && s.format.decoded {
+			err = writeDecoded(s.out, &records[i], s.format.topics)
+		} else {
+			s.line = s.format.append(s.line[:0], records[i].Topic, records[i].Partition, &rec)
+			_, err = s.out.Write(s.line)
+		}
+		if err != nil {
 			return err
 		}
 		s.records++

@@ -45,6 +45,9 @@ func startJob(abort context.Context, command []string, queue string, r *client.Q
 	ctx, stop := context.WithCancelCause(abort)
 	p := exec.CommandContext(ctx, command[0], command[1:]...)
 	j := &job{record: r, process: p, stop: stop}
+	if r.SchemaError != "" { // the command expects JSON
+		return j
+	}
 	decoded, err := r.Record()
 	if err != nil {
 		j.startErr = fmt.Errorf("%s: %w", j, err)
@@ -77,6 +80,9 @@ func (j *job) wait() error {
 	if j.startErr != nil {
 		return j.startErr
 	}
+	if reason := j.record.SchemaError; reason != "" {
+		return fmt.Errorf("cannot decode the value: %.200s", printable(reason))
+	}
 	err := j.process.Wait()
 	if j.cause != nil {
 		killGroup(j.process.Process, j.stoppedAt.Add(stopGrace))
@@ -102,6 +108,9 @@ func jobEnvironment(inherited []string, queue string, r *client.QueueRecord, key
 	set("OFFSET", strconv.FormatInt(r.Offset, 10))
 	set("TIMESTAMP", strconv.FormatInt(r.Timestamp, 10))
 	set("DELIVERY", strconv.Itoa(r.Delivery))
+	if r.SchemaID != 0 {
+		set("SCHEMA_ID", strconv.Itoa(int(r.SchemaID)))
+	}
 
 	text, encoding := string(key), "utf8"
 	if !utf8.Valid(key) || bytes.IndexByte(key, 0) >= 0 { // a variable cannot contain NUL

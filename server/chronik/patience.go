@@ -144,7 +144,7 @@ func foreign(err error) error {
 // request.
 func (p *patience) again(err error) bool {
 	var problem *client.Problem
-	answered := err == nil || errors.As(err, &problem) && problem.Code != ""
+	answered := err == nil || errors.As(err, &problem) && (problem.Code != "" || problem.RegistryCode != 0)
 	p.mu.Lock()
 	p.met = p.met || answered
 	met := p.met

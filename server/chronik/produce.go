@@ -25,15 +25,18 @@ const (
 // ProduceCmd appends records.
 type ProduceCmd struct {
 	Remote       `embed:""`
-	Topic        string       `arg:"" help:"Topic to write to. The node creates it if automatic topic creation is on."`
-	Key          string       `name:"key" short:"k" help:"Key for every record."`
-	Header       []string     `name:"header" short:"H" sep:"none" placeholder:"NAME=VALUE" help:"Add a header to every record. Repeatable."`
-	KeySeparator string       `name:"key-separator" short:"K" placeholder:"TEXT" help:"Split each line into key and value at the first occurrence of this text. A line without it has no key."`
-	Partition    partitionID  `name:"partition" short:"p" default:"-1" placeholder:"N" help:"Write every record to this partition. Default: chosen automatically."`
-	Acks         string       `name:"acks" enum:"all,leader,none" default:"all" help:"Acknowledgment to wait for: all, leader or none."`
-	Delay        milliseconds `name:"delay" placeholder:"DURATION" help:"Keep queues from delivering each record for this long. Other readers see it immediately."`
-	File         []string     `name:"file" short:"f" sep:"none" placeholder:"FILE" help:"Write this whole file as one record instead of reading lines. Use - for stdin. Repeatable."`
-	Quiet        bool         `name:"quiet" short:"q" help:"Print only errors to stderr."`
+	Topic        string        `arg:"" help:"Topic to write to. The node creates it if automatic topic creation is on."`
+	Key          string        `name:"key" short:"k" help:"Key for every record."`
+	Header       []string      `name:"header" short:"H" sep:"none" placeholder:"NAME=VALUE" help:"Add a header to every record. Repeatable."`
+	KeySeparator string        `name:"key-separator" short:"K" placeholder:"TEXT" help:"Split each line into key and value at the first occurrence of this text. A line without it has no key."`
+	Partition    partitionID   `name:"partition" short:"p" default:"-1" placeholder:"N" help:"Write every record to this partition. Default: chosen automatically."`
+	Acks         string        `name:"acks" enum:"all,leader,none" default:"all" help:"Acknowledgment to wait for: all, leader or none."`
+	Delay        milliseconds  `name:"delay" placeholder:"DURATION" help:"Keep queues from delivering each record for this long. Other readers see it immediately."`
+	File         []string      `name:"file" short:"f" sep:"none" placeholder:"FILE" help:"Write this whole file as one record instead of reading lines. Use - for stdin. Repeatable."`
+	Schema       schemaVersion `name:"schema" placeholder:"latest|N" help:"Encode each value, which must be JSON, with this version of the topic's subject."`
+	KeySchema    schemaVersion `name:"key-schema" placeholder:"latest|N" help:"Encode each key, which must be JSON, with this version of the subject TOPIC-key."`
+	Message      string        `name:"schema-message" placeholder:"NAME" help:"Protobuf message for --schema. Default: the first in the schema."`
+	Quiet        bool          `name:"quiet" short:"q" help:"Print only errors to stderr."`
 	Retry        `embed:""`
 }
 
@@ -43,6 +46,8 @@ func (ProduceCmd) Help() string {
 feed and a byte-order mark at the start of the input are removed; a carriage return is kept.
 Convert UTF-16 input to UTF-8 first. If the topic rejects a line, the error gives the line
 number, and the command stops there.
+
+With --schema, the subject is TOPIC-value, or the topic's chronik.value.schema if that is set.
 
 Each record is written once and in order, even if nodes are killed, restarted or replaced.
 The command reports the outage, retries through the other nodes, and gives up after an hour
@@ -60,6 +65,7 @@ Examples:
     tail -F access.log | chronik produce access -H host=web1
     printf 'u1:{"n":1}\nu2:{"n":2}\n' | chronik produce users --key-separator :
     chronik produce images --file a.png -k a.png
+    echo '{"id":7,"total":9.5}' | chronik produce orders --schema latest
     echo 'send reminder' | chronik produce jobs --delay 10m`
 }
 
@@ -77,7 +83,10 @@ func (c ProduceCmd) Run(ctx context.Context, streams Streams) error {
 	if c.For != nil && *c.For > mostPatience {
 		return usagef("--retry-for %v: the maximum is 24h, because nodes deduplicate retries for that long", *c.For)
 	}
-	o := client.ProduceOptions{Partition: int32(c.Partition), Acks: c.Acks, Delay: c.Delay.duration()}
+	o := client.ProduceOptions{
+		Partition: int32(c.Partition), Acks: c.Acks, Delay: c.Delay.duration(),
+		Schema: int32(c.Schema), KeySchema: int32(c.KeySchema), SchemaMessage: c.Message,
+	}
 	p := &producer{
 		cmd: c, record: record, streams: streams, progress: newProgress(streams, "records", c.Quiet),
 		api: api, options: o, patience: c.patience(api, streams.Err, c.Quiet),
@@ -100,6 +109,12 @@ func (c ProduceCmd) template() (client.OutRecord, error) {
 	var r client.OutRecord
 	if c.Key != "" && c.KeySeparator != "" {
 		return r, usagef("--key and --key-separator cannot be used together")
+	}
+	if c.Message != "" && c.Schema == 0 {
+		return r, usagef("--schema-message requires --schema")
+	}
+	if c.KeySchema != 0 && c.Key == "" && c.KeySeparator == "" {
+		return r, usagef("--key-schema requires --key or --key-separator")
 	}
 	if c.Key != "" {
 		r.Key = []byte(c.Key)
@@ -245,7 +260,14 @@ func (p *producer) files(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		placed, err := p.file(ctx, r, mime.TypeByExtension(filepath.Ext(name)))
+		contentType := mime.TypeByExtension(filepath.Ext(name))
+		if p.cmd.Schema != 0 {
+			contentType = "application/json"
+			if r.Value, err = toUTF8(r.Value); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+		}
+		placed, err := p.file(ctx, r, contentType)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}

@@ -53,6 +53,9 @@ func (c QueueCreateCmd) Run(ctx context.Context, streams Streams) error {
 	if err != nil {
 		return err
 	}
+	if c.Decode && c.PushURL == "" {
+		return usagef("--decode requires --push-url; for workers, use \"chronik queue work --decode\"")
+	}
 	if spec.Push != nil && spec.Push.URL == "" {
 		return usagef("the --push flags require --push-url")
 	}
@@ -101,6 +104,7 @@ type QueueAlterCmd struct {
 	QueueFlags      `embed:""`
 	NoAuthorization bool `name:"no-push-authorization" xor:"authorization" help:"Stop sending an Authorization header."`
 	RotateSecret    bool `name:"rotate-push-secret" help:"Generate a new signing secret and print it."`
+	NoDecode        bool `name:"no-decode" xor:"decode" help:"Push records as they are stored."`
 	NoPush          bool `name:"no-push" help:"Turn push delivery off."`
 	Pause           bool `name:"pause" xor:"pause" help:"Stop delivering records. Locked records can still be acknowledged."`
 	Resume          bool `name:"resume" xor:"pause" help:"Deliver records again."`
@@ -129,9 +133,9 @@ func (c QueueAlterCmd) Run(ctx context.Context, streams Streams) error {
 	if c.Pause || c.Resume {
 		spec.Paused = new(c.Pause)
 	}
-	if c.NoAuthorization || c.RotateSecret {
+	if c.NoAuthorization || c.RotateSecret || c.NoDecode {
 		spec.Push = cmp.Or(spec.Push, &client.PushSpec{})
-		spec.Push.NoAuthorization, spec.Push.RotateSecret = c.NoAuthorization, c.RotateSecret
+		spec.Push.NoAuthorization, spec.Push.RotateSecret, spec.Push.NoDecoding = c.NoAuthorization, c.RotateSecret, c.NoDecode
 	}
 	if spec.NoPush && spec.Push != nil {
 		return usagef("--no-push cannot be used with other push flags")

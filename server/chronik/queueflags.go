@@ -26,6 +26,7 @@ type QueueFlags struct {
 	PushURL           string       `name:"push-url" placeholder:"URL" help:"Send each record to this URL. The nodes must allow it with --push-allow."`
 	PushConcurrency   count        `name:"push-concurrency" placeholder:"N" help:"Limit of push requests in flight from each node."`
 	PushTimeout       milliseconds `name:"push-timeout" placeholder:"DURATION" help:"Timeout of a push request."`
+	Decode            bool         `name:"decode" xor:"decode" help:"Push Avro, Protobuf and JSON Schema records as JSON."`
 	AuthorizationFile string       `name:"push-authorization-file" xor:"authorization" placeholder:"FILE" help:"File containing the value of the Authorization header for push requests. Use - for stdin."`
 }
 
@@ -48,6 +49,9 @@ func (f *QueueFlags) spec(stdin io.Reader) (client.QueueSpec, error) {
 	authorization, err := f.authorization(stdin)
 	push := client.PushSpec{
 		URL: f.PushURL, Concurrency: int(f.PushConcurrency), TimeoutMs: int64(f.PushTimeout), Authorization: authorization,
+	}
+	if f.Decode {
+		push.Value = client.ValueDecoded
 	}
 	if push != (client.PushSpec{}) {
 		spec.Push = &push

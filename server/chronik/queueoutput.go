@@ -65,6 +65,7 @@ func writeQueue(w io.Writer, q *client.Queue) error {
 		field("push concurrency", p.Concurrency)
 		field("push timeout", milliseconds(p.TimeoutMs).duration())
 		field("push authorization", p.HasAuthorization)
+		field("push decoded", p.Value == client.ValueDecoded)
 		field("push owner", orDash(printable(p.Owner)))
 		if p.Error != "" {
 			field("push error", printable(p.Error))

@@ -20,6 +20,7 @@ type QueueWorkCmd struct {
 	Topics        []string     `name:"topic" short:"t" placeholder:"TOPIC" help:"Create the queue on this topic if the queue does not exist. Repeatable."`
 	Concurrency   count        `name:"concurrency" short:"c" default:"1" placeholder:"N" help:"Number of commands to run at the same time, up to 1000."`
 	Lock          milliseconds `name:"lock" placeholder:"DURATION" help:"How long a record stays locked after this worker fails. Default: the queue's setting."`
+	Decode        bool         `name:"decode" help:"Pass Avro, Protobuf and JSON Schema records to the command as JSON."`
 	ExitWhenEmpty bool         `name:"exit-when-empty" help:"Exit when the queue has no waiting, locked or delayed records."`
 	Quiet         bool         `name:"quiet" short:"q" help:"Print only errors to stderr."`
 	Retry         `embed:""`
@@ -35,6 +36,9 @@ can be delivered more than once.
 The command's environment has CHRONIK_JOB_QUEUE, CHRONIK_JOB_TOPIC, CHRONIK_JOB_PARTITION,
 CHRONIK_JOB_OFFSET, CHRONIK_JOB_TIMESTAMP, CHRONIK_JOB_DELIVERY, CHRONIK_JOB_HEADERS (JSON),
 CHRONIK_JOB_KEY and CHRONIK_JOB_KEY_ENCODING (utf8 or base64).
+
+With --decode, a value or key that has a schema is passed as JSON, and CHRONIK_JOB_SCHEMA_ID is
+the value's schema id. If a value cannot be decoded, the delivery fails without a command.
 
 If the lock is lost, the command and its child processes get SIGTERM, and SIGKILL 5s later.
 After Ctrl-C or SIGTERM, the worker waits for the running commands. A second signal stops

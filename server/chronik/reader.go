@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"io"
 	"sync"
 	"time"
 
@@ -105,6 +106,9 @@ type sink struct {
 	records  int64
 	bytes    int64
 	progress *progress
+
+	warnings  io.Writer
+	undecoded int64 // records with a schema error
 }
 
 // done says whether the limit was reached.

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"net/url"
 	"os"
@@ -299,7 +300,13 @@ func (r Remote) advise(err error) string {
 	case !errors.As(err, &problem):
 		return wrongPort(r.Server, err)
 	}
-	switch problem.Code {
+	code := problem.Code
+	if problem.RegistryCode != 0 && problem.Status == http.StatusUnauthorized {
+		if code = "invalid_credentials"; by == byNothing {
+			code = "unauthenticated"
+		}
+	}
+	switch code {
 	case "unauthenticated":
 		return "log in with \"chronik login\", or authenticate with --user, --token-file or --secret-file"
 	case "credentials_expired", "invalid_credentials":

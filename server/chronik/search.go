@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -21,6 +22,9 @@ func (c ConsumeCmd) query(from start) (url.Values, error) {
 	}
 	if c.Where != "" {
 		q.Set("where", c.Where)
+	}
+	if c.Decode {
+		q.Set("value", client.ValueDecoded)
 	}
 	if c.Follow {
 		q.Set("follow", "true")
@@ -109,11 +113,15 @@ func (s *searcher) line(l *client.Line) error {
 		s.searched = place.Search
 		return nil
 	}
+	l.Topic = cmp.Or(l.Topic, s.r.cmd.Topics[0]) // a read of one topic omits it
 	at := client.TopicPartition{Topic: l.Topic, Partition: l.Partition}
 	if l.Offset < s.printed[at] {
 		return nil
 	}
 	s.printed[at] = l.Offset + 1
 	s.failed = s.r.sink.page([]client.GroupRecord{l.GroupRecord})
+	if !s.r.cmd.searches() && s.r.sink.done() {
+		s.r.sink.full() // stops the readers of other partitions; a search still needs its last line
+	}
 	return s.failed
 }

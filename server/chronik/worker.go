@@ -85,6 +85,9 @@ func (w *worker) receive(ctx context.Context, slots chan struct{}, handle func(*
 		return err
 	}
 	request := client.Receive{Topics: w.cmd.Topics, LockMs: w.lock.Milliseconds()}
+	if w.cmd.Decode {
+		request.Value = client.ValueDecoded
+	}
 	for {
 		select {
 		case slots <- struct{}{}: // waits until one is free; only this goroutine takes them
@@ -190,7 +193,7 @@ func (w *worker) isEmpty(ctx context.Context) (bool, error) {
 // start runs the command for a record.
 func (w *worker) start(abort context.Context, r *client.QueueRecord) *job {
 	j := startJob(abort, w.cmd.Command, w.cmd.Name, r, w.streams)
-	if j.startErr == nil {
+	if j.process.Process != nil {
 		w.started.Store(true)
 	}
 	return j

@@ -67,6 +67,7 @@ type writer struct {
 	partitions int32  // 0: the topic does not exist yet
 	most       int    // bytes of a record
 	compacted  bool
+	validated  bool // the topic checks records against a schema
 	hash       record.Partitioner
 	described  time.Time
 	sticky     int32 // where records without a key go now
@@ -116,7 +117,7 @@ func (w *writer) write(ctx context.Context, records []client.OutRecord) (written
 	if len(fit) == 0 {
 		return written, tooLong
 	}
-	if w.producer == "" && (begun || !w.few(fit)) {
+	if w.producer == "" && !w.nodePartitions() && (begun || !w.few(fit)) {
 		w.producer = "chronik-produce-" + rand.Text()
 	}
 	n, err := w.spread(ctx, fit)
@@ -125,6 +126,13 @@ func (w *writer) write(ctx context.Context, records []client.OutRecord) (written
 	}
 	return written + n, err
 }
+
+// encodes reports whether the node encodes the records, so that their stored bytes are not known here.
+func (w *writer) encodes() bool { return w.options.Schema != 0 || w.options.KeySchema != 0 }
+
+// nodePartitions reports whether only the node can choose the partitions, by the encoded keys.
+// Sequence numbers need a partition, so such batches use Idempotency-Keys.
+func (w *writer) nodePartitions() bool { return w.options.KeySchema != 0 && w.options.Partition < 0 }
 
 // few tells whether records may go under an Idempotency-Key, which takes some
 // bytes of each.
@@ -159,6 +167,7 @@ func (w *writer) describe(ctx context.Context) error {
 	w.partitions, w.most, w.described = t.Partitions, math.MaxInt, time.Now()
 	if r := t.WriteRules; r != nil {
 		w.hash, w.most, w.compacted = record.Partitioner(r.Partitioner), r.MaxMessageBytes, r.Compacted
+		w.validated = r.Validated
 	}
 	for _, c := range t.EffectiveConfigs {
 		switch n, err := strconv.Atoi(c.Value); {
@@ -198,6 +207,9 @@ func (w *writer) create(ctx context.Context, r client.OutRecord) error {
 // fitting are the records before the first one that is too large, and what is
 // wrong with that.
 func (w *writer) fitting(ctx context.Context, records []client.OutRecord) ([]client.OutRecord, error) {
+	if w.encodes() {
+		return records, nil
+	}
 	for i := range records {
 		size := recordSize(&records[i])
 		if size > w.most { // or was, when the topic was last asked for
@@ -270,7 +282,9 @@ func (w *writer) group(records []client.OutRecord) []*group {
 	byPartition := make(map[int32]*group)
 	for i := range records {
 		p := sticky
-		if key := records[i].Key; key != nil {
+		if key := records[i].Key; key != nil && w.nodePartitions() {
+			p = -1
+		} else if key != nil {
 			p = w.hash.Partition(key, w.partitions)
 		}
 		g := byPartition[p]
@@ -338,7 +352,8 @@ func (w *writer) deliver(ctx context.Context, p int32, s *sequence, records []cl
 // go on after it.
 func (w *writer) harmless(records []client.OutRecord) bool {
 	const surely = 1 << 10 // bytes of a key that every node takes
-	return !w.compacted && !slices.ContainsFunc(records, func(r client.OutRecord) bool { return len(r.Key) > surely })
+	return !w.compacted && !w.validated && !w.encodes() &&
+		!slices.ContainsFunc(records, func(r client.OutRecord) bool { return len(r.Key) > surely })
 }
 
 // stream sends records in one request that is answered while it is sent, and
@@ -499,7 +514,7 @@ func ofRecord(err error) error {
 		return err
 	}
 	switch problem.Code {
-	case "record_too_large", "body_too_large", "invalid_field":
+	case "record_too_large", "body_too_large", "invalid_field", "invalid_schema":
 		detail := strings.TrimPrefix(problem.Detail, "records[0]")
 		problem.Detail = strings.TrimLeft(detail, ".: ") // a record's place in a request says nothing here
 		return &recordError{err}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -118,7 +119,11 @@ type Poll struct {
 	From   string   `json:"from,omitempty"`  // earliest, latest or a time
 	Limit  int64    `json:"limit,omitempty"` // 0: the server's
 	WaitMs int64    `json:"wait_ms"`
+	Value  string   `json:"value,omitempty"` // ValueDecoded, or empty for the stored bytes
 }
+
+// ValueDecoded asks for records as JSON, decoded with their schemas.
+const ValueDecoded = "decoded"
 
 // GroupPage is the answer to a Poll.
 type GroupPage struct {
@@ -158,6 +163,14 @@ type GroupRecord struct {
 	Value       *string       `json:"value"`
 	Encoding    string        `json:"encoding"`
 	Headers     []GroupHeader `json:"headers"`
+
+	// With ValueDecoded, JSON replaces Value unless there is a SchemaError, and KeyJSON is set if the key has a schema.
+	JSON           json.RawMessage `json:"json,omitempty"`
+	SchemaID       int32           `json:"schema_id,omitempty"`
+	SchemaError    string          `json:"schema_error,omitempty"`
+	KeyJSON        json.RawMessage `json:"key_json,omitempty"`
+	KeySchemaID    int32           `json:"key_schema_id,omitempty"`
+	KeySchemaError string          `json:"key_schema_error,omitempty"`
 }
 
 // GroupHeader is a header of a GroupRecord.
@@ -167,7 +180,7 @@ type GroupHeader struct {
 	Encoding string  `json:"encoding"`
 }
 
-// Record is the record with its bytes.
+// Record is the record with its bytes. A key or value that was decoded is JSON text.
 func (g *GroupRecord) Record() (r record.Record, err error) {
 	r = record.Record{Offset: g.Offset, Timestamp: g.Timestamp}
 	if r.Key, err = bytesOf(g.Key, g.KeyEncoding); err != nil {
@@ -175,6 +188,12 @@ func (g *GroupRecord) Record() (r record.Record, err error) {
 	}
 	if r.Value, err = bytesOf(g.Value, g.Encoding); err != nil {
 		return r, err
+	}
+	if g.KeyJSON != nil {
+		r.Key = g.KeyJSON
+	}
+	if g.JSON != nil {
+		r.Value = g.JSON
 	}
 	for i := range g.Headers {
 		v, err := bytesOf(g.Headers[i].Value, g.Headers[i].Encoding)

@@ -25,6 +25,8 @@ type Problem struct {
 	CurrentOffset *int64 `json:"current_offset"`
 	// RetryAfter is how long the server asks to wait; 0: it did not say.
 	RetryAfter time.Duration `json:"-"`
+	// RegistryCode is the error_code of a schema registry's error, which has no Code.
+	RegistryCode int `json:"-"`
 }
 
 // Error is the server's sentence, then what to do about it.
@@ -39,6 +41,9 @@ func (p *Problem) Error() string {
 	var notes []string
 	if p.Code != "" {
 		notes = append(notes, p.Code)
+	}
+	if p.RegistryCode != 0 {
+		notes = append(notes, "error "+strconv.Itoa(p.RegistryCode))
 	}
 	if p.Outcome == "unknown" {
 		notes = append(notes, "may or may not have been applied")
@@ -72,6 +77,7 @@ func readProblem(resp *http.Response) *Problem {
 		p = &Problem{Title: firstLine(string(text))}
 	}
 	p.Status = resp.StatusCode
+	p.readRegistryError(text)
 	if seconds, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && seconds > 0 {
 		p.RetryAfter = time.Duration(seconds) * time.Second
 	}
@@ -85,6 +91,21 @@ func readProblem(resp *http.Response) *Problem {
 		p.Title = resp.Status
 	}
 	return p
+}
+
+// readRegistryError fills in p if the body is an error of Confluent's schema registry API.
+func (p *Problem) readRegistryError(body []byte) {
+	const timedOut, notForwarded, noLeader = 50002, 50003, 50004
+	var e struct {
+		Code    int    `json:"error_code"`
+		Message string `json:"message"`
+	}
+	if json.Unmarshal(body, &e) != nil || e.Code == 0 {
+		return
+	}
+	p.RegistryCode, p.Title, p.Detail = e.Code, "", e.Message
+	p.Retryable = p.Status == http.StatusTooManyRequests || p.Status >= http.StatusBadGateway ||
+		e.Code == timedOut || e.Code == notForwarded || e.Code == noLeader
 }
 
 func firstLine(text string) string {

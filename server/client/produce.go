@@ -40,6 +40,11 @@ type ProduceOptions struct {
 	// Set at most one. Other readers see the records immediately.
 	Delay     time.Duration
 	DeliverAt time.Time
+	// Schema and KeySchema make the node encode JSON values and keys with this version of the topic's subject:
+	// a number or [LatestVersion]. With 0, they are stored as they are.
+	Schema, KeySchema int32
+	// SchemaMessage names the Protobuf message of the values. The default is the first.
+	SchemaMessage string
 }
 
 // name puts what makes a repeat safe into a request's headers.
@@ -74,6 +79,15 @@ func (o ProduceOptions) query() url.Values {
 	}
 	if !o.DeliverAt.IsZero() {
 		query.Set("deliver_at", o.DeliverAt.UTC().Format(time.RFC3339Nano))
+	}
+	if o.Schema != 0 {
+		query.Set("schema", versionName(o.Schema))
+	}
+	if o.KeySchema != 0 {
+		query.Set("key_schema", versionName(o.KeySchema))
+	}
+	if o.SchemaMessage != "" {
+		query.Set("schema_message", o.SchemaMessage)
 	}
 	return query
 }

@@ -52,6 +52,7 @@ type QueuePush struct {
 	URL              string    `json:"url"`
 	Concurrency      int       `json:"concurrency"`
 	TimeoutMs        int64     `json:"timeout_ms"`
+	Value            string    `json:"value,omitempty"`
 	HasAuthorization bool      `json:"has_authorization"`
 	Owner            string    `json:"owner,omitempty"`
 	Secret           string    `json:"secret,omitempty"` // only in the response that generated it
@@ -83,9 +84,11 @@ type PushSpec struct {
 	Concurrency   int    `json:"concurrency,omitempty"`
 	TimeoutMs     int64  `json:"timeout_ms,omitempty"`
 	Authorization string `json:"authorization,omitempty"` // the value of the Authorization header
+	Value         string `json:"value,omitempty"`         // ValueDecoded sends records as JSON
 	RotateSecret  bool   `json:"rotate_secret,omitempty"`
 
 	NoAuthorization bool `json:"-"` // overrides Authorization
+	NoDecoding      bool `json:"-"` // overrides Value
 }
 
 // MarshalJSON writes null for the settings that are turned off.
@@ -94,10 +97,10 @@ func (s QueueSpec) MarshalJSON() ([]byte, error) {
 	return marshalWithNulls(fields(s), map[string]bool{"dead_letter_topic": s.NoDeadLetters, "push": s.NoPush})
 }
 
-// MarshalJSON writes null for an authorization that is removed.
+// MarshalJSON writes null for the settings that are turned off.
 func (s PushSpec) MarshalJSON() ([]byte, error) {
 	type fields PushSpec
-	return marshalWithNulls(fields(s), map[string]bool{"authorization": s.NoAuthorization})
+	return marshalWithNulls(fields(s), map[string]bool{"authorization": s.NoAuthorization, "value": s.NoDecoding})
 }
 
 func marshalWithNulls(object any, isNull map[string]bool) ([]byte, error) {

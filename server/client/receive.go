@@ -22,6 +22,7 @@ type Receive struct {
 	Limit  int      `json:"limit,omitempty"`  // 0: one record
 	WaitMs int64    `json:"wait_ms"`
 	LockMs int64    `json:"lock_ms,omitempty"` // 0: the queue's
+	Value  string   `json:"value,omitempty"`   // ValueDecoded, or empty for the stored bytes
 	Acks            // applied first
 }
 

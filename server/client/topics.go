@@ -30,6 +30,7 @@ type WriteRules struct {
 	Partitioner     string `json:"partitioner"`
 	MaxMessageBytes int    `json:"max_message_bytes"`
 	Compacted       bool   `json:"compacted"`
+	Validated       bool   `json:"validated,omitempty"` // records are checked against a schema
 }
 
 // ConfigEntry is one config of a topic.

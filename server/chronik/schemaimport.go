@@ -1,0 +1,293 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/server/client"
+)
+
+const (
+	modeReadWrite = "READWRITE"
+	modeImport    = "IMPORT"
+	// restoreModeTime limits the retries for leaving IMPORT mode, which continue after an interrupt.
+	restoreModeTime = 30 * time.Second
+)
+
+// SchemaImportCmd copies another registry.
+type SchemaImportCmd struct {
+	Remote       `embed:""`
+	Source       SourceRegistry `embed:""`
+	SkipContexts bool           `name:"skip-contexts" help:"Copy the default context even if the source has others, which Chronik does not support."`
+	Quiet        bool           `name:"quiet" short:"q" help:"Print only errors and warnings to stderr."`
+	Retry        `embed:""`
+}
+
+// Help shows examples.
+func (SchemaImportCmd) Help() string {
+	return `Copies from any registry that has Confluent's API, and keeps ids, GUIDs, versions (including
+soft-deleted ones), references, metadata, rules, compatibility levels and modes. It requires
+an administrator in Chronik. The source is only read, and gets only the --source credentials.
+
+If an id or version stands for another schema in Chronik, the command lists the conflicts and
+changes nothing. Run it again to resume after an interruption, or to copy newer versions.
+
+While the command runs, Chronik's registry is in IMPORT mode and accepts no other new schemas.
+The previous mode is restored after an error or Ctrl-C.
+
+Examples:
+
+    chronik schema import http://old-registry:8081
+    chronik schema import https://old-registry:8081 --source-ca old.crt --source-user migration`
+}
+
+// Run reads both registries before it changes anything.
+func (c SchemaImportCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	source, err := c.Source.read(ctx, streams)
+	if err != nil {
+		return err
+	}
+	if contexts := printable(strings.Join(source.contexts, ", ")); contexts != "" {
+		if !c.SkipContexts {
+			return fmt.Errorf("the source has contexts, which Chronik does not support: %s\n"+
+				"nothing was imported; add --skip-contexts to copy only the default context", contexts)
+		}
+		fmt.Fprintf(streams.Err, "chronik: skipping the contexts %s\n", contexts)
+	}
+	im := &schemaImport{target: api.Registry(), source: source, progress: newProgress(streams, "versions", c.Quiet)}
+	patience := c.patience(api, streams.Err, c.Quiet)
+	im.target.Retry = func(ctx context.Context, send func(context.Context) error) error {
+		if ctx.Err() != nil {
+			return errInterrupted
+		}
+		// An interrupt does not cancel a request in flight, which could otherwise take effect after the cleanup.
+		return patience.insist(ctx, func(ctx context.Context) error { return withTryTime(ctx, send) })
+	}
+	if err := im.plan(ctx); err != nil {
+		return err
+	}
+	err = im.apply(ctx)
+	im.progress.clear()
+	if err != nil {
+		return fmt.Errorf("%w\nversions imported: %d of %d; run the command again to resume", err, im.imported, len(im.missing))
+	}
+	if strings.HasPrefix(source.global.mode, "READONLY") {
+		fmt.Fprintln(streams.Err, "chronik: the registry is read-only, like the source; to allow changes: chronik schema mode --set READWRITE")
+	}
+	if c.JSON() {
+		return writeJSON(streams.Out, map[string]int{"subjects": len(source.subjects), "imported": im.imported, "existing": im.existing})
+	}
+	if !c.Quiet {
+		fmt.Fprintf(streams.Err, "%d subject(s): %d version(s) imported, %d already present\n", len(source.subjects), im.imported, im.existing)
+	}
+	return nil
+}
+
+// schemaImport is one run of SchemaImportCmd.
+type schemaImport struct {
+	source   *registrySnapshot
+	target   *client.Registry
+	progress *progress
+
+	missing  []*client.SchemaVersion // in dependency order
+	toDelete []*client.SchemaVersion // in dependency order
+	// restore has the modes that were replaced by IMPORT, the global one first.
+	restore []registrySettings
+
+	imported, existing int
+	rejected           []string
+}
+
+// plan finds what the target lacks, and fails if it contradicts the source.
+func (im *schemaImport) plan(ctx context.Context) error {
+	target, err := readRegistry(ctx, im.target)
+	if err != nil {
+		return err
+	}
+	byKey, byID := map[versionKey]*client.SchemaVersion{}, map[int32]*client.SchemaVersion{}
+	for _, v := range target.inDependencyOrder() {
+		byKey[keyOf(v)], byID[v.ID] = v, v
+	}
+	var conflicts []string
+	for _, v := range im.source.inDependencyOrder() {
+		present := byKey[keyOf(v)]
+		if present != nil && present.ID != v.ID {
+			conflicts = append(conflicts, fmt.Sprintf("%s has id %d in the source, but id %d in Chronik", keyOf(v), v.ID, present.ID))
+		} else if holder := byID[v.ID]; holder != nil {
+			same, err := im.sameSchema(ctx, holder, v.Schema)
+			if err != nil {
+				return fmt.Errorf("compare %s: %w", keyOf(v), err)
+			}
+			if !same {
+				conflicts = append(conflicts, fmt.Sprintf("%s has id %d, which is another schema in Chronik (%s)", keyOf(v), v.ID, keyOf(holder)))
+			}
+		}
+		if present == nil {
+			im.missing = append(im.missing, v)
+		} else {
+			im.existing++
+		}
+		if v.Deleted && (present == nil || !present.Deleted) {
+			im.toDelete = append(im.toDelete, v)
+		}
+	}
+	if len(conflicts) > 0 {
+		return fmt.Errorf("the source conflicts with schemas in Chronik:%s\n"+
+			"nothing was imported; import into a cluster that has no schemas of its own", bulleted(conflicts))
+	}
+	return nil
+}
+
+// sameSchema lets the target compare, because registries format the same schema differently.
+func (im *schemaImport) sameSchema(ctx context.Context, stored *client.SchemaVersion, s client.Schema) (bool, error) {
+	if reflect.DeepEqual(stored.Schema, s) {
+		return true, nil
+	}
+	found, err := im.target.Lookup(ctx, stored.Subject, s, true)
+	if client.IsRegistryCode(err, schemaNotFound, invalidSchema) {
+		return false, nil
+	}
+	if err != nil || found.ID == stored.ID {
+		return err == nil, err
+	}
+	// The source may have several ids for what Chronik regards as one schema.
+	own, err := im.target.Lookup(ctx, stored.Subject, stored.Schema, true)
+	return own.ID == found.ID, err
+}
+
+// apply changes the target, and leaves IMPORT mode whatever happens.
+func (im *schemaImport) apply(ctx context.Context) error {
+	err := im.enterImportMode(ctx)
+	if err == nil {
+		err = im.copyVersions(ctx)
+	}
+	if err == nil {
+		err = im.copyConfigs(ctx)
+	}
+	if err = errors.Join(err, im.leaveImportMode(context.WithoutCancel(ctx))); err == nil {
+		err = im.copyModes(ctx)
+	}
+	if len(im.rejected) > 0 {
+		err = errors.Join(fmt.Errorf("%d item(s) were rejected:%s", len(im.rejected), bulleted(im.rejected)), err)
+	}
+	return err
+}
+
+// enterImportMode sets the global mode, so that other clients cannot take the ids, and overrides that of subjects with their own.
+func (im *schemaImport) enterImportMode(ctx context.Context) error {
+	for _, s := range im.source.settings() {
+		previous, err := im.target.Mode(ctx, s.subject, false)
+		if s.subject != "" && isAbsent(err) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if previous == modeImport { // left by an import that was killed
+			previous = modeReadWrite
+		}
+		err = im.target.SetMode(ctx, s.subject, modeImport, true)
+		if !client.IsStatus(err, http.StatusForbidden) { // after other errors, the mode may have changed
+			im.restore = append(im.restore, registrySettings{subject: s.subject, mode: previous})
+		}
+		if err != nil {
+			return fmt.Errorf("enter IMPORT mode: %w", err)
+		}
+	}
+	return nil
+}
+
+func (im *schemaImport) leaveImportMode(ctx context.Context) error {
+	for i, s := range slices.Backward(im.restore) {
+		ctx, cancel := context.WithTimeout(ctx, restoreModeTime)
+		err := im.target.SetMode(ctx, s.subject, s.mode, false)
+		cancel()
+		if err == nil {
+			continue
+		}
+		var commands []string
+		for _, s := range im.restore[:i+1] {
+			command := "chronik schema mode --set " + s.mode
+			if s.subject != "" {
+				command += " -- " + shellWord(s.subject)
+			}
+			commands = append(commands, command)
+		}
+		return fmt.Errorf("leave IMPORT mode: %w\nto leave it without finishing the import, run:%s", err, bulleted(commands))
+	}
+	return nil
+}
+
+// copyVersions deletes only after it has registered everything, because a deleted version cannot be referenced.
+func (im *schemaImport) copyVersions(ctx context.Context) error {
+	var size int64
+	for _, v := range im.missing {
+		stored, err := im.target.Register(ctx, *v, false)
+		switch {
+		case err != nil:
+			if err := im.skipRejected(fmt.Sprintf("%s (id %d)", keyOf(v), v.ID), err); err != nil {
+				return err
+			}
+		case stored.ID != v.ID || stored.Version != v.Version:
+			return fmt.Errorf("%s (id %d) was stored as version %d with id %d", keyOf(v), v.ID, stored.Version, stored.ID)
+		default:
+			im.imported++
+			size += int64(len(v.Text))
+			im.progress.show(int64(im.imported), size)
+		}
+	}
+	for _, v := range slices.Backward(im.toDelete) {
+		_, err := im.target.DeleteVersion(ctx, v.Subject, v.Version, false)
+		if client.IsRegistryCode(err, subjectNotFound, versionNotFound, subjectSoftDeleted, versionSoftDeleted) {
+			continue // rejected above, or deleted by an attempt whose response was lost
+		}
+		if err := im.skipRejected("soft deletion of "+keyOf(v).String(), err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (im *schemaImport) copyConfigs(ctx context.Context) error {
+	for _, s := range im.source.settings() {
+		if s.config.Compatibility == "" && len(s.config.Other) == 0 {
+			continue
+		}
+		if err := im.skipRejected("config of "+s.scope(), im.target.SetConfig(ctx, s.subject, s.config)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyModes omits IMPORT, which would keep every serializer from registering.
+func (im *schemaImport) copyModes(ctx context.Context) error {
+	for _, s := range slices.Backward(im.source.settings()) {
+		if s.mode == "" || s.mode == modeImport {
+			continue
+		}
+		if err := im.skipRejected("mode of "+s.scope(), im.target.SetMode(ctx, s.subject, s.mode, false)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// skipRejected records an error that concerns only one item, so that the others are still copied. It returns any other error.
+func (im *schemaImport) skipRejected(item string, err error) error {
+	switch {
+	case err == nil:
+	case client.IsStatus(err, http.StatusUnprocessableEntity), client.IsStatus(err, http.StatusConflict),
+		client.IsStatus(err, http.StatusRequestEntityTooLarge):
+		im.rejected = append(im.rejected, item+": "+err.Error())
+	default:
+		return fmt.Errorf("%s: %w", item, err)
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/chroniklog/chronik/server/client"
+)
+
+const (
+	typeAvro     = "AVRO"
+	typeProtobuf = "PROTOBUF"
+	typeJSON     = "JSON"
+
+	// maxSchemaFile is above the registry's limit, even for UTF-16.
+	maxSchemaFile = 4 << 20
+)
+
+// SchemaInput are the arguments and flags that "schema register" and "schema check" share.
+type SchemaInput struct {
+	Subject    subjectName `arg:"" help:"Name of the subject, such as orders-value."`
+	File       string      `arg:"" default:"-" help:"Schema file, in UTF-8 or UTF-16. Default: -, which is stdin."`
+	Type       *keyword    `name:"type" enum:"AVRO,PROTOBUF,JSON" placeholder:"TYPE" help:"Schema type: avro, protobuf or json. Default: by the file's extension, .avsc, .proto or .json."`
+	References []reference `name:"ref" sep:"none" placeholder:"NAME=SUBJECT:VERSION" help:"Resolve a name in the schema to a registered version, which can be latest. Repeatable."`
+	Normalize  bool        `name:"normalize" help:"Normalize the schema, so that the order of JSON keys does not matter."`
+}
+
+// reference is the value of a --ref.
+type reference client.SchemaReference
+
+// UnmarshalText is called by kong. Names and subjects may contain colons.
+func (r *reference) UnmarshalText(text []byte) error {
+	name, target, _ := strings.Cut(string(text), "=")
+	colon := strings.LastIndexByte(target, ':')
+	if name == "" || colon < 1 {
+		return fmt.Errorf("%q: use NAME=SUBJECT:VERSION, such as common.proto=common:1", text)
+	}
+	var version schemaVersion
+	err := version.UnmarshalText([]byte(target[colon+1:]))
+	*r = reference{Name: name, Subject: target[:colon], Version: int32(version)}
+	return err
+}
+
+// source names the file in messages.
+func (in SchemaInput) source() string {
+	if in.File == "-" {
+		return "stdin"
+	}
+	return in.File
+}
+
+// read returns the schema, with references to "latest" resolved.
+func (in SchemaInput) read(ctx context.Context, registry *client.Registry, stdin io.Reader) (s client.Schema, err error) {
+	if s.Type = in.schemaType(); s.Type == "" {
+		return s, usagef("cannot tell the schema type of %s: add --type avro, --type protobuf or --type json", in.source())
+	}
+	text, err := in.text(stdin)
+	if err != nil {
+		return s, err
+	}
+	if in.Type == nil && s.Type == typeJSON && looksLikeAvro(text) {
+		return s, usagef("%s looks like Avro, but .json means JSON Schema: add --type avro", in.File)
+	}
+	s.Text = string(text)
+	for _, ref := range in.References {
+		if ref.Version == client.LatestVersion {
+			latest, err := registry.Version(ctx, ref.Subject, ref.Version, false)
+			if err != nil {
+				return s, fmt.Errorf("--ref %s: %w", ref.Name, err)
+			}
+			ref.Version = latest.Version
+		}
+		s.References = append(s.References, client.SchemaReference(ref))
+	}
+	return s, nil
+}
+
+func (in SchemaInput) schemaType() string {
+	if in.Type != nil {
+		return string(*in.Type)
+	}
+	types := map[string]string{".avsc": typeAvro, ".avro": typeAvro, ".proto": typeProtobuf, ".json": typeJSON}
+	return types[strings.ToLower(filepath.Ext(in.File))]
+}
+
+func looksLikeAvro(text []byte) bool {
+	var top struct{ Type string }
+	return json.Unmarshal(text, &top) == nil && slices.Contains([]string{"record", "enum", "fixed"}, top.Type)
+}
+
+func (in SchemaInput) text(r io.Reader) ([]byte, error) {
+	if in.File != "-" {
+		f, err := os.Open(in.File)
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		r = f
+	}
+	text, err := io.ReadAll(io.LimitReader(r, maxSchemaFile+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(text) > maxSchemaFile {
+		return nil, fmt.Errorf("%s is too large for a schema: it has more than %d bytes", in.source(), maxSchemaFile)
+	}
+	if text, err = toUTF8(text); err != nil {
+		return nil, fmt.Errorf("%s: %w", in.source(), err)
+	}
+	if len(bytes.TrimSpace(text)) == 0 {
+		return nil, fmt.Errorf("%s is empty", in.source())
+	}
+	return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), nil
+}
+
+var errEncoding = errors.New("the text is neither valid UTF-8 nor UTF-16: save it as UTF-8")
+
+// toUTF8 converts a schema or a JSON document to UTF-8 without a byte-order mark. Both begin with an
+// ASCII character, so a zero byte there identifies UTF-16 that has no mark.
+func toUTF8(text []byte) ([]byte, error) {
+	var order binary.ByteOrder
+	switch {
+	case len(text) < 2:
+	case text[0] == 0xff && text[1] == 0xfe, text[1] == 0:
+		order = binary.LittleEndian
+	case text[0] == 0xfe && text[1] == 0xff, text[0] == 0:
+		order = binary.BigEndian
+	}
+	if order != nil {
+		units := make([]uint16, len(text)/2)
+		for i := range units {
+			units[i] = order.Uint16(text[2*i:])
+		}
+		runes := utf16.Decode(units)
+		// Decode replaces unpaired surrogates, and a zero unit indicates UTF-32.
+		if len(text)%2 != 0 || !slices.Equal(utf16.Encode(runes), units) || slices.Contains(units, 0) {
+			return nil, errEncoding
+		}
+		text = []byte(string(runes))
+	}
+	if !utf8.Valid(text) {
+		return nil, errEncoding
+	}
+	return bytes.TrimPrefix(text, []byte("\xef\xbb\xbf")), nil
+}

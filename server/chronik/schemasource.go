@@ -1,0 +1,148 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/chroniklog/chronik/server/client"
+)
+
+// sourceAttempts, with pauses that double from firstPause, take about ten seconds.
+const sourceAttempts = 10
+
+// SourceRegistry is the registry that "schema import" reads. It shares no flag, variable or session with Remote, so
+// Chronik's credentials cannot reach it.
+type SourceRegistry struct {
+	URL          string `arg:"" name:"url" help:"URL of the source registry, as in schema.registry.url."`
+	User         string `name:"source-user" xor:"source-credentials" placeholder:"NAME" help:"User or API key for the source. Prompts for the password unless --source-password-file is set."`
+	PasswordFile string `name:"source-password-file" placeholder:"FILE" help:"File containing the password or API secret for --source-user."`
+	TokenFile    string `name:"source-token-file" xor:"source-credentials" placeholder:"FILE" help:"File containing a bearer token for the source."`
+	CA           string `name:"source-ca" placeholder:"FILE" help:"CA certificates for verifying the source. Default: the system's CAs."`
+	Cert         string `name:"source-cert" and:"source-cert" placeholder:"FILE" help:"Client certificate for a source that requires mTLS."`
+	Key          string `name:"source-key" and:"source-cert" placeholder:"FILE" help:"Private key for --source-cert."`
+}
+
+// read returns the content of the registry.
+func (s SourceRegistry) read(ctx context.Context, streams Streams) (*registrySnapshot, error) {
+	switch {
+	case strings.Contains(s.URL, "@"), strings.Contains(s.User, ":"):
+		return nil, usagef("passwords are not accepted on the command line: use --source-user NAME and --source-password-file")
+	case strings.ContainsAny(s.URL, ",?#"), s.URL == "":
+		return nil, usagef("pass one URL without a query, such as http://old-registry:8081")
+	case s.PasswordFile != "" && s.User == "":
+		return nil, usagef("--source-password-file requires --source-user")
+	}
+	config, err := s.tlsConfig()
+	if err != nil {
+		return nil, err
+	}
+	credentials, err := s.credentials(ctx, streams)
+	if err != nil {
+		return nil, err
+	}
+	address := addresses(s.URL, s.CA != "" || s.Cert != "", credentials != nil)
+	api, err := client.Connect(address, client.Options{TLS: config, Credentials: credentials})
+	if err != nil {
+		return nil, usageError{err}
+	}
+	defer api.Close()
+	snapshot, err := readRegistry(ctx, &client.Registry{Client: api, Retry: retryBusy})
+	switch {
+	case ctx.Err() != nil:
+		return nil, errInterrupted
+	case err != nil:
+		return nil, fmt.Errorf("source registry %s: %s", s.URL, explainSourceError(err))
+	}
+	return snapshot, nil
+}
+
+func (s SourceRegistry) tlsConfig() (*tls.Config, error) {
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	if s.CA != "" {
+		text, err := os.ReadFile(s.CA)
+		if err != nil {
+			return nil, fmt.Errorf("--source-ca: %w", err)
+		}
+		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("--source-ca: %s contains no PEM certificate", s.CA)
+		}
+	}
+	if s.Cert != "" {
+		pair, err := tls.LoadX509KeyPair(s.Cert, s.Key)
+		if err != nil {
+			return nil, fmt.Errorf("--source-cert and --source-key: %w", err)
+		}
+		config.Certificates = []tls.Certificate{pair}
+	}
+	return config, nil
+}
+
+func (s SourceRegistry) credentials(ctx context.Context, streams Streams) (client.Credentials, error) {
+	switch {
+	case s.TokenFile != "":
+		token, err := readSecret("--source-token-file", s.TokenFile)
+		return client.Bearer(token), err
+	case s.PasswordFile != "":
+		password, err := readSecret("--source-password-file", s.PasswordFile)
+		return client.Basic(s.User, password), err
+	case s.User != "":
+		password, err := ask(ctx, streams, "Password for "+s.User+" at the source registry: ", true)
+		if errors.Is(err, errNobody) {
+			err = errors.New("cannot prompt for a password without a terminal: use --source-password-file")
+		}
+		return client.Basic(s.User, password), err
+	}
+	return nil, nil
+}
+
+// retryBusy retries a request that meets a rate limit or a brief outage.
+func retryBusy(ctx context.Context, send func(context.Context) error) error {
+	for attempt := range sourceAttempts - 1 {
+		err := withTryTime(ctx, send)
+		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusTooManyRequests && p.Status < http.StatusBadGateway {
+			return err
+		}
+		select {
+		case <-time.After(max(firstPause<<attempt, asked(err))):
+		case <-ctx.Done():
+			return err
+		}
+	}
+	return withTryTime(ctx, send)
+}
+
+func withTryTime(ctx context.Context, send func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, tryTime)
+	defer cancel()
+	return send(ctx)
+}
+
+// explainSourceError returns text, because the advice for the error itself would be about Chronik's connection flags.
+func explainSourceError(err error) string {
+	text := printable(err.Error())
+	switch {
+	case errors.Is(err, client.ErrPlaintext):
+		return client.ErrPlaintext.Error() + ": use https://, or a tunnel to localhost"
+	case errors.Is(err, client.ErrNoTLS):
+		return client.ErrNoTLS.Error() + ": use http://"
+	case errors.Is(err, client.ErrUntrusted):
+		return text + "\npass its CA certificate with --source-ca"
+	case errors.As(err, new(*net.DNSError)):
+		return "cannot resolve the host name"
+	case errors.Is(err, client.ErrNoNode):
+		return "cannot connect: check the host and port"
+	case client.IsStatus(err, http.StatusUnauthorized), client.IsStatus(err, http.StatusForbidden):
+		return text + "\npass credentials that may read all subjects and settings, with --source-user or --source-token-file"
+	case client.IsStatus(err, http.StatusNotFound):
+		return text + "\ncheck the URL's path: Chronik has the API under /registry, and Apicurio under /apis/ccompat/v7"
+	}
+	return text
+}
