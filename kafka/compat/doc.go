@@ -14,6 +14,7 @@
 //	share groups the share consumers of Java and librdkafka, with a worker program for each
 //	Flink        its runtime and Kafka connector, from Maven, with a test job
 //	matrix       eight client libraries, from Maven, PyPI, npm and Go modules: drivers/README.md
+//	schemas      four schema registry clients and curl, from PyPI, npm and Go modules: drivers/README.md
 //
 // If a tool is missing, its test fails and says what to install. Downloads and
 // builds are kept in CHRONIK_COMPAT_DIR, which make sets to a directory in the

@@ -77,22 +77,30 @@ func goDriver(name string) func(*testing.T) []string {
 
 func pythonDriver(name string) func(*testing.T) []string {
 	return func(t *testing.T) []string {
-		need(t, "python3", "Python 3.11 or newer (python3, python3-venv)")
-		dir := installed(t, "drivers-python", pythonPins, func(dir string) {
-			install := command{limit: 10 * time.Minute}
-			install.must(t, "python3", "-m", "venv", "--clear", dir)
-			install.must(t, filepath.Join(dir, "bin/pip"), "install", "--quiet", "--disable-pip-version-check", "--requirement", pythonPins)
-		})
-		return []string{filepath.Join(dir, "bin/python"), "-B", "drivers/python/" + name + "_driver.py"}
+		return []string{pythonWith(t, "drivers-python", pythonPins), "-B", "drivers/python/" + name + "_driver.py"}
 	}
 }
 
-func kafkaJSDriver(t *testing.T) []string {
+// pythonWith returns the interpreter of a cached environment that has the pinned packages.
+func pythonWith(t *testing.T, name, pinFile string) string {
+	need(t, "python3", "Python 3.11 or newer (python3, python3-venv)")
+	dir := installed(t, name, pinFile, func(dir string) {
+		install := command{limit: 10 * time.Minute}
+		install.must(t, "python3", "-m", "venv", "--clear", dir)
+		install.must(t, filepath.Join(dir, "bin/pip"), "install", "--quiet", "--disable-pip-version-check", "--requirement", pinFile)
+	})
+	return filepath.Join(dir, "bin/python")
+}
+
+func kafkaJSDriver(t *testing.T) []string { return nodeDriver(t, "kafkajs") }
+
+// nodeDriver installs the package in drivers/NAME.
+func nodeDriver(t *testing.T, name string) []string {
 	need(t, "npm", "npm (Debian's package of that name)")
 	copyTo := func(dir string, files ...string) {
-		command{dir: "drivers/kafkajs"}.must(t, "cp", append(files, dir)...)
+		command{dir: "drivers/" + name}.must(t, "cp", append(files, dir)...)
 	}
-	dir := installed(t, "drivers-kafkajs", "drivers/kafkajs/package-lock.json", func(dir string) {
+	dir := installed(t, "drivers-"+name, "drivers/"+name+"/package-lock.json", func(dir string) {
 		copyTo(dir, "package.json", "package-lock.json")
 		command{dir: dir, limit: 10 * time.Minute}.must(t, "npm", "ci", "--silent", "--no-audit", "--no-fund")
 	})
