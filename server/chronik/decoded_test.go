@@ -18,7 +18,7 @@ func TestProduceWithSchemaAndDecode(t *testing.T) {
 		{line: "produce orders --schema latest", in: first, code: 1, err: "schema_not_found"},
 		{line: "schema register orders-value --type avro", in: orderV1, out: "1\n"},
 		{line: "schema register orders-key --type avro", in: `"string"`, out: "2\n"},
-		{line: "produce orders --schema latest", in: first + `{"id":"x"}` + "\n" + second, code: 1, err: "chronik: line 2: "},
+		{line: "produce orders --schema latest", in: first + "\r\n" + `{"id":"x"}` + "\n" + second, code: 1, err: "chronik: line 3: value.id"},
 		{line: `produce orders --schema 1 --key-schema 1 -k '"k"' -f -`, in: inUTF16(binary.LittleEndian, second)},
 		{line: "produce orders", in: corrupt},
 		{line: "consume orders --decode", out: first + second + corrupt, err: reported},

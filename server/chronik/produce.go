@@ -48,6 +48,7 @@ Convert UTF-16 input to UTF-8 first. If the topic rejects a line, the error give
 number, and the command stops there.
 
 With --schema, the subject is TOPIC-value, or the topic's chronik.value.schema if that is set.
+Blank lines are then skipped.
 
 Each record is written once and in order, even if nodes are killed, restarted or replaced.
 The command reports the outage, retries through the other nodes, and gives up after an hour
@@ -142,6 +143,8 @@ type producer struct {
 	written  int64
 	bytes    int64 // of values, written
 	batch    []client.OutRecord
+	numbers  []int64 // of the batch's lines
+	read     int64   // lines
 }
 
 // lines appends every line of the input: what has come while the last lines were
@@ -171,7 +174,7 @@ func (p *producer) lines(ctx context.Context) error {
 		case errors.Is(end, io.EOF):
 			return nil
 		case errors.Is(end, errLineTooLong):
-			return fmt.Errorf("line %d: %w", p.written+1, end)
+			return fmt.Errorf("line %d: %w", p.read+1, end)
 		case end != nil:
 			return end
 		}
@@ -200,7 +203,9 @@ func (p *producer) take(c chunk, chunks <-chan chunk) (taken []chunk) {
 		size += len(c.lines)
 		taken = append(taken, c)
 		_ = eachLine(c.lines, func(line []byte) error {
-			p.batch = append(p.batch, p.lineRecord(line))
+			if p.read++; p.cmd.Schema == 0 || len(bytes.TrimSpace(line)) > 0 {
+				p.batch, p.numbers = append(p.batch, p.lineRecord(line)), append(p.numbers, p.read)
+			}
 			return nil
 		})
 		if c.err != nil || size >= writeBytes || len(p.batch) >= writeRecords {
@@ -223,12 +228,12 @@ func (p *producer) flush(ctx context.Context) error {
 	for i := range p.batch[:n] {
 		p.bytes += int64(len(p.batch[i].Value))
 	}
-	p.batch = p.batch[:0]
 	p.written += int64(n)
 	p.progress.show(p.written, p.bytes)
 	if isRecordError(err) {
-		return fmt.Errorf("line %d: %w", p.written+1, err)
+		return fmt.Errorf("line %d: %w", p.numbers[n], err)
 	}
+	p.batch, p.numbers = p.batch[:0], p.numbers[:0]
 	return err
 }
 

@@ -111,7 +111,7 @@ func TestSchemaCommands(t *testing.T) {
 
 func TestSchemaListReadsAllPages(t *testing.T) {
 	withNode(t)
-	const subjects = 61
+	const subjects = 81
 	for i := range subjects {
 		must(t, `"int"`, "schema", "register", fmt.Sprint("s", i), "--type", "avro")
 	}

@@ -29,8 +29,9 @@ import (
 // DefaultServer is a node's default HTTP address.
 const DefaultServer = "http://127.0.0.1:8080"
 
-// maxAnswerBytes bounds what is read of an answer that is held in memory.
-const maxAnswerBytes = 64 << 20
+// maxAnswerBytes bounds what is read of an answer that is held in memory. The largest is
+// the backup metadata of a full schema registry.
+const maxAnswerBytes = 192 << 20
 
 var (
 	// ErrServer marks a server address that cannot be used.

@@ -16,7 +16,7 @@ import (
 const LatestVersion = -1
 
 // schemaPage keeps a page of the largest schemas below maxAnswerBytes.
-const schemaPage = 30
+const schemaPage = 80
 
 // Registry is a client for Confluent's schema registry API. Its errors are a [*Problem] with a RegistryCode.
 type Registry struct {

@@ -79,6 +79,7 @@ function confluentLibrary() {
     async encode(topic) {
       const withPrefix = await serializer(topic, {});
       const withHeader = await serializer(topic, {schemaIdSerializer: confluent.HeaderSchemaIdSerializer});
+      /** @type {import('kafkajs').IHeaders} */
       const headers = {};
       return [
         {key: job.client, value: await withPrefix.serialize(topic.name, orders[topic.type])},
