@@ -142,16 +142,19 @@ func reportBackup(r Remote, streams Streams, m *backup.Manifest, err error, verb
 		return writeJSON(streams.Out, map[string]any{
 			"id": m.ID, "cluster_id": m.Cluster.ClusterID, "began": m.Began, "ended": m.Ended,
 			"topics": len(m.Cluster.Topics), "partitions": partitions, "records": records, "bytes": bytes,
-			"groups": len(m.Groups), "queues": m.Queues(), "skipped": len(m.Skipped),
+			"groups": len(m.Groups), "queues": m.Queues(), "schemas": m.Schemas(), "skipped": len(m.Skipped),
 		})
 	}
-	queues := ""
+	others := ""
 	if n := m.Queues(); n > 0 {
-		queues = fmt.Sprintf("; %d queue(s)", n)
+		others = fmt.Sprintf("; %d queue(s)", n)
+	}
+	if n := m.Schemas(); n > 0 {
+		others += fmt.Sprintf("; %d schema(s)", n)
 	}
 	_, err = fmt.Fprintf(streams.Err, "backup %s of %s %s %d record(s), %.1f MB, in %d partition(s) of %d topic(s); "+
 		"offsets of %d group(s)%s\n", m.ID, m.Ended.Format(time.RFC3339), verb, records, float64(bytes)/1e6, partitions,
-		len(m.Cluster.Topics), len(m.Groups), queues)
+		len(m.Cluster.Topics), len(m.Groups), others)
 	return err
 }
 
