@@ -3,7 +3,10 @@ package main
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"slices"
 	"time"
+
+	"github.com/klauspost/compress/zstd"
 )
 
 // recordBatch builds one Kafka record batch (version 2, not compressed) of n
@@ -50,4 +53,15 @@ func recordBatchOf(values [][]byte) []byte {
 	b = append(b, 2)                                   // magic
 	b = be.AppendUint32(b, crc32.Checksum(checked, crc32.MakeTable(crc32.Castagnoli)))
 	return append(b, checked...)
+}
+
+// zstdBatch compresses the records of a batch.
+func zstdBatch(plain []byte) []byte {
+	const length, crc, attributes, header, codec = 8, 17, 21, 61, 4
+	encoder, _ := zstd.NewWriter(nil) // only options can be invalid
+	b, be := encoder.EncodeAll(plain[header:], slices.Clone(plain[:header])), binary.BigEndian
+	be.PutUint32(b[length:], uint32(len(b)-length-4))
+	be.PutUint16(b[attributes:], codec)
+	be.PutUint32(b[crc:], crc32.Checksum(b[attributes:], crc32.MakeTable(crc32.Castagnoli)))
+	return b
 }

@@ -23,6 +23,7 @@ func (b *bench) once(ctx context.Context, s servers) error {
 		{"jobs", b.jobs},
 		{"delayed", b.delayed},
 		{"push", b.pushes},
+		{"schemas", b.schemas},
 		{"merge", b.merges},
 		{"create", b.topicCreation},
 		{"memory", b.idleMemory},

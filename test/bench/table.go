@@ -80,6 +80,7 @@ func goals() []goal {
 		jobGoals(),
 		delayedGoals(),
 		pushGoals(),
+		schemaGoals(),
 		mergeGoals(),
 	)
 }
