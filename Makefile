@@ -63,7 +63,7 @@ RACE       := CGO_ENABLED=1 $(TEST) -race -short -timeout 15m
 RACE_NODES := ./test/servertest ./api ./kafka ./server/chronik
 RACE_TESTS := ThroughFailover|ThroughKill|ThroughAnyNode|GroupAtRandom|SharePartitions|SharesPartitions|LeaderLost|UnderLoad|$\
 	ExactlyOnceOverHTTP|YearsLater|ReassignThrottled|WhileWritten|LongPoll|Shutdown|TakenAway|UsersOverHTTP|SearchPlaces|$\
-	ReleasedData|ZeroRetention|ResponseWaits|UploadStream|KeyedUpload|ShareAQueue|PushFailover|PushFollowsSettings
+	ReleasedData|ZeroRetention|ResponseWaits|UploadStream|KeyedUpload|ShareAQueue|PushFailover|PushFollowsSettings|DecodeAfterRestore
 CONCURRENT  = $(filter-out $(RACE_NODES),$(sort $(patsubst %/,./%,$(dir $(shell \
 	grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=drivers '/?sync(/[a-z]+)?"$$|^[[:space:]]+go ' api kafka raft server storage)))))
 
@@ -197,7 +197,7 @@ model: ## check all features under faults against a model for MODEL_TIME (5m); M
 	MODEL_TIME=$${MODEL_TIME:-5m} $(TEST) -count=1 -timeout 0 -v -run '^Test(Seeds|Mutations)$$' ./test/servertest/internal/model; fi
 
 browser: ## test every console screen in headless Chromium (needs it: apt-get install chromium-headless-shell)
-	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} $(TEST) -count=1 -timeout 14m -parallel 2 -v -run '^TestBrowser(Login|Provider|Queues|Racks|Reference)?$$' ./web
+	CHRONIK_BROWSER=$${CHRONIK_BROWSER:-1} $(TEST) -count=1 -timeout 14m -parallel 2 -v -run '^TestBrowser(Login|Provider|Queues|Racks|Reference|Schemas)?$$' ./web
 
 demo: build ## start one node and Jaeger, and write one traced record (builds Jaeger once if it is not installed)
 	@./deploy/demo

@@ -40,6 +40,7 @@
 //	node_*.go               a node's registration, listeners, rack and configs
 //	cluster*.go             describing the cluster, draining, reassigning, spreading, the agreed version
 //	queue_entries.go        the metadata entries that define queues
+//	schema_entries.go       the metadata entries of the schema registry; restore_schemas.go restores them
 //	backup.go, restore.go   the broker's side of package backup
 //	metrics.go              gauges for a metrics scrape, and log sizes
 //
@@ -94,6 +95,15 @@
 //	queue/membership         the pure state machine of a Kafka share group's members
 //	queue/push               delivers records as webhooks
 //	queue/push/internal/breaker  the pure state machine that tells outages from bad records
+//
+// The schema registry:
+//
+//	schema                      registration, and encoding, decoding and validation of records
+//	schema/internal/catalog     the pure state: ids, subjects and settings
+//	schema/internal/codec       the interface of a schema type
+//	schema/internal/avro        Avro
+//	schema/internal/protobuf    Protobuf
+//	schema/internal/jsonschema  JSON Schema
 //
 // Shared by the coordinators and the queues:
 //

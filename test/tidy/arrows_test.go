@@ -30,6 +30,7 @@ var arrows = []arrow{
 	{"server/search", []string{"server/internal/suggest", "server/jsonscan", "storage/record"}},
 	{"server/txn", []string{"storage/record"}},
 	{"server/queue/internal/delivery", []string{"storage/binread"}},
+	{"server/schema/internal/catalog", []string{"storage/binread"}},
 	{"server/queue/staterecord", []string{"server/queue/internal/delivery", "storage/binread", "storage/record"}},
 
 	{"storage/...", []string{"storage/..."}},
