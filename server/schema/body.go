@@ -21,7 +21,7 @@ type bodies struct {
 func newBodies() *bodies {
 	return &bodies{
 		encoder: sync.OnceValues(func() (*zstd.Encoder, error) {
-			return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(MaxSchemaBytes))
+			return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(MaxSchemaBytes), zstd.WithAllLitEntropyCompression(true))
 		}),
 		decoder: sync.OnceValues(func() (*zstd.Decoder, error) {
 			return zstd.NewReader(nil, zstd.WithDecoderMaxMemory(2*(MaxSchemaBytes+MaxExtrasBytes)))

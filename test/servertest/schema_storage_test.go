@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
 	"github.com/chroniklog/chronik/server/schema"
+	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
@@ -36,7 +37,7 @@ func storeSchema(t *testing.T, n *Node, q schema.Request) int32 {
 func TestSchemaIDsThroughKills(t *testing.T) {
 	t.Parallel()
 	const rounds, clients = 3, 50
-	c := StartCluster(t, 3, WithNetwork(new(Network)))
+	c := StartCluster(t, 3, WithNetwork(new(Network)), PerNode(func(int32) []Option { return []Option{WithFS(vfs.NewMem())} }))
 	confirmed := make([]schema.Version, rounds*clients)
 	for round := range rounds {
 		var registries []*schema.Registry
