@@ -23,9 +23,12 @@ import (
 )
 
 var (
-	batchParams = writeParams("partition", "acks", "expect_offset", "fence")
+	batchParams = []string{"partition", "acks", "expect_offset", "fence", "delay", "deliver_at", "schema", "key_schema", "schema_message"}
 	// textParams are those of a text body, whose lines share a key and headers.
-	textParams = writeParams("key", "partition", "acks", "expect_offset", "fence", request.HeaderParam)
+	textParams = []string{
+		"key", "partition", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at",
+		"schema", "key_schema", "schema_message",
+	}
 )
 
 const (

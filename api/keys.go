@@ -19,7 +19,7 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-var keyPutParams = writeParams("acks", request.HeaderParam)
+var keyPutParams = []string{"acks", request.HeaderParam, "delay", "deliver_at", "schema", "key_schema", "schema_message"}
 
 // keyReadTries limits how often a read starts again because another request has changed the key.
 const keyReadTries = 5

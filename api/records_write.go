@@ -15,9 +15,15 @@ import (
 )
 
 var (
-	recordParams = writeParams("key", "partition", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam)
+	recordParams = []string{
+		"key", "partition", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at",
+		"schema", "key_schema", "schema_message",
+	}
 	// partitionRecordParams are those of a path that names the partition.
-	partitionRecordParams = writeParams("key", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam)
+	partitionRecordParams = []string{
+		"key", "timestamp", "acks", "expect_offset", "fence", request.HeaderParam, "delay", "deliver_at",
+		"schema", "key_schema", "schema_message",
+	}
 )
 
 // postRecord appends one record whose value is the body, whatever its type. This is the

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"net/http"
-	"slices"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/quota"
@@ -13,13 +12,6 @@ import (
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 )
-
-// writeParams adds the query parameters that all writes have.
-func writeParams(names ...string) []string {
-	return slices.Concat(names, []string{
-		recordjson.DelayName, recordjson.DeliverAtName, write.SchemaParam, write.KeySchemaParam, write.MessageParam,
-	})
-}
 
 // writeQuery is the query of a write that has no other parameters.
 type writeQuery struct {
@@ -34,7 +26,9 @@ func parseWriteQuery(r *http.Request) (q writeQuery, err error) {
 	return q, q.encoding.Check()
 }
 
-func (*writeQuery) Names() []string { return writeParams() }
+func (*writeQuery) Names() []string {
+	return []string{recordjson.DelayName, recordjson.DeliverAtName, write.SchemaParam, write.KeySchemaParam, write.MessageParam}
+}
 
 func (q *writeQuery) Set(name, v string) error {
 	if name == recordjson.DelayName || name == recordjson.DeliverAtName {

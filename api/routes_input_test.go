@@ -31,7 +31,7 @@ func FuzzQuery(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, raw string) {
-		got := collected{known: append(recordParams, partitionParamNames...), values: map[string]string{}}
+		got := collected{known: append([]string{"partition"}, partitionParamNames...), values: map[string]string{}}
 		if len(got.known) > 32 {
 			t.Fatal("the sink has too many names")
 		}
