@@ -14,6 +14,9 @@ var ErrNoEncoder = errors.New("no schema to encode with")
 
 const byteOrderMark = "\ufeff"
 
+// prefixBytes is the length of the magic byte and a schema id.
+const prefixBytes = 5
+
 // maxEarlierVersions limits the versions that EncodeWithEarlier tries.
 const maxEarlierVersions = 3
 
@@ -64,7 +67,6 @@ func (e *Encoder) Encode(document []byte) ([]byte, error) {
 }
 
 func (e *Encoder) encode(document []byte) ([]byte, error) {
-	const prefixBytes = 5
 	switch document = bytes.Trim(bytes.TrimPrefix(document, []byte(byteOrderMark)), " \t\r\n"); {
 	case len(document) == 0:
 		return nil, errors.New("is empty; send a JSON document")

@@ -29,6 +29,8 @@ type partValidator struct {
 
 	// Consecutive records nearly always have the same schema, so only the last is remembered.
 	last usedSchema
+	// validPrefix is not zero if data that begins with it needs no further check.
+	validPrefix [prefixBytes]byte
 }
 
 // usedSchema is a schema that a record has named.
@@ -81,13 +83,20 @@ func (v *Validator) CheckBatch(reader *record.Reader) error {
 	return reader.Err()
 }
 
-func (p *partValidator) check(data []byte, headers []record.HeaderKV) (err error) {
+func (p *partValidator) check(data []byte, headers []record.HeaderKV) error {
 	var header []byte
 	for i := range headers {
 		if headers[i].Key == p.header {
 			header = headers[i].Value
 		}
 	}
+	if header == nil && len(data) >= prefixBytes && [prefixBytes]byte(data) == p.validPrefix && p.validPrefix != [prefixBytes]byte{} {
+		return nil
+	}
+	return p.checkFrame(data, header)
+}
+
+func (p *partValidator) checkFrame(data, header []byte) (err error) {
 	ref, payload, ok := parseFrame(data, header)
 	switch {
 	case ok:
@@ -108,10 +117,13 @@ func (p *partValidator) check(data []byte, headers []record.HeaderKV) (err error
 			return err
 		}
 	}
-	if p.subject == "" {
-		return nil
+	if p.subject != "" {
+		return p.checkContent(p.last.parsed, payload)
 	}
-	return p.checkContent(p.last.parsed, payload)
+	if header == nil && data[0] == magicID && !p.byRecordName() {
+		p.validPrefix = [prefixBytes]byte(data)
+	}
+	return nil
 }
 
 func (p *partValidator) byRecordName() bool {

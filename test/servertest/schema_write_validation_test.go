@@ -131,6 +131,10 @@ func TestSchemaValidationOverBothProtocols(t *testing.T) {
 	if got := produceBuiltBatch(t, current, "both", mixed).ErrorRecords; len(got) != 2 {
 		t.Errorf("record errors %+v, want 2", got)
 	}
+	mixed = batchOfValues(record.CodecNone, withSchemaID(sale, ""), withSchemaID(other, ""), withSchemaID(sale, ""), "\x00")
+	if got := produceBuiltBatch(t, current, "id", mixed).ErrorRecords; len(got) != 2 || got[1].RelativeOffset != 3 {
+		t.Errorf("record errors %+v, want those of records 1 and 3", got)
+	}
 	const counted = `chronik_schema_rejections_total{reason="unknown_id"} 20` + "\n"
 	if !strings.Contains(string(call(t, n, "GET /metrics", "").body), counted) {
 		t.Errorf("the metrics lack %s", counted)
