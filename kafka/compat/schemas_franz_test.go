@@ -154,7 +154,7 @@ func avroOrder() map[string]any {
 
 func protobufOrder(t *testing.T, file protoreflect.FileDescriptor, index []int) *dynamicpb.Message {
 	order := dynamicpb.NewMessage(file.Messages().Get(index[0]).Messages().Get(index[1]))
-	noError(t, protojson.Unmarshal([]byte(`{"id":"9007199254740993","total":{"value":"Qu0SOwvYIDoU","precision":22,"scale":2},
+	noError(t, protojson.Unmarshal([]byte(`{"id":"9007199254740993","total":{"currency_code":"EUR","units":19,"nanos":990000000},
 		"placed":"2026-01-31T12:00:00.123Z","customer":{"name":"Zoë"},"note":"gift"}`), order))
 	return order
 }

@@ -74,7 +74,7 @@ func schemaTopics(t *testing.T) []schemaTopic {
 	}
 	return []schemaTopic{
 		topic("AVRO", ".avsc", "shop.Customer", `"id":9007199254740993,"total":12345678901234567890.12`),
-		topic("PROTOBUF", ".proto", "shop/customer.proto", `"id":9007199254740993,"total":12345678901234567890.12`),
+		topic("PROTOBUF", ".proto", "shop/customer.proto", `"id":9007199254740993,"total":{"currency_code":"EUR","units":19,"nanos":990000000}`),
 		// The JavaScript libraries use JSON.parse, which rounds larger numbers.
 		topic("JSON", ".json", "customer.json", `"id":9007199254740991,"total":19.99`),
 	}
@@ -84,7 +84,8 @@ func schemaTopics(t *testing.T) []schemaTopic {
 func TestSchemaRegistryClients(t *testing.T) {
 	wanted(t)
 	need(t, "curl", "curl")
-	python := schemaDriver{pythonWith(t, "schemas-python", "drivers/python/schemas-requirements.txt"), "-B", "drivers/python/schemas_driver.py"}
+	interpreter := pythonWith(t, "schemas-python", "drivers/python/schemas-requirements.txt")
+	python := schemaDriver{interpreter, "-B", "drivers/python/schemas_driver.py"}
 	javaScript := schemaDriver(nodeDriver(t, "schemas-js"))
 	clients := []schemaClient{
 		{name: "python", write: python.write, read: python.read}, // first, so that a default serializer creates the subjects
@@ -149,8 +150,9 @@ func startSchemaCluster(t *testing.T, clients []schemaClient) *schemaCluster {
 		servertest.WithConfig(func(c *config.Config) { c.SecretFile, c.GroupInitialDelay = file, 0 })).Nodes
 
 	header := c.nodes[0].Administrator()
+	credentials := func(*tls.ConnectionState) (string, error) { return header, nil }
 	var err error
-	c.admin, err = client.Connect(c.nodes[0].URL, client.Options{Credentials: func(*tls.ConnectionState) (string, error) { return header, nil }})
+	c.admin, err = client.Connect(c.nodes[0].URL, client.Options{Credentials: credentials})
 	noError(t, err)
 	t.Cleanup(c.admin.Close)
 	for _, user := range []string{"producer", "consumer"} {

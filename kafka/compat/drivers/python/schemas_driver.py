@@ -38,7 +38,7 @@ ORDERS = {
     "JSON": {"id": 2**53 - 1, "total": 19.99, "placed": "2026-01-31T12:00:00.123Z", **COMMON},
     "PROTOBUF": Order(
         id=2**53 + 1,
-        total={"value": (1234567890123456789012).to_bytes(9), "precision": 22, "scale": 2},
+        total={"currency_code": "EUR", "units": 19, "nanos": 990_000_000},
         placed={"seconds": int(PLACED.timestamp()), "nanos": 123_000_000},
         **COMMON,
     ),

@@ -34,7 +34,7 @@ const orders = {
   AVRO: {id: 2n ** 53n + 1n, total: unscaled, placed: Date.parse(placed), ...common},
   JSON: {id: Number.MAX_SAFE_INTEGER, total: 19.99, placed, ...common},
   PROTOBUF: protobuf.create(Order, {
-    id: 2n ** 53n + 1n, total: {value: unscaled, precision: 22, scale: 2}, placed: timestampFromMs(Date.parse(placed)), ...common,
+    id: 2n ** 53n + 1n, total: {currencyCode: 'EUR', units: 19n, nanos: 990e6}, placed: timestampFromMs(Date.parse(placed)), ...common,
   }),
 };
 
