@@ -73,6 +73,11 @@ func (sh *shell) program(name string, args []string, in string, mayFail bool) st
 		}
 		followCurl(sh.t, c, sh.address)
 	case name == "bin/chronik":
+		for i, arg := range args { // it runs in this process, which has another working directory
+			if info, err := os.Stat(filepath.Join(sh.dir, arg)); err == nil && info.Mode().IsRegular() {
+				args[i] = filepath.Join(sh.dir, arg)
+			}
+		}
 		return runChronik(sh.t, in, append([]string{"--server", sh.address}, args...))
 	case name == "jq":
 		text, err := jq(args, in)

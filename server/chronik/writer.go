@@ -165,6 +165,7 @@ func (w *writer) describe(ctx context.Context) error {
 		return err
 	}
 	w.partitions, w.most, w.described = t.Partitions, math.MaxInt, time.Now()
+	w.validated = false
 	if r := t.WriteRules; r != nil {
 		w.hash, w.most, w.compacted = record.Partitioner(r.Partitioner), r.MaxMessageBytes, r.Compacted
 		w.validated = r.Validated
@@ -175,6 +176,9 @@ func (w *writer) describe(ctx context.Context) error {
 			w.compacted = strings.Contains(c.Value, "compact")
 		case c.Name == "chronik.partitioner":
 			w.hash = record.Partitioner(c.Value)
+		case c.Name == "chronik.value.schema" && c.Value != "",
+			strings.HasSuffix(c.Name, ".schema.validation") && strings.EqualFold(c.Value, "true"):
+			w.validated = true
 		case c.Name == "max.message.bytes" && err == nil:
 			w.most = n
 		}
