@@ -60,6 +60,7 @@ type query struct {
 	normalize, verbose, defaultToGlobal, fetchMaxID, serialized bool
 
 	offset, limit int // a limit below 1 means all
+	subject       string
 	subjectPrefix string
 	keys, values  []string // of metadata properties
 }
@@ -108,8 +109,8 @@ func (q *query) set(name, value string) (err error) {
 		q.limit, err = parseInt(name, value)
 	case "subjectPrefix":
 		q.subjectPrefix, err = withoutContext(name, value)
-	case "subject": // it only selects the context of an id
-		_, err = withoutContext(name, value)
+	case "subject":
+		q.subject, err = withoutContext(name, value)
 	}
 	return err
 }

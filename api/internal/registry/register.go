@@ -5,6 +5,12 @@ import (
 	"github.com/chroniklog/chronik/server/schema"
 )
 
+type registeredJSON struct {
+	ID      int32  `json:"id"`
+	Version int32  `json:"version"`
+	GUID    string `json:"guid"`
+}
+
 func register(c *call) error {
 	var found schema.Registered
 	err := c.require(auth.Write, c.subject)
@@ -18,7 +24,7 @@ func register(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.respond(schemaJSON{ID: found.Schema.ID, Version: found.Version.Number, GUID: schema.FormatGUID(found.Schema.GUID)})
+	return c.respond(registeredJSON{ID: found.Schema.ID, Version: found.Version.Number, GUID: schema.FormatGUID(found.Schema.GUID)})
 }
 
 func (c *call) addVersion() (schema.Registered, error) {
@@ -52,7 +58,7 @@ func (c *call) lookupVersion() (schema.Registered, error) {
 	if err != nil {
 		return schema.Registered{}, err
 	}
-	q.ID = 0
+	q.ID = 0 // this is not an import
 	return c.Schemas.Lookup(c.r.Context(), q, c.query.deleted)
 }
 
@@ -75,8 +81,11 @@ func checkCompatibility(c *call) error {
 	if err != nil {
 		return err
 	}
-	q.ID = 0
+	q.ID = 0 // this is not an import
 	reasons, err := c.Schemas.Check(c.r.Context(), q, c.version)
+	if schema.IsNotFound(err) { // Confluent's code, also for an unknown subject
+		return schema.VersionNotFound.Errorf("Version %d of subject '%s' not found.", c.version, c.subject)
+	}
 	if err != nil {
 		return err
 	}

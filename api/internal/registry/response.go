@@ -25,7 +25,7 @@ type schemaJSON struct {
 	References []schema.Reference `json:"references,omitempty"`
 	Metadata   json.RawMessage    `json:"metadata,omitempty"`
 	RuleSet    json.RawMessage    `json:"ruleSet,omitempty"`
-	Text       string             `json:"schema,omitempty"`
+	Text       string             `json:"schema"`
 	Deleted    bool               `json:"deleted,omitempty"`
 	MaxID      int32              `json:"maxId,omitempty"`
 }

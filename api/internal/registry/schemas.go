@@ -59,14 +59,16 @@ func listVersionsOfSchema(c *call) error {
 	})
 }
 
-// pathSchemaUses returns the versions with the id in the path, in readable subjects.
+// pathSchemaUses returns the versions with the id in the path that are readable, and that the query selects.
 func (c *call) pathSchemaUses() (uses []schema.Version, err error) {
 	s, err := c.pathSchema()
 	if err != nil {
 		return nil, err
 	}
 	err = c.Schemas.View(func(catalog *schema.Catalog) error { uses = catalog.Uses(s.ID); return nil })
-	return slices.DeleteFunc(uses, func(v schema.Version) bool { return v.Deleted && !c.query.deleted || !c.mayRead(v.Subject) }), err
+	return slices.DeleteFunc(uses, func(v schema.Version) bool {
+		return v.Deleted && !c.query.deleted || c.query.subject != "" && v.Subject != c.query.subject || !c.mayRead(v.Subject)
+	}), err
 }
 
 func getSchemaByGUID(c *call) error {

@@ -133,7 +133,9 @@ func listReferrers(c *call) error {
 	var ids []int32
 	err = c.Schemas.View(func(catalog *schema.Catalog) error {
 		ids = catalog.ReferencedBy(c.subject, found.Version.Number)
-		ids = slices.DeleteFunc(ids, func(id int32) bool { return !catalog.Readable(id, c.mayRead) })
+		ids = slices.DeleteFunc(ids, func(id int32) bool { // Catalog.Readable for each id would be quadratic
+			return !slices.ContainsFunc(catalog.Uses(id), func(v schema.Version) bool { return c.mayRead(v.Subject) })
+		})
 		return nil
 	})
 	if err != nil {
