@@ -24,10 +24,11 @@ func TestRegistryChecksTheHostOfBrowsersWithCertificates(t *testing.T) {
 func TestErrorsBeforeRoutingHaveTheRegistrysForm(t *testing.T) {
 	starting := NewStarting(func() error { return errors.New("no controller") })
 	starting.wait = 0
+	framing := func(w http.ResponseWriter, r *http.Request) { RefuseFraming(w, r, errors.New("two lengths")) }
 	for want, handler := range map[string]http.HandlerFunc{
 		`{"error_code":50003,"message":"[-]started: no controller`: starting.ServeHTTP,
 		`"message":"this node requires TLS`:                        RefusePlaintext,
-		`{"error_code":400,`:                                       func(w http.ResponseWriter, r *http.Request) { RefuseFraming(w, r, errors.New("two lengths")) },
+		`{"error_code":400,`:                                       framing,
 	} {
 		for path, owned := range map[string]bool{"/registry": true, "//registry/subjects": true, "/registry2": false, "/v1/registry": false} {
 			w := httptest.NewRecorder()

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // registryStep is a request without /registry, and the expected "STATUS BODY" or "STATUS ERROR_CODE".
@@ -255,6 +257,7 @@ func TestRegistryIsReadableAtEveryNodeAtOnce(t *testing.T) {
 	}
 	c.Nodes[1].Kill()
 	c.Nodes[2].Kill()
+	wait.Until(t, "the node has no controller", func() bool { return c.Nodes[0].Node().MetadataStatus().Leader == 0 })
 	runRegistrySteps(t, c.Nodes[0], []registryStep{
 		{"GET /schemas/ids/9", "", "200"},
 		{"POST /subjects/R9/versions", registryRecord("R9"), `200 {"id":9,"version":1}`},

@@ -80,6 +80,18 @@ func TestRegistryRoutesNeedTheirPermissions(t *testing.T) {
 	}
 }
 
+func TestRegistryLetsProducersNameTheInheritedLevel(t *testing.T) {
+	t.Parallel()
+	n := Start(t, WithSecret(t), WithEnforced())
+	runRegistrySteps(t, n, []registryStep{
+		{"PUT /config/orders-value", `{"compatibility":"BACKWARD"}`, `200 {"compatibility":"BACKWARD"}`},
+		{"PUT /config/orders-value", `{"compatibility":"NONE"}`, registryDenied},
+		{"PUT /config/orders-value", `{"compatibility":"BACKWARD","normalize":true}`, registryDenied},
+		{"PUT /config/other-value", `{"compatibility":"BACKWARD"}`, registryDenied},
+		{"GET /config/orders-value", "", "404 40408"},
+	}, registryUser(t, n, "Authorization: "+n.Administrator(), "write"))
+}
+
 func TestRegistryHidesOtherSubjects(t *testing.T) {
 	t.Parallel()
 	n := Start(t, WithSecret(t), WithEnforced())

@@ -60,7 +60,7 @@ func routes() []route {
 		{"PUT /config", setConfig, admin, maxSettingsBody},
 		{"DELETE /config", deleteConfig, admin, 0},
 		{"GET /config/{subject}", getConfig, onSubject(auth.Describe), 0},
-		{"PUT /config/{subject}", setConfig, onSubject(auth.AlterConfigs), maxSettingsBody},
+		{"PUT /config/{subject}", setSubjectConfig, byHandler, maxSettingsBody},
 		{"DELETE /config/{subject}", deleteConfig, onSubject(auth.AlterConfigs), 0},
 
 		{"GET /mode", getMode, anyUser, 0},

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/schema"
 )
 
@@ -35,12 +36,34 @@ func getConfig(c *call) error {
 	return c.respond(configJSON(config, levelInConfig))
 }
 
-func setConfig(c *call) error {
-	var fields map[string]json.RawMessage
-	if err := c.readBody(&fields); err != nil {
+// setSubjectConfig lets a producer name the level that its subject inherits, and then stores nothing.
+// The KafkaJS client does that after registering, and fails if it is denied.
+func setSubjectConfig(c *call) error {
+	denial := c.require(auth.AlterConfigs, c.subject)
+	if denial == nil {
+		return setConfig(c)
+	}
+	if c.require(auth.Write, c.subject) != nil {
+		return denial
+	}
+	config, err := c.readConfig()
+	if err != nil || config.Normalize != nil || len(config.Other) > 0 {
+		return denial
+	}
+	err = c.Schemas.View(func(catalog *schema.Catalog) error {
+		if !catalog.OwnSettings(c.subject).Config.IsZero() || config.Level != catalog.Settings(c.subject).Config.Level {
+			return denial
+		}
+		return nil
+	})
+	if err != nil {
 		return err
 	}
-	config, err := parseConfig(fields)
+	return c.respond(configJSON(config, levelInUpdate))
+}
+
+func setConfig(c *call) error {
+	config, err := c.readConfig()
 	if err != nil {
 		return err
 	}
@@ -59,6 +82,14 @@ func deleteConfig(c *call) error {
 		return err
 	}
 	return c.respond(configJSON(old, levelInConfig))
+}
+
+func (c *call) readConfig() (schema.Config, error) {
+	var fields map[string]json.RawMessage
+	if err := c.readBody(&fields); err != nil {
+		return schema.Config{}, err
+	}
+	return parseConfig(fields)
 }
 
 // parseConfig also accepts a response of getConfig. Null leaves a setting unchanged.
