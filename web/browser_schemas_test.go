@@ -286,17 +286,19 @@ func (s *schemaSite) replayBytes() {
 	}
 }
 
+// schemaErrors writes the unknown schema ID 999 and plain text, to topics with and without a subject.
 func (s *schemaSite) schemaErrors() {
 	s.call("POST", "/v1/topics", `{"name":"binary","partitions":1}`)
 	for _, topic := range []string{"orders", "binary"} {
-		s.call("POST", "/v1/topics/"+topic+"/batches", `{"records":[{"value":"AAAAA+cB","encoding":"base64"}]}`) // ID 999
+		s.call("POST", "/v1/topics/"+topic+"/batches", `{"records":[{"value":"AAAAA+cB","encoding":"base64"},{"value":"text"}]}`)
 	}
 	s.show("topics/orders?offset=3&open=3")
-	s.awaitAll(".badge.warn", "not decoded")
+	s.awaitAll(".badge.warn", "not decoded", "not decoded")
 	s.await(`document.querySelector(".warn[data-schema-error]")?.innerText.includes("999")`)
-	s.show("topics/binary?open=0")
+	s.show("topics/binary?open=0.1")
 	s.awaitText("Copy value")
-	s.awaitAll(".records .warn")
+	s.awaitAll(".records .warn, [data-record='0/1'] [data-schema-error]")
+	s.await(`document.querySelector(".muted[data-schema-error]")?.innerText.includes("999")`)
 }
 
 func (s *schemaSite) queue(endpoint string) {
@@ -355,4 +357,16 @@ func (s *schemaSite) permissions() {
 	s.shot("denied")
 	s.show("schemas/bills-value")
 	s.awaitText("Permission denied", "chronik acl allow reader describe topic:bills")
+
+	// A writer can encode with a required subject, even without access to it or to the topic's configs.
+	s.call("POST", "/v1/topics", `{"name":"returns","configs":{"chronik.value.schema":"orders-value"}}`)
+	writer := s.user("writer", `"operation":"write","type":"topic","name":"returns"`)
+	s.leave()
+	s.show("topics/returns")
+	s.enter("writer", s.password(writer))
+	s.openDialog("Write a record")
+	s.do(chromedp.Click(chromedp.CSS("[name=encode_value]")))
+	s.paste("[name=value]", bigOrder)
+	s.press("Write")
+	s.awaitText("Written to partition")
 }

@@ -15,7 +15,10 @@ declare namespace API {
   interface Counters { appended_records: number; appended_bytes: number; read_bytes: number; commit_cycles: number[] }
   type NodeLoad = { id: number; disk_full?: boolean } & ({ answered: false } | { answered: true } & Counters);
 
-  interface Topic { name: string; partitions: number; internal: boolean; configs: { [name: string]: string } }
+  interface Topic {
+    name: string; partitions: number; internal: boolean; configs: { [name: string]: string };
+    write_rules?: { validated?: boolean };
+  }
   interface TopicSpec { name: string; partitions?: number; replication_factor?: number; configs?: object }
   interface TopicPartition { topic: string; partition: number }
   interface Partition {

@@ -50,19 +50,25 @@ function Details({topic, record, columnTo, expected}) {
           ${actions}</div>`
       : html`<${Content} text=${record.value} encoding=${record.encoding} decoded=${decoded} what="Value"
           columnTo=${columnTo}>${actions}<//>`}
-    <${SchemaError} error=${record.schema_error} expected=${expected.value} />
+    <${SchemaError} error=${record.schema_error} expected=${expected.value}
+      text=${record.value} encoding=${record.encoding} />
     ${record.headers.length > 0 && html`<h2>Headers</h2><${Headers} headers=${record.headers} />`}
     ${record.key !== null && html`<h2>Key</h2>
       <${Content} text=${record.key} encoding=${record.key_encoding} decoded=${record.key_json} what="Key">${
         record.key && record.key_encoding !== 'base64' && html`
           <a class="button" href=${href(['topics', topic], {key: record.key})}>Find this key</a>`}<//>`}
-    <${SchemaError} error=${record.key_schema_error} expected=${expected.key} />
+    <${SchemaError} error=${record.key_schema_error} expected=${expected.key}
+      text=${record.key} encoding=${record.key_encoding} />
     <${Facts} topic=${topic} record=${record} here=${link} />`;
 }
 
-// SchemaError is only a footnote where no schema is expected.
-function SchemaError({error, expected}) {
-  return error && html`
+// startsWithID looks for a zero byte and a plausible schema ID, from 1 to 2^24.
+const startsWithID = (text, encoding) =>
+  /^\0\0(?!\0\0\0).../s.test(encoding === 'base64' ? atob(text.slice(0, 8)) : text);
+
+// Where no schema is expected, SchemaError is a footnote, and only for data that seems to have one.
+function SchemaError({error, expected, text, encoding}) {
+  return error && (expected || startsWithID(text, encoding)) && html`
     <p class=${expected ? 'notice warn' : 'muted small'} data-schema-error>Not decoded: ${error}</p>`;
 }
 

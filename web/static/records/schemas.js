@@ -20,8 +20,8 @@ async function subjectsOf(/** @type {API.Topic} */ topic, /** @type {AbortSignal
 /** @typedef {{key: boolean, value: boolean}} Expected */
 
 /** @returns {Expected} */
-// useExpectedSchemas reports whether keys and values should decode. Elsewhere a schema error means little: any
-// binary data can start like a schema ID.
+// useExpectedSchemas reports whether keys and values should decode. Elsewhere a schema error means little: every
+// value that is not JSON has one.
 export function useExpectedSchemas(/** @type {API.Topic} */ topic, /** @type {API.Record[]} */ records) {
   const failed = records.some((record) => record.schema_error || record.key_schema_error);
   const {data} = useLoad(async (signal) => (failed ? subjectsOf(topic, signal) : undefined), [failed]);
@@ -34,9 +34,10 @@ export function useExpectedSchemas(/** @type {API.Topic} */ topic, /** @type {AP
 async function readEncoding(/** @type {API.Topic} */ topic, /** @type {AbortSignal} */ signal) {
   const {key, value} = await subjectsOf(topic, signal), required = requiredSubject(topic);
   const latest = value ? await readVersion(value, 'latest', signal).catch(ifNotFound(undefined)) : undefined;
+  const validated = Boolean(required || topic.write_rules?.validated); // a writer may be unable to see the configs
   // The consumers of a topic that requires a JSON Schema may expect plain JSON, without a schema ID.
-  const byDefault = latest !== undefined && !(required && latest.schemaType === 'JSON');
-  return {key, value: value ?? required, byDefault, protobuf: latest?.schemaType === 'PROTOBUF'};
+  const byDefault = latest !== undefined && !(validated && latest.schemaType === 'JSON');
+  return {key, value: value ?? (required || validated), byDefault, protobuf: latest?.schemaType === 'PROTOBUF'};
 }
 
 // useEncoding returns the inputs that choose how a new record is encoded, and the query for writing it. Without a
@@ -53,7 +54,7 @@ export function useEncoding(/** @type {API.Topic | undefined} */ topic, /** @typ
   const checkbox = (/** @type {'key' | 'value'} */ part) => data[part] && html`
     <label class="check"><input type="checkbox" name=${'encode_' + part} checked=${form[part]}
       onChange=${() => edit({[part]: !form[part]})} /> Encode the JSON ${part} with the latest schema of${' '}
-      <code>${data[part]}</code></label>`;
+      ${data[part] === true ? 'the topic' : html`<code>${data[part]}</code>`}</label>`;
   const inputs = html`
     <${Notice} problem=${error && {title: 'Could not look up the topic’s schemas', detail: error.message}} />
     ${checkbox('key')}${checkbox('value')}

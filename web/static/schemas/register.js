@@ -100,7 +100,7 @@ function References(/** @type {{references: API.SchemaReference[], changed: (all
   return html`
     ${references.map((_, i) => html`
       <div class="fields referenced" role="group" aria-label=${`Reference ${i + 1}`}>
-        ${input(i, 'name', 'Type name, import or $ref')}${input(i, 'subject', 'Subject')}
+        ${input(i, 'name', 'Type name, import or $ref')}${input(i, 'subject', 'Referenced subject')}
         ${input(i, 'version', 'Version')}
         <button type="button" onClick=${() => changed(references.toSpliced(i, 1))}>Remove</button>
       </div>`)}

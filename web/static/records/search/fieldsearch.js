@@ -9,8 +9,7 @@ import {fieldSearchOf, filterParams, kindOf} from './query.js';
  * @typedef {import('./query.js').FieldTest} FieldTest
  * @typedef {API.Record} SampleRecord
  * @typedef {{path: Step[], text: boolean}} Location A scalar field; text is true if it holds a string.
- * @typedef {{locations: Location[], headers: Set<string>, plain: boolean, encoded: boolean}} Layout plain: no record
- *   is JSON. encoded: some have a schema ID, so their stored value may have no field names.
+ * @typedef {{locations: Location[], headers: Set<string>, plain: boolean}} Layout plain: no record is JSON.
  */
 
 // Limits for reading the sample: values visited, and nesting depth.
@@ -27,12 +26,10 @@ const maxBytes = 4096;
 export function layoutOf(/** @type {SampleRecord[]} */ records) {
   /** @type {Map<string, Location>} */
   const found = new Map();
-  const encoded = records.some((record) => record.schema_id !== undefined);
   let visited = 0;
   const walk = (/** @type {any} */ value, /** @type {Step[]} */ path) => {
     if (++visited > maxValues || path.length > maxDepth) return;
-    const scalar = typeof value !== 'object' || value === null || !Object.getPrototypeOf(value); // or a raw number
-    if (scalar || encoded && Object.keys(value).length === 0) { // inRawValue cannot find an encoded [] or {}
+    if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) === null) { // or a raw number
       const location = {path, text: typeof value === 'string'};
       found.set(JSON.stringify(location), location);
     } else if (Array.isArray(value)) {
@@ -47,7 +44,6 @@ export function layoutOf(/** @type {SampleRecord[]} */ records) {
     locations: [...found.values()].sort((a, b) => a.path.length - b.path.length),
     headers: new Set(records.flatMap((record) => record.headers.map(({name}) => name))),
     plain: records.length > 0 && documents.length === 0,
-    encoded,
   };
 }
 
@@ -212,11 +208,9 @@ function alternatives(test, layout) {
   if (locations.length === 0 && isHeader(test, layout)) return header();
   const unplaced = locations.length === 0 || locations.length > maxLocations;
   const anyDepth = origin === 'pasted' || origin === 'name' && path.length === 1;
-  const raw = isEquality(test) && (unplaced && anyDepth || celLiteral(literal) === undefined) ? [inRawValue(test)] : [];
-  if (raw.length > 0 && !layout.encoded) return raw;
+  if (isEquality(test) && (unplaced && anyDepth || celLiteral(literal) === undefined)) return [inRawValue(test)];
   const chosen = locations.length > 0 ? locations.slice(0, maxLocations) : [{path, text: false}];
-  return chosen.map((location) => atPath('json', location.path, (field) => compare(field, test, location.text)))
-    .concat(raw);
+  return chosen.map((location) => atPath('json', location.path, (field) => compare(field, test, location.text)));
 }
 
 /**
@@ -240,7 +234,6 @@ function atPath(from, path, condition) {
  */
 function compare(field, test, text) {
   const {operator, literal, bare} = test, value = celLiteral(literal) ?? Number(literal).toExponential();
-  if (/^[{[]/.test(literal)) return literal.length === 1 ? `${field} != null` : `${field} == ${literal}`;
   if (operator === 'prefix') return `${field}.startsWith(${value})`;
   const cel = isEquality(test) ? '==' : operator;
   if (!text && bare && /^"(true|false)"$/i.test(literal)) return `${field} ${cel} ${JSON.parse(literal).toLowerCase()}`;
