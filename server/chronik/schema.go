@@ -96,7 +96,7 @@ func (c SchemaRegisterCmd) Run(ctx context.Context, streams Streams, api *client
 		return fmt.Errorf("%s: %w", c.source(), err)
 	}
 	if c.JSON() {
-		return writeJSON(streams.Out, withType(v))
+		return writeJSON(streams.Out, map[string]any{"subject": v.Subject, "version": v.Version, "id": v.ID, "guid": v.GUID})
 	}
 	fmt.Fprintf(streams.Err, "%s is version %d of subject %s, with id %d\n", c.source(), v.Version, c.Subject, v.ID)
 	_, err = fmt.Fprintln(streams.Out, v.ID)

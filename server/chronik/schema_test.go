@@ -107,6 +107,10 @@ func TestSchemaCommands(t *testing.T) {
 		{line: "schema delete a/b --permanent -o json", out: `{"permanent":true,"subject":"a/b","versions":[1]}` + "\n"},
 		{line: "schema delete a/b --if-exists"},
 	})
+	got := must(t, commonProto, "schema", "register", "copy", "--type", "protobuf", "-o", "json")
+	if !contains(t, got, `{"subject":"copy","version":1,"id":3,"schemaType":null}`) {
+		t.Errorf("got %s", got)
+	}
 }
 
 func TestSchemaListReadsAllPages(t *testing.T) {

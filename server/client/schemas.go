@@ -85,7 +85,7 @@ func IsRegistryCode(err error, codes ...int) bool {
 // Register adds a schema to v.Subject, or finds the version that has it. Set ID, GUID and Version only in IMPORT mode.
 func (r *Registry) Register(ctx context.Context, v SchemaVersion, normalize bool) (SchemaVersion, error) {
 	body := SchemaVersion{Version: v.Version, ID: v.ID, GUID: v.GUID, Schema: v.Schema}
-	stored := SchemaVersion{Subject: v.Subject}
+	stored := SchemaVersion{Subject: v.Subject, Schema: Schema{Type: v.Type, Text: v.Text}} // the response may omit them
 	err := r.call(ctx, http.MethodPost, subjectPath("/subjects", v.Subject)+"/versions", enabled("normalize", normalize), body, &stored)
 	return stored, err
 }
