@@ -40,7 +40,8 @@
 //	node_*.go               a node's registration, listeners, rack and configs
 //	cluster*.go             describing the cluster, draining, reassigning, spreading, the agreed version
 //	queue_entries.go        the metadata entries that define queues
-//	schema_entries.go       the metadata entries of the schema registry; restore_schemas.go restores them
+//	schema_entries.go       the metadata entries of the schema registry
+//	restore_schemas.go      restores those entries
 //	backup.go, restore.go   the broker's side of package backup
 //	metrics.go              gauges for a metrics scrape, and log sizes
 //
