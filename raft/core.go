@@ -46,6 +46,8 @@ type Core struct {
 	conf    *pb.ConfState
 	image   *meta.Image
 	logged  appliedLog
+	// onRead has the results of readIndex.
+	onRead func(etcd.ReadState)
 	// stand is how many ticks are left to a candidature, 0 if there is none.
 	stand int
 	// lost is what Process is going to stop the core with.

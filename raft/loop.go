@@ -92,7 +92,8 @@ func (n *Node) step(m *pb.Message) {
 	if m.GetType() == pb.MsgSnap {
 		n.member.files = append(n.member.files, string(m.GetSnapshot().GetData()))
 	}
-	if len(m.GetEntries()) > 0 || m.GetType() == pb.MsgSnap {
+	read := m.GetType() == pb.MsgReadIndex || m.GetType() == pb.MsgReadIndexResp // their entries are not stored
+	if len(m.GetEntries()) > 0 && !read || m.GetType() == pb.MsgSnap {
 		if n.disk.CheckSpace(int(max(n.opts.MinFree, 0))) != nil {
 			return
 		}

@@ -35,6 +35,7 @@ type Node struct {
 	proposals chan *proposal
 	control   chan func(*Core)
 	waiters   waiters
+	reads     pendingReads
 
 	status  atomic.Pointer[Status]
 	changed broadcast     // controller or term, or the controller can't be reached
@@ -153,6 +154,7 @@ func (n *Node) launch(d *Disk) error {
 	if err != nil {
 		return errors.Join(err, d.Close())
 	}
+	core.onRead = n.reads.resolve
 	n.disk, n.core = d, core
 	n.imageMu.Lock()
 	n.image = core.Image()

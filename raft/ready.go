@@ -47,6 +47,11 @@ func (c *Core) process() error {
 	if err := c.apply(rd.CommittedEntries); err != nil {
 		return err
 	}
+	for _, read := range rd.ReadStates {
+		if c.onRead != nil {
+			c.onRead(read)
+		}
+	}
 	if err := c.hook(StageAdvance); err != nil {
 		return err
 	}

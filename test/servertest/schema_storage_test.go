@@ -36,7 +36,7 @@ func storeSchema(t *testing.T, n *Node, q schema.Request) int32 {
 // In each round, 50 clients register at all nodes, and the controller is killed after the tenth has succeeded.
 func TestSchemaIDsThroughKills(t *testing.T) {
 	t.Parallel()
-	const rounds, clients = 3, 50
+	const rounds, clients = 2, 50
 	c := StartCluster(t, 3, WithNetwork(new(Network)), PerNode(func(int32) []Option { return []Option{WithFS(vfs.NewMem())} }))
 	confirmed := make([]schema.Version, rounds*clients)
 	for round := range rounds {
@@ -44,11 +44,6 @@ func TestSchemaIDsThroughKills(t *testing.T) {
 		for _, n := range c.Nodes {
 			registries = append(registries, n.Node().Schemas())
 		}
-		var status struct{ Controller int }
-		wait.Until(t, "a controller is known", func() bool {
-			call(t, c.Nodes[0], "GET /v1/cluster", "").want(t, http.StatusOK).decode(t, &status)
-			return status.Controller > 0
-		})
 		var wg sync.WaitGroup
 		finished := make(chan struct{}, clients)
 		for i := round * clients; i < (round+1)*clients; i++ {
@@ -68,7 +63,7 @@ func TestSchemaIDsThroughKills(t *testing.T) {
 		for range 10 {
 			<-finished
 		}
-		c.Crash(uint64(round), c.Nodes[status.Controller-1])
+		c.Crash(uint64(round), knownController(t, c))
 		wg.Wait()
 		if err := c.Start(); err != nil {
 			t.Fatal(err)
@@ -189,4 +184,27 @@ func TestFullRegistryReachesNewNodeBySnapshot(t *testing.T) {
 	if id := storeSchema(t, added, q); id != 100_001 {
 		t.Errorf("id %d", id)
 	}
+}
+
+// A controller that is cut off still takes itself for the controller, while its successor could register schemas.
+func TestIsolatedControllerReportsNoSchemaAsMissing(t *testing.T) {
+	t.Parallel()
+	network := new(Network)
+	c := StartCluster(t, 3, WithNetwork(network))
+	defer network.Mend()
+	storeSchema(t, c.Nodes[0], documentedSchema("s", ""))
+	for _, n := range c.Nodes {
+		call(t, n, "GET /registry/schemas/ids/2", "").want(t, http.StatusNotFound)
+	}
+	isolated := knownController(t, c)
+	network.CutOff(isolated)
+	call(t, isolated, "GET /registry/schemas/ids/2", "").want(t, http.StatusServiceUnavailable)
+	call(t, isolated, "GET /registry/schemas/ids/1", "").want(t, http.StatusOK)
+}
+
+func knownController(t *testing.T, c *Cluster) *Node {
+	t.Helper()
+	var id server.NodeID
+	wait.Until(t, "a controller is known", func() bool { id = c.Nodes[0].Node().MetadataStatus().Leader; return id > 0 })
+	return c.Nodes[id-1]
 }

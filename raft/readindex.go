@@ -1,0 +1,54 @@
+package raft
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"sync"
+	"time"
+
+	etcd "go.etcd.io/raft/v3"
+)
+
+// readRetry is when a read is sent again. Raft drops it silently if there is no leader, or if the leader changes.
+const readRetry = 200 * time.Millisecond
+
+// ReadIndex returns an index that covers everything committed before the call. Unlike Quorum, it
+// has a majority confirm the controller, which may have been replaced without knowing it. It
+// writes nothing, and waits for a controller until ctx ends.
+func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
+	id, result := rand.Text(), make(chan uint64, 1)
+	n.reads.waiting.Store(id, result)
+	defer n.reads.waiting.Delete(id)
+	retry := time.NewTicker(readRetry)
+	defer retry.Stop()
+	for control := n.control; ; {
+		select {
+		case control <- func(c *Core) { c.readIndex(id) }:
+			control = nil
+		case <-retry.C:
+			control = n.control
+		case index := <-result:
+			return index, nil
+		case <-ctx.Done():
+			return 0, fmt.Errorf("%w: %v", ErrNoController, ctx.Err())
+		case <-n.ctx.Done():
+			return 0, ErrClosed
+		}
+	}
+}
+
+func (c *Core) readIndex(id string) {
+	if c.err == nil && c.soft.Lead != 0 {
+		c.rn.ReadIndex([]byte(id))
+	}
+}
+
+// pendingReads maps the id of each call of ReadIndex to the channel for its result.
+type pendingReads struct{ waiting sync.Map }
+
+func (p *pendingReads) resolve(read etcd.ReadState) {
+	if result, ok := p.waiting.LoadAndDelete(string(read.RequestCtx)); ok {
+		result.(chan uint64) <- read.Index
+	}
+}
