@@ -18,8 +18,8 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/server/queue/push"
-	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/server/schema"
 )
 
 // backups implements "chronik cluster backup" and "chronik cluster restore".

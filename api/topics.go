@@ -11,6 +11,8 @@ import (
 	"github.com/chroniklog/chronik/api/internal/quota"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/schema"
+	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 // ListTopics implements GET /v1/topics.
@@ -70,6 +72,9 @@ func (s *Server) CreateTopic(
 	if err := s.authz.RequireCreate(identityOf(ctx), spec.Name); err != nil {
 		return nil, err
 	}
+	if err := s.requireValueSchema(ctx, spec.Configs[topicconfig.ValueSchema]); err != nil {
+		return nil, err
+	}
 	s.authz.PreviewConflict(identityOf(ctx), spec.Name)
 	var t server.Topic
 	err = s.mutate(ctx, spec.Partitions, func() (_ int32, err error) {
@@ -115,6 +120,9 @@ func (s *Server) EnsureTopic(
 // createIfAbsent creates a topic that this node does not know. Another node may have just created it.
 func (s *Server) createIfAbsent(ctx context.Context, spec server.TopicSpec) (t server.Topic, created bool, err error) {
 	if err := s.authz.RequireCreate(identityOf(ctx), spec.Name); err != nil {
+		return t, false, err
+	}
+	if err := s.requireValueSchema(ctx, spec.Configs[topicconfig.ValueSchema]); err != nil {
 		return t, false, err
 	}
 	return s.ensureTopic(ctx, &quota.Mutations{Account: s.accountIn(ctx)}, spec, spec.Partitions)
@@ -175,11 +183,25 @@ func (s *Server) AlterTopic(
 	if req.Body.Configs == nil {
 		return nil, problem.InvalidField("configs", `expected an object such as {"retention.ms": "3600000"}`)
 	}
+	old, _ := s.broker.Topic(req.Topic) // AlterConfigs reports an unknown topic
+	if subject := deref(req.Body.Configs[topicconfig.ValueSchema]); subject != old.Configs[topicconfig.ValueSchema] {
+		if err := s.requireValueSchema(ctx, subject); err != nil {
+			return nil, err
+		}
+	}
 	t, err := s.broker.AlterConfigs(ctx, req.Topic, req.Body.Configs)
 	if err != nil {
 		return nil, err
 	}
 	return gen.AlterTopic200JSONResponse(s.describedTopicJSON(identityOf(ctx), t)), nil
+}
+
+// requireValueSchema authorizes a new value of chronik.value.schema, which reveals the subject to the topic's users.
+func (s *Server) requireValueSchema(ctx context.Context, subject string) error {
+	if subject == "" {
+		return nil
+	}
+	return s.authz.Require(identityOf(ctx), auth.Describe, authz.Topic(schema.TopicOf(subject)))
 }
 
 // DeleteTopic implements DELETE /v1/topics/{topic}.

@@ -141,7 +141,7 @@ type target struct {
 func (k *Listener) target(call *call, r resource) (*target, error) {
 	switch r.kind {
 	case kmsg.ConfigResourceTypeTopic:
-		return k.topicTarget(r.name)
+		return k.topicTarget(call, r.name)
 	case kmsg.ConfigResourceTypeGroupConfig:
 		return k.groupTarget(call, r.name)
 	case kmsg.ConfigResourceTypeBroker:
@@ -169,7 +169,7 @@ type configChecker interface {
 
 var _ configChecker = (*server.Broker)(nil)
 
-func (k *Listener) topicTarget(name string) (*target, error) {
+func (k *Listener) topicTarget(call *call, name string) (*target, error) {
 	t, err := k.broker.Topic(name)
 	if err != nil {
 		return nil, err
@@ -178,6 +178,11 @@ func (k *Listener) topicTarget(name string) (*target, error) {
 	return &target{
 		set: t.Configs, entries: topicconfig.Describe(t.Configs, rf),
 		change: func(ctx context.Context, changes map[string]*string, validateOnly bool) error {
+			if subject := changes[topicconfig.ValueSchema]; subject != nil && *subject != t.Configs[topicconfig.ValueSchema] {
+				if err := call.authorizeValueSchema(*subject); err != nil {
+					return err
+				}
+			}
 			// Tools that copy topics from other releases of Kafka take back what
 			// those have and this one never had.
 			maps.DeleteFunc(changes, func(name string, value *string) bool {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/schema"
 )
 
 // permissions holds the operation that an API requires on each type of resource. Handlers
@@ -212,6 +213,21 @@ func (c *call) authorizeCreation(topic string) error {
 	}
 	if c.frame.c.client.previewing() && !c.granted(auth.Create, on) && !c.granted(auth.Create, auth.TheCluster()) {
 		c.preview(auth.ReasonACL, auth.Create, on)
+	}
+	return nil
+}
+
+// authorizeValueSchema authorizes a new value of chronik.value.schema, which reveals the subject to the topic's users.
+func (c *call) authorizeValueSchema(subject string) error {
+	if subject == "" {
+		return nil
+	}
+	on := auth.Resource{Type: auth.Topic, Name: schema.TopicOf(subject)}
+	if !c.allowed(auth.Describe, on) {
+		return c.deny(&permissionError{who: c.who(), op: auth.Describe, on: on})
+	}
+	if c.frame.c.client.previewing() && !c.granted(auth.Describe, on) {
+		c.preview(auth.ReasonACL, auth.Describe, on)
 	}
 	return nil
 }

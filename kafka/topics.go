@@ -10,6 +10,7 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
 // Errors of requests about topics that the broker is not asked about.
@@ -89,6 +90,9 @@ func (k *Listener) createTopic(ctx context.Context, call *call, want *kmsg.Creat
 	}
 	spec, err := topicSpec(want)
 	if err != nil {
+		return err
+	}
+	if err := call.authorizeValueSchema(spec.Configs[topicconfig.ValueSchema]); err != nil {
 		return err
 	}
 	var t server.Topic

@@ -8,6 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/test/wait"
@@ -229,5 +234,51 @@ func TestRegistryOnItsOwnListener(t *testing.T) {
 	runRegistrySteps(t, n, []registryStep{{"GET /subjects", "", `200 ["http/a","https/a"]`}}, admin)
 	if a := call(t, n, "GET /subjects", "", admin).want(t, http.StatusNotFound); !strings.Contains(string(a.body), "Add /registry") {
 		t.Errorf("without the prefix: %s", a.body)
+	}
+}
+
+func TestValueSchemaNeedsAReadableSubject(t *testing.T) {
+	t.Parallel()
+	n := Start(t, WithSecret(t), WithEnforced())
+	admin, login := "Authorization: "+n.Administrator(), n.Login("shop")
+	for _, topic := range []string{"post", "put", "kafka", "orders"} {
+		acl := fmt.Sprintf(`{"principal":"User:shop","type":"topic","name":%q,"operation":"all"}`, topic)
+		call(t, n, "POST /v1/acls", acl, jsonType, admin).want(t, http.StatusCreated)
+	}
+	const name = "chronik.value.schema"
+	user, password, _ := (&http.Request{Header: http.Header{"Authorization": {login}}}).BasicAuth()
+	client := kafkaClient(t, []*Node{n}, kgo.DialTLSConfig(caOf(t, n)), kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()))
+	call(t, n, "PUT /v1/topics/orders", `{"configs":{"`+name+`":"current"}}`, jsonType, admin).want(t, http.StatusCreated)
+	denied := kerr.TopicAuthorizationFailed.Code
+	for _, c := range []struct {
+		subject                 string
+		create, alter           int
+		kafkaCreate, kafkaAlter int16
+	}{
+		{"hidden-value", 403, 403, denied, denied},
+		{"current", 403, 200, denied, 0},
+		{"orders-value", 201, 200, 0, 0},
+		{"", 0, 200, 0, 0},
+	} {
+		configs, shop := fmt.Sprintf(`"configs":{%q:%q}}`, name, c.subject), "Authorization: "+login
+		alter := kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "orders",
+			Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: name, Value: &c.subject}},
+		}}, ValidateOnly: true}
+		if resp, err := alter.RequestWith(t.Context(), client); err != nil || resp.Resources[0].ErrorCode != c.kafkaAlter {
+			t.Errorf("AlterConfigs with %q: %+v, %v", c.subject, resp, err)
+		}
+		call(t, n, "PATCH /v1/topics/orders", "{"+configs, "Content-Type: application/merge-patch+json", shop).want(t, c.alter)
+		if c.create == 0 {
+			continue
+		}
+		call(t, n, "POST /v1/topics", `{"name":"post",`+configs, jsonType, shop).want(t, c.create)
+		call(t, n, "PUT /v1/topics/put", "{"+configs, jsonType, shop).want(t, c.create)
+		create := kmsg.CreateTopicsRequest{TimeoutMillis: 30_000, Topics: []kmsg.CreateTopicsRequestTopic{{
+			Topic: "kafka", NumPartitions: 1, ReplicationFactor: 1, Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: name, Value: &c.subject}},
+		}}}
+		if resp, err := create.RequestWith(t.Context(), client); err != nil || resp.Topics[0].ErrorCode != c.kafkaCreate {
+			t.Errorf("CreateTopics with %q: %+v, %v", c.subject, resp, err)
+		}
 	}
 }
