@@ -1,8 +1,10 @@
 package servertest
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -280,5 +282,35 @@ func TestValueSchemaNeedsAReadableSubject(t *testing.T) {
 		if resp, err := create.RequestWith(t.Context(), client); err != nil || resp.Topics[0].ErrorCode != c.kafkaCreate {
 			t.Errorf("CreateTopics with %q: %+v, %v", c.subject, resp, err)
 		}
+	}
+}
+
+func TestRegistryAuthorizesAfterTheBodyArrives(t *testing.T) {
+	t.Parallel()
+	n := Start(t, WithSecret(t), WithEnforced(), Unchecked())
+	admin := "Authorization: " + n.Administrator()
+	for user, c := range map[string]struct {
+		request, body, method, change string
+		want                          int
+	}{
+		"deleted": {"POST /registry/subjects/a/versions", registryInt, "DELETE", "", http.StatusUnauthorized},
+		"demoted": {"PUT /registry/mode", `{"mode":"READONLY"}`, "PATCH", `{"roles":[]}`, http.StatusForbidden},
+	} {
+		conn, err := net.Dial("tcp", strings.TrimPrefix(n.URL, "http://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		responses := bufio.NewReader(conn)
+		send := func(text string, want int) {
+			fmt.Fprint(conn, text)
+			if resp, err := http.ReadResponse(responses, nil); err != nil || resp.StatusCode != want {
+				t.Fatalf("%s: %v, %v; want %d", user, resp, err, want)
+			}
+		}
+		send(fmt.Sprintf("%s HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\nExpect: 100-continue\r\nContent-Length: %d\r\n\r\n",
+			c.request, n.Login(user, "admin"), len(c.body)), http.StatusContinue)
+		call(t, n, c.method+" /v1/users/"+user, c.change, jsonType, admin)
+		send(c.body, c.want)
 	}
 }

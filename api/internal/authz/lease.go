@@ -1,9 +1,11 @@
 package authz
 
 import (
+	"net/http"
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
+	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -30,8 +32,7 @@ func (l *Lease) Check(z *Authorizer) error {
 	}
 	now := z.security.Current(l.Who)
 	if now == nil {
-		return problem.Errorf(problem.CodeCredentialsExpired,
-			"the credentials that started this request were revoked or have expired; authenticate again")
+		return credentialsEnded()
 	}
 	l.Who, l.version, l.previewed = now, version, time.Time{}
 	if !z.security.Allowed(now, l.Op, l.On) {
@@ -39,4 +40,22 @@ func (l *Lease) Check(z *Authorizer) error {
 	}
 	z.previewStream(l)
 	return nil
+}
+
+// Reauthenticate updates the identity of a request that has waited for its client, and fails if the credentials are no longer valid.
+func (z *Authorizer) Reauthenticate(w http.ResponseWriter) error {
+	who := middleware.Identity(w)
+	if z.security == nil || who == nil {
+		return nil
+	}
+	if who = z.security.Current(who); who == nil {
+		return credentialsEnded()
+	}
+	middleware.SetIdentity(w, who)
+	return nil
+}
+
+func credentialsEnded() error {
+	return problem.Errorf(problem.CodeCredentialsExpired,
+		"the credentials that started this request were revoked or have expired; authenticate again")
 }

@@ -10,17 +10,25 @@ import (
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/request"
+	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server/schema"
 )
 
-// readBody decodes the body as JSON, whatever its Content-Type says.
-func (c *call) readBody(into any) error {
-	body, err := request.ReadBody(c.w, c.r, nil, maxSchemaBody)
-	if err != nil {
+// receiveBody runs before any permission is checked, because a client can delay its body until after a revocation.
+func (rt route) receiveBody(c *call) (err error) {
+	if rt.maxBody == 0 {
+		return nil
+	}
+	if c.body, err = request.ReadBody(c.w, c.r, nil, maxSchemaBody); err != nil {
 		return err
 	}
-	return decodeBody(body, into)
+	err = c.Authz.Reauthenticate(c.w)
+	c.who = middleware.Identity(c.w)
+	return err
 }
+
+// readBody decodes the body as JSON, whatever its Content-Type says.
+func (c *call) readBody(into any) error { return decodeBody(c.body, into) }
 
 func decodeBody(body []byte, into any) error {
 	switch body = bytes.TrimPrefix(body, []byte("\ufeff")); {

@@ -22,6 +22,7 @@ type call struct {
 	subject string // schema.Global if the path has none
 	version int32  // schema.AllVersions if the path has none
 	query   query
+	body    []byte
 }
 
 func (rt route) bind(d *Deps) http.HandlerFunc {
@@ -30,7 +31,7 @@ func (rt route) bind(d *Deps) http.HandlerFunc {
 			r = r.WithContext(server.TrackWrites(r.Context()))
 		}
 		c := &call{Deps: d, w: w, r: r, who: middleware.Identity(w), subject: schema.Global, version: schema.AllVersions}
-		for _, step := range [...]func(*call) error{(*call).parseURL, rt.access, rt.handler} {
+		for _, step := range [...]func(*call) error{(*call).parseURL, rt.receiveBody, rt.access, rt.handler} {
 			if err := step(c); err != nil {
 				WriteError(w, r, err)
 				return
