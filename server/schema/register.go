@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -135,10 +136,29 @@ func (r *Registry) Lookup(ctx context.Context, q Request, deleted bool) (result 
 	return result, err
 }
 
-func (r *Registry) match(subject string, want *candidate, deleted bool) (result Registered, err error) {
-	err = r.View(func(c *Catalog) (err error) {
-		result.Version, result.Schema, err = catalog.Match(c, subject, want.fingerprint, want.normalized, deleted)
-		return err
+// match finds the newest version with a candidate's schema. It compares only the metadata and rules
+// that the request has, because the version may have inherited the others.
+func (r *Registry) match(subject string, want *candidate, deleted bool) (Registered, error) {
+	var matches []Registered
+	err := r.View(func(c *Catalog) error {
+		for v, s := range catalog.Matches(c, subject, want.fingerprint, want.normalized, deleted) {
+			matches = append(matches, Registered{Version: v, Schema: s})
+		}
+		return nil
 	})
-	return result, err
+	if err != nil {
+		return Registered{}, err
+	}
+	same := func(requested, stored []byte) bool {
+		return requested == nil || string(requested) == cmp.Or(string(stored), "{}")
+	}
+	for _, m := range matches {
+		if m.Schema.Fingerprint.Extras == want.fingerprint.Extras {
+			return m, nil
+		}
+		if d, err := r.Definition(m.Schema); err != nil || same(want.Metadata, d.Metadata) && same(want.RuleSet, d.RuleSet) {
+			return m, err
+		}
+	}
+	return Registered{}, SchemaNotFound.Errorf("Schema not found in subject '%s'.", subject)
 }

@@ -153,13 +153,29 @@ func TestNewVersionInheritsRules(t *testing.T) {
 		{`"int"`, `null`, `1 {"a":"<","b":1}`},
 		{`"long"`, ``, `2 {"a":"<","b":1}`},
 		{`"long"`, `{"a":2}`, `3 {"a":2}`},
-		{`"double"`, `{}`, `4 `},
+		{`"long"`, `{}`, `4 `},
 	} {
 		q := requestFor("s", schema.Avro, step.text)
 		q.RuleSet = []byte(step.rules)
 		s := mustRegister(t, r, q).Schema
 		if d, err := r.Definition(s); err != nil || fmt.Sprintf("%d %s", s.ID, d.RuleSet) != step.want {
 			t.Errorf("%+v: id %d, %s, %v", step, s.ID, d.RuleSet, err)
+		}
+	}
+}
+
+func TestRequestFindsTheVersionThatInheritedFromAnother(t *testing.T) {
+	r, _, _ := twoNodes()
+	requests := []schema.Request{
+		requestFor("s", schema.Avro, `"int"`), requestFor("s", schema.Avro, `"long"`), requestFor("s", schema.Avro, `"double"`),
+	}
+	requests[0].RuleSet, requests[1].Metadata, requests[2].RuleSet = []byte(`{"a":1}`), []byte(`{"b":2}`), []byte(`{}`)
+	for range 2 {
+		for i, q := range requests {
+			registered := mustRegister(t, r, q).Version
+			if found, err := r.Lookup(t.Context(), q, false); err != nil || found.Version != registered || int(registered.Number) != i+1 {
+				t.Errorf("%s: registered %v, found %v, %v", q.Text, registered, found.Version, err)
+			}
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"iter"
 	"math"
 	"slices"
 )
@@ -19,22 +20,19 @@ func (f Fingerprint) guid() [16]byte {
 	return [16]byte(sum[:16])
 }
 
-// Match finds the newest version of a subject with a fingerprint. One without extras matches
-// any extras, because serializers send only the schema.
-func Match(c *Catalog, subject string, f Fingerprint, normalize, deleted bool) (Version, *Schema, error) {
-	if _, ok := c.subjects[subject].latest(deleted); !ok {
-		return Version{}, nil, subjectNotFound(subject)
-	}
-	for _, v := range slices.Backward(c.subjects[subject].Versions) {
-		s := c.schemas[v.ID]
-		if s == nil || v.Deleted && !deleted || f.Extras != (Hash{}) && f.Extras != s.Fingerprint.Extras {
-			continue
-		}
-		if f.Exact == s.Fingerprint.Exact || normalize && f.Normalized == s.Fingerprint.Normalized {
-			return v, s, nil
+// Matches yields the versions of a subject with a fingerprint, newest first, whatever their metadata and rules are.
+func Matches(c *Catalog, subject string, f Fingerprint, normalize, deleted bool) iter.Seq2[Version, *Schema] {
+	return func(yield func(Version, *Schema) bool) {
+		for _, v := range slices.Backward(c.subjects[subject].Versions) {
+			s := c.schemas[v.ID]
+			if s == nil || v.Deleted && !deleted {
+				continue
+			}
+			if (f.Exact == s.Fingerprint.Exact || normalize && f.Normalized == s.Fingerprint.Normalized) && !yield(v, s) {
+				return
+			}
 		}
 	}
-	return Version{}, nil, SchemaNotFound.Errorf("Schema not found in subject '%s'.", subject)
 }
 
 // Register plans to add a schema to a subject; the caller checks compatibility. An import sets
