@@ -14,9 +14,8 @@ import (
 const (
 	// changeTimeout limits a change, with its wait for a turn and its retries.
 	changeTimeout = 25 * time.Second
-	// electionWait is how long a change waits for a controller, and electionPoll how often it looks for one.
+	// electionWait is how long a change waits for a controller.
 	electionWait = 5 * time.Second
-	electionPoll = 50 * time.Millisecond
 )
 
 // change commits what plan returns, and plans again after a concurrent change. Plan may call View
@@ -27,11 +26,20 @@ func (r *Registry) change(ctx context.Context, plan func() ([]catalog.Change, er
 	if err := r.awaitSync(ctx); err != nil {
 		return err
 	}
-	if r.changing.Acquire(ctx, 1) != nil {
+	queued := !r.changing.TryAcquire(1)
+	if queued && r.changing.Acquire(ctx, 1) != nil {
 		return fmt.Errorf("%w: the registry is busy with other changes; retry", server.ErrUnavailable)
 	}
 	defer r.changing.Release(1)
-	for {
+	// A node that has just had its turn makes a round trip to the controller, and one that has lost
+	// a conflict makes none if it can. Otherwise, a busy controller would win nearly every conflict.
+	for sync := queued; ; {
+		if sync {
+			if err := r.awaitSync(ctx); err != nil {
+				return err
+			}
+		}
+		revision := r.Revision()
 		var version uint64
 		if err := r.View(func(*Catalog) error { version = r.version; return nil }); err != nil {
 			return err
@@ -48,28 +56,12 @@ func (r *Registry) change(ctx context.Context, plan func() ([]catalog.Change, er
 			return err
 		}
 		r.metrics.conflicts.Inc()
-		if err := r.awaitSync(ctx); err != nil {
-			return err
-		}
+		sync = r.Revision() == revision || ctx.Err() != nil
 	}
 }
 
 // awaitSync is Sync, and waits for the election of a controller.
-func (r *Registry) awaitSync(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, electionWait)
-	defer cancel()
-	for {
-		err := r.Sync(ctx)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(electionPoll):
-		}
-	}
-}
+func (r *Registry) awaitSync(ctx context.Context) error { return r.syncWithin(ctx, electionWait) }
 
 // changeCatalog is change for a plan that needs only the catalog.
 func (r *Registry) changeCatalog(ctx context.Context, plan func(*Catalog) ([]catalog.Change, error)) error {

@@ -92,8 +92,10 @@ func (r *Registry) update() {
 
 // Sync waits until this node has every change that was committed before the call.
 // Its errors match server.ErrUnavailable.
-func (r *Registry) Sync(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+func (r *Registry) Sync(ctx context.Context) error { return r.syncWithin(ctx, syncTimeout) }
+
+func (r *Registry) syncWithin(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := r.store.Sync(ctx); err != nil {
 		return fmt.Errorf("%w: this node cannot confirm that it has the latest schemas: %v", server.ErrUnavailable, err)

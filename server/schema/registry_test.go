@@ -19,6 +19,7 @@ import (
 type laggingStore struct {
 	log            *[][]meta.EntryChange
 	applied, taken int
+	syncs          int
 	down           bool
 	beforeCommit   func()
 }
@@ -35,7 +36,7 @@ func (s *laggingStore) Changes() (entries []meta.Entry, all bool) {
 }
 
 func (s *laggingStore) Sync(context.Context) error {
-	if s.down {
+	if s.syncs++; s.down {
 		return errors.New("no controller")
 	}
 	s.applied = len(*s.log)
@@ -122,6 +123,22 @@ func TestConcurrentRegistrationIsCheckedAgain(t *testing.T) {
 		if text := fmt.Sprint(got.Version, err); !strings.Contains(text, want) || (err != nil) != (want == "incompatible") {
 			t.Errorf("after %s: %s", other, text)
 		}
+	}
+}
+
+func TestLoserOfAConflictRetriesWithoutARoundTrip(t *testing.T) {
+	first, second, store := twoNodes()
+	store.beforeCommit = func() {
+		mustRegister(t, second, requestFor("b", schema.Avro, `"int"`))
+		store.applied, store.syncs = len(*store.log), 0
+		store.beforeCommit = func() {
+			if store.syncs != 0 {
+				t.Error("the node has synced, although it had the winner's change")
+			}
+		}
+	}
+	if id := mustRegister(t, first, requestFor("a", schema.Avro, `"long"`)).Schema.ID; id != 2 {
+		t.Errorf("the id is %d", id)
 	}
 }
 
