@@ -31,6 +31,9 @@ type Store interface {
 // syncTimeout limits how long a read waits for the controller.
 const syncTimeout = 2 * time.Second
 
+// syncBackoff is how long TrySync does nothing after a failure.
+const syncBackoff = 2 * time.Second
+
 // Registry is a node's access to the cluster's schemas. It is safe for concurrent use.
 type Registry struct {
 	store    Store
@@ -38,6 +41,8 @@ type Registry struct {
 	bodies   *bodies
 	parser   *parser
 	changing *semaphore.Weighted // this node's changes take turns, because all but one would conflict
+
+	syncFailed atomic.Pointer[time.Time] // when TrySync last failed
 
 	revision atomic.Uint64 // of the store, when the catalog was updated
 	mu       sync.RWMutex
@@ -101,6 +106,17 @@ func (r *Registry) syncWithin(ctx context.Context, timeout time.Duration) error 
 		return fmt.Errorf("%w: this node cannot confirm that it has the latest schemas: %v", server.ErrUnavailable, err)
 	}
 	return nil
+}
+
+// TrySync is Sync for a read that can be outdated, but must also work without a controller.
+// After a failure, it returns at once for a while, so that an outage does not delay every read.
+func (r *Registry) TrySync(ctx context.Context) {
+	if failed := r.syncFailed.Load(); failed != nil && time.Since(*failed) < syncBackoff {
+		return
+	}
+	if r.Sync(ctx) != nil && ctx.Err() == nil {
+		r.syncFailed.Store(new(time.Now()))
+	}
 }
 
 // Find is View, but reports that something does not exist only after Sync, because this node may lag.

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chroniklog/chronik/api/internal/authz"
+	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/schema"
 )
@@ -147,4 +150,45 @@ func FuzzRequest(f *testing.F) {
 			}
 		}
 	})
+}
+
+// countingStore is a single node's store, which counts the requests to its controller.
+type countingStore struct {
+	entries []meta.Entry
+	syncs   int
+	syncErr error
+}
+
+func (s *countingStore) Revision() uint64              { return uint64(len(s.entries)) }
+func (s *countingStore) Changes() ([]meta.Entry, bool) { return s.entries, true }
+func (s *countingStore) Sync(context.Context) error    { s.syncs++; return s.syncErr }
+
+func (s *countingStore) Commit(_ context.Context, _ uint64, changes []meta.EntryChange) error {
+	for _, c := range changes {
+		s.entries = append(s.entries, meta.Entry{Key: c.Key, Value: c.Value})
+	}
+	return nil
+}
+
+func TestReadsThatCanChangeAskTheController(t *testing.T) {
+	for name, want := range map[string]int{
+		"/schemas/ids/{id}": 0, "/schemas/ids/{id}/subjects": 1, "/schemas": 1, "/subjects": 1, "/config": 1, "/mode": 1,
+		"/subjects/{subject}/versions": 1, "/subjects/{subject}/versions/{version}": 1,
+	} {
+		store := &countingStore{}
+		d := &Deps{Schemas: schema.New(store), Authz: &authz.Authorizer{}}
+		if _, err := d.Schemas.Register(t.Context(), schema.Request{Subject: "s", Definition: schema.Definition{Text: `"int"`}}); err != nil {
+			t.Fatal(err)
+		}
+		mux := http.NewServeMux()
+		mux.Handle(name, routes()[slices.IndexFunc(routes(), func(rt route) bool { return rt.name == "GET "+name })].bind(d))
+		path := strings.NewReplacer("{id}", "1", "{subject}", "s", "{version}", "latest").Replace(name)
+		for _, err := range []error{nil, errors.New("no controller")} {
+			store.syncs, store.syncErr = 0, err
+			w := httptest.NewRecorder()
+			if mux.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil)); w.Code != http.StatusOK || store.syncs != want {
+				t.Errorf("%s with %v: %d after %d syncs", path, err, w.Code, store.syncs)
+			}
+		}
+	}
 }

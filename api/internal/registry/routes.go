@@ -36,37 +36,37 @@ func routes() []route {
 	return []route{
 		{"GET /schemas/ids/{id}", getSchema, byHandler, 0},
 		{"GET /schemas/ids/{id}/schema", getSchemaText, byHandler, 0},
-		{"GET /schemas/ids/{id}/subjects", listSubjectsOfSchema, byHandler, 0},
-		{"GET /schemas/ids/{id}/versions", listVersionsOfSchema, byHandler, 0},
+		{"GET /schemas/ids/{id}/subjects", synced(listSubjectsOfSchema), byHandler, 0},
+		{"GET /schemas/ids/{id}/versions", synced(listVersionsOfSchema), byHandler, 0},
 		{"GET /schemas/guids/{guid}", getSchemaByGUID, byHandler, 0},
 		{"GET /schemas/guids/{guid}/ids", listIDsOfGUID, byHandler, 0},
-		{"GET /schemas", listSchemas, byHandler, 0},
+		{"GET /schemas", synced(listSchemas), byHandler, 0},
 
 		{"POST " + subject + "/versions", register, byHandler, maxSchemaBody},
 		{"POST " + subject, lookup, byHandler, maxSchemaBody},
 		{"POST /compatibility" + subject + "/versions", checkCompatibility, onSubject(auth.Describe), maxSchemaBody},
 		{"POST /compatibility" + version, checkCompatibility, onSubject(auth.Describe), maxSchemaBody},
 
-		{"GET /subjects", listSubjects, byHandler, 0},
-		{"GET " + subject + "/versions", listVersions, onSubject(auth.Describe), 0},
-		{"GET " + subject + "/metadata", getVersionByMetadata, onSubject(auth.Describe), 0},
+		{"GET /subjects", synced(listSubjects), byHandler, 0},
+		{"GET " + subject + "/versions", synced(listVersions), onSubject(auth.Describe), 0},
+		{"GET " + subject + "/metadata", synced(getVersionByMetadata), onSubject(auth.Describe), 0},
 		{"GET " + version, getVersion, byHandler, 0},
 		{"GET " + version + "/schema", getVersionText, byHandler, 0},
-		{"GET " + version + "/referencedby", listReferrers, onSubject(auth.Describe), 0},
+		{"GET " + version + "/referencedby", synced(listReferrers), onSubject(auth.Describe), 0},
 		{"DELETE " + subject, deleteSubject, onSubject(auth.Delete), 0},
 		{"DELETE " + version, deleteVersion, onSubject(auth.Delete), 0},
 
-		{"GET /config", getConfig, anyUser, 0},
+		{"GET /config", synced(getConfig), anyUser, 0},
 		{"PUT /config", setConfig, admin, maxSettingsBody},
 		{"DELETE /config", deleteConfig, admin, 0},
-		{"GET /config/{subject}", getConfig, onSubject(auth.Describe), 0},
+		{"GET /config/{subject}", synced(getConfig), onSubject(auth.Describe), 0},
 		{"PUT /config/{subject}", setSubjectConfig, byHandler, maxSettingsBody},
 		{"DELETE /config/{subject}", deleteConfig, onSubject(auth.AlterConfigs), 0},
 
-		{"GET /mode", getMode, anyUser, 0},
+		{"GET /mode", synced(getMode), anyUser, 0},
 		{"PUT /mode", setMode, admin, maxSettingsBody},
 		{"DELETE /mode", deleteMode, admin, 0},
-		{"GET /mode/{subject}", getMode, onSubject(auth.Describe), 0},
+		{"GET /mode/{subject}", synced(getMode), onSubject(auth.Describe), 0},
 		{"PUT /mode/{subject}", setMode, onSubject(auth.AlterConfigs), maxSettingsBody},
 		{"DELETE /mode/{subject}", deleteMode, onSubject(auth.AlterConfigs), 0},
 
@@ -75,5 +75,13 @@ func routes() []route {
 		{"GET /contexts", listContexts, anyUser, 0},
 		{"GET /v1/metadata/id", getClusterID, anyUser, 0},
 		{"GET /v1/metadata/version", getServerVersion, anyUser, 0},
+	}
+}
+
+// synced is for a read whose result can change. Changes do not wait for a node that is listed as down, which may still serve requests.
+func synced(read func(*call) error) func(*call) error {
+	return func(c *call) error {
+		c.Schemas.TrySync(c.r.Context())
+		return read(c)
 	}
 }

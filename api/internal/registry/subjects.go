@@ -89,6 +89,9 @@ func (c *call) pathVersion(deleted bool) (found schema.Registered, err error) {
 	if err := c.requireVersion(c.subject, c.version); err != nil {
 		return found, err
 	}
+	if c.version == schema.Latest {
+		c.Schemas.TrySync(c.r.Context())
+	}
 	err = c.find(func(catalog *schema.Catalog) (err error) {
 		found.Version, found.Schema, err = catalog.Version(c.subject, c.version, deleted)
 		return err
