@@ -15,6 +15,8 @@ import (
 
 const (
 	modeReadWrite = "READWRITE"
+	modeReadOnly  = "READONLY"
+	modeOverride  = "READONLY_OVERRIDE"
 	modeImport    = "IMPORT"
 	// restoreModeTime limits the retries for leaving IMPORT mode, which continue after an interrupt.
 	restoreModeTime = 30 * time.Second
@@ -60,6 +62,10 @@ func (c SchemaImportCmd) Run(ctx context.Context, streams Streams, api *client.C
 		}
 		fmt.Fprintf(streams.Err, "chronik: skipping the contexts %s\n", contexts)
 	}
+	if source.unlisted > 0 {
+		fmt.Fprintf(streams.Err, "chronik: the source has %d deleted schema(s) without a subject; they go to subject %s\n",
+			source.unlisted, unlistedSubject)
+	}
 	im := &schemaImport{target: api.Registry(), source: source, progress: newProgress(streams, "versions", c.Quiet)}
 	patience := c.patience(api, streams.Err, c.Quiet)
 	im.target.Retry = func(ctx context.Context, send func(context.Context) error) error {
@@ -77,7 +83,7 @@ func (c SchemaImportCmd) Run(ctx context.Context, streams Streams, api *client.C
 	if err != nil {
 		return fmt.Errorf("%w\nversions imported: %d of %d; run the command again to resume", err, im.imported, len(im.missing))
 	}
-	if strings.HasPrefix(source.global.mode, "READONLY") {
+	if strings.HasPrefix(source.global.mode, modeReadOnly) {
 		fmt.Fprintln(streams.Err, "chronik: the registry is read-only, like the source; to allow changes: chronik schema mode --set READWRITE")
 	}
 	if c.JSON() {
@@ -100,6 +106,9 @@ type schemaImport struct {
 	// restore has the modes that were replaced by IMPORT, the global one first.
 	restore []registrySettings
 
+	maxID          int32 // in the target
+	hasPlaceholder bool  // left by an import that was interrupted
+
 	imported, existing int
 	rejected           []string
 }
@@ -112,7 +121,11 @@ func (im *schemaImport) plan(ctx context.Context) error {
 	}
 	byKey, byID := map[versionKey]*client.SchemaVersion{}, map[int32]*client.SchemaVersion{}
 	for _, v := range target.inDependencyOrder() {
-		byKey[keyOf(v)], byID[v.ID] = v, v
+		if v.Subject == placeholderSubject {
+			im.hasPlaceholder = true
+			continue
+		}
+		byKey[keyOf(v)], byID[v.ID], im.maxID = v, v, max(im.maxID, v.ID)
 	}
 	var conflicts []string
 	for _, v := range im.source.inDependencyOrder() {
@@ -164,8 +177,14 @@ func (im *schemaImport) sameSchema(ctx context.Context, stored *client.SchemaVer
 // apply changes the target, and leaves IMPORT mode whatever happens.
 func (im *schemaImport) apply(ctx context.Context) error {
 	err := im.enterImportMode(ctx)
+	if err == nil && im.hasPlaceholder {
+		err = im.deletePlaceholder(ctx)
+	}
 	if err == nil {
 		err = im.copyVersions(ctx)
+	}
+	if err == nil {
+		err = im.reserveIDs(ctx)
 	}
 	if err == nil {
 		err = im.copyConfigs(ctx)
@@ -238,6 +257,7 @@ func (im *schemaImport) copyVersions(ctx context.Context) error {
 			return fmt.Errorf("%s (id %d) was stored as version %d with id %d", keyOf(v), v.ID, stored.Version, stored.ID)
 		default:
 			im.imported++
+			im.maxID = max(im.maxID, v.ID)
 			size += int64(len(v.Text))
 			im.progress.show(int64(im.imported), size)
 		}
@@ -266,10 +286,12 @@ func (im *schemaImport) copyConfigs(ctx context.Context) error {
 	return nil
 }
 
-// copyModes omits IMPORT, which would keep every serializer from registering.
+// copyModes omits IMPORT, which would keep every serializer from registering, and modes that Chronik lacks, such as FORWARD.
 func (im *schemaImport) copyModes(ctx context.Context) error {
 	for _, s := range slices.Backward(im.source.settings()) {
-		if s.mode == "" || s.mode == modeImport {
+		// Confluent reports a global override as the mode of every subject, where it would outlast the global one.
+		inherited := s.subject != "" && s.mode == modeOverride && im.source.global.mode == modeOverride
+		if inherited || !slices.Contains([]string{modeReadWrite, modeReadOnly, modeOverride}, s.mode) {
 			continue
 		}
 		if err := im.skipRejected("mode of "+s.scope(), im.target.SetMode(ctx, s.subject, s.mode, false)); err != nil {

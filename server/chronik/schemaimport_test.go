@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"encoding/pem"
+	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -171,4 +173,86 @@ func TestSchemaImportFromAnotherProduct(t *testing.T) {
 		{line: "schema list --versions", out: "SUBJECT  VERSION  ID  TYPE\ngood     1        2   AVRO\ngood     2        3   AVRO\n"},
 		{line: "schema mode", out: "READWRITE\n"},
 	})
+}
+
+// fakeRegistry has version 1 of subject a, and further responses by path, with or without a query.
+// Its third and fourth requests fail, as during a restart.
+func fakeRegistry(t *testing.T, more map[string]string) (address string) {
+	t.Helper()
+	responses := map[string]string{"/subjects": `["a"]`, "/subjects/a/versions": `[1]`, "/subjects/a/versions/1": `{"id":1,"schema":"\"int\""}`}
+	maps.Copy(responses, more)
+	var requests atomic.Int32
+	source := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, found := responses[r.URL.RequestURI()]
+		if !found {
+			body, found = responses[r.URL.Path]
+		}
+		switch n := requests.Add(1); {
+		case n == 3:
+			w.Header().Set("Content-Length", "10")
+		case n == 4:
+			http.Error(w, `{"error_code":50001,"message":"Error in the backend data store"}`, http.StatusInternalServerError)
+		case found:
+			_, _ = io.WriteString(w, body)
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	t.Cleanup(source.Close)
+	return source.URL
+}
+
+func TestSchemaImportFromConfluent(t *testing.T) {
+	const long, override = `{"id":2,"schema":"\"long\""}`, `{"mode":"READONLY_OVERRIDE"}`
+	nextID := func(id int) cliStep {
+		return cliStep{line: "schema register new --type avro", in: `"null"`, out: fmt.Sprintln(id)}
+	}
+	onlyA := cliStep{line: "schema list --deleted", out: "SUBJECT  VERSION  ID  TYPE  DELETED\na        1        1   AVRO  false\n"}
+	for name, c := range map[string]struct {
+		responses     map[string]string
+		code          int
+		before, after []cliStep
+	}{
+		"versions in pages": {
+			responses: map[string]string{
+				"/subjects/a/versions?deleted=true&offset=1": `[2]`, "/subjects/a/versions?offset=1": `[2]`, "/subjects/a/versions/2": long,
+			},
+			after: []cliStep{{line: "schema get a", out: "\"long\"\n"}},
+		},
+		"unlisted soft deletion": {
+			responses: map[string]string{"/schemas/ids/2": long},
+			after:     []cliStep{{line: "schema get --id 2", out: "\"long\"\n"}, {line: "__names subject", out: "a\n"}},
+		},
+		"highest id deleted": {
+			responses: map[string]string{"/schemas/ids/1?fetchMaxId=true": `{"maxId":5}`},
+			after:     []cliStep{onlyA, nextID(6)},
+		},
+		"highest id rejected": {
+			responses: map[string]string{"/subjects/a/versions": `[1,2]`, "/subjects/a/versions/2": `{"id":2,"schema":"{"}`},
+			code:      exitFailed,
+			after:     []cliStep{onlyA, nextID(3)},
+		},
+		"placeholder left behind": {
+			before: []cliStep{{line: "schema register --type avro " + placeholderSubject, in: `"null"`, out: "1\n"}},
+			after:  []cliStep{onlyA, {line: "schema get --id 1", out: "\"int\"\n"}},
+		},
+		"global override": {
+			responses: map[string]string{"/mode": override, "/mode/a": override},
+			after:     []cliStep{{line: "schema mode --set READWRITE", out: "READWRITE\n"}, {line: "schema mode a", out: "READWRITE\n"}},
+		},
+		"unknown mode": {responses: map[string]string{"/mode": `{"mode":"FORWARD"}`}, after: []cliStep{nextID(2)}},
+		"qualified reference to latest": {responses: map[string]string{
+			"/subjects": `["a","z"]`, "/subjects/z/versions": `[1]`, "/subjects/z/versions/1": fmt.Sprintf(`{"id":2,"schema":%q}`, orderV2),
+			"/subjects/a/versions/1": `{"id":1,"schema":"[\"Order\"]","references":[{"name":"Order","subject":":.:z","version":-1}]}`,
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withNode(t)
+			source := fakeRegistry(t, c.responses)
+			step := cliStep{line: "schema import " + source + "/wrong," + source, code: c.code}
+			runSteps(t, c.before)
+			runSteps(t, []cliStep{step, step})
+			runSteps(t, c.after)
+		})
+	}
 }

@@ -19,8 +19,13 @@ const subjectsAtOnce = 8
 // registrySnapshot is the content of a registry's default context.
 type registrySnapshot struct {
 	global   registrySettings
-	subjects []subjectSnapshot // by name
-	contexts []string          // the others, which are not read
+	subjects []subjectSnapshot
+	contexts []string // the others, which are not read
+
+	hasContextsRoute bool
+	// readUnlisted sets these.
+	maxID    int32
+	unlisted int
 }
 
 type subjectSnapshot struct {
@@ -75,6 +80,8 @@ func readRegistry(ctx context.Context, registry *client.Registry) (*registrySnap
 	s := &registrySnapshot{
 		subjects: make([]subjectSnapshot, len(plain)),
 		contexts: slices.DeleteFunc(sortedSet(contexts), func(name string) bool { return strings.Trim(name, ":") == "." }),
+
+		hasContextsRoute: err == nil,
 	}
 	if s.global, err = readRegistrySettings(ctx, registry, ""); err != nil {
 		return nil, fmt.Errorf("read the global settings: %w", err)
@@ -102,8 +109,6 @@ func readSubject(ctx context.Context, registry *client.Registry, name string) (s
 	if err != nil && !client.IsStatus(err, http.StatusNotFound) {
 		return s, err
 	}
-	slices.Sort(all)
-	slices.Sort(live)
 	for _, number := range all {
 		v, err := registry.Version(ctx, name, number, true)
 		if err != nil {
@@ -158,7 +163,10 @@ func (s *registrySnapshot) inDependencyOrder() (ordered []*client.SchemaVersion)
 			v := &pending[subject][0]
 			pending[subject] = pending[subject][1:] // before the recursion, so that a cycle ends
 			for _, ref := range v.References {
-				addUpTo(ref.Subject, ref.Version)
+				if ref.Version == client.LatestVersion {
+					ref.Version = math.MaxInt32
+				}
+				addUpTo(strings.TrimPrefix(ref.Subject, ":.:"), ref.Version) // the prefix names the default context
 			}
 			ordered = append(ordered, v)
 		}

@@ -6,10 +6,13 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -21,7 +24,7 @@ const sourceAttempts = 10
 // SourceRegistry is the registry that "schema import" reads. It shares no flag, variable or session with Remote, so
 // Chronik's credentials cannot reach it.
 type SourceRegistry struct {
-	URL          string `arg:"" name:"url" help:"URL of the source registry, as in schema.registry.url."`
+	URL          string `arg:"" name:"url" help:"URL of the source registry, as in schema.registry.url. A comma-separated list is tried in order."`
 	User         string `name:"source-user" xor:"source-credentials" placeholder:"NAME" help:"User or API key for the source. Prompts for the password unless --source-password-file is set."`
 	PasswordFile string `name:"source-password-file" placeholder:"FILE" help:"File containing the password or API secret for --source-user."`
 	TokenFile    string `name:"source-token-file" xor:"source-credentials" placeholder:"FILE" help:"File containing a bearer token for the source."`
@@ -35,8 +38,8 @@ func (s SourceRegistry) read(ctx context.Context, streams Streams) (*registrySna
 	switch {
 	case strings.Contains(s.URL, "@"), strings.Contains(s.User, ":"):
 		return nil, usagef("passwords are not accepted on the command line: use --source-user NAME and --source-password-file")
-	case strings.ContainsAny(s.URL, ",?#"), s.URL == "":
-		return nil, usagef("pass one URL without a query, such as http://old-registry:8081")
+	case strings.ContainsAny(s.URL, "?#"), slices.Contains(strings.Split(strings.Join(strings.Fields(s.URL), ""), ","), ""):
+		return nil, usagef("pass a URL without a query, such as http://old-registry:8081")
 	case s.PasswordFile != "" && s.User == "":
 		return nil, usagef("--source-password-file requires --source-user")
 	}
@@ -48,20 +51,32 @@ func (s SourceRegistry) read(ctx context.Context, streams Streams) (*registrySna
 	if err != nil {
 		return nil, err
 	}
-	address := addresses(s.URL, s.CA != "" || s.Cert != "", credentials != nil)
-	api, err := client.Connect(address, client.Options{TLS: config, Credentials: credentials})
+	var failures error
+	for address := range strings.SplitSeq(addresses(s.URL, s.CA != "" || s.Cert != "", credentials != nil), ",") {
+		api, err := client.Connect(address, client.Options{TLS: config, Credentials: credentials})
+		if err != nil {
+			return nil, usageError{err}
+		}
+		snapshot, err := readSource(ctx, api)
+		api.Close()
+		switch {
+		case ctx.Err() != nil:
+			return nil, errInterrupted
+		case err == nil:
+			return snapshot, nil
+		}
+		failures = errors.Join(failures, fmt.Errorf("source registry %s: %s", address, explainSourceError(err)))
+	}
+	return nil, failures
+}
+
+func readSource(ctx context.Context, api *client.Client) (*registrySnapshot, error) {
+	registry := &client.Registry{Client: api, Retry: new(sourceRetry).do}
+	snapshot, err := readRegistry(ctx, registry)
 	if err != nil {
-		return nil, usageError{err}
+		return nil, err
 	}
-	defer api.Close()
-	snapshot, err := readRegistry(ctx, &client.Registry{Client: api, Retry: retryBusy})
-	switch {
-	case ctx.Err() != nil:
-		return nil, errInterrupted
-	case err != nil:
-		return nil, fmt.Errorf("source registry %s: %s", s.URL, explainSourceError(err))
-	}
-	return snapshot, nil
+	return snapshot, snapshot.readUnlisted(ctx, registry)
 }
 
 func (s SourceRegistry) tlsConfig() (*tls.Config, error) {
@@ -103,11 +118,19 @@ func (s SourceRegistry) credentials(ctx context.Context, streams Streams) (clien
 	return nil, nil
 }
 
-// retryBusy retries a request that meets a rate limit or a brief outage.
-func retryBusy(ctx context.Context, send func(context.Context) error) error {
+// sourceRetry retries a request that meets a rate limit or a brief outage.
+type sourceRetry struct {
+	reached atomic.Bool // before that, a connection error indicates a wrong address
+}
+
+func (r *sourceRetry) do(ctx context.Context, send func(context.Context) error) error {
 	for attempt := range sourceAttempts - 1 {
 		err := withTryTime(ctx, send)
-		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusTooManyRequests && p.Status < http.StatusBadGateway {
+		if err == nil {
+			r.reached.Store(true)
+			return nil
+		}
+		if !r.isTemporary(err) {
 			return err
 		}
 		select {
@@ -117,6 +140,13 @@ func retryBusy(ctx context.Context, send func(context.Context) error) error {
 		}
 	}
 	return withTryTime(ctx, send)
+}
+
+func (r *sourceRetry) isTemporary(err error) bool {
+	if p, ok := errors.AsType[*client.Problem](err); ok {
+		return p.Status == http.StatusTooManyRequests || p.Status >= http.StatusInternalServerError && !isAbsent(err)
+	}
+	return r.reached.Load()
 }
 
 func withTryTime(ctx context.Context, send func(context.Context) error) error {
@@ -137,6 +167,8 @@ func explainSourceError(err error) string {
 		return text + "\npass its CA certificate with --source-ca"
 	case errors.As(err, new(*net.DNSError)):
 		return "cannot resolve the host name"
+	case errors.Is(err, io.EOF):
+		return "the connection was closed without a response: check the port, and whether it needs https://"
 	case errors.Is(err, client.ErrNoNode):
 		return "cannot connect: check the host and port"
 	case client.IsStatus(err, http.StatusUnauthorized), client.IsStatus(err, http.StatusForbidden):

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -116,10 +117,14 @@ func (r *Registry) Subjects(ctx context.Context, prefix string, deleted bool) ([
 	if prefix != "" {
 		query.Set("subjectPrefix", prefix)
 	}
-	// Some registries shorten the list without saying so, and others ignore the offset.
-	for all := []string(nil); ; query.Set("offset", strconv.Itoa(len(all))) {
-		var page []string
-		if err := r.call(ctx, http.MethodGet, "/subjects", query, nil, &page); err != nil {
+	return allPages[string](ctx, r, "/subjects", query)
+}
+
+// allPages returns a whole list, in order. Some registries shorten lists without saying so, and others ignore the offset.
+func allPages[T cmp.Ordered](ctx context.Context, r *Registry, path string, query url.Values) ([]T, error) {
+	for all := []T(nil); ; query.Set("offset", strconv.Itoa(len(all))) {
+		var page []T
+		if err := r.call(ctx, http.MethodGet, path, query, nil, &page); err != nil {
 			return nil, err
 		}
 		known := len(all)
@@ -131,10 +136,9 @@ func (r *Registry) Subjects(ctx context.Context, prefix string, deleted bool) ([
 	}
 }
 
-// Versions lists the version numbers of a subject.
-func (r *Registry) Versions(ctx context.Context, subject string, deleted bool) (numbers []int32, err error) {
-	err = r.call(ctx, http.MethodGet, subjectPath("/subjects", subject)+"/versions", enabled("deleted", deleted), nil, &numbers)
-	return numbers, err
+// Versions lists the version numbers of a subject, in order.
+func (r *Registry) Versions(ctx context.Context, subject string, deleted bool) ([]int32, error) {
+	return allPages[int32](ctx, r, subjectPath("/subjects", subject)+"/versions", enabled("deleted", deleted))
 }
 
 // Version returns a version of a subject, by its number or [LatestVersion].
@@ -148,6 +152,15 @@ func (r *Registry) SchemaByID(ctx context.Context, id int32) (SchemaVersion, err
 	v := SchemaVersion{ID: id}
 	err := r.call(ctx, http.MethodGet, "/schemas/ids/"+strconv.Itoa(int(id)), nil, nil, &v)
 	return v, err
+}
+
+// MaxID returns the highest id that was ever assigned, or 0 if the registry does not report it. The route needs an existing id.
+func (r *Registry) MaxID(ctx context.Context, existing int32) (int32, error) {
+	var response struct {
+		MaxID int32 `json:"maxId"`
+	}
+	err := r.call(ctx, http.MethodGet, "/schemas/ids/"+strconv.Itoa(int(existing)), enabled("fetchMaxId", true), nil, &response)
+	return response.MaxID, err
 }
 
 // Schemas calls each for every version that the filter selects.
