@@ -51,7 +51,8 @@ partition, offset, timestamp, key, value, json (the parsed value) and headers. R
 cannot be evaluated (a missing field, for example) are skipped and counted.
 
 With --decode, the nodes decode values and keys with their registered schemas. A record that
-cannot be decoded is printed as stored and reported on stderr.
+cannot be decoded is printed as stored and reported on stderr. --key and --where compare keys
+as stored, so they do not find an encoded key by its JSON.
 
 With --group, offsets are committed after the records are printed, and the next run resumes
 from there. Run several copies to share the partitions. Ctrl-C leaves the group. A missing

@@ -231,10 +231,22 @@ func (p *producer) flush(ctx context.Context) error {
 	p.written += int64(n)
 	p.progress.show(p.written, p.bytes)
 	if isRecordError(err) {
-		return fmt.Errorf("line %d: %w", p.numbers[n], err)
+		return fmt.Errorf("line %d: %w%s", p.numbers[n], err, p.schemaHint(p.batch[n].Value, err))
 	}
 	p.batch, p.numbers = p.batch[:0], p.numbers[:0]
 	return err
+}
+
+// schemaHint names the flag for a rejected line, which the node's message cannot.
+func (p *producer) schemaHint(value []byte, err error) string {
+	switch text := string(bytes.TrimSpace(value)); {
+	case !isCode(err, "invalid_schema"):
+	case text == "{", text == "[":
+		return "\neach line is one record: pass an indented document with --file, or through jq -c"
+	case p.cmd.Schema == 0 && strings.Contains(err.Error(), " schema=latest"):
+		return "\nto encode JSON with the topic's schema, add --schema latest"
+	}
+	return ""
 }
 
 // lineRecord makes the record of one line; it may alias the line.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/chroniklog/chronik/server/client"
 )
@@ -222,6 +223,7 @@ type SchemaGetCmd struct {
 // Help shows examples.
 func (SchemaGetCmd) Help() string {
 	return `Prints the schema's text. --output json adds its id, version, type and references.
+On a terminal, control characters in the text are escaped.
 
 Examples:
 
@@ -251,8 +253,24 @@ func (c SchemaGetCmd) Run(ctx context.Context, streams Streams, api *client.Clie
 	if json.Indent(&indented, []byte(v.Text), "", "  ") == nil { // Protobuf is not JSON
 		v.Text = indented.String()
 	}
+	if isTerminal(streams.Out) {
+		v.Text = escapeControls(v.Text)
+	}
 	_, err = fmt.Fprintln(streams.Out, strings.TrimSuffix(v.Text, "\n"))
 	return err
+}
+
+// escapeControls keeps lines of text from other users from controlling the terminal.
+func escapeControls(text string) string {
+	var b strings.Builder
+	for _, r := range strings.ReplaceAll(text, "\r\n", "\n") {
+		if r != '\n' && r != '\t' && unicode.In(r, unicode.Cc, unicode.Bidi_Control) {
+			fmt.Fprintf(&b, `\u%04x`, r)
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
 }
 
 // SchemaDeleteCmd deletes a subject or a version.

@@ -72,12 +72,16 @@ func TestSchemaCommands(t *testing.T) {
 		{line: register, in: strings.Repeat(" ", maxSchemaFile+1), code: 1, err: "too large"},
 		{line: "schema register a/b", in: orderV1, code: 2, err: "add --type"},
 		{line: "schema register a/b " + schemaFile(t, "order.json", orderV1), code: 2, err: "looks like Avro"},
+		{line: "schema register a/b " + schemaFile(t, "body.json", `{"schema":"\"int\""}`), code: 2, err: "jq -r .schema"},
+		{line: "schema register a/b " + schemaFile(t, "sample.json", `{"total":1}`), code: 2, err: "not look like a JSON Schema"},
+		{line: "schema register order.avsc a/b", code: 2, err: "the subject comes before the file"},
 		{line: check, in: orderBroken, code: 1, err: "total"},
 		{line: register, in: orderBroken, code: 1, err: "total"},
 		{line: check + " -o json", in: orderV2, out: `{"is_compatible":true}` + "\n"},
 		{line: register, in: orderV2, out: "2\n"},
 
 		{line: "schema register c:d - --type protobuf", in: commonProto, out: "3\n"},
+		{line: "schema register c:d --type protobuf", in: strings.ReplaceAll(commonProto, "\n", "// note\r"), out: "3\n"},
 		{line: "schema register inv --type protobuf --ref common.proto", code: 2, err: "NAME=SUBJECT:VERSION"},
 		{line: "schema register inv --type protobuf --ref common.proto=c:d:latest", in: invoiceProto, out: "4\n"},
 		{line: "schema get inv", out: invoiceProto},
@@ -93,6 +97,9 @@ func TestSchemaCommands(t *testing.T) {
 		{line: "schema compatibility '' --set none", code: 2, err: "the subject is empty"},
 		{line: "schema compatibility --set sideways", code: 2, err: "BACKWARD"},
 		{line: "schema compatibility -o json", out: `{"compatibility":"BACKWARD"}` + "\n"},
+		{line: "schema compatibility FULL", code: 2, err: "use --set FULL"},
+		{line: "schema mode readonly", code: 2, err: "use --set readonly"},
+		{line: "schema compatibility orders --set none", out: "NONE\n", err: "subject orders has no versions"},
 		{line: "schema mode inv --set readonly", out: "READONLY\n"},
 		{line: "schema delete inv", code: 1, err: "42205"},
 
@@ -121,6 +128,13 @@ func TestSchemaListReadsAllPages(t *testing.T) {
 	}
 	if lines := strings.Fields(must(t, "", "schema", "list", "-o", "json")); len(lines) != subjects || len(sortedSet(lines)) != subjects {
 		t.Errorf("got %q", lines)
+	}
+}
+
+func TestEscapeControls(t *testing.T) {
+	t.Parallel()
+	if got, want := escapeControls("\tü\r\n\x1b[2J\r\u009b\u202e"), "\tü\n"+`\u001b[2J\u000d\u009b\u202e`; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

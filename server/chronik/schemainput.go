@@ -62,15 +62,20 @@ func (in SchemaInput) source() string {
 
 // read returns the schema, with references to "latest" resolved.
 func (in SchemaInput) read(ctx context.Context, registry *client.Registry, stdin io.Reader) (s client.Schema, err error) {
-	if s.Type = in.schemaType(); s.Type == "" {
+	if s.Type = in.schemaType(); s.Type == "" && typeOfFile(string(in.Subject)) != "" {
+		return s, usagef("the subject comes before the file, as in: orders-value %s\nif that is the subject's name, add --type", in.Subject)
+	}
+	if s.Type == "" {
 		return s, usagef("cannot tell the schema type of %s: add --type avro, --type protobuf or --type json", in.source())
 	}
 	text, err := in.text(stdin)
 	if err != nil {
 		return s, err
 	}
-	if in.Type == nil && s.Type == typeJSON && looksLikeAvro(text) {
-		return s, usagef("%s looks like Avro, but .json means JSON Schema: add --type avro", in.File)
+	if in.Type == nil && s.Type == typeJSON {
+		if err := checkJSONSchema(in.File, text); err != nil {
+			return s, err
+		}
 	}
 	s.Text = string(text)
 	for _, ref := range in.References {
@@ -90,13 +95,28 @@ func (in SchemaInput) schemaType() string {
 	if in.Type != nil {
 		return string(*in.Type)
 	}
-	types := map[string]string{".avsc": typeAvro, ".avro": typeAvro, ".proto": typeProtobuf, ".json": typeJSON}
-	return types[strings.ToLower(filepath.Ext(in.File))]
+	return typeOfFile(in.File)
 }
 
-func looksLikeAvro(text []byte) bool {
-	var top struct{ Type string }
-	return json.Unmarshal(text, &top) == nil && slices.Contains([]string{"record", "enum", "fixed"}, top.Type)
+func typeOfFile(name string) string {
+	types := map[string]string{".avsc": typeAvro, ".avro": typeAvro, ".proto": typeProtobuf, ".json": typeJSON}
+	return types[strings.ToLower(filepath.Ext(name))]
+}
+
+// checkJSONSchema rejects other kinds of .json files. Most objects are valid as a JSON Schema that accepts everything.
+func checkJSONSchema(file string, text []byte) error {
+	var top map[string]json.RawMessage
+	_ = json.Unmarshal(text, &top) // the registry reports syntax errors
+	keywords := strings.Fields("$schema $id $ref $defs definitions type properties required enum const allOf anyOf oneOf")
+	switch {
+	case slices.Contains([]string{`"record"`, `"enum"`, `"fixed"`}, string(top["type"])):
+		return usagef("%s looks like Avro, but .json means JSON Schema: add --type avro", file)
+	case len(top) == 0, slices.ContainsFunc(keywords, func(name string) bool { return top[name] != nil }):
+		return nil
+	case top["schema"] != nil:
+		return usagef("%s looks like a request or response of the registry API: extract its schema with jq -r .schema", file)
+	}
+	return usagef(`%s does not look like a JSON Schema: it has no "$schema", "type" or "properties"; if it is one, add --type json`, file)
 }
 
 func (in SchemaInput) text(r io.Reader) ([]byte, error) {
@@ -121,7 +141,8 @@ func (in SchemaInput) text(r io.Reader) ([]byte, error) {
 	if len(bytes.TrimSpace(text)) == 0 {
 		return nil, fmt.Errorf("%s is empty", in.source())
 	}
-	return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), nil
+	// A carriage return alone would not end a // comment.
+	return []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text))), nil
 }
 
 var errEncoding = errors.New("the text is neither valid UTF-8 nor UTF-16: save it as UTF-8")

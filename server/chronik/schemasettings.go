@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/chroniklog/chronik/server/client"
@@ -14,6 +15,21 @@ type keyword string
 // UnmarshalText is called by kong.
 func (k *keyword) UnmarshalText(text []byte) error {
 	*k = keyword(strings.ToUpper(strings.ReplaceAll(string(text), "-", "_")))
+	return nil
+}
+
+// checkSubject reports a subject that does not exist, for which the commands would silently use the global setting or
+// store one that has no effect yet. values matches what belongs after --set.
+func checkSubject(ctx context.Context, streams Streams, registry *client.Registry, subject subjectName, values string) error {
+	if subject == "" {
+		return nil
+	}
+	if _, err := registry.Versions(ctx, string(subject), true); client.IsRegistryCode(err, subjectNotFound) {
+		if regexp.MustCompile(`(?i)^(` + values + `)$`).MatchString(string(subject)) {
+			return usagef("there is no subject %s; to change the global setting, use --set %[1]s", subject)
+		}
+		fmt.Fprintf(streams.Err, "chronik: subject %s has no versions; a topic's subjects are TOPIC-key and TOPIC-value\n", subject)
+	}
 	return nil
 }
 
@@ -39,6 +55,9 @@ Examples:
 
 // Run prints the level after any change.
 func (c SchemaCompatibilityCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	if err := checkSubject(ctx, streams, api.Registry(), c.Subject, `none|(backward|forward|full)(.transitive)?`); err != nil {
+		return err
+	}
 	if c.Set != nil {
 		if err := api.Registry().SetConfig(ctx, string(c.Subject), client.RegistryConfig{Compatibility: string(*c.Set)}); err != nil {
 			return err
@@ -76,6 +95,9 @@ Examples:
 
 // Run prints the mode after any change.
 func (c SchemaModeCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	if err := checkSubject(ctx, streams, api.Registry(), c.Subject, `readwrite|readonly(.override)?`); err != nil {
+		return err
+	}
 	if c.Set != nil {
 		if err := api.Registry().SetMode(ctx, string(c.Subject), string(*c.Set), false); err != nil {
 			return err
