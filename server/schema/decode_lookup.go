@@ -68,7 +68,7 @@ func (rs *readableSchemas) forget() {
 // find returns a result that is valid until the next call.
 func (rs *readableSchemas) find(topic string, ref schemaRef) *readableSchema {
 	for i := range rs.known {
-		if s := &rs.known[i]; s.ref.id == ref.id && s.ref.guid == ref.guid && s.topic == topic {
+		if s := &rs.known[i]; s.ref == ref && s.topic == topic {
 			return s
 		}
 	}
@@ -79,12 +79,15 @@ func (rs *readableSchemas) find(topic string, ref schemaRef) *readableSchema {
 		found, err = rs.lookUp(topic, ref)
 	}
 	s := readableSchema{topic: topic, ref: ref, err: err}
-	if found != nil {
+	switch {
+	case found != nil && !ref.fits(found.Type):
+		s.err = fmt.Errorf("the header that names schema %d has extra bytes", found.ID)
+	case found != nil:
 		s.id = found.ID
 		if s.codec, err = rs.registry.codec(found); err != nil {
 			s.err = fmt.Errorf("cannot load schema %d: %w", s.id, err)
 		}
-	} else if err == nil {
+	case err == nil:
 		s.err = unknownSchemaError{ref, rs.stale}
 	}
 	rs.known = append(rs.known[:min(len(rs.known), maxReaderSchemas-1)], s)

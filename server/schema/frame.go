@@ -21,7 +21,13 @@ const (
 type schemaRef struct {
 	id   int32
 	guid [16]byte
+	// indexed is set if a header also has the indexes of a Protobuf message.
+	indexed bool
 }
+
+// fits reports whether a record may name a schema of this type. In any but Protobuf,
+// the indexes would be read as part of the content, which consumers do not do.
+func (ref schemaRef) fits(t Type) bool { return !ref.indexed || t == Protobuf }
 
 func (ref schemaRef) find(c *Catalog) (*Schema, error) {
 	if ref.guid != [16]byte{} {
@@ -37,10 +43,20 @@ func parseFrame(data, header []byte) (ref schemaRef, payload []byte, ok bool) {
 		return cutSchemaRef(data)
 	}
 	ref, indexes, ok := cutSchemaRef(header)
-	if len(indexes) > 0 { // of a Protobuf message
-		data = slices.Concat(indexes, data)
+	if ref.indexed = len(indexes) > 0; ref.indexed {
+		return ref, slices.Concat(indexes, data), isIndexList(indexes)
 	}
 	return ref, data, ok
+}
+
+// isIndexList reports whether b is exactly a count and that many indexes.
+func isIndexList(b []byte) bool {
+	count, n := binary.Varint(b)
+	for ; n > 0 && count > 0; count-- {
+		b = b[n:]
+		_, n = binary.Varint(b)
+	}
+	return count == 0 && n > 0 && n == len(b)
 }
 
 func cutSchemaRef(b []byte) (ref schemaRef, rest []byte, ok bool) {

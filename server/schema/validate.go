@@ -101,7 +101,7 @@ func (p *partValidator) checkFrame(data, header []byte) (err error) {
 	switch {
 	case ok:
 	case len(header) > 0:
-		return p.reject(reasonMissingID, "the header %s must have the byte 1 followed by the 16 bytes of a schema's GUID", p.header)
+		return p.malformedHeader()
 	case p.strategy != "":
 		return p.missingID()
 	default:
@@ -146,6 +146,8 @@ func (p *partValidator) load(ref schemaRef) (usedSchema, error) {
 		err = p.reject(reasonUnknownID, "schema GUID %s is not in this cluster's registry", catalog.FormatGUID(ref.guid))
 	case IsNotFound(err):
 		err = p.reject(reasonUnknownID, "schema id %d is not in this cluster's registry", ref.id)
+	case err == nil && !ref.fits(u.schema.Type):
+		err = p.malformedHeader()
 	case err == nil && (p.subject != "" || p.byRecordName()):
 		u.parsed, err = p.codec(u.schema)
 	}
@@ -230,6 +232,10 @@ func (p *partValidator) checkContent(s codec.Schema, payload []byte) error {
 		return err
 	}
 	return p.invalidContent(p.part, s.Validate(payload))
+}
+
+func (p *partValidator) malformedHeader() error {
+	return p.reject(reasonMissingID, "the header %s must have the byte 1 followed by the 16 bytes of a schema's GUID", p.header)
 }
 
 func (p *partValidator) missingID() error {
