@@ -42,6 +42,7 @@ type producePart struct {
 	cost     int  // bytes that were charged
 	unstored bool // it was rejected later, or is a duplicate
 	err      error
+	invalid  error       // of schema validation; the batch then succeeds only as a duplicate
 	code     int16       // where the error alone does not tell
 	bad      []int32     // the records of the batch that are to blame, by their place in it
 	end      func(error) // ends the batch's span; nil: it has none
@@ -217,7 +218,7 @@ func (a *appender) batch(_ *produceTopic, index int32, records []byte) {
 	case a.err != nil:
 		part.err = a.err
 	default:
-		part.pending, part.err = a.begin(ctx, t.name, index, records)
+		part.pending, part.err = a.begin(ctx, t.name, &part, records)
 	}
 	if part.err == nil {
 		part.cost = len(records)
@@ -291,12 +292,17 @@ func nullKeys(batch []byte, maxDecompressed int) (list []int32) {
 
 // begin validates a batch and hands it to its partition. While the partition
 // has no room it waits, which holds the connection's next requests back.
-func (a *appender) begin(ctx context.Context, topic string, index int32, records []byte) (*replica.Pending, error) {
+func (a *appender) begin(ctx context.Context, topic string, part *producePart, records []byte) (*replica.Pending, error) {
+	index, cond := part.index, partition.NoConditions
 	if index < 0 || index >= a.known.Partitions {
 		return nil, fmt.Errorf("%w: %s/%d", server.ErrUnknownPartition, topic, index)
 	}
 	h, err := a.validate(records)
-	if err != nil {
+	if errors.Is(err, schema.ErrInvalidRecord) && h.ProducerID >= 0 && a.p.acks != partition.AcksNone {
+		// This may be the retry of a batch that was stored before the schema changed. A producer that is
+		// told otherwise may reuse the sequence, and lose its next batch. The condition cannot hold.
+		part.invalid, cond.ExpectOffset = err, server.MaxOffset
+	} else if err != nil {
 		return nil, err
 	}
 	// The log keeps the batch: a small one must not keep a large request.
@@ -305,15 +311,23 @@ func (a *appender) begin(ctx context.Context, topic string, index int32, records
 		batch = append(make([]byte, 0, len(records)), records...)
 	}
 	for {
-		r := partition.BatchAppend{Batch: batch, Header: h, Acks: a.p.acks, Cond: partition.NoConditions}
+		r := partition.BatchAppend{Batch: batch, Header: h, Acks: a.p.acks, Cond: cond}
 		if h.Transactional() && a.p.txn != "" {
 			r.Transaction = &partition.Transaction{ID: a.p.txn, Fresh: a.call.version >= produceJoins}
 		}
 		pending, err := a.c.k.logs.BeginBatch(ctx, topic, index, r)
 		if err == nil || !errors.Is(err, partition.ErrThrottled) || !a.pause(err) {
-			return pending, err
+			return pending, part.cause(err)
 		}
 	}
+}
+
+// cause returns the validation error of a batch that its partition has found to be new, and otherwise err.
+func (p *producePart) cause(err error) error {
+	if p.invalid != nil && errors.Is(err, partition.ErrOffsetConflict) {
+		return p.invalid
+	}
+	return err
 }
 
 // ended ends the span of the batch.
@@ -361,11 +375,14 @@ func (a *appender) validate(records []byte) (record.Header, error) {
 	case h.Codec() == record.CodecZstd && a.call.version < produceZstd:
 		return h, errOldZstd
 	}
-	h, times, err := record.ValidateWith(records, a.limits, a.check)
-	if err == nil && a.times != nil {
+	valid, times, err := record.ValidateWith(records, a.limits, a.check)
+	if err != nil {
+		return h, err
+	}
+	if a.times != nil {
 		err = a.times(times)
 	}
-	return h, err
+	return valid, err
 }
 
 // handleProduce waits for the outcome of each batch. With acks=0 there is no
@@ -423,6 +440,7 @@ func (k *Listener) awaitPart(ctx context.Context, version int16, topic string, p
 	if err == nil {
 		var done partition.Appended
 		done, err = part.pending.Wait(ctx)
+		err = part.cause(err)
 		part.unstored = done.Duplicate || err != nil && !mayHaveApplied(err)
 		if part.ended(err); err == nil {
 			answer.BaseOffset, answer.LogAppendTime, answer.LogStartOffset = done.Offset, done.Timestamp, done.LogStart

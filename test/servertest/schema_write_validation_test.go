@@ -228,3 +228,39 @@ func TestSchemaValidationExemptsDeadLetters(t *testing.T) {
 	wait.Until(t, "the dead letter", func() bool { return len(recordsInLogs(t, n, "dead")) > 0 })
 	wantValuesInLogs(t, n, "dead", "poison")
 }
+
+func TestSchemaValidationRecognizesStoredSequences(t *testing.T) {
+	t.Parallel()
+	n := Start(t, NoSync())
+	addVersion(t, n, "sales", schema.JSON, saleJSON)
+	create(t, n, `{"name":"t"}`)
+	c := validationClient(t, n, 12)
+	produce := func(seq int32, want int16) {
+		t.Helper()
+		b := record.NewBuilder(record.CodecNone)
+		b.SetProducer(1<<40, 0, seq)
+		b.Append(record.NoTimestamp, nil, []byte("a"), nil)
+		if got := produceBuiltBatch(t, c, "t", b.Build(nil)); got.ErrorCode != want {
+			t.Errorf("sequence %d: error %d, want %d", seq, got.ErrorCode, want)
+		}
+	}
+	post := func(route, contentType, body string, seq, want int) {
+		t.Helper()
+		call(t, n, "POST /v1/topics/t/"+route+"?partition=0", body, contentType,
+			"Producer-Id: p", "Producer-Epoch: 0", fmt.Sprint("Producer-Seq: ", seq)).want(t, want)
+	}
+	const batch = `{"records":[{"value":"c"},{"value":"d"}]}`
+	produce(0, 0)
+	post("records", sendsText, "b", 0, http.StatusCreated)
+	post("batches", jsonType, batch, 1, http.StatusOK)
+	call(t, n, "PATCH /v1/topics/t", `{"configs":{`+requiresSales+`}}`, sendsPatch).want(t, http.StatusOK)
+	produce(0, 0)
+	produce(1, kerr.InvalidRecord.Code)
+	post("records", sendsText, "b", 0, http.StatusOK)
+	post("records", sendsText, "b", 3, http.StatusUnprocessableEntity)
+	post("batches", jsonType, batch, 1, http.StatusConflict)
+	post("batches", jsonType, batch, 3, http.StatusUnprocessableEntity)
+	post("batches", sendsText, "c\nd\n", 1, http.StatusConflict)
+	post("batches", sendsText, "c\nd\ne\n", 1, http.StatusUnprocessableEntity)
+	wantValuesInLogs(t, n, "t", "a", "b", "c", "d")
+}

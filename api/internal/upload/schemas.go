@@ -62,7 +62,7 @@ func (st *stream) validate(text []byte) error {
 		text = st.prepare(text, write.PreparedBytes)
 		for i := range st.prepared {
 			if l := &st.prepared[i]; l.Err != nil {
-				return withLine(l.Err, l.Number)
+				return st.rejectBody(withLine(l.Err, l.Number), text)
 			}
 		}
 	}
@@ -71,25 +71,46 @@ func (st *stream) validate(text []byte) error {
 	return nil
 }
 
+// rejectBody returns the error of a body with an invalid line. rest has the lines that were not prepared.
+func (st *stream) rejectBody(rejection error, rest []byte) error {
+	if st.Request.Producer == nil {
+		return rejection
+	}
+	for line := range bytes.Lines(rest) {
+		st.scan.Reset()
+		st.parseLine(line, new(write.Line))
+	}
+	return st.Writer.RejectBatch(st.R.Context(), st.Request, int(st.index), rejection)
+}
+
+// parseLine counts a line, and reports whether it is a record, valid or not.
+func (st *stream) parseLine(line []byte, l *write.Line) bool {
+	if st.line++; (st.Text == nil || st.Request.Encoding.Value != 0) && blank(line) {
+		return false
+	}
+	if st.Text != nil {
+		l.Record = *st.Text
+		l.Value = line
+	} else if l.Err = st.scan.Line(line, &l.Record); l.Err == recordjson.ErrStatusLine { // never wrapped
+		return false
+	}
+	l.Index, l.Number = st.index, st.line
+	st.index++
+	return true
+}
+
 // prepare fills st.prepared with the first lines, up to about maxBytes, and returns the rest.
 func (st *stream) prepare(text []byte, maxBytes int) (rest []byte) {
 	clear(st.prepared)
 	st.prepared = st.prepared[:0]
-	skipBlank := st.Text == nil || st.Request.Encoding.Value != 0
 	for size := 0; len(text) > 0 && len(st.prepared) < maxChunkLines && size < maxBytes; {
 		var line []byte
 		line, text, _ = bytes.Cut(text, []byte("\n"))
-		if st.line++; skipBlank && blank(line) {
+		var l write.Line
+		if !st.parseLine(line, &l) {
 			continue
 		}
-		l := write.Line{Index: st.index, Number: st.line}
-		if st.Text != nil {
-			l.Record = *st.Text
-			l.Value = line
-		} else if l.Err = st.scan.Line(line, &l.Record); l.Err == recordjson.ErrStatusLine { // never wrapped
-			continue
-		}
-		if st.index++; l.Err == nil {
+		if l.Err == nil {
 			size += st.Request.Prepare(&l, st.lineKey)
 		}
 		st.prepared = append(st.prepared, l)

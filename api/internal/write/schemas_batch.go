@@ -23,7 +23,7 @@ func (w *Writer) PrepareRecords(ctx context.Context, req *Request, records []rec
 			l := &lines[next]
 			l.Record, l.Index = records[next], int64(next)
 			if size += req.Prepare(l, lineKey); l.Err != nil && req.IdempotencyKey == "" {
-				return nil, inRecord(l.Err, next)
+				return nil, w.RejectBatch(ctx, req, len(lines), inRecord(l.Err, next))
 			}
 		}
 		b.FindLines(lines[first:next])

@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 	"errors"
+	"math"
 
 	"github.com/chroniklog/chronik/api/internal/problem"
 	"github.com/chroniklog/chronik/api/internal/recordjson"
@@ -57,6 +58,10 @@ func afterProbe(own, probe error) error {
 func (w *Writer) FindRecord(ctx context.Context, r *Request, rec *recordjson.Record, hash [16]byte, rejection error) (
 	key []byte, found bool, _ error,
 ) {
+	if rejection != nil && r.Producer != nil {
+		err := w.findSequence(ctx, r, 0, rejection)
+		return []byte{}, err == nil, err
+	}
 	for _, key := range r.probeKeys(rec, rejection != nil) {
 		err := w.probeRecord(ctx, r, key, hash)
 		if err == nil {
@@ -67,10 +72,37 @@ func (w *Writer) FindRecord(ctx context.Context, r *Request, rec *recordjson.Rec
 	return nil, false, rejection
 }
 
+// findSequence looks for an earlier attempt of a producer's record, and returns rejection if there is none. A producer
+// that takes a stored record for rejected reuses its sequence number, and loses the next record as a duplicate.
+func (w *Writer) findSequence(ctx context.Context, r *Request, index int, rejection error) error {
+	if r.Producer == nil || r.NewTopic() {
+		return rejection
+	}
+	probe := *r
+	probe.Producer = new(*r.Producer)
+	probe.Producer.Seq = (r.Producer.Seq + int32(index)) & math.MaxInt32
+	err := w.probeRecord(ctx, &probe, []byte{}, [16]byte{}) // a compacted topic requires a key
+	if err == nil || errors.Is(err, partition.ErrDuplicateSequence) {
+		return err
+	}
+	return afterProbe(rejection, err)
+}
+
+// RejectBatch returns the error of a request with count records, one of which is invalid.
+// That is rejection, unless its producer has already stored them all.
+func (w *Writer) RejectBatch(ctx context.Context, r *Request, count int, rejection error) error {
+	for _, index := range [...]int{0, count - 1} {
+		if err := w.findSequence(ctx, r, index, rejection); err != nil && !errors.Is(err, partition.ErrDuplicateSequence) {
+			return err
+		}
+	}
+	return partition.ErrDuplicateSequence
+}
+
 func (w *Writer) probeRecord(ctx context.Context, r *Request, key []byte, hash [16]byte) (err error) {
 	s := Single{Topic: r.Topic.Name, Partition: r.Partition, RecordAppend: partition.RecordAppend{
 		Key: key, Timestamp: -1, Acks: partition.AcksAll, Cond: ProbeConditions(),
-		IdempotencyKey: r.IdempotencyKey, BodyHash: hash, Owner: r.Owner,
+		Producer: r.Producer, IdempotencyKey: r.IdempotencyKey, BodyHash: hash, Owner: r.Owner,
 	}}
 	if s.Partition == server.AnyPartition {
 		if s.Partition, err = w.ChoosePartition(ctx, r, key, r.IdempotencyKey, hash); err != nil {
