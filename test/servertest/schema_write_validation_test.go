@@ -264,3 +264,19 @@ func TestSchemaValidationRecognizesStoredSequences(t *testing.T) {
 	post("batches", sendsText, "c\nd\ne\n", 1, http.StatusUnprocessableEntity)
 	wantValuesInLogs(t, n, "t", "a", "b", "c", "d")
 }
+
+func TestSchemaValidationRejectsAChunkedBatch(t *testing.T) {
+	t.Parallel()
+	n := Start(t, NoSync(), Unchecked())
+	addVersion(t, n, "sales", schema.JSON, saleJSON)
+	create(t, n, `{"name":"t","configs":{`+requiresSales+`}}`)
+	for second, want := range map[string]int{`{}`: http.StatusUnprocessableEntity, `{"id":2}`: http.StatusOK} {
+		body := io.MultiReader(strings.NewReader(`{"id":1}`+"\n"), strings.NewReader(second))
+		resp, err := n.Client.Post(n.URL+"/v1/topics/t/batches", "text/plain", body)
+		n.must(err)
+		if resp.Body.Close(); resp.StatusCode != want {
+			t.Errorf("%s: status %d, want %d", second, resp.StatusCode, want)
+		}
+	}
+	wantValuesInLogs(t, n, "t", `{"id":1}`, `{"id":2}`)
+}

@@ -9,19 +9,53 @@ import (
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
+	"github.com/chroniklog/chronik/server/http1"
 )
 
-// validatesFirst reports whether the whole body should be validated before any line is appended. A
-// body of unknown length may be an endless pipe, or may wait for the results of its earlier lines.
+// batchWait is how long after its first byte a body of unknown length must end to count as one batch.
+// A slower one may be an endless pipe, or may wait for the results of its earlier lines.
+const batchWait = time.Second
+
+// validatesFirst reports whether the body may be a batch, which is validated before any line is appended.
 func (st *stream) validatesFirst() bool {
-	return st.Request.UsesSchemas() && hasLength(st.R) && st.R.ContentLength <= st.MaxPendingBytes
+	return st.Request.UsesSchemas() && st.R.ContentLength <= st.MaxPendingBytes
 }
 
-// readValidated reads the body, and appends its lines only if all are valid. It prepares them twice,
-// because millions of short lines would take far more memory than their text.
+// readBefore is read for a buffer that has room. If deadline comes first, it appends the
+// lines that have arrived while the read goes on, and reports that it was late.
+func (st *stream) readBefore(deadline <-chan time.Time) (late bool, readErr, err error) {
+	var n int
+	if deadline == nil {
+		n, readErr = st.read()
+		st.end += n
+		return false, readErr, nil
+	}
+	if err := st.beginRead(); err != nil {
+		return false, nil, err
+	}
+	room, done := st.buf[st.end:], make(chan struct{})
+	go func() { // a read deadline would break the body for good
+		defer close(done)
+		n, readErr = st.R.Body.Read(room)
+	}()
+	select {
+	case <-done:
+	case <-deadline:
+		if late, err = true, st.appendCompleteLines(); err != nil {
+			st.interrupt()
+		}
+		<-done
+	}
+	st.end += n
+	return late, readErr, err
+}
+
+// readValidated reads the body, and continues with readLines if it is too long or too slow for a batch.
 func (st *stream) readValidated() error {
-	for ended := false; !ended; {
-		if int64(st.end) > st.MaxPendingBytes { // it was compressed
+	http1.Leave(st.R.Context())
+	var deadline <-chan time.Time
+	for late := false; ; {
+		if late || int64(st.end) > st.MaxPendingBytes {
 			if err := st.appendCompleteLines(); err != nil {
 				return err
 			}
@@ -34,12 +68,27 @@ func (st *stream) readValidated() error {
 			}
 			st.buf = append(st.buf, make([]byte, more)...)
 		}
-		n, err := st.read()
-		st.end += n
-		if ended = errors.Is(err, io.EOF); err != nil && !ended {
-			return st.readError(err)
+		if deadline == nil && st.end > 0 && !hasLength(st.R) {
+			deadline = time.After(batchWait)
+		}
+		var readErr, err error
+		switch late, readErr, err = st.readBefore(deadline); {
+		case err != nil:
+			return err
+		case readErr == nil:
+		case !errors.Is(readErr, io.EOF):
+			return st.readError(readErr)
+		case late:
+			return st.appendUntil(st.end)
+		default:
+			return st.appendIfValid()
 		}
 	}
+}
+
+// appendIfValid appends the lines of a complete body only if all are valid. It prepares them twice,
+// because millions of short lines would take far more memory than their text.
+func (st *stream) appendIfValid() error {
 	text, err := st.take(st.end)
 	if err == nil {
 		err = st.validate(text)

@@ -229,11 +229,19 @@ func (st *stream) read() (int, error) {
 			return 0, err
 		}
 	}
-	_ = st.ctrl.SetReadDeadline(time.Now().Add(st.ReadTimeout)) // fails on the recorders of tests
-	if st.stop.Load() {
-		return 0, server.ErrShuttingDown
+	if err := st.beginRead(); err != nil {
+		return 0, err
 	}
 	return st.R.Body.Read(st.buf[st.end:])
+}
+
+// beginRead sets the deadline of a read, and fails if the stream was interrupted.
+func (st *stream) beginRead() error {
+	_ = st.ctrl.SetReadDeadline(time.Now().Add(st.ReadTimeout)) // fails on the recorders of tests
+	if st.stop.Load() {
+		return server.ErrShuttingDown
+	}
+	return nil
 }
 
 // grow enlarges the buffer for a long line. It waits while the node has too many bytes in flight.
