@@ -63,7 +63,7 @@ func (s *Server) refreshSchemas(w http.ResponseWriter, r *http.Request, req *wri
 		req.Limits.Validation = s.broker.TopicLimits(t).Validation
 	}
 	if s.openSchemas(w, r, req) {
-		req.Schemas.Finder, req.Schemas.Ratio, req.Schemas.Reserve = s.schemas.NewFinder(r.Context()), s.limits.MaxRatio, nil
+		req.Schemas.Ratio, req.Schemas.Reserve = s.limits.MaxRatio, nil
 		req.Revalidate()
 	}
 }

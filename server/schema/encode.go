@@ -51,6 +51,15 @@ func (f *Finder) Encoder(subject string, version int32, message string) (*Encode
 // Subject returns the subject of the encoder's schema.
 func (e *Encoder) Subject() string { return e.subject }
 
+// Registered reports whether the encoder's schema is still a version of its subject.
+func (e *Encoder) Registered() (registered bool) {
+	err := e.finder.r.View(func(c *Catalog) error {
+		registered = c.Registered(e.schema.ID, e.subject)
+		return nil
+	})
+	return registered && err == nil
+}
+
 // Type returns the type of the encoder's schema.
 func (e *Encoder) Type() Type { return e.schema.Type }
 

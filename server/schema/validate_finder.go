@@ -21,6 +21,9 @@ type Finder struct {
 // NewFinder returns the Finder for a request. If r is nil, all lookups fail.
 func (r *Registry) NewFinder(ctx context.Context) *Finder { return &Finder{r: r, ctx: ctx} }
 
+// Refresh allows another Sync, for the next part of a streamed request.
+func (f *Finder) Refresh() { f.synced, f.syncErr = false, nil }
+
 // find is Registry.Find with a shared Sync.
 func (f *Finder) find(read func(*Catalog) error) error {
 	if f.r == nil {

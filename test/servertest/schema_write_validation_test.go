@@ -280,3 +280,23 @@ func TestSchemaValidationRejectsAChunkedBatch(t *testing.T) {
 	}
 	wantValuesInLogs(t, n, "t", `{"id":1}`, `{"id":2}`)
 }
+
+func TestSchemaDeletionReachesAnOpenUpload(t *testing.T) {
+	t.Parallel()
+	n := Start(t, NoSync(), Unchecked())
+	sale := addVersion(t, n, "sales", schema.Avro, saleAvro)
+	create(t, n, `{"name":"t","configs":{`+requiresSales+`}}`)
+	rest, lines := io.Pipe()
+	defer lines.Close()
+	body := io.MultiReader(strings.NewReader(`{"json":{"id":7}}`+"\n"+`{"json":`), rest)
+	resp, err := n.Client.Post(n.URL+"/v1/topics/t/batches?schema=latest", "application/x-ndjson", body)
+	n.must(err)
+	defer resp.Body.Close()
+	call(t, n, "DELETE /registry/subjects/sales", "").want(t, http.StatusOK)
+	fmt.Fprintln(lines, `{"id":8}}`)
+	lines.Close()
+	if results, err := io.ReadAll(resp.Body); !strings.Contains(string(results), "schema_not_found") {
+		t.Errorf("results %s, error %v", results, err)
+	}
+	wantValuesInLogs(t, n, "t", withSchemaID(sale, "\x0e"))
+}

@@ -36,7 +36,21 @@ type topicSchemas struct {
 func (r *Request) UsesSchemas() bool { return r.Encoding.IsSet() || r.Limits.Validation.Enabled() }
 
 // Revalidate makes further records subject to the current Limits.Validation and the current registry.
-func (r *Request) Revalidate() { r.resolved.validator = nil }
+// They keep their version, unless it was deleted or the topic now has another subject.
+func (r *Request) Revalidate() {
+	r.Schemas.Finder.Refresh()
+	r.resolved.validator = nil
+	if e := r.resolved.key; e != nil && !e.Registered() {
+		r.resolved.key = nil
+	}
+	if e := r.resolved.value; e != nil && (!e.Registered() || e.Subject() != r.valueSubject()) {
+		r.resolved.value = nil
+	}
+}
+
+func (r *Request) valueSubject() string {
+	return cmp.Or(r.Limits.Validation.ValueSubject, r.Topic.Name+"-value")
+}
 
 func (r *Request) validator() *schema.Validator {
 	if r.resolved.validator == nil {
@@ -62,8 +76,7 @@ func (r *Request) resolveKeyEncoder() (err error) {
 
 func (r *Request) resolveValueEncoder() (err error) {
 	if r.Encoding.Value != 0 && r.resolved.value == nil {
-		subject := cmp.Or(r.Limits.Validation.ValueSubject, r.Topic.Name+"-value")
-		r.resolved.value, err = r.Schemas.Finder.Encoder(subject, r.Encoding.Value, r.Encoding.Message)
+		r.resolved.value, err = r.Schemas.Finder.Encoder(r.valueSubject(), r.Encoding.Value, r.Encoding.Message)
 	}
 	if e := r.resolved.value; e != nil && r.Encoding.Message != "" && e.Type() != schema.Protobuf {
 		return problem.InvalidParameter(MessageParam, "applies only to Protobuf, but subject %s has the type %s", e.Subject(), e.Type())
