@@ -228,9 +228,11 @@ func (p *partValidator) latestVersion() (*Schema, error) {
 }
 
 func (p *partValidator) checkContent(s codec.Schema, payload []byte) error {
-	if err := p.ctx.Err(); err != nil {
+	start, err := p.beginRecord()
+	if err != nil {
 		return err
 	}
+	defer p.endRecord(start)
 	return p.invalidContent(p.part, s.Validate(payload))
 }
 

@@ -3,6 +3,7 @@ package schema
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/http1"
@@ -16,6 +17,7 @@ type Finder struct {
 	ctx     context.Context // a Finder lives no longer than its request
 	synced  bool
 	syncErr error
+	spent   time.Duration // on the content of records
 }
 
 // NewFinder returns the Finder for a request. If r is nil, all lookups fail.

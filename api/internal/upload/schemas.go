@@ -16,6 +16,9 @@ import (
 // A slower one may be an endless pipe, or may wait for the results of its earlier lines.
 const batchWait = time.Second
 
+// maxChunkTime ends a chunk of expensive lines well before the time limit of its schema.Finder.
+const maxChunkTime = time.Second
+
 // validatesFirst reports whether the body may be a batch, which is validated before any line is appended.
 func (st *stream) validatesFirst() bool {
 	return st.Request.UsesSchemas() && st.R.ContentLength <= st.MaxPendingBytes
@@ -152,7 +155,8 @@ func (st *stream) parseLine(line []byte, l *write.Line) bool {
 func (st *stream) prepare(text []byte, maxBytes int) (rest []byte) {
 	clear(st.prepared)
 	st.prepared = st.prepared[:0]
-	for size := 0; len(text) > 0 && len(st.prepared) < maxChunkLines && size < maxBytes; {
+	start := time.Now()
+	for size := 0; len(text) > 0 && len(st.prepared) < maxChunkLines && size < maxBytes && time.Since(start) < maxChunkTime; {
 		var line []byte
 		line, text, _ = bytes.Cut(text, []byte("\n"))
 		var l write.Line
@@ -174,6 +178,7 @@ func (st *stream) fillWithSchemas(c *chunk, text []byte, maxCost int) (rest []by
 	if maxCost > 0 {
 		maxBytes = min(maxBytes, maxCost)
 	}
+	st.Request.Schemas.Finder.ResetTime()
 	rest = st.prepare(text, maxBytes)
 	for i := range st.prepared {
 		l := &st.prepared[i]

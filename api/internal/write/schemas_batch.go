@@ -58,6 +58,9 @@ func (r *Request) validateBatch(records *record.Reader) error {
 		first := invalid.Records[0]
 		return inRecord(schemaProblem(first.Err, ""), int(first.Index))
 	}
+	if slow, ok := errors.AsType[*schema.TimeLimitError](err); ok {
+		return schemaProblem(slow, "")
+	}
 	return err
 }
 
