@@ -13,13 +13,13 @@ import (
 
 // newDecoder returns a decoder that uses the schemas which the caller may read.
 func (s *Server) newDecoder(ctx context.Context, who *auth.Identity) *schema.Decoder {
-	mayDescribe := func(topic string) bool {
+	may := func(op auth.Operation, topic string) bool {
 		if s.security != nil && who != nil {
 			who = s.security.Current(who) // a stream outlasts changes of its user
 		}
-		return s.authz.May(who, auth.Describe, authz.Topic(topic))
+		return s.authz.May(who, op, authz.Topic(topic))
 	}
-	return s.schemas.NewDecoder(ctx, schema.DecoderOptions{Topics: s.broker, MayDescribe: mayDescribe, Backoff: &s.reads.SchemaSync})
+	return s.schemas.NewDecoder(ctx, schema.DecoderOptions{Topics: s.broker, May: may, Backoff: &s.reads.SchemaSync})
 }
 
 // attachDecoder gives a read a decoder if its response or its search needs one.

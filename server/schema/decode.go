@@ -7,7 +7,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/jsonscan"
+	"github.com/chroniklog/chronik/server/queue"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -30,9 +32,9 @@ type DecoderOptions struct {
 		Topic(name string) (server.Topic, error)
 		TopicLimits(server.Topic) server.TopicLimits
 	}
-	// MayDescribe reports whether the reader has Describe on a topic name. It must not block.
-	MayDescribe func(topic string) bool
-	Backoff     *SyncBackoff
+	// May reports whether the reader has a permission on a topic name. It must not block.
+	May     func(op auth.Operation, topic string) bool
+	Backoff *SyncBackoff
 }
 
 // Decoder converts the records of one reader to JSON, with the schemas that the reader may read.
@@ -88,17 +90,16 @@ func (d *Decoder) decode(buf *[]byte, topic string, data []byte, headers []recor
 	if data == nil {
 		return Decoded{}
 	}
-	var header []byte
-	for i := range headers {
-		if headers[i].Key == headerName {
-			header = headers[i].Value
-		}
-	}
-	ref, payload, ok := parseFrame(data, header)
+	ref, payload, ok := parseFrame(data, lastHeader(headers, headerName))
 	if !ok || ref.id <= 0 && ref.guid == [16]byte{} { // small big-endian integers look like id 0
 		return Decoded{}
 	}
 	s := d.schemas.find(topic, ref)
+	if s.err != nil { // a dead letter may have the chronik.value.schema of its original topic
+		if origin := string(lastHeader(headers, queue.DeadTopicHeader)); origin != "" && d.schemas.o.May(auth.Read, origin) {
+			s = d.schemas.find(origin, ref)
+		}
+	}
 	if s.err != nil {
 		return Decoded{Err: s.err}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/schema/internal/catalog"
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
 )
@@ -103,7 +104,7 @@ func (rs *readableSchemas) lookUp(topic string, ref schemaRef) (found *Schema, e
 	if t, err := rs.o.Topics.Topic(topic); err == nil {
 		topicSubject = rs.o.Topics.TopicLimits(t).Validation.ValueSubject
 	}
-	mayRead := func(subject string) bool { return subject == topicSubject || rs.o.MayDescribe(TopicOf(subject)) }
+	mayRead := func(subject string) bool { return subject == topicSubject || rs.o.May(auth.Describe, TopicOf(subject)) }
 	err = rs.registry.View(func(c *Catalog) (err error) {
 		ids := []int32{ref.id}
 		if ref.id == 0 {

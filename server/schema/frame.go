@@ -3,6 +3,8 @@ package schema
 import (
 	"encoding/binary"
 	"slices"
+
+	"github.com/chroniklog/chronik/storage/record"
 )
 
 // The record headers in which newer serializers name the schema, instead of in a prefix.
@@ -34,6 +36,15 @@ func (ref schemaRef) find(c *Catalog) (*Schema, error) {
 		return c.SchemaByGUID(ref.guid)
 	}
 	return c.Schema(ref.id)
+}
+
+func lastHeader(headers []record.HeaderKV, name string) (value []byte) {
+	for i := range headers {
+		if headers[i].Key == name {
+			value = headers[i].Value
+		}
+	}
+	return value
 }
 
 // parseFrame splits a key or value in Confluent's wire format. The header is the value of the

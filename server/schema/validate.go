@@ -84,12 +84,7 @@ func (v *Validator) CheckBatch(reader *record.Reader) error {
 }
 
 func (p *partValidator) check(data []byte, headers []record.HeaderKV) error {
-	var header []byte
-	for i := range headers {
-		if headers[i].Key == p.header {
-			header = headers[i].Value
-		}
-	}
+	header := lastHeader(headers, p.header)
 	if header == nil && len(data) >= prefixBytes && [prefixBytes]byte(data) == p.validPrefix && p.validPrefix != [prefixBytes]byte{} {
 		return nil
 	}

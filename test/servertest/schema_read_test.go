@@ -321,3 +321,25 @@ func TestDecodedWebhooksBeyondTheirRoomAreSentLater(t *testing.T) {
 		t.Errorf("offset, delivery and size of the requests: %q", got)
 	}
 }
+
+func TestDecodedDeadLettersUseTheSubjectOfTheirTopic(t *testing.T) {
+	t.Parallel()
+	n := Start(t, WithSecret(t))
+	sale := addVersion(t, n, "sales", schema.Avro, saleAvro)
+	for _, origin := range []string{"readable", "described"} {
+		create(t, n, `{"name":"`+origin+`","configs":{`+requiresSales+`}}`)
+		call(t, n, "POST /v1/topics/dead/records", withSchemaID(sale, "\x0e"), "Log-Header: chronik-dead-topic="+origin).
+			want(t, http.StatusCreated)
+	}
+	n.Administrator()
+	alice := "Authorization: " + n.Login("alice")
+	s, root := n.Node().Security(), &auth.Identity{Principal: auth.RootPrincipal}
+	for name, op := range map[string]auth.Operation{"dead": auth.Read, "readable": auth.Read, "described": auth.Describe} {
+		on := auth.Pattern{Type: auth.Topic, Name: name, Kind: auth.Literal}
+		n.must(s.AddACL(t.Context(), root, auth.ACL{Pattern: on, Principal: "User:alice", Host: "*", Operation: op}))
+	}
+	n.must(s.Enforce(t.Context(), root, true))
+	if got := readDecoded(t, n, "GET /v1/topics/dead/records?where=has(json.id)", "", alice).offsets(); !slices.Equal(got, []int64{0}) {
+		t.Errorf("the offsets %v are decoded, want only 0", got)
+	}
+}

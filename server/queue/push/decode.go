@@ -12,10 +12,10 @@ import (
 // startDecoded starts a request with the JSON of each delivery. Decoding can expand records beyond
 // the room that they were acquired for, and those that no longer fit return to the queue.
 func (d *dispatcher) startDecoded(ctx context.Context, p *partition, deliveries []queue.Delivery, roomBytes int, probe bool) {
-	mayDescribe := func(topic string) bool {
-		return d.s.o.Security.AllowedQuietly(d.owner, auth.Describe, auth.Resource{Type: auth.Topic, Name: topic})
+	may := func(op auth.Operation, topic string) bool {
+		return d.s.o.Security.AllowedQuietly(d.owner, op, auth.Resource{Type: auth.Topic, Name: topic})
 	}
-	decoder := d.s.o.Schemas.NewDecoder(ctx, schema.DecoderOptions{Topics: d.s.o.Broker, MayDescribe: mayDescribe, Backoff: &d.s.schemaSync})
+	decoder := d.s.o.Schemas.NewDecoder(ctx, schema.DecoderOptions{Topics: d.s.o.Broker, May: may, Backoff: &d.s.schemaSync})
 	for _, delivery := range deliveries {
 		if roomBytes <= 0 {
 			d.queueAck(ticketOf(p, &delivery), queue.Outcome{Action: queue.Return})
