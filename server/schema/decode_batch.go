@@ -8,13 +8,32 @@ import (
 )
 
 // MayDecode reports whether a value in an uncompressed batch may have a schema.
-func (d *Decoder) MayDecode(batch []byte) bool {
-	return d.schemas.highestID() > 0 && mayHaveSchemaIDs(batch[record.HeaderLen:])
+// With orFail, one that is not registered counts too.
+func (d *Decoder) MayDecode(batch []byte, orFail bool) bool {
+	records := batch[record.HeaderLen:]
+	if d.schemas.highestID() == 0 || !mayHaveSchemaIDs(records, func([]byte) bool { return true }) {
+		return false
+	}
+	// Many binary formats begin like a schema id.
+	return orFail || d.schemas.anyRegistered(records) || d.schemas.syncOnce() && d.schemas.anyRegistered(records) || d.schemas.stale
+}
+
+// anyRegistered is mayHaveSchemaIDs for the schemas that this node may have.
+func (rs *readableSchemas) anyRegistered(records []byte) (found bool) {
+	err := rs.registry.View(func(c *Catalog) error {
+		found = mayHaveSchemaIDs(records, func(value []byte) bool {
+			ref, _, ok := cutSchemaRef(value)
+			return ref.id > 0 && ref.id <= c.MaxID() || ok && ref.id == 0 && len(c.IDsOfGUID(ref.guid)) > 0
+		})
+		return nil
+	})
+	return found || err != nil
 }
 
 // mayHaveSchemaIDs checks the encoded records of a batch, and returns true if it cannot parse them.
 // A search of plain JSON pays this for each batch that it skips, so unlike record.Reader it reads only lengths.
-func mayHaveSchemaIDs(records []byte) bool {
+// confirm decides on a value whose first byte is that of a prefix.
+func mayHaveSchemaIDs(records []byte, confirm func(value []byte) bool) bool {
 	for len(records) > 0 {
 		size, at := lengthAt(records, 0)
 		if size == 0 || size > len(records)-at {
@@ -24,7 +43,7 @@ func mayHaveSchemaIDs(records []byte) bool {
 		records = records[at+size:]
 		size, at = lengthAt(rec, skipVarint(rec, skipVarint(rec, 1))) // the key follows the attributes, timestamp and offset
 		size, at = lengthAt(rec, at+size)
-		if size > len(rec)-at || mayHavePrefix(rec[at:at+size]) {
+		if size > len(rec)-at || mayHavePrefix(rec[at:at+size]) && confirm(rec[at:at+size]) {
 			return true
 		}
 		if headers := rec[at+size:]; len(headers) > len(ValueHeader) && bytes.Contains(headers, []byte(ValueHeader)) {

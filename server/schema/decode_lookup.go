@@ -74,9 +74,7 @@ func (rs *readableSchemas) find(topic string, ref schemaRef) *readableSchema {
 		}
 	}
 	found, err := rs.lookUp(topic, ref)
-	if found == nil && err == nil && !rs.synced && rs.registry != nil {
-		rs.stale = !rs.o.Backoff.sync(rs.ctx, rs.registry)
-		rs.synced, rs.maxID = true, rs.highestID()
+	if found == nil && err == nil && rs.syncOnce() {
 		found, err = rs.lookUp(topic, ref)
 	}
 	s := readableSchema{topic: topic, ref: ref, err: err}
@@ -93,6 +91,16 @@ func (rs *readableSchemas) find(topic string, ref schemaRef) *readableSchema {
 	}
 	rs.known = append(rs.known[:min(len(rs.known), maxReaderSchemas-1)], s)
 	return &rs.known[len(rs.known)-1]
+}
+
+// syncOnce catches up with the controller. It returns false if this fetch has already tried.
+func (rs *readableSchemas) syncOnce() bool {
+	if rs.synced || rs.registry == nil {
+		return false
+	}
+	rs.stale = !rs.o.Backoff.sync(rs.ctx, rs.registry)
+	rs.synced, rs.maxID = true, rs.highestID()
+	return true
 }
 
 // lookUp returns nil if the schema is unknown or the reader may not use it.

@@ -69,13 +69,13 @@ func FuzzMayHaveSchemaIDs(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, key, value []byte, header string, timestamp uint32) {
-		mayHaveSchemaIDs(value) // any bytes are safe
+		mayHaveSchemaIDs(value, mayHavePrefix) // any bytes are safe
 		b := record.NewBuilder(record.CodecNone)
 		b.Reset(0, 0)
 		b.Append(0, key, []byte("{}"), nil)
 		b.Append(int64(timestamp), key, value, []record.HeaderKV{{Key: header}})
 		want := mayHavePrefix(value) || strings.Contains(header, ValueHeader)
-		if got := mayHaveSchemaIDs(b.Build(nil)[record.HeaderLen:]); got != want {
+		if got := mayHaveSchemaIDs(b.Build(nil)[record.HeaderLen:], mayHavePrefix); got != want {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	})
