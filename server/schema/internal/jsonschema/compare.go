@@ -135,7 +135,7 @@ func (c *comparison) enumValues(r, w *node, types typeSet) (found differences) {
 		if !c.spend(1) || typeOf(value)&types == 0 {
 			continue
 		}
-		if err := c.validate(r, value); err != nil && c.validate(w, value) == nil {
+		if err := c.validate(r, value); err != nil && c.mayAllow(w, value) {
 			found.add(differencef(r, "%s allows %s in enum or const, but %s rejects it: %s", c.writer, shown{value}, c.reader, err))
 		}
 	}
@@ -199,4 +199,10 @@ func (c *comparison) acceptsAll(r *node) bool { return c.compare(r, nil, allType
 func (c *comparison) incomparable(r *node, keyword string) differences {
 	return differencef(r, "cannot verify that %q in %s accepts all data of %s; leave this subschema unchanged, "+
 		"or use the compatibility level NONE", keyword, c.reader, c.writer).under(keyword)
+}
+
+// mayAllow is also true if the value cannot be checked.
+func (c *comparison) mayAllow(n *node, value any) bool {
+	err := c.validate(n, value)
+	return err == nil || err.limit
 }

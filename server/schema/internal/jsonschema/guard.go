@@ -76,6 +76,9 @@ func (g *guard) apply(ctx *lib.ValidatorContext, value any) *violation {
 	if err == nil {
 		g.chargeEnum(value)
 		if !g.spend(keywordSteps(n, value, g.depth)) {
+			if err := checkPatternSupport(n, value); err != nil {
+				g.stopped = err.at(ctx.ValueLocation())
+			}
 			return &violation{}
 		}
 		err = ctx.Validate(g.keywords, value, nil)

@@ -1,6 +1,7 @@
 package jsonschema
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -25,13 +26,25 @@ const (
 )
 
 type pattern struct {
-	*regexp.Regexp
-	source string
-	size   int
-	prefix string // every matching text starts with it
+	re          *regexp.Regexp
+	lookaheads  []lookahead
+	unsupported error // why the pattern cannot be matched
+	source      string
+	size        int
+	prefix      string // every matching text starts with it
 }
 
 func (p *pattern) String() string { return p.source }
+
+// MatchString must follow a charge of steps, which fails for an unsupported pattern.
+func (p *pattern) MatchString(text string) bool {
+	for _, l := range p.lookaheads {
+		if l.pattern.MatchString(text) == l.negative {
+			return false
+		}
+	}
+	return p.re.MatchString(text)
+}
 
 func (p *pattern) mayOverlap(other *pattern) bool {
 	return strings.HasPrefix(p.prefix, other.prefix) || strings.HasPrefix(other.prefix, p.prefix)
@@ -39,6 +52,9 @@ func (p *pattern) mayOverlap(other *pattern) bool {
 
 // steps is the worst case of a match, in which every instruction runs for every byte.
 func (p *pattern) steps(text string) int {
+	if p.unsupported != nil {
+		return maxSteps + 1
+	}
 	return 1 + int(min(int64(len(text)+1)*int64(p.size)/16, maxSteps))
 }
 
@@ -60,11 +76,29 @@ func (c *patternCompiler) newPattern(source string) (*pattern, error) {
 	if len(source) > maxPatternBytes {
 		return nil, limitErrorf("the pattern %s has %d bytes, and the limit is %d", shown{source}, len(source), maxPatternBytes)
 	}
-	translated := toRE2(source)
+	lookaheads, rest := cutLookaheads(source)
+	p, err := c.compilePart(source, rest)
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range lookaheads {
+		if l.pattern, err = c.compilePart(source, l.source); err != nil {
+			return nil, err
+		}
+		p.lookaheads, p.size, p.unsupported = append(p.lookaheads, l), p.size+l.pattern.size, cmp.Or(p.unsupported, l.pattern.unsupported)
+	}
+	return p, nil
+}
+
+func (c *patternCompiler) compilePart(source, part string) (*pattern, error) {
+	translated := toRE2(part)
 	if err := c.charge(parseCost(translated)); err != nil {
 		return nil, err
 	}
 	tree, err := syntax.Parse(translated, syntax.Perl)
+	if isUnsupported(err) {
+		return &pattern{source: source, unsupported: patternError(source, err)}, c.charge(len(part))
+	}
 	if err != nil {
 		return nil, patternError(source, err)
 	}
@@ -76,7 +110,7 @@ func (c *patternCompiler) newPattern(source string) (*pattern, error) {
 	if err != nil {
 		return nil, patternError(source, err)
 	}
-	return &pattern{compiled, source, size, anchoredPrefix(tree)}, nil
+	return &pattern{re: compiled, source: source, size: size, prefix: anchoredPrefix(tree)}, nil
 }
 
 func anchoredPrefix(tree *syntax.Regexp) string {
@@ -99,7 +133,7 @@ func patternError(source string, err error) error {
 	if invalid, ok := errors.AsType[*syntax.Error](err); ok {
 		err = fmt.Errorf("%s %s", invalid.Code, shown{invalid.Expr})
 	}
-	return fmt.Errorf("cannot compile the pattern %s: %w; patterns use RE2, which has no lookahead, lookbehind, "+
+	return fmt.Errorf("cannot compile the pattern %s: %w; patterns use RE2, which has no lookahead (except after a leading ^), lookbehind, "+
 		"backreferences or repeat counts over 1000", shown{source}, err)
 }
 

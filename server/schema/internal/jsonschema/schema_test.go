@@ -76,8 +76,8 @@ func TestInvalidSchemas(t *testing.T) {
 
 		`{` + draft2020 + `"$dynamicAnchor":"a","$dynamicRef":"b#a","$defs":{"b":{"$id":"b","$dynamicAnchor":"a"}}}`: `#: possible cycle: ` +
 			`use $dynamicRef or $recursiveRef here only for a property or item`,
-		`{"pattern":"(?=a)"}`: `cannot compile the pattern "(?=a)": invalid or unsupported Perl syntax "(?="; ` +
-			`patterns use RE2, which has no lookahead, lookbehind, backreferences or repeat counts over 1000`,
+		`{"pattern":"(a"}`: `cannot compile the pattern "(a": missing closing ) "(a"; ` +
+			`patterns use RE2, which has no lookahead (except after a leading ^), lookbehind, backreferences or repeat counts over 1000`,
 		`{` + draft2020 + `"additionalItems":{"multipleOf":0},"$ref":"#/additionalItems"}`: `#/additionalItems: ` +
 			`multipleOf must be greater than 0`,
 	} {
