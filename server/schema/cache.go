@@ -3,8 +3,10 @@ package schema
 import "sync"
 
 const (
-	// cacheBytes limits the schema text behind the values of one cache. Parsed, it takes many times as much.
+	// cacheBytes limits the schema text behind the values of one cache.
 	cacheBytes = 8 << 20
+	// memoryPerTextByte is how much memory of a parsed schema counts as one byte of text.
+	memoryPerTextByte = 32
 	// cacheOverhead is added to the size of each value.
 	cacheOverhead = 1 << 10
 )

@@ -21,6 +21,7 @@ type parser struct {
 	candidates     *cache[catalog.Hash, *candidate]
 	storedSlots    slots
 	candidateSlots slots
+	recordSlots    recordSlots
 }
 
 type slots chan struct{}
@@ -33,12 +34,17 @@ func (s slots) acquire() (release func()) {
 func newParser(b *bodies) *parser {
 	return &parser{
 		bodies: b, stored: newCache[*Schema, codec.Schema](), candidates: newCache[catalog.Hash, *candidate](),
-		storedSlots: make(slots, parseSlots), candidateSlots: make(slots, parseSlots),
+		storedSlots: make(slots, parseSlots), candidateSlots: make(slots, parseSlots), recordSlots: newRecordSlots(busySchemas),
 	}
 }
 
-// parse also returns the size of the text with all dependencies.
+// parse also returns the size that the result has in a cache.
 func (p *parser) parse(t Type, text string, dependencies []dependency) (parsed codec.Schema, size int, err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			parsed, err = nil, InvalidSchema.Errorf("Invalid schema of type %s: %s", t, panicReason(cause))
+		}
+	}()
 	source, size := codec.Source{Text: text}, len(text)
 	for _, d := range dependencies {
 		definition, err := p.bodies.definition(d.schema)
@@ -66,7 +72,8 @@ func (p *parser) parse(t Type, text string, dependencies []dependency) (parsed c
 	case err != nil:
 		return nil, 0, InvalidSchema.Errorf("Invalid schema of type %s: %.2000s", t, err)
 	}
-	return parsed, size, nil
+	limited := &limitedSchema{Schema: parsed, sourceBytes: size, own: newRecordSlots(1), node: p.recordSlots}
+	return limited, max(size, parsed.MemoryBytes()/memoryPerTextByte), nil
 }
 
 // codec returns a stored schema in parsed form.
@@ -96,7 +103,7 @@ func (r *Registry) Serialized(s *Schema) (Definition, error) {
 		return d, err
 	}
 	parsed, err := r.codec(s)
-	if descriptor, ok := parsed.(codec.Serialized); ok {
+	if descriptor, ok := unwrap(parsed).(codec.Serialized); ok {
 		d.Text = descriptor.Serialized()
 	}
 	return d, err

@@ -21,6 +21,7 @@ type schema struct {
 	text, normalized, identity string
 	// sourceBytes includes the references.
 	sourceBytes    int
+	memoryBytes    int
 	reader, writer *wire
 	// decoders has idle values of type *decoder.
 	decoders sync.Pool
@@ -58,6 +59,7 @@ func Parse(source codec.Source) (codec.Schema, error) {
 		normalized:  string(canonical.appendJSON(nil, sortedKeys)),
 		identity:    string(canonical.appendJSON(nil, sortedKeysAndCanonicalNumbers)),
 		sourceBytes: size,
+		memoryBytes: p.memoryBytes(size),
 		decoders:    sync.Pool{New: func() any { return new(decoder) }},
 	}
 	if len(s.normalized) > codec.MaxSchemaBytes {
@@ -74,6 +76,25 @@ func Parse(source codec.Source) (codec.Schema, error) {
 	}
 	return s, nil
 }
+
+// memoryBytes uses measured sizes.
+func (p *normalizer) memoryBytes(sourceBytes int) int {
+	total := 48*sourceBytes + 2*p.resolvedBytes
+	for _, outline := range p.outlines {
+		total += 1000 * outline.count()
+	}
+	return total
+}
+
+func (v *value) count() int {
+	total := 1
+	for _, item := range v.items {
+		total += item.count()
+	}
+	return total
+}
+
+func (s *schema) MemoryBytes() int { return s.memoryBytes }
 
 func (s *schema) Text(normalize bool) string {
 	if normalize {

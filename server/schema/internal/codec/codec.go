@@ -48,6 +48,8 @@ type Schema interface {
 	Text(normalize bool) string
 	// Identity is equal for schemas that share an id. Its hash is stored, so it must not change between releases.
 	Identity(normalize bool) []byte
+	// MemoryBytes estimates the memory that the schema retains, which can be thousands of times its text.
+	MemoryBytes() int
 	// Incompatibilities returns why this schema cannot read data of writer, which has the same type.
 	// Each reason names the path. It calls the two schemas readerName and writerName, such as "version 2".
 	Incompatibilities(writer Schema, readerName, writerName string) []string

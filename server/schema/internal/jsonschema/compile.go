@@ -50,6 +50,7 @@ func compile(source codec.Source) (*graph, error) {
 		n.findTags()
 	}
 	g.size = len(g.nodes) + (loader.cost.values+patterns.cost)/10
+	g.memoryBytes = 3000*g.size + 2*loader.cost.locationBytes // measured
 	return g, g.checkDynamicCycles(expansions)
 }
 

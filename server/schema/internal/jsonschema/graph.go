@@ -11,10 +11,11 @@ import (
 
 // A graph converts the library's schemas to nodes.
 type graph struct {
-	title    string
-	bySource map[*lib.Schema]*node
-	nodes    []*node
-	size     int // its memory, in about the size of a node
+	title       string
+	bySource    map[*lib.Schema]*node
+	nodes       []*node
+	size        int // its memory, in about the size of a node
+	memoryBytes int
 }
 
 func (g *graph) add(s *lib.Schema) *node {

@@ -18,6 +18,7 @@ type schema struct {
 	title            string
 	root             *node
 	subschemas       int
+	memoryBytes      int
 	dynamic          bool
 }
 
@@ -32,7 +33,7 @@ func Parse(source codec.Source) (codec.Schema, error) {
 	}
 	source.Imports = slices.Clone(source.Imports)
 	g.attachPool(func() (*graph, error) { return compile(source) })
-	s := &schema{title: g.title, root: g.nodes[0], subschemas: len(g.nodes), dynamic: g.hasDynamicRefs()}
+	s := &schema{title: g.title, root: g.nodes[0], subschemas: len(g.nodes), memoryBytes: g.memoryBytes, dynamic: g.hasDynamicRefs()}
 	if s.text, err = formatSchema(source.Text, false); err != nil {
 		return nil, err
 	}
@@ -52,6 +53,8 @@ func parseSchemaText(text string) (any, error) {
 	}
 	return nil, fmt.Errorf("%v", err.fieldError())
 }
+
+func (s *schema) MemoryBytes() int { return s.memoryBytes }
 
 func (s *schema) Text(normalize bool) string {
 	if normalize {

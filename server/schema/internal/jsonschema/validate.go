@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"runtime"
 	"sync"
+	"sync/atomic"
 
 	lib "github.com/santhosh-tekuri/jsonschema/v6"
 )
@@ -31,27 +32,27 @@ func (v *validator) top() *frame { return &v.frames[len(v.frames)-1] }
 type validatorPool struct {
 	compile func() (*graph, error)
 	slots   chan struct{}
-	mu      sync.Mutex
-	idle    []*validator
+	// Only the first copy counts in MemoryBytes, so the garbage collector may take the others.
+	first     *validator
+	firstBusy atomic.Bool
+	others    sync.Pool
 }
 
 func (g *graph) attachPool(compile func() (*graph, error)) {
 	copies := max(1, min(runtime.GOMAXPROCS(0), maxPooledSize/g.size))
-	p := &validatorPool{compile: compile, slots: make(chan struct{}, copies), idle: []*validator{newValidator(g)}}
+	p := &validatorPool{compile: compile, slots: make(chan struct{}, copies), first: newValidator(g)}
 	for i, n := range g.nodes {
 		n.pool, n.index = p, i
 	}
 }
 
 func (p *validatorPool) get() (*validator, error) {
-	p.mu.Lock()
-	if last := len(p.idle) - 1; last >= 0 {
-		v := p.idle[last]
-		p.idle = p.idle[:last]
-		p.mu.Unlock()
+	if p.firstBusy.CompareAndSwap(false, true) {
+		return p.first, nil
+	}
+	if v, ok := p.others.Get().(*validator); ok {
 		return v, nil
 	}
-	p.mu.Unlock()
 	g, err := p.compile()
 	if err != nil {
 		return nil, err
@@ -61,9 +62,11 @@ func (p *validatorPool) get() (*validator, error) {
 
 func (p *validatorPool) put(v *validator) {
 	v.frames, v.stopped = nil, nil // they point into the document
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.idle = append(p.idle, v)
+	if v == p.first {
+		p.firstBusy.Store(false)
+	} else {
+		p.others.Put(v)
+	}
 }
 
 // validate has the library check a value against n, at the expense of b.

@@ -25,10 +25,11 @@ type schema struct {
 	// types holds the messages and extensions of the file and its imports, and nothing else.
 	types *dynamicpb.Types
 	// implicit lists each message's fields without presence, which appear in JSON even if they are not in the record.
-	implicit   map[protoreflect.MessageDescriptor][]protoreflect.FieldDescriptor
-	indexes    []indexEntry
-	identity   []byte
-	serialized string
+	implicit    map[protoreflect.MessageDescriptor][]protoreflect.FieldDescriptor
+	indexes     []indexEntry
+	identity    []byte
+	serialized  string
+	memoryBytes int
 }
 
 // Parse parses .proto text or a FileDescriptorProto in base64.
@@ -46,12 +47,27 @@ func Parse(source codec.Source) (parsed codec.Schema, err error) {
 	if descriptor, ok := decodeBase64(strings.Join(strings.Fields(source.Text), "")); ok {
 		s, err = parseDescriptor(descriptor, source.Imports)
 	} else {
-		s, err = parseText(source)
+		s, err = repairAndParse(source)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return s, nil
+}
+
+// repairAndParse changes the text itself, so that clients compile the same schema from what is stored.
+func repairAndParse(source codec.Source) (*schema, error) {
+	// Compilers do not end a comment at a lone CR, and would ignore the rest of the file.
+	source.Text = strings.NewReplacer("\r\n", "\r\n", "\r", "\n").Replace(source.Text)
+	s, err := parseText(source)
+	if err != nil && strings.Contains(err.Error(), "unknown extension confluent.") {
+		// Kafka Connect uses these options without importing them.
+		source.Text += "\nimport \"confluent/meta.proto\";\n"
+		if repaired, err := parseText(source); err == nil {
+			return repaired, nil
+		}
+	}
+	return s, err
 }
 
 func parseText(source codec.Source) (*schema, error) {
@@ -61,11 +77,12 @@ func parseText(source codec.Source) (*schema, error) {
 		return nil, err
 	}
 	s := &schema{
-		text:     source.Text,
-		file:     file,
-		types:    dynamicpb.NewTypes(c.files),
-		implicit: make(map[protoreflect.MessageDescriptor][]protoreflect.FieldDescriptor),
-		indexes:  indexMessages(file.Messages()),
+		text:        source.Text,
+		file:        file,
+		types:       dynamicpb.NewTypes(c.files),
+		implicit:    make(map[protoreflect.MessageDescriptor][]protoreflect.FieldDescriptor),
+		indexes:     indexMessages(file.Messages()),
+		memoryBytes: len(source.Text) + c.budget.memoryBytes(),
 	}
 	for file := range c.files.RangeFiles {
 		walkMessages(file.Messages(), func(message protoreflect.MessageDescriptor) {
@@ -87,6 +104,7 @@ func parseText(source codec.Source) (*schema, error) {
 
 func (s *schema) Text(bool) string     { return s.text }
 func (s *schema) Identity(bool) []byte { return bytes.Clone(s.identity) }
+func (s *schema) MemoryBytes() int     { return s.memoryBytes }
 func (s *schema) Serialized() string   { return s.serialized }
 
 // marshal leaves required fields to the validator, which reports their paths.

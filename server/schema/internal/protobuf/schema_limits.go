@@ -62,6 +62,11 @@ type schemaBudget struct {
 	widest int
 }
 
+// memoryBytes uses measured sizes.
+func (b *schemaBudget) memoryBytes() int {
+	return 16<<10 + 1200*b.elements + 400*int(b.optionTokens) + 6*b.descriptorBytes
+}
+
 func longNameError(name string) error {
 	return limitError("the name that begins with %.60q is longer than %d bytes; shorten it", name, maxNameBytes)
 }

@@ -212,3 +212,15 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestParseRepairsText(t *testing.T) {
+	const tagged = `message A { int32 a = 1 [(confluent.field_meta) = {params: [{key: "connect.type", value: "int16"}]}]; }`
+	for text, same := range map[string]string{
+		"message A {}\r// comment\rmessage B {}\r\n": "message A {} message B {}",
+		proto3 + tagged + " // comment":              proto3 + `import "confluent/meta.proto";` + tagged,
+	} {
+		if stored := mustParse(t, text).Text(false); !bytes.Equal(mustParse(t, stored).identity, mustParse(t, same).identity) {
+			t.Errorf("%q is stored as %q, which differs from %q", text, stored, same)
+		}
+	}
+}
