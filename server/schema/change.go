@@ -31,33 +31,49 @@ func (r *Registry) change(ctx context.Context, plan func() ([]catalog.Change, er
 		return fmt.Errorf("%w: the registry is busy with other changes; retry", server.ErrUnavailable)
 	}
 	defer r.changing.Release(1)
-	// A node that has just had its turn makes a round trip to the controller, and one that has lost
-	// a conflict makes none if it can. Otherwise, a busy controller would win nearly every conflict.
-	for sync := queued; ; {
-		if sync {
-			if err := r.awaitSync(ctx); err != nil {
-				return err
-			}
-		}
-		revision := r.Revision()
-		var version uint64
-		if err := r.View(func(*Catalog) error { version = r.version; return nil }); err != nil {
+	// This round trip lets the nodes that lost against the previous change go first.
+	if queued {
+		if err := r.awaitSync(ctx); err != nil {
 			return err
 		}
-		planned, err := plan()
-		if err != nil || len(planned) == 0 {
-			return err
-		}
-		changes := make([]meta.EntryChange, len(planned))
-		for i, change := range planned {
-			changes[i] = meta.EntryChange(change)
-		}
-		if err := r.store.Commit(ctx, version, changes); !errors.Is(err, meta.ErrOvertaken) {
-			return err
-		}
-		r.metrics.conflicts.Inc()
-		sync = r.Revision() == revision || ctx.Err() != nil
 	}
+	for conflicts := 0; ; conflicts++ {
+		if conflicts < conflictsBeforeClaim {
+			r.awaitTurn(ctx)
+		} else if err := r.claimTurn(ctx); err != nil {
+			return err
+		}
+		if err := r.attempt(ctx, plan); !errors.Is(err, meta.ErrOvertaken) {
+			return err
+		}
+	}
+}
+
+// attempt plans and commits once. After meta.ErrOvertaken, the catalog is newer than the one that plan saw.
+func (r *Registry) attempt(ctx context.Context, plan func() ([]catalog.Change, error)) error {
+	revision := r.Revision()
+	var version uint64
+	if err := r.View(func(*Catalog) error { version = r.version; return nil }); err != nil {
+		return err
+	}
+	planned, err := plan()
+	if err != nil || len(planned) == 0 {
+		return err
+	}
+	changes := make([]meta.EntryChange, len(planned))
+	for i, change := range planned {
+		changes[i] = meta.EntryChange(change)
+	}
+	if err := r.store.Commit(ctx, version, changes); !errors.Is(err, meta.ErrOvertaken) {
+		return err
+	}
+	r.metrics.conflicts.Inc()
+	if r.Revision() == revision || ctx.Err() != nil { // a needless round trip would lose the next conflict too
+		if err := r.awaitSync(ctx); err != nil {
+			return err
+		}
+	}
+	return meta.ErrOvertaken
 }
 
 // awaitSync is Sync, and waits for the election of a controller.

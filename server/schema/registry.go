@@ -48,6 +48,7 @@ type Registry struct {
 	mu       sync.RWMutex
 	catalog  *Catalog
 	version  uint64 // of the state entry
+	claim    uint64 // the version at which a node last claimed a turn
 	corrupt  error
 }
 
@@ -88,8 +89,11 @@ func (r *Registry) update() {
 		if err := catalog.Apply(r.catalog, catalog.Change{Key: e.Key, Value: e.Value}); err != nil {
 			r.corrupt = err
 		}
-		if e.Key == catalog.StateKey {
+		switch e.Key {
+		case catalog.StateKey:
 			r.version = e.Version
+		case catalog.TurnKey:
+			r.claim = e.Version
 		}
 	}
 	r.revision.Store(revision)

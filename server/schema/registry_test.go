@@ -9,6 +9,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
@@ -140,6 +142,27 @@ func TestLoserOfAConflictRetriesWithoutARoundTrip(t *testing.T) {
 	if id := mustRegister(t, first, requestFor("a", schema.Avro, `"long"`)).Schema.ID; id != 2 {
 		t.Errorf("the id is %d", id)
 	}
+}
+
+func TestNodesWaitForOneThatKeepsLosingConflicts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first, second, store := twoNodes()
+		var waits []time.Duration
+		var compete func()
+		compete = func() {
+			start := time.Now()
+			if len(waits) != 3 { // the claim gets through
+				mustRegister(t, second, requestFor(fmt.Sprint(len(waits)), schema.Avro, `"int"`))
+			}
+			if waits = append(waits, time.Since(start)); len(waits) < 5 {
+				store.beforeCommit = compete
+			}
+		}
+		store.beforeCommit = compete
+		if id := mustRegister(t, first, requestFor("a", schema.Avro, `"long"`)).Schema.ID; id != 2 || fmt.Sprint(waits) != "[0s 0s 0s 0s 1s]" {
+			t.Errorf("the id is %d, and the other node waited %v", id, waits)
+		}
+	})
 }
 
 func TestLaggingNode(t *testing.T) {

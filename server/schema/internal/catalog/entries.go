@@ -18,6 +18,8 @@ const (
 	StateKey      = "state"
 	schemaPrefix  = "id/"
 	subjectPrefix = "subject/"
+	// TurnKey is never stored. Its deletion asks the other nodes to leave the next change to the proposer.
+	TurnKey = "turn"
 )
 
 const schemaFormat = 1
@@ -53,6 +55,9 @@ func (s subject) change(name string) Change {
 	}
 	return change
 }
+
+// ClaimTurn plans a change that has no effect on the catalog. See TurnKey.
+func ClaimTurn(c *Catalog) []Change { return []Change{c.state.change(), {Key: TurnKey}} }
 
 func schemaKey(id int32) string { return schemaPrefix + strconv.Itoa(int(id)) }
 
