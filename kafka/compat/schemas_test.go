@@ -95,8 +95,29 @@ func TestSchemaRegistryClients(t *testing.T) {
 		{name: "franz-go", write: franzWriteOrders, read: franzReadOrders},
 		{name: "curl", write: curlWriteOrders, read: curlReadOrders, noGUIDWrite: true},
 	}
-	cluster := startSchemaCluster(t, clients)
+	// The registry returns a schema as it was first registered, so the clients must read both forms.
+	t.Run("registered by a serializer", func(t *testing.T) {
+		cluster := startSchemaCluster(t, clients)
+		cluster.allow(t, "producer", "Write", "Topic", "shop/customer.avsc", "shop/customer.proto", "shop/customer.json")
+		exchangeOrders(t, cluster, clients)
+	})
+	t.Run("registered from files", func(t *testing.T) { // the users have ACLs only for their topics
+		cluster := startSchemaCluster(t, clients)
+		for _, topic := range schemaTopics(t) {
+			register := func(subject, text string, references ...client.SchemaReference) {
+				schema := client.Schema{Type: topic.Type, Text: "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"), References: references}
+				_, err := cluster.admin.Registry().Register(t.Context(), client.SchemaVersion{Subject: subject, Schema: schema}, false)
+				noError(t, err)
+			}
+			register(topic.Reference.Subject, topic.Referenced)
+			register(topic.Name+"-value", topic.Schema, topic.Reference)
+		}
+		exchangeOrders(t, cluster, clients)
+	})
+}
 
+// exchangeOrders has every client write its orders, and then read all of them.
+func exchangeOrders(t *testing.T, cluster *schemaCluster, clients []schemaClient) {
 	keys := map[string][]string{} // by topic
 	for i, c := range clients {
 		job := cluster.job(t, c, "producer", i)
@@ -159,22 +180,24 @@ func startSchemaCluster(t *testing.T, clients []schemaClient) *schemaCluster {
 		c.passwords[user], err = c.admin.CreateUser(t.Context(), user, client.UserSpec{})
 		noError(t, err)
 	}
-	allow := func(user, operation, resourceType, name string) {
+	for _, topic := range schemaTopics(t) {
+		spec := map[string]any{"partitions": 3, "configs": map[string]string{"confluent.value.schema.validation": "true"}}
+		noError(t, c.admin.Call(t.Context(), "PUT", client.Path("topics", topic.Name), spec, nil))
+		c.allow(t, "producer", "Write", "Topic", topic.Name)
+		c.allow(t, "consumer", "Read", "Topic", topic.Name)
+	}
+	for _, reader := range clients {
+		c.allow(t, "consumer", "Read", "Group", reader.name)
+	}
+	return c
+}
+
+func (c *schemaCluster) allow(t *testing.T, user, operation, resourceType string, names ...string) {
+	for _, name := range names {
 		acl := client.ACL{Principal: "User:" + user, Operation: operation, Pattern: client.Pattern{Type: resourceType, Name: name}}
 		_, err := c.admin.AddACL(t.Context(), acl)
 		noError(t, err)
 	}
-	for _, topic := range schemaTopics(t) {
-		spec := map[string]any{"partitions": 3, "configs": map[string]string{"confluent.value.schema.validation": "true"}}
-		noError(t, c.admin.Call(t.Context(), "PUT", client.Path("topics", topic.Name), spec, nil))
-		allow("producer", "Write", "Topic", topic.Name)
-		allow("producer", "Write", "Topic", topic.Reference.Subject) // the consumer needs nothing for a referenced subject
-		allow("consumer", "Read", "Topic", topic.Name)
-	}
-	for _, reader := range clients {
-		allow("consumer", "Read", "Group", reader.name)
-	}
-	return c
 }
 
 func (c *schemaCluster) job(t *testing.T, of schemaClient, user string, turn int) schemaJob {
