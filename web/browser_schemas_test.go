@@ -107,7 +107,7 @@ func (s *schemaSite) registerVersions() {
 	s.await(`document.querySelector("dialog [role=alert]")?.innerText.includes("recrod")`)
 	s.paste("[name=schema]", orderSchema(""))
 	s.press("Check")
-	s.awaitText("valid and compatible")
+	s.awaitText("no versions to compare")
 	s.press("Register")
 	s.awaitText(`"default": 9007199254740993`)
 
@@ -295,6 +295,10 @@ func (s *schemaSite) schemaErrors() {
 	s.show("topics/orders?offset=3&open=3")
 	s.awaitAll(".badge.warn", "not decoded", "not decoded")
 	s.await(`document.querySelector(".warn[data-schema-error]")?.innerText.includes("999")`)
+	s.call("POST", "/v1/topics/guids/batches",
+		`{"records":[{"value":"T","headers":[{"name":"__value_schema_id","value":"\u00010123456789abcdef"}]}]}`)
+	s.show("topics/guids")
+	s.awaitAll("td.value", "not decoded T")
 	s.show("topics/binary?open=0.1")
 	s.awaitText("Copy value")
 	s.awaitAll(".records .warn, [data-record='0/1'] [data-schema-error]")
@@ -357,6 +361,13 @@ func (s *schemaSite) permissions() {
 	s.shot("denied")
 	s.show("schemas/bills-value")
 	s.awaitText("Permission denied", "chronik acl allow reader describe topic:bills")
+
+	// A reference needs no permission of its own.
+	s.call("POST", "/v1/acls", `{"principal":"User:reader","operation":"read","type":"topic","name":"bills"}`)
+	s.show("schemas")
+	s.press("bills-value")
+	s.do(chromedp.Click(chromedp.CSS(".facts code + a")))
+	s.awaitText("message Money")
 
 	// A writer can encode with a required subject, even without access to it or to the topic's configs.
 	s.call("POST", "/v1/topics", `{"name":"returns","configs":{"chronik.value.schema":"orders-value"}}`)

@@ -17,6 +17,9 @@ async function subjectsOf(/** @type {API.Topic} */ topic, /** @type {AbortSignal
   return {key, value};
 }
 
+const hasGUID = (/** @type {API.Record} */ record, /** @type {'key' | 'value'} */ part) =>
+  record.headers.some(({name}) => name === `__${part}_schema_id`);
+
 /** @typedef {{key: boolean, value: boolean}} Expected */
 
 /** @returns {Expected} */
@@ -26,8 +29,9 @@ export function useExpectedSchemas(/** @type {API.Topic} */ topic, /** @type {AP
   const failed = records.some((record) => record.schema_error || record.key_schema_error);
   const {data} = useLoad(async (signal) => (failed ? subjectsOf(topic, signal) : undefined), [failed]);
   return {
-    key: Boolean(data?.key) || records.some((record) => record.key_schema_id),
-    value: Boolean(data?.value || requiredSubject(topic)) || records.some((record) => record.schema_id),
+    key: Boolean(data?.key) || records.some((record) => record.key_schema_id || hasGUID(record, 'key')),
+    value: Boolean(data?.value || requiredSubject(topic)) ||
+      records.some((record) => record.schema_id || hasGUID(record, 'value')),
   };
 }
 

@@ -25,9 +25,18 @@ async function readSubject(name, version, signal) {
   return {all, live: new Set(live), latest, schema};
 }
 
+// redirectToID handles a denied subject: a version that a readable schema references is still readable by itself.
+/** @type {(name: string, version: string | undefined, signal: AbortSignal) => (p: UI.Problem) => Promise<void>} */
+const redirectToID = (name, version, signal) => async (problem) => {
+  if (problem.status !== 403 || !version) throw problem;
+  const {id} = await readVersion(name, version, signal);
+  navigate(href(['schemas'], {id}), true);
+};
+
 // Subject includes soft-deleted versions. URL parameters: version (the latest by default), compare (another version).
 export function Subject(/** @type {{name: string, query: UI.Query}} */ {name, query: {version, compare}}) {
-  const load = useLoad((signal) => readSubject(name, version, signal), [version]);
+  const load = useLoad((signal) => readSubject(name, version, signal).catch(redirectToID(name, version, signal)),
+    [version]);
   const [dialog, setDialog] = useState('');
   /** @type {Versions | undefined} */
   const current = load.data;

@@ -1,6 +1,6 @@
 // The dialog that checks a schema's compatibility and registers it.
 import {useMemo, useState} from 'preact/hooks';
-import {registry} from '../api/registry.js';
+import {ifNotFound, registry} from '../api/registry.js';
 import {Field, Modal, Notice} from '../ui/components.js';
 import {CurlButton} from '../ui/curl.js';
 import {useForm} from '../ui/forms.js';
@@ -10,7 +10,7 @@ import {href, navigate} from '../ui/route.js';
 import {registryCurl} from './links.js';
 import {formatted, typeNames, typeOf} from './text.js';
 
-/** @typedef {{is_compatible: boolean, messages?: string[]}} Verdict */
+/** @typedef {{is_compatible: boolean, messages?: string[], first?: boolean}} Verdict */
 
 const checkPath = '/compatibility/subjects/{subject}/versions';
 const registerPath = '/subjects/{subject}/versions';
@@ -35,6 +35,8 @@ export function Register(/** @type {UI.Dialog & {base?: API.SchemaVersion}} */ {
   const options = {vars: {subject}, body}, verbose = {...options, query: {verbose: true}};
   const check = async () => {
     const verdict = /** @type {Verdict} */ (await registry('POST', checkPath, verbose));
+    // A misspelled subject passes too, so say that nothing was compared.
+    verdict.first = !await registry('GET', registerPath, {vars: {subject}}).catch(ifNotFound(undefined));
     setChecked({form, verdict});
     return verdict.is_compatible;
   };
@@ -108,8 +110,9 @@ function References(/** @type {{references: API.SchemaReference[], changed: (all
       onClick=${() => changed([...references, {name: '', subject: '', version: 1}])}>Add a reference</button>`;
 }
 
-function Result(/** @type {Verdict} */ {is_compatible: compatible, messages = []}) {
-  if (compatible) return html`<p class="notice good" role="status">The schema is valid and compatible.</p>`;
+function Result(/** @type {Verdict} */ {is_compatible: compatible, messages = [], first}) {
+  const passed = first ? 'valid. The subject has no versions to compare it with' : 'valid and compatible';
+  if (compatible) return html`<p class="notice good" role="status">The schema is ${passed}.</p>`;
   return html`
     <div class="notice bad" role="alert" data-incompatible>
       <strong>The schema is incompatible</strong>
