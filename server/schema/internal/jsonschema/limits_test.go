@@ -66,6 +66,7 @@ func TestDocumentLimits(t *testing.T) {
 		{`{"type":"array","items":{"anyOf":` + twice + `}}`, deep, "steps"},
 		{`{"not":{"$ref":"#/x"},"x":{"items":{"allOf":[{"$ref":"#/x"},{"$ref":"#/x"}]}}}`, deep, "steps"},
 		{`{"pattern":"` + strings.Repeat(".{1000}", 20) + `b"}`, `"` + strings.Repeat("a", 1<<20) + `"`, "steps"},
+		{`{"items":{"pattern":"^[a-z]{1,1000}$"}}`, "[" + list(300, `"`+strings.Repeat("a", 500)+`"`) + "]", ""},
 		{`{"uniqueItems":true}`, "[" + colliding + "]", "steps"},
 		{`{"not":{"format":"ipv4"}}`, `"` + strings.Repeat(".", maxFormatBytes+1) + `"`, "limit for the format"},
 		{`{"uniqueItems":true,"items":{"enum":[` + list(10000, "@") + `]}}`, "[" + list(10000, "@") + "]", ""},

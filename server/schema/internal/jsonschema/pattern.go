@@ -110,7 +110,18 @@ func (c *patternCompiler) compilePart(source, part string) (*pattern, error) {
 	if err != nil {
 		return nil, patternError(source, err)
 	}
-	return &pattern{re: compiled, source: source, size: size, prefix: anchoredPrefix(tree)}, nil
+	return &pattern{re: compiled, source: source, size: size - idleInstructions(tree), prefix: anchoredPrefix(tree)}, nil
+}
+
+// idleInstructions counts the copies of the class in a pattern such as ^[a-z]{1,255}, of which only one runs for each byte.
+func idleInstructions(tree *syntax.Regexp) int {
+	if tree.Op == syntax.OpConcat && tree.Sub[0].Op == syntax.OpBeginText && tree.Sub[1].Op == syntax.OpRepeat {
+		repeat := tree.Sub[1]
+		if size, _ := programSize(repeat.Sub[0]); size == 1 && (len(repeat.Sub[0].Rune) > 0 || repeat.Sub[0].Op == syntax.OpAnyCharNotNL) {
+			return max(repeat.Min, repeat.Max, 1) - 1
+		}
+	}
+	return 0
 }
 
 func anchoredPrefix(tree *syntax.Regexp) string {

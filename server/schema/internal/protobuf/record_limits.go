@@ -15,8 +15,8 @@ const (
 	maxAnyDepth = 4
 	// A record's JSON may have baseJSONBytes plus maxExpansion times the record's size. Zero values take no space in a
 	// record, so without this limit each tiny record in a search could cost codec.MaxDocumentBytes.
-	baseJSONBytes = 32 << 10
-	maxExpansion  = 256
+	baseJSONBytes = 128 << 10
+	maxExpansion  = 1024
 	// oneofFieldsPerValue is the rate at which a wide oneof is charged: to set one of its fields, dynamicpb clears all others.
 	oneofFieldsPerValue = 32
 )

@@ -148,8 +148,11 @@ func TestInvalidPayloads(t *testing.T) {
 
 func TestExpansionIsLimited(t *testing.T) {
 	wide := mustParse(t, proto3+"message M { repeated M m = 1;"+numbered(1000, "int32 f# = #;")+"}")
-	_, err := wide.Decode(nil, []byte("\x00"+strings.Repeat("\x0a\x00", 10)))
-	wantFieldError(t, err, "the JSON exceeds 38144 bytes")
+	if _, err := wide.Decode(nil, []byte("\x00"+strings.Repeat("\x0a\x00", 10))); err != nil {
+		t.Error(err)
+	}
+	_, err := wide.Decode(nil, []byte("\x00"+strings.Repeat("\x0a\x00", 20)))
+	wantFieldError(t, err, "the JSON exceeds 173056 bytes")
 	_, err = mustParse(t, recordSchema).Decode(nil, []byte("\x00"+delimited(13, "\x18\xff\xff\xff\xff\x07")))
 	wantFieldError(t, err, "field total: the decimal's digits or scale exceed")
 }
