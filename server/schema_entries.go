@@ -143,7 +143,7 @@ func (s *SchemaEntries) Commit(ctx context.Context, version uint64, changes []me
 func (s *SchemaEntries) awaitAgreed(ctx context.Context) error {
 	b := s.b
 	if !b.allows(format.Schemas) && !b.awaitAllowed(ctx, format.Schemas) {
-		return fmt.Errorf("%w: the schema registry needs every node to run this release; finish the upgrade", ErrUnavailable)
+		return fmt.Errorf("%w: the schema registry cannot be changed yet: %s", ErrUnavailable, upgradeRemedy)
 	}
 	// A single node allows a feature before its first heartbeat, but the command needs the agreed version.
 	if err := b.cache.await(ctx, func() bool { return b.agreedOn(format.Schemas) }); err != nil {
