@@ -77,12 +77,17 @@ func (d *Decoder) Value(topic string, rec *record.Record) Decoded {
 	return Decoded{Err: errNoSchema}
 }
 
-// Document is Value, but returns nil and no error for a value without a schema id.
+// Document is Value for a search. It returns nil and no error for a value without a schema id, or with
+// a prefix that only looks like one, so that other binary formats are searched as they are stored.
 func (d *Decoder) Document(topic string, rec *record.Record) ([]byte, error) {
-	if len(rec.Headers) == 0 && !mayHavePrefix(rec.Value) {
+	named := len(lastHeader(rec.Headers, ValueHeader)) > 0
+	if !named && !mayHavePrefix(rec.Value) || d.schemas.highestID() == 0 || !named && !d.schemas.mayBeNamedBy(rec.Value) {
 		return nil, nil
 	}
 	value := d.decode(&d.value, topic, rec.Value, rec.Headers, ValueHeader)
+	if unknown, ok := value.Err.(unknownSchemaError); ok && !named && unknown.ref.id == 0 && !unknown.stale {
+		return nil, nil // a failure would reveal that the GUID is registered
+	}
 	return value.JSON, value.Err
 }
 

@@ -8,26 +8,8 @@ import (
 )
 
 // MayDecode reports whether a value in an uncompressed batch may have a schema.
-// With orFail, one that is not registered counts too.
-func (d *Decoder) MayDecode(batch []byte, orFail bool) bool {
-	records := batch[record.HeaderLen:]
-	if d.schemas.highestID() == 0 || !mayHaveSchemaIDs(records, func([]byte) bool { return true }) {
-		return false
-	}
-	// Many binary formats begin like a schema id.
-	return orFail || d.schemas.anyRegistered(records) || d.schemas.syncOnce() && d.schemas.anyRegistered(records) || d.schemas.stale
-}
-
-// anyRegistered is mayHaveSchemaIDs for the schemas that this node may have.
-func (rs *readableSchemas) anyRegistered(records []byte) (found bool) {
-	err := rs.registry.View(func(c *Catalog) error {
-		found = mayHaveSchemaIDs(records, func(value []byte) bool {
-			ref, _, ok := cutSchemaRef(value)
-			return ref.id > 0 && ref.id <= c.MaxID() || ok && ref.id == 0 && len(c.IDsOfGUID(ref.guid)) > 0
-		})
-		return nil
-	})
-	return found || err != nil
+func (d *Decoder) MayDecode(batch []byte) bool {
+	return d.schemas.highestID() != 0 && mayHaveSchemaIDs(batch[record.HeaderLen:], d.schemas.mayBeNamedBy)
 }
 
 // mayHaveSchemaIDs checks the encoded records of a batch, and returns true if it cannot parse them.

@@ -25,7 +25,7 @@ func TestMayDecodeIgnoresOtherBinaryValues(t *testing.T) {
 	} {
 		b := record.NewBuilder(record.CodecNone)
 		b.Append(0, nil, []byte(tc.value), nil)
-		if got := d.MayDecode(b.Build(nil), false); got != tc.want {
+		if got := d.MayDecode(b.Build(nil)); got != tc.want {
 			t.Errorf("%q: got %t", tc.value, got)
 		}
 	}

@@ -46,9 +46,11 @@ type readableSchemas struct {
 	o        DecoderOptions
 
 	known  []readableSchema
-	synced bool  // an unknown id has caused the one sync of this fetch
-	stale  bool  // that sync has failed
-	maxID  int32 // after that sync
+	synced bool // an unknown id has caused the one sync of this fetch
+	stale  bool // that sync has failed
+
+	maxID    int32
+	revision uint64 // of the registry, when maxID was read
 }
 
 // readableSchema is the result of a lookup: an id and a codec, or an error.
@@ -99,13 +101,13 @@ func (rs *readableSchemas) syncOnce() bool {
 		return false
 	}
 	rs.stale = !rs.o.Backoff.sync(rs.ctx, rs.registry)
-	rs.synced, rs.maxID = true, rs.highestID()
+	rs.synced = true
 	return true
 }
 
 // lookUp returns nil if the schema is unknown or the reader may not use it.
 func (rs *readableSchemas) lookUp(topic string, ref schemaRef) (found *Schema, err error) {
-	if rs.registry == nil || rs.synced && ref.id > rs.maxID {
+	if rs.registry == nil || rs.synced && ref.id > rs.highestID() {
 		return nil, nil
 	}
 	var topicSubject string
@@ -130,11 +132,32 @@ func (rs *readableSchemas) lookUp(topic string, ref schemaRef) (found *Schema, e
 }
 
 // highestID returns 0 if no schema was ever registered.
-func (rs *readableSchemas) highestID() (id int32) {
-	if rs.registry != nil {
-		_ = rs.registry.View(func(c *Catalog) error { id = c.MaxID(); return nil }) // lookUp reports the error
+func (rs *readableSchemas) highestID() int32 {
+	if rs.registry == nil {
+		return 0
 	}
-	return id
+	if revision := rs.registry.Revision(); revision != rs.revision {
+		rs.revision = revision
+		_ = rs.registry.View(func(c *Catalog) error { rs.maxID = c.MaxID(); return nil }) // lookUp reports the error
+	}
+	return rs.maxID
+}
+
+// mayBeNamedBy reports whether a value's prefix may be that of a registered schema. Many binary formats begin like one.
+func (rs *readableSchemas) mayBeNamedBy(value []byte) bool {
+	ref, _, ok := cutSchemaRef(value)
+	if !ok || ref.id <= 0 && ref.guid == [16]byte{} {
+		return false
+	}
+	return rs.assigned(&ref) || rs.syncOnce() && rs.assigned(&ref) || rs.stale
+}
+
+func (rs *readableSchemas) assigned(ref *schemaRef) (found bool) {
+	if ref.id > 0 {
+		return ref.id <= rs.highestID()
+	}
+	err := rs.registry.View(func(c *Catalog) error { found = len(c.IDsOfGUID(ref.guid)) > 0; return nil })
+	return found || err != nil
 }
 
 // unknownSchemaError does not reveal whether a schema exists. It is formatted lazily, because a

@@ -11,8 +11,8 @@ type Decoder interface {
 	// Document returns the value of r as JSON, which is valid until the next call. It returns nil
 	// and no error for a value without a schema.
 	Document(topic string, r *record.Record) ([]byte, error)
-	// MayDecode reports whether Document may return JSON, or with orFail an error, for a record of an uncompressed batch.
-	MayDecode(batch []byte, orFail bool) bool
+	// MayDecode reports whether Document may return JSON or an error for a record of an uncompressed batch.
+	MayDecode(batch []byte) bool
 }
 
 // readsValue reports whether an expression may depend on a record's value.
@@ -29,16 +29,6 @@ func (s source) hasValue() bool { return s == inValue || s == inDocument || s ==
 func (n *requirement) readsValue() bool {
 	for i := range n.anyOf {
 		if n.anyOf[i].in.hasValue() {
-			return true
-		}
-	}
-	return false
-}
-
-// readsJSON reports whether the requirement is on json, which fails for a record that cannot be decoded.
-func (n *requirement) readsJSON() bool {
-	for i := range n.anyOf {
-		if n.anyOf[i].in == inDocument {
 			return true
 		}
 	}

@@ -112,7 +112,7 @@ func (f *Filter) Skip(partition int32, stored []byte, h *record.Header) bool {
 		if !n.infallible && !f.prefiltering() || n.inBatch(&f.at, records) {
 			continue
 		}
-		if f.query.Decoder == nil || !n.readsValue() || !f.query.Decoder.MayDecode(stored, n.readsJSON()) {
+		if f.query.Decoder == nil || !n.readsValue() || !f.query.Decoder.MayDecode(stored) {
 			return true
 		}
 	}

@@ -182,8 +182,9 @@ func TestDecodedSearch(t *testing.T) {
 	}
 	filler("c")
 	filler("d")
+	// The prefilter of an equality skips the unassigned id 9, like any other binary value.
 	for where, failed := range map[string]int{
-		`json.id == 9007199254740993`: 2, `json.id > 9007199254740992`: 2, `json.name == "ab"`: 2, `json.id % 2 == 1`: 2,
+		`json.id == 9007199254740993`: 1, `json.id > 9007199254740992`: 2, `json.name == "ab"`: 1, `json.id % 2 == 1`: 2,
 		`text.contains("740993")`: 0, `value.contains("740993")`: 0,
 	} {
 		for _, read := range []string{"records?", "records?value=decoded&", "records?order=time&", "records?order=newest&", "keys?"} {
@@ -341,5 +342,21 @@ func TestDecodedDeadLettersUseTheSubjectOfTheirTopic(t *testing.T) {
 	n.must(s.Enforce(t.Context(), root, true))
 	if got := readDecoded(t, n, "GET /v1/topics/dead/records?where=has(json.id)", "", alice).offsets(); !slices.Equal(got, []int64{0}) {
 		t.Errorf("the offsets %v are decoded, want only 0", got)
+	}
+}
+
+func TestSearchTreatsUnassignedIDsAsOtherBinaryValues(t *testing.T) {
+	t.Parallel()
+	n := Start(t)
+	create(t, n, `{"name":"t"}`)
+	storeBatch(t, n, []string{binaryValue("\x00\x00\x00\x00\x09"), binaryValue("\x01sixteen bytes...")})
+	for _, registry := range []string{"empty", "unrelated"} {
+		for _, order := range []string{"time", "newest"} {
+			body := string(call(t, n, "GET /v1/topics/t/records?where=json.a==1&order="+order, "").want(t, http.StatusOK).body)
+			if !strings.Contains(body, `"failed":2`) || strings.Contains(body, "schema") {
+				t.Errorf("%s registry: %s", registry, body)
+			}
+		}
+		addReadSchema(t, n, "other", schema.Avro, `"long"`)
 	}
 }
