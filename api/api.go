@@ -119,7 +119,8 @@ type Server struct {
 	specTag      string
 	hints        hints
 	reads        *read.Engine
-	security     Security // nil: authentication is not enabled
+	decoded      *response.Memory // for large decoded records
+	security     Security         // nil: authentication is not enabled
 	authz        *authz.Authorizer
 }
 
@@ -152,7 +153,7 @@ func newServer(d Deps) *Server {
 		},
 		ready: d.Ready, version: d.Version, traceURL: optional(d.TraceURL), gather: d.Gatherer, specTag: specTag(),
 		security: d.Security, loadHistory: d.LoadHistory, queues: d.Queues, pushPolicy: d.PushPolicy, schemas: d.Schemas,
-		authz: authz.New(d.Security, topicExists, now),
+		authz: authz.New(d.Security, topicExists, now), decoded: response.NewMemory(int(limits.MaxInFlightBytes / 2)),
 	}
 }
 

@@ -36,7 +36,7 @@ func (s *Server) newGroupPage(ctx context.Context, w http.ResponseWriter, p *pol
 	g.scope, g.out = read.SeveralTopics, s.newResponse(w, response.JSON)
 	g.client.attach(&opts)
 	g.client.attachDecoder(ctx, &opts, p.value)
-	g.style = recordStyle{withTopic: true, form: p.value, decoder: opts.Decoder}
+	g.style = recordStyle{withTopic: true, form: p.value, decoder: s.decoderFor(ctx, g.out, p.value, opts.Decoder)}
 	g.group = s.reads.NewGroupReader(p.group, g, opts)
 
 	b := recordjson.AppendText(append(g.out.Buf.B, `{"member":`...), p.member)

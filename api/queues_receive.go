@@ -234,23 +234,34 @@ func (rc *receiver) respond(w http.ResponseWriter, r *http.Request, form recordj
 
 // writeRecords returns false if the client is disconnected. The queue has applied max_bytes to the
 // stored records, so those that exceed it once they are decoded return to the queue.
+// So do those for which the node has no memory.
 func (rc *receiver) writeRecords(ctx context.Context, pg *page, form recordjson.ValueForm) bool {
-	style := recordStyle{withTopic: true, form: form}
+	var decoder *responseDecoder
 	if form == recordjson.Decoded {
-		style.decoder = rc.s.newDecoder(ctx, rc.who)
+		lock := cmp.Or(rc.request.Lock, rc.queue.Settings.Lock)
+		wait, cancel := context.WithTimeout(ctx, min(lock/4, time.Second)) // an expired lock would count as a failed delivery
+		defer cancel()
+		decoder = rc.s.decoderFor(wait, pg.out, form, rc.s.newDecoder(ctx, rc.who))
 	}
 	buf, size := pg.out.Buf, 0
 	for i := range rc.records {
-		if form == recordjson.Decoded && size >= rc.request.MaxBytes {
+		rec, b := &rc.records[i], buf.B
+		if i > 0 {
+			b = append(b, ',')
+		}
+		before, fits := len(b), true
+		if decoder == nil {
+			b = recordjson.AppendTopicRecord(b, rec.Topic, rec.Partition, &rec.Record, form == recordjson.Embedded)
+		} else if fits = size < rc.request.MaxBytes; fits {
+			key, value, err := decoder.reserve(rec.Topic, &rec.Record, true)
+			b, fits = recordjson.AppendDecoded(b, rec.Topic, rec.Partition, &rec.Record, key, value), err == nil
+		}
+		if !fits {
 			rc.Charge(-rc.costOf(rc.records[i:]))
 			rc.returnRecords(ctx, i)
 			break
 		}
-		if i > 0 {
-			buf.B = append(buf.B, ',')
-		}
-		rec, before := &rc.records[i], len(buf.B)
-		buf.B = recordjson.AppendDelivery(style.AppendRecord(buf.B, rec.Topic, rec.Partition, &rec.Record), rec)
+		buf.B = recordjson.AppendDelivery(b, rec)
 		if size += len(buf.B) - before; !pg.EndRound() {
 			return false
 		}

@@ -196,14 +196,14 @@ func (s *Server) writeRecord(
 		return
 	}
 	s.readAccountOf(r, middleware.Identity(w)).Charge(auth.ConsumerByteRate, quota.RecordBytes(rec.Key, rec.Value, rec.Headers))
+	out := s.newResponse(w, response.JSON)
+	defer out.Release()
 	style := recordStyle{form: form.value}
 	if form.value == recordjson.Decoded {
-		style.decoder = s.newDecoder(r.Context(), middleware.Identity(w))
+		style.decoder = s.decoderFor(r.Context(), out, form.value, s.newDecoder(r.Context(), middleware.Identity(w)))
 		h["Cache-Control"] = []string{cacheNever} // the result changes with the registry and the caller's permissions
 	}
 	if form.whole {
-		out := s.newResponse(w, response.JSON)
-		defer out.Release()
 		out.Buf.B = append(style.AppendRecord(out.Buf.B, topic, p, rec), '\n')
 		out.Finish()
 		return
@@ -211,7 +211,7 @@ func (s *Server) writeRecord(
 	setRecordHeaders(h, p, rec)
 	body := rec.Value
 	if style.decoder != nil {
-		value := style.decoder.Value(topic, rec)
+		_, value := style.decoder.decode(topic, rec, false)
 		if setDecodedHeaders(h, value); value.JSON != nil {
 			body = value.JSON
 		}
@@ -224,8 +224,6 @@ func (s *Server) writeRecord(
 		return
 	}
 	h["Content-Length"] = []string{itoa(int64(len(body)))}
-	out := s.newResponse(w, response.Value)
-	defer out.Release()
 	out.Started = true
 	w.WriteHeader(http.StatusOK)
 	if r.Method != http.MethodHead {

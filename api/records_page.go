@@ -46,6 +46,7 @@ func (pg *page) Idle() { pg.out.ClearDeadline() }
 func (s *Server) writePage(w http.ResponseWriter, r *http.Request, p *readParams, reader *read.Reader) error {
 	pg := &page{renderer: p.renderer(reader), out: s.newResponse(w, response.JSON)}
 	defer pg.out.Release()
+	pg.style.decoder = s.decoderFor(r.Context(), pg.out, p.value, p.Decoder)
 	if pg.search {
 		pg.out.BeforeWrite = reader.PauseScan
 	}

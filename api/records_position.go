@@ -19,7 +19,7 @@ type renderer struct {
 }
 
 func (p *readParams) renderer(reader *read.Reader) renderer {
-	style := recordStyle{withTopic: p.Scope == read.SeveralTopics, form: p.value, decoder: p.Decoder}
+	style := recordStyle{withTopic: p.Scope == read.SeveralTopics, form: p.value}
 	return renderer{reader: reader, scope: p.Scope, search: p.Searches(), style: style}
 }
 

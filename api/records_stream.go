@@ -60,6 +60,7 @@ const (
 // newStream prepares the response. Without a reader the stream can only fail.
 func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams, reader *read.Reader) *stream {
 	st := &stream{Writer: s.newResponse(w, p.format), renderer: p.renderer(reader), s: s, r: r, p: p, lastMessage: s.now()}
+	st.style.decoder = s.decoderFor(r.Context(), st.Writer, p.value, p.Decoder)
 	h := w.Header()
 	// A browser saves a download, and a cache stores a closed range, whatever its last line says.
 	st.strict = p.strict || p.format == response.Value || h["Content-Disposition"] != nil || h.Get("Cache-Control") == cacheMinute ||
@@ -68,7 +69,7 @@ func (s *Server) newStream(w http.ResponseWriter, r *http.Request, p *readParams
 	case reader == nil:
 	case p.Live:
 		reader.OnGap(st.reportGaps)
-		if p.Decoder == nil { // what is decoded depends on the caller's permissions
+		if st.style.decoder == nil { // what is decoded depends on the caller's permissions
 			reader.ShareEncoding(st.style)
 		}
 	case p.format == response.Value:
@@ -131,6 +132,9 @@ func (st *stream) next() (n int, err error) {
 
 // run continues the stream after its first round, which has returned err.
 func (st *stream) run(err error) {
+	if st.Reserved() {
+		st.Drain()
+	}
 	for {
 		switch delay := st.reader.TakeQuotaDelay(); {
 		case err != nil:

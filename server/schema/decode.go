@@ -16,6 +16,10 @@ import (
 // maxKeptDocument limits the buffers that a Decoder keeps between fetches.
 const maxKeptDocument = 16 << 10
 
+// LargeDocument is the size above which a Decoder keeps no reference to a result.
+// Callers limit how many such documents they hold, because a small record can expand to one.
+const LargeDocument = 1 << 20
+
 var errNoSchema = errors.New("the value has no schema id and is not JSON")
 
 // Decoded is the result of decoding a key or value. It is zero if there is nothing to decode.
@@ -113,7 +117,9 @@ func (d *Decoder) decode(buf *[]byte, topic string, data []byte, headers []recor
 	if err != nil {
 		return Decoded{Err: fmt.Errorf("cannot decode with schema %d: %w", s.id, err)}
 	}
-	*buf = doc
+	if len(doc) <= LargeDocument {
+		*buf = doc
+	}
 	return Decoded{JSON: doc, ID: s.id}
 }
 

@@ -45,3 +45,8 @@ func (f *Filter) decode(r *record.Record) (*record.Record, error) {
 	f.decoded.Value = doc
 	return &f.decoded, nil
 }
+
+// maxKeptDocument limits the decoded value that a Filter still refers to while its read waits.
+const maxKeptDocument = 64 << 10
+
+func (f *Filter) dropDocument() { f.decoded, f.vars = record.Record{}, activation{topic: f.vars.topic} }

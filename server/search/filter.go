@@ -52,7 +52,9 @@ func (f *Filter) Match(partition int32, r *record.Record) (bool, error) {
 	}
 	var undecodable error
 	if where.readsValue && f.query.Decoder != nil {
-		r, undecodable = f.decode(r)
+		if r, undecodable = f.decode(r); r == &f.decoded && len(r.Value) > maxKeptDocument {
+			defer f.dropDocument()
+		}
 	}
 	if f.prefiltering() && undecodable == nil { // the bytes of an undecodable record do not show whether it could match
 		f.at = batchRange{string(f.vars.topic), partition, r.Offset, r.Offset, r.Timestamp, r.Timestamp}

@@ -5,10 +5,12 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -358,5 +360,57 @@ func TestSearchTreatsUnassignedIDsAsOtherBinaryValues(t *testing.T) {
 			}
 		}
 		addReadSchema(t, n, "other", schema.Avro, `"long"`)
+	}
+}
+
+func TestLargeDecodedRecordsWaitForMemory(t *testing.T) {
+	t.Parallel()
+	n := Start(t, WithAPIDeps(func(d *api.Deps) { d.Limits.MaxInFlightBytes = 16 << 20 }))
+	create(t, n, `{"name":"t"}`)
+	symbol := strings.Repeat("A", 200)
+	addReadSchema(t, n, "t-value", schema.Avro, `{"type":"array","items":{"type":"enum","name":"E","symbols":["`+symbol+`"]}}`)
+	array := func(items int) string {
+		return binaryValue("\x00\x00\x00\x00\x01" + string(binary.AppendVarint(nil, int64(items))) + strings.Repeat("\x00", items+1))
+	}
+	const large, records = 6000, "/v1/topics/t/partitions/0/records"
+	storeBatch(t, n, append([]string{array(large), array(large), array(70_000)}, slices.Repeat([]string{array(0)}, 2000)...))
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true}} // n.Client reads ahead
+	open := func(query string) (*http.Response, error) {
+		return client.Get(n.URL + records + query + "value=decoded")
+	}
+	stalled, err := open("/2?") // more than the socket buffers hold
+	n.must(err)
+	defer stalled.Body.Close()
+
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	for query, want := range map[string]int{
+		"/0?": 1, "/0?format=json&": 1, "?limit=2&": 2, "?limit=2&format=ndjson&": 2, "?limit=2&format=value&": 2,
+		"?offset=0&limit=2&format=sse&": 2, "?limit=1&where=json.size()>0&": 1, "?limit=2&where=json.size()>0&format=ndjson&": 2,
+	} {
+		readers.Go(func() {
+			resp, err := open(query)
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			defer resp.Body.Close()
+			body, err := io.ReadAll(resp.Body)
+			if got := strings.Count(string(body), symbol); got != want*large || err != nil {
+				t.Errorf("%s: %d items: %v", query, got, err)
+			}
+		})
+	}
+	const receive, fields = "POST /v1/queues/q/receive", `{"topics":["t"],"value":"decoded","wait_ms":20000}`
+	if got := readDecoded(t, n, receive, fields).offsets(); got != nil {
+		t.Errorf("received %v without memory", got)
+	}
+	if got := readDecoded(t, n, "GET "+records+"?value=decoded&where=offset==9", "").offsets(); !slices.Equal(got, []int64{9}) {
+		t.Errorf("a scan for a small record found %v", got)
+	}
+	n.must(stalled.Body.Close())
+	readers.Wait()
+	if got := readDecoded(t, n, receive, fields); !slices.Equal(got.offsets(), []int64{0}) || got.Records[0].Delivery != 1 {
+		t.Errorf("received %v, want the first delivery of offset 0", got.offsets())
 	}
 }

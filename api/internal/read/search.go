@@ -81,6 +81,7 @@ type searchState struct {
 	first   []int // indexes of the partitions to search first, because the key belongs there
 	isScan  bool  // it counts as open, and each round needs a slot
 	hasSlot bool
+	hasCore bool
 
 	decodeStart time.Time // when the round had decoded its first record
 	overtime    bool      // the round has exceeded maxDecodeTime
@@ -170,8 +171,8 @@ func (s *searchState) resume(ctx context.Context) bool {
 	return s.acquire(ctx, t.C, s.engine.Scans.handover) == nil
 }
 
-// PauseScan frees a scan's slot until its next round. Call it between rounds, before anything
-// that may block on the client. It does nothing for other reads.
+// PauseScan frees a scan's slot until its next round. Call it before anything that may block on a client:
+// between rounds, or for the last record of one. It does nothing for other reads.
 func (r *Reader) PauseScan() { r.search.freeSlot() }
 
 // release ends the scan: the search has ended, or has caught up and sees only new records.
@@ -188,12 +189,20 @@ func (s *searchState) freeSlot() {
 		return
 	}
 	scans := s.engine.Scans
+	s.freeCore()
 	s.hasSlot = false
 	scans.running.Dec()
 	select {
 	case scans.handover <- struct{}{}:
 	default:
 		<-scans.slots
+	}
+}
+
+func (s *searchState) freeCore() {
+	if s.hasCore {
+		s.hasCore = false
+		<-s.engine.Scans.cores
 	}
 }
 
@@ -217,7 +226,8 @@ func (s *searchState) run(ctx context.Context, work func() (int, error)) (int, e
 	case <-ctx.Done():
 		return 0, context.Cause(ctx)
 	}
-	defer func() { <-s.engine.Scans.cores }()
+	s.hasCore = true
+	defer s.freeCore()
 	start := s.engine.Now()
 	n, err := work()
 	end := s.engine.Now()

@@ -31,8 +31,11 @@ type Writer struct {
 	LongestWrite time.Duration
 	unflushed    time.Duration // how long the last write took, until the next flush
 
-	// BeforeWrite, unless nil, is called before everything that may block on the client.
+	// BeforeWrite, unless nil, is called before everything that may block on a client.
 	BeforeWrite func()
+
+	memory   *Memory // nil without a reservation
+	reserved int64
 }
 
 // NewWriter returns a Writer of a 200 response in format f. Each write may take up to timeout.
@@ -42,6 +45,7 @@ func NewWriter(w http.ResponseWriter, f Format, timeout time.Duration, now func(
 
 // Release returns the buffer to its pool.
 func (w *Writer) Release() {
+	w.unreserve()
 	if w.Buf != nil {
 		bufpool.Put(w.Buf)
 		w.Buf = nil
@@ -77,7 +81,10 @@ func (w *Writer) Start() {
 func (w *Writer) Drain() {
 	if w.Start(); w.Buf != nil {
 		w.Send(w.Buf.B)
-		w.Buf.B = w.Buf.B[:0]
+		if w.Buf.B = w.Buf.B[:0]; w.Reserved() {
+			w.Buf.B = nil
+			w.unreserve()
+		}
 	}
 }
 

@@ -22,11 +22,23 @@ func (d *dispatcher) startDecoded(ctx context.Context, p *partition, deliveries 
 			continue
 		}
 		m := message{queue: d.queue, partition: p, Delivery: delivery}
-		if m.decoded = decoder.Value(p.topic, &m.Record); m.decoded.ID != 0 {
+		m.decoded = decoder.Value(p.topic, &m.Record)
+		if d.expands = m.decoded.ID != 0 && len(m.decoded.JSON) > schema.LargeDocument; d.awaitsMemory() {
+			d.queueAck(ticketOf(p, &delivery), queue.Outcome{Action: queue.Return})
+			roomBytes = 0
+			continue
+		}
+		if m.decoded.ID != 0 {
 			m.decoded.JSON = bytes.Clone(m.decoded.JSON)
 			m.Value = m.decoded.JSON
 		}
 		roomBytes -= size(&m.Record)
 		d.start(ctx, m, probe)
 	}
+}
+
+// awaitsMemory reports whether the queue must do without the one request that a full budget allows,
+// which is meant for a record of the stored size.
+func (d *dispatcher) awaitsMemory() bool {
+	return d.expands && d.queue.Settings.Push.Decoded && d.s.budget.bytes.Load() >= maxBytes
 }

@@ -71,6 +71,7 @@ type dispatcher struct {
 	partitions      partitions
 	warned          time.Time // real time
 	load            load
+	expands         bool // the last record was large once decoded
 	senders         int
 	acks            map[*partition][]queue.Ack
 	acksDue         time.Time // real time
@@ -220,7 +221,7 @@ func (d *dispatcher) pause(ctx context.Context) {
 
 // room returns how many requests may start now.
 func (d *dispatcher) room() load {
-	if d.owner == nil || d.gone {
+	if d.owner == nil || d.gone || d.awaitsMemory() {
 		return load{}
 	}
 	room := d.s.budget.room(d.load)
