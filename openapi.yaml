@@ -433,6 +433,7 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Linearizable'}
         - {$ref: '#/components/parameters/Strict'}
+        - {$ref: '#/components/parameters/KeySchema'}
       responses:
         '200':
           description: The records. The list is empty if `wait` elapsed before any record arrived.
@@ -459,6 +460,7 @@ paths:
         '410': {$ref: '#/components/responses/Problem410'}
         '412': {$ref: '#/components/responses/Problem412'}
         '416': {$ref: '#/components/responses/Problem416'}
+        '422': {$ref: '#/components/responses/Problem422'}
         '429': {$ref: '#/components/responses/Problem429'}
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
@@ -752,6 +754,7 @@ paths:
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Linearizable'}
         - {$ref: '#/components/parameters/Strict'}
+        - {$ref: '#/components/parameters/KeySchema'}
       responses:
         '200':
           description: The records. The list is empty if `wait` elapsed before any record arrived.
@@ -796,6 +799,7 @@ paths:
         '410': {$ref: '#/components/responses/Problem410'}
         '412': {$ref: '#/components/responses/Problem412'}
         '416': {$ref: '#/components/responses/Problem416'}
+        '422': {$ref: '#/components/responses/Problem422'}
         '429': {$ref: '#/components/responses/Problem429'}
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}

@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/read"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/api/middleware"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
@@ -115,6 +116,14 @@ func (s *Server) pinnedTopic(name string, id *server.TopicID) (server.Topic, err
 
 // serveRead opens a reader and writes the response in the requested format.
 func (s *Server) serveRead(w http.ResponseWriter, r *http.Request, p *readParams, topics ...server.Topic) error {
+	if p.encoding.IsSet() { // only reads of one topic have the parameter
+		to := write.Request{Topic: topics[0], Encoding: p.encoding, Schemas: s.newSchemas(r.Context(), w)}
+		key, err := to.EncodeKey(p.Query.Key)
+		if err != nil {
+			return s.failRead(w, r, p, err)
+		}
+		p.Query.Key = key
+	}
 	who := middleware.Identity(w)
 	p.client = readClient{s: s, who: who, account: s.readAccountOf(r, who)}
 	p.client.attach(&p.Options)

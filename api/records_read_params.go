@@ -14,6 +14,7 @@ import (
 	"github.com/chroniklog/chronik/api/internal/recordjson"
 	"github.com/chroniklog/chronik/api/internal/request"
 	"github.com/chroniklog/chronik/api/internal/response"
+	"github.com/chroniklog/chronik/api/internal/write"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/search"
@@ -23,11 +24,11 @@ import (
 var (
 	partitionParamNames = []string{
 		"cursor", "offset", "from", "timestamp", "tail", "end", "until", "key", "where", "order", "limit", "max_bytes", "min_bytes", "wait",
-		"isolation", "clamp", "format", "follow", "value", "topic_id", "strict", linearizable,
+		"isolation", "clamp", "format", "follow", "value", "topic_id", "strict", linearizable, write.KeySchemaParam,
 	}
 	topicParamNames = []string{
 		"cursor", "from", "timestamp", "tail", "until", "key", "where", "order", "limit", "max_bytes", "min_bytes", "wait",
-		"isolation", "clamp", "format", "follow", "value", "topic_id", "strict", linearizable,
+		"isolation", "clamp", "format", "follow", "value", "topic_id", "strict", linearizable, write.KeySchemaParam,
 	}
 	topicsParamNames = []string{
 		"topics", "cursor", "from", "timestamp", "tail", "until", "key", "where", "order", "limit", "max_bytes", "min_bytes", "wait",
@@ -61,6 +62,7 @@ type readParams struct {
 	value      recordjson.ValueForm
 	format     response.Format
 	formatSet  bool
+	encoding   write.Encoding // of Query.Key
 	topicID    *server.TopicID
 	topics     []string
 }
@@ -113,6 +115,8 @@ func (p *readParams) check() error {
 			name = "key"
 		}
 		return problem.InvalidParameter(name, "format=recordbatch returns batches as stored and cannot be searched: use another format")
+	case p.encoding.IsSet() && !p.Query.HasKey:
+		return problem.InvalidParameter(write.KeySchemaParam, "requires the parameter key; to decode keys, use value=decoded")
 	case p.MinBytes > 0 && p.format != response.JSON:
 		return problem.InvalidParameter("min_bytes", "does not apply to a stream, which sends records immediately: omit it, or use format=json")
 	case p.MinBytes > 0 && p.Wait == 0:
@@ -172,6 +176,8 @@ func (p *readParams) Set(name, v string) (err error) {
 			return problem.InvalidParameter(name, "has %d bytes, but a key has at most %d", len(v), p.limits.MaxKeyBytes)
 		}
 		p.Query.HasKey, p.Query.Key = true, []byte(v)
+	case write.KeySchemaParam:
+		err = p.encoding.Set(name, v)
 	case "order":
 		p.Order, err = parseOrder(v)
 	case "prefix":

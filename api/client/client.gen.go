@@ -4251,6 +4251,9 @@ type ReadPartitionParams struct {
 	// Strict If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last line so that the HTTP client reports a failure. Always on for `format=value` and `format=recordbatch`.
 	Strict *Strict `form:"strict,omitempty" json:"strict,omitempty"`
 
+	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
+	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
+
 	// LastEventID Resume an event stream after this event. Overrides the starting point in the query and carries over the remaining `limit`. Records deleted in the meantime are reported in the `missed` field of an initial `heartbeat` event. After an `end` event with the reason `limit` or `end`, the response is 204, which stops `EventSource` from reconnecting.
 	LastEventID *LastEventId `json:"Last-Event-ID,omitempty"`
 
@@ -4527,6 +4530,9 @@ type ReadTopicParams struct {
 
 	// Strict If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last line so that the HTTP client reports a failure. Always on for `format=value` and `format=recordbatch`.
 	Strict *Strict `form:"strict,omitempty" json:"strict,omitempty"`
+
+	// KeySchema Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
+	KeySchema *KeySchema `form:"key_schema,omitempty" json:"key_schema,omitempty"`
 
 	// LastEventID Resume an event stream after this event. Overrides the starting point in the query and carries over the remaining `limit`. Records deleted in the meantime are reported in the `missed` field of an initial `heartbeat` event. After an `end` event with the reason `limit` or `end`, the response is 204, which stops `EventSource` from reconnecting.
 	LastEventID *LastEventId `json:"Last-Event-ID,omitempty"`
@@ -11958,6 +11964,18 @@ func NewReadPartitionRequest(server string, topic TopicName, partition Partition
 
 		}
 
+		if params.KeySchema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "key_schema", *params.KeySchema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -13156,6 +13174,18 @@ func NewReadTopicRequest(server string, topic TopicName, params *ReadTopicParams
 		if params.Strict != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "strict", *params.Strict, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.KeySchema != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "key_schema", *params.KeySchema, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -22598,6 +22628,8 @@ type ReadPartitionResponse struct {
 	ApplicationproblemJSON412 *Problem412
 	// ApplicationproblemJSON416 the response for an HTTP 416 `application/problem+json` response
 	ApplicationproblemJSON416 *Problem416
+	// ApplicationproblemJSON422 the response for an HTTP 422 `application/problem+json` response
+	ApplicationproblemJSON422 *Problem422
 	// ApplicationproblemJSON429 the response for an HTTP 429 `application/problem+json` response
 	ApplicationproblemJSON429 *Problem429
 	// ApplicationproblemJSON500 the response for an HTTP 500 `application/problem+json` response
@@ -22661,6 +22693,11 @@ func (r ReadPartitionResponse) GetApplicationproblemJSON412() *Problem412 {
 // GetApplicationproblemJSON416 returns the response for an HTTP 416 `application/problem+json` response
 func (r ReadPartitionResponse) GetApplicationproblemJSON416() *Problem416 {
 	return r.ApplicationproblemJSON416
+}
+
+// GetApplicationproblemJSON422 returns the response for an HTTP 422 `application/problem+json` response
+func (r ReadPartitionResponse) GetApplicationproblemJSON422() *Problem422 {
+	return r.ApplicationproblemJSON422
 }
 
 // GetApplicationproblemJSON429 returns the response for an HTTP 429 `application/problem+json` response
@@ -23888,6 +23925,8 @@ type ReadTopicResponse struct {
 	ApplicationproblemJSON412 *Problem412
 	// ApplicationproblemJSON416 the response for an HTTP 416 `application/problem+json` response
 	ApplicationproblemJSON416 *Problem416
+	// ApplicationproblemJSON422 the response for an HTTP 422 `application/problem+json` response
+	ApplicationproblemJSON422 *Problem422
 	// ApplicationproblemJSON429 the response for an HTTP 429 `application/problem+json` response
 	ApplicationproblemJSON429 *Problem429
 	// ApplicationproblemJSON500 the response for an HTTP 500 `application/problem+json` response
@@ -23947,6 +23986,11 @@ func (r ReadTopicResponse) GetApplicationproblemJSON412() *Problem412 {
 // GetApplicationproblemJSON416 returns the response for an HTTP 416 `application/problem+json` response
 func (r ReadTopicResponse) GetApplicationproblemJSON416() *Problem416 {
 	return r.ApplicationproblemJSON416
+}
+
+// GetApplicationproblemJSON422 returns the response for an HTTP 422 `application/problem+json` response
+func (r ReadTopicResponse) GetApplicationproblemJSON422() *Problem422 {
+	return r.ApplicationproblemJSON422
 }
 
 // GetApplicationproblemJSON429 returns the response for an HTTP 429 `application/problem+json` response
@@ -34773,6 +34817,13 @@ func ParseReadPartitionResponse(rsp *http.Response) (*ReadPartitionResponse, err
 		}
 		response.ApplicationproblemJSON416 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 422:
+		var dest Problem422
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.ApplicationproblemJSON422 = &dest
+
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 429:
 		var dest Problem429
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -36385,6 +36436,13 @@ func ParseReadTopicResponse(rsp *http.Response) (*ReadTopicResponse, error) {
 			return nil, err
 		}
 		response.ApplicationproblemJSON416 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 422:
+		var dest Problem422
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.ApplicationproblemJSON422 = &dest
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 429:
 		var dest Problem429

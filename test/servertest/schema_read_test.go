@@ -414,3 +414,19 @@ func TestLargeDecodedRecordsWaitForMemory(t *testing.T) {
 		t.Errorf("received %v, want the first delivery of offset 0", got.offsets())
 	}
 }
+
+func TestSearchForEncodedKey(t *testing.T) {
+	t.Parallel()
+	n := Start(t)
+	create(t, n, `{"name":"t"}`)
+	records, _ := mixedRecords(t, n)
+	storeBatch(t, n, records)
+	for _, read := range []string{"GET /v1/topics/t/records?key_schema=", "GET /v1/topics/t/partitions/0/records?key_schema="} {
+		if got := readDecoded(t, n, read+"latest&key=%222%22", "").offsets(); !slices.Equal(got, []int64{2}) {
+			t.Errorf("%s: offsets %v", read, got)
+		}
+		call(t, n, read+"1", "").want(t, http.StatusBadRequest)
+		call(t, n, read+"2&key=%222%22", "").want(t, http.StatusNotFound)
+		call(t, n, read+"1&key=2", "").want(t, http.StatusUnprocessableEntity)
+	}
+}
