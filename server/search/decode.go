@@ -1,6 +1,8 @@
 package search
 
 import (
+	"strings"
+
 	"cel.dev/cel-go/common/ast"
 
 	"github.com/chroniklog/chronik/storage/record"
@@ -18,7 +20,8 @@ type Decoder interface {
 // readsValue reports whether an expression may depend on a record's value.
 func readsValue(tree ast.Expr) (reads bool) {
 	ast.PreOrderVisit(tree, ast.NewExprVisitor(func(e ast.Expr) {
-		reads = reads || e.Kind() == ast.IdentKind && scope(nil).sourceOf(e).hasValue()
+		// A leading dot names a variable that a macro's own one hides.
+		reads = reads || e.Kind() == ast.IdentKind && (scope(nil).sourceOf(e).hasValue() || strings.HasPrefix(e.AsIdent(), "."))
 	}))
 	return reads
 }

@@ -187,7 +187,7 @@ func TestDecodedSearch(t *testing.T) {
 	// The prefilter of an equality skips the unassigned id 9, like any other binary value.
 	for where, failed := range map[string]int{
 		`json.id == 9007199254740993`: 1, `json.id > 9007199254740992`: 2, `json.name == "ab"`: 1, `json.id % 2 == 1`: 2,
-		`text.contains("740993")`: 0, `value.contains("740993")`: 0,
+		`text.contains("740993")`: 0, `value.contains("740993")`: 0, `[1].all(json, .json.id % 2 == 1)`: 2,
 	} {
 		for _, read := range []string{"records?", "records?value=decoded&", "records?order=time&", "records?order=newest&", "keys?"} {
 			page := readDecoded(t, n, "GET /v1/topics/t/"+read+"where="+url.QueryEscape(where), "")
