@@ -42,6 +42,8 @@ type Registry struct {
 	parser   *parser
 	changing *semaphore.Weighted // this node's changes take turns, because all but one would conflict
 
+	expiredClaim uint64 // guarded by changing
+
 	syncFailed atomic.Pointer[time.Time] // when TrySync last failed
 
 	revision atomic.Uint64 // of the store, when the catalog was updated

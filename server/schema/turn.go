@@ -36,11 +36,16 @@ func (r *Registry) claimTurn(ctx context.Context) error {
 	}
 }
 
-// awaitTurn waits while the last change is a claim. Its node may have failed, or found nothing to change.
+// awaitTurn waits while the last change is a claim. Its node may have failed, or found nothing to change,
+// so a claim expires. The caller holds r.changing.
 func (r *Registry) awaitTurn(ctx context.Context) {
-	for start := time.Now(); ctx.Err() == nil && time.Since(start) < turnWait; time.Sleep(turnPoll) {
-		var claimed bool
-		if r.View(func(*Catalog) error { claimed = r.claim != 0 && r.claim == r.version; return nil }) != nil || !claimed {
+	for start := time.Now(); ctx.Err() == nil; time.Sleep(turnPoll) {
+		var claim, version uint64
+		err := r.View(func(*Catalog) error { claim, version = r.claim, r.version; return nil })
+		if time.Since(start) >= turnWait {
+			r.expiredClaim = claim
+		}
+		if err != nil || claim != version || claim == r.expiredClaim {
 			return
 		}
 	}
