@@ -65,11 +65,9 @@ func (e *Encoder) Type() Type { return e.schema.Type }
 
 // Encode returns the schema id followed by the encoded document. An invalid document results in a *RecordError.
 func (e *Encoder) Encode(document []byte) ([]byte, error) {
-	start, err := e.finder.beginRecord()
-	if err != nil {
+	if err := e.finder.checkTime(); err != nil {
 		return nil, err
 	}
-	defer e.finder.endRecord(start)
 	encoded, err := e.encode(document)
 	if err != nil {
 		return nil, e.finder.invalidContent("", err)

@@ -223,11 +223,9 @@ func (p *partValidator) latestVersion() (*Schema, error) {
 }
 
 func (p *partValidator) checkContent(s codec.Schema, payload []byte) error {
-	start, err := p.beginRecord()
-	if err != nil {
+	if err := p.checkTime(); err != nil {
 		return err
 	}
-	defer p.endRecord(start)
 	return p.invalidContent(p.part, s.Validate(payload))
 }
 

@@ -54,5 +54,9 @@ func (f *Finder) version(subject string, number int32) (s *Schema, err error) {
 // codec leaves the event loop, because parsing a schema and applying it can both be slow.
 func (f *Finder) codec(s *Schema) (codec.Schema, error) {
 	http1.Leave(f.ctx)
-	return f.r.codec(s)
+	parsed, err := f.r.codec(s)
+	if err != nil {
+		return nil, err
+	}
+	return f.timed(parsed), nil
 }

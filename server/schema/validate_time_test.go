@@ -1,7 +1,9 @@
 package schema
 
 import (
+	"bytes"
 	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,11 +11,14 @@ import (
 	"github.com/chroniklog/chronik/server/schema/internal/codec"
 )
 
-// slowSchema takes half of a request's time for each record.
-type slowSchema struct{ codec.Schema }
+// slowSchema takes a fixed time for each record.
+type slowSchema struct {
+	codec.Schema
+	delay time.Duration
+}
 
-func (slowSchema) Validate([]byte) error {
-	<-time.After(maxRequestTime / 2)
+func (s slowSchema) Validate([]byte) error {
+	<-time.After(s.delay)
 	return nil
 }
 
@@ -21,22 +26,49 @@ func (s slowSchema) Encode(dst, document []byte, _ string) ([]byte, error) {
 	return dst, s.Validate(document)
 }
 
-func TestRecordsShareATimeLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := &Finder{ctx: t.Context()}
-		e, v := Encoder{finder: f, schema: new(Schema), parsed: slowSchema{}}, partValidator{Finder: f}
-		both := func(wantLimit bool) {
-			t.Helper()
-			_, err := e.Encode([]byte("1"))
-			for _, err := range []error{err, v.checkContent(slowSchema{}, nil)} {
-				if _, limit := errors.AsType[*TimeLimitError](err); limit != wantLimit {
-					t.Errorf("got %v, want the time limit: %t", err, wantLimit)
-				}
-			}
+// recordsWithinLimit encodes and validates large records in turn, and counts them until the time limit.
+func recordsWithinLimit(t *testing.T, f *Finder, s codec.Schema) (count int) {
+	e, v := Encoder{finder: f, schema: new(Schema), parsed: f.timed(s)}, partValidator{Finder: f}
+	for document := bytes.Repeat([]byte("1"), largeRecordBytes+1); count < 100; count++ {
+		var err error
+		if count%2 == 0 {
+			_, err = e.Encode(document)
+		} else {
+			err = v.checkContent(e.parsed, document)
 		}
-		both(false)
-		both(true)
-		f.ResetTime()
-		both(false)
-	})
+		if _, limit := errors.AsType[*TimeLimitError](err); limit {
+			break
+		} else if err != nil {
+			t.Error(err)
+		}
+	}
+	return count
+}
+
+func TestRecordsShareATimeLimit(t *testing.T) {
+	for name, c := range map[string]struct {
+		delay          time.Duration
+		requests, want int
+	}{
+		"alone":             {time.Second / 2, 1, 20},
+		"waiting for slots": {time.Second / 2, 50, 20},
+		"a paused process":  {time.Minute, 1, 5},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := parseAs(t, newParser(nil), slowSchema{delay: c.delay})
+			var requests sync.WaitGroup
+			for range c.requests {
+				requests.Go(func() {
+					f := &Finder{ctx: t.Context()}
+					for range 2 {
+						if got := recordsWithinLimit(t, f, s); got != c.want {
+							t.Errorf("%s: %d records, want %d", name, got, c.want)
+						}
+						f.ResetTime()
+					}
+				})
+			}
+			requests.Wait()
+		})
+	}
 }

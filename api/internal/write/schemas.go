@@ -187,8 +187,8 @@ func schemaProblem(err error, part string) error {
 		return nil
 	case *schema.RecordError:
 		err, part = problem.InField(&problem.Error{Code: problem.CodeInvalidSchema, Detail: e.Reason}, e.Path), cmp.Or(e.Part, part)
-	case *schema.TimeLimitError:
-		return problem.Errorf(problem.CodeBodyTooLarge, "%v", e)
+	case *schema.TimeLimitError: // retryable, because the node may be overloaded
+		return &problem.Error{Code: problem.CodeTooManyBytes, RetryAfter: time.Second, Detail: e.Error()}
 	case *problem.Error:
 	default:
 		err = problem.Translate(err)
