@@ -324,7 +324,12 @@ func (a *appender) begin(ctx context.Context, topic string, part *producePart, r
 
 // cause returns the validation error of a batch that its partition has found to be new, and otherwise err.
 func (p *producePart) cause(err error) error {
-	if p.invalid != nil && errors.Is(err, partition.ErrOffsetConflict) {
+	if p.invalid == nil {
+		return err
+	}
+	gap, ok := errors.AsType[*partition.SequenceGapError](err)
+	ahead := ok && !gap.Retriable && (&partition.ProducerSeq{Seq: gap.Got}).Follows(&partition.ProducerSeq{Seq: gap.Expected})
+	if ahead || errors.Is(err, partition.ErrOffsetConflict) {
 		return p.invalid
 	}
 	return err

@@ -233,7 +233,7 @@ func TestSchemaValidationRecognizesStoredSequences(t *testing.T) {
 	t.Parallel()
 	n := Start(t, NoSync())
 	addVersion(t, n, "sales", schema.JSON, saleJSON)
-	create(t, n, `{"name":"t"}`)
+	create(t, n, `{"name":"t","configs":{"compression.type":"zstd"}}`)
 	c := validationClient(t, n, 12)
 	produce := func(seq int32, want int16) {
 		t.Helper()
@@ -256,6 +256,7 @@ func TestSchemaValidationRecognizesStoredSequences(t *testing.T) {
 	call(t, n, "PATCH /v1/topics/t", `{"configs":{`+requiresSales+`}}`, sendsPatch).want(t, http.StatusOK)
 	produce(0, 0)
 	produce(1, kerr.InvalidRecord.Code)
+	produce(2, kerr.InvalidRecord.Code) // pipelined behind the rejected batch
 	post("records", sendsText, "b", 0, http.StatusOK)
 	post("records", sendsText, "b", 3, http.StatusUnprocessableEntity)
 	post("batches", jsonType, batch, 1, http.StatusConflict)
