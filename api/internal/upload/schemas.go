@@ -62,6 +62,7 @@ func (st *stream) readValidated() error {
 			if err := st.appendCompleteLines(); err != nil {
 				return err
 			}
+			st.shrink()
 			return st.readLines()
 		}
 		if st.end == len(st.buf) {
@@ -87,6 +88,14 @@ func (st *stream) readValidated() error {
 			return st.appendIfValid()
 		}
 	}
+}
+
+// shrink releases the room that was taken for a batch. read does that only if a read ends with a line.
+func (st *stream) shrink() {
+	buf := make([]byte, max(readBytes, st.end-st.start))
+	st.memory.charge(len(buf)-len(st.buf), false)
+	end := copy(buf, st.buf[st.start:st.end])
+	st.buf, st.start, st.end = buf, 0, end
 }
 
 // appendIfValid appends the lines of a complete body only if all are valid. It prepares them twice,
