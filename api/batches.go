@@ -205,7 +205,7 @@ func (s *Server) appendLines(u *upload.Upload, p *writeRequest, name string, tex
 	permission := &authz.Lease{Who: p.who, Op: auth.Write, On: authz.Topic(p.Topic.Name)}
 	o := upload.StreamOptions{
 		Writer: &s.writer, RecordLimits: s.limits.record(), MaxRecordBytes: s.limits.MaxRecordBytes,
-		MaxPendingBytes: s.limits.MaxBatchBytes, MaxInFlightBytes: s.limits.MaxInFlightBytes,
+		MaxPendingBytes: s.limits.MaxBatchBytes, MaxInFlightBytes: s.limits.MaxInFlightBytes, BatchWait: s.limits.BatchWait,
 		ReadTimeout: s.limits.LinesTimeout, WriteTimeout: writeTimeout * s.limits.Heartbeat, Draining: s.broker.Draining(),
 		HalfDuplex:  !r.ProtoAtLeast(1, 1) || request.Prefers(r, preferAfterBody) || strings.EqualFold(r.Header.Get(logHalfDuplex), "true"),
 		Authorize:   func() error { return permission.Check(s.authz) },

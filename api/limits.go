@@ -61,6 +61,9 @@ type Limits struct {
 	ScanTime time.Duration
 	// MaxPage is the largest page of a list. Default 1,000.
 	MaxPage int
+	// BatchWait is how long after its first byte a body of unknown length must end to be validated as one
+	// batch. A slower one may be an endless pipe, or may wait for the results of its earlier lines. Default 1 s.
+	BatchWait time.Duration
 }
 
 // DefaultLimits are the limits that openapi.yaml declares.
@@ -71,7 +74,7 @@ func DefaultLimits() Limits {
 		MaxReadRecords: 1_000, MaxReadBytes: 10 << 20, MaxWait: time.Minute,
 		MaxHeaders: 100, MaxHeaderBytes: 32 << 10, MaxKeyBytes: 32 << 10, MaxRatio: 250,
 		Heartbeat: 15 * time.Second, AppendTimeout: 30 * time.Second, BodyTimeout: 30 * time.Second,
-		LinesTimeout: time.Hour, MaxPage: 1_000, MaxScans: 4, ScanWait: 5 * time.Second, ScanTime: 30 * time.Second,
+		LinesTimeout: time.Hour, MaxPage: 1_000, MaxScans: 4, ScanWait: 5 * time.Second, ScanTime: 30 * time.Second, BatchWait: time.Second,
 	}
 }
 
@@ -97,6 +100,7 @@ func (l Limits) withDefaults() Limits {
 	l.MaxScans = cmp.Or(l.MaxScans, d.MaxScans)
 	l.ScanWait = cmp.Or(l.ScanWait, d.ScanWait)
 	l.ScanTime = cmp.Or(l.ScanTime, d.ScanTime)
+	l.BatchWait = cmp.Or(l.BatchWait, d.BatchWait)
 	return l
 }
 

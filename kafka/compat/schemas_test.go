@@ -18,6 +18,7 @@ import (
 	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/server/secret"
 	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 const (
@@ -169,6 +170,9 @@ func startSchemaCluster(t *testing.T, clients []schemaClient) *schemaCluster {
 	c := &schemaCluster{ca: filepath.Join(filepath.Dir(file), secret.CAName), passwords: map[string]string{}}
 	c.nodes = servertest.StartCluster(t, 3, servertest.Unchecked(), servertest.WithEnforced(), noFailover,
 		servertest.WithConfig(func(c *config.Config) { c.SecretFile, c.GroupInitialDelay = file, 0 })).Nodes
+	for _, n := range c.nodes {
+		wait.Until(t, "the agreed version", n.Broker.Upgraded)
+	}
 
 	header := c.nodes[0].Administrator()
 	credentials := func(*tls.ConnectionState) (string, error) { return header, nil }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/node"
@@ -29,6 +30,7 @@ func withNode(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	n.Schemas().SetSyncTimeout(time.Minute)
 	t.Cleanup(func() {
 		if err := n.Shutdown(context.Background()); err != nil {
 			t.Errorf("shutdown: %v", err)

@@ -30,9 +30,7 @@ func (b *SyncBackoff) sync(ctx context.Context, r *Registry) bool {
 	if failed := b.failed.Load(); failed != nil && time.Since(*failed) < decodeSyncPause {
 		return false
 	}
-	limited, cancel := context.WithTimeout(ctx, decodeSyncTimeout)
-	defer cancel()
-	err := r.Sync(limited)
+	err := r.syncWithin(ctx, decodeSyncTimeout)
 	if err != nil && ctx.Err() == nil {
 		b.failed.Store(new(time.Now()))
 	}

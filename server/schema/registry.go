@@ -7,6 +7,7 @@
 package schema
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -44,7 +45,8 @@ type Registry struct {
 
 	expiredClaim uint64 // guarded by changing
 
-	syncFailed atomic.Pointer[time.Time] // when TrySync last failed
+	syncFailed   atomic.Pointer[time.Time] // when TrySync last failed
+	syncOverride atomic.Int64              // see SetSyncTimeout
 
 	revision atomic.Uint64 // of the store, when the catalog was updated
 	mu       sync.RWMutex
@@ -105,8 +107,11 @@ func (r *Registry) update() {
 // Its errors match server.ErrUnavailable.
 func (r *Registry) Sync(ctx context.Context) error { return r.syncWithin(ctx, syncTimeout) }
 
+// SetSyncTimeout replaces every limit on the wait for the controller, so that tests do not depend on load.
+func (r *Registry) SetSyncTimeout(timeout time.Duration) { r.syncOverride.Store(int64(timeout)) }
+
 func (r *Registry) syncWithin(ctx context.Context, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(time.Duration(r.syncOverride.Load()), timeout))
 	defer cancel()
 	if err := r.store.Sync(ctx); err != nil {
 		return fmt.Errorf("%w: this node cannot confirm that it has the latest schemas: %v", server.ErrUnavailable, err)

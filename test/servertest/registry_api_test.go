@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -244,7 +245,7 @@ func TestRegistryPathsAndBodies(t *testing.T) {
 
 func TestRegistryIsReadableAtEveryNodeAtOnce(t *testing.T) {
 	t.Parallel()
-	c := StartCluster(t, 3)
+	c := startSchemaCluster(t)
 	for id := 1; id <= 9; id++ {
 		name := fmt.Sprint("R", id)
 		runRegistrySteps(t, c.Nodes[id%3], []registryStep{{"POST /subjects/" + name + "/versions", registryRecord(name), "200"}})
@@ -258,6 +259,7 @@ func TestRegistryIsReadableAtEveryNodeAtOnce(t *testing.T) {
 	c.Nodes[1].Kill()
 	c.Nodes[2].Kill()
 	wait.Until(t, "the node has no controller", func() bool { return c.Nodes[0].Node().MetadataStatus().Leader == 0 })
+	c.Nodes[0].Node().Schemas().SetSyncTimeout(time.Millisecond)
 	runRegistrySteps(t, c.Nodes[0], []registryStep{
 		{"GET /schemas/ids/9", "", "200"},
 		{"POST /subjects/R9/versions", registryRecord("R9"), `200 {"id":9,"version":1}`},

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/backup"
@@ -37,7 +38,7 @@ func storeSchema(t *testing.T, n *Node, q schema.Request) int32 {
 func TestSchemaIDsThroughKills(t *testing.T) {
 	t.Parallel()
 	const rounds, clients = 2, 50
-	c := StartCluster(t, 3, WithNetwork(new(Network)), PerNode(func(int32) []Option { return []Option{WithFS(vfs.NewMem())} }))
+	c := startSchemaCluster(t, WithNetwork(new(Network)), PerNode(func(int32) []Option { return []Option{WithFS(vfs.NewMem())} }))
 	confirmed := make([]schema.Version, rounds*clients)
 	for round := range rounds {
 		var registries []*schema.Registry
@@ -190,7 +191,7 @@ func TestFullRegistryReachesNewNodeBySnapshot(t *testing.T) {
 func TestIsolatedControllerReportsNoSchemaAsMissing(t *testing.T) {
 	t.Parallel()
 	network := new(Network)
-	c := StartCluster(t, 3, WithNetwork(network))
+	c := startSchemaCluster(t, WithNetwork(network))
 	defer network.Mend()
 	storeSchema(t, c.Nodes[0], documentedSchema("s", ""))
 	for _, n := range c.Nodes {
@@ -198,6 +199,7 @@ func TestIsolatedControllerReportsNoSchemaAsMissing(t *testing.T) {
 	}
 	isolated := knownController(t, c)
 	network.CutOff(isolated)
+	isolated.Node().Schemas().SetSyncTimeout(100 * time.Millisecond)
 	call(t, isolated, "GET /registry/schemas/ids/2", "").want(t, http.StatusServiceUnavailable)
 	call(t, isolated, "GET /registry/schemas/ids/1", "").want(t, http.StatusOK)
 }
@@ -207,4 +209,14 @@ func knownController(t *testing.T, c *Cluster) *Node {
 	var id server.NodeID
 	wait.Until(t, "a controller is known", func() bool { id = c.Nodes[0].Node().MetadataStatus().Leader; return id > 0 })
 	return c.Nodes[id-1]
+}
+
+// startSchemaCluster returns three nodes that have agreed on their version. A request waits only briefly for that.
+func startSchemaCluster(t *testing.T, opts ...Option) *Cluster {
+	t.Helper()
+	c := StartCluster(t, 3, opts...)
+	for _, n := range c.Nodes {
+		wait.Until(t, "the agreed version", n.Broker.Upgraded)
+	}
+	return c
 }

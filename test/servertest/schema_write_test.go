@@ -148,7 +148,7 @@ func TestSchemaWriteLimitsExpansion(t *testing.T) {
 
 func TestSchemaWriteRetryAfterLatestHasMoved(t *testing.T) {
 	t.Parallel()
-	c := StartCluster(t, 3, NoSync())
+	c := startSchemaCluster(t, NoSync())
 	n := c.Nodes[0]
 	create(t, n, `{"name":"t","partitions":8,"configs":{"cleanup.policy":"compact"}}`)
 	addVersion(t, n, "t-key", schema.Avro, `"int"`)

@@ -9,12 +9,14 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/server/schema"
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/test/wait"
@@ -173,18 +175,20 @@ func TestSchemaValidationLetsProducersContinue(t *testing.T) {
 
 func TestSchemaValidationInACluster(t *testing.T) {
 	t.Parallel()
-	c := StartCluster(t, 3, NoSync())
+	c := startSchemaCluster(t, NoSync())
 	n := c.Nodes[0]
 	create(t, n, `{"name":"t"}`)
 	call(t, n, "PATCH /v1/topics/t", `{"configs":{`+requiresID+`}}`, sendsPatch).want(t, http.StatusOK)
 	const unknown = "\x00\x00\x00\x00\x09"
 	for _, n := range c.Nodes {
+		n.must(n.Node().Schemas().Sync(t.Context())) // a change does not wait for a node that has missed its heartbeats
 		call(t, n, "POST /v1/topics/t/records", unknown).wantInvalidSchema(t, "value", "schema id 9")
 	}
 	// Without a controller, the node cannot know that the id does not exist.
 	c.Nodes[1].Kill()
 	c.Nodes[2].Kill()
 	wait.Until(t, "no controller", func() bool { return n.Broker.Cluster().Controller == 0 })
+	n.Node().Schemas().SetSyncTimeout(time.Millisecond)
 	call(t, n, "POST /v1/topics/t/records", unknown).want(t, http.StatusServiceUnavailable)
 	got := produceBuiltBatch(t, validationClient(t, n, 12), "t", batchOfValues(record.CodecNone, unknown))
 	if err := kerr.ErrorForCode(got.ErrorCode); !kerr.IsRetriable(err) {
@@ -268,7 +272,7 @@ func TestSchemaValidationRecognizesStoredSequences(t *testing.T) {
 
 func TestSchemaValidationRejectsAChunkedBatch(t *testing.T) {
 	t.Parallel()
-	n := Start(t, NoSync(), Unchecked())
+	n := Start(t, NoSync(), Unchecked(), WithAPILimits(func(l *api.Limits) { l.BatchWait = time.Hour }))
 	addVersion(t, n, "sales", schema.JSON, saleJSON)
 	create(t, n, `{"name":"t","configs":{`+requiresSales+`}}`)
 	for second, want := range map[string]int{`{}`: http.StatusUnprocessableEntity, `{"id":2}`: http.StatusOK} {
@@ -284,7 +288,7 @@ func TestSchemaValidationRejectsAChunkedBatch(t *testing.T) {
 
 func TestSchemaDeletionReachesAnOpenUpload(t *testing.T) {
 	t.Parallel()
-	n := Start(t, NoSync(), Unchecked())
+	n := Start(t, NoSync(), Unchecked(), WithAPILimits(func(l *api.Limits) { l.BatchWait = time.Millisecond }))
 	sale := addVersion(t, n, "sales", schema.Avro, saleAvro)
 	create(t, n, `{"name":"t","configs":{`+requiresSales+`}}`)
 	rest, lines := io.Pipe()

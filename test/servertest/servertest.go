@@ -192,6 +192,7 @@ func (n *Node) tryStartWithin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	started.Schemas().SetSyncTimeout(endTimeout)
 	n.transport = &http.Transport{MaxIdleConnsPerHost: 128}
 	n.node, n.URL, n.Broker = started, started.URL(), started.Broker()
 	n.Kafka = started.KafkaAddr()

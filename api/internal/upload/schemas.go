@@ -12,10 +12,6 @@ import (
 	"github.com/chroniklog/chronik/server/http1"
 )
 
-// batchWait is how long after its first byte a body of unknown length must end to count as one batch.
-// A slower one may be an endless pipe, or may wait for the results of its earlier lines.
-const batchWait = time.Second
-
 // maxChunkTime ends a chunk of expensive lines well before the time limit of its schema.Finder.
 const maxChunkTime = time.Second
 
@@ -73,7 +69,7 @@ func (st *stream) readValidated() error {
 			st.buf = append(st.buf, make([]byte, more)...)
 		}
 		if deadline == nil && st.end > 0 && !hasLength(st.R) {
-			deadline = time.After(batchWait)
+			deadline = time.After(st.BatchWait)
 		}
 		var readErr, err error
 		switch late, readErr, err = st.readBefore(deadline); {

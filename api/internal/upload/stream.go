@@ -50,6 +50,7 @@ type StreamOptions struct {
 	MaxInFlightBytes int64         // of the node; only shown in errors
 	ReadTimeout      time.Duration // of one read of the body
 	WriteTimeout     time.Duration // of one write of results
+	BatchWait        time.Duration // see api.Limits
 
 	Draining    <-chan struct{}           // closed when the node shuts down
 	Authorize   func() error              // fails if the client has lost its permission
