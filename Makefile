@@ -63,7 +63,8 @@ RACE       := CGO_ENABLED=1 $(TEST) -race -short -timeout 15m
 RACE_NODES := ./test/servertest ./api ./kafka ./server/chronik
 RACE_TESTS := ThroughFailover|ThroughKill|ThroughAnyNode|GroupAtRandom|SharePartitions|SharesPartitions|LeaderLost|UnderLoad|$\
 	ExactlyOnceOverHTTP|YearsLater|ReassignThrottled|WhileWritten|LongPoll|Shutdown|TakenAway|UsersOverHTTP|SearchPlaces|$\
-	ReleasedData|ZeroRetention|ResponseWaits|UploadStream|KeyedUpload|ShareAQueue|PushFailover|PushFollowsSettings|DecodeAfterRestore
+	ReleasedData|ZeroRetention|ResponseWaits|UploadStream|KeyedUpload|ShareAQueue|PushFailover|PushFollowsSettings|$\
+	DecodedReads|SchemaValidation|SchemaIDsThroughKills
 CONCURRENT  = $(filter-out $(RACE_NODES),$(sort $(patsubst %/,./%,$(dir $(shell \
 	grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=drivers '/?sync(/[a-z]+)?"$$|^[[:space:]]+go ' api kafka raft server storage)))))
 
