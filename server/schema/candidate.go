@@ -110,7 +110,8 @@ func (p *parser) parseCandidate(q Request, dependencies []dependency) (*candidat
 	if c.Text = parsed.Text(q.Normalize); len(c.Text) > MaxSchemaBytes {
 		return nil, 0, TooLarge.Errorf("As it is stored, the schema has %d bytes; the limit is %d.", len(c.Text), MaxSchemaBytes)
 	}
-	if c.Text != q.Text { // every node will parse the stored text, so that is what must be valid
+	// Every node will parse the stored text, so that is what must be valid. Compacting Avro cannot change the result.
+	if compacted := q.Type == Avro && !q.Normalize; c.Text != q.Text && !compacted {
 		if c.parsed, size, err = p.parse(q.Type, c.Text, dependencies); err != nil {
 			return nil, 0, err
 		}
