@@ -172,11 +172,14 @@ func (b *bench) checkedWrites(ctx context.Context, node *process) error {
 		}
 		values[i] = value[:largeValue]
 	}
+	// The disk's rate drifts by more than the check costs, so the topics alternate in many short rounds.
+	defer func(length, warmup time.Duration) { b.length, b.warmup = length, warmup }(b.length, b.warmup)
+	b.length, b.warmup = b.length/3, b.warmup/5
 	for codec, batch := range map[string][]byte{"plain": recordBatchOf(values), "zstd": zstdBatch(recordBatchOf(values))} {
 		if err := os.WriteFile(b.file("framed"), batch, 0o600); err != nil {
 			return err
 		}
-		for i := range 2 * b.rounds {
+		for i := range 2 * 6 * b.rounds {
 			if err := b.writeFramed(ctx, node, [...]string{"checked", "unchecked", "unchecked", "checked"}[i%4], codec); err != nil {
 				return err
 			}
