@@ -3,69 +3,108 @@ info:
   title: Chronik
   version: 1.0.0
   summary: A distributed log service over HTTP.
-  description: |
-    Topics are divided into partitions; a partition is a log of records, each with an offset. Offsets are
-    dense, final, and at most 2^53-1. "Next offset" is meant wherever an offset marks a place in the log.
+  description: >-
+    Chronik stores records in topics. A topic is divided into partitions, and each partition is a log in which every
+    record has an offset. Offsets are consecutive, never change, and are at most 2^53-1. An offset that marks a position
+    in the log, such as a committed offset, is the offset of the next record.
 
-    A record is answered when it is synced to disk on every in-sync replica (`acks=all`, the default).
 
-    Every error is `application/problem+json` (schema Problem). Its `code` is one of ErrorCode; `retryable`
-    says whether the same request can succeed later; `outcome` says whether anything was changed. A 429 or 503
-    carries Retry-After. HEAD works wherever GET does; of a stream it gives the head. A path that lacks the method
-    answers 405 with Allow. Headers above their limit are refused by the HTTP server itself with a plain 431, a
-    malformed request with a plain 400.
+    By default (`acks=all`), a write is acknowledged after every in-sync replica has synced it to disk.
 
-    Request bodies may be compressed (`Content-Encoding: gzip` or `zstd`); answers are, when Accept-Encoding
-    asks for it. Limits, unless configured otherwise (`GET /v1/cluster` tells): a record 1 MiB, a batch 10 MiB
-    or 10,000 records, `limit` 1,000, `max_bytes` 10 MiB, `wait` 60 s, request headers 64 KiB.
+
+    **Errors.** Errors have the type `application/problem+json` (schema `Problem`). `code` is an `ErrorCode`,
+    `retryable` says whether the same request can succeed later, and `outcome` says whether the request may have changed
+    anything. Responses with status 429 or 503 include `Retry-After`. The HTTP server itself rejects oversized headers
+    with a plain 431 and malformed HTTP with a plain 400.
+
+
+    **Methods.** Every GET operation also supports HEAD, which for a stream returns only the response headers. An
+    unsupported method returns 405 with an `Allow` header.
+
+
+    **Compression.** Request bodies may use `Content-Encoding: gzip` or `zstd`. Responses are compressed according to
+    `Accept-Encoding`.
+
+
+    **Schemas.** Every node serves Confluent's Schema Registry REST API under `/registry`, which this document does not
+    describe. Use `schema` to write JSON as Avro, Protobuf or JSON Schema records, and `value=decoded` to read them as JSON.
+
+
+    **Limits.** These are the defaults. `GET /v1/cluster` returns the limits of a node.
+
+
+    - Record: 1 MiB
+
+    - Batch: 10 MiB or 10,000 records
+
+    - Read: `limit` 1,000, `max_bytes` 10 MiB, `wait` 60 seconds
+
+    - Request headers: 64 KiB
   license: {name: Apache-2.0, identifier: Apache-2.0}
 servers:
-  - url: http://127.0.0.1:8080
-    description: A node started by `make run`.
-security: []
+  - url: /
+    description: The node that serves this document. In a generated client, set the base URL to the node's URL.
+security:
+  - bearerAuth: []
+  - basicAuth: []
+  - {}
 tags:
   - name: topics
     description: Create, configure and delete topics.
   - name: partitions
-    description: Leaders, replicas and offsets.
+    description: Inspect leaders, replicas and offsets, and add, trim or reassign partitions.
   - name: produce
     description: Write records.
   - name: consume
-    description: Read records, once or live.
+    description: Read, search and stream records.
   - name: keys
-    description: The latest record of each key of a compacted topic.
+    description: Use a compacted topic as a key-value store.
   - name: groups
-    description: Consumer groups, of HTTP and Kafka members together.
+    description: Consume records as a group and manage committed offsets. A group can have both HTTP and Kafka members.
+  - name: queues
+    description: >-
+      Process records as jobs, with an acknowledgement for each record, retries, delays and dead letters. A queue is a
+      Kafka share group, so it can have both HTTP and Kafka workers.
   - name: transactions
-    description: Several writes as one.
+    description: Write records and commit offsets atomically.
   - name: security
-    description: Users, tokens and what they may do.
+    description: >-
+      Manage authentication and authorization: users, sessions, API tokens, ACLs and quotas. A change waits up to five
+      seconds for all live nodes to confirm it. If any node, live or down, has not confirmed it, the successful response
+      lists the node IDs in the `Log-Unconfirmed-Nodes` header (for example, `2, 3`). Those nodes may still accept the
+      old credentials and apply the old ACLs.
   - name: cluster
-    description: The cluster and this node's health.
+    description: Monitor, administer, back up and restore the cluster.
 
 paths:
   /v1/topics:
     get:
       operationId: listTopics
       tags: [topics]
-      summary: List topics by name
+      summary: List topics
       parameters:
         - name: prefix
           in: query
-          description: Only names that begin with this.
+          description: Return only topics whose name starts with this prefix.
           schema: {type: string, maxLength: 249}
           example: order
         - name: limit
           in: query
-          description: The most topics of one page.
+          description: Maximum number of topics per page.
           schema: {type: integer, format: int32, minimum: 1, maximum: 1000, default: 100}
         - name: page_token
           in: query
-          description: next_page_token of the page before.
+          description: The `next_page_token` of the previous page.
           schema: {type: string, maxLength: 512}
+        - name: stats
+          in: query
+          description: >-
+            If true, include each topic's record count and size in `stats`. The node requests them from the partition
+            leaders, with one request per leader for the whole page.
+          schema: {type: boolean}
       responses:
         '200':
-          description: A page of topics in the order of their names.
+          description: A page of topics, sorted by name.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TopicList'}
@@ -80,7 +119,7 @@ paths:
       operationId: createTopic
       tags: [topics]
       summary: Create a topic
-      description: Answers once the topic is visible on this node and each partition has a leader.
+      description: Returns after the topic is visible on this node and every partition has a leader.
       requestBody:
         required: true
         content:
@@ -89,7 +128,7 @@ paths:
             example: {name: orders, partitions: 3, configs: {retention.ms: '604800000'}}
       responses:
         '201':
-          description: The topic as it was created.
+          description: The created topic.
           headers:
             Location: {$ref: '#/components/headers/Location'}
           content:
@@ -113,7 +152,8 @@ paths:
     get:
       operationId: describeTopic
       tags: [topics]
-      summary: Describe a topic with the value of each config
+      summary: Get a topic
+      description: Returns the topic with the effective value of every config.
       responses:
         '200':
           description: The topic.
@@ -131,10 +171,14 @@ paths:
     put:
       operationId: ensureTopic
       tags: [topics]
-      summary: Create the topic unless it exists
+      summary: Create a topic if it does not exist
       description: >-
-        What the body leaves out is not compared. When the topic exists with another partition count, replication
-        factor or config value than the body states, the answer is 409 topic_exists and nothing is changed.
+        If the topic exists, its partition count, replication factor and configs are compared with those in the body.
+        Omitted settings are not compared. Any difference returns 409 `topic_exists` and changes nothing.
+
+
+        Comparing configs requires the DescribeConfigs or Create permission on the topic. The error includes the
+        differing value only if the caller has DescribeConfigs.
       requestBody:
         required: false
         content:
@@ -143,7 +187,7 @@ paths:
             example: {partitions: 3}
       responses:
         '200':
-          description: The topic existed.
+          description: The topic already exists.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Topic'}
@@ -169,10 +213,10 @@ paths:
     patch:
       operationId: alterTopic
       tags: [topics]
-      summary: Change configs (JSON merge patch)
+      summary: Update a topic's configs
       description: >-
-        A body of the type `application/json` is the same merge patch. It is not listed below, where generators would make
-        two operations of it.
+        The body is a JSON merge patch. `application/json` is also accepted, with the same meaning. It is not listed as
+        a request type because client generators would create a second operation for it.
       requestBody:
         required: true
         content:
@@ -181,7 +225,7 @@ paths:
             example: {configs: {retention.ms: '3600000', segment.bytes: null}}
       responses:
         '200':
-          description: The topic after the change.
+          description: The updated topic.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Topic'}
@@ -201,10 +245,11 @@ paths:
     delete:
       operationId: deleteTopic
       tags: [topics]
-      summary: Delete the topic and its records
+      summary: Delete a topic
+      description: Deletes the topic and all its records.
       responses:
         '204':
-          description: The topic is gone.
+          description: The topic was deleted.
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -220,10 +265,10 @@ paths:
     get:
       operationId: listPartitions
       tags: [partitions]
-      summary: List the topic's partitions
+      summary: List partitions
       responses:
         '200':
-          description: Every partition in the order of its number.
+          description: All partitions of the topic, sorted by number.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/PartitionList'}
@@ -238,10 +283,10 @@ paths:
     post:
       operationId: addPartitions
       tags: [partitions]
-      summary: Raise the number of partitions
+      summary: Add partitions
       description: >-
-        Records stay where they are, but new records of a key may go to another partition than before. A compacted
-        topic therefore refuses unless force is true.
+        Existing records do not move, so new records with the same key may go to a different partition. For a compacted
+        topic, the request is therefore rejected unless `force` is true.
       requestBody:
         required: true
         content:
@@ -274,7 +319,7 @@ paths:
     get:
       operationId: describePartition
       tags: [partitions]
-      summary: Describe a partition
+      summary: Get a partition
       responses:
         '200':
           description: The partition.
@@ -295,7 +340,7 @@ paths:
     head:
       operationId: headPartition
       tags: [partitions]
-      summary: The partition's offsets as headers
+      summary: Get a partition's offsets as headers
       responses:
         '200':
           description: The partition exists.
@@ -303,12 +348,12 @@ paths:
             Log-Start-Offset: {$ref: '#/components/headers/Log-Start-Offset'}
             Log-High-Watermark: {$ref: '#/components/headers/Log-High-Watermark'}
         '400': {description: The request is malformed.}
-        '403': {description: The Host is not allowed.}
-        '404': {description: No such topic or partition.}
-        '429': {description: Too much is in flight.}
-        '500': {description: The node failed.}
-        '503': {description: Not now.}
-        '504': {description: The answer did not arrive in time.}
+        '403': {description: 'The caller lacks a permission, or the `Host` header is not allowed.'}
+        '404': {description: The topic or partition does not exist.}
+        '429': {description: A quota or a limit on concurrent work was exceeded. Retry after `Retry-After` seconds.}
+        '500': {description: An internal error occurred.}
+        '503': {description: The service is temporarily unavailable.}
+        '504': {description: The request timed out.}
   /v1/topics/{topic}/partitions/{partition}/offsets:
     parameters:
       - {$ref: '#/components/parameters/TopicName'}
@@ -316,14 +361,17 @@ paths:
     get:
       operationId: getOffsets
       tags: [partitions]
-      summary: A partition's offsets, or the offset at a time
+      summary: Get a partition's offsets
+      description: >-
+        Returns the partition's current offsets. With `timestamp`, also looks up the offset for a point in time.
       parameters:
         - name: timestamp
           in: query
           description: >-
-            The answer's offset is that of the first record that is not older. Unix milliseconds, where ten digits are
-            seconds and sixteen microseconds, or a time as in `from`.
-          schema: {anyOf: [{type: integer, format: int64}, {type: string}], x-go-type: int64}
+            Return the offset of the first record at or after this time. Accepts Unix milliseconds, Unix seconds with a
+            fraction (`1797465600.25`), or a time in the format of a read's `from` parameter. An integer with 10 digits
+            is read as seconds, and one with 16 digits as microseconds.
+          schema: {type: string, x-go-type: int64} # client generators mishandle an integer/string union
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Linearizable'}
@@ -352,12 +400,16 @@ paths:
     get:
       operationId: readTopic
       tags: [consume]
-      summary: Read all partitions of a topic
+      summary: Read records from a topic
       description: >-
-        Start with `from`, `timestamp` or `tail`; without any, at the earliest record. `until` is where the read ends.
-        While `more` is true, ask again with the answer's `cursor`. `key` and `where` give only some records. `order`
-        merges the partitions by time; those of a topic with more than 256 always are. Such a read covers what was there
-        when it began: it can't follow, its `partitions` are empty, and its last `cursor` is, too.
+        Reads all partitions. Set the start with `from`, `timestamp` or `tail` (default: the earliest record) and the
+        end with `until`. Filter with `key` and `where`. While `more` is true, request the next page with the response's
+        `cursor`.
+
+
+        `order` merges the partitions by timestamp. A topic with more than 256 partitions is always read in timestamp
+        order. A read of such a topic covers the records that existed when it began and does not support `follow`. Its
+        `partitions` array and its last `cursor` are empty.
       parameters:
         - {$ref: '#/components/parameters/From'}
         - {$ref: '#/components/parameters/Cursor'}
@@ -380,9 +432,11 @@ paths:
         - {$ref: '#/components/parameters/LastEventId'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Linearizable'}
+        - {$ref: '#/components/parameters/Strict'}
+        - {$ref: '#/components/parameters/KeySchema'}
       responses:
         '200':
-          description: Records, none when `wait` ended without any.
+          description: The records. The list is empty if `wait` elapsed before any record arrived.
           headers:
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Cursor: {$ref: '#/components/headers/Log-Cursor'}
@@ -406,6 +460,7 @@ paths:
         '410': {$ref: '#/components/responses/Problem410'}
         '412': {$ref: '#/components/responses/Problem412'}
         '416': {$ref: '#/components/responses/Problem416'}
+        '422': {$ref: '#/components/responses/Problem422'}
         '429': {$ref: '#/components/responses/Problem429'}
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
@@ -413,12 +468,16 @@ paths:
     post:
       operationId: produceRecord
       tags: [produce]
-      summary: Write one record; its value is the body
+      summary: Write a record
       description: >-
-        Every Content-Type is taken as opaque bytes and is kept with the record. The partition is that of
-        `partition`, else of the key, else of the Idempotency-Key, else the broker's choice. An unknown topic is
-        created when the node allows it and the record can be stored there. `expect_offset`, `fence` and Producer-Seq
-        need `partition`.
+        The request body is the record's value. It is stored as opaque bytes, together with its `Content-Type`. If the
+        topic does not exist, it is created, provided that the node allows automatic creation and the new topic can
+        store the record.
+
+
+        The partition is determined by the first of these that is present: `partition`, the key, the `Idempotency-Key`.
+        Otherwise the node chooses one. Keys are hashed with the topic's `chronik.partitioner`: `murmur2` (default),
+        `crc32` or `fnv1a`. `expect_offset`, `fence` and `Producer-Seq` require `partition`.
       parameters:
         - {$ref: '#/components/parameters/PartitionQuery'}
         - {$ref: '#/components/parameters/RecordKey'}
@@ -434,6 +493,12 @@ paths:
         - {$ref: '#/components/parameters/ProducerSeq'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
+        - {$ref: '#/components/parameters/RecordHeader'}
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/DeliverAt'}
+        - {$ref: '#/components/parameters/ValueSchema'}
+        - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/SchemaMessage'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -459,15 +524,16 @@ paths:
     get:
       operationId: readTopics
       tags: [consume]
-      summary: Read several topics as one
+      summary: Read records from several topics
       description: >-
-        As the read of one topic, with the same parameters. Records and `partitions` tell their `topic`, and one `cursor`
-        belongs to all. The topics have at most 256 partitions together. Each needs the right to read it.
+        Works like a read of one topic and takes the same parameters. Each record and each element of `partitions`
+        includes its `topic`, and one `cursor` covers all topics. The topics can have at most 256 partitions in total.
+        Requires the Read permission on every topic.
       parameters:
         - name: topics
           in: query
           required: true
-          description: The names of 1 to 100 topics, with commas between them.
+          description: Comma-separated list of 1 to 100 topic names.
           schema: {type: string}
           example: greetings
         - {$ref: '#/components/parameters/From'}
@@ -490,9 +556,10 @@ paths:
         - {$ref: '#/components/parameters/LastEventId'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Linearizable'}
+        - {$ref: '#/components/parameters/Strict'}
       responses:
         '200':
-          description: Records, none when `wait` ended without any.
+          description: The records. The list is empty if `wait` elapsed before any record arrived.
           headers:
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Cursor: {$ref: '#/components/headers/Log-Cursor'}
@@ -535,23 +602,36 @@ paths:
     post:
       operationId: produceBatch
       tags: [produce]
-      summary: Write many records
-      description: |
-        - `application/json`: all records of the body, one result for each, in order. Records of one partition
-          stay in order; the request is not atomic.
-        - `application/x-ndjson`: one BatchRecord per line; one BatchResultItem per line is answered, in order,
-          while the request is still sent. The body has no size limit, a line has that of a record. It may be
-          silent for an hour (`--lines-timeout`). What a read puts between its records, and its `end`, is passed over.
-        - `text/plain`: each line is a record, an empty one too; its value is the line without the line feed. `key`,
-          Log-Key and Log-Header hold for all of them. Size and silence are bounded as for NDJSON. The answer is the
-          short one of `Prefer: return=minimal`.
-        - `application/vnd.kafka.recordbatch.v2`: one or more record batches of Kafka's format, which needs
-          `partition`. They are stored as they are; one result for each batch.
+      summary: Write a batch of records
+      description: >-
+        Writes many records in one request. The request is not atomic. `Content-Type` selects the format:
+
+
+        - `application/json`: an array of records in `records`. The response has one result per record, in request
+        order. Records for the same partition keep their order.
+
+        - `application/x-ndjson`: one `BatchRecord` per line. The response has one `BatchResultItem` per line, in order.
+        For a chunked request, results are streamed during the upload. Otherwise they follow the body. The client may
+        send the whole body before reading. The body has no size limit, but each line is subject to the record size
+        limit. The upload may be idle for up to an hour (`--lines-timeout`). The `heartbeat` and `end` lines of a read
+        are ignored.
+
+        - `text/plain`: one record per line, including empty lines. The value is the line without its line feed. `key`,
+        `Log-Key` and `Log-Header` apply to every record. The size and idle limits are the same as for NDJSON. The
+        response is always the summary described under `Prefer: return=minimal`.
+
+        - `application/vnd.kafka.recordbatch.v2`: one or more Kafka record batches, stored unchanged. Requires
+        `partition`. The response has one result per batch.
+
+
+        A proxy that streams request bodies but is not full-duplex should add the request header `Log-Half-Duplex:
+        true`. Otherwise the first result stalls a chunked NDJSON upload. The header has the same effect as `Prefer:
+        respond-after-body` and leaves the client's own `Prefer` header intact.
       parameters:
         - {$ref: '#/components/parameters/PartitionQuery'}
         - name: key
           in: query
-          description: The key of each record as text; of `text/plain` only.
+          description: The key of every record, as text. Applies only to `text/plain`.
           schema: {type: string}
         - {$ref: '#/components/parameters/Acks'}
         - {$ref: '#/components/parameters/ExpectOffset'}
@@ -564,6 +644,12 @@ paths:
         - {$ref: '#/components/parameters/ProducerSeq'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
+        - {$ref: '#/components/parameters/RecordHeader'}
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/DeliverAt'}
+        - {$ref: '#/components/parameters/ValueSchema'}
+        - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/SchemaMessage'}
       requestBody:
         required: true
         content:
@@ -579,9 +665,10 @@ paths:
       responses:
         '200':
           description: >-
-            Every record was written. In an NDJSON answer, which begins with the first line that was written, each line
-            has its own result or error. A body of which no line was written is answered with a problem that tells the
-            `line`; where the refusals go on for more than a second, they are answered one by one.
+            All records were written, or the response is NDJSON. An NDJSON response starts when the first line is
+            written, and each of its lines has its own result or error. If no line is written, the response is instead a
+            problem with the `line` number. If lines keep being rejected for more than a second, the NDJSON response
+            starts anyway and reports each error.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
           content:
@@ -590,14 +677,14 @@ paths:
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/NdjsonStream'}
         '202':
-          description: acks=none, accepted into memory; offsets are not told.
+          description: With `acks=none`, the records were accepted into memory. The response has no offsets.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
           content:
             application/json:
               schema: {$ref: '#/components/schemas/BatchResult'}
         '207':
-          description: Some records were written, others not; each result tells.
+          description: Some records were written and others failed. Check each result.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
           content:
@@ -626,11 +713,14 @@ paths:
     get:
       operationId: readPartition
       tags: [consume]
-      summary: Read a partition from an offset
+      summary: Read records from a partition
       description: >-
-        Start with one of `offset`, `from`, `timestamp` and `tail`; without any, at the earliest record. While `more` is
-        true, ask again with the answer's `cursor`. `key` and `where` give only some records. A range with explicit
-        `offset` and `end` below the last stable offset never changes and carries an ETag, unless it is searched.
+        Set the start with one of `offset`, `from`, `timestamp` and `tail` (default: the earliest record). Filter with
+        `key` and `where`. While `more` is true, request the next page with the response's `cursor`.
+
+
+        A range with an explicit `offset` and an `end` below the last stable offset is immutable. Its response has an
+        `ETag` unless the read is filtered.
       parameters:
         - {$ref: '#/components/parameters/Cursor'}
         - name: offset
@@ -642,7 +732,7 @@ paths:
         - {$ref: '#/components/parameters/Tail'}
         - name: end
           in: query
-          description: The offset to stop before. The answer, live streams included, ends there.
+          description: Stop before this offset. Also applies to live streams.
           schema: {$ref: '#/components/schemas/Offset'}
         - {$ref: '#/components/parameters/Until'}
         - {$ref: '#/components/parameters/KeyFilter'}
@@ -663,9 +753,11 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Linearizable'}
+        - {$ref: '#/components/parameters/Strict'}
+        - {$ref: '#/components/parameters/KeySchema'}
       responses:
         '200':
-          description: Records, none when `wait` ended without any.
+          description: The records. The list is empty if `wait` elapsed before any record arrived.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             ETag: {$ref: '#/components/headers/ETag'}
@@ -707,6 +799,7 @@ paths:
         '410': {$ref: '#/components/responses/Problem410'}
         '412': {$ref: '#/components/responses/Problem412'}
         '416': {$ref: '#/components/responses/Problem416'}
+        '422': {$ref: '#/components/responses/Problem422'}
         '429': {$ref: '#/components/responses/Problem429'}
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
@@ -714,7 +807,8 @@ paths:
     post:
       operationId: produceToPartition
       tags: [produce]
-      summary: Write one record to a partition; its value is the body
+      summary: Write a record to a partition
+      description: The request body is the record's value.
       parameters:
         - {$ref: '#/components/parameters/RecordKey'}
         - {$ref: '#/components/parameters/RecordTimestamp'}
@@ -729,6 +823,12 @@ paths:
         - {$ref: '#/components/parameters/ProducerSeq'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
+        - {$ref: '#/components/parameters/RecordHeader'}
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/DeliverAt'}
+        - {$ref: '#/components/parameters/ValueSchema'}
+        - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/SchemaMessage'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200': {$ref: '#/components/responses/RecordRepeated'}
@@ -753,18 +853,18 @@ paths:
     delete:
       operationId: trimPartition
       tags: [partitions]
-      summary: Delete the records below an offset
+      summary: Delete records before an offset
       parameters:
         - name: before
           in: query
           required: true
-          description: The offset that the log starts at afterwards. Above the high watermark is 416.
+          description: The new log start offset. A value above the high watermark returns 416.
           schema: {$ref: '#/components/schemas/Offset'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
       responses:
         '204':
-          description: The records are gone. A log that started there or later is left as it is.
+          description: The records were deleted. If the log already starts at or after this offset, nothing changes.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             Log-Start-Offset: {$ref: '#/components/headers/Log-Start-Offset'}
@@ -786,10 +886,10 @@ paths:
     put:
       operationId: reassignPartition
       tags: [partitions]
-      summary: Reassign the partition to other replicas
+      summary: Reassign a partition
       description: >-
-        The new replicas are added at once; the old ones leave when the new ones are in sync. Until then the
-        partition shows `target`. Records are served all the time.
+        Moves the partition to other nodes. The new replicas are added immediately, and the old ones are removed once
+        the new ones are in sync. Until then, the partition has a `target` field. It remains available throughout.
       requestBody:
         required: true
         content:
@@ -798,7 +898,7 @@ paths:
             example: {replicas: [1]}
       responses:
         '202':
-          description: The reassignment is under way, or there was nothing to do.
+          description: The reassignment is in progress, or the partition already has these replicas.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Partition'}
@@ -817,10 +917,10 @@ paths:
     delete:
       operationId: cancelReassignment
       tags: [partitions]
-      summary: Cancel the reassignment
+      summary: Cancel a reassignment
       description: >-
-        The partition has its former replicas again, also those that are away. Until all of them are in sync, added ones
-        that are in sync stay, too. Without a reassignment nothing changes.
+        Restores the partition's original replicas, including any that are down. Added replicas that are in sync remain
+        until all original replicas are in sync. Does nothing if no reassignment is in progress.
       responses:
         '200':
           description: The partition.
@@ -849,12 +949,18 @@ paths:
     get:
       operationId: getRecord
       tags: [consume]
-      summary: One record's exact bytes
+      summary: Get a record
       description: >-
-        The body is the record's value with the Content-Type that it was written with. A tombstone is 204. Metadata
-        are in Log-* headers, as far as those have room. With `format=json` the body is the whole record as
-        `application/json`, schema Record; a tombstone is 200 then, its value null. 404 record_aborted says that the
-        record's transaction was aborted; before it has ended, there is no record yet.
+        Returns the exact bytes of the record's value, with the `Content-Type` that it was written with. Metadata is
+        returned in `Log-*` headers, up to their size limit. A tombstone returns 204.
+
+
+        With `format=json`, the body is the whole record as `application/json` (schema `Record`), and a tombstone
+        returns 200 with a null `value`.
+
+
+        A record of an aborted transaction returns 404 `record_aborted`. A record of an open transaction is treated as
+        not yet written.
       parameters:
         - {$ref: '#/components/parameters/Isolation'}
         - {$ref: '#/components/parameters/RecordFormat'}
@@ -866,12 +972,14 @@ paths:
         - {$ref: '#/components/parameters/Linearizable'}
       responses:
         '200':
-          description: The value.
+          description: The record's value.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Partition: {$ref: '#/components/headers/Log-Partition'}
+            Log-Schema-Id: {$ref: '#/components/headers/Log-Schema-Id'}
+            Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Offset: {$ref: '#/components/headers/Log-Offset'}
             Log-Timestamp: {$ref: '#/components/headers/Log-Timestamp'}
             Log-Key: {$ref: '#/components/headers/Log-Key'}
@@ -884,7 +992,7 @@ paths:
             '*/*':
               schema: {}
         '204':
-          description: The record is a tombstone, its value is null.
+          description: The record is a tombstone (its value is null).
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             Log-Partition: {$ref: '#/components/headers/Log-Partition'}
@@ -910,7 +1018,7 @@ paths:
     head:
       operationId: headRecord
       tags: [consume]
-      summary: One record's metadata as headers
+      summary: Get a record's metadata as headers
       parameters:
         - {$ref: '#/components/parameters/Isolation'}
         - {$ref: '#/components/parameters/RecordFormat'}
@@ -922,12 +1030,14 @@ paths:
         - {$ref: '#/components/parameters/Linearizable'}
       responses:
         '200':
-          description: The record exists; Content-Length and Content-Type are those of GET.
+          description: The record exists. `Content-Length` and `Content-Type` are the same as for GET.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Partition: {$ref: '#/components/headers/Log-Partition'}
+            Log-Schema-Id: {$ref: '#/components/headers/Log-Schema-Id'}
+            Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Offset: {$ref: '#/components/headers/Log-Offset'}
             Log-Timestamp: {$ref: '#/components/headers/Log-Timestamp'}
             Log-Key: {$ref: '#/components/headers/Log-Key'}
@@ -938,14 +1048,14 @@ paths:
         '304': {$ref: '#/components/responses/NotModified'}
         '307': {$ref: '#/components/responses/Redirected'}
         '400': {description: The request is malformed.}
-        '403': {description: The Host is not allowed.}
-        '404': {description: 'No such topic, partition or record.'}
-        '410': {description: The offset was trimmed.}
-        '412': {description: The topic is another one.}
-        '429': {description: Too much is in flight.}
-        '500': {description: The node failed.}
-        '503': {description: Not now.}
-        '504': {description: The answer did not arrive in time.}
+        '403': {description: 'The caller lacks a permission, or the `Host` header is not allowed.'}
+        '404': {description: 'The topic, partition or record does not exist.'}
+        '410': {description: The offset is below the log start offset.}
+        '412': {description: The topic's ID does not match `topic_id`.}
+        '429': {description: A quota or a limit on concurrent work was exceeded. Retry after `Retry-After` seconds.}
+        '500': {description: An internal error occurred.}
+        '503': {description: The service is temporarily unavailable.}
+        '504': {description: The request timed out.}
   /v1/topics/{topic}/partitions/{partition}/fence:
     parameters:
       - {$ref: '#/components/parameters/TopicName'}
@@ -953,10 +1063,10 @@ paths:
     put:
       operationId: setFence
       tags: [produce]
-      summary: Set the partition's fence token
+      summary: Set a partition's fence token
       description: >-
-        Afterwards an append that states another `fence` is refused with 412. The change takes one offset in the
-        log, which readers do not see.
+        After this call, a write with a different `fence` value is rejected with 412. The change occupies one offset in
+        the log and is invisible to readers.
       parameters:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
@@ -968,7 +1078,7 @@ paths:
             example: {token: writer-7}
       responses:
         '204':
-          description: The token is set.
+          description: The token was set.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             Log-Offset: {$ref: '#/components/headers/Log-Offset'}
@@ -993,19 +1103,19 @@ paths:
     get:
       operationId: backupPoint
       tags: [cluster]
-      summary: Where the partition ends now, and what its leader remembers
+      summary: Get a partition's backup point
       description: >-
-        For backups. The headers tell where the log starts and ends, committed, and in which leader epoch; the records
-        between are read as record batches. The body is what the leader remembers at that end, opaque: producers'
-        sequences, idempotency keys, the fence. It is empty if there is nothing.
+        Used for backups. The response headers contain the log start offset, the high watermark and the leader epoch.
+        Read the records in that range as record batches. The body is an opaque snapshot of the leader's state at the
+        high watermark: producer sequences, idempotency keys and the fence token. It is empty if there is no such state.
       responses:
         '200':
-          description: The state at the end of the log.
+          description: The partition's state at the end of the log.
           headers:
             Log-Start-Offset: {$ref: '#/components/headers/Log-Start-Offset'}
             Log-High-Watermark: {$ref: '#/components/headers/Log-High-Watermark'}
             Log-Leader-Epoch:
-              description: No batch of the log is of a later leader epoch.
+              description: The leader epoch. No batch in the log has a later one.
               schema: {type: integer, format: int32}
           content:
             application/octet-stream:
@@ -1025,25 +1135,26 @@ paths:
     get:
       operationId: readCopy
       tags: [cluster]
-      summary: The answering node's own copy of the partition
+      summary: Read this node's replica of a partition
       description: >-
-        Whoever leads, and also when nobody does: for a cluster that has lost its majority. The last records of a copy
-        may never have been acknowledged, and others may be missing. `chronik cluster backup --copies` uses it.
+        Reads the local replica, even if another node is the leader or there is no leader. Use it when the cluster has
+        lost its quorum, as `chronik cluster backup --copies` does. The replica may end with records that were never
+        acknowledged, and it may lack others.
       parameters:
         - name: offset
           in: query
-          description: Where to read from; without it the answer has no records, only the headers.
+          description: The offset to read from. If omitted, the response has only headers.
           schema: {$ref: '#/components/schemas/Offset'}
       responses:
         '200':
-          description: Record batches as they are stored, some megabytes at most; the first may begin before the offset.
+          description: Up to a few megabytes of record batches, as stored. The first batch may start before `offset`.
           headers:
             Log-Start-Offset: {$ref: '#/components/headers/Log-Start-Offset'}
             Log-End-Offset:
-              description: The offset after the last record of the copy.
+              description: The offset after the replica's last record.
               schema: {$ref: '#/components/schemas/Offset'}
             Log-Leader-Epoch:
-              description: That of the last batch.
+              description: The leader epoch of the last batch.
               schema: {type: integer, format: int32}
           content:
             application/vnd.kafka.recordbatch.v2:
@@ -1064,15 +1175,16 @@ paths:
     put:
       operationId: beginPartitionRestore
       tags: [cluster]
-      summary: Prepare a partition of a restored topic for its records
+      summary: Start restoring a partition
       description: >-
-        The body is the state that GET of its backup gave. A repeat changes nothing and tells where an interrupted
-        restoration goes on. 409 not_restoring if the partition has a leader.
+        Prepares a partition of a restored topic to receive its records. The body is the state returned by the
+        partition's `backup` endpoint. Repeating the request changes nothing and returns the offset at which an
+        interrupted restore resumes. Returns 409 `not_restoring` if the partition has a leader.
       parameters:
         - name: start
           in: query
           required: true
-          description: Where the first batch begins, or the log, if there is none.
+          description: The first offset of the first batch, or the log start offset if there are no batches.
           schema: {$ref: '#/components/schemas/Offset'}
       requestBody:
         required: false
@@ -1081,7 +1193,7 @@ paths:
             schema: {$ref: '#/components/schemas/Bytes'}
       responses:
         '204':
-          description: Batches are to follow from Log-Next-Offset on.
+          description: The partition is ready. Send batches starting at `Log-Next-Offset`.
           headers:
             Log-Next-Offset: {$ref: '#/components/headers/Log-Next-Offset'}
         '400': {$ref: '#/components/responses/Problem400'}
@@ -1101,10 +1213,11 @@ paths:
     post:
       operationId: restoreBatches
       tags: [cluster]
-      summary: Append batches of a backup as they are
+      summary: Restore record batches
       description: >-
-        Offsets, timestamps, producers and leader epochs are kept. The batches follow the end of the log (412
-        offset_conflict else) and each other without a gap; those that the log has are passed over.
+        Appends batches from a backup unchanged, preserving offsets, timestamps, producers and leader epochs. The
+        batches must be contiguous and must continue at the end of the log (otherwise 412 `offset_conflict`). Batches
+        that the log already contains are skipped.
       requestBody:
         required: true
         content:
@@ -1132,12 +1245,13 @@ paths:
     delete:
       operationId: endPartitionRestore
       tags: [cluster]
-      summary: Have the partition led, and copied to its other replicas
+      summary: Finish restoring a partition
+      description: Elects a leader for the partition and starts replication to its other replicas.
       parameters:
         - name: end
           in: query
           required: true
-          description: Where the log must end, else 412 offset_conflict.
+          description: The expected log end offset. A mismatch returns 412 `offset_conflict`.
           schema: {$ref: '#/components/schemas/Offset'}
       responses:
         '204':
@@ -1159,16 +1273,20 @@ paths:
     get:
       operationId: listKeys
       tags: [keys]
-      summary: The latest record of each key
+      summary: List keys
       description: >-
-        Of a compacted topic, in the order written, partition by partition, without deleted keys. While `more` is true,
-        ask again with the answer's `cursor`. A key that is written meanwhile may come again, newer. The last cursor
-        goes on in `/v1/topics/{topic}/records?follow&cursor=…`: a table, then its changes since it was begun, without a
-        gap. Above 256 partitions `partitions` is empty, and so is the last cursor.
+        Returns the latest record of each key in a compacted topic, omitting deleted keys. Keys are listed one partition
+        at a time, in the order written unless writers outpace the listing. While `more` is true, request the next page
+        with the response's `cursor`. A key that is updated during the listing may appear again with its newer value.
+
+
+        To receive every change since the listing began, without a gap, pass the last cursor to
+        `/v1/topics/{topic}/records?follow&cursor=…`. For a topic with more than 256 partitions, `partitions` and the
+        last cursor are empty.
       parameters:
         - name: prefix
           in: query
-          description: Only keys that begin with this; any bytes, percent-encoded.
+          description: Return only keys that start with this prefix. Can be any bytes, percent-encoded.
           schema: {type: string}
           example: user-
         - {$ref: '#/components/parameters/Where'}
@@ -1177,14 +1295,15 @@ paths:
         - {$ref: '#/components/parameters/MaxBytes'}
         - name: format
           in: query
-          description: The form of the answer, before Accept. ndjson has no pages.
+          description: The response format. Overrides `Accept`. `ndjson` is not paginated.
           schema: {type: string, enum: [json, ndjson]}
         - {$ref: '#/components/parameters/Value'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Linearizable'}
+        - {$ref: '#/components/parameters/Strict'}
       responses:
         '200':
-          description: Records.
+          description: The latest record of each key.
           headers:
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
@@ -1219,14 +1338,16 @@ paths:
       - name: key
         in: path
         required: true
-        description: The record key, percent-encoded; any bytes.
+        description: The record key. Can be any bytes, percent-encoded.
         schema: {type: string, minLength: 1}
         example: u1
     get:
       operationId: getKey
       tags: [keys]
-      summary: The latest value of a key
-      description: With `format=json` the body is the whole record as `application/json`, schema Record.
+      summary: Get a key's value
+      description: >-
+        Returns the key's latest value. With `format=json`, the body is the whole record as `application/json` (schema
+        `Record`).
       parameters:
         - {$ref: '#/components/parameters/RecordFormat'}
         - {$ref: '#/components/parameters/Value'}
@@ -1234,14 +1355,17 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Linearizable'}
+        - {$ref: '#/components/parameters/KeySchema'}
       responses:
         '200':
-          description: The value, with the Content-Type that it was written with.
+          description: The value, with the `Content-Type` that it was written with.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Partition: {$ref: '#/components/headers/Log-Partition'}
+            Log-Schema-Id: {$ref: '#/components/headers/Log-Schema-Id'}
+            Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Offset: {$ref: '#/components/headers/Log-Offset'}
             Log-Timestamp: {$ref: '#/components/headers/Log-Timestamp'}
             Log-Key: {$ref: '#/components/headers/Log-Key'}
@@ -1260,6 +1384,7 @@ paths:
         '403': {$ref: '#/components/responses/Problem403'}
         '404': {$ref: '#/components/responses/Problem404'}
         '409': {$ref: '#/components/responses/Problem409'}
+        '422': {$ref: '#/components/responses/Problem422'}
         '429': {$ref: '#/components/responses/Problem429'}
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
@@ -1267,7 +1392,7 @@ paths:
     head:
       operationId: headKey
       tags: [keys]
-      summary: A key's metadata as headers
+      summary: Get a key's metadata as headers
       parameters:
         - {$ref: '#/components/parameters/RecordFormat'}
         - {$ref: '#/components/parameters/Value'}
@@ -1275,14 +1400,17 @@ paths:
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
         - {$ref: '#/components/parameters/Linearizable'}
+        - {$ref: '#/components/parameters/KeySchema'}
       responses:
         '200':
-          description: The key has a value; its ETag is the offset.
+          description: The key has a value. The `ETag` is the offset of its record.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Log-Partition: {$ref: '#/components/headers/Log-Partition'}
+            Log-Schema-Id: {$ref: '#/components/headers/Log-Schema-Id'}
+            Log-Schema-Error: {$ref: '#/components/headers/Log-Schema-Error'}
             Log-Offset: {$ref: '#/components/headers/Log-Offset'}
             Log-Timestamp: {$ref: '#/components/headers/Log-Timestamp'}
             Log-Key: {$ref: '#/components/headers/Log-Key'}
@@ -1292,19 +1420,22 @@ paths:
         '304': {$ref: '#/components/responses/NotModified'}
         '307': {$ref: '#/components/responses/Redirected'}
         '400': {description: The request is malformed.}
-        '403': {description: The Host is not allowed.}
-        '404': {description: No such topic or key.}
+        '403': {description: 'The caller lacks a permission, or the `Host` header is not allowed.'}
+        '404': {description: The topic or key does not exist.}
         '409': {description: The topic is not compacted.}
-        '429': {description: Too much is in flight.}
-        '500': {description: The node failed.}
-        '503': {description: Not now.}
-        '504': {description: The answer did not arrive in time.}
+        '422': {description: The key does not match its schema.}
+        '429': {description: A quota or a limit on concurrent work was exceeded. Retry after `Retry-After` seconds.}
+        '500': {description: An internal error occurred.}
+        '503': {description: The service is temporarily unavailable.}
+        '504': {description: The request timed out.}
     put:
       operationId: putKey
       tags: [keys]
-      summary: Write a key's value
+      summary: Set a key's value
       description: >-
-        An unknown topic is created compacted when the node allows it; with If-Match it is refused.
+        Use `If-Match` for compare-and-set, or `If-None-Match: *` to write only if the key has no value. If the topic
+        does not exist and the node allows automatic creation, it is created as a compacted topic. A request with
+        `If-Match` is rejected instead.
       parameters:
         - {$ref: '#/components/parameters/IfMatch'}
         - {$ref: '#/components/parameters/IfNoneMatch'}
@@ -1313,10 +1444,16 @@ paths:
         - {$ref: '#/components/parameters/IdempotencyKey'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
+        - {$ref: '#/components/parameters/RecordHeader'}
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/DeliverAt'}
+        - {$ref: '#/components/parameters/ValueSchema'}
+        - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/SchemaMessage'}
       requestBody: {$ref: '#/components/requestBodies/RecordBody'}
       responses:
         '200':
-          description: The key had a value, or the request is a repeat.
+          description: The key's previous value was replaced, or the request is a duplicate.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             ETag: {$ref: '#/components/headers/ETag'}
@@ -1324,7 +1461,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Produced'}
         '201':
-          description: The key had no value.
+          description: The key was created.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             ETag: {$ref: '#/components/headers/ETag'}
@@ -1352,14 +1489,18 @@ paths:
     delete:
       operationId: deleteKey
       tags: [keys]
-      summary: Delete a key (writes a tombstone)
+      summary: Delete a key
+      description: Writes a tombstone for the key.
       parameters:
         - {$ref: '#/components/parameters/IfMatch'}
         - {$ref: '#/components/parameters/LogHop'}
         - {$ref: '#/components/parameters/Prefer'}
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/DeliverAt'}
+        - {$ref: '#/components/parameters/KeySchema'}
       responses:
         '204':
-          description: The key has no value now.
+          description: The key no longer has a value.
           headers:
             Log-Leader: {$ref: '#/components/headers/Log-Leader'}
             Log-Offset: {$ref: '#/components/headers/Log-Offset'}
@@ -1370,6 +1511,7 @@ paths:
         '404': {$ref: '#/components/responses/Problem404'}
         '409': {$ref: '#/components/responses/Problem409'}
         '412': {$ref: '#/components/responses/Problem412'}
+        '422': {$ref: '#/components/responses/Problem422'}
         '429': {$ref: '#/components/responses/Problem429'}
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
@@ -1379,31 +1521,31 @@ paths:
     get:
       operationId: listGroups
       tags: [groups]
-      summary: List consumer groups by name
-      description: Groups of Kafka consumers, of HTTP members, and of both.
+      summary: List consumer groups
+      description: Lists all groups, whether their members use HTTP, Kafka or both.
       parameters:
         - name: prefix
           in: query
-          description: Only names that begin with this.
+          description: Return only groups whose name starts with this prefix.
           schema: {type: string, maxLength: 249}
           example: work
         - name: limit
           in: query
-          description: The most groups of one page.
+          description: Maximum number of groups per page.
           schema: {type: integer, format: int32, minimum: 1, maximum: 1000, default: 100}
         - name: page_token
           in: query
-          description: next_page_token of the page before.
+          description: The `next_page_token` of the previous page.
           schema: {type: string, maxLength: 512}
         - name: lag
           in: query
           description: >-
-            Also tell `members`, `topics` and `lag` of each group. It costs a question to the leader of each partition
-            that one of them reads.
+            Include `members`, `topics` and `lag` for each group. This queries the leader of every partition that the
+            listed groups read.
           schema: {type: boolean, default: false}
       responses:
         '200':
-          description: A page of groups in the order of their names.
+          description: A page of groups, sorted by name.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/GroupList'}
@@ -1424,7 +1566,8 @@ paths:
     get:
       operationId: describeGroup
       tags: [groups]
-      summary: A group's state, members, offsets and lag
+      summary: Get a consumer group
+      description: Returns the group's state, members, committed offsets and lag.
       responses:
         '200':
           description: The group.
@@ -1442,11 +1585,11 @@ paths:
     delete:
       operationId: deleteGroup
       tags: [groups]
-      summary: Delete a group with its committed offsets
-      description: 409 group_not_empty while it has members.
+      summary: Delete a consumer group
+      description: Deletes the group and its committed offsets. Returns 409 `group_not_empty` if it has members.
       responses:
         '204':
-          description: The group is gone.
+          description: The group was deleted.
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -1462,19 +1605,24 @@ paths:
     post:
       operationId: pollGroup
       tags: [groups]
-      summary: Read as a member of a group
+      summary: Poll as a group member
       description: >-
-        One request joins the group, keeps the member alive, commits what the poll before gave, and reads on. Any node
-        answers; a member may send each poll to another one. The answer's `member` goes into the next poll, and its
-        `ack` once the records are dealt with. A poll without `ack` serves the same records again, so that nothing is
-        lost with an answer. The partitions of the topics are split among all members, Kafka consumers with the same
-        group id included. A member that does not poll for `session_ms` leaves the group and its partitions go to
-        others. While the group rebalances, and when there is nothing to read, the poll waits up to `wait_ms`; an
-        answer without `generation` is that of a member which has no partitions yet.
+        A poll joins the group, keeps the member alive, commits the records of the previous poll and returns the next
+        records. Each poll can go to any node.
 
 
-        409 fenced_generation answers an ack that comes too late: the group has given the partitions out anew. Poll
-        without `ack`; what was not acknowledged is served again, to whoever has the partition now.
+        Send the response's `member` with the next poll, and add its `ack` once you have processed the records. A poll
+        without `ack` returns the same records again, so a lost response loses no records.
+
+
+        The topics' partitions are divided among all members, including Kafka consumers with the same group ID. A member
+        that does not poll for `session_ms` is removed, and its partitions are reassigned. A poll waits up to `wait_ms`
+        while the group rebalances or there is nothing to read. A response without `generation` means that the member
+        has no partitions yet.
+
+
+        An `ack` that arrives after the group has rebalanced returns 409 `fenced_generation`. Poll again without `ack`.
+        The unacknowledged records are redelivered to the member that now owns the partition.
       requestBody:
         required: true
         content:
@@ -1484,7 +1632,7 @@ paths:
               {topics: [greetings], member: http.5f3c1c76-8f0e-4a27-9f0b-6f1f9a1f4c55, wait_ms: 1000}
       responses:
         '200':
-          description: The member, its partitions, and records of them.
+          description: The member's ID, its assigned partitions and their next records.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/GroupPage'}
@@ -1510,29 +1658,37 @@ paths:
     get:
       operationId: listTransactions
       tags: [transactions]
-      summary: List transactional ids by name
-      description: Those of Kafka producers, and of requests to this path, which begin with `http.`.
+      summary: List transactions
+      description: >-
+        Lists the transactional IDs of Kafka producers and those used for HTTP transactions, which start with `http.`.
       parameters:
+        - name: owner
+          in: query
+          description: >-
+            List this user's HTTP transactions by their `id` instead. Each includes `request`, but not its records. The
+            value is a user name or a principal. `ANONYMOUS` selects transactions without an owner. Users see all their
+            own transactions, and those of another user if they have the Describe permission on the ID.
+          schema: {type: string, minLength: 1, maxLength: 4096}
         - name: prefix
           in: query
-          description: Only ids that begin with this.
+          description: Return only IDs that start with this prefix.
           schema: {type: string, maxLength: 249}
           example: bill
         - name: open
           in: query
-          description: Only ids with a transaction that is open, or is being ended.
+          description: Return only IDs whose transaction is open or is being committed or aborted.
           schema: {type: boolean, default: false}
         - name: limit
           in: query
-          description: The most ids of one page.
+          description: Maximum number of IDs per page.
           schema: {type: integer, format: int32, minimum: 1, maximum: 1000, default: 100}
         - name: page_token
           in: query
-          description: next_page_token of the page before.
+          description: The `next_page_token` of the previous page.
           schema: {type: string, maxLength: 512}
       responses:
         '200':
-          description: A page of transactional ids in the order of their names.
+          description: A page of transactions, sorted by ID.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TransactionList'}
@@ -1546,16 +1702,26 @@ paths:
     post:
       operationId: runTransaction
       tags: [transactions]
-      summary: Write to several topics, and acknowledge, as a whole
+      summary: Run a transaction
       description: >-
-        All records are there and the group has moved on, or nothing has happened. Send the same request again until it is
-        answered, to any node: an `id` is carried out once, and a repeat within a day gets the first answer, with
-        `duplicate`. With the `ack` of a poll, records move from topic to topic exactly once: poll, then this.
+        Writes records to one or more topics and commits a group's offsets atomically: either everything is applied or
+        nothing is. Readers of committed records see all the records together. For exactly-once processing from topic to
+        topic, poll a group and send the poll's `ack` in `commit`.
 
 
-        Readers of committed records see everything at once. 409 acknowledged says that somebody has acknowledged the same
-        records meanwhile, 409 fenced_generation that the group has given the partitions out anew: poll again, without
-        `ack`.
+        Retry the same request, on any node, until you get a response. Each `id` is executed once. A retry within a day
+        returns the original result with `duplicate` set. It may differ in whitespace, field order and string escapes.
+        IDs are scoped to the user.
+
+
+        409 `acknowledged` means that another request has already acknowledged the same records, and 409
+        `fenced_generation` means that the group has rebalanced. In both cases, poll again without `ack`.
+      parameters:
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/DeliverAt'}
+        - {$ref: '#/components/parameters/ValueSchema'}
+        - {$ref: '#/components/parameters/KeySchema'}
+        - {$ref: '#/components/parameters/SchemaMessage'}
       requestBody:
         required: true
         content:
@@ -1564,7 +1730,7 @@ paths:
             example: {id: order-4711, produce: [{topic: greetings, key: '4711', value: '19.90'}]}
       responses:
         '200':
-          description: Everything is committed.
+          description: The transaction was committed.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TransactionResult'}
@@ -1588,20 +1754,29 @@ paths:
       - name: id
         in: path
         required: true
-        description: A transactional id, or that of a request.
+        description: A Kafka transactional ID, or the `id` of an HTTP transaction.
         schema: {type: string, minLength: 1, maxLength: 4096}
         example: billing-1
+      - name: owner
+        in: query
+        description: >-
+          Select only this user's HTTP transaction. The value is a user name or a principal. `ANONYMOUS` selects a
+          transaction without an owner. Defaults to the caller's own transaction, which requires no ACL. If the caller
+          has none but has an ACL for the transactional ID, another user's transaction is selected: one in progress,
+          otherwise the newest.
+        schema: {type: string, minLength: 1, maxLength: 4096}
     get:
       operationId: describeTransaction
       tags: [transactions]
-      summary: Where a producer's transaction stands, or a request
+      summary: Get a transaction
       description: >-
-        Who has lost the answer to `POST /v1/transactions` finds in `request` whether it was committed, and where its records
-        are: those of topics that one may describe. If a Kafka producer has the same transactional id, the other members are
-        the producer's.
+        Returns the state of a Kafka producer's transaction or of an HTTP transaction. If you lost the response to `POST
+        /v1/transactions`, `request` shows whether it was committed and where its records are. Records are listed only
+        for topics on which the caller has the Describe permission. If a Kafka producer uses the same transactional ID,
+        the other fields describe that producer.
       responses:
         '200':
-          description: What has the id.
+          description: The transaction.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Transaction'}
@@ -1616,13 +1791,13 @@ paths:
     delete:
       operationId: abortTransaction
       tags: [transactions]
-      summary: Abort what a producer has open
+      summary: Abort a transaction
       description: >-
-        The producer is fenced, so that it can't commit the rest. A request that is in progress is aborted, too. Without an
-        open transaction nothing happens.
+        Aborts the open transaction and fences its producer, so that the producer cannot commit the remaining records.
+        Also aborts an HTTP transaction that is in progress. Does nothing if no transaction is open.
       responses:
         '204':
-          description: Nothing is open.
+          description: The ID no longer has an open transaction.
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -1638,10 +1813,10 @@ paths:
     get:
       operationId: groupLag
       tags: [groups]
-      summary: How far the group is behind
+      summary: Get a group's lag
       responses:
         '200':
-          description: The lag of each partition that the group reads or has committed.
+          description: The lag of each partition that the group reads or has a committed offset for.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/GroupLag'}
@@ -1659,10 +1834,10 @@ paths:
     get:
       operationId: groupOffsets
       tags: [groups]
-      summary: The committed offsets
+      summary: Get a group's committed offsets
       responses:
         '200':
-          description: What the group has committed, by topic and partition.
+          description: The committed offsets, by topic and partition.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/GroupOffsets'}
@@ -1677,10 +1852,10 @@ paths:
     put:
       operationId: resetGroup
       tags: [groups]
-      summary: Move the committed offsets of a topic
+      summary: Reset a group's offsets
       description: >-
-        The group goes on from there. 409 group_not_empty while it has members, unless it is a `dry_run`. A group that
-        does not exist is made.
+        Sets the group's committed offsets for one topic. The group resumes from the new offsets, and is created if it
+        does not exist. Returns 409 `group_not_empty` if the group has members, unless `dry_run` is true.
       requestBody:
         required: true
         content:
@@ -1689,7 +1864,7 @@ paths:
             example: {topic: greetings, to: earliest}
       responses:
         '200':
-          description: What was committed before and is now; of a dry run what would be.
+          description: The previous and new offsets. For a dry run, the offsets that would be committed.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/OffsetsReset'}
@@ -1712,13 +1887,13 @@ paths:
     delete:
       operationId: removeMember
       tags: [groups]
-      summary: Leave a group
+      summary: Remove a member from a group
       description: >-
-        The member's partitions go to others at once. Any member can be removed; one that still polls, or a Kafka
-        consumer that still runs, joins again.
+        Use this to leave a group or to remove any other member. The member's partitions are reassigned immediately. An
+        HTTP member that keeps polling, or a Kafka consumer that is still running, rejoins the group.
       responses:
         '204':
-          description: The member has left.
+          description: The member was removed.
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -1727,14 +1902,290 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues:
+    get:
+      operationId: listQueues
+      tags: [queues]
+      summary: List queues
+      description: Lists all queues with their settings and counts, including the share groups of Kafka clients.
+      parameters:
+        - name: prefix
+          in: query
+          description: Return only queues whose name starts with this prefix.
+          schema: {type: string, maxLength: 249}
+          example: mail
+        - name: limit
+          in: query
+          description: Maximum number of queues per page. Defaults to 100.
+          schema: {type: integer, format: int32, minimum: 1, maximum: 1000}
+        - name: page_token
+          in: query
+          description: The `next_page_token` of the previous page.
+          schema: {type: string, maxLength: 512}
+      responses:
+        '200':
+          description: A page of queues, sorted by name.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueList'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    get:
+      operationId: describeQueue
+      tags: [queues]
+      summary: Get a queue
+      description: Returns the queue's settings and counts, in total and for each partition.
+      responses:
+        '200':
+          description: The queue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Queue'}
+              example:
+                {name: mailers, topics: [greetings], from: earliest, lock_ms: 30000, max_deliveries: 5, max_locked: 2000,
+                 backoff_ms: [1000, 10000, 60000, 600000], dead_letter_topic: mailers.dead, ordering: none,
+                 paused: false, push: null, created_at: '2026-01-01T00:00:00Z', waiting: 12, locked: 2, delayed: 1,
+                 dead: 0, expired: 0, oldest_ms: 840,
+                 partitions: [{topic: greetings, partition: 0, waiting: 12, locked: 2, delayed: 1, dead: 0, expired: 0,
+                               oldest_ms: 840}]}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    put:
+      operationId: putQueue
+      tags: [queues]
+      summary: Create a queue or replace its settings
+      description: >-
+        `topics` is required, and omitted settings get their defaults. An existing queue keeps the state of its records
+        and its signing secret. A missing dead-letter topic is created.
+      parameters:
+        - name: If-None-Match
+          in: header
+          description: With `*`, only create the queue. If it exists, the response is 412 `queue_exists`.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueueSettings'}
+            example: {topics: [greetings], max_deliveries: 10}
+      responses:
+        '200':
+          description: The queue, which already existed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Queue'}
+        '201':
+          description: The created queue.
+          headers:
+            Location: {$ref: '#/components/headers/Location'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Queue'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '412': {$ref: '#/components/responses/Problem412'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    patch:
+      operationId: alterQueue
+      tags: [queues]
+      summary: Change a queue's settings
+      description: >-
+        A JSON merge patch: omitted settings stay as they are, and so do the omitted fields of `push`. Null turns
+        `dead_letter_topic`, `push` or `push.authorization` off, and resets any other setting to its default.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueueSettings'}
+            example: {lock_ms: 60000}
+          application/merge-patch+json:
+            schema: {$ref: '#/components/schemas/QueueSettings'}
+      responses:
+        '200':
+          description: The changed queue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Queue'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    delete:
+      operationId: deleteQueue
+      tags: [queues]
+      summary: Delete a queue
+      description: Deletes the queue and the state of its records. Its topics and its dead-letter topic remain.
+      responses:
+        '204':
+          description: The queue was deleted.
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/receive:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    post:
+      operationId: receiveFromQueue
+      tags: [queues]
+      summary: Receive records from a queue
+      description: >-
+        Locks records and returns each with a receipt. A record is delivered again unless it is accepted or rejected
+        before its lock expires. The first request creates the queue with default settings. Each request can go to any
+        node.
+
+
+        The request can also acknowledge earlier records, with the fields of the `ack` operation. They are applied first.
+        If receiving then fails, the response has their results and no records, and the next request gets the error.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueueReceive'}
+            example: {topics: [greetings], wait_ms: 1000}
+      responses:
+        '200':
+          description: The locked records, or none if `wait_ms` has elapsed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueuePage'}
+              example:
+                records:
+                  - {topic: greetings, partition: 0, offset: 0, timestamp: 1767225600000, key: null, value: hello,
+                     encoding: utf8, headers: [], delivery: 1, receipt: AQd3b3JrZXJz}
+        '207':
+          description: As for 200, but at least one acknowledgement failed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueuePage'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/ack:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    post:
+      operationId: acknowledgeInQueue
+      tags: [queues]
+      summary: Accept, release, reject or renew records
+      description: >-
+        Each receipt gets its own result, and the request is safe to retry. An accept that arrives after the lock has
+        expired still succeeds, unless another worker holds the record or the record is dead. A request takes up to 1,000
+        receipts in total.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/QueueAck'}
+            example: {accept: [AQd3b3JrZXJz]}
+      responses:
+        '200':
+          description: All acknowledgements succeeded.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueAckResults'}
+              example: {results: [{receipt: AQd3b3JrZXJz, status: ok}], failed: 0}
+        '207':
+          description: At least one acknowledgement failed. The others were applied.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueAckResults'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/queues/{queue}/redrive:
+    parameters:
+      - {$ref: '#/components/parameters/QueueName'}
+    post:
+      operationId: redriveQueue
+      tags: [queues]
+      summary: Deliver a queue's dead records again
+      description: >-
+        Makes the dead records available again, with a delivery count of zero. Nothing is written to the queue's topics,
+        so their other readers see no duplicates. The dead-letter topic keeps its copies. The request is safe to retry.
+      responses:
+        '200':
+          description: The records are available again.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QueueRedriven'}
+              example: {redriven: 3}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/cluster:
     get:
       operationId: describeCluster
       tags: [cluster]
-      summary: Nodes, controller, partition health, limits
+      summary: Get the cluster status
+      description: >-
+        Returns the nodes, the controller, partition health and this node's limits. Without the Describe permission on
+        the cluster, the counts of topics, partitions, leaders and replicas include only topics that the caller may
+        describe. Offline, under-replicated and under-spread partitions are always counted for the whole cluster.
       responses:
         '200':
-          description: The cluster as this node knows it.
+          description: This node's view of the cluster.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Cluster'}
@@ -1749,11 +2200,11 @@ paths:
     get:
       operationId: describeLoad
       tags: [cluster]
-      summary: What each node has done, for rates, and its disk
+      summary: Get each node's load
       description: >-
-        Counters of every node that the metadata lists. They grow from 0 as long as a node's process lives: the
-        difference of two answers is what was done between them. A node that does not answer within a second is listed
-        without any. `/metrics` has these and many more, of one node.
+        Returns activity counters and disk status for every node in the cluster metadata. Counters start at 0 when a
+        node's process starts, so compute rates from the difference between two responses. A node that does not respond
+        within a second is listed without counters. `/metrics` exposes these and many more metrics for a single node.
       responses:
         '200':
           description: The counters.
@@ -1767,17 +2218,38 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/cluster/load/history:
+    get:
+      operationId: describeLoadHistory
+      tags: [cluster]
+      summary: Get recent samples of the nodes' counters
+      description: >-
+        Returns the counters of `GET /v1/cluster/load` for the last five minutes, sampled every five seconds by the node
+        that responds. The samples are kept in memory, so the history starts again when that node restarts.
+      responses:
+        '200':
+          description: The samples.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/LoadHistory'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/cluster/backup:
     get:
       operationId: backupCluster
       tags: [cluster]
-      summary: What a backup keeps of the cluster beside records and groups
+      summary: Back up the cluster metadata
       description: >-
-        Topics without internal ones, the cluster's configs and other settings, producer ids. "chronik cluster backup"
-        uses it.
+        Returns everything that a backup contains other than records and groups: topics (except internal ones), cluster
+        configs, other settings and producer IDs. Used by `chronik cluster backup`.
       responses:
         '200':
-          description: The metadata at one moment; whatever was acknowledged before is in it.
+          description: A consistent snapshot of the metadata. It includes every change acknowledged before the request.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ClusterBackup'}
@@ -1792,12 +2264,14 @@ paths:
     get:
       operationId: knownCluster
       tags: [cluster]
-      summary: The same, as far as this node knows
+      summary: Back up this node's cluster metadata
       description: >-
-        The controller is not asked: for a cluster that has lost its majority. "chronik cluster backup --copies" uses it.
+        Like `GET /v1/cluster/backup`, but does not contact the controller. Use it when the cluster has lost its quorum,
+        as `chronik cluster backup --copies` does. A restarted node responds even while it waits for a controller, and
+        checks permissions against its local metadata.
       responses:
         '200':
-          description: The metadata that this node has; the newest may be missing.
+          description: This node's metadata. The latest changes may be missing.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ClusterBackup'}
@@ -1812,10 +2286,11 @@ paths:
     post:
       operationId: beginRestore
       tags: [cluster]
-      summary: Begin to restore a backup into an empty cluster
+      summary: Start a restore
       description: >-
-        409 cluster_not_empty if there are topics, unless the same backup's restoration was interrupted: it goes on.
-        Topics and their records follow, then DELETE ends it.
+        Starts restoring a backup into an empty cluster. Returns 409 `cluster_not_empty` if the cluster has topics,
+        unless a restore of the same backup was interrupted, in which case it resumes. Next, restore the topics and
+        their records, then finish with `DELETE /v1/cluster/restore`.
       requestBody:
         required: true
         content:
@@ -1823,14 +2298,14 @@ paths:
             schema: {$ref: '#/components/schemas/ClusterRestore'}
       responses:
         '200':
-          description: The cluster takes topics of the backup now.
+          description: The cluster is ready to receive the backup's topics.
           content:
             application/json:
               schema:
                 type: object
                 required: [resumed]
                 properties:
-                  resumed: {type: boolean, description: An interrupted restoration goes on.}
+                  resumed: {type: boolean, description: Whether an interrupted restore is being resumed.}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -1846,10 +2321,10 @@ paths:
     delete:
       operationId: endRestore
       tags: [cluster]
-      summary: End the restoration
+      summary: Finish a restore
       responses:
         '204':
-          description: The cluster is like any other.
+          description: The cluster is back in normal operation.
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -1861,10 +2336,11 @@ paths:
     post:
       operationId: restoreTopic
       tags: [cluster]
-      summary: Make a topic of the backup, without records
+      summary: Restore a topic
       description: >-
-        Its partitions have no leader until they were given their records. A topic that has the id already is left as
-        it is.
+        Creates a topic from the backup, without records. Its partitions have no leader until their records are
+        restored. An existing topic with the same ID is left unchanged. The only internal topics that can be restored are
+        `__transaction_state` and `__share_group_state`.
       requestBody:
         required: true
         content:
@@ -1894,10 +2370,11 @@ paths:
     get:
       operationId: describeNode
       tags: [cluster]
-      summary: One node, and what it still has
+      summary: Get a node
+      description: Returns the node's status, including the leaderships and replicas that it still holds.
       responses:
         '200':
-          description: The node as the answering one knows it.
+          description: The node, as seen by the node that responds.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Node'}
@@ -1912,13 +2389,14 @@ paths:
     delete:
       operationId: removeNode
       tags: [cluster]
-      summary: Remove a stopped node from the cluster
+      summary: Remove a node
       description: >-
-        The node leaves the cluster's metadata. It must be stopped and hold no replica (409 node_state else): drain it
-        with its replicas, stop it, remove it. A node that is lost for good is drained and removed in the same way.
+        Removes the node from the cluster metadata. The node must be stopped and hold no replicas, otherwise the request
+        returns 409 `node_state`. Drain it with `replicas` set to true, stop it, then remove it. The same steps apply to
+        a node that is permanently lost.
       responses:
         '204':
-          description: The node is no member any more.
+          description: The node was removed.
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -1934,11 +2412,14 @@ paths:
     post:
       operationId: drainNode
       tags: [cluster]
-      summary: Move leadership, and replicas, away from a node
+      summary: Drain a node
       description: >-
-        Leaders move at once to other in-sync replicas, and none comes back until the draining is ended. With
-        `replicas`, each replica is reassigned to another live node; 503 not_enough_brokers, with nothing changed,
-        when one has no place to go. GET of the node shows what is left. A repeat goes on where a failure stopped.
+        Immediately moves the node's leaderships to other in-sync replicas. The node gets no leadership until the drain
+        is ended. With `replicas`, each of its replicas is also reassigned to another live node. If any replica has no
+        possible destination, the request returns 503 `not_enough_brokers` and changes nothing.
+
+
+        Track progress with `GET /v1/cluster/nodes/{node}`. After a failure, retry the request to resume the drain.
       requestBody:
         required: false
         content:
@@ -1947,7 +2428,7 @@ paths:
             example: {replicas: false}
       responses:
         '202':
-          description: Draining; the node with what is left.
+          description: The node is draining. The body shows what it still holds.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Node'}
@@ -1966,8 +2447,8 @@ paths:
     delete:
       operationId: endDrain
       tags: [cluster]
-      summary: End the draining
-      description: The node may lead again. Replicas that are on their way go on moving.
+      summary: Stop draining a node
+      description: Allows the node to lead partitions again. Reassignments in progress continue.
       responses:
         '200':
           description: The node.
@@ -1982,11 +2463,88 @@ paths:
         '500': {$ref: '#/components/responses/Problem500'}
         '503': {$ref: '#/components/responses/Problem503'}
         '504': {$ref: '#/components/responses/Problem504'}
+  /v1/cluster/spread:
+    get:
+      operationId: describeSpread
+      tags: [cluster]
+      summary: Get the progress of a spread
+      description: Returns whether a spread is running, and what is left to move. Poll until `running` is false.
+      responses:
+        '200':
+          description: The progress.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SpreadStatus'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+    post:
+      operationId: startSpread
+      tags: [cluster]
+      summary: Spread replicas across racks and nodes
+      description: >-
+        Moves the replicas of partitions that are in too few racks, and balances replicas and preferred leaders across
+        the nodes. The controller runs the moves in the background, and continues after a failover. If a spread is
+        already running, the request changes the options that it names.
+
+
+        Returns 409 `node_state` until all nodes run a release that supports racks.
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SpreadRequest'}
+            example: {dry_run: true}
+      responses:
+        '200':
+          description: The plan of a dry run. Nothing has changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SpreadPlan'}
+        '202':
+          description: The plan of the spread, which has started unless it has no moves.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SpreadPlan'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '408': {$ref: '#/components/responses/Problem408'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '413': {$ref: '#/components/responses/Problem413'}
+        '415': {$ref: '#/components/responses/Problem415'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+        '507': {$ref: '#/components/responses/Problem507'}
+    delete:
+      operationId: stopSpread
+      tags: [cluster]
+      summary: Stop a spread
+      description: Starts no more moves. Reassignments in progress continue. Succeeds even if no spread is running.
+      responses:
+        '200':
+          description: What is left to move.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SpreadStatus'}
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
   /v1/cluster/controller:
     post:
       operationId: moveController
       tags: [cluster]
-      summary: Make another node the controller
+      summary: Move the controller to another node
       requestBody:
         required: true
         content:
@@ -1995,7 +2553,7 @@ paths:
             example: {node: 1}
       responses:
         '200':
-          description: The node is the controller.
+          description: The node is now the controller.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Controller'}
@@ -2015,14 +2573,15 @@ paths:
     post:
       operationId: electLeaders
       tags: [cluster]
-      summary: Give leadership back to preferred replicas, or force a leader
+      summary: Elect partition leaders
       description: >-
-        The first replica of each partition leads again where it is live, in sync and not draining. The controller
-        does this by itself every now and then.
+        Returns leadership of each partition to its preferred (first) replica, if that replica is live, in sync and not
+        draining. The controller also does this periodically.
 
 
-        With "unclean" a live replica is made to lead one partition that has no leader, whatever its log lacks:
-        acknowledged records may be lost. It is the last resort when the in-sync replicas are gone for good.
+        With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete.
+        **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are
+        permanently lost. With `dry_run`, nothing changes and the response shows what would be lost.
       requestBody:
         required: false
         content:
@@ -2031,7 +2590,7 @@ paths:
             example: {topic: greetings}
       responses:
         '200':
-          description: The elections took place.
+          description: The result of the elections.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Elected'}
@@ -2051,12 +2610,11 @@ paths:
     get:
       operationId: whoAmI
       tags: [security]
-      summary: Who sends this request
-      description: >-
-        It tells what the node has made of the credentials.
+      summary: Get the current user
+      description: Returns the identity that the request's credentials authenticate as.
       responses:
         '200':
-          description: Who it is.
+          description: The caller's identity.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Login'}
@@ -2070,15 +2628,16 @@ paths:
     post:
       operationId: logIn
       tags: [security]
-      summary: Log in for twelve hours
+      summary: Log in
       description: >-
-        The token is sent as `Authorization: Bearer` in place of the password. A new password ends it.
+        Creates a session that expires after 12 hours. Send its token as `Authorization: Bearer` instead of the
+        password. Changing the password revokes the session.
       responses:
         '201':
-          description: The login.
+          description: The session token.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/NewLogin'}
+              schema: {$ref: '#/components/schemas/IssuedLogin'}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -2089,13 +2648,41 @@ paths:
     delete:
       operationId: logOutEverywhere
       tags: [security]
-      summary: End all logins of whoever asks
+      summary: Revoke your own sessions
+      description: >-
+        Revokes all sessions of the caller. For a user of an identity provider, this includes console sessions but not
+        the provider's JWTs.
       responses:
         '204':
-          description: They have ended.
+          description: The sessions were revoked.
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
+        '409': {$ref: '#/components/responses/Problem409'}
+        '429': {$ref: '#/components/responses/Problem429'}
+        '500': {$ref: '#/components/responses/Problem500'}
+        '503': {$ref: '#/components/responses/Problem503'}
+        '504': {$ref: '#/components/responses/Problem504'}
+  /v1/logins/{user}:
+    delete:
+      operationId: logOutUser
+      tags: [security]
+      summary: Revoke a user's sessions
+      description: Requires the `admin` role. Passwords, API tokens and an identity provider's JWTs remain valid.
+      parameters:
+        - name: user
+          in: path
+          required: true
+          description: The user name, or `oidc:NAME` for a user of the identity provider.
+          schema: {type: string, minLength: 1, maxLength: 261}
+          example: oidc:carol
+      responses:
+        '204':
+          description: The sessions were revoked.
+        '400': {$ref: '#/components/responses/Problem400'}
+        '401': {$ref: '#/components/responses/Problem401'}
+        '403': {$ref: '#/components/responses/Problem403'}
+        '404': {$ref: '#/components/responses/Problem404'}
         '409': {$ref: '#/components/responses/Problem409'}
         '429': {$ref: '#/components/responses/Problem429'}
         '500': {$ref: '#/components/responses/Problem500'}
@@ -2105,14 +2692,16 @@ paths:
     get:
       operationId: describeOIDCLogin
       tags: [security]
-      summary: Where users of the identity provider log in
+      security: []
+      summary: Get the OIDC login settings
       description: >-
-        A web page sends its user to `authorization_endpoint` with `response_type=code`, a `state` and a PKCE challenge
-        (S256) that it has made, and exchanges the code that comes back by a POST. Whoever has a JWT of the identity
-        provider sends it as `Authorization: Bearer`, and needs none of this.
+        Returns what a web app needs for the authorization code flow. Redirect the user to `authorization_endpoint` with
+        `response_type=code`, a `state` and a PKCE challenge (S256). Then exchange the returned code with `POST
+        /v1/login/oidc`. A client that already has a JWT from the identity provider can skip this flow and send the JWT
+        as `Authorization: Bearer`.
       responses:
         '200':
-          description: What the page needs.
+          description: The login settings.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/OIDCLogin'}
@@ -2126,9 +2715,11 @@ paths:
     post:
       operationId: exchangeOIDCCode
       tags: [security]
-      summary: Log in by a code of the identity provider, for an hour
+      security: []
+      summary: Log in with an OIDC authorization code
       description: >-
-        Any node takes the code, once. The token is sent as `Authorization: Bearer`.
+        Exchanges the code for a session that expires after one hour. A code can be used once, on any node. Send the
+        session token as `Authorization: Bearer`.
       requestBody:
         required: true
         content:
@@ -2136,10 +2727,10 @@ paths:
             schema: {$ref: '#/components/schemas/OIDCCode'}
       responses:
         '201':
-          description: The login.
+          description: The session token.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/NewLogin'}
+              schema: {$ref: '#/components/schemas/IssuedLogin'}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -2155,10 +2746,10 @@ paths:
     get:
       operationId: listUsers
       tags: [security]
-      summary: All users
+      summary: List users
       responses:
         '200':
-          description: The users, by name.
+          description: All users, sorted by name.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/UserList'}
@@ -2175,7 +2766,7 @@ paths:
     get:
       operationId: describeUser
       tags: [security]
-      summary: One user
+      summary: Get a user
       responses:
         '200':
           description: The user.
@@ -2194,8 +2785,7 @@ paths:
       operationId: createUser
       tags: [security]
       summary: Create a user
-      description: >-
-        Without a password a strong one is made. It is shown this once.
+      description: If `password` is omitted, a strong password is generated. It is returned only in this response.
       requestBody:
         required: false
         content:
@@ -2204,10 +2794,10 @@ paths:
             example: {roles: [admin]}
       responses:
         '201':
-          description: The user is there.
+          description: The created user.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/NewUser'}
+              schema: {$ref: '#/components/schemas/CreatedUser'}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -2223,7 +2813,7 @@ paths:
     patch:
       operationId: alterUser
       tags: [security]
-      summary: Give a user other roles
+      summary: Update a user's roles
       requestBody:
         required: true
         content:
@@ -2232,7 +2822,7 @@ paths:
             example: {roles: []}
       responses:
         '200':
-          description: The user.
+          description: The updated user.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/User'}
@@ -2251,12 +2841,13 @@ paths:
     delete:
       operationId: deleteUser
       tags: [security]
-      summary: Delete a user with the tokens
+      summary: Delete a user
       description: >-
-        Requests, streams and connections of the user end.
+        Deletes the user and their API tokens, and terminates their requests, streams and connections. The user's ACLs
+        remain, and would apply to a new user of that name. Delete them with `DELETE /v1/acls?principal=User:NAME`.
       responses:
         '204':
-          description: The user is gone.
+          description: The user was deleted.
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -2272,9 +2863,10 @@ paths:
     put:
       operationId: setPassword
       tags: [security]
-      summary: Give a user another password
+      summary: Change a user's password
       description: >-
-        Users change their own with the old one. Without a password a strong one is made. Logins by the old one end.
+        Users who change their own password must send `old_password`. If `password` is omitted, a strong password is
+        generated. Sessions created with the old password are revoked.
       requestBody:
         required: false
         content:
@@ -2283,7 +2875,7 @@ paths:
             example: {}
       responses:
         '200':
-          description: The password holds.
+          description: The password was changed.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/NewPassword'}
@@ -2303,12 +2895,11 @@ paths:
     get:
       operationId: listTokens
       tags: [security]
-      summary: Tokens of programs
-      description: >-
-        Administrators see all, others their own.
+      summary: List API tokens
+      description: Administrators see all tokens. Other users see their own.
       responses:
         '200':
-          description: The tokens, without what proves them.
+          description: The tokens, without their secrets.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TokenList'}
@@ -2322,9 +2913,10 @@ paths:
     post:
       operationId: createToken
       tags: [security]
-      summary: Make a token
+      summary: Create an API token
       description: >-
-        It comes as its owner, within its scope, and is shown this once.
+        The token authenticates as its owner, with permissions limited to its scope. Its secret is returned only in this
+        response.
       requestBody:
         required: false
         content:
@@ -2333,10 +2925,10 @@ paths:
             example: {note: billing}
       responses:
         '201':
-          description: The token.
+          description: The created token.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/NewToken'}
+              schema: {$ref: '#/components/schemas/IssuedToken'}
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -2355,10 +2947,10 @@ paths:
     delete:
       operationId: deleteToken
       tags: [security]
-      summary: End a token
+      summary: Revoke an API token
       responses:
         '204':
-          description: The token is gone.
+          description: The token was revoked.
         '400': {$ref: '#/components/responses/Problem400'}
         '401': {$ref: '#/components/responses/Problem401'}
         '403': {$ref: '#/components/responses/Problem403'}
@@ -2372,46 +2964,46 @@ paths:
     get:
       operationId: listACLs
       tags: [security]
-      summary: The rules of who may do what
+      summary: List ACLs
       parameters:
         - name: principal
           in: query
-          description: Only rules for this user or role.
+          description: Match only ACLs for this user or role.
           schema: {type: string, maxLength: 249}
           example: User:alice
         - name: operation
           in: query
-          description: Only rules for this operation.
+          description: Match only ACLs for this operation.
           schema: {type: string, maxLength: 32}
           example: Read
         - name: type
           in: query
-          description: Only rules about this type of resource.
+          description: Match only ACLs for this resource type.
           schema: {type: string, maxLength: 32}
           example: Topic
         - name: name
           in: query
-          description: Only rules with this name or prefix.
+          description: Match only ACLs with this resource name or prefix.
           schema: {type: string, maxLength: 249}
           example: orders
         - name: pattern
           in: query
-          description: Only rules whose name is meant so.
+          description: Match only ACLs with this pattern type.
           schema: {$ref: '#/components/schemas/PatternType'}
           example: literal
         - name: host
           in: query
-          description: Only rules that are bound to this address; * for those that hold for every one.
+          description: Match only ACLs restricted to this client address. `*` matches ACLs that apply to all addresses.
           schema: {type: string, maxLength: 64}
           example: '*'
         - name: deny
           in: query
-          description: Only denials, or only permissions.
+          description: If true, match only deny ACLs. If false, match only allow ACLs.
           schema: {type: boolean}
           example: false
       responses:
         '200':
-          description: The rules.
+          description: The matching ACLs.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ACLList'}
@@ -2425,9 +3017,8 @@ paths:
     post:
       operationId: createACL
       tags: [security]
-      summary: Add a rule
-      description: >-
-        A rule that is there already stays.
+      summary: Create an ACL
+      description: Creating an ACL that already exists changes nothing.
       requestBody:
         required: true
         content:
@@ -2436,7 +3027,7 @@ paths:
             example: {principal: "User:alice", operation: Read, type: Topic, name: orders}
       responses:
         '201':
-          description: The rule holds.
+          description: The ACL is in effect.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ACL'}
@@ -2455,48 +3046,47 @@ paths:
     delete:
       operationId: deleteACLs
       tags: [security]
-      summary: Delete rules
-      description: >-
-        The query names at least one property.
+      summary: Delete ACLs
+      description: Deletes all ACLs that match the query parameters. At least one filter is required.
       parameters:
         - name: principal
           in: query
-          description: Only rules for this user or role.
+          description: Match only ACLs for this user or role.
           schema: {type: string, maxLength: 249}
           example: User:alice
         - name: operation
           in: query
-          description: Only rules for this operation.
+          description: Match only ACLs for this operation.
           schema: {type: string, maxLength: 32}
           example: Read
         - name: type
           in: query
-          description: Only rules about this type of resource.
+          description: Match only ACLs for this resource type.
           schema: {type: string, maxLength: 32}
           example: Topic
         - name: name
           in: query
-          description: Only rules with this name or prefix.
+          description: Match only ACLs with this resource name or prefix.
           schema: {type: string, maxLength: 249}
           example: orders
         - name: pattern
           in: query
-          description: Only rules whose name is meant so.
+          description: Match only ACLs with this pattern type.
           schema: {$ref: '#/components/schemas/PatternType'}
           example: literal
         - name: host
           in: query
-          description: Only rules that are bound to this address; * for those that hold for every one.
+          description: Match only ACLs restricted to this client address. `*` matches ACLs that apply to all addresses.
           schema: {type: string, maxLength: 64}
           example: '*'
         - name: deny
           in: query
-          description: Only denials, or only permissions.
+          description: If true, match only deny ACLs. If false, match only allow ACLs.
           schema: {type: boolean}
           example: false
       responses:
         '200':
-          description: The rules that were deleted.
+          description: The deleted ACLs.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ACLList'}
@@ -2513,7 +3103,8 @@ paths:
     post:
       operationId: checkACL
       tags: [security]
-      summary: May somebody do something?
+      summary: Check a permission
+      description: Checks whether a principal is allowed to perform an operation on a resource.
       requestBody:
         required: true
         content:
@@ -2522,7 +3113,7 @@ paths:
             example: {principal: "User:alice", operation: Read, type: Topic, name: orders}
       responses:
         '200':
-          description: The answer.
+          description: The authorization decision.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ACLAnswer'}
@@ -2542,7 +3133,8 @@ paths:
     get:
       operationId: listQuotas
       tags: [security]
-      summary: What users and clients may use in a second
+      summary: List quotas
+      description: Returns the per-second rate limits of users and clients.
       responses:
         '200':
           description: The quotas.
@@ -2559,9 +3151,10 @@ paths:
     patch:
       operationId: alterQuota
       tags: [security]
-      summary: Change what a user or a client may use in a second
+      summary: Update a quota
       description: >-
-        Limits that are null are taken away, others stay as they are. Each node counts for itself, over HTTP and Kafka together.
+        Sets rate limits for a user or client. A null value removes a limit, and omitted limits are unchanged. Each node
+        enforces quotas independently and counts HTTP and Kafka traffic together.
       requestBody:
         required: true
         content:
@@ -2590,12 +3183,14 @@ paths:
     get:
       operationId: describeSecurity
       tags: [security]
-      summary: Whether the cluster is closed to those who have not logged in
+      summary: Get the security status
       description: >-
-        It also tells what has been refused on this node lately, or would be if the cluster were enforced.
+        Returns whether the cluster enforces authentication and ACLs. Also lists the requests that this node has denied
+        since it started, or would deny if security were enforced. Entries whose permission has since been granted are
+        omitted.
       responses:
         '200':
-          description: The state.
+          description: The security status.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SecurityState'}
@@ -2609,7 +3204,8 @@ paths:
     put:
       operationId: changeSecurity
       tags: [security]
-      summary: Close the cluster to those who have not logged in, or open it
+      summary: Turn security enforcement on or off
+      description: An enforced cluster requires clients to authenticate and applies ACLs.
       requestBody:
         required: true
         content:
@@ -2618,7 +3214,7 @@ paths:
             example: {enforced: true}
       responses:
         '200':
-          description: The state.
+          description: The security status.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SecurityState'}
@@ -2638,10 +3234,11 @@ paths:
     get:
       operationId: livez
       tags: [cluster]
-      summary: Is the process alive
+      security: []
+      summary: Check liveness
       responses:
         '200':
-          description: It is.
+          description: The process is alive.
           content:
             text/plain:
               schema: {type: string}
@@ -2649,23 +3246,26 @@ paths:
     head:
       operationId: headLivez
       tags: [cluster]
-      summary: Is the process alive, without a body
+      security: []
+      summary: Check liveness without a body
       responses:
-        '200': {description: It is.}
+        '200': {description: The process is alive.}
   /readyz:
     get:
       operationId: readyz
       tags: [cluster]
-      summary: Can the node serve
+      summary: Check readiness
       parameters:
         - name: verbose
           in: query
-          description: List each check. In an enforced cluster that takes Describe on the cluster, but not at `--ops`.
+          description: >-
+            List each check. If security is enforced, this requires the Describe permission on the cluster, except on
+            the `--ops` listener.
           allowEmptyValue: true
           schema: {type: string}
       responses:
         '200':
-          description: It can.
+          description: The node is ready to serve requests.
           content:
             text/plain:
               schema: {type: string}
@@ -2676,18 +3276,18 @@ paths:
     head:
       operationId: headReadyz
       tags: [cluster]
-      summary: Can the node serve, without a body
+      summary: Check readiness without a body
       responses:
-        '200': {description: It can.}
-        '503': {description: It can't.}
+        '200': {description: The node is ready to serve requests.}
+        '503': {description: The node is not ready.}
   /metrics:
     get:
       operationId: metrics
       tags: [cluster]
-      summary: Metrics in Prometheus' formats
+      summary: Get Prometheus metrics
       responses:
         '200':
-          description: All metrics.
+          description: All metrics, in the Prometheus text or OpenMetrics format.
           content:
             text/plain:
               schema: {type: string}
@@ -2695,7 +3295,7 @@ paths:
               schema: {type: string}
         '500': {$ref: '#/components/responses/Problem500'}
         '503':
-          description: Four scrapes are being answered already; this one is to come again.
+          description: Four scrapes are already in progress. Retry later.
           content:
             text/plain:
               schema: {type: string}
@@ -2703,10 +3303,11 @@ paths:
     get:
       operationId: openapi
       tags: [cluster]
-      summary: This description
+      security: []
+      summary: Get the OpenAPI document
       responses:
         '200':
-          description: OpenAPI 3.1 as JSON.
+          description: This document, as OpenAPI 3.1 JSON.
           headers:
             ETag: {$ref: '#/components/headers/ETag'}
           content:
@@ -2715,55 +3316,73 @@ paths:
         '304': {$ref: '#/components/responses/NotModified'}
 
 components:
+  securitySchemes:
+    bearerAuth:
+      type: http
+      scheme: bearer
+      description: >-
+        A session token from `POST /v1/login`, an API token from `POST /v1/tokens`, or a JWT from the identity provider.
+        A cluster that does not enforce security also accepts requests without credentials.
+    basicAuth:
+      type: http
+      scheme: basic
+      description: A user name and password.
   parameters:
     TopicName:
       name: topic
       in: path
       required: true
       description: >-
-        The topic's name: 1 to 249 of the characters a-z, A-Z, 0-9, ".", "_" and "-", but not "." or "..".
+        The topic name: 1 to 249 characters from `a-z`, `A-Z`, `0-9`, `.`, `_` and `-`. Cannot be `.` or `..`.
       schema: {type: string}
       example: greetings
     PartitionPath:
       name: partition
       in: path
       required: true
-      description: The partition's number.
+      description: The partition number.
       schema: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
       example: 0
     GroupName:
       name: group
       in: path
       required: true
-      description: 'The group''s id, as Kafka consumers know it: 1 to 249 bytes of UTF-8 without control characters.'
+      description: 'The group ID, shared with Kafka consumers: 1 to 249 bytes of UTF-8 without control characters.'
       schema: {type: string}
       example: workers
+    QueueName:
+      name: queue
+      in: path
+      required: true
+      description: The queue's name, which is also its Kafka share group ID. A consumer group cannot have the same name.
+      schema: {type: string}
+      example: mailers
     UserName:
       name: user
       in: path
       required: true
-      description: The user's name.
+      description: The user name.
       schema: {type: string, minLength: 1, maxLength: 64}
       example: alice
     TokenID:
       name: token
       in: path
       required: true
-      description: The token's id, which is not the token.
+      description: The token's ID (not its secret).
       schema: {type: string, minLength: 1, maxLength: 64}
       example: k7d2mf4qz9
     MemberPath:
       name: member
       in: path
       required: true
-      description: The member's id.
+      description: The member ID.
       schema: {type: string}
       example: http.5f3c1c76-8f0e-4a27-9f0b-6f1f9a1f4c55
     NodePath:
       name: node
       in: path
       required: true
-      description: The node's id (--node-id).
+      description: The node ID (`--node-id`).
       schema: {type: integer, format: int32, minimum: 1, maximum: 2147483647}
       example: 1
     PartitionQuery:
@@ -2774,267 +3393,369 @@ components:
     RecordKey:
       name: key
       in: query
-      description: The record's key as text. Without it and Log-Key the key is null.
+      description: The record key, as text. If both this and `Log-Key` are omitted, the key is null.
       schema: {type: string}
     RecordTimestamp:
       name: timestamp
       in: query
       description: >-
-        The record's time in Unix milliseconds, where ten digits are seconds and sixteen microseconds, or as in `from`
-        of a read; without it the broker's clock. A record that is past retention.ms when it comes is kept for as long
-        after its arrival.
-      schema: {anyOf: [{type: integer, format: int64}, {type: string}], x-go-type: int64}
+        The record's timestamp. Defaults to the node's clock. Accepts Unix milliseconds, Unix seconds with a fraction
+        (`1797465600.25`), or a time in the format of a read's `from` parameter. An integer with 10 digits is read as
+        seconds, and one with 16 digits as microseconds. A record that is already older than `retention.ms` when it
+        arrives is retained for `retention.ms` from its arrival.
+      schema: {type: string, x-go-type: int64} # client generators mishandle an integer/string union
+    Delay:
+      name: delay
+      in: query
+      description: >-
+        How long queues wait before they deliver the written records: a duration such as `90s`, `10m` or `1d12h`, or a
+        number of seconds. It sets the record header `chronik-deliver-at`, and must not exceed the topic's
+        `retention.ms`. Reads and consumer groups see the records immediately. In a batch or transaction, it applies to
+        the records that have no `delay` or `deliver_at` field.
+      schema: {type: string}
+    DeliverAt:
+      name: deliver_at
+      in: query
+      description: Like `delay`, but a time, in any format of the `timestamp` parameter. A past time means no delay.
+      schema: {type: string}
+    ValueSchema:
+      name: schema
+      in: query
+      description: >-
+        Encode each value, a JSON document, with this version of the topic's subject: `latest` or a version number. The
+        subject is the topic's `chronik.value.schema`, or else `TOPIC-value`.
+      schema: {type: string}
+    KeySchema:
+      name: key_schema
+      in: query
+      description: >-
+        Encode each key, given as JSON text, with this version of the subject `TOPIC-key`: `latest` or a version number.
+      schema: {type: string}
+    SchemaMessage:
+      name: schema_message
+      in: query
+      description: The Protobuf message that `schema` encodes values as. Defaults to the schema's first message.
+      schema: {type: string}
     Acks:
       name: acks
       in: query
       description: >-
-        When to answer: synced on all in-sync replicas, synced on the leader, or at once (202).
+        When to acknowledge the write: after all in-sync replicas have synced it to disk (`all`), after the leader has
+        (`leader`), or immediately with status 202 (`none`).
       schema: {type: string, enum: [all, leader, none], default: all}
     ExpectOffset:
       name: expect_offset
       in: query
-      description: The offset that the first record must get, else 412 offset_conflict. Needs a partition.
+      description: >-
+        Write only if the first record gets this offset. Otherwise returns 412 `offset_conflict`. Requires a partition.
       schema: {$ref: '#/components/schemas/Offset'}
     FenceQuery:
       name: fence
       in: query
-      description: The partition's fence token must be this, else 412 fenced. Needs a partition.
+      description: >-
+        Write only if the partition has this fence token. Otherwise returns 412 `fenced`. Requires a partition.
       schema: {type: string, maxLength: 255}
     LogKey:
       name: Log-Key
       in: header
       description: >-
-        The record's key: base64 between colons for any bytes (`:AAEC:`), else the text itself. Excludes `key`.
+        The record key, as text or, for arbitrary bytes, as base64 between colons (`:AAEC:`). Cannot be combined with
+        `key`.
       schema: {type: string}
     LogHeader:
       name: Log-Header
       in: header
       description: >-
-        A record header, `Name=value` or `Name=:base64:`; repeatable, order and case are kept.
+        A record header, as `Name=value` or `Name=:base64:`. Can be repeated. Order and case are preserved. A
+        comma-separated list is split only if all its values use the `:base64:` form. If your client joins repeated
+        headers, as `fetch` does, use that form or the `header` query parameter.
       schema: {type: string}
+    RecordHeader:
+      name: header
+      in: query
+      description: >-
+        A record header, as `name=value` or `name=:base64:`. Can be repeated, and is never split at commas. These
+        headers are stored before those from `Log-Header`. For a batch, applies only to `text/plain`.
+      style: form
+      explode: true
+      schema: {type: array, items: {type: string}}
     IdempotencyKey:
       name: Idempotency-Key
       in: header
       description: >-
-        Makes a repeat within 24 hours answer the first request's offset (200, duplicate). With another body: 422.
+        Makes the write safe to retry. A retry with the same key returns 200 with the original offset and `duplicate`
+        set. Reusing a key with a different body returns 422. On `…/batches`, each record is deduplicated by its
+        position in the body. Keys are scoped to the user, whichever credential they use.
+
+
+        A partition remembers keys for up to 24 hours, limited to the last 100,000 single records and about 4 million
+        records from batches. The metric `chronik_idempotency_window_seconds` shows the current window.
       schema: {type: string, minLength: 1, maxLength: 255}
     ProducerId:
       name: Producer-Id
       in: header
-      description: The name of an idempotent producer. Needs Producer-Epoch, Producer-Seq and a partition.
+      description: >-
+        The name of an idempotent producer, scoped to the user. Requires `Producer-Epoch`, `Producer-Seq` and a
+        partition.
       schema: {type: string, minLength: 1, maxLength: 255}
     ProducerEpoch:
       name: Producer-Epoch
       in: header
-      description: The producer's instance; a higher one fences the lower ones off (403 stale_producer_epoch).
+      description: >-
+        The epoch of this producer instance. A higher epoch fences lower ones, whose writes then return 403
+        `stale_producer_epoch`.
       schema: {type: integer, format: int32, minimum: 0, maximum: 32767}
     ProducerSeq:
       name: Producer-Seq
       in: header
       description: >-
-        The sequence number of the (first) record in its partition, from 0. A repeat is answered as a duplicate, a
-        gap with 409 sequence_gap.
+        The sequence number of the first record in the request, counted per partition from 0. A retry is reported as a
+        duplicate. A gap returns 409 `sequence_gap`, as does skipping a first write that has just failed with a
+        retryable error.
       schema: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
     LogHop:
       name: Log-Hop
       in: header
       description: >-
-        Set by whoever forwarded the request to the leader: it is not forwarded again, but answered 503 `not_leader`
-        by a node that does not lead.
+        Marks a request that has already been forwarded to the leader. A node that is not the leader returns 503
+        `not_leader` instead of forwarding it again.
       schema: {type: string, enum: ['1']}
     Prefer:
       name: Prefer
       in: header
       description: >-
-        `redirect`: where another node leads the partition, answer 307 with its address instead of forwarding the
-        request. What goes to several partitions, or to one that nobody leads now, is forwarded all the same.
-        `return=minimal`, of `…/batches`: the answer comes after the body, and tells how many records were written and
-        the first 100 errors. Who reads answers only after sending needs it for long bodies. Lines of text always have it.
+        Optional preferences:
+
+
+        - `redirect`: if another node leads the partition, return 307 with its address instead of forwarding the
+        request. Requests for several partitions, or for a partition that has no leader, are still forwarded.
+
+        - `return=minimal` (`…/batches` only): respond after the whole body with a summary that has the number of
+        records written and the first 100 errors. Use it for more than a few million lines. Always applies to
+        `text/plain`. With an `Idempotency-Key`, a temporary failure of any line returns 504 instead of 207, and you
+        should retry the request.
+
+        - `respond-after-body` (`…/batches` only): hold back the results of a chunked NDJSON upload until the body is
+        complete. Use it behind a proxy that is not full-duplex. The header `Log-Half-Duplex: true` has the same effect.
       schema: {type: string}
     Linearizable:
       name: linearizable
       in: query
       description: >-
-        See whatever was acknowledged before this request was sent: the leader confirms with the in-sync replicas
-        that it still is the leader. While it can't, the answer is 503. Of a live stream this holds where it begins.
+        Guarantee that the read sees every write acknowledged before the request was sent. The leader first confirms its
+        leadership with the in-sync replicas, and returns 503 if it cannot. For a live stream, the guarantee applies to
+        the start of the stream.
       allowEmptyValue: true
       schema: {type: boolean, default: false}
     From:
       name: from
       in: query
       description: >-
-        Start at the first record (`earliest`), after the last one (`latest`), or at the first that is not older than a
-        time: `2026-12-17`, `2026-12-17T10:00` or `2026-12-17 10:00:05.123`, in UTC unless a zone follows (`Z`,
-        `+01:00`), or `-1h30m`, `-7d`, `-2w` before now.
+        Where to start: at the first record (`earliest`), after the last record (`latest`), or at the first record at or
+        after a time. An absolute time looks like `2026-12-17`, `2026-12-17T10:00` or `2026-12-17 10:00:05.123`, and is
+        in UTC unless followed by a zone (`Z`, `+01:00`). A time relative to now looks like `-1h30m`, `-7d` or `-2w`.
       schema: {type: string, x-go-type: Start}
       example: earliest
     Timestamp:
       name: timestamp
       in: query
       description: >-
-        Start at the first record that is not older. Unix milliseconds, where ten digits are seconds and sixteen
-        microseconds, or a time as in `from`.
-      schema: {anyOf: [{type: integer, format: int64}, {type: string}], x-go-type: int64}
+        Start at the first record at or after this time. Accepts Unix milliseconds, Unix seconds with a fraction
+        (`1797465600.25`), or a time in the format of `from`. An integer with 10 digits is read as seconds, and one with
+        16 digits as microseconds.
+      schema: {type: string, x-go-type: int64} # client generators mishandle an integer/string union
     Until:
       name: until
       in: query
       description: >-
-        Leave out what is not older than this time, written as in `from`. Each partition ends before its first such
-        record, which is looked for when the request comes. A live stream ends there, too, and takes no time to come.
+        Stop each partition before its first record at or after this time, in the format of `from`. That record is
+        looked up when the request arrives. A live stream also stops there, and rejects a time in the future.
       schema: {type: string}
       example: '2026-12-17T12:00'
     Cursor:
       name: cursor
       in: query
       description: >-
-        Where the read before ended; opaque. It goes before `from`, `timestamp`, `tail` and `offset`, so that the rest
-        of the URL can stay as it was. Say what bounds and filters the read again.
+        The opaque cursor from the previous response. Overrides `from`, `timestamp`, `tail` and `offset`, so you can add
+        it to the same URL. Send the read's bounds and filters again with each request.
       schema: {type: string, maxLength: 8192}
     KeyFilter:
       name: key
       in: query
       description: >-
-        Only records with this key, in whichever partition they are. Any bytes, percent-encoded; without a value the
-        empty key.
+        Return only records with this key, from any partition. Can be any bytes, percent-encoded. An empty value matches
+        the empty key.
       allowEmptyValue: true
       schema: {type: string}
     Where:
       name: where
       in: query
       description: >-
-        Only records for which this expression is true. It is CEL (https://cel.dev) over `topic`, `partition`, `offset`,
-        `timestamp` (milliseconds), `key`, `value`, `json` (the value's document) and `headers`, such as
-        `json.total > 6000 && headers.source == "web"`; 4 KiB at most. A record on which it fails, as for lack of a
-        member, is left out and counted; `has(json.total)` asks first.
+        Return only records that match this CEL (https://cel.dev) expression, for example `json.total > 6000 &&
+        headers.source == "web"`. The variables include `topic`, `partition`, `offset`, `timestamp` (Unix milliseconds),
+        `key`, `value`, `json` (the value parsed as JSON, or decoded with its schema) and `headers`. At most 4 KiB.
+        Records that cannot be evaluated, for example because a field is missing, are skipped and counted. Use
+        `has(json.total)` to test for a field.
       schema: {type: string}
       example: json.total > 6000
     Order:
       name: order
       in: query
       description: >-
-        `time`: the oldest first, over all partitions; `newest`: the newest first, from `until` or now back to the start;
-        it never follows. A partition's own order is never broken: a record dated before its predecessor comes after
-        it. Without `order` partitions take turns.
+        Merge partitions by timestamp. `time` returns the oldest records first. `newest` returns the newest first, from
+        `until` or now back to the start, and cannot follow. Order within a partition takes precedence: a record with an
+        earlier timestamp than its predecessor still sorts after it. By default, partitions are read round-robin.
       schema: {type: string, enum: [time, newest]}
     Tail:
       name: tail
       in: query
-      description: 'Start this many offsets before the end; of a topic, before the end of each partition.'
+      description: Start this many offsets before the end of each partition. Later pages keep the same starting point.
       schema: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
     Limit:
       name: limit
       in: query
       description: >-
-        The most records of a page, at most 1,000; of a stream, the records after which it ends, without a bound. A
-        search counts what it gives.
+        Maximum number of records to return. A page holds at most 1,000. A stream has no upper limit and closes after
+        this many records. In a search, only matching records count.
       schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}
     Follow:
       name: follow
       in: query
       description: >-
-        Keeps the stream open: records are sent as they are written, until the client leaves. Without a `format`, and
-        where Accept would choose a page, the answer is NDJSON. Event streams always follow.
+        Keep the response open and stream new records until the client disconnects. If `format` is omitted and `Accept`
+        would select a JSON page, the response is NDJSON. Event streams always follow.
       allowEmptyValue: true
       schema: {type: boolean, default: false}
+    Strict:
+      name: strict
+      in: query
+      description: >-
+        If a stream stops early (because of an error, a shutdown or a slow reader), abort the connection after the last
+        line so that the HTTP client reports a failure. Always on for `format=value` and `format=recordbatch`.
+      schema: {type: boolean} # no default: generated clients would send it, and older nodes reject unknown parameters
     MaxBytes:
       name: max_bytes
       in: query
-      description: About the most bytes of the answer; one record is always returned if there is one.
+      description: >-
+        Approximate maximum size of the response, in bytes. At least one record is returned if any is available.
       schema: {type: integer, format: int64, minimum: 1, maximum: 10485760}
     MinBytes:
       name: min_bytes
       in: query
       description: >-
-        Hold a page until about that much is there, or `wait` is over. Needs `wait`, and a page.
+        Wait until about this many bytes are available or `wait` elapses. Requires `wait`, and applies only to pages.
       schema: {type: integer, format: int64, minimum: 1, maximum: 10485760}
     Wait:
       name: wait
       in: query
       description: >-
-        How long to hold the request while there is nothing to read (long poll): seconds, or a duration such as
-        500ms; at most 60 s.
+        How long to wait for records if none are available (long polling), in seconds or as a duration such as `500ms`.
+        At most 60 seconds.
       schema: {type: string, pattern: '^[0-9.]+(ns|us|µs|ms|s|m)?$', maxLength: 20}
       example: '30'
     Isolation:
       name: isolation
       in: query
       description: >-
-        What to read: committed records, or those of open and aborted transactions too.
+        `read_committed` returns only committed records. `read_uncommitted` also returns records of open and aborted
+        transactions.
       schema: {type: string, enum: [read_committed, read_uncommitted], default: read_committed}
     Clamp:
       name: clamp
       in: query
       description: >-
-        Move an offset outside of the log to its nearest end instead of answering 410 or 416. What was deleted before it
-        was read is told in `missed`.
+        If the offset is outside the log, continue at the nearest end of the log instead of returning 410 or 416.
+        Records that were deleted before they could be read are reported in `missed`.
       allowEmptyValue: true
       schema: {type: boolean, default: false}
     Format:
       name: format
       in: query
       description: >-
-        The form of the answer, before Accept: json (a page), ndjson (a record per line), sse (live events),
-        messages (the same with an event for each record, for `onmessage` of EventSource), recordbatch (batches as
-        stored; partitions only) or value (only the values, each followed by a newline).
+        The response format. Overrides `Accept`.
+
+
+        - `json`: one page of records.
+
+        - `ndjson`: one record per line.
+
+        - `sse`: a live stream of server-sent events.
+
+        - `messages`: like `sse`, with one event per record, for `EventSource.onmessage`.
+
+        - `recordbatch`: Kafka record batches as stored. Only for reads of one partition.
+
+        - `value`: only the values, each followed by a newline. The connection is aborted if the read fails or the node
+        shuts down.
       schema: {type: string, enum: [json, ndjson, sse, recordbatch, value, messages]}
     RecordFormat:
       name: format
       in: query
       description: >-
-        json: the whole record as JSON, however long its key and headers are. Accept does not choose it. The ETag is
-        that of the value.
+        Set to `json` to return the whole record as JSON, regardless of the size of its key and headers. `Accept` cannot
+        select this format. The `ETag` is the same as for the raw value.
       schema: {type: string, enum: [json]}
     Value:
       name: value
       in: query
       description: >-
-        json: a value that is a JSON document is embedded as the member `json` instead of `value` and `encoding`. Of a
-        single record with `format=json` only.
-      schema: {type: string, enum: [json]}
+        Set to `json` to embed values that are valid JSON in a `json` field, which replaces `value` and `encoding`. For
+        a single record, requires `format=json`.
+
+
+        Set to `decoded` to also convert Avro, Protobuf and JSON Schema records to JSON with their registered schema. A
+        record that cannot be decoded is returned as stored, with `schema_error`. With `format=value`, and for a single
+        record without `format=json`, the JSON document replaces the stored value.
+      schema: {type: string, enum: [json, decoded]}
     TopicId:
       name: topic_id
       in: query
       description: >-
-        The topic must have this id, else 412 topic_id_mismatch: a name can be deleted and created anew. Closed
-        ranges of a pinned topic may be cached for ever.
+        The expected topic ID. A mismatch returns 412 `topic_id_mismatch`, which detects a topic that was deleted and
+        re-created under the same name. With `topic_id`, a closed range can be cached indefinitely.
       schema: {type: string, format: uuid}
     LastEventId:
       name: Last-Event-ID
       in: header
       description: >-
-        Resumes an event stream after this event; goes before the query's starting point, and knows what is left of
-        `limit`. What was deleted meanwhile is told in the `missed` of a first `heartbeat`. After an event `end` with
-        the reason limit or end the answer is 204, and EventSource stays away.
+        Resume an event stream after this event. Overrides the starting point in the query and carries over the
+        remaining `limit`. Records deleted in the meantime are reported in the `missed` field of an initial `heartbeat`
+        event. After an `end` event with the reason `limit` or `end`, the response is 204, which stops `EventSource`
+        from reconnecting.
       schema: {type: string, maxLength: 8192}
     IfNoneMatch:
       name: If-None-Match
       in: header
-      description: ETags that the client holds (304), or `*` on a write that must create.
+      description: >-
+        On a read, the ETags that the client has cached. A match returns 304. On a write, `*` requires that the key has
+        no value.
       schema: {type: string}
     IfMatch:
       name: If-Match
       in: header
       description: >-
-        The ETag that the key must have, as the server gave it, else 412 key_precondition. A weak one never matches.
+        Write only if the key has this ETag, exactly as the server returned it (compare-and-set). Otherwise returns 412
+        `key_precondition`. A weak ETag never matches.
       schema: {type: string}
   headers:
     Location:
-      description: Where to read what was written.
+      description: The URL of the created resource.
       schema: {type: string}
     Log-Leader:
       description: >-
-        The node that leads the partition, `2;url="http://host:port"` (RFC 9651): requests that are sent there need
-        not be forwarded. A hint; without the url where that is not known.
-      schema: {type: string, pattern: '^[0-9]+(;url="http://[^"]+")?$'}
+        The partition's leader, as `2;url="https://host:port"` (RFC 9651). This is a hint: sending requests to that node
+        avoids forwarding. `url` is omitted if unknown. A client that uses TLS, directly or through a proxy that reports
+        it, never receives an `http://` URL.
+      schema: {type: string, pattern: '^[0-9]+(;url="https?://[^"]+")?$'}
     Retry-After:
-      description: Seconds after which a retry is worth while.
+      description: Seconds to wait before retrying.
       required: true
       schema: {type: integer, minimum: 1}
     ETag:
-      description: The version of the answer; of a key, its record's offset.
+      description: The version of the response. For a key, this is the offset of its record.
       schema: {type: string}
     Cache-Control:
-      description: How long the answer may be kept.
+      description: How long the response may be cached.
       schema: {type: string}
     Log-Partition:
       description: The record's partition.
@@ -3043,21 +3764,24 @@ components:
       description: The record's offset.
       schema: {type: integer}
     Log-Timestamp:
-      description: The record's time in Unix milliseconds.
+      description: The record's timestamp, in Unix milliseconds.
       schema: {type: integer}
     Log-Key:
       description: >-
-        The record's key as base64 between colons; absent when null. It and all Log-Header take at most 12 KiB and 80
-        lines, the key first.
+        The record key, as base64 between colons. Absent if the key is null. `Log-Key` and all `Log-Header` lines are
+        together limited to 12 KiB and 80 lines, and the key takes priority. Over HTTP/1.0, which nginx uses by default,
+        all response headers together are limited to 4 KiB.
       schema: {type: string}
     Log-Header:
-      description: A record header as `Name=:base64:`; repeated.
+      description: A record header, as `Name=:base64:`. Repeated for each header.
       schema: {type: string}
     Log-Key-Omitted:
-      description: How many bytes the key has, if it found no room in the answer's headers. `format=json` gives it.
+      description: The key's size in bytes, if the key did not fit in the response headers. Use `format=json` to get it.
       schema: {type: integer}
     Log-Headers-Omitted:
-      description: How many record headers found no room in the answer's; absent when all did. `format=json` gives them.
+      description: >-
+        The number of record headers that did not fit in the response headers. Absent if all fit. Use `format=json` to
+        get them.
       schema: {type: integer}
     Log-Start-Offset:
       description: The first offset of the log.
@@ -3066,20 +3790,30 @@ components:
       description: The offset after the last committed record.
       schema: {type: integer}
     Log-Next-Offset:
-      description: The offset to go on reading at.
+      description: >-
+        The offset to continue from. A long response sends it only as a trailer, which proxies may drop. Record batches
+        also contain their own offsets.
       schema: {type: integer}
     Log-Cursor:
-      description: The cursor to go on reading with.
+      description: >-
+        The cursor to continue from. A long response sends it only as a trailer, which proxies may drop. NDJSON also
+        includes it in the last line.
       schema: {type: string}
     Log-Missed:
       description: >-
-        With `clamp`, where the body has no room for `missed`: an element of it as JSON, in a line for each partition.
-        What a long answer finds late comes in its trailer.
+        With `clamp`, reports deleted records if the response format has no `missed` field. Each line is one element of
+        `missed` as JSON, for one partition. Gaps found after the response has started are sent in the trailer.
       schema: {type: string}
       example: '{"partition":0,"offset":100,"log_start_offset":250}'
     Log-Missed-Omitted:
-      description: How many more partitions there are of which records were missed; absent when Log-Missed tells all.
+      description: The number of additional partitions with missed records. Absent if `Log-Missed` lists them all.
       schema: {type: integer}
+    Log-Schema-Id:
+      description: With `value=decoded`, the ID of the schema that the body was decoded with.
+      schema: {type: integer, format: int32}
+    Log-Schema-Error:
+      description: With `value=decoded`, why the value could not be decoded. The body is the value as stored.
+      schema: {type: string}
   requestBodies:
     RecordBody:
       description: The record's value. May be empty.
@@ -3091,19 +3825,19 @@ components:
           schema: {}
   responses:
     Redirected:
-      description: 'The request said `Prefer: redirect`, and another node leads the partition.'
+      description: 'Another node leads the partition, and the request included `Prefer: redirect`.'
       headers:
         Location:
           description: The same path and query at the leader's address.
           required: true
           schema: {type: string}
         Preference-Applied:
-          description: Tells that Prefer was heeded (RFC 7240).
+          description: Confirms that the `Prefer` header was applied (RFC 7240).
           required: true
           schema: {type: string, const: redirect}
         Log-Leader: {$ref: '#/components/headers/Log-Leader'}
     RecordProduced:
-      description: The record is stored as `acks` asked.
+      description: The record was stored with the durability that `acks` requested.
       headers:
         Log-Leader: {$ref: '#/components/headers/Log-Leader'}
         Location: {$ref: '#/components/headers/Location'}
@@ -3112,7 +3846,7 @@ components:
           schema: {$ref: '#/components/schemas/Produced'}
           example: {partition: 0, offset: 42, timestamp: 1767225600000, duplicate: false}
     RecordRepeated:
-      description: A repeat; the answer is that of the first request.
+      description: The request is a duplicate. The response has the result of the original request.
       headers:
         Log-Leader: {$ref: '#/components/headers/Log-Leader'}
         Location: {$ref: '#/components/headers/Location'}
@@ -3121,7 +3855,7 @@ components:
           schema: {$ref: '#/components/schemas/Produced'}
           example: {partition: 0, offset: 42, timestamp: 1767225600000, duplicate: true}
     RecordAccepted:
-      description: acks=none, accepted into memory; the offset is not told.
+      description: With `acks=none`, the record was accepted into memory. The response has no offset.
       headers:
         Log-Leader: {$ref: '#/components/headers/Log-Leader'}
       content:
@@ -3130,65 +3864,67 @@ components:
           example: {partition: 0}
     StreamOver:
       description: >-
-        The event stream that Last-Event-ID names had ended, by `limit`, `end` or `until`: don't come back. `cursor` with
-        that id reads on.
+        The event stream identified by `Last-Event-ID` has already reached its `limit`, `end` or `until`. Do not
+        reconnect. To read further, pass the event ID as `cursor`.
     NotModified:
-      description: The client's copy is current.
+      description: The client's cached response is still current.
       headers:
         Log-Leader: {$ref: '#/components/headers/Log-Leader'}
         ETag: {$ref: '#/components/headers/ETag'}
     Problem400:
-      description: 'The request is malformed; the detail says which part.'
+      description: The request is invalid. `detail` identifies the problem.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem401:
-      description: 'The credentials are missing, wrong or have expired.'
+      description: The credentials are missing, invalid or expired.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem403:
-      description: 'Refused: a right that is lacking, a reserved name, a foreign web page, an unknown Host or a stale producer epoch.'
+      description: >-
+        The request was denied because of a missing permission, a reserved name, a disallowed origin (CORS), an unknown
+        `Host` or a stale producer epoch.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem404:
-      description: 'No such topic, partition, key or record.'
+      description: The resource, such as a topic, partition, key or record, does not exist.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem408:
-      description: 'The body did not arrive in time.'
+      description: The request body did not arrive in time.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem409:
-      description: 'The request contradicts what exists.'
+      description: The request conflicts with the current state of the resource.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem410:
-      description: 'The offset was trimmed; log_start_offset is the first that remains.'
+      description: The records at this offset were deleted. `log_start_offset` is the first available offset.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem412:
-      description: 'A precondition does not hold; current_offset tells what does.'
+      description: A precondition failed. For a condition on an offset or key, `current_offset` has the current value.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem406:
-      description: 'None of the accepted media types is available.'
+      description: None of the media types in `Accept` is available.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem413:
-      description: 'The body, before or after decompression, is above the limit.'
+      description: The request body exceeds the size limit, before or after decompression.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem415:
-      description: 'The Content-Type or Content-Encoding is not supported.'
+      description: The `Content-Type` or `Content-Encoding` is not supported.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
@@ -3198,36 +3934,38 @@ components:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem422:
-      description: 'The Idempotency-Key was used with another body.'
+      description: A record does not match its schema, or the `Idempotency-Key` was already used with a different body.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem429:
-      description: 'Too much is in flight.'
+      description: A quota or a limit on concurrent work was exceeded. Retry after `Retry-After` seconds.
       headers:
         Retry-After: {$ref: '#/components/headers/Retry-After'}
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem500:
-      description: 'The node failed.'
+      description: An internal error occurred.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem503:
-      description: 'Not now: no leader, too few replicas in sync, no controller, or the node is stopping.'
+      description: >-
+        The service is temporarily unavailable: there is no leader or controller, too few replicas are in sync, or the
+        node is shutting down.
       headers:
         Retry-After: {$ref: '#/components/headers/Retry-After'}
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem504:
-      description: 'The answer did not arrive in time: the outcome is unknown.'
+      description: The request timed out. It may or may not have been applied.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Problem507:
-      description: 'The disk is full. Reads go on.'
+      description: The disk is full. Reads still work.
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
@@ -3244,19 +3982,33 @@ components:
     NdjsonStream:
       type: string
       description: >-
-        One JSON object per line. Reads: Record objects and, live, `{"heartbeat":{…}}` after at most 15 s of
-        silence, and each second of a search, also of one that is not live; the last line is `{"end":{…}}` (with `reason`: tail, end, limit, shutdown or slow_reader, and the
-        place to go on from) or `{"error":Problem}`: a stream without either was cut. Batches: BatchRecord objects;
-        the answer has one BatchResultItem for each, errors with the number of their `line`, and, last, an
-        `{"error":Problem}` without `line` when the rest was not read.
+        Newline-delimited JSON, with one object per line.
+
+
+        A read returns `Record` objects. A live stream sends `{"heartbeat":{…}}` after at most 15 seconds of inactivity,
+        and any search sends it every second. The last line is either `{"error":Problem}` or `{"end":{…}}`, which has
+        the position to resume from and a `reason`: `tail`, `end`, `limit`, `shutdown` or `slow_reader`. A stream with
+        neither was truncated.
+
+
+        A batch write takes `BatchRecord` objects and returns one `BatchResultItem` for each. Errors include their
+        `line` number. A final `{"error":Problem}` without `line` means that the rest of the body was not read.
     EventStream:
       type: string
       description: >-
-        Server-sent events. `records` (data: a RecordPage or TopicPage with an array of records; `partitions` holds
-        only the one that they are of), `heartbeat` (data: the same without records, after at most 15 s of silence),
-        `end` (data: likewise, with `reason`: end, limit, shutdown or slow_reader; after the last two reconnect to go on)
-        and `error` (data: Problem; also for retryable failures at the start). `id` is where to resume. With
-        `format=messages` each record is an event without a name, its data a Record, in place of `records`.
+        Server-sent events. An event's `id` is the position to resume from. The event types are:
+
+
+        - `records`: a `RecordPage` or `TopicPage` with an array of records. `partitions` lists only the partition that
+        they came from. With `format=messages`, each record is instead sent as an unnamed event whose data is a
+        `Record`.
+
+        - `heartbeat`: the same page without records, sent after at most 15 seconds of inactivity.
+
+        - `end`: like `heartbeat`, with a `reason`: `end`, `limit`, `shutdown` or `slow_reader`. After `shutdown` or
+        `slow_reader`, reconnect to continue.
+
+        - `error`: a `Problem`. Also used for retryable failures at the start of the stream.
     TopicSpec:
       type: object
       additionalProperties: false
@@ -3264,19 +4016,24 @@ components:
       properties:
         name:
           type: string
-          description: 1 to 249 of a-z, A-Z, 0-9, ".", "_" and "-"; not "." or ".."; not `__consumer_offsets`, `__transaction_state`, `__share_group_state` or `__cluster_metadata`, which belong to the broker.
+          description: >-
+            The topic name: 1 to 249 characters from `a-z`, `A-Z`, `0-9`, `.`, `_` and `-`. Cannot be `.` or `..`. The
+            names `__consumer_offsets`, `__transaction_state`, `__share_group_state` and `__cluster_metadata` are
+            reserved.
           examples: [orders]
         partitions:
           type: integer
           format: int32
           minimum: 1
-          description: Without it the node's --default-partitions.
+          description: The number of partitions. Defaults to the node's `--default-partitions`.
         replication_factor:
           type: integer
           format: int32
           minimum: 1
           maximum: 32767
-          description: Without it the cluster's default, which grows with the number of nodes up to 3.
+          description: >-
+            The number of replicas per partition. Defaults to the cluster's default, which grows with the number of
+            nodes up to 3.
         configs: {$ref: '#/components/schemas/Configs'}
     TopicSettings:
       type: object
@@ -3292,31 +4049,62 @@ components:
       properties:
         configs:
           type: object
-          description: Values to set; null returns a config to its default.
+          description: The configs to change. A null value resets a config to its default.
           additionalProperties: {type: [string, 'null']}
     Configs:
       type: object
-      description: Topic configs by Kafka's names; values are strings.
+      description: Topic configs, using Kafka's names. All values are strings.
       additionalProperties: {type: string}
       examples: [{retention.ms: '604800000', cleanup.policy: compact}]
     Topic:
       type: object
       required: [id, name, partitions, replication_factor, configs, internal, created_at]
       properties:
-        id: {type: string, format: uuid, description: Stays the same for the topic's life.}
+        id: {type: string, format: uuid, description: The topic's unique ID. It never changes.}
         name: {type: string}
         partitions: {type: integer, format: int32}
         replication_factor: {type: integer, format: int32}
         configs:
           type: object
-          description: The configs that were set.
+          description: The configs that were set explicitly.
           additionalProperties: {type: string}
-        internal: {type: boolean, description: The topic belongs to the broker.}
+        internal: {type: boolean, description: Whether this is an internal topic managed by Chronik.}
         created_at: {type: string, format: date-time}
         effective_configs:
           type: array
-          description: Every config with its value; only when one topic is described.
+          description: Every config with its effective value. Present only when you get or update a topic.
           items: {$ref: '#/components/schemas/ConfigEntry'}
+        write_rules: {$ref: '#/components/schemas/WriteRules'}
+        stats: {$ref: '#/components/schemas/TopicStats'}
+    TopicStats:
+      type: object
+      description: A topic's size, summed over its partitions. Present only in a topic list with `stats=true`.
+      required: [records, bytes, unavailable_partitions]
+      properties:
+        records:
+          type: integer
+          format: int64
+          description: >-
+            The number of offsets from the log start offset to the high watermark. Includes transaction markers and
+            records that compaction has removed.
+        bytes: {type: integer, format: int64, description: The size of the leaders' logs. Followers are not counted.}
+        unavailable_partitions:
+          type: integer
+          format: int32
+          description: >-
+            The number of partitions that are missing from the sums because they have no leader, or the leader did not
+            respond within one second or runs an older release.
+    WriteRules:
+      type: object
+      description: >-
+        Returned instead of `effective_configs` if the caller has the Write permission on the topic but not
+        DescribeConfigs.
+      required: [partitioner, max_message_bytes, compacted]
+      properties:
+        partitioner: {type: string, description: The value of `chronik.partitioner`.}
+        max_message_bytes: {type: integer, format: int64, description: 'Maximum size of a record batch, in bytes.'}
+        compacted: {type: boolean, description: 'Whether the topic is compacted. If so, every record requires a key.'}
+        validated: {type: boolean, description: True if the topic validates records against schemas. Otherwise absent.}
     ConfigEntry:
       type: object
       required: [name, value, default, is_default]
@@ -3332,32 +4120,51 @@ components:
         topics:
           type: array
           items: {$ref: '#/components/schemas/Topic'}
-        next_page_token: {type: string, description: Absent on the last page.}
+        next_page_token:
+          type: string
+          description: Pass as `page_token` to get the next page. Absent on the last page.
     AddPartitions:
       type: object
       additionalProperties: false
       required: [count]
       properties:
-        count: {type: integer, format: int32, minimum: 1, description: The total that the topic shall have.}
-        force: {type: boolean, default: false, description: Also when keys of a compacted topic move.}
+        count: {type: integer, format: int32, minimum: 1, description: The new total number of partitions.}
+        force:
+          type: boolean
+          default: false
+          description: Add partitions to a compacted topic even though keys may then map to different partitions.
     Partition:
       type: object
       required: [partition, leader, leader_epoch, replicas, isr]
       properties:
         partition: {type: integer, format: int32}
-        leader: {type: integer, format: int32, description: The node that leads; 0 when none does.}
+        leader: {type: integer, format: int32, description: 'The leader''s node ID, or 0 if there is no leader.'}
         leader_epoch: {type: integer, format: int32}
         partition_epoch: {type: integer, format: int32}
-        replicas: {type: array, items: {type: integer, format: int32}}
-        isr: {type: array, items: {type: integer, format: int32}, description: The replicas in sync.}
+        replicas:
+          type: array
+          items: {type: integer, format: int32}
+          description: The IDs of the nodes that hold a replica. The first is the preferred leader.
+        isr: {type: array, items: {type: integer, format: int32}, description: The in-sync replicas (ISR).}
+        eligible:
+          type: array
+          items: {type: integer, format: int32}
+          description: >-
+            Replicas that are not in sync but have all acknowledged records and can be elected leader. Absent if there
+            are none.
         target:
           type: array
           items: {type: integer, format: int32}
-          description: What a reassignment leads to; absent when none is under way.
+          description: The replicas after the current reassignment completes. Absent if none is in progress.
+        under_spread:
+          type: boolean
+          description: >-
+            Whether the replicas are in fewer racks than they could be. Present only in the list of a topic's
+            partitions, and absent during a reassignment or if no node has a rack.
         log_start_offset: {$ref: '#/components/schemas/Offset'}
         high_watermark: {$ref: '#/components/schemas/Offset'}
         last_stable_offset: {$ref: '#/components/schemas/Offset'}
-        bytes: {type: integer, format: int64, description: On this node's disk.}
+        bytes: {type: integer, format: int64, description: 'The partition''s size on this node''s disk, in bytes.'}
     PartitionList:
       type: object
       required: [partitions]
@@ -3378,11 +4185,12 @@ components:
           type: integer
           format: int64
           description: >-
-            With `timestamp`: where to read from; the high watermark when no record is that late.
+            If the request has `timestamp`, the offset of the first record at or after that time, or the high watermark
+            if there is none.
         timestamp:
           type: integer
           format: int64
-          description: The timestamp of the record at `offset`; absent when there is none.
+          description: The timestamp of the record at `offset`, in Unix milliseconds. Absent if there is no such record.
     Encoding:
       type: string
       enum: [utf8, base64]
@@ -3398,39 +4206,51 @@ components:
       type: object
       required: [partition, offset, timestamp, key, headers]
       properties:
-        topic: {type: string, description: Where several are read.}
+        topic: {type: string, description: The topic name. Present in reads of several topics.}
         partition: {type: integer, format: int32}
         offset: {$ref: '#/components/schemas/Offset'}
-        timestamp: {type: integer, format: int64, description: Unix milliseconds.}
+        timestamp: {type: integer, format: int64, description: 'The record''s timestamp, in Unix milliseconds.'}
         key: {type: [string, 'null']}
         key_encoding: {$ref: '#/components/schemas/Encoding'}
-        value: {type: [string, 'null'], description: null is a tombstone.}
+        value: {type: [string, 'null'], description: 'The record''s value, or null for a tombstone.'}
         encoding: {$ref: '#/components/schemas/Encoding'}
-        json: {description: The value's document where the query said value=json.}
+        json:
+          description: >-
+            The value as a JSON document. Present if the request has `value=json` and the value is valid JSON, or
+            `value=decoded` and the value is valid JSON or was decoded.
+        schema_id: {type: integer, format: int32, description: The ID of the schema that `json` was decoded with.}
+        schema_error: {type: string, description: Why the value could not be decoded. It is in `value` as stored.}
+        key_json: {description: 'The decoded key, if it has a schema ID. `key` has the key as stored.'}
+        key_schema_id: {type: integer, format: int32, description: The ID of the schema that `key_json` was decoded with.}
+        key_schema_error: {type: string, description: Why a key with a schema ID could not be decoded.}
         headers:
           type: array
           items: {$ref: '#/components/schemas/Header'}
     Search:
       type: object
-      description: What a search has looked at, since its request came.
+      description: The progress of a search since the start of this request.
       required: [scanned_records, scanned_bytes, left_records, failed]
       properties:
         scanned_records: {type: integer, format: int64}
-        scanned_bytes: {type: integer, format: int64, description: 'Of the batches, as they are stored.'}
-        left_records: {type: integer, format: int64, description: 'About how many are still to be looked at.'}
-        failed: {type: integer, format: int64, description: 'Records that could not be judged, and were left out.'}
-        first_failure: {type: string, description: 'The first of them, and why.'}
+        scanned_bytes: {type: integer, format: int64, description: 'The stored size of the scanned batches, in bytes.'}
+        left_records: {type: integer, format: int64, description: Approximate number of records left to scan.}
+        failed:
+          type: integer
+          format: int64
+          description: The number of records that were skipped because the expression could not be evaluated.
+        first_failure: {type: string, description: The first skipped record and the reason.}
     Missed:
       type: array
-      description: What was deleted before this read came to it; the read goes on behind that.
+      description: >-
+        Ranges of records that were deleted before this read reached them. The read continues after each range.
       items:
         type: object
         required: [partition, offset, log_start_offset]
         properties:
-          topic: {type: string, description: Where several are read.}
+          topic: {type: string, description: The topic name. Present in reads of several topics.}
           partition: {type: integer, format: int32}
-          offset: {type: integer, format: int64, description: The first that is missing.}
-          log_start_offset: {type: integer, format: int64, description: Where the read went on.}
+          offset: {type: integer, format: int64, description: The first missing offset.}
+          log_start_offset: {type: integer, format: int64, description: The offset at which the read continued.}
     RecordPage:
       type: object
       required: [records, next_offset, high_watermark, log_start_offset]
@@ -3442,15 +4262,15 @@ components:
         high_watermark: {$ref: '#/components/schemas/Offset'}
         log_start_offset: {$ref: '#/components/schemas/Offset'}
         last_stable_offset: {$ref: '#/components/schemas/Offset'}
-        cursor: {type: string, description: Where to go on.}
-        more: {type: boolean, description: 'There was something left to read when the page was made.'}
+        cursor: {type: string, description: Pass as `cursor` to continue the read.}
+        more: {type: boolean, description: Whether more records were available when the page was created.}
         search: {$ref: '#/components/schemas/Search'}
         missed: {$ref: '#/components/schemas/Missed'}
     PartitionPosition:
       type: object
       required: [partition, next_offset, high_watermark, log_start_offset]
       properties:
-        topic: {type: string, description: Where several are read.}
+        topic: {type: string, description: The topic name. Present in reads of several topics.}
         partition: {type: integer, format: int32}
         next_offset: {$ref: '#/components/schemas/Offset'}
         high_watermark: {$ref: '#/components/schemas/Offset'}
@@ -3463,8 +4283,8 @@ components:
         records:
           type: array
           items: {$ref: '#/components/schemas/Record'}
-        cursor: {type: string, description: Where to go on.}
-        more: {type: boolean, description: 'There was something left to read when the page was made.'}
+        cursor: {type: string, description: Pass as `cursor` to continue the read.}
+        more: {type: boolean, description: Whether more records were available when the page was created.}
         search: {$ref: '#/components/schemas/Search'}
         missed: {$ref: '#/components/schemas/Missed'}
         partitions:
@@ -3473,18 +4293,25 @@ components:
     BatchRecord:
       type: object
       description: >-
-        What a read gives can be written. A record with `offset` was read somewhere: `topic`, `partition` and `offset`
-        say where it came from, not where it goes, and its `timestamp` is kept exactly.
+        A record to write. Records returned by a read are accepted unchanged. If `offset` is present, `topic`,
+        `partition` and `offset` describe the record's source, not its destination, and `timestamp` is preserved
+        exactly.
+
+
+        Set either `value` or `json`. If both are present, exactly one must be null, and that one is ignored.
       additionalProperties: false
-      required: [value]
       properties:
         key: {type: [string, 'null']}
         key_encoding: {$ref: '#/components/schemas/Encoding'}
         value:
           description: >-
-            A string is text, or base64 by `encoding`; null is a tombstone; anything else is stored as its JSON text,
-            without spaces between the tokens.
+            The record's value. A string is stored as text, or decoded from base64 according to `encoding`. Null writes
+            a tombstone. Any other JSON value is stored as compact JSON text.
           x-go-type: '*string'
+          x-go-type-skip-optional-pointer: true
+          x-omitempty: false
+        json:
+          description: The value as any JSON document, including a string or null. It is stored as JSON text.
           x-go-type-skip-optional-pointer: true
         encoding: {$ref: '#/components/schemas/Encoding'}
         headers:
@@ -3495,19 +4322,35 @@ components:
           format: int64
           minimum: 0
           maximum: 9007199254740991
-          description: Unix milliseconds; ten digits are seconds, sixteen microseconds.
+          description: >-
+            The record's timestamp, in Unix milliseconds. An integer with 10 digits is read as seconds, and one with 16
+            digits as microseconds. The server also accepts seconds with a fraction.
         partition: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
-        topic: {type: string, description: Where the record was read; only with `offset`.}
+        topic: {type: string, description: The topic that the record was read from. Allowed only with `offset`.}
         offset: {$ref: '#/components/schemas/Offset'}
+        key_json:
+          description: The key as any JSON document. It applies if `key` is absent or the request has `key_schema`.
+        schema_id: {type: integer, format: int32, description: From a decoded read. Allowed only with `offset`.}
+        schema_error: {type: string, description: From a decoded read. Allowed only with `offset`.}
+        key_schema_id: {type: integer, format: int32, description: From a decoded read. Allowed only with `offset`.}
+        key_schema_error: {type: string, description: From a decoded read. Allowed only with `offset`.}
+        delay:
+          type: string
+          description: As the query parameter `delay`, for this record. The server also accepts a number of seconds.
+        deliver_at:
+          type: string
+          description: As the query parameter `deliver_at`, for this record. The server also accepts a number.
     BatchDocument:
       type: object
-      description: A BatchRecord whose value is the text of any JSON document, strings and null too.
+      description: A `BatchRecord` with `json`. Use `BatchRecord` in new code.
+      deprecated: true
+      x-deprecated-reason: Batch takes a BatchRecord, which has the same fields.
       additionalProperties: false
       required: [json]
       properties:
         key: {type: [string, 'null']}
         key_encoding: {$ref: '#/components/schemas/Encoding'}
-        json: {description: The document.}
+        json: {description: The value as a JSON document.}
         headers:
           type: array
           items: {$ref: '#/components/schemas/Header'}
@@ -3524,11 +4367,7 @@ components:
           type: array
           minItems: 1
           maxItems: 10000
-          items:
-            x-go-type: BatchRecord
-            anyOf:
-              - {$ref: '#/components/schemas/BatchRecord'}
-              - {$ref: '#/components/schemas/BatchDocument'}
+          items: {$ref: '#/components/schemas/BatchRecord'}
     BatchResult:
       type: object
       required: [results, failed]
@@ -3536,28 +4375,37 @@ components:
         results:
           type: array
           items: {$ref: '#/components/schemas/BatchResultItem'}
-        failed: {type: integer, format: int32, description: How many results are errors.}
-        written: {type: integer, format: int64, description: How many were written; in a short answer.}
+        failed: {type: integer, format: int32, description: The number of records that failed.}
+        written:
+          type: integer
+          format: int64
+          description: The number of records written. Present only in a summary response (`return=minimal`).
     BatchResultItem:
       type: object
-      description: Either where the record (or batch) is, or why not.
+      description: The position of a stored record or record batch, or the error that it failed with.
       properties:
         partition: {type: integer, format: int32}
         offset: {$ref: '#/components/schemas/Offset'}
-        last_offset: {type: integer, format: int64, description: Of a whole record batch.}
+        last_offset: {type: integer, format: int64, description: The last offset of a Kafka record batch.}
         timestamp: {type: integer, format: int64}
         duplicate: {type: boolean}
         error: {$ref: '#/components/schemas/Problem'}
-        line: {type: integer, format: int64, description: 'Of a body of lines, from 1; with error only.'}
-        index: {type: integer, format: int32, description: 'Of an array, from 0; with error in a short answer only.'}
+        line:
+          type: integer
+          format: int64
+          description: The line number in a line-based body, starting at 1. Present only with `error`.
+        index:
+          type: integer
+          format: int32
+          description: The index in the `records` array, starting at 0. Present only with `error` in a summary response.
     Produced:
       type: object
       required: [partition, offset, timestamp, duplicate]
       properties:
         partition: {type: integer, format: int32}
         offset: {$ref: '#/components/schemas/Offset'}
-        timestamp: {type: integer, format: int64, description: Unix milliseconds.}
-        duplicate: {type: boolean, description: The record had been written before.}
+        timestamp: {type: integer, format: int64, description: 'The record''s timestamp, in Unix milliseconds.'}
+        duplicate: {type: boolean, description: Whether an earlier request already wrote this record.}
     Accepted:
       type: object
       required: [partition]
@@ -3568,11 +4416,13 @@ components:
       additionalProperties: false
       required: [token]
       properties:
-        token: {type: string, maxLength: 255, description: Empty takes the fence away.}
+        token: {type: string, maxLength: 255, description: The new fence token. An empty string removes the fence.}
         expect:
           type: [string, 'null']
           maxLength: 255
-          description: The token that must be set now, else 412 fenced; "" when none is. Absent, any.
+          description: >-
+            The expected current token, or an empty string to expect none. A mismatch returns 412 `fenced`. If omitted,
+            any current token is replaced.
     TransactionRequest:
       type: object
       additionalProperties: false
@@ -3581,7 +4431,8 @@ components:
           type: string
           minLength: 1
           maxLength: 249
-          description: Makes a repeat safe. Without it the request can't be repeated.
+          description: >-
+            An idempotency key for the transaction, scoped to the user. Without it, the request is not safe to retry.
         produce:
           type: array
           minItems: 1
@@ -3589,24 +4440,28 @@ components:
         commit: {$ref: '#/components/schemas/TransactionCommit'}
     TransactionRecord:
       type: object
-      description: A BatchRecord, or a BatchDocument, that says which topic it goes to.
+      description: A `BatchRecord` with its destination topic.
       additionalProperties: false
       required: [topic]
       properties:
         topic: {type: string}
         key: {type: [string, 'null']}
         key_encoding: {$ref: '#/components/schemas/Encoding'}
-        value: {description: As in BatchRecord.}
-        json: {description: As in BatchDocument.}
+        value: {description: See `BatchRecord`.}
+        json: {description: See `BatchRecord`.}
+        key_json: {description: See `BatchRecord`.}
         encoding: {$ref: '#/components/schemas/Encoding'}
         headers:
           type: array
           items: {$ref: '#/components/schemas/Header'}
         timestamp: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
         partition: {type: integer, format: int32, minimum: 0, maximum: 2147483647}
+        delay: {type: string, description: See `BatchRecord`.}
+        deliver_at: {type: string, description: See `BatchRecord`.}
     TransactionCommit:
       type: object
-      description: The `ack` of a poll; or offsets of a group that has no members.
+      description: >-
+        The offsets to commit: either the `ack` from a poll, or explicit `offsets` for a `group` that has no members.
       additionalProperties: false
       properties:
         ack: {type: string}
@@ -3614,7 +4469,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: Only the first so many records of the answer that `ack` belongs to.
+          description: Acknowledge only this many records from the start of the response that `ack` came from.
         group: {type: string}
         offsets:
           type: array
@@ -3631,15 +4486,19 @@ components:
       required: [id, duplicate, visible, records]
       properties:
         id: {type: string}
-        duplicate: {type: boolean, description: The request was carried out before; this is where its records are.}
+        duplicate:
+          type: boolean
+          description: >-
+            Whether an earlier request already committed this transaction. If so, `records` has the original positions.
         visible:
           type: boolean
           description: >-
-            Every partition knows of the commit; else it will, as soon as it can be reached. Readers see the records once older
-            transactions in their partitions are decided, too.
+            Whether every partition has received the commit. If false, the remaining partitions receive it as soon as
+            they are reachable. Readers see the records once older transactions in the same partitions have also
+            finished.
         records:
           type: array
-          description: Where the records are, in the order of the request.
+          description: The positions of the records, in request order.
           items: {$ref: '#/components/schemas/TransactionPlace'}
     TransactionStatus:
       type: object
@@ -3649,10 +4508,18 @@ components:
           type: string
           enum: [in_progress, committed]
           x-enum-varnames: [RequestInProgress, RequestCommitted]
-        changed: {type: integer, format: int64, description: 'When it began, or was committed, Unix milliseconds.'}
+        changed:
+          type: integer
+          format: int64
+          description: When the transaction started or was committed, in Unix milliseconds.
+        owner:
+          type: string
+          description: >-
+            The principal that sent the transaction. Absent if it was anonymous or started before all nodes stored
+            owners.
         records:
           type: array
-          description: Where the records are, once it is committed, in the order of the request.
+          description: The positions of the records, in request order. Present once the transaction is committed.
           items: {$ref: '#/components/schemas/TransactionPlace'}
     TransactionPlace:
       type: object
@@ -3668,7 +4535,9 @@ components:
         transactions:
           type: array
           items: {$ref: '#/components/schemas/Transaction'}
-        next_page_token: {type: string, description: Absent on the last page.}
+        next_page_token:
+          type: string
+          description: Pass as `page_token` to get the next page. Absent on the last page.
     Transaction:
       type: object
       required: [id, state, producer_id, producer_epoch, timeout_ms, changed, coordinator]
@@ -3687,13 +4556,16 @@ components:
             - TransactionDead
         producer_id: {type: integer, format: int64}
         producer_epoch: {type: integer, format: int32}
-        timeout_ms: {type: integer, format: int64, description: An open transaction is aborted after this time.}
-        started: {type: integer, format: int64, description: 'When the open transaction began, Unix milliseconds.'}
-        changed: {type: integer, format: int64, description: 'When the id was last used, Unix milliseconds.'}
-        coordinator: {type: integer, format: int32, description: The node that coordinates it.}
+        timeout_ms:
+          type: integer
+          format: int64
+          description: How long a transaction may stay open before it is aborted, in milliseconds.
+        started: {type: integer, format: int64, description: 'When the open transaction started, in Unix milliseconds.'}
+        changed: {type: integer, format: int64, description: 'When the ID was last used, in Unix milliseconds.'}
+        coordinator: {type: integer, format: int32, description: The node ID of the transaction coordinator.}
         partitions:
           type: array
-          description: Those of the open transaction; not in lists.
+          description: The partitions in the open transaction. Not included in lists.
           items:
             type: object
             required: [topic, partition]
@@ -3708,18 +4580,26 @@ components:
         groups:
           type: array
           items: {$ref: '#/components/schemas/GroupSummary'}
-        next_page_token: {type: string, description: Absent on the last page.}
+        next_page_token:
+          type: string
+          description: Pass as `page_token` to get the next page. Absent on the last page.
     Login:
       type: object
       required: [principal, roles, enforced, accounts]
       properties:
-        principal: {type: string, description: 'User:NAME, Root:file, or User:ANONYMOUS for who has not logged in.'}
+        principal:
+          type: string
+          description: '`User:NAME`, `Root:file`, or `User:ANONYMOUS` for an unauthenticated caller.'
         roles: {type: array, items: {type: string}}
-        token: {type: string, description: The id of the token that the request came with.}
+        token: {type: string, description: The ID of the token that authenticated the request.}
         expires_at: {type: string, format: date-time}
-        enforced: {type: boolean, description: Who has not logged in may do nothing.}
-        accounts: {type: boolean, description: There are users as whom one can log in.}
-    NewLogin:
+        enforced: {type: boolean, description: Whether this node requires authentication and applies ACLs.}
+        accounts: {type: boolean, description: Whether the cluster has user accounts to log in with.}
+    # In Go, openapi-generator names the constructor of Login NewLogin, so no schema can have that name. `title` and
+    # `x-go-name` keep the released type names in other generators. The same applies to CreatedUser and IssuedToken.
+    IssuedLogin:
+      title: NewLogin
+      x-go-name: NewLogin
       type: object
       required: [token, expires_at]
       properties:
@@ -3729,7 +4609,7 @@ components:
       type: object
       required: [authorization_endpoint, client_id, scope]
       properties:
-        authorization_endpoint: {type: string, description: The identity provider's page.}
+        authorization_endpoint: {type: string, description: The URL of the identity provider's login page.}
         client_id: {type: string}
         scope: {type: string, example: openid profile email}
     OIDCCode:
@@ -3738,8 +4618,16 @@ components:
       required: [code, code_verifier, redirect_uri]
       properties:
         code: {type: string, minLength: 1, maxLength: 8192}
-        code_verifier: {type: string, minLength: 43, maxLength: 128, description: That of the challenge.}
-        redirect_uri: {type: string, minLength: 1, maxLength: 2048, description: The page's own address as it was sent with the challenge.}
+        code_verifier:
+          type: string
+          minLength: 43
+          maxLength: 128
+          description: The PKCE code verifier for the challenge.
+        redirect_uri:
+          type: string
+          minLength: 1
+          maxLength: 2048
+          description: The redirect URI that was sent with the challenge.
     User:
       type: object
       required: [name, roles, password, created_at]
@@ -3752,8 +4640,8 @@ components:
     PasswordKind:
       type: string
       description: >-
-        Where the password comes from: made here, chosen by a person, who may have chosen one that can be guessed
-        from a stolen backup, or none.
+        The origin of the password: generated by Chronik (`made`), chosen by a person (`chosen`), or not set (`none`). A
+        chosen password may be guessable from a stolen backup.
       enum: [made, chosen, none]
     UserList:
       type: object
@@ -3765,38 +4653,45 @@ components:
       additionalProperties: false
       properties:
         roles: {type: array, maxItems: 64, items: {type: string, minLength: 1, maxLength: 64}}
-        password: {type: string, maxLength: 256, description: Twelve characters at least.}
-        no_password: {type: boolean, description: The user comes by tokens alone.}
+        password: {type: string, maxLength: 256, description: The password. At least 12 characters.}
+        no_password:
+          type: boolean
+          description: Create the user without a password. The user can authenticate with API tokens only.
     UserPatch:
       type: object
       additionalProperties: false
       required: [roles]
       properties:
         roles: {type: array, maxItems: 64, items: {type: string, minLength: 1, maxLength: 64}}
-    NewUser:
+    CreatedUser:
+      title: NewUser
+      x-go-name: NewUser
       type: object
       required: [name, roles]
       properties:
         name: {type: string}
         roles: {type: array, items: {type: string}}
-        password: {type: string, description: The password that was made. It can't be shown again.}
+        password: {type: string, description: The generated password. It cannot be retrieved later.}
     PasswordChange:
       type: object
       additionalProperties: false
       properties:
-        old_password: {type: string, maxLength: 256, description: 'The present one, of users who change their own.'}
+        old_password:
+          type: string
+          maxLength: 256
+          description: The current password. Required when users change their own.
         password: {type: string, maxLength: 256}
     NewPassword:
       type: object
       properties:
-        password: {type: string, description: The password that was made. It can't be shown again.}
+        password: {type: string, description: The generated password. It cannot be retrieved later.}
     Grant:
       type: object
       additionalProperties: false
       required: [operations, type, name]
       properties:
         operations: {type: array, minItems: 1, maxItems: 16, items: {type: string}}
-        type: {type: string, description: 'Topic, Group, Cluster, TransactionalId.'}
+        type: {type: string, description: 'The resource type: `Topic`, `Group`, `Cluster` or `TransactionalId`.'}
         name: {type: string, minLength: 1, maxLength: 249}
         pattern: {$ref: '#/components/schemas/PatternType'}
     Token:
@@ -3808,7 +4703,7 @@ components:
         note: {type: string}
         scope: {type: array, items: {$ref: '#/components/schemas/Grant'}}
         created_at: {type: string, format: date-time}
-        expires_at: {type: string, format: date-time, description: Absent if it never ends.}
+        expires_at: {type: string, format: date-time, description: When the token expires. Absent if it never does.}
     TokenList:
       type: object
       required: [tokens]
@@ -3818,33 +4713,55 @@ components:
       type: object
       additionalProperties: false
       properties:
-        owner: {type: string, maxLength: 64, description: Whoever asks unless an administrator names another.}
+        owner:
+          type: string
+          maxLength: 64
+          description: The user who owns the token. Defaults to the caller. Only administrators can name another user.
         note: {type: string, maxLength: 249}
-        scope: {type: array, maxItems: 100, items: {$ref: '#/components/schemas/Grant'}, description: Without it the token may do all that its owner may.}
-        expires_in_seconds: {type: integer, format: int64, minimum: 0, description: '0 is never; 90 days without it.'}
-    NewToken:
+        scope:
+          type: array
+          maxItems: 100
+          items: {$ref: '#/components/schemas/Grant'}
+          description: Limits the token to these permissions. If omitted, the token has all its owner's permissions.
+        expires_in_seconds:
+          type: integer
+          format: int64
+          minimum: 0
+          description: The token's lifetime, in seconds. Defaults to 90 days. With 0, the token never expires.
+    IssuedToken:
+      title: NewToken
+      x-go-name: NewToken
       type: object
       required: [id, token]
       properties:
         id: {type: string}
-        token: {type: string, description: It can't be shown again.}
+        token: {type: string, description: The token's secret. It cannot be retrieved later.}
         expires_at: {type: string, format: date-time}
     PatternType:
       type: string
-      description: Whether a name means itself or all that begin with it. The literal name * is every one.
+      description: >-
+        Whether `name` matches exactly (`literal`) or as a prefix (`prefixed`). The literal name `*` matches all
+        resources.
       enum: [literal, prefixed]
     ACL:
       type: object
       additionalProperties: false
       required: [principal, operation, type, name]
       properties:
-        principal: {type: string, maxLength: 249, description: 'User:NAME, Role:NAME, or User:* for all who have logged in.'}
-        operation: {type: string, description: 'Kafka''s names: All, Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs.'}
-        type: {type: string, description: 'Topic, Group, Cluster, TransactionalId.'}
+        principal:
+          type: string
+          maxLength: 249
+          description: '`User:NAME`, `Role:NAME`, or `User:*` for all authenticated users.'
+        operation:
+          type: string
+          description: >-
+            A Kafka operation name: `All`, `Read`, `Write`, `Create`, `Delete`, `Alter`, `Describe`, `DescribeConfigs`
+            or `AlterConfigs`.
+        type: {type: string, description: 'The resource type: `Topic`, `Group`, `Cluster` or `TransactionalId`.'}
         name: {type: string, minLength: 1, maxLength: 249}
         pattern: {$ref: '#/components/schemas/PatternType'}
-        host: {type: string, maxLength: 64, description: An address that the rule is bound to.}
-        deny: {type: boolean, description: A denial wins over every permission.}
+        host: {type: string, maxLength: 64, description: Restricts the ACL to this client address.}
+        deny: {type: boolean, description: Whether the ACL denies the operation. A deny ACL overrides all allow ACLs.}
     ACLList:
       type: object
       required: [acls]
@@ -3859,11 +4776,21 @@ components:
         operation: {type: string, maxLength: 32}
         type: {type: string, maxLength: 32}
         name: {type: string, minLength: 1, maxLength: 249}
+        host:
+          type: string
+          maxLength: 64
+          description: The client's IP address. If omitted, ACLs restricted to an address are ignored.
+        roles:
+          type: array
+          maxItems: 256
+          items: {type: string, maxLength: 256}
+          description: Roles to assume in addition to the user's stored roles, such as `oidc:GROUP`.
     ACLAnswer:
       type: object
       required: [allowed]
       properties:
-        allowed: {type: boolean}
+        allowed: {type: boolean, description: Whether a node that applies ACLs would allow the operation.}
+        reason: {type: string, description: 'Why the operation is denied: `login`, `acl`, `deny_acl` or `scope`.'}
     SecurityChange:
       type: object
       additionalProperties: false
@@ -3878,26 +4805,60 @@ components:
         users: {type: integer, format: int32}
         administrators: {type: array, items: {type: string}}
         refusals: {type: array, items: {$ref: '#/components/schemas/Refusal'}}
+        refusals_dropped:
+          type: integer
+          format: int64
+          description: The number of entries dropped from `refusals` because the list was full.
+        node_id: {type: integer, format: int32, description: The node that recorded `refusals`.}
+        warnings:
+          type: array
+          items: {type: string}
+          description: Problems that require an administrator, each with its remedy.
     Refusal:
       type: object
       required: [principal, operation, type, name, host, last_at, count]
       properties:
         principal: {type: string}
-        operation: {type: string}
+        operation:
+          type: string
+          description: >-
+            Together with `type` and `name`, the missing permission. All three are empty if no permission is missing.
         type: {type: string}
         name: {type: string}
         host: {type: string}
         last_at: {type: string, format: date-time}
         count: {type: integer, format: int64}
+        reason:
+          type: string
+          description: >-
+            Why the request was denied: `login`, `credentials`, `revoked`, `acl`, `deny_acl`, `scope`, `admin`,
+            `filtered` or `other`.
+        token: {type: string, description: The ID of the client's token.}
+        protocol: {type: string, description: '`http` or `kafka`.'}
+        request: {type: string, description: 'The route or Kafka API of the latest occurrence, if known.'}
+        served:
+          type: boolean
+          description: Whether the node served the request only because it does not enforce security.
+        advice:
+          type: string
+          description: How to make the request succeed. Ends with a command to run, if one applies.
     Quota:
       type: object
       required: [limits]
       properties:
-        user: {type: string, description: 'Absent if it is not about a user; <default> for all who have none of their own.'}
-        client_id: {type: string, description: 'The client.id of Kafka clients, Log-Client-Id over HTTP.'}
+        user:
+          type: string
+          description: >-
+            The user name, or `<default>` for all users without their own quota. Absent if the quota is not tied to a
+            user.
+        client_id:
+          type: string
+          description: 'The client ID: `client.id` for Kafka clients, or the `Log-Client-Id` header over HTTP.'
         limits:
           type: object
-          description: producer_byte_rate, consumer_byte_rate, controller_mutation_rate and request_rate, each in a second.
+          description: >-
+            Per-second limits: `producer_byte_rate`, `consumer_byte_rate`, `controller_mutation_rate` and
+            `request_rate`.
           additionalProperties: {type: number, format: double}
     QuotaList:
       type: object
@@ -3922,30 +4883,50 @@ components:
         group: {type: string}
         type: {$ref: '#/components/schemas/GroupType'}
         state: {$ref: '#/components/schemas/GroupState'}
-        protocol_type: {type: string, description: 'consumer where topics are read; empty before the first member.'}
-        members: {type: integer, format: int32, description: 'How many there are. This and what follows: with `lag=true`.'}
+        protocol_type:
+          type: string
+          description: '`consumer` for a group that reads topics. Empty until the first member joins.'
+        members:
+          type: integer
+          format: int32
+          description: The number of members. This and the following fields require `lag=true`.
         topics:
           type: array
           items: {type: string}
-          description: What the group has committed offsets of, or its members read.
-        lag: {type: integer, format: int64, description: 'Records that are still to be read, over all partitions.'}
+          description: The topics that the group's members read or that it has committed offsets for.
+        lag: {type: integer, format: int64, description: The number of unread records across all partitions.}
         committed:
           type: integer
           format: int64
-          description: The sum of the offsets that the group has committed; how it grows is its pace. Missing if there are none.
-        error: {type: string, description: 'Why `lag` lacks some partitions, whose end is not known; a code.'}
+          description: >-
+            The sum of the group's committed offsets. Its rate of change is the consumption rate. Absent if there are
+            none.
+        error:
+          type: string
+          description: An error code that explains why `lag` omits partitions whose end offset is unknown.
     GroupType:
       type: string
       description: >-
-        The protocol of the group's members: classic, where one of them shares partitions out, or consumer (KIP-848),
-        where the coordinator does. HTTP members are in classic groups.
+        The group's rebalance protocol. With `classic`, one member assigns the partitions. With `consumer` (KIP-848),
+        the coordinator does. HTTP members belong to `classic` groups.
       enum: [classic, consumer]
     GroupState:
       type: string
       description: >-
-        Kafka's: a group without members is Empty, one that gathers them PreparingRebalance, one that shares
-        partitions out CompletingRebalance, one whose members read Stable. A consumer group that is to be shared out
-        anew is Assigning, one whose members have not all taken over what they are to read Reconciling.
+        The group's state, as in Kafka:
+
+
+        - `Empty`: the group has no members.
+
+        - `PreparingRebalance`: the group is waiting for members to join.
+
+        - `CompletingRebalance`: partitions are being assigned.
+
+        - `Stable`: the members are consuming.
+
+        - `Assigning` (`consumer` protocol): a new assignment is pending.
+
+        - `Reconciling` (`consumer` protocol): some members have not yet taken over their assigned partitions.
       enum: [Empty, PreparingRebalance, CompletingRebalance, Stable, Assigning, Reconciling]
     Group:
       type: object
@@ -3954,32 +4935,35 @@ components:
         group: {type: string}
         type: {$ref: '#/components/schemas/GroupType'}
         state: {$ref: '#/components/schemas/GroupState'}
-        generation: {type: integer, format: int32, description: Grows with each rebalance; a consumer group's epoch.}
+        generation:
+          type: integer
+          format: int32
+          description: Increases with each rebalance. With the `consumer` protocol, this is the group epoch.
         protocol_type: {type: string}
-        protocol: {type: string, description: How partitions are shared out.}
-        coordinator: {type: integer, format: int32, description: The node that coordinates the group.}
+        protocol: {type: string, description: The partition assignment strategy.}
+        coordinator: {type: integer, format: int32, description: The node ID of the group coordinator.}
         members:
           type: array
           items: {$ref: '#/components/schemas/GroupMember'}
         partitions:
           type: array
           items: {$ref: '#/components/schemas/GroupPartition'}
-        lag: {type: integer, format: int64, description: The sum over the partitions.}
+        lag: {type: integer, format: int64, description: 'The total lag across all partitions, in records.'}
     GroupMember:
       type: object
       required: [member, protocol, client_id, host, leader, session_ms, topics, assignment]
       properties:
         member: {type: string}
         protocol: {type: string, enum: [http, kafka]}
-        instance: {type: string, description: Of a static member.}
-        client_id: {type: string, description: What the client calls itself.}
+        instance: {type: string, description: The instance ID of a static member.}
+        client_id: {type: string, description: The client ID that the member reported.}
         host: {type: string}
         leader: {type: boolean}
         session_ms: {type: integer, format: int64}
         topics:
           type: array
           items: {type: string}
-          description: What it is subscribed to.
+          description: The topics that the member subscribes to.
         assignment:
           type: array
           items: {$ref: '#/components/schemas/TopicPartition'}
@@ -3995,12 +4979,20 @@ components:
       properties:
         topic: {type: string}
         partition: {type: integer, format: int32}
-        committed: {type: integer, format: int64, description: The next offset to read; absent if none is committed.}
+        committed:
+          type: integer
+          format: int64
+          description: The committed offset, which is the next offset to read. Absent if there is none.
         log_start_offset: {type: integer, format: int64}
-        end: {type: integer, format: int64, description: The next offset of the partition's committed records.}
-        lag: {type: integer, format: int64, description: Records between; from the log's start if none is committed.}
-        member: {type: string, description: Who reads the partition.}
-        error: {type: string, description: Why the partition's offsets are not known; a code.}
+        end: {type: integer, format: int64, description: The offset after the partition's last committed record.}
+        lag:
+          type: integer
+          format: int64
+          description: >-
+            The number of records between `committed` and `end`. Counted from the log start if there is no committed
+            offset.
+        member: {type: string, description: The member that the partition is assigned to.}
+        error: {type: string, description: An error code that explains why the partition's offsets are unknown.}
     GroupLag:
       type: object
       required: [group, lag, partitions]
@@ -4025,7 +5017,7 @@ components:
         topic: {type: string}
         partition: {type: integer, format: int32}
         offset: {type: integer, format: int64}
-        metadata: {type: string, description: What the client keeps beside the offset.}
+        metadata: {type: string, description: Client-defined metadata stored with the offset.}
         committed_at: {type: string, format: date-time}
     ClusterBackup:
       type: object
@@ -4037,7 +5029,7 @@ components:
           items: {$ref: '#/components/schemas/TopicBackup'}
         configs:
           type: object
-          description: The cluster's configs that were set.
+          description: The cluster configs that were set explicitly.
           additionalProperties: {type: string}
         entries:
           type: array
@@ -4045,7 +5037,22 @@ components:
         producers:
           type: array
           items: {$ref: '#/components/schemas/ProducerBackup'}
-        next_producer_id: {type: integer, format: int64, description: No producer has this id or a higher one.}
+        next_producer_id:
+          type: integer
+          format: int64
+          description: The next producer ID to assign. All existing IDs are lower.
+        applied_index:
+          type: integer
+          format: int64
+          description: >-
+            The index of the last metadata log entry that the node has applied. Returned only by
+            `/v1/cluster/backup/known`.
+        internal_topics:
+          type: array
+          description: >-
+            The internal topics, which store group offsets and transaction outcomes. Returned only by
+            `/v1/cluster/backup/known`.
+          items: {$ref: '#/components/schemas/TopicBackup'}
     ClusterRestore:
       type: object
       additionalProperties: false
@@ -4070,19 +5077,24 @@ components:
         id: {type: string, format: uuid}
         name: {type: string}
         partitions: {type: integer, format: int32, minimum: 1, maximum: 10000}
-        replication_factor: {type: integer, format: int32, minimum: 1, description: Absent if none was chosen.}
+        replication_factor:
+          type: integer
+          format: int32
+          minimum: 1
+          description: Absent if no replication factor was set explicitly.
         configs:
           type: object
-          description: The configs that were set.
+          description: The configs that were set explicitly.
           additionalProperties: {type: string}
         created_at: {type: string, format: date-time}
-        born: {type: integer, format: int32, description: How many partitions it was created with.}
+        born: {type: integer, format: int32, description: The number of partitions that the topic was created with.}
         leader_epochs:
           type: array
           maxItems: 10000
           items: {type: integer, format: int32, minimum: 0}
           description: >-
-            To restore: the leader epoch that each partition begins in, above that of its batches.
+            For a restore, the initial leader epoch of each partition. It must be higher than the epoch of the
+            partition's batches.
     EntryBackup:
       type: object
       additionalProperties: false
@@ -4109,13 +5121,23 @@ components:
           type: array
           maxItems: 10000
           items: {type: integer, format: int32}
-          description: Without it, every partition.
+          description: The partitions to reset. Defaults to all.
         to:
           type: string
           x-go-type: OffsetResetTo
           description: >-
-            earliest; latest, the end now; offset, the offset given, or the nearest that the log has; timestamp, the
-            first record that is not older, or the end; or a time as in `from` of a read, for the same.
+            The new position:
+
+
+            - `earliest`: the start of the log.
+
+            - `latest`: the current end of the log.
+
+            - `offset`: the value of `offset`, or the nearest offset in the log.
+
+            - `timestamp`: the first record at or after `timestamp`, or the end of the log if there is none.
+
+            - A time in the format of a read's `from` parameter: like `timestamp`, for that time.
           examples: [earliest, latest, offset, timestamp, '2026-12-17T10:00']
         offset: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
         timestamp:
@@ -4123,9 +5145,14 @@ components:
           format: int64
           minimum: 0
           maximum: 9007199254740991
-          description: Unix milliseconds; ten digits are seconds, sixteen microseconds.
-        metadata: {type: string, maxLength: 4096, description: Kept with the offsets; consumers may read it.}
-        dry_run: {type: boolean, default: false, description: Only tell what would be done.}
+          description: >-
+            A time in Unix milliseconds. An integer with 10 digits is read as seconds, and one with 16 digits as
+            microseconds.
+        metadata:
+          type: string
+          maxLength: 4096
+          description: Metadata to store with the offsets. Consumers can read it.
+        dry_run: {type: boolean, default: false, description: Return the result without changing any offsets.}
     OffsetsReset:
       type: object
       required: [group, dry_run, offsets]
@@ -4141,8 +5168,8 @@ components:
       properties:
         topic: {type: string}
         partition: {type: integer, format: int32}
-        from: {type: integer, format: int64, description: Absent if none was committed.}
-        to: {type: integer, format: int64}
+        from: {type: integer, format: int64, description: The previous committed offset. Absent if there was none.}
+        to: {type: integer, format: int64, description: The new committed offset.}
     GroupPoll:
       type: object
       additionalProperties: false
@@ -4153,87 +5180,114 @@ components:
           minItems: 1
           maxItems: 100
           items: {type: string}
-          description: >-
-            What the member reads. A topic that does not exist is created where that is allowed, as by a produce.
+          description: The topics to read. As with a write, a missing topic is created if automatic creation is allowed.
         member:
           type: string
           pattern: '^http\.[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$'
           description: >-
-            The id that the first poll's answer gave, or one of the same form that the client has made, so that the
-            first poll can be repeated too. Without it the poll is that of a new member.
+            The member ID from the first poll's response. To make the first poll safe to retry, generate an ID in the
+            same format yourself. If omitted, the poll joins as a new member.
         instance:
           type: string
           minLength: 1
           maxLength: 249
           description: >-
-            Makes the member a static one: a new process that polls without `member` but with the same instance takes
-            its place, and its partitions, over without a rebalance.
+            An instance ID for static membership. A new process that polls with the same `instance` and no `member`
+            replaces the member and takes over its partitions without a rebalance.
         ack:
           type: string
           maxLength: 65536
-          description: The answer's `ack`, once its records are dealt with.
+          description: The `ack` from the previous response. Send it after you have processed the records.
         ack_records:
           type: integer
           format: int64
           minimum: 0
           maximum: 1000
           description: >-
-            Only the first so many records of the answer that `ack` belongs to are dealt with; the others come again,
-            before what follows. Without it all are.
+            Acknowledge only this many records from the start of the response that `ack` came from. The rest are
+            redelivered before any new records. Defaults to all.
         from:
           type: string
           x-go-type: Start
           default: earliest
           description: >-
-            Where to begin in partitions of which the group has committed nothing: earliest, latest, or a time as in
-            `from` of a read. The first poll that has a partition decides.
-        limit: {type: integer, format: int32, minimum: 1, maximum: 1000, default: 1000, description: The most records.}
+            Where to start in partitions that have no committed offset: `earliest`, `latest`, or a time in the format of
+            a read's `from` parameter. The first poll that is assigned a partition determines its start.
+        limit:
+          type: integer
+          format: int32
+          minimum: 1
+          maximum: 1000
+          default: 1000
+          description: Maximum number of records to return.
         max_bytes:
           type: integer
           format: int64
           minimum: 1
           maximum: 10485760
           default: 1048576
-          description: About how much the records may take; one always fits.
+          description: >-
+            Approximate maximum size of the records, in bytes. At least one record is returned if any is available.
         min_bytes:
           type: integer
           format: int64
           minimum: 1
           maximum: 10485760
-          description: Wait until about that much is there, at most for `wait_ms`.
+          description: Wait until about this many bytes are available or `wait_ms` elapses.
         value:
           type: string
-          enum: [json]
-          description: 'json: values that are JSON documents come as the member `json`.'
-        wait_ms: {type: integer, format: int64, minimum: 0, maximum: 60000, default: 5000}
+          enum: [json, decoded]
+          description: >-
+            Set to `json` to embed values that are valid JSON in a `json` field, or to `decoded` to also convert Avro,
+            Protobuf and JSON Schema records to JSON.
+        wait_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 60000
+          default: 5000
+          description: How long to wait for records or a rebalance, in milliseconds.
         session_ms:
           type: integer
           format: int64
           minimum: 6000
           maximum: 1800000
           default: 30000
-          description: How long the member may take from one poll's answer to the next poll.
+          description: >-
+            The session timeout: the maximum time between a poll's response and the next poll, in milliseconds.
     GroupPage:
       type: object
       required: [member, assignment, records]
       properties:
-        member: {type: string, description: For the next poll.}
-        generation: {type: integer, format: int32, description: 'Of the group; absent while the member has no partitions.'}
+        member: {type: string, description: The member ID. Send it with the next poll.}
+        generation:
+          type: integer
+          format: int32
+          description: The group's generation. Absent while the member has no partitions.
         assignment:
           type: array
           items: {$ref: '#/components/schemas/Assigned'}
-          description: What the member reads.
+          description: The partitions assigned to the member.
         records:
           type: array
           items: {$ref: '#/components/schemas/GroupRecord'}
-        ack: {type: string, description: 'For the next poll, once the records are dealt with; absent without records.'}
+        ack:
+          type: string
+          description: Send with the next poll after you have processed the records. Absent if there are no records.
+        retry_after_ms:
+          type: integer
+          format: int64
+          description: >-
+            Present if no records were returned because the `consumer_byte_rate` quota is exceeded, even though records
+            may be available. The value is the remaining throttle time, in milliseconds. You can poll again immediately,
+            and that poll waits for the quota.
     Assigned:
       type: object
       required: [topic, partition]
       properties:
         topic: {type: string}
         partition: {type: integer, format: int32}
-        offset: {type: integer, format: int64, description: The committed offset; absent if there is none.}
+        offset: {type: integer, format: int64, description: The committed offset. Absent if there is none.}
     GroupRecord:
       type: object
       required: [topic, partition, offset, timestamp, key, headers]
@@ -4241,35 +5295,413 @@ components:
         topic: {type: string}
         partition: {type: integer, format: int32}
         offset: {$ref: '#/components/schemas/Offset'}
-        timestamp: {type: integer, format: int64, description: Unix milliseconds.}
+        timestamp: {type: integer, format: int64, description: 'The record''s timestamp, in Unix milliseconds.'}
         key: {type: [string, 'null']}
         key_encoding: {$ref: '#/components/schemas/Encoding'}
-        value: {type: [string, 'null'], description: null is a tombstone.}
+        value: {type: [string, 'null'], description: 'The record''s value, or null for a tombstone.'}
         encoding: {$ref: '#/components/schemas/Encoding'}
-        json: {description: 'The value''s document where the poll said `"value":"json"`.'}
+        json:
+          description: >-
+            The value as a JSON document. Present if the poll has `"value":"json"` and the value is valid JSON, or
+            `"value":"decoded"` and the value is valid JSON or was decoded.
+        schema_id: {type: integer, format: int32, description: The ID of the schema that `json` was decoded with.}
+        schema_error: {type: string, description: Why the value could not be decoded. It is in `value` as stored.}
+        key_json: {description: 'The decoded key, if it has a schema ID. `key` has the key as stored.'}
+        key_schema_id: {type: integer, format: int32, description: The ID of the schema that `key_json` was decoded with.}
+        key_schema_error: {type: string, description: Why a key with a schema ID could not be decoded.}
         headers:
           type: array
           items: {$ref: '#/components/schemas/Header'}
+    QueueSettings:
+      type: object
+      additionalProperties: false
+      properties:
+        topics:
+          type: array
+          minItems: 1
+          maxItems: 100
+          items: {type: string}
+          description: The topics to read. As with a write, a missing topic is created if automatic creation is allowed.
+        from:
+          type: [string, 'null']
+          description: >-
+            Where the queue starts in a topic when that topic is added: `earliest` (the default), `latest`, or a time in
+            the format of a read's `from` parameter.
+        lock_ms:
+          type: [integer, 'null']
+          format: int64
+          minimum: 100
+          maximum: 43200000
+          description: How long a worker holds a record, in milliseconds. Defaults to 30,000.
+        max_deliveries:
+          type: [integer, 'null']
+          format: int32
+          minimum: 1
+          maximum: 1000
+          description: The number of failed deliveries after which a record is dead. Defaults to 5.
+        max_locked:
+          type: [integer, 'null']
+          format: int32
+          minimum: 1
+          maximum: 100000
+          description: Maximum number of locked records in each partition. Defaults to 2,000.
+        backoff_ms:
+          type: [array, 'null']
+          maxItems: 32
+          items: {type: integer, format: int64, minimum: 0, maximum: 604800000}
+          description: >-
+            The delays after the first, second and later failures, in milliseconds, before jitter. The last one repeats,
+            and an empty list means no delay. Defaults to `[1000, 10000, 60000, 600000]`.
+        dead_letter_topic:
+          type: [string, 'null']
+          description: >-
+            The topic that dead records are copied to, or null for none. Defaults to the queue's name followed by `.dead`.
+        ordering:
+          type: [string, 'null']
+          description: >-
+            `none` (the default) or `key`. With `key`, a record is delivered only after all earlier records with its key in
+            its partition are done or dead.
+        paused:
+          type: [boolean, 'null']
+          description: A paused queue delivers nothing, but still takes acknowledgements.
+        push: {$ref: '#/components/schemas/QueuePushSettings'}
+    QueuePushSettings:
+      type: [object, 'null']
+      description: Sends each record to an HTTP endpoint as a signed webhook.
+      additionalProperties: false
+      properties:
+        url:
+          type: string
+          description: >-
+            The endpoint, which the node's `--push-allow` must permit. Required when push is turned on. Changing it
+            discards the stored `authorization`.
+        concurrency:
+          type: [integer, 'null']
+          format: int32
+          minimum: 1
+          maximum: 256
+          description: Maximum number of requests in flight from each node. Defaults to 16.
+        timeout_ms:
+          type: [integer, 'null']
+          format: int64
+          minimum: 100
+          maximum: 300000
+          description: The timeout of each request, in milliseconds. Defaults to 15,000.
+        authorization:
+          type: [string, 'null']
+          description: The value of each request's `Authorization` header. It is never returned.
+        value:
+          type: [string, 'null']
+          description: >-
+            `raw` (default) sends each value as stored. `decoded` sends Avro, Protobuf and JSON Schema records as JSON.
+        rotate_secret:
+          type: [boolean, 'null']
+          description: If true, generate a new signing secret. Requests are also signed with the previous one for 24 hours.
+    QueuePush:
+      type: [object, 'null']
+      description: Push delivery, or null if it is off.
+      required: [url, concurrency, timeout_ms, has_authorization]
+      properties:
+        url: {type: string}
+        concurrency: {type: integer, format: int32}
+        timeout_ms: {type: integer, format: int64}
+        has_authorization: {type: boolean}
+        value: {type: string, description: '`decoded` if records are sent as JSON. Otherwise absent.'}
+        owner:
+          type: string
+          description: The user who last changed the queue, and whose permissions and quota apply to push delivery.
+        secret: {type: string, description: The signing secret. Only the response that generated it has it.}
+        error: {type: string, description: The latest error. Absent unless the endpoint is failing.}
+        error_since: {type: string, format: date-time, description: When the endpoint began to fail.}
+        probing: {type: boolean, description: True if delivery has stopped until a probe of the endpoint succeeds.}
+    Queue:
+      type: object
+      description: >-
+        A queue's settings, which `QueueSettings` describes, and its counts. Topics that the user may not describe are
+        omitted, also from the counts.
+      required: [name, topics, from, lock_ms, max_deliveries, max_locked, backoff_ms, ordering, paused, created_at,
+                 waiting, locked, delayed, dead, expired, oldest_ms]
+      properties:
+        name: {type: string}
+        topics:
+          type: array
+          items: {type: string}
+        from: {type: string}
+        lock_ms: {type: integer, format: int64}
+        max_deliveries: {type: integer, format: int32}
+        max_locked: {type: integer, format: int32}
+        backoff_ms:
+          type: array
+          items: {type: integer, format: int64}
+        dead_letter_topic:
+          type: [string, 'null']
+          description: Null if there is none. Absent if the user may not describe it.
+        ordering: {type: string}
+        paused: {type: boolean}
+        push: {$ref: '#/components/schemas/QueuePush'}
+        created_at: {type: string, format: date-time}
+        waiting:
+          type: integer
+          format: int64
+          description: >-
+            Records that wait for a worker. For the part of the log that the queue has not examined yet, this counts
+            offsets, which can include delayed records and transaction markers.
+        locked: {type: integer, format: int64, description: Records that a worker holds.}
+        delayed: {type: integer, format: int64, description: Records that wait for their delivery time or a retry.}
+        dead: {type: integer, format: int64, description: Dead records that have not been redriven.}
+        expired:
+          type: integer
+          format: int64
+          description: Records that retention or a trim deleted before they were done.
+        oldest_ms:
+          type: integer
+          format: int64
+          description: How long the oldest unfinished record has been due, in milliseconds, or 0 if there is none.
+        blocked: {$ref: '#/components/schemas/QueueBlocked'}
+        incomplete:
+          type: boolean
+          description: True if some partitions are unavailable. The counts then cover only the others.
+        partitions:
+          type: array
+          items: {$ref: '#/components/schemas/QueuePartition'}
+          description: Present only when you get a single queue.
+    QueuePartition:
+      type: object
+      description: The counts of one partition, as in `Queue`. They are absent if the partition is unavailable.
+      required: [topic, partition]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        waiting: {type: integer, format: int64}
+        locked: {type: integer, format: int64}
+        delayed: {type: integer, format: int64}
+        dead: {type: integer, format: int64}
+        expired: {type: integer, format: int64}
+        oldest_ms: {type: integer, format: int64}
+        blocked: {$ref: '#/components/schemas/QueueBlocked'}
+        unavailable: {type: boolean, description: True if the partition's leader did not report its state.}
+        last_failure:
+          type: string
+          description: The latest reason for a release, a rejection or a failed dead letter since the leader last changed.
+        last_failure_at: {type: string, format: date-time}
+    QueueBlocked:
+      type: string
+      description: >-
+        Why a partition delivers no new records: `max_locked`, `max_delayed` or `dead_letter_failed`. Absent if nothing is
+        blocked.
+    QueueList:
+      type: object
+      required: [queues]
+      properties:
+        queues:
+          type: array
+          items: {$ref: '#/components/schemas/Queue'}
+        next_page_token:
+          type: string
+          description: Pass as `page_token` to get the next page. Absent on the last page.
+    QueueReceive:
+      type: object
+      additionalProperties: false
+      properties:
+        topics:
+          type: array
+          maxItems: 100
+          items: {type: string}
+          description: >-
+            Required to create the queue. As with a write, a missing topic is created if automatic creation is allowed.
+            For an existing queue, omit the field or name exactly the queue's topics.
+        limit:
+          type: integer
+          format: int32
+          minimum: 1
+          maximum: 1000
+          description: Maximum number of records to return. Defaults to 1.
+        max_bytes:
+          type: integer
+          format: int64
+          minimum: 1
+          maximum: 10485760
+          description: >-
+            Approximate maximum size of the records, in bytes. Defaults to 1 MiB. At least one record is returned if any is
+            available.
+        wait_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 60000
+          description: How long to wait for the first record, in milliseconds. Defaults to 0.
+        lock_ms:
+          type: integer
+          format: int64
+          minimum: 100
+          maximum: 43200000
+          description: How long to lock the records, in milliseconds. Defaults to the queue's `lock_ms`.
+        value:
+          type: string
+          description: >-
+            Set to `json` to embed values that are valid JSON in a `json` field, or to `decoded` to also convert Avro,
+            Protobuf and JSON Schema records to JSON.
+        accept:
+          type: array
+          maxItems: 1000
+          items: {type: string}
+          description: The receipts of records that are done.
+        release:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueRelease'}
+        reject:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueReject'}
+        renew:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueRenew'}
+    QueuePage:
+      type: object
+      description: "`results` and `failed` are present if the request had acknowledgements."
+      required: [records]
+      properties:
+        records:
+          type: array
+          items: {$ref: '#/components/schemas/QueueRecord'}
+        results:
+          type: array
+          items: {$ref: '#/components/schemas/QueueAckResult'}
+          description: One result for each receipt, in the order `accept`, `release`, `reject`, `renew`.
+        failed: {type: integer, format: int32, description: The number of results that are not `ok`.}
+        retry_after_ms:
+          type: integer
+          format: int64
+          description: >-
+            Present if no records were returned because the `consumer_byte_rate` quota is exceeded. The value is the
+            remaining throttle time, in milliseconds.
+    QueueRecord:
+      type: object
+      description: A record, as in `GroupRecord`, with its delivery count and receipt.
+      required: [topic, partition, offset, timestamp, key, headers, delivery, receipt]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        offset: {$ref: '#/components/schemas/Offset'}
+        timestamp: {type: integer, format: int64}
+        key: {type: [string, 'null']}
+        key_encoding: {$ref: '#/components/schemas/Encoding'}
+        value: {type: [string, 'null']}
+        encoding: {$ref: '#/components/schemas/Encoding'}
+        json: {description: See `GroupRecord`.}
+        schema_id: {type: integer, format: int32, description: The ID of the schema that `json` was decoded with.}
+        schema_error: {type: string, description: Why the value could not be decoded. It is in `value` as stored.}
+        key_json: {description: 'The decoded key, if it has a schema ID. `key` has the key as stored.'}
+        key_schema_id: {type: integer, format: int32, description: The ID of the schema that `key_json` was decoded with.}
+        key_schema_error: {type: string, description: Why a key with a schema ID could not be decoded.}
+        headers:
+          type: array
+          items: {$ref: '#/components/schemas/Header'}
+        delivery: {type: integer, format: int32, description: 'The number of deliveries, including this one.'}
+        receipt: {type: string, description: Acknowledges this delivery on any node.}
+    QueueAck:
+      type: object
+      additionalProperties: false
+      properties:
+        accept:
+          type: array
+          maxItems: 1000
+          items: {type: string}
+          description: The receipts of records that are done.
+        release:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueRelease'}
+        reject:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueReject'}
+        renew:
+          type: array
+          maxItems: 1000
+          items: {$ref: '#/components/schemas/QueueRenew'}
+    QueueRelease:
+      type: object
+      description: A record to deliver again. After `max_deliveries` deliveries, it is dead instead.
+      additionalProperties: false
+      required: [receipt]
+      properties:
+        receipt: {type: string}
+        delay_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 604800000
+          description: The delay before the next delivery, in milliseconds. Defaults to the queue's backoff.
+        reason: {type: string, description: As in `QueueReject`.}
+    QueueReject:
+      type: object
+      description: A record that is dead, without further deliveries.
+      additionalProperties: false
+      required: [receipt]
+      properties:
+        receipt: {type: string}
+        reason:
+          type: string
+          description: Why the record failed. It becomes a header of the dead letter. A long text is truncated.
+    QueueRenew:
+      type: object
+      description: A record whose lock is extended. Its receipt stays valid.
+      additionalProperties: false
+      required: [receipt]
+      properties:
+        receipt: {type: string}
+        lock_ms:
+          type: integer
+          format: int64
+          minimum: 100
+          maximum: 43200000
+          description: How long to lock the record from now, in milliseconds. Defaults to the queue's `lock_ms`.
+    QueueAckResults:
+      type: object
+      required: [results, failed]
+      properties:
+        results:
+          type: array
+          items: {$ref: '#/components/schemas/QueueAckResult'}
+          description: One result for each receipt, in the order `accept`, `release`, `reject`, `renew`.
+        failed: {type: integer, format: int32, description: The number of results that are not `ok`.}
+    QueueAckResult:
+      type: object
+      required: [receipt, status]
+      properties:
+        receipt: {type: string}
+        status:
+          type: string
+          description: "`ok`, `expired` if the worker no longer holds the record, or `error`."
+        error: {$ref: '#/components/schemas/Problem'}
+    QueueRedriven:
+      type: object
+      required: [redriven]
+      properties:
+        redriven: {type: integer, format: int64, description: The number of records that are available again.}
     Cluster:
       type: object
       required:
         [cluster_id, node_id, controller, nodes, offline_partitions, under_replicated_partitions, raft, limits]
       properties:
         cluster_id: {type: string}
-        node_id: {type: integer, format: int32, description: The node that answers.}
-        controller: {type: integer, format: int32, description: 0 when none is known.}
+        node_id: {type: integer, format: int32, description: The ID of the responding node.}
+        controller: {type: integer, format: int32, description: 'The controller''s node ID, or 0 if none is known.'}
         as_of:
           type: string
           format: date-time
           description: >-
-            When the answering node lost sight of the last controller. What the answer says of other nodes and of
-            partitions was true then, and is unknown now. Absent while there is a controller.
-        version: {type: string, description: Of the answering node.}
+            When the responding node lost contact with the last controller. The information about other nodes and
+            partitions dates from that time and may be stale. Absent while there is a controller.
+        version: {type: string, description: The version of the responding node.}
         trace_url:
           type: string
           description: >-
-            Where people look at traces, as the node was told: an address in which `{trace_id}` stands for the trace's
-            id. Absent if none is known.
+            The URL template of the trace viewer (`--trace-url`), with `{trace_id}` as a placeholder. Absent if none is
+            configured.
         nodes:
           type: array
           items: {$ref: '#/components/schemas/Node'}
@@ -4277,8 +5709,42 @@ components:
         partitions: {type: integer, format: int32}
         offline_partitions: {type: integer, format: int32}
         under_replicated_partitions: {type: integer, format: int32}
+        racks:
+          type: array
+          items: {$ref: '#/components/schemas/Rack'}
+          description: The racks, sorted by name. Absent if no node has a rack.
+        under_spread_partitions:
+          type: integer
+          format: int32
+          description: >-
+            The number of partitions whose replicas are in fewer racks than they could be. Nodes that are down count as
+            possible locations, and a node without a rack counts as a rack of its own. Absent if no node has a rack.
+        one_rack_partitions:
+          type: integer
+          format: int32
+          description: How many of the under-spread partitions have all replicas in one rack. Absent if no node has a rack.
+        quorum_needs_one_rack:
+          type: boolean
+          description: >-
+            Whether one of `racks` holds the quorum although the cluster has several racks. A node without a rack counts
+            as a rack of its own. Absent if no node has a rack.
         raft: {$ref: '#/components/schemas/Raft'}
         limits: {$ref: '#/components/schemas/Limits'}
+    Rack:
+      type: object
+      required: [name, nodes, voters, holds_quorum]
+      properties:
+        name: {type: string}
+        nodes: {type: array, items: {type: integer, format: int32}, description: The IDs of the nodes in the rack.}
+        voters:
+          type: array
+          items: {type: integer, format: int32}
+          description: Those of the nodes that vote in the metadata Raft group.
+        holds_quorum:
+          type: boolean
+          description: >-
+            Whether the voters outside this rack are too few for a majority. If such a rack is lost, there is no
+            controller, and therefore no failover.
     Node:
       type: object
       required: [id, http, kafka, peer, alive]
@@ -4286,28 +5752,33 @@ components:
         id: {type: integer, format: int32}
         http:
           type: string
-          description: Its address for clients of the listener that the request came in by; empty if it has none for them.
-        kafka: {type: string, description: The same for Kafka clients.}
+          description: >-
+            The node's HTTP address for clients of the listener that received this request. Empty if it has none for
+            them.
+        kafka: {type: string, description: The same address for Kafka clients.}
         peer: {type: string}
+        rack: {type: string, description: The node's `--rack`. Absent if it has none.}
         alive: {type: boolean}
         down_since:
           type: string
           format: date-time
-          description: When the controller took it for dead, or it left. Absent while it is alive.
-        draining: {type: boolean, description: It gets no leadership.}
-        voter: {type: boolean, description: Of the metadata group; a node that joined is a learner first.}
-        leaders: {type: integer, format: int32, description: Partitions that it leads.}
-        replicas: {type: integer, format: int32, description: Partitions that it holds.}
+          description: When the controller declared the node down, or when the node left. Absent while it is alive.
+        draining: {type: boolean, description: Whether the node is draining. A draining node is not given leadership.}
+        voter:
+          type: boolean
+          description: Whether the node votes in the metadata Raft group. A node that joins starts as a learner.
+        leaders: {type: integer, format: int32, description: The number of partitions that the node leads.}
+        replicas: {type: integer, format: int32, description: The number of replicas on the node.}
         reassigning:
           type: integer
           format: int32
-          description: Those of its replicas that leave when others have taken their place.
+          description: The number of the node's replicas that are being moved to other nodes.
         bytes_left:
           type: integer
           format: int64
           description: >-
-            About how many bytes are still to be copied before those leave. Only where one node is described, and
-            absent when a leader did not answer in time.
+            Approximate number of bytes left to replicate before those replicas are removed. Present only when you get a
+            single node, and absent if a leader did not respond in time.
     ClusterLoad:
       type: object
       required: [bucket_seconds, nodes]
@@ -4315,7 +5786,27 @@ components:
         bucket_seconds:
           type: array
           items: {type: number, format: double}
-          description: The bounds of `commit_cycles`, in ascending order.
+          description: The upper bounds of the `commit_cycles` buckets, in seconds and in ascending order.
+        nodes:
+          type: array
+          items: {$ref: '#/components/schemas/NodeLoad'}
+    LoadHistory:
+      type: object
+      required: [bucket_seconds, samples]
+      properties:
+        bucket_seconds:
+          type: array
+          items: {type: number, format: double}
+          description: The upper bounds of the `commit_cycles` buckets, in ascending order.
+        samples:
+          type: array
+          items: {$ref: '#/components/schemas/LoadSample'}
+          description: Up to 61 samples, oldest first.
+    LoadSample:
+      type: object
+      required: [age_seconds, nodes]
+      properties:
+        age_seconds: {type: number, format: double, description: The time since the sample was taken.}
         nodes:
           type: array
           items: {$ref: '#/components/schemas/NodeLoad'}
@@ -4324,60 +5815,112 @@ components:
       required: [id, answered]
       properties:
         id: {type: integer, format: int32}
-        answered: {type: boolean, description: 'False: nothing else is known.'}
-        appended_records: {type: integer, format: int64, description: Records accepted for append.}
-        appended_bytes: {type: integer, format: int64, description: Bytes of them.}
-        read_bytes: {type: integer, format: int64, description: Bytes of batches handed to readers.}
+        answered: {type: boolean, description: 'Whether the node responded. If false, only `id` is known.'}
+        appended_records: {type: integer, format: int64, description: The number of records accepted for writing.}
+        appended_bytes: {type: integer, format: int64, description: 'The size of those records, in bytes.'}
+        read_bytes:
+          type: integer
+          format: int64
+          description: The size of the batches returned to readers, in bytes.
         commit_cycles:
           type: array
           items: {type: integer, format: int64}
           description: >-
-            Commit cycles, sync included, that took up to each bound of `bucket_seconds` and longer than the one before;
-            the last number is of those that took longer than any.
-        disk_free_bytes: {type: integer, format: int64, description: What is free on the disk of its data directory.}
-        disk_full: {type: boolean, description: It refuses appends until there is more space.}
+            A non-cumulative histogram of commit cycle durations, including fsync. It has one count for each bound in
+            `bucket_seconds`, and a final count for cycles above the highest bound.
+        disk_free_bytes:
+          type: integer
+          format: int64
+          description: Free space on the disk of the node's data directory, in bytes.
+        disk_full: {type: boolean, description: Whether the node is rejecting writes because its disk is full.}
     Drain:
       type: object
       additionalProperties: false
       properties:
-        replicas: {type: boolean, default: false, description: Move the replicas away too.}
+        replicas: {type: boolean, default: false, description: Also move the node's replicas to other nodes.}
         throttle_bytes_per_second: {$ref: '#/components/schemas/Throttle'}
     ControllerMove:
       type: object
       additionalProperties: false
       required: [node]
       properties:
-        node: {type: integer, format: int32, description: A voter of the metadata group that is alive.}
+        node:
+          type: integer
+          format: int32
+          description: The ID of the new controller. It must be a live voter in the metadata Raft group.
     Controller:
       type: object
       required: [controller, term]
       properties:
         controller: {type: integer, format: int32}
-        term: {type: integer, format: int64, description: Of the metadata group.}
+        term: {type: integer, format: int64, description: The Raft term of the metadata group.}
     Election:
       type: object
       additionalProperties: false
       properties:
-        topic: {type: string, description: 'Without it, every topic.'}
+        topic: {type: string, description: The topic to elect leaders for. Defaults to all topics.}
         partition:
           type: integer
           format: int32
           minimum: 0
-          description: 'Without it, every partition of the topic.'
+          description: The partition to elect a leader for. Defaults to all partitions of the topic.
         unclean:
           type: boolean
           default: false
-          description: 'Accept that records are lost. Needs topic and partition.'
+          description: Allow an unclean election, which may lose records. Requires `topic` and `partition`.
         leader:
           type: integer
           format: int32
           minimum: 1
-          description: 'Who leads after an unclean election. Without it, the first replica that is alive.'
+          description: >-
+            The node to elect in an unclean election. Defaults to the live replica with the highest epoch, then the
+            longest log.
+        dry_run:
+          type: boolean
+          default: false
+          description: Return the plan for the unclean election without running it.
     Elected:
       type: object
       required: [elected]
       properties:
-        elected: {type: integer, format: int32, description: Partitions that got another leader.}
+        elected: {type: integer, format: int32, description: The number of partitions whose leader changed.}
+        plan: {$ref: '#/components/schemas/ElectionPlan'}
+    ElectionPlan:
+      type: object
+      description: The effect that an unclean election would have. Returned only for a dry run.
+      required: [leader, replicas]
+      properties:
+        leader: {type: integer, format: int32, description: The replica that would become the leader.}
+        lost_from_offset:
+          type: integer
+          format: int64
+          description: >-
+            The log end offset of the new leader. Records acknowledged at or above this offset would be lost, and their
+            offsets reused. Absent if that node runs an older release.
+        replicas: {type: array, items: {$ref: '#/components/schemas/ReplicaLog'}}
+    ReplicaLog:
+      type: object
+      description: The state of one replica. The log fields are absent if its node is down or runs an older release.
+      required: [node, alive, complete]
+      properties:
+        node: {type: integer, format: int32}
+        alive: {type: boolean}
+        complete:
+          type: boolean
+          description: >-
+            Whether the replica had all acknowledged records when it last ran. If so, restarting its node with the same
+            disk loses nothing.
+        log_start_offset: {$ref: '#/components/schemas/Offset'}
+        log_end_offset: {$ref: '#/components/schemas/Offset'}
+        last_epoch:
+          type: integer
+          format: int32
+          description: The leader epoch of the replica's last record, or -1 if it has no records.
+        truncated_offsets:
+          type: integer
+          format: int64
+          description: >-
+            The minimum number of offsets that would be truncated from the replica's log to follow the new leader.
     Reassignment:
       type: object
       additionalProperties: false
@@ -4386,17 +5929,107 @@ components:
         replicas:
           type: array
           items: {type: integer, format: int32}
-          description: The nodes that shall hold the partition, the preferred leader first.
+          description: The IDs of the nodes that should hold the partition, with the preferred leader first.
         throttle_bytes_per_second: {$ref: '#/components/schemas/Throttle'}
+    SpreadRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        dry_run: {type: boolean, description: 'Return the plan, and change nothing.'}
+        throttle_bytes_per_second:
+          type: integer
+          format: int64
+          minimum: 0
+          description: >-
+            The bytes per second that each node may send for the moves: at least 1024, or 0 for no limit. If omitted, a
+            running spread keeps its throttle, and a new one has none.
+        max_moves:
+          type: integer
+          format: int32
+          minimum: 1
+          maximum: 1000
+          description: >-
+            How many partitions may be moved at once, including those that a drain or a reassignment moves. If omitted,
+            a running spread keeps its limit, and a new one has 16.
+    SpreadStatus:
+      type: object
+      required: [running, moving, remaining]
+      properties:
+        running: {type: boolean}
+        started_at: {type: string, format: date-time, description: Absent unless a spread is running.}
+        throttle_bytes_per_second: {$ref: '#/components/schemas/Throttle'}
+        max_moves: {type: integer, format: int32, description: Absent unless a spread is running.}
+        planned:
+          type: integer
+          format: int32
+          description: The number of moves when the spread started. Absent unless a spread is running.
+        moving:
+          type: integer
+          format: int32
+          description: The number of partitions that are being reassigned, by a spread or otherwise.
+        remaining: {$ref: '#/components/schemas/SpreadPlan'}
+    SpreadPlan:
+      type: object
+      description: >-
+        The moves that have not started. `moves` and `skipped` each list at most `limits.page` partitions, and only
+        those of topics that the caller may describe. The totals count all partitions.
+      required: [total_moves, total_skipped, moves, skipped, nodes]
+      properties:
+        total_moves: {type: integer, format: int32}
+        total_skipped: {type: integer, format: int32}
+        moves: {type: array, items: {$ref: '#/components/schemas/SpreadMove'}}
+        skipped: {type: array, items: {$ref: '#/components/schemas/SpreadSkip'}}
+        nodes: {type: array, items: {$ref: '#/components/schemas/SpreadNode'}}
+    SpreadMove:
+      type: object
+      required: [topic, partition, from, to, reason]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        from: {type: array, items: {type: integer, format: int32}, description: The current replicas.}
+        to:
+          type: array
+          items: {type: integer, format: int32}
+          description: The new replicas. The first is the preferred leader.
+        reason:
+          type: string
+          description: >-
+            `racks` if the partition is in too few racks, `replicas` to balance replicas, or `leaders` to balance
+            preferred leaders, which copies no data.
+    SpreadSkip:
+      type: object
+      description: A partition that cannot be moved now.
+      required: [topic, partition, reason, detail]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        reason:
+          type: string
+          description: '`moving`, `offline`, `under_replicated`, or `no_rack` if no node of another rack is available.'
+        detail: {type: string, description: The cause and what to do about it.}
+    SpreadNode:
+      type: object
+      description: A node's replicas and preferred leaderships, before and after the moves.
+      required: [id, replicas, replicas_after, leaders, leaders_after]
+      properties:
+        id: {type: integer, format: int32}
+        rack: {type: string, description: Absent if the node has none.}
+        excluded:
+          type: string
+          description: '`down`, `draining` or `full` if the node gets no replicas for that reason. Otherwise absent.'
+        replicas: {type: integer, format: int32}
+        replicas_after: {type: integer, format: int32}
+        leaders: {type: integer, format: int32}
+        leaders_after: {type: integer, format: int32}
     Throttle:
       type: integer
       format: int64
       minimum: 1024
       description: >-
-        What each node sends at most, in bytes per second, to replicas that are being moved to, until they are in
-        sync; without it there is no bound. In-sync replicas are never throttled. All partitions that are being
-        moved share a node's bytes; where their bounds differ, the highest counts. A repeat of the request with
-        another number changes it. It has to exceed what producers write to the partitions, or they never catch up.
+        The maximum rate, in bytes per second, at which each node sends data to new replicas until they are in sync.
+        Unlimited by default. In-sync replicas are never throttled. All partitions being moved share a node's rate, and
+        if their throttles differ, the highest applies. To change the rate, repeat the request with a new value. The
+        rate must exceed the partitions' write rate, or the new replicas never catch up.
     Raft:
       type: object
       required: [term, commit, applied, last_index, voters, learners]
@@ -4404,66 +6037,136 @@ components:
         term: {type: integer, format: int64}
         commit: {type: integer, format: int64}
         applied: {type: integer, format: int64}
-        last_index: {type: integer, format: int64, description: 'The end of this node''s metadata log.'}
+        last_index:
+          type: integer
+          format: int64
+          description: The index of the last entry in this node's metadata log.
         voters: {type: array, items: {type: integer, format: int32}}
         learners: {type: array, items: {type: integer, format: int32}}
     Limits:
       type: object
-      description: What this node accepts. A topic's max.message.bytes may be lower.
+      description: This node's limits. A topic's `max.message.bytes` may be lower.
       required:
         [record_bytes, batch_bytes, batch_records, control_bytes, in_flight_bytes, read_records, read_bytes,
          wait_seconds, record_headers, record_header_bytes, key_bytes, page, heartbeat_seconds,
          append_timeout_seconds]
       properties:
-        record_bytes: {type: integer, format: int64, examples: [1048576]}
-        batch_bytes: {type: integer, format: int64, examples: [10485760]}
-        batch_records: {type: integer, format: int32, examples: [10000]}
-        control_bytes: {type: integer, format: int64, examples: [1048576]}
-        in_flight_bytes: {type: integer, format: int64, examples: [268435456]}
-        read_records: {type: integer, format: int32, examples: [1000]}
-        read_bytes: {type: integer, format: int64, examples: [10485760]}
-        wait_seconds: {type: number, format: double, examples: [60]}
-        record_headers: {type: integer, format: int32, examples: [100]}
-        record_header_bytes: {type: integer, format: int32, examples: [32768]}
-        key_bytes: {type: integer, format: int32, examples: [32768]}
-        page: {type: integer, format: int32, examples: [1000]}
-        heartbeat_seconds: {type: number, format: double, examples: [15]}
-        append_timeout_seconds: {type: number, format: double, examples: [30]}
+        record_bytes:
+          type: integer
+          format: int64
+          examples: [1048576]
+          description: Maximum size of a record, in bytes.
+        batch_bytes:
+          type: integer
+          format: int64
+          examples: [10485760]
+          description: Maximum size of a batch, in bytes.
+        batch_records:
+          type: integer
+          format: int32
+          examples: [10000]
+          description: Maximum number of records in a batch.
+        control_bytes:
+          type: integer
+          format: int64
+          examples: [1048576]
+          description: Maximum size of a request body that contains no records, in bytes.
+        in_flight_bytes:
+          type: integer
+          format: int64
+          examples: [268435456]
+          description: Maximum total size of the request bodies that the node holds at once, in bytes.
+        read_records:
+          type: integer
+          format: int32
+          examples: [1000]
+          description: Maximum number of records in a page.
+        read_bytes: {type: integer, format: int64, examples: [10485760], description: Maximum value of `max_bytes`.}
+        wait_seconds:
+          type: number
+          format: double
+          examples: [60]
+          description: Maximum value of `wait`, in seconds.
+        record_headers:
+          type: integer
+          format: int32
+          examples: [100]
+          description: Maximum number of headers in a record.
+        record_header_bytes:
+          type: integer
+          format: int32
+          examples: [32768]
+          description: Maximum total size of a record's headers, in bytes.
+        key_bytes:
+          type: integer
+          format: int32
+          examples: [32768]
+          description: Maximum size of a record key, in bytes.
+        page:
+          type: integer
+          format: int32
+          examples: [1000]
+          description: Maximum number of items in a page of a list.
+        heartbeat_seconds:
+          type: number
+          format: double
+          examples: [15]
+          description: Maximum time between heartbeats on an idle stream, in seconds.
+        append_timeout_seconds:
+          type: number
+          format: double
+          examples: [30]
+          description: How long a write waits for its acknowledgment, in seconds.
     Problem:
       type: object
-      description: RFC 9457.
+      description: An error, in the problem details format of RFC 9457.
       required: [type, title, status, detail, code, retryable, outcome, trace_id]
       properties:
         type:
           type: string
           format: uri-reference
-          description: Points to the code's entry in this description.
-        title: {type: string, description: The same for every problem of the code.}
-        status: {type: integer, format: int32}
-        detail: {type: string, description: 'What is wrong in this request, and what to do.'}
+          description: A link to the error code's entry in this document.
+        title: {type: string, description: A short summary. It is the same for every error with this code.}
+        status: {type: integer, format: int32, description: The HTTP status code.}
+        detail: {type: string, description: What is wrong with this request and how to fix it.}
         code: {$ref: '#/components/schemas/ErrorCode'}
-        retryable: {type: boolean, description: The same request can succeed later.}
+        retryable: {type: boolean, description: Whether the same request can succeed later.}
         outcome:
           type: string
           enum: [not_applied, unknown]
           description: >-
-            unknown: it may have been applied or may yet be; retry with a means of idempotence.
-        trace_id: {type: string, description: Finds the request in the node's log and traces.}
-        field: {type: string, description: The member of the body that is wrong.}
-        line: {type: integer, format: int64, description: 'The line of the body that is wrong, from 1.'}
-        index: {type: integer, format: int64, description: 'The record of a transaction that is wrong, from 0.'}
-        parameter: {type: string, description: The parameter that is wrong.}
-        current_offset: {type: integer, format: int64, description: The offset that a precondition met.}
-        log_start_offset: {type: integer, format: int64}
-        high_watermark: {type: integer, format: int64}
-        expected_seq: {type: integer, format: int64, description: The sequence number that comes next.}
-        leader: {type: integer, format: int32}
-        leader_url: {type: string}
-        limit: {type: integer, format: int64, description: The limit that was passed.}
-        retry_after_ms: {type: integer, format: int64}
+            `not_applied` means that the request changed nothing. `unknown` means that it may have been applied or may
+            still be, so retry only if the request is idempotent. Once a request has started a write that is not known
+            to have been rejected, its outcome is `unknown` regardless of the error code.
+        trace_id: {type: string, description: Identifies the request in the node's log and in traces.}
+        field: {type: string, description: The invalid field of the request body.}
+        line: {type: integer, format: int64, description: 'The invalid line of the request body, starting at 1.'}
+        index:
+          type: integer
+          format: int64
+          description: The index of the invalid record in a transaction or in a batch that uses schemas, starting at 0.
+        parameter: {type: string, description: The name of the invalid parameter.}
+        current_offset:
+          type: integer
+          format: int64
+          description: The actual offset that the precondition was compared with.
+        log_start_offset: {type: integer, format: int64, description: The first offset that can still be read.}
+        high_watermark: {type: integer, format: int64, description: The offset after the last committed record.}
+        expected_seq: {type: integer, format: int64, description: The sequence number that the partition expects next.}
+        leader: {type: integer, format: int32, description: The node ID of the partition's leader.}
+        leader_url:
+          type: string
+          description: The leader's address, as `https://host:port`, or `host:port` without TLS.
+        limit: {type: integer, format: int64, description: The limit that was exceeded.}
+        retry_after_ms:
+          type: integer
+          format: int64
+          description: How long to wait before retrying, in milliseconds.
     ErrorCode:
       type: string
-      description: The entries of components.x-problems tell each code's status, retryability and outcome.
+      description: >-
+        A stable, machine-readable error code. `components.x-problems` lists the status, retryability, outcome and
+        remedy of each code.
       enum:
         - bad_request
         - invalid_json
@@ -4481,6 +6184,16 @@ components:
         - invalid_producer
         - invalid_group
         - invalid_ack
+        - unknown_queue
+        - invalid_queue
+        - invalid_receipt
+        - name_in_use
+        - too_many_queues
+        - not_upgraded
+        - lock_expired
+        - queue_exists
+        - invalid_schema
+        - schema_not_found
         - corrupt_batch
         - invalid_batch
         - invalid_compression
@@ -4563,494 +6276,715 @@ components:
         - store_failed
         - outcome_unknown
         - disk_full
+  # Each entry is a row of docs/reference/ERRORS.md (`make docs`).
   x-problems:
     bad_request:
       title: The request is malformed
       status: 400
       retryable: false
       outcome: not_applied
+      description: The request is invalid in a way that has no more specific code. Correct what `detail` describes.
     invalid_json:
       title: The body is not valid JSON
       status: 400
       retryable: false
       outcome: not_applied
+      description: The body, or one of its lines, cannot be parsed. Fix the JSON syntax.
     unknown_field:
-      title: The body has a member that the operation does not know
+      title: The body has an unknown field
       status: 400
       retryable: false
       outcome: not_applied
+      description: Fields are checked strictly. Remove the field named in `field`, or correct its spelling.
     invalid_field:
-      title: A member of the body has a wrong type or value
+      title: A field has an invalid type or value
       status: 400
       retryable: false
       outcome: not_applied
+      description: Correct the field named in `field`. `detail` describes the expected value.
     unknown_parameter:
-      title: The operation does not know the query parameter
+      title: The query has an unknown parameter
       status: 400
       retryable: false
       outcome: not_applied
+      description: Query parameters are checked strictly. Remove the one named in `parameter`, or correct its spelling.
     invalid_parameter:
-      title: A parameter has a wrong value
+      title: A parameter has an invalid value
       status: 400
       retryable: false
       outcome: not_applied
+      description: Correct the query parameter, path segment or header named in `parameter`.
     invalid_encoding:
       title: A value does not match its declared encoding
       status: 400
       retryable: false
       outcome: not_applied
+      description: Send text as UTF-8, and binary data as standard base64 with padding.
     invalid_topic:
       title: The topic name is not valid
       status: 400
       retryable: false
       outcome: not_applied
+      description: >-
+        Use 1 to 249 characters from `a-z`, `A-Z`, `0-9`, `.`, `_` and `-`. The names `.` and `..` are not allowed.
     invalid_config:
       title: The topic config is not valid
       status: 400
       retryable: false
       outcome: not_applied
+      description: The config name is unknown or its value is not allowed. `detail` names the config.
     invalid_partitions:
       title: The partition count is not valid
       status: 400
       retryable: false
       outcome: not_applied
+      description: >-
+        The count is out of range, is below the current count, or would remap the keys of a compacted topic without
+        `force`. On a read, the topics have too many partitions for that kind of read.
     invalid_replication_factor:
       title: The replication factor is not valid
       status: 400
       retryable: false
       outcome: not_applied
+      description: >-
+        The replication factor is out of range, or the replica list is inconsistent, for example because it names a node
+        twice.
     invalid_page_token:
-      title: The page_token is not one that this API gave out
+      title: The page_token is not valid
       status: 400
       retryable: false
       outcome: not_applied
+      description: Pass the previous page's `next_page_token` unchanged, or omit the token to start over.
     invalid_cursor:
-      title: The cursor is not one that this topic gave out
+      title: The cursor is not valid for this read
       status: 400
       retryable: false
       outcome: not_applied
+      description: >-
+        The cursor was altered or belongs to a different read. Pass it unchanged with the same topics and `order`, or
+        omit it to start over.
     invalid_producer:
       title: The producer headers are not valid
       status: 400
       retryable: false
       outcome: not_applied
+      description: >-
+        Send `Producer-Id`, `Producer-Epoch` and `Producer-Seq` together, once each. Do not combine them with
+        `Idempotency-Key` or with Kafka record batches.
     invalid_group:
       title: The group id is not valid
       status: 400
       retryable: false
       outcome: not_applied
+      description: Use 1 to 249 bytes of UTF-8 without control characters.
     invalid_ack:
-      title: The ack is not one that this member was given
+      title: The ack is not valid for this member
       status: 400
       retryable: false
       outcome: not_applied
+      description: The `ack` was altered or belongs to another group or member. Send it unchanged, or poll without it.
     corrupt_batch:
       title: The record batch is corrupt
       status: 400
       retryable: false
       outcome: not_applied
+      description: A Kafka record batch has a wrong length or checksum, or cannot be decoded. Check the encoder.
     invalid_batch:
-      title: 'The record batch breaks the format''s rules'
+      title: The record batch is not valid
       status: 400
       retryable: false
       outcome: not_applied
+      description: >-
+        The batch is not a valid version 2 record batch, has too many records or headers, or has a record without a key
+        for a compacted topic.
     invalid_compression:
-      title: 'The body can''t be decompressed'
+      title: The body cannot be decompressed
       status: 400
       retryable: false
       outcome: not_applied
+      description: The body does not match its `Content-Encoding`. Send valid gzip or zstd data, or remove the header.
     truncated_body:
-      title: The body ended early
+      title: The body is truncated
       status: 400
       retryable: false
       outcome: not_applied
+      description: Fewer bytes arrived than the request declared. Check `Content-Length` and send the whole body.
     partition_required:
-      title: The condition needs an explicit partition
+      title: The condition requires an explicit partition
       status: 400
       retryable: false
       outcome: not_applied
+      description: >-
+        `expect_offset`, `fence`, `Producer-Seq` and Kafka record batches apply to one partition. Add `partition`.
     transactional_batch:
       title: Transactional and control batches are not accepted here
       status: 400
       retryable: false
       outcome: not_applied
+      description: Use `POST /v1/transactions` or a transactional Kafka producer instead.
     unauthenticated:
-      title: The request does not say who sends it
+      title: Authentication is required
       status: 401
       retryable: false
       outcome: not_applied
+      description: Send an `Authorization` header with a token, or with a user name and password.
     invalid_credentials:
       title: The user name, password or token is wrong
       status: 401
       retryable: false
       outcome: not_applied
+      description: Check the user name and password, or whether the token was revoked.
     credentials_expired:
-      title: The token or login has expired
+      title: The token or session has expired
       status: 401
       retryable: false
       outcome: not_applied
+      description: Log in again, or create a new API token.
     forbidden:
-      title: Whoever sends the request may not do that
+      title: Permission is denied
       status: 403
       retryable: false
       outcome: not_applied
+      description: >-
+        The caller lacks a permission, which `detail` describes. Ask an administrator for an ACL, or use a token with a
+        wider scope.
     weak_password:
       title: The password is too weak
       status: 400
       retryable: false
       outcome: not_applied
+      description: >-
+        Use at least 12 printable ASCII characters that are not all the same, or omit the password to have one
+        generated.
     unknown_user:
-      title: There is no such user, token or rule
+      title: The user, token or ACL does not exist
       status: 404
       retryable: false
       outcome: not_applied
+      description: Check the user name, token ID or ACL against the current list.
     security_not_ready:
-      title: A node would be cut off
+      title: Not all nodes are ready for this security change
       status: 409
       retryable: false
       outcome: not_applied
+      description: Make sure that all nodes are running, upgraded and started with `--secret-file`.
     quota_exceeded:
-      title: The client has used up its quota for now
+      title: The quota is exceeded
       status: 429
       retryable: true
       outcome: not_applied
+      description: >-
+        The user or client is over its rate limit. Retry after `Retry-After`, or ask an administrator to raise the
+        quota.
     tls_required:
-      title: TLS is needed
+      title: TLS is required
       status: 403
       retryable: false
       outcome: not_applied
+      description: >-
+        Use `https://`. If the request contained credentials, change them, because they were sent unencrypted.
     user_exists:
-      title: There is such a user
+      title: The user already exists
       status: 409
       retryable: false
       outcome: not_applied
+      description: Choose another name, or update the existing user.
     too_many_logins:
-      title: Too many clients log in at once
+      title: Too many logins are in progress
       status: 429
       retryable: true
       outcome: not_applied
+      description: Retry after `Retry-After`. Reuse a session or an API token instead of logging in repeatedly.
     identity_provider_unavailable:
-      title: The identity provider does not answer
+      title: The identity provider is unreachable
       status: 503
       retryable: true
       outcome: not_applied
+      description: Retry. If the error persists, check that the node can reach `--oidc-issuer`.
     cross_origin:
-      title: A web page of another origin may not change anything here
+      title: The cross-origin request is not allowed
       status: 403
       retryable: false
       outcome: not_applied
+      description: >-
+        A browser sent the request from another origin. To allow that origin (CORS), add it to `--allowed-origins`.
     host_not_allowed:
-      title: The Host header names a host that this node does not answer to
+      title: The Host header is not allowed
       status: 403
       retryable: false
       outcome: not_applied
+      description: Connect with a host name that the node accepts, or add the name to `--allowed-hosts`.
     reserved_topic:
-      title: The topic name is reserved for the broker
+      title: The topic name is reserved
       status: 403
       retryable: false
       outcome: not_applied
+      description: Clients cannot create, write to, trim or delete internal topics. Choose another name.
     stale_producer_epoch:
-      title: A newer instance of the producer has taken over
+      title: The producer was fenced by a newer instance
       status: 403
       retryable: false
       outcome: not_applied
+      description: Another instance of this producer has a higher epoch. Stop this instance.
     not_found:
-      title: There is nothing at this path
+      title: The path was not found
       status: 404
       retryable: false
       outcome: not_applied
+      description: >-
+        No operation has this path, or the feature is not enabled on this node. `/openapi.json` lists all paths.
     unknown_topic:
       title: The topic does not exist
       status: 404
       retryable: false
       outcome: not_applied
+      description: Check the name, or create the topic.
     unknown_partition:
       title: The partition does not exist
       status: 404
       retryable: false
       outcome: not_applied
+      description: Partitions are numbered from 0. Check the topic's partition count.
     unknown_key:
-      title: The key has no live value
+      title: The key does not exist
       status: 404
       retryable: false
       outcome: not_applied
+      description: The key was never written or has been deleted.
     unknown_node:
-      title: No node of the cluster has that id
+      title: The node does not exist
       status: 404
       retryable: false
       outcome: not_applied
+      description: '`GET /v1/cluster` lists the node IDs.'
     unknown_record:
       title: There is no record at the offset
       status: 404
       retryable: false
       outcome: not_applied
+      description: >-
+        The offset has not been written yet, was compacted away, or holds a transaction marker or fence change. Compare
+        it with `high_watermark`.
     record_aborted:
       title: The record's transaction was aborted
       status: 404
       retryable: false
       outcome: not_applied
+      description: Skip the record, or read it with `isolation=read_uncommitted`.
     unknown_group:
       title: The group does not exist
       status: 404
       retryable: false
       outcome: not_applied
+      description: Check the group ID. A group is created by its first poll or offset reset.
     unknown_member:
-      title: The group has no such member
+      title: The group member does not exist
       status: 404
       retryable: false
       outcome: not_applied
+      description: The member has left the group, or its session has expired.
     method_not_allowed:
-      title: The path does not support the method
+      title: The method is not allowed for this path
       status: 405
       retryable: false
       outcome: not_applied
+      description: Use one of the methods in the `Allow` response header.
     not_acceptable:
       title: None of the accepted media types is available
       status: 406
       retryable: false
       outcome: not_applied
+      description: Request a format that `detail` lists, with `Accept` or `format`.
     request_timeout:
-      title: The body did not arrive in time
+      title: Reading the request body timed out
       status: 408
       retryable: true
       outcome: not_applied
+      description: >-
+        The request body was idle for longer than `--body-timeout`, or `--lines-timeout` for a line-based body. Retry
+        without pausing.
     topic_exists:
-      title: The topic exists
+      title: The topic already exists
       status: 409
       retryable: false
       outcome: not_applied
+      description: >-
+        Choose another name. To create a topic only if it is missing, use `PUT /v1/topics/{topic}` with settings that
+        match the existing topic.
     not_compacted:
       title: The topic is not compacted
       status: 409
       retryable: false
       outcome: not_applied
+      description: Key operations require `cleanup.policy=compact`. In other topics, search with `/records?key=KEY`.
     sequence_gap:
-      title: The sequence number is not the next one
+      title: The sequence number is out of order
       status: 409
       retryable: false
       outcome: not_applied
+      description: An earlier write from this producer is missing. Resend from `expected_seq`.
     duplicate_sequence:
-      title: The sequence number is too old to tell its offset
+      title: The sequence number is a duplicate whose offset is no longer known
       status: 409
       retryable: false
       outcome: not_applied
+      description: The record was already stored, but its offset is no longer known. Do not send it again.
     node_state:
-      title: The node's state does not allow it
+      title: The node's state does not allow this operation
       status: 409
       retryable: false
       outcome: not_applied
+      description: >-
+        For example, a node that is running or still holds replicas cannot be removed. `detail` names the condition to
+        fix.
     cluster_not_empty:
       title: The cluster is not empty
       status: 409
       retryable: false
       outcome: not_applied
+      description: A backup can be restored only into a cluster without topics. Start a new cluster.
     not_restoring:
-      title: Nothing is being restored there
+      title: No restore is in progress
       status: 409
       retryable: false
       outcome: not_applied
+      description: The cluster or partition is not being restored. Start a restore first.
     conflict:
-      title: Another request changed the same thing
+      title: The request conflicts with a concurrent change
       status: 409
       retryable: true
       outcome: not_applied
+      description: Another request changed the same resource first. Retry.
     fenced_generation:
-      title: The group has given its partitions out anew
+      title: The group has rebalanced
       status: 409
       retryable: false
       outcome: not_applied
+      description: >-
+        The `ack` is from before the last rebalance. Poll again without `ack`. Unacknowledged records are redelivered.
     fenced_instance:
-      title: Another process has taken the instance over
+      title: The member was fenced by another process with the same instance id
       status: 409
       retryable: false
       outcome: not_applied
+      description: >-
+        Another process joined with the same `instance`. Stop this process, or give each process its own instance ID.
     group_not_empty:
-      title: 'The group''s members are in the way'
+      title: The group has active members
       status: 409
       retryable: false
       outcome: not_applied
+      description: Stop the group's consumers or remove its members, then repeat the request.
     inconsistent_protocol:
-      title: 'The members of the group can''t share partitions out together'
+      title: The group's members use incompatible protocols
       status: 409
       retryable: false
       outcome: not_applied
+      description: >-
+        The new member has no protocol in common with the existing members. Align their settings, or use another group.
     group_full:
-      title: The group has as many members as it may
+      title: The group has reached its member limit
       status: 409
       retryable: false
       outcome: not_applied
+      description: Remove unused members, and send the same `member` with each poll.
     acknowledged:
-      title: The records are acknowledged already
+      title: The records are already acknowledged
       status: 409
       retryable: false
       outcome: not_applied
+      description: >-
+        Another request already committed these records, so this transaction was not applied. Poll again without `ack`.
     in_progress:
-      title: The same request is being carried out
+      title: The same request is already in progress
       status: 409
       retryable: true
       outcome: not_applied
+      description: An earlier request with the same `id` is still running. Retry to get its result.
     in_transaction:
-      title: An open transaction is in the way
+      title: An open transaction blocks the request
       status: 409
       retryable: true
       outcome: not_applied
+      description: >-
+        An open transaction has written the key, or the previous transaction is still finishing. Retry after it commits
+        or aborts.
     unknown_transaction:
-      title: Nobody has used the id
+      title: The transaction does not exist
       status: 404
       retryable: false
       outcome: not_applied
+      description: The ID was never used, has expired or belongs to another user. Check `id` and `owner`.
     offset_trimmed:
       title: The offset was trimmed
       status: 410
       retryable: false
       outcome: not_applied
+      description: Retention or a trim deleted the records. Continue from `log_start_offset`, or read with `clamp=true`.
     offset_conflict:
-      title: 'The partition''s next offset is not the expected one'
+      title: The partition's next offset does not match the expected offset
       status: 412
       retryable: false
       outcome: not_applied
+      description: >-
+        The partition does not end at the expected offset. `current_offset` is its next offset. Read the new records
+        before you write again.
     fenced:
-      title: 'The fence token is not the partition''s'
+      title: The fence token does not match
       status: 412
       retryable: false
       outcome: not_applied
+      description: Another writer has changed the fence token. Stop writing, or set a new token to take over.
     key_precondition:
-      title: 'The key''s state is not the expected one'
+      title: The precondition on the key failed
       status: 412
       retryable: false
       outcome: not_applied
+      description: '`If-Match` or `If-None-Match` did not hold. Read the key again and retry with its current `ETag`.'
     topic_id_mismatch:
-      title: The name now belongs to another topic
+      title: The topic was deleted and re-created
       status: 412
       retryable: false
       outcome: not_applied
+      description: >-
+        The name now belongs to a different topic. Discard stored offsets and cursors, and start over with the new topic
+        ID.
     body_too_large:
       title: The body is too large
       status: 413
       retryable: false
       outcome: not_applied
+      description: >-
+        Send a smaller body, or raise `--max-record-bytes` or `--max-batch-bytes`. If an NDJSON upload has too many
+        unread results, use `Prefer: return=minimal`.
     record_too_large:
       title: The record or batch is too large
       status: 413
       retryable: false
       outcome: not_applied
+      description: >-
+        A record, key, header list or batch exceeds the limit that `detail` names, such as the topic's
+        `max.message.bytes`. Send less data or raise the limit.
     decompressed_too_large:
       title: The decompressed body is too large
       status: 413
       retryable: false
       outcome: not_applied
+      description: >-
+        The decompressed size or the compression ratio exceeds its limit. Split the body, or send it uncompressed.
     unsupported_media_type:
-      title: The operation does not read the Content-Type
+      title: The Content-Type is not supported
       status: 415
       retryable: false
       outcome: not_applied
+      description: Set `Content-Type` to a type that the operation accepts, usually `application/json`.
     unsupported_content_encoding:
       title: The Content-Encoding is not supported
       status: 415
       retryable: false
       outcome: not_applied
+      description: Use `gzip`, `zstd` or no compression.
     offset_beyond_end:
       title: The offset is beyond the end of the log
       status: 416
       retryable: false
       outcome: not_applied
+      description: Use an offset up to `high_watermark`, or read with `clamp=true`.
     idempotency_mismatch:
-      title: The Idempotency-Key was used with another body
+      title: The Idempotency-Key was already used with a different body
       status: 422
       retryable: false
       outcome: not_applied
+      description: >-
+        The `Idempotency-Key` or transaction `id` was already used for different content. Retry with the original
+        content, or use a new key for new content.
     throttled:
-      title: Too much is in flight
+      title: Too many requests are in flight
       status: 429
       retryable: true
       outcome: not_applied
+      description: >-
+        The node has too much pending work, such as writes or searches. Retry after `Retry-After` and reduce
+        concurrency.
     too_many_bytes_in_flight:
       title: Too many bytes are in flight on this node
       status: 429
       retryable: true
       outcome: not_applied
+      description: >-
+        The request bodies held by the node have reached `--max-in-flight-bytes`. Retry after `Retry-After` and reduce
+        concurrency.
     internal:
-      title: The node failed
+      title: An internal error occurred
       status: 500
       retryable: false
       outcome: unknown
+      description: Search the log of the node for the `trace_id` to find the cause.
     corrupt_log:
-      title: The stored log is corrupt at this place
+      title: The stored log is corrupt at this offset
       status: 500
       retryable: false
       outcome: not_applied
+      description: >-
+        Stored data cannot be read. Search the node's log for the `trace_id`, and follow the `ChronikCorruption`
+        runbook.
     not_leader:
-      title: Another node leads the partition
+      title: This node is not the partition's leader
       status: 503
       retryable: true
       outcome: not_applied
+      description: Leadership has moved. Retry, on `leader_url` if it is present.
     no_leader:
       title: The partition has no leader
       status: 503
       retryable: true
       outcome: not_applied
+      description: >-
+        A failover is in progress, or no eligible replica is up. Retry. If the error persists, check which nodes are
+        down.
     no_controller:
-      title: The cluster has no controller that this node can reach
+      title: The controller is unreachable
       status: 503
       retryable: true
       outcome: not_applied
+      description: >-
+        An election is in progress, or this node cannot reach a majority of the cluster. Retry, or use another node.
     not_enough_brokers:
-      title: Too few brokers are registered
+      title: Too few nodes are registered
       status: 503
       retryable: true
       outcome: not_applied
+      description: >-
+        There are too few nodes for the requested replicas. Start more nodes, or lower the replication factor.
     not_enough_replicas:
       title: Too few replicas are in sync
       status: 503
       retryable: true
       outcome: not_applied
+      description: >-
+        The ISR is smaller than `min.insync.replicas`. Retry. If the error persists, bring back the missing replicas.
     offset_not_available:
-      title: The new leader does not know the end of the log yet
+      title: The new leader's high watermark is not available yet
       status: 503
       retryable: true
       outcome: not_applied
+      description: The partition's leader has just changed. Retry.
     coordinator_unavailable:
       title: The group has no coordinator
       status: 503
       retryable: true
       outcome: not_applied
+      description: >-
+        The group or transaction coordinator is failing over or unreachable. Retry. Transactions also return this error
+        until all nodes run a release that supports them.
     coordinator_loading:
-      title: The coordinator is reading what the group did before
+      title: The coordinator is loading its state
       status: 503
       retryable: true
       outcome: not_applied
+      description: The coordinator has just started or moved to another node. Retry.
     group_rebalancing:
       title: The group is rebalancing
       status: 503
       retryable: true
       outcome: not_applied
+      description: Partitions are being reassigned among the members. Retry.
     shutting_down:
       title: The node is shutting down
       status: 503
       retryable: true
       outcome: not_applied
+      description: Retry on another node, or after the restart.
     not_ready:
       title: The node is not ready
       status: 503
       retryable: true
       outcome: not_applied
+      description: >-
+        The node is starting, or a readiness check fails. Retry, or use another node. `GET /readyz?verbose` lists the
+        checks.
+    unknown_queue:
+      title: The queue does not exist
+      status: 404
+      retryable: false
+      outcome: not_applied
+      description: Check the name with `GET /v1/queues`. To create the queue, use PUT, or receive with `topics`.
+    invalid_queue:
+      title: The queue's name or settings are not valid
+      status: 400
+      retryable: false
+      outcome: not_applied
+      description: Correct what `detail` names.
+    invalid_receipt:
+      title: The receipt is not valid for this queue
+      status: 400
+      retryable: false
+      outcome: not_applied
+      description: Send the receipt unchanged, to the queue that returned it. Receipts of a deleted queue are not valid.
+    name_in_use:
+      title: A queue and a consumer group cannot have the same name
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Choose another name, or delete the group or queue that has this one.
+    too_many_queues:
+      title: The cluster has reached its limit of queues
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Delete queues that are no longer used.
+    not_upgraded:
+      title: Not all nodes support this feature yet
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: Upgrade every node of the cluster, then retry.
+    lock_expired:
+      title: The lock has expired
+      status: 409
+      retryable: false
+      outcome: not_applied
+      description: The record is or will be delivered again. Renew locks in time, or use a longer `lock_ms`.
+    queue_exists:
+      title: The queue already exists
+      status: 412
+      retryable: false
+      outcome: not_applied
+      description: The request had `If-None-Match`. To change the existing queue, omit that header, or use PATCH.
+    invalid_schema:
+      title: A record does not match its schema
+      status: 422
+      retryable: false
+      outcome: not_applied
+      description: Correct the record and field that `detail` names, or register a schema that allows them.
+    schema_not_found:
+      title: The subject or version does not exist
+      status: 404
+      retryable: false
+      outcome: not_applied
+      description: Register a schema under the subject that `detail` names, or use one of its existing versions.
     canceled:
-      title: The client or the node ended the request
+      title: The request was canceled
       status: 503
       retryable: true
       outcome: unknown
+      description: The client disconnected, or the node canceled the request. Retry if the request is idempotent.
     store_failed:
-      title: The node lost its disk and stops
+      title: The node's disk failed and the node is stopping
       status: 503
       retryable: true
       outcome: unknown
+      description: Retry on another node if the request is idempotent. The log of the failed node has the cause.
     outcome_unknown:
-      title: The answer did not arrive in time
+      title: The request timed out and its outcome is unknown
       status: 504
       retryable: true
       outcome: unknown
+      description: The request timed out or was interrupted, and may have been applied. Retry if it is idempotent.
     disk_full:
       title: The disk is full
       status: 507
       retryable: true
       outcome: not_applied
+      description: >-
+        Writes are rejected, but reads still work. Free disk space, for example by shortening retention, then retry.
