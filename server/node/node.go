@@ -59,6 +59,9 @@ type Options struct {
 	// FS is under the data directory, but for the metadata log, which is always
 	// on the machine's.
 	FS vfs.FS
+	// MetadataFS is raft.Options.FS. It must wrap the machine's file system. For tests
+	// of disk faults.
+	MetadataFS vfs.FS
 	// Fatal is called, once, when the node can't go on: its disk or its
 	// metadata can't be trusted any more. It must end the process without
 	// answering anything; a test may drop the node instead.
@@ -103,6 +106,8 @@ type Tuning struct {
 	Monotonic func() time.Duration
 	// AbortMarkers is that of plog.Options.
 	AbortMarkers int
+	// DirectBytes is that of plog.Options.
+	DirectBytes int64
 	// QueueMutation disables safeguards of queues, to check that tests then fail.
 	QueueMutation queue.Mutation
 }
@@ -291,6 +296,9 @@ func (n *Node) incarnations() (process, directory [16]byte, err error) {
 
 // Broker is the node's broker.
 func (n *Node) Broker() *server.Broker { return n.broker }
+
+// Maintain runs retention and compaction once, without waiting for their interval. For tests.
+func (n *Node) Maintain(ctx context.Context) error { return n.store.Maintain(ctx) }
 
 // MetadataStatus is this node's view of the metadata log.
 func (n *Node) MetadataStatus() raft.Status { return n.raft.Status() }

@@ -50,7 +50,7 @@ func (n *Node) openStore(ctx context.Context) error {
 		TailBytes: int64(n.cfg.TailCacheBytes), MaxOpenFiles: n.cfg.MaxOpenFiles, ReserveBytes: reserve,
 		CompactionMemory: int64(n.cfg.CompactionBytes), MaintenanceInterval: n.cfg.RetentionCheckInterval,
 		OnCorrupt: n.broker.Corrupt, Fatal: n.fail, Metrics: n.metrics.Store(), NoSync: n.o.NoSync, Staging: &n.staging,
-		Monotonic: n.o.Tuning.Monotonic, AbortMarkers: n.o.Tuning.AbortMarkers,
+		Monotonic: n.o.Tuning.Monotonic, AbortMarkers: n.o.Tuning.AbortMarkers, DirectBytes: n.o.Tuning.DirectBytes,
 	})
 	if err != nil {
 		return fmt.Errorf("open logs: %w", err)
