@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -78,49 +77,6 @@ func (b *Broker) confirmByMetadata(ctx context.Context, e *topicEntry, p, epoch 
 		return fmt.Errorf("%w: another leader was elected", partition.ErrOffsetNotAvailable)
 	}
 	return nil
-}
-
-// dependsOnLogState reports whether a rejection describes the current state of the log.
-// Clients treat it as final, so it must not come from a replaced leader.
-func dependsOnLogState(cause error) bool {
-	return errors.Is(cause, partition.ErrOffsetBeyondEnd) || errors.Is(cause, partition.ErrOffsetConflict) ||
-		errors.Is(cause, partition.ErrFenced) || errors.Is(cause, partition.ErrKeyPrecondition) ||
-		errors.Is(cause, partition.ErrSequenceGap)
-}
-
-// confirmRejection returns the rejection, unless it depends on the log's state and this node
-// cannot confirm that it is still the leader.
-func (b *Broker) confirmRejection(ctx context.Context, e *topicEntry, rep *replica.Replica, cause error) error {
-	if dependsOnLogState(cause) {
-		if err := b.confirmLeadership(ctx, e, rep); err != nil {
-			return err
-		}
-	}
-	return cause
-}
-
-// confirmAppendRejection is confirmRejection for an append, which must not block. The Pending
-// fails with the rejection once the other replicas have responded.
-func (b *Broker) confirmAppendRejection(ctx context.Context, e *topicEntry, rep *replica.Replica, cause error,
-) (*replica.Pending, error) {
-	if !dependsOnLogState(cause) {
-		return nil, cause
-	}
-	epoch, nodes, err := rep.Electable()
-	if err != nil {
-		return nil, err
-	}
-	if len(nodes) == 0 {
-		return nil, cause
-	}
-	p, resolve := replica.NewRelayed()
-	b.wg.Go(func() {
-		if err := b.confirmEpoch(ctx, e, rep, epoch, nodes); err != nil {
-			cause = fmt.Errorf("%w: %v", partition.ErrNotLeader, err)
-		}
-		resolve(partition.Appended{}, cause)
-	})
-	return p, nil
 }
 
 // confirmRounds lets concurrent requests share a leadership confirmation. A round is valid

@@ -166,14 +166,14 @@ func (l *LedLogs) MaxTimestamp(topic string, p int32) (offset, timestamp int64, 
 }
 
 // Mark is replica.Replica.Mark for a partition that this node leads.
-func (l *LedLogs) Mark(ctx context.Context, topic string, p int32, m record.Marker) (*replica.Pending, error) {
+func (l *LedLogs) Mark(_ context.Context, topic string, p int32, m record.Marker) (*replica.Pending, error) {
 	e, rep, err := l.b.open(topic, p)
 	if err != nil {
 		return nil, err
 	}
 	pending, err := rep.Mark(m)
 	if err != nil {
-		return l.b.confirmAppendRejection(ctx, e, rep, l.b.explain(e, p, fmt.Errorf("end a transaction in %s/%d: %w", topic, p, err)))
+		return nil, l.b.explain(e, p, fmt.Errorf("end a transaction in %s/%d: %w", topic, p, err))
 	}
 	return pending, nil
 }

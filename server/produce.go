@@ -126,31 +126,32 @@ func (b *Broker) send(ctx context.Context, e *topicEntry, part *partitionEntry, 
 // beginRecord appends one record to a partition that this node leads.
 func (b *Broker) beginRecord(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.RecordAppend,
 ) (*replica.Pending, error) {
-	if r.Producer == nil {
-		return b.stageRecord(ctx, e, part, &r)
-	}
 	log := logID(e.topic.ID, part.number)
-	r.Rejected = b.admission.rejected.find(b.o.Now, log, e.topic.Name, r.Producer.ID)
-	pending, err := b.stageRecord(ctx, e, part, &r)
-	if err != nil {
-		b.noteRejected(log, e.topic.Name, *r.Producer, 1, err)
-	} else if r.Rejected != nil && !r.Producer.Follows(r.Rejected) {
-		b.admission.rejected.forget(log, e.topic.Name, r.Producer.ID)
+	if r.Producer != nil {
+		r.Rejected = b.admission.rejected.find(b.o.Now, log, e.topic.Name, r.Producer.ID)
 	}
-	return pending, err
+	rep, pending, err := b.stageRecord(ctx, e, part, &r)
+	if r.Producer != nil {
+		if cause := rejectionOf(pending, err); cause != nil {
+			b.noteRejected(log, e.topic.Name, *r.Producer, 1, cause)
+		} else if r.Rejected != nil && !r.Producer.Follows(r.Rejected) {
+			b.admission.rejected.forget(log, e.topic.Name, r.Producer.ID)
+		}
+	}
+	return b.confirmAppend(ctx, e, rep, pending, err)
 }
 
 func (b *Broker) stageRecord(ctx context.Context, e *topicEntry, part *partitionEntry, r *partition.RecordAppend,
-) (*replica.Pending, error) {
+) (*replica.Replica, *replica.Pending, error) {
 	topic, p := e.topic.Name, part.number
 	if r.Timestamp >= 0 {
 		if err := b.checkTimes(&e.values, record.Times{First: r.Timestamp, Last: r.Timestamp}); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	rep, err := b.replicaOf(e, part)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	span := b.appends.Start(ctx, topic, p, 1)
 	if span != nil {
@@ -168,12 +169,12 @@ func (b *Broker) stageRecord(ctx context.Context, e *topicEntry, part *partition
 		pending, err = rep.BeginRecord(*r)
 	}
 	if err != nil {
-		return b.confirmAppendRejection(ctx, e, rep, b.appendFailed(span, e, p, err))
+		return rep, nil, b.appendFailed(span, e, p, err)
 	}
 	b.counters.records.Inc()
 	b.counters.recordBytes.Add(float64(len(r.Key) + len(r.Value)))
 	follow(span, pending)
-	return pending, nil
+	return rep, pending, nil
 }
 
 // BeginBatch appends one record batch in memory, here or on the node that
@@ -202,27 +203,27 @@ func (b *Broker) BeginBatch(ctx context.Context, topic string, p int32, r partit
 // beginBatch appends one record batch to a partition that this node leads.
 func (b *Broker) beginBatch(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.BatchAppend,
 ) (*replica.Pending, error) {
-	pending, err := b.stageBatch(ctx, e, part, r)
-	if err != nil {
-		b.noteRejected(logID(e.topic.ID, part.number), e.topic.Name, batchSequence(&r.Header), r.Header.Count, err)
+	rep, pending, err := b.stageBatch(ctx, e, part, r)
+	if cause := rejectionOf(pending, err); cause != nil {
+		b.noteRejected(logID(e.topic.ID, part.number), e.topic.Name, batchSequence(&r.Header), r.Header.Count, cause)
 	}
-	return pending, err
+	return b.confirmAppend(ctx, e, rep, pending, err)
 }
 
 func (b *Broker) stageBatch(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.BatchAppend,
-) (*replica.Pending, error) {
+) (*replica.Replica, *replica.Pending, error) {
 	topic, p := e.topic.Name, part.number
 	// The node that received the batch checked each record; the header has only the highest time.
 	newest := record.Times{First: r.Header.MaxTimestamp, Last: r.Header.MaxTimestamp}
 	if err := b.checkTimes(&e.values, newest); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	rep, err := b.replicaOf(e, part)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if err := e.recode(&r); err != nil {
-		return nil, fmt.Errorf("append %s/%d: %w", topic, p, err)
+		return nil, nil, fmt.Errorf("append %s/%d: %w", topic, p, err)
 	}
 	size := len(r.Batch)
 	span := b.appends.Start(ctx, topic, p, r.Header.Count)
@@ -234,12 +235,12 @@ func (b *Broker) stageBatch(ctx context.Context, e *topicEntry, part *partitionE
 		pending, err = b.beginTransactional(ctx, e, rep, r)
 	}
 	if err != nil {
-		return b.confirmAppendRejection(ctx, e, rep, b.appendFailed(span, e, p, err))
+		return rep, nil, b.appendFailed(span, e, p, err)
 	}
 	b.counters.batchRecords.Add(float64(r.Header.Count))
 	b.counters.batchBytes.Add(float64(size))
 	follow(span, pending)
-	return pending, nil
+	return rep, pending, nil
 }
 
 // SetFence sets a partition's fence token: appends that carry another one are

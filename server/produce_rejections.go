@@ -218,7 +218,7 @@ func (b *Broker) appendBatch(e *topicEntry, rep *replica.Replica, r partition.Ba
 		r.Rejected = b.admission.rejected.find(b.o.Now, rep.ID(), e.topic.Name, seq.ID)
 	}
 	pending, err := rep.BeginBatch(r)
-	if err == nil && r.Rejected != nil {
+	if r.Rejected != nil && rejectionOf(pending, err) == nil {
 		b.admission.rejected.forget(rep.ID(), e.topic.Name, seq.ID)
 	}
 	return pending, err

@@ -114,8 +114,10 @@ func (b *Broker) admit(e *topicEntry, rep *replica.Replica, at producerPartition
 		l.waiting[at] = queue[1:]
 		l.mu.Unlock()
 		pending, err := b.appendAdmitted(g.ctx, e, rep, g.r)
-		if err != nil {
-			b.noteRejected(at.id, e.topic.Name, batchSequence(&g.r.Header), g.r.Header.Count, err) // before the next batch is checked
+		if cause := rejectionOf(pending, err); cause != nil {
+			b.noteRejected(at.id, e.topic.Name, batchSequence(&g.r.Header), g.r.Header.Count, cause) // before the next batch is checked
+		}
+		if pending, err = b.confirmAppend(g.ctx, e, rep, pending, err); err != nil {
 			g.resolve(partition.Appended{}, b.explain(e, at.id.Partition, err))
 			continue
 		}

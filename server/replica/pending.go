@@ -18,7 +18,18 @@ type Pending struct {
 	gate *gate // nil: answered when accepted
 	late bool  // answered at the high watermark, else when flushed here
 	own  bool  // this request appended something
-	done <-chan struct{}
+	// relayed: res and err are not set until done is closed.
+	relayed bool
+	done    <-chan struct{}
+}
+
+// Decision returns, without waiting, what Wait will return unless the wait itself fails.
+// Clients must not see it before then. It is zero for a Pending from NewRelayed.
+func (p *Pending) Decision() (partition.Appended, error) {
+	if p.relayed {
+		return partition.Appended{}, nil
+	}
+	return p.res, p.err
 }
 
 // Offset is the offset of the first record. The append is neither durable nor
@@ -88,7 +99,7 @@ func (p *Pending) Cycle() *partition.Cycle {
 // answer; the first call counts. Offset and LeaderEpoch are not known before.
 func NewRelayed() (p *Pending, resolve func(partition.Appended, error)) {
 	done := make(chan struct{})
-	p = &Pending{done: done}
+	p = &Pending{done: done, relayed: true}
 	var once sync.Once
 	return p, func(a partition.Appended, err error) {
 		once.Do(func() {
