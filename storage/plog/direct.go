@@ -51,6 +51,9 @@ func (l *Log) writeDirect(p *part) error {
 	if err == nil && last != nil && !last.Sealed {
 		err = l.unlessGone(l.ready(last))
 	}
+	if err == nil {
+		err = l.unlessGone(l.eraseStale(last))
+	}
 	if err != nil {
 		return err
 	}

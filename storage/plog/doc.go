@@ -32,6 +32,8 @@
 //
 //   - Durable bytes are never overwritten: a truncation seals the segment that it
 //     cuts. A frame can therefore be replayed any number of times.
+//   - Discarded bytes never return. Those behind the end of a segment are durably
+//     erased before an extent covers their place (stale.go).
 //   - Files have unique numbers, so no name is used twice.
 //   - A log's recovery LSN is exact. Frames below it are in the durable segments.
 //     Later frames are not, except those whose replay changes nothing.

@@ -26,7 +26,8 @@ type Log struct {
 
 	// io orders what changes the log's files: the background writer, direct
 	// writes, truncation, retention, compaction. It is taken before mu.
-	io fileLock
+	io    fileLock
+	stale bool // see markStale; guarded by io
 
 	stateMu    sync.Mutex // orders work on the snapshots' files; taken before mu
 	stateNames bool       // some were removed, not durably yet; guarded by stateMu

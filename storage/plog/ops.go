@@ -259,6 +259,7 @@ func (l *Log) cutTo(to int64, c *cut) {
 	end := l.cutEnd(to, c)
 	l.s.forget(l.tail.cut(to))
 	l.cutSegs(c)
+	l.markStale() // a write that found no space may have left some of the batches
 	l.gen++
 	l.end.Store(end)
 	l.flushed.Store(min(l.flushed.Load(), end))

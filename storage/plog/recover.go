@@ -336,7 +336,7 @@ func (r *recovery) verify(l *lost, seg *segment.Segment, x *extent) error {
 		}
 		_, aborts := abortedBy(h, b)
 		grown.Aborts = grown.Aborts || aborts
-		return nil
+		return l.checkJournaled(at, b)
 	})
 	if err != nil {
 		return err
@@ -418,6 +418,8 @@ func (r *recovery) judge(l *lost, lastCycle uint64) error {
 	l.start.Store(min(l.start.Load(), end)) // a trim of what was not durable yet
 	l.flushed.Store(end)
 	l.taken, l.staged = end, 0
+	l.markStale()
+	l.stateNames = true // the previous process may have removed snapshots without a sync
 	if l.doubt != nil {
 		// The torn extent must not be judged again when later cycles follow
 		// it, so the log's replay has to begin after it.

@@ -207,6 +207,9 @@ func (l *Log) ready(seg *segment.Segment) error {
 	if seg.Index.Ready {
 		return nil
 	}
+	if l.hasStalePages(&seg.Index) {
+		return l.replaceIndex(seg)
+	}
 	index, err := seg.Build(l.s.segFiles, "", seg.End.Pos)
 	if errors.Is(err, segment.ErrIndex) {
 		return l.reindex(seg)
@@ -220,14 +223,22 @@ func (l *Log) ready(seg *segment.Segment) error {
 	return nil
 }
 
-// reindex makes a new index. Under io.
+// reindex replaces an index that can't be read. Under io.
 func (l *Log) reindex(seg *segment.Segment) error {
+	if err := l.replaceIndex(seg); err != nil {
+		return err
+	}
+	l.s.opts.Logger.Warn("index was rebuilt", "log", l.id.String(), "segment", seg.Name)
+	return nil
+}
+
+// replaceIndex builds the index in a new file. Under io.
+func (l *Log) replaceIndex(seg *segment.Segment) error {
 	name := l.s.path(l.newName(seg.Base, indexExt))
 	index, err := seg.Build(l.s.segFiles, name, seg.End.Pos)
 	if err != nil {
 		return l.corrupted(seg, err)
 	}
-	l.s.opts.Logger.Warn("index was rebuilt", "log", l.id.String(), "segment", seg.Name)
 	l.mu.Lock()
 	old := seg.Index.Name
 	seg.Index, seg.SyncedPages = index, 0

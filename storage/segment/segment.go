@@ -175,15 +175,20 @@ func (w *writer) flush() error {
 	return err
 }
 
+// TruncateFile removes the bytes and the reserved space beyond End, without a sync.
+func (s *Segment) TruncateFile(files *Files) error {
+	f, err := s.handle(files)
+	if err != nil {
+		return err
+	}
+	defer f.Release()
+	return f.Truncate(s.End.Pos)
+}
+
 // Seal ends a segment: it cuts off what the file has beyond End and writes the
 // last page of the index, which it returns. The segment must be synced then.
 func (s *Segment) Seal(files *Files) (Index, error) {
-	f, err := s.handle(files)
-	if err != nil {
-		return s.Index, err
-	}
-	defer f.Release()
-	if err := f.Truncate(s.End.Pos); err != nil {
+	if err := s.TruncateFile(files); err != nil {
 		return s.Index, err
 	}
 	x := s.Index
