@@ -76,6 +76,11 @@ func runCrasher(t *testing.T, seed uint64) {
 		} else {
 			c.crash()
 		}
+		if m := c.logs[c.rng.IntN(len(c.logs))]; c.rng.IntN(2) == 0 {
+			for range 2 + c.rng.IntN(5) {
+				c.crashWhileWriting(m)
+			}
+		}
 		if t.Failed() {
 			c.fatalf("failed")
 		}

@@ -23,6 +23,7 @@ type modelLog struct {
 	cfg         Config
 	start       int64
 	batches     [][]byte // all that were appended and not cut
+	discarded   [][]byte // by the last recovery or truncation
 	acked       int64
 	state       []savedState    // the snapshots that must be there
 	valid       map[string]bool // those that may be
@@ -49,11 +50,18 @@ func (m *modelLog) end() int64 {
 	return mustHeader(m.batches[len(m.batches)-1]).NextOffset()
 }
 
-// cut truncates the model.
-func (m *modelLog) cut(to int64) {
+// discard removes the batches that reach beyond an offset.
+func (m *modelLog) discard(to int64) {
+	all := m.batches
 	for len(m.batches) > 0 && m.end() > to {
 		m.batches = m.batches[:len(m.batches)-1]
 	}
+	m.discarded = slices.Clone(all[len(m.batches):])
+}
+
+// cut truncates the model.
+func (m *modelLog) cut(to int64) {
+	m.discard(to)
 	if len(m.batches) > 0 && m.end() < m.start {
 		m.batches = nil
 	}
@@ -214,7 +222,18 @@ func (c *crasher) photograph(events int64) func(now bool) *vfs.Mem {
 		for _, m := range c.logs {
 			m.learnAcked()
 		}
-		images <- disk.Crash(seed)
+		switch seed % 6 {
+		case 0:
+			images <- disk.CrashKeepingAll()
+		case 1:
+			writeBack(disk, c.o.Dir+"/journal")
+			images <- disk.CrashLosingAll()
+		case 2:
+			writeBack(disk, c.o.Dir+"/logs")
+			images <- disk.CrashLosingAll()
+		default:
+			images <- disk.Crash(seed)
+		}
 	}
 	c.p.arm(events, take)
 	return func(now bool) *vfs.Mem {
@@ -225,6 +244,19 @@ func (c *crasher) photograph(events int64) func(now bool) *vfs.Mem {
 			take()
 		}
 		return <-images
+	}
+}
+
+// writeBack syncs the files below a directory, as the kernel may at any time. It skips
+// those that are removed meanwhile.
+func writeBack(disk *vfs.Mem, dir string) {
+	infos, _ := disk.ReadDir(dir)
+	for _, info := range infos {
+		if name := dir + "/" + info.Name; info.Dir {
+			writeBack(disk, name)
+		} else if f, err := disk.Open(name); err == nil {
+			_, _ = f.Sync(), f.Close()
+		}
 	}
 }
 
@@ -239,18 +271,44 @@ func (c *crasher) attach(m *modelLog) {
 
 func (c *crasher) append(m *modelLog, batches, size int) {
 	for range batches {
-		recs := make([]record.Record, 1+c.rng.IntN(3))
-		for i := range recs {
-			c.ts += c.rng.Int64N(10)
-			recs[i] = rec(c.ts, fmt.Sprint("k", c.rng.IntN(20)), value(c.rng.IntN(1000), size/len(recs)))
-		}
-		m.f.add(recs...)
+		m.f.add(c.nextBatch(m, size)...)
 	}
+}
+
+// nextBatch has records of about size bytes. Where batches were discarded, it mostly has
+// their sizes and timestamps instead, with other values: only the content tells them apart.
+func (c *crasher) nextBatch(m *modelLog, size int) []record.Record {
+	if len(m.discarded) > 0 && c.rng.IntN(16) > 0 {
+		var r record.Reader
+		if _, err := r.Reset(m.discarded[0], maxDecompressed); err != nil {
+			c.fatalf("%v", err)
+		}
+		m.discarded = m.discarded[1:]
+		var recs []record.Record
+		for old := (record.Record{}); r.Next(&old); {
+			recs = append(recs, rec(old.Timestamp, string(old.Key), string(old.Value)))
+			recs[len(recs)-1].Value[0]++
+		}
+		return recs
+	}
+	m.discarded = nil
+	recs := make([]record.Record, 1+c.rng.IntN(3))
+	for i := range recs {
+		c.ts += c.rng.Int64N(10)
+		recs[i] = rec(c.ts, fmt.Sprint("k", c.rng.IntN(20)), value(c.rng.IntN(1000), size/len(recs)))
+	}
+	return recs
 }
 
 // drain waits until all that was given to a log is flushed, and takes that
 // into the model.
 func (c *crasher) drain(m *modelLog) {
+	c.awaitFlush(m)
+	c.learn(m)
+	m.acked = max(m.acked, m.l.FlushedOffset())
+}
+
+func (c *crasher) awaitFlush(m *modelLog) {
 	deadline := time.After(30 * time.Second)
 	for {
 		m.f.mu.Lock()
@@ -261,7 +319,7 @@ func (c *crasher) drain(m *modelLog) {
 			c.fatalf("owner of %s failed: %v", m.id, failed)
 		}
 		if done {
-			break
+			return
 		}
 		select {
 		case <-changed:
@@ -269,8 +327,6 @@ func (c *crasher) drain(m *modelLog) {
 			c.fatalf("log %s is not flushed", m.id)
 		}
 	}
-	c.learn(m)
-	m.acked = max(m.acked, m.l.FlushedOffset())
 }
 
 // learn takes what was appended so far into the model.
@@ -337,6 +393,7 @@ func (c *crasher) check(when string) {
 		}
 		c.attach(m)
 		c.compare(m, when)
+		m.discard(m.l.EndOffset())
 		m.batches = m.batches[:0]
 		for _, b := range readAll(c.t, m.l) {
 			m.batches = append(m.batches, bytes.Clone(b))

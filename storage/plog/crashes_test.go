@@ -1,9 +1,11 @@
 package plog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -203,6 +205,36 @@ func (c *crasher) crash() {
 	if !kill {
 		disk = image(true)
 	}
+	c.restart(disk, halves)
+}
+
+// crashWhileWriting loses power before one of the syncs that follow an append, when
+// the most is unsynced. Some batches may have been acknowledged just before.
+func (c *crasher) crashWhileWriting(m *modelLog) {
+	if m.l == nil {
+		c.attach(m)
+	}
+	size := func() int { return int(c.o.DirectBytes) * (1 + c.rng.IntN(10)) / 8 }
+	if len(m.discarded) != 1 && c.rng.IntN(2) == 0 {
+		c.append(m, 1, size())
+		c.drain(m)
+	}
+	batches := make([][]record.Record, cmp.Or(len(m.discarded), 2+c.rng.IntN(2)))
+	for i := range batches {
+		batches[i] = c.nextBatch(m, size())
+	}
+	image := c.photograph(math.MaxInt32)
+	c.p.advance([]int{1, 1, 2, 3}[c.rng.IntN(4)])
+	m.f.addBatches(batches...)
+	c.awaitFlush(m)
+	c.note("%s: %d batches are being written", m.id, len(batches))
+	c.restart(image(true), nil)
+}
+
+// restart kills the store and opens the disk that a power loss has left or, if that
+// is nil, the same one with its unsynced bytes.
+func (c *crasher) restart(disk *vfs.Mem, halves []*half) {
+	kill := disk == nil
 	c.abort(c.s)
 	for _, h := range halves {
 		<-h.done

@@ -37,9 +37,12 @@ func newFeeder(l *Log) *feeder {
 	return f
 }
 
-func (f *feeder) add(recs ...record.Record) {
+func (f *feeder) add(recs ...record.Record) { f.addBatches(recs) }
+
+// addBatches appends batches in one cycle.
+func (f *feeder) addBatches(batches ...[]record.Record) {
 	f.mu.Lock()
-	f.staged = append(f.staged, recs)
+	f.staged = append(f.staged, batches...)
 	f.mu.Unlock()
 	f.l.MarkDirty()
 }

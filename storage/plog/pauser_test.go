@@ -25,6 +25,8 @@ type pauser struct {
 	rng  *rand.Rand
 	at   int64  // take is called at this event
 	take func() // nil: not, or no more
+	// syncs counts down to the sync that sets at.
+	syncs int
 }
 
 func newPauser(seed uint64, often float64) *pauser {
@@ -65,6 +67,13 @@ func (p *pauser) arm(in int64, take func()) {
 	p.mu.Unlock()
 }
 
+// advance moves the armed call to just before the nth sync from now.
+func (p *pauser) advance(n int) {
+	p.mu.Lock()
+	p.syncs = n
+	p.mu.Unlock()
+}
+
 // disarm tells whether take was not called; it won't be any more.
 func (p *pauser) disarm() bool {
 	p.mu.Lock()
@@ -74,9 +83,14 @@ func (p *pauser) disarm() bool {
 	return armed
 }
 
-func (p *pauser) pause(string) {
+func (p *pauser) pause(place string) {
 	n := p.events.Add(1)
 	p.mu.Lock()
+	if place == string(vfs.OpSync) && p.syncs > 0 {
+		if p.syncs--; p.syncs == 0 {
+			p.at = n
+		}
+	}
 	take := p.take
 	if take != nil && n >= p.at {
 		p.take = nil
