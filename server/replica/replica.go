@@ -33,6 +33,8 @@ type Replica struct {
 	snap    snapshots
 	keys    keyBuild
 	copies  map[int32]partialCopy // by follower; see resync.go
+	// inherited is the log's PurgedOffset at the start of this leader epoch.
+	inherited int64
 
 	reported  leaderOffsets         // see follower_read.go
 	repairing bool                  // a follower's log is being cut

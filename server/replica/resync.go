@@ -11,6 +11,11 @@ import (
 // follower whose log ends before one of them would keep the deleted or aborted records
 // forever, so it empties its log and copies the leader's again. While it copies, the
 // leader removes no more of them, or a large copy might never finish.
+//
+// A gap is not a removed tombstone. The gaps that the log had when this leader epoch
+// began may hide one, so they stop a follower with older records. They do not concern
+// a follower that began empty in this epoch, and they prove nothing about the tombstones
+// around them. Within the epoch, only the leader's own compaction counts.
 
 // errResync: the follower may have missed a tombstone or marker that is gone.
 var errResync = errors.New("the follower must copy the log again")
@@ -24,14 +29,30 @@ type purgedLog interface {
 	LimitPurge(offset int64)
 }
 
+// localPurged is the offset after the last tombstone or marker that the log itself has
+// removed. A Log that can't tell must count only those in its PurgedOffset.
+func localPurged(log purgedLog) int64 {
+	if l, ok := log.(interface{ LocalPurgedOffset() int64 }); ok {
+		return l.LocalPurgedOffset()
+	}
+	return log.PurgedOffset()
+}
+
 // partialCopy is a follower that is catching up, in this leader epoch.
 type partialCopy struct {
 	brokerEpoch uint64
-	// base is the purged offset at the time when its log was empty. What tombstones
+	fromEmpty   bool // all of its records came from this leader, in this epoch
+	// base is localPurged at the time when its log was empty. What tombstones
 	// below it deleted was gone by then, so the follower doesn't need them.
 	base     int64
 	offset   int64 // of its last fetch
 	advanced int64 // when that last changed, by elapsedMs
+}
+
+// missed reports whether a follower whose log ends at offset may lack a tombstone or
+// marker that is gone. Under mu.
+func (r *Replica) missed(log purgedLog, c partialCopy, offset int64) bool {
+	return localPurged(log) > max(offset, c.base) || !c.fromEmpty && r.inherited > offset
 }
 
 // checkCopy returns errResync if a follower can't continue its log, and otherwise
@@ -41,9 +62,9 @@ func (r *Replica) checkCopy(now int64, f *partition.Fetch, lastEpoch int32) erro
 	if !ok {
 		return nil
 	}
-	purged := log.PurgedOffset()
+	purged := localPurged(log)
 	c, tracked := r.copies[f.Node]
-	if f.Offset >= max(purged, r.st.HighWatermark()) {
+	if f.Offset >= max(purged, r.inherited, r.st.HighWatermark()) {
 		if tracked {
 			delete(r.copies, f.Node)
 			r.holdPurge(now)
@@ -52,11 +73,11 @@ func (r *Replica) checkCopy(now int64, f *partition.Fetch, lastEpoch int32) erro
 	}
 	switch {
 	case lastEpoch < 0:
-		c.base = purged
+		c.fromEmpty, c.base = true, purged
 	case c.brokerEpoch != f.BrokerEpoch: // a new process may have another disk
-		c.base = 0
+		c.fromEmpty, c.base = false, 0
 	}
-	if purged > max(f.Offset, c.base) {
+	if r.missed(log, c, f.Offset) {
 		return errResync
 	}
 	if r.copies == nil {
@@ -92,7 +113,7 @@ func (r *Replica) MissedPurge(follower int32, from int64) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return log.PurgedOffset() > r.copies[follower].base
+	return r.missed(log, r.copies[follower], from)
 }
 
 // holdPurge keeps the tombstones and markers that followers are about to copy. Under mu.
@@ -113,5 +134,8 @@ func (r *Replica) holdPurge(now int64) {
 // forgetCopies ends the tracking with the leader epoch. Under mu.
 func (r *Replica) forgetCopies() {
 	r.copies = nil
+	if log, ok := r.log.(purgedLog); ok {
+		r.inherited = log.PurgedOffset()
+	}
 	r.holdPurge(0)
 }

@@ -408,6 +408,7 @@ func (c *compaction) swap(group []segment.Segment, w *rewriter) bool {
 		l.s.trash(old.Name, old.Index.Name)
 	}
 	l.notePurged(w.purged) // before anybody can read the new segment
+	l.localPurged.Store(max(l.localPurged.Load(), w.purged))
 	l.rewrites++
 	if w.spared {
 		l.spared = seg.Number

@@ -20,7 +20,7 @@ type Log struct {
 	// Copies of what mu guards, for readers without the lock.
 	start, end, flushed atomic.Int64
 	hw, stable          atomic.Int64
-	purged              atomic.Int64
+	purged, localPurged atomic.Int64
 	// purgeLimit is set by LimitPurge.
 	purgeLimit atomic.Int64
 

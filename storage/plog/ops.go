@@ -266,6 +266,7 @@ func (l *Log) cutTo(to int64, c *cut) {
 	l.taken = min(l.taken, end)
 	l.cleaned = min(l.cleaned, end)
 	l.purged.Store(min(l.purged.Load(), end))
+	l.localPurged.Store(min(l.localPurged.Load(), end))
 	l.recount()
 	l.epochs.cut(end)
 	l.aborts.cut(end)
@@ -277,6 +278,7 @@ func (l *Log) resetTo(start int64) {
 	l.epochs, l.aborts, l.aborting = nil, aborts{from: start}, false
 	l.empty, l.cleaned, l.taken = start, start, start
 	l.purged.Store(0)
+	l.localPurged.Store(0)
 	l.start.Store(start)
 	l.end.Store(start)
 	l.flushed.Store(start)

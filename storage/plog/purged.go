@@ -12,7 +12,15 @@ const NoPurgeLimit int64 = math.MaxInt64
 // PurgedOffset is the offset below which tombstones or transaction markers may have
 // been removed, here or in the log that this one was copied from. A copy that ends
 // below it can't be continued from this log: it would keep what they deleted.
+//
+// It is only an upper bound, because every appended batch with gaps raises it.
+// Tombstones below it may still exist, together with the records that they delete.
 func (l *Log) PurgedOffset() int64 { return l.purged.Load() }
+
+// LocalPurgedOffset is the offset after the last tombstone or transaction marker that
+// this log's own compaction has removed since the store was opened. Gaps in appended
+// batches do not count. No tombstone or marker below it has records left to delete.
+func (l *Log) LocalPurgedOffset() int64 { return l.localPurged.Load() }
 
 // LimitPurge keeps the tombstones and markers from an offset on, starting with the
 // next compaction pass, because a follower has yet to copy them. It is not stored.
