@@ -154,7 +154,7 @@ func (s *Store) capture() (c checkpoint, least uint64) {
 	}
 	if !s.savePurged.Load() {
 		for i := range c.Logs {
-			c.Logs[i].Purged = c.Logs[i].Cleaned
+			c.Logs[i].omitPurged()
 		}
 	}
 	if s.omitLate.Load() {

@@ -2,6 +2,7 @@ package plog
 
 import (
 	"math"
+	"slices"
 
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -27,9 +28,33 @@ func (l *Log) LocalPurgedOffset() int64 { return l.localPurged.Load() }
 func (l *Log) LimitPurge(offset int64) { l.purgeLimit.Store(offset) }
 
 // PersistPurgedOffsets sets whether checkpoints record PurgedOffset, which needs
-// version 4. Otherwise a restart assumes the end of the compacted range. The default
-// is true only if the checkpoint that Open found is of that version.
+// version 4. Otherwise a restart assumes the end of the last segment with gaps. The
+// default is true only if the checkpoint that Open found is of that version.
 func (s *Store) PersistPurgedOffsets(persist bool) { s.savePurged.Store(persist) }
+
+// omitPurged prepares an entry for a version without the purged offset. If replicated
+// gaps lie above the compacted range, the sparse flag of their last segment stands for it.
+func (e *logEntry) omitPurged() {
+	if e.Purged > e.Cleaned {
+		for i, seg := range slices.Backward(e.Segs) {
+			if seg.Base < e.Purged {
+				e.Segs[i].Sparse = true
+				break
+			}
+		}
+	}
+	e.Purged = e.Cleaned
+}
+
+// estimatePurged reverses omitPurged. It stays within the high watermark, so that the
+// estimate never makes an in-sync follower discard its log.
+func (e *logEntry) estimatePurged() {
+	for _, seg := range e.Segs {
+		if seg.Sparse {
+			e.Purged = max(e.Purged, min(seg.End.Next, e.HW))
+		}
+	}
+}
 
 // notePurged raises PurgedOffset. Under mu.
 func (l *Log) notePurged(offset int64) { l.purged.Store(max(l.purged.Load(), offset)) }

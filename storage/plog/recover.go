@@ -59,11 +59,15 @@ type adopted struct {
 func newRecovery(s *Store, c *checkpoint) *recovery {
 	r := &recovery{s: s, c: c, logs: map[life]*lost{}, files: map[string]int64{}, states: map[life][]stateRef{}}
 	s.seq = c.Seq
-	s.PersistPurgedOffsets(c.version() >= purgedVersion)
+	exact := c.version() >= purgedVersion
+	s.PersistPurgedOffsets(exact)
 	s.files.Store(c.Files)
 	s.clock.own.Store(c.Clock)
 	s.clock.read()
 	for i := range c.Logs {
+		if !exact {
+			c.Logs[i].estimatePurged()
+		}
 		r.load(&c.Logs[i])
 	}
 	return r
