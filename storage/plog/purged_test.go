@@ -79,3 +79,25 @@ func TestCopiedGapsCountAsPurged(t *testing.T) {
 		k.wantPurged("after a crash", 7)
 	}
 }
+
+func TestCopiedGapsSurviveAnOlderCheckpoint(t *testing.T) {
+	k := newKit(t, purgingConfig())
+	for _, b := range [][]byte{
+		record.AppendHole(nil, 0, 7, 0), makeBatch(7, 0, rec(k.ms(), "k", "v")), makeBatch(8, 0, rec(k.ms(), "k", "uncommitted")),
+	} {
+		k.l.Append(b, mustHeader(b))
+	}
+	k.l.MarkDirty()
+	k.f.wait(t, 9)
+	k.l.SetHighWatermark(8)
+	for range 2 {
+		if err := k.s.Checkpoint(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if c, _ := k.s.capture(); c.version() != 1 {
+			t.Errorf("the checkpoint has version %d, want 1", c.version())
+		}
+		k.crash(1, purgingConfig())
+		k.wantPurged("after a restart", 8)
+	}
+}
