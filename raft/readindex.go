@@ -31,11 +31,40 @@ func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 		case index := <-result:
 			return index, nil
 		case <-ctx.Done():
-			return 0, fmt.Errorf("%w: %v", ErrNoController, ctx.Err())
+			return 0, fmt.Errorf("%w: %v", n.noController(), ctx.Err())
 		case <-n.ctx.Done():
 			return 0, ErrClosed
 		}
 	}
+}
+
+// Log is what AwaitCommitted needs of a *Node.
+type Log interface {
+	Quorum(ctx context.Context) (Quorum, error)
+	Await(ctx context.Context, index uint64) error
+}
+
+// AwaitCommitted waits until log has applied everything that was committed before the call. It
+// waits through an election, and returns ErrNoController if no majority confirms a controller.
+//
+// The released interfaces that wrap a Node lack ReadIndex. For an implementation without that
+// method, the controller's own commit index is trusted.
+func AwaitCommitted(ctx context.Context, log Log) error {
+	limited, cancel := context.WithTimeout(ctx, leaderlessTime)
+	defer cancel()
+	var q Quorum
+	var err error
+	if reader, ok := log.(interface {
+		ReadIndex(context.Context) (uint64, error)
+	}); ok {
+		q.Commit, err = reader.ReadIndex(limited)
+	} else {
+		q, err = log.Quorum(limited)
+	}
+	if err != nil {
+		return err
+	}
+	return log.Await(ctx, q.Commit)
 }
 
 func (c *Core) readIndex(id string) {

@@ -93,12 +93,9 @@ func (b *Broker) awaitAllNodes(ctx context.Context, index uint64) error {
 }
 
 // awaitCommitted waits until this node's image has everything that was committed before the call.
+// Without a controller that a majority confirms, it returns ErrUnavailable after a few seconds.
 func (b *Broker) awaitCommitted(ctx context.Context) error {
-	quorum, err := b.meta.Quorum(ctx)
-	if err == nil {
-		err = b.meta.Await(ctx, quorum.Commit)
-	}
-	return metadataError(err)
+	return metadataError(raft.AwaitCommitted(ctx, b.meta))
 }
 
 // TrackWrites returns a context in which the broker and the coordinators record the

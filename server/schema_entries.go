@@ -100,23 +100,8 @@ func (s *SchemaEntries) Changes() (entries []Entry, all bool) {
 	return entries, all
 }
 
-// indexReader is the part of raft.Node that the released interface Metadata lacks.
-type indexReader interface {
-	ReadIndex(ctx context.Context) (uint64, error)
-}
-
-// Sync waits until this node has every change that was committed before the call. Without a controller, it waits until ctx ends.
-func (s *SchemaEntries) Sync(ctx context.Context) error {
-	reader, ok := s.b.meta.(indexReader)
-	if !ok {
-		return s.b.awaitCommitted(ctx)
-	}
-	index, err := reader.ReadIndex(ctx)
-	if err == nil {
-		err = s.b.meta.Await(ctx, index)
-	}
-	return metadataError(err)
-}
+// Sync waits until this node has every change that was committed before the call.
+func (s *SchemaEntries) Sync(ctx context.Context) error { return s.b.awaitCommitted(ctx) }
 
 // Commit applies changes, and returns once every live node has them. It fails with
 // meta.ErrOvertaken unless the registry's state entry has the given version.

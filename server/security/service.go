@@ -263,11 +263,7 @@ func (s *Service) current(a *auth.Accounts, who *auth.Identity) *auth.Identity {
 
 // Fresh waits until this node knows all changes that were acknowledged before.
 func (s *Service) Fresh(ctx context.Context) error {
-	q, err := s.o.Metadata.Quorum(ctx)
-	if err == nil {
-		err = s.o.Metadata.Await(ctx, q.Commit)
-	}
-	if err != nil {
+	if err := raft.AwaitCommitted(ctx, s.o.Metadata); err != nil {
 		return fmt.Errorf("fetch the latest security data: %w", err)
 	}
 	return nil
