@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft"
+	"github.com/chroniklog/chronik/server"
 )
 
 // A controller that is cut off believes that it leads until its election timeout, and may
@@ -16,7 +17,6 @@ func TestCutOffControllerDoesNotClaimToBeCurrent(t *testing.T) {
 	t.Parallel()
 	var network Network
 	c := StartCluster(t, 3, WithNetwork(&network), NoSync())
-	create(t, c.Nodes[0], `{"name":"t"}`)
 	if err := c.Nodes[0].Broker.QueueEntries().Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func TestCutOffControllerDoesNotClaimToBeCurrent(t *testing.T) {
 		"schemas":  func() error { return b.SchemaEntries().Sync(ctx) },
 		"security": func() error { return old.Node().Security().Fresh(ctx) },
 		"backup":   func() error { _, err := b.BackupMetadata(ctx); return err },
-		"restore":  func() error { _, err := b.RestorePartition(ctx, "t", 0, nil); return err },
+		"restore":  func() error { _, err := b.RestoreTopic(ctx, server.BackupTopic{Name: "t"}); return err },
 		"spread":   func() error { _, err := b.SpreadStatus(ctx); return err },
 	} {
 		calls.Go(func() {
