@@ -69,8 +69,9 @@ func TestCommandsRoundTrip(t *testing.T) {
 		if r != req || fmt.Sprintf("%+v", got) != fmt.Sprintf("%+v", c) {
 			t.Errorf("%T: got %+v %+v, want %+v", c, r, got, c)
 		}
-		// Release 227633b reads version 5, and would stop at a later kind.
-		if v := Needs(c); v > commandVersion || (v > TransactionsVersion) != (c.kind() > kindRestoreProducers) {
+		// 227633b reads version 5 and 4fbd93f2 version 6. Each would stop at a later kind.
+		if v := Needs(c); v > commandVersion || (v > TransactionsVersion) != (c.kind() > kindRestoreProducers) ||
+			(v > EntriesVersion) != (c.kind() > kindSetEntries) {
 			t.Errorf("%T needs version %d", c, v)
 		}
 		if RequestID(raw) != req.ID {

@@ -5,8 +5,9 @@
 // docs/ARCHITECTURE.md lists all stored formats.
 //
 // The agreed version is meta.Image.Version: 2 while a node of b56cab4 may be
-// present, 5 while one of 227633b may be, then 6. Fields of metadata commands and
-// records need no Feature, because package raft encodes every command in that version.
+// present, 5 while one of 227633b may be, and 6 from 4fbd93f2 on. A new Feature therefore
+// needs version 7. Fields of metadata commands and records need no Feature, because
+// package raft encodes every command in the agreed version.
 // A new topic config needs none either: its definition names the version (topicconfig.Since).
 package format
 

@@ -28,7 +28,8 @@ func TestEffective(t *testing.T) {
 	}
 }
 
-// A format version must not be raised without a Feature that gates it.
+// A format version must not be raised without a Feature that gates it. The table has the
+// versions of 4fbd93f2, the last release.
 func TestStoredFormatVersions(t *testing.T) {
 	for _, c := range []struct{ file, constant, version string }{
 		{"raft/disk.go", "recordVersion", "1"},
@@ -58,8 +59,8 @@ func TestStoredFormatVersions(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !regexp.MustCompile(`\b` + c.constant + ` += ` + c.version + `\b`).Match(source) {
-			t.Errorf("%s: %s is no longer %s: gate the new version with a Feature, add a fixture, "+
-				"and update this table and docs/ARCHITECTURE.md", c.file, c.constant, c.version)
+			t.Errorf("%s: %s is no longer %s: gate the new version with a Feature above 6, which 4fbd93f2 has agreed on, "+
+				"add a fixture, and update this table and docs/ARCHITECTURE.md", c.file, c.constant, c.version)
 		}
 	}
 }
