@@ -33,11 +33,11 @@ func expectExpiry(t *testing.T, n *Node, topic string) {
 	wait.Until(t, topic+" is emptied", func() bool { return call(t, n, target, "").StatusCode == http.StatusGone })
 }
 
-// checkConfigMeanings checks the values of testdata/make-release that the two
-// releases interpret differently. A backup does not prove where they come from.
+// checkConfigMeanings checks the values of testdata/make-release that b56cab4 interprets
+// differently. Before 4fbd93f2, a backup does not record where they come from.
 func checkConfigMeanings(t *testing.T, n *Node, log *logBuffer, release, source string) {
 	t.Helper()
-	current := release == "227633b" && source == "data"
+	current := release == "4fbd93f2" || release == "227633b" && source == "data"
 	for _, c := range []struct{ topic, name, stored, legacy, unknown string }{
 		{"zero-ms", "retention.ms", "0", "-1", "-1"},
 		{"zero-bytes", "retention.bytes", "0", "-1", "-1"},

@@ -60,7 +60,7 @@ func openRelease(t *testing.T, release, source string, opts ...Option) securedDi
 // their content.
 func TestOpensReleasedData(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"b56cab4", "227633b"} {
+	for _, release := range []string{"b56cab4", "227633b", "4fbd93f2"} {
 		for _, source := range []string{"data", "backup"} {
 			t.Run(release+"/"+source, func(t *testing.T) {
 				t.Parallel()
