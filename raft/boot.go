@@ -71,6 +71,12 @@ func (n *Node) boot(ctx context.Context) error {
 		return nil
 	case !errors.Is(err, errFresh):
 		return err
+	case n.opts.ClusterID != "":
+		if n.opts.Join == "" && len(n.opts.Peers) <= 1 {
+			return n.errNoPeers()
+		}
+		n.group.Go(n.rejoin)
+		return nil
 	case n.opts.Join != "":
 		n.group.Go(n.enterCluster)
 		return nil

@@ -28,6 +28,8 @@ type greeted struct {
 	Cluster string      `json:"cluster,omitempty"`
 	// Empty: it has no log and looks for its cluster, too.
 	Empty bool `json:"empty,omitempty"`
+	// Expects is the Options.ClusterID of an empty node, which will not be a founder.
+	Expects string `json:"expects,omitempty"`
 	// View is the hash of the founders as the node knows them, once all
 	// answered it.
 	View    string        `json:"view,omitempty"`
@@ -73,7 +75,7 @@ func foundersHash(members []meta.Member) string {
 func (n *Node) greet(g greeting) greeted {
 	out := greeted{Self: n.self(), List: listHash(n.opts.Peers)}
 	if !n.launched.Load() {
-		out.Empty = true
+		out.Empty, out.Expects = true, n.opts.ClusterID
 		if v := n.view.Load(); v != nil {
 			out.View = *v
 		}
@@ -223,6 +225,9 @@ func (n *Node) founders(
 			return nil, false, fmt.Sprintf("node %d at %s is unreachable: %v", id, n.opts.Peers[id], errs[id])
 		case g.Self.Node != id:
 			return nil, false, fmt.Sprintf("%s is node %d, not %d", n.opts.Peers[id], g.Self.Node, id)
+		case g.Expects != "":
+			return nil, false, fmt.Sprintf("node %d expects the existing cluster %s: start the nodes with their original data "+
+				"directories, or remove its --cluster-id to create a new cluster", id, g.Expects)
 		case g.List != listHash(n.opts.Peers):
 			return nil, false, fmt.Sprintf("node %d was started with a different peer list: use the same --peers on every node", id)
 		}
@@ -350,7 +355,7 @@ func (n *Node) learn(g greeted) {
 	}
 	n.View(func(m *meta.Image) {
 		if len(m.Members()) == 0 {
-			n.opts.Transport.SetMembers(g.Cluster, g.Members)
+			n.opts.Transport.SetMembers(n.announced(g.Cluster), g.Members)
 		}
 	})
 }

@@ -55,7 +55,7 @@ func (m *membership) listens() bool { return m.heard != nil && m.ticks-m.since >
 func (n *Node) membersChanged() {
 	members, cluster := n.image.Members(), n.image.ClusterID()
 	if n.opts.Transport != nil {
-		n.opts.Transport.SetMembers(cluster, n.reachable(members))
+		n.opts.Transport.SetMembers(n.announced(cluster), n.reachable(members))
 	}
 	n.members.signal()
 	id := n.id()

@@ -129,7 +129,13 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.identify(); err != nil {
 		return err
 	}
+	if err := n.checkExpected(); err != nil {
+		return err
+	}
 	if n.opts.Transport != nil {
+		if n.opts.ClusterID != "" {
+			n.opts.Transport.SetMembers(n.opts.ClusterID, nil)
+		}
 		if err := n.opts.Transport.Start(Self{RaftID: n.id().raftID, Node: n.opts.NodeID}, n); err != nil {
 			return err
 		}

@@ -42,6 +42,9 @@ type Options struct {
 	Peers map[NodeID]string
 	// Join is the peer address of a member of a running cluster to enter.
 	Join string
+	// ClusterID, if set, is the existing cluster that this node belongs to. The node then
+	// never founds a cluster, and neither enters another one nor opens its log.
+	ClusterID string
 	// Transport connects to other nodes; nil: a sole voter without peers. The
 	// node closes it.
 	Transport Transport

@@ -12,6 +12,7 @@ import (
 // ClusterCmd groups the commands over the cluster.
 type ClusterCmd struct {
 	Status   ClusterStatusCmd   `cmd:"" help:"Show the nodes, their racks, the controller, the Raft state and unhealthy partitions."`
+	ID       ClusterIDCmd       `cmd:"" name:"id" help:"Print the cluster's ID."`
 	Drain    ClusterDrainCmd    `cmd:"" help:"Move leadership, and optionally replicas, off a node."`
 	Spread   ClusterSpreadCmd   `cmd:"" help:"Spread replicas across racks, and balance them across nodes."`
 	Remove   ClusterRemoveCmd   `cmd:"" help:"Remove a stopped node that has no replicas."`
@@ -82,6 +83,35 @@ func (c ClusterStatusCmd) Run(ctx context.Context, streams Streams, api *client.
 		return err
 	}
 	return writeRacks(streams.Out, s)
+}
+
+// ClusterIDCmd prints the cluster's id.
+type ClusterIDCmd struct {
+	Remote `embed:""`
+}
+
+// Help shows examples.
+func (ClusterIDCmd) Help() string {
+	return `Pass the ID to each node as --cluster-id, so that a node whose disk was replaced cannot
+create a new, empty cluster.
+
+Examples:
+
+    chronik cluster id
+    chronik cluster id --server http://10.0.0.7:8080`
+}
+
+// Run prints only the id, for use in scripts.
+func (c ClusterIDCmd) Run(ctx context.Context, streams Streams, api *client.Client) error {
+	s, err := api.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	if c.JSON() {
+		return writeJSON(streams.Out, map[string]string{"cluster_id": s.ClusterID})
+	}
+	_, err = fmt.Fprintln(streams.Out, s.ClusterID)
+	return err
 }
 
 // nodeState is how a node is, in a word or two.

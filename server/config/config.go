@@ -60,11 +60,13 @@ type Node struct {
 	ShutdownHold    time.Duration `name:"shutdown-hold" env:"CHRONIK_SHUTDOWN_HOLD" default:"0s" help:"Maximum time to wait after SIGTERM, before --shutdown-delay, until all other nodes have been up and in sync for a while."`
 }
 
-// Cluster is how the node finds others. With neither field set it is the only
-// voter.
+// Cluster is how the node finds others. With neither Peers nor Join set, it is
+// the only voter.
 type Cluster struct {
 	Peers []string `name:"peers" env:"CHRONIK_PEERS" placeholder:"ID@HOST:PORT" help:"Initial nodes of a new cluster. Use the same list on every node."`
 	Join  string   `name:"join" env:"CHRONIK_JOIN" placeholder:"HOST:PORT" help:"Join a running cluster through the peer address of one of its nodes."`
+
+	ClusterID string `name:"cluster-id" env:"CHRONIK_CLUSTER_ID" placeholder:"ID" help:"ID of the existing cluster that this node belongs to, from \"chronik cluster id\". The node then never creates a new cluster or joins another one, even with an empty data directory. Set it after the cluster's first start."`
 }
 
 // Topics is what topics get that do not say otherwise.

@@ -20,7 +20,7 @@ var ErrFile = errors.New("configuration file")
 // BeforeResolve loads the file named by --config or CHRONIK_CONFIG, so that it
 // supplies what neither a flag nor the environment has set.
 func (c *Config) BeforeResolve(ctx *kong.Context) error {
-	if err := checkRackFlag(ctx); err != nil {
+	if err := checkBlankFlags(ctx); err != nil {
 		return err
 	}
 	flags := ctx.Flags()
@@ -49,6 +49,24 @@ func (c *Config) BeforeResolve(ctx *kong.Context) error {
 		}
 		return value, nil
 	}))
+	return nil
+}
+
+// checkBlankFlags rejects a blank --rack or --cluster-id on the command line, which is usually an
+// unset variable, as in --rack=$ZONE. A blank value in the environment or in the file means none.
+func checkBlankFlags(ctx *kong.Context) error {
+	messages := map[string]string{
+		"rack":       "the name is empty: use a name such as eu-west-1a, or omit the flag",
+		"cluster-id": `the ID is empty: use the output of "chronik cluster id", or omit the flag`,
+	}
+	for _, p := range ctx.Path {
+		if p.Flag == nil || messages[p.Flag.Name] == "" {
+			continue
+		}
+		if value, _ := ctx.FlagValue(p.Flag).(string); strings.TrimSpace(value) == "" {
+			return invalid(p.Flag.Name, "%s", messages[p.Flag.Name])
+		}
+	}
 	return nil
 }
 

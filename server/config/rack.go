@@ -4,8 +4,6 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/alecthomas/kong"
 )
 
 // maxRackBytes limits a rack's name. A Kubernetes label value has at most 63 bytes.
@@ -21,20 +19,6 @@ func (c *Config) validateRack() error {
 	}
 	if !utf8.ValidString(rack) || strings.ContainsFunc(rack, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return invalid("rack", "%+q contains an unprintable character: use a name such as eu-west-1a", rack)
-	}
-	return nil
-}
-
-// checkRackFlag rejects a blank --rack on the command line, which is usually an unset variable
-// in --rack=$ZONE. A blank value in the environment or in the file means no rack.
-func checkRackFlag(ctx *kong.Context) error {
-	for _, p := range ctx.Path {
-		if p.Flag == nil || p.Flag.Name != "rack" {
-			continue
-		}
-		if rack, _ := ctx.FlagValue(p.Flag).(string); strings.TrimSpace(rack) == "" {
-			return invalid("rack", "the name is empty: use a name such as eu-west-1a, or omit the flag")
-		}
 	}
 	return nil
 }

@@ -141,7 +141,8 @@ func (c *Config) validateCluster() error {
 	if c.Join != "" {
 		_, joinErr = splitAddress("join", c.Join)
 	}
-	return errors.Join(peersErr, joinErr)
+	_, idErr := c.ExpectedClusterID()
+	return errors.Join(peersErr, joinErr, idErr)
 }
 
 // PeerAddresses parses --peers: peer addresses by node id, empty without it.

@@ -119,6 +119,7 @@ type Node struct {
 	log      *slog.Logger
 	started  time.Time
 	dir      *dataDir
+	expected string // cluster id, from --cluster-id
 	tracing  *telemetry.Tracing
 	registry *prometheus.Registry
 	metrics  *telemetry.Metrics
@@ -184,6 +185,9 @@ func (n *Node) start(ctx context.Context) error {
 	if n.dir, err = openDataDir(n.o.FS, filepath.ToSlash(n.cfg.DataDir), n.cfg.NodeID, n.secretNames()...); err != nil {
 		return err
 	}
+	if err := n.checkExpectedCluster(); err != nil {
+		return err
+	}
 	n.metrics = telemetry.NewMetrics(n.registry)
 	n.tracing, err = telemetry.NewTracing(ctx, telemetry.TracingOptions{
 		Node: n.cfg.NodeID, Version: n.o.Version, Logger: n.log, Metrics: n.metrics,
@@ -206,6 +210,7 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	n.registry.MustRegister(telemetry.NewStateCollector(n.state))
+	n.warnOfFounding()
 	n.watchProgress()
 	n.history = startLoadHistory(n.broker.Load)
 	n.ready.Store(true)

@@ -3,12 +3,13 @@ package node
 import (
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
 	"path"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/chroniklog/chronik/api"
 	"github.com/chroniklog/chronik/raft/meta"
@@ -61,6 +62,11 @@ func (n *Node) openStore(ctx context.Context) error {
 // enterCluster gives a new cluster its identity and binds the data directory
 // to it.
 func (n *Node) enterCluster(ctx context.Context) error {
+	if n.expected != "" {
+		if err := n.confirmExpectedCluster(ctx); err != nil {
+			return err
+		}
+	}
 	id := n.clusterID()
 	if id == "" {
 		if err := n.foundSecured(ctx); err != nil {
@@ -68,7 +74,7 @@ func (n *Node) enterCluster(ctx context.Context) error {
 		}
 		var secret [32]byte
 		_, _ = rand.Read(secret[:]) // never fails (crypto/rand since Go 1.24)
-		cmd := &meta.SetClusterInfo{ID: newUUID(), Secret: secret[:]}
+		cmd := &meta.SetClusterInfo{ID: uuid.NewString(), Secret: secret[:]}
 		res, err := n.raft.Propose(ctx, cmd)
 		if err == nil {
 			err = res.Err()
@@ -88,15 +94,6 @@ func (n *Node) enterCluster(ctx context.Context) error {
 func (n *Node) clusterID() (id string) {
 	n.raft.View(func(img *meta.Image) { id = img.ClusterID() })
 	return id
-}
-
-// newUUID makes a random UUID (version 4) as text.
-func newUUID() string {
-	var id [16]byte
-	_, _ = rand.Read(id[:]) // never fails (crypto/rand since Go 1.24)
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
-	s := hex.EncodeToString(id[:])
-	return s[:8] + "-" + s[8:12] + "-" + s[12:16] + "-" + s[16:20] + "-" + s[20:]
 }
 
 // bind takes the addresses of the listeners.
