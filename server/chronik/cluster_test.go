@@ -37,6 +37,9 @@ func TestClusterCommands(t *testing.T) {
 		t.Fatalf("%s: %v", got, err)
 	}
 	text := must(t, "", "cluster", "status")
+	if id := must(t, "", "cluster", "id"); len(id) != 37 || !strings.Contains(text, " "+id) {
+		t.Errorf("cluster id prints %q, and cluster status:\n%s", id, text)
+	}
 	for _, want := range []string{"voters             1,2,3", "alive,draining  0        0", "offline            0 "} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the status lacks %q:\n%s", want, text)
