@@ -60,7 +60,7 @@ func (l *Local) BeginBatch(ctx context.Context, id plog.ID, r partition.BatchApp
 
 // Read implements forward.Local.
 func (l *Local) Read(ctx context.Context, id plog.ID, r forward.Read) ([]byte, partition.Offsets, error) {
-	e, p, err := l.partition(id)
+	e, p, err := l.readablePartition(ctx, id)
 	if err != nil {
 		return nil, partition.Offsets{}, err
 	}
@@ -81,8 +81,8 @@ func (l *Local) startSpan(ctx context.Context, method string, e *topicEntry, p *
 }
 
 // Offsets implements forward.Local.
-func (l *Local) Offsets(_ context.Context, id plog.ID) (partition.Offsets, error) {
-	e, p, err := l.partition(id)
+func (l *Local) Offsets(ctx context.Context, id plog.ID) (partition.Offsets, error) {
+	e, p, err := l.readablePartition(ctx, id)
 	if err != nil {
 		return partition.Offsets{}, err
 	}
@@ -100,7 +100,7 @@ func (l *Local) Await(ctx context.Context, id plog.ID, known partition.Offsets) 
 
 // OffsetForTime implements forward.Local.
 func (l *Local) OffsetForTime(ctx context.Context, id plog.ID, ts int64) (offset, at int64, ok bool, err error) {
-	e, p, err := l.partition(id)
+	e, p, err := l.readablePartition(ctx, id)
 	if err != nil {
 		return 0, 0, false, err
 	}
@@ -135,7 +135,7 @@ func (l *Local) SetFence(ctx context.Context, id plog.ID, token string, expect *
 
 // KeyOffset implements forward.Local.
 func (l *Local) KeyOffset(ctx context.Context, id plog.ID, key []byte) (offset int64, live bool, err error) {
-	e, p, err := l.partition(id)
+	e, p, err := l.readablePartition(ctx, id)
 	if err != nil {
 		return 0, false, err
 	}
@@ -154,7 +154,7 @@ func (l *Local) KeyOffset(ctx context.Context, id plog.ID, key []byte) (offset i
 
 // KeyOffsets implements forward.KeyFinder.
 func (l *Local) KeyOffsets(ctx context.Context, id plog.ID, k forward.Keys) (found []partition.KeyState, err error) {
-	e, p, err := l.partition(id)
+	e, p, err := l.readablePartition(ctx, id)
 	if err != nil {
 		return nil, err
 	}

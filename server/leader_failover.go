@@ -20,15 +20,20 @@ const failoverPause = 50 * time.Millisecond
 // leader, for up to FailoverTime.
 func (b *Broker) retryOnFailover(ctx context.Context, call func() error) error {
 	err := call()
-	if !LeaderMoved(err) {
+	if !b.mayFailOver(err) {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, FailoverTime)
 	defer cancel()
-	for LeaderMoved(err) && b.AwaitLeader(ctx) {
+	for b.mayFailOver(err) && b.AwaitLeader(ctx) {
 		err = call()
 	}
 	return err
+}
+
+// mayFailOver is LeaderMoved, except for a fault that has already lasted for FailoverTime.
+func (b *Broker) mayFailOver(err error) bool {
+	return LeaderMoved(err) && !errors.Is(err, errSilentLeader) && (!errors.Is(err, partition.ErrOffsetNotAvailable) || !b.CutOff())
 }
 
 // LeaderMoved reports whether an error was caused by a change of leader. Nothing was applied

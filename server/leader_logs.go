@@ -68,9 +68,13 @@ func (b *Broker) fetch(ctx context.Context, e *topicEntry, part *partitionEntry,
 	return res, nil
 }
 
-// Offsets is Broker.Offsets.
+// Offsets is Broker.Offsets. It does not block, so an isolated leader does not ask other replicas first.
 func (l *LedLogs) Offsets(topic string, p int32) (partition.Offsets, error) {
-	return callLocalByName(context.Background(), l.b, topic, p, &forward.Offsets, struct{}{})
+	e, part, err := l.b.cache.partition(topic, p)
+	if err != nil {
+		return partition.Offsets{}, err
+	}
+	return l.b.offsets(e, part)
 }
 
 // OffsetForTime is Broker.OffsetForTime.

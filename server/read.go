@@ -34,7 +34,9 @@ func (b *Broker) Read(ctx context.Context, req ReadRequest) (ReadResult, error) 
 		case err != nil:
 			return fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, err)
 		case leader == nil:
-			res, err = b.read(ctx, e, part, req)
+			if err = b.checkNotReplaced(ctx, e, part); err == nil {
+				res, err = b.read(ctx, e, part, req)
+			}
 		default:
 			res, err = b.readNearest(ctx, leader, e, part, req)
 		}

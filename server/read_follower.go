@@ -43,15 +43,6 @@ func (l *LedLogs) ReadReplica(ctx context.Context, req ReadRequest) (ReadResult,
 	return l.Read(ctx, req)
 }
 
-// Isolated reports whether this node has lost contact with the controller, and so would not learn
-// that another node leads its partitions.
-func (l *LedLogs) Isolated() bool { return l.b.isolated() }
-
-func (b *Broker) isolated() bool {
-	peers, ok := b.peers.(interface{ Isolated() bool })
-	return ok && peers.Isolated() || b.meta.Status().Leader == 0
-}
-
 // readNearest reads a partition that another node leads. The batches come from this node's
 // follower if req allows that and the follower has caught up with the leader's offsets. All
 // other reads go to the leader, which is therefore the only one to reject an offset.

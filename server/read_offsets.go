@@ -39,10 +39,10 @@ func (b *Broker) ListOffsets(ctx context.Context, list []PartitionOffsets, confi
 			continue
 		}
 		switch leader := part.state.Load().Leader; {
-		case leader == b.o.Node && !confirm:
+		case leader == b.o.Node && !confirm && !b.isolated():
 			out.Offsets, err = b.offsets(e, part)
 			out.Known = err == nil
-		case leader == b.o.Node || leader != 0 && b.peers != nil:
+		case leader == b.o.Node || leader != 0 && b.peers != nil && !b.silent(leader):
 			byLeader[leader] = append(byLeader[leader], offsetsTarget{logID(e.topic.ID, part.number), part, out})
 		}
 	}
@@ -98,6 +98,9 @@ func (b *Broker) queryOffsets(ctx context.Context, leader NodeID, q forward.Offs
 func (l *Local) ListOffsets(ctx context.Context, q forward.OffsetsQuery) []forward.ListedOffsets {
 	if q.Confirm {
 		return offsetsOfEach(ctx, q.IDs, l.Confirmed)
+	}
+	if l.b.isolated() { // each call asks other replicas
+		return offsetsOfEach(ctx, q.IDs, l.Offsets)
 	}
 	list := make([]forward.ListedOffsets, len(q.IDs))
 	for i, id := range q.IDs {

@@ -48,6 +48,9 @@ func (b *Broker) ReadWatched(ctx context.Context, req ReadRequest) (res ReadResu
 	if err != nil {
 		return ReadResult{}, false, err
 	}
+	if err := b.CheckLeader(ctx, req.Topic, req.Partition); err != nil {
+		return ReadResult{}, false, err
+	}
 	w := part.watch.Load()
 	if w == nil {
 		res, err = b.Read(ctx, req)

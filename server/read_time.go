@@ -107,7 +107,7 @@ func (b *Broker) nearestOffsetForTime(ctx context.Context, e *topicEntry, part *
 			return m, ok, &in, nil
 		}
 	}
-	if rep := part.replica.Load(); rep != nil && part.state.Load().Leader == b.o.Node {
+	if rep := part.replica.Load(); rep != nil && part.state.Load().Leader == b.o.Node && !b.isolated() {
 		if m, ok, err = rep.FindTime(q.Timestamp); err == nil { // otherwise OffsetForTime retries, or explains the error
 			return m, ok, nil, nil
 		}

@@ -69,6 +69,9 @@ func listTimesAt(ctx context.Context, leader *forward.Client, targets []timeTarg
 // ListTimes implements forward.TimeLister.
 func (l *Local) ListTimes(ctx context.Context, queries []forward.TimeQuery) []forward.ListedTime {
 	list := make([]forward.ListedTime, len(queries))
+	if l.b.isolated() { // RecordForTime might wait for a confirmation in each partition
+		return list
+	}
 	for i, q := range queries {
 		e, part, err := l.partition(q.ID)
 		if err == nil {

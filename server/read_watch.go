@@ -20,7 +20,16 @@ type partitionWatch struct {
 	running   bool // runWatch
 	used      bool // a listener has left during this interval
 
-	reads sharedReads
+	reads    sharedReads
+	isolated isolatedChecks
+}
+
+// watchState returns the partition's watch, which is allocated on first use.
+func (p *partitionEntry) watchState() *partitionWatch {
+	if p.watch.Load() == nil {
+		p.watch.CompareAndSwap(nil, new(partitionWatch))
+	}
+	return p.watch.Load()
 }
 
 // watchSource signals the changes of a partition.
@@ -45,10 +54,7 @@ func (b *Broker) Watch(topic string, p int32, changed func()) (cancel func(), er
 	if err != nil {
 		return nil, err
 	}
-	if part.watch.Load() == nil {
-		part.watch.CompareAndSwap(nil, new(partitionWatch))
-	}
-	w := part.watch.Load()
+	w := part.watchState()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.running {
@@ -79,7 +85,7 @@ func (b *Broker) currentTarget(e *topicEntry, part *partitionEntry) watchTarget 
 // currentReplica returns this node's replica if its high watermark follows the leader's, or nil.
 func (b *Broker) currentReplica(e *topicEntry, part *partitionEntry) *replica.Replica {
 	// A follower that has lost the controller would not learn that it has left the ISR.
-	if s := part.state.Load(); s.Leader != b.o.Node && (!b.inSync(s) || b.meta.Status().Leader == 0) {
+	if s := part.state.Load(); s.Leader != b.o.Node && (!b.inSync(s) || b.isolated()) {
 		return nil
 	}
 	rep, err := b.replicaOf(e, part)
@@ -110,6 +116,9 @@ func (b *Broker) runWatch(e *topicEntry, part *partitionEntry, source watchSourc
 		case <-tick.C:
 			if b.endInterval(w) {
 				return
+			}
+			if b.CutOff() { // see CheckLeader
+				w.notify()
 			}
 		case <-b.draining:
 			return

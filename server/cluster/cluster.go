@@ -76,8 +76,13 @@ type Cluster struct {
 	heart    sync.Mutex
 	resting  bool
 	answered chan struct{} // closed when the last heartbeat to another node is; nil: none was sent
-	// heard is when a controller last accepted a heartbeat; nil: never.
+	// heard is when a controller last accepted a heartbeat (see noteAccepted); nil: never.
 	heard atomic.Pointer[time.Time]
+	lag   atomic.Pointer[metadataLag] // nil: none
+	// firstBeat is when the first heartbeat was due; nil: not yet.
+	firstBeat atomic.Pointer[time.Time]
+
+	reach atomic.Pointer[map[int32]reach] // by node; see reached
 
 	mu       sync.Mutex
 	callers  map[callKey]*peer.Caller
@@ -128,7 +133,7 @@ func (c *Cluster) Serve(local Local, groups forward.Groups) {
 		c.ended("replication", conn, c.followers.Serve(ctx, conn, conn.Remote().Node, local))
 	})
 	c.o.Endpoint.Handle(wire.ClassHeartbeat, func(ctx context.Context, conn *wire.Conn) {
-		c.ended("heartbeat", conn, peer.Serve(ctx, conn, &listener{controller: c.controller}))
+		c.ended("heartbeat", conn, peer.Serve(ctx, conn, &listener{c.controller, c.o.Metadata}))
 		c.controller.Hungup(ctx, conn.Remote().Node)
 	})
 }
@@ -153,6 +158,7 @@ func (c *Cluster) Run(ctx context.Context) {
 	wg.Go(func() { c.controller.Run(ctx) })
 	wg.Go(func() { c.beat(ctx) })
 	wg.Go(func() { c.disconnectFenced(ctx) })
+	wg.Go(func() { c.watchReach(ctx) })
 	wg.Go(func() {
 		t := time.NewTicker(forgetEvery)
 		defer t.Stop()

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -65,27 +66,58 @@ func (c *Cluster) tell(ctx context.Context, h controller.Heartbeat) {
 	if c.resting {
 		return
 	}
+	if c.firstBeat.Load() == nil {
+		now := time.Now()
+		c.firstBeat.Store(&now)
+	}
 	switch to {
 	case 0:
 	case h.Broker:
-		c.noteHeard(c.controller.Heard(h))
+		if c.controller.Heard(h) {
+			c.noteAccepted(0)
+		}
 	default:
 		ctx, cancel := context.WithTimeout(ctx, beatEvery)
 		defer cancel()
 		answered := make(chan struct{})
 		c.answered = answered
-		c.caller(to, wire.ClassHeartbeat).Go(ctx, methodBeat, encodeBeat(h), func(_ []byte, err error) {
-			c.noteHeard(err == nil)
+		c.caller(to, wire.ClassHeartbeat).Go(ctx, methodBeat, encodeBeat(h), func(response []byte, err error) {
+			if err == nil {
+				c.noteAccepted(decodeApplied(response))
+			}
 			close(answered)
 		})
 	}
 }
 
-func (c *Cluster) noteHeard(accepted bool) {
-	if accepted {
-		now := time.Now()
+// metadataLag is an index that the controller had applied and this node has not.
+type metadataLag struct {
+	index uint64
+	since time.Time
+}
+
+// noteAccepted takes the index that the controller had applied when it accepted a heartbeat. The
+// heartbeat counts once this node has applied it too, because it may contain a change of leader.
+func (c *Cluster) noteAccepted(index uint64) {
+	now, applied := time.Now(), c.o.Metadata.Status().Applied
+	switch lag := c.lag.Load(); {
+	case applied >= index:
 		c.heard.Store(&now)
+		c.lag.Store(nil)
+	case lag == nil:
+		c.lag.Store(&metadataLag{index, now})
+	case applied >= lag.index:
+		c.heard.Store(&lag.since)
+		c.lag.Store(&metadataLag{index, now})
 	}
+}
+
+// decodeApplied reads the response to a heartbeat, which is empty in earlier releases.
+func decodeApplied(response []byte) uint64 {
+	if len(response) < 8 {
+		return 0
+	}
+	return binary.BigEndian.Uint64(response)
 }
 
 // isolatedAfter is how long a node goes without an accepted heartbeat before it counts as isolated.
@@ -96,6 +128,14 @@ const isolatedAfter = 2 * time.Second
 func (c *Cluster) Isolated() bool {
 	heard := c.heard.Load()
 	return heard == nil || time.Since(*heard) > isolatedAfter
+}
+
+// IsolatedFor returns for how long no controller has accepted this node's heartbeats.
+func (c *Cluster) IsolatedFor() time.Duration {
+	if since := cmp.Or(c.heard.Load(), c.firstBeat.Load()); since != nil {
+		return time.Since(*since)
+	}
+	return 0
 }
 
 func encodeBeat(h controller.Heartbeat) []byte {
@@ -133,12 +173,16 @@ func decodeBeat(b []byte) (h controller.Heartbeat, ok bool) {
 }
 
 // listener takes heartbeats.
-type listener struct{ controller *controller.Controller }
+type listener struct {
+	controller *controller.Controller
+	metadata   controller.Metadata
+}
 
 // Begin implements peer.Handler.
 func (l *listener) Begin(_ context.Context, m peer.Method, payload []byte, reply peer.Reply) func() {
 	h, ok := decodeBeat(payload)
-	reply(nil, m != methodBeat || !ok || !l.controller.Heard(h))
+	accepted := m == methodBeat && ok && l.controller.Heard(h)
+	reply(binary.BigEndian.AppendUint64(nil, l.metadata.Status().Applied), !accepted)
 	return nil
 }
 

@@ -60,6 +60,9 @@ func (c *Coordinator) Attend(ctx context.Context, a Attendance) (Seat, error) {
 	if err != nil {
 		return Seat{}, err
 	}
+	if err := s.CheckLeader(ctx); err != nil { // a replaced coordinator could keep the member waiting forever
+		return Seat{}, err
+	}
 	if len(a.Acks) == 0 {
 		return s.awaitSeat(ctx, &a)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -28,6 +29,8 @@ type Caller struct {
 	stop context.CancelFunc
 	wg   sync.WaitGroup
 	turn sync.Locker
+
+	received atomic.Uint64
 
 	mu   sync.Mutex
 	link *link
@@ -70,6 +73,9 @@ func (c *Caller) Disconnect() {
 	c.link = nil
 	c.links, c.disconnect = context.WithCancelCause(c.ctx)
 }
+
+// Received counts the messages from the peer, on all connections so far.
+func (c *Caller) Received() uint64 { return c.received.Load() }
 
 // Idle tells whether no call waits for an answer.
 func (c *Caller) Idle() bool {
@@ -128,7 +134,7 @@ func (c *Caller) connected() *link {
 	if c.link != nil && c.link.usable() {
 		return c.link
 	}
-	l := &link{out: newOutbox(c.turn), calls: map[uint64]Done{}}
+	l := &link{out: newOutbox(c.turn), received: &c.received, calls: map[uint64]Done{}}
 	c.link = l
 	if c.ctx.Err() != nil {
 		l.end(ErrUnreachable)
@@ -141,7 +147,8 @@ func (c *Caller) connected() *link {
 
 // link is one connection and the calls on it.
 type link struct {
-	out *outbox
+	out      *outbox
+	received *atomic.Uint64 // the caller's
 
 	mu    sync.Mutex
 	calls map[uint64]Done // nil once the link has ended
@@ -252,6 +259,7 @@ func (l *link) receive(conn Conn) error {
 		if err != nil {
 			return err
 		}
+		l.received.Add(1)
 		for len(msg) > 0 {
 			if msg, err = f.decode(msg); err != nil {
 				return err

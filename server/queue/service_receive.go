@@ -23,6 +23,8 @@ const (
 	// minTrustingWait is the shortest wait that leaves time for a watch to report a record. A
 	// request with a shorter one also asks the idle nodes.
 	minTrustingWait = 100 * time.Millisecond
+	// cutOffCheck is how often a waiting request checks whether its node is cut off.
+	cutOffCheck = time.Second
 )
 
 // ReceiveRequest asks for records from any partition of a queue.
@@ -143,6 +145,9 @@ func (c *receiveCall) run(ctx context.Context) error {
 		if !c.empty() {
 			return nil
 		}
+		if err := c.checkLeaders(ctx); err != nil {
+			return fmt.Errorf("receive from queue %q: %w", c.queue.Name, err)
+		}
 		if time.Now().Before(c.deadline) && c.wait(ctx, generation) {
 			continue
 		}
@@ -161,6 +166,27 @@ func (c *receiveCall) run(ctx context.Context) error {
 		c.s.o.Broker.AwaitLeader(ctx)
 	}
 	return nil
+}
+
+// checkLeaders returns an error if this node is cut off and might miss the new records of every
+// partition, so that the client moves to another node.
+func (c *receiveCall) checkLeaders(ctx context.Context) (failure error) {
+	b := c.s.o.Broker
+	if !b.CutOff() {
+		return nil
+	}
+	for name := range c.queue.Subscriptions {
+		t, err := b.Topic(name)
+		if err != nil {
+			continue // deleted
+		}
+		for p := range t.Partitions {
+			if failure = b.CheckLeader(ctx, name, p); failure == nil {
+				return nil
+			}
+		}
+	}
+	return failure
 }
 
 func (c *receiveCall) stopped(ctx context.Context) bool {
@@ -301,18 +327,27 @@ func (c *receiveCall) wait(ctx context.Context, generation uint32) bool {
 	defer c.receivers.dequeue(place)
 	timeout := time.NewTimer(time.Until(c.deadline))
 	defer timeout.Stop()
-	select {
-	case <-woken:
-		return true
-	case reply := <-c.replies:
-		c.handle(reply)
-		return true
-	case <-timeout.C:
-	case <-ctx.Done():
-	case <-c.s.o.Broker.Draining():
-	case <-c.s.ctx.Done():
+	check := time.NewTicker(cutOffCheck)
+	defer check.Stop()
+	for {
+		select {
+		case <-woken:
+			return true
+		case reply := <-c.replies:
+			c.handle(reply)
+			return true
+		case <-check.C:
+			if c.s.o.Broker.CutOff() {
+				return true
+			}
+			continue // it keeps its place among the waiting requests
+		case <-timeout.C:
+		case <-ctx.Done():
+		case <-c.s.o.Broker.Draining():
+		case <-c.s.ctx.Done():
+		}
+		return false
 	}
-	return false
 }
 
 func (c *receiveCall) abandonCalls() {

@@ -223,10 +223,42 @@ func (l *Log) write(t *partition.Transaction, add func(b *record.Builder, now in
 	return p, nil
 }
 
+// leaderCheckInterval is how often a write that waits calls CheckLeader.
+const leaderCheckInterval = time.Second
+
+// CheckLeader returns ErrUnavailable if this node is cut off and may have been replaced without knowing it.
+func (l *Log) CheckLeader(ctx context.Context) error {
+	o := &l.host.o
+	logs, ok := o.Logs.(interface {
+		CheckLeader(ctx context.Context, topic string, p int32) error
+	})
+	if !ok {
+		return nil
+	}
+	if err := logs.CheckLeader(ctx, o.Topic, l.Partition); err != nil {
+		return fmt.Errorf("%w: %v", ErrUnavailable, err)
+	}
+	return nil
+}
+
 // Await waits until a write is committed.
 func (l *Log) Await(p *replica.Pending) (partition.Appended, error) {
 	ctx, cancel := context.WithTimeout(l.host.ctx, l.host.o.WriteWait)
 	defer cancel()
+	check := time.NewTicker(leaderCheckInterval)
+	defer check.Stop()
+	for waiting := true; waiting; {
+		select {
+		case <-p.Done():
+			waiting = false
+		case <-ctx.Done():
+			waiting = false
+		case <-check.C:
+			if err := l.CheckLeader(ctx); err != nil {
+				return partition.Appended{}, fmt.Errorf("%w: %w", err, partition.ErrOutcomeUnknown)
+			}
+		}
+	}
 	done, err := p.Wait(ctx)
 	if err != nil {
 		return done, moved(err)

@@ -12,6 +12,8 @@ type watcher interface {
 	Watch(topic string, p int32, changed func()) (cancel func(), err error)
 	ReadWatched(context.Context, server.ReadRequest) (res server.ReadResult, outdated bool, err error)
 	TopicsVersion() uint64
+	CutOff() bool
+	CheckLeader(ctx context.Context, topic string, p int32) error
 }
 
 // watchingBroker is an httpBroker over a watcher. Its methods need the permissions of Subscribe and Read.

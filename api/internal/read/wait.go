@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api/internal/timerpool"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
 )
 
@@ -87,10 +88,42 @@ func (r *Reader) await(
 		if err := r.authorizeAll(); err != nil {
 			return false, err
 		}
+		if err := r.checkLeaders(ctx); err != nil {
+			return false, err
+		}
 		if woken, err := r.sleep(ctx, t.C, rebalanced); !woken {
 			return false, err
 		}
 	}
+}
+
+// leaderChecker is a Broker that knows when it may miss new records.
+type leaderChecker interface {
+	CutOff() bool
+	CheckLeader(ctx context.Context, topic string, p int32) error
+}
+
+var _ leaderChecker = (*server.Broker)(nil)
+
+// checkLeaders ends a wait at a node that is cut off, so that the client moves to another one.
+// A group member waits as long as one of its partitions can get records.
+func (r *Reader) checkLeaders(ctx context.Context) (err error) {
+	b, ok := r.engine.Broker.(leaderChecker)
+	if !ok || !b.CutOff() {
+		return nil
+	}
+	failed := 0
+	for i := range r.parts {
+		ps := &r.parts[i]
+		if err = b.CheckLeader(ctx, ps.topic.Name, ps.partition); err == nil {
+			continue
+		}
+		if failed++; r.group == nil || failed == len(r.parts) {
+			return err
+		}
+		r.group.skipped = err
+	}
+	return nil
 }
 
 // sleep blocks until something changes. woken is true if that may be new records or permissions.

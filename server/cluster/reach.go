@@ -1,0 +1,113 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/raft/wire"
+	"github.com/chroniklog/chronik/server/peer"
+)
+
+// A network that drops packets closes no connection, and the controller fences only the nodes that
+// it cannot hear itself. So each node pings the others over the connection for forwarded requests.
+// Time is counted in checks, so that a process that was paused does not blame its peers.
+const (
+	reachInterval = 250 * time.Millisecond
+	// pingChecks is after how many checks without a response a node is pinged.
+	pingChecks = 2
+	// silentChecks is after how many it is unreachable. By then, a node that is down has been fenced.
+	silentChecks = 20
+)
+
+// reach is the state of the connection to one node.
+type reach struct {
+	caller   *peer.Caller
+	received uint64 // the caller's count at the last check
+	quiet    int    // checks since the last response
+	hanging  int    // checks since the last response, or since a ping failed immediately
+
+	ping     chan struct{} // closed when the ping has ended; nil: none is in flight
+	pingSlow bool          // it has outlasted a check
+}
+
+// responded reports whether the node has responded since the last check.
+func (r *reach) responded() bool { return r.caller.Received() != r.received }
+
+func (r *reach) check() {
+	r.quiet++
+	r.hanging++
+	if r.responded() {
+		r.received, r.quiet, r.hanging = r.caller.Received(), 0, 0
+	}
+	select {
+	case <-r.ping:
+		if r.ping = nil; !r.pingSlow {
+			r.hanging = 0
+		}
+	default:
+		r.pingSlow = true
+	}
+}
+
+// watchReach checks the connections to all nodes that are not fenced, until ctx is done.
+func (c *Cluster) watchReach(ctx context.Context) {
+	var pings sync.WaitGroup
+	defer pings.Wait()
+	tick := time.NewTicker(reachInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			c.checkReach(ctx, &pings)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (c *Cluster) checkReach(ctx context.Context, pings *sync.WaitGroup) {
+	var nodes []meta.Broker
+	c.o.Metadata.View(func(img *meta.Image) { nodes = img.Brokers() })
+	before, now := c.reached(), map[int32]reach{}
+	var stuck []*peer.Caller
+	for _, n := range nodes {
+		if n.ID == c.o.Node || n.Fenced {
+			continue
+		}
+		r := before[n.ID]
+		r.caller = c.caller(n.ID, wire.ClassForward)
+		r.check()
+		if r.hanging > 0 && r.hanging%silentChecks == 0 {
+			stuck = append(stuck, r.caller)
+		} else if r.ping == nil && r.quiet >= pingChecks {
+			ended := make(chan struct{})
+			r.ping, r.pingSlow = ended, false
+			pings.Go(func() {
+				defer close(ended)
+				_ = c.Leader(n.ID).Visible(ctx, 0) // every release serves it, and any response counts
+			})
+		}
+		now[n.ID] = r
+	}
+	c.reach.Store(&now) // first, so that the calls that fail next are not retried
+	for _, caller := range stuck {
+		caller.Disconnect()
+	}
+}
+
+// reached returns the result of the last check, which is read-only.
+func (c *Cluster) reached() map[int32]reach {
+	if m := c.reach.Load(); m != nil {
+		return *m
+	}
+	return nil
+}
+
+// Silent reports whether calls to a node that is not fenced have been timing out for five seconds.
+// Another call would only wait too. A node that refuses connections is not silent.
+func (c *Cluster) Silent(node int32) bool {
+	r := c.reached()[node]
+	return r.hanging >= silentChecks && !r.responded()
+}

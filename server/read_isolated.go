@@ -1,0 +1,145 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// A node that has lost the controller does not learn that a partition has a new leader. It cannot
+// tell whether it is cut off or the cluster has no quorum, and in the second case it must keep
+// serving. So it asks the replicas that could have been elected.
+
+// connectivity is the part of *cluster.Cluster that reports which nodes are reachable.
+type connectivity interface {
+	Isolated() bool
+	IsolatedFor() time.Duration
+	Silent(NodeID) bool
+}
+
+// errSilentLeader fails a request without the wait for a failover, which would have happened by now.
+var errSilentLeader = fmt.Errorf("%w: the leader does not respond to this node; retry at another node", ErrNoLeader)
+
+// Isolated reports whether this node has lost contact with the controller, and so would not learn
+// that another node leads its partitions.
+func (l *LedLogs) Isolated() bool { return l.b.isolated() }
+
+func (b *Broker) isolated() bool {
+	peers, ok := b.peers.(connectivity)
+	return ok && peers.Isolated() || b.meta.Status().Leader == 0
+}
+
+// CutOff reports whether this node has been isolated for longer than a failover of the controller takes.
+func (b *Broker) CutOff() bool {
+	peers, ok := b.peers.(connectivity)
+	return ok && peers.IsolatedFor() >= FailoverTime
+}
+
+func (b *Broker) silent(node NodeID) bool {
+	peers, ok := b.peers.(connectivity)
+	return ok && peers.Silent(node)
+}
+
+// isolatedChecks is the state of a partition's checks on an isolated node.
+type isolatedChecks struct {
+	rounds    confirmRounds             // of checkNotReplaced
+	confirmed atomic.Pointer[time.Time] // when CheckLeader last succeeded
+}
+
+// checkNotReplaced precedes a leader's response to a read. It returns ErrOffsetNotAvailable if this
+// node is isolated and another replica may be leading instead. A replica that refuses connections
+// is not running, so the last surviving node still serves what it leads.
+func (b *Broker) checkNotReplaced(ctx context.Context, e *topicEntry, part *partitionEntry) error {
+	if b.peers == nil || !b.isolated() {
+		return nil
+	}
+	rep, err := b.replicaOf(e, part)
+	if err != nil {
+		return err
+	}
+	return part.watchState().isolated.rounds.join(ctx, func() error {
+		epoch, nodes, err := rep.Electable()
+		if err != nil {
+			return nil // the read reports that this node does not lead
+		}
+		if i := slices.IndexFunc(nodes, b.silent); i >= 0 {
+			return unconfirmedError(e, part, nodes[i])
+		}
+		ctx, cancel := context.WithTimeout(b.ctx, confirmTimeout)
+		defer cancel()
+		var g errgroup.Group
+		for _, id := range nodes {
+			g.Go(func() error {
+				if err := b.peers.Leader(id).Confirm(ctx, rep.ID(), epoch); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+					return unconfirmedError(e, part, id)
+				}
+				return nil
+			})
+		}
+		return g.Wait()
+	})
+}
+
+func unconfirmedError(e *topicEntry, part *partitionEntry, by NodeID) error {
+	return fmt.Errorf("%s/%d: %w: the leader reaches no controller, and node %d did not confirm that it still leads; retry at another node",
+		e.topic.Name, part.number, partition.ErrOffsetNotAvailable, by)
+}
+
+// readablePartition is partition for a read.
+func (l *Local) readablePartition(ctx context.Context, id plog.ID) (*topicEntry, *partitionEntry, error) {
+	e, part, err := l.partition(id)
+	if err == nil {
+		err = l.b.checkNotReplaced(ctx, e, part)
+	}
+	return e, part, err
+}
+
+// CheckLeader is for a request that waits for a partition's next records. It returns an error if
+// those might never arrive here, because this node is CutOff and the leader that it knows cannot
+// confirm its leadership. The client should then move to another node. While the node is CutOff,
+// Watch reports a change every second, so that its callers check again.
+func (b *Broker) CheckLeader(ctx context.Context, topic string, p int32) error {
+	if !b.CutOff() {
+		return nil
+	}
+	e, part, err := b.cache.partition(topic, p)
+	if err != nil {
+		return err
+	}
+	if at := part.watchState().isolated.confirmed.Load(); at != nil && time.Since(*at) < watchInterval {
+		return nil
+	}
+	if part.state.Load().Leader == b.o.Node {
+		err = b.checkNotReplaced(ctx, e, part) // does not wait for a silent replica
+	}
+	if err == nil {
+		limited, cancel := context.WithTimeout(ctx, confirmTimeout)
+		defer cancel()
+		_, err = callLeaderOf(limited, b, e, part, "confirm the leader of", &forward.Confirmed, struct{}{})
+	}
+	switch {
+	case ctx.Err() != nil:
+		return nil // the caller stops waiting anyway
+	case err != nil:
+		return fmt.Errorf("%s/%d: %w: this node reaches no controller and may miss new records; retry at another node (%v)",
+			topic, p, ErrNoLeader, err)
+	}
+	now := time.Now()
+	part.watchState().isolated.confirmed.Store(&now)
+	return nil
+}
+
+// CheckLeader is Broker.CheckLeader.
+func (l *LedLogs) CheckLeader(ctx context.Context, topic string, p int32) error {
+	return l.b.CheckLeader(ctx, topic, p)
+}
