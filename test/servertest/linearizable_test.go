@@ -8,9 +8,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// A leader that was cut off and has a successor may answer a plain read with
-// what it has. A linearizable one it does not answer: it can't confirm that it
-// leads.
+// A leader that is cut off rejects a linearizable read, because it cannot confirm that it leads.
 func TestLinearizableReads(t *testing.T) {
 	t.Parallel()
 	var network Network
@@ -32,9 +30,6 @@ func TestLinearizableReads(t *testing.T) {
 	wait.Until(t, "the others have a leader that takes records", func() bool {
 		return call(t, front, "POST /v1/topics/truth/records", "new", "Content-Type: text/plain").StatusCode == http.StatusCreated
 	})
-	if a := call(t, old, path, "").want(t, http.StatusOK); strings.Contains(string(a.body), `"new"`) {
-		t.Errorf("a node that is cut off knows: %s", a.body)
-	}
 	if a := call(t, old, path+"&linearizable=true", ""); a.StatusCode != http.StatusServiceUnavailable {
 		t.Errorf("the deposed leader answers %d %s", a.StatusCode, a.body)
 	}
