@@ -46,12 +46,33 @@ func (o *oldCluster) expectLogStart(topic string, want int64) {
 	})
 }
 
+// queueWithSchemas creates a queue. Each call of the result registers a schema through a node and
+// passes a job through the queue, and fails if an earlier schema or acknowledgement was lost.
+func (o *oldCluster) queueWithSchemas() func(*Member) {
+	t, first := o.t, o.cluster.Members[0]
+	createTopic(t, first.URL, `{"name":"jobs","partitions":1,"replication_factor":3}`)
+	talk(t, first, "PUT /v1/queues/work", `{"topics":["jobs"]}`, nil)
+	round := 0
+	return func(m *Member) {
+		t.Helper()
+		round++
+		var registered struct{ ID int }
+		schema := fmt.Sprintf(`{"type":"fixed","name":"f","size":%d}`, round)
+		talk(t, m, fmt.Sprintf("POST /registry/subjects/s%d/versions", round), fmt.Sprintf(`{"schema":%q}`, schema), &registered)
+		talk(t, m, "POST /v1/topics/jobs/records", fmt.Sprint(round), nil)
+		if job := acceptOne(t, m); registered.ID != round || job != fmt.Sprint(round) {
+			t.Errorf("round %d, node %d: schema id %d, job %s", round, m.ID, registered.ID, job)
+		}
+	}
+}
+
 // Under load, two of three nodes are upgraded and rolled back, one after a crash and
 // one after a clean stop; then all are upgraded. No acknowledged record is lost, and
-// zero retention keeps the meaning it had in the earlier release.
+// zero retention keeps the meaning it had in the earlier release. Queues and schemas keep
+// working if that release has them.
 func TestUpgradeWithRollback(t *testing.T) {
 	prepareUpgrade(t)
-	for _, release := range []string{firstRelease, secondRelease} {
+	for _, release := range []string{firstRelease, secondRelease, thirdRelease} {
 		t.Run(release, func(t *testing.T) { upgradeWithRollback(t, release) })
 	}
 }
@@ -79,6 +100,12 @@ func upgradeWithRollback(t *testing.T, release string) {
 	}
 	write(one, "before") // a transaction also waits until the version is agreed
 	zeroTopic(one, "zero")
+	useFeatures := func(*Member) {}
+	if release == thirdRelease {
+		useFeatures = o.queueWithSchemas()
+		topics = append(topics, "jobs")
+	}
+	useFeatures(one)
 	zeroMeans, zeroStart := "0", int64(1)
 	if release == firstRelease {
 		zeroMeans, zeroStart = "-1", 0
@@ -97,6 +124,8 @@ func upgradeWithRollback(t *testing.T, release string) {
 		o.expectRetention(name, zeroMeans, one, two)
 	}
 	write(one, "mixed")
+	useFeatures(one)
+	useFeatures(three)
 	// A record older than its topic's retention is what needs checkpoint version 2.
 	old := time.Now().AddDate(0, -1, 0).UnixMilli()
 	talk(t, one, "POST /v1/topics/backfilled/records?partition=0", "1", nil)
@@ -106,6 +135,7 @@ func upgradeWithRollback(t *testing.T, release string) {
 	c.Kill(two)
 	o.restart(two, c.bin, topics...)
 	write(one, "mixed")
+	useFeatures(two)
 	talk(t, one, "PATCH /v1/topics/zero-via-new", `{"configs":{"segment.ms":"3600000"}}`, nil,
 		"Content-Type: application/merge-patch+json")
 
@@ -114,6 +144,7 @@ func upgradeWithRollback(t *testing.T, release string) {
 	}
 	stopLoad()
 	write(two, "before")
+	useFeatures(three)
 	zeroTopic(three, "zero-after")
 	o.expectRetention("zero-after", "0", c.Members...)
 	o.expectLogStart("zero-after", 1)

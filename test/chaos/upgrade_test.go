@@ -24,7 +24,8 @@ import (
 // The commits of the earlier releases.
 const (
 	firstRelease  = "b56cab4" // has no users and no transactions
-	secondRelease = "227633b"
+	secondRelease = "227633b" // has no queues, schemas and racks
+	thirdRelease  = "4fbd93f2"
 )
 
 // prepareUpgrade builds all binaries and then marks the test as parallel, so that
@@ -36,6 +37,7 @@ func prepareUpgrade(t *testing.T) {
 	}
 	buildRelease(t, firstRelease)
 	buildRelease(t, secondRelease)
+	buildRelease(t, thirdRelease)
 	built(t)
 	t.Parallel()
 }
