@@ -20,6 +20,8 @@ import (
 const (
 	chartDir = "../helm/chronik"
 	manual   = "../../docs/DEPLOYMENT.md"
+
+	clusterID = "6a82b0e8-d959-4886-97f5-10bdaaf00ac8"
 )
 
 // output returns a command's stdout; the error includes all that it printed.
@@ -97,6 +99,7 @@ func TestChartRejectsInvalidValues(t *testing.T) {
 		"secretName=":                     "--set insecure=true",
 		"secretName=s,founders=5":         "as many replicas as founders",
 		"secretName=s,replica=5":          "not allowed",
+		"secretName=s,clusterId=null-id":  "clusterId",
 		"secretName=s,extraSecrets={a,a}": "extraSecrets",
 		"secretName=s,extraSecrets={a/b}": "extraSecrets",
 	} {
@@ -118,7 +121,7 @@ func TestUpgradeWithReusedValues(t *testing.T) {
 		for _, values := range []string{
 			"insecure=true",
 			"secretName=s,replicas=5,opsPort=9100,external.domain=logs.example.com,extraSecrets={tls}",
-			"insecure=true,racks.list={a,b,c}",
+			"insecure=true,racks.list={a,b,c},founders=1,clusterId=" + clusterID,
 		} {
 			t.Run(filepath.Base(release)+"/"+values, func(t *testing.T) {
 				args := []string{"--is-upgrade", "--set", values}
@@ -127,6 +130,27 @@ func TestUpgradeWithReusedValues(t *testing.T) {
 						got.sets, got.outside, want.sets, want.outside)
 				}
 			})
+		}
+	}
+}
+
+// With clusterId, every pod expects the cluster, and can find it through a pod other than itself.
+func TestClusterID(t *testing.T) {
+	const domain = ".c-nodes.default.svc.cluster.local:7070"
+	for values, founder := range map[string]string{
+		"founders=1,replicas=3":                        "--peers=1@c-1" + domain,
+		"founders=1,replicas=3,clusterId=" + clusterID: "--join=c-more-2" + domain,
+		"founders=1,replicas=1,clusterId=" + clusterID: "--peers=1@c-1" + domain,
+		"founders=2,replicas=3,clusterId=" + clusterID: "--peers=1@c-1" + domain + ",2@c-2" + domain,
+	} {
+		for i, set := range render(t, chartDir, "--namespace", "default", "--set", "insecure=true,"+values).sets {
+			args := set.Spec.Template.Spec.Containers[0].Args
+			flags := strings.Join(args, " ")
+			if strings.Contains(flags, "--cluster-id") != strings.Contains(values, clusterID) ||
+				strings.Contains(values, clusterID) && !slices.Contains(args, "--cluster-id="+clusterID) ||
+				strings.Contains(flags, "--peers") == strings.Contains(flags, "--join") || i == 0 && !slices.Contains(args, founder) {
+				t.Errorf("%s: %s has the arguments %q", values, set.Name, args)
+			}
 		}
 	}
 }

@@ -28,6 +28,10 @@ secret-file: /var/lib/chronik/chronik.secret
 #  - 2@10.0.0.2:7070
 #  - 3@10.0.0.3:7070
 
+# Once the cluster runs, set this on every node to the output of "chronik cluster id". A node
+# whose disk was replaced then cannot create a new, empty cluster.
+#cluster-id: 6a82b0e8-d959-4886-97f5-10bdaaf00ac8
+
 # This node's rack or availability zone. A partition's replicas go to different racks.
 #rack: eu-1a
 

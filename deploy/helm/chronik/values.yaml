@@ -26,6 +26,11 @@ replicas: 3
 # The number of nodes that form the initial cluster. Do not change it after the first start.
 founders: 3
 
+# The ID of the running cluster, from "chronik cluster id". Leave it empty for the first
+# installation, and then set it. Pods with empty volumes then rejoin this cluster, and never
+# create a new, empty one.
+clusterId: ""
+
 # Additional flags of "chronik serve", as CHRONIK_* variables.
 env: {}
 #  CHRONIK_DEFAULT_PARTITIONS: "3"

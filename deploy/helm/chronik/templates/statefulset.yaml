@@ -6,6 +6,7 @@
 {{- fail "The first installation needs at least as many replicas as founders, because the founders wait for each other. Raise replicas or lower founders" }}
 {{- end }}
 {{- include "chronik.checkRacks" . }}
+{{- $clusterId := .Values.clusterId | default "" | trim }}
 {{- /* Pods are numbered from 1: the number is the node id. Additional nodes form a second set and join the cluster. */}}
 {{- $root := . }}
 {{- $founding := min (int .Values.replicas) (int .Values.founders) }}
@@ -146,8 +147,14 @@ spec:
             - --peer-advertise=$(POD_NAME).{{ include "chronik.domain" $root }}:7070
             {{- if .join }}
             - --join={{ $name }}-1.{{ include "chronik.domain" $root }}:7070
+            {{- else if and $clusterId (eq (int $root.Values.founders) 1) (gt $joining 0) }}
+            # With an empty volume, the only founder needs another node to find its cluster.
+            - --join={{ $name }}-more-2.{{ include "chronik.domain" $root }}:7070
             {{- else }}
             - --peers={{ include "chronik.peers" $root }}
+            {{- end }}
+            {{- with $clusterId }}
+            - --cluster-id={{ . }}
             {{- end }}
             - --allowed-hosts={{ include "chronik.hosts" $root }}
             {{- with $root.Values.pushAllow }}
