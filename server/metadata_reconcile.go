@@ -121,7 +121,6 @@ func (b *Broker) reconcile(c metadataChanges) {
 	if (c.all || c.nodes) && b.readNodeConfigs() || c.all {
 		b.addAllTopics(&c)
 	}
-	b.addResizedTopics(&c)
 	var set []*topicEntry
 	var gone []TopicID
 	fresh := map[*partitionEntry]*topicEntry{}
@@ -170,35 +169,27 @@ func (b *Broker) addAllTopics(c *metadataChanges) {
 	}
 }
 
-// addResizedTopics adds the topics whose replication factor has changed to c, because the
-// default of min.insync.replicas depends on it.
-func (b *Broker) addResizedTopics(c *metadataChanges) {
-	for i := range c.partitions {
-		p := &c.partitions[i]
-		e := b.cache.topicByID(p.TopicID)
-		if e != nil && p.Partition == 0 && int(e.topic.ReplicationFactor) != len(p.New.Assigned()) {
-			c.topics[p.TopicID] = struct{}{}
-		}
-	}
-}
-
-// updatePartitions applies new partition states, and updates each topic's list of led partitions.
+// updatePartitions applies new partition states, and updates what each topic derives from them.
 func (b *Broker) updatePartitions(list []meta.PartitionChanged) {
-	moved := map[TopicID]*topicEntry{}
+	changed := map[TopicID]*topicEntry{}
 	for i := range list {
 		c := &list[i]
 		e := b.cache.topicByID(c.TopicID)
 		if e == nil || int(c.Partition) >= len(e.partitions) {
 			continue // deleted since
 		}
-		if b.updatePartition(e, e.partitions[c.Partition], &c.New) {
-			moved[c.TopicID] = e
+		resized := len(c.Old.Assigned()) != len(c.New.Assigned())
+		if b.updatePartition(e, e.partitions[c.Partition], &c.New) || resized {
+			changed[c.TopicID] = e
 		}
 	}
-	set := make([]*topicEntry, 0, len(moved))
-	for _, e := range moved {
+	set := make([]*topicEntry, 0, len(changed))
+	for _, e := range changed {
 		next := *e
-		next.led = b.ledPartitions(e.partitions)
+		next.led, next.topic.ReplicationFactor = b.ledPartitions(e.partitions), 0
+		for _, p := range e.partitions {
+			next.topic.ReplicationFactor = max(next.topic.ReplicationFactor, int16(len(p.state.Load().Assigned())))
+		}
 		set = append(set, &next)
 	}
 	if len(set) > 0 {
@@ -220,11 +211,17 @@ func (b *Broker) updatePartition(e *topicEntry, p *partitionEntry, s *meta.Parti
 	fresh := *s // a copy, so that it does not keep the clone of the whole topic alive
 	p.check.noteState(b.o.Node, was, s)
 	p.state.Store(&fresh)
-	b.applyLatestState(p)
-	b.queueCheck(e, p)
-	if len(was.Former) != len(s.Former) { // the default of min.insync.replicas depends on it
+	// A higher minimum applies before the new ISR and a lower one after it, so that the replica
+	// commits nothing that neither state allows.
+	from, to := b.minISR(e, was), b.minISR(e, s)
+	if to > from {
 		b.reconfigure(e, p)
 	}
+	b.applyLatestState(p)
+	if to < from {
+		b.reconfigure(e, p)
+	}
+	b.queueCheck(e, p)
 	if b.replicatedHere(was) || b.replicatedHere(s) {
 		b.roles.add(e, p)
 	}

@@ -87,7 +87,7 @@ func (b *Broker) observeLed(s *telemetry.State) {
 		held := telemetry.Held{Topic: e.topic.Name}
 		for _, n := range e.led {
 			p := e.partitions[n]
-			if is := p.state.Load(); len(is.ISR) < b.partitionConfig(e, is).MinISR {
+			if is := p.state.Load(); len(is.ISR) < b.minISR(e, is) {
 				s.UnderMinISR++
 			}
 			r := p.replica.Load()

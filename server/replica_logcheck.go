@@ -225,7 +225,7 @@ func (b *Broker) newComparison(e *topicEntry, p *partitionEntry, expired bool) *
 	case s.Leader != b.o.Node || p.check.mayLead(s):
 		return nil
 	}
-	c.Peers, c.MinISR, c.Expired = peersOf(s, b.o.Node), b.partitionConfig(e, s).MinISR, expired
+	c.Peers, c.MinISR, c.Expired = peersOf(s, b.o.Node), b.minISR(e, s), expired
 	c.OnlyISR = !b.agreedOn(format.EligibleReplicas)
 	if p.check.followed.Load() { // it can serve reads alone
 		c.MinISR = 0

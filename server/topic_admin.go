@@ -209,11 +209,17 @@ func (b *Broker) placeMore(t Topic, g Growth) ([][]NodeID, error) {
 	case len(g.Assignment) != int(more):
 		return nil, fmt.Errorf("%w: %d new partitions, but the assignment has %d",
 			ErrInvalidPartitions, more, len(g.Assignment))
-	case len(g.Assignment[0]) != int(t.ReplicationFactor):
+	case !b.hasPartitionWith(t.ID, len(g.Assignment[0])):
 		return nil, fmt.Errorf("%w: the assignment has %d replicas, but the topic's other partitions have %d",
 			ErrInvalidReplication, len(g.Assignment[0]), t.ReplicationFactor)
 	}
 	return g.Assignment, checkAssignment(g.Assignment, b.registered())
+}
+
+// hasPartitionWith reports whether one of a topic's partitions has that number of replicas.
+func (b *Broker) hasPartitionWith(topic TopicID, replicas int) bool {
+	e := b.cache.topicByID(topic)
+	return e != nil && slices.ContainsFunc(e.partitions, func(p *partitionEntry) bool { return len(p.state.Load().Assigned()) == replicas })
 }
 
 // checkPartitions validates a change of a topic's partition count.

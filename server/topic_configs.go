@@ -19,9 +19,7 @@ func (b *Broker) newTopicEntry(t *meta.Topic) *topicEntry {
 	if err != nil { // stored by a newer release; unreadable values get their defaults
 		b.o.Logger.Warn("topic config can't be read", "topic", t.Name, "error", err)
 	}
-	if _, set := t.Configs["min.insync.replicas"]; !set {
-		values.MinInsyncReplicas = b.defaultMinInsync(rf)
-	}
+	codec, _ := fixedCodec(&values)
 	return &topicEntry{
 		times: new(timeCaches),
 		topic: Topic{
@@ -32,7 +30,7 @@ func (b *Broker) newTopicEntry(t *meta.Topic) *topicEntry {
 		limits: TopicLimits{
 			MaxMessageBytes: min(values.MaxMessageBytes, b.store.MaxBatchBytes()), MaxDecompressed: b.o.MaxDecompressed,
 			MaxBatchRecords: b.o.MaxBatchRecords, Compacted: values.Compact, Deletes: values.Delete, LogAppendTime: values.LogAppendTime,
-			Compression: partitionConfig(&values).Compression, Partitioner: record.Partitioner(values.Partitioner), Retention: values.Retention,
+			Compression: codec, Partitioner: record.Partitioner(values.Partitioner), Retention: values.Retention,
 			WasCompacted: b.wasCompacted(t.ID), CheckTimes: func(t record.Times) error { return b.checkTimes(&values, t) },
 			Validation: values.Validation,
 		},
@@ -59,33 +57,35 @@ func logConfig(v *topicconfig.Values) plog.Config {
 	}
 }
 
-// partitionConfig translates a topic's configs for its partitions.
-func partitionConfig(v *topicconfig.Values) partition.Config {
+// partitionConfig translates a topic's configs for one of its partitions.
+func (b *Broker) partitionConfig(e *topicEntry, s *meta.Partition) partition.Config {
+	v := &e.values
 	codec, _ := fixedCodec(v)
 	return partition.Config{
 		MaxMessageBytes: v.MaxMessageBytes, LogAppendTime: v.LogAppendTime, Compression: codec,
-		MinISR: int(v.MinInsyncReplicas), Compact: v.Compact,
+		MinISR: b.minISR(e, s), Compact: v.Compact,
 	}
 }
 
-// partitionConfig returns the config of one partition. While its replication factor is being
-// raised, the default of min.insync.replicas stays that of the former factor. With the new
-// one, the partition would reject writes until a new replica has caught up.
-func (b *Broker) partitionConfig(e *topicEntry, s *meta.Partition) partition.Config {
-	c := partitionConfig(&e.values)
-	if _, set := e.topic.Configs["min.insync.replicas"]; !set && len(s.Former) > 0 {
-		c.MinISR = min(c.MinISR, int(b.defaultMinInsync(int32(len(s.Former)))))
+// minISR is a partition's min.insync.replicas. It depends on that partition's replicas,
+// because a reassignment can give each partition of a topic a different number.
+func (b *Broker) minISR(e *topicEntry, s *meta.Partition) int {
+	if _, set := e.topic.Configs["min.insync.replicas"]; set {
+		return min(int(e.values.MinInsyncReplicas), len(s.Replicas)) // as in Kafka
 	}
-	return c
+	replicas := len(s.Assigned())
+	if len(s.Former) > 0 { // or a partition that grows would reject writes until a new replica has caught up
+		replicas = min(replicas, len(s.Former))
+	}
+	return b.defaultMinISR(replicas)
 }
 
-// defaultMinInsync is min.insync.replicas for a topic that does not set it.
-func (b *Broker) defaultMinInsync(rf int32) int32 {
+// defaultMinISR is min.insync.replicas for a partition whose topic does not set it.
+func (b *Broker) defaultMinISR(replicas int) int {
 	if b.o.MinInsync > 0 {
-		return b.minInsync(rf)
+		return min(int(b.o.MinInsync), max(replicas, 1))
 	}
-	values, _ := topicconfig.Parse(nil, rf)
-	return values.MinInsyncReplicas
+	return topicconfig.DefaultMinInsyncReplicas(replicas)
 }
 
 // fixedCodec returns the codec and level that a topic stores all batches with. It returns

@@ -70,7 +70,7 @@ func (b *Broker) DescribeConfigs(t Topic) []ConfigEntry {
 			}
 		}
 		if e.Name == "min.insync.replicas" && b.o.MinInsync > 0 {
-			list[i].Default = strconv.Itoa(int(b.minInsync(int32(t.ReplicationFactor))))
+			list[i].Default = strconv.Itoa(b.defaultMinISR(int(t.ReplicationFactor)))
 			if !e.Set {
 				list[i].Value = list[i].Default
 			}
@@ -78,10 +78,6 @@ func (b *Broker) DescribeConfigs(t Topic) []ConfigEntry {
 	}
 	return list
 }
-
-// minInsync is the node's default of min.insync.replicas, capped at the replication factor so
-// that it can be met.
-func (b *Broker) minInsync(rf int32) int32 { return min(int32(b.o.MinInsync), max(rf, 1)) }
 
 // TopicLimits returns the limits for a topic's records and batches.
 func (b *Broker) TopicLimits(t Topic) TopicLimits {

@@ -100,7 +100,7 @@ func (b *Broker) recordTrim(ctx context.Context, e *topicEntry, p *partitionEntr
 		err := b.proposeAndAwait(ctx, "record a trim", &meta.AlterPartition{
 			TopicID: e.topic.ID, Partition: p.number, Leader: b.o.Node, BrokerEpoch: b.Epoch(),
 			LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch, ISR: s.ISR,
-			MinISR: int32(b.partitionConfig(e, s).MinISR), Trim: trim,
+			MinISR: int32(b.minISR(e, s)), Trim: trim,
 		})
 		if err == nil {
 			return nil

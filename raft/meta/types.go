@@ -54,16 +54,13 @@ func (t *Topic) Clone() Topic {
 	return c
 }
 
-// ReplicationFactor is the number of replicas of the first partition, the
-// target's while a reassignment runs.
-func (t *Topic) ReplicationFactor() int {
-	if len(t.Partitions) == 0 {
-		return 0
+// ReplicationFactor is the largest number of replicas that a partition has, or will have
+// after its reassignment. Other partitions may have fewer.
+func (t *Topic) ReplicationFactor() (most int) {
+	for i := range t.Partitions {
+		most = max(most, len(t.Partitions[i].Assigned()))
 	}
-	if p := &t.Partitions[0]; len(p.Target) > 0 {
-		return len(p.Target)
-	}
-	return len(t.Partitions[0].Replicas)
+	return most
 }
 
 // Partition is a partition's replicated state. Its slices are never changed in

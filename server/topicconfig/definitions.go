@@ -176,7 +176,7 @@ var definitions = []definition{
 	{
 		name: "min.insync.replicas", node: "min.insync.replicas", kind: KindSmall, value: "", min: 1, max: math.MaxInt16,
 		doc: "The minimum number of in-sync replicas that must sync a record before an acks=all write is acknowledged; " +
-			"the default is 2 with a replication factor of 3 or more, otherwise 1.",
+			"the default is 2 for a partition with 3 or more replicas, otherwise 1.",
 	},
 	{
 		name: "preallocate", node: "log.preallocate", kind: KindBool, value: "false",
@@ -300,8 +300,13 @@ func (d *definition) fallback(replicas int32) string {
 	if d.name != "min.insync.replicas" {
 		return d.value
 	}
+	return strconv.Itoa(DefaultMinInsyncReplicas(int(replicas)))
+}
+
+// DefaultMinInsyncReplicas is min.insync.replicas for a partition with that many replicas.
+func DefaultMinInsyncReplicas(replicas int) int {
 	if replicas >= 3 {
-		return "2"
+		return 2
 	}
-	return "1"
+	return 1
 }
