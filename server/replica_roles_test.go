@@ -38,8 +38,7 @@ func (c *recordingPeers) alive(t *testing.T, epoch int32) error {
 	return c.last.Reset(t.Context(), epoch, 5)
 }
 
-// moved is the partition that tests move off node 1 and back. A change to partition 0 would
-// reload the whole topic.
+// moved is the partition that tests move off node 1 and back.
 const moved = 1
 
 // followsNode2 creates a topic with one partition that node 2 leads and node 1 follows.
