@@ -4063,7 +4063,10 @@ components:
         id: {type: string, format: uuid, description: The topic's unique ID. It never changes.}
         name: {type: string}
         partitions: {type: integer, format: int32}
-        replication_factor: {type: integer, format: int32}
+        replication_factor:
+          type: integer
+          format: int32
+          description: The number of replicas of each partition. If reassignments have made them differ, the largest number.
         configs:
           type: object
           description: The configs that were set explicitly.
@@ -4152,6 +4155,12 @@ components:
           description: >-
             Replicas that are not in sync but have all acknowledged records and can be elected leader. Absent if there
             are none.
+        waiting_for:
+          type: array
+          items: {type: integer, format: int32}
+          description: >-
+            Present while the partition is offline because a restarted replica must compare its log with those on these
+            nodes before it leads. Start one of them, or run an unclean election.
         target:
           type: array
           items: {type: integer, format: int32}

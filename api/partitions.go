@@ -89,11 +89,14 @@ func offsetHeaders(info server.PartitionInfo) (start, hw *int) {
 
 func partitionJSON(info server.PartitionInfo) gen.Partition {
 	out := gen.Partition{
-		Partition: info.Partition, Leader: info.Leader, LeaderEpoch: info.LeaderEpoch,
+		Partition: info.Partition, Leader: info.ServingLeader(), LeaderEpoch: info.LeaderEpoch,
 		PartitionEpoch: &info.PartitionEpoch, Replicas: nonNil(info.Replicas), Isr: nonNil(info.ISR),
 	}
 	if len(info.Eligible) > 0 {
 		out.Eligible = &info.Eligible
+	}
+	if len(info.WaitingFor) > 0 {
+		out.WaitingFor = &info.WaitingFor
 	}
 	if len(info.Target) > 0 {
 		out.Target = &info.Target

@@ -132,7 +132,7 @@ func (k *Listener) describePart(seen *sight, name string, from int32, most int,
 		p.Partition, p.LeaderEpoch = parts[i].Partition, parts[i].LeaderEpoch
 		p.Replicas, p.ISR, p.OfflineReplicas = parts[i].Replicas, parts[i].ISR, away(&seen.ClusterInfo, parts[i].Replicas)
 		p.EligibleLeaderReplicas, p.LastKnownELR = append([]int32{}, parts[i].Eligible...), []int32{}
-		p.LeaderID, p.ErrorCode = seen.leader(parts[i].Leader)
+		p.LeaderID, p.ErrorCode = seen.leader(parts[i].ServingLeader())
 		answer.Partitions = append(answer.Partitions, p)
 	}
 	return answer, -1

@@ -87,7 +87,7 @@ func (k *Listener) elect(ctx context.Context, kind int8, topic string, p int32) 
 	}
 	switch kind {
 	case electUnclean:
-		if info.Leader != 0 {
+		if info.ServingLeader() != 0 {
 			return say(codeElectionNotNeeded, "node %d is already the leader", info.Leader)
 		}
 		err = k.broker.ElectUnclean(ctx, topic, p, 0)

@@ -132,7 +132,7 @@ func (k *Listener) describeTopic(seen *sight, t server.Topic) kmsg.MetadataRespo
 		p.Partition, p.LeaderEpoch = parts[i].Partition, parts[i].LeaderEpoch
 		p.Replicas, p.ISR = parts[i].Replicas, parts[i].ISR
 		p.OfflineReplicas = away(&seen.ClusterInfo, parts[i].Replicas)
-		p.Leader, p.ErrorCode = seen.leader(parts[i].Leader)
+		p.Leader, p.ErrorCode = seen.leader(parts[i].ServingLeader())
 		answer.Partitions = append(answer.Partitions, p)
 	}
 	return answer

@@ -171,7 +171,7 @@ func (d LocalData) Copy(topic string, p int32, from int64, maxBytes int) (c Copy
 func ofThisCluster(space string) bool {
 	return space == restoreSpace || space == meta.VersionSpace || space == meta.FullSpace || space == meta.DownSpace ||
 		space == listenersSpace || space == meta.RackSpace || space == spreadSpace || space == auth.PolicySpace ||
-		space == compactedSpace || space == queueGuardSpace
+		space == compactedSpace || space == queueGuardSpace || space == waitingSpace
 }
 
 func backupTopic(t *meta.Topic) BackupTopic {

@@ -59,6 +59,9 @@ type Broker struct {
 
 	sharedBytes atomic.Int64 // in all sharedReads
 
+	previous atomic.Pointer[meta.ID]                      // the incarnation that this process's registration replaced
+	waiting  atomic.Pointer[map[plog.ID]waitingPartition] // see WaitingFor
+
 	// addresses of the nodes' APIs.
 	addresses addressCache
 
@@ -135,6 +138,7 @@ func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error
 	if err := b.reconcileLogs(ctx); err != nil {
 		return fmt.Errorf("start broker: %w", err)
 	}
+	b.trustCleanShutdown()
 	b.recoverPartitions()
 	b.queues.start()
 	b.schemas.start()
@@ -172,6 +176,9 @@ func (b *Broker) Close(ctx context.Context) error {
 	b.cancel()
 	b.wg.Wait()
 	err := b.closeReplicas(ctx)
+	if err == nil {
+		b.recordShutdown()
+	}
 	b.appends.Wait()
 	b.replicates.Wait()
 	return err

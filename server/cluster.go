@@ -37,6 +37,7 @@ func (b *Broker) Cluster() ClusterInfo {
 	for i := range info.Nodes {
 		info.Nodes[i].Listeners = b.addresses.of(info.Nodes[i].ID, b.nodeAddress).listeners
 	}
+	info.OfflinePartitions += b.countWaiting()
 	info.Topics, info.Partitions = b.counts()
 	return info
 }

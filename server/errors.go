@@ -138,6 +138,10 @@ func (b *Broker) explain(e *topicEntry, p int32, err error) error {
 		// Who sent the append has to know how often this leader went on.
 		return fmt.Errorf("%s/%d: %w: %w", e.topic.Name, p, ErrNoLeader, notLeader)
 	case errors.As(err, &notLeader):
+		if info := b.partitionInfo(e, e.partitions[p]); len(info.WaitingFor) > 0 {
+			return fmt.Errorf("%s/%d: %w: node %d has restarted and must compare its log with those on nodes %v; "+
+				"start them, or run an unclean election", e.topic.Name, p, ErrNoLeader, info.Leader, info.WaitingFor)
+		}
 		return fmt.Errorf("%s/%d: %w", e.topic.Name, p, b.leaderError(notLeader.Leader))
 	case errors.Is(err, partition.ErrClosed):
 		return b.goneError(e)

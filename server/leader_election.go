@@ -180,7 +180,21 @@ func (b *Broker) PlanUnclean(ctx context.Context, topic string, p int32, leader 
 func (b *Broker) chooseUnclean(ctx context.Context, query forward.LogQuery, s *meta.Partition, leader NodeID,
 ) ([]election.Peer, NodeID, error) {
 	if s.Leader != 0 {
-		return nil, 0, fmt.Errorf("%w: node %d is already the leader", meta.ErrNoElection, s.Leader)
+		waiting := b.WaitingFor(query.ID.Topic, query.ID.Partition, s.LeaderEpoch)
+		if len(waiting) == 0 {
+			return nil, 0, fmt.Errorf("%w: node %d is already the leader", meta.ErrNoElection, s.Leader)
+		}
+		for _, n := range s.Replicas {
+			switch {
+			case n == s.Leader || b.fenced(n):
+			case slices.Contains(waiting, n):
+				return nil, 0, fmt.Errorf("%w: node %d is running, and node %d serves once it has compared their logs",
+					meta.ErrNoElection, n, s.Leader)
+			case s.Complete(n):
+				return nil, 0, fmt.Errorf("%w: nodes %d and %d have all records, but are fewer than min.insync.replicas; lower it instead",
+					meta.ErrNoElection, s.Leader, n)
+			}
+		}
 	}
 	peers := peersOf(s, 0)
 	requests := make([]logRequest, len(peers))
@@ -224,10 +238,11 @@ func (b *Broker) truncatedBy(ctx context.Context, query forward.LogQuery, replic
 	return max(own.End-max(common, own.Start), 0)
 }
 
-// ElectUnclean makes a live replica the leader of a partition that has none, even if its log
-// is incomplete. Acknowledged records may be lost, so it logs a warning. Leader 0 selects the
-// live replica with the highest epoch, then the longest log. It returns meta.ErrNoElection if
-// the partition has a leader, and meta.ErrIneligibleReplica if there is no such live replica.
+// ElectUnclean makes a live replica the leader of a partition that has none, or whose leader
+// waits for offline replicas, even if its log is incomplete. Acknowledged records may be lost,
+// so it logs a warning. Leader 0 selects the live replica with the highest epoch, then the
+// longest log. It returns meta.ErrNoElection if the partition has a serving leader, and
+// meta.ErrIneligibleReplica if there is no such live replica.
 func (b *Broker) ElectUnclean(ctx context.Context, topic string, p int32, leader NodeID) error {
 	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
@@ -235,9 +250,15 @@ func (b *Broker) ElectUnclean(ctx context.Context, topic string, p int32, leader
 	}
 	op := fmt.Sprintf("elect unclean leader of %s/%d", topic, p)
 	state := part.state.Load()
-	if leader == 0 {
-		if _, leader, err = b.chooseUnclean(ctx, forward.LogQuery{ID: logID(e.topic.ID, p)}, state, 0); err != nil {
+	if leader == 0 || state.Leader != 0 {
+		if _, leader, err = b.chooseUnclean(ctx, forward.LogQuery{ID: logID(e.topic.ID, p)}, state, leader); err != nil {
 			return fmt.Errorf("%s: %w", op, err)
+		}
+	}
+	if state.Leader != 0 { // only a partition without a leader can have an unclean election
+		demote := &meta.DemoteReplica{TopicID: e.topic.ID, Partition: p, PartitionEpoch: state.PartitionEpoch, Broker: state.Leader}
+		if err := b.proposeAndAwait(ctx, op, b.demotion(demote)); err != nil {
+			return err
 		}
 	}
 	err = b.proposeAndAwait(ctx, op, &meta.ElectLeaders{TopicID: e.topic.ID, Partition: p, Unclean: true, Leader: leader})

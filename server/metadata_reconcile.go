@@ -23,6 +23,7 @@ type metadataChanges struct {
 	all        bool // the image was replaced: reload every topic
 	first      bool // the node is starting
 	nodes      bool // node configs changed, which may be defaults for topics
+	waiting    bool // the entries in waitingSpace changed
 	topics     map[TopicID]struct{}
 	partitions []meta.PartitionChanged
 	index      uint64
@@ -61,6 +62,7 @@ func (b *Broker) Applied(index uint64, events []meta.Event) {
 				t.nodes = true
 			}
 		case meta.EntryChanged:
+			t.waiting = t.waiting || e.Space == waitingSpace
 			if e.Space != originSpace || e.Deleted {
 				continue
 			}
@@ -71,8 +73,13 @@ func (b *Broker) Applied(index uint64, events []meta.Event) {
 			t.partitions = append(t.partitions, e)
 		case meta.BrokerChanged:
 			b.nodeChanges.Add(1)
-			if e.New.ID == b.o.Node && e.New.Incarnation != b.o.Incarnation {
+			signal(b.checks.wake)
+			switch {
+			case e.New.ID != b.o.Node:
+			case e.New.Incarnation != b.o.Incarnation:
 				b.checkRegistration()
+			default:
+				b.previous.CompareAndSwap(nil, new(e.Old.Incarnation))
 			}
 		case meta.ImageReplaced:
 			t.all, t.partitions = true, nil
@@ -120,6 +127,9 @@ func (b *Broker) reconcile(c metadataChanges) {
 	b.store.PersistPurgedOffsets(b.allows(format.PurgedOffsets))
 	if (c.all || c.nodes) && b.readNodeConfigs() || c.all {
 		b.addAllTopics(&c)
+	}
+	if c.all || c.waiting {
+		b.readWaiting()
 	}
 	var set []*topicEntry
 	var gone []TopicID
@@ -264,6 +274,7 @@ func (b *Broker) updateTopic(t *meta.Topic, fresh map[*partitionEntry]*topicEntr
 			p.state.Store(s)
 			inherited := starting && !(s.Leader == b.o.Node && len(s.Replicas) == 1)
 			p.check.unconfirmed.Store(inherited)
+			p.check.suspect.Store(inherited && !b.o.Tuning.AssumeCleanShutdown)
 			p.check.contestable.Store(inherited)
 			e.partitions[i] = p
 			if b.replicatedHere(s) {

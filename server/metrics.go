@@ -34,6 +34,7 @@ func (b *Broker) State() telemetry.State {
 			}
 		}
 	})
+	s.OfflinePartitions += b.countWaiting()
 	b.scans.add(&s, b.o.Now, func(s *telemetry.State) {
 		b.observeRacks(s)
 		s.LogBytes = b.store.Size()

@@ -70,8 +70,10 @@ type Tuning struct {
 	// SnapshotBytes and SnapshotInterval are those of replica.Options.
 	SnapshotBytes    int64
 	SnapshotInterval time.Duration
-	// LogCheckGrace is how long a restarted leader waits for replicas that are offline.
+	// LogCheckGrace is how long a restarted leader waits for offline replicas that it does not require.
 	LogCheckGrace time.Duration
+	// AssumeCleanShutdown suspects no log after a crash, as if the metadata were as old as a stale disk.
+	AssumeCleanShutdown bool
 	// OrphanInterval is how often leaders look for orphaned transactions.
 	OrphanInterval time.Duration
 }

@@ -65,7 +65,10 @@ type logRequest struct {
 func peersOf(s *meta.Partition, except NodeID) (peers []election.Peer) {
 	for _, id := range s.Replicas {
 		if id != except {
-			peers = append(peers, election.Peer{Node: id, InSync: slices.Contains(s.ISR, id), Complete: s.Complete(id)})
+			peers = append(peers, election.Peer{
+				Node: id, InSync: slices.Contains(s.ISR, id), Complete: s.Complete(id),
+				Joining: len(s.Former) > 0 && !slices.Contains(s.Former, id),
+			})
 		}
 	}
 	return peers
@@ -120,7 +123,7 @@ func (b *Broker) queryNode(ctx context.Context, node NodeID, requests []logReque
 			r.peer.Log = logs[i]
 		}
 		if r.peer.Log != nil && !r.peer.Log.Usable() {
-			r.peer.InSync, r.peer.Complete = false, false
+			r.peer.InSync, r.peer.Complete, r.peer.WasComplete = false, false, false
 		}
 		r.peer.Responded = r.peer.Log != nil || errors.Is(err, forward.ErrMalformed)
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,20 +23,28 @@ import (
 // has added it to the ISR, or it has been compared with the other replicas' logs. Before
 // that, the node does not serve a partition that the metadata says it leads.
 //
+// The comparison needs another complete replica, however long that one is offline, unless
+// the log is known not to be stale: from a clean shutdown (replica_shutdown.go), or because
+// it has caught up with a complete replica as a follower.
+//
 // The leader that added it may itself have been stale. So until it has seen all replicas,
 // a follower with a longer log challenges it, and it compares again.
 
 const (
 	// checkGrace is how long after its start a node waits for replicas that are offline,
-	// if it could commit without them.
+	// if it does not require them.
 	checkGrace = 5 * time.Second
 	// checkPause is the wait between two attempts to compare a log.
 	checkPause = 50 * time.Millisecond
+	// checkIdlePause replaces it while only offline nodes are awaited. Their return ends it early.
+	checkIdlePause = time.Second
 )
 
 // logCheck is the state of that check for one partition.
 type logCheck struct {
 	unconfirmed atomic.Bool
+	// suspect: nothing has shown yet that the unconfirmed log is not from an older disk.
+	suspect atomic.Bool
 	// contestable: some replica has been neither compared nor in sync with this one since the start.
 	contestable atomic.Bool
 	// followed: a leader has reported its watermark to this process.
@@ -56,6 +65,15 @@ type logCheck struct {
 	silent []NodeID
 	// challenged is when a follower last showed a longer log; zero once that is settled.
 	challenged time.Time
+	// wasComplete are the replicas that were complete in an earlier state, while the log was suspect.
+	wasComplete []NodeID
+
+	// Only checkLogs uses the rest.
+
+	// reference is the log of a complete replica that a suspect follower is catching up with.
+	reference *election.Log
+	// required are the replicas that the leader last logged as awaited.
+	required []NodeID
 }
 
 // mayLead reports whether this node may serve a partition whose leader it is.
@@ -74,6 +92,7 @@ func (c *logCheck) mayLead(s *meta.Partition) bool {
 
 func (c *logCheck) confirm() {
 	c.unconfirmed.Store(false)
+	c.suspect.Store(false)
 	c.committed.Store(0)
 }
 
@@ -83,6 +102,15 @@ func (c *logCheck) noteState(node NodeID, was, is *meta.Partition) {
 	joined := (was.Lost || !slices.Contains(was.ISR, node)) && !is.Lost && slices.Contains(is.ISR, node)
 	if joined && is.Leader != 0 && (is.Leader != node || !was.Complete(node)) {
 		c.confirm()
+	}
+	if c.suspect.Load() {
+		c.mu.Lock()
+		for _, n := range was.Replicas {
+			if was.Complete(n) && !slices.Contains(c.wasComplete, n) {
+				c.wasComplete = append(c.wasComplete, n)
+			}
+		}
+		c.mu.Unlock()
 	}
 	// An operator's choice is not challenged either.
 	if !c.unconfirmed.Load() && (len(is.ISR) == len(is.Replicas) || joined && was.Leader == 0 && is.Leader == node && !was.Complete(node)) {
@@ -124,35 +152,70 @@ func (c *logCheck) noteResponse(node NodeID) {
 
 func (b *Broker) checkGrace() time.Duration { return cmp.Or(b.o.Tuning.LogCheckGrace, checkGrace) }
 
-// queueCheck has an unconfirmed log compared if this node is to lead it.
+// queueCheck has a log compared if it is unconfirmed and this node is to lead it, or if it is
+// suspect and this node could be elected.
 func (b *Broker) queueCheck(e *topicEntry, p *partitionEntry) {
-	if p.check.unconfirmed.Load() && p.state.Load().Leader == b.o.Node {
+	if s := p.state.Load(); p.check.unconfirmed.Load() && s.Leader == b.o.Node || p.check.suspect.Load() && s.Complete(b.o.Node) {
 		b.checks.add(e, p)
 	}
 }
 
-// LogsCompared reports that the node serves the partitions that it led at its start, or
-// has waited long enough for their other replicas.
+// LogsCompared reports that the node has compared the logs that it had at its start, or has
+// waited for the grace period.
 func (b *Broker) LogsCompared() bool { return b.compared.Load() }
 
 // checkLogs compares the logs of the queued partitions until Close.
 func (b *Broker) checkLogs() {
 	started := b.o.Now()
+	pending := map[*partitionEntry]*topicEntry{}
 	for {
+		maps.Copy(pending, b.checks.take())
 		expired := b.o.Now().Sub(started) > b.checkGrace()
-		again := b.checkRound(b.checks.take(), expired)
-		if expired || !again {
+		unfinished := b.checkRound(pending, expired)
+		clear(pending)
+		var waiting []waitingPartition
+		idle := expired
+		for _, c := range unfinished {
+			pending[c.part] = c.entry
+			required := b.noteRequired(c)
+			if len(required) > 0 {
+				waiting = append(waiting, waitingPartition{c.entry.topic.ID[:], c.part.number, c.state.LeaderEpoch, required})
+			}
+			idle = idle && len(required) > 0 && !slices.ContainsFunc(required, func(n NodeID) bool { return !b.fenced(n) })
+		}
+		published := b.publishWaiting(waiting)
+		if expired || len(pending) == 0 {
 			b.compared.Store(true)
 		}
-		if again {
+		var retry <-chan time.Time
+		if len(pending) > 0 || !published {
 			sleepFor(b.ctx, checkPause)
+			if retry = time.After(checkIdlePause); !idle {
+				signal(b.checks.wake)
+			}
 		}
 		select {
 		case <-b.checks.wake:
+		case <-retry:
 		case <-b.ctx.Done():
 			return
 		}
 	}
+}
+
+// noteRequired returns the replicas that a leader still waits for after the grace period, and
+// logs them when they change.
+func (b *Broker) noteRequired(c *comparison) []NodeID {
+	if !c.Expired || c.state.Leader != b.o.Node {
+		return nil
+	}
+	required := c.Required()
+	if len(required) > 0 && !slices.Equal(required, c.part.check.required) {
+		b.o.Logger.Warn("partition is offline until its log is compared with other replicas; start their nodes, or run an unclean election",
+			"topic", c.entry.topic.Name, "partition", c.part.number, "log_end", c.Own.End, "waiting_for", required)
+	}
+	c.part.check.required = required
+	return required
 }
 
 // comparison is one partition of a round.
@@ -161,10 +224,12 @@ type comparison struct {
 	entry *topicEntry
 	part  *partitionEntry
 	state *meta.Partition
+
+	finished bool
 }
 
-// checkRound compares logs once, and reports whether it has queued any of them again.
-func (b *Broker) checkRound(parts map[*partitionEntry]*topicEntry, expired bool) (again bool) {
+// checkRound compares logs once, and returns the comparisons that have to be repeated.
+func (b *Broker) checkRound(parts map[*partitionEntry]*topicEntry, expired bool) (unfinished []*comparison) {
 	var list []*comparison
 	var requests []logRequest
 	probes := map[*election.Peer]*partitionEntry{}
@@ -185,7 +250,7 @@ func (b *Broker) checkRound(parts map[*partitionEntry]*topicEntry, expired bool)
 		}
 	}
 	if len(list)+len(probes) == 0 {
-		return false
+		return nil
 	}
 	epochs := b.queryLogs(b.ctx, requests)
 	for peer, p := range probes {
@@ -193,21 +258,14 @@ func (b *Broker) checkRound(parts map[*partitionEntry]*topicEntry, expired bool)
 			p.check.noteResponse(peer.Node)
 		}
 	}
-	var waiting atomic.Int64
 	var g errgroup.Group
 	g.SetLimit(rolesParallel)
 	for _, c := range list {
-		g.Go(func() error {
-			if !b.conclude(c, epochs) {
-				waiting.Add(1)
-				b.checks.add(c.entry, c.part)
-			}
-			return nil
-		})
+		g.Go(func() error { c.finished = b.conclude(c, epochs); return nil })
 	}
 	_ = g.Wait()
 	b.cache.advance(0) // requests that wait for a leader try again
-	return waiting.Load() > 0
+	return slices.DeleteFunc(list, func(c *comparison) bool { return c.finished })
 }
 
 // newComparison is nil if there is nothing to do. That of a follower which knows that
@@ -219,10 +277,11 @@ func (b *Broker) newComparison(e *topicEntry, p *partitionEntry, expired bool) *
 	}
 	c := &comparison{entry: e, part: p, state: s}
 	c.Own = *b.describeLog(p, forward.LogQuery{ID: logID(e.topic.ID, p.number)})
+	c.Suspect = p.check.stillSuspect(&c.Own)
 	switch {
 	case s.Leader != b.o.Node && c.Own.Committed > c.Own.End:
 		return c
-	case s.Leader != b.o.Node || p.check.mayLead(s):
+	case s.Leader != b.o.Node && !c.Suspect, s.Leader == b.o.Node && p.check.mayLead(s):
 		return nil
 	}
 	c.Peers, c.MinISR, c.Expired = peersOf(s, b.o.Node), b.minISR(e, s), expired
@@ -232,16 +291,32 @@ func (b *Broker) newComparison(e *topicEntry, p *partitionEntry, expired bool) *
 	}
 	p.check.mu.Lock()
 	defer p.check.mu.Unlock()
+	for i := range c.Peers {
+		c.Peers[i].WasComplete = slices.Contains(p.check.wasComplete, c.Peers[i].Node)
+	}
 	if c.Challenged = !p.check.challenged.IsZero(); c.Challenged {
 		c.Expired = b.o.Now().Sub(p.check.challenged) > b.checkGrace()
 	}
 	return c
 }
 
+// stillSuspect clears the suspicion once the log has caught up with its reference.
+func (c *logCheck) stillSuspect(own *election.Log) bool {
+	if c.reference != nil && !c.reference.Ahead(own) {
+		c.suspect.Store(false)
+	}
+	return c.suspect.Load()
+}
+
 // conclude acts on a comparison, and reports whether it is finished.
 func (b *Broker) conclude(c *comparison, epochs map[NodeID]uint64) (finished bool) {
-	action, successor := c.Decide()
 	check := &c.part.check
+	if c.state.Leader != b.o.Node && len(c.Peers) > 0 {
+		// Under load the leader is always ahead, so the next round checks this reference again.
+		check.reference = cmp.Or(c.Reference(), check.reference)
+		return !check.stillSuspect(&c.Own)
+	}
+	action, successor := c.Decide()
 	check.mu.Lock()
 	ended := check.ended == int64(c.state.LeaderEpoch)+1
 	check.mu.Unlock()
@@ -259,6 +334,7 @@ func (b *Broker) conclude(c *comparison, epochs map[NodeID]uint64) (finished boo
 		b.o.Logger.Warn("leading with a log that no other complete replica has confirmed since the restart",
 			"topic", c.entry.topic.Name, "partition", c.part.number, "log_end", c.Own.End, "eligible", c.state.Eligible)
 		check.allow(c)
+		check.suspect.Store(false)
 	}
 	b.reapplyState(c.part)
 	b.adoptLogStart(c)
@@ -284,14 +360,11 @@ func (c *logCheck) allow(by *comparison) {
 // demote gives up this node's place in the ISR, or with itself as the successor gets a
 // new leader epoch. It reports whether that was applied.
 func (b *Broker) demote(c *comparison, successor NodeID, successorEpoch uint64) bool {
-	id, check := c.entry.topic.ID, &c.part.check
-	var cmd meta.Command = &meta.DemoteReplica{
-		TopicID: id, Partition: c.part.number, PartitionEpoch: c.state.PartitionEpoch,
+	check := &c.part.check
+	cmd := b.demotion(&meta.DemoteReplica{
+		TopicID: c.entry.topic.ID, Partition: c.part.number, PartitionEpoch: c.state.PartitionEpoch,
 		Broker: b.o.Node, BrokerEpoch: b.Epoch(), Successor: successor, SuccessorEpoch: successorEpoch, Trim: c.missedTrim(successor),
-	}
-	if !b.agreedOn(format.EligibleReplicas) {
-		cmd = &meta.LeaveISR{TopicID: id, Partition: c.part.number, Broker: b.o.Node, BrokerEpoch: b.Epoch()}
-	}
+	})
 	check.mu.Lock()
 	check.ended = int64(c.state.LeaderEpoch) + 1 // it may be applied even if it times out
 	check.mu.Unlock()
@@ -306,6 +379,14 @@ func (b *Broker) demote(c *comparison, successor NodeID, successorEpoch uint64) 
 			"topic", c.entry.topic.Name, "partition", c.part.number, "log_end", c.Own.End, "successor", successor)
 	}
 	return true
+}
+
+// demotion is d, or the closest command that the cluster's version has.
+func (b *Broker) demotion(d *meta.DemoteReplica) meta.Command {
+	if !b.agreedOn(format.EligibleReplicas) {
+		return &meta.LeaveISR{TopicID: d.TopicID, Partition: d.Partition, Broker: d.Broker, BrokerEpoch: d.BrokerEpoch}
+	}
+	return d
 }
 
 // adoptLogStart repeats a trim that this node's disk has lost. The other disk may be the

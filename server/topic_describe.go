@@ -120,12 +120,12 @@ func (b *Broker) Partition(ctx context.Context, topic string, p int32) (Partitio
 // describe returns a partition's metadata, and its offsets if the leader is reachable. It does
 // not open a partition that was never used, because that is empty.
 func (b *Broker) describe(ctx context.Context, e *topicEntry, p *partitionEntry) (PartitionInfo, error) {
-	info := p.info()
+	info := b.partitionInfo(e, p)
 	log, used := b.store.Log(logID(e.topic.ID, p.number))
 	if used {
 		info.Bytes = log.Size()
 	}
-	if info.Leader != b.o.Node {
+	if info.ServingLeader() != b.o.Node {
 		return b.describeRemote(ctx, e, info), nil
 	}
 	if !used {
@@ -143,7 +143,7 @@ func (b *Broker) describe(ctx context.Context, e *topicEntry, p *partitionEntry)
 // describeRemote adds the offsets from a leader on another node. They stay unknown if it does
 // not respond within a second.
 func (b *Broker) describeRemote(ctx context.Context, e *topicEntry, info PartitionInfo) PartitionInfo {
-	if b.peers == nil || info.Leader == 0 {
+	if b.peers == nil || info.ServingLeader() == 0 {
 		return info
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -165,25 +165,25 @@ func (b *Broker) PartitionStates(topic string) ([]PartitionInfo, error) {
 	}
 	list := make([]PartitionInfo, len(e.partitions))
 	for i, p := range e.partitions {
-		list[i] = p.info()
+		list[i] = b.partitionInfo(e, p)
 	}
 	return list, nil
 }
 
 // PartitionState is PartitionStates for one partition.
 func (b *Broker) PartitionState(topic string, p int32) (PartitionInfo, error) {
-	_, part, err := b.cache.partition(topic, p)
+	e, part, err := b.cache.partition(topic, p)
 	if err != nil {
 		return PartitionInfo{}, err
 	}
-	return part.info(), nil
+	return b.partitionInfo(e, part), nil
 }
 
-func (p *partitionEntry) info() PartitionInfo {
+func (b *Broker) partitionInfo(e *topicEntry, p *partitionEntry) PartitionInfo {
 	s := p.state.Load()
 	return PartitionInfo{
 		Partition: p.number, Leader: s.Leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
-		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible, Target: s.Target,
+		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible, Target: s.Target, WaitingFor: b.WaitingFor(e.topic.ID, p.number, s.LeaderEpoch),
 	}
 }
 
@@ -217,7 +217,7 @@ func (b *Broker) TopicStats(ctx context.Context, topics []Topic) []TopicStats {
 			continue // deleted since it was listed
 		}
 		for _, p := range e.partitions[:min(len(e.partitions), int(t.Partitions))] {
-			if leader := p.state.Load().Leader; leader != 0 {
+			if leader := b.partitionInfo(e, p).ServingLeader(); leader != 0 {
 				byLeader[leader] = append(byLeader[leader], logID(t.ID, p.number))
 			}
 		}

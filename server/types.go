@@ -66,12 +66,23 @@ type PartitionInfo struct {
 	ISR            []NodeID
 	// Eligible are outside the ISR, but have all committed records and can be elected.
 	Eligible []NodeID
+	// WaitingFor are the replicas whose logs the restarted Leader must compare with its own
+	// before it serves.
+	WaitingFor []NodeID
 	// Target is what a reassignment leads to; nil when there is none.
 	Target  []NodeID
 	Offsets partition.Offsets
 	// OffsetsKnown is false where another node leads and was not asked.
 	OffsetsKnown bool
 	Bytes        int64
+}
+
+// ServingLeader is the leader to report to clients: 0 while it waits for other replicas.
+func (i PartitionInfo) ServingLeader() NodeID {
+	if len(i.WaitingFor) > 0 {
+		return 0
+	}
+	return i.Leader
 }
 
 // ReadRequest asks for whole batches from Offset on.

@@ -2425,6 +2425,9 @@ type Partition struct {
 
 	// UnderSpread Whether the replicas are in fewer racks than they could be. Present only in the list of a topic's partitions, and absent during a reassignment or if no node has a rack.
 	UnderSpread *bool `json:"under_spread,omitempty"`
+
+	// WaitingFor Present while the partition is offline because a restarted replica must compare its log with those on these nodes before it leads. Start one of them, or run an unclean election.
+	WaitingFor *[]int32 `json:"waiting_for,omitempty"`
 }
 
 // PartitionList defines model for PartitionList.
@@ -3161,10 +3164,12 @@ type Topic struct {
 	Id openapi_types.UUID `json:"id"`
 
 	// Internal Whether this is an internal topic managed by Chronik.
-	Internal          bool   `json:"internal"`
-	Name              string `json:"name"`
-	Partitions        int32  `json:"partitions"`
-	ReplicationFactor int32  `json:"replication_factor"`
+	Internal   bool   `json:"internal"`
+	Name       string `json:"name"`
+	Partitions int32  `json:"partitions"`
+
+	// ReplicationFactor The number of replicas of each partition. If reassignments have made them differ, the largest number.
+	ReplicationFactor int32 `json:"replication_factor"`
 
 	// Stats A topic's size, summed over its partitions. Present only in a topic list with `stats=true`.
 	Stats *TopicStats `json:"stats,omitempty"`

@@ -136,7 +136,14 @@ func (c TopicDescribeCmd) Run(ctx context.Context, streams Streams, api *client.
 		}
 		rows = append(rows, row)
 	}
-	return writeTable(streams.Out, "PARTITION LEADER EPOCH REPLICAS ISR START HIGH STABLE BYTES", rows)
+	err = writeTable(streams.Out, "PARTITION LEADER EPOCH REPLICAS ISR START HIGH STABLE BYTES", rows)
+	for _, p := range partitions {
+		if p.WaitingFor != nil {
+			fmt.Fprintf(streams.Err, "Partition %d is offline until its log is compared with the replica on node %s.\n",
+				p.Partition, list(*p.WaitingFor))
+		}
+	}
+	return err
 }
 
 // writeConfigs lists configs; a star marks those that were set.

@@ -60,6 +60,8 @@ type Partition struct {
 	HighWatermark    int64   `json:"high_watermark"`
 	LastStableOffset int64   `json:"last_stable_offset"`
 	Bytes            int64   `json:"bytes"`
+	// WaitingFor is set while the partition is offline until one of these nodes returns.
+	WaitingFor *[]int32 `json:"waiting_for,omitempty"`
 	// UnderSpread is set if the replicas are in fewer racks than they could be.
 	UnderSpread bool `json:"under_spread,omitempty"`
 	// OffsetsUnknown: nobody leads the partition, or its leader did not answer.

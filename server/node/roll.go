@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server"
 )
 
 // Whoever restarts nodes one after the other goes on when a node is ready, or
@@ -34,7 +35,7 @@ func (n *Node) catchUp() error {
 		return errors.New("logs are still being compared with the other replicas")
 	}
 	behind := 0
-	n.raft.View(func(img *meta.Image) { behind = lacking(img, n.cfg.NodeID) })
+	n.raft.View(func(img *meta.Image) { behind = lacking(img, n.cfg.NodeID, n.broker.WaitingFor) })
 	if behind > 0 {
 		return fmt.Errorf("%d partition(s) on this node are not in sync yet", behind)
 	}
@@ -45,12 +46,13 @@ func (n *Node) catchUp() error {
 // lacking counts the partitions whose copy on a node is not in sync. Those that
 // nobody leads don't count: the node that could may wait for this one. Nor do
 // those that are being moved, which may take hours.
-func lacking(img *meta.Image, id meta.NodeID) (behind int) {
+func lacking(img *meta.Image, id meta.NodeID, waitingFor func(server.TopicID, int32, int32) []meta.NodeID) (behind int) {
 	topics, _ := img.Topics("", "", 0)
 	for _, t := range topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if p.Leader != 0 && len(p.Target) == 0 && slices.Contains(p.Replicas, id) && !slices.Contains(p.ISR, id) {
+			served := p.Leader != 0 && len(waitingFor(t.ID, int32(i), p.LeaderEpoch)) == 0
+			if served && len(p.Target) == 0 && slices.Contains(p.Replicas, id) && !slices.Contains(p.ISR, id) {
 				behind++
 			}
 		}

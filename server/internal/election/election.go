@@ -3,7 +3,9 @@
 //
 // The metadata records which replicas were complete when they last ran, but cannot
 // detect that a node restarted with an older disk. So a replica that has not been in
-// sync since its process started compares logs before it serves as the leader.
+// sync since its process started compares logs before it serves as the leader. Unless
+// its disk is known to be current, it needs a second log that has all committed records,
+// and no timeout replaces that.
 package election
 
 import "github.com/chroniklog/chronik/server/partition"
@@ -47,6 +49,11 @@ type Peer struct {
 	Node int32
 	// Complete replicas are in the ISR or eligible.
 	InSync, Complete bool
+	// WasComplete at some time since this process started. It then has every record that
+	// this process's disk could have lost.
+	WasComplete bool
+	// Joining replicas are being added by a reassignment.
+	Joining bool
 	// Responded without a Log, the node has an older release.
 	Responded bool
 	Log       *Log
@@ -58,7 +65,10 @@ type Comparison struct {
 	Peers []Peer
 	// MinISR logs, including Own, are compared however long that takes.
 	MinISR int
-	// Expired: the time to wait for more responses is over.
+	// Suspect: Own may be from an older disk, because its last process did not shut down
+	// cleanly and no complete replica has confirmed it since.
+	Suspect bool
+	// Expired: the time to wait for responses that are not required is over.
 	Expired bool
 	// Challenged: a follower has shown a log that is ahead, after the leader began to
 	// serve without it.
@@ -75,7 +85,7 @@ const (
 	Wait Action = iota
 	// Lead: another complete replica, or every replica, has confirmed the log.
 	Lead
-	// LeadUnconfirmed, because the replicas that could confirm the log are offline.
+	// LeadUnconfirmed: the log is not suspect, and the replicas that could confirm it are offline.
 	LeadUnconfirmed
 	// Resign from the leadership and the ISR.
 	Resign
@@ -87,12 +97,11 @@ func (c *Comparison) Decide() (action Action, successor int32) {
 	if p := c.best(func(p *Peer) bool { return p.Complete }); p != nil {
 		return Resign, p.Node
 	}
-	responded := c.count(func(p *Peer) bool { return p.Responded })
 	confirmed := c.count(func(p *Peer) bool { return p.Responded && p.Complete }) > 0
-	all := responded == len(c.Peers)
+	all := c.count(func(p *Peer) bool { return !p.Responded }) == 0
 	switch {
 	case all:
-	case responded < c.MinISR-1: // nothing could be committed anyway
+	case len(c.Required()) > 0:
 		return Wait, 0
 	case c.Expired:
 	case !confirmed || c.Challenged || c.count(func(p *Peer) bool { return p.InSync && !p.Responded }) > 0:
@@ -110,6 +119,46 @@ func (c *Comparison) Decide() (action Action, successor int32) {
 		return Lead, 0
 	}
 	return LeadUnconfirmed, 0
+}
+
+// Required returns the replicas that the leader waits for without a time limit. The
+// response of some of them may be enough.
+func (c *Comparison) Required() []int32 {
+	witness := func(p *Peer) bool { return p.Complete || p.WasComplete }
+	if c.Suspect && c.count(func(p *Peer) bool { return p.Responded && witness(p) }) == 0 {
+		if nodes := c.silent(witness); len(nodes) > 0 {
+			return nodes
+		}
+		// As the only complete replica, it can be stale if any other one is ahead.
+		if nodes := c.silent(func(p *Peer) bool { return !p.Joining }); len(nodes) > 0 {
+			return nodes
+		}
+	}
+	if c.count(func(p *Peer) bool { return p.Responded }) < c.MinISR-1 { // nothing could be committed anyway
+		return c.silent(func(*Peer) bool { return true })
+	}
+	return nil
+}
+
+// silent lists the matching peers that have not responded.
+func (c *Comparison) silent(match func(*Peer) bool) (nodes []int32) {
+	for i := range c.Peers {
+		if p := &c.Peers[i]; !p.Responded && match(p) {
+			nodes = append(nodes, p.Node)
+		}
+	}
+	return nodes
+}
+
+// Reference returns the most recent log among the complete peers, nil if none has described
+// one. A follower that has caught up with it has every record committed before the comparison.
+func (c *Comparison) Reference() (log *Log) {
+	for _, p := range c.Peers {
+		if p.Complete && p.Log != nil && (log == nil || p.Log.Ahead(log)) {
+			log = p.Log
+		}
+	}
+	return log
 }
 
 // fallback is the successor of a leader that certainly lacks committed records: none
