@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/config"
 )
 
@@ -36,7 +37,7 @@ func TestWhoIsInSync(t *testing.T) {
 	img, apply := trio(t)
 	want := func(why string, behind int, others bool) {
 		t.Helper()
-		if n, ok := lacking(img, 2), whole(img, 1); n != behind || ok != others {
+		if n, ok := lacking(img, 2, new(server.Broker).WaitingFor), whole(img, 1); n != behind || ok != others {
 			t.Errorf("%s: node 2 lacks %d, the others are whole: %v", why, n, ok)
 		}
 	}

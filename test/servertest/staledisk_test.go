@@ -31,16 +31,26 @@ type diskCluster struct {
 	acked []string
 }
 
+func diskTuning(assumeCleanShutdown bool) Option {
+	return WithTuning(node.Tuning{
+		Broker: server.Tuning{
+			LogCheckGrace: 200 * time.Millisecond, SnapshotInterval: 20 * time.Millisecond, AssumeCleanShutdown: assumeCleanShutdown,
+		},
+		Controller: func(r *controller.Rules) { r.CareMs = 50 },
+	})
+}
+
+// undetectedStaleDisk lets a stale leader serve after the grace period, as it does if the
+// metadata of the running nodes is from the time of its snapshot.
+func undetectedStaleDisk() Option { return diskTuning(true) }
+
 func startDiskCluster(t *testing.T, size int, replicas []server.NodeID, configs map[string]string, opts ...Option) *diskCluster {
 	t.Helper()
 	c := &diskCluster{t: t, Cluster: StartCluster(t, size, append([]Option{
 		WithNetwork(new(Network)),
 		PerNode(func(int32) []Option { return []Option{WithFS(vfs.NewMem())} }),
 		WithConfig(func(cfg *config.Config) { cfg.JournalBytes, cfg.RetentionCheckInterval = 1<<20, 20*time.Millisecond }),
-		WithTuning(node.Tuning{
-			Broker:     server.Tuning{LogCheckGrace: 200 * time.Millisecond, SnapshotInterval: 20 * time.Millisecond},
-			Controller: func(r *controller.Rules) { r.CareMs = 50 },
-		}),
+		diskTuning(false),
 	}, opts...)...)}
 	t.Cleanup(func() {
 		c.Crash(0, slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return !n.Running() })...)
@@ -152,7 +162,7 @@ func TestStaleFollowerIsElectedAndTruncatesNoOtherReplica(t *testing.T) {
 // The stale leader has stopped waiting for the other replica, but has appended nothing.
 func TestLateReplicaReplacesAStaleLeader(t *testing.T) {
 	t.Parallel()
-	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil)
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil, undetectedStaleDisk())
 	stale := c.Nodes[0]
 	c.write(stale, 2)
 	restore := c.snapshot(stale)
@@ -169,7 +179,7 @@ func TestLateReplicaReplacesAStaleLeader(t *testing.T) {
 // The late replica's fetches reach the stale leader, but the leader can't ask for its log.
 func TestLateReplicaKeepsItsLogUntilItIsCompared(t *testing.T) {
 	t.Parallel()
-	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil)
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil, undetectedStaleDisk())
 	stale, late := c.Nodes[0], c.Nodes[1]
 	c.write(stale, 2)
 	restore := c.snapshot(stale)
@@ -202,7 +212,7 @@ func TestLateReplicaKeepsItsLogUntilItIsCompared(t *testing.T) {
 // The stale leader uses the offsets below the trim again.
 func TestStoredTrimKeepsLaterRecords(t *testing.T) {
 	t.Parallel()
-	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, map[string]string{"min.insync.replicas": "2"})
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, map[string]string{"min.insync.replicas": "2"}, undetectedStaleDisk())
 	stale, other := c.Nodes[0], c.Nodes[1]
 	c.write(stale, 1)
 	restore := c.snapshot(stale)
@@ -392,7 +402,7 @@ func closeConnectionsAt(t *testing.T, addr string) (release func()) {
 // address refuses no connection, so it is still in the ISR when node 3 has caught up.
 func TestLateReplicaReplacesTheSuccessorOfAStaleLeader(t *testing.T) {
 	t.Parallel()
-	c := startDiskCluster(t, 3, []server.NodeID{3, 1, 2}, nil)
+	c := startDiskCluster(t, 3, []server.NodeID{3, 1, 2}, nil, undetectedStaleDisk())
 	stale, late, lagging := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	c.write(stale, 1)
 	restore := c.snapshot(stale)

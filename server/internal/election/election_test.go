@@ -1,6 +1,7 @@
 package election
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/chroniklog/chronik/server/partition"
@@ -58,6 +59,33 @@ func TestDecide(t *testing.T) {
 		}
 		if action, successor := c.c.Decide(); action != c.action || successor != c.successor {
 			t.Errorf("%s: action %d with successor %d, want %d with %d", name, action, successor, c.action, c.successor)
+		}
+	}
+}
+
+// No timeout lets a suspect log lead, or hand over to a replica that may be incomplete.
+func TestSuspectLogWaitsForACompleteReplica(t *testing.T) {
+	continued := &Log{LastEpoch: 1, End: 12, Common: partition.EpochEnd{Epoch: 1, End: 12}}
+	resigned := Peer{Node: 2, WasComplete: true, Responded: true, Log: log(1, 9)}
+	for name, c := range map[string]struct {
+		peers    []Peer
+		required []int32
+		action   Action
+	}{
+		"in-sync replica is offline":  {[]Peer{inSync(2, nil), lagging(3, log(1, 10))}, []int32{2}, Wait},
+		"eligible replica is offline": {[]Peer{eligible(2, nil), lagging(3, log(1, 5))}, []int32{2}, Wait},
+		"lagging replica is ahead":    {[]Peer{eligible(2, nil), lagging(3, continued)}, []int32{2}, Wait},
+		"either complete replica":     {[]Peer{inSync(2, nil), eligible(3, nil), lagging(4, nil)}, []int32{2, 3}, Wait},
+		"one of them confirms":        {[]Peer{inSync(2, nil), eligible(3, log(1, 10))}, nil, Lead},
+		"only complete replica":       {[]Peer{lagging(2, nil), lagging(3, log(1, 5))}, []int32{2}, Wait},
+		"all have responded":          {[]Peer{lagging(2, log(1, 5)), lagging(3, log(1, 5))}, nil, Lead},
+		"new replica is offline":      {[]Peer{{Node: 2, Joining: true}}, nil, LeadUnconfirmed},
+		"predecessor was behind":      {[]Peer{resigned, lagging(3, nil)}, nil, LeadUnconfirmed},
+	} {
+		comparison := Comparison{Own: *log(1, 10), Peers: c.peers, Suspect: true, Expired: true}
+		action, _ := comparison.Decide()
+		if required := comparison.Required(); action != c.action || !slices.Equal(required, c.required) {
+			t.Errorf("%s: action %d requiring %v, want %d requiring %v", name, action, required, c.action, c.required)
 		}
 	}
 }
