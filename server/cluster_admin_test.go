@@ -120,7 +120,7 @@ func TestDrainShrinksReplication(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return fmt.Sprint(b.minISR(e, e.partitions[0].state.Load()))
+		return fmt.Sprint(b.defaultMinISR(int(e.topic.ReplicationFactor)))
 	}
 	inSync(t, b, "t", 0)
 	inSync(t, b, "t", 1)

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,7 +25,7 @@ func (c *diskCluster) awaitWaiting(n *Node, nodes ...server.NodeID) {
 		HighWatermark *int64  `json:"high_watermark"`
 	}
 	r := call(c.t, n, "GET /v1/topics/t/partitions/0", "")
-	if err := json.Unmarshal([]byte(r.body), &p); err != nil || p.Leader != 0 || p.HighWatermark != nil || !slices.Equal(p.WaitingFor, nodes) {
+	if err := json.Unmarshal(r.body, &p); err != nil || p.Leader != 0 || p.HighWatermark != nil || !slices.Equal(p.WaitingFor, nodes) {
 		c.t.Errorf("the partition is %s, %v", r.body, err)
 	}
 	if cluster, gauge := n.Broker.Cluster().OfflinePartitions, n.Broker.State().OfflinePartitions; cluster != 1 || gauge != 1 {
@@ -59,10 +60,10 @@ func TestStaleLeaderWaitsForTheOnlyCompleteReplica(t *testing.T) {
 	c := startWithStaleLeader(t)
 	stale, lagging := c.Nodes[0], c.Nodes[2]
 	c.awaitWaiting(stale, 2)
-	if _, err := stale.Broker.LedLogs().Offsets(t.Context(), "t", 0); !errors.Is(err, server.ErrNoLeader) || !strings.Contains(err.Error(), "nodes [2]") {
+	if _, err := stale.Broker.LedLogs().Offsets("t", 0); !errors.Is(err, server.ErrNoLeader) || !strings.Contains(err.Error(), "nodes [2]") {
 		t.Errorf("the stale leader responds with %v", err)
 	}
-	wait.Until(t, "node 3 is ready", func() bool { return call(t, lagging, "GET /readyz", "").status == http.StatusOK })
+	wait.Until(t, "node 3 is ready", func() bool { return call(t, lagging, "GET /readyz", "").StatusCode == http.StatusOK })
 
 	// A clean shutdown does not vouch for a log that was never confirmed.
 	c.Stop(stale)
@@ -130,13 +131,17 @@ func TestSuccessorOfARestartedLeaderNeedsNoThirdReplica(t *testing.T) {
 // The partition is idle, so only the follower's own comparison can confirm its log.
 func TestFollowerThatComparedItsLogTakesOver(t *testing.T) {
 	t.Parallel()
-	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil, WithTuning(node.Tuning{Broker: server.Tuning{LogCheckGrace: 2 * time.Second}}))
+	const grace = time.Minute
+	var skipped atomic.Int64
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil, WithTuning(node.Tuning{Broker: server.Tuning{LogCheckGrace: grace}}),
+		WithClock(func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }))
 	follower := c.Nodes[1]
 	c.write(follower, 2)
 	c.Crash(1, c.Nodes...)
 	c.start(c.Nodes...)
 	c.awaitISR(follower, 1, 2)
 	wait.Until(t, "the follower has compared its log", follower.Broker.LogsCompared)
+	skipped.Store(int64(grace))
 	c.Crash(1, c.Nodes[0])
 	c.awaitISR(follower, 2)
 	c.wantAcknowledged(follower)
