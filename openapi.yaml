@@ -2581,7 +2581,8 @@ paths:
 
         With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete.
         **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are
-        permanently lost. With `dry_run`, nothing changes and the response shows what would be lost.
+        permanently lost, or the nodes in the partition's `waiting_for` do not return. With `dry_run`, nothing changes and
+        the response shows what would be lost.
       requestBody:
         required: false
         content:
@@ -4160,7 +4161,7 @@ components:
           items: {type: integer, format: int32}
           description: >-
             Present while the partition is offline because a restarted replica must compare its log with those on these
-            nodes before it leads. Start one of them, or run an unclean election.
+            nodes before it leads. Start them, or run an unclean election.
         target:
           type: array
           items: {type: integer, format: int32}

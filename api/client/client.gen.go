@@ -2426,7 +2426,7 @@ type Partition struct {
 	// UnderSpread Whether the replicas are in fewer racks than they could be. Present only in the list of a topic's partitions, and absent during a reassignment or if no node has a rack.
 	UnderSpread *bool `json:"under_spread,omitempty"`
 
-	// WaitingFor Present while the partition is offline because a restarted replica must compare its log with those on these nodes before it leads. Start one of them, or run an unclean election.
+	// WaitingFor Present while the partition is offline because a restarted replica must compare its log with those on these nodes before it leads. Start them, or run an unclean election.
 	WaitingFor *[]int32 `json:"waiting_for,omitempty"`
 }
 
@@ -4920,7 +4920,7 @@ type ClientInterface interface {
 	//
 	// Returns leadership of each partition to its preferred (first) replica, if that replica is live, in sync and not draining. The controller also does this periodically.
 	//
-	// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost. With `dry_run`, nothing changes and the response shows what would be lost.
+	// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost, or the nodes in the partition's `waiting_for` do not return. With `dry_run`, nothing changes and the response shows what would be lost.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -4931,7 +4931,7 @@ type ClientInterface interface {
 	//
 	// Returns leadership of each partition to its preferred (first) replica, if that replica is live, in sync and not draining. The controller also does this periodically.
 	//
-	// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost. With `dry_run`, nothing changes and the response shows what would be lost.
+	// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost, or the nodes in the partition's `waiting_for` do not return. With `dry_run`, nothing changes and the response shows what would be lost.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -5993,7 +5993,7 @@ func (c *Client) MoveController(ctx context.Context, body MoveControllerJSONRequ
 //
 // Returns leadership of each partition to its preferred (first) replica, if that replica is live, in sync and not draining. The controller also does this periodically.
 //
-// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost. With `dry_run`, nothing changes and the response shows what would be lost.
+// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost, or the nodes in the partition's `waiting_for` do not return. With `dry_run`, nothing changes and the response shows what would be lost.
 //
 // Takes any type of body and a specified content type.
 //
@@ -6014,7 +6014,7 @@ func (c *Client) ElectLeadersWithBody(ctx context.Context, contentType string, b
 //
 // Returns leadership of each partition to its preferred (first) replica, if that replica is live, in sync and not draining. The controller also does this periodically.
 //
-// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost. With `dry_run`, nothing changes and the response shows what would be lost.
+// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost, or the nodes in the partition's `waiting_for` do not return. With `dry_run`, nothing changes and the response shows what would be lost.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -14156,7 +14156,7 @@ type ClientWithResponsesInterface interface {
 	//
 	// Returns leadership of each partition to its preferred (first) replica, if that replica is live, in sync and not draining. The controller also does this periodically.
 	//
-	// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost. With `dry_run`, nothing changes and the response shows what would be lost.
+	// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost, or the nodes in the partition's `waiting_for` do not return. With `dry_run`, nothing changes and the response shows what would be lost.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -14167,7 +14167,7 @@ type ClientWithResponsesInterface interface {
 	//
 	// Returns leadership of each partition to its preferred (first) replica, if that replica is live, in sync and not draining. The controller also does this periodically.
 	//
-	// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost. With `dry_run`, nothing changes and the response shows what would be lost.
+	// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost, or the nodes in the partition's `waiting_for` do not return. With `dry_run`, nothing changes and the response shows what would be lost.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -25716,7 +25716,7 @@ func (c *ClientWithResponses) MoveControllerWithResponse(ctx context.Context, bo
 //
 // Returns leadership of each partition to its preferred (first) replica, if that replica is live, in sync and not draining. The controller also does this periodically.
 //
-// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost. With `dry_run`, nothing changes and the response shows what would be lost.
+// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost, or the nodes in the partition's `waiting_for` do not return. With `dry_run`, nothing changes and the response shows what would be lost.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -25733,7 +25733,7 @@ func (c *ClientWithResponses) ElectLeadersWithBodyWithResponse(ctx context.Conte
 //
 // Returns leadership of each partition to its preferred (first) replica, if that replica is live, in sync and not draining. The controller also does this periodically.
 //
-// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost. With `dry_run`, nothing changes and the response shows what would be lost.
+// With `unclean`, forces a live replica to lead one partition that has no leader, even if its log is incomplete. **Acknowledged records may be lost.** Use it only as a last resort, when all in-sync and eligible replicas are permanently lost, or the nodes in the partition's `waiting_for` do not return. With `dry_run`, nothing changes and the response shows what would be lost.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //

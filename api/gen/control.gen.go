@@ -1139,7 +1139,7 @@ type Partition struct {
 	// UnderSpread Whether the replicas are in fewer racks than they could be. Present only in the list of a topic's partitions, and absent during a reassignment or if no node has a rack.
 	UnderSpread *bool `json:"under_spread,omitempty"`
 
-	// WaitingFor Present while the partition is offline because a restarted replica must compare its log with those on these nodes before it leads. Start one of them, or run an unclean election.
+	// WaitingFor Present while the partition is offline because a restarted replica must compare its log with those on these nodes before it leads. Start them, or run an unclean election.
 	WaitingFor *[]int32 `json:"waiting_for,omitempty"`
 }
 

@@ -139,7 +139,7 @@ func (c TopicDescribeCmd) Run(ctx context.Context, streams Streams, api *client.
 	err = writeTable(streams.Out, "PARTITION LEADER EPOCH REPLICAS ISR START HIGH STABLE BYTES", rows)
 	for _, p := range partitions {
 		if p.WaitingFor != nil {
-			fmt.Fprintf(streams.Err, "Partition %d is offline until its log is compared with the replica on node %s.\n",
+			fmt.Fprintf(streams.Err, "Partition %d is offline until its log is compared with those on nodes %s.\n",
 				p.Partition, list(*p.WaitingFor))
 		}
 	}
