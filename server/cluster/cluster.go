@@ -82,7 +82,8 @@ type Cluster struct {
 	// firstBeat is when the first heartbeat was due; nil: not yet.
 	firstBeat atomic.Pointer[time.Time]
 
-	reach atomic.Pointer[map[int32]reach] // by node; see reached
+	reach         atomic.Pointer[map[int32]reach] // by node; see reached
+	disconnection disconnection
 
 	mu       sync.Mutex
 	callers  map[callKey]*peer.Caller

@@ -30,7 +30,7 @@ func (c *Cluster) beat(ctx context.Context) {
 	for {
 		if epoch := c.o.Epoch(); epoch != 0 {
 			c.tell(ctx, controller.Heartbeat{
-				Broker: meta.NodeID(c.o.Node), Epoch: epoch, Healthy: c.o.Healthy(), Reads: meta.CommandVersion(),
+				Broker: meta.NodeID(c.o.Node), Epoch: epoch, Healthy: c.o.Healthy() && !c.metadataStuck(), Reads: meta.CommandVersion(),
 				Full: c.o.Full(),
 			})
 		}
@@ -94,6 +94,20 @@ func (c *Cluster) tell(ctx context.Context, h controller.Heartbeat) {
 type metadataLag struct {
 	index uint64
 	since time.Time
+
+	applied   uint64    // by this node
+	appliedAt time.Time // when that was first seen
+}
+
+// stuckAfter is how long a node that lags may apply nothing.
+const stuckAfter = 5 * time.Second
+
+// metadataStuck reports whether the controller hears this node, but its metadata does not arrive.
+// That happens to a learner that accepts no connections. Its followers cannot reach it either, so
+// it must be fenced. A node with a full disk applies nothing, and still serves reads.
+func (c *Cluster) metadataStuck() bool {
+	lag := c.lag.Load()
+	return lag != nil && time.Since(lag.appliedAt) > stuckAfter && c.o.Metadata.Status().Applied == lag.applied && !c.o.Full()
 }
 
 // noteAccepted takes the index that the controller had applied when it accepted a heartbeat. The
@@ -105,10 +119,12 @@ func (c *Cluster) noteAccepted(index uint64) {
 		c.heard.Store(&now)
 		c.lag.Store(nil)
 	case lag == nil:
-		c.lag.Store(&metadataLag{index, now})
+		c.lag.Store(&metadataLag{index, now, applied, now})
 	case applied >= lag.index:
 		c.heard.Store(&lag.since)
-		c.lag.Store(&metadataLag{index, now})
+		c.lag.Store(&metadataLag{index, now, applied, now})
+	case applied != lag.applied:
+		c.lag.Store(&metadataLag{lag.index, lag.since, applied, now})
 	}
 }
 

@@ -91,6 +91,7 @@ func (c *Cluster) checkReach(ctx context.Context, pings *sync.WaitGroup) {
 		}
 		now[n.ID] = r
 	}
+	c.disconnection.note(c.looksDisconnected(nodes, now))
 	c.reach.Store(&now) // first, so that the calls that fail next are not retried
 	for _, caller := range stuck {
 		caller.Disconnect()

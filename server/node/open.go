@@ -202,7 +202,7 @@ var (
 
 // checks are the node's readiness, by name.
 func (n *Node) checks() []api.Check {
-	list := []api.Check{{Name: "started"}, {Name: "metadata"}, {Name: "disk"}, {Name: "progress"}, {Name: "replicas"}}
+	list := []api.Check{{Name: "started"}, {Name: "metadata"}, {Name: "disk"}, {Name: "progress"}, {Name: "replicas"}, {Name: "peers"}}
 	if !n.ready.Load() {
 		list[0].Err = errNotServing
 	}
@@ -223,6 +223,7 @@ func (n *Node) checks() []api.Check {
 	}
 	list[3].Err = n.progress.err()
 	list[4].Err = n.catchUp()
+	list[5].Err = n.peers.cluster.Disconnected()
 	return list
 }
 
