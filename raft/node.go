@@ -31,6 +31,8 @@ type Node struct {
 	core *Core
 	disk *Disk
 
+	calls generations // of Propose and Await
+
 	inbox     chan *pb.Message
 	proposals chan *proposal
 	control   chan func(*Core)

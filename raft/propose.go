@@ -122,6 +122,7 @@ func (n *Node) Propose(ctx context.Context, cmd meta.Command) (meta.Result, erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.opts.ProposeTimeout)
 	defer cancel()
+	defer context.AfterFunc(n.calls.join(), cancel)()
 	began := time.Now()
 	r, err := n.attempts(ctx, req, cmd)
 	n.opts.Metrics.Proposed(time.Since(began), err == nil || r.Code != 0)
@@ -138,6 +139,7 @@ func (n *Node) Propose(ctx context.Context, cmd meta.Command) (meta.Result, erro
 // that View shows it. A node on a full disk does not get there. ErrClosed, or
 // the context's error.
 func (n *Node) Await(ctx context.Context, index uint64) error {
+	stalled := n.calls.join().Done()
 	for {
 		moved := n.waiters.moved.wait()
 		if n.Status().Applied >= index {
@@ -147,6 +149,8 @@ func (n *Node) Await(ctx context.Context, index uint64) error {
 		case <-moved:
 		case <-ctx.Done():
 			return fmt.Errorf("await metadata up to %d: %w", index, ctx.Err())
+		case <-stalled:
+			return ErrClosed
 		case <-n.ctx.Done():
 			return ErrClosed
 		}

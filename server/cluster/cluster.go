@@ -18,6 +18,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -204,6 +205,18 @@ func (c *Cluster) forget() {
 func (c *Cluster) removed(node int32) bool {
 	_, err := c.address(node)
 	return errors.Is(err, ErrUnknownNode)
+}
+
+// EndStalled fails the forwarded requests that were already in flight at its previous call.
+func (c *Cluster) EndStalled() {
+	c.mu.Lock()
+	callers := maps.Clone(c.callers)
+	c.mu.Unlock()
+	for key, p := range callers {
+		if key.class == wire.ClassForward {
+			p.EndStalled()
+		}
+	}
 }
 
 // Close ends fetchers and calls and waits for them. Connections that peers

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
@@ -62,6 +63,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	n.ready.Store(false)
 	n.progress.close()
 	n.history.close()
+	stopEnding := n.endStalledWaits()
 	n.push.close(ctx)
 	n.handOver(ctx)
 	n.broker.Drain()
@@ -78,6 +80,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	n.txns.Close() // requests that were being carried out have ended
 	n.flushAudit()
 	n.auditor.close(ctx) // nobody is left to cause events, and the broker still takes them
+	stopEnding()
 	note("broker", n.broker.Close(ctx))
 	note("peers", n.peers.leave())
 	note("logs", n.store.Close(ctx))
@@ -91,6 +94,36 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	}
 	note("data directory", n.dir.close())
 	return errors.Join(errs...)
+}
+
+// stallInterval is how long, at least, a request may wait for another node during the shutdown. It
+// covers the fencing of a replica that has failed. At most, the wait is twice as long.
+const stallInterval = 2 * time.Second
+
+// endStalledWaits fails the writes, forwarded requests and metadata changes that wait for other
+// nodes, until stop is called. Their clients get a response while the connection is still open.
+// A request that is slow because of its client or this node's disk has the whole timeout.
+func (n *Node) endStalledWaits() (stop func()) {
+	var wg sync.WaitGroup
+	stopped := make(chan struct{})
+	wg.Go(func() {
+		tick := time.NewTicker(max(min(stallInterval, n.cfg.ShutdownTimeout/5), time.Millisecond))
+		defer tick.Stop()
+		for writes := n.broker.StalledWrites(); ; {
+			writes.End()
+			n.peers.cluster.EndStalled()
+			n.raft.EndStalled()
+			select {
+			case <-tick.C:
+			case <-stopped:
+				return
+			}
+		}
+	})
+	return func() {
+		close(stopped)
+		wg.Wait()
+	}
 }
 
 // handOverTime bounds the wait for other nodes to take over.
@@ -111,7 +144,7 @@ func (n *Node) handOver(ctx context.Context) {
 	if len(others) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, handOverTime)
+	ctx, cancel := context.WithTimeout(ctx, min(handOverTime, n.cfg.ShutdownTimeout/2))
 	defer cancel()
 	n.peers.cluster.Rest()
 	if err := n.broker.Leave(ctx); err != nil {

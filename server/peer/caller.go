@@ -39,7 +39,10 @@ type Caller struct {
 	disconnect context.CancelCauseFunc
 }
 
-var errDisconnected = errors.New("the peer is considered down")
+var (
+	errDisconnected = errors.New("the peer is considered down")
+	errStalled      = fmt.Errorf("%w: this node is shutting down and has stopped waiting for the response", ErrLost)
+)
 
 // NewCaller makes a caller; it dials on demand.
 func NewCaller(dial func(ctx context.Context) (Conn, error)) *Caller {
@@ -72,6 +75,30 @@ func (c *Caller) Disconnect() {
 	c.disconnect(errDisconnected)
 	c.link = nil
 	c.links, c.disconnect = context.WithCancelCause(c.ctx)
+}
+
+// EndStalled fails, with ErrLost, the calls on the current connection that were already in flight
+// at its previous call. Later calls continue.
+func (c *Caller) EndStalled() {
+	c.mu.Lock()
+	l := c.link
+	c.mu.Unlock()
+	if l == nil {
+		return
+	}
+	var stalled []Done
+	l.mu.Lock()
+	for id, done := range l.calls {
+		if id <= l.seen {
+			stalled = append(stalled, done)
+			delete(l.calls, id)
+		}
+	}
+	l.seen = l.next
+	l.mu.Unlock()
+	for _, done := range stalled {
+		done(nil, errStalled)
+	}
 }
 
 // Received counts the messages from the peer, on all connections so far.
@@ -153,8 +180,9 @@ type link struct {
 	mu    sync.Mutex
 	calls map[uint64]Done // nil once the link has ended
 	next  uint64
-	why   error // of the end
-	aged  ager  // nil: not connected yet, or a connection that does not age
+	seen  uint64 // next at the last EndStalled
+	why   error  // of the end
+	aged  ager   // nil: not connected yet, or a connection that does not age
 }
 
 // ager is a connection that may say that it will be closed soon: calls on it are
