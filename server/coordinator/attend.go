@@ -81,6 +81,13 @@ func (s *shard) awaitSeat(ctx context.Context, a *Attendance) (Seat, error) {
 	defer wait.Stop()
 	for {
 		seat, changed, err := s.attend(a.Group, &a.Attend)
+		if errors.Is(err, errRecreated) {
+			if err = s.startRecreated(a.Group, seat.Assigned); err != nil {
+				return Seat{}, err
+			}
+			a.Attend.New = false
+			continue
+		}
 		if !errors.Is(err, group.ErrRebalance) {
 			return seat, err
 		}
@@ -181,6 +188,9 @@ func (s *shard) attend(id string, a *group.Attend) (Seat, <-chan struct{}, error
 			}
 		}
 		seat.Assigned = append(seat.Assigned, at)
+	}
+	if len(s.recreated(e, seat.Assigned)) > 0 {
+		return seat, nil, errRecreated
 	}
 	return seat, nil, nil
 }

@@ -51,6 +51,11 @@ func (c *Coordinator) Commit(ctx context.Context, who Committer, offsets map[gro
 		s.mu.Unlock()
 		return err
 	}
+	return s.storeAndUnlock(e, offsets)
+}
+
+// storeAndUnlock writes offsets and waits until they are committed. Called with mu held.
+func (s *shard) storeAndUnlock(e *entry, offsets map[group.TopicPartition]group.Commit) error {
 	order := slices.SortedFunc(maps.Keys(offsets), group.TopicPartition.Compare) // decides Seat.LastCommitted
 	var at int64
 	pending, err := s.Write(func(b *record.Builder, now int64) {
@@ -58,7 +63,7 @@ func (c *Coordinator) Commit(ctx context.Context, who Committer, offsets map[gro
 		for _, tp := range order {
 			o := offsets[tp]
 			o.At = now
-			b.Append(now, group.OffsetKey(who.Group, tp), o.Value(), nil)
+			b.Append(now, group.OffsetKey(e.g.ID(), tp), o.Value(), nil)
 		}
 	})
 	if err != nil {
@@ -83,7 +88,7 @@ func (c *Coordinator) Commit(ctx context.Context, who Committer, offsets map[gro
 		return err
 	}
 	for i, tp := range order {
-		kept := group.Kept{Commit: offsets[tp], Place: done.Offset + int64(i), Since: c.steady()}
+		kept := group.Kept{Commit: offsets[tp], Place: done.Offset + int64(i), Since: s.c.steady()}
 		if old, ok := e.offsets[tp]; !ok || old.Place < kept.Place {
 			kept.At = at
 			e.offsets[tp] = kept

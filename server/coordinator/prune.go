@@ -83,7 +83,7 @@ func (s *shard) startPruning(now int64) {
 }
 
 // pruneAll writes tombstones for the offsets of deleted topics, whether their
-// groups have members or not, as Kafka does.
+// groups have members or not, as Kafka does. See keepsOrphan for the exception.
 func (s *shard) pruneAll() error {
 	s.mu.Lock()
 	ids := slices.Sorted(maps.Keys(s.groups))
@@ -92,7 +92,7 @@ func (s *shard) pruneAll() error {
 	for _, id := range ids {
 		err := s.forget(id, func(e *entry) (drop []group.TopicPartition, all bool, err error) {
 			for tp, k := range e.offsets {
-				if !s.orphaned(&k) {
+				if !s.orphaned(&k) || s.keepsOrphan(e, tp, &k) {
 					continue
 				}
 				if e.commits[tp] > 0 { // of a new topic, perhaps: a tombstone would come after it
