@@ -28,14 +28,14 @@ type UploadRequest struct {
 	User      string // as for KeyOwner
 	// AwaitFormat gives a cluster that has just started a moment to agree on manifests.
 	AwaitFormat bool
-	// AwaitLeaders waits through the failover of a partition without which there is no plan.
+	// AwaitLeaders lets FindLine wait through the failover of a partition that may have the line.
 	AwaitLeaders bool
 }
 
 // UploadPlan says where the lines of an upload go, so that a retry meets earlier attempts.
 // It is not safe for concurrent use.
 type UploadPlan struct {
-	// Layout is that of the first attempt. It never changes.
+	// Layout places new lines. It is that of an earlier attempt if one was found, and never changes.
 	partition.Layout
 	// Owner owns the upload's key.
 	Owner partition.Owner
@@ -46,6 +46,11 @@ type UploadPlan struct {
 	// lineKeys has the partitions that hold lines of an attempt made without manifests,
 	// and those that have not responded yet.
 	lineKeys map[int32]*lineKeyQuery
+	// layouts are those that an earlier attempt may have used. holders has the partitions with
+	// lines of one, and those that have not responded yet. Both are empty unless the topic's
+	// layout has changed recently.
+	layouts []partition.Layout
+	holders map[int32]*lineHolder
 }
 
 // lineKeyQuery is the state of the query whether a partition has line keys of an upload.
@@ -74,8 +79,8 @@ func (c *lineKeyCheck) note(now time.Time, info partition.UploadInfo) {
 }
 
 // PlanUpload prepares an upload. The plan is nil while some node can't read manifests: each
-// line needs a partition.LineKey then. It fails only if the layout of an earlier attempt may
-// be in a partition that can't be queried. Nothing was applied then, and it may be called again.
+// line needs a partition.LineKey then. A partition that can't be queried does not fail the
+// plan, but only the lines that it may have: see FindLine and FindLineKey.
 func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan, error) {
 	if !b.allows(format.Uploads) && (!req.AwaitFormat || !b.awaitAllowed(ctx, format.Uploads)) {
 		return nil, nil
@@ -84,80 +89,85 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 	plan := &UploadPlan{
 		Layout: partition.Layout{Partitions: req.Topic.Partitions},
 		Owner:  b.KeyOwner(req.User),
-		b:      b, e: e, key: req.Key, lineKeys: map[int32]*lineKeyQuery{},
+		b:      b, e: e, key: req.Key, lineKeys: map[int32]*lineKeyQuery{}, holders: map[int32]*lineHolder{},
 	}
 	if e == nil { // deleted since: the append will say so
 		return plan, nil
 	}
 	plan.Partitioner = e.partitioner()
-	var former int32 // the partitions below it may know an attempt with another layout
-	switch {
-	case p != AnyPartition || b.o.Now().Sub(e.layoutSince) > formerLayoutTTL:
-	case len(e.former.partitioners) > 0:
-		former = int32(len(e.partitions))
-	case len(e.former.counts) > 0:
-		former = slices.Max(e.former.counts)
+	current := plan.Layout
+	if p == AnyPartition && b.o.Now().Sub(e.layoutSince) <= formerLayoutTTL {
+		plan.layouts = e.former.all(partition.Layout{Partitions: int32(len(e.partitions)), Partitioner: plan.Partitioner})
 	}
+	changed := len(plan.layouts) > 0
 	var (
-		g       errgroup.Group
-		mu      sync.Mutex
-		began   partition.UploadInfo
-		missing error
+		g     errgroup.Group
+		mu    sync.Mutex
+		began partition.Layout
 	)
 	g.SetLimit(describeParallel)
-	brief, cancel := context.WithTimeout(ctx, describeAheadTimeout)
+	timeout := describeAheadTimeout
+	if changed {
+		timeout = FailoverTime // the responses decide the layout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for _, part := range e.partitions {
-		needed := part.number < former
-		if p != AnyPartition && p != part.number || !needed && part.lineKeys.settled.Load() {
+		if p != AnyPartition && p != part.number || !changed && part.lineKeys.settled.Load() {
 			continue
 		}
 		g.Go(func() error {
-			within := brief
-			if needed {
-				within = ctx
-			}
-			info, err := plan.describe(within, part, needed && req.AwaitLeaders)
+			info, err := plan.describe(ctx, part, false)
 			mu.Lock()
 			defer mu.Unlock()
-			if err != nil || info.LineKeys {
-				plan.lineKeys[part.number] = &lineKeyQuery{found: err == nil, waited: needed}
+			if err != nil && !part.lineKeys.settled.Load() || info.LineKeys {
+				plan.lineKeys[part.number] = &lineKeyQuery{found: err == nil}
 			}
-			if err != nil && needed {
-				missing = err
+			if changed && (err != nil || info.Partitions > 0) {
+				plan.holders[part.number] = &lineHolder{layout: info.Layout, first: -1, waited: !req.AwaitLeaders}
 			}
-			if info.Partitions > began.Partitions {
-				began = info
+			// Of several attempts the latest counts, because it may still be running.
+			if info.Partitions > began.Partitions || info.Layout == current {
+				began = info.Layout
 			}
 			return nil
 		})
 	}
 	_ = g.Wait() // errors are in the plan
 	if began.Partitions > 0 {
-		plan.Layout = began.Layout
-	} else if missing != nil {
-		return nil, missing
+		plan.Layout = began
 	}
 	return plan, nil
 }
 
 // describe queries a partition, with wait through a failover.
 func (p *UploadPlan) describe(ctx context.Context, of *partitionEntry, wait bool) (partition.UploadInfo, error) {
-	query := callLeader[partition.ScopedKey, partition.UploadInfo]
+	info, err := queryUpload(ctx, p, of.number, wait, &forward.DescribeUpload, p.scopedKey())
+	if err == nil {
+		of.lineKeys.note(p.b.o.Now(), info)
+	}
+	return info, err
+}
+
+func (p *UploadPlan) scopedKey() partition.ScopedKey {
+	return partition.ScopedKey{Owner: p.Owner, Key: p.key}
+}
+
+func queryUpload[Q, A any](ctx context.Context, p *UploadPlan, number int32, wait bool, m *forward.Method[Q, A], q Q) (A, error) {
+	query := callLeader[Q, A]
 	if wait {
-		query = callLeaderWithRetry[partition.ScopedKey, partition.UploadInfo]
+		query = callLeaderWithRetry[Q, A]
 	}
 	ctx, cancel := context.WithTimeout(ctx, describeUploadTimeout)
 	defer cancel()
-	info, err := query(ctx, p.b, p.e.topic.Name, of.number, "query", &forward.DescribeUpload, partition.ScopedKey{Owner: p.Owner, Key: p.key})
+	a, err := query(ctx, p.b, p.e.topic.Name, number, "query", m, q)
 	switch {
 	case err == nil:
-		of.lineKeys.note(p.b.o.Now(), info)
-		return info, nil
+		return a, nil
 	case ctx.Err() != nil:
 		err = fmt.Errorf("%w: %v", ErrNoLeader, err)
 	}
-	return info, fmt.Errorf("look for the Idempotency-Key in %s/%d: %w", p.e.topic.Name, of.number, err)
+	return a, fmt.Errorf("look for the Idempotency-Key in %s/%d: %w", p.e.topic.Name, number, err)
 }
 
 const (
@@ -174,6 +184,9 @@ func (p *UploadPlan) MayHaveLineKeys() bool { return len(p.lineKeys) > 0 }
 func (p *UploadPlan) ForgetErrors() {
 	for _, q := range p.lineKeys {
 		q.err = nil
+	}
+	for _, h := range p.holders {
+		h.err = nil
 	}
 }
 
@@ -237,8 +250,13 @@ func (p *UploadPlan) FindLineKey(ctx context.Context, number int32, recordKey []
 
 // PartitionOfBlock is the partition of the lines of a named block that have no record key.
 func (p *UploadPlan) PartitionOfBlock(block string) int32 {
+	return PartitionOfBlock(block, p.Partitions)
+}
+
+// PartitionOfBlock is UploadPlan.PartitionOfBlock for any partition count.
+func PartitionOfBlock(block string, partitions int32) int32 {
 	var buf [24]int32
-	list := jumpHashPartitions(buf[:0], block, p.Partitions)
+	list := jumpHashPartitions(buf[:0], block, partitions)
 	return list[len(list)-1]
 }
 

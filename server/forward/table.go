@@ -210,7 +210,7 @@ var (
 var table = []row{
 	&readMethod, &Offsets, &OffsetForTime, &Trim, &SetFence, &KeyOffset, &await, &visible, &confirm, &groups, &transactions,
 	&Confirmed, &Remembers, &yield, &trimmed, &KeyOffsets, &describeLogs, &moving, &load, &Point, &beginRestore, &restore,
-	&DescribeUpload, &RemembersFor, &logStats, &listOffsets, &listTimes, &queues, &queueState,
+	&DescribeUpload, &UploadLines, &RemembersFor, &logStats, &listOffsets, &listTimes, &queues, &queueState,
 }
 
 type row interface {

@@ -40,6 +40,32 @@ var DescribeUpload = Method[partition.ScopedKey, partition.UploadInfo]{80, ErrUn
 		return l.DescribeUpload(ctx, id, key)
 	}, false}
 
+// LinesQuery selects partition.LineSetSize lines of an upload.
+type LinesQuery struct {
+	Key   partition.ScopedKey
+	First int64
+}
+
+// LineFinder is a Local that lists the stored lines of uploads.
+type LineFinder interface {
+	UploadLines(ctx context.Context, id plog.ID, q LinesQuery) (partition.LineSet, error)
+}
+
+// UploadLines queries which lines of an upload a partition has. A node of 4fbd93f2 fails with ErrMalformed.
+var UploadLines = Method[LinesQuery, []byte]{83, ErrUnreachable,
+	field[LinesQuery]{
+		func(e *encoder, q LinesQuery) { e.i64(q.First); scopedKeyField.put(e, q.Key) },
+		func(d *decoder) LinesQuery { return LinesQuery{First: d.Varint(), Key: scopedKeyField.get(d)} },
+	},
+	blob,
+	func(ctx context.Context, h *Handler, id plog.ID, q LinesQuery) ([]byte, error) {
+		l, ok := h.Local.(LineFinder)
+		if !ok {
+			return nil, errUnknownMethod
+		}
+		return l.UploadLines(ctx, id, q)
+	}, false}
+
 // lineResults follows the response to a batch of which some lines were stored before.
 func (e *encoder) lineResults(r *partition.LineResults, t Errors) {
 	e.i64(int64(len(r.Spans)))

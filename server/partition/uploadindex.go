@@ -3,6 +3,7 @@ package partition
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
 	"sort"
 
@@ -134,6 +135,38 @@ func (u *upload) find(m *Manifest, horizon int64) (found []storedLine) {
 		}
 	}
 	return found
+}
+
+// LineSetSize is how many consecutive lines a LineSet covers.
+const LineSetSize = 1 << 16
+
+// LineSet has a bit for each line of an upload from some first line on. Missing bytes are zero.
+type LineSet []byte
+
+// Has reports whether the set has the line that is i lines after its first.
+func (s LineSet) Has(i int64) bool { return i/8 < int64(len(s)) && s[i/8]&(1<<(i%8)) != 0 }
+
+// UploadLines returns which of LineSetSize lines of an upload, from first on, are remembered at now.
+func (s *State) UploadLines(now int64, k ScopedKey, first int64) (set LineSet) {
+	u := s.idem.uploads.byKey[k.stored()]
+	if u == nil || first < 0 || first > math.MaxInt64-LineSetSize {
+		return nil
+	}
+	end := first + LineSetSize
+	for _, b := range u.batches[u.from(first-u.widest):u.from(end)] {
+		if b.last < first || b.at <= now-s.idem.ttl {
+			continue
+		}
+		if set == nil {
+			set = make(LineSet, LineSetSize/8)
+		}
+		for c := b.cursor(); c.next() && c.line < end; {
+			if i := c.line - first; i >= 0 {
+				set[i/8] |= 1 << (i % 8)
+			}
+		}
+	}
+	return bytes.TrimRight(set, "\x00")
 }
 
 // lines is find for one owner's upload. Lines under below were evicted.

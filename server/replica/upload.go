@@ -24,6 +24,14 @@ func (r *Replica) DescribeUpload(key partition.ScopedKey) partition.UploadInfo {
 	return r.st.DescribeUpload(now, key)
 }
 
+// UploadLines reports which lines of an upload the partition remembers, from first on.
+func (r *Replica) UploadLines(key partition.ScopedKey, first int64) partition.LineSet {
+	now := r.earliest()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.st.UploadLines(now, key, first)
+}
+
 // IdempotencyWindow is how far back the partition remembers every Idempotency-Key.
 func (r *Replica) IdempotencyWindow() time.Duration {
 	now := r.earliest()

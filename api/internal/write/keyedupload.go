@@ -39,6 +39,8 @@ type keyedUpload struct {
 
 	accepted       int64 // lines so far that were not rejected; line keys count these
 	block          int64 // one more than the last block that was placed
+	blockName      string
+	blockCount     int32 // the partition count that blockPartition is for
 	blockPartition int32
 	scratch        []byte
 }
@@ -58,9 +60,13 @@ func (b *Batcher) addKeyed(rec *recordjson.Record, line int64) Result {
 			return res
 		}
 	}
+	number, err := b.placeLine(rec, line)
+	if err != nil {
+		return Result{op: &appendOp{err: err}}
+	}
 	digest, ownTime := u.lineDigest(rec), rec.Timestamp >= 0
 	b.stamp(rec)
-	p := b.partition(b.partitionOfLine(rec, line))
+	p := b.partition(number)
 	if p.op != nil {
 		// The last record is kept out of the builder, because it gets the manifest.
 		if b.full(p, rec) {
@@ -124,19 +130,31 @@ func (b *Batcher) addByLineKey(rec *recordjson.Record) (res Result, ok bool) {
 	return Result{op: op, timestamp: rec.Timestamp, lineKey: true}, true
 }
 
-// partitionOfLine is the same in every attempt.
-func (b *Batcher) partitionOfLine(rec *recordjson.Record, line int64) int32 {
+// placeLine returns the partition where a line meets its earlier attempts.
+func (b *Batcher) placeLine(rec *recordjson.Record, line int64) (int32, error) {
+	plan := b.upload.plan
+	if !plan.MayHaveMovedLines() {
+		return b.partitionOfLine(rec, line, plan.Layout), nil
+	}
+	return plan.FindLine(b.ctx, line, func(layout partition.Layout) int32 { return b.partitionOfLine(rec, line, layout) })
+}
+
+// partitionOfLine is the same in every attempt with that layout.
+func (b *Batcher) partitionOfLine(rec *recordjson.Record, line int64, layout partition.Layout) int32 {
 	u := &b.upload
-	switch number := b.assigned(rec, u.plan.Partitions); {
+	switch number := b.assigned(rec, layout.Partitions); {
 	case number != server.AnyPartition:
 		return number
-	case u.plan.Partitions == 1:
+	case layout.Partitions == 1:
 		return 0
 	case rec.Key != nil:
-		return u.plan.Partitioner.Partition(rec.Key, u.plan.Partitions)
+		return layout.Partitioner.Partition(rec.Key, layout.Partitions)
 	}
 	if block := line / blockLines; u.block != block+1 {
-		u.block, u.blockPartition = block+1, u.plan.PartitionOfBlock(partition.LineKey(b.req.IdempotencyKey, block))
+		u.block, u.blockName, u.blockCount = block+1, partition.LineKey(b.req.IdempotencyKey, block), 0
+	}
+	if u.blockCount != layout.Partitions {
+		u.blockCount, u.blockPartition = layout.Partitions, server.PartitionOfBlock(u.blockName, layout.Partitions)
 	}
 	return u.blockPartition
 }
