@@ -15,6 +15,10 @@ func (l *leader) DescribeUpload(ctx context.Context, id plog.ID, key partition.S
 	return partition.UploadInfo{Layout: partition.Layout{Partitions: 3, Partitioner: "crc32"}, AnyLineKeys: true}, l.note(ctx, id, key)
 }
 
+func (l *leader) UploadLines(ctx context.Context, id plog.ID, q LinesQuery) (partition.LineSet, error) {
+	return partition.LineSet{5}, l.note(ctx, id, q)
+}
+
 func (l *leader) RemembersFor(ctx context.Context, id plog.ID, key partition.Attempt) (bool, error) {
 	return key.Owner == partition.OwnerOf("User:alice"), l.note(ctx, id, key)
 }

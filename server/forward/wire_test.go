@@ -112,6 +112,7 @@ func TestWire(t *testing.T) {
 			_, _ = RemembersFor.There(ctx, c, someID, partition.Attempt{ScopedKey: owned, BodyHash: [16]byte{5}})
 		},
 		func() { _, _ = DescribeUpload.There(ctx, c, someID, owned) },
+		func() { _, _ = UploadLines.There(ctx, c, someID, LinesQuery{Key: owned, First: 1 << 16}) },
 		func() { _, _ = c.LogStats(ctx, []plog.ID{someID, {Partition: 1}}) },
 		func() { _, _ = c.ListOffsets(ctx, OffsetsQuery{IDs: []plog.ID{someID, {Partition: 1}}, Confirm: true}) },
 		func() { _, _ = c.ListTimes(ctx, []TimeQuery{{ID: someID, Timestamp: 7, From: 3, Isolation: 1}, {}}) },
