@@ -40,9 +40,13 @@ func (b *Broker) isolated() bool {
 }
 
 // CutOff reports whether this node has been isolated for longer than a failover of the controller takes.
-func (b *Broker) CutOff() bool {
-	peers, ok := b.peers.(connectivity)
-	return ok && peers.IsolatedFor() >= FailoverTime
+func (b *Broker) CutOff() bool { return b.isolatedFor() >= FailoverTime }
+
+func (b *Broker) isolatedFor() time.Duration {
+	if peers, ok := b.peers.(connectivity); ok {
+		return peers.IsolatedFor()
+	}
+	return 0
 }
 
 func (b *Broker) silent(node NodeID) bool {
@@ -52,8 +56,8 @@ func (b *Broker) silent(node NodeID) bool {
 
 // isolatedChecks is the state of a partition's checks on an isolated node.
 type isolatedChecks struct {
-	rounds    confirmRounds             // of checkNotReplaced
-	confirmed atomic.Pointer[time.Time] // when CheckLeader last succeeded
+	rounds    confirmRounds // of checkNotReplaced
+	confirmed atomic.Int64  // isolatedFor when CheckLeader last succeeded
 }
 
 // checkNotReplaced precedes a leader's response to a read. It returns ErrOffsetNotAvailable if this
@@ -116,7 +120,8 @@ func (b *Broker) CheckLeader(ctx context.Context, topic string, p int32) error {
 	if err != nil {
 		return err
 	}
-	if at := part.watchState().isolated.confirmed.Load(); at != nil && time.Since(*at) < watchInterval {
+	confirmed, now := &part.watchState().isolated.confirmed, b.isolatedFor()
+	if age := now - time.Duration(confirmed.Load()); age >= 0 && age < watchInterval {
 		return nil
 	}
 	if part.state.Load().Leader == b.o.Node {
@@ -134,8 +139,7 @@ func (b *Broker) CheckLeader(ctx context.Context, topic string, p int32) error {
 		return fmt.Errorf("%s/%d: %w: this node reaches no controller and may miss new records; retry at another node (%v)",
 			topic, p, ErrNoLeader, err)
 	}
-	now := time.Now()
-	part.watchState().isolated.confirmed.Store(&now)
+	confirmed.Store(int64(now))
 	return nil
 }
 
