@@ -84,7 +84,7 @@ func (n *Node) boot(ctx context.Context) error {
 		n.group.Go(n.search)
 		return nil
 	}
-	return n.found(Seed{Members: []meta.Member{n.self()}})
+	return n.found(Seed{Members: []meta.Member{n.self()}, Version: n.opts.Version})
 }
 
 // checkHome refuses a directory where the flags name nodes of another cluster,

@@ -26,6 +26,8 @@ type greeted struct {
 	Self    meta.Member `json:"self"`
 	List    string      `json:"list,omitempty"`
 	Cluster string      `json:"cluster,omitempty"`
+	// Version is the node's Options.Version. Releases up to 4fbd93f2 omit it.
+	Version byte `json:"version,omitempty"`
 	// Empty: it has no log and looks for its cluster, too.
 	Empty bool `json:"empty,omitempty"`
 	// Expects is the Options.ClusterID of an empty node, which will not be a founder.
@@ -62,18 +64,22 @@ func listHash(peers map[NodeID]string) string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// foundersHash identifies a set of founders, sorted by node.
-func foundersHash(members []meta.Member) string {
+// foundersHash identifies a seed, whose members are sorted by node. Without a version, it
+// is the hash that older releases compute.
+func foundersHash(seed Seed) string {
 	h := sha256.New()
-	for _, m := range members {
+	for _, m := range seed.Members {
 		fmt.Fprintf(h, "%d %x %s\n", m.Node, m.RaftID, m.Addr)
+	}
+	if seed.Version != 0 {
+		fmt.Fprintf(h, "version %d\n", seed.Version)
 	}
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
 // greet answers a greeting.
 func (n *Node) greet(g greeting) greeted {
-	out := greeted{Self: n.self(), List: listHash(n.opts.Peers)}
+	out := greeted{Self: n.self(), List: listHash(n.opts.Peers), Version: n.opts.Version}
 	if !n.launched.Load() {
 		out.Empty, out.Expects = true, n.opts.ClusterID
 		if v := n.view.Load(); v != nil {
@@ -172,9 +178,9 @@ func (n *Node) search() {
 			n.enterCluster()
 			return
 		}
-		founders, agreed, why := n.founders(answers, errs)
+		seed, agreed, why := n.founders(answers, errs)
 		if agreed {
-			n.foundWith(founders)
+			n.foundWith(seed)
 			return
 		}
 		n.note(errors.New(why))
@@ -210,11 +216,11 @@ func (n *Node) home(answers map[NodeID]greeted) (bool, error) {
 // note remembers why the node waits.
 func (n *Node) note(err error) { n.waiting.Store(&err) }
 
-// founders makes the founders of the answers and tells whether all agree.
+// founders builds the seed from the responses, and reports whether all founders have the same.
 func (n *Node) founders(
 	answers map[NodeID]greeted, errs map[NodeID]error,
-) (members []meta.Member, agreed bool, why string) {
-	members = append(members, n.self())
+) (seed Seed, agreed bool, why string) {
+	seed = Seed{Members: []meta.Member{n.self()}, Version: n.opts.Version}
 	for _, id := range slices.Sorted(maps.Keys(n.opts.Peers)) {
 		if id == n.opts.NodeID {
 			continue
@@ -222,34 +228,34 @@ func (n *Node) founders(
 		g, ok := answers[id]
 		switch {
 		case !ok:
-			return nil, false, fmt.Sprintf("node %d at %s is unreachable: %v", id, n.opts.Peers[id], errs[id])
+			return Seed{}, false, fmt.Sprintf("node %d at %s is unreachable: %v", id, n.opts.Peers[id], errs[id])
 		case g.Self.Node != id:
-			return nil, false, fmt.Sprintf("%s is node %d, not %d", n.opts.Peers[id], g.Self.Node, id)
+			return Seed{}, false, fmt.Sprintf("%s is node %d, not %d", n.opts.Peers[id], g.Self.Node, id)
 		case g.Expects != "":
-			return nil, false, fmt.Sprintf("node %d expects the existing cluster %s: start the nodes with their original data "+
+			return Seed{}, false, fmt.Sprintf("node %d expects the existing cluster %s: start the nodes with their original data "+
 				"directories, or remove its --cluster-id to create a new cluster", id, g.Expects)
 		case g.List != listHash(n.opts.Peers):
-			return nil, false, fmt.Sprintf("node %d was started with a different peer list: use the same --peers on every node", id)
+			return Seed{}, false, fmt.Sprintf("node %d was started with a different peer list: use the same --peers on every node", id)
 		}
-		members = append(members, g.Self)
+		seed.Members, seed.Version = append(seed.Members, g.Self), min(seed.Version, g.Version)
 	}
-	slices.SortFunc(members, func(a, b meta.Member) int { return cmp.Compare(a.Node, b.Node) })
-	view := foundersHash(members)
+	slices.SortFunc(seed.Members, func(a, b meta.Member) int { return cmp.Compare(a.Node, b.Node) })
+	view := foundersHash(seed)
 	n.view.Store(&view)
 	for id, g := range answers {
 		if g.View != view {
-			return nil, false, fmt.Sprintf("node %d has not reached all of its peers yet", id)
+			return Seed{}, false, fmt.Sprintf("node %d has not reached all of its peers yet", id)
 		}
 	}
-	return members, true, ""
+	return seed, true, ""
 }
 
-func (n *Node) foundWith(founders []meta.Member) {
-	if err := n.found(Seed{Members: founders}); err != nil {
+func (n *Node) foundWith(seed Seed) {
+	if err := n.found(seed); err != nil {
 		n.fail(err)
 		return
 	}
-	if founders[0].Node == n.opts.NodeID {
+	if seed.Members[0].Node == n.opts.NodeID {
 		// One of them needn't wait for an election timeout.
 		n.later(func(c *Core) { _ = c.Campaign() }) // refused if there is a leader
 	}

@@ -45,6 +45,9 @@ type Options struct {
 	// ClusterID, if set, is the existing cluster that this node belongs to. The node then
 	// never founds a cluster, and neither enters another one nor opens its log.
 	ClusterID string
+	// Version is the newest version of commands that this node reports to others. A cluster
+	// whose founders all report one begins with the lowest. 0: none, like an older release.
+	Version byte
 	// Transport connects to other nodes; nil: a sole voter without peers. The
 	// node closes it.
 	Transport Transport

@@ -83,7 +83,12 @@ var (
 
 // Seed is the first state of a cluster: every voter starts from the same one.
 // The zero seed is that of a node which gets everything from a leader.
-type Seed struct{ Members []meta.Member }
+type Seed struct {
+	Members []meta.Member
+	// Version is the version of commands that all Members read. With 0, the
+	// controller finds it from their heartbeats.
+	Version byte
+}
 
 // seedIndex is the position of a seed: the log begins behind it.
 const seedIndex = 1
@@ -100,6 +105,9 @@ func (s Seed) boot() (Boot, []meta.Change) {
 		c, _ := b.Image.SetMember(m)
 		changes = append(changes, c...)
 		b.Conf.Voters = append(b.Conf.Voters, m.RaftID)
+	}
+	if s.Version != 0 {
+		changes = append(changes, b.Image.Found(s.Version, seedIndex)...)
 	}
 	b.Applied = Position{Index: seedIndex, Term: 1}
 	b.Hard = &pb.HardState{Term: new(uint64(1)), Vote: new(uint64(0)), Commit: new(uint64(seedIndex))}

@@ -85,7 +85,7 @@ func (b *Broker) prepareSpread(ctx context.Context) error {
 		return err
 	}
 	if !b.awaitAllowed(ctx, format.Racks) {
-		return fmt.Errorf("%w: %s", ErrNodeState, upgradeRemedy)
+		return fmt.Errorf("%w: %s", ErrNodeState, b.explainUpgrade(ctx))
 	}
 	b.awaitRacks(ctx)
 	return nil

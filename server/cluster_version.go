@@ -7,16 +7,22 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/format"
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// agreementTimeout is how long a request waits for a cluster that was just started
+// agreementTimeout is how long a request waits for a cluster that was just upgraded
 // to agree on a version, which takes one heartbeat from each node.
 const agreementTimeout = 3 * time.Second
 
 const upgradeRemedy = "every node of the cluster must be upgraded and running first; remove nodes that are permanently down"
+
+// explainUpgrade is upgradeRemedy with the nodes that it applies to.
+func (b *Broker) explainUpgrade(ctx context.Context) string {
+	return upgradeRemedy + "; " + raft.AwaitedNodes(ctx, b.meta)
+}
 
 // allows reports whether f may be stored. A single node needs no agreement.
 func (b *Broker) allows(f format.Feature) (yes bool) {
@@ -71,7 +77,7 @@ func (b *Broker) checkConfigsAllowed(ctx context.Context, configs map[string]str
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		needed := max(format.KafkaConfigs, format.Feature(topicconfig.Since(name)))
 		if format.NeedsKafkaConfigs(name, configs[name]) && !b.awaitAllowed(ctx, needed) {
-			return fmt.Errorf("%w: %s=%.128q: %s", ErrInvalidConfig, name, configs[name], upgradeRemedy)
+			return fmt.Errorf("%w: %s=%.128q: %s", ErrInvalidConfig, name, configs[name], b.explainUpgrade(ctx))
 		}
 	}
 	return nil
@@ -82,5 +88,5 @@ func (b *Broker) checkRestoreAllowed(ctx context.Context, f format.Feature, what
 	if b.awaitAllowed(ctx, f) {
 		return nil
 	}
-	return fmt.Errorf("%w: the backup contains %s: %s", ErrNodeState, what, upgradeRemedy)
+	return fmt.Errorf("%w: the backup contains %s: %s", ErrNodeState, what, b.explainUpgrade(ctx))
 }

@@ -62,7 +62,7 @@ func (b *Broker) AlterNodeConfigs(ctx context.Context, id NodeID, changes map[st
 	stored := make(map[string]*string, len(changes))
 	for name, value := range changes {
 		if value != nil {
-			if err := b.checkNodeConfig(name, *value); err != nil {
+			if err := b.checkNodeConfig(ctx, name, *value); err != nil {
 				return fmt.Errorf("%s: %w", op, err)
 			}
 		}
@@ -76,13 +76,13 @@ func (b *Broker) AlterNodeConfigs(ctx context.Context, id NodeID, changes map[st
 	return b.proposeAndAwait(ctx, op, alterConfig(TopicID{}, stored))
 }
 
-func (b *Broker) checkNodeConfig(name, value string) error {
+func (b *Broker) checkNodeConfig(ctx context.Context, name, value string) error {
 	if err := topicconfig.CheckNode(name, value); err != nil {
 		return err
 	}
 	config := topicconfig.Default(name)
 	if config != "" && !b.agreedOn(max(format.NodeDefaults, format.Feature(topicconfig.Since(config)))) {
-		return fmt.Errorf("%w: %s: nodes of an older release would ignore this config; upgrade all nodes first", ErrInvalidConfig, name)
+		return fmt.Errorf("%w: %s: nodes of an older release would ignore this config; %s", ErrInvalidConfig, name, b.explainUpgrade(ctx))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/format"
 )
@@ -119,7 +120,7 @@ func affectsRack(event meta.Event) bool {
 // waits only as awaitAllowed does.
 func (b *Broker) awaitRacks(ctx context.Context) {
 	if b.o.Rack != "" && !b.awaitAllowed(ctx, format.Racks) {
-		b.o.Logger.Warn("placing replicas without racks: " + upgradeRemedy)
+		b.o.Logger.Warn("placing replicas without racks: "+upgradeRemedy, "cause", raft.AwaitedNodes(ctx, b.meta))
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, agreementTimeout)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/format"
 )
@@ -108,10 +109,15 @@ func (q *QueueEntries) Allowed(ctx context.Context) bool {
 	return q.b.allows(format.Queues) || q.b.awaitAllowed(ctx, format.Queues)
 }
 
+// AwaitedNodes names the nodes because of which Allowed is false.
+func (q *QueueEntries) AwaitedNodes(ctx context.Context) string {
+	return raft.AwaitedNodes(ctx, q.b.meta)
+}
+
 // Guard is Sync, and also invalidates all earlier guards. A change that carries the result
 // therefore fails unless its proposer has seen every other guarded change.
 func (q *QueueEntries) Guard(ctx context.Context) (guard uint64, err error) {
-	// A single node is Allowed before its first heartbeat, but a guarded change needs the agreed version.
+	// An upgraded single node is Allowed before its first heartbeat, but a guarded change needs the agreed version.
 	if err := q.b.cache.await(ctx, func() bool { return q.b.agreedOn(format.Queues) }); err != nil {
 		return 0, fmt.Errorf("%w: the cluster has not agreed on a version yet: %v", ErrUnavailable, err)
 	}

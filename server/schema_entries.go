@@ -128,9 +128,9 @@ func (s *SchemaEntries) Commit(ctx context.Context, version uint64, changes []me
 func (s *SchemaEntries) awaitAgreed(ctx context.Context) error {
 	b := s.b
 	if !b.allows(format.Schemas) && !b.awaitAllowed(ctx, format.Schemas) {
-		return fmt.Errorf("%w: the schema registry cannot be changed yet: %s", ErrUnavailable, upgradeRemedy)
+		return fmt.Errorf("%w: the schema registry cannot be changed yet: %s", ErrUnavailable, b.explainUpgrade(ctx))
 	}
-	// A single node allows a feature before its first heartbeat, but the command needs the agreed version.
+	// An upgraded single node allows a feature before its first heartbeat, but the command needs the agreed version.
 	if err := b.cache.await(ctx, func() bool { return b.agreedOn(format.Schemas) }); err != nil {
 		return fmt.Errorf("%w: the cluster has not agreed on a version yet: %v", ErrUnavailable, err)
 	}

@@ -57,7 +57,7 @@ func (b *Broker) checkNewName(ctx context.Context, name string) error {
 		return fmt.Errorf("%w: %q is an internal topic", ErrReservedTopic, name)
 	}
 	if strings.HasPrefix(name, "__") && !b.awaitAllowed(ctx, format.UnderscoreTopics) {
-		return fmt.Errorf(`%w: %q: older releases reserve names that begin with "__": %s`, ErrReservedTopic, name, upgradeRemedy)
+		return fmt.Errorf(`%w: %q: older releases reserve names that begin with "__": %s`, ErrReservedTopic, name, b.explainUpgrade(ctx))
 	}
 	return nil
 }

@@ -50,6 +50,13 @@ func (m *Image) Version() byte {
 	return min(max(e.Value[0], firstVersion), commandVersion)
 }
 
+// Found sets Version in the first state of a cluster, which has the given index.
+func (m *Image) Found(version byte, index uint64) []Change {
+	s := step{Image: m, index: index}
+	AgreeOn(version).apply(&s)
+	return s.changes
+}
+
 // AgreeOn is the command that raises Version, once every node was heard to read
 // that.
 func AgreeOn(version byte) *SetEntry {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
@@ -21,7 +22,7 @@ func (n *Node) openTransactions() {
 		Peer:   func(id server.NodeID) transactions.Peer { return n.peers.cluster.Leader(id) },
 		Logger: n.log.With("part", "transactions"), Ready: n.knowsTransactions(), Ended: n.groups.Ended,
 		Rules: txn.Rules{MaxTimeout: n.cfg.TransactionMaxTimeout}, Epoch: n.broker.Epoch, Gone: n.gone,
-		Owners: n.broker.StoresOwners,
+		Owners: n.broker.StoresOwners, AwaitedNodes: func(ctx context.Context) string { return raft.AwaitedNodes(ctx, n.raft) },
 	})
 	n.front = transactions.NewFront(n.txns, n.broker)
 	n.broker.Coordinate(n.front)

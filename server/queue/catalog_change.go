@@ -62,7 +62,8 @@ func (c *Catalog) Validate(ctx context.Context, name string, s Settings) error {
 
 func (c *Catalog) checkUpgraded(ctx context.Context) error {
 	if !c.entries.Allowed(ctx) {
-		return fmt.Errorf("%w: upgrade and start all nodes, and remove those that are permanently down", ErrNotUpgraded)
+		return fmt.Errorf("%w: upgrade and start all nodes, and remove those that are permanently down; %s",
+			ErrNotUpgraded, c.entries.AwaitedNodes(ctx))
 	}
 	return nil
 }

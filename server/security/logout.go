@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/internal/format"
@@ -63,7 +64,8 @@ func (s *Service) storeLogout(ctx context.Context, w *warrant, principal string)
 	s.o.Metadata.View(func(img *meta.Image) { agreed = format.ProviderLogouts.Allowed(img.Version()) })
 	if !agreed {
 		return fmt.Errorf("%w: no session was revoked, because nodes of an older release would still accept it: "+
-			"upgrade or remove them. A session from the identity provider expires after an hour", ErrNotReady)
+			"upgrade or remove them; %s. A session from the identity provider expires after an hour",
+			ErrNotReady, raft.AwaitedNodes(ctx, s.o.Metadata))
 	}
 	left, err := s.pruneLogouts(ctx, w)
 	if err != nil {

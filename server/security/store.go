@@ -97,7 +97,7 @@ func (s *Service) agree(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return err
 			}
-			return fmt.Errorf("%w: %s", ErrNotReady, s.behind())
+			return fmt.Errorf("%w: %s; %s", ErrNotReady, s.behind(), raft.AwaitedNodes(ctx, s.o.Metadata))
 		}
 	}
 }

@@ -73,6 +73,8 @@ type Options struct {
 	Gone  func(epoch uint64) bool
 	// Ready tells whether every node knows transactions; nil: they do.
 	Ready func() bool
+	// AwaitedNodes names the nodes because of which Ready is false; nil: they are not known.
+	AwaitedNodes func(context.Context) string
 	// Owners reports whether every node can read the owners of requests; nil: they can.
 	Owners func() bool
 	// Ended is told of each marker in the offsets' topic that is committed here,
@@ -197,7 +199,7 @@ func (c *Coordinator) agreed(ctx context.Context) error {
 	defer t.Stop()
 	for !c.o.Ready() {
 		if c.clock.Steady()-c.began > agreeing.Milliseconds() {
-			return ErrUnsupported
+			return c.unsupported(ctx)
 		}
 		select {
 		case <-t.C:
@@ -206,6 +208,14 @@ func (c *Coordinator) agreed(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// unsupported is ErrUnsupported with the nodes that the cluster waits for.
+func (c *Coordinator) unsupported(ctx context.Context) error {
+	if c.o.AwaitedNodes == nil {
+		return ErrUnsupported
+	}
+	return fmt.Errorf("%w; %s", ErrUnsupported, c.o.AwaitedNodes(ctx))
 }
 
 // Find returns the node that coordinates a transactional id. It creates Topic if necessary.
@@ -217,9 +227,9 @@ func (c *Coordinator) Find(ctx context.Context, id string) (server.NodeID, error
 }
 
 // findExisting is Find without waiting for the cluster or creating the topic.
-func (c *Coordinator) findExisting(_ context.Context, id string) (server.NodeID, error) {
+func (c *Coordinator) findExisting(ctx context.Context, id string) (server.NodeID, error) {
 	if !c.o.Ready() {
-		return 0, ErrUnsupported
+		return 0, c.unsupported(ctx)
 	}
 	p, err := c.router.Topic.Partition(id)
 	if err != nil {

@@ -1,0 +1,58 @@
+package raft
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/raft/meta"
+)
+
+// maxAwaited limits the nodes that AwaitedNodes names.
+const maxAwaited = 10
+
+// Viewer is a *Node, or a released interface that wraps one.
+type Viewer interface{ View(func(*meta.Image)) }
+
+// AwaitedNodes names the nodes that keep the cluster from agreeing on this release's version,
+// for an error message. Only the controller hears their heartbeats, and it may run an older
+// release itself, so the live nodes are queried. That takes up to a second.
+func AwaitedNodes(ctx context.Context, log Viewer) string {
+	reasons, live := map[NodeID]string{}, map[NodeID]string{}
+	log.View(func(img *meta.Image) {
+		for _, m := range img.Members() {
+			reasons[m.Node] = "has not finished its first start"
+		}
+		for _, b := range img.Brokers() {
+			if reasons[b.ID] = "is down"; !b.Fenced {
+				live[b.ID] = b.Peer
+				delete(reasons, b.ID)
+			}
+		}
+	})
+	if n, ok := log.(*Node); ok && n.opts.Transport != nil {
+		responses, errs := n.askAll(ctx, live)
+		for id := range errs {
+			reasons[id] = "is unreachable"
+		}
+		for id, g := range responses {
+			if g.Version < n.opts.Version {
+				reasons[id] = "runs an older release"
+			}
+		}
+	}
+	if len(reasons) == 0 {
+		return "waiting for the controller to hear from every node"
+	}
+	var list []string
+	for _, id := range slices.Sorted(maps.Keys(reasons)) {
+		if len(list) == maxAwaited {
+			list = append(list, fmt.Sprintf("%d more", len(reasons)-maxAwaited))
+			break
+		}
+		list = append(list, fmt.Sprintf("node %d (%s)", id, reasons[id]))
+	}
+	return "waiting for " + strings.Join(list, ", ")
+}
