@@ -132,6 +132,7 @@ type session struct {
 	follower int32
 	leaders  Leaders
 	wake     chan struct{}
+	after    func(time.Duration, func()) (stop func())
 
 	mu     sync.Mutex
 	places map[plog.ID]*place
@@ -145,7 +146,7 @@ func newSession(conn peer.Conn, follower int32, leaders Leaders) *session {
 	s := &session{
 		conn: conn, follower: follower, leaders: leaders,
 		places: make(map[plog.ID]*place), wake: make(chan struct{}, 1),
-		due: time.NewTimer(lateness),
+		due: time.NewTimer(lateness), after: afterFunc,
 	}
 	s.due.Stop()
 	return s
@@ -169,7 +170,7 @@ type place struct {
 	late   bool // in session.late
 	tell   bool // the watermark has waited for long enough
 	gone   bool
-	slow   *time.Timer // runs while the place waits for its ration
+	slow   func() // stops the timer that runs while the place waits for its ration
 	// owed is the offset of the saved state that the follower needs before it
 	// gets batches, stated that of the one that it was sent.
 	owed, stated int64
@@ -424,7 +425,7 @@ func (s *session) forget() {
 // rest ends the wait for a ration; session.mu is held.
 func (pl *place) rest() {
 	if pl.slow != nil {
-		pl.slow.Stop()
+		pl.slow()
 	}
 }
 

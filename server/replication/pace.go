@@ -99,11 +99,16 @@ func (s *session) slow(pl *place, wait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if pl.slow == nil && !pl.gone {
-		pl.slow = time.AfterFunc(min(wait, paceLook), func() {
+		pl.slow = s.after(min(wait, paceLook), func() {
 			s.mu.Lock()
 			pl.slow = nil
 			s.mu.Unlock()
 			s.enqueue(pl)
 		})
 	}
+}
+
+func afterFunc(d time.Duration, fn func()) (stop func()) {
+	t := time.AfterFunc(d, fn)
+	return func() { t.Stop() }
 }

@@ -33,6 +33,15 @@ func NewFeeder(follower int32, leaders Leaders) *Feeder {
 	return f
 }
 
+// SetTimer replaces time.AfterFunc for the waits of throttled partitions. after
+// must not call fn before it returns. A call of fn after Close has no effect.
+func (f *Feeder) SetTimer(after func(d time.Duration, fn func())) {
+	f.s.after = func(d time.Duration, fn func()) (stop func()) {
+		after(d, fn)
+		return func() {}
+	}
+}
+
 // Take takes a follower's message; an error ends the connection.
 func (f *Feeder) Take(msg []byte) error {
 	var m Fetch
