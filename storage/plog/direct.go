@@ -129,15 +129,18 @@ func (s *Store) persist() error {
 	var wg sync.WaitGroup
 	errs := make([]error, len(s.parts))
 	for i := range s.parts {
-		switch p := &s.parts[i]; {
-		case p.direct && s.opts.Manual:
-			errs[i] = p.log.syncSegs()
-		case p.direct:
+		if p := &s.parts[i]; p.direct && !s.opts.Manual {
 			wg.Go(func() { errs[i] = p.log.syncSegs() })
 		}
 	}
 	err := s.writeJournal()
 	wg.Wait()
+	for i := range s.parts {
+		// The simulator gets the order in which an extent is durable before its data.
+		if p := &s.parts[i]; p.direct && s.opts.Manual {
+			errs[i] = p.log.syncSegs()
+		}
+	}
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return err
 	}
