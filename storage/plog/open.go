@@ -82,6 +82,9 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if err := r.list(); err != nil {
 		return err
 	}
+	if err := s.syncNames(); err != nil {
+		return err
+	}
 	var rec journal.Recovered
 	s.journal, rec, err = journal.Open(ctx, journal.Options{
 		FS: fsys, Dir: path.Join(dir, "journal"), Store: s.id, FileBytes: s.opts.JournalFileBytes,
@@ -102,6 +105,25 @@ func (s *Store) open(ctx context.Context) (err error) {
 	}
 	s.grown.Store(s.journal.LiveBytes())
 	s.checkSpace()
+	return nil
+}
+
+// syncNames makes the names of all files durable. The previous process may have been
+// killed before it synced a directory, and this one relies on what it finds there,
+// such as a spare journal file or a snapshot.
+func (s *Store) syncNames() error {
+	if s.opts.NoSync {
+		return nil
+	}
+	dirs := []string{path.Dir(path.Clean(s.opts.Dir)), s.opts.Dir, path.Join(s.opts.Dir, "journal")}
+	for n := range shards {
+		dirs = append(dirs, s.shard(n))
+	}
+	for _, dir := range dirs {
+		if err := s.opts.FS.SyncDir(dir); err != nil {
+			return vfs.SyncFailed(dir, err)
+		}
+	}
 	return nil
 }
 
