@@ -117,9 +117,11 @@ func (c *crasher) save(m *modelLog) error {
 
 // half is an operation that was begun and may be done after a crash, or not.
 type half struct {
-	m     *modelLog
-	other modelLog // what the log is when it was done
-	done  chan struct{}
+	m       *modelLog
+	other   modelLog // what the log is when it was done
+	empties bool     // it may stop halfway, with the log empty at offset 0
+	cuts    bool     // it is a truncation
+	done    chan struct{}
 }
 
 // begin begins an operation and doesn't wait for it.
@@ -148,6 +150,7 @@ func (c *crasher) begin(m *modelLog) *half {
 		op = func() error { return s.Delete(ctx, m.id) }
 		h.other = m.renewed(0)
 	}
+	h.empties, h.cuts = kind == 2, kind == 1
 	c.note("%s: half an operation of kind %d to %d; model %d to %d", m.id, kind, to, m.start, m.end())
 	go func() {
 		defer close(h.done)
@@ -167,11 +170,16 @@ func (c *crasher) resolve(h *half) {
 	h.other.l, h.other.f = m.l, m.f
 	if got := readAll(c.t, m.l); h.other.exists && m.matches(got) != nil && h.other.matches(got) == nil {
 		*m = h.other
+	} else if h.empties && m.l.EndOffset() == 0 {
+		*m = m.renewed(0)
+		m.l, m.f = h.other.l, h.other.f
 	}
 	if m.acked == 0 && m.l.EndOffset() == 0 {
 		m.exists = false
 	}
-	m.state = nil // removed before the cut
+	if h.cuts {
+		m.state = nil // removed before the cut
+	}
 }
 
 // crash takes the disk at some moment, kills the store and opens what is left.

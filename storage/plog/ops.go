@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/chroniklog/chronik/storage/journal"
 )
@@ -149,27 +150,46 @@ func (l *Log) Truncate(ctx context.Context, to int64) error {
 
 // Reset empties the log and makes start its next offset, as for a follower
 // whose leader no longer has what it lacks. It is durable on return, and
-// before anything that is appended then.
+// before anything that is appended then. A crash may leave the log empty at offset 0.
 func (l *Log) Reset(ctx context.Context, start int64) error {
 	if start < 0 {
 		return l.wrap("reset", fmt.Errorf("offset %d is negative", start))
 	}
 	l.stateMu.Lock()
-	l.lockFiles()
-	if err := l.dropStates(-1); err != nil {
-		l.io.Unlock()
+	if err := l.dropAllStates(ctx); err != nil {
 		l.stateMu.Unlock()
 		return l.wrap("reset", err)
 	}
-	o := newOp(l, journal.Reset, start, func() (bool, error) {
+	l.lockFiles()
+	o := l.resetOp(start)
+	o.unlockStates = true
+	return l.wrap("reset", l.doLocked(ctx, o))
+}
+
+func (l *Log) resetOp(start int64) *op {
+	return newOp(l, journal.Reset, start, func() (bool, error) {
 		if l.gone != nil {
 			return false, l.gone
 		}
 		l.resetTo(start)
 		return true, nil
 	})
-	o.unlockStates = true
-	return l.wrap("reset", l.doLocked(ctx, o))
+}
+
+// dropAllStates removes the snapshots of a log that is being reset. Its records go
+// first, because a trimmed or compacted log is incomplete without a snapshot. If a
+// crash leaves snapshots of an empty log, recovery removes them. Under stateMu.
+func (l *Log) dropAllStates(ctx context.Context) error {
+	l.mu.Lock()
+	saved := len(l.states) > 0
+	l.mu.Unlock()
+	if saved {
+		l.lockFiles()
+		if err := l.doLocked(ctx, l.resetOp(0)); err != nil {
+			return err
+		}
+	}
+	return l.dropStates(-1)
 }
 
 // doLocked runs an operation and waits for it. The log's io is held, so that
@@ -188,19 +208,20 @@ func (s *Store) Delete(ctx context.Context, id ID) error {
 	if !ok {
 		return fmt.Errorf("delete log %s: %w", id, ErrUnknownLog)
 	}
-	o := s.deletion(l)
-	o.unlockStates = true
 	l.stateMu.Lock()
-	// The log's next life may have the same incarnation, and would take the
-	// snapshots for its own. What is left of a corrupt log is kept.
-	if l.usable() == nil {
-		if err := l.dropStates(-1); err != nil {
-			l.stateMu.Unlock()
-			return l.wrap("delete", err)
-		}
-	}
+	defer l.stateMu.Unlock()
+	l.mu.Lock()
+	states, corrupt := slices.Clone(l.states), l.gone != nil
+	l.mu.Unlock()
+	o := s.deletion(l)
 	s.submit(o)
-	return l.wrap("delete", s.await(ctx, o))
+	if err := s.await(ctx, o); err != nil || corrupt { // what is left of a corrupt log is kept
+		return l.wrap("delete", err)
+	}
+	// The log's next life may have the same incarnation, and would take the snapshots
+	// for its own. They go last, because a trimmed or compacted log that survives a
+	// crash is incomplete without them. Recovery removes those that a crash leaves.
+	return l.wrap("delete", l.removeStates(states))
 }
 
 // deletion makes the operation that ends l.

@@ -25,8 +25,9 @@ type recovery struct {
 	logs    map[life]*lost
 	files   map[string]int64 // sizes of the files of logs, by path
 	states  map[life][]stateRef
-	strange []string // left-overs of writeFile
-	again   bool     // a checkpoint must follow
+	wrecks  map[life]bool // deleted logs that were corrupt
+	strange []string      // left-overs of writeFile
+	again   bool          // a checkpoint must follow
 }
 
 // life is one incarnation of a log.
@@ -57,7 +58,9 @@ type adopted struct {
 }
 
 func newRecovery(s *Store, c *checkpoint) *recovery {
-	r := &recovery{s: s, c: c, logs: map[life]*lost{}, files: map[string]int64{}, states: map[life][]stateRef{}}
+	r := &recovery{
+		s: s, wrecks: map[life]bool{}, c: c, logs: map[life]*lost{}, files: map[string]int64{}, states: map[life][]stateRef{},
+	}
 	s.seq = c.Seq
 	exact := c.version() >= purgedVersion
 	s.PersistPurgedOffsets(exact)
@@ -195,6 +198,7 @@ func (r *recovery) remove(l *lost) {
 		l.gone = l.broken
 	}
 	l.Log.remove()
+	r.wrecks[life{l.id, l.incarnation}] = l.wreck
 	delete(r.logs, life{l.id, l.incarnation})
 }
 
@@ -384,8 +388,32 @@ func (r *recovery) finish(rec journal.Recovered) error {
 			return err
 		}
 	}
+	if err := r.dropLeftStates(); err != nil {
+		return err
+	}
 	r.install()
 	r.sweep()
+	return nil
+}
+
+// dropLeftStates completes the deletions and resets that a crash has interrupted,
+// before new records can get the offsets of their snapshots.
+func (r *recovery) dropLeftStates() error {
+	for _, key := range slices.SortedFunc(maps.Keys(r.states), compareLives) {
+		if r.logs[key] != nil || r.wrecks[key] {
+			continue
+		}
+		if err := newLog(r.s, key.id, key.incarnation).removeStates(r.states[key]); err != nil {
+			return err
+		}
+	}
+	for _, key := range r.order() {
+		if l := r.logs[key]; l.gone == nil && l.end.Load() == 0 && len(l.states) > 0 {
+			if err := l.dropStates(-1); err != nil {
+				return err
+			}
+		}
+	}
 	return nil
 }
 
@@ -472,9 +500,11 @@ func (r *recovery) missing(l *lost) error {
 
 // order is the lives that were found, by id and then by age.
 func (r *recovery) order() []life {
-	return slices.SortedFunc(maps.Keys(r.logs), func(a, b life) int {
-		return cmp.Or(compareIDs(a.id, b.id), cmp.Compare(a.incarnation, b.incarnation))
-	})
+	return slices.SortedFunc(maps.Keys(r.logs), compareLives)
+}
+
+func compareLives(a, b life) int {
+	return cmp.Or(compareIDs(a.id, b.id), cmp.Compare(a.incarnation, b.incarnation))
 }
 
 // install puts the newest life of each log into the store; the others end.

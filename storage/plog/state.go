@@ -141,14 +141,18 @@ func (l *Log) stateName(r stateRef) fileName {
 	return fileName{id: l.id, incarnation: l.incarnation, base: r.offset, number: r.number, ext: stateExt}
 }
 
-// dropStates removes, durably, the snapshots above offset. It comes before the
-// log is cut: a snapshot that is lost costs time, one that is untrue does harm.
-// Under stateMu.
+// dropStates removes, durably, the snapshots above offset. It comes before
+// other records can get their offsets, which would make them untrue. Under stateMu.
 func (l *Log) dropStates(offset int64) error {
 	l.mu.Lock()
 	kept, dropped := splitStates(l.states, offset)
 	l.states = kept
 	l.mu.Unlock()
+	return l.removeStates(dropped)
+}
+
+// removeStates durably removes the files of snapshots. Under stateMu.
+func (l *Log) removeStates(dropped []stateRef) error {
 	for _, ref := range dropped {
 		name := l.s.path(l.stateName(ref))
 		if err := l.s.opts.FS.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
