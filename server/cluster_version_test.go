@@ -186,3 +186,23 @@ func TestPartitionerWaitsForVersion6(t *testing.T) {
 		}
 	})
 }
+
+// A node of 4fbd93f2 would look for all lines of an upload under one layout.
+func TestUploadIsNotSplitBeforeAgreement(t *testing.T) {
+	b, agree := mixedBroker(t)
+	command(t, b, meta.AgreeOn(6))
+	mustCreate(t, b, TopicSpec{Name: "t", Assignment: [][]NodeID{{2}, {1}}})
+	if _, err := b.AddPartitions(t.Context(), "t", Growth{Total: 3}); err != nil {
+		t.Fatal(err)
+	}
+	command(t, b, &meta.FenceBroker{ID: 2})
+	topic, _ := b.Topic("t")
+	request := UploadRequest{Topic: topic, Partition: AnyPartition, Key: "file"}
+	if _, err := b.PlanUpload(t.Context(), request); !errors.Is(err, ErrNoLeader) {
+		t.Errorf("in a mixed cluster: %v", err)
+	}
+	agree()
+	if plan, err := b.PlanUpload(t.Context(), request); err != nil || plan.Partitions != 3 {
+		t.Errorf("after the upgrade: %+v, %v", plan, err)
+	}
+}

@@ -79,8 +79,9 @@ func (c *lineKeyCheck) note(now time.Time, info partition.UploadInfo) {
 }
 
 // PlanUpload prepares an upload. The plan is nil while some node can't read manifests: each
-// line needs a partition.LineKey then. A partition that can't be queried does not fail the
-// plan, but only the lines that it may have: see FindLine and FindLineKey.
+// line needs a partition.LineKey then. A partition that can't be queried fails only the lines
+// that it may have (see FindLine and FindLineKey), unless it may know the only layout that an
+// older node can continue. Nothing was applied then, and PlanUpload may be called again.
 func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan, error) {
 	if !b.allows(format.Uploads) && (!req.AwaitFormat || !b.awaitAllowed(ctx, format.Uploads)) {
 		return nil, nil
@@ -110,14 +111,14 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 	if changed {
 		timeout = FailoverTime // the responses decide the layout
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for _, part := range e.partitions {
 		if p != AnyPartition && p != part.number || !changed && part.lineKeys.settled.Load() {
 			continue
 		}
 		g.Go(func() error {
-			info, err := plan.describe(ctx, part, false)
+			info, err := plan.describe(limited, part, false)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil && !part.lineKeys.settled.Load() || info.LineKeys {
@@ -134,6 +135,12 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 		})
 	}
 	_ = g.Wait() // errors are in the plan
+	if began.Partitions == 0 && !b.allows(format.SplitUploads) {
+		var err error
+		if began, err = plan.awaitLayout(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if began.Partitions > 0 {
 		plan.Layout = began
 	}

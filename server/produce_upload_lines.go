@@ -39,6 +39,25 @@ func (l layouts) all(current partition.Layout) (list []partition.Layout) {
 	return list
 }
 
+// awaitLayout returns the layout of an earlier attempt, zero if there was none. It fails if an
+// unavailable partition may have one with a former layout.
+func (p *UploadPlan) awaitLayout(ctx context.Context) (partition.Layout, error) {
+	former := int32(len(p.e.partitions))
+	if l := p.e.former; len(l.partitioners) == 0 && len(l.counts) > 0 {
+		former = slices.Max(l.counts)
+	}
+	for number, h := range p.holders {
+		if number >= former {
+			continue
+		}
+		info, err := p.describe(ctx, p.e.partitions[number], !h.waited)
+		if err != nil || info.Partitions > 0 {
+			return info.Layout, err
+		}
+	}
+	return partition.Layout{}, nil
+}
+
 // MayHaveMovedLines reports whether lines must be placed with FindLine.
 func (p *UploadPlan) MayHaveMovedLines() bool { return len(p.holders) > 0 }
 

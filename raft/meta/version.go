@@ -6,8 +6,9 @@ package meta
 // since 3 a partition remembers what was assigned before its replicas were
 // moved or raised; since 4 an entry is set on conditions on others. 5 changes no
 // command: it says that every node knows transactions. Since 6 partitions have
-// eligible replicas.
-const commandVersion = 6
+// eligible replicas. 7 changes no command: it says that every node finds the
+// lines of an upload under several layouts.
+const commandVersion = 7
 
 // firstVersion is what is written to the log while the cluster has agreed on
 // nothing else: every release that can be upgraded from reads it.

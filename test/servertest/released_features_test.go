@@ -109,12 +109,12 @@ func checkReleasedUpload(t *testing.T, n *Node) {
 	}
 }
 
-// releasedCluster prepares the nodes of an archive from testdata/make-racks. They advertise the
-// peer addresses in their metadata, which are translated to the ones that they listen on now.
-func releasedCluster(t *testing.T, release string, racks ...string) []*Node {
+// releasedCluster prepares the nodes of an archive from testdata/three-nodes.bash. They advertise
+// the peer addresses in their metadata, which are translated to the ones that they listen on now.
+func releasedCluster(t *testing.T, archive string, racks ...string) []*Node {
 	t.Helper()
 	d := securedDir{t: t, files: t.TempDir()}
-	unpack(t, "testdata/racks-"+release+".tar.gz", d.files)
+	unpack(t, "testdata/"+archive+".tar.gz", d.files)
 	made, err := time.Parse(time.RFC3339, d.file("made"))
 	if err != nil {
 		t.Fatal(err)
@@ -145,7 +145,7 @@ func releasedCluster(t *testing.T, release string, racks ...string) []*Node {
 func TestOpensReleasedRacks(t *testing.T) {
 	t.Parallel()
 	racks := []string{"eu-1a", "eu-1a", "eu-1b"}
-	nodes := releasedCluster(t, "4fbd93f2", racks...)
+	nodes := releasedCluster(t, "racks-4fbd93f2", racks...)
 	c := &Cluster{t: t, Nodes: nodes[:2]}
 	if err := c.Start(); err != nil {
 		t.Fatal(err)

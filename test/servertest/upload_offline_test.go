@@ -64,3 +64,16 @@ func TestUploadSkipsAnOfflineFormerPartition(t *testing.T) {
 	}
 	wantStoredOnce(t, n, "t", len(all))
 }
+
+func TestOpensAnUploadUnderTwoLayouts(t *testing.T) {
+	t.Parallel()
+	c := &Cluster{t: t, Nodes: releasedCluster(t, "splitdir-v1", "eu-1a", "eu-1a", "eu-1b")}
+	n := c.Nodes[0]
+	n.must(c.Start())
+	got := upload(t, n, "t", []string{`{"key":"b","value":"b"}`, `{"key":"d","value":"d"}`})
+	for i, partition := range []int32{0, 2} {
+		if r := got[i]; r.Error != nil || !r.Duplicate || r.Partition != partition {
+			t.Errorf("line %d: %+v %+v, want a duplicate in partition %d", i+1, r, r.Error, partition)
+		}
+	}
+}

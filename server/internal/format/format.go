@@ -5,8 +5,8 @@
 // docs/ARCHITECTURE.md lists all stored formats.
 //
 // The agreed version is meta.Image.Version: 2 while a node of b56cab4 may be
-// present, 5 while one of 227633b may be, and 6 from 4fbd93f2 on. A new Feature therefore
-// needs version 7. Fields of metadata commands and records need no Feature, because
+// present, 5 while one of 227633b may be, 6 while one of 4fbd93f2 may be, then 7, which a
+// new Feature needs. Fields of metadata commands and records need no Feature, because
 // package raft encodes every command in the agreed version.
 // A new topic config needs none either: its definition names the version (topicconfig.Since).
 package format
@@ -55,6 +55,9 @@ const (
 	Queues Feature = 6
 	// Schemas are the entries of the schema registry, which the SetEntries command writes.
 	Schemas Feature = meta.EntriesVersion
+	// SplitUploads have lines under several layouts of their topic. An older node would look
+	// for all of them under one, and store some again.
+	SplitUploads Feature = 7
 )
 
 // Allowed reports whether f may be stored under the agreed version.
