@@ -44,6 +44,9 @@ func (l *Log) continues(other *Log) bool {
 	return other.LastEpoch < 0 || l.Common.Epoch == other.LastEpoch && l.Common.End >= other.End
 }
 
+// shared is the highest offset up to which l and other can be equal.
+func (l *Log) shared(other *Log) int64 { return min(l.Common.End, other.End) }
+
 // Peer is another replica of the partition.
 type Peer struct {
 	Node int32
@@ -114,6 +117,16 @@ func (c *Comparison) Decide() (action Action, successor int32) {
 	// committed, and lack some that were. It is safe only if it continues this log.
 	if p := c.best(func(p *Peer) bool { return p.Log.continues(&c.Own) }); p != nil && !c.OnlyISR {
 		return Resign, p.Node
+	}
+	// A suspect log that parts from a later epoch may be a snapshot with an uncommitted end.
+	// The other replica's watermark can prove that. Otherwise only an operator can tell.
+	if p := c.best(func(p *Peer) bool { return c.Own.Committed <= p.Log.shared(&c.Own) }); p != nil && c.Suspect && !confirmed {
+		if p.Log.Committed > p.Log.shared(&c.Own) {
+			return Resign, p.Node
+		}
+		if !p.Log.continues(&c.Own) {
+			return Resign, 0
+		}
 	}
 	if confirmed || all {
 		return Lead, 0

@@ -90,6 +90,28 @@ func TestSuspectLogWaitsForACompleteReplica(t *testing.T) {
 	}
 }
 
+// The only complete replica has ten records of epoch 1. The other one has epoch 2 from offset 4 on.
+func TestSuspectLogThatPartsFromALaterEpoch(t *testing.T) {
+	for name, c := range map[string]struct {
+		suspect                      bool
+		ownCommitted, theirCommitted int64
+		action                       Action
+		successor                    int32
+	}{
+		"the other's records are committed": {true, 4, 6, Resign, 2},
+		"its own records are committed":     {true, 10, 4, Lead, 0},
+		"an unclean election chose it":      {true, 10, 6, Lead, 0},
+		"neither watermark tells":           {true, 4, 4, Resign, 0},
+		"its disk is current":               {false, 4, 4, Lead, 0},
+	} {
+		theirs := &Log{LastEpoch: 2, End: 6, Committed: c.theirCommitted, Common: partition.EpochEnd{Epoch: 1, End: 4}}
+		comparison := Comparison{Own: Log{LastEpoch: 1, End: 10, Committed: c.ownCommitted}, Peers: []Peer{lagging(2, theirs)}, Suspect: c.suspect}
+		if action, successor := comparison.Decide(); action != c.action || successor != c.successor {
+			t.Errorf("%s: action %d with successor %d, want %d with %d", name, action, successor, c.action, c.successor)
+		}
+	}
+}
+
 func TestUnclean(t *testing.T) {
 	oldRelease := Peer{Node: 1, Responded: true}
 	for name, c := range map[string]struct {
