@@ -220,6 +220,27 @@ func TestUncleanElectionForgetsTheState(t *testing.T) {
 	}
 }
 
+// The state of the lost records must not reach the new leader's followers, or return
+// after its restart: it would hide what is appended at those offsets.
+func TestUncleanElectionReplacesTheSavedState(t *testing.T) {
+	h := newHandover(t, nil)
+	_ = h.leader.log.Trim(t.Context(), 2)
+	for range 3 { // reset, state, a batch
+		exchange(t, h.leader.r, h.follower)
+		h.follower.log.cycle()
+	}
+	r := h.follower.r
+	r.BecomeLeader(2, 2, []int32{1, 2}, []int32{2})
+	r.wg.Wait() // for the snapshot
+	state, err := r.SavedState()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if offset, err := r.stateOffset(state); err != nil || offset != h.follower.log.EndOffset() {
+		t.Errorf("the saved state is of offset %d, the log ends at %d: %v", offset, h.follower.log.EndOffset(), err)
+	}
+}
+
 func TestFillHoles(t *testing.T) {
 	one := func(base int64, n int) []byte {
 		b := record.NewBuilder(record.CodecNone)

@@ -28,6 +28,7 @@ func (r *Replica) Apply(l partition.Leadership) {
 	}
 	led, before := r.st.Role() == partition.RoleLeader, r.st.HighWatermark()
 	served := r.st.FollowerReadable() == nil
+	ahead := r.st.Ahead()
 	changed := r.st.Apply(l)
 	stopsServing := served && r.st.FollowerReadable() != nil // waiting readers must turn to the leader
 	leads := r.st.Role() == partition.RoleLeader
@@ -38,6 +39,12 @@ func (r *Replica) Apply(l partition.Leadership) {
 	}
 	if changed {
 		r.forgetCopies()
+	}
+	if leads && ahead && !r.st.Ahead() {
+		// The saved state describes records that an unclean election has just lost.
+		// Neither a follower nor a restart may use it.
+		r.snap.saved = 0
+		r.snapshotNow()
 	}
 	if leads {
 		r.repeatTrim(r.snap.leaderStart.End, r.snap.leaderStart.Epoch)
