@@ -3,7 +3,6 @@ package sim
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -79,7 +78,7 @@ func (w *world) state(p int32) (s *meta.Partition, err error) {
 // acknowledge.
 func (w *world) takesRecords(p int32) bool {
 	s, err := w.state(p)
-	return err != nil || !w.orphaned(s) && w.alive(s.Replicas) >= w.minISR()
+	return err != nil || !w.orphaned(s) && w.alive(s.Replicas) >= w.profile.minISR
 }
 
 // orphaned tells whether only a dead node has all records of a partition: it
@@ -111,6 +110,8 @@ func (w *world) unsettledPart(p int32) error {
 	switch {
 	case leader == nil || leader.gone:
 		return fmt.Errorf("no live leader: %+v", *s)
+	case leader.part(p) == nil:
+		return fmt.Errorf("not open on %v", leader)
 	case w.alive(s.Replicas) != len(s.ISR) || w.alive(s.ISR) != len(s.ISR):
 		return fmt.Errorf("not all live replicas, and only they, are in sync: %+v", *s)
 	case len(s.Target) > 0 && w.alive(s.Target) == len(s.Target):
@@ -133,7 +134,7 @@ func (w *world) unsettledPart(p int32) error {
 			return fmt.Errorf("not open on node %d", id)
 		}
 		o, flushed := x.replica.Offsets(), x.log.FlushedOffset()
-		atRest := o.LogEnd == end && o.HighWatermark == end || len(s.ISR) < w.minISR()
+		atRest := o.LogEnd == end && o.HighWatermark == end || len(s.ISR) < w.profile.minISR
 		if x.log.EndOffset() != end || flushed != end || !atRest {
 			return fmt.Errorf("node %d is at %+v, synced up to %d, the leader ends at %d", id, o, flushed, end)
 		}
@@ -169,17 +170,20 @@ func (w *world) checkPart(p int32, ids []int32) {
 		case err != nil:
 			w.fail("partition %d of node %d: %w", p, id, err)
 			return
+		case i == 0 || w.policies[p] == compacts: // each compacts for itself
+			w.checkDeletions(p, id, &c)
+			w.checkHistory(p, &c)
+		}
+		switch {
 		case i == 0:
 			first = c
 		case w.policies[p] == compacts:
-			if c.end != first.end || !maps.Equal(c.last, first.last) {
-				w.fail("partition %d on node %d has other last records: %v, and %v", p, id, c.last, first.last)
+			if c.end != first.end {
+				w.fail("partition %d ends at %d on node %d, and at %d on node %d", p, c.end, id, first.end, ids[0])
 			}
+			w.compareKeys(p, id, &c, ids[0], &first)
 		case !bytes.Equal(first.batches, c.batches):
 			w.fail("partition %d has %d other bytes on node %d: %d", p, len(first.batches), id, len(c.batches))
-		}
-		if i == 0 || w.policies[p] == compacts { // each compacts for itself
-			w.checkHistory(p, &c)
 		}
 	}
 }
@@ -245,8 +249,11 @@ func readAll(log *plog.Log, from int64) (all []byte, err error) {
 func (w *world) checkHistory(p int32, c *content) {
 	h := &w.hist.parts[p]
 	compacted := func(o int64, v string) bool { // for good reason
-		superseded := c.last[keyOf(v)] > o
-		return w.policies[p] == compacts && c.stored[o] == "" && (superseded || w.undone(v) || isControl(v))
+		key := keyOf(v)
+		_, present := c.last[key]
+		tombstone, deleted := h.deleted[key]
+		superseded := c.last[key] > o || !present && deleted && tombstone >= o
+		return w.policies[p] == compacts && c.stored[o] == "" && (superseded || o < h.doubtful || w.undone(v) || isControl(v))
 	}
 	is := func(o int64, v string) bool { return o < c.start || c.stored[o] == v || compacted(o, v) }
 	for _, o := range sortedOffsets(h.acked) {

@@ -22,19 +22,23 @@ type client struct {
 	seqs      []int32
 	ends      []int64
 	op        *op // under way; nil: none
+	// owned are the keys that only this client writes, by partition.
+	owned [][]ownedKey
 }
 
 // kind is how an append is made safe to repeat, or not.
 type kind int
 
 const (
-	keyed      kind = iota // with an Idempotency-Key
-	sequenced              // one record of an idempotent producer
-	batched                // a batch of an idempotent producer
-	expecting              // at the offset where the log ends, or not at all
-	careless               // neither; given up when in doubt
-	leaderOnly             // acks=leader
+	keyed       kind = iota // with an Idempotency-Key
+	sequenced               // one record of an idempotent producer
+	batched                 // a batch of an idempotent producer
+	expecting               // at the offset where the log ends, or not at all
+	careless                // neither; given up when in doubt
+	leaderOnly              // acks=leader
+	conditional             // if its key was last written at an offset, or has no value
 	kinds
+	pipelined = kinds // a batch without a producer, sent without waiting for the previous one
 )
 
 // op is one append and its repetitions.
@@ -48,13 +52,15 @@ type op struct {
 	count     int32
 	producer  int64
 	seq       int32
-	expect    int64
+	expect    int64 // the log's end, or the key's offset if it is conditional
+	tombstone bool
 	attempts  int
 	over      bool
 }
 
 func (w *world) newClient(id int) *client {
 	c := &client{w: w, id: id, seqs: make([]int32, w.o.Partitions), ends: make([]int64, w.o.Partitions)}
+	c.owned = make([][]ownedKey, w.o.Partitions)
 	for range w.o.Partitions {
 		c.producers = append(c.producers, int64(id+1))
 	}
@@ -62,7 +68,7 @@ func (w *world) newClient(id int) *client {
 }
 
 // think waits, and then appends.
-func (c *client) think() { c.w.after(between(c.w.rng, time.Millisecond, 60*time.Millisecond), c.begin) }
+func (c *client) think() { c.w.after(between(c.w.rng, time.Millisecond, c.w.profile.think), c.begin) }
 
 func (c *client) begin() {
 	if c.w.healing && c.w.now > c.w.since+2*time.Second {
@@ -75,14 +81,42 @@ func (c *client) begin() {
 		c: c, kind: kind(c.w.rng.IntN(int(kinds))), partition: p, key: c.w.drawKey(p), value: fmt.Sprintf("c%d-%d", c.id, c.nth),
 		count: 1, producer: c.producers[p], seq: c.seqs[p], expect: c.ends[p], pad: c.w.rng.IntN(300),
 	}
+	c.chooseKey(o)
 	switch {
-	case o.kind == batched:
+	case o.kind == batched && !o.tombstone:
 		o.count = 1 + int32(c.w.rng.IntN(5))
 	case c.w.chance(0.03):
 		o.pad = 8 << 10
 	}
 	c.op = o
 	o.attempt()
+}
+
+// burst sends several batches of one size and timestamp to a leader, as an
+// import does, and never retries them.
+func (c *client) burst() {
+	w := c.w
+	w.after(between(w.rng, 10*time.Millisecond, 200*time.Millisecond), c.burst)
+	p := int32(w.rng.IntN(w.o.Partitions))
+	s := w.newest(p)
+	if w.healing || s == nil || s.Leader == 0 {
+		return
+	}
+	ops := make([]*op, 1+w.rng.IntN(1+w.rng.IntN(w.profile.burst)))
+	for i := range ops {
+		c.nth++
+		ops[i] = &op{
+			c: c, kind: pipelined, partition: p, key: w.drawKey(p), value: fmt.Sprintf("c%d-%05d", c.id, c.nth),
+			count: 1, pad: w.profile.burstPad, over: true,
+		}
+	}
+	w.net.sendOnce(0, s.Leader, func(n *node) {
+		if x := n.leads(p); x != nil {
+			for _, o := range ops {
+				n.append(x, o)
+			}
+		}
+	})
 }
 
 // repeats tells whether the append may be sent again in doubt.
@@ -131,6 +165,7 @@ func (o *op) told(res partition.Appended, err error) {
 	if o.over {
 		return
 	}
+	o.c.noteKey(o, res, err)
 	var conflict *partition.OffsetConflictError
 	switch {
 	case err == nil:
@@ -194,27 +229,31 @@ type answer struct {
 	*replica.Pending
 	n    *node
 	o    *op
+	from basis
 	then func(partition.Appended, error) // nil: the op is told
 }
 
-// lost: the node crashed; the client hears nothing.
-func (a *answer) lost() {}
-
 func (n *node) append(p *part, o *op) {
+	from := n.basis(p)
 	pending, err := begin(p.replica, o)
 	if err != nil {
-		n.refused(o, err)
+		n.refused(o, from, err)
 		return
 	}
-	n.pending = append(n.pending, &answer{Pending: pending, n: n, o: o})
+	if h := &n.w.hist.parts[o.partition]; o.tombstone {
+		h.deleted[o.key] = max(h.deleted[o.key], pending.Offset())
+	}
+	n.pending = append(n.pending, &answer{Pending: pending, n: n, o: o, from: from})
 }
 
 // refused answers with an error, which has to be one that may be.
-func (n *node) refused(o *op, err error) {
+func (n *node) refused(o *op, from basis, err error) {
+	n.checkRejection(o, from, err)
 	var gap *partition.SequenceGapError
 	never := errors.Is(err, partition.ErrIdempotencyMismatch) || errors.Is(err, partition.ErrStaleEpoch)
 	// A leader that was deposed and has not heard of it may know less.
 	odd := errors.As(err, &gap) || errors.Is(err, partition.ErrDuplicateSequence)
+	odd = odd && !o.over // a late duplicate may be older than the batches that are remembered
 	never = never || odd && n.w.hist.newest(n, o.partition) && n.w.hist.parts[o.partition].accepted == 0
 	if never {
 		n.w.fail("node %d refuses %q in partition %d: %w", n.id, o.value, o.partition, err)
@@ -250,7 +289,7 @@ func (a *answer) decided() {
 	o, w := a.o, a.n.w
 	res, err := a.Wait(context.Background())
 	if err != nil {
-		a.n.refused(o, err)
+		a.n.refused(o, a.from, err)
 		return
 	}
 	if o.kind != leaderOnly {
@@ -266,11 +305,15 @@ func (a *answer) decided() {
 	case res.Duplicate && !o.repeats():
 		w.fail("%q is called a duplicate", o.value)
 	}
+	a.n.checkAccepted(o, &res)
 	w.net.reply(a.n.id, func() { o.told(res, nil) })
 }
 
 // record is the value of the i-th record.
 func (o *op) record(i int32) string {
+	if o.tombstone {
+		return tombstoneMark + o.value
+	}
 	if o.kind == batched {
 		return fmt.Sprintf("%s/%d", o.value, i)
 	}
@@ -295,6 +338,9 @@ func (o *op) keyBytes() []byte {
 
 // stored is what the record holds, padding included.
 func (o *op) stored(i int32) []byte {
+	if o.tombstone {
+		return nil
+	}
 	b := make([]byte, 0, o.pad+24)
 	b = append(b, o.record(i)...)
 	b = append(b, ' ')
@@ -304,15 +350,25 @@ func (o *op) stored(i int32) []byte {
 	return b
 }
 
+// headers identify a tombstone, which has no value to do so.
+func (o *op) headers() []record.HeaderKV {
+	if !o.tombstone {
+		return nil
+	}
+	return []record.HeaderKV{{Key: tombstoneHeader, Value: []byte(o.record(0))}}
+}
+
 // begin hands the append to a replica.
 func begin(r *replica.Replica, o *op) (*replica.Pending, error) {
 	producer := o.producer
-	if o.kind == batched {
+	if o.kind == batched || o.kind == pipelined {
 		b := record.NewBuilder(record.CodecNone)
 		b.Reset(0, 0)
-		b.SetProducer(producer, 0, o.seq)
+		if o.kind == batched {
+			b.SetProducer(producer, 0, o.seq)
+		}
 		for i := range o.count {
-			b.Append(wallBase, o.keyBytes(), o.stored(i), nil)
+			b.Append(wallBase, o.keyBytes(), o.stored(i), o.headers())
 		}
 		batch := b.Build(nil)
 		h, err := record.ParseHeader(batch)
@@ -324,7 +380,8 @@ func begin(r *replica.Replica, o *op) (*replica.Pending, error) {
 		})
 	}
 	a := partition.RecordAppend{
-		Key: o.keyBytes(), Value: o.stored(0), Timestamp: -1, Acks: partition.AcksAll, Cond: partition.NoConditions,
+		Key: o.keyBytes(), Value: o.stored(0), Headers: o.headers(), Timestamp: -1,
+		Acks: partition.AcksAll, Cond: partition.NoConditions,
 	}
 	switch o.kind {
 	case keyed:
@@ -333,6 +390,8 @@ func begin(r *replica.Replica, o *op) (*replica.Pending, error) {
 		a.Producer = &partition.ProducerSeq{ID: producer, Seq: o.seq}
 	case expecting:
 		a.Cond.ExpectOffset = o.expect
+	case conditional:
+		a.Cond.IfKeyOffset, a.Cond.IfKeyAbsent = o.expect, o.expect == partition.NoOffset
 	case leaderOnly:
 		a.Acks = partition.AcksLeader
 	}
@@ -355,7 +414,7 @@ func (r *reader) read() {
 	}
 	to := int32(1 + w.rng.IntN(len(w.nodes)))
 	w.net.send(0, to, func(n *node) { r.at(n, p) })
-	w.after(between(w.rng, 5*time.Millisecond, 60*time.Millisecond), r.read)
+	w.after(between(w.rng, 5*time.Millisecond, 120*time.Millisecond), r.read)
 }
 
 // at reads on a node that leads the partition.

@@ -7,19 +7,29 @@
 // over vfs.Mem. The simulator supplies the network, disks that lose and tear writes,
 // clocks, the order of events, and clients. It does not run the broker and the node,
 // which wrap those parts in goroutines; node.go and roles.go are minimal stand-ins.
+// What only the broker does is left to the model test in test/servertest: the default of
+// min.insync.replicas, the comparison of logs after a restart, the confirmation of
+// leadership before a rejection, and the coordinators of groups and transactions.
 //
 //	report, err := sim.Run(sim.Options{Seed: 42})
 //
 // # A run
 //
-// A run has several rounds, and each starts with faults. Messages are lost, delayed,
-// duplicated and reordered. Links and nodes are cut off. Nodes pause, or crash at any
-// write with their unsynced bytes kept, lost or torn. Disks stall, wall clocks jump,
-// and metadata reaches partitions late. Meanwhile operators move partitions back and
-// forth, delete records and accept data loss, and compaction and retention run.
-// Clients read, and write with idempotency keys, producer sequences and conditions.
-// Some write transactions, whose coordinator never fails. Each run enables a random
-// subset of all this.
+// A run has one or more rounds, and each starts with faults. Messages are lost, delayed,
+// duplicated and reordered. Links and nodes are cut off, in one direction or both.
+// Nodes pause, or crash at any write, also during recovery and several times in a row,
+// with their unsynced bytes kept, lost or torn. Disks stall or fill up, writes of the
+// metadata store fail, and replicas that are out of sync start from older disks. Wall
+// clocks jump, and metadata reaches partitions late. Meanwhile operators move
+// partitions, with or without a throttle, change their replica count, delete records
+// and accept data loss, and compaction and retention run. Clients read, delete keys,
+// and write with idempotency keys, producer sequences and conditions. Some write
+// transactions, whose coordinator never fails. Each run enables a random subset of all
+// this, and draws its own settings and workload (profile.go).
+//
+// Some checks run during the faults. Every recovery keeps the records that were synced.
+// A replica that joins the ISR has no deleted key. Duplicates and failed conditions
+// agree with the committed log. A stream learns of every commit at its leader.
 //
 // Then all faults heal, except that one node stays down in every round but the last.
 // Within Options.Heal of virtual time, and without intervention, the cluster must

@@ -28,6 +28,10 @@ type partHistory struct {
 	seen   map[int64]string // by readers
 	cited  int64            // the highest end that an answer told of
 	values map[string]int64 // of operations that are repeated: their offset
+	// deleted is the highest offset that a leader gave to a tombstone of each
+	// key, whether or not that was committed.
+	deleted   map[string]int64
+	committed committedLog
 	// trimmed is up to where records were deleted on demand.
 	trimmed int64
 	// accepted is the leader epoch of the last election that accepted a loss:
@@ -35,6 +39,10 @@ type partHistory struct {
 	// begun, and what it lacks is forgotten.
 	accepted int32
 	weighed  bool
+	// doubtful is the highest log end of such a leader. Below it, replicas may have
+	// compacted records in favor of later ones that were lost, and transactions
+	// may have lost their markers.
+	doubtful int64
 }
 
 func newHistory(partitions int) *history {
@@ -42,6 +50,7 @@ func newHistory(partitions int) *history {
 	for range partitions {
 		h.parts = append(h.parts, partHistory{
 			acked: map[int64]string{}, seen: map[int64]string{}, values: map[string]int64{}, weighed: true,
+			deleted: map[string]int64{}, committed: committedLog{writes: map[string][]keyWrite{}},
 		})
 	}
 	return h
@@ -77,6 +86,10 @@ func (w *world) forget(n *node, p int32) {
 	if err == nil {
 		err = eachRecord(b, func(rec *record.Record, control bool) { has[rec.Offset] = digest(rec, control) })
 	}
+	if n.disk.dead { // a read may write an index
+		h.weighed = false
+		return
+	}
 	if err != nil {
 		w.fail("node %d: partition %d: %w", n.id, p, err)
 	}
@@ -84,7 +97,7 @@ func (w *world) forget(n *node, p int32) {
 	maps.DeleteFunc(h.acked, lost)
 	maps.DeleteFunc(h.seen, lost)
 	maps.DeleteFunc(h.values, func(v string, o int64) bool { return lost(o, v) })
-	h.cited = 0
+	h.cited, h.doubtful = 0, max(h.doubtful, log.EndOffset())
 	w.say(n.id, "leads partition %d in spite of what it lacks, from %d to %d on", p, start, end)
 }
 
@@ -123,7 +136,7 @@ func (w *world) acked(from int32, p int32, epoch int32, offset int64, value stri
 	}
 	if _, ok := h.values[value]; !ok {
 		w.report.Acked++
-		if n := w.copies(p, offset); n < w.minISR() {
+		if n := w.copies(p, offset); n < w.profile.minISR {
 			w.fail("%q was acknowledged at %d of partition %d with %d synced copies", value, offset, p, n)
 		}
 	}
@@ -185,6 +198,11 @@ func digest(rec *record.Record, control bool) string {
 		return controlDigest + string(rec.Key) + string(rec.Value)
 	}
 	value, _, _ := strings.Cut(string(rec.Value), " ")
+	for _, h := range rec.Headers {
+		if h.Key == tombstoneHeader {
+			value = string(h.Value)
+		}
+	}
 	if rec.Key != nil {
 		return string(rec.Key) + "=" + value
 	}
@@ -245,9 +263,10 @@ func (h *raftHistory) processed(n *node) {
 		n.w.fail("node %d applied entry %d of term %d; another of term %d", n.id, st.Applied.Index, st.Applied.Term, was.term)
 	}
 	h.applied[st.Applied.Index] = raftStep{term: st.Applied.Term}
-	if st.Applied.Index%8 != 0 {
+	if st.Applied.Index%8 != 0 || st.Applied.Index == n.compared {
 		return // images that differ stay so
 	}
+	n.compared = st.Applied.Index
 	for _, other := range n.w.nodes {
 		if other != n && other.up && other.core.State().Applied == st.Applied &&
 			!other.core.Image().Equal(n.core.Image()) {

@@ -96,6 +96,7 @@ func (l *link) dial() {
 	w.note("connect", l.n.id, int64(l.leader))
 	c := &conn{l: l, w: w, lives: [2]int{leader.life, l.n.life}, open: true}
 	c.feeder = replication.NewFeeder(l.n.id, leader)
+	c.feeder.SetTimer(leader.after)
 	l.conn = c
 	l.fetcher.Begin()
 }

@@ -26,8 +26,9 @@ func nodeOf(raftID uint64) int32 { return int32(raftID) - 100 }
 
 // openRaft starts the metadata log.
 func (n *node) openRaft() (err error) {
+	n.raftDisk = &raftDisk{Memory: n.log, n: n}
 	n.core, err = raft.NewCore(raft.CoreConfig{
-		ID: raftID(n.id), Storage: n.log, Fence: n.log, CompactEvery: 60, CompactKeep: 20,
+		ID: raftID(n.id), Storage: n.raftDisk, Fence: n.raftDisk, CompactEvery: 60, CompactKeep: 20,
 		Send: n.sendRaft, OnApply: n.applied, OnResult: n.resulted,
 		Hook: func(st raft.Stage) error {
 			if n.crashArmed && st == n.crashStage {
@@ -37,6 +38,9 @@ func (n *node) openRaft() (err error) {
 			return nil
 		},
 	})
+	if err == nil && len(n.w.nodes) == 1 { // a sole voter does not wait for an election timeout
+		err = n.core.Campaign()
+	}
 	return err
 }
 
@@ -47,10 +51,16 @@ func (n *node) processRaft() {
 	n.planned.raft = false
 	for n.core.HasReady() {
 		if err := n.core.Process(); err != nil {
+			if errors.Is(err, errRaftDisk) {
+				n.disk.dead = true // the process exits
+			}
 			if !n.disk.dead {
 				n.w.fail("node %d: raft: %w", n.id, err)
 			}
 			return
+		}
+		if n.raftDisk.failed {
+			n.w.fail("node %d: raft ignored a failed write", n.id)
 		}
 		n.w.raft.processed(n)
 	}
@@ -59,6 +69,9 @@ func (n *node) processRaft() {
 // sendRaft is called by the core.
 func (n *node) sendRaft(msgs []*pb.Message) {
 	for _, m := range msgs {
+		if n.raftDisk.failed {
+			n.w.fail("node %d: raft sent %v after a failed write", n.id, m.GetType())
+		}
 		n.w.raft.sent(n, m)
 		c := proto.Clone(m).(*pb.Message)
 		to := nodeOf(m.GetTo())
@@ -262,14 +275,11 @@ func (n *node) topicIsMissing() bool {
 	return !ok && len(n.core.Image().Brokers()) == len(n.w.nodes)
 }
 
-// createTopic is the topic of the run: explicit, on three nodes or all, each
-// partition's preferred leader the next node.
+// createTopic is the topic of the run: its replication factor is random, and each
+// partition's preferred leader is the next node.
 func (w *world) createTopic() meta.Command {
 	c := &meta.CreateTopic{ID: w.topic, Name: "t", RFExplicit: true}
-	factor := len(w.nodes)
-	if w.chance(0.5) {
-		factor = min(factor, 3)
-	}
+	factor := max(w.drawReplicaCount(), w.drawReplicaCount())
 	for p := range w.o.Partitions {
 		var replicas []meta.NodeID
 		for i := range factor {

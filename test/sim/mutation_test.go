@@ -20,15 +20,15 @@ var mutants = []struct {
 	transactors int
 }{
 	{"sync before the answer", Mutation{NoSync: true}, 0, 20, 0},
-	{"raft's fence", Mutation{ForgetVotes: true}, 30, 200, 0},
+	{"raft's fence", Mutation{ForgetVotes: true}, 200, 1500, 0},
 	{"min.insync.replicas", Mutation{Partition: partition.Mutation{NoMinISR: true}}, 0, 100, 0},
 	{"truncation by epoch", Mutation{Partition: partition.Mutation{NoTruncation: true}}, 0, 100, 0},
 	// A leader has to fall between the proposal of an in-sync replica and its
 	// commitment.
-	{"maximal ISR", Mutation{Partition: partition.Mutation{CommittedISR: true}}, 200, 400, 0},
+	{"maximal ISR", Mutation{Partition: partition.Mutation{CommittedISR: true}}, 200, 700, 0},
 	{"the coordinator's yes", Mutation{Partition: partition.Mutation{AnyTransaction: true}}, 0, 100, 3},
 	{"last stable offset", Mutation{Partition: partition.Mutation{Undecided: true}}, 0, 100, 3},
-	{"one marker ends one transaction", Mutation{Partition: partition.Mutation{AnyMarker: true}}, 50, 200, 3},
+	{"one marker ends one transaction", Mutation{Partition: partition.Mutation{AnyMarker: true}}, 200, 1000, 3},
 }
 
 // Every safeguard that is switched off is noticed.

@@ -29,6 +29,9 @@ func (w *world) begin() {
 		w.after(between(w.rng, 0, 200*time.Millisecond), n.start)
 	}
 	for i := range w.o.Clients {
+		if w.profile.think == 0 {
+			break
+		}
 		c := w.newClient(i)
 		w.clients = append(w.clients, c)
 		w.after(time.Second, c.think)
@@ -43,12 +46,21 @@ func (w *world) begin() {
 		w.readers = append(w.readers, r)
 		w.after(time.Second, r.read)
 	}
+	if w.profile.burst > 0 {
+		w.after(time.Second, w.newClient(w.o.Clients).burst)
+	}
+	if w.profile.throttle > 0 {
+		w.after(time.Second, w.keepMoving)
+	}
 }
 
 // faults is a round of them. Clients that came to rest go on.
 func (w *world) faults(d time.Duration) {
 	w.note("faults", 0)
 	w.healing, w.since = false, w.now
+	if w.o.Transactors > 0 && w.chance(0.3) { // a late marker must not end the next transaction
+		w.net.dup = 0.2
+	}
 	for _, c := range w.clients {
 		if c.op == nil && c.nth > 0 {
 			c.think()
@@ -86,13 +98,19 @@ type trouble struct {
 // needs many of one kind in a row never comes.
 func (w *world) drawTroubles() {
 	w.strikes = max(2*w.rng.Float64()-1, 0)
+	share := pick(w, 0.25, 0.6, 0.6)
 	for _, t := range []trouble{
 		{2, w.crash},
 		{3, w.armDisk},
+		{3, w.crashRepeatedly},
 		{1, w.armRaft},
+		{1, w.failRaftDisk},
+		{1, w.stallRaftDisk},
+		{1, w.copyDisks},
 		{2, w.pause},
 		{1, w.isolate},
 		{1, w.cutOne},
+		{1, w.cutOneWay},
 		{1, func(*node) { w.note("calm", 0); w.calm() }},
 		{1, w.disturb},
 		{1, w.jump},
@@ -103,10 +121,14 @@ func (w *world) drawTroubles() {
 		{2, w.acceptLoss},
 		{1, w.trim},
 	} {
-		if w.chance(0.7) {
+		if w.chance(share) {
 			w.troubles = append(w.troubles, t)
 			w.weights += t.weight
 		}
+	}
+	if len(w.nodes) == 1 { // most faults need a peer, but these matter most without one
+		w.troubles = append(w.troubles, trouble{6, w.crashRepeatedly})
+		w.weights += 6
 	}
 }
 
@@ -115,7 +137,7 @@ func (w *world) nemesis() {
 	if w.healing {
 		return
 	}
-	w.after(between(w.rng, 20*time.Millisecond, 700*time.Millisecond), w.nemesis)
+	w.after(between(w.rng, 20*time.Millisecond, w.profile.faultPause), w.nemesis)
 	n := w.nodes[w.rng.IntN(len(w.nodes))]
 	if w.chance(0.4) { // whoever leads is hit harder
 		n = w.someLeader(n)
@@ -128,13 +150,6 @@ func (w *world) nemesis() {
 		}
 	}
 	w.revive()
-}
-
-// armDisk lets a node crash at one of its next writes.
-func (w *world) armDisk(n *node) {
-	if n.up {
-		n.disk.armed, n.disk.left = true, w.rng.IntN(30)
-	}
 }
 
 // armRaft lets it crash at a step of the metadata log.
@@ -204,8 +219,13 @@ func (w *world) crashFor(n *node, d time.Duration) {
 		return
 	}
 	w.crash(n)
+	n.startAfter(d)
+}
+
+// startAfter starts a node that is down after a while.
+func (n *node) startAfter(d time.Duration) {
 	n.reviving = true
-	w.after(d, func() {
+	n.w.after(d, func() {
 		n.reviving = false
 		n.start()
 	})
@@ -252,17 +272,13 @@ func (w *world) someLeader(n *node) *node {
 	return n
 }
 
-func (w *world) crash(n *node) { n.crash(w.chance(0.7)) }
+func (w *world) crash(n *node) { n.crash(w.chance(0.6)) }
 
 // revive starts nodes that are down, in a while.
 func (w *world) revive() {
 	for _, n := range w.nodes {
 		if !n.up && !n.reviving && !n.gone {
-			n.reviving = true
-			w.after(between(w.rng, 10*time.Millisecond, 5*time.Second), func() {
-				n.reviving = false
-				n.start()
-			})
+			n.startAfter(between(w.rng, 10*time.Millisecond, 5*time.Second))
 		}
 	}
 }
@@ -296,6 +312,24 @@ func (w *world) cutOne(n *node) {
 	w.cutFor(cuts)
 }
 
+// cutOneWay drops, for a while, either all that a node sends to the other nodes
+// or all that it receives from them.
+func (w *world) cutOneWay(n *node) {
+	outbound := w.chance(0.5)
+	w.note("cut one way", n.id, b64(outbound))
+	var cuts [][2]int32
+	for _, m := range w.nodes {
+		switch {
+		case m == n:
+		case outbound:
+			cuts = append(cuts, [2]int32{n.id, m.id})
+		default:
+			cuts = append(cuts, [2]int32{m.id, n.id})
+		}
+	}
+	w.cutFor(cuts)
+}
+
 func (w *world) cutFor(cuts [][2]int32) {
 	for _, c := range cuts {
 		w.net.cuts[c] = true
@@ -319,10 +353,10 @@ func (w *world) heal(dead *node) {
 	}
 	for _, n := range w.nodes {
 		if n.up {
-			n.disk.armed, n.crashArmed = false, false
+			n.disk.armed, n.crashArmed, n.raftDisk.failIn = false, false, 0
 			n.resume()
 		}
-		n.busyUntil = 0
+		n.busyUntil, n.crashesLeft = 0, 0
 		n.makeRoom()
 		n.start()
 	}

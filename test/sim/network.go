@@ -50,8 +50,12 @@ func (n *network) deliver(from, to int32, dup float64, fn func(*node)) {
 	case n.w.chance(dup):
 		times = 2
 	}
-	for range times {
-		n.w.after(n.delay(), func() {
+	for nth := range times {
+		delay := n.delay()
+		if nth > 0 && n.w.chance(0.5) { // a duplicate may arrive after later requests
+			delay = between(n.w.rng, delay, 500*time.Millisecond)
+		}
+		n.w.after(delay, func() {
 			if !n.cut(from, to) {
 				dest.receive(func() { fn(dest) })
 			}

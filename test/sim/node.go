@@ -10,6 +10,7 @@ import (
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/controller"
+	"github.com/chroniklog/chronik/server/replication"
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/vfs"
 )
@@ -34,6 +35,16 @@ type node struct {
 	// synced is how far each partition's log was on the disk when the last
 	// process ended.
 	synced map[int32]int64
+	// durable has the last synced records of each log when the last process
+	// ended, until a recovery has been checked against them.
+	durable   []syncedRecords
+	crashedAt time.Duration
+	// crashesLeft is how many of its next processes crash, too, each with that disk.trigger.
+	crashesLeft  int
+	crashTrigger string
+	// Older copies of its disks; nil if there are none.
+	oldMem *vfs.Mem
+	oldLog *raft.Memory
 
 	process
 }
@@ -45,6 +56,10 @@ type process struct {
 	core        *raft.Core
 	crashStage  raft.Stage
 	crashArmed  bool
+	trials      int    // see endCycle
+	compared    uint64 // the index at which its image was last compared with the others
+	raftDisk    *raftDisk
+	pace        *replication.Pace
 	controller  *controller.Core
 	acting      bool // a command of the controller is in flight
 	store       *plog.Store
@@ -104,6 +119,7 @@ func (n *node) resume() {
 	for _, fn := range held {
 		if n.life == life {
 			n.receive(fn)
+			n.pollStreams()
 		}
 	}
 }
@@ -125,15 +141,33 @@ func (n *node) start() {
 		return
 	}
 	n.w.note("start", n.id)
+	n.restoreOldDisks()
 	n.life++
 	n.up, n.paused, n.held = true, false, nil
 	n.process = process{
 		disk: &disk{FS: n.mem}, incarnation: n.w.newID(), controller: controller.NewCore(controller.DefaultRules()),
 		asks: map[meta.ID]*ask{}, asked: map[meta.ID][]int32{}, links: make([]*link, len(n.w.nodes)+1),
+		pace: replication.NewPace(func() time.Time { return time.Unix(0, int64(n.w.now)) }),
 	}
-	err := n.openStore()
+	crashes := n.crashesLeft > 0 && !n.w.healing
+	if crashes && n.w.chance(0.1) {
+		n.arm("")
+	}
+	var err error
+	n.store, err = n.openStore(n.disk)
+	if n.disk.dead {
+		n.w.report.CrashesInRecovery++
+		n.crashIfDead()
+		return
+	}
 	if err == nil {
+		n.disk.armed = false // a read may write an index
+		n.checkRecovery(n.store, n.durable)
+		n.durable = nil
 		err = n.openRaft()
+	}
+	if crashes {
+		n.arm(n.crashTrigger)
 	}
 	if vfs.IsFull(err) {
 		n.w.note("no space to start", n.id)
@@ -151,27 +185,28 @@ func (n *node) start() {
 	n.every(250*time.Millisecond, n.beat)
 	n.every(time.Second, n.tickReplicas)
 	n.every(60*time.Millisecond, n.writeBehind)
-	n.every(2*time.Second, n.maintain)
+	n.every(pick(n.w, n.w.profile.maintenance...), n.maintain)
 	n.after(0, n.register)
 	if n.w.o.Transactors > 0 {
 		n.every(500*time.Millisecond, n.orphans)
 	}
 }
 
-func (n *node) openStore() (err error) {
+// openStore recovers the logs on a disk.
+func (n *node) openStore(d *disk) (*plog.Store, error) {
 	seed := rand.New(rand.NewPCG(n.w.rng.Uint64(), 1))
-	n.store, err = plog.Open(context.Background(), plog.Options{
-		FS: n.disk, Dir: "data", Manual: true, NoSync: n.w.o.Mutation.NoSync,
+	store, err := plog.Open(context.Background(), plog.Options{
+		FS: d, Dir: "data", Manual: true, NoSync: n.w.o.Mutation.NoSync,
 		Now: func() time.Time { return time.UnixMilli(n.wall()) }, Monotonic: func() time.Duration { return n.w.now },
 		Random:           reader64{seed},
 		JournalFileBytes: 64 << 10, MaxUnwritten: 1 << 20, WriteBehindBytes: 8 << 10, CheckpointBytes: 128 << 10,
-		DirectBytes: 6 << 10, TailBytes: 24 << 10, ReserveBytes: -1, MaintenanceInterval: -1, MaintenanceRate: -1,
-		Room: n.makeRoom, Fatal: func(error) { n.disk.dead = true },
+		DirectBytes: n.w.profile.directBytes, TailBytes: 24 << 10, ReserveBytes: -1, MaintenanceInterval: -1, MaintenanceRate: -1,
+		Room: n.makeRoom, Fatal: func(error) { d.dead = true },
 	})
 	if err == nil {
-		n.store.PersistPurgedOffsets(true)
+		store.PersistPurgedOffsets(true)
 	}
-	return err
+	return store, err
 }
 
 // makeRoom ends a full disk.
@@ -195,69 +230,6 @@ var _ io.Reader = reader64{}
 // writeBehind is the store's background writer.
 func (n *node) writeBehind() { n.store.Background() }
 
-// crashIfDead ends the process if its disk did.
-func (n *node) crashIfDead() {
-	if n.up && n.disk.dead {
-		n.crash(n.w.chance(0.7))
-	}
-}
-
-// crash ends the process; power tells that the machine lost what it had not
-// synced, too.
-func (n *node) crash(power bool) {
-	if !n.up {
-		return
-	}
-	n.w.note("crash", n.id, b64(power))
-	n.w.report.Crashes++
-	n.disk.dead = true
-	if power {
-		n.mem = n.mem.Crash(n.w.rng.Uint64())
-	} else {
-		n.mem = n.mem.CrashKeepingAll()
-	}
-	n.remember()
-	if n.w.o.Mutation.ForgetVotes {
-		n.log.ForgetVote()
-	}
-	old := n.process
-	n.life++
-	n.up, n.paused, n.held = false, false, nil
-	n.process = process{}
-	for _, a := range old.pending {
-		a.lost()
-	}
-	for _, l := range old.links {
-		if l != nil {
-			l.hangUp()
-		}
-	}
-	n.w.nodeGone(n)
-	old.store.Abort()
-	n.refuse()
-}
-
-// remember notes what a process that ends has on the disk.
-func (n *node) remember() {
-	if n.synced == nil {
-		n.synced = map[int32]int64{}
-	}
-	for p := range int32(n.w.o.Partitions) {
-		n.synced[p] = n.syncedTo(p)
-	}
-}
-
-// syncedTo is the end of what the node has on the disk of a partition.
-func (n *node) syncedTo(p int32) int64 {
-	if n.store != nil {
-		if log, ok := n.store.Log(n.w.logID(p)); ok {
-			return log.FlushedOffset()
-		}
-		return 0
-	}
-	return n.synced[p]
-}
-
 // refuse lets the controller find out that nobody listens here any more.
 func (n *node) refuse() {
 	if n.w.chance(0.5) {
@@ -280,10 +252,11 @@ func (n *node) pump() {
 	if !n.up || n.paused {
 		return
 	}
+	n.pollStreams()
 	n.poll()
 	if !n.planned.raft && n.core.HasReady() {
 		n.planned.raft = true
-		n.after(between(n.w.rng, 50*time.Microsecond, 2*time.Millisecond), n.processRaft)
+		n.after(max(between(n.w.rng, 50*time.Microsecond, 2*time.Millisecond), n.raftDisk.stalledUntil-n.w.now), n.processRaft)
 	}
 	if !n.planned.cycle && n.store.Pending() {
 		n.planned.cycle = true
@@ -316,7 +289,7 @@ func (n *node) beginCycle() {
 	}
 	n.after(d, func() {
 		n.planned.cycle = false
-		n.store.EndCycle()
+		n.endCycle()
 	})
 }
 

@@ -32,7 +32,7 @@ func (w *world) reassign(*node) {
 	w.note("reassign", 0, int64(p))
 	back := slices.Clone(s.Assigned())
 	var to []int32
-	for _, i := range w.rng.Perm(len(w.nodes))[:w.minISR()+w.rng.IntN(len(w.nodes)-w.minISR()+1)] {
+	for _, i := range w.rng.Perm(len(w.nodes))[:w.drawReplicaCount()] {
 		to = append(to, w.nodes[i].id)
 	}
 	w.order(&meta.ReassignPartition{TopicID: w.topic, Partition: p, Target: to})
@@ -46,6 +46,49 @@ func (w *world) reassign(*node) {
 			w.order(&meta.ReassignPartition{TopicID: w.topic, Partition: p, Target: back})
 		})
 	}
+}
+
+// drawReplicaCount is a number of replicas with which a partition accepts writes.
+func (w *world) drawReplicaCount() int {
+	return w.profile.minISR + w.rng.IntN(len(w.nodes)-w.profile.minISR+1)
+}
+
+// keepMoving is an operator who moves partitions all the time, with a throttle.
+func (w *world) keepMoving() {
+	w.after(between(w.rng, 50*time.Millisecond, 500*time.Millisecond), w.keepMoving)
+	for p := range int32(w.o.Partitions) {
+		if s := w.newest(p); s != nil && !w.healing {
+			w.move(p, s)
+		}
+	}
+}
+
+// move starts a throttled move of a partition to a node that does not have it, or
+// removes replicas if all nodes have it. It may lift the throttle of a move in flight.
+func (w *world) move(p int32, s *meta.Partition) {
+	cmd := &meta.ReassignPartition{TopicID: w.topic, Partition: p, Target: slices.Clone(s.Target)}
+	if len(s.Target) > 0 {
+		if s.Throttle > 0 && w.chance(0.08) {
+			w.order(cmd)
+		}
+		return
+	}
+	var current, others []int32
+	for _, i := range w.rng.Perm(len(w.nodes)) {
+		if id := w.nodes[i].id; slices.Contains(s.Replicas, id) {
+			current = append(current, id)
+		} else {
+			others = append(others, id)
+		}
+	}
+	if i := slices.Index(current, s.Leader); i >= 0 && w.chance(0.7) { // the leader is the first to go
+		current = append(slices.Delete(current, i, i+1), s.Leader)
+	}
+	count := min(w.drawReplicaCount(), max(len(w.nodes)-1, w.profile.minISR))
+	cmd.Target = append(others[:min(len(others), 1)], current...)
+	cmd.Target, cmd.Throttle = cmd.Target[:min(count, len(cmd.Target))], w.profile.throttle
+	w.note("move", 0, int64(p), cmd.Throttle)
+	w.order(cmd)
 }
 
 // newest is the newest state of a partition that a node knows, nil if none does.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/vfs"
@@ -17,23 +16,23 @@ const (
 	keeps    policy = iota // all of them
 	bounded                // the newest bytes
 	compacts               // the last one of each key
-	policies
 )
 
 // drawPolicies gives each partition one.
 func (w *world) drawPolicies() {
 	for range w.o.Partitions {
-		w.policies = append(w.policies, policy(max(w.rng.IntN(2*int(policies)-1)-int(policies)+1, 0)))
+		p := pick(w, keeps, keeps, keeps, bounded, compacts)
+		if w.profile.throttle > 0 && w.chance(0.8) { // only these change while they are copied
+			p = compacts
+		}
+		w.policies = append(w.policies, p)
 	}
 }
 
 // logConfig is what it means to the logs, which are small: there is something
 // to do.
 func (w *world) logConfig(p int32) plog.Config {
-	cfg := plog.Config{SegmentBytes: 12 << 10, Delete: true, MinDirtyRatio: 0.2}
-	if len(w.transactors) > 0 {
-		cfg.DeleteRetention = 24 * time.Hour // whoever is away for longer lacks markers
-	}
+	cfg := plog.Config{SegmentBytes: w.profile.segmentBytes, Delete: true, MinDirtyRatio: 0.2, DeleteRetention: w.profile.deleteRetention}
 	switch w.policies[p] {
 	case bounded:
 		cfg.RetentionBytes = 40 << 10

@@ -21,8 +21,12 @@ type part struct {
 	state     meta.Partition
 	log       *plog.Log
 	replica   *replica.Replica
+	stream    *stream
 	following int32 // the node that it is copied from; 0: none
 	casting   bool  // cast is planned
+	// altering: a change of the ISR is in flight. A second request for the same change
+	// could be rejected because the first was applied, and be taken for its failure.
+	altering bool
 }
 
 func (w *world) logID(p int32) plog.ID { return plog.ID{Topic: w.topic, Partition: p} }
@@ -62,10 +66,14 @@ func (n *node) renew(p *part, s meta.Partition) {
 	if s.PartitionEpoch <= p.state.PartitionEpoch {
 		return
 	}
+	joins := !slices.Contains(p.state.ISR, n.id) && slices.Contains(s.ISR, n.id)
 	p.state = s
 	n.w.note("role", n.id, int64(p.number), int64(s.Leader), int64(s.LeaderEpoch), int64(s.PartitionEpoch))
 	n.w.say(n.id, "role of %d: %+v", p.number, s)
 	if p.replica != nil {
+		if joins {
+			n.checkCopy(p)
+		}
 		n.assume(p)
 	}
 	if !p.casting {
@@ -84,6 +92,7 @@ func (n *node) assume(p *part) {
 		Leader: s.Leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
 		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible,
 	})
+	n.pollStreams() // the next state may end the leadership within this event
 }
 
 // cast opens a partition's replica and has it follow its leader, or deletes one
@@ -92,7 +101,11 @@ func (n *node) cast(p *part) {
 	p.casting = false
 	if !slices.Contains(p.state.Replicas, n.id) {
 		n.unfollow(p)
-		n.discard(p)
+		if n.assignedAgain(p) {
+			n.castLater(p)
+		} else {
+			n.discard(p)
+		}
 		return
 	}
 	if p.replica == nil {
@@ -100,9 +113,25 @@ func (n *node) cast(p *part) {
 			n.castAgain(p, err)
 			return
 		}
+		p.stream = newStream(p.replica)
 		n.assume(p)
 	}
 	n.follow(p)
+}
+
+// assignedAgain reports whether later metadata assigns a partition to this node.
+// Its leader may then rely on the log, so the broker asks before it deletes one.
+func (n *node) assignedAgain(p *part) bool {
+	latest := &p.state
+	for _, m := range n.w.nodes {
+		if !m.up {
+			continue
+		}
+		if t, ok := m.core.Image().TopicByID(n.w.topic); ok && t.Partitions[p.number].PartitionEpoch > latest.PartitionEpoch {
+			latest = &t.Partitions[p.number]
+		}
+	}
+	return slices.Contains(latest.Replicas, n.id)
 }
 
 // follow copies a partition from its leader.
@@ -153,7 +182,7 @@ func (n *node) discard(p *part) {
 		if err := p.replica.Close(context.Background()); err != nil {
 			n.w.say(n.id, "partition %d does not close in order: %v", p.number, err)
 		}
-		p.replica, p.log = nil, nil
+		p.replica, p.log, p.stream = nil, nil, nil
 	}
 	if _, ok := n.store.Log(n.w.logID(p.number)); !ok {
 		return
@@ -169,10 +198,13 @@ func (n *node) castAgain(p *part, err error) {
 	case n.disk.dead:
 	case !vfs.IsFull(err):
 		n.w.fail("%v: partition %d: %w", n, p.number, err)
-	case !p.casting:
-		p.casting = true
-		n.after(time.Second, func() { n.cast(p) })
+	default:
+		n.castLater(p)
 	}
+}
+
+func (n *node) castLater(p *part) {
+	n.after(time.Second, func() { n.cast(p) })
 }
 
 // committed tells whether the watermark has passed all of a replica's log.
@@ -207,7 +239,7 @@ func (n *node) openReplica(p *part) (err error) {
 		Topic: "t", ID: id, Log: p.log, Store: n.store, Node: n.id,
 		Now: func() time.Time { return time.UnixMilli(n.wall()) }, Monotonic: func() time.Duration { return n.w.now },
 		Config: partition.Config{
-			MaxMessageBytes: 40 << 10, Compression: record.CodecNone, MinISR: n.w.minISR(),
+			MaxMessageBytes: 40 << 10, Compression: record.CodecNone, MinISR: n.w.profile.minISR,
 			Compact: n.w.policies[p.number] == compacts,
 		},
 		Limits:     partition.Limits{FollowerLag: 2 * time.Second},
@@ -219,9 +251,6 @@ func (n *node) openReplica(p *part) (err error) {
 	return err
 }
 
-// minISR is the topic's min.insync.replicas.
-func (w *world) minISR() int { return min(2, len(w.nodes)) }
-
 // snapshot is one that a replica wants saved.
 type snapshot struct {
 	part *part
@@ -232,7 +261,7 @@ type snapshot struct {
 // until the metadata tells, as the broker does.
 func (n *node) alter(p *part) {
 	r := p.replica
-	if r == nil {
+	if r == nil || p.altering {
 		return
 	}
 	c := n.admissible(r)
@@ -249,10 +278,15 @@ func (n *node) alter(p *part) {
 	}
 	n.w.say(n.id, "asks for %+v", cmd)
 	n.w.strike(n, p, cmd.ISR)
+	p.altering = true
 	n.propose(cmd, func(_ meta.Result, err error) {
+		p.altering = false
 		switch {
 		case err == nil:
 			r.ProposalStands(c)
+			if p.replica != r || r.PendingISR() != c { // the next change has waited for this one
+				n.alter(p)
+			}
 			return
 		case err == errUnknown: // ours
 			r.ProposalStands(c)
@@ -260,7 +294,7 @@ func (n *node) alter(p *part) {
 			n.w.say(n.id, "refused: %v", err)
 			r.ProposalFailed(c)
 		}
-		if r.PendingISR() != nil {
+		if p.replica != nil && p.replica.PendingISR() != nil {
 			n.after(100*time.Millisecond, func() { n.alter(p) })
 		}
 	})
@@ -318,5 +352,22 @@ func (n *node) Led(id plog.ID) (replication.Led, bool) {
 	if p.replica == nil || p.state.Leader != n.id {
 		return nil, false
 	}
-	return p.replica, true
+	return led{Replica: p.replica, n: n, part: p}, true
+}
+
+// led is a replica as its followers see it.
+type led struct {
+	*replica.Replica
+	n    *node
+	part *part
+}
+
+// Throttle implements replication.Throttled, as the broker does.
+func (l led) Throttle(follower int32) (*replication.Pace, int64) {
+	s := &l.part.state
+	if s.Throttle == 0 || l.n.w.healing || slices.Contains(s.ISR, follower) || !slices.Contains(s.Target, follower) {
+		return nil, 0
+	}
+	l.n.w.report.ThrottledFetches++
+	return l.n.pace, s.Throttle
 }

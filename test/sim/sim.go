@@ -10,13 +10,13 @@ import (
 // Options of a run. Zero fields take the default.
 type Options struct {
 	Seed uint64
-	// Nodes: default 3 to 5, as the seed has it. Partitions and Clients:
+	// Nodes: default 1, 3, 4 or 5, chosen by the seed. Partitions and Clients:
 	// default 2 and 4.
 	Nodes, Partitions, Clients int
 	// Transactors write transactions; default none.
 	Transactors int
 	// Faults is how long faults happen, in virtual time, in all rounds
-	// together; default 12 s.
+	// together; default 12 s. Runs with throttled moves add half.
 	Faults time.Duration
 	// Heal bounds the time until everything works again after a round; default
 	// 60 s.
@@ -28,7 +28,6 @@ type Options struct {
 }
 
 func (o *Options) setDefaults() {
-	setInt(&o.Nodes, 3)
 	setInt(&o.Partitions, 2)
 	setInt(&o.Clients, 4)
 	if o.Faults == 0 {
@@ -45,10 +44,6 @@ func setInt(v *int, def int) {
 	}
 }
 
-// mostRounds of faults and healing are in a run. In each but the last one a
-// node stays dead while the others heal.
-const mostRounds = 3
-
 // Report is what a run was like.
 type Report struct {
 	Hash         uint64        // of the trace
@@ -59,6 +54,13 @@ type Report struct {
 	Crashes      int
 	Elections    int // leader epochs that some node led in
 	Transactions int // committed
+	// Coverage of the rarer faults and checks.
+	CrashesInRecovery int
+	StaleDisks        int // starts with an older copy of the logs
+	RaftDiskFaults    int
+	ThrottledFetches  int
+	Tombstones        int // committed
+	Rejections        int // failed conditions that were checked against the log
 }
 
 // Chance is the reader that crypto/rand.Reader has to be while simulations
@@ -76,11 +78,11 @@ func Run(o Options) (Report, error) {
 	o.setDefaults()
 	w := newWorld(o)
 	w.begin()
-	rounds := 1 + w.rng.IntN(mostRounds)
+	rounds := w.profile.rounds
 	for nth := range rounds {
-		w.faults(o.Faults / time.Duration(rounds))
+		w.faults(w.o.Faults / time.Duration(rounds))
 		var dead *node
-		if nth < rounds-1 {
+		if nth < rounds-1 && len(w.nodes) >= 3 {
 			dead = w.nodes[w.rng.IntN(len(w.nodes))]
 		}
 		w.heal(dead)

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"os"
 	"runtime/debug"
 	"strconv"
@@ -135,5 +136,27 @@ func TestRunsAreEventful(t *testing.T) {
 	t.Logf("20 seeds: %+v", sum)
 	if sum.Acked < 20*50 || sum.Reads < 20*50 || sum.Crashes < 20*3 || sum.Elections < 20*4 || sum.Transactions < 10*20 {
 		t.Errorf("too little happens in 20 seeds: %+v", sum)
+	}
+}
+
+// The rarer faults and checks all occur, in fewer seeds than CI runs.
+func TestRareEventsOccur(t *testing.T) {
+	missing := map[string]func(Report) int{
+		"crash in recovery": func(r Report) int { return r.CrashesInRecovery },
+		"stale disk":        func(r Report) int { return r.StaleDisks },
+		"raft disk fault":   func(r Report) int { return r.RaftDiskFaults },
+		"throttled fetch":   func(r Report) int { return r.ThrottledFetches },
+		"tombstone":         func(r Report) int { return r.Tombstones },
+		"failed condition":  func(r Report) int { return r.Rejections },
+	}
+	for seed := uint64(0); seed < 200 && len(missing) > 0; seed++ {
+		r, err := Run(Options{Seed: seed})
+		if err != nil {
+			t.Fatal(err)
+		}
+		maps.DeleteFunc(missing, func(_ string, count func(Report) int) bool { return count(r) > 0 })
+	}
+	for name := range missing {
+		t.Errorf("no run has a %s", name)
 	}
 }

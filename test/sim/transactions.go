@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -47,7 +48,7 @@ func (w *world) newTransactor(i int) *transactor {
 
 func (t *transactor) think() {
 	t.idle = false
-	t.w.after(between(t.w.rng, time.Millisecond, 60*time.Millisecond), t.begin)
+	t.w.after(between(t.w.rng, time.Millisecond, cmp.Or(t.w.profile.think, 2*time.Second)), t.begin)
 }
 
 func (t *transactor) name() string { return fmt.Sprintf("x%d-%d", t.id, t.nth) }
@@ -353,7 +354,9 @@ func (w *world) readCommitted(n *node, x *part, from int64, size int) (next int6
 	next = from
 	err = eachRecord(batches, func(rec *record.Record, control bool) {
 		v := digest(rec, control)
-		if rec.Offset >= from && !control && w.undone(v) {
+		// A partial copy of a shortened log does not know its open transactions.
+		unknown := rec.Offset < h.doubtful && (w.policies[p] != keeps || h.trimmed > 0)
+		if rec.Offset >= from && !control && !unknown && w.undone(v) {
 			w.fail("a reader of committed records of partition %d on node %d got %q at offset %d", p, n.id, v, rec.Offset)
 		}
 		got[rec.Offset] = true
@@ -367,7 +370,7 @@ func (w *world) readCommitted(n *node, x *part, from int64, size int) (next int6
 	if err != nil {
 		w.fail("a reader of committed records of partition %d on node %d: %w", p, n.id, err)
 	}
-	for o := from; o < next && w.policies[p] != compacts; o++ {
+	for o := max(from, h.doubtful); o < next && w.policies[p] != compacts; o++ {
 		if v, ok := h.acked[o]; ok && !got[o] && !w.undone(v) {
 			w.fail("a reader of committed records of partition %d on node %d missed %q at offset %d", p, n.id, v, o)
 		}

@@ -32,6 +32,7 @@ type world struct {
 	hist        *history
 	raft        raftHistory
 	topic       meta.ID
+	profile     profile
 	policies    []policy // by partition
 	troubles    []trouble
 	weights     int     // of all troubles
@@ -47,10 +48,11 @@ func newWorld(o Options) *world {
 	}
 	w.topic = w.newID()
 	w.net.begin(w)
-	w.drawPolicies()
 	if w.o.Nodes == 0 {
-		w.o.Nodes = 3 + max(w.rng.IntN(8)-5, 0)
+		w.o.Nodes = pick(w, 1, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5)
 	}
+	w.drawProfile()
+	w.drawPolicies()
 	return w
 }
 
@@ -145,6 +147,9 @@ func (w *world) say(node int32, format string, args ...any) {
 
 // chance is true with probability p.
 func (w *world) chance(p float64) bool { return w.rng.Float64() < p }
+
+// pick draws one of the values.
+func pick[T any](w *world, values ...T) T { return values[w.rng.IntN(len(values))] }
 
 // node finds a node by id; nil if there is none.
 func (w *world) node(id int32) *node {
