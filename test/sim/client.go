@@ -102,7 +102,7 @@ func (c *client) burst() {
 	if w.healing || s == nil || s.Leader == 0 {
 		return
 	}
-	ops := make([]*op, 1+w.rng.IntN(1+w.rng.IntN(w.profile.burst)))
+	ops := make([]*op, pick(w, 1, 1+w.rng.IntN(w.profile.burst)))
 	for i := range ops {
 		c.nth++
 		ops[i] = &op{

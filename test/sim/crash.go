@@ -17,14 +17,14 @@ func (w *world) armDisk(n *node) {
 }
 
 func (w *world) drawTrigger() string {
-	return pick(w, "", "", ".seg", ".seg", ".seg", ".idx", ".state", "checkpoint")
+	return pick(w, "", ".seg", ".seg", ".seg", ".seg", ".idx", ".state", "checkpoint")
 }
 
 func (n *node) arm(trigger string) {
 	if !n.up {
 		return
 	}
-	changes := 5
+	changes := 4
 	if trigger == "" {
 		changes = 30
 	}
@@ -58,8 +58,8 @@ func (n *node) crash(power bool) {
 	n.remember()
 	switch {
 	case power:
-		n.mem = n.afterPowerLoss()
-	case w.chance(0.5): // the kernel writes everything back before the next start
+		n.mem = n.afterPowerLoss(0.25)
+	case w.chance(0.7): // the kernel writes everything back before the next start
 		n.mem = n.mem.CrashKeepingAll()
 	}
 	if w.o.Mutation.ForgetVotes {
@@ -135,7 +135,7 @@ func (n *node) endCycle() {
 	syncs := 0
 	n.disk.beforeSync = func() {
 		if syncs++; syncs > 1 && n.w.rng.IntN(syncs-1) == 0 {
-			image = n.afterPowerLoss()
+			image = n.afterPowerLoss(0.8)
 		}
 	}
 	before := make([]int64, n.w.o.Partitions)
@@ -164,8 +164,9 @@ func (n *node) endCycle() {
 }
 
 // afterPowerLoss is a copy of the disk without some or all of its unsynced writes.
-func (n *node) afterPowerLoss() *vfs.Mem {
-	if n.w.chance(0.4) {
+// losesAll is the probability of the latter.
+func (n *node) afterPowerLoss(losesAll float64) *vfs.Mem {
+	if n.w.chance(losesAll) {
 		return n.mem.CrashLosingAll()
 	}
 	return n.mem.Crash(n.w.rng.Uint64())

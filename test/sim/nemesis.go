@@ -127,8 +127,8 @@ func (w *world) drawTroubles() {
 		}
 	}
 	if len(w.nodes) == 1 { // most faults need a peer, but these matter most without one
-		w.troubles = append(w.troubles, trouble{6, w.crashRepeatedly})
-		w.weights += 6
+		w.troubles = append(w.troubles, trouble{16, w.crashRepeatedly})
+		w.weights += 16
 	}
 }
 
@@ -272,7 +272,7 @@ func (w *world) someLeader(n *node) *node {
 	return n
 }
 
-func (w *world) crash(n *node) { n.crash(w.chance(0.6)) }
+func (w *world) crash(n *node) { n.crash(w.chance(0.5)) }
 
 // revive starts nodes that are down, in a while.
 func (w *world) revive() {

@@ -51,6 +51,9 @@ func (w *world) drawProfile() {
 	switch {
 	case w.o.Nodes == 1: // restarts are quick without an election
 		p.crashSeries = 30
+		if w.o.Transactors == 0 { // such a run is the cheapest
+			w.o.Faults *= 2
+		}
 		w.bulkLoad(&p)
 	case w.chance(0.3):
 		w.slowMoves(&p)

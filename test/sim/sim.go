@@ -16,7 +16,7 @@ type Options struct {
 	// Transactors write transactions; default none.
 	Transactors int
 	// Faults is how long faults happen, in virtual time, in all rounds
-	// together; default 12 s. Runs with throttled moves add half.
+	// together; default 12 s. Some profiles take up to twice as long.
 	Faults time.Duration
 	// Heal bounds the time until everything works again after a round; default
 	// 60 s.
