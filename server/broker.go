@@ -176,9 +176,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	b.cancel()
 	b.wg.Wait()
 	err := b.closeReplicas(ctx)
-	if err == nil {
-		b.recordShutdown()
-	}
+	b.recordShutdown()
 	b.appends.Wait()
 	b.replicates.Wait()
 	return err

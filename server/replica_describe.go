@@ -65,10 +65,7 @@ type logRequest struct {
 func peersOf(s *meta.Partition, except NodeID) (peers []election.Peer) {
 	for _, id := range s.Replicas {
 		if id != except {
-			peers = append(peers, election.Peer{
-				Node: id, InSync: slices.Contains(s.ISR, id), Complete: s.Complete(id),
-				Joining: len(s.Former) > 0 && !slices.Contains(s.Former, id),
-			})
+			peers = append(peers, election.Peer{Node: id, InSync: slices.Contains(s.ISR, id), Complete: s.Complete(id)})
 		}
 	}
 	return peers

@@ -394,7 +394,9 @@ func (b *Broker) demotion(d *meta.DemoteReplica) meta.Command {
 func (b *Broker) adoptLogStart(c *comparison) {
 	start := c.Own.Start
 	for _, p := range c.Peers {
-		if !p.Complete || p.Log == nil {
+		// An incomplete replica may be the only one to know the trim. Without an epoch, its start
+		// could be from before an unclean election.
+		if p.Log == nil || !p.Complete && (!c.Suspect || p.Log.LastEpoch < 0) {
 			continue
 		}
 		end := c.Own.End

@@ -6,8 +6,9 @@ import "github.com/chroniklog/chronik/storage/plog"
 // The record counts only if the metadata names its writer as the node's previous process.
 // One in a disk snapshot is therefore void once the node has run again (KIP-966).
 
-// recordShutdown is called after the replicas are closed. If it fails, the next start is
-// like one after a crash.
+// recordShutdown is called once the replicas accept no more records. They need not be synced:
+// a log that loses its end no longer matches the record. If it fails, the next start is like
+// one after a crash.
 func (b *Broker) recordShutdown() {
 	var ids []plog.ID
 	for _, e := range b.cache.all() {

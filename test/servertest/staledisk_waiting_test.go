@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -101,7 +102,11 @@ func TestLastInSyncReplicaWaitsOnlyAfterACrash(t *testing.T) {
 	restore := c.snapshot(last)
 	c.write(last, 2)
 	c.Stop(other)
-	c.Stop(last)
+	// A shutdown that runs out of time, as it does with a slow client, is clean too.
+	expired, cancel := context.WithCancel(t.Context())
+	cancel()
+	_ = last.Broker.Close(expired)
+	c.Crash(1, last)
 	c.start(last)
 	c.awaitISR(last, 1)
 	c.Crash(1, last)
@@ -145,4 +150,21 @@ func TestFollowerThatComparedItsLogTakesOver(t *testing.T) {
 	c.Crash(1, c.Nodes[0])
 	c.awaitISR(follower, 2)
 	c.wantAcknowledged(follower)
+}
+
+func TestStaleLastInSyncReplicaRepeatsATrim(t *testing.T) {
+	t.Parallel()
+	c := startDiskCluster(t, 3, []server.NodeID{1, 2}, nil)
+	stale, other := c.Nodes[0], c.Nodes[1]
+	c.write(stale, 3)
+	restore := c.snapshot(stale)
+	call(t, stale, "DELETE /v1/topics/t/partitions/0/records?before=2", "").want(t, http.StatusNoContent)
+	c.Stop(other)
+	c.Crash(1, stale)
+	restore()
+	c.start(stale, other)
+	wait.Until(t, "the records are deleted again", func() bool {
+		o, err := stale.Broker.Offsets(t.Context(), "t", 0)
+		return err == nil && o.LogStart == 2
+	})
 }

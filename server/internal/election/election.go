@@ -55,8 +55,6 @@ type Peer struct {
 	// WasComplete at some time since this process started. It then has every record that
 	// this process's disk could have lost.
 	WasComplete bool
-	// Joining replicas are being added by a reassignment.
-	Joining bool
 	// Responded without a Log, the node has an older release.
 	Responded bool
 	Log       *Log
@@ -143,15 +141,15 @@ func (c *Comparison) Required() []int32 {
 			return nodes
 		}
 		// As the only complete replica, it can be stale if any other one is ahead.
-		if nodes := c.silent(func(p *Peer) bool { return !p.Joining }); len(nodes) > 0 {
-			return nodes
-		}
+		return c.silent(anyPeer)
 	}
 	if c.count(func(p *Peer) bool { return p.Responded }) < c.MinISR-1 { // nothing could be committed anyway
-		return c.silent(func(*Peer) bool { return true })
+		return c.silent(anyPeer)
 	}
 	return nil
 }
+
+func anyPeer(*Peer) bool { return true }
 
 // silent lists the matching peers that have not responded.
 func (c *Comparison) silent(match func(*Peer) bool) (nodes []int32) {
@@ -207,13 +205,14 @@ func (c *Comparison) count(match func(*Peer) bool) (n int) {
 }
 
 // Unclean picks the leader of an unclean election among the peers that responded: the
-// highest epoch, then the longest log, then the first. A log that an older release
-// does not describe is preferred to an empty one only. It is 0 if none has a usable log.
+// highest epoch, then the longest log, then a complete replica, which has missed no trim,
+// then the first. A log that an older release does not describe is preferred to an empty
+// one only. It is 0 if none has a usable log.
 func Unclean(peers []Peer) int32 {
 	var best, unknown *Peer
 	for i := range peers {
 		switch p := &peers[i]; {
-		case p.Log.Usable() && (best == nil || p.Log.Ahead(best.Log)):
+		case p.Log.Usable() && (best == nil || p.Log.Ahead(best.Log) || p.Complete && !best.Complete && !best.Log.Ahead(p.Log)):
 			best = p
 		case p.Log == nil && p.Responded && unknown == nil:
 			unknown = p

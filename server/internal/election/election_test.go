@@ -79,7 +79,6 @@ func TestSuspectLogWaitsForACompleteReplica(t *testing.T) {
 		"one of them confirms":        {[]Peer{inSync(2, nil), eligible(3, log(1, 10))}, nil, Lead},
 		"only complete replica":       {[]Peer{lagging(2, nil), lagging(3, log(1, 5))}, []int32{2}, Wait},
 		"all have responded":          {[]Peer{lagging(2, log(1, 5)), lagging(3, log(1, 5))}, nil, Lead},
-		"new replica is offline":      {[]Peer{{Node: 2, Joining: true}}, nil, LeadUnconfirmed},
 		"predecessor was behind":      {[]Peer{resigned, lagging(3, nil)}, nil, LeadUnconfirmed},
 	} {
 		comparison := Comparison{Own: *log(1, 10), Peers: c.peers, Suspect: true, Expired: true}
@@ -120,6 +119,8 @@ func TestUnclean(t *testing.T) {
 	}{
 		"not the empty one":     {[]Peer{lagging(1, log(-1, 0)), lagging(2, log(0, 5)), lagging(3, log(0, 5))}, 2},
 		"the longest":           {[]Peer{lagging(1, log(3, 5)), lagging(2, log(3, 6))}, 2},
+		"complete among equals": {[]Peer{lagging(1, log(3, 5)), inSync(2, log(3, 5)), lagging(3, log(3, 5))}, 2},
+		"longer than complete":  {[]Peer{lagging(1, log(3, 6)), inSync(2, log(3, 5))}, 1},
 		"the highest epoch":     {[]Peer{lagging(1, log(3, 50)), lagging(2, log(4, 6)), inSync(3, nil)}, 2},
 		"unknown before empty":  {[]Peer{oldRelease, lagging(2, log(-1, 0))}, 1},
 		"records before others": {[]Peer{oldRelease, lagging(2, log(0, 1))}, 2},
