@@ -35,7 +35,7 @@ type UploadRequest struct {
 // UploadPlan says where the lines of an upload go, so that a retry meets earlier attempts.
 // It is not safe for concurrent use.
 type UploadPlan struct {
-	// Layout places new lines. It is that of an earlier attempt if one was found, and never changes.
+	// Layout places new lines. It is that of an earlier attempt if one was found. Only Refresh changes it.
 	partition.Layout
 	// Owner owns the upload's key.
 	Owner partition.Owner
@@ -51,6 +51,10 @@ type UploadPlan struct {
 	// layout has changed recently.
 	layouts []partition.Layout
 	holders map[int32]*lineHolder
+	// anyPartition: the layout places the lines. contested: another attempt may be running with another one.
+	anyPartition, contested bool
+	// unavailable: a partition did not respond to the last survey.
+	unavailable bool
 }
 
 // lineKeyQuery is the state of the query whether a partition has line keys of an upload.
@@ -96,45 +100,8 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 		return plan, nil
 	}
 	plan.Partitioner = e.partitioner()
-	current := plan.Layout
-	if p == AnyPartition && b.o.Now().Sub(e.layoutSince) <= formerLayoutTTL {
-		plan.layouts = e.former.all(partition.Layout{Partitions: int32(len(e.partitions)), Partitioner: plan.Partitioner})
-	}
-	changed := len(plan.layouts) > 0
-	var (
-		g     errgroup.Group
-		mu    sync.Mutex
-		began partition.Layout
-	)
-	g.SetLimit(describeParallel)
-	timeout := describeAheadTimeout
-	if changed {
-		timeout = FailoverTime // the responses decide the layout
-	}
-	limited, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	for _, part := range e.partitions {
-		if p != AnyPartition && p != part.number || !changed && part.lineKeys.settled.Load() {
-			continue
-		}
-		g.Go(func() error {
-			info, err := plan.describe(limited, part, false)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil && !part.lineKeys.settled.Load() || info.LineKeys {
-				plan.lineKeys[part.number] = &lineKeyQuery{found: err == nil}
-			}
-			if changed && (err != nil || info.Partitions > 0) {
-				plan.holders[part.number] = &lineHolder{layout: info.Layout, first: -1, waited: !req.AwaitLeaders}
-			}
-			// Of several attempts the latest counts, because it may still be running.
-			if info.Partitions > began.Partitions || info.Layout == current {
-				began = info.Layout
-			}
-			return nil
-		})
-	}
-	_ = g.Wait() // errors are in the plan
+	plan.anyPartition = p == AnyPartition
+	began := plan.survey(ctx, p, !req.AwaitLeaders)
 	if began.Partitions == 0 && !b.allows(format.SplitUploads) {
 		var err error
 		if began, err = plan.awaitLayout(ctx); err != nil {
@@ -144,7 +111,72 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 	if began.Partitions > 0 {
 		plan.Layout = began
 	}
+	plan.contested = len(plan.layouts) > 0 && plan.unavailable
 	return plan, nil
+}
+
+// survey asks one partition, or all, what they have of the upload. It returns the layout of the
+// latest attempt, which may still be running, or zero if it found none. With waited, no later
+// query of a partition that is new to the plan waits for a leader.
+func (p *UploadPlan) survey(ctx context.Context, only int32, waited bool) (latest partition.Layout) {
+	current, before := p.e.layout(), p.holders
+	p.layouts, p.holders, p.unavailable = nil, map[int32]*lineHolder{}, false
+	if p.anyPartition && p.b.o.Now().Sub(p.e.layoutSince) <= formerLayoutTTL {
+		p.layouts = p.e.former.all(current)
+	}
+	changed := len(p.layouts) > 0
+	timeout := describeAheadTimeout
+	if changed {
+		timeout = FailoverTime // the responses decide the layout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var mu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(describeParallel)
+	for _, part := range p.e.partitions {
+		if only != AnyPartition && only != part.number || !changed && part.lineKeys.settled.Load() {
+			continue
+		}
+		g.Go(func() error {
+			info, err := p.describe(ctx, part, false)
+			mu.Lock()
+			defer mu.Unlock()
+			if !p.contested && (err != nil && !part.lineKeys.settled.Load() || info.LineKeys) {
+				p.lineKeys[part.number] = &lineKeyQuery{found: err == nil}
+			}
+			if changed && (err != nil || info.Partitions > 0) {
+				h := before[part.number]
+				p.holders[part.number] = &lineHolder{layout: info.Layout, first: -1, waited: waited || h != nil && h.waited}
+			}
+			p.unavailable = p.unavailable || err != nil
+			if latest != current && (info.Partitions > latest.Partitions || info.Layout == current) {
+				latest = info.Layout
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // errors are in the plan
+	return latest
+}
+
+// Refresh precedes each further chunk of a stream. Two overlapping attempts can have different
+// layouts if the topic's has changed during one, and the other could not find that one. Both then
+// look for each other's lines again, and the older one continues in the newer layout.
+func (p *UploadPlan) Refresh(ctx context.Context) {
+	p.ForgetErrors()
+	if !p.anyPartition || !p.b.allows(format.SplitUploads) {
+		return
+	}
+	e := p.b.cache.topicByID(p.e.topic.ID)
+	if e == nil || !p.contested && e.layout() == p.e.layout() {
+		return
+	}
+	p.e, p.contested = e, true
+	if latest := p.survey(ctx, AnyPartition, false); latest == e.layout() || latest.Partitions > p.Partitions {
+		p.Layout = latest
+	}
+	p.contested = len(p.layouts) > 0
 }
 
 // describe queries a partition, with wait through a failover.

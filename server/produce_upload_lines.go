@@ -25,6 +25,10 @@ type lineHolder struct {
 	err    error // as in lineKeyQuery
 }
 
+func (e *topicEntry) layout() partition.Layout {
+	return partition.Layout{Partitions: int32(len(e.partitions)), Partitioner: e.partitioner()}
+}
+
 // all combines the former and current partition counts and partitioners. It returns nil if
 // the layout has never changed.
 func (l layouts) all(current partition.Layout) (list []partition.Layout) {

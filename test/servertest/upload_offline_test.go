@@ -1,7 +1,9 @@
 package servertest
 
 import (
+	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"testing"
 
@@ -74,6 +76,42 @@ func TestOpensAnUploadUnderTwoLayouts(t *testing.T) {
 	for i, partition := range []int32{0, 2} {
 		if r := got[i]; r.Error != nil || !r.Duplicate || r.Partition != partition {
 			t.Errorf("line %d: %+v %+v, want a duplicate in partition %d", i+1, r, r.Error, partition)
+		}
+	}
+}
+
+// The retry cannot find the first attempt, which is still running, and uses the new layout.
+func TestOverlappingUploadsWithDifferentLayoutsStoreEachLineOnce(t *testing.T) {
+	t.Parallel()
+	c := StartCluster(t, 3, Unchecked(), NoSync())
+	n := c.Nodes[0]
+	_, err := n.Broker.CreateTopic(t.Context(), server.TopicSpec{Name: "t", Assignment: [][]server.NodeID{{3}, {2}}})
+	n.must(err)
+	// The key b maps to partition 0 of two, and d and o to partition 1. Of three, all map to partition 2.
+	lines := []string{`{"key":"b","value":"b"}`, `{"key":"d","value":"d"}`, `{"key":"o","value":"o"}`}
+	body, send := io.Pipe()
+	defer send.Close()
+	go fmt.Fprintln(send, lines[0])
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, n.URL+"/v1/topics/t/batches", body)
+	n.must(err)
+	req.Header = http.Header{"Content-Type": {"application/x-ndjson"}, "Idempotency-Key": {"file"}}
+	first, err := n.Client.Do(req)
+	n.must(err)
+	defer first.Body.Close()
+	results := json.NewDecoder(first.Body)
+	n.must(results.Decode(new(lineAt)))
+
+	_, err = n.Broker.AddPartitions(t.Context(), "t", server.Growth{Total: 3, Assignment: [][]server.NodeID{{1}}})
+	n.must(err)
+	c.Stop(c.Nodes[2])
+	if retry := upload(t, n, "t", lines[:2]); retry[1].Error != nil || retry[1].Partition != 2 {
+		t.Fatalf("the retry: %+v %+v", retry[1], retry[1].Error)
+	}
+	fmt.Fprintln(send, lines[1]+"\n"+lines[2])
+	for _, duplicate := range []bool{true, false} {
+		var got lineAt
+		if err := results.Decode(&got); err != nil || got.Error != nil || got.Partition != 2 || got.Duplicate != duplicate {
+			t.Errorf("the first attempt: %+v %+v, %v; want partition 2 and duplicate=%v", got, got.Error, err, duplicate)
 		}
 	}
 }

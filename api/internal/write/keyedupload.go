@@ -89,7 +89,7 @@ func (b *Batcher) planUpload() {
 	u, req := &b.upload, b.req
 	u.planned = true
 	if u.plan != nil {
-		u.plan.ForgetErrors()
+		u.plan.Refresh(b.ctx)
 	} else if planner, ok := b.w.Broker.(uploadPlanner); ok {
 		u.plan, u.err = planner.PlanUpload(b.ctx, server.UploadRequest{
 			Topic: req.Topic, Partition: req.Partition, Key: req.IdempotencyKey, User: req.User,
