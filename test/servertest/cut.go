@@ -15,8 +15,8 @@ type Network struct {
 	mu    sync.Mutex
 	off   string // the peer address of the node that is cut off
 	conns map[*link]struct{}
-	// oneWay are a node that can't connect and the node that it can't connect to.
-	oneWay   [2]string
+	// oneWay are pairs of a node that can't connect and the node that it can't connect to.
+	oneWay   [][2]string
 	rejected int // dials, by oneWay
 	// paused and crashed hold all addresses of such nodes. A pause's channel is
 	// closed when it ends.
@@ -45,11 +45,11 @@ func (w *Network) CutOff(n *Node) {
 	w.closeBlocked()
 }
 
-// CutOneWay keeps one node from connecting to another until Mend.
+// CutOneWay keeps one node from connecting to another until Mend. Such cuts add up.
 func (w *Network) CutOneWay(from, to *Node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.oneWay = [2]string{from.o.cfg.Peer, to.o.cfg.Peer}
+	w.oneWay = append(w.oneWay, [2]string{from.o.cfg.Peer, to.o.cfg.Peer})
 	w.closeBlocked()
 }
 
@@ -62,7 +62,8 @@ func (w *Network) RejectedDials() int {
 
 // blocked reports whether two addresses can't be connected. Called with mu held.
 func (w *Network) blocked(from, to string) bool {
-	return w.off != "" && (from == w.off || to == w.off) || w.oneWay == [2]string{from, to} || w.crashed[from] || w.crashed[to]
+	return w.off != "" && (from == w.off || to == w.off) || slices.Contains(w.oneWay, [2]string{from, to}) ||
+		w.crashed[from] || w.crashed[to]
 }
 
 // closeBlocked is called with mu held.
@@ -78,7 +79,7 @@ func (w *Network) closeBlocked() {
 // Mend ends what CutOff or CutOneWay began.
 func (w *Network) Mend() {
 	w.mu.Lock()
-	w.off, w.oneWay = "", [2]string{}
+	w.off, w.oneWay = "", nil
 	w.mu.Unlock()
 }
 
@@ -90,7 +91,7 @@ func (w *Network) dial(ctx context.Context, from, to string) (net.Conn, error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.oneWay == [2]string{from, to} {
+	if slices.Contains(w.oneWay, [2]string{from, to}) {
 		w.rejected++
 	}
 	if w.blocked(from, to) {

@@ -1,10 +1,12 @@
 package servertest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"sync"
 
@@ -20,13 +22,64 @@ func (n *Node) Running() bool { return n.node != nil }
 func (n *Node) Start(ctx context.Context) error { return n.tryStartWithin(ctx) }
 
 // Disk is the file system that holds the node's data directory, except for the metadata log.
+// Any goroutine may call it.
 func (n *Node) Disk() *vfs.Mem {
+	n.diskMu.Lock()
+	defer n.diskMu.Unlock()
 	disk, ok := n.o.fs.(*vfs.Mem)
 	if !ok {
 		n.t.Fatal("disk faults need WithFS(vfs.NewMem())")
 	}
 	return disk
 }
+
+func (n *Node) setDisk(disk *vfs.Mem) {
+	n.diskMu.Lock()
+	defer n.diskMu.Unlock()
+	n.o.fs = disk
+}
+
+// HasSynced reports whether a file of Disk would contain the bytes after a power loss.
+// Any goroutine may call it.
+func (n *Node) HasSynced(content []byte) (bool, error) {
+	return contains(n.Disk().CrashLosingAll(), "/", content)
+}
+
+func contains(disk vfs.FS, dir string, content []byte) (bool, error) {
+	entries, err := disk.ReadDir(dir)
+	if err != nil {
+		return false, err
+	}
+	for _, e := range entries {
+		search := fileContains
+		if e.Dir {
+			search = contains
+		}
+		if found, err := search(disk, path.Join(dir, e.Name), content); found || err != nil {
+			return found, err
+		}
+	}
+	return false, nil
+}
+
+func fileContains(disk vfs.FS, name string, content []byte) (bool, error) {
+	f, err := disk.OpenRead(name)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil || size == 0 {
+		return false, err
+	}
+	data := make([]byte, size)
+	_, err = f.ReadAt(data, 0)
+	return bytes.Contains(data, content), err
+}
+
+// StallSyncs makes the syncs of Disk wait until resume is called or the node is killed.
+// Writes go on, so they pile up unsynced.
+func (n *Node) StallSyncs() (resume func()) { return n.fs.stallSyncs() }
 
 func (n *Node) addresses() []string { return []string{n.o.cfg.Peer, n.o.cfg.HTTP, n.o.cfg.Kafka} }
 
@@ -43,6 +96,12 @@ func (n *Node) Pause() (resume func()) {
 // Crash cuts the power of nodes at the same moment: they send nothing more, and their
 // logs lose unsynced writes in the way that seed chooses.
 func (c *Cluster) Crash(seed uint64, nodes ...*Node) {
+	c.CrashLeaving(func(i int, disk *vfs.Mem) *vfs.Mem { return disk.Crash(seed + uint64(i)) }, nodes...)
+}
+
+// CrashLeaving is Crash, but remains returns what is left of the disk of nodes[i]. If that
+// is the disk itself, only the process has died, and its writes are still unsynced.
+func (c *Cluster) CrashLeaving(remains func(i int, disk *vfs.Mem) *vfs.Mem, nodes ...*Node) {
 	for _, n := range nodes {
 		n.o.network.setCrashed(true, n.addresses())
 	}
@@ -50,7 +109,7 @@ func (c *Cluster) Crash(seed uint64, nodes ...*Node) {
 	for i, n := range nodes {
 		wg.Go(func() {
 			n.Kill()
-			n.o.fs = n.Disk().Crash(seed + uint64(i))
+			n.setDisk(remains(i, n.Disk()))
 			n.o.network.setCrashed(false, n.addresses())
 		})
 	}
@@ -64,15 +123,22 @@ func (n *Node) SaveDataDir() (restore func()) {
 	disk, saved := n.Disk().CrashKeepingAll(), filepath.Join(n.t.TempDir(), "data")
 	n.must(copyMetadata(saved, n.o.cfg.DataDir))
 	return func() {
-		n.o.fs = disk
+		n.setDisk(disk)
 		n.must(errors.Join(os.RemoveAll(n.o.cfg.DataDir), os.Rename(saved, n.o.cfg.DataDir)))
 	}
+}
+
+// SaveDisk is SaveDataDir without the metadata log. The node may run while its disk is
+// copied, as during a volume snapshot.
+func (n *Node) SaveDisk() (restore func()) {
+	disk := n.Disk().CrashKeepingAll()
+	return func() { n.setDisk(disk) }
 }
 
 // RemoveDataDir gives a node that does not run an empty disk.
 func (n *Node) RemoveDataDir() {
 	n.t.Helper()
-	n.o.fs = vfs.NewMem()
+	n.setDisk(vfs.NewMem())
 	n.must(os.RemoveAll(n.o.cfg.DataDir))
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/chroniklog/chronik/storage/vfs"
 )
@@ -22,6 +23,14 @@ type mortalFS struct {
 type life struct {
 	mu   sync.RWMutex
 	dead bool
+
+	stall atomic.Pointer[stall] // the latest one, which may be over
+}
+
+// stall is a period in which syncs wait.
+type stall struct {
+	over chan struct{}
+	end  func()
 }
 
 func newMortalFS(fs vfs.FS) *mortalFS { return &mortalFS{FS: fs, life: &life{}} }
@@ -31,6 +40,17 @@ func (m *mortalFS) kill() {
 	m.life.mu.Lock()
 	defer m.life.mu.Unlock()
 	m.life.dead = true
+	if s := m.life.stall.Load(); s != nil {
+		s.end()
+	}
+}
+
+// stallSyncs blocks syncs of files until resume or kill is called.
+func (m *mortalFS) stallSyncs() (resume func()) {
+	s := &stall{over: make(chan struct{})}
+	s.end = sync.OnceFunc(func() { close(s.over) })
+	m.life.stall.Store(s)
+	return s.end
 }
 
 // hang blocks all changes until resume is called.
@@ -117,7 +137,12 @@ func (f *mortalFile) Truncate(size int64) error {
 	return f.life.do(func() error { return f.File.Truncate(size) })
 }
 
-func (f *mortalFile) Sync() error { return f.life.do(f.File.Sync) }
+func (f *mortalFile) Sync() error {
+	if s := f.life.stall.Load(); s != nil {
+		<-s.over
+	}
+	return f.life.do(f.File.Sync)
+}
 
 func (f *mortalFile) Preallocate(size int64) error {
 	return f.life.do(func() error { return f.File.Preallocate(size) })

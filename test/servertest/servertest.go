@@ -22,6 +22,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -51,6 +52,7 @@ type Node struct {
 	fs        *mortalFS
 	transport *http.Transport
 	killed    atomic.Bool
+	diskMu    sync.Mutex // guards the replacement of o.fs against Disk
 }
 
 // Option changes how Start does things.
@@ -60,6 +62,7 @@ type options struct {
 	cfg       config.Config
 	now       func() time.Time
 	fs        vfs.FS
+	metaFS    vfs.FS
 	log       io.Writer
 	fatal     func(error)
 	dial      func(ctx context.Context, addr string) (net.Conn, error)
@@ -85,6 +88,10 @@ func WithClock(now func() time.Time) Option { return func(o *options) { o.now = 
 // WithFS puts another file system under the logs. The metadata log stays on
 // the disk.
 func WithFS(fs vfs.FS) Option { return func(o *options) { o.fs = fs } }
+
+// WithMetadataFS wraps the machine's file system for the metadata log. It sees the
+// checks of free space and the fence file, which is synced with every write of the log.
+func WithMetadataFS(fs vfs.FS) Option { return func(o *options) { o.metaFS = fs } }
 
 // WithLog writes the node's log there instead of to the test's.
 func WithLog(w io.Writer) Option { return func(o *options) { o.log = w } }
@@ -183,7 +190,7 @@ func (n *Node) tryStartWithin(ctx context.Context) error {
 	n.killed.Store(false)
 	n.fs = newMortalFS(n.o.fs)
 	started, err := node.Start(ctx, n.o.cfg, node.Options{
-		Version: "test", Now: n.o.now, FS: n.fs, NoSync: n.o.noSync,
+		Version: "test", Now: n.o.now, FS: n.fs, MetadataFS: n.o.metaFS, NoSync: n.o.noSync,
 		CompactEvery: n.o.compactEvery, CompactKeep: n.o.compactKeep, Tuning: n.o.tuning,
 		Logger: slog.New(slog.NewTextHandler(n.o.log, &slog.HandlerOptions{Level: level})),
 		API:    n.api,
@@ -237,7 +244,7 @@ func (n *Node) PowerLoss(seed uint64) {
 		n.t.Fatal("PowerLoss needs WithFS(vfs.NewMem())")
 	}
 	n.Kill()
-	n.o.fs = disk.Crash(seed)
+	n.setDisk(disk.Crash(seed))
 	n.start()
 }
 

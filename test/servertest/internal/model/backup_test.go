@@ -27,12 +27,13 @@ func backups(w *worker) {
 	root := w.t.TempDir()
 	for i := 0; w.next(1500); i++ {
 		b := savedBackup{dir: filepath.Join(root, fmt.Sprint(i)), began: time.Now()}
+		changes := w.retentionChanges.Load()
 		ctx, cancel := context.WithTimeout(w.active, requestTimeout)
 		_, err := backup.Take(ctx, w.cluster.api(w.anyNode()), b.dir, backup.Options{Release: "test", Now: w.clock.now})
 		cancel()
 		b.ended = time.Now()
 		// A backup must be read within delete.retention.ms.
-		if err == nil && !w.clock.jumped(b.began.Add(-time.Second), time.Now()) {
+		if err == nil && changes%2 == 0 && changes == w.retentionChanges.Load() && !w.clock.jumped(b.began.Add(-time.Second), time.Now()) {
 			w.note("  backup %d, begun at %s, is complete", i, timestamp(b.began))
 			w.backups = append(w.backups, b)
 		}

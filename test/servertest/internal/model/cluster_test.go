@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/api"
-	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/controller"
@@ -28,11 +27,15 @@ const (
 	expiring     = "expiring" // has retention
 	table        = "table"    // is compacted
 	input        = "input"    // is what groups commit offsets of; it never changes
+	feed         = "feed"     // has no gaps, so that streams and groups must deliver every offset
+	resized      = "resized"  // has partitions with one to three replicas, and no min.insync.replicas
 	groupOffsets = "__consumer_offsets"
 	transactions = "__transaction_state"
 
 	initialEventPartitions = 2
 	tablePartitions        = 2
+	feedPartitions         = 3
+	resizedPartitions      = 2
 	inputRecords           = 5000
 
 	// retention is retention.ms and delete.retention.ms. Only a clock jump exceeds it, so
@@ -81,13 +84,23 @@ type cluster struct {
 	r       *run
 	network servertest.Network
 
-	mu sync.Mutex
-	// onStale is called instead of failing the run when a node detects that its metadata is stale.
-	onStale map[int32]func()
+	metadataDisks [3]*metadataDisk // of node i+1 at index i
+
+	mu       sync.Mutex
+	expected map[int32]expectedFailure
+}
+
+// expectedFailure is a fatal error of a node that does not fail the run.
+type expectedFailure struct {
+	err      error
+	occurred func()
 }
 
 func startCluster(r *run) *cluster {
-	c := &cluster{r: r, onStale: map[int32]func(){}}
+	c := &cluster{r: r, expected: map[int32]expectedFailure{}}
+	for i := range c.metadataDisks {
+		c.metadataDisks[i] = &metadataDisk{Fault: vfs.NewFault(vfs.OS())}
+	}
 	addrs, err := loopback.New().Addresses(6)
 	if err != nil {
 		r.t.Fatal(err)
@@ -96,7 +109,7 @@ func startCluster(r *run) *cluster {
 	perNode := servertest.PerNode(func(id int32) []servertest.Option {
 		return []servertest.Option{
 			servertest.WithConfig(func(cfg *config.Config) { cfg.HTTP, cfg.Kafka = addrs[id-1], addrs[id+2] }),
-			servertest.WithFatal(func(err error) { c.fatal(id, err) }),
+			servertest.WithFatal(func(err error) { c.fatal(id, err) }), servertest.WithMetadataFS(c.metadataDisks[id-1]),
 			r.nodeOptions(fmt.Sprint("node-", id)), r.smallLimits(),
 			servertest.WithConfig(func(cfg *config.Config) {
 				if sole := r.plan.soleCompactor; sole != 0 && sole != id {
@@ -134,11 +147,12 @@ func (r *run) smallLimits() servertest.Option {
 		servertest.WithTuning(node.Tuning{
 			Broker: server.Tuning{
 				Partition: limits, SnapshotBytes: 16 << 10, SnapshotInterval: 100 * time.Millisecond,
-				OrphanInterval: 300 * time.Millisecond,
+				OrphanInterval: 300 * time.Millisecond, LogCheckGrace: 700 * time.Millisecond,
 			},
 			Controller: func(rules *controller.Rules) {
 				rules.SessionMs, rules.DoubtMs, rules.CareMs, rules.SpaceMs = 900, 400, 100, 300
 			},
+			DirectBytes:   r.plan.directBytes,
 			QueueMutation: mutations()[r.plan.mutation].Mutation,
 			// Logs read the wall clock once per monotonic second. This makes that ten times a second.
 			Monotonic: func() time.Duration { return r.clock.now().Sub(began) + 9*time.Since(realBegan) },
@@ -169,6 +183,8 @@ func (r *run) createTopics() {
 		{Name: expiring, Partitions: 1, Configs: map[string]string{"retention.ms": hour}},
 		{Name: table, Partitions: tablePartitions, Configs: compacted(r.plan.dirtyRatio)},
 		{Name: input, Partitions: 1, Configs: map[string]string{"retention.ms": "-1"}},
+		{Name: feed, Partitions: feedPartitions, Configs: map[string]string{"retention.ms": "-1"}},
+		{Name: resized, Partitions: resizedPartitions, Configs: map[string]string{"retention.ms": "-1"}},
 		{Name: jobs, Partitions: jobPartitions, Configs: map[string]string{"retention.ms": "-1"}},
 		{Name: deadJobs, Partitions: 1, Configs: map[string]string{"retention.ms": "-1"}},
 		{Name: queueStates, Partitions: 2, Configs: compacted(eagerCompaction)},
@@ -176,7 +192,10 @@ func (r *run) createTopics() {
 		{Name: transactions, Partitions: 2, Configs: compacted(eagerCompaction)},
 	} {
 		spec.ReplicationFactor = 3
-		spec.Configs["min.insync.replicas"], spec.Configs["segment.bytes"], spec.Configs["segment.ms"] = "2", "65536", "150"
+		spec.Configs["segment.bytes"], spec.Configs["segment.ms"] = "65536", "150"
+		if spec.Name != resized {
+			spec.Configs["min.insync.replicas"] = "2"
+		}
 		create := broker.CreateTopic
 		if strings.HasPrefix(spec.Name, "__") {
 			create = broker.EnsureInternalTopic
@@ -198,20 +217,33 @@ func (r *run) createTopics() {
 func (c *cluster) fatal(id int32, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if stale := c.onStale[id]; stale != nil && errors.Is(err, raft.ErrCorrupt) {
-		stale()
+	if e, ok := c.expected[id]; ok && errors.Is(err, e.err) {
+		e.occurred()
 		return
 	}
 	c.r.violate("node %d failed: %v", id, err)
 }
 
-func (c *cluster) expectStale(id int32, detected func()) {
+// expectFailure has occurred called if the node fails with err, until done is called.
+func (c *cluster) expectFailure(id int32, err error, occurred func()) (done func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.onStale[id] = detected
+	c.expected[id] = expectedFailure{err, occurred}
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.expected, id)
+	}
 }
 
 func (c *cluster) node(id int32) *servertest.Node { return c.Nodes[id-1] }
+
+func (c *cluster) nodes(ids []int32) (nodes []*servertest.Node) {
+	for _, id := range ids {
+		nodes = append(nodes, c.node(id))
+	}
+	return nodes
+}
 
 func (c *cluster) running() []*servertest.Node {
 	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *servertest.Node) bool { return !n.Running() })

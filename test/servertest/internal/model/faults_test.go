@@ -1,12 +1,11 @@
 package model
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/storage/vfs"
 	"github.com/chroniklog/chronik/test/servertest"
 )
 
@@ -15,22 +14,28 @@ import (
 type fault func(r *run, rng *rand.Rand)
 
 // faults stay within what the product promises to survive: in particular, only one disk
-// is damaged, and only while all partitions have three in-sync replicas.
+// is damaged, and only after all partitions had three in-sync replicas.
 func faults() map[string]fault {
 	return map[string]fault{
-		"crash":        crashOne,
-		"crash-all":    crashAll,
-		"stop":         stopOne,
-		"stop-all":     stopAll,
-		"pause":        pauseNodes(1, 300, 1800),
-		"pause-two":    pauseNodes(2, 500, 2500),
-		"stutter":      stutter,
-		"isolate":      isolate,
-		"clock-jump":   clockJump,
-		"full-disk":    fullDisk,
-		"stale-disk":   staleDisk,
-		"empty-disk":   damageDisk((*servertest.Node).RemoveDataDir),
-		"missing-logs": damageDisk((*servertest.Node).RemoveLogs),
+		"crash":         crashOne,
+		"crash-all":     crashAll,
+		"crash-twice":   crashTwice,
+		"lose-two":      loseTwo,
+		"stop":          stopOne,
+		"stop-all":      stopAll,
+		"pause":         pauseNodes(1, 300, 1800),
+		"pause-two":     pauseNodes(2, 500, 2500),
+		"stutter":       stutter,
+		"isolate":       isolate,
+		"one-way":       cutOneWay,
+		"slow-move":     slowMove,
+		"clock-jump":    clockJump,
+		"full-disk":     fullDisk,
+		"metadata-disk": failMetadataDisk,
+		"stale-logs":    staleLogs,
+		"stale-disk":    staleDisk,
+		"empty-disk":    damageDisk((*servertest.Node).RemoveDataDir),
+		"missing-logs":  damageDisk((*servertest.Node).RemoveLogs),
 	}
 }
 
@@ -43,11 +48,7 @@ func shuffled(rng *rand.Rand) []int32 {
 
 func (r *run) crash(rng *rand.Rand, ids ...int32) {
 	r.note("  crash %v", ids)
-	var nodes []*servertest.Node
-	for _, id := range ids {
-		nodes = append(nodes, r.cluster.node(id))
-	}
-	r.cluster.Crash(rng.Uint64(), nodes...)
+	r.cluster.Crash(rng.Uint64(), r.cluster.nodes(ids)...)
 }
 
 // shutDown stops nodes one after the other.
@@ -71,6 +72,50 @@ func crashAll(r *run, rng *rand.Rand) {
 	r.cluster.start(1, 2, 3)
 }
 
+// crashTwice crashes the same nodes again soon after their recovery. Before each crash,
+// syncs may stall, so that there are unsynced writes to keep, lose or tear.
+func crashTwice(r *run, rng *rand.Rand) {
+	ids := shuffled(rng)[:1+rng.IntN(3)]
+	nodes := r.cluster.nodes(ids)
+	for range 2 {
+		for _, n := range nodes {
+			if rng.IntN(3) > 0 {
+				defer n.StallSyncs()()
+			}
+		}
+		r.wait(millis(rng, 10, 200))
+		seed, unsynced := rng.Uint64(), pick(rng, "kept", "lost", "torn")
+		r.note("  crash %v; unsynced writes are %s", ids, unsynced)
+		r.cluster.CrashLeaving(func(i int, disk *vfs.Mem) *vfs.Mem {
+			switch unsynced {
+			case "kept":
+				return disk
+			case "lost":
+				return disk.CrashLosingAll()
+			}
+			return disk.Crash(seed + uint64(i))
+		}, nodes...)
+		r.cluster.start(ids...)
+		r.wait(millis(rng, 0, 400))
+	}
+}
+
+// loseTwo keeps two nodes from storing records, one after the other. A node with a full disk
+// still votes, so the third can become the only in-sync replica.
+func loseTwo(r *run, rng *rand.Rand) {
+	var down []int32
+	for _, id := range shuffled(rng)[:2] {
+		if rng.IntN(2) == 0 {
+			defer r.fillDisk(rng, id)()
+		} else {
+			pick(rng, r.crash, r.shutDown)(rng, id)
+			down = append(down, id)
+		}
+		r.wait(millis(rng, 500, 1500))
+	}
+	r.cluster.start(down...)
+}
+
 func stopOne(r *run, rng *rand.Rand) {
 	id := shuffled(rng)[0]
 	r.shutDown(rng, id)
@@ -92,6 +137,8 @@ func pauseNodes(count, leastMillis, mostMillis int) fault {
 	return func(r *run, rng *rand.Rand) {
 		ids, d := shuffled(rng)[:count], millis(rng, leastMillis, mostMillis)
 		r.note("  pause %v for %v", ids, d)
+		r.paused.Add(int32(count))
+		defer r.paused.Add(-int32(count))
 		for _, id := range ids {
 			defer r.cluster.node(id).Pause()()
 		}
@@ -108,142 +155,74 @@ func stutter(r *run, rng *rand.Rand) {
 	}
 }
 
-// isolate cuts a node off from the others. Clients still reach it.
-func isolate(r *run, rng *rand.Rand) {
-	id, d := shuffled(rng)[0], millis(rng, 300, 1800)
-	r.note("  isolate %d for %v", id, d)
-	r.cluster.network.CutOff(r.cluster.node(id))
-	defer r.cluster.network.Mend()
-	r.wait(d)
-}
-
 // clockJump lets every timer expire while a node is offline. Tombstones and markers
 // expire some time after they were first compacted, so compaction gets time before and after.
 func clockJump(r *run, rng *rand.Rand) {
 	id := shuffled(rng)[0]
 	pick(rng, r.crash, r.shutDown)(rng, id)
 	r.wait(millis(rng, 800, 1400))
+	r.exceedRetention(rng)
+	r.cluster.start(id)
+}
+
+func (r *run) exceedRetention(rng *rand.Rand) {
 	d := pick(rng, 2*retention, 25*time.Hour, 8*24*time.Hour)
 	r.note("  clock jumps by %v", d)
 	r.clock.jump(d)
 	r.wait(millis(rng, 300, 600))
-	r.cluster.start(id)
 }
 
-// fullDisk leaves less free space than a node reserves, or none.
-func fullDisk(r *run, rng *rand.Rand) {
-	id, free := shuffled(rng)[0], pick[int64](rng, 1, 32<<10, 16<<20)
-	r.note("  disk of node %d has %d free bytes", id, free)
-	disk := r.cluster.node(id).Disk()
-	disk.SetCapacity(disk.Used() + free)
-	defer disk.SetCapacity(0)
-	r.wait(millis(rng, 500, 1500))
+// slowMove copies the table to a node with such a low throttle that the copy outlasts
+// delete.retention.ms. Meanwhile all nodes compact, also those that otherwise never do.
+func slowMove(r *run, rng *rand.Rand) {
+	defer r.withThreeCopies()()
+	w, replicas, throttle := r.newWorker("slow-move", 0), shuffled(rng), pick(rng, 8<<10, 16<<10, 64<<10)
+	partitions := []partitionID{{table, 0}, {table, 1}}
+	r.note("  reassign %v to %v, then to %v at %d bytes/s", partitions, replicas[:2], replicas, throttle)
+	w.reassign(partitions, replicas[:2])
+	r.wait(millis(rng, 200, 400)) // for the third node to delete its logs
+	r.await("the table's leaders are elected", func() error { return r.cluster.elect(table) })
+	for _, p := range partitions {
+		r.await(fmt.Sprintf("%v is being moved", p), func() error { return r.cluster.assign(p, replicas, throttle) })
+	}
+	r.wait(millis(rng, 100, 800))
+	r.compact(1, 2, 3)
+	pick(rng, r.exceedRetention, r.shortenRetention, r.shortenRetention)(rng)
+	r.compact(1, 2, 3)
+	w.reassign(partitions, replicas)
+}
+
+// shortenRetention lets the table's tombstones expire while no other timer does.
+func (r *run) shortenRetention(rng *rand.Rand) {
+	set := func(d time.Duration) {
+		r.note("  delete.retention.ms is %v", d)
+		body := toJSON(object{"configs": object{"delete.retention.ms": fmt.Sprint(d.Milliseconds())}})
+		r.await("the table is changed", func() error { return r.cluster.send(r.ctx, 1, "PATCH /v1/topics/"+table, body, jsonType).err() })
+	}
+	r.retentionChanges.Add(1)
+	set(millis(rng, 1, 100))
+	r.wait(millis(rng, 200, 400))
+	r.compact(1, 2, 3)
+	set(retention)
+	r.retentionChanges.Add(1)
+}
+
+// compact runs one pass of retention and compaction on running nodes.
+func (r *run) compact(ids ...int32) {
+	for _, id := range ids {
+		if err := r.cluster.node(id).Node().Maintain(r.ctx); err != nil {
+			r.note("  maintenance of node %d ended early: %v", id, err)
+		}
+	}
 }
 
 // withThreeCopies waits until all partitions have three in-sync replicas, and keeps
 // reassignments out until release is called.
 func (r *run) withThreeCopies() (release func()) {
 	r.redundancy.Lock()
-	if !r.eventually("all replicas are in sync", r.cluster.inSync) {
+	if !r.eventually("all partitions have three replicas", r.undoResizes) || !r.eventually("all replicas are in sync", r.cluster.complete) {
 		r.redundancy.Unlock()
 		r.t.FailNow()
 	}
 	return r.redundancy.Unlock
-}
-
-// awaitThreeVoters waits until a node that lost its disk votes again. Its partitions can be in
-// sync while it is still a learner, and a second lost disk would then take the majority.
-func (r *run) awaitThreeVoters() {
-	r.await("all nodes are voters", func() error {
-		for id := int32(1); id <= 3; id++ {
-			if s := r.cluster.node(id).Node().MetadataStatus(); len(s.Voters) != 3 || len(s.Learners) > 0 || s.Changing {
-				return fmt.Errorf("node %d has voters %v and learners %v", id, s.Voters, s.Learners)
-			}
-		}
-		return nil
-	})
-}
-
-// outage takes the victim down, alone or with the others, and returns the nodes that are down.
-func (r *run) outage(rng *rand.Rand, victim int32) []int32 {
-	ids := shuffled(rng)
-	switch rng.IntN(5) {
-	case 0:
-		ids = []int32{victim}
-		r.crash(rng, victim)
-	case 1, 2:
-		r.crash(rng, ids...)
-	default:
-		r.shutDown(rng, ids...)
-	}
-	return ids
-}
-
-func damageDisk(damage func(*servertest.Node)) fault {
-	return func(r *run, rng *rand.Rand) {
-		r.awaitThreeVoters()
-		defer r.withThreeCopies()()
-		victim := shuffled(rng)[0]
-		down := r.outage(rng, victim)
-		r.note("  damage the disk of node %d", victim)
-		damage(r.cluster.node(victim))
-		r.cluster.start(down...)
-		r.awaitInSync()
-	}
-}
-
-// staleDisk gives a node its whole data directory of an earlier moment.
-func staleDisk(r *run, rng *rand.Rand) {
-	r.awaitThreeVoters()
-	defer r.withThreeCopies()()
-	c, ids := r.cluster, shuffled(rng)
-	victim, others := ids[0], ids[1:]
-	r.crash(rng, victim)
-	restore := c.node(victim).SaveDataDir()
-	c.start(victim)
-	r.awaitInSync()
-	r.wait(millis(rng, 300, 800))
-
-	first, second := c.node(others[0]).Node(), c.node(others[1]).Node()
-	down := r.outage(rng, victim)
-	r.note("  node %d gets its earlier data directory", victim)
-	restore()
-
-	// Raft loses committed entries if a voter that forgot them forms a majority with one
-	// that never had them. Unless the other two agree, they elect a controller first.
-	var wg sync.WaitGroup
-	if len(down) > 1 {
-		if a, b := first.MetadataStatus(), second.MetadataStatus(); a.Term != b.Term || a.LastIndex != b.LastIndex {
-			c.start(others...)
-		} else {
-			r.note("  start %v", others)
-			for _, id := range others {
-				wg.Go(func() { c.startNode(r.ctx, id) })
-			}
-		}
-	}
-	r.startStale(victim)
-	wg.Wait()
-	r.awaitInSync()
-}
-
-// startStale starts a node with a stale data directory. If the node detects that, it stops
-// and asks for an empty directory, which it then gets.
-func (r *run) startStale(id int32) {
-	c := r.cluster
-	ctx, detected := context.WithCancel(r.ctx)
-	defer detected()
-	r.note("  start [%d]", id)
-	c.expectStale(id, detected)
-	c.startNode(ctx, id)
-	c.expectStale(id, nil)
-	if ctx.Err() == nil || r.ctx.Err() != nil {
-		return
-	}
-	r.note("  node %d rejects its directory and gets an empty one", id)
-	if c.node(id).Running() {
-		c.Crash(0, c.node(id))
-	}
-	c.node(id).RemoveDataDir()
-	c.startNode(r.ctx, id)
 }

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -55,6 +56,13 @@ func (w *worker) attempt(wr *write, req *request) *response {
 	return res
 }
 
+// attemptBriefly does not wait long for one node, so that the others get writes during its fault.
+func (w *worker) attemptBriefly(wr *write, req *request) {
+	ctx, cancel := context.WithTimeout(w.ctx, millis(w.rng, 50, 200))
+	defer cancel()
+	w.record(wr, attemptOf(w.cluster.send(ctx, w.anyNode(), req.line, req.body, req.header...)))
+}
+
 // sendIdempotent sends a write and retries it a few times, or not at all: a retry that
 // succeeds would hide a wrong not_applied.
 func (w *worker) sendIdempotent(req *request, effects ...effect) (*write, *response) {
@@ -87,6 +95,13 @@ func plainAppends(w *worker) {
 		e := w.logRecord()
 		w.attempt(w.begin(e), appendRequest(e, ""))
 	}
+}
+
+// appendTo sends a new record to a partition, once.
+func (w *worker) appendTo(p partitionID) (*write, *response) {
+	e := w.recordFor(p)
+	wr := w.begin(e)
+	return wr, w.attempt(wr, appendRequest(e, ""))
 }
 
 func idempotentAppends(w *worker) {
@@ -125,12 +140,17 @@ func conditionalAppends(w *worker) {
 		e := w.logRecord()
 		e.offset = w.history.end(e.partitionID)
 		for range 2 {
-			res := w.attempt(w.begin(e), appendRequest(e, fmt.Sprint("?expect_offset=", e.offset)))
+			wr := w.begin(e)
+			res := w.attempt(wr, appendRequest(e, fmt.Sprint("?expect_offset=", e.offset)))
 			var conflict struct {
 				Current int64 `json:"current_offset"`
 			}
 			if res.status != 412 || json.Unmarshal(res.body, &conflict) != nil {
 				break
+			}
+			if floor := wr.effects[0].floor; conflict.Current < floor || conflict.Current == e.offset {
+				w.violate("false response: %s (%v) says that the log ends at %d, but %d offsets were acknowledged before",
+					res.request, res, conflict.Current, floor)
 			}
 			e.value, e.offset = w.newValue(), conflict.Current
 		}

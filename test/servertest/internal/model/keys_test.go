@@ -15,6 +15,20 @@ func keyRequests(w *worker) {
 	}
 }
 
+// largeRows writes and deletes values so large that a throttled copy of the table takes long.
+// It never returns to an old key, so no later write covers up a tombstone that a replica missed.
+func largeRows(w *worker) {
+	for i := 0; w.next(60); i++ {
+		key := fmt.Sprintf("%s-k%d", w.name, i/3+w.rng.IntN(4))
+		if w.chance(0.5) {
+			w.attemptBriefly(w.begin(tableRecord(key, "")), &request{line: "DELETE " + keyPath(key)})
+			continue
+		}
+		e := tableRecord(key, w.newValue())
+		w.attemptBriefly(w.begin(e), &request{line: "PUT " + keyPath(key), body: bulky(e.value)})
+	}
+}
+
 func keyPath(key string) string { return "/v1/topics/" + table + "/keys/" + key }
 
 // possible returns the states that a key may have now.

@@ -35,15 +35,21 @@ type storedRecord struct {
 }
 
 type partitionState struct {
+	topic                 string
 	Partition             int32
 	Leader                int32
 	Replicas, ISR, Target []int32
 }
 
+// settled reports whether the partition has so many replicas, all in sync, and is not being moved.
+func (s partitionState) settled(replicas int) bool {
+	return s.Leader != 0 && len(s.Replicas) == replicas && len(s.ISR) == replicas && len(s.Target) == 0
+}
+
 // partitions returns all partitions as a node sees them.
 func (c *client) partitions(node int32) (map[partitionID]partitionState, error) {
 	states := map[partitionID]partitionState{}
-	for _, topic := range []string{events, expiring, table, input, jobs, deadJobs, groupOffsets, transactions, queueStates} {
+	for _, topic := range []string{events, expiring, table, input, feed, resized, jobs, deadJobs, groupOffsets, transactions, queueStates} {
 		var list struct{ Partitions []partitionState }
 		res := c.send(c.ctx, node, "GET /v1/topics/"+topic+"/partitions", "")
 		if res.problem.Code == "unknown_topic" && len(c.httpAddrs) == 1 && strings.HasPrefix(topic, "__") {
@@ -53,6 +59,7 @@ func (c *client) partitions(node int32) (map[partitionID]partitionState, error) 
 			return nil, err
 		}
 		for _, s := range list.Partitions {
+			s.topic = topic
 			states[partitionID{topic, s.Partition}] = s
 		}
 	}
@@ -108,7 +115,7 @@ func (c *client) readState(node int32, ranges map[partitionID]offsetRange, write
 	s.views = map[string]map[string]string{"the log": folded, "the key listing": listed, "GET of a key": single}
 	var err error
 	for p := range ranges {
-		if p.topic != events && p.topic != expiring && p.topic != table {
+		if !slices.Contains([]string{events, expiring, table, feed, resized}, p.topic) {
 			continue
 		}
 		if s.logs[p], err = c.readPages(node, p.path()+"/records?from=earliest"); err != nil {

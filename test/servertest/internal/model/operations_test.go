@@ -24,8 +24,13 @@ func operations() map[string]operation {
 		"upload":            {1, uploads},
 		"expect-offset":     {1, conditionalAppends},
 		"transaction":       {3, httpTransactions},
+		"sequence":          {2 * feedPartitions, sequencedAppends},
+		"stream":            {1 + 3*feedPartitions, streamClients},
+		"group":             {4, groupClients},
+		"resize":            {resizedPartitions, resizes},
 		"group-offsets":     {1, groupCommits},
 		"keys":              {1, keyRequests},
+		"large-rows":        {3, largeRows},
 		"kafka-produce":     {1, kafkaProduces},
 		"kafka-transaction": {3, kafkaTransactions},
 		"queue":             {4, queueClients},
@@ -93,6 +98,10 @@ func (w *worker) logRecord() effect {
 	if w.chance(0.25) {
 		p = partitionID{expiring, 0}
 	}
+	return w.recordFor(p)
+}
+
+func (w *worker) recordFor(p partitionID) effect {
 	return effect{partitionID: p, value: w.newValue(), offset: noOffset}
 }
 

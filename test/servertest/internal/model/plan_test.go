@@ -43,6 +43,8 @@ type plan struct {
 	indexedKeys int
 	// fewIdempotencyKeys makes partitions forget Idempotency-Keys during the run.
 	fewIdempotencyKeys bool
+	// directBytes is the size from which appends bypass the journal; 0: the default, which none reaches.
+	directBytes int64
 }
 
 func newPlan(s selection) (plan, error) {
@@ -73,6 +75,7 @@ func newPlan(s selection) (plan, error) {
 	if rng.IntN(3) == 0 {
 		p.soleCompactor = 1 + rng.Int32N(3)
 	}
+	p.directBytes = pick[int64](p.random("direct writes"), 0, 1<<10, 6<<10)
 	return p, nil
 }
 
@@ -108,8 +111,8 @@ func (p plan) random(purpose string) *rand.Rand {
 }
 
 func (p plan) String() string {
-	limits := fmt.Sprintf("append timeout %v, dirty ratio %s, sole compactor %d, %d indexed keys, few idempotency keys %v",
-		p.appendTimeout, p.dirtyRatio, p.soleCompactor, p.indexedKeys, p.fewIdempotencyKeys)
+	limits := fmt.Sprintf("append timeout %v, dirty ratio %s, sole compactor %d, %d indexed keys, few idempotency keys %v, direct bytes %d",
+		p.appendTimeout, p.dirtyRatio, p.soleCompactor, p.indexedKeys, p.fewIdempotencyKeys, p.directBytes)
 	return fmt.Sprintf("seed %d\noperations: %s\nschedule: %s\nlimits: %s\nrepeat: %s make model",
 		p.seed, p.operations, strings.Join(p.schedule, ", "), limits, strings.Join(p.environment(), " "))
 }

@@ -32,7 +32,7 @@ func queueClients(w *worker) {
 	}
 }
 
-func (r *run) usesQueue() bool { return slices.Contains(split(r.plan.operations), "queue") }
+func (r *run) usesQueue() bool { return r.uses("queue") }
 
 func (r *run) createQueue() {
 	settings := toJSON(object{

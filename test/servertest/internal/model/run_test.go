@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,9 +31,17 @@ type run struct {
 	cluster *cluster
 	history *history
 	jobs    *jobModel
+	readers *readers
+	group   *groupModel
 	backups []savedBackup // written by the backup operation, read after it has stopped
 
 	eventPartitions atomic.Int32 // known to exist
+	// replicaCounts has the number of replicas of each partition of resized. It is negative
+	// from before a move to that number is requested until all nodes show its end.
+	replicaCounts    [resizedPartitions]atomic.Int32
+	retentionChanges atomic.Int32 // odd while the table has a short delete.retention.ms
+	paused           atomic.Int32 // nodes
+	damagedDisks     atomic.Int32 // so far; counted after a node is down and before its disk changes
 
 	// ctx ends with the first violation. active also ends when operations are to stop.
 	ctx, active  context.Context
@@ -49,7 +58,10 @@ type run struct {
 }
 
 func newRun(t *testing.T, p plan) *run {
-	r := &run{t: t, plan: p, jobs: newJobModel()}
+	r := &run{t: t, plan: p, jobs: newJobModel(), readers: newReaders(), group: &groupModel{}}
+	for i := range r.replicaCounts {
+		r.replicaCounts[i].Store(3)
+	}
 	r.history = newHistory(&r.clock, p.fewIdempotencyKeys)
 	r.eventPartitions.Store(initialEventPartitions)
 	r.ctx, r.cancel = context.WithCancel(t.Context())
@@ -93,9 +105,14 @@ func (r *run) execute() {
 
 	r.clock.jump(transactionTimeout + time.Second) // abandoned transactions expire while leaders move
 	r.verifyReplicas()
+	r.verifyGroup()
 	r.verifyQueue("after the faults", r.cluster.client, r.jobs)
 	r.verifyUsage(baseline)
 	r.verifyBackups()
+}
+
+func (r *run) uses(operation string) bool {
+	return slices.Contains(split(r.plan.operations), operation)
 }
 
 // note adds a line to the timeline of the run, in the time format of the nodes' logs.

@@ -25,16 +25,34 @@ func (c *client) everyPartition(nodes []int32, ok func(partitionState) bool) err
 	return nil
 }
 
-// inSync returns an error unless all nodes are ready and see three in-sync replicas everywhere.
+// inSync returns an error unless all nodes are ready and see all replicas in sync. Only
+// partitions of resized may have fewer than three.
 func (c *client) inSync() error {
 	nodes := []int32{1, 2, 3}
-	err := c.everyPartition(nodes, func(s partitionState) bool { return s.Leader != 0 && len(s.ISR) == 3 && len(s.Target) == 0 })
+	err := c.everyPartition(nodes, func(s partitionState) bool { return s.settled(3) || s.topic == resized && s.settled(len(s.Replicas)) })
 	for _, node := range nodes {
 		if err == nil {
 			err = c.send(c.ctx, node, "GET /readyz", "").err()
 		}
 	}
 	return err
+}
+
+// complete is inSync, but first gives a new partition its third replica. It lacks one if the
+// node that added it had not yet seen the end of a reassignment.
+func (c *client) complete() error {
+	states, err := c.partitions(1)
+	if err != nil {
+		return err
+	}
+	for p, s := range states {
+		if p.topic == events && p.partition >= initialEventPartitions && len(s.Replicas) < 3 {
+			if err := c.assign(p, preferring(s.Replicas[0]), 0); err != nil {
+				return err
+			}
+		}
+	}
+	return c.inSync()
 }
 
 // ledBy returns an error unless the nodes lead all partitions.
@@ -47,17 +65,18 @@ func (r *run) awaitInSync() { r.await("all replicas are in sync", r.cluster.inSy
 // verifyAvailability checks that all partitions return to sync and accept writes, while
 // operations still run.
 func (r *run) verifyAvailability() {
-	defer r.withThreeCopies()()
+	r.redundancy.Lock()
+	defer r.redundancy.Unlock()
+	r.await("all replicas are in sync", r.cluster.complete)
 	w := r.newWorker("probe", 0)
-	targets := []partitionID{{expiring, 0}}
-	for p := range r.eventPartitions.Load() {
-		targets = append(targets, partitionID{events, p})
-	}
-	for _, p := range targets {
-		r.await(p.String()+" accepts a write", func() error {
-			e := effect{partitionID: p, value: w.newValue(), offset: noOffset}
-			return w.attempt(w.begin(e), appendRequest(e, "")).err()
-		})
+	for topic, count := range map[string]int32{expiring: 1, events: r.eventPartitions.Load(), feed: feedPartitions, resized: resizedPartitions} {
+		for i := range count {
+			p := partitionID{topic, i}
+			r.await(p.String()+" accepts a write", func() error {
+				_, res := w.appendTo(p)
+				return res.err()
+			})
+		}
 	}
 	for written := map[partitionID]bool{}; len(written) < tablePartitions; {
 		key := w.nextKey()
@@ -87,6 +106,7 @@ func (r *run) expireTransactions() {
 
 // verifyReplicas makes each node the leader of all partitions, and checks what it serves.
 func (r *run) verifyReplicas() {
+	defer r.withThreeCopies()()
 	var previous *state
 	for _, leader := range shuffled(r.plan.random("leaders")) {
 		where := fmt.Sprintf("node %d as leader", leader)
@@ -95,6 +115,7 @@ func (r *run) verifyReplicas() {
 		r.expireTransactions()
 		s := r.observe(r.cluster.client, leader)
 		r.report(where, newChecker(r.history, s, func(w *write) bool { return w.outcome == acknowledged }).run())
+		r.report(where, r.readers.check(s))
 		if previous != nil {
 			r.report(where, compare(previous, s))
 		}
