@@ -58,7 +58,7 @@ func (b *Broker) remoteLeader(p *partitionEntry) (*forward.Client, error) {
 		return nil, ErrNoLeader
 	case b.peers == nil:
 		return nil, b.leaderError(s.Leader)
-	case b.silent(s.Leader):
+	case b.Silent(s.Leader):
 		return nil, errSilentLeader
 	}
 	return b.peers.Leader(s.Leader), nil
@@ -139,7 +139,7 @@ func callLocal[Q, A any](ctx context.Context, b *Broker, e *topicEntry, p int32,
 
 // callUntilDone calls the other nodes among ids concurrently, and retries each call until it
 // succeeds or the node is no longer needed. If ctx is done first, or this node is shutting down
-// or CutOff, the error is ErrOutcomeUnknown, and failure completes its text "node N …".
+// or CutOff, or the other is Silent, the error is ErrOutcomeUnknown, and failure completes its text "node N …".
 func (b *Broker) callUntilDone(
 	ctx context.Context, ids []NodeID, needed func(NodeID) bool, failure string, call func(context.Context, *forward.Client) error,
 ) error {
@@ -153,7 +153,7 @@ func (b *Broker) callUntilDone(
 				if err == nil {
 					return nil
 				}
-				if b.CutOff() || b.drained.Err() != nil || !sleepFor(ctx, failoverPause) {
+				if b.CutOff() || b.Silent(id) || b.drained.Err() != nil || !sleepFor(ctx, failoverPause) {
 					return fmt.Errorf("%w: node %d %s: %w", ErrOutcomeUnknown, id, failure, err)
 				}
 			}

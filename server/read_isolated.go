@@ -49,7 +49,8 @@ func (b *Broker) isolatedFor() time.Duration {
 	return 0
 }
 
-func (b *Broker) silent(node NodeID) bool {
+// Silent reports whether a node that is not fenced has stopped responding to this one.
+func (b *Broker) Silent(node NodeID) bool {
 	peers, ok := b.peers.(connectivity)
 	return ok && peers.Silent(node)
 }
@@ -76,7 +77,7 @@ func (b *Broker) checkNotReplaced(ctx context.Context, e *topicEntry, part *part
 		if err != nil {
 			return nil // the read reports that this node does not lead
 		}
-		if i := slices.IndexFunc(nodes, b.silent); i >= 0 {
+		if i := slices.IndexFunc(nodes, b.Silent); i >= 0 {
 			return unconfirmedError(e, part, nodes[i])
 		}
 		ctx, cancel := context.WithTimeout(b.ctx, confirmTimeout)

@@ -42,7 +42,7 @@ func (b *Broker) ListOffsets(ctx context.Context, list []PartitionOffsets, confi
 		case leader == b.o.Node && !confirm && !b.isolated():
 			out.Offsets, err = b.offsets(e, part)
 			out.Known = err == nil
-		case leader == b.o.Node || leader != 0 && b.peers != nil && !b.silent(leader):
+		case leader == b.o.Node || leader != 0 && b.peers != nil && !b.Silent(leader):
 			byLeader[leader] = append(byLeader[leader], offsetsTarget{logID(e.topic.ID, part.number), part, out})
 		}
 	}

@@ -56,11 +56,8 @@ type Assigned struct {
 // Attend commits what a hosted member acknowledges, joins the group in its
 // place where that is needed, and waits for its seat.
 func (c *Coordinator) Attend(ctx context.Context, a Attendance) (Seat, error) {
-	s, err := c.shardOf(ctx, a.Group)
+	s, err := c.currentShardOf(ctx, a.Group)
 	if err != nil {
-		return Seat{}, err
-	}
-	if err := s.CheckLeader(ctx); err != nil { // a replaced coordinator could keep the member waiting forever
 		return Seat{}, err
 	}
 	if len(a.Acks) == 0 {

@@ -150,3 +150,13 @@ func (c *Coordinator) shardOf(ctx context.Context, id string) (*shard, error) {
 	}
 	return c.shards.Get(ctx, p)
 }
+
+// currentShardOf is shardOf for a request that may write nothing. A coordinator that is cut off
+// would otherwise respond from old state, or keep a member waiting forever.
+func (c *Coordinator) currentShardOf(ctx context.Context, id string) (*shard, error) {
+	s, err := c.shardOf(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return s, s.CheckLeader(ctx)
+}

@@ -11,7 +11,7 @@ import (
 
 // Describe is a group as it is now: group.ErrUnknownGroup if there is none.
 func (c *Coordinator) Describe(ctx context.Context, id string) (*group.Metadata, error) {
-	s, err := c.shardOf(ctx, id)
+	s, err := c.currentShardOf(ctx, id)
 	if err != nil {
 		return nil, err
 	}

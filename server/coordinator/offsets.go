@@ -106,7 +106,7 @@ func (c *Coordinator) Offsets(ctx context.Context, id string) (map[group.TopicPa
 // OffsetsFor are all committed offsets of a group, for a member of it or
 // nobody. A member of the consumer protocol has to be in its epoch.
 func (c *Coordinator) OffsetsFor(ctx context.Context, who Committer) (map[group.TopicPartition]group.Commit, error) {
-	s, err := c.shardOf(ctx, who.Group)
+	s, err := c.currentShardOf(ctx, who.Group)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package servertest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -70,6 +71,14 @@ func TestReadsLeaveALeaderThatIsCutOff(t *testing.T) {
 	call(t, old, "PUT /v1/queues/q", `{"topics":["t"]}`, jsonType).want(t, http.StatusCreated)
 	call(t, old, "POST /v1/queues/q/receive", `{"wait_ms":20000,"lock_ms":600000}`, jsonType).want(t, http.StatusOK)
 	call(t, old, "POST /v1/groups/first/poll", `{"topics":["t"]}`, jsonType).want(t, http.StatusOK) // creates the topic of groups
+	var local string                                                                                // a group that node 1 coordinates
+	for i := 0; local == ""; i++ {
+		name := fmt.Sprint("/v1/groups/local", i)
+		call(t, old, "PUT "+name+"/offsets", `{"topic":"t","to":"earliest"}`, jsonType).want(t, http.StatusOK)
+		if strings.Contains(string(call(t, old, "GET "+name, "").body), `"coordinator":1`) {
+			local = name
+		}
+	}
 	stream := inBackground(t, old, followT, "")
 	waits := []func() (int, string){
 		inBackground(t, old, "GET /v1/topics/t/partitions/0/records?offset=1&wait=60", ""),
@@ -98,6 +107,7 @@ func TestReadsLeaveALeaderThatIsCutOff(t *testing.T) {
 		t.Errorf("a forwarded read: %v", err)
 	}
 	wantStreamError(t, stream)
+	waits = append(waits, inBackground(t, old, "GET "+local+"/offsets", ""))
 	for i, result := range waits {
 		if status, body := result(); status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout { // a first poll commits
 			t.Errorf("request %d: %d %s", i, status, body)

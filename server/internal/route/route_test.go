@@ -41,6 +41,7 @@ func golden(t *testing.T, name, got string) {
 type cluster struct {
 	*server.Broker       // nil: routing calls only the methods below
 	err            error // of PartitionState
+	silent         bool
 	send           func(ctx context.Context, request []byte) ([]byte, error)
 }
 
@@ -53,6 +54,8 @@ func (c *cluster) EnsureInternalTopic(context.Context, server.TopicSpec) (server
 func (c *cluster) PartitionState(string, int32) (server.PartitionInfo, error) {
 	return server.PartitionInfo{Leader: 1}, c.err
 }
+
+func (c *cluster) Silent(server.NodeID) bool { return c.silent }
 
 func (c *cluster) AwaitLeader(ctx context.Context) bool {
 	select {
@@ -169,6 +172,20 @@ func TestLostResponseIsNotARejection(t *testing.T) {
 			if !regexp.MustCompile(`\t` + write + ` \[.*written true`).MatchString(trace.String()) {
 				t.Errorf("%s is reported as not applied", write)
 			}
+		}
+	})
+}
+
+func TestNothingIsSentToASilentNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{silent: true, send: func(context.Context, []byte) ([]byte, error) {
+			t.Error("a request was sent")
+			return nil, forward.ErrUnreachable
+		}}
+		g, _ := c.fronts(t, time.Now)
+		ctx := server.TrackWrites(t.Context())
+		if err := g.Leave(ctx, "g", "m"); !errors.Is(err, forward.ErrUnreachable) || server.MayHaveWritten(ctx) {
+			t.Errorf("%v, may have written: %t", err, server.MayHaveWritten(ctx))
 		}
 	})
 }

@@ -80,6 +80,9 @@ func (r Router[Q, R]) Send(ctx context.Context, node server.NodeID, q *Q, timeou
 }
 
 func (r Router[Q, R]) sendToPeer(ctx context.Context, node server.NodeID, q *Q) (response R, err error) {
+	if c, ok := r.Cluster.(interface{ Silent(server.NodeID) bool }); ok && c.Silent(node) {
+		return response, fmt.Errorf("%w: node %d does not respond to this node; retry at another node", forward.ErrUnreachable, node)
+	}
 	b, err := json.Marshal(q)
 	if err == nil {
 		b, err = r.Peers.Send(ctx, node, b)
