@@ -294,3 +294,20 @@ func (l *memLock) Close() error {
 	l.n = nil
 	return nil
 }
+
+// HeapBytes is the memory that the contents of the files occupy, so that a test for leaks can exclude it.
+func (m *Mem) HeapBytes() int64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.root.heapBytes()
+}
+
+func (n *memNode) heapBytes() int64 {
+	size := int64(cap(n.data) + cap(n.synced))
+	if n.dir != nil {
+		for _, child := range n.dir.entries {
+			size += child.heapBytes()
+		}
+	}
+	return size
+}

@@ -84,7 +84,7 @@ func (r *run) execute() {
 	if r.usesQueue() {
 		r.createQueue()
 	}
-	baseline := measureUsage()
+	baseline := r.measureUsage()
 
 	r.note("operations start")
 	r.startOperations()

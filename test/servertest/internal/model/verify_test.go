@@ -143,10 +143,11 @@ func (c *client) lead(node int32) error {
 	return c.ledBy([]int32{node})
 }
 
-// usage is what the process holds: the three nodes, their disks and the history.
+// usage is what the process holds: the three nodes and the history. Their disks, which grow
+// with the length of the run, do not count.
 type usage struct {
 	goroutines int
-	heap       uint64
+	heap       int64
 }
 
 // What a recovered cluster may hold beyond a new one: connections between nodes that are
@@ -156,18 +157,22 @@ const (
 	extraHeap       = 48 << 20
 )
 
-func measureUsage() usage {
+func (r *run) measureUsage() usage {
 	var stats runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&stats)
-	return usage{runtime.NumGoroutine(), stats.HeapAlloc}
+	u := usage{runtime.NumGoroutine(), int64(stats.HeapAlloc)}
+	for _, n := range r.cluster.Nodes {
+		u.heap -= n.Disk().HeapBytes()
+	}
+	return u
 }
 
 func (r *run) verifyUsage(baseline usage) {
 	r.await("goroutines and heap are within their bounds", func() error {
 		r.cluster.transport.CloseIdleConnections()
 		r.wait(50 * time.Millisecond)
-		now := measureUsage()
+		now := r.measureUsage()
 		if now.goroutines > baseline.goroutines+extraGoroutines || now.heap > baseline.heap+extraHeap {
 			var stacks strings.Builder
 			_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1)
