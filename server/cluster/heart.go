@@ -141,10 +141,8 @@ const isolatedAfter = 2 * time.Second
 
 // Isolated reports whether no controller has accepted a recent heartbeat. The metadata of such a
 // node may be stale. Raft's status does not show this on a learner, which never forgets its leader.
-func (c *Cluster) Isolated() bool {
-	heard := c.heard.Load()
-	return heard == nil || time.Since(*heard) > isolatedAfter
-}
+// One that has just registered is not isolated: it has applied the metadata up to its registration.
+func (c *Cluster) Isolated() bool { return c.IsolatedFor() > isolatedAfter }
 
 // IsolatedFor returns for how long no controller has accepted this node's heartbeats.
 func (c *Cluster) IsolatedFor() time.Duration {
