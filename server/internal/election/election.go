@@ -116,14 +116,15 @@ func (c *Comparison) Decide() (action Action, successor int32) {
 	if p := c.best(func(p *Peer) bool { return p.Log.continues(&c.Own) }); p != nil && !c.OnlyISR {
 		return Resign, p.Node
 	}
-	// A suspect log that parts from a later epoch may be a snapshot with an uncommitted end.
-	// The other replica's watermark can prove that. Otherwise only an operator can tell.
-	if p := c.best(func(p *Peer) bool { return c.Own.Committed <= p.Log.shared(&c.Own) }); p != nil && c.Suspect && !confirmed {
-		if p.Log.Committed > p.Log.shared(&c.Own) {
-			return Resign, p.Node
-		}
-		if !p.Log.continues(&c.Own) {
+	// A suspect log that parts from a later epoch may be a snapshot. The watermarks show which
+	// version was committed. If both or neither were, only an operator can choose.
+	if p := c.best(anyPeer); p != nil && c.Suspect && !confirmed && !p.Log.continues(&c.Own) {
+		shared := p.Log.shared(&c.Own)
+		switch ours, theirs := c.Own.Committed > shared, p.Log.Committed > shared; {
+		case ours == theirs:
 			return Resign, 0
+		case theirs:
+			return Resign, p.Node
 		}
 	}
 	if confirmed || all {

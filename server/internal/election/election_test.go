@@ -99,7 +99,7 @@ func TestSuspectLogThatPartsFromALaterEpoch(t *testing.T) {
 	}{
 		"the other's records are committed": {true, 4, 6, Resign, 2},
 		"its own records are committed":     {true, 10, 4, Lead, 0},
-		"an unclean election chose it":      {true, 10, 6, Lead, 0},
+		"an unclean election parted them":   {true, 10, 6, Resign, 0},
 		"neither watermark tells":           {true, 4, 4, Resign, 0},
 		"its disk is current":               {false, 4, 4, Lead, 0},
 	} {
