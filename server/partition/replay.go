@@ -51,6 +51,14 @@ func (s *State) Replayed(end int64) { s.end, s.covered = end, max(s.covered, end
 // any more what that derives from. The batches up to there add nothing to it.
 func (s *State) Ahead() bool { return s.covered > s.end }
 
+// ForgetAhead drops what was derived beyond the log's end, as a leader does that was elected
+// without those records.
+func (s *State) ForgetAhead() {
+	if s.Ahead() {
+		s.clearDerived(s.end)
+	}
+}
+
 // Adopt takes the log end and what derives from the log over from another
 // state, which was restored and replayed apart from this one; that one is not
 // to be used any more.

@@ -141,6 +141,7 @@ func (r *Replica) followBatch(ctx context.Context, epoch int32, batch []byte) er
 				return context.Cause(ctx)
 			}
 		}
+		r.checkTakenState(&h)
 		err := r.st.Replay(now, batch, &h, &reader, r.opts.MaxDecompressed)
 		if err == nil {
 			r.append(batch, &gate{})

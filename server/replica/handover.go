@@ -59,6 +59,9 @@ func (r *Replica) TakeState(_ context.Context, epoch int32, state []byte) error 
 	r.mu.Lock()
 	err = r.mayFollow(epoch)
 	at := r.log.FlushedOffset()
+	if err == nil && offset >= at {
+		r.stateEpoch = epoch
+	}
 	r.mu.Unlock()
 	if err != nil {
 		return r.wrap("take the state of", err)
@@ -73,6 +76,22 @@ func (r *Replica) TakeState(_ context.Context, epoch int32, state []byte) error 
 		return r.wrap("take the state of", err)
 	}
 	return r.repair(epoch, func(context.Context) error { return nil })
+}
+
+// replaceLostState replaces a saved state that describes records which an unclean election has
+// lost. Neither a follower nor a restart may use it. Under mu.
+func (r *Replica) replaceLostState() {
+	r.snap.saved = 0
+	r.snapshotNow()
+}
+
+// checkTakenState precedes a follower's append. Records of a later epoch at offsets that the taken
+// state covers prove an unclean election, so the follower forgets the state, as its leader has. Under mu.
+func (r *Replica) checkTakenState(h *record.Header) {
+	if r.st.Ahead() && h.Count > 0 && h.LeaderEpoch > r.stateEpoch {
+		r.st.ForgetAhead()
+		r.replaceLostState()
+	}
 }
 
 // stateOffset is the offset that a saved state holds for.

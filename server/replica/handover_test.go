@@ -241,6 +241,29 @@ func TestUncleanElectionReplacesTheSavedState(t *testing.T) {
 	}
 }
 
+// Another partial copy is elected. This one is a prefix of it, so it truncates nothing.
+func TestFollowerForgetsTheStateAfterAnUncleanElection(t *testing.T) {
+	for epoch, forgets := range map[int32]bool{1: false, 2: true} {
+		h := newHandover(t, nil)
+		_ = h.leader.log.Trim(t.Context(), 2)
+		for range 3 { // reset, state, a batch
+			exchange(t, h.leader.r, h.follower)
+			h.follower.log.cycle()
+		}
+		r := h.follower.r
+		r.BecomeFollower(2, 3)
+		b := record.NewBuilder(record.CodecNone)
+		b.Reset(h.follower.log.EndOffset(), epoch)
+		b.Append(1, nil, []byte("v"), nil)
+		err := r.Follow(t.Context(), 2, partition.FetchAnswer{}, b.Build(nil))
+		r.mu.Lock()
+		if err != nil || r.st.Ahead() == forgets {
+			t.Errorf("after a batch of epoch %d, the state is ahead: %t, %v", epoch, r.st.Ahead(), err)
+		}
+		r.mu.Unlock()
+	}
+}
+
 func TestFillHoles(t *testing.T) {
 	one := func(base int64, n int) []byte {
 		b := record.NewBuilder(record.CodecNone)

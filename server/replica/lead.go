@@ -41,10 +41,10 @@ func (r *Replica) Apply(l partition.Leadership) {
 		r.forgetCopies()
 	}
 	if leads && ahead && !r.st.Ahead() {
-		// The saved state describes records that an unclean election has just lost.
-		// Neither a follower nor a restart may use it.
-		r.snap.saved = 0
-		r.snapshotNow()
+		r.replaceLostState()
+	}
+	if r.stateEpoch < 0 {
+		r.stateEpoch = l.LeaderEpoch
 	}
 	if leads {
 		r.repeatTrim(r.snap.leaderStart.End, r.snap.leaderStart.Epoch)

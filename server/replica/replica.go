@@ -35,6 +35,9 @@ type Replica struct {
 	copies  map[int32]partialCopy // by follower; see resync.go
 	// inherited is the log's PurgedOffset at the start of this leader epoch.
 	inherited int64
+	// stateEpoch is the leader epoch in which a leader's saved state was taken, or else the
+	// first one that this replica has followed; negative before that.
+	stateEpoch int32
 
 	reported  leaderOffsets         // see follower_read.go
 	repairing bool                  // a follower's log is being cut
@@ -53,6 +56,8 @@ func Open(ctx context.Context, opts Options) (*Replica, error) {
 		opts:  opts,
 		log:   opts.Log,
 		began: opts.Now(),
+
+		stateEpoch: -1,
 	}
 	var err error
 	if r.st, r.snap.saved, r.snap.grown, err = r.derive(ctx); err != nil {
