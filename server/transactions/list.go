@@ -49,6 +49,9 @@ func (s *shard) describe(t *txn.Txn) Description {
 // Describe describes a transactional id: txn.ErrUnknownID if nobody has used it.
 func (c *Coordinator) Describe(ctx context.Context, id string) (Description, error) {
 	s, err := c.shardOf(ctx, id)
+	if err == nil {
+		err = s.CheckLeader(ctx)
+	}
 	if err != nil {
 		return Description{}, err
 	}
