@@ -203,7 +203,7 @@ func TestFullJournalEmptiesItself(t *testing.T) {
 				o.DirectBytes, o.JournalFileBytes, o.CheckpointBytes, o.spacePause = -1, 64<<10, 1<<30, time.Millisecond
 			})
 			x.add(rec(1, "", "x"))
-			for i := 0; x.ft.Count(vfs.OpSyncDir, "journal") < 2; i++ { // the first file, and a spare
+			for i := 0; x.ft.Count(vfs.OpSyncDir, "journal") < 3; i++ { // Open, the first file, and a spare
 				if i == 10_000 {
 					t.Fatal("there is no spare")
 				}
