@@ -120,10 +120,24 @@ func (x *Crowd) Check(ctx context.Context, c *Cluster, dir string) (report strin
 
 // ends are a topic's high watermarks.
 func (c *Cluster) ends(ctx context.Context, topic string) (ends []int64, err error) {
-	parts, err := c.Partitions(ctx, c.Members[0], topic)
-	for _, p := range parts {
-		ends = append(ends, p.HighWatermark)
-	}
+	err = Await(ctx, func() error {
+		var response struct {
+			Partitions []struct {
+				HighWatermark *int64 `json:"high_watermark"` // absent while the leader changes
+			} `json:"partitions"`
+		}
+		if err := c.Get(ctx, c.Members[0], "/v1/topics/"+topic+"/partitions", &response); err != nil {
+			return err
+		}
+		ends = nil
+		for i, p := range response.Partitions {
+			if p.HighWatermark == nil {
+				return fmt.Errorf("%s/%d reports no offsets", topic, i)
+			}
+			ends = append(ends, *p.HighWatermark)
+		}
+		return nil
+	})
 	return ends, err
 }
 

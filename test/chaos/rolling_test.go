@@ -155,13 +155,9 @@ func awaitTail(t *testing.T, c *Cluster, tail *Tail) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	parts, err := c.Partitions(ctx, c.Members[0], "t")
+	ends, err := c.ends(ctx, "t")
 	if err != nil {
 		t.Fatal(err)
-	}
-	var ends []int64
-	for _, p := range parts {
-		ends = append(ends, p.HighWatermark)
 	}
 	if err := Await(ctx, func() error { return tail.Reached(ends) }); err != nil {
 		t.Error(err)
