@@ -37,7 +37,7 @@ func cutOneWay(r *run, rng *rand.Rand) {
 
 // cut breaks the network around a node, briefly or until the others have taken over. The node's
 // disk may be slow at the same time, so that it finishes old work after it was replaced. The
-// network is not mended while a stream lags: that would hide one that hangs.
+// network is not restored while a stream lags: that would hide one that hangs.
 func (r *run) cut(rng *rand.Rand, id int32, breakNetwork func()) {
 	resume := func() {}
 	if rng.IntN(2) == 0 {
@@ -58,7 +58,7 @@ func (r *run) cut(rng *rand.Rand, id int32, breakNetwork func()) {
 		r.compact(id%3+1, (id+1)%3+1)
 	}
 	r.readers.awaitStreams(r.ctx)
-	r.note("  the network is mended")
+	r.note("  the network is restored")
 }
 
 // awaitTakeover waits until another node shows that id is no in-sync replica of feed any more,
