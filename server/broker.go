@@ -189,15 +189,3 @@ func signal(ch chan<- struct{}) {
 	default:
 	}
 }
-
-// sleepFor returns false if ctx is done first.
-func sleepFor(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

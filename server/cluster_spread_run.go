@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/spread"
 )
 
@@ -50,14 +51,14 @@ func (b *Broker) spreadLoop() {
 			case <-b.drained.Done():
 			}
 		case !controller:
-			sleepFor(b.drained, spreadRetry)
+			retry.Sleep(b.drained, spreadRetry)
 		default:
 			pause, err := b.advanceSpread(b.drained, r, &run)
 			if err != nil && b.drained.Err() == nil {
 				b.o.Logger.Warn("spreading replicas failed; retrying", "error", err)
 				pause = spreadRetry
 			}
-			sleepFor(b.drained, pause)
+			retry.Sleep(b.drained, pause)
 		}
 	}
 }

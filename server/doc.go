@@ -84,6 +84,7 @@
 //	peer                 RPC between nodes
 //	forward              requests to a partition's leader
 //	replication          batches from leaders to followers
+//	internal/retry       the retry loop and the cancelable sleep
 //	internal/wireerr     carries an error to another node
 //	internal/format      which stored formats the cluster's agreed version allows
 //

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replication"
 	"github.com/chroniklog/chronik/server/telemetry"
@@ -153,7 +154,7 @@ func (b *Broker) callUntilDone(
 				if err == nil {
 					return nil
 				}
-				if b.CutOff() || b.Silent(id) || b.drained.Err() != nil || !sleepFor(ctx, failoverPause) {
+				if b.CutOff() || b.Silent(id) || b.drained.Err() != nil || !retry.Sleep(ctx, failoverPause) {
 					return fmt.Errorf("%w: node %d %s: %w", ErrOutcomeUnknown, id, failure, err)
 				}
 			}

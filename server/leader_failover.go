@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -20,15 +21,19 @@ const failoverPause = 50 * time.Millisecond
 // leader, for up to FailoverTime.
 func (b *Broker) retryOnFailover(ctx context.Context, call func() error) error {
 	err := call()
-	if !b.mayFailOver(err) {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, FailoverTime)
-	defer cancel()
-	for b.mayFailOver(err) && b.AwaitLeader(ctx) {
-		err = call()
+	if b.mayFailOver(err) {
+		retry.Loop(ctx, FailoverTime, b.AwaitLeader, func() bool {
+			err = call()
+			return b.mayFailOver(err)
+		})
 	}
 	return err
+}
+
+// Retry repeats a failed request until attempt returns false or timeout has elapsed. It calls
+// wait, usually Broker.AwaitLeader, before each attempt, and gives up if that returns false.
+func Retry(ctx context.Context, timeout time.Duration, wait func(context.Context) bool, attempt func() (again bool)) {
+	retry.Loop(ctx, timeout, wait, attempt)
 }
 
 // mayFailOver is LeaderMoved, except for a fault that has already lasted for FailoverTime.

@@ -9,6 +9,7 @@ import (
 	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 // Rack returns a node's rack from the metadata, or "" if it has none or is unknown.
@@ -93,7 +94,7 @@ func (b *Broker) rackLoop() {
 	for {
 		if err := b.publishRack(b.drained); err != nil && b.drained.Err() == nil {
 			b.o.Logger.Warn("storing the node's rack failed; retrying", "rack", b.o.Rack, "error", err)
-			sleepFor(b.drained, registerPause)
+			retry.Sleep(b.drained, registerPause)
 			continue
 		}
 		select {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 // register registers this process with the cluster. The command updates every partition that
@@ -24,7 +25,7 @@ func (b *Broker) register(ctx context.Context) error {
 				HTTP: b.o.HTTP, Kafka: b.o.Kafka, Peer: b.o.Peer,
 			})
 		}
-		if (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown)) && sleepFor(ctx, proposalRetryDelay) {
+		if (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown)) && retry.Sleep(ctx, proposalRetryDelay) {
 			continue // no quorum or no response; a retry is harmless
 		}
 		if err != nil {
@@ -72,7 +73,7 @@ func (b *Broker) registrationLoop() {
 			b.o.Logger.Error("registering anew failed; it is tried again", "error", err)
 			b.checkRegistration()
 		}
-		sleepFor(b.drained, registerPause)
+		retry.Sleep(b.drained, registerPause)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 // A follower that is down cannot send its consumers back to the leader. franz-go keeps trying it
@@ -59,7 +60,7 @@ func (r *redirects) current(cache *metadataCache) map[*partitionEntry]redirect {
 
 // recallLoop recalls the consumers of followers that are down, until Close. The next tick retries a failure.
 func (b *Broker) recallLoop() {
-	for sleepFor(b.ctx, recallTick) {
+	for retry.Sleep(b.ctx, recallTick) {
 		due, all := newPartitionQueue(), b.redirects.current(b.cache)
 		b.meta.View(func(img *meta.Image) {
 			down := func(id NodeID) bool {

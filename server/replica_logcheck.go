@@ -15,6 +15,7 @@ import (
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/election"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -187,16 +188,16 @@ func (b *Broker) checkLogs() {
 		if expired || len(pending) == 0 {
 			b.compared.Store(true)
 		}
-		var retry <-chan time.Time
+		var again <-chan time.Time
 		if len(pending) > 0 || !published {
-			sleepFor(b.ctx, checkPause)
-			if retry = time.After(checkIdlePause); !idle {
+			retry.Sleep(b.ctx, checkPause)
+			if again = time.After(checkIdlePause); !idle {
 				signal(b.checks.wake)
 			}
 		}
 		select {
 		case <-b.checks.wake:
-		case <-retry:
+		case <-again:
 		case <-b.ctx.Done():
 			return
 		}

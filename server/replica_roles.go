@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/replication"
@@ -72,7 +73,7 @@ func (q *partitionQueue) process(work func(*topicEntry, *partitionEntry)) {
 // requeueAfter schedules the retry of failed work, which no later event may trigger.
 func (b *Broker) requeueAfter(delay time.Duration, q *partitionQueue, e *topicEntry, p *partitionEntry) {
 	b.wg.Go(func() {
-		if sleepFor(b.ctx, delay) && b.cache.topicByID(e.topic.ID) != nil {
+		if retry.Sleep(b.ctx, delay) && b.cache.topicByID(e.topic.ID) != nil {
 			q.add(e, p)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 // Options say how to work. Now is required where a backup is taken.
@@ -59,33 +60,25 @@ func (m *meter) add(done, records, bytes int64) {
 }
 
 const (
-	// patience is how long a step is tried again that the cluster can't do now:
-	// elections take seconds.
-	patience = time.Minute
+	// retryTimeout is how long a step is retried. An election takes seconds.
+	retryTimeout = time.Minute
 	// pause is the wait between two attempts.
 	pause = 200 * time.Millisecond
 )
 
-// again repeats a step that may be repeated while the answer is that this may
-// help.
-func again(ctx context.Context, step func() error) error {
-	limit, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	for {
-		err := step()
-		var p *client.Problem
-		if err == nil || !errors.As(err, &p) || !p.Retryable {
-			return err
-		}
-		select {
-		case <-limit.Done():
-			if ctx.Err() == nil {
-				return fmt.Errorf("tried for %v: %w", patience, err)
-			}
-			return err
-		case <-time.After(max(pause, p.RetryAfter)):
-		}
+// again runs an idempotent step, and retries it while the cluster reports a retryable error.
+func again(ctx context.Context, step func() error) (err error) {
+	var p *client.Problem
+	attempt := func() bool {
+		err = step()
+		return errors.As(err, &p) && p.Retryable
 	}
+	wait := func(ctx context.Context) bool { return retry.Sleep(ctx, max(pause, p.RetryAfter)) }
+	began := time.Now()
+	if attempt() && !retry.Loop(ctx, retryTimeout-time.Since(began), wait, attempt) && ctx.Err() == nil {
+		return fmt.Errorf("tried for %v: %w", retryTimeout, err)
+	}
+	return err
 }
 
 // code is the problem code of an error, empty if it has none.

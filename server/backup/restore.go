@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 // ErrTooFewNodes: a topic wants more replicas than the cluster has nodes.
@@ -223,14 +224,14 @@ func (r *restoring) inSync(ctx context.Context) error {
 	for _, t := range r.m.Cluster.Topics {
 		for waited := time.Duration(0); ; waited += pause {
 			done, err := r.topicInSync(ctx, t.Name)
-			if err != nil && (!errors.Is(err, errNoLeader) || waited > patience) {
+			if err != nil && (!errors.Is(err, errNoLeader) || waited > retryTimeout) {
 				return fmt.Errorf("look at topic %q: %w", t.Name, err)
 			}
 			if done {
 				break
 			}
-			if err := sleep(ctx); err != nil {
-				return err
+			if !retry.Sleep(ctx, pause) {
+				return context.Cause(ctx)
 			}
 		}
 	}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"time"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -254,21 +254,12 @@ func (l *logTaking) read(ctx context.Context, end int64) error {
 			l.next, l.gap, l.holes = end, end, true
 		default: // a new leader that has yet to learn how far it may tell
 			empty = false
-			if err := sleep(ctx); err != nil {
-				return err
+			if !retry.Sleep(ctx, pause) {
+				return context.Cause(ctx)
 			}
 		}
 	}
 	return nil
-}
-
-func sleep(ctx context.Context) error {
-	select {
-	case <-time.After(pause):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // write keeps the batches below end.

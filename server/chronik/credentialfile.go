@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 const (
@@ -98,9 +99,7 @@ func (f *credentialFile) renewed(ctx context.Context, rejected string, running b
 			f.warn()
 			return false
 		}
-		select {
-		case <-time.After(rereadEvery):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, rereadEvery) {
 			return false
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 const (
@@ -60,60 +61,55 @@ func (r Retry) patience(api *client.Client, out io.Writer, quiet bool) *patience
 	return p
 }
 
-// insist calls try until it succeeds or fails for good, or nothing has helped for
-// as long as the patience lasts. ctx ends the waiting, but not the context of a
-// try: what was sent needs its answer. Who only reads takes its own.
-func (p *patience) insist(ctx context.Context, try func(context.Context) error) error {
-	var since time.Time
+// insist calls try until it succeeds or fails permanently, or the limit has elapsed since the
+// first failure. ctx cancels the waits but not try, because a request that was sent needs its
+// response. A caller that only reads can use its own context instead.
+func (p *patience) insist(ctx context.Context, try func(context.Context) error) (err error) {
+	var at string // the node of the last attempt
 	pause, throttled := firstPause, false
-	for {
-		at := p.api.Server()
-		var err error
+	attempt := func() bool {
+		at, err = p.api.Server(), nil
 		if !throttled { // it would use up the request that the quota allows now
 			err = p.learn(ctx)
 		}
 		if err == nil {
 			err = try(context.WithoutCancel(ctx))
 		}
-		if !p.again(err) {
-			if !since.IsZero() {
-				p.tell.resumed(err == nil)
-			}
-			return err
-		}
 		if throttled = overQuota(err); throttled {
 			pause = firstPause // or as long as the node asks
 		}
-		if since.IsZero() {
-			since = time.Now()
-			p.tell.waits()
-		}
-		for {
-			if waited := time.Since(since); waited >= p.limit {
-				p.tell.resumed(false)
-				return fmt.Errorf("%w\n%w after %v", err, errImpatient, waited.Round(time.Second))
-			}
-			if time.Since(since) >= tellAfter {
-				p.tell.say(err, time.Now())
-			}
-			select {
-			case <-time.After(max(pause, asked(err))):
-			case <-ctx.Done():
-				p.tell.resumed(false)
-				return fmt.Errorf("interrupted while waiting (%w): %w", context.Cause(ctx), err)
-			}
-			if throttled { // the node is well
-				break
-			}
-			pause = min(2*pause, lastPause)
-			// A node that was set up anew has the address of the one that it replaces.
-			other := foreign(p.api.Turn(ctx, at))
-			if other == nil {
-				break
-			}
-			err = other
-		}
+		return p.again(err)
 	}
+	if !attempt() {
+		return err
+	}
+	since := time.Now()
+	wait := func(context.Context) bool { // a pause may exceed the limit, so that one more attempt follows it
+		if time.Since(since) >= tellAfter {
+			p.tell.say(err, time.Now())
+		}
+		return retry.Sleep(ctx, max(pause, asked(err)))
+	}
+	p.tell.waits()
+	finished := retry.Loop(ctx, p.limit, wait, func() bool {
+		if !throttled { // a node that throttles is healthy
+			pause = min(2*pause, lastPause)
+			// A node of a new cluster may have the address of the one that it replaces.
+			if other := foreign(p.api.Turn(ctx, at)); other != nil {
+				err = other
+				return true
+			}
+		}
+		return attempt()
+	})
+	p.tell.resumed(finished && err == nil)
+	switch waited := time.Since(since); {
+	case finished:
+		return err
+	case waited >= p.limit:
+		return fmt.Errorf("%w\n%w after %v", err, errImpatient, waited.Round(time.Second))
+	}
+	return fmt.Errorf("interrupted while waiting (%w): %w", context.Cause(ctx), err)
 }
 
 // learn asks now and then which nodes there are: when ours is gone, it is too

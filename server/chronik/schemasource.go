@@ -11,9 +11,9 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/internal/textinput"
 )
 
@@ -132,9 +132,7 @@ func (r *sourceRetry) do(ctx context.Context, send func(context.Context) error) 
 		if !r.isTemporary(err) {
 			return err
 		}
-		select {
-		case <-time.After(max(firstPause<<attempt, asked(err))):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, max(firstPause<<attempt, asked(err))) {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/client"
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 // The pause between two checks of a spread grows from spreadFirstPause to spreadLastPause,
@@ -160,9 +161,7 @@ func (c ClusterSpreadCmd) await(ctx context.Context, api *client.Client, out io.
 			return status, nil
 		}
 		shown.show("spreading: " + spreadProgress(status))
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pause) {
 			return status, fmt.Errorf(`the spread continues until "chronik cluster spread --stop": %s: %w`,
 				spreadProgress(status), context.Cause(ctx))
 		}

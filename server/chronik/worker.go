@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/client"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 const (
@@ -250,9 +251,7 @@ func (w *worker) finish(abort context.Context, j *job) error {
 func (w *worker) renew(ctx context.Context, receipt string) error {
 	acks := client.Acks{Renew: []client.Renew{{Receipt: receipt, LockMs: w.lock.Milliseconds()}}}
 	for renewed := time.Now(); ; {
-		select {
-		case <-time.After(w.lock / renewalsPerLock):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, w.lock/renewalsPerLock) {
 			return ctx.Err()
 		}
 		locked, cancel := context.WithDeadline(ctx, renewed.Add(w.lock))

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 const (
@@ -126,12 +128,7 @@ func (c *Client) ackOnce(ctx context.Context, queue string, acks Acks) ([]AckRes
 
 // pauseAndTurn prepares a retry, and reports whether it may be sent.
 func (c *Client) pauseAndTurn(ctx context.Context, pause time.Duration, failed string) bool {
-	select {
-	case <-time.After(pause):
-		return !errors.Is(c.Turn(ctx, failed), ErrOtherCluster)
-	case <-ctx.Done():
-		return false
-	}
+	return retry.Sleep(ctx, pause) && !errors.Is(c.Turn(ctx, failed), ErrOtherCluster)
 }
 
 // isUnavailable reports whether a request failed because of a node, a proxy or the network.

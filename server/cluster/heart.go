@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/raft/wire"
 	"github.com/chroniklog/chronik/server/controller"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/peer"
 )
 
@@ -220,9 +221,7 @@ func (c *Cluster) probe(ctx context.Context, addr string) error {
 		if stays(conn) {
 			return nil
 		}
-		select {
-		case <-time.After(probePause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, probePause) {
 			return ctx.Err()
 		}
 	}

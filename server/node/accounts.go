@@ -16,6 +16,7 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/config"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/oidc"
 	"github.com/chroniklog/chronik/server/security"
 )
@@ -255,11 +256,7 @@ func (n *Node) securePeersFor(ctx context.Context, set func(auth.PeerPolicy) err
 		if err := set(auth.PeersPrefer); err != nil {
 			return err
 		}
-		timer := time.NewTimer(wire.ReviewGrace + time.Second)
-		defer timer.Stop()
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, wire.ReviewGrace+time.Second) {
 			return context.Cause(ctx)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/security"
 )
 
@@ -116,11 +117,7 @@ func (a *auditor) write(e security.Event) error {
 		if err == nil || errors.Is(err, server.ErrTopicExists) { // a client's: it stays that
 			return err
 		}
-		timer := time.NewTimer(auditPause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !retry.Sleep(ctx, auditPause) {
 			return err
 		}
 	}

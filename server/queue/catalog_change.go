@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 const (
@@ -119,9 +120,7 @@ func (c *Catalog) untilNoConflict(ctx context.Context, name string, attempt func
 		if !errors.Is(err, meta.ErrConflict) && !errors.Is(err, meta.ErrOvertaken) {
 			return err
 		}
-		select {
-		case <-time.After(mathrand.N(limit)):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, mathrand.N(limit)) {
 			return err
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 const (
@@ -71,7 +73,7 @@ func (s *Service) followMetadata() {
 				a.ready.refreshIfUsed()
 				a.receivers.refreshIfWaiting()
 			}
-			pauseFor(s.ctx, refreshPause)
+			retry.Sleep(s.ctx, refreshPause)
 		case <-idle.C:
 			s.dropIdle()
 		case <-s.ctx.Done():
@@ -101,16 +103,4 @@ func (s *Service) spawn(f func()) bool {
 	}
 	s.goroutines.Go(f)
 	return true
-}
-
-// pauseFor returns false if ctx is done first.
-func pauseFor(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/shard"
 )
 
@@ -172,7 +173,7 @@ func (r *readySet) load(ctx context.Context, w *watchedPartition) {
 }
 
 func (r *readySet) retry(ctx context.Context, w *watchedPartition) {
-	for pauseFor(ctx, retryPause) && r.watch(ctx, w) != nil {
+	for retry.Sleep(ctx, retryPause) && r.watch(ctx, w) != nil {
 	}
 }
 

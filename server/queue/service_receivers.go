@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/internal/retry"
 )
 
 // readyTimeout limits one wait for a node to have records.
@@ -157,7 +158,7 @@ func (r *receivers) watch(ctx context.Context, l *queueLeader) {
 	for {
 		ready, err := r.s.awaitRecordsAt(ctx, l.node, r.name, r.id)
 		if err != nil {
-			pauseFor(ctx, retryPause)
+			retry.Sleep(ctx, retryPause)
 		}
 		r.mu.Lock()
 		if ready || err != nil || r.waiters.Len() == 0 {

@@ -26,6 +26,7 @@ var arrows = []arrow{
 	{"server/partition", []string{"storage/binread", "storage/record"}},
 	{"server/internal/election", []string{"server/partition"}},
 	{"server/internal/spread", []string{"raft/meta"}},
+	{"server/internal/retry", nil},
 	{"server/jsonscan", nil},
 	{"server/search", []string{"server/internal/suggest", "server/jsonscan", "storage/record"}},
 	{"server/txn", []string{"storage/record"}},
@@ -37,10 +38,11 @@ var arrows = []arrow{
 	{"raft/...", []string{"raft/...", "storage/..."}},
 
 	// What clients see: they know the wire, not the server.
-	{"server/client", []string{"server/internal/textinput", "storage/record"}},
+	{"server/client", []string{"server/internal/retry", "server/internal/textinput", "storage/record"}},
 	{"server/loadgen", nil},
 	{"server/backup", []string{ // and the stored formats
-		"server/auth", "server/client", "server/internal/format", "server/partition", "server/queue/staterecord", "server/txn", "storage/record",
+		"server/auth", "server/client", "server/internal/format", "server/internal/retry", "server/partition",
+		"server/queue/staterecord", "server/txn", "storage/record",
 	}},
 	{"server/config", []string{"server/internal/allowlist", "server/internal/duration", "server/internal/suggest", "server/internal/textinput"}},
 

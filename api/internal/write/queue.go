@@ -106,14 +106,13 @@ func (q *sendQueue) canSend(leader *server.Leader) bool {
 func (q *sendQueue) wait(ctx context.Context, op *appendOp) {
 	retry, err := q.attempt(ctx, op)
 	if retry && !q.noLeader {
-		deadline, cancel := context.WithTimeout(ctx, q.w.retryTimeout(err, op.idempotent))
-		defer cancel()
-		for retry && q.w.Broker.AwaitLeader(deadline) {
+		server.Retry(ctx, q.w.retryTimeout(err, op.idempotent), q.w.Broker.AwaitLeader, func() bool {
 			q.mu.Lock()
 			q.hold(op, err)
 			q.mu.Unlock()
 			retry, err = q.attempt(ctx, op)
-		}
+			return retry
+		})
 	}
 	if err != nil && op.unknownErr != nil && !errors.Is(err, partition.ErrOutcomeUnknown) {
 		err = fmt.Errorf("%w: a retry failed with: %v", op.unknownErr, err) // the earlier attempt may still be applied

@@ -11,6 +11,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/outcome"
+	"github.com/chroniklog/chronik/server/internal/retry"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/peer"
 	"github.com/chroniklog/chronik/server/shard"
@@ -125,29 +126,20 @@ func DoAll[T, Q, R any](
 // retry repeats attempt while its error is retryable, until server.FailoverTime after the
 // first failure. The time before that does not count, because the request may be a long poll.
 func (r Router[Q, R]) retry(ctx context.Context, write bool, attempt func() error) (maybeApplied bool, err error) {
-	var firstFailure time.Time
-	for {
-		if err = attempt(); err == nil || !r.retryable(ctx, err) {
-			return maybeApplied, err
-		}
-		if firstFailure.IsZero() {
-			firstFailure = r.Now()
-		}
-		if !r.awaitLeader(ctx, server.FailoverTime-r.Now().Sub(firstFailure)) {
-			break
-		}
+	again := func() bool {
+		err = attempt()
+		return err != nil && r.retryable(ctx, err)
+	}
+	if !again() || retry.Loop(ctx, server.FailoverTime, r.Cluster.AwaitLeader, func() bool {
 		maybeApplied = maybeApplied || !errors.Is(err, shard.ErrNotCoordinator)
+		return again()
+	}) {
+		return maybeApplied, err
 	}
 	if write && maybeApplied {
 		return true, fmt.Errorf("%w: %w", partition.ErrOutcomeUnknown, err)
 	}
 	return maybeApplied, fmt.Errorf("%w: %w", shard.ErrUnavailable, err)
-}
-
-func (r Router[Q, R]) awaitLeader(ctx context.Context, timeout time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	return ctx.Err() == nil && r.Cluster.AwaitLeader(ctx)
 }
 
 // Retryable reports whether a later attempt may reach a coordinator that can respond.

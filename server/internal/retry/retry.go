@@ -1,0 +1,35 @@
+// Package retry has the retry loop and the cancelable sleep that nodes and clients share.
+// Callers decide which errors are retryable and how long to wait.
+package retry
+
+import (
+	"context"
+	"time"
+)
+
+// Loop retries an operation whose first attempt has failed. It alternates wait and attempt
+// until attempt returns false, and reports whether that happened. It gives up when wait returns
+// false, ctx is done or timeout has elapsed. The timeout applies to the context of wait, so it
+// never cancels an attempt in flight.
+func Loop(ctx context.Context, timeout time.Duration, wait func(context.Context) bool, attempt func() (again bool)) (finished bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for ctx.Err() == nil && wait(ctx) {
+		if !attempt() {
+			return true
+		}
+	}
+	return false
+}
+
+// Sleep waits for d. It returns false if ctx is done first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
