@@ -15,7 +15,7 @@ import (
 // openQueues creates the node's queue service. The broker has not started yet.
 func (n *Node) openQueues() {
 	n.queues = queue.New(queue.Options{
-		Broker: n.broker, Node: n.cfg.NodeID, Now: n.o.Now, Logger: n.log.With("part", "queues"), Tracer: n.tracing.Tracer(),
+		Cluster: n.broker, Node: n.cfg.NodeID, Now: n.o.Now, Logger: n.log.With("part", "queues"), Tracer: n.tracing.Tracer(),
 		Peers:       peerMethod{n.peers.cluster, (*forward.Client).Queues},
 		StatePeers:  peerMethod{n.peers.cluster, (*forward.Client).QueueState},
 		GroupExists: n.groupExists,

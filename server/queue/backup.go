@@ -77,10 +77,10 @@ func (c *Catalog) endsBeforeOrigins(ctx context.Context, q *Queue) (map[string]m
 		if len(sub.Origins) == 0 {
 			continue
 		}
-		if t, err := c.o.Broker.Topic(name); err != nil || t.ID != sub.TopicID {
+		if t, err := c.o.Cluster.Topic(name); err != nil || t.ID != sub.TopicID {
 			continue
 		}
-		states, err := c.o.Broker.PartitionStates(name)
+		states, err := c.o.Cluster.PartitionStates(name)
 		if err != nil {
 			return nil, err
 		}
@@ -90,7 +90,7 @@ func (c *Catalog) endsBeforeOrigins(ctx context.Context, q *Queue) (map[string]m
 			if origin.Offset <= 0 {
 				continue
 			}
-			offsets, err := c.o.Broker.Offsets(ctx, name, state.Partition)
+			offsets, err := c.o.Cluster.Offsets(ctx, name, state.Partition)
 			if err != nil {
 				return nil, err
 			}

@@ -41,7 +41,7 @@ func (d definition) unreadable() bool { return d.queue == nil && d.version != 0 
 
 func newCatalog(o Options) *Catalog {
 	c := &Catalog{
-		o: o, entries: o.Broker.QueueEntries(), guarded: make(chan struct{}, 1),
+		o: o, entries: o.Cluster.QueueEntries(), guarded: make(chan struct{}, 1),
 		notes: map[string]struct{}{}, changed: make(chan struct{}), byName: map[string]definition{},
 	}
 	c.entries.Watch(c.noteChange)

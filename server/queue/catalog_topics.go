@@ -27,7 +27,7 @@ func (c *Catalog) subscribe(ctx context.Context, q *Queue) error {
 			}
 			q.Generation++
 			sub.Generation = q.Generation
-			if t, err := c.o.Broker.Topic(name); err == nil {
+			if t, err := c.o.Cluster.Topic(name); err == nil {
 				sub.TopicID = t.ID
 				if q.Settings.From == (Start{}) {
 					sub.Earliest = t.Partitions
@@ -48,7 +48,7 @@ func (c *Catalog) subscribe(ctx context.Context, q *Queue) error {
 }
 
 func (c *Catalog) isInternal(topic string) bool {
-	if t, err := c.o.Broker.Topic(topic); err == nil {
+	if t, err := c.o.Cluster.Topic(topic); err == nil {
 		return t.Internal
 	}
 	return server.ReservedTopic(topic) || topic == server.AuditTopic
@@ -66,14 +66,14 @@ func (c *Catalog) resolveStart(ctx context.Context, t server.Topic, s *Settings,
 	for p := range t.Partitions {
 		g.Go(func() error {
 			// The end is read first, so that a record that arrives during the lookup is not skipped.
-			end, err := c.o.Broker.Offsets(ctx, t.Name, p)
+			end, err := c.o.Cluster.Offsets(ctx, t.Name, p)
 			if offsets[p] = end.LastStable; s.ReadUncommitted {
 				offsets[p] = end.HighWatermark
 			}
 			if err != nil || s.From.Latest {
 				return err
 			}
-			offset, _, found, err := c.o.Broker.RecordForTime(ctx, t.Name, p, server.TimeQuery{Timestamp: since})
+			offset, _, found, err := c.o.Cluster.RecordForTime(ctx, t.Name, p, server.TimeQuery{Timestamp: since})
 			if found {
 				offsets[p] = offset
 			}
@@ -96,7 +96,7 @@ func (c *Catalog) resolveStart(ctx context.Context, t server.Topic, s *Settings,
 func (c *Catalog) restart(q *Queue, offsets map[string]map[int32]int64) error {
 	q.Generation++
 	for name, partitions := range offsets {
-		t, err := c.o.Broker.Topic(name)
+		t, err := c.o.Cluster.Topic(name)
 		if err != nil {
 			return err
 		}
@@ -128,14 +128,14 @@ func (c *Catalog) checkDeadLetterTopic(ctx context.Context, old, q *Queue) error
 	if c.isInternal(name) {
 		return invalid("dead_letter_topic: %q is an internal topic; choose another one", name)
 	}
-	t, err := c.o.Broker.Topic(name)
+	t, err := c.o.Cluster.Topic(name)
 	if err != nil {
 		spec := deadLetterSpec(name)
 		spec.ValidateOnly = true
-		if _, _, err := c.o.Broker.EnsureTopic(ctx, spec); err != nil {
+		if _, _, err := c.o.Cluster.EnsureTopic(ctx, spec); err != nil {
 			return fmt.Errorf("dead_letter_topic: %w", err)
 		}
-	} else if c.o.Broker.TopicLimits(t).Compacted {
+	} else if c.o.Cluster.TopicLimits(t).Compacted {
 		return invalid("dead_letter_topic: %q is compacted, so it would drop dead letters that share a key; "+
 			"choose a topic with cleanup.policy=delete", name)
 	}
@@ -152,7 +152,7 @@ func deadLetterSpec(name string) server.TopicSpec {
 
 func (c *Catalog) ensureDeadLetterTopic(ctx context.Context, q *Queue) error {
 	if name := q.Settings.DeadLetterTopic; name != "" {
-		if _, _, err := c.o.Broker.EnsureTopic(ctx, deadLetterSpec(name)); err != nil {
+		if _, _, err := c.o.Cluster.EnsureTopic(ctx, deadLetterSpec(name)); err != nil {
 			return fmt.Errorf("dead_letter_topic: %w", err)
 		}
 	}

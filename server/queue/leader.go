@@ -43,7 +43,7 @@ type Leader struct {
 
 func newLeader(o Options, catalog *Catalog, states *statelog.Store) *Leader {
 	l := &Leader{
-		o: o, catalog: catalog, states: states, logs: o.Broker.LedLogs(),
+		o: o, catalog: catalog, states: states, logs: o.Cluster.LedLogs(),
 		letterSlots: make(chan struct{}, maxLetterWriters), added: make(chan struct{}, 1),
 		led: map[Partition]*ledPartition{}, totals: map[string]*queueTotals{},
 	}
@@ -79,7 +79,7 @@ func (l *Leader) leadershipOf(id Partition) (*Queue, leadership, error) {
 	if !ok {
 		return nil, leadership{}, fmt.Errorf("%w: %q", ErrUnknownQueue, id.Queue)
 	}
-	topic, err := l.o.Broker.TopicByID(id.TopicID)
+	topic, err := l.o.Cluster.TopicByID(id.TopicID)
 	if err != nil {
 		return nil, leadership{}, err
 	}
@@ -87,7 +87,7 @@ func (l *Leader) leadershipOf(id Partition) (*Queue, leadership, error) {
 	if !ok {
 		return nil, leadership{}, fmt.Errorf("%w: add %q to the topics of queue %q", ErrNotSubscribed, topic.Name, q.Name)
 	}
-	leader, err := l.o.Broker.Leader(topic.Name, id.Index)
+	leader, err := l.o.Cluster.Leader(topic.Name, id.Index)
 	if err != nil {
 		return nil, leadership{}, err
 	}
@@ -183,12 +183,12 @@ func (l *Leader) where(match func(*ledPartition) bool) (list []*ledPartition) {
 // Partitions returns the partitions of a queue that this node leads.
 func (l *Leader) Partitions(q *Queue) (list []Partition) {
 	for _, name := range q.Settings.Topics {
-		topic, err := l.o.Broker.Topic(name)
+		topic, err := l.o.Cluster.Topic(name)
 		if err != nil {
 			continue // a queue may name a topic that does not exist
 		}
 		for i := range topic.Partitions {
-			if leader, err := l.o.Broker.Leader(name, i); err == nil && leader.Here {
+			if leader, err := l.o.Cluster.Leader(name, i); err == nil && leader.Here {
 				list = append(list, Partition{Queue: q.Name, TopicID: topic.ID, Index: i})
 			}
 		}

@@ -96,7 +96,7 @@ func (p *ledPartition) recentlyConfirmed() bool {
 // confirmLeadership checks with the other replicas that this node has not been replaced. It may outlast ctx.
 func (p *ledPartition) confirmLeadership(ctx context.Context) error {
 	began := time.Now()
-	offsets, err := p.l.o.Broker.Local().Confirmed(ctx, plog.ID{Topic: p.id.TopicID, Partition: p.id.Index})
+	offsets, err := p.l.o.Cluster.Local().Confirmed(ctx, plog.ID{Topic: p.id.TopicID, Partition: p.id.Index})
 	if err == nil && offsets.LeaderEpoch != p.epoch {
 		err = errSuperseded
 	}

@@ -130,7 +130,7 @@ func (p *ledPartition) appendLetters(settings *Settings, group []letterAttempt) 
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, letterTimeout)
 	defer cancel()
-	broker, name := p.l.o.Broker, settings.DeadLetterTopic
+	broker, name := p.l.o.Cluster, settings.DeadLetterTopic
 	account, limits, err := p.openLetterTopic(ctx, settings)
 	var check RecordCheck
 	if limits.Validation.Enabled() && p.l.o.Validator != nil {
@@ -181,7 +181,7 @@ func (p *ledPartition) openLetterTopic(ctx context.Context, settings *Settings,
 	if account, err = p.authorizeLetters(settings); err != nil {
 		return account, limits, err
 	}
-	broker := p.l.o.Broker
+	broker := p.l.o.Cluster
 	topic, err := broker.Topic(settings.DeadLetterTopic)
 	if errors.Is(err, server.ErrUnknownTopic) {
 		if err = account.admit(auth.ControllerMutationRate, 1); err == nil {
@@ -222,7 +222,7 @@ func (p *ledPartition) readLetter(it delivery.Item) (r record.Record, found bool
 	if errors.Is(err, errNotReadable) { // a new leader may lag, or the topic was created again
 		ctx, cancel := context.WithTimeout(p.ctx, readRetry)
 		defer cancel()
-		if offsets, err := p.l.o.Broker.Offsets(ctx, topic, it.Letter.Partition); err == nil && offsets.HighWatermark <= it.Letter.Offset {
+		if offsets, err := p.l.o.Cluster.Offsets(ctx, topic, it.Letter.Partition); err == nil && offsets.HighWatermark <= it.Letter.Offset {
 			return r, false, nil
 		}
 	}
@@ -266,7 +266,7 @@ func (p *ledPartition) forgetDead(ctx context.Context) {
 	defer cancel()
 	starts := map[int32]int64{}
 	for _, i := range partitions {
-		if offsets, err := p.l.o.Broker.Offsets(ctx, topic, i); err == nil {
+		if offsets, err := p.l.o.Cluster.Offsets(ctx, topic, i); err == nil {
 			starts[i] = offsets.LogStart
 		} else if letterLogGone(err) {
 			starts[i] = math.MaxInt64

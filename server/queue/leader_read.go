@@ -106,7 +106,7 @@ func (p *ledPartition) read(req server.ReadRequest) (server.ReadResult, error) {
 		ctx, cancel := context.WithTimeout(p.ctx, readRetry)
 		defer cancel()
 		req.Isolation = partition.ReadUncommitted
-		return p.l.o.Broker.Read(ctx, req)
+		return p.l.o.Cluster.Read(ctx, req)
 	}
 	if req.Isolation = partition.ReadCommitted; p.queue.Settings.ReadUncommitted {
 		req.Isolation = partition.ReadUncommitted

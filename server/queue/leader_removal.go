@@ -31,11 +31,11 @@ type removalScan struct {
 
 // followRemovals handles what retention and compaction have done to the log, or are about to.
 func (p *ledPartition) followRemovals() {
-	topic, err := p.l.o.Broker.TopicByID(p.id.TopicID)
+	topic, err := p.l.o.Cluster.TopicByID(p.id.TopicID)
 	if err != nil {
 		return
 	}
-	limits := p.l.o.Broker.TopicLimits(topic)
+	limits := p.l.o.Cluster.TopicLimits(topic)
 	if limits.Compacted || limits.WasCompacted {
 		p.dropCompacted()
 	}

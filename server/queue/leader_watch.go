@@ -47,7 +47,7 @@ func (l *Leader) Watch(ctx context.Context, id Partition, changed func()) (cance
 	if err != nil {
 		return nil, err
 	}
-	unwatchLog, err := l.o.Broker.Watch(p.topic, id.Index, changed)
+	unwatchLog, err := l.o.Cluster.Watch(p.topic, id.Index, changed)
 	if err != nil {
 		return nil, err
 	}

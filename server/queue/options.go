@@ -9,6 +9,8 @@ import (
 
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/internal/route"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/security"
 	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/record"
@@ -17,8 +19,40 @@ import (
 // RecordCheck returns why a topic rejects a record.
 type RecordCheck func(key, value []byte, headers []record.HeaderKV) error
 
+// Cluster is what queues need from the broker; *server.Broker implements it.
+type Cluster interface {
+	Topic(name string) (server.Topic, error)
+	TopicByID(id server.TopicID) (server.Topic, error)
+	TopicLimits(t server.Topic) server.TopicLimits
+	TopicsVersion() uint64
+	EnsureTopic(ctx context.Context, spec server.TopicSpec) (t server.Topic, created bool, err error)
+	EnsureInternalTopic(ctx context.Context, spec server.TopicSpec) (server.Topic, error)
+	PartitionState(topic string, p int32) (server.PartitionInfo, error)
+	PartitionStates(topic string) ([]server.PartitionInfo, error)
+	MetadataChanged() <-chan struct{}
+	QueueEntries() *server.QueueEntries
+	Secret() []byte
+
+	Append(ctx context.Context, topic string, p int32, r partition.RecordAppend) (server.Placed, *replica.Pending, error)
+	Read(ctx context.Context, req server.ReadRequest) (server.ReadResult, error)
+	Offsets(ctx context.Context, topic string, p int32) (partition.Offsets, error)
+	RecordForTime(ctx context.Context, topic string, p int32, q server.TimeQuery) (offset, timestamp int64, ok bool, err error)
+	Watch(topic string, p int32, changed func()) (cancel func(), err error)
+	LedLogs() *server.LedLogs
+	Local() *server.Local
+
+	Leader(topic string, p int32) (server.Leader, error)
+	AwaitLeader(ctx context.Context) bool
+	CheckLeader(ctx context.Context, topic string, p int32) error
+	CutOff() bool
+	Silent(node server.NodeID) bool
+	Draining() <-chan struct{}
+}
+
 // Options configure a Service.
 type Options struct {
+	Cluster Cluster
+	// Broker is used if Cluster is nil.
 	Broker *server.Broker
 	Node   server.NodeID
 	Now    func() time.Time

@@ -59,7 +59,7 @@ func (l *Leader) recoverOwners() {
 	search := schedule.due(now, slices.DeleteFunc(l.catalog.List(), func(q *Queue) bool {
 		return q.Settings.DeadLetterTopic == "" || q.Settings.DeadLetterOwner != nil || len(l.Partitions(q)) == 0
 	}))
-	if t, err := l.o.Broker.Topic(server.AuditTopic); len(search) == 0 || err != nil || !t.Internal {
+	if t, err := l.o.Cluster.Topic(server.AuditTopic); len(search) == 0 || err != nil || !t.Internal {
 		return
 	}
 	err := l.searchOwners(search)
@@ -110,13 +110,13 @@ func (l *Leader) storeOwner(ctx context.Context, searched *Queue, owner *Owner) 
 
 // readAuditLog visits the events up to the current end of the log.
 func (l *Leader) readAuditLog(ctx context.Context, visit func(*security.Event)) error {
-	offsets, err := l.o.Broker.Offsets(ctx, server.AuditTopic, 0)
+	offsets, err := l.o.Cluster.Offsets(ctx, server.AuditTopic, 0)
 	if err != nil {
 		return err
 	}
 	var reader record.Reader
 	for next := offsets.LogStart; next < offsets.HighWatermark; {
-		res, err := l.o.Broker.Read(ctx, server.ReadRequest{Topic: server.AuditTopic, Offset: next, MaxBytes: examineReadBytes})
+		res, err := l.o.Cluster.Read(ctx, server.ReadRequest{Topic: server.AuditTopic, Offset: next, MaxBytes: examineReadBytes})
 		if err != nil {
 			return err
 		}

@@ -27,12 +27,15 @@ type Service struct {
 
 // New returns the queue service of a node. It may be called before the broker has started.
 func New(o Options) *Service {
+	if o.Cluster == nil {
+		o.Cluster = o.Broker
+	}
 	s := &Service{Catalog: newCatalog(o), active: map[ID]*activeQueue{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.router = s.newRouter()
-	s.signers.New = func() any { return newReceiptSigner(o.Broker.Secret()) }
+	s.signers.New = func() any { return newReceiptSigner(o.Cluster.Secret()) }
 	s.states = statelog.New(statelog.Options{
-		Broker: o.Broker, Node: o.Node, Now: o.Now, Logger: o.Logger, Peers: o.StatePeers, Obsolete: s.obsolete,
+		Cluster: o.Cluster, Logs: o.Cluster.LedLogs(), Node: o.Node, Now: o.Now, Logger: o.Logger, Peers: o.StatePeers, Obsolete: s.obsolete,
 	})
 	s.leader = newLeader(o, s.Catalog, s.states)
 	s.spawn(s.followMetadata)

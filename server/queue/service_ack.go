@@ -97,7 +97,7 @@ func topicRemoved() error {
 }
 
 func (s *Service) checkSubscribed(q *Queue, topic server.TopicID) error {
-	t, err := s.o.Broker.TopicByID(topic)
+	t, err := s.o.Cluster.TopicByID(topic)
 	if _, subscribed := q.Subscriptions[t.Name]; err != nil || !subscribed {
 		return topicRemoved()
 	}
@@ -108,12 +108,12 @@ func (s *Service) checkSubscribed(q *Queue, topic server.TopicID) error {
 func (s *Service) acksByLeader(groups []*ackGroup) map[server.NodeID][]*ackGroup {
 	byNode := map[server.NodeID][]*ackGroup{}
 	for _, g := range groups {
-		t, err := s.o.Broker.TopicByID(g.topicID)
+		t, err := s.o.Cluster.TopicByID(g.topicID)
 		if err != nil {
 			g.fail(topicRemoved())
 			continue
 		}
-		leader, _ := s.o.Broker.Leader(t.Name, g.index) // a partition that this node does not know yet has none
+		leader, _ := s.o.Cluster.Leader(t.Name, g.index) // a partition that this node does not know yet has none
 		byNode[leader.Node] = append(byNode[leader.Node], g)
 	}
 	return byNode
@@ -131,7 +131,7 @@ func (s *Service) acknowledgeAt(ctx context.Context, q *Queue, node server.NodeI
 	ctx, cancel := context.WithTimeout(ctx, server.FailoverTime)
 	defer cancel()
 	kept := s.hold(q, want, node, response.parts)
-	for len(failed) > 0 && s.o.Broker.AwaitLeader(ctx) {
+	for len(failed) > 0 && s.o.Cluster.AwaitLeader(ctx) {
 		byNode := s.acksByLeader(failed)
 		failed = nil
 		var mu sync.Mutex

@@ -62,10 +62,10 @@ func (s *Service) lookupID(name string, id ID) (*Queue, error) {
 func (s *Service) followMetadata() {
 	idle := time.NewTicker(idleInterval)
 	defer idle.Stop()
-	for changed := s.o.Broker.MetadataChanged(); ; {
+	for changed := s.o.Cluster.MetadataChanged(); ; {
 		select {
 		case <-changed:
-			changed = s.o.Broker.MetadataChanged()
+			changed = s.o.Cluster.MetadataChanged()
 			s.mu.Lock()
 			list := slices.Collect(maps.Values(s.active))
 			s.mu.Unlock()

@@ -34,7 +34,7 @@ type controlResponse struct {
 
 func (s *Service) newRouter() route.Router[controlRequest, controlResponse] {
 	return route.Router[controlRequest, controlResponse]{
-		Node: s.o.Node, Now: s.o.Now, Peers: s.o.Peers, Cluster: s.o.Broker, Handle: s.serveControl, Errors: exchangeErrors(),
+		Node: s.o.Node, Now: s.o.Now, Peers: s.o.Peers, Cluster: s.o.Cluster, Handle: s.serveControl, Errors: exchangeErrors(),
 		AlsoRetryable: func(_ context.Context, err error) bool {
 			return server.LeaderMoved(err) || errors.Is(err, server.ErrShuttingDown)
 		},
@@ -79,9 +79,9 @@ type placedPartition struct {
 func (s *Service) partitionsOf(q *Queue) iter.Seq[placedPartition] {
 	return func(yield func(placedPartition) bool) {
 		for _, name := range q.Settings.Topics {
-			t, _ := s.o.Broker.Topic(name) // one that does not exist has no partitions
+			t, _ := s.o.Cluster.Topic(name) // one that does not exist has no partitions
 			for i := range t.Partitions {
-				leader, _ := s.o.Broker.Leader(name, i) // none, if the topic has just been deleted
+				leader, _ := s.o.Cluster.Leader(name, i) // none, if the topic has just been deleted
 				if !yield(placedPartition{Partition{q.Name, t.ID, i}, t, leader}) {
 					return
 				}
@@ -121,7 +121,7 @@ func (s *Service) Redrive(ctx context.Context, q *Queue) (total int64, err error
 func (s *Service) redrive(ctx context.Context, q *Queue, p placedPartition) (int64, error) {
 	router := s.router
 	router.Find = func(context.Context, string) (server.NodeID, error) {
-		leader, err := s.o.Broker.Leader(p.topic.Name, p.Index)
+		leader, err := s.o.Cluster.Leader(p.topic.Name, p.Index)
 		if err == nil && leader.Node == 0 {
 			err = fmt.Errorf("%w: %w", shard.ErrNotCoordinator, server.ErrNoLeader) // which tells the router that nothing was applied
 		}

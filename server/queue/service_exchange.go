@@ -73,7 +73,7 @@ func (s *Service) exchangeWith(ctx context.Context, node server.NodeID, x exchan
 	case s.o.Node:
 		return s.serveExchange(ctx, x), nil
 	}
-	if s.o.Broker.Silent(node) {
+	if s.o.Cluster.Silent(node) {
 		return exchangeResponse{}, fmt.Errorf("%w: node %d does not respond to this node; retry at another node", server.ErrNoLeader, node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

@@ -87,7 +87,7 @@ func (r *readySet) current() (*Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	topics := r.s.o.Broker.TopicsVersion()
+	topics := r.s.o.Cluster.TopicsVersion()
 	r.mu.Lock()
 	fresh := r.queue == q && r.topics == topics
 	r.mu.Unlock()
@@ -101,7 +101,7 @@ func (r *readySet) current() (*Queue, error) {
 func (r *readySet) refresh() {
 	r.refreshing.Lock()
 	defer r.refreshing.Unlock()
-	topics := r.s.o.Broker.TopicsVersion()
+	topics := r.s.o.Cluster.TopicsVersion()
 	var led []*watchedPartition
 	missing := map[watchKey]bool{}
 	q, err := r.s.lookupID(r.name, r.id)

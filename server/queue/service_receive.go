@@ -163,7 +163,7 @@ func (c *receiveCall) run(ctx context.Context) error {
 			return fmt.Errorf("receive from queue %q: %w", c.queue.Name, c.failure)
 		}
 		c.want.recheck = true
-		c.s.o.Broker.AwaitLeader(ctx)
+		c.s.o.Cluster.AwaitLeader(ctx)
 	}
 	return nil
 }
@@ -171,7 +171,7 @@ func (c *receiveCall) run(ctx context.Context) error {
 // checkLeaders returns an error if this node is cut off and might miss the new records of every
 // partition, so that the client moves to another node.
 func (c *receiveCall) checkLeaders(ctx context.Context) (failure error) {
-	b := c.s.o.Broker
+	b := c.s.o.Cluster
 	if !b.CutOff() {
 		return nil
 	}
@@ -190,7 +190,7 @@ func (c *receiveCall) checkLeaders(ctx context.Context) (failure error) {
 }
 
 func (c *receiveCall) stopped(ctx context.Context) bool {
-	return ctx.Err() != nil || isClosed(c.s.o.Broker.Draining()) || c.s.ctx.Err() != nil
+	return ctx.Err() != nil || isClosed(c.s.o.Cluster.Draining()) || c.s.ctx.Err() != nil
 }
 
 // checkQueue returns the queue's current generation, and whether it has a topic that the caller
@@ -337,13 +337,13 @@ func (c *receiveCall) wait(ctx context.Context, generation uint32) bool {
 			c.handle(reply)
 			return true
 		case <-check.C:
-			if c.s.o.Broker.CutOff() {
+			if c.s.o.Cluster.CutOff() {
 				return true
 			}
 			continue // it keeps its place among the waiting requests
 		case <-timeout.C:
 		case <-ctx.Done():
-		case <-c.s.o.Broker.Draining():
+		case <-c.s.o.Cluster.Draining():
 		case <-c.s.ctx.Done():
 		}
 		return false

@@ -67,7 +67,7 @@ func (r *receivers) refresh() {
 	if r.metadata != nil && !isClosed(r.metadata) {
 		return
 	}
-	r.metadata = r.s.o.Broker.MetadataChanged()
+	r.metadata = r.s.o.Cluster.MetadataChanged()
 	q, err := r.s.lookupID(r.name, r.id)
 	if err != nil || q.Generation != r.generation {
 		for r.wakeOne() { // each checks whether it may continue

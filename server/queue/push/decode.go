@@ -15,7 +15,7 @@ func (d *dispatcher) startDecoded(ctx context.Context, p *partition, deliveries 
 	may := func(op auth.Operation, topic string) bool {
 		return d.s.o.Security.AllowedQuietly(d.owner, op, auth.Resource{Type: auth.Topic, Name: topic})
 	}
-	decoder := d.s.o.Schemas.NewDecoder(ctx, schema.DecoderOptions{Topics: d.s.o.Broker, May: may, Backoff: &d.s.schemaSync})
+	decoder := d.s.o.Schemas.NewDecoder(ctx, schema.DecoderOptions{Topics: d.s.topics, May: may, Backoff: &d.s.schemaSync})
 	for _, delivery := range deliveries {
 		if roomBytes <= 0 {
 			d.queueAck(ticketOf(p, &delivery), queue.Outcome{Action: queue.Return})

@@ -172,7 +172,7 @@ func (d *dispatcher) refresh(ctx context.Context) bool {
 		led = d.leader.Partitions(q)
 	}
 	d.partitions.set(led, func(p queue.Partition) (string, bool) {
-		t, err := d.s.o.Broker.TopicByID(p.TopicID)
+		t, err := d.s.topics.TopicByID(p.TopicID)
 		return t.Name, err == nil
 	})
 	return true

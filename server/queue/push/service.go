@@ -47,9 +47,18 @@ type Options struct {
 	Registry prometheus.Registerer
 }
 
+// topics is what a Service needs from Options.Broker.
+type topics interface {
+	Topic(name string) (server.Topic, error)
+	TopicByID(id server.TopicID) (server.Topic, error)
+	TopicLimits(t server.Topic) server.TopicLimits
+	TopicsVersion() uint64
+}
+
 // Service pushes the records of the partitions that this node leads.
 type Service struct {
 	o         Options
+	topics    topics
 	transport *http.Transport
 	metrics   metrics
 	budget    budget
@@ -66,7 +75,7 @@ type Service struct {
 
 // Start starts push delivery. The broker must have started.
 func Start(o Options) *Service {
-	s := &Service{o: o, transport: newTransport(o.Policy), dispatchers: map[queue.ID]*dispatcher{}}
+	s := &Service{o: o, topics: o.Broker, transport: newTransport(o.Policy), dispatchers: map[queue.ID]*dispatcher{}}
 	s.metrics = newMetrics(o.Registry, s)
 	var running, requests context.Context
 	running, s.stop = context.WithCancel(context.Background())
@@ -179,7 +188,7 @@ func (s *Service) poll(running context.Context, changed <-chan struct{}) {
 			return
 		case <-ticker.C:
 		}
-		if versions := [2]uint64{s.o.Broker.TopicsVersion(), s.o.Security.Version()}; versions != seen || polls%refreshPolls == 0 {
+		if versions := [2]uint64{s.topics.TopicsVersion(), s.o.Security.Version()}; versions != seen || polls%refreshPolls == 0 {
 			seen = versions
 			s.mu.Lock()
 			for _, d := range s.dispatchers {

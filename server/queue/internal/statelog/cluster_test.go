@@ -31,7 +31,9 @@ type testCluster struct {
 func newTestCluster(t *testing.T) *testCluster {
 	c := &testCluster{stores: map[server.NodeID]*Store{}, info: server.PartitionInfo{Leader: 2}}
 	for _, id := range []server.NodeID{1, 2} {
-		c.stores[id] = newStore(Options{Node: id, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Peers: c, Obsolete: c.isObsolete}, c, c)
+		c.stores[id] = New(Options{
+			Cluster: c, Logs: c, Node: id, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Peers: c, Obsolete: c.isObsolete,
+		})
 		t.Cleanup(c.stores[id].Close)
 	}
 	return c

@@ -48,17 +48,18 @@ type Page struct {
 
 // Options configure a Store.
 type Options struct {
-	Broker *server.Broker
-	Node   server.NodeID
-	Now    func() time.Time
-	Logger *slog.Logger
-	Peers  route.Peers
+	Cluster Cluster
+	Logs    shard.Logs
+	Node    server.NodeID
+	Now     func() time.Time
+	Logger  *slog.Logger
+	Peers   route.Peers
 	// Obsolete returns those of the keys that no queue will use again. Their state is deleted.
 	Obsolete func(ctx context.Context, keys []Key) ([]Key, error)
 }
 
-// cluster is what a Store needs from the broker.
-type cluster interface {
+// Cluster is what a Store needs from the broker.
+type Cluster interface {
 	route.Metadata
 	route.Cluster
 }
@@ -71,13 +72,12 @@ type Store struct {
 }
 
 // New returns a Store that has loaded nothing. The first Open creates the topic.
-func New(o Options) *Store { return newStore(o, o.Broker, o.Broker.LedLogs()) }
-
-func newStore(o Options, c cluster, logs shard.Logs) *Store {
+func New(o Options) *Store {
+	c := o.Cluster
 	topic := route.Topic{Metadata: c, Spec: topicSpec(), PartitionOf: partitionOf}
 	s := &Store{o: o, router: route.Router[struct{}, struct{}]{Topic: topic, Now: o.Now, Cluster: c, Find: topic.Find}}
 	s.shards = shard.New(shard.Options{
-		Topic: staterecord.Topic, What: "queue states", Topics: c, Logs: logs, Node: o.Node, Logger: o.Logger,
+		Topic: staterecord.Topic, What: "queue states", Topics: c, Logs: o.Logs, Node: o.Node, Logger: o.Logger,
 		Clock: shard.NewClock(o.Now, nil), Pinned: true,
 	}, newStateShard)
 	if o.Obsolete != nil {
