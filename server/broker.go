@@ -9,82 +9,52 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/chroniklog/chronik/raft"
 	"github.com/chroniklog/chronik/raft/meta"
-	"github.com/chroniklog/chronik/server/replica"
-	"github.com/chroniklog/chronik/server/replication"
+	"github.com/chroniklog/chronik/server/internal/clusteradmin"
+	"github.com/chroniklog/chronik/server/internal/entries"
+	"github.com/chroniklog/chronik/server/internal/hosted"
+	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/nodes"
+	"github.com/chroniklog/chronik/server/internal/producerids"
+	"github.com/chroniklog/chronik/server/internal/restore"
+	"github.com/chroniklog/chronik/server/internal/spreader"
+	"github.com/chroniklog/chronik/server/internal/topicadmin"
+	"github.com/chroniklog/chronik/server/internal/topicmeta"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// Metadata is the broker's view of the metadata log; *raft.Node implements it.
-type Metadata interface {
-	// Propose waits until the command is applied, here or at the controller.
-	Propose(ctx context.Context, cmd meta.Command) (meta.Result, error)
-	// Await waits until what was applied at index is applied here.
-	Await(ctx context.Context, index uint64) error
-	// View reads the image under its read lock.
-	View(func(*meta.Image))
-	Status() raft.Status
-	// Quorum asks the controller how far the members have come.
-	Quorum(ctx context.Context) (raft.Quorum, error)
-	// Ready is closed once a leader is known and the image has caught up.
-	Ready() <-chan struct{}
-	Members
-}
-
-// Broker is one node's view of the cluster and its own partitions. Its methods
-// may be called concurrently once Start has returned.
+// Broker is one node's view of the cluster and its own partitions. It implements the data path,
+// and delegates the rest (admin.go). Its methods may be called concurrently once Start has returned.
 type Broker struct {
-	o          Options
-	meta       Metadata
-	store      *plog.Store
-	peers      Peers // nil: a single node
-	local      *Local
-	epoch      atomic.Uint64
-	roles      partitionQueue
-	isr        partitionQueue
-	checks     partitionQueue // of logs that predate this process
-	compared   atomic.Bool    // see LogsCompared
-	cache      *metadataCache
-	appends    *telemetry.Appends
-	replicates *telemetry.Replicates
-	counters   counters
-	pids       pidBlock
-	pending    pendingChanges
-	scans      scanCache
-	redirects  redirects
-	queues     QueueEntries
-	schemas    SchemaEntries
+	o     Options
+	store *plog.Store
+	local *Local
 
-	sharedBytes atomic.Int64 // in all sharedReads
+	meta      *metalog.Log
+	nodes     *nodes.Set
+	topicMeta *topicmeta.Store
+	replicas  *hosted.Replicas
+	cache     *hosted.Cache
+	producers *producerids.Allocator
+	topics    *topicadmin.Admin
+	cluster   *clusteradmin.Admin
+	spreader  *spreader.Spreader
+	restorer  *restore.Restorer
+	entries   *entries.Set
 
-	previous atomic.Pointer[meta.ID]                      // the incarnation that this process's registration replaced
-	waiting  atomic.Pointer[map[plog.ID]waitingPartition] // see WaitingFor
-
-	// addresses of the nodes' APIs.
-	addresses addressCache
-
-	ctx      context.Context // ends with Close
-	cancel   context.CancelFunc
-	wg       sync.WaitGroup  // the background goroutines
-	drained  context.Context // ends with Drain
-	drain    context.CancelFunc
-	draining <-chan struct{}
-	removals removalQueue
-	deleted  recentDeletions
-	// nodeConfigs is nil until the metadata was read.
-	nodeConfigs atomic.Pointer[nodeConfigs]
-	replaced    chan struct{}          // this node's registration may be another process's
-	rackDue     chan struct{}          // wakes rackLoop
-	spreadDue   chan struct{}          // wakes spreadLoop
-	originsDue  chan struct{}          // wakes originReviewer
-	nodeChanges atomic.Uint64          // registrations, fencings and removals so far
-	mixedAt     atomic.Pointer[uint64] // nodeChanges when awaitAllowed last timed out
+	appends     *telemetry.Appends
+	counters    counters
 	admission   admissionQueue
 	orphans     orphanChecks
-	builders    *replica.Builders
-	recovering  atomic.Int64 // partitions that recoverPartitions has yet to open
+	sharedBytes atomic.Int64 // in the shared reads of all watches
+
+	ctx      context.Context // canceled by Close
+	cancel   context.CancelFunc
+	wg       sync.WaitGroup  // the background goroutines
+	drained  context.Context // canceled by Drain
+	drain    context.CancelFunc
+	draining <-chan struct{}
 }
 
 // counters are the metrics of the append path, resolved once.
@@ -92,7 +62,7 @@ type counters struct {
 	records, recordBytes, batchRecords, batchBytes prometheus.Counter
 }
 
-// New makes a broker that serves nothing yet.
+// New creates a broker that serves nothing yet.
 func New(o Options) *Broker {
 	ctx, cancel := context.WithCancel(context.Background())
 	drained, drain := context.WithCancel(context.Background())
@@ -104,58 +74,62 @@ func New(o Options) *Broker {
 	}
 	m := o.Metrics
 	b := &Broker{
-		o: o, cache: newMetadataCache(), appends: telemetry.NewAppends(o.Tracer, m.Traced),
-		replicates: telemetry.NewReplicates(o.Tracer), ctx: ctx, cancel: cancel,
+		o: o, appends: telemetry.NewAppends(o.Tracer, m.Traced), ctx: ctx, cancel: cancel,
 		counters: counters{
 			records: m.Records.WithLabelValues("record"), recordBytes: m.Bytes.WithLabelValues("record"),
 			batchRecords: m.Records.WithLabelValues("batch"), batchBytes: m.Bytes.WithLabelValues("batch"),
 		},
 		drained: drained, drain: drain, draining: drained.Done(),
-		roles: newPartitionQueue(), isr: newPartitionQueue(), checks: newPartitionQueue(),
-		pending: newPendingChanges(), removals: newRemovalQueue(),
-		builders: new(replica.Builders), replaced: make(chan struct{}, 1), originsDue: make(chan struct{}, 1),
-		deleted: recentDeletions{at: map[string]time.Time{}}, rackDue: make(chan struct{}, 1), spreadDue: make(chan struct{}, 1),
 	}
-	b.queues.b, b.schemas.b = b, b
-	b.local = &Local{b: b, pace: replication.NewPace(o.Now)}
+	b.local = &Local{b: b}
+	b.meta = metalog.New(&b.o)
+	b.nodes = nodes.New(drained, &b.o, b.meta)
+	b.topicMeta = topicmeta.New(&b.o, b.meta)
+	b.replicas = hosted.New(ctx, &b.o, b.meta, b.nodes, b.topicMeta, b.local)
+	b.cache = b.replicas.Cache()
+	b.producers = producerids.New(&b.o, b.meta, b.replicas)
+	b.topics = topicadmin.New(&b.o, b.meta, b.cache, b.topicMeta, b.nodes, b.replicas)
+	b.cluster = clusteradmin.New(&b.o, b.meta, b.cache, b.nodes, b.replicas)
+	b.spreader = spreader.New(&b.o, b.meta, b.nodes, b.replicas, b.cluster)
+	b.restorer = restore.New(&b.o, b.meta, b.cache, b.nodes, b.topicMeta, b.topics, b.replicas)
+	b.entries = entries.New(b.meta, b.nodes)
 	return b
 }
 
-// Start waits until the metadata has caught up, registers this process (which
-// gives every partition that the node led a new epoch, so that nothing of the
-// last process's unsynced tail is continued), and begins to serve.
+// Applied receives the events of each applied entry of the metadata log, in order. It does not block.
+func (b *Broker) Applied(index uint64, events []meta.Event) {
+	b.meta.Applied(index, events)
+	b.nodes.Applied(events)
+	b.producers.Applied(events)
+	b.entries.Applied(events)
+	b.spreader.Applied(events)
+	b.replicas.Applied(index, events)
+}
+
+// Start waits until the metadata has caught up, registers this process, and begins to serve. The
+// registration gives every partition that the node led a new epoch, so that no append continues
+// the unsynced tail of the previous process.
 func (b *Broker) Start(ctx context.Context, m Metadata, store *plog.Store) error {
-	b.meta, b.store = m, store
+	b.meta.Open(m)
+	b.store = store
+	b.replicas.UseStore(store)
 	select {
 	case <-m.Ready():
 	case <-ctx.Done():
 		return fmt.Errorf("start broker: %w: %w", ErrUnavailable, context.Cause(ctx))
 	}
-	if err := b.register(ctx); err != nil {
+	if err := b.nodes.Register(ctx); err != nil {
 		return fmt.Errorf("start broker: %w", err)
 	}
-	b.reconcileAll()
-	if err := b.reconcileLogs(ctx); err != nil {
+	if err := b.replicas.Start(ctx); err != nil {
 		return fmt.Errorf("start broker: %w", err)
 	}
-	b.trustCleanShutdown()
-	b.recoverPartitions()
-	b.queues.start()
-	b.schemas.start()
-	b.wg.Go(b.reconciler)
-	b.wg.Go(b.roleLoop)
-	b.wg.Go(b.isrLoop)
-	b.compared.Store(b.checks.empty())
-	b.wg.Go(b.checkLogs)
-	b.wg.Go(b.resumeCleanup)
-	b.wg.Go(b.removalLoop)
+	b.entries.Start()
 	b.wg.Go(b.orphanLoop)
-	b.wg.Go(b.originReviewer)
-	b.wg.Go(b.registrationLoop)
-	b.wg.Go(b.rackLoop)
-	b.wg.Go(b.recallLoop)
-	b.wg.Go(b.spreadLoop)
-	b.checkRegistration() // since the registration, too
+	b.wg.Go(b.nodes.KeepRegistered)
+	b.wg.Go(b.nodes.KeepRackPublished)
+	b.wg.Go(func() { b.topicMeta.RunOriginReview(b.ctx, b.cache.DescribeAll) })
+	b.wg.Go(func() { b.spreader.Run(b.drained) })
 	return nil
 }
 
@@ -167,25 +141,14 @@ func (b *Broker) Drain() { b.drain() }
 // an "end" event so that their clients go elsewhere.
 func (b *Broker) Draining() <-chan struct{} { return b.draining }
 
-// Close ends the background work and closes every replica: what was accepted
-// is synced, what can't be answered any more fails. The store and the metadata
-// log stay open. When ctx ends first the rest is abandoned, which loses
-// nothing that was acknowledged.
+// Close stops the background work and closes every replica. Accepted appends are synced, and
+// those that can no longer be committed fail. The store and the metadata log stay open. If ctx
+// is done first, the rest is abandoned, which loses no acknowledged record.
 func (b *Broker) Close(ctx context.Context) error {
 	b.Drain()
 	b.cancel()
 	b.wg.Wait()
-	err := b.closeReplicas(ctx)
-	b.recordShutdown()
+	err := b.replicas.Close(ctx)
 	b.appends.Wait()
-	b.replicates.Wait()
 	return err
-}
-
-// signal sends on a buffered wake-up channel, unless a wake-up is already pending.
-func signal(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
 }

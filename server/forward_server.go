@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/election"
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/replication"
@@ -17,32 +19,20 @@ func (b *Broker) Local() *Local { return b.local }
 
 // Local serves other nodes' requests from the partitions on this node. It never forwards them,
 // so a request cannot loop.
-type Local struct {
-	b    *Broker
-	pace *replication.Pace // shared by all replication to the targets of reassignments
-}
+type Local struct{ b *Broker }
 
 var (
-	_ forward.Local       = (*Local)(nil)
-	_ replication.Leaders = (*Local)(nil)
+	_ forward.Local        = (*Local)(nil)
+	_ forward.Loader       = (*Local)(nil)
+	_ forward.Mover        = (*Local)(nil)
+	_ forward.LogDescriber = (*Local)(nil)
+	_ forward.LogMeasurer  = (*Local)(nil)
+	_ replication.Leaders  = (*Local)(nil)
 )
-
-// partition finds a partition by log id. An unknown topic or partition is ErrNoLeader: this
-// node's metadata may lag, so the forwarding node decides whether it exists.
-func (l *Local) partition(id plog.ID) (*topicEntry, *partitionEntry, error) {
-	e := l.b.cache.topicByID(id.Topic)
-	if e == nil {
-		return nil, nil, fmt.Errorf("%w: topic %x is not visible on this node yet", ErrNoLeader, id.Topic)
-	}
-	if id.Partition < 0 || int(id.Partition) >= len(e.partitions) {
-		return nil, nil, fmt.Errorf("%w: %s/%d is not visible on this node yet", ErrNoLeader, e.topic.Name, id.Partition)
-	}
-	return e, e.partitions[id.Partition], nil
-}
 
 // BeginRecord implements forward.Local.
 func (l *Local) BeginRecord(ctx context.Context, id plog.ID, r partition.RecordAppend) (*replica.Pending, error) {
-	e, p, err := l.partition(id)
+	e, p, err := l.b.cache.PartitionByID(id)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +41,7 @@ func (l *Local) BeginRecord(ctx context.Context, id plog.ID, r partition.RecordA
 
 // BeginBatch implements forward.Local.
 func (l *Local) BeginBatch(ctx context.Context, id plog.ID, r partition.BatchAppend) (*replica.Pending, error) {
-	e, p, err := l.partition(id)
+	e, p, err := l.b.cache.PartitionByID(id)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +56,7 @@ func (l *Local) Read(ctx context.Context, id plog.ID, r forward.Read) ([]byte, p
 	}
 	end := l.startSpan(ctx, telemetry.ServedRead, e, p)
 	res, err := l.b.read(ctx, e, p, ReadRequest{
-		Topic: e.topic.Name, Partition: p.number, Offset: r.Offset, MaxBytes: r.MaxBytes,
+		Topic: e.Topic.Name, Partition: p.Number, Offset: r.Offset, MaxBytes: r.MaxBytes,
 		Isolation: r.Isolation, Wait: r.Wait,
 	})
 	if worthSpan(res.Batches, err) {
@@ -76,8 +66,8 @@ func (l *Local) Read(ctx context.Context, id plog.ID, r forward.Read) ([]byte, p
 }
 
 // startSpan starts this node's span of a forwarded request.
-func (l *Local) startSpan(ctx context.Context, method string, e *topicEntry, p *partitionEntry) (end func(error)) {
-	return telemetry.StartServed(ctx, l.b.o.Tracer, method, e.topic.Name, p.number)
+func (l *Local) startSpan(ctx context.Context, method string, e *hosted.TopicEntry, p *hosted.PartitionEntry) (end func(error)) {
+	return telemetry.StartServed(ctx, l.b.o.Tracer, method, e.Topic.Name, p.Number)
 }
 
 // Offsets implements forward.Local.
@@ -91,7 +81,7 @@ func (l *Local) Offsets(ctx context.Context, id plog.ID) (partition.Offsets, err
 
 // Await implements forward.Local.
 func (l *Local) Await(ctx context.Context, id plog.ID, known partition.Offsets) (partition.Offsets, error) {
-	e, p, err := l.partition(id)
+	e, p, err := l.b.cache.PartitionByID(id)
 	if err != nil {
 		return partition.Offsets{}, err
 	}
@@ -105,7 +95,7 @@ func (l *Local) OffsetForTime(ctx context.Context, id plog.ID, ts int64) (offset
 		return 0, 0, false, err
 	}
 	end := l.startSpan(ctx, telemetry.ServedTime, e, p)
-	rep, err := l.b.replicaOf(e, p)
+	rep, err := l.b.replicas.Open(e, p)
 	if err == nil {
 		offset, at, ok, err = rep.OffsetForTime(ts)
 		err = l.wrapError("offset for time in", e, p, err)
@@ -116,15 +106,15 @@ func (l *Local) OffsetForTime(ctx context.Context, id plog.ID, ts int64) (offset
 
 // SetFence implements forward.Local.
 func (l *Local) SetFence(ctx context.Context, id plog.ID, token string, expect *string) (offset int64, err error) {
-	e, p, err := l.partition(id)
+	e, p, err := l.b.cache.PartitionByID(id)
 	if err != nil {
 		return 0, err
 	}
-	if err := l.b.checkNotInternal(e.topic.Name, "set fence of"); err != nil {
+	if err := l.b.checkNotInternal(e.Topic.Name, "set fence of"); err != nil {
 		return 0, err
 	}
 	end := l.startSpan(ctx, telemetry.ServedFence, e, p)
-	rep, err := l.b.replicaOf(e, p)
+	rep, err := l.b.replicas.Open(e, p)
 	if err == nil {
 		offset, err = rep.SetFence(ctx, token, expect)
 		err = l.wrapError("set fence of", e, p, l.b.confirmRejection(ctx, e, rep, err))
@@ -140,13 +130,13 @@ func (l *Local) KeyOffset(ctx context.Context, id plog.ID, key []byte) (offset i
 		return 0, false, err
 	}
 	end := l.startSpan(ctx, telemetry.ServedKey, e, p)
-	rep, err := l.b.replicaOf(e, p)
+	rep, err := l.b.replicas.Open(e, p)
 	if err == nil {
 		offset, live, err = rep.Key(ctx, key)
 		err = l.wrapError("key in", e, p, err)
 	}
 	if err == nil && offset < 0 {
-		err = fmt.Errorf("%w in %s/%d", ErrUnknownKey, e.topic.Name, p.number)
+		err = fmt.Errorf("%w in %s/%d", ErrUnknownKey, e.Topic.Name, p.Number)
 	}
 	end(spanError(err))
 	return offset, live, err
@@ -159,7 +149,7 @@ func (l *Local) KeyOffsets(ctx context.Context, id plog.ID, k forward.Keys) (fou
 		return nil, err
 	}
 	end := l.startSpan(ctx, telemetry.ServedKey, e, p)
-	rep, err := l.b.replicaOf(e, p)
+	rep, err := l.b.replicas.Open(e, p)
 	if err == nil {
 		found, err = rep.KeysFrom(ctx, k.From, k.Keys)
 		err = l.wrapError("keys in", e, p, err)
@@ -169,20 +159,20 @@ func (l *Local) KeyOffsets(ctx context.Context, id plog.ID, k forward.Keys) (fou
 }
 
 // wrapError adds the operation and the partition to an error. It returns nil for nil.
-func (l *Local) wrapError(op string, e *topicEntry, p *partitionEntry, err error) error {
+func (l *Local) wrapError(op string, e *hosted.TopicEntry, p *hosted.PartitionEntry, err error) error {
 	if err == nil {
 		return nil
 	}
-	return l.b.explain(e, p.number, fmt.Errorf("%s %s/%d: %w", op, e.topic.Name, p.number, err))
+	return l.b.replicas.Explain(e, p.Number, fmt.Errorf("%s %s/%d: %w", op, e.Topic.Name, p.Number, err))
 }
 
 // Confirm implements forward.Local.
 func (l *Local) Confirm(_ context.Context, id plog.ID, epoch int32) error {
-	_, p, err := l.partition(id)
+	_, p, err := l.b.cache.PartitionByID(id)
 	if err != nil {
 		return err
 	}
-	if s := p.state.Load(); s.LeaderEpoch > epoch {
+	if s := p.State(); s.LeaderEpoch > epoch {
 		return &partition.NotLeaderError{Leader: s.Leader, Epoch: s.LeaderEpoch}
 	}
 	return nil
@@ -190,5 +180,42 @@ func (l *Local) Confirm(_ context.Context, id plog.ID, epoch int32) error {
 
 // Visible implements forward.Local.
 func (l *Local) Visible(ctx context.Context, index uint64) error {
-	return l.b.cache.awaitIndex(ctx, index)
+	return l.b.meta.AwaitIndex(ctx, index)
+}
+
+// Yield implements forward.Leadership.
+func (l *Local) Yield(ctx context.Context, ids []plog.ID) { l.b.replicas.FinishAppends(ctx, ids) }
+
+// DescribeLogs implements forward.LogDescriber.
+func (l *Local) DescribeLogs(queries []forward.LogQuery) []*election.Log {
+	return l.b.replicas.DescribeLogs(queries)
+}
+
+// Led implements replication.Leaders.
+func (l *Local) Led(id plog.ID) (replication.Led, bool) { return l.b.replicas.LeaderFor(id) }
+
+// Trimmed implements forward.Trimmer.
+func (l *Local) Trimmed(ctx context.Context, id plog.ID, start int64) error {
+	return l.b.replicas.Trimmed(ctx, id, start)
+}
+
+// Moving implements forward.Mover.
+func (l *Local) Moving(_ context.Context, leaving int32) (bytes int64) {
+	return l.b.replicas.MovingBytes(leaving)
+}
+
+// LogStats implements forward.LogMeasurer.
+func (l *Local) LogStats(ids []plog.ID) []forward.LogStats { return l.b.replicas.LogStats(ids) }
+
+// Load implements forward.Loader.
+func (l *Local) Load() telemetry.Load { return l.b.replicas.LocalLoad() }
+
+// BeginRestore implements forward.Backups.
+func (l *Local) BeginRestore(ctx context.Context, id plog.ID, start int64, state []byte) (end int64, err error) {
+	return l.b.restorer.BeginLocal(ctx, id, start, state)
+}
+
+// Restore implements forward.Backups.
+func (l *Local) Restore(ctx context.Context, id plog.ID, batches []byte) (end int64, err error) {
+	return l.b.restorer.AppendLocal(ctx, id, batches)
 }

@@ -1,8 +1,15 @@
 package server
 
 import (
+	"context"
 	"errors"
+	"time"
 
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/hosted"
+	"github.com/chroniklog/chronik/server/internal/nodes"
+	"github.com/chroniklog/chronik/server/internal/retry"
+	"github.com/chroniklog/chronik/server/internal/wake"
 	"github.com/chroniklog/chronik/server/partition"
 )
 
@@ -13,8 +20,8 @@ type Leader struct {
 	// HTTP is the address that the node advertises for its API, host:port;
 	// empty if it is not known.
 	HTTP      string
-	listeners packedListeners // see HTTPFor
-	tls       TLSMode         // see TLSAt
+	listeners nodes.PackedListeners // see HTTPFor
+	tls       TLSMode               // see TLSAt
 	// Here is set if this node is the leader.
 	Here bool
 	// Proven is set if the leader is known to accept appends in this epoch, because it is this
@@ -30,48 +37,98 @@ func (l *Leader) Pin() partition.Pin { return partition.PinSince(l.Epoch, l.Resu
 
 // Leader returns the leader of a partition. It is cheap enough to call for every response.
 func (b *Broker) Leader(topic string, p int32) (Leader, error) {
-	_, part, err := b.cache.partition(topic, p)
+	_, part, err := b.cache.Partition(topic, p)
 	if err != nil {
 		return Leader{}, err
 	}
 	return b.leaderOf(part), nil
 }
 
-func (b *Broker) leaderOf(part *partitionEntry) Leader {
-	s := part.state.Load()
+func (b *Broker) leaderOf(part *hosted.PartitionEntry) Leader {
+	s := part.State()
 	l := Leader{Node: s.Leader, Epoch: s.LeaderEpoch, Here: s.Leader == b.o.Node}
-	l.Proven = l.Here || part.proven.Load() == int64(l.Epoch)+1
-	l.Resumed = part.resumedIn(l.Epoch)
+	l.Proven = l.Here || part.HasAccepted(l.Epoch)
+	l.Resumed = part.ResumedIn(l.Epoch)
 	if l.Node != 0 {
-		at := b.addresses.of(l.Node, b.nodeAddress)
-		l.HTTP, l.listeners, l.tls = at.http, at.packedHTTP, at.listeners.TLS
+		at := b.nodes.AddressOf(l.Node)
+		l.HTTP, l.listeners, l.tls = at.Http, at.PackedHTTP, at.Listeners.TLS
 	}
 	return l
 }
 
-// noteAccepted records that the leader of an epoch accepts appends.
-func (p *partitionEntry) noteAccepted(epoch int32) {
-	if next := int64(epoch) + 1; p.proven.Load() < next {
-		p.proven.Store(next)
+// retryOnFailover retries call, which must be read-only, while the partition has no usable
+// leader, for up to FailoverTime.
+func (b *Broker) retryOnFailover(ctx context.Context, call func() error) error {
+	err := call()
+	if b.mayFailOver(err) {
+		retry.Loop(ctx, FailoverTime, b.nodes.AwaitLeader, func() bool {
+			err = call()
+			return b.mayFailOver(err)
+		})
+	}
+	return err
+}
+
+// Retry repeats a failed request until attempt returns false or timeout has elapsed. It calls
+// wait, usually Broker.AwaitLeader, before each attempt, and gives up if that returns false.
+func Retry(ctx context.Context, timeout time.Duration, wait func(context.Context) bool, attempt func() (again bool)) {
+	retry.Loop(ctx, timeout, wait, attempt)
+}
+
+// mayFailOver is LeaderMoved, except for a fault that has already lasted for FailoverTime.
+func (b *Broker) mayFailOver(err error) bool {
+	return LeaderMoved(err) && !errors.Is(err, errSilentLeader) && (!errors.Is(err, partition.ErrOffsetNotAvailable) || !b.nodes.CutOff())
+}
+
+// Subscribe signals ch, without blocking, whenever the partition's high watermark, log start
+// or leader changes, until cancel is called. If this node has no replica, it watches the
+// leader.
+func (b *Broker) Subscribe(topic string, p int32, ch chan<- struct{}) (cancel func(), err error) {
+	e, part, err := b.cache.Partition(topic, p)
+	if err != nil {
+		return nil, err
+	}
+	if b.replicas.Assigned(part.State()) {
+		rep, err := b.replicas.Open(e, part)
+		if err != nil {
+			return nil, err
+		}
+		return rep.Subscribe(ch), nil
+	}
+	ctx, cancel := context.WithCancel(b.drained)
+	b.wg.Go(func() { b.watchRemote(ctx, e, part, ch) })
+	return cancel, nil
+}
+
+// watchRemote long-polls a partition's leader and signals ch after each response.
+func (b *Broker) watchRemote(ctx context.Context, e *hosted.TopicEntry, p *hosted.PartitionEntry, ch chan<- struct{}) {
+	var known partition.Offsets
+	for ctx.Err() == nil {
+		leader, err := b.remoteLeader(p)
+		if leader != nil {
+			if known, err = leader.Await(ctx, domain.LogID(e.Topic.ID, p.Number), known); err == nil {
+				b.noteLeaderOffsets(p, known) // or a follower that is behind would serve the read that follows the signal
+			}
+		}
+		wake.Signal(ch)
+		if (err != nil || leader == nil) && !b.meta.AwaitChange(ctx) {
+			return
+		}
 	}
 }
 
-// noteResumed records the resume count that a leader reports when it rejects an append.
-func (p *partitionEntry) noteResumed(err error) {
-	var by *partition.NotLeaderError
-	if !errors.As(err, &by) || by.Resumed == 0 {
-		return
+// TLSAt is the mode of one of the leader's HTTP addresses.
+func (l *Leader) TLSAt(addr string) TLSMode {
+	if secure, ok := l.listeners.Lookup(HTTPSListener); ok && secure == addr {
+		return TLSOnly
 	}
-	next := int64(by.Epoch)<<32 | int64(by.Resumed)
-	for last := p.resumed.Load(); last < next && !p.resumed.CompareAndSwap(last, next); {
-		last = p.resumed.Load()
-	}
+	return l.tls
 }
 
-// resumedIn returns the highest resume count that the leader of an epoch has reported.
-func (p *partitionEntry) resumedIn(epoch int32) int32 {
-	if last := p.resumed.Load(); int32(last>>32) == epoch {
-		return int32(last)
+// HTTPFor returns the leader's HTTP address for the clients of a listener.
+func (l *Leader) HTTPFor(v Via) string {
+	if addr, ok := l.listeners.Lookup(v.Name); ok {
+		return addr
 	}
-	return 0
+	return v.Select(nil, l.HTTP)
 }

@@ -6,8 +6,11 @@ import (
 	"math"
 
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -23,7 +26,7 @@ func (b *Broker) LedLogs() *LedLogs { return &LedLogs{b: b} }
 // BeginBatch is Broker.BeginBatch.
 func (l *LedLogs) BeginBatch(ctx context.Context, topic string, p int32, r partition.BatchAppend,
 ) (*replica.Pending, error) {
-	e, part, err := l.b.cache.partition(topic, p)
+	e, part, err := l.b.cache.Partition(topic, p)
 	if err != nil {
 		return nil, err
 	}
@@ -32,11 +35,11 @@ func (l *LedLogs) BeginBatch(ctx context.Context, topic string, p int32, r parti
 
 // Read is Broker.Read.
 func (l *LedLogs) Read(ctx context.Context, req ReadRequest) (ReadResult, error) {
-	e, part, err := l.b.cache.partition(req.Topic, req.Partition)
+	e, part, err := l.b.cache.Partition(req.Topic, req.Partition)
 	if err != nil {
 		return ReadResult{}, err
 	}
-	req.MaxBytes = min(max(req.MaxBytes, 1), maxReadBytes)
+	req.MaxBytes = min(max(req.MaxBytes, 1), domain.MaxReadBytes)
 	if req.Stream || req.ListAborted {
 		return l.b.fetch(ctx, e, part, req)
 	}
@@ -44,8 +47,8 @@ func (l *LedLogs) Read(ctx context.Context, req ReadRequest) (ReadResult, error)
 }
 
 // fetch is read with the options that Kafka's Fetch needs: ReadRequest.Stream and ListAborted.
-func (b *Broker) fetch(ctx context.Context, e *topicEntry, part *partitionEntry, req ReadRequest) (ReadResult, error) {
-	rep, err := b.replicaOf(e, part)
+func (b *Broker) fetch(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry, req ReadRequest) (ReadResult, error) {
+	rep, err := b.replicas.Open(e, part)
 	if err != nil {
 		return ReadResult{}, err
 	}
@@ -53,7 +56,7 @@ func (b *Broker) fetch(ctx context.Context, e *topicEntry, part *partitionEntry,
 	if !req.ListAborted || req.Isolation != partition.ReadCommitted {
 		return b.read(ctx, e, part, req)
 	}
-	res := ReadResult{TopicID: e.topic.ID}
+	res := ReadResult{TopicID: e.Topic.ID}
 	if req.Stream { // there is none if the log has aborted transactions
 		if res.Stream, res.Offsets = rep.Stream(req.Offset, req.MaxBytes, req.Isolation); res.Stream != nil {
 			b.o.Metrics.Read.Add(float64(res.Stream.Size()))
@@ -62,7 +65,7 @@ func (b *Broker) fetch(ctx context.Context, e *topicEntry, part *partitionEntry,
 	}
 	res.Batches, res.Aborted, res.Offsets, err = rep.ReadWithAborted(req.Offset, req.MaxBytes)
 	if err = b.confirmRejection(ctx, e, rep, err); err != nil {
-		return ReadResult{}, b.explain(e, req.Partition, fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, err))
+		return ReadResult{}, b.replicas.Explain(e, req.Partition, fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, err))
 	}
 	b.o.Metrics.Read.Add(float64(len(res.Batches)))
 	return res, nil
@@ -70,7 +73,7 @@ func (b *Broker) fetch(ctx context.Context, e *topicEntry, part *partitionEntry,
 
 // Offsets is Broker.Offsets. It does not block, so an isolated leader does not ask other replicas first.
 func (l *LedLogs) Offsets(topic string, p int32) (partition.Offsets, error) {
-	e, part, err := l.b.cache.partition(topic, p)
+	e, part, err := l.b.cache.Partition(topic, p)
 	if err != nil {
 		return partition.Offsets{}, err
 	}
@@ -98,7 +101,7 @@ func (l *LedLogs) Trim(ctx context.Context, topic string, p int32, before int64)
 }
 
 func callLocalByName[Q, A any](ctx context.Context, b *Broker, topic string, p int32, m *forward.Method[Q, A], q Q) (a A, err error) {
-	e, _, err := b.cache.partition(topic, p)
+	e, _, err := b.cache.Partition(topic, p)
 	if err != nil {
 		return a, err
 	}
@@ -115,7 +118,7 @@ func (l *LedLogs) LeaderEpochEnd(topic string, p, epoch int32) (partition.EpochE
 	}
 	end, err := rep.LeaderEpochEnd(epoch)
 	if err != nil {
-		return partition.EpochEnd{}, l.b.explain(e, p, fmt.Errorf("epoch end of %s/%d: %w", topic, p, err))
+		return partition.EpochEnd{}, l.b.replicas.Explain(e, p, fmt.Errorf("epoch end of %s/%d: %w", topic, p, err))
 	}
 	return end, nil
 }
@@ -129,7 +132,7 @@ func (l *LedLogs) EpochAt(topic string, p int32, offset int64) (int32, error) {
 	}
 	epoch, err := rep.EpochAt(offset)
 	if err != nil {
-		return -1, l.b.explain(e, p, fmt.Errorf("epoch of %d in %s/%d: %w", offset, topic, p, err))
+		return -1, l.b.replicas.Explain(e, p, fmt.Errorf("epoch of %d in %s/%d: %w", offset, topic, p, err))
 	}
 	return epoch, nil
 }
@@ -177,7 +180,7 @@ func (l *LedLogs) Mark(_ context.Context, topic string, p int32, m record.Marker
 	}
 	pending, err := rep.Mark(m)
 	if err != nil {
-		return nil, l.b.explain(e, p, fmt.Errorf("end a transaction in %s/%d: %w", topic, p, err))
+		return nil, l.b.replicas.Explain(e, p, fmt.Errorf("end a transaction in %s/%d: %w", topic, p, err))
 	}
 	return pending, nil
 }
@@ -190,7 +193,7 @@ func (l *LedLogs) OpenTransactions(topic string, p int32, limit int) ([]partitio
 	}
 	list, err := rep.OpenTransactions(limit)
 	if err != nil {
-		return nil, l.b.explain(e, p, fmt.Errorf("transactions of %s/%d: %w", topic, p, err))
+		return nil, l.b.replicas.Explain(e, p, fmt.Errorf("transactions of %s/%d: %w", topic, p, err))
 	}
 	return list, nil
 }
@@ -204,7 +207,7 @@ func (l *LedLogs) Abandon(ctx context.Context, topic string, p int32, producer i
 	}
 	list, err := rep.OpenTransactions(math.MaxInt)
 	if err != nil {
-		return l.b.explain(e, p, fmt.Errorf("abort in %s/%d: %w", topic, p, err))
+		return l.b.replicas.Explain(e, p, fmt.Errorf("abort in %s/%d: %w", topic, p, err))
 	}
 	for _, t := range list {
 		if t.ProducerID != producer {
@@ -227,7 +230,25 @@ func (l *LedLogs) ActiveProducers(topic string, p int32) ([]partition.ActiveProd
 	}
 	list, err := rep.ActiveProducers()
 	if err != nil {
-		return nil, l.b.explain(e, p, fmt.Errorf("producers of %s/%d: %w", topic, p, err))
+		return nil, l.b.replicas.Explain(e, p, fmt.Errorf("producers of %s/%d: %w", topic, p, err))
 	}
 	return list, nil
+}
+
+// Expiries returns what retention.ms may delete from a partition up to a time in Unix milliseconds.
+func (l *LedLogs) Expiries(topic string, p int32, until int64) ([]plog.Expiry, error) {
+	_, rep, err := l.b.open(topic, p)
+	if err != nil {
+		return nil, err
+	}
+	return rep.Expiries(until), nil
+}
+
+// Rewrites returns a number that changes whenever compaction may have removed records of a partition.
+func (l *LedLogs) Rewrites(topic string, p int32) (uint64, error) {
+	_, rep, err := l.b.open(topic, p)
+	if err != nil {
+		return 0, err
+	}
+	return rep.Rewrites(), nil
 }

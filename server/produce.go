@@ -4,17 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
-	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/hosted"
+	"github.com/chroniklog/chronik/server/internal/outcome"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
-	"github.com/chroniklog/chronik/server/topicconfig"
 	"github.com/chroniklog/chronik/storage/record"
 )
 
@@ -29,17 +29,17 @@ func (b *Broker) ResolveTopic(ctx context.Context, name string, autoCreate bool)
 // it returns the topic that it would create, without an ID.
 func (b *Broker) ResolveSpec(ctx context.Context, spec TopicSpec, autoCreate bool) (Topic, error) {
 	name := spec.Name
-	e, err := b.cache.topic(name)
+	e, err := b.cache.Topic(name)
 	if err == nil {
-		return e.topic, nil
+		return e.Topic, nil
 	}
 	if bad := CheckTopicName(name); bad != nil {
 		return Topic{}, bad
 	}
-	if !autoCreate || !b.o.AutoCreate || b.reserves(name) {
+	if !autoCreate || !b.o.AutoCreate || b.topics.Reserves(name) {
 		return Topic{}, err
 	}
-	t, _, err := b.EnsureTopic(IgnoreWrites(ctx), spec) // the outcome is that of the request's records
+	t, _, err := b.topics.EnsureTopic(IgnoreWrites(ctx), spec) // the outcome is that of the request's records
 	return t, err
 }
 
@@ -56,17 +56,17 @@ type Placed struct {
 // p, or to one that ChoosePartition picks. See also ErrNeedsValidation.
 func (b *Broker) Append(ctx context.Context, topic string, p int32, r partition.RecordAppend,
 ) (Placed, *replica.Pending, error) {
-	e, err := b.cache.topic(topic)
-	if err == nil && e.needsValidation(ctx) {
+	e, err := b.cache.Topic(topic)
+	if err == nil && e.Limits.Validation.Enabled() && ctx.Value(skipValidationKey{}) == nil {
 		err = ErrNeedsValidation
 	}
 	if err == nil && p == AnyPartition {
-		p, err = b.choosePartition(ctx, e, e.topic.Partitions, r.Key, r.Attempt())
+		p, err = b.choosePartition(ctx, e, e.Topic.Partitions, r.Key, r.Attempt())
 	}
 	if err != nil {
 		return Placed{Partition: AnyPartition}, nil, err
 	}
-	part, err := e.partition(p)
+	part, err := e.Partition(p)
 	if err != nil {
 		return Placed{Partition: AnyPartition}, nil, err
 	}
@@ -80,16 +80,16 @@ func (b *Broker) Append(ctx context.Context, topic string, p int32, r partition.
 // was applied.
 func (b *Broker) BeginRecord(ctx context.Context, topic string, p int32, r partition.RecordAppend,
 ) (*replica.Pending, error) {
-	e, part, err := b.cache.partition(topic, p)
+	e, part, err := b.cache.Partition(topic, p)
 	if err != nil {
 		return nil, err
 	}
 	return b.appendTo(ctx, e, part, r)
 }
 
-func (b *Broker) appendTo(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.RecordAppend,
+func (b *Broker) appendTo(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry, r partition.RecordAppend,
 ) (*replica.Pending, error) {
-	if err := e.checkWritable(part.number); err != nil {
+	if err := e.CheckWritable(part.Number); err != nil {
 		return nil, err
 	}
 	return b.send(ctx, e, part, r)
@@ -98,11 +98,11 @@ func (b *Broker) appendTo(ctx context.Context, e *topicEntry, part *partitionEnt
 // AppendInternal appends a record to partition 0 of a topic of the broker's own,
 // as EnsureInternalTopic makes them, and waits until it is safe.
 func (b *Broker) AppendInternal(ctx context.Context, topic string, value []byte) error {
-	e, part, err := b.cache.partition(topic, 0)
+	e, part, err := b.cache.Partition(topic, 0)
 	if err != nil {
 		return err
 	}
-	if !e.topic.Internal { // a client created it before the name was reserved
+	if !e.Topic.Internal { // a client created it before the name was reserved
 		return fmt.Errorf("append to %s: %w: a client created it, so it is not an internal topic", topic, ErrTopicExists)
 	}
 	pending, err := b.send(ctx, e, part, partition.RecordAppend{Value: value, Timestamp: -1, Cond: partition.NoConditions})
@@ -113,48 +113,48 @@ func (b *Broker) AppendInternal(ctx context.Context, topic string, value []byte)
 }
 
 // send appends one record where its partition is led.
-func (b *Broker) send(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.RecordAppend) (*replica.Pending, error) {
-	topic, p := e.topic.Name, part.number
+func (b *Broker) send(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry, r partition.RecordAppend) (*replica.Pending, error) {
+	topic, p := e.Topic.Name, part.Number
 	leader, err := b.remoteLeader(part)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("append %s/%d: %w", topic, p, err)
 	case leader == nil:
 		return b.beginRecord(ctx, e, part, r)
-	case r.Timestamp < -1 && !b.awaitAllowed(ctx, format.NegativeTimestamps):
-		return nil, timestampError("a single record cannot have a negative timestamp until all nodes are upgraded; send it in a batch")
+	case r.Timestamp < -1 && !b.meta.AwaitAllowed(ctx, format.NegativeTimestamps):
+		return nil, domain.NewTimestampError("a single record cannot have a negative timestamp until all nodes are upgraded; send it in a batch")
 	}
 	ctx, done := b.startForwardedAppend(ctx, e, p)
-	return leader.Record(ctx, logID(e.topic.ID, p), &r, done), nil
+	return leader.Record(ctx, domain.LogID(e.Topic.ID, p), &r, done), nil
 }
 
 // beginRecord appends one record to a partition that this node leads.
-func (b *Broker) beginRecord(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.RecordAppend,
+func (b *Broker) beginRecord(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry, r partition.RecordAppend,
 ) (*replica.Pending, error) {
-	log := logID(e.topic.ID, part.number)
+	log := domain.LogID(e.Topic.ID, part.Number)
 	if r.Producer != nil {
-		r.Rejected = b.admission.rejected.find(b.o.Now, log, e.topic.Name, r.Producer.ID)
+		r.Rejected = b.admission.rejected.find(b.o.Now, log, e.Topic.Name, r.Producer.ID)
 	}
 	rep, pending, err := b.stageRecord(ctx, e, part, &r)
 	if r.Producer != nil {
 		if cause := rejectionOf(pending, err); cause != nil {
-			b.noteRejected(log, e.topic.Name, *r.Producer, 1, cause)
+			b.noteRejected(log, e.Topic.Name, *r.Producer, 1, cause)
 		} else if r.Rejected != nil && !r.Producer.Follows(r.Rejected) {
-			b.admission.rejected.forget(log, e.topic.Name, r.Producer.ID)
+			b.admission.rejected.forget(log, e.Topic.Name, r.Producer.ID)
 		}
 	}
 	return b.confirmAppend(ctx, e, rep, pending, err)
 }
 
-func (b *Broker) stageRecord(ctx context.Context, e *topicEntry, part *partitionEntry, r *partition.RecordAppend,
+func (b *Broker) stageRecord(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry, r *partition.RecordAppend,
 ) (*replica.Replica, *replica.Pending, error) {
-	topic, p := e.topic.Name, part.number
+	topic, p := e.Topic.Name, part.Number
 	if r.Timestamp != partition.WithoutTimestamp {
-		if err := b.checkTimes(&e.values, record.Times{First: r.Timestamp, Last: r.Timestamp}); err != nil {
+		if err := b.replicas.CheckTimes(&e.Values, record.Times{First: r.Timestamp, Last: r.Timestamp}); err != nil {
 			return nil, nil, err
 		}
 	}
-	rep, err := b.replicaOf(e, part)
+	rep, err := b.replicas.Open(e, part)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -187,9 +187,9 @@ func (b *Broker) stageRecord(ctx context.Context, e *topicEntry, part *partition
 // now: nothing was applied.
 func (b *Broker) BeginBatch(ctx context.Context, topic string, p int32, r partition.BatchAppend,
 ) (*replica.Pending, error) {
-	e, part, err := b.cache.partition(topic, p)
+	e, part, err := b.cache.Partition(topic, p)
 	if err == nil {
-		err = e.checkWritable(p)
+		err = e.CheckWritable(p)
 	}
 	if err != nil {
 		return nil, err
@@ -202,32 +202,32 @@ func (b *Broker) BeginBatch(ctx context.Context, topic string, p int32, r partit
 		return b.beginBatch(ctx, e, part, r)
 	}
 	ctx, done := b.startForwardedAppend(ctx, e, p)
-	return leader.Batch(ctx, logID(e.topic.ID, p), &r, done), nil
+	return leader.Batch(ctx, domain.LogID(e.Topic.ID, p), &r, done), nil
 }
 
 // beginBatch appends one record batch to a partition that this node leads.
-func (b *Broker) beginBatch(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.BatchAppend,
+func (b *Broker) beginBatch(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry, r partition.BatchAppend,
 ) (*replica.Pending, error) {
 	rep, pending, err := b.stageBatch(ctx, e, part, r)
 	if cause := rejectionOf(pending, err); cause != nil {
-		b.noteRejected(logID(e.topic.ID, part.number), e.topic.Name, batchSequence(&r.Header), r.Header.Count, cause)
+		b.noteRejected(domain.LogID(e.Topic.ID, part.Number), e.Topic.Name, batchSequence(&r.Header), r.Header.Count, cause)
 	}
 	return b.confirmAppend(ctx, e, rep, pending, err)
 }
 
-func (b *Broker) stageBatch(ctx context.Context, e *topicEntry, part *partitionEntry, r partition.BatchAppend,
+func (b *Broker) stageBatch(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry, r partition.BatchAppend,
 ) (*replica.Replica, *replica.Pending, error) {
-	topic, p := e.topic.Name, part.number
+	topic, p := e.Topic.Name, part.Number
 	// The node that received the batch checked each record; the header has only the highest time.
 	newest := record.Times{First: r.Header.MaxTimestamp, Last: r.Header.MaxTimestamp}
-	if err := b.checkTimes(&e.values, newest); err != nil {
+	if err := b.replicas.CheckTimes(&e.Values, newest); err != nil {
 		return nil, nil, err
 	}
-	rep, err := b.replicaOf(e, part)
+	rep, err := b.replicas.Open(e, part)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := e.recode(&r); err != nil {
+	if err := e.Recode(&r); err != nil {
 		return nil, nil, fmt.Errorf("append %s/%d: %w", topic, p, err)
 	}
 	size := len(r.Batch)
@@ -258,42 +258,16 @@ func (b *Broker) SetFence(ctx context.Context, topic string, p int32, token stri
 	return callLeader(ctx, b, topic, p, "set fence of", &forward.SetFence, forward.Fence{Token: token, Expect: expect})
 }
 
-// checkTimes validates clients' timestamps against message.timestamp.before.max.ms and
-// after.max.ms (KIP-937). Log append times and records without a timestamp are exempt.
-func (b *Broker) checkTimes(v *topicconfig.Values, t record.Times) error {
-	if v.LogAppendTime || t.First == record.NoTimestamp {
-		return nil
-	}
-	now := b.o.Now().UnixMilli()
-	if after := limitMillis(v.TimestampAfter); t.Last > now && t.Last-now > after {
-		return timestampError("timestamp %d is %d ms ahead of the node's clock; message.timestamp.after.max.ms is %d",
-			t.Last, t.Last-now, after)
-	}
-	if before := limitMillis(v.TimestampBefore); t.First < now-before {
-		return timestampError("timestamp %d is %d ms behind the node's clock; message.timestamp.before.max.ms is %d",
-			t.First, uint64(now-t.First), before)
-	}
-	return nil
-}
-
-// limitMillis converts a limit that was capped at the longest Duration, 292 years, back to the largest number.
-func limitMillis(d time.Duration) int64 {
-	if d == math.MaxInt64 {
-		return math.MaxInt64
-	}
-	return d.Milliseconds()
-}
-
 // appendFailed counts an append that was rejected, and adds context to its error.
-func (b *Broker) appendFailed(span *telemetry.Append, e *topicEntry, p int32, err error) error {
+func (b *Broker) appendFailed(span *telemetry.Append, e *hosted.TopicEntry, p int32, err error) error {
 	switch {
 	case errors.Is(err, partition.ErrThrottled):
 		b.o.Metrics.Rejected.WithLabelValues("throttled").Inc()
 	case errors.Is(err, partition.ErrDiskFull):
 		b.o.Metrics.Rejected.WithLabelValues("disk_full").Inc()
 	}
-	e.partitions[p].noteResumed(err)
-	err = b.explain(e, p, fmt.Errorf("append %s/%d: %w", e.topic.Name, p, err))
+	e.Partitions[p].NoteResumed(err)
+	err = b.replicas.Explain(e, p, fmt.Errorf("append %s/%d: %w", e.Topic.Name, p, err))
 	if span != nil {
 		span.Fail(err)
 	}
@@ -306,10 +280,62 @@ func follow(span *telemetry.Append, pending *replica.Pending) {
 	}
 }
 
-// checkWritable rejects clients' appends to internal topics.
-func (e *topicEntry) checkWritable(p int32) error {
-	if e.topic.Internal {
-		return fmt.Errorf("append %s/%d: %w", e.topic.Name, p, ErrReservedTopic)
+// TrackWrites returns a context in which the broker and the coordinators record the
+// changes that they start: metadata commands, group changes, ends of transactions and restores.
+// Appends and trims are not tracked; once started, they fail with ErrOutcomeUnknown.
+func TrackWrites(ctx context.Context) context.Context { return outcome.Track(ctx) }
+
+// IgnoreWrites returns a context for side effects that the client did not ask for.
+func IgnoreWrites(ctx context.Context) context.Context { return outcome.Ignore(ctx) }
+
+// MayHaveWritten reports whether a change was started in a context from TrackWrites
+// and is not known to have been rejected.
+func MayHaveWritten(ctx context.Context) bool { return outcome.MayHaveWritten(ctx) }
+
+// KeyOwner returns the owner of a user's Idempotency-Keys. user is a principal, or empty
+// for an anonymous caller. The owner is unknown while some node can't store it.
+func (b *Broker) KeyOwner(user string) partition.Owner {
+	switch {
+	case !b.meta.Allows(format.Owners):
+		return partition.Owner{}
+	case user == "":
+		return partition.Anonymous()
 	}
-	return nil
+	return partition.OwnerOf(user)
+}
+
+// StalledWrites ends the writes that wait for other replicas while the node shuts down. It is not
+// safe for concurrent use.
+type StalledWrites struct {
+	b    *Broker
+	ends map[*replica.Replica]int64 // at the previous call of End
+}
+
+// StalledWrites returns one that has seen no write yet.
+func (b *Broker) StalledWrites() *StalledWrites { return &StalledWrites{b: b} }
+
+// End fails, with ErrOutcomeUnknown, the writes that had begun at the previous call and are
+// still not committed. Writes that wait for this node's own disk continue.
+func (s *StalledWrites) End() {
+	ends := map[*replica.Replica]int64{}
+	for _, e := range s.b.cache.All() {
+		for _, p := range e.Partitions {
+			if rep := p.Replica(); rep != nil {
+				ends[rep] = rep.FailUncommitted(s.ends[rep])
+			}
+		}
+	}
+	s.ends = ends
+}
+
+// ErrNeedsValidation is returned by Append for a topic that validates records against schemas.
+// The protocol adapters do that, with package schema. They know the topic's limits before all
+// other writes, and this error saves them the lookup before Append.
+var ErrNeedsValidation = errors.New("the topic requires schema validation")
+
+type skipValidationKey struct{}
+
+// SkipValidation returns a context for the Append of a record that is already validated, or exempt.
+func SkipValidation(ctx context.Context) context.Context {
+	return context.WithValue(ctx, skipValidationKey{}, true)
 }

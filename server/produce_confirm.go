@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 )
@@ -22,7 +23,7 @@ func dependsOnLogState(cause error) bool {
 
 // confirmRejection returns the rejection, unless it depends on the log's state and this node
 // cannot confirm that it is still the leader.
-func (b *Broker) confirmRejection(ctx context.Context, e *topicEntry, rep *replica.Replica, cause error) error {
+func (b *Broker) confirmRejection(ctx context.Context, e *hosted.TopicEntry, rep *replica.Replica, cause error) error {
 	if dependsOnLogState(cause) {
 		if err := b.confirmLeadership(ctx, e, rep); err != nil {
 			return err
@@ -46,7 +47,7 @@ func rejectionOf(pending *replica.Pending, err error) error {
 // That the high watermark reaches a deferred rejection confirms nothing: the followers may have
 // reported their offsets before they elected another leader. A duplicate needs no confirmation,
 // because it is reported only once it is committed, and so every later leader has it.
-func (b *Broker) confirmAppend(ctx context.Context, e *topicEntry, rep *replica.Replica, pending *replica.Pending, cause error,
+func (b *Broker) confirmAppend(ctx context.Context, e *hosted.TopicEntry, rep *replica.Replica, pending *replica.Pending, cause error,
 ) (*replica.Pending, error) {
 	var res partition.Appended
 	rejection := cause
@@ -74,7 +75,7 @@ func (b *Broker) confirmAppend(ctx context.Context, e *topicEntry, rep *replica.
 
 // relayConfirmed returns a Pending with the result of pending, or with cause if pending is nil.
 // It fails with unconfirmed instead if this node cannot confirm that it still leads in epoch.
-func (b *Broker) relayConfirmed(ctx context.Context, e *topicEntry, rep *replica.Replica, epoch int32,
+func (b *Broker) relayConfirmed(ctx context.Context, e *hosted.TopicEntry, rep *replica.Replica, epoch int32,
 	pending *replica.Pending, cause, unconfirmed error,
 ) *replica.Pending {
 	relayed, resolve := replica.NewRelayed()

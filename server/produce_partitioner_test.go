@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/internal/topicmeta"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
 )
@@ -48,7 +50,7 @@ func TestJumpHashPartitions(t *testing.T) {
 func TestKeyPartitions(t *testing.T) {
 	for k := range 200 {
 		key := []byte("key-" + strconv.Itoa(k))
-		list := keyPartitions(nil, key, layouts{counts: []int32{1, 4, 6}}, record.PartitionerMurmur2, 12)
+		list := topicmeta.KeyPartitions(nil, key, topicmeta.Layouts{Counts: []int32{1, 4, 6}}, record.PartitionerMurmur2, 12)
 		if current := list[len(list)-1]; current != record.PartitionForKey(key, 12) {
 			t.Fatalf("%s: home %d", key, current)
 		}
@@ -108,7 +110,7 @@ func TestIdempotencyKeyKeepsItsPartition(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.meta.View(func(img *meta.Image) {
-			if left := img.Entries(layoutsSpace); len(left) > 0 {
+			if left := img.Entries(metalog.LayoutsSpace); len(left) > 0 {
 				t.Errorf("of the deleted topic is left: %v", left)
 			}
 		})
@@ -123,27 +125,6 @@ func mustChoose(t *testing.T, b *Broker, topic Topic, key []byte, idempotencyKey
 	return p
 }
 
-// Records are also spread at a low rate.
-func TestStickyTurnsEnd(t *testing.T) {
-	now := time.Unix(1, 0)
-	var s stickyCounter
-	turns := map[uint32]int{}
-	for range 10 {
-		turns[s.turn(now)]++
-		now = now.Add(stickyTime / 2)
-	}
-	if len(turns) != 4 {
-		t.Errorf("turns of %v records", turns)
-	}
-	first := s.turn(now)
-	for range stickiness - 1 {
-		s.turn(now)
-	}
-	if next := s.turn(now); next-first > 1 {
-		t.Errorf("turn %d follows %d", next, first)
-	}
-}
-
 func TestChoosePartition(t *testing.T) {
 	now := time.Now()
 	b := newBroker(t, func(o *Options) { o.Now = func() time.Time { return now } })
@@ -152,6 +133,7 @@ func TestChoosePartition(t *testing.T) {
 	if got, want := mustChoose(t, b, topic, key, "idem"), record.PartitionForKey(key, 4); got != want {
 		t.Errorf("a keyed record went to %d, not %d", got, want)
 	}
+	const stickiness = 64
 	counts := map[int32]int{}
 	runs, last := 0, int32(-1)
 	for range 4 * 4 * stickiness {

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/txn"
@@ -212,14 +214,14 @@ func (b *Broker) noteRejected(log plog.ID, topic string, seq partition.ProducerS
 }
 
 // appendBatch passes a batch to its replica, with the rejected append that it must not skip.
-func (b *Broker) appendBatch(e *topicEntry, rep *replica.Replica, r partition.BatchAppend) (*replica.Pending, error) {
+func (b *Broker) appendBatch(e *hosted.TopicEntry, rep *replica.Replica, r partition.BatchAppend) (*replica.Pending, error) {
 	seq := batchSequence(&r.Header)
 	if seq.ID >= 0 {
-		r.Rejected = b.admission.rejected.find(b.o.Now, rep.ID(), e.topic.Name, seq.ID)
+		r.Rejected = b.admission.rejected.find(b.o.Now, rep.ID(), e.Topic.Name, seq.ID)
 	}
 	pending, err := rep.BeginBatch(r)
 	if r.Rejected != nil && rejectionOf(pending, err) == nil {
-		b.admission.rejected.forget(rep.ID(), e.topic.Name, seq.ID)
+		b.admission.rejected.forget(rep.ID(), e.Topic.Name, seq.ID)
 	}
 	return pending, err
 }
@@ -228,6 +230,6 @@ func (b *Broker) appendBatch(e *topicEntry, rep *replica.Replica, r partition.Ba
 // batches cannot be accepted in its place. id is zero if only the topic's name is known.
 func (l *LedLogs) NoteRejected(topic string, id TopicID, p int32, h *record.Header, cause error) {
 	if id != (TopicID{}) || CheckTopicName(topic) == nil {
-		l.b.noteRejected(logID(id, p), strings.Clone(topic), batchSequence(h), h.Count, cause)
+		l.b.noteRejected(domain.LogID(id, p), strings.Clone(topic), batchSequence(h), h.Count, cause)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/domain"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/txn"
@@ -137,7 +138,7 @@ func TestProducerThatDoesNotSplitALargeFirstBatchContinues(t *testing.T) {
 	b := newBroker(t, func(o *Options) { o.Now = func() time.Time { return now.Add(time.Duration(ahead.Load())) } })
 	mustCreate(t, b, TopicSpec{Name: "t"})
 	topic, _ := b.Topic("t")
-	b.noteRejected(logID(topic.ID, 0), "t", partition.ProducerSeq{ID: 7}, 2, record.ErrTooLarge)
+	b.noteRejected(domain.LogID(topic.ID, 0), "t", partition.ProducerSeq{ID: 7}, 2, record.ErrTooLarge)
 	send := batchSender(t, b, nil)
 	var gap *partition.SequenceGapError
 	ahead.Store(int64(retryWait / 2))

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -8,8 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func TestAppendAndRead(t *testing.T) {
@@ -88,6 +92,7 @@ func TestTimestampsAreJudged(t *testing.T) {
 }
 
 func TestProducerIDs(t *testing.T) {
+	const pidBlockSize, producerTTL = 1000, 7 * 24 * time.Hour
 	var now atomic.Int64
 	now.Store(1_000_000_000)
 	b := newBroker(t, func(o *Options) { o.Now = func() time.Time { return time.UnixMilli(now.Load()) } })
@@ -148,4 +153,35 @@ func BenchmarkBeginRecord(b *testing.B) {
 			}
 		}
 	})
+}
+
+// An older leader would store the record with the time of its own clock.
+func TestNegativeTimestampIsNotForwardedInAMixedCluster(t *testing.T) {
+	b, _ := replicatingBroker(t, 2, connect(t, struct{ forward.Local }{}), Mutation{})
+	id := TopicID{7}
+	command(t, b, &meta.CreateTopic{ID: id, Name: "t", Assignments: [][]NodeID{{2}}})
+	wait.Until(t, "the topic exists", func() bool { return b.cache.TopicByID(id) != nil })
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // so that it does not wait for the nodes to agree
+	r := plain("x")
+	r.Timestamp = -315619200000
+	if _, err := b.BeginRecord(ctx, "t", 0, r); !errors.As(err, new(*TimestampError)) {
+		t.Errorf("got %v, want a TimestampError", err)
+	}
+}
+
+func TestOnlyRequestedMetadataChangesCountAsWrites(t *testing.T) {
+	b, ctx := newBroker(t, nil), TrackWrites(t.Context())
+	_, autoCreated := b.ResolveTopic(ctx, "t", true)
+	_, internal := b.EnsureInternalTopic(ctx, TopicSpec{Name: "__consumer_offsets"})
+	_, _, allocated := b.AllocateProducerID(ctx)
+	if err := errors.Join(autoCreated, internal, allocated); err != nil || MayHaveWritten(ctx) {
+		t.Fatalf("side effects: %v, counted %v", err, MayHaveWritten(ctx))
+	}
+	if _, err := b.meta.Propose(ctx, &meta.DeleteTopic{ID: TopicID{9}}); !errors.Is(err, ErrUnknownTopic) || MayHaveWritten(ctx) {
+		t.Fatalf("a rejected command: %v, counted %v", err, MayHaveWritten(ctx))
+	}
+	if err := b.DeleteTopic(ctx, "t"); err != nil || !MayHaveWritten(ctx) {
+		t.Errorf("an applied command: %v, counted %v", err, MayHaveWritten(ctx))
+	}
 }

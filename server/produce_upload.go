@@ -5,20 +5,16 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/forward"
 	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )
-
-// agreementLag is how long other nodes are assumed to write line keys after this one
-// has learned that manifests are allowed.
-const agreementLag = time.Minute
 
 // UploadRequest identifies the upload to plan.
 type UploadRequest struct {
@@ -41,9 +37,9 @@ type UploadPlan struct {
 	Owner partition.Owner
 
 	b   *Broker
-	e   *topicEntry
+	e   *hosted.TopicEntry
 	key string
-	// lineKeys has the partitions that hold lines of an attempt made without manifests,
+	// LineKeys has the partitions that hold lines of an attempt made without manifests,
 	// and those that have not responded yet.
 	lineKeys map[int32]*lineKeyQuery
 	// layouts are those that an earlier attempt may have used. holders has the partitions with
@@ -64,33 +60,15 @@ type lineKeyQuery struct {
 	err    error // of the last query; kept until ForgetErrors
 }
 
-// lineKeyCheck caches that a partition has no line keys. Once all nodes write
-// manifests, it gets no new ones.
-type lineKeyCheck struct {
-	since   atomic.Int64 // Unix nanoseconds of the first response without any; 0: none yet
-	settled atomic.Bool  // a response agreementLag later had none either
-}
-
-func (c *lineKeyCheck) note(now time.Time, info partition.UploadInfo) {
-	switch since := c.since.Load(); {
-	case info.AnyLineKeys:
-		c.since.Store(0)
-	case since == 0:
-		c.since.Store(now.UnixNano())
-	case now.UnixNano()-since > int64(agreementLag):
-		c.settled.Store(true)
-	}
-}
-
 // PlanUpload prepares an upload. The plan is nil while some node can't read manifests: each
 // line needs a partition.LineKey then. A partition that can't be queried fails only the lines
 // that it may have (see FindLine and FindLineKey), unless it may know the only layout that an
 // older node can continue. Nothing was applied then, and PlanUpload may be called again.
 func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan, error) {
-	if !b.allows(format.Uploads) && (!req.AwaitFormat || !b.awaitAllowed(ctx, format.Uploads)) {
+	if !b.meta.Allows(format.Uploads) && (!req.AwaitFormat || !b.meta.AwaitAllowed(ctx, format.Uploads)) {
 		return nil, nil
 	}
-	e, p := b.cache.topicByID(req.Topic.ID), req.Partition
+	e, p := b.cache.TopicByID(req.Topic.ID), req.Partition
 	plan := &UploadPlan{
 		Layout: partition.Layout{Partitions: req.Topic.Partitions},
 		Owner:  b.KeyOwner(req.User),
@@ -99,10 +77,10 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 	if e == nil { // deleted since: the append will say so
 		return plan, nil
 	}
-	plan.Partitioner = e.partitioner()
+	plan.Partitioner = e.Partitioner()
 	plan.anyPartition = p == AnyPartition
 	began := plan.survey(ctx, p, !req.AwaitLeaders)
-	if began.Partitions == 0 && !b.allows(format.SplitUploads) {
+	if began.Partitions == 0 && !b.meta.Allows(format.SplitUploads) {
 		var err error
 		if began, err = plan.awaitLayout(ctx); err != nil {
 			return nil, err
@@ -119,10 +97,10 @@ func (b *Broker) PlanUpload(ctx context.Context, req UploadRequest) (*UploadPlan
 // latest attempt, which may still be running, or zero if it found none. With waited, no later
 // query of a partition that is new to the plan waits for a leader.
 func (p *UploadPlan) survey(ctx context.Context, only int32, waited bool) (latest partition.Layout) {
-	current, before := p.e.layout(), p.holders
+	current, before := p.e.Layout(), p.holders
 	p.layouts, p.holders, p.unavailable = nil, map[int32]*lineHolder{}, false
-	if p.anyPartition && p.b.o.Now().Sub(p.e.layoutSince) <= formerLayoutTTL {
-		p.layouts = p.e.former.all(current)
+	if p.anyPartition && p.b.o.Now().Sub(p.e.LayoutSince) <= formerLayoutTTL {
+		p.layouts = p.e.Former.All(current)
 	}
 	changed := len(p.layouts) > 0
 	timeout := describeAheadTimeout
@@ -133,21 +111,21 @@ func (p *UploadPlan) survey(ctx context.Context, only int32, waited bool) (lates
 	defer cancel()
 	var mu sync.Mutex
 	var g errgroup.Group
-	g.SetLimit(describeParallel)
-	for _, part := range p.e.partitions {
-		if only != AnyPartition && only != part.number || !changed && part.lineKeys.settled.Load() {
+	g.SetLimit(hosted.DescribeParallel)
+	for _, part := range p.e.Partitions {
+		if only != AnyPartition && only != part.Number || !changed && part.LineKeys.Settled.Load() {
 			continue
 		}
 		g.Go(func() error {
 			info, err := p.describe(ctx, part, false)
 			mu.Lock()
 			defer mu.Unlock()
-			if !p.contested && (err != nil && !part.lineKeys.settled.Load() || info.LineKeys) {
-				p.lineKeys[part.number] = &lineKeyQuery{found: err == nil}
+			if !p.contested && (err != nil && !part.LineKeys.Settled.Load() || info.LineKeys) {
+				p.lineKeys[part.Number] = &lineKeyQuery{found: err == nil}
 			}
 			if changed && (err != nil || info.Partitions > 0) {
-				h := before[part.number]
-				p.holders[part.number] = &lineHolder{layout: info.Layout, first: -1, waited: waited || h != nil && h.waited}
+				h := before[part.Number]
+				p.holders[part.Number] = &lineHolder{layout: info.Layout, first: -1, waited: waited || h != nil && h.waited}
 			}
 			p.unavailable = p.unavailable || err != nil
 			if latest != current && (info.Partitions > latest.Partitions || info.Layout == current) {
@@ -165,25 +143,25 @@ func (p *UploadPlan) survey(ctx context.Context, only int32, waited bool) (lates
 // look for each other's lines again, and the older one continues in the newer layout.
 func (p *UploadPlan) Refresh(ctx context.Context) {
 	p.ForgetErrors()
-	if !p.anyPartition || !p.b.allows(format.SplitUploads) {
+	if !p.anyPartition || !p.b.meta.Allows(format.SplitUploads) {
 		return
 	}
-	e := p.b.cache.topicByID(p.e.topic.ID)
-	if e == nil || !p.contested && e.layout() == p.e.layout() {
+	e := p.b.cache.TopicByID(p.e.Topic.ID)
+	if e == nil || !p.contested && e.Layout() == p.e.Layout() {
 		return
 	}
 	p.e, p.contested = e, true
-	if latest := p.survey(ctx, AnyPartition, false); latest == e.layout() || latest.Partitions > p.Partitions {
+	if latest := p.survey(ctx, AnyPartition, false); latest == e.Layout() || latest.Partitions > p.Partitions {
 		p.Layout = latest
 	}
 	p.contested = len(p.layouts) > 0
 }
 
 // describe queries a partition, with wait through a failover.
-func (p *UploadPlan) describe(ctx context.Context, of *partitionEntry, wait bool) (partition.UploadInfo, error) {
-	info, err := queryUpload(ctx, p, of.number, wait, &forward.DescribeUpload, p.scopedKey())
+func (p *UploadPlan) describe(ctx context.Context, of *hosted.PartitionEntry, wait bool) (partition.UploadInfo, error) {
+	info, err := queryUpload(ctx, p, of.Number, wait, &forward.DescribeUpload, p.scopedKey())
 	if err == nil {
-		of.lineKeys.note(p.b.o.Now(), info)
+		of.LineKeys.Note(p.b.o.Now(), info)
 	}
 	return info, err
 }
@@ -199,14 +177,14 @@ func queryUpload[Q, A any](ctx context.Context, p *UploadPlan, number int32, wai
 	}
 	ctx, cancel := context.WithTimeout(ctx, describeUploadTimeout)
 	defer cancel()
-	a, err := query(ctx, p.b, p.e.topic.Name, number, "query", m, q)
+	a, err := query(ctx, p.b, p.e.Topic.Name, number, "query", m, q)
 	switch {
 	case err == nil:
 		return a, nil
 	case ctx.Err() != nil:
 		err = fmt.Errorf("%w: %v", ErrNoLeader, err)
 	}
-	return a, fmt.Errorf("look for the Idempotency-Key in %s/%d: %w", p.e.topic.Name, number, err)
+	return a, fmt.Errorf("look for the Idempotency-Key in %s/%d: %w", p.e.Topic.Name, number, err)
 }
 
 const (
@@ -239,8 +217,8 @@ func (p *UploadPlan) hasLineKeys(ctx context.Context, number int32) (bool, error
 	if q.found || q.err != nil {
 		return q.found, q.err
 	}
-	of := p.e.partitions[number]
-	hadNone := of.lineKeys.since.Load() != 0
+	of := p.e.Partitions[number]
+	hadNone := of.LineKeys.Since.Load() != 0
 	info, err := p.describe(ctx, of, !q.waited && !hadNone)
 	switch q.waited = true; {
 	case err != nil && !hadNone:
@@ -263,7 +241,7 @@ func (p *UploadPlan) FindLineKey(ctx context.Context, number int32, recordKey []
 	var buf [24]int32
 	var others []int32
 	if number == AnyPartition {
-		others = p.b.candidatePartitions(buf[:0], p.e, int32(len(p.e.partitions)), recordKey, line.Key)
+		others = p.b.candidatePartitions(buf[:0], p.e, int32(len(p.e.Partitions)), recordKey, line.Key)
 		if recordKey != nil {
 			number = p.Partitioner.Partition(recordKey, p.Partitions)
 		} else {
@@ -275,8 +253,8 @@ func (p *UploadPlan) FindLineKey(ctx context.Context, number int32, recordKey []
 			continue
 		}
 		if ok, err = p.hasLineKeys(ctx, other); ok {
-			if ok, err = p.b.remembers(ctx, p.e.topic.Name, other, line); err != nil {
-				err = fmt.Errorf("look for the Idempotency-Key in %s/%d: %w", p.e.topic.Name, other, err)
+			if ok, err = p.b.remembers(ctx, p.e.Topic.Name, other, line); err != nil {
+				err = fmt.Errorf("look for the Idempotency-Key in %s/%d: %w", p.e.Topic.Name, other, err)
 			}
 		}
 		if ok || err != nil {

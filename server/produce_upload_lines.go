@@ -25,36 +25,18 @@ type lineHolder struct {
 	err    error // as in lineKeyQuery
 }
 
-func (e *topicEntry) layout() partition.Layout {
-	return partition.Layout{Partitions: int32(len(e.partitions)), Partitioner: e.partitioner()}
-}
-
-// all combines the former and current partition counts and partitioners. It returns nil if
-// the layout has never changed.
-func (l layouts) all(current partition.Layout) (list []partition.Layout) {
-	if len(l.counts)+len(l.partitioners) == 0 {
-		return nil
-	}
-	for _, hash := range append(slices.Clip(l.partitioners), current.Partitioner) {
-		for _, count := range append(slices.Clip(l.counts), current.Partitions) {
-			list = append(list, partition.Layout{Partitions: count, Partitioner: hash})
-		}
-	}
-	return list
-}
-
 // awaitLayout returns the layout of an earlier attempt, zero if there was none. It fails if an
 // unavailable partition may have one with a former layout.
 func (p *UploadPlan) awaitLayout(ctx context.Context) (partition.Layout, error) {
-	former := int32(len(p.e.partitions))
-	if l := p.e.former; len(l.partitioners) == 0 && len(l.counts) > 0 {
-		former = slices.Max(l.counts)
+	former := int32(len(p.e.Partitions))
+	if l := p.e.Former; len(l.Partitioners) == 0 && len(l.Counts) > 0 {
+		former = slices.Max(l.Counts)
 	}
 	for number, h := range p.holders {
 		if number >= former {
 			continue
 		}
-		info, err := p.describe(ctx, p.e.partitions[number], !h.waited)
+		info, err := p.describe(ctx, p.e.Partitions[number], !h.waited)
 		if err != nil || info.Partitions > 0 {
 			return info.Layout, err
 		}
@@ -110,7 +92,7 @@ func (p *UploadPlan) hasLine(ctx context.Context, number int32, line int64) (boo
 // queryLines fills in the lines that a partition has from first on.
 func (p *UploadPlan) queryLines(ctx context.Context, number int32, h *lineHolder, first int64) error {
 	if h.layout.Partitions == 0 {
-		info, err := p.describe(ctx, p.e.partitions[number], !h.waited)
+		info, err := p.describe(ctx, p.e.Partitions[number], !h.waited)
 		if err != nil {
 			return err
 		}
@@ -123,7 +105,7 @@ func (p *UploadPlan) queryLines(ctx context.Context, number int32, h *lineHolder
 	if errors.Is(err, forward.ErrMalformed) { // the leader runs an older release
 		if h.layout != p.Layout {
 			return fmt.Errorf("%w: node %d, the leader of %s/%d, must be upgraded before this upload can continue",
-				ErrNoLeader, p.e.partitions[number].state.Load().Leader, p.e.topic.Name, number)
+				ErrNoLeader, p.e.Partitions[number].State().Leader, p.e.Topic.Name, number)
 		}
 		err = nil // it has only lines that the plan maps to it
 	}

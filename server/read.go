@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/telemetry"
+	"github.com/chroniklog/chronik/storage/plog"
 	"github.com/chroniklog/chronik/storage/record"
 )
-
-// maxReadBytes bounds the batches of one read.
-const maxReadBytes = 64 << 20
 
 // Read returns whole batches from req.Offset on. While nothing is readable it
 // waits up to req.Wait, woken by the partition's watermark; the result is then
@@ -22,11 +22,11 @@ const maxReadBytes = 64 << 20
 // down. While the partition changes its leader it waits for the next one, up
 // to FailoverTime.
 func (b *Broker) Read(ctx context.Context, req ReadRequest) (ReadResult, error) {
-	e, part, err := b.cache.partition(req.Topic, req.Partition)
+	e, part, err := b.cache.Partition(req.Topic, req.Partition)
 	if err != nil {
 		return ReadResult{}, err
 	}
-	req.MaxBytes, req.Stream = min(max(req.MaxBytes, 1), maxReadBytes), false
+	req.MaxBytes, req.Stream = min(max(req.MaxBytes, 1), domain.MaxReadBytes), false
 	var res ReadResult
 	err = b.retryOnFailover(ctx, func() error {
 		leader, err := b.remoteLeader(part)
@@ -50,11 +50,11 @@ func (b *Broker) Read(ctx context.Context, req ReadRequest) (ReadResult, error) 
 
 // readRemote reads from the leader on another node. If this node begins to shut down, it
 // repeats the read without waiting, so that the offsets still come from the leader.
-func (b *Broker) readRemote(ctx context.Context, leader *forward.Client, e *topicEntry, req ReadRequest) (ReadResult, error) {
+func (b *Broker) readRemote(ctx context.Context, leader *forward.Client, e *hosted.TopicEntry, req ReadRequest) (ReadResult, error) {
 	there := forward.Read{Offset: req.Offset, MaxBytes: req.MaxBytes, Isolation: req.Isolation, Wait: req.Wait}
-	ctx, end := telemetry.StartForward(ctx, b.o.Tracer, e.topic.Name, req.Partition)
+	ctx, end := telemetry.StartForward(ctx, b.o.Tracer, e.Topic.Name, req.Partition)
 	call := func(ctx context.Context) ([]byte, partition.Offsets, error) {
-		return leader.Read(ctx, logID(e.topic.ID, req.Partition), there)
+		return leader.Read(ctx, domain.LogID(e.Topic.ID, req.Partition), there)
 	}
 	mayWait := there.Wait > 0 && b.drained.Err() == nil
 	waiting, cancel := context.WithCancel(ctx)
@@ -73,11 +73,11 @@ func (b *Broker) readRemote(ctx context.Context, leader *forward.Client, e *topi
 		end(err)
 	}
 	if err != nil {
-		return ReadResult{}, b.remoteError(e, req.Partition, err)
+		return ReadResult{}, b.replicas.RemoteError(e, req.Partition, err)
 	}
 	b.o.Metrics.ForwardedRead.Add(float64(len(batches)))
 	b.o.Metrics.Read.Add(float64(len(batches)))
-	return ReadResult{TopicID: e.topic.ID, Batches: batches, Offsets: offsets}, nil
+	return ReadResult{TopicID: e.Topic.ID, Batches: batches, Offsets: offsets}, nil
 }
 
 // worthSpan reports whether a read found something or failed. Empty and canceled reads get no
@@ -87,12 +87,12 @@ func worthSpan(batches []byte, err error) bool {
 }
 
 // read reads from a partition that this node leads.
-func (b *Broker) read(ctx context.Context, e *topicEntry, part *partitionEntry, req ReadRequest) (ReadResult, error) {
-	rep, err := b.replicaOf(e, part)
+func (b *Broker) read(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry, req ReadRequest) (ReadResult, error) {
+	rep, err := b.replicas.Open(e, part)
 	if err != nil {
 		return ReadResult{}, err
 	}
-	req.MaxBytes = min(max(req.MaxBytes, 1), maxReadBytes)
+	req.MaxBytes = min(max(req.MaxBytes, 1), domain.MaxReadBytes)
 	res, err := b.readOnce(ctx, e, rep, req)
 	if err != nil || len(res.Batches) > 0 || res.Stream != nil || req.Wait <= 0 {
 		return res, err
@@ -119,25 +119,25 @@ func (b *Broker) read(ctx context.Context, e *topicEntry, part *partitionEntry, 
 	}
 }
 
-func (b *Broker) readOnce(ctx context.Context, e *topicEntry, rep *replica.Replica, req ReadRequest) (ReadResult, error) {
+func (b *Broker) readOnce(ctx context.Context, e *hosted.TopicEntry, rep *replica.Replica, req ReadRequest) (ReadResult, error) {
 	if req.Stream {
 		if s, offsets := rep.Stream(req.Offset, req.MaxBytes, req.Isolation); s != nil {
 			b.o.Metrics.Read.Add(float64(s.Size()))
-			return ReadResult{TopicID: e.topic.ID, Stream: s, Offsets: offsets}, nil
+			return ReadResult{TopicID: e.Topic.ID, Stream: s, Offsets: offsets}, nil
 		}
 	}
 	batches, offsets, err := rep.Read(req.Offset, req.MaxBytes, req.Isolation)
 	if err = b.confirmRejection(ctx, e, rep, err); err != nil {
-		return ReadResult{}, b.explain(e, req.Partition, fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, err))
+		return ReadResult{}, b.replicas.Explain(e, req.Partition, fmt.Errorf("read %s/%d: %w", req.Topic, req.Partition, err))
 	}
 	b.o.Metrics.Read.Add(float64(len(batches)))
-	return ReadResult{TopicID: e.topic.ID, Batches: batches, Offsets: offsets}, nil
+	return ReadResult{TopicID: e.Topic.ID, Batches: batches, Offsets: offsets}, nil
 }
 
 // Offsets returns a partition's offsets. A leader that does not know yet where
 // the committed log ends returns partition.ErrOffsetNotAvailable.
 func (b *Broker) Offsets(ctx context.Context, topic string, p int32) (partition.Offsets, error) {
-	_, part, err := b.cache.partition(topic, p)
+	_, part, err := b.cache.Partition(topic, p)
 	if err != nil {
 		return partition.Offsets{}, err
 	}
@@ -148,30 +148,30 @@ func (b *Broker) Offsets(ctx context.Context, topic string, p int32) (partition.
 	return o, err
 }
 
-func (b *Broker) offsets(e *topicEntry, part *partitionEntry) (partition.Offsets, error) {
-	rep, err := b.replicaOf(e, part)
+func (b *Broker) offsets(e *hosted.TopicEntry, part *hosted.PartitionEntry) (partition.Offsets, error) {
+	rep, err := b.replicas.Open(e, part)
 	if err != nil {
 		return partition.Offsets{}, err
 	}
 	if err := rep.TailKnown(); err != nil {
-		p := part.number
-		return partition.Offsets{}, b.explain(e, p, fmt.Errorf("offsets of %s/%d: %w", e.topic.Name, p, err))
+		p := part.Number
+		return partition.Offsets{}, b.replicas.Explain(e, p, fmt.Errorf("offsets of %s/%d: %w", e.Topic.Name, p, err))
 	}
 	return rep.Offsets(), nil
 }
 
 // await waits until a partition that this node leads has other offsets than
 // known, is not led here any more, or is deleted.
-func (b *Broker) await(ctx context.Context, e *topicEntry, part *partitionEntry, known partition.Offsets) (partition.Offsets, error) {
-	rep, err := b.replicaOf(e, part)
+func (b *Broker) await(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry, known partition.Offsets) (partition.Offsets, error) {
+	rep, err := b.replicas.Open(e, part)
 	if err != nil {
 		return partition.Offsets{}, err
 	}
 	wake := make(chan struct{}, 1)
 	defer rep.Subscribe(wake)()
 	for {
-		if b.cache.topicByID(e.topic.ID) == nil { // the closed replica keeps its offsets
-			return partition.Offsets{}, b.goneError(e)
+		if b.cache.TopicByID(e.Topic.ID) == nil { // the closed replica keeps its offsets
+			return partition.Offsets{}, b.replicas.GoneError(e)
 		}
 		o, err := b.offsets(e, part)
 		if err != nil || !sameToReaders(o, known) {
@@ -182,7 +182,7 @@ func (b *Broker) await(ctx context.Context, e *topicEntry, part *partitionEntry,
 		case <-b.draining:
 			return o, ErrShuttingDown
 		case <-ctx.Done():
-			return o, fmt.Errorf("await %s/%d: %w", e.topic.Name, part.number, context.Cause(ctx))
+			return o, fmt.Errorf("await %s/%d: %w", e.Topic.Name, part.Number, context.Cause(ctx))
 		}
 	}
 }
@@ -287,11 +287,34 @@ func (b *Broker) RecordDiffers(ctx context.Context, at TransactionRecord, same f
 }
 
 // open finds a partition and its replica on this node.
-func (b *Broker) open(topic string, p int32) (*topicEntry, *replica.Replica, error) {
-	e, part, err := b.cache.partition(topic, p)
+func (b *Broker) open(topic string, p int32) (*hosted.TopicEntry, *replica.Replica, error) {
+	e, part, err := b.cache.Partition(topic, p)
 	if err != nil {
 		return nil, nil, err
 	}
-	rep, err := b.replicaOf(e, part)
+	rep, err := b.replicas.Open(e, part)
 	return e, rep, err
+}
+
+// BackupPoint is where a partition's log ends now, committed: a backup has the
+// records below. Errors as of Offsets.
+func (b *Broker) BackupPoint(ctx context.Context, topic string, p int32) (replica.Point, error) {
+	return callLeaderWithRetry(ctx, b, topic, p, "back up", &forward.Point, struct{}{})
+}
+
+// Point implements forward.Backups.
+func (l *Local) Point(ctx context.Context, id plog.ID) (replica.Point, error) {
+	e, p, err := l.b.cache.PartitionByID(id)
+	if err != nil {
+		return replica.Point{}, err
+	}
+	r, err := l.b.replicas.Open(e, p)
+	if err != nil {
+		return replica.Point{}, err
+	}
+	at, err := r.Point(ctx)
+	if err == nil { // the end of a deposed leader may lack parts of committed transactions
+		err = l.b.confirmLeadership(ctx, e, r)
+	}
+	return at, l.b.replicas.Explain(e, p.Number, err)
 }

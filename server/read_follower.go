@@ -3,8 +3,11 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 )
@@ -18,22 +21,22 @@ import (
 // or has a log that ends before the offset.
 func (l *LedLogs) ReadReplica(ctx context.Context, req ReadRequest) (ReadResult, error) {
 	b := l.b
-	e, part, err := b.cache.partition(req.Topic, req.Partition)
+	e, part, err := b.cache.Partition(req.Topic, req.Partition)
 	if err != nil {
 		return ReadResult{}, err
 	}
-	rep := b.inSyncFollower(part)
-	if rep == nil || b.isolated() {
+	rep := b.replicas.InSyncFollower(part)
+	if rep == nil || b.nodes.Isolated() {
 		return l.Read(ctx, req)
 	}
-	req.MaxBytes, req.Wait = min(max(req.MaxBytes, 1), maxReadBytes), 0
+	req.MaxBytes, req.Wait = min(max(req.MaxBytes, 1), domain.MaxReadBytes), 0
 	req.Stream = req.Stream && rep.FenceOffset() < req.Offset // the caller can't leave a fence record out of a stream
 	res, err := b.readFollower(e, rep, req)
 	switch {
 	case err == nil:
 		return res, nil
 	case errors.Is(err, partition.ErrNotLeader):
-		return ReadResult{}, b.explain(e, req.Partition, err)
+		return ReadResult{}, b.replicas.Explain(e, req.Partition, err)
 	}
 	// This replica has deleted the offset or cannot read it. The leader may still have it, and
 	// would only send the client back here.
@@ -46,18 +49,18 @@ func (l *LedLogs) ReadReplica(ctx context.Context, req ReadRequest) (ReadResult,
 // readNearest reads a partition that another node leads. The batches come from this node's
 // follower if req allows that and the follower has caught up with the leader's offsets. All
 // other reads go to the leader, which is therefore the only one to reject an offset.
-func (b *Broker) readNearest(ctx context.Context, leader *forward.Client, e *topicEntry, part *partitionEntry, req ReadRequest,
+func (b *Broker) readNearest(ctx context.Context, leader *forward.Client, e *hosted.TopicEntry, part *hosted.PartitionEntry, req ReadRequest,
 ) (ReadResult, error) {
-	rep := b.inSyncFollower(part)
+	rep := b.replicas.InSyncFollower(part)
 	if rep == nil || !req.Nearest || req.Wait > 0 || mayDifferByCompaction(e, req) {
 		return b.readRemote(ctx, leader, e, req)
 	}
 	offsets, ok := caughtUp(rep, req.Known)
 	if !ok {
-		reported, err := leader.Offsets(ctx, logID(e.topic.ID, part.number))
+		reported, err := leader.Offsets(ctx, domain.LogID(e.Topic.ID, part.Number))
 		switch {
 		case errors.Is(err, forward.ErrUnreachable):
-			return ReadResult{}, b.remoteError(e, part.number, err)
+			return ReadResult{}, b.replicas.RemoteError(e, part.Number, err)
 		case err == nil: // a new leader that does not know the end yet can still serve the read
 			rep.NoteLeaderOffsets(reported)
 			offsets, ok = rep.CaughtUp(reported)
@@ -77,8 +80,8 @@ func (b *Broker) readNearest(ctx context.Context, leader *forward.Client, e *top
 // mayDifferByCompaction reports whether a read starts before the tail of a topic that is or was
 // compacted. Each replica compacts on its own schedule. A reader that got a key's old value from one
 // replica could miss the tombstone on another, and a record that the leader has removed would reappear.
-func mayDifferByCompaction(e *topicEntry, req ReadRequest) bool {
-	return e.limits.EverCompacted() && (req.Known == nil || req.Offset < req.Known.HighWatermark)
+func mayDifferByCompaction(e *hosted.TopicEntry, req ReadRequest) bool {
+	return e.Limits.EverCompacted() && (req.Known == nil || req.Offset < req.Known.HighWatermark)
 }
 
 // caughtUp is Replica.CaughtUp for a follower and offsets that may be nil.
@@ -89,15 +92,7 @@ func caughtUp(rep *replica.Replica, known *partition.Offsets) (partition.Offsets
 	return rep.CaughtUp(*known)
 }
 
-// inSyncFollower returns this node's replica if it is open and an in-sync follower, or else nil.
-func (b *Broker) inSyncFollower(part *partitionEntry) *replica.Replica {
-	if s := part.state.Load(); s.Leader == b.o.Node || s.Leader == 0 || !b.inSync(s) || part.corrupt.Load() {
-		return nil
-	}
-	return part.replica.Load()
-}
-
-func (b *Broker) readFollower(e *topicEntry, rep *replica.Replica, req ReadRequest) (ReadResult, error) {
+func (b *Broker) readFollower(e *hosted.TopicEntry, rep *replica.Replica, req ReadRequest) (ReadResult, error) {
 	res, err := rep.ReadAsFollower(replica.FollowerRead{
 		From: req.Offset, MaxBytes: req.MaxBytes, Isolation: req.Isolation, Stream: req.Stream, ListAborted: req.ListAborted,
 	})
@@ -110,5 +105,72 @@ func (b *Broker) readFollower(e *topicEntry, rep *replica.Replica, req ReadReque
 	}
 	b.o.Metrics.Read.Add(size)
 	b.o.Metrics.FollowerRead.Add(size)
-	return ReadResult{TopicID: e.topic.ID, Batches: res.Batches, Stream: res.Stream, Offsets: res.Offsets, Aborted: res.Aborted}, nil
+	return ReadResult{TopicID: e.Topic.ID, Batches: res.Batches, Stream: res.Stream, Offsets: res.Offsets, Aborted: res.Aborted}, nil
+}
+
+// A Kafka consumer that names its rack reads from a follower in that rack (KIP-392). The leader
+// chooses the follower with PreferredReplica. The follower checks with FollowerOffsets that it may
+// serve the consumer, and reads with ReadReplica. A node of a release without follower reads is
+// never chosen, because no rack is stored while such a node may be in the cluster.
+
+// PreferredReplica returns the follower that a consumer in a rack should read an offset from, or 0
+// if the consumer should stay here. It is the most caught-up in-sync follower in that rack that
+// has the offset, is alive, and has an address for the listener of ctx. Only a leader outside the
+// rack chooses one.
+func (l *LedLogs) PreferredReplica(ctx context.Context, topic string, p int32, offset int64, rack string) NodeID {
+	b := l.b
+	if rack == "" || b.nodes.Rack(b.o.Node) == rack || !b.meta.HasController() {
+		return 0
+	}
+	e, part, err := b.cache.Partition(topic, p)
+	if err != nil {
+		return 0
+	}
+	rep := part.Replica()
+	if rep == nil {
+		return 0
+	}
+	for _, id := range rep.FollowersWith(offset) {
+		if b.nodes.Rack(id) == rack && b.nodes.ServesKafka(id, ViaOf(ctx)) {
+			b.replicas.NoteRedirect(e, part, id)
+			return id
+		}
+	}
+	return 0
+}
+
+// OtherLeader returns a partition's leader, or 0 if that is this node or there is none.
+func (l *LedLogs) OtherLeader(topic string, p int32) NodeID {
+	if info, err := l.b.replicas.PartitionState(topic, p); err == nil && info.Leader != l.b.o.Node {
+		return info.Leader
+	}
+	return 0
+}
+
+// FollowerOffsets returns the offsets of this node's replica, if it is an in-sync follower that
+// may serve a consumer in a rack. That must be the rack of this node.
+func (l *LedLogs) FollowerOffsets(topic string, p int32, rack string) (_ partition.Offsets, ok bool) {
+	b := l.b
+	_, part, err := b.cache.Partition(topic, p)
+	if err != nil || rack == "" || b.nodes.Rack(b.o.Node) != rack || !b.meta.HasController() {
+		return partition.Offsets{}, false
+	}
+	rep := b.replicas.InSyncFollower(part)
+	if rep == nil {
+		return partition.Offsets{}, false
+	}
+	return rep.FollowerOffsets()
+}
+
+// FollowerEpochEnd is LeaderEpochEnd for the log of a follower, which may end before the leader's.
+func (l *LedLogs) FollowerEpochEnd(topic string, p, epoch int32) (partition.EpochEnd, error) {
+	e, rep, err := l.b.open(topic, p)
+	if err != nil {
+		return partition.EpochEnd{}, err
+	}
+	end, err := rep.FollowerEpochEnd(epoch)
+	if err != nil {
+		return partition.EpochEnd{}, l.b.replicas.Explain(e, p, fmt.Errorf("epoch end of %s/%d: %w", topic, p, err))
+	}
+	return end, nil
 }

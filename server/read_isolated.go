@@ -5,87 +5,50 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/confirm"
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )
-
-// A node that has lost the controller does not learn that a partition has a new leader. It cannot
-// tell whether it is cut off or the cluster has no quorum, and in the second case it must keep
-// serving. So it asks the replicas that could have been elected.
-
-// connectivity is the part of *cluster.Cluster that reports which nodes are reachable.
-type connectivity interface {
-	Isolated() bool
-	IsolatedFor() time.Duration
-	Silent(NodeID) bool
-}
 
 // errSilentLeader fails a request without the wait for a failover, which would have happened by now.
 var errSilentLeader = fmt.Errorf("%w: the leader does not respond to this node; retry at another node", ErrNoLeader)
 
 // Isolated reports whether this node has lost contact with the controller, and so would not learn
 // that another node leads its partitions.
-func (l *LedLogs) Isolated() bool { return l.b.isolated() }
-
-func (b *Broker) isolated() bool {
-	peers, ok := b.peers.(connectivity)
-	return ok && peers.Isolated() || b.meta.Status().Leader == 0
-}
-
-// CutOff reports whether this node has been isolated for longer than a failover of the controller takes.
-func (b *Broker) CutOff() bool { return b.isolatedFor() >= FailoverTime }
-
-func (b *Broker) isolatedFor() time.Duration {
-	if peers, ok := b.peers.(connectivity); ok {
-		return peers.IsolatedFor()
-	}
-	return 0
-}
-
-// Silent reports whether a node that is not fenced has stopped responding to this one.
-func (b *Broker) Silent(node NodeID) bool {
-	peers, ok := b.peers.(connectivity)
-	return ok && peers.Silent(node)
-}
-
-// isolatedChecks is the state of a partition's checks on an isolated node.
-type isolatedChecks struct {
-	rounds    confirmRounds // of checkNotReplaced
-	confirmed atomic.Int64  // isolatedFor when CheckLeader last succeeded
-}
+func (l *LedLogs) Isolated() bool { return l.b.nodes.Isolated() }
 
 // checkNotReplaced precedes a leader's response to a read. It returns ErrOffsetNotAvailable if this
 // node is isolated and another replica may be leading instead. A replica that refuses connections
 // is not running, so the last surviving node still serves what it leads.
-func (b *Broker) checkNotReplaced(ctx context.Context, e *topicEntry, part *partitionEntry) error {
-	if b.peers == nil || !b.isolated() {
+func (b *Broker) checkNotReplaced(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry) error {
+	if b.nodes.Peers == nil || !b.nodes.Isolated() {
 		return nil
 	}
-	rep, err := b.replicaOf(e, part)
+	rep, err := b.replicas.Open(e, part)
 	if err != nil {
 		return err
 	}
-	return part.watchState().isolated.rounds.join(ctx, func() error {
+	return part.WatchState().Isolated.Rounds.Join(ctx, func() error {
 		epoch, nodes, err := rep.Electable()
 		if err != nil {
 			return nil // the read reports that this node does not lead
 		}
-		if i := slices.IndexFunc(nodes, b.Silent); i >= 0 {
+		if i := slices.IndexFunc(nodes, b.nodes.Silent); i >= 0 {
 			return unconfirmedError(e, part, nodes[i])
 		}
-		ctx, cancel := context.WithTimeout(b.ctx, confirmTimeout)
+		ctx, cancel := context.WithTimeout(b.ctx, confirm.Timeout)
 		defer cancel()
 		var g errgroup.Group
 		for _, id := range nodes {
 			g.Go(func() error {
-				if err := b.peers.Leader(id).Confirm(ctx, rep.ID(), epoch); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+				if err := b.nodes.Peers.Leader(id).Confirm(ctx, rep.ID(), epoch); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
 					return unconfirmedError(e, part, id)
 				}
 				return nil
@@ -95,14 +58,14 @@ func (b *Broker) checkNotReplaced(ctx context.Context, e *topicEntry, part *part
 	})
 }
 
-func unconfirmedError(e *topicEntry, part *partitionEntry, by NodeID) error {
+func unconfirmedError(e *hosted.TopicEntry, part *hosted.PartitionEntry, by NodeID) error {
 	return fmt.Errorf("%s/%d: %w: the leader reaches no controller, and node %d did not confirm that it still leads; retry at another node",
-		e.topic.Name, part.number, partition.ErrOffsetNotAvailable, by)
+		e.Topic.Name, part.Number, partition.ErrOffsetNotAvailable, by)
 }
 
 // readablePartition is partition for a read.
-func (l *Local) readablePartition(ctx context.Context, id plog.ID) (*topicEntry, *partitionEntry, error) {
-	e, part, err := l.partition(id)
+func (l *Local) readablePartition(ctx context.Context, id plog.ID) (*hosted.TopicEntry, *hosted.PartitionEntry, error) {
+	e, part, err := l.b.cache.PartitionByID(id)
 	if err == nil {
 		err = l.b.checkNotReplaced(ctx, e, part)
 	}
@@ -114,22 +77,22 @@ func (l *Local) readablePartition(ctx context.Context, id plog.ID) (*topicEntry,
 // confirm its leadership. The client should then move to another node. While the node is CutOff,
 // Watch reports a change every second, so that its callers check again.
 func (b *Broker) CheckLeader(ctx context.Context, topic string, p int32) error {
-	if !b.CutOff() {
+	if !b.nodes.CutOff() {
 		return nil
 	}
-	e, part, err := b.cache.partition(topic, p)
+	e, part, err := b.cache.Partition(topic, p)
 	if err != nil {
 		return err
 	}
-	confirmed, now := &part.watchState().isolated.confirmed, b.isolatedFor()
+	confirmed, now := &part.WatchState().Isolated.Confirmed, b.nodes.IsolatedFor()
 	if age := now - time.Duration(confirmed.Load()); age >= 0 && age < watchInterval {
 		return nil
 	}
-	if part.state.Load().Leader == b.o.Node {
+	if part.State().Leader == b.o.Node {
 		err = b.checkNotReplaced(ctx, e, part) // does not wait for a silent replica
 	}
 	if err == nil {
-		limited, cancel := context.WithTimeout(ctx, confirmTimeout)
+		limited, cancel := context.WithTimeout(ctx, confirm.Timeout)
 		defer cancel()
 		_, err = callLeaderOf(limited, b, e, part, "confirm the leader of", &forward.Confirmed, struct{}{})
 	}

@@ -9,6 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -34,16 +36,16 @@ func (b *Broker) ListOffsets(ctx context.Context, list []PartitionOffsets, confi
 		if out.Known = false; out.Topic == "" {
 			continue
 		}
-		e, part, err := b.cache.partition(out.Topic, out.Partition)
+		e, part, err := b.cache.Partition(out.Topic, out.Partition)
 		if err != nil {
 			continue
 		}
-		switch leader := part.state.Load().Leader; {
-		case leader == b.o.Node && !confirm && !b.isolated():
+		switch leader := part.State().Leader; {
+		case leader == b.o.Node && !confirm && !b.nodes.Isolated():
 			out.Offsets, err = b.offsets(e, part)
 			out.Known = err == nil
-		case leader == b.o.Node || leader != 0 && b.peers != nil && !b.Silent(leader):
-			byLeader[leader] = append(byLeader[leader], offsetsTarget{logID(e.topic.ID, part.number), part, out})
+		case leader == b.o.Node || leader != 0 && b.nodes.Peers != nil && !b.nodes.Silent(leader):
+			byLeader[leader] = append(byLeader[leader], offsetsTarget{domain.LogID(e.Topic.ID, part.Number), part, out})
 		}
 	}
 	var wg sync.WaitGroup
@@ -59,7 +61,7 @@ func (b *Broker) ListOffsets(ctx context.Context, list []PartitionOffsets, confi
 
 type offsetsTarget struct {
 	id   plog.ID
-	part *partitionEntry
+	part *hosted.PartitionEntry
 	out  *PartitionOffsets
 }
 
@@ -81,7 +83,7 @@ func (b *Broker) queryOffsets(ctx context.Context, leader NodeID, q forward.Offs
 	if leader == b.o.Node {
 		return b.local.ListOffsets(ctx, q)
 	}
-	client := b.peers.Leader(leader)
+	client := b.nodes.Peers.Leader(leader)
 	list, err := client.ListOffsets(ctx, q)
 	switch {
 	case err == nil:
@@ -99,7 +101,7 @@ func (l *Local) ListOffsets(ctx context.Context, q forward.OffsetsQuery) []forwa
 	if q.Confirm {
 		return offsetsOfEach(ctx, q.IDs, l.Confirmed)
 	}
-	if l.b.isolated() { // each call asks other replicas
+	if l.b.nodes.Isolated() { // each call asks other replicas
 		return offsetsOfEach(ctx, q.IDs, l.Offsets)
 	}
 	list := make([]forward.ListedOffsets, len(q.IDs))
@@ -132,8 +134,8 @@ func offsetsOfEach(
 }
 
 // noteLeaderOffsets passes a response of the leader to this node's follower, if there is one.
-func (b *Broker) noteLeaderOffsets(part *partitionEntry, o partition.Offsets) {
-	if rep := b.inSyncFollower(part); rep != nil {
+func (b *Broker) noteLeaderOffsets(part *hosted.PartitionEntry, o partition.Offsets) {
+	if rep := b.replicas.InSyncFollower(part); rep != nil {
 		rep.NoteLeaderOffsets(o)
 	}
 }

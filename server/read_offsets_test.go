@@ -58,7 +58,7 @@ func TestListOffsetsMakesOneCallPerLeader(t *testing.T) {
 				other = calls
 			}
 			b := startBroker(t, nil, connect(t, other), func(m *soleMeta) Metadata { return m })
-			if _, err := b.propose(t.Context(), &meta.RegisterBroker{ID: 2, Incarnation: [16]byte{9}, Directory: [16]byte{8}}); err != nil {
+			if _, err := b.meta.Propose(t.Context(), &meta.RegisterBroker{ID: 2, Incarnation: [16]byte{9}, Directory: [16]byte{8}}); err != nil {
 				t.Fatal(err)
 			}
 			spec, list := TopicSpec{Name: "t", Assignment: [][]NodeID{{1}}}, []PartitionOffsets{{Topic: "t"}}

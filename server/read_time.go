@@ -5,8 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 
+	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/internal/timeblocks"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
@@ -39,7 +43,7 @@ type TimeQuery struct {
 // support from the leader. A replica on this node can tell that its result is a plain
 // record, which saves reading the batch a second time.
 func (b *Broker) RecordForTime(ctx context.Context, topic string, p int32, q TimeQuery) (offset, timestamp int64, ok bool, err error) {
-	e, part, err := b.cache.partition(topic, p)
+	e, part, err := b.cache.Partition(topic, p)
 	if err != nil {
 		return 0, 0, false, err
 	}
@@ -92,14 +96,14 @@ func (b *Broker) RecordForTime(ctx context.Context, topic string, p int32, q Tim
 		if req.MaxBytes == timeblocks.MinBytes && block.To < end {
 			block.Bytes = max(block.Bytes, req.MaxBytes) // the cost of the read: aborted batches are read, but not returned
 		}
-		req.Offset = e.times.of(p, isolation).Pass(res.Offsets.LeaderEpoch, block, q.Timestamp)
+		req.Offset = e.Times.Of(p, isolation).Pass(res.Offsets.LeaderEpoch, block, q.Timestamp)
 	}
 	return 0, 0, false, nil
 }
 
 // nearestOffsetForTime is OffsetForTime, in this node's follower if q allows that and the follower
 // has caught up. local is then the range that was searched, and otherwise nil.
-func (b *Broker) nearestOffsetForTime(ctx context.Context, e *topicEntry, part *partitionEntry, q TimeQuery) (
+func (b *Broker) nearestOffsetForTime(ctx context.Context, e *hosted.TopicEntry, part *hosted.PartitionEntry, q TimeQuery) (
 	m plog.TimeMatch, ok bool, local *partition.Offsets, err error,
 ) {
 	if rep, in, usable := b.timeFollower(e, part, q); usable {
@@ -107,28 +111,20 @@ func (b *Broker) nearestOffsetForTime(ctx context.Context, e *topicEntry, part *
 			return m, ok, &in, nil
 		}
 	}
-	if rep := part.replica.Load(); rep != nil && part.state.Load().Leader == b.o.Node && !b.isolated() {
+	if rep := part.Replica(); rep != nil && part.State().Leader == b.o.Node && !b.nodes.Isolated() {
 		if m, ok, err = rep.FindTime(q.Timestamp); err == nil { // otherwise OffsetForTime retries, or explains the error
 			return m, ok, nil, nil
 		}
 	}
-	offset, timestamp, ok, err := b.OffsetForTime(ctx, e.topic.Name, part.number, q.Timestamp)
+	offset, timestamp, ok, err := b.OffsetForTime(ctx, e.Topic.Name, part.Number, q.Timestamp)
 	return plog.TimeMatch{Offset: offset, Timestamp: timestamp}, ok, nil, err
 }
 
 // timeFollower returns this node's follower and its offsets, if it can serve q.
-func (b *Broker) timeFollower(e *topicEntry, part *partitionEntry, q TimeQuery) (*replica.Replica, partition.Offsets, bool) {
-	rep := b.inSyncFollower(part)
+func (b *Broker) timeFollower(e *hosted.TopicEntry, part *hosted.PartitionEntry, q TimeQuery) (*replica.Replica, partition.Offsets, bool) {
+	rep := b.replicas.InSyncFollower(part)
 	in, ok := caughtUp(rep, q.Known)
-	return rep, in, ok && !e.limits.EverCompacted()
-}
-
-// timeCaches holds what RecordForTime has learned about a topic's partitions.
-type timeCaches struct{ caches sync.Map }
-
-func (t *timeCaches) of(p int32, isolation partition.Isolation) *timeblocks.Cache {
-	cache, _ := t.caches.LoadOrStore([2]int32{p, int32(isolation)}, new(timeblocks.Cache))
-	return cache.(*timeblocks.Cache)
+	return rep, in, ok && !e.Limits.EverCompacted()
 }
 
 // logStartOf returns the log start offset that a trimmed-offset error carries.
@@ -179,4 +175,84 @@ func scanTimes(batches []byte, from, ts int64) (block timeblocks.Block, found *r
 		}
 	}
 	return block, nil, nil
+}
+
+// TimeLookup is a call of RecordForTime whose result ListRemoteTimes may fill in.
+type TimeLookup struct {
+	Topic     string
+	Partition int32
+	Query     TimeQuery // Before is ignored
+
+	Known             bool // the fields below are valid
+	Offset, Timestamp int64
+	Found             bool
+}
+
+// ListRemoteTimes runs the lookups that need another node, with one call to each leader. The
+// caller runs the others with RecordForTime. They include those that have failed, and those whose
+// leader runs an older release.
+func (b *Broker) ListRemoteTimes(ctx context.Context, list []TimeLookup) {
+	byLeader := map[NodeID][]timeTarget{}
+	for i := range list {
+		l := &list[i]
+		e, part, err := b.cache.Partition(l.Topic, l.Partition)
+		if err != nil || b.nodes.Peers == nil {
+			continue
+		}
+		leader := part.State().Leader
+		if _, _, local := b.timeFollower(e, part, l.Query); local || leader == 0 || leader == b.o.Node {
+			continue
+		}
+		q := forward.TimeQuery{ID: domain.LogID(e.Topic.ID, l.Partition), Timestamp: l.Query.Timestamp, From: l.Query.From, Isolation: l.Query.Isolation}
+		byLeader[leader] = append(byLeader[leader], timeTarget{q, l})
+	}
+	var wg sync.WaitGroup
+	for leader, targets := range byLeader {
+		wg.Go(func() { listTimesAt(ctx, b.nodes.Peers.Leader(leader), targets) })
+	}
+	wg.Wait()
+}
+
+type timeTarget struct {
+	query forward.TimeQuery
+	out   *TimeLookup
+}
+
+func listTimesAt(ctx context.Context, leader *forward.Client, targets []timeTarget) {
+	for chunk := range slices.Chunk(targets, forward.MaxTimeQueries) {
+		queries := make([]forward.TimeQuery, len(chunk))
+		for i, t := range chunk {
+			queries[i] = t.query
+		}
+		results, err := leader.ListTimes(ctx, queries)
+		if err != nil {
+			return
+		}
+		for i, res := range results {
+			out := chunk[i].out
+			out.Known, out.Offset, out.Timestamp, out.Found = res.Known, res.Offset, res.Timestamp, res.OK
+		}
+	}
+}
+
+// ListTimes implements forward.TimeLister.
+func (l *Local) ListTimes(ctx context.Context, queries []forward.TimeQuery) []forward.ListedTime {
+	list := make([]forward.ListedTime, len(queries))
+	if l.b.nodes.Isolated() { // RecordForTime might wait for a confirmation in each partition
+		return list
+	}
+	for i, q := range queries {
+		e, part, err := l.b.cache.PartitionByID(q.ID)
+		if err == nil {
+			_, err = l.b.offsets(e, part) // RecordForTime would wait for a leader
+		}
+		if err != nil {
+			continue
+		}
+		at := &list[i]
+		at.Offset, at.Timestamp, at.OK, err = l.b.RecordForTime(ctx, e.Topic.Name, part.Number,
+			TimeQuery{Timestamp: q.Timestamp, From: q.From, Isolation: q.Isolation})
+		at.Known = err == nil
+	}
+	return list
 }

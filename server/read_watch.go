@@ -2,35 +2,17 @@ package server
 
 import (
 	"context"
-	"sync"
 	"time"
 
+	"github.com/chroniklog/chronik/server/internal/hosted"
+	"github.com/chroniklog/chronik/server/internal/wake"
+	"github.com/chroniklog/chronik/server/internal/watch"
 	"github.com/chroniklog/chronik/server/replica"
 )
 
 // watchInterval is how often a watch checks its source and drops its shared reads. It ends
 // after a whole interval without listeners, so that consecutive long polls reuse it.
 const watchInterval = time.Second
-
-// partitionWatch passes the changes of a partition to all of its readers on this node. It has
-// one subscription to the local replica, or else one long poll of the leader.
-type partitionWatch struct {
-	mu        sync.Mutex
-	listeners map[*func()]struct{}
-	running   bool // runWatch
-	used      bool // a listener has left during this interval
-
-	reads    sharedReads
-	isolated isolatedChecks
-}
-
-// watchState returns the partition's watch, which is allocated on first use.
-func (p *partitionEntry) watchState() *partitionWatch {
-	if p.watch.Load() == nil {
-		p.watch.CompareAndSwap(nil, new(partitionWatch))
-	}
-	return p.watch.Load()
-}
 
 // watchSource signals the changes of a partition.
 type watchSource struct {
@@ -50,104 +32,96 @@ type watchTarget struct {
 // leader, until cancel is called. Calls may be combined or spurious. changed must not block or
 // call the broker. Unlike Subscribe, Watch continues when a replica moves or falls behind.
 func (b *Broker) Watch(topic string, p int32, changed func()) (cancel func(), err error) {
-	e, part, err := b.cache.partition(topic, p)
+	e, part, err := b.cache.Partition(topic, p)
 	if err != nil {
 		return nil, err
 	}
-	w := part.watchState()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.running {
+	return part.WatchState().Listen(changed, func() {
 		// Subscribe before returning: the caller reads next, and must be notified of what it misses.
-		wake := make(chan struct{}, 1)
-		source := b.subscribeTo(b.currentTarget(e, part), e, part, wake)
-		w.running, w.listeners = true, make(map[*func()]struct{})
-		b.wg.Go(func() { b.runWatch(e, part, source, wake) })
-	}
-	w.listeners[&changed] = struct{}{}
-	w.reads.readers.Store(int32(len(w.listeners)))
-	return func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		delete(w.listeners, &changed)
-		w.reads.readers.Store(int32(len(w.listeners)))
-		w.used = true
-	}, nil
+		changes := make(chan struct{}, 1)
+		source := b.subscribeTo(b.currentTarget(e, part), e, part, changes)
+		b.wg.Go(func() { b.runWatch(e, part, source, changes) })
+	}), nil
 }
 
-func (b *Broker) currentTarget(e *topicEntry, part *partitionEntry) watchTarget {
+func (b *Broker) currentTarget(e *hosted.TopicEntry, part *hosted.PartitionEntry) watchTarget {
 	if rep := b.currentReplica(e, part); rep != nil {
 		return watchTarget{replica: rep}
 	}
-	return watchTarget{leaderEpoch: part.state.Load().LeaderEpoch, deleted: b.cache.topicByID(e.topic.ID) == nil}
+	return watchTarget{leaderEpoch: part.State().LeaderEpoch, deleted: b.cache.TopicByID(e.Topic.ID) == nil}
 }
 
 // currentReplica returns this node's replica if its high watermark follows the leader's, or nil.
-func (b *Broker) currentReplica(e *topicEntry, part *partitionEntry) *replica.Replica {
+func (b *Broker) currentReplica(e *hosted.TopicEntry, part *hosted.PartitionEntry) *replica.Replica {
 	// A follower that has lost the controller would not learn that it has left the ISR.
-	if s := part.state.Load(); s.Leader != b.o.Node && (!b.inSync(s) || b.isolated()) {
+	if s := part.State(); s.Leader != b.o.Node && (!b.replicas.InSync(s) || b.nodes.Isolated()) {
 		return nil
 	}
-	rep, err := b.replicaOf(e, part)
+	rep, err := b.replicas.Open(e, part)
 	if err != nil {
 		return nil // a read reports the error
 	}
 	return rep
 }
 
-func (b *Broker) subscribeTo(target watchTarget, e *topicEntry, part *partitionEntry, wake chan<- struct{}) watchSource {
+func (b *Broker) subscribeTo(target watchTarget, e *hosted.TopicEntry, part *hosted.PartitionEntry, changes chan<- struct{}) watchSource {
 	if target.replica != nil {
-		return watchSource{target, target.replica.Subscribe(wake)}
+		return watchSource{target, target.replica.Subscribe(changes)}
 	}
 	ctx, cancel := context.WithCancel(b.drained)
-	b.wg.Go(func() { b.watchRemote(ctx, e, part, wake) })
+	b.wg.Go(func() { b.watchRemote(ctx, e, part, changes) })
 	return watchSource{target, cancel}
 }
 
 // runWatch notifies the listeners, so that a commit cycle does not wait for thousands of them.
-func (b *Broker) runWatch(e *topicEntry, part *partitionEntry, source watchSource, wake chan struct{}) {
+func (b *Broker) runWatch(e *hosted.TopicEntry, part *hosted.PartitionEntry, source watchSource, changes chan struct{}) {
 	defer func() { source.cancel() }()
-	w, tick := part.watch.Load(), time.NewTicker(watchInterval)
+	w, tick := part.WatchState(), time.NewTicker(watchInterval)
 	defer tick.Stop()
 	for {
 		select {
-		case <-wake:
-			w.notify()
+		case <-changes:
+			w.Notify()
 		case <-tick.C:
-			if b.endInterval(w) {
+			if w.EndInterval(&b.sharedBytes) {
 				return
 			}
-			if b.CutOff() { // see CheckLeader
-				w.notify()
+			if b.nodes.CutOff() { // see CheckLeader
+				w.Notify()
 			}
 		case <-b.draining:
 			return
 		}
 		if target := b.currentTarget(e, part); target != source.target {
 			source.cancel()
-			source = b.subscribeTo(target, e, part, wake)
-			signal(wake)
+			source = b.subscribeTo(target, e, part, changes)
+			wake.Signal(changes)
 		}
 	}
 }
 
-func (w *partitionWatch) notify() {
-	w.reads.noteChange()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for changed := range w.listeners {
-		(*changed)()
+// ReadWatched is Read, without Wait, for a caller that watches the partition. Such callers share
+// their reads, so that a change costs one request to the leader, or one turn at the replica's lock.
+//
+// The result may lack a change of which Watch has yet to notify the caller, so it must not be the
+// first read of a response. If it is outdated, it may also lack earlier changes: it then has
+// batches, and the caller must read again after them.
+func (b *Broker) ReadWatched(ctx context.Context, req ReadRequest) (res ReadResult, outdated bool, err error) {
+	_, part, err := b.cache.Partition(req.Topic, req.Partition)
+	if err != nil {
+		return ReadResult{}, false, err
 	}
-}
-
-// endInterval drops the shared reads, and stops the watch if nobody has used it.
-func (b *Broker) endInterval(w *partitionWatch) (stopped bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.reads.clear(&b.sharedBytes)
-	if len(w.listeners) == 0 && !w.used {
-		w.running, w.listeners = false, nil
+	if err := b.CheckLeader(ctx, req.Topic, req.Partition); err != nil {
+		return ReadResult{}, false, err
 	}
-	w.used = false
-	return !w.running
+	w := part.Watched()
+	if w == nil {
+		res, err = b.Read(ctx, req)
+		return res, false, err
+	}
+	res, from, err := w.Reads.Read(ctx, req, &b.sharedBytes, b.Read)
+	if from != watch.OwnRead {
+		b.o.Metrics.Read.Add(float64(len(res.Batches)))
+	}
+	return res, from == watch.OutdatedRead, err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/server/txn"
@@ -55,7 +56,7 @@ func (b *Broker) Coordinate(c Coordinators) { b.admission.coordinators = c }
 
 // beginTransactional appends a batch that is part of a transaction to a replica
 // that this node leads.
-func (b *Broker) beginTransactional(ctx context.Context, e *topicEntry, rep *replica.Replica, r partition.BatchAppend,
+func (b *Broker) beginTransactional(ctx context.Context, e *hosted.TopicEntry, rep *replica.Replica, r partition.BatchAppend,
 ) (*replica.Pending, error) {
 	l, at := &b.admission, producerPartition{rep.ID(), r.Header.ProducerID}
 	l.mu.Lock()
@@ -100,7 +101,7 @@ func (b *Broker) newWaitingBatch(ctx context.Context, r partition.BatchAppend) (
 }
 
 // admit appends a producer's waiting batches in order, until none is left.
-func (b *Broker) admit(e *topicEntry, rep *replica.Replica, at producerPartition) {
+func (b *Broker) admit(e *hosted.TopicEntry, rep *replica.Replica, at producerPartition) {
 	l := &b.admission
 	for {
 		l.mu.Lock()
@@ -115,10 +116,10 @@ func (b *Broker) admit(e *topicEntry, rep *replica.Replica, at producerPartition
 		l.mu.Unlock()
 		pending, err := b.appendAdmitted(g.ctx, e, rep, g.r)
 		if cause := rejectionOf(pending, err); cause != nil {
-			b.noteRejected(at.id, e.topic.Name, batchSequence(&g.r.Header), g.r.Header.Count, cause) // before the next batch is checked
+			b.noteRejected(at.id, e.Topic.Name, batchSequence(&g.r.Header), g.r.Header.Count, cause) // before the next batch is checked
 		}
 		if pending, err = b.confirmAppend(g.ctx, e, rep, pending, err); err != nil {
-			g.resolve(partition.Appended{}, b.explain(e, at.id.Partition, err))
+			g.resolve(partition.Appended{}, b.replicas.Explain(e, at.id.Partition, err))
 			continue
 		}
 		b.wg.Go(func() { g.resolve(pending.Wait(g.ctx)) })
@@ -127,7 +128,7 @@ func (b *Broker) admit(e *topicEntry, rep *replica.Replica, at producerPartition
 
 // appendAdmitted appends a batch, and queries the coordinator whenever the partition requires
 // it. That can happen repeatedly, because a marker may arrive during the query.
-func (b *Broker) appendAdmitted(ctx context.Context, e *topicEntry, rep *replica.Replica, r partition.BatchAppend,
+func (b *Broker) appendAdmitted(ctx context.Context, e *hosted.TopicEntry, rep *replica.Replica, r partition.BatchAppend,
 ) (*replica.Pending, error) {
 	for {
 		pending, err := b.appendBatch(e, rep, r)
@@ -137,7 +138,7 @@ func (b *Broker) appendAdmitted(ctx context.Context, e *topicEntry, rep *replica
 		t := *r.Transaction
 		number, err := b.admission.coordinators.Admit(ctx, txn.Admission{
 			ID: t.ID, ProducerID: r.Header.ProducerID, Epoch: r.Header.ProducerEpoch, Add: t.Fresh,
-			Partitions: []txn.Partition{{Topic: e.topic.Name, Partition: rep.ID().Partition}},
+			Partitions: []txn.Partition{{Topic: e.Topic.Name, Partition: rep.ID().Partition}},
 		})
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrNotAdmitted, err)

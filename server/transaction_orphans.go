@@ -89,13 +89,13 @@ func (b *Broker) AbortOrphans(ctx context.Context) {
 // open transactions that it covered completely.
 func (b *Broker) orphanCandidates(before int64) (list []orphanCandidate, epochs map[plog.ID]int32) {
 	epochs = map[plog.ID]int32{}
-	for _, e := range b.cache.all() {
-		for _, n := range e.led {
-			r := e.partitions[n].replica.Load()
+	for _, e := range b.cache.All() {
+		for _, n := range e.Led {
+			r := e.Partitions[n].Replica()
 			if r == nil {
 				continue
 			}
-			epoch := e.partitions[n].state.Load().LeaderEpoch
+			epoch := e.Partitions[n].State().LeaderEpoch
 			open, err := r.OpenTransactions(maxOrphanCandidates)
 			if err != nil || len(open) == 0 {
 				continue // led elsewhere by now, or nothing is open
@@ -109,7 +109,7 @@ func (b *Broker) orphanCandidates(before int64) (list []orphanCandidate, epochs 
 				if len(list) == maxOrphanCandidates {
 					return list, epochs // the next check continues
 				}
-				list = append(list, orphanCandidate{replica: r, topic: e.topic.Name, open: open[i]})
+				list = append(list, orphanCandidate{replica: r, topic: e.Topic.Name, open: open[i]})
 			}
 			epochs[r.ID()] = epoch
 		}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/chroniklog/chronik/raft/meta"
 	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/hosted"
 	"github.com/chroniklog/chronik/server/telemetry"
 	"github.com/chroniklog/chronik/storage/plog"
 )
@@ -23,15 +25,15 @@ func (b *Broker) Trim(ctx context.Context, topic string, p int32, before int64) 
 
 // Trim implements forward.Local.
 func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart int64, err error) {
-	e, p, err := l.partition(id)
+	e, p, err := l.b.cache.PartitionByID(id)
 	if err != nil {
 		return 0, err
 	}
-	if err := l.b.checkNotInternal(e.topic.Name, "trim"); err != nil { // an older node forwards it unchecked
+	if err := l.b.checkNotInternal(e.Topic.Name, "trim"); err != nil { // an older node forwards it unchecked
 		return 0, err
 	}
 	end := l.startSpan(ctx, telemetry.ServedTrim, e, p)
-	rep, err := l.b.replicaOf(e, p)
+	rep, err := l.b.replicas.Open(e, p)
 	if err == nil {
 		logStart, err = rep.Trim(ctx, before)
 		if err != nil && !LeaderMoved(err) && !dependsOnLogState(err) { // only these are rejected before anything is deleted
@@ -46,27 +48,14 @@ func (l *Local) Trim(ctx context.Context, id plog.ID, before int64) (logStart in
 	return logStart, err
 }
 
-// Trimmed implements forward.Trimmer.
-func (l *Local) Trimmed(ctx context.Context, id plog.ID, start int64) error {
-	e, p, err := l.partition(id)
-	if err != nil {
-		return err
-	}
-	rep, err := l.b.replicaOf(e, p)
-	if err != nil {
-		return err
-	}
-	return rep.Trimmed(ctx, start)
-}
-
 // trimFollowers waits until no electable replica would serve records below start. Otherwise
 // the deleted records could reappear after a failover.
-func (b *Broker) trimFollowers(ctx context.Context, e *topicEntry, p *partitionEntry, start int64) error {
+func (b *Broker) trimFollowers(ctx context.Context, e *hosted.TopicEntry, p *hosted.PartitionEntry, start int64) error {
 	inSync := func(id NodeID) bool { // a deleted topic needs no trim
-		return slices.Contains(p.state.Load().ISR, id) && b.cache.topicByID(e.topic.ID) != nil
+		return slices.Contains(p.State().ISR, id) && b.cache.TopicByID(e.Topic.ID) != nil
 	}
-	err := b.callUntilDone(ctx, p.state.Load().ISR, inSync, "still has the records", func(ctx context.Context, c *forward.Client) error {
-		err := c.Trimmed(ctx, logID(e.topic.ID, p.number), start)
+	err := b.nodes.CallUntilDone(ctx, p.State().ISR, inSync, "still has the records", func(ctx context.Context, c *forward.Client) error {
+		err := c.Trimmed(ctx, domain.LogID(e.Topic.ID, p.Number), start)
 		if errors.Is(err, forward.ErrMalformed) { // an older node learns of the trim through replication
 			return nil
 		}
@@ -78,35 +67,34 @@ func (b *Broker) trimFollowers(ctx context.Context, e *topicEntry, p *partitionE
 	return b.recordTrim(ctx, e, p, start)
 }
 
-// trimOf describes the trim that moved a log's start to start. An empty log has no lastEpoch,
-// and gets the current leader epoch as an upper limit.
-func trimOf(start int64, lastEpoch int32, s *meta.Partition) meta.Trim {
-	if lastEpoch < 0 {
-		lastEpoch = s.LeaderEpoch
-	}
-	return meta.Trim{Offset: start, Epoch: lastEpoch}
-}
-
 // recordTrim stores a trim in the metadata if there are eligible replicas. They are usually
 // offline, and would bring the deleted records back if they were elected.
-func (b *Broker) recordTrim(ctx context.Context, e *topicEntry, p *partitionEntry, start int64) error {
+func (b *Broker) recordTrim(ctx context.Context, e *hosted.TopicEntry, p *hosted.PartitionEntry, start int64) error {
 	for {
-		s := p.state.Load()
-		own := b.describeLog(p, forward.LogQuery{ID: logID(e.topic.ID, p.number)})
-		trim := trimOf(start, own.LastEpoch, s)
+		s := p.State()
+		own := b.replicas.DescribeLog(p, forward.LogQuery{ID: domain.LogID(e.Topic.ID, p.Number)})
+		trim := hosted.TrimOf(start, own.LastEpoch, s)
 		if len(s.Eligible) == 0 || s.HasTrim(trim) {
 			return nil
 		}
-		err := b.proposeAndAwait(ctx, "record a trim", &meta.AlterPartition{
-			TopicID: e.topic.ID, Partition: p.number, Leader: b.o.Node, BrokerEpoch: b.Epoch(),
+		err := b.meta.ProposeAndAwait(ctx, "record a trim", &meta.AlterPartition{
+			TopicID: e.Topic.ID, Partition: p.Number, Leader: b.o.Node, BrokerEpoch: b.nodes.Epoch(),
 			LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch, ISR: s.ISR,
-			MinISR: int32(b.minISR(e, s)), Trim: trim,
+			MinISR: int32(b.replicas.MinISR(e, s)), Trim: trim,
 		})
 		if err == nil {
 			return nil
 		}
-		if !b.awaitChange(ctx) || p.state.Load() == s {
+		if !b.meta.AwaitChange(ctx) || p.State() == s {
 			return fmt.Errorf("%w: nodes %v still have the records: %v", ErrOutcomeUnknown, s.Eligible, err)
 		}
 	}
+}
+
+// checkNotInternal rejects a client's operation on the log of an internal topic.
+func (b *Broker) checkNotInternal(topic, op string) error {
+	if e, err := b.cache.Topic(topic); err == nil && e.Topic.Internal {
+		return fmt.Errorf("%s %q: %w: it is an internal topic", op, topic, ErrReservedTopic)
+	}
+	return nil
 }

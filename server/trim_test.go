@@ -29,9 +29,11 @@ func (f *follower) Trimmed(ctx context.Context, _ plog.ID, start int64) error {
 // connected are peers that can all be asked; there is one of them.
 type connected struct{ client *forward.Client }
 
-func (c *connected) Leader(NodeID) *forward.Client              { return c.client }
+func (c *connected) Leader(NodeID) *forward.Client { return c.client }
+
 func (*connected) Follow(plog.ID, NodeID, replication.Followed) {}
-func (*connected) Unfollow(plog.ID)                             {}
+
+func (*connected) Unfollow(plog.ID) {}
 
 // connect gives a client of a node that answers as local does.
 func connect(t *testing.T, local forward.Local) *connected {
@@ -80,7 +82,7 @@ func TestTrimWaitsForInSyncReplicasOnly(t *testing.T) {
 		t.Fatal("acknowledged though a replica has the records")
 	}
 	command(t, b, &meta.FenceBroker{ID: 2})
-	wait.Until(t, "node 1 is in sync alone", func() bool { return len(b.cache.topicByID(id).partitions[0].state.Load().ISR) == 1 })
+	wait.Until(t, "node 1 is in sync alone", func() bool { return len(b.cache.TopicByID(id).Partitions[0].State().ISR) == 1 })
 	if start, err := b.Trim(t.Context(), "t", 0, 2); err != nil || start != 2 {
 		t.Fatalf("%d, %v", start, err)
 	}
@@ -101,7 +103,7 @@ func ledWith2(t *testing.T, b *Broker) TopicID {
 	t.Helper()
 	id := TopicID{7}
 	command(t, b, &meta.CreateTopic{ID: id, Name: "t", Assignments: [][]NodeID{{1, 2}}})
-	wait.Until(t, "the topic is there", func() bool { return b.cache.topicByID(id) != nil })
+	wait.Until(t, "the topic is there", func() bool { return b.cache.TopicByID(id) != nil })
 	for i := range 3 {
 		done := make(chan error, 1)
 		go func() {

@@ -1,0 +1,354 @@
+package server
+
+import (
+	"context"
+
+	"github.com/chroniklog/chronik/raft"
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/restore"
+	"github.com/chroniklog/chronik/server/telemetry"
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// The methods in this file delegate to internal packages, whose comments have the details and errors.
+
+// CheckConfigChanges returns ErrInvalidConfig if AlterConfigs would reject the changes because a node of an older release could
+// not read them.
+func (b *Broker) CheckConfigChanges(ctx context.Context, changes map[string]*string) error {
+	return b.topics.CheckConfigChanges(ctx, changes)
+}
+
+// CreateTopic creates a topic, and waits until it is visible on every live node and all its partitions have a leader.
+func (b *Broker) CreateTopic(ctx context.Context, spec TopicSpec) (Topic, error) {
+	return b.topics.CreateTopic(ctx, spec)
+}
+
+// EnsureTopic is CreateTopic, except that it returns an existing topic unchanged, with created false.
+func (b *Broker) EnsureTopic(ctx context.Context, spec TopicSpec) (t Topic, created bool, err error) {
+	return b.topics.EnsureTopic(ctx, spec)
+}
+
+// DeleteTopic deletes a topic.
+func (b *Broker) DeleteTopic(ctx context.Context, name string) error {
+	return b.topics.DeleteTopic(ctx, name)
+}
+
+// AlterConfigs merges configs into a topic's.
+func (b *Broker) AlterConfigs(ctx context.Context, name string, configs map[string]*string) (Topic, error) {
+	return b.topics.AlterConfigs(ctx, name, configs)
+}
+
+// AddPartitions raises a topic's partition count.
+func (b *Broker) AddPartitions(ctx context.Context, name string, g Growth) (Topic, error) {
+	return b.topics.AddPartitions(ctx, name, g)
+}
+
+// EnsureInternalTopic returns an internal topic, and creates it if it does not exist.
+func (b *Broker) EnsureInternalTopic(ctx context.Context, spec TopicSpec) (Topic, error) {
+	return b.topics.EnsureInternalTopic(ctx, spec)
+}
+
+// Cluster describes the cluster from this node's metadata.
+func (b *Broker) Cluster() ClusterInfo { return b.cluster.Cluster() }
+
+// Quorum returns the controller's view of the metadata group, or ErrUnavailable if no controller responds.
+func (b *Broker) Quorum(ctx context.Context) (raft.Quorum, error) { return b.cluster.Quorum(ctx) }
+
+// Load returns the counters of every node, sorted by id.
+func (b *Broker) Load(ctx context.Context) []NodeLoad { return b.cluster.Load(ctx) }
+
+// Node describes one node of the cluster, or returns ErrUnknownNode.
+func (b *Broker) Node(id NodeID) (NodeInfo, error) { return b.cluster.Node(id) }
+
+// DrainNode moves partition leadership away from a node, which gets none until EndDrain.
+func (b *Broker) DrainNode(ctx context.Context, id NodeID, replicas bool, throttle int64) (NodeInfo, error) {
+	return b.cluster.DrainNode(ctx, id, replicas, throttle)
+}
+
+// EndDrain lets a node lead again.
+func (b *Broker) EndDrain(ctx context.Context, id NodeID) (NodeInfo, error) {
+	return b.cluster.EndDrain(ctx, id)
+}
+
+// RemoveNode unregisters a node and removes it from the metadata group.
+func (b *Broker) RemoveNode(ctx context.Context, id NodeID) error {
+	return b.cluster.RemoveNode(ctx, id)
+}
+
+// MoveController makes a node the controller, and returns once this node sees the change.
+func (b *Broker) MoveController(ctx context.Context, id NodeID) error {
+	return b.cluster.MoveController(ctx, id)
+}
+
+// ReassignThrottled is Reassign with a limit on the bytes per second that a node sends to new replicas until they are in sync
+// (0: no limit).
+func (b *Broker) ReassignThrottled(
+	ctx context.Context, topic string, p int32, replicas []NodeID, throttle int64,
+) (PartitionInfo, error) {
+	return b.cluster.ReassignThrottled(ctx, topic, p, replicas, throttle)
+}
+
+// CancelReassign reverts a reassignment that is in progress, and does nothing if there is none.
+func (b *Broker) CancelReassign(ctx context.Context, topic string, p int32) (PartitionInfo, error) {
+	return b.cluster.CancelReassign(ctx, topic, p)
+}
+
+// Moving estimates how many bytes must still be replicated before a node can drop the replicas that are being moved off it.
+func (b *Broker) Moving(ctx context.Context, leaving NodeID) (int64, error) {
+	return b.cluster.Moving(ctx, leaving)
+}
+
+// ElectPreferred moves the leadership of each partition to its first replica, if that is alive, in sync and not draining.
+func (b *Broker) ElectPreferred(ctx context.Context, topic string) (int, error) {
+	return b.cluster.ElectPreferred(ctx, topic)
+}
+
+// ElectLeader moves the leadership of one partition to its first replica, and waits until that is visible on this node.
+func (b *Broker) ElectLeader(ctx context.Context, topic string, p int32) error {
+	return b.cluster.ElectLeader(ctx, topic, p)
+}
+
+// Leave hands over this node's leaderships and removes it from all ISRs before a shutdown, and waits until the other nodes have
+// seen that.
+func (b *Broker) Leave(ctx context.Context) error { return b.cluster.Leave(ctx) }
+
+// PlanUnclean describes what ElectUnclean would do, and returns the same errors.
+func (b *Broker) PlanUnclean(ctx context.Context, topic string, p int32, leader NodeID) (UncleanPlan, error) {
+	return b.cluster.PlanUnclean(ctx, topic, p, leader)
+}
+
+// ElectUnclean makes a live replica the leader of a partition that has none, or whose leader waits for offline replicas, even
+// if its log is incomplete.
+func (b *Broker) ElectUnclean(ctx context.Context, topic string, p int32, leader NodeID) error {
+	return b.cluster.ElectUnclean(ctx, topic, p, leader)
+}
+
+// AlterNodeConfigs changes the configs of a node, or of AllNodes, at run time.
+func (b *Broker) AlterNodeConfigs(ctx context.Context, id NodeID, changes map[string]*string, validateOnly bool) error {
+	return b.cluster.AlterNodeConfigs(ctx, id, changes, validateOnly)
+}
+
+// PlanSpread returns what StartSpread would move now, and changes nothing.
+func (b *Broker) PlanSpread(ctx context.Context) (SpreadPlan, error) { return b.spreader.Plan(ctx) }
+
+// StartSpread has the controller spread every partition across racks, and balance replicas and preferred leaders across nodes.
+func (b *Broker) StartSpread(ctx context.Context, o SpreadOptions) (SpreadPlan, error) {
+	return b.spreader.Start(ctx, o)
+}
+
+// StopSpread ends a running spread.
+func (b *Broker) StopSpread(ctx context.Context) (SpreadStatus, error) { return b.spreader.Stop(ctx) }
+
+// SpreadStatus returns the progress of the running spread, and what is left to move.
+func (b *Broker) SpreadStatus(ctx context.Context) (SpreadStatus, error) {
+	return b.spreader.Status(ctx)
+}
+
+// BackupMetadata is the metadata at one moment, as this node knows it.
+func (b *Broker) BackupMetadata(ctx context.Context) (m BackupMetadata, err error) {
+	return b.restorer.BackupMetadata(ctx)
+}
+
+// BeginRestore marks the cluster as one that the backup of the given id is restored into, and takes over what its metadata says
+// beside topics.
+func (b *Broker) BeginRestore(ctx context.Context, id string, m BackupMetadata) (resumed bool, err error) {
+	return b.restorer.Begin(ctx, id, m)
+}
+
+// RestoreTopic makes a topic as it was, without records: RestorePartition brings them, and ElectUnclean ends the restoration of
+// a partition.
+func (b *Broker) RestoreTopic(ctx context.Context, t BackupTopic) (Topic, error) {
+	return b.restorer.RestoreTopic(ctx, t)
+}
+
+// EndRestore takes the mark away.
+func (b *Broker) EndRestore(ctx context.Context) error { return b.restorer.End(ctx) }
+
+// BeginRestorePartition prepares the log of a partition that is being restored for batches from start on, with what derives
+// from them and what came before, and tells where the log ends: above start, an interrupted restoration came that far.
+func (b *Broker) BeginRestorePartition(
+	ctx context.Context, topic string, p int32, start int64, state []byte,
+) (end int64, err error) {
+	return b.restorer.BeginPartition(ctx, topic, p, start, state)
+}
+
+// RestorePartition appends batches of a backup, as they are, and tells where the log ends when they are on disk.
+// partition.OffsetConflictError if they do not follow the end; what is there already is passed over.
+func (b *Broker) RestorePartition(ctx context.Context, topic string, p int32, batches []byte) (end int64, err error) {
+	return b.restorer.Append(ctx, topic, p, batches)
+}
+
+// EndRestorePartition has the replica that was given a partition's records lead it; the others copy it.
+func (b *Broker) EndRestorePartition(ctx context.Context, topic string, p int32, end int64) error {
+	return b.restorer.EndPartition(ctx, topic, p, end)
+}
+
+// Yield lets the leaders that a command will replace finish their appends in flight, so that none of those has an unknown
+// outcome.
+func (b *Broker) Yield(ctx context.Context, cmd meta.Command) { b.replicas.Yield(ctx, cmd) }
+
+// State returns the broker's gauges for a metrics scrape.
+func (b *Broker) State() telemetry.State { return b.replicas.State() }
+
+// LogSizes lists the logs on this node.
+func (b *Broker) LogSizes() (list []LogSize) { return b.replicas.LogSizes() }
+
+// DiskSpace returns the total and free bytes of the data directory's volume.
+func (b *Broker) DiskSpace() (total, free int64, err error) { return b.replicas.DiskSpace() }
+
+// Corrupt is the store's callback for a log whose synced data is unreadable.
+func (b *Broker) Corrupt(id plog.ID, _ error) { b.replicas.Corrupt(id) }
+
+// LogsCompared reports that the node has compared the logs that it had at its start, or has waited for the grace period.
+func (b *Broker) LogsCompared() bool { return b.replicas.LogsCompared() }
+
+// Recovering is the number of partitions whose logs are still being replayed after the start.
+func (b *Broker) Recovering() int { return b.replicas.Recovering() }
+
+// WaitingFor returns the replicas whose logs a partition's restarted leader must compare with its own before it serves.
+func (b *Broker) WaitingFor(topic TopicID, p int32, leaderEpoch int32) []NodeID {
+	return b.replicas.WaitingFor(topic, p, leaderEpoch)
+}
+
+// DescribeConfigs lists every config that a topic has, by name, with its effective value.
+func (b *Broker) DescribeConfigs(t Topic) []ConfigEntry { return b.replicas.DescribeConfigs(t) }
+
+// TopicLimits returns the limits for a topic's records and batches.
+func (b *Broker) TopicLimits(t Topic) TopicLimits { return b.replicas.TopicLimits(t) }
+
+// Partitions describes every partition of a topic.
+func (b *Broker) Partitions(ctx context.Context, topic string) ([]PartitionInfo, error) {
+	return b.replicas.Partitions(ctx, topic)
+}
+
+// Partition describes one partition.
+func (b *Broker) Partition(ctx context.Context, topic string, p int32) (PartitionInfo, error) {
+	return b.replicas.Partition(ctx, topic, p)
+}
+
+// PartitionStates describes a topic's partitions from the metadata alone, without offsets.
+func (b *Broker) PartitionStates(topic string) ([]PartitionInfo, error) {
+	return b.replicas.PartitionStates(topic)
+}
+
+// PartitionState is PartitionStates for one partition.
+func (b *Broker) PartitionState(topic string, p int32) (PartitionInfo, error) {
+	return b.replicas.PartitionState(topic, p)
+}
+
+// TopicStats returns the size of each topic.
+func (b *Broker) TopicStats(ctx context.Context, topics []Topic) []TopicStats {
+	return b.replicas.TopicStats(ctx, topics)
+}
+
+// Join connects the broker to its peers.
+func (b *Broker) Join(p Peers) { b.nodes.Join(p) }
+
+// AwaitLeader waits briefly before a request that failed with LeaderMoved is retried.
+func (b *Broker) AwaitLeader(ctx context.Context) bool { return b.nodes.AwaitLeader(ctx) }
+
+// NodeConfigs returns the configs that were set at run time for a node or for AllNodes.
+func (b *Broker) NodeConfigs(id NodeID) map[string]string { return b.nodes.NodeConfigs(id) }
+
+// Rack returns a node's rack from the metadata, or "" if it has none or is unknown.
+func (b *Broker) Rack(id NodeID) string { return b.nodes.Rack(id) }
+
+// Racks reports on the cluster's racks from this node's metadata.
+func (b *Broker) Racks() (r RackReport) { return b.nodes.Racks() }
+
+// Epoch returns this process's broker epoch, or 0 before it has registered.
+func (b *Broker) Epoch() uint64 { return b.nodes.Epoch() }
+
+// CutOff reports whether this node has been isolated for longer than a failover of the controller takes.
+func (b *Broker) CutOff() bool { return b.nodes.CutOff() }
+
+// Silent reports whether a node that is not fenced has stopped responding to this one.
+func (b *Broker) Silent(node NodeID) bool { return b.nodes.Silent(node) }
+
+// Secret returns the key that signs the values that nodes give to clients and accept back.
+func (b *Broker) Secret() (secret []byte) { return b.meta.Secret() }
+
+// MetadataChanged returns a channel that is closed after the next change of the metadata, such as a new topic, partition or
+// leader.
+func (b *Broker) MetadataChanged() <-chan struct{} { return b.meta.Changed() }
+
+// AllocateProducerID returns a producer id that has never been used in the cluster (Kafka's InitProducerId without a
+// transactional id).
+func (b *Broker) AllocateProducerID(ctx context.Context) (id int64, epoch int16, err error) {
+	return b.producers.Allocate(ctx)
+}
+
+// ProducerIDFor is ProducerID for a user's producer; user is as for KeyOwner.
+func (b *Broker) ProducerIDFor(ctx context.Context, user, name string) (int64, error) {
+	return b.producers.ForName(ctx, user, name)
+}
+
+// LocalData may be called before Start, with the same arguments.
+func (b *Broker) LocalData(m Metadata, store *plog.Store) LocalData {
+	return restore.NewLocalData(&b.o, m, store)
+}
+
+// KnownMetadata is BackupMetadata as far as this node knows it, for a cluster
+// that has lost its majority.
+func (b *Broker) KnownMetadata() (m BackupMetadata) {
+	return b.LocalData(b.meta.Metadata, b.store).KnownMetadata()
+}
+
+// Copy reads this node's own copy from an offset on, whoever leads and whether
+// its end was committed; from NoOffset only where it begins and ends.
+// ErrUnknownPartition if this node has none.
+func (b *Broker) Copy(topic string, p int32, from int64, maxBytes int) (c Copy, err error) {
+	return b.LocalData(b.meta.Metadata, b.store).Copy(topic, p, from, maxBytes)
+}
+
+// Reassign moves a partition to other replicas, listed with the preferred leader first. The
+// new replicas are added immediately, and the old ones are removed once the new ones are in
+// sync. It returns when the start of the move is visible on this node. Its errors are
+// ErrUnknownNode, ErrInvalidReplication, and ErrNodeState for a new replica on a node that is
+// down.
+func (b *Broker) Reassign(ctx context.Context, topic string, p int32, replicas []NodeID) (PartitionInfo, error) {
+	return b.cluster.ReassignThrottled(ctx, topic, p, replicas, 0)
+}
+
+// Upgraded reports whether every node of the cluster accepts ack tokens of version 2.
+func (b *Broker) Upgraded() (yes bool) { return b.meta.Allows(format.OrderedAcks) }
+
+// ExtendedCursors reports whether every node of the cluster accepts read cursors of version 2.
+func (b *Broker) ExtendedCursors() bool { return b.meta.Allows(format.ExtendedCursors) }
+
+// StoresOwners reports whether every node can read the owners of keys and transactions.
+func (b *Broker) StoresOwners() bool { return b.meta.Allows(format.Owners) }
+
+// ProducerID maps the name of an HTTP producer (the Producer-Id header) to its
+// producer id, which is the same on every node and for as long as the name is
+// used at least once in seven days.
+func (b *Broker) ProducerID(ctx context.Context, name string) (id int64, err error) {
+	return b.producers.ForName(ctx, "", name)
+}
+
+// QueueEntries may be called before Start.
+func (b *Broker) QueueEntries() *QueueEntries { return &b.entries.Queues }
+
+// SchemaEntries may be called before Start.
+func (b *Broker) SchemaEntries() *SchemaEntries { return &b.entries.Schemas }
+
+// JustDeleted reports whether this node has just seen the deletion of a topic. A Kafka
+// Metadata request for it must not auto-create it again.
+func (b *Broker) JustDeleted(name string) bool { return b.cache.DeletedRecently(name, b.o.Now()) }
+
+// Topic finds a topic by name.
+func (b *Broker) Topic(name string) (Topic, error) { return b.cache.DescribeTopic(name) }
+
+// TopicByID finds a topic by its UUID.
+func (b *Broker) TopicByID(id TopicID) (Topic, error) { return b.cache.DescribeTopicByID(id) }
+
+// TopicsVersion counts the topic changes that this node has seen. While it is unchanged, so
+// are the results of Topic, TopicByID and Topics.
+func (b *Broker) TopicsVersion() uint64 { return b.cache.CurrentVersion() }
+
+// Topics lists up to limit topics whose names have the prefix and sort after the given name.
+// more reports whether others follow.
+func (b *Broker) Topics(prefix, after string, limit int) (list []Topic, more bool) {
+	return b.cache.DescribeTopics(prefix, after, limit)
+}

@@ -1,0 +1,79 @@
+package domain
+
+import (
+	"log/slog"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/telemetry"
+)
+
+// Options configure a Broker. Node, Now, Logger and Metrics are required.
+type Options struct {
+	Node NodeID
+	// Incarnation is a random id of this process, and Directory one of the data directory.
+	Incarnation, Directory [16]byte
+	// HTTP, Kafka and Peer are the advertised addresses, host:port.
+	HTTP, Kafka, Peer string
+	// Listeners are the advertised addresses of the named listeners.
+	Listeners Listeners
+	// Rack is the node's failure domain; empty: none.
+	Rack string
+
+	Now     func() time.Time
+	Logger  *slog.Logger
+	Metrics *telemetry.Metrics
+	Tracer  trace.Tracer // nil: no spans
+
+	// Audited reserves AuditTopic.
+	Audited bool
+	// AutoCreate lets ResolveTopic create topics.
+	AutoCreate bool
+	// Partitions, Replication and MinInsync are the defaults of new topics.
+	// Replication 0 is min(3, members); MinInsync 0 follows the replication.
+	Partitions  int32
+	Replication int16
+	MinInsync   int16
+	// MaxPartitions limits the partitions of all topics together.
+	MaxPartitions int
+	// MaxBatchRecords and MaxDecompressed limit one batch.
+	MaxBatchRecords, MaxDecompressed int
+
+	// OrphanAge is how long a transaction may be open before the partition's leader checks that it
+	// still has a coordinator. The default of 16 minutes exceeds the longest transaction timeout.
+	OrphanAge time.Duration
+
+	// Mutation is for tests that check that other tests detect a bug.
+	Mutation Mutation
+	// Tuning is for tests that exceed internal limits.
+	Tuning Tuning
+}
+
+// Mutation disables safeguards of a broker, to check that tests then fail. The zero value is
+// the production broker, and no flag, variable or file of a node changes it.
+type Mutation struct {
+	// Unconfirmed lets a leader skip the check that no other leader has been elected.
+	Unconfirmed bool
+	// OldAssignment deletes a replica based on this node's metadata, which may be stale.
+	OldAssignment bool
+	// Partition applies to every partition.
+	Partition partition.Mutation
+}
+
+// Tuning lowers internal limits and timers so that a short test exceeds them. Zero
+// fields keep their defaults. No flag, variable or file of a node sets it.
+type Tuning struct {
+	// Partition are the limits of every partition.
+	Partition partition.Limits
+	// SnapshotBytes and SnapshotInterval are those of replica.Options.
+	SnapshotBytes    int64
+	SnapshotInterval time.Duration
+	// LogCheckGrace is how long a restarted leader waits for offline replicas that it does not require.
+	LogCheckGrace time.Duration
+	// AssumeCleanShutdown suspects no log after a crash, as if the metadata were as old as a stale disk.
+	AssumeCleanShutdown bool
+	// OrphanInterval is how often leaders look for orphaned transactions.
+	OrphanInterval time.Duration
+}

@@ -1,0 +1,38 @@
+// Package entries gives the queues and the schema registry access to their metadata entries.
+// Package server exports Queues and Schemas, so their exported methods are released API.
+package entries
+
+import (
+	"context"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/metalog"
+)
+
+// Nodes waits until every live node has applied an index; *nodes.Set implements it.
+type Nodes interface {
+	AwaitAllNodes(ctx context.Context, index uint64) error
+}
+
+// Set is the entries of a node.
+type Set struct {
+	Queues  Queues
+	Schemas Schemas
+}
+
+// New returns a Set that has no entries until Start.
+func New(log *metalog.Log, ns Nodes) *Set {
+	return &Set{Queues: Queues{meta: log, nodes: ns}, Schemas: Schemas{meta: log, nodes: ns}}
+}
+
+// Start makes the entries readable. The metadata must have caught up.
+func (s *Set) Start() {
+	s.Queues.start()
+	s.Schemas.start()
+}
+
+// Applied receives the events of each applied entry of the metadata log. It does not block.
+func (s *Set) Applied(events []meta.Event) {
+	s.Queues.applied(events)
+	s.Schemas.applied(events)
+}

@@ -1,0 +1,64 @@
+package hosted
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/partition"
+)
+
+// Explain adds what the partition can't know to its error: where the leader
+// can be reached, and why its replica was closed.
+func (h *Replicas) Explain(e *TopicEntry, p int32, err error) error {
+	var notLeader *partition.NotLeaderError
+	switch {
+	case errors.Is(err, domain.ErrOutcomeUnknown): // the errors below say that nothing was applied
+	case errors.As(err, &notLeader) && notLeader.Leader == 0 && notLeader.Resumed > 0:
+		// Who sent the append has to know how often this leader went on.
+		return fmt.Errorf("%s/%d: %w: %w", e.Topic.Name, p, domain.ErrNoLeader, notLeader)
+	case errors.As(err, &notLeader):
+		if info := h.partitionInfo(e, e.Partitions[p]); len(info.WaitingFor) > 0 {
+			return fmt.Errorf("%s/%d: %w: node %d has restarted and must compare its log with those on nodes %v; "+
+				"start them, or run an unclean election", e.Topic.Name, p, domain.ErrNoLeader, info.Leader, info.WaitingFor)
+		}
+		return fmt.Errorf("%s/%d: %w", e.Topic.Name, p, h.LeaderError(notLeader.Leader))
+	case errors.Is(err, partition.ErrClosed):
+		return h.GoneError(e)
+	}
+	return err
+}
+
+// LeaderError tells where the leader is.
+func (h *Replicas) LeaderError(leader domain.NodeID) error {
+	if leader == 0 {
+		return domain.ErrNoLeader
+	}
+	return &domain.NotLeaderError{Leader: leader, Addr: h.nodes.NodeAddress(leader).Http}
+}
+
+// GoneError tells why a replica is closed: its topic was deleted, or the
+// broker closes.
+func (h *Replicas) GoneError(e *TopicEntry) error {
+	if h.cache.TopicByID(e.Topic.ID) == nil {
+		return fmt.Errorf("%w: %q was deleted", domain.ErrUnknownTopic, e.Topic.Name)
+	}
+	return domain.ErrShuttingDown
+}
+
+// RemoteError translates the error of a forwarded request for this node's client.
+func (h *Replicas) RemoteError(e *TopicEntry, p int32, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case domain.LeaderMoved(err) && h.cache.TopicByID(e.Topic.ID) == nil:
+		return h.GoneError(e)
+	case errors.Is(err, forward.ErrUnreachable):
+		return fmt.Errorf("%s/%d: %w: %w", e.Topic.Name, p, domain.ErrNoLeader, err)
+	case errors.Is(err, partition.ErrClosed), errors.Is(err, domain.ErrShuttingDown):
+		// Only the leader is shutting down, so the client can wait here for the next one.
+		return fmt.Errorf("%s/%d: %w: its leader is shutting down", e.Topic.Name, p, domain.ErrNoLeader)
+	}
+	return h.Explain(e, p, err)
+}

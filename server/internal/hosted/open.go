@@ -1,0 +1,271 @@
+package hosted
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// Open returns the partition's replica, and opens it on first use. That creates the log,
+// which has no files until the first record, and loads the partition's state.
+func (h *Replicas) Open(e *TopicEntry, p *PartitionEntry) (*replica.Replica, error) {
+	if r := p.Replica(); r != nil {
+		return r, nil
+	}
+	p.mu.Lock()
+	r, err := h.openReplica(e, p)
+	p.mu.Unlock()
+	if err != nil {
+		return nil, fmt.Errorf("open %s/%d: %w", e.Topic.Name, p.Number, err)
+	}
+	h.applyLatestState(p)
+	return r, nil
+}
+
+// openReplica is called with p.mu held.
+func (h *Replicas) openReplica(e *TopicEntry, p *PartitionEntry) (*replica.Replica, error) {
+	if r := p.Replica(); r != nil {
+		return r, nil
+	}
+	if p.closed {
+		return nil, h.GoneError(e)
+	}
+	state := p.State()
+	if !slices.Contains(state.Replicas, h.o.Node) {
+		return nil, h.LeaderError(state.Leader)
+	}
+	if p.corrupt.Load() {
+		return nil, fmt.Errorf("%w: the replica on this node is corrupt", domain.ErrNoLeader)
+	}
+	if p.removing.Load() {
+		return nil, fmt.Errorf("%w: the replica on this node is being removed", domain.ErrNoLeader)
+	}
+	id := domain.LogID(e.Topic.ID, p.Number)
+	log, err := h.store.Create(id, logConfig(&e.Values), h.incarnation(id, state))
+	if err != nil {
+		return nil, err
+	}
+	r, err := replica.Open(h.ctx, replica.Options{
+		Topic: e.Topic.Name, ID: id, Log: log, Store: h.store, Node: h.o.Node,
+		Now: h.o.Now, Logger: h.o.Logger, Config: h.partitionConfig(e, state), Builders: h.builders,
+		OnProposal: func(*partition.Proposal) { h.isr.add(e, p) },
+		Mutation:   h.o.Mutation.Partition,
+
+		Limits: h.o.Tuning.Partition, SnapshotBytes: h.o.Tuning.SnapshotBytes, SnapshotInterval: h.o.Tuning.SnapshotInterval,
+	})
+	if err != nil {
+		return nil, err
+	}
+	h.applyState(p, r, state)
+	p.replica.Store(r)
+	return r, nil
+}
+
+// incarnation returns the incarnation with which to open a replica's log. An existing log
+// keeps its own, because the one in the metadata is shared by all replicas.
+func (h *Replicas) incarnation(id plog.ID, s *meta.Partition) uint32 {
+	if log, ok := h.store.Log(id); ok {
+		return log.Incarnation()
+	}
+	return s.Incarnation
+}
+
+// applyState gives the replica the role that the metadata assigns to it. p.mu must be held.
+func (h *Replicas) applyState(p *PartitionEntry, r *replica.Replica, s *meta.Partition) {
+	if p.applied == s {
+		return
+	}
+	p.applied = s
+	leader := s.Leader
+	if leader == h.o.Node && !p.check.mayLead(s) {
+		leader = 0
+	}
+	var trims []partition.EpochEnd
+	for _, t := range s.Trims {
+		trims = append(trims, partition.EpochEnd{Epoch: t.Epoch, End: t.Offset})
+	}
+	r.Apply(partition.Leadership{
+		Leader: leader, LeaderEpoch: s.LeaderEpoch, PartitionEpoch: s.PartitionEpoch,
+		Replicas: s.Replicas, ISR: s.ISR, Eligible: s.Eligible, Trims: trims,
+	})
+}
+
+// reapplyState is applyLatestState after the result of mayLead has changed.
+func (h *Replicas) reapplyState(p *PartitionEntry) {
+	p.mu.Lock()
+	p.applied = nil
+	if r := p.Replica(); r != nil && !p.closed {
+		h.applyState(p, r, p.State())
+	}
+	p.mu.Unlock()
+	h.applyLatestState(p)
+}
+
+// applyLatestState applies the latest metadata to an open replica, without waiting for one
+// that is being opened. The holder of p.mu calls it after unlocking, so a failed TryLock loses
+// no update.
+func (h *Replicas) applyLatestState(p *PartitionEntry) {
+	for p.mu.TryLock() {
+		s, r := p.State(), p.Replica()
+		if r != nil && !p.closed {
+			h.applyState(p, r, s)
+		}
+		p.mu.Unlock()
+		if p.State() == s {
+			return
+		}
+	}
+}
+
+// Assigned reports whether this node is one of the partition's replicas.
+func (h *Replicas) Assigned(s *meta.Partition) bool { return slices.Contains(s.Replicas, h.o.Node) }
+
+// InSync reports whether this node is in the partition's ISR.
+func (h *Replicas) InSync(s *meta.Partition) bool { return slices.Contains(s.ISR, h.o.Node) }
+
+// replicatedHere reports whether the partition has several replicas and this node is one of them.
+func (h *Replicas) replicatedHere(s *meta.Partition) bool {
+	return len(s.Replicas) > 1 && h.Assigned(s)
+}
+
+// reconcileLogs runs at startup. It applies each topic's configs to its logs on disk, so that
+// retention also works for unused partitions. It removes the logs of topics that were deleted,
+// and of replicas that were moved, while this node was down. The image must have caught up,
+// because a topic that it lacks counts as deleted.
+func (h *Replicas) reconcileLogs(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(closeParallel)
+	for _, id := range h.store.IDs() {
+		e := h.cache.TopicByID(id.Topic)
+		if e == nil || int(id.Partition) >= len(e.Partitions) {
+			g.Go(func() error {
+				h.o.Logger.Info("removing the log of a deleted topic", "topic_id", fmt.Sprintf("%x", id.Topic),
+					"partition", id.Partition)
+				return h.store.Delete(ctx, id)
+			})
+			continue
+		}
+		p := e.Partitions[id.Partition]
+		state := p.State()
+		if !h.Assigned(state) {
+			g.Go(func() error { return h.removeReplica(e, p) })
+			continue
+		}
+		_, err := h.store.Create(id, logConfig(&e.Values), h.incarnation(id, state))
+		if errors.Is(err, plog.ErrCorrupt) && h.replicatedHere(state) {
+			h.Corrupt(id)
+			continue
+		}
+		if err != nil {
+			return errors.Join(fmt.Errorf("adopt log of %s/%d: %w", e.Topic.Name, id.Partition, err), g.Wait())
+		}
+	}
+	return g.Wait()
+}
+
+// resumeCleanup opens the single-replica partitions whose retention or compaction
+// would otherwise wait for their first use: a log is cleaned only up to the watermark
+// that its replica last reported. They are opened one at a time, behind requests.
+func (h *Replicas) resumeCleanup() {
+	for _, id := range h.store.IDs() {
+		e, p, err := h.cache.PartitionByID(id)
+		log, ok := h.store.Log(id)
+		if err != nil || !ok || log.HighWatermark() >= log.EndOffset() {
+			continue
+		}
+		if s := p.State(); s.Leader != h.o.Node || h.replicatedHere(s) {
+			continue
+		}
+		r, err := h.Open(e, p)
+		if err == nil {
+			err = r.SaveSnapshot(h.ctx)
+		}
+		if h.ctx.Err() != nil {
+			return
+		}
+		if err != nil && h.cache.TopicByID(id.Topic) != nil {
+			h.o.Logger.Warn("retention and compaction wait for the next use of a partition",
+				"topic", e.Topic.Name, "partition", p.Number, "error", err)
+		}
+	}
+}
+
+// recoveryBytes is the replay above which a partition is opened at the start instead of
+// on first use. A clean shutdown leaves less, and less takes a few milliseconds.
+const recoveryBytes = 1 << 20
+
+// recoverPartitions opens, in the background, the replicas whose first request would wait
+// for a long replay.
+func (h *Replicas) recoverPartitions() {
+	var opens []func() error
+	for _, e := range h.cache.All() {
+		for _, p := range e.Partitions {
+			log, ok := h.store.Log(domain.LogID(e.Topic.ID, p.Number))
+			if !ok || !h.Assigned(p.State()) || log.BytesAfterState() < recoveryBytes {
+				continue
+			}
+			opens = append(opens, func() error {
+				// One broken partition must not keep the node unready. Its requests try again.
+				defer h.recovering.Add(-1)
+				if _, err := h.Open(e, p); err != nil && h.ctx.Err() == nil {
+					h.o.Logger.Warn("partition recovery failed", "topic", e.Topic.Name, "partition", p.Number, "error", err)
+				}
+				return nil
+			})
+		}
+	}
+	h.recovering.Store(int64(len(opens)))
+	h.wg.Go(func() {
+		var g errgroup.Group
+		g.SetLimit(rolesParallel)
+		for _, open := range opens {
+			g.Go(open)
+		}
+		_ = g.Wait() // errors are logged
+	})
+}
+
+// Recovering is the number of partitions whose logs are still being replayed after the start.
+func (h *Replicas) Recovering() int { return int(h.recovering.Load()) }
+
+// MaxBatchBytes is the size of the largest batch that this node can store.
+func (h *Replicas) MaxBatchBytes() int { return h.store.MaxBatchBytes() }
+
+// InSyncFollower returns this node's replica if it is open and an in-sync follower, or else nil.
+func (h *Replicas) InSyncFollower(part *PartitionEntry) *replica.Replica {
+	if s := part.State(); s.Leader == h.o.Node || s.Leader == 0 || !h.InSync(s) || part.corrupt.Load() {
+		return nil
+	}
+	return part.Replica()
+}
+
+// CheckDiskSpace rejects operations that grow the metadata while the disk is full. Deleting a
+// topic and altering configs can free space, so they do not call it.
+func (h *Replicas) CheckDiskSpace() error {
+	if h.store.DiskFull() {
+		return domain.ErrDiskFull
+	}
+	return nil
+}
+
+// Trimmed applies the leader's trim to this node's replica.
+func (h *Replicas) Trimmed(ctx context.Context, id plog.ID, start int64) error {
+	e, p, err := h.cache.PartitionByID(id)
+	if err != nil {
+		return err
+	}
+	rep, err := h.Open(e, p)
+	if err != nil {
+		return err
+	}
+	return rep.Trimmed(ctx, start)
+}

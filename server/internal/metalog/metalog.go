@@ -1,0 +1,124 @@
+// Package metalog is the broker's access to the metadata log. It proposes commands, translates their
+// errors, waits until the node's cache of topics reflects them, and reports which stored formats
+// the cluster's agreed version allows.
+package metalog
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/chroniklog/chronik/raft"
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/domain"
+)
+
+// Log wraps the metadata log of a node. Only Applied, Advance and Changed work before Open.
+type Log struct {
+	Metadata
+	o        *domain.Options
+	history  history // nil if Metadata keeps none
+	progress progress
+
+	applied     atomic.Uint64          // the index of the last entry that was passed to Applied
+	nodeChanges atomic.Uint64          // registrations, fencings and removals so far
+	mixedAt     atomic.Pointer[uint64] // nodeChanges when AwaitAllowed last timed out
+}
+
+// history is not part of Metadata, which is released and cannot grow.
+type history interface {
+	History(ctx context.Context, visit func(meta.Request, meta.Command)) error
+}
+
+var _ history = (*raft.Node)(nil)
+
+// New returns a Log without metadata.
+func New(o *domain.Options) *Log {
+	return &Log{o: o, progress: progress{changed: make(chan struct{})}}
+}
+
+// Open connects the Log to the metadata.
+func (l *Log) Open(m Metadata) {
+	l.Metadata = m
+	l.history, _ = m.(history)
+}
+
+// History visits the commands that this node's log still has, oldest first.
+func (l *Log) History(ctx context.Context, visit func(meta.Request, meta.Command)) error {
+	if l.history == nil {
+		return nil
+	}
+	return l.history.History(ctx, visit)
+}
+
+// Metadata is the broker's view of the metadata log; *raft.Node implements it.
+type Metadata interface {
+	// Propose waits until the command is applied, here or at the controller.
+	Propose(ctx context.Context, cmd meta.Command) (meta.Result, error)
+	// Await waits until what was applied at index is applied here.
+	Await(ctx context.Context, index uint64) error
+	// View reads the image under its read lock.
+	View(func(*meta.Image))
+	Status() raft.Status
+	// Quorum asks the controller how far the members have come.
+	Quorum(ctx context.Context) (raft.Quorum, error)
+	// Ready is closed once a leader is known and the image has caught up.
+	Ready() <-chan struct{}
+	Members
+}
+
+// Counts returns the number of topics and partitions in the cluster.
+func (l *Log) Counts() (topics, partitions int) {
+	l.View(func(img *meta.Image) { topics, partitions = img.Counts() })
+	return topics, partitions
+}
+
+// Secret returns the key that signs the values that nodes give to clients and accept back. The
+// caller must not modify it.
+func (l *Log) Secret() (secret []byte) {
+	l.View(func(img *meta.Image) { secret = img.ClusterInfo().Secret })
+	return secret
+}
+
+// Members changes the membership of the metadata group; *raft.Node implements it. Both methods
+// work on any node and are safe to retry.
+type Members interface {
+	// RemoveNode removes a node from the group.
+	RemoveNode(ctx context.Context, node domain.NodeID) error
+	// TransferController makes a voter the controller and waits until it is.
+	TransferController(ctx context.Context, node domain.NodeID) error
+}
+
+// Fenced reports whether the cluster considers a node down.
+func (l *Log) Fenced(id domain.NodeID) (fenced bool) {
+	l.View(func(img *meta.Image) {
+		n, ok := img.Broker(id)
+		fenced = !ok || n.Fenced
+	})
+	return fenced
+}
+
+// HasController is false if this node would not learn that it has left an ISR.
+func (l *Log) HasController() bool { return l.Status().Leader != 0 }
+
+// MemberIDs are the nodes of the metadata group, registered as brokers or not.
+func (l *Log) MemberIDs() (ids []domain.NodeID) {
+	l.View(func(img *meta.Image) {
+		for _, m := range img.Members() {
+			if !slices.Contains(ids, m.Node) {
+				ids = append(ids, m.Node)
+			}
+		}
+	})
+	return ids
+}
+
+// Registered lists the registered nodes.
+func (l *Log) Registered() (ids []domain.NodeID) {
+	l.View(func(img *meta.Image) {
+		for _, n := range img.Brokers() {
+			ids = append(ids, n.ID)
+		}
+	})
+	return ids
+}

@@ -1,0 +1,58 @@
+package metalog
+
+import (
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/server/internal/format"
+)
+
+// The spaces of the broker's metadata entries (meta.Entry). Their names are stored. Every release
+// replicates the entries of a space that it does not know, and otherwise ignores them.
+const (
+	// QueueSpace has one metadata entry for each queue. Package queue defines the values.
+	QueueSpace = "queues"
+	// QueueGuardSpace has one empty entry, whose version orders changes that involve several queues.
+	QueueGuardSpace = "queue-guard"
+	// SchemaSpace has the metadata entries of the schema registry. Package schema defines them.
+	SchemaSpace = "schemas"
+	// SchemaStateKey is the entry that every change of the registry writes, so its version orders them.
+	SchemaStateKey = "state"
+	// ListenersSpace has an entry for each node with listener names, TLS or push. They are not
+	// part of the registration, which older releases must be able to decode.
+	ListenersSpace = "listeners"
+	// CompactedSpace has an entry for each topic id whose cleanup.policy has changed to or from
+	// compact. Replicas that had compacted to different points stay different after such a change.
+	CompactedSpace = "compacted"
+	// LayoutsSpace has an entry for each topic id with the topic's former partition counts,
+	// separated by commas, the latest last. The names of its former partitioners are in the same
+	// list; older releases skip them.
+	LayoutsSpace = "partitions"
+	// OriginSpace holds the format.Origin of topic config values whose meaning differs between
+	// releases. Current stays true when the value is changed again, because a cluster's version
+	// never falls. That holds for one cluster only, so Current is stored with the cluster's id.
+	OriginSpace = format.OriginSpace
+	// WaitingSpace has an entry for each node that leads partitions but waits for the logs of
+	// other replicas, with a JSON list of those partitions.
+	WaitingSpace = "waiting"
+	// SpreadSpace has the request and the moves of a spread.
+	SpreadSpace = "spread"
+	// BarrierSpace never has an entry. Deleting one is a metadata write that changes nothing.
+	BarrierSpace = "barrier"
+	// RestoreSpace has the entry RestoreKey, with the backup's id, while a restore is in progress.
+	RestoreSpace = "restore"
+	RestoreKey   = "backup"
+)
+
+// OfThisCluster reports whether a space describes this cluster and its nodes. Its entries would be
+// wrong in another cluster, so they are neither backed up nor restored.
+func OfThisCluster(space string) bool {
+	return space == RestoreSpace || space == meta.VersionSpace || space == meta.FullSpace || space == meta.DownSpace ||
+		space == ListenersSpace || space == meta.RackSpace || space == SpreadSpace || space == auth.PolicySpace ||
+		space == CompactedSpace || space == QueueGuardSpace || space == WaitingSpace
+}
+
+// RestoreInProgress reports whether this node knows of a restore in progress.
+func (l *Log) RestoreInProgress() (yes bool) {
+	l.View(func(img *meta.Image) { _, yes = img.Entry(RestoreSpace, RestoreKey) })
+	return yes
+}

@@ -1,0 +1,239 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/forward"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/hosted"
+	"github.com/chroniklog/chronik/server/internal/outcome"
+	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/server/replica"
+	"github.com/chroniklog/chronik/storage/plog"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// BeginPartition prepares the log of a partition that is being restored
+// for batches from start on, with what derives from them and what came before,
+// and tells where the log ends: above start, an interrupted restoration came
+// that far. ErrNotRestoring if the partition has a leader already.
+func (rs *Restorer) BeginPartition(
+	ctx context.Context, topic string, p int32, start int64, state []byte,
+) (end int64, err error) {
+	e, part, err := rs.cache.Partition(topic, p)
+	if err != nil {
+		return 0, err
+	}
+	if err := rs.checkRestoredState(ctx, state); err != nil {
+		return 0, err
+	}
+	node, err := rs.receiver(e, part)
+	if err != nil {
+		return 0, err
+	}
+	if start > 0 || len(state) > 0 { // otherwise it only reads the end
+		defer endRestoreWrite(outcome.Start(ctx), &err)
+	}
+	if node == nil {
+		return rs.BeginLocal(ctx, domain.LogID(e.Topic.ID, p), start, state)
+	}
+	end, err = node.BeginRestore(ctx, domain.LogID(e.Topic.ID, p), start, state)
+	return end, rs.replicas.RemoteError(e, p, err)
+}
+
+// Append appends batches of a backup, as they are, and tells where
+// the log ends when they are on disk. partition.OffsetConflictError if they do
+// not follow the end; what is there already is passed over.
+func (rs *Restorer) Append(ctx context.Context, topic string, p int32, batches []byte) (end int64, err error) {
+	e, part, err := rs.cache.Partition(topic, p)
+	if err != nil {
+		return 0, err
+	}
+	if err := checkContiguous(batches); err != nil {
+		return 0, fmt.Errorf("restore %s/%d: %w", topic, p, err)
+	}
+	if err := rs.checkRestoredBatches(ctx, batches); err != nil {
+		return 0, err
+	}
+	node, err := rs.receiver(e, part)
+	if err != nil {
+		return 0, err
+	}
+	defer endRestoreWrite(outcome.Start(ctx), &err)
+	if node == nil {
+		return rs.AppendLocal(ctx, domain.LogID(e.Topic.ID, p), batches)
+	}
+	end, err = node.Restore(ctx, domain.LogID(e.Topic.ID, p), batches)
+	return end, rs.replicas.RemoteError(e, p, err)
+}
+
+// checkContiguous rejects an upload that is cut off or skips offsets, before any of it is written.
+func checkContiguous(batches []byte) error {
+	for next := int64(-1); len(batches) > 0; {
+		batch, rest, err := record.Split(batches)
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			err = record.ErrShort
+		}
+		if err != nil {
+			return err
+		}
+		h, err := record.ParseHeader(batch)
+		if err != nil {
+			return err
+		}
+		if next >= 0 && h.BaseOffset > next {
+			return fmt.Errorf("%w: offsets %d to %d are missing between two batches", record.ErrInvalid, next, h.BaseOffset-1)
+		}
+		next, batches = max(next, h.NextOffset()), rest
+	}
+	return nil
+}
+
+// endRestoreWrite marks a write as rejected if its error precedes any change of the log.
+func endRestoreWrite(w outcome.Write, err *error) {
+	causes := []error{domain.ErrNotRestoring, domain.ErrTooLarge, partition.ErrDiskFull, partition.ErrOffsetConflict, forward.ErrUnreachable}
+	if !errors.Is(*err, domain.ErrOutcomeUnknown) && slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(*err, cause) }) {
+		w.Rejected()
+	}
+}
+
+// checkRestoredState rejects a partition snapshot that some node could not read.
+// Its first byte is its version.
+func (rs *Restorer) checkRestoredState(ctx context.Context, state []byte) error {
+	if len(state) > 0 && state[0] > 3 {
+		return rs.checkRestoreAllowed(ctx, format.Owners, "Idempotency-Keys of users")
+	}
+	if len(state) > 0 && state[0] > 2 {
+		return rs.checkRestoreAllowed(ctx, format.Uploads, "idempotent uploads")
+	}
+	if len(state) > 0 && state[0] > 1 {
+		return rs.checkRestoreAllowed(ctx, format.Transactions, "transactions")
+	}
+	return nil
+}
+
+// checkRestoredBatches does the same for batches. The replica reports malformed ones.
+func (rs *Restorer) checkRestoredBatches(ctx context.Context, batches []byte) error {
+	transactional := false
+	for len(batches) > 0 {
+		batch, rest, err := record.Split(batches)
+		if err != nil {
+			break
+		}
+		if h, err := record.ParseHeader(batch); err == nil {
+			if partition.InUpload(&h) { // its version includes transactions
+				return rs.checkRestoreAllowed(ctx, format.Uploads, "idempotent uploads")
+			}
+			transactional = transactional || h.Transactional()
+		}
+		batches = rest
+	}
+	if transactional {
+		return rs.checkRestoreAllowed(ctx, format.Transactions, "transactions")
+	}
+	return nil
+}
+
+// EndPartition has the replica that was given a partition's records lead
+// it; the others copy it. Its log must end at end:
+// partition.OffsetConflictError.
+func (rs *Restorer) EndPartition(ctx context.Context, topic string, p int32, end int64) error {
+	have, err := rs.BeginPartition(ctx, topic, p, 0, nil)
+	if err != nil {
+		return err
+	}
+	op := fmt.Sprintf("finish the restore of %s/%d", topic, p)
+	if have != end {
+		return fmt.Errorf("%s: %w", op, &partition.OffsetConflictError{Expected: end, Current: have})
+	}
+	e, part, err := rs.cache.Partition(topic, p)
+	if err != nil {
+		return err
+	}
+	s := part.State()
+	if len(s.ISR) != 1 {
+		return fmt.Errorf("%s: %w", op, domain.ErrNotRestoring)
+	}
+	return rs.meta.ProposeAndAwait(ctx, op, &meta.ElectLeaders{TopicID: e.Topic.ID, Partition: p, Unclean: true, Leader: s.ISR[0]})
+}
+
+// receiver is the node that is given a partition's records, nil if it is this
+// one.
+func (rs *Restorer) receiver(e *hosted.TopicEntry, p *hosted.PartitionEntry) (*forward.Client, error) {
+	s := p.State()
+	switch {
+	case s.Leader != 0 || !s.Lost || len(s.ISR) != 1:
+		return nil, fmt.Errorf("%w: %s/%d is led by node %d", domain.ErrNotRestoring, e.Topic.Name, p.Number, s.Leader)
+	case s.ISR[0] == rs.o.Node:
+		return nil, nil
+	case rs.nodes.Peers == nil:
+		return nil, rs.replicas.LeaderError(s.ISR[0])
+	}
+	return rs.nodes.Peers.Leader(s.ISR[0]), nil
+}
+
+// restoredReplica is a replica that is given records, in the epoch that nobody
+// leads.
+type restoredReplica struct {
+	*replica.Replica
+	epoch int32
+}
+
+// restored finds the replica that is given records here, and its epoch.
+func (rs *Restorer) restored(id plog.ID) (e *hosted.TopicEntry, r restoredReplica, err error) {
+	e, p, err := rs.cache.PartitionByID(id)
+	if err != nil {
+		return nil, r, err
+	}
+	s := p.State()
+	if s.Leader != 0 || !s.Lost || len(s.ISR) != 1 || s.ISR[0] != rs.o.Node {
+		return nil, r, fmt.Errorf("%w: %s/%d is not being restored on this node", domain.ErrNotRestoring, e.Topic.Name, p.Number)
+	}
+	if err := rs.replicas.CheckDiskSpace(); err != nil {
+		return nil, r, fmt.Errorf("restore %s/%d: %w", e.Topic.Name, p.Number, err)
+	}
+	rep, err := rs.replicas.Open(e, p)
+	return e, restoredReplica{Replica: rep, epoch: s.LeaderEpoch}, err
+}
+
+// BeginLocal is BeginRestorePartition on the node that receives the records.
+func (rs *Restorer) BeginLocal(ctx context.Context, id plog.ID, start int64, state []byte) (end int64, err error) {
+	e, r, err := rs.restored(id)
+	if err != nil {
+		return 0, err
+	}
+	if err := rs.checkRestoredState(ctx, state); err != nil { // an older node forwards it unchecked
+		return 0, err
+	}
+	end, err = r.BeginRestore(ctx, r.epoch, start, state)
+	return end, rs.replicas.Explain(e, id.Partition, err)
+}
+
+// AppendLocal is RestorePartition on the node that receives the records.
+func (rs *Restorer) AppendLocal(ctx context.Context, id plog.ID, batches []byte) (end int64, err error) {
+	e, r, err := rs.restored(id)
+	if err != nil {
+		return 0, err
+	}
+	for rest := batches; len(rest) > 0; {
+		batch, after, err := record.Split(rest)
+		if err == nil && len(batch) > rs.replicas.MaxBatchBytes() {
+			err = fmt.Errorf("%w: a batch has %d bytes, and this node's limit is %d", domain.ErrTooLarge, len(batch), rs.replicas.MaxBatchBytes())
+		}
+		if err != nil {
+			return 0, fmt.Errorf("restore %s/%d: %w", e.Topic.Name, id.Partition, err)
+		}
+		rest = after
+	}
+	if err := rs.checkRestoredBatches(ctx, batches); err != nil { // an older node forwards them unchecked
+		return 0, err
+	}
+	end, err = r.Restore(ctx, r.epoch, batches)
+	return end, rs.replicas.Explain(e, id.Partition, err)
+}

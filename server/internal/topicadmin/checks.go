@@ -1,0 +1,91 @@
+package topicadmin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/server/internal/domain"
+	"github.com/chroniklog/chronik/server/internal/format"
+	"github.com/chroniklog/chronik/server/internal/metalog"
+	"github.com/chroniklog/chronik/server/topicconfig"
+)
+
+// CheckConfigChanges returns ErrInvalidConfig if AlterConfigs would reject the changes
+// because a node of an older release could not read them.
+func (a *Admin) CheckConfigChanges(ctx context.Context, changes map[string]*string) error {
+	return a.CheckConfigsAllowed(ctx, metalog.AlterConfig(domain.TopicID{}, changes).Set)
+}
+
+// CheckConfigsAllowed rejects topic configs that some node could not read.
+func (a *Admin) CheckConfigsAllowed(ctx context.Context, configs map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(configs)) {
+		needed := max(format.KafkaConfigs, format.Feature(topicconfig.Since(name)))
+		if format.NeedsKafkaConfigs(name, configs[name]) && !a.meta.AwaitAllowed(ctx, needed) {
+			return fmt.Errorf("%w: %s=%.128q: %s", domain.ErrInvalidConfig, name, configs[name], a.meta.ExplainUpgrade(ctx))
+		}
+	}
+	return nil
+}
+
+// checkPartitions validates a change of a topic's partition count.
+func (a *Admin) checkPartitions(from, to int32) error {
+	switch {
+	case to < 1 || to > meta.MaxPartitions:
+		return fmt.Errorf("%w: %d: expected 1 to %d", domain.ErrInvalidPartitions, to, meta.MaxPartitions)
+	case to < from:
+		return fmt.Errorf("%w: the topic has %d partitions, and the count cannot be reduced to %d", domain.ErrInvalidPartitions, from, to)
+	}
+	if _, total := a.meta.Counts(); a.o.MaxPartitions > 0 && total+int(to-from) > a.o.MaxPartitions {
+		return fmt.Errorf("%w: %d more would exceed --max-partitions=%d (there are %d)",
+			domain.ErrInvalidPartitions, to-from, a.o.MaxPartitions, total)
+	}
+	return nil
+}
+
+// checkAssignment validates an explicit assignment. Every partition needs the same number of
+// distinct, registered nodes.
+func checkAssignment(assignment [][]domain.NodeID, brokers []domain.NodeID) error {
+	rf := len(assignment[0])
+	if rf == 0 {
+		return fmt.Errorf("%w: partition 0 has no replica", domain.ErrInvalidReplication)
+	}
+	for p, replicas := range assignment {
+		if len(replicas) != rf {
+			return fmt.Errorf("%w: partition %d has %d replicas and partition 0 has %d",
+				domain.ErrInvalidReplication, p, len(replicas), rf)
+		}
+		for i, r := range replicas {
+			if slices.Contains(replicas[:i], r) {
+				return fmt.Errorf("%w: partition %d lists node %d twice", domain.ErrInvalidReplication, p, r)
+			}
+			if !slices.Contains(brokers, r) {
+				return fmt.Errorf("%w: partition %d lists node %d, which is not registered",
+					domain.ErrInvalidReplication, p, r)
+			}
+		}
+	}
+	return nil
+}
+
+// Reserves is ReservedTopic, plus AuditTopic if this broker uses it.
+func (a *Admin) Reserves(name string) bool {
+	return domain.ReservedTopic(name) || a.o.Audited && name == domain.AuditTopic
+}
+
+// CheckNewName validates the name of a topic that a client wants to create in this cluster.
+func (a *Admin) CheckNewName(ctx context.Context, name string) error {
+	if err := domain.CheckTopicName(name); err != nil {
+		return err
+	}
+	if a.Reserves(name) {
+		return fmt.Errorf("%w: %q is an internal topic", domain.ErrReservedTopic, name)
+	}
+	if strings.HasPrefix(name, "__") && !a.meta.AwaitAllowed(ctx, format.UnderscoreTopics) {
+		return fmt.Errorf(`%w: %q: older releases reserve names that begin with "__": %s`, domain.ErrReservedTopic, name, a.meta.ExplainUpgrade(ctx))
+	}
+	return nil
+}
