@@ -9,50 +9,48 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// MaxIdempotencyKey bounds an Idempotency-Key, in bytes.
+// MaxIdempotencyKey is the maximum length of an Idempotency-Key, in bytes.
 const MaxIdempotencyKey = 255
 
-// Verdict is the decision on an append. With neither Duplicate nor Err the
-// append goes on.
+// Verdict is the result of checking an append. Unless Final reports true, the caller stages the append.
 type Verdict struct {
-	// Duplicate: the append was applied before; Answer is its first answer.
+	// Duplicate is set if the append was already applied. Answer then holds the original result.
 	Duplicate bool
 	Answer    Appended
-	// Err refuses the append, which is then not applied.
+	// Err, if not nil, is the reason why the append is rejected.
 	Err error
-	// Cites is the high watermark at which the duplicate or the error may be
-	// answered; 0: at once.
+	// Cites is the offset that the high watermark must reach before the duplicate or the error is
+	// returned to the client. Zero means that it can be returned immediately.
 	Cites int64
-	// NeedKey: the condition's key is not in memory; look it up in the log
-	// and check again with what was found.
+	// NeedKey is set if the append has a condition on a key that is not in memory. The caller must
+	// look the key up in the log and repeat the check with the result.
 	NeedKey bool
-	// NeedCoordinator: the coordinator has to say that the batch's transaction is
-	// open; then check again.
+	// NeedCoordinator is set if the transaction coordinator must confirm that the batch's
+	// transaction is open. The caller then repeats the check.
 	NeedCoordinator bool
 }
 
-// Final tells whether the verdict is an answer, not a go-ahead.
+// Final reports whether the verdict stops the append from being staged.
 func (v *Verdict) Final() bool { return v.Duplicate || v.Err != nil || v.NeedKey || v.NeedCoordinator }
 
-func refuse(err error, cites int64) Verdict { return Verdict{Err: err, Cites: cites} }
+func reject(err error, cites int64) Verdict { return Verdict{Err: err, Cites: cites} }
 
-// CheckRecord decides on one record. now is the earliest that the time may be:
-// what has expired by it is not remembered. known is what a look-up in the log
-// found for the record's key, nil if there was none; it matters only for key
-// conditions. It changes nothing.
+// CheckRecord decides whether a record may be appended, without changing the state. now is the
+// earliest possible current time; entries that have expired by then are ignored. known is the
+// result of looking up the record's key in the log, or nil. Only key conditions use it.
 func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict {
-	if err := s.acceptsAt(now, a.Pin); err != nil {
-		return refuse(err, 0)
+	if err := s.checkLeaderAt(now, a.Pin); err != nil {
+		return reject(err, 0)
 	}
 	if err := s.validRecord(a); err != nil {
-		return refuse(err, 0)
+		return reject(err, 0)
 	}
 	if a.Producer != nil {
 		if v := s.checkSequence(now, a.Producer, 1, a.Rejected); v.Final() {
 			return v
 		}
-		if p := s.producers.byID[a.Producer.ID]; p != nil && p.first != NoOffset {
-			return refuse(ErrInTransaction, p.first+1)
+		if p := s.producers.byID[a.Producer.ID]; p != nil && p.txnFirst != NoOffset {
+			return reject(ErrInTransaction, p.txnFirst+1)
 		}
 	}
 	if a.IdempotencyKey != "" {
@@ -60,8 +58,8 @@ func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict
 			return v
 		}
 	}
-	if err := s.room(a.Acks); err != nil {
-		return refuse(err, 0)
+	if err := s.checkCapacity(a.Acks); err != nil {
+		return reject(err, 0)
 	}
 	if a.Cond == NoConditions {
 		return Verdict{}
@@ -72,14 +70,14 @@ func (s *State) CheckRecord(now int64, a *RecordAppend, known *KnownKey) Verdict
 	return s.checkKey(&a.Cond, a.Key, known)
 }
 
-// CheckBatch decides on one client batch, as CheckRecord does on a record. If a verdict
-// that is not final has Answer.Lines, only part of the batch is new: see KeepNew.
+// CheckBatch is like CheckRecord for a batch that a client built. If the verdict is not final and
+// has Answer.Lines, only part of the batch is new; see KeepNew.
 func (s *State) CheckBatch(now int64, a *BatchAppend) Verdict {
-	if err := s.acceptsAt(now, a.Pin); err != nil {
-		return refuse(err, 0)
+	if err := s.checkLeaderAt(now, a.Pin); err != nil {
+		return reject(err, 0)
 	}
 	if err := s.validBatch(a); err != nil {
-		return refuse(err, 0)
+		return reject(err, 0)
 	}
 	if a.Upload != nil {
 		if v, known := s.checkUpload(now, a); known {
@@ -102,8 +100,8 @@ func (s *State) CheckBatch(now int64, a *BatchAppend) Verdict {
 			return v
 		}
 	}
-	if err := s.room(a.Acks); err != nil {
-		return refuse(err, 0)
+	if err := s.checkCapacity(a.Acks); err != nil {
+		return reject(err, 0)
 	}
 	if a.Cond == NoConditions {
 		return Verdict{}
@@ -132,9 +130,8 @@ func (s *State) validRecord(a *RecordAppend) error {
 	return nil
 }
 
-// Size is what the record takes in a batch of its own, which max.message.bytes
-// bounds. It does not depend on the owner, whose bytes fit into what the estimates of the
-// record's and the header's lengths leave unused.
+// Size returns the size of a batch that holds only this record, for comparison with max.message.bytes. It
+// ignores the owner, whose bytes fit in the slack of the length estimates for the record and the header.
 func (a *RecordAppend) Size() int {
 	size := record.HeaderLen + record.RecordSize(a.Key, a.Value, a.Headers)
 	if a.IdempotencyKey != "" {
@@ -145,9 +142,9 @@ func (a *RecordAppend) Size() int {
 
 func (s *State) validBatch(a *BatchAppend) error {
 	h := &a.Header
-	known := int16(knownAttributes)
+	allowed := int16(knownAttributes)
 	if a.Upload != nil {
-		known |= MarkUpload // a batch that is sent again may have been marked
+		allowed |= MarkUpload // a retried batch may already carry the mark
 	}
 	switch {
 	case a.Upload != nil && (a.Upload.count != h.Count || h.ProducerID >= 0):
@@ -156,7 +153,7 @@ func (s *State) validBatch(a *BatchAppend) error {
 		return ErrTransactional
 	case len(a.Batch) != h.Size() || h.Count <= 0:
 		return fmt.Errorf("%w: the header does not describe the batch of %d bytes", ErrInvalidAppend, len(a.Batch))
-	case h.Attributes&^known != 0:
+	case h.Attributes&^allowed != 0:
 		return fmt.Errorf("%w: unknown batch attributes %#x", ErrInvalidAppend, uint16(h.Attributes))
 	case len(a.Batch) > s.cfg.MaxMessageBytes:
 		return fmt.Errorf("%w: the batch is %d bytes, max.message.bytes is %d",
@@ -178,9 +175,8 @@ func validSequence(p *ProducerSeq) error {
 	return nil
 }
 
-// enoughReplicas holds acks=all appends back while fewer than
-// min.insync.replicas committed members of the ISR could hold them.
-func (s *State) enoughReplicas(acks Acks) error {
+// checkMinISR rejects an acks=all append while the committed ISR is smaller than min.insync.replicas.
+func (s *State) checkMinISR(acks Acks) error {
 	if acks == AcksAll && len(s.isr.committed) < s.cfg.MinISR && !s.mutation.NoMinISR {
 		return fmt.Errorf("%w: %d in sync, min.insync.replicas is %d",
 			ErrNotEnoughReplicas, len(s.isr.committed), s.cfg.MinISR)
@@ -188,37 +184,36 @@ func (s *State) enoughReplicas(acks Acks) error {
 	return nil
 }
 
-// room refuses what could not be answered, or would grow the memory of keys
-// without bound while the watermark stands still.
-func (s *State) room(acks Acks) error {
+// checkCapacity rejects an append that could not be acknowledged because the ISR is too small, or
+// that would grow the key index past its limit while the high watermark is stalled.
+func (s *State) checkCapacity(acks Acks) error {
 	if len(s.keys.pending) >= s.keys.max && s.keys.pending[0].Offset >= s.hw {
 		return &ThrottledError{RetryAfter: time.Second}
 	}
-	return s.enoughReplicas(acks)
+	return s.checkMinISR(acks)
 }
 
 // checkConditions checks expect_offset and fence.
 func (s *State) checkConditions(c *Conditions) Verdict {
 	if c.Fence != nil && *c.Fence != s.fence.token {
-		return refuse(ErrFenced, s.fence.offset+1)
+		return reject(ErrFenced, s.fence.offset+1)
 	}
 	if c.ExpectOffset != NoOffset && c.ExpectOffset != s.end {
-		return refuse(&OffsetConflictError{Expected: c.ExpectOffset, Current: s.end}, s.end)
+		return reject(&OffsetConflictError{Expected: c.ExpectOffset, Current: s.end}, s.end)
 	}
 	return Verdict{}
 }
 
-// CheckFirst judges expect_offset and fence for the first record of a partition
-// that is still to be created.
+// CheckFirst checks expect_offset and fence for the first record of a partition that does not exist yet.
 func (c *Conditions) CheckFirst() error {
 	var empty State
 	v := empty.checkConditions(c)
 	return v.Err
 }
 
-// StageRecord gives the record that CheckRecord let pass its offset and
-// remembers what it means, as of now, the latest that the time may be.
-// timestamp is the one it is stored with.
+// StageRecord assigns the next offset to a record that passed CheckRecord, and updates the
+// producer, idempotency and key state. now is the latest possible current time, and timestamp is
+// the record's stored timestamp.
 func (s *State) StageRecord(now int64, a *RecordAppend, timestamp int64) (offset int64) {
 	offset = s.end
 	s.end++
@@ -236,13 +231,13 @@ func (s *State) StageRecord(now int64, a *RecordAppend, timestamp int64) (offset
 	return offset
 }
 
-// StageBatch gives the batch that CheckBatch let pass its offsets. now is the
-// latest that the time may be, timestamp the largest one of its records as
-// stored; keys is what HashKeys found in it, needed when IndexesKeys.
+// StageBatch assigns offsets to a batch that passed CheckBatch, and returns its base offset. now is
+// the latest possible current time, and timestamp is the batch's largest stored timestamp. keys is
+// the result of HashKeys for the batch; it is needed only if IndexesKeys reports true.
 func (s *State) StageBatch(now int64, h *record.Header, timestamp int64, keys []BatchKey) (base int64) {
 	base = s.end
 	s.end += int64(h.LastOffsetDelta) + 1
-	s.produced(now, h, span{base: base, count: h.Count, timestamp: timestamp})
+	s.trackProducer(now, h, span{base: base, count: h.Count, timestamp: timestamp})
 	if s.keys.active {
 		producer := record.NoProducerID
 		if h.Transactional() {
@@ -255,8 +250,8 @@ func (s *State) StageBatch(now int64, h *record.Header, timestamp int64, keys []
 	return base
 }
 
-// produced remembers a batch of a producer.
-func (s *State) produced(now int64, h *record.Header, b span) {
+// trackProducer updates the sequence window and the open transaction of the batch's producer.
+func (s *State) trackProducer(now int64, h *record.Header, b span) {
 	if h.ProducerID < 0 {
 		return
 	}
@@ -264,11 +259,11 @@ func (s *State) produced(now int64, h *record.Header, b span) {
 		s.producers.append(now, &ProducerSeq{ID: h.ProducerID, Epoch: h.ProducerEpoch, Seq: h.BaseSequence}, b)
 	}
 	if h.Transactional() {
-		s.begun(s.producers.touch(now, h.ProducerID, h.ProducerEpoch), b.base)
+		s.beginTxn(s.producers.markActive(now, h.ProducerID, h.ProducerEpoch), b.base)
 	}
 }
 
-// nextSequence is the sequence after count records from seq: it wraps at 2^31.
+// nextSequence returns the sequence that follows count records starting at seq. Sequences wrap at 2^31.
 func nextSequence(seq, count int32) int32 {
 	return int32((int64(seq) + int64(count)) & math.MaxInt32)
 }

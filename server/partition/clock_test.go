@@ -2,7 +2,7 @@ package partition
 
 import "testing"
 
-// One append at which the clock is two days ahead has nothing forgotten.
+// A single append with a clock that is two days ahead must not expire any entries.
 func TestWrongClockForgetsNothing(t *testing.T) {
 	s := leaderState(DefaultConfig(), Limits{})
 	put := func(now int64, key string, producer int64) Verdict {

@@ -6,25 +6,25 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Config is what of a topic's configuration a partition obeys.
+// Config holds the topic configs that affect a partition.
 type Config struct {
-	// MaxMessageBytes bounds a record batch as stored, and so one record with
-	// its overhead (max.message.bytes).
+	// MaxMessageBytes is the maximum size of a stored record batch (max.message.bytes). It
+	// therefore also limits a single record plus its overhead.
 	MaxMessageBytes int
 	// LogAppendTime replaces the clients' timestamps by the broker's
 	// (message.timestamp.type).
 	LogAppendTime bool
-	// Compression is the codec of the batches that a partition packs itself:
-	// compression.type, with "producer" and "uncompressed" meaning none.
-	// Batches that a client built are stored as they come here.
+	// Compression is the codec for batches that the partition builds from single records. It is
+	// compression.type, where "producer" and "uncompressed" mean none. The partition does not
+	// recompress batches that a client built.
 	Compression record.Codec
 	// MinISR is min.insync.replicas.
 	MinISR int
-	// Compact is set when cleanup.policy says compact: keys are required.
+	// Compact is set if cleanup.policy includes compact. Every record must then have a key.
 	Compact bool
 }
 
-// DefaultConfig is the configuration of a topic that sets nothing.
+// DefaultConfig returns the configuration of a topic without overrides.
 func DefaultConfig() Config {
 	return Config{MaxMessageBytes: 1048588, Compression: record.CodecNone, MinISR: 1}
 }
@@ -32,33 +32,31 @@ func DefaultConfig() Config {
 // DefaultIdempotencyTTL is the default of Limits.IdempotencyTTL.
 const DefaultIdempotencyTTL = 24 * time.Hour
 
-// Limits bounds what a partition remembers. Zero fields take the default.
+// Limits holds a partition's memory limits and timeouts. Zero fields take the default.
 type Limits struct {
-	// Producers is how many idempotent producers are remembered; the one that
-	// has been idle longest is forgotten first. Default 10,000.
+	// Producers is the maximum number of idempotent producers that are tracked. The one that has
+	// been idle longest is evicted first. Default 10,000.
 	Producers int
-	// ProducerIdle forgets producers that did not append for so long.
-	// Default 24 h.
+	// ProducerIdle is how long a producer's state is kept after its last append. Default 24 h.
 	ProducerIdle time.Duration
-	// IdempotencyKeys is how many Idempotency-Keys are remembered, oldest
-	// forgotten first. Default 100,000.
+	// IdempotencyKeys is the maximum number of Idempotency-Keys that are kept. The oldest is
+	// evicted first. Default 100,000.
 	IdempotencyKeys int
-	// IdempotencyTTL forgets an Idempotency-Key. Default 24 h.
+	// IdempotencyTTL is how long an Idempotency-Key is kept. Default 24 h.
 	IdempotencyTTL time.Duration
-	// UploadBytes limits the remembered manifests of uploads, oldest evicted first. A line
-	// takes about 5 bytes, a batch about 180 and its key. Default 24 MiB, with which a
-	// snapshot stays small enough to be sent to a follower.
+	// UploadBytes limits the total size of the upload manifests in memory; the oldest is evicted
+	// first. A line takes about 5 bytes, and a batch about 180 bytes plus its key. The default, 24
+	// MiB, keeps a snapshot small enough to send to a follower.
 	UploadBytes int
-	// Keys is how many keys of a compacted topic are held in memory; the
-	// others are looked up in the log. For who lists them, up to twice
-	// as many more are held for a while. Default 200,000 (about 12 MiB).
+	// Keys is the maximum number of a compacted topic's keys in the in-memory index; other keys are
+	// looked up in the log. While a client lists keys, up to twice as many more are cached
+	// temporarily (see KeyWindow). Default 200,000 (about 12 MiB).
 	Keys int
 	// FollowerLag is how long a follower may lag behind the log's end before
 	// the leader proposes to remove it from the ISR. Default 10 s.
 	FollowerLag time.Duration
 }
 
-// withDefaults fills what is zero.
 func (l Limits) withDefaults() Limits {
 	if l.Producers <= 0 {
 		l.Producers = 10_000

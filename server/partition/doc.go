@@ -23,6 +23,12 @@
 // queries for the end of the log fail with ErrOffsetNotAvailable, because the
 // previous leader may have committed more.
 //
+// # Time
+//
+// The wall clock may be wrong, so the caller tracks the earliest and the latest possible current
+// time. Entries are stamped with the latest and expired against the earliest, so that a wrong clock
+// does not expire a producer or an idempotency key too soon.
+//
 // # Derived state
 //
 // Producer windows, idempotency keys, upload manifests and the fence token are

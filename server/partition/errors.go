@@ -6,54 +6,51 @@ import (
 	"time"
 )
 
-// The conditions under which a partition refuses or fails a request. Match
-// them with errors.Is; the typed errors below carry the detail. Unless a
-// sentence says otherwise nothing was applied.
+// Errors that a partition returns. Match them with errors.Is; the typed errors below carry the
+// details. Unless its comment says otherwise, an error means that the request had no effect.
 var (
 	// ErrNotLeader: this node does not lead the partition; see NotLeaderError.
 	ErrNotLeader = errors.New("not the leader of the partition")
-	// ErrNotEnoughReplicas: acks=all, and fewer committed in-sync replicas
-	// than min.insync.replicas. Retryable.
+	// ErrNotEnoughReplicas: the append has acks=all, but the committed ISR is smaller than
+	// min.insync.replicas. Retryable.
 	ErrNotEnoughReplicas = errors.New("not enough in-sync replicas")
-	// ErrOutcomeUnknown: the wait ended before the answer. The append may
-	// have been applied or may yet be; retry with an idempotence token.
+	// ErrOutcomeUnknown: the wait ended before the result was known. The append may have been
+	// applied, or may still be. Retry with an idempotency key or a producer sequence.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
-	// ErrOffsetNotAvailable: a new leader does not know the end of the log
-	// yet: its watermark has not reached the start of its epoch (KIP-207).
-	// Retryable.
+	// ErrOffsetNotAvailable: a new leader does not yet know where the committed log ends, because
+	// its high watermark has not reached the start of its epoch (KIP-207). Retryable.
 	ErrOffsetNotAvailable = errors.New("offset is not available yet")
-	// ErrOffsetTrimmed: below the log's start; see OffsetTrimmedError.
+	// ErrOffsetTrimmed: the offset is below the log start offset; see OffsetTrimmedError.
 	ErrOffsetTrimmed = errors.New("offset was trimmed")
-	// ErrOffsetBeyondEnd: above the log's end; see OffsetBeyondEndError.
+	// ErrOffsetBeyondEnd: the offset is above the log end offset; see OffsetBeyondEndError.
 	ErrOffsetBeyondEnd = errors.New("offset is beyond the end of the log")
-	// ErrThrottled: too much is staged; see ThrottledError. Retryable.
+	// ErrThrottled: too many writes are waiting to be committed; see ThrottledError. Retryable.
 	ErrThrottled = errors.New("the partition has too many pending writes")
-	// ErrDiskFull: appends are refused before the disk is really full.
+	// ErrDiskFull: the disk is nearly full. Appends are rejected before space actually runs out.
 	ErrDiskFull = errors.New("disk is full")
-	// ErrClosed: the replica is closed. Retryable elsewhere.
+	// ErrClosed: this replica is closed. The request can be retried on another node.
 	ErrClosed = errors.New("replica is closed")
-	// ErrTransactional: control batches are written by the broker only,
-	// transactional ones by producers that have a transactional id.
+	// ErrTransactional: only the broker may write control batches, and only a producer with a
+	// transactional id may write transactional batches.
 	ErrTransactional = errors.New("transactional and control batches are not accepted here")
-	// ErrUnconfirmed: the coordinator has to be asked whether the batch's
-	// transaction is open. It does not leave the broker.
+	// ErrUnconfirmed: the transaction coordinator must first confirm that the batch's transaction
+	// is open. The broker handles this error and never returns it to a client.
 	ErrUnconfirmed = errors.New("transaction is not confirmed")
-	// ErrInTransaction: the producer has a transaction open here, of which the
-	// batch is not part (INVALID_TXN_STATE).
+	// ErrInTransaction: the append is not transactional, but its producer has an open transaction
+	// on this partition (INVALID_TXN_STATE).
 	ErrInTransaction = errors.New("the producer has an open transaction on this partition")
-	// ErrKeyInTransaction: a condition on a key that an open transaction has
+	// ErrKeyInTransaction: the append has a condition on a key that an open transaction has
 	// written. Retryable.
 	ErrKeyInTransaction = errors.New("an open transaction has written the key")
-	// ErrInvalidAppend: an argument out of its bounds; the text says which.
+	// ErrInvalidAppend: an argument is invalid or out of range; the error text names it.
 	ErrInvalidAppend = errors.New("invalid append")
-	// ErrNotCompacted: a key condition or look-up on a topic whose
-	// cleanup.policy does not say compact.
+	// ErrNotCompacted: a key condition or key lookup was used on a topic that is not compacted.
 	ErrNotCompacted = errors.New("topic is not compacted")
 
 	// ErrOffsetConflict: expect_offset is not the next offset; see
 	// OffsetConflictError.
 	ErrOffsetConflict = errors.New("offset conflict")
-	// ErrFenced: the fence token is not the partition's.
+	// ErrFenced: the request's fence token differs from the partition's.
 	ErrFenced = errors.New("fenced")
 	// ErrKeyPrecondition: the key's last offset is not the expected one; see
 	// KeyPreconditionError.
@@ -61,13 +58,12 @@ var (
 	// ErrSequenceGap: the producer's sequence is not the next one; see
 	// SequenceGapError (KIP-98: OUT_OF_ORDER_SEQUENCE_NUMBER).
 	ErrSequenceGap = errors.New("sequence gap")
-	// ErrDuplicateSequence: the sequence was appended so long ago that its
-	// offset is forgotten (more than 5 batches, or in other boundaries).
+	// ErrDuplicateSequence: the sequence was already appended, but its offset is unknown, because
+	// it is older than the producer's last 5 batches or was sent with different batch boundaries.
 	ErrDuplicateSequence = errors.New("sequence was appended before")
-	// ErrStaleEpoch: a newer epoch of the producer has appended
-	// (INVALID_PRODUCER_EPOCH).
+	// ErrStaleEpoch: the producer has already appended with a newer epoch (INVALID_PRODUCER_EPOCH).
 	ErrStaleEpoch = errors.New("stale producer epoch")
-	// ErrIdempotencyMismatch: the Idempotency-Key came with another body.
+	// ErrIdempotencyMismatch: the Idempotency-Key was already used with a different body.
 	ErrIdempotencyMismatch = errors.New("idempotency key was used with another body")
 
 	// ErrStaleLeaderEpoch: a replica's request carries an older leader epoch
@@ -80,23 +76,21 @@ var (
 	// ErrStaleBrokerEpoch: the request comes from an older incarnation of the
 	// broker (KIP-903).
 	ErrStaleBrokerEpoch = errors.New("stale broker epoch")
-	// ErrOldLife: the fetch may have been sent before the follower gave up the
-	// log that it tells of; see Fetch.Life.
+	// ErrOldLife: the fetch may describe a log that the follower has since discarded; see Fetch.Life.
 	ErrOldLife = errors.New("fetch from before the follower left")
 	// ErrNotReplica: the broker is not among the partition's replicas.
 	ErrNotReplica = errors.New("broker is not a replica of the partition")
 
-	// ErrSnapshot: a state snapshot can't be decoded. It is derived from the
-	// log: read the log again instead.
+	// ErrSnapshot: a state snapshot cannot be decoded. Rebuild the state by replaying the log.
 	ErrSnapshot = errors.New("corrupt partition state snapshot")
 )
 
-// NotLeaderError is ErrNotLeader with the leader that this node knows of.
+// NotLeaderError is ErrNotLeader with the current leader, as far as this node knows it.
 type NotLeaderError struct {
-	Leader int32 // node id, 0: none known
+	Leader int32 // node id, or 0 if unknown
 	Epoch  int32 // leader epoch
-	// Resumed is how often this node went on in the epoch after it had yielded, if
-	// it leads: what is pinned to it has to know. See Pin.
+	// Resumed is how many times this node, as leader, has resumed after a Yield in this epoch. The
+	// sender needs it to build a valid Pin; see PinSince.
 	Resumed int32
 }
 
@@ -110,7 +104,7 @@ func (e *NotLeaderError) Error() string {
 // Is matches ErrNotLeader.
 func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
 
-// OffsetTrimmedError is ErrOffsetTrimmed with the log's start.
+// OffsetTrimmedError is ErrOffsetTrimmed with the log start offset.
 type OffsetTrimmedError struct {
 	Offset, LogStart int64
 }
@@ -122,8 +116,8 @@ func (e *OffsetTrimmedError) Error() string {
 // Is matches ErrOffsetTrimmed.
 func (e *OffsetTrimmedError) Is(target error) bool { return target == ErrOffsetTrimmed }
 
-// OffsetBeyondEndError is ErrOffsetBeyondEnd with the high watermark: the
-// highest offset that a reader may ask for.
+// OffsetBeyondEndError is ErrOffsetBeyondEnd with the high watermark, which is the highest offset
+// that a reader should request.
 type OffsetBeyondEndError struct {
 	Offset, HighWatermark int64
 }
@@ -135,8 +129,8 @@ func (e *OffsetBeyondEndError) Error() string {
 // Is matches ErrOffsetBeyondEnd.
 func (e *OffsetBeyondEndError) Is(target error) bool { return target == ErrOffsetBeyondEnd }
 
-// ThrottledError is ErrThrottled with the time in which, at the rate of the
-// last commit cycles, half of what is staged will be on disk.
+// ThrottledError is ErrThrottled with a retry delay: the estimated time to write half of the staged
+// data to disk, at the rate of recent commit cycles.
 type ThrottledError struct {
 	RetryAfter time.Duration
 }
@@ -148,8 +142,7 @@ func (e *ThrottledError) Error() string {
 // Is matches ErrThrottled.
 func (e *ThrottledError) Is(target error) bool { return target == ErrThrottled }
 
-// OffsetConflictError is ErrOffsetConflict with the offset that the record
-// would have got.
+// OffsetConflictError is ErrOffsetConflict with the offset that the record would have received.
 type OffsetConflictError struct {
 	Expected, Current int64
 }
@@ -163,7 +156,7 @@ func (e *OffsetConflictError) Is(target error) bool { return target == ErrOffset
 
 // KeyPreconditionError is ErrKeyPrecondition with the key's last offset.
 type KeyPreconditionError struct {
-	Current int64 // of the live value; NoOffset: the key has none
+	Current int64 // offset of the key's live value, or NoOffset if it has none
 }
 
 func (e *KeyPreconditionError) Error() string {
@@ -176,10 +169,10 @@ func (e *KeyPreconditionError) Error() string {
 // Is matches ErrKeyPrecondition.
 func (e *KeyPreconditionError) Is(target error) bool { return target == ErrKeyPrecondition }
 
-// SequenceGapError is ErrSequenceGap with the sequence that would have fitted.
+// SequenceGapError is ErrSequenceGap with the expected and the received sequence number.
 type SequenceGapError struct {
 	Expected, Got int32
-	// Retriable: this node has rejected an earlier append, whose retry will close the gap.
+	// Retriable is set if this node rejected an earlier append, whose retry will close the gap.
 	Retriable bool
 }
 

@@ -2,36 +2,35 @@ package partition
 
 import "fmt"
 
-// MaxFenceToken bounds a fence token, in bytes.
+// MaxFenceToken is the maximum length of a fence token, in bytes.
 const MaxFenceToken = 255
 
-// fence is the partition's fence token, set by a control batch. The empty
-// token is no fence.
+// fence is the partition's fence token, set by a control batch. An empty token means no fence.
 type fence struct {
 	token  string
-	offset int64 // of the control record, NoOffset if none was ever written
+	offset int64 // offset of the control record, or NoOffset if none was ever written
 }
 
-// CheckFence decides on a change of the fence to token, which goes on only if
-// expect is nil or the current token.
+// CheckFence decides whether the fence token may be set to token. If expect is not nil, it must
+// equal the current token.
 func (s *State) CheckFence(token string, expect *string) Verdict {
 	if s.role != RoleLeader {
-		return refuse(s.notLeader(), 0)
+		return reject(s.notLeader(), 0)
 	}
 	if len(token) > MaxFenceToken {
-		return refuse(fmt.Errorf("%w: fence token of %d bytes, at most %d are allowed",
+		return reject(fmt.Errorf("%w: fence token of %d bytes, at most %d are allowed",
 			ErrInvalidAppend, len(token), MaxFenceToken), 0)
 	}
-	if err := s.enoughReplicas(AcksAll); err != nil {
-		return refuse(err, 0)
+	if err := s.checkMinISR(AcksAll); err != nil {
+		return reject(err, 0)
 	}
 	if expect != nil && *expect != s.fence.token {
-		return refuse(ErrFenced, s.fence.offset+1)
+		return reject(ErrFenced, s.fence.offset+1)
 	}
 	return Verdict{}
 }
 
-// StageFence gives the control record that sets the fence its offset.
+// StageFence sets the fence token and returns the offset assigned to its control record.
 func (s *State) StageFence(token string) (offset int64) {
 	offset = s.end
 	s.end++
@@ -39,6 +38,6 @@ func (s *State) StageFence(token string) (offset int64) {
 	return offset
 }
 
-// Fence is the current token, empty if there is none, and the offset of the
-// control record that set it, NoOffset if there is none.
+// Fence returns the current token and the offset of the control record that set it. If a token was
+// never set, it returns "" and NoOffset.
 func (s *State) Fence() (token string, offset int64) { return s.fence.token, s.fence.offset }

@@ -7,42 +7,40 @@ type Fetch struct {
 	Node        int32
 	BrokerEpoch uint64
 	LeaderEpoch int32
-	Offset      int64 // end of its log: what it wants next
-	Flushed     int64 // synced end of its log
-	// Life is the last one that the leader named to this follower before it
-	// sent the fetch. A follower that left the ISR, or was assigned anew, may have
-	// given up its log: what was under way then tells nothing of the next one.
+	Offset      int64 // the follower's log end offset, where the fetch starts
+	Flushed     int64 // end of the synced part of the follower's log
+	// Life echoes the log incarnation number that the leader last sent to this follower. A follower
+	// that left the ISR or was reassigned may have discarded its log. The leader then picks a new
+	// number, so that it can reject fetches that still describe the old log.
 	Life uint64
 }
 
-// EpochEnd is where the records of a leader epoch end in a log.
+// EpochEnd is the end offset of a leader epoch in a log.
 type EpochEnd struct {
-	Epoch int32 // -1: the log has no epoch so old
+	Epoch int32 // -1 if the log has no epoch at or below the requested one
 	End   int64
 }
 
-// FetchAnswer is the leader's answer, without the batches.
+// FetchAnswer is the leader's response to a Fetch, without the batches.
 type FetchAnswer struct {
 	HighWatermark int64
 	LogStart      int64
-	// Diverging, when not nil, tells that the follower's log is not a prefix
-	// of the leader's: it truncates by TruncateTo and sends no batch.
+	// Diverging is set if the follower's log is not a prefix of the leader's. The response then has
+	// no batches, and the follower truncates its log to the offset that TruncateTo returns.
 	Diverging *EpochEnd
-	// Advanced tells that the watermark moved.
+	// Advanced is set if this fetch advanced the leader's high watermark.
 	Advanced bool
-	// Owed, when not 0, is the offset of the saved state that the follower
-	// needs beside the batches: the log does not hold any more what that
-	// derives from.
+	// Owed, if not 0, is the offset of a state snapshot that the follower must also fetch, because
+	// the records that the state derives from were trimmed or compacted away.
 	Owed int64
-	// Traced are the appends among the batches whose traces are sampled, at
-	// most MaxTraced.
+	// Traced lists the appends in the batches that are sampled for tracing, at most MaxTraced.
 	Traced []Traced
-	// Life goes with ErrOldLife: what the next fetch has to carry.
+	// Life is set together with ErrOldLife. The follower must send it in its next Fetch.Life.
 	Life uint64
 }
 
-// CheckFetch decides whether a fetch may be served at all: ErrStaleLeaderEpoch,
-// ErrUnknownLeaderEpoch, ErrStaleBrokerEpoch, ErrNotReplica, NotLeaderError.
+// CheckFetch validates the epochs and the sender of a fetch. It can fail with ErrStaleLeaderEpoch,
+// ErrUnknownLeaderEpoch, ErrStaleBrokerEpoch, ErrNotReplica or NotLeaderError.
 func (s *State) CheckFetch(f *Fetch) error {
 	switch {
 	case f.LeaderEpoch < s.leaderEpoch:
@@ -59,25 +57,25 @@ func (s *State) CheckFetch(f *Fetch) error {
 	return nil
 }
 
-// Fetched takes a fetch at time now. last is the epoch of the follower's last
-// batch (-1: its log is empty), mine where the epoch not above it ends in this
-// leader's log. The batches to send begin at f.Offset. ErrOldLife: the follower
-// may not have this log any more; it has to be asked.
-func (s *State) Fetched(now int64, f *Fetch, last int32, mine EpochEnd) (FetchAnswer, error) {
+// Fetched handles a follower's fetch on the leader: it checks for divergence, records the follower's
+// progress and advances the high watermark. lastEpoch is the epoch of the follower's last batch, or -1
+// if its log is empty. local is the end, in the leader's log, of the largest epoch not above lastEpoch.
+// ErrOldLife means that the follower must fetch again with the returned Life.
+func (s *State) Fetched(now int64, f *Fetch, lastEpoch int32, local EpochEnd) (FetchAnswer, error) {
 	if err := s.CheckFetch(f); err != nil {
 		return FetchAnswer{}, err
 	}
 	a := FetchAnswer{LogStart: s.logStart}
-	if life := s.isr.follower(f.Node).life; life != 0 && f.Life != life {
-		a.Life = life
+	if incarnation := s.isr.follower(f.Node).incarnation; incarnation != 0 && f.Life != incarnation {
+		a.Life = incarnation
 		return a, ErrOldLife
 	}
-	apart := diverges(f, last, mine) && !s.mutation.NoTruncation
+	diverged := diverges(f, lastEpoch, local) && !s.mutation.NoTruncation
 	switch {
-	case apart && f.Offset <= s.logStart: // it has nothing that is worth keeping
+	case diverged && f.Offset <= s.logStart: // the follower has no records worth keeping
 		return a, &OffsetTrimmedError{Offset: f.Offset, LogStart: s.logStart}
-	case apart:
-		a.Diverging = &mine
+	case diverged:
+		a.Diverging = &local
 		a.HighWatermark = s.hw
 		return a, nil
 	case f.Offset < s.logStart:
@@ -86,53 +84,50 @@ func (s *State) Fetched(now int64, f *Fetch, last int32, mine EpochEnd) (FetchAn
 		return a, &OffsetBeyondEndError{Offset: f.Offset, HighWatermark: s.hw}
 	}
 	w := s.isr.follower(f.Node)
-	if last < 0 && f.Offset > s.logStart && w.flushed == unknownOffset && !slices.Contains(s.Electable(), f.Node) {
-		// Its empty log begins where another leader's was trimmed to, and lacks what this one has below.
+	if lastEpoch < 0 && f.Offset > s.logStart && w.flushed == unknownOffset && !slices.Contains(s.Electable(), f.Node) {
+		// The follower's empty log starts at a previous leader's log start, so it lacks our records
+		// below that.
 		return a, &OffsetTrimmedError{Offset: f.Offset, LogStart: s.logStart}
 	}
-	w.brokerEpoch = f.BrokerEpoch // another incarnation counts with what it has, not with what the last one had
+	w.brokerEpoch = f.BrokerEpoch // a restarted follower counts with the offsets that it reports now, even if lower
 	w.fetched, w.flushed = f.Offset, min(f.Flushed, f.Offset)
-	w.observe(now, s.end)
-	a.Advanced = s.advance()
+	w.updateLag(now, s.end)
+	a.Advanced = s.advanceLeaderHW()
 	a.HighWatermark = s.hw
 	return a, nil
 }
 
-// diverges tells whether a follower's log has records that the leader's has
-// not.
-func diverges(f *Fetch, last int32, mine EpochEnd) bool {
-	return last >= 0 && (mine.Epoch < last || mine.End < f.Offset)
+// diverges reports whether the follower's log has records that the leader's log does not have.
+func diverges(f *Fetch, lastEpoch int32, local EpochEnd) bool {
+	return lastEpoch >= 0 && (local.Epoch < lastEpoch || local.End < f.Offset)
 }
 
-// TruncateTo is where a follower cuts its log when its leader says that it
-// diverges: mine answers where the epoch not above d.Epoch ends in the
-// follower's own log, end is that log's end. The cut is never above end, and
-// never by the watermark (KIP-101, KIP-279). The follower then fetches from
-// there, with the epoch that it now ends in.
-func TruncateTo(d EpochEnd, mine EpochEnd, end int64) int64 {
-	if mine.Epoch < d.Epoch {
-		// The follower has nothing of that epoch: the leader's end of it says
-		// nothing of where they part.
-		return min(mine.End, end)
+// TruncateTo returns the offset to which a follower truncates after a Diverging response d. local
+// is the end, in the follower's log, of the largest epoch not above d.Epoch, and end is the
+// follower's log end offset. The result never exceeds end and does not depend on the high watermark
+// (KIP-101, KIP-279). The follower then fetches from that offset with its new last epoch.
+func TruncateTo(d EpochEnd, local EpochEnd, end int64) int64 {
+	if local.Epoch < d.Epoch {
+		// The follower has no records of d.Epoch, so d.End does not show where the logs diverge.
+		return min(local.End, end)
 	}
-	return min(d.End, mine.End, end)
+	return min(d.End, local.End, end)
 }
 
-// Followed takes the leader's answer on a follower whose log now ends at end:
-// its watermark is the leader's, as far as its own log is synced, and follows
-// with the next syncs: on an idle partition the leader does not tell it again.
-// It reports whether the watermark moved; it never moves back.
+// Followed applies the leader's fetch response on a follower, and reports whether the high
+// watermark advanced. The leader's high watermark is kept so that later syncs can advance toward
+// it, because the leader of an idle partition does not send it again.
 func (s *State) Followed(a *FetchAnswer) (advanced bool) {
 	if s.role != RoleFollower {
 		return false
 	}
-	s.told, s.matched = max(s.told, a.HighWatermark), true
-	return s.follow()
+	s.leaderHW, s.matched = max(s.leaderHW, a.HighWatermark), true
+	return s.advanceFollowerHW()
 }
 
-// follow moves a follower's watermark.
-func (s *State) follow() (advanced bool) {
-	hw := min(s.told, s.flushed)
+// advanceFollowerHW raises a follower's high watermark to the leader's, capped at the synced log end.
+func (s *State) advanceFollowerHW() (advanced bool) {
+	hw := min(s.leaderHW, s.flushed)
 	if hw <= s.hw {
 		return false
 	}
@@ -140,9 +135,9 @@ func (s *State) follow() (advanced bool) {
 	return true
 }
 
-// Truncated tells that this follower's log was cut, or emptied, and now ends
-// at end; Adopt has brought the derived state there. It may have been emptied to
-// begin anew below its old start.
+// Truncated records that this follower's log was truncated or emptied and now ends at end. The
+// caller must already have rebuilt the derived state with Adopt. An emptied log may restart below
+// its old log start offset.
 func (s *State) Truncated(end int64) {
 	s.end = end
 	s.logStart = min(s.logStart, end)
@@ -150,7 +145,7 @@ func (s *State) Truncated(end int64) {
 	s.hw = min(s.hw, end)
 }
 
-// Following is nil if this node follows in the given leader epoch; else
+// Following returns nil if this node is a follower in the given leader epoch, and otherwise
 // ErrStaleLeaderEpoch or ErrUnknownLeaderEpoch.
 func (s *State) Following(epoch int32) error {
 	switch {
@@ -162,7 +157,7 @@ func (s *State) Following(epoch int32) error {
 	return nil
 }
 
-// Leading is nil if this node leads in the given epoch; else NotLeaderError.
+// Leading returns nil if this node is the leader in the given epoch, and otherwise NotLeaderError.
 func (s *State) Leading(epoch int32) error {
 	if s.role != RoleLeader || epoch != s.leaderEpoch {
 		return s.notLeader()

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A new leader may receive later batches before the first one is retried. Clients take
-// a duplicate for a success, so that batch has to be reported as out of order.
+// A new leader may receive later batches before the first one is retried. Clients treat a duplicate
+// as a success, so the first batch must be reported as out of order instead.
 func TestBatchBeforeTheFirstStoredOneIsNoDuplicate(t *testing.T) {
 	l := newTxnLog(t)
 	for seq := int32(1); seq <= 2*windowBatches; seq++ {

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// FollowersWith returns the in-sync followers that a reader at an offset can be sent to, the most
-// caught-up first. They have reported to this leader that they have synced the log up to that
-// offset and up to the high watermark. There are none for an offset that ReadEnd rejects.
+// FollowersWith returns the in-sync followers that can serve a read at offset, the most caught-up
+// first. Each has reported to this leader that it has synced up to both offset and the high
+// watermark. The result is empty if ReadEnd rejects the offset.
 func (s *State) FollowersWith(offset int64) (nodes []int32) {
 	if _, err := s.ReadEnd(offset); err != nil {
 		return nil

@@ -7,7 +7,7 @@ import (
 
 func TestFollowersWith(t *testing.T) {
 	// Node 1 leads. Node 4 is not in the ISR, and node 5 has not reported yet.
-	s := &State{node: 1, role: RoleLeader, logStart: 10, hw: 20, end: 30, isr: inSync{
+	s := &State{node: 1, role: RoleLeader, logStart: 10, hw: 20, end: 30, isr: isrState{
 		committed: []int32{1, 2, 3, 5, 6},
 		followers: []follower{
 			{node: 2, flushed: 20}, {node: 3, flushed: 25}, {node: 4, flushed: 30}, {node: 5, flushed: unknownOffset}, {node: 6, flushed: 19},

@@ -8,7 +8,7 @@ import "slices"
 // may still be truncated. An empty log has no such records.
 func (s *State) FollowerReadable() error {
 	following := s.role == RoleFollower && s.leader != 0 && slices.Contains(s.isr.committed, s.node)
-	// While the state is ahead of the log, it lacks transactions that are open at the log's end.
+	// Derived state that is ahead of the log may omit transactions that are still open at the log end.
 	if !following || s.Ahead() || !s.matched && s.end > s.logStart {
 		return s.notLeader()
 	}

@@ -10,14 +10,13 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// IdempotencyHeader is the name of the record header that carries a record's
-// Idempotency-Key, body hash and time of acceptance, so that the index can be
-// rebuilt from the log on any replica. Adapters don't show it to consumers.
+// IdempotencyHeader is the name of the record header that carries a record's Idempotency-Key, body
+// hash and time of acceptance, so that any replica can rebuild the index from the log. Protocol
+// adapters can remove it with HideIdempotency.
 const IdempotencyHeader = "chronik-idempotency"
 
-// idempotencyVersion begins the header's value: version byte, 16 bytes of
-// hash, 8 bytes of big-endian Unix milliseconds, the key. In ownedVersion, the
-// Owner precedes the key. Versions 2 and 4 are manifests.
+// The header's value is a version byte, a 16-byte body hash, 8 bytes of big-endian Unix milliseconds,
+// and the key. In ownedVersion, the Owner precedes the key. Versions 2 and 4 are upload manifests.
 const (
 	idempotencyVersion = 1
 	ownedVersion       = 3
@@ -38,7 +37,7 @@ func AppendIdempotency(dst []byte, now int64, a *RecordAppend) []byte {
 	return append(dst, a.IdempotencyKey...)
 }
 
-// parseIdempotency reads a header value; the key aliases nothing.
+// parseIdempotency decodes an IdempotencyHeader value. The result does not alias v.
 func parseIdempotency(v []byte) (idemEntry, bool) {
 	if len(v) <= idempotencyPrefix || v[0] != idempotencyVersion && v[0] != ownedVersion {
 		return idemEntry{}, false
@@ -55,18 +54,18 @@ func parseIdempotency(v []byte) (idemEntry, bool) {
 	return e, true
 }
 
-// idempotencyHeaderSize is what the header adds to a record, at most.
+// idempotencyHeaderSize returns the maximum number of bytes that the header adds to a record.
 func idempotencyHeaderSize(key string) int {
 	return len(IdempotencyHeader) + idempotencyPrefix + len(key) + 2*binary.MaxVarintLen32
 }
 
-// Marked tells whether a stored batch holds records with IdempotencyHeader
-// that this log's leader wrote. A client's batch may carry a header of that
-// name, copied from another topic, say; it never carries the mark.
+// Marked reports whether a stored batch holds IdempotencyHeader headers that a leader wrote. A
+// client's batch may have a header of the same name, for example one copied from another topic, but
+// it never has the mark.
 func Marked(h *record.Header) bool { return h.Attributes&markIdempotency != 0 }
 
-// HideIdempotency removes the header that the leader put before the client's own from a
-// record of the stored batch h. In an upload, only the last record has one.
+// HideIdempotency removes the leader's IdempotencyHeader, which precedes the client's headers, from
+// record r of the stored batch h. In an upload batch, only the last record has this header.
 func HideIdempotency(h *record.Header, r *record.Record) {
 	if Marked(h) && len(r.Headers) > 0 && r.Headers[0].Key == IdempotencyHeader && (!InUpload(h) || r.Offset == h.LastOffset()) {
 		r.Headers = r.Headers[1:]
@@ -83,19 +82,19 @@ func (a *RecordAppend) ImitatesIdempotency() bool {
 // markIdempotency is a bit of the batch attributes that Kafka leaves unused.
 const markIdempotency = 1 << 14
 
-// MarkIdempotency is the attribute bit to set in a batch that the broker packs
-// when it holds a record with IdempotencyHeader.
+// MarkIdempotency is the attribute bit that the broker sets on a batch that it builds, if a record
+// in the batch has IdempotencyHeader.
 const MarkIdempotency int16 = markIdempotency
 
 // knownAttributes are the bits that a client may set: codec, timestamp type,
 // transactional, control, delete horizon.
 const knownAttributes = 0x7f
 
-// LineKey is the Idempotency-Key of one line of an upload that has no manifests, as
-// earlier releases write it.
+// LineKey returns the Idempotency-Key for one line of an upload in the format of earlier releases,
+// which store a key per line instead of manifests.
 func LineKey(upload string, line int64) string { return upload + "#" + strconv.FormatInt(line, 10) }
 
-// uploadOf is the upload of a key that has the form of a LineKey.
+// uploadOf returns the upload's key if key has the form of a LineKey.
 func uploadOf(key string) (upload string, ok bool) {
 	i := len(key) - 1
 	for i > 0 && '0' <= key[i] && key[i] <= '9' {
@@ -107,28 +106,28 @@ func uploadOf(key string) (upload string, ok bool) {
 	return key[:i], true
 }
 
-// idemEntry is one remembered append.
+// idemEntry records one append that had an Idempotency-Key.
 type idemEntry struct {
 	key       string
-	owner     Owner // zero: none
+	owner     Owner // zero if the entry has no owner
 	hash      [16]byte
 	offset    int64
 	timestamp int64
-	at        int64 // latest that the time may have been when it was accepted
+	at        int64 // when the append was accepted, or later if the clock was uncertain
 }
 
-// idempotency is the index of Idempotency-Keys: a queue in log order and a map
-// into it. A key that is used anew after it expired stands twice in the queue;
-// the map knows the later one.
+// idempotency is the index of Idempotency-Keys: a queue of entries in log order, and a map from key
+// to entry number. A key that is reused after it expired appears twice in the queue, and the map
+// points to the later entry.
 type idempotency struct {
-	queue []idemEntry // a ring of a power of two
-	head  uint64      // number of the oldest
-	tail  uint64      // number after the newest
+	queue []idemEntry // ring buffer whose length is a power of two
+	head  uint64      // entry number of the oldest entry
+	tail  uint64      // entry number that the next entry gets
 	byKey keyOwners
 	max   int
 	ttl   int64 // milliseconds
 
-	byUpload map[ScopedKey]uint64 // the newest LineKey of each upload
+	byUpload map[ScopedKey]uint64 // entry number of each upload's newest LineKey
 	uploads  uploadIndex
 }
 
@@ -150,8 +149,8 @@ func (x *idempotency) get(now int64, k ScopedKey) *idemEntry {
 	return nil
 }
 
-// put remembers e and forgets what is too much. What is old is forgotten by
-// expire: an append's clock, which may be wrong, forgets nothing.
+// put adds e, and evicts the oldest entry if the index is full. It does not remove expired entries,
+// because the clock of an append may be wrong; expire does that.
 func (x *idempotency) put(e idemEntry) {
 	if x.tail-x.head == uint64(x.max) {
 		x.drop()
@@ -159,19 +158,19 @@ func (x *idempotency) put(e idemEntry) {
 	if x.tail-x.head == uint64(len(x.queue)) {
 		x.grow()
 	}
-	e.key = strings.Clone(e.key) // the caller's may be a piece of a large buffer
+	e.key = strings.Clone(e.key) // the caller's string may pin a large buffer
 	*x.slot(x.tail) = e
 	x.index(x.tail)
-	if of, ok := uploadOf(e.key); ok {
+	if uploadKey, ok := uploadOf(e.key); ok {
 		if x.byUpload == nil {
 			x.byUpload = make(map[ScopedKey]uint64)
 		}
-		x.byUpload[ScopedKey{e.owner, of}] = x.tail
+		x.byUpload[ScopedKey{e.owner, uploadKey}] = x.tail
 	}
 	x.tail++
 }
 
-// expire forgets the oldest keys, as far as they have expired at now.
+// expire removes the expired entries and upload manifests from the front of their queues.
 func (x *idempotency) expire(now int64) {
 	for x.tail > x.head && x.slot(x.head).at <= now-x.ttl {
 		x.drop()
@@ -179,12 +178,12 @@ func (x *idempotency) expire(now int64) {
 	x.uploads.expire(now - x.ttl)
 }
 
-// drop forgets the oldest.
+// drop removes the oldest entry.
 func (x *idempotency) drop() {
 	e := x.slot(x.head)
 	x.unindex(x.head)
-	if of, ok := uploadOf(e.key); ok && x.byUpload[ScopedKey{e.owner, of}] == x.head {
-		delete(x.byUpload, ScopedKey{e.owner, of})
+	if uploadKey, ok := uploadOf(e.key); ok && x.byUpload[ScopedKey{e.owner, uploadKey}] == x.head {
+		delete(x.byUpload, ScopedKey{e.owner, uploadKey})
 	}
 	*e = idemEntry{}
 	x.head++
@@ -198,25 +197,25 @@ func (x *idempotency) grow() {
 	x.queue = bigger
 }
 
-// checkIdempotency decides on a record that carries an Idempotency-Key.
+// checkIdempotency checks whether a record's Idempotency-Key makes it a duplicate or a mismatch.
 func (s *State) checkIdempotency(now int64, a *RecordAppend) Verdict {
 	e := s.idem.earlierAttempt(now, a)
 	if e == nil {
 		return Verdict{}
 	}
 	if e.hash != a.BodyHash {
-		return refuse(ErrIdempotencyMismatch, e.offset+1)
+		return reject(ErrIdempotencyMismatch, e.offset+1)
 	}
 	b := span{base: e.offset, count: 1, timestamp: e.timestamp}
-	return Verdict{Duplicate: true, Answer: s.answer(&b), Cites: e.offset + 1}
+	return Verdict{Duplicate: true, Answer: s.duplicateResult(&b), Cites: e.offset + 1}
 }
 
-// Remembers tells whether the Idempotency-Key was used here, by anyone, and is still
-// remembered at now (Unix milliseconds), be its record committed or not.
+// Remembers reports whether any owner has an unexpired entry for the Idempotency-Key at now (Unix
+// milliseconds), whether or not the entry's record is committed.
 func (s *State) Remembers(now int64, key string) bool { return s.idem.ofAnyOwner(now, key, nil) != nil }
 
-// IdempotencyWindow is how far back from now (Unix milliseconds) every Idempotency-Key is
-// remembered: Limits.IdempotencyTTL, or less where keys are evicted for room.
+// IdempotencyWindow returns how far back from now (Unix milliseconds) retries are still detected.
+// This is Limits.IdempotencyTTL, or less if size limits have evicted keys.
 func (s *State) IdempotencyWindow(now int64) time.Duration {
 	x := &s.idem
 	window := x.ttl

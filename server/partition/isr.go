@@ -4,27 +4,28 @@ import (
 	"slices"
 )
 
-// unknownOffset stands for a follower that has not reported yet.
+// unknownOffset is the offset of a follower that has not reported its progress yet.
 const unknownOffset int64 = -1
 
-// follower is what a leader knows of another replica.
+// follower is the leader's view of another replica's progress.
 type follower struct {
 	node        int32
-	brokerEpoch uint64 // of its last fetch
-	fetched     int64  // end of its log
-	flushed     int64  // synced end of its log, unknownOffset before its first fetch
-	life        uint64 // which log of its it has to tell of; 0: there was no other in this epoch
-	registered  uint64 // broker epoch that Registered told
+	brokerEpoch uint64 // broker epoch in its last fetch
+	fetched     int64  // its log end offset
+	flushed     int64  // end of the synced part of its log, or unknownOffset before its first fetch
+	incarnation uint64 // value that its fetches must carry in Fetch.Life; 0 accepts any value
+	registered  uint64 // latest broker epoch for which Registered started a new incarnation
 
-	// It is behind since the time at which the leader's log ended at target:
-	// it has not synced that much since.
+	// While behind is set, the follower has not yet synced up to target, which was the leader's log
+	// end offset at time since. Its lag is measured from that time.
 	behind        bool
 	since, target int64
 }
 
-// observe notes whether the follower has what the leader had.
-func (f *follower) observe(now, end int64) {
-	f.since = min(f.since, now) // a clock that was set back lengthens no patience
+// updateLag compares the follower's progress with the leader's log end offset. The lag timer
+// restarts whenever the follower reaches its previous target.
+func (f *follower) updateLag(now, end int64) {
+	f.since = min(f.since, now) // a clock that was set back must not extend the lag timeout
 	switch {
 	case f.flushed >= end:
 		f.behind = false
@@ -33,42 +34,42 @@ func (f *follower) observe(now, end int64) {
 	}
 }
 
-// inSync is the ISR and its change in flight.
-type inSync struct {
-	replicas  []int32
-	committed []int32
-	eligible  []int32   // electable outside the ISR, so nothing is committed without them
-	full      []int32   // nodes whose disks are full
-	proposal  *Proposal // in flight, outcome open
-	stands    bool      // it was applied, or may yet be
-	followers []follower
-	lives     uint64 // that began so far
+// isrState holds the ISR, the ISR change in flight, and the progress of each follower.
+type isrState struct {
+	replicas     []int32
+	committed    []int32
+	eligible     []int32   // electable although outside the ISR; the high watermark waits while there are any
+	full         []int32   // nodes whose disks are full
+	proposal     *Proposal // the ISR change in flight, or nil
+	maybeApplied bool      // the controller has applied proposal, or may still apply it
+	followers    []follower
+	incarnations uint64 // last log incarnation number assigned; see Fetch.Life
 }
 
-// Proposal is a change of the ISR that the leader asks the controller for
-// (AlterPartition): a compare-and-set on both epochs.
+// Proposal is an ISR change that the leader requests from the controller (AlterPartition). The
+// controller applies it only if both epochs still match.
 type Proposal struct {
 	LeaderEpoch, PartitionEpoch int32
 	ISR                         []Member
-	// MinISR is the leader's min.insync.replicas. An ISR of that size ends the
-	// eligibility of the other replicas.
+	// MinISR is the leader's min.insync.replicas. If the new ISR has at least this size, the
+	// controller clears the eligible replicas (KIP-966).
 	MinISR int32
 }
 
-// Member is a replica of a proposed ISR with the broker epoch that its fetches
-// carried: the controller refuses an incarnation that is no longer registered
-// (KIP-903). The leader's own is 0: its executor knows it.
+// Member is a replica in a proposed ISR, with the broker epoch from its fetches. The controller
+// rejects a broker epoch that is no longer registered (KIP-903). The leader's own BrokerEpoch is
+// 0; the caller sends it separately.
 type Member struct {
 	Node        int32
 	BrokerEpoch uint64
 }
 
-// has tells whether node is in the proposed ISR.
+// has reports whether node is in the proposed ISR. p may be nil.
 func (p *Proposal) has(node int32) bool {
 	return p != nil && slices.ContainsFunc(p.ISR, func(m Member) bool { return m.Node == node })
 }
 
-func (i *inSync) follower(node int32) *follower {
+func (i *isrState) follower(node int32) *follower {
 	for k := range i.followers {
 		if i.followers[k].node == node {
 			return &i.followers[k]
@@ -77,45 +78,44 @@ func (i *inSync) follower(node int32) *follower {
 	return nil
 }
 
-// maximal tells whether node is in the committed ISR or may be in it soon.
-func (i *inSync) maximal(node int32) bool {
+// inMaximalISR reports whether node is in the committed ISR or in the proposal in flight.
+func (i *isrState) inMaximalISR(node int32) bool {
 	return slices.Contains(i.committed, node) || i.proposal.has(node)
 }
 
-// Electable are the other nodes that may be elected while this one leads: the
-// maximal ISR and the eligible replicas. A new slice.
+// Electable returns, in a new slice, the other nodes that could be elected to succeed this leader:
+// the maximal ISR and the eligible replicas.
 func (s *State) Electable() (nodes []int32) {
 	for _, n := range s.isr.replicas {
-		if n != s.node && (s.isr.maximal(n) || slices.Contains(s.isr.eligible, n)) {
+		if n != s.node && (s.isr.inMaximalISR(n) || slices.Contains(s.isr.eligible, n)) {
 			nodes = append(nodes, n)
 		}
 	}
 	return nodes
 }
 
-// ISR is the committed in-sync replicas, as metadata last told; read-only.
+// ISR returns the committed in-sync replicas from the latest metadata. Do not modify the slice.
 func (s *State) ISR() []int32 { return s.isr.committed }
 
-// Leadership is what metadata says of a partition.
+// Leadership is a partition's leader and replica sets, as recorded in the cluster metadata.
 type Leadership struct {
-	Leader                      int32 // 0: none
+	Leader                      int32 // node id, or 0 if there is no leader
 	LeaderEpoch, PartitionEpoch int32
 	Replicas, ISR               []int32
 	Eligible                    []int32 // electable although not in the ISR (KIP-966)
-	// Trims are those that this replica may have missed. Each deletes the records below End
-	// whose leader epoch is at most Epoch.
+	// Trims lists the log trims that this replica may have missed. Each deletes the records below
+	// End whose leader epoch is at most Epoch.
 	Trims []EpochEnd
 }
 
-// OlderThan tells whether m was decided after l.
+// OlderThan reports whether l precedes m, comparing the leader epoch and then the partition epoch.
 func (l *Leadership) OlderThan(m *Leadership) bool {
 	return l.LeaderEpoch < m.LeaderEpoch || l.LeaderEpoch == m.LeaderEpoch && l.PartitionEpoch < m.PartitionEpoch
 }
 
-// Apply takes metadata; older epochs than those known are ignored.
-// It reports whether the role or leader epoch changed, after which every
-// waiter of a former leadership is to be failed unless this node still leads.
-// Slices are copied.
+// Apply updates the state from cluster metadata, and ignores metadata with older epochs. It reports
+// whether the role, leader or leader epoch changed. If so, the caller must fail all requests that wait
+// on the previous leadership, unless this node is still the leader. The slices in l are copied.
 func (s *State) Apply(l Leadership) (changed bool) {
 	if l.OlderThan(&Leadership{LeaderEpoch: s.leaderEpoch, PartitionEpoch: s.partitionEpoch}) {
 		return false
@@ -126,10 +126,10 @@ func (s *State) Apply(l Leadership) (changed bool) {
 	}
 	changed = l.LeaderEpoch != s.leaderEpoch || role != s.role || l.Leader != s.leader
 	if l.PartitionEpoch != s.partitionEpoch || changed {
-		s.propose(nil) // decided, or its compare-and-set can't succeed any more
+		s.setProposal(nil) // the proposal was applied, or its epochs can no longer match
 	}
 	if !changed {
-		s.forgetLeavers(l.ISR)
+		s.resetLeavers(l.ISR)
 	}
 	s.partitionEpoch = l.PartitionEpoch
 	s.isr.committed = slices.Clone(l.ISR)
@@ -138,7 +138,7 @@ func (s *State) Apply(l Leadership) (changed bool) {
 	if changed {
 		s.role, s.leader, s.leaderEpoch = role, l.Leader, l.LeaderEpoch
 		s.yielding, s.yieldWindow, s.resumed = false, window{}, 0
-		s.told, s.matched = 0, false
+		s.leaderHW, s.matched = 0, false
 		s.isr.followers = nil
 	}
 	if role == RoleLeader {
@@ -149,7 +149,8 @@ func (s *State) Apply(l Leadership) (changed bool) {
 	return changed
 }
 
-// lead begins or goes on with a leadership.
+// lead matches the tracked followers to the replica set and advances the high watermark. begin is
+// set when a new leadership starts.
 func (s *State) lead(begin bool) {
 	if begin {
 		s.ForgetAhead()
@@ -161,64 +162,65 @@ func (s *State) lead(begin bool) {
 	for _, node := range s.isr.replicas {
 		if node != s.node && s.isr.follower(node) == nil {
 			s.isr.followers = append(s.isr.followers, follower{
-				node: node, fetched: unknownOffset, flushed: unknownOffset, life: s.nextLife(begin),
+				node: node, fetched: unknownOffset, flushed: unknownOffset, incarnation: s.nextIncarnation(begin),
 			})
 		}
 	}
-	s.advance()
+	s.advanceLeaderHW()
 }
 
-// forgetLeavers forgets how far the members were that another ISR leaves out.
-// One may have left because its log is corrupt, and copy it anew: it is not taken
-// back for what it had.
-func (s *State) forgetLeavers(isr []int32) {
+// resetLeavers discards the progress of followers that the new ISR removes. Such a follower may
+// have left because its log is corrupt and must be replicated again, so it must not rejoin the ISR
+// based on its old progress.
+func (s *State) resetLeavers(isr []int32) {
 	for k := range s.isr.followers {
 		f := &s.isr.followers[k]
 		if slices.Contains(s.isr.committed, f.node) && !slices.Contains(isr, f.node) && !s.mutation.OldProgress {
-			f.fetched, f.flushed, f.life = unknownOffset, unknownOffset, s.nextLife(false)
+			f.fetched, f.flushed, f.incarnation = unknownOffset, unknownOffset, s.nextIncarnation(false)
 		}
 	}
 }
 
-// nextLife numbers the life of a follower's log that begins now. Those that
-// follow from the beginning of an epoch need none: the epoch says it.
-func (s *State) nextLife(epochBegins bool) uint64 {
+// nextIncarnation returns a new log incarnation number for a follower (see Fetch.Life). At the
+// start of a leader epoch it returns 0, because the epoch check already rejects older fetches.
+func (s *State) nextIncarnation(epochBegins bool) uint64 {
 	if epochBegins || s.mutation.OldProgress {
 		return 0
 	}
-	s.isr.lives++
-	return s.isr.lives
+	s.isr.incarnations++
+	return s.isr.incarnations
 }
 
-// Registered tells the broker epoch that a follower is registered with. One that
-// fetched with an older one has to fetch anew: the controller refuses what it
-// was. Its log is the same until it says otherwise.
+// Registered records a follower's registered broker epoch. If the follower last fetched with an
+// older epoch, it must fetch again, because the controller rejects proposals with the old epoch.
+// Its recorded progress is kept until that fetch.
 func (s *State) Registered(node int32, epoch uint64) {
 	f := s.isr.follower(node)
 	if f != nil && f.flushed != unknownOffset && f.brokerEpoch < epoch && f.registered < epoch {
-		f.registered, f.life = epoch, s.nextLife(false)
+		f.registered, f.incarnation = epoch, s.nextIncarnation(false)
 	}
 }
 
-// Life is what a follower's next fetch has to carry in Fetch.Life, 0 if that
-// does not matter.
+// Life returns the value that a follower's next fetch must carry in Fetch.Life, or 0 if any value
+// is accepted.
 func (s *State) Life(node int32) uint64 {
 	if f := s.isr.follower(node); f != nil {
-		return f.life
+		return f.incarnation
 	}
 	return 0
 }
 
-// advance moves the high watermark to the lowest flushed offset of the maximal
-// ISR, while the committed ISR is large enough and no other replica is eligible.
-func (s *State) advance() bool {
+// advanceLeaderHW raises the high watermark to the lowest flushed offset in the maximal ISR, and
+// reports whether it moved. It does nothing while the committed ISR is smaller than MinISR or a
+// replica outside the ISR is eligible for election.
+func (s *State) advanceLeaderHW() bool {
 	if s.role != RoleLeader || (len(s.isr.committed) < s.cfg.MinISR || len(s.isr.eligible) > 0) && !s.mutation.NoMinISR {
 		return false
 	}
 	low := s.flushed
 	for k := range s.isr.followers {
 		f := &s.isr.followers[k]
-		member := s.isr.maximal(f.node)
+		member := s.isr.inMaximalISR(f.node)
 		if s.mutation.CommittedISR {
 			member = slices.Contains(s.isr.committed, f.node)
 		}
@@ -236,31 +238,29 @@ func (s *State) advance() bool {
 	return true
 }
 
-// Flushed tells that this node's log is synced up to end. It reports whether
-// the high watermark moved.
+// Flushed records that this node's log is synced up to end. It reports whether the high watermark advanced.
 func (s *State) Flushed(end int64) (advanced bool) {
 	if end > s.flushed {
 		s.flushed = end
 	}
 	if s.role == RoleFollower {
-		return s.follow()
+		return s.advanceFollowerHW()
 	}
-	return s.advance()
+	return s.advanceLeaderHW()
 }
 
-// FlushedEnd is the synced end of this node's log.
+// FlushedEnd returns the end of the synced part of this node's log.
 func (s *State) FlushedEnd() int64 { return s.flushed }
 
-// Propose returns the change of the ISR that is due at time now, nil if none:
-// members that have lagged too long are left out, replicas that have caught up
-// are added. It notes who lags: call it now and then.
-// One change is in flight at a time, until Apply or ProposalFailed.
+// Propose returns the ISR change that is due at time now, or nil. The change removes followers that have
+// lagged too long and adds those that have caught up. Call it periodically, because it also updates the lag
+// timers. It returns nil while an earlier proposal is in flight; see Apply and ProposalFailed.
 func (s *State) Propose(now int64) *Proposal {
 	if s.role != RoleLeader {
 		return nil
 	}
 	for k := range s.isr.followers {
-		s.isr.followers[k].observe(now, s.end)
+		s.isr.followers[k].updateLag(now, s.end)
 	}
 	if s.isr.proposal != nil {
 		return nil
@@ -270,7 +270,7 @@ func (s *State) Propose(now int64) *Proposal {
 	for _, node := range s.isr.replicas {
 		f := s.isr.follower(node)
 		member := slices.Contains(s.isr.committed, node)
-		wanted := f == nil || s.wanted(now, f, member) // f is nil for the leader itself
+		wanted := f == nil || s.belongsInISR(now, f, member) // f is nil for the leader itself
 		if wanted {
 			m := Member{Node: node}
 			if f != nil {
@@ -283,27 +283,28 @@ func (s *State) Propose(now int64) *Proposal {
 	if !changed {
 		return nil
 	}
-	s.propose(p)
+	s.setProposal(p)
 	return p
 }
 
-func (s *State) propose(p *Proposal) { s.isr.proposal, s.isr.stands = p, false }
+func (s *State) setProposal(p *Proposal) { s.isr.proposal, s.isr.maybeApplied = p, false }
 
-// BlockedByEligible reports that the ISR is large enough to commit, once a proposal
-// has ended the eligibility of the other replicas.
+// BlockedByEligible reports whether the ISR is large enough to commit, but eligible replicas still
+// block the high watermark. A proposal is then needed to clear them.
 func (s *State) BlockedByEligible() bool {
 	return len(s.isr.eligible) > 0 && len(s.isr.committed) >= s.cfg.MinISR
 }
 
-// fullLagMs replaces Limits.FollowerLag for a follower whose disk is full. It is
-// about to stop copying, and writes should not wait for it.
+// fullLagMs replaces Limits.FollowerLag for a follower whose disk is full. That follower is about
+// to stop replicating, and writes should not wait for it.
 const fullLagMs = 250
 
-// SetFullNodes names the nodes whose disks are full. The slice is kept.
+// SetFullNodes sets the nodes whose disks are full. It retains the slice.
 func (s *State) SetFullNodes(nodes []int32) { s.isr.full = nodes }
 
-// wanted tells whether a follower belongs in the ISR.
-func (s *State) wanted(now int64, f *follower, member bool) bool {
+// belongsInISR reports whether a follower should be in the ISR. A member stays until it exceeds the
+// lag limit; any other follower must first catch up.
+func (s *State) belongsInISR(now int64, f *follower, member bool) bool {
 	lag, needs := s.limits.FollowerLag.Milliseconds(), max(s.hw, s.epochStart)
 	if slices.Contains(s.isr.full, f.node) {
 		lag, needs = min(lag, fullLagMs), s.end
@@ -314,26 +315,25 @@ func (s *State) wanted(now int64, f *follower, member bool) bool {
 	return f.flushed != unknownOffset && f.flushed >= needs
 }
 
-// Exclude takes replicas that can't join now, for the controller takes them
-// for dead or does not know the incarnation that fetched, out of p, the proposal
-// in flight: else the whole of it is refused, and one dead follower of an idle
-// partition, which lacks nothing, keeps the live ones out. Members of the
-// committed ISR stay in it. left is what is to be asked for, nil if that is no
-// change. It reports whether the watermark moved.
+// Exclude removes the absent replicas from p, the proposal in flight, unless they are already in
+// the committed ISR. Absent replicas are those that the controller considers dead or knows under
+// another broker epoch. It would reject the whole proposal, so one dead follower of an idle
+// partition, which never lags, could keep live followers out of the ISR. Exclude returns the
+// proposal to send instead, or nil if no change remains, and whether the high watermark advanced.
 //
-// Nothing is taken out of a proposal that stands: left is the committed ISR as
-// it is then. The controller always grants that, and what it had not applied of
-// the proposal until then is void.
-func (s *State) Exclude(p *Proposal, absent []int32) (left *Proposal, advanced bool) {
+// If p may already have been applied (see ProposalStands), it stays in flight, and the result
+// proposes the committed ISR unchanged. The controller always accepts that, after which a delayed p
+// can no longer be applied.
+func (s *State) Exclude(p *Proposal, absent []int32) (remaining *Proposal, advanced bool) {
 	if p == nil || s.isr.proposal != p {
 		return nil, false
 	}
-	left = &Proposal{LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, MinISR: p.MinISR}
-	if s.isr.stands {
+	remaining = &Proposal{LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, MinISR: p.MinISR}
+	if s.isr.maybeApplied {
 		for _, node := range s.isr.committed {
-			left.ISR = append(left.ISR, Member{Node: node})
+			remaining.ISR = append(remaining.ISR, Member{Node: node})
 		}
-		return left, false
+		return remaining, false
 	}
 	joining := 0
 	for _, m := range p.ISR {
@@ -344,41 +344,39 @@ func (s *State) Exclude(p *Proposal, absent []int32) (left *Proposal, advanced b
 		if !member {
 			joining++
 		}
-		left.ISR = append(left.ISR, m)
+		remaining.ISR = append(remaining.ISR, m)
 	}
-	if joining == 0 && len(left.ISR) == len(s.isr.committed) && !s.BlockedByEligible() {
-		left = nil
+	if joining == 0 && len(remaining.ISR) == len(s.isr.committed) && !s.BlockedByEligible() {
+		remaining = nil
 	}
-	s.propose(left)
-	return left, s.advance()
+	s.setProposal(remaining)
+	return remaining, s.advanceLeaderHW()
 }
 
-// Pending is the change of the ISR in flight, nil if none. Its executor repeats
-// the request until its outcome is known.
+// Pending returns the ISR change in flight, or nil. The caller resends it until the outcome is known.
 func (s *State) Pending() *Proposal { return s.isr.proposal }
 
-// ProposalStands tells that p was applied, or may have been or yet be: an
-// outcome that is not known is never a no. The members that it adds count for
-// the watermark until metadata tells, whatever is answered to a repetition.
+// ProposalStands records that p was applied or that its outcome is unknown. The replicas that p
+// adds then hold back the high watermark until new metadata arrives, even if a retry of p is
+// rejected, because the first attempt may have succeeded.
 func (s *State) ProposalStands(p *Proposal) {
 	if p != nil && s.isr.proposal == p {
-		s.isr.stands = true
+		s.isr.maybeApplied = true
 	}
 }
 
-// ProposalFailed tells that p was refused, or was not sent. Unless it stands
-// for an earlier attempt, it will never be applied. It reports whether the
-// watermark moved.
+// ProposalFailed records that p was rejected or never sent. It drops p, unless ProposalStands was
+// called for an earlier attempt. It reports whether the high watermark advanced.
 func (s *State) ProposalFailed(p *Proposal) (advanced bool) {
-	if p == nil || s.isr.proposal != p || s.isr.stands && !s.mutation.DoubtIsNo {
+	if p == nil || s.isr.proposal != p || s.isr.maybeApplied && !s.mutation.DoubtIsNo {
 		return false
 	}
-	s.propose(nil)
-	return s.advance()
+	s.setProposal(nil)
+	return s.advanceLeaderHW()
 }
 
-// Missing is how many offsets a replica lacks of this leader's log, and how
-// many that has; all of them if it has not been heard from.
+// Missing returns how many offsets of this leader's log, counted from start, a replica lacks, and
+// how many there are in total. A replica that has not fetched yet lacks all of them.
 func (s *State) Missing(node int32, start int64) (missing, total int64) {
 	total = max(s.end-start, 0)
 	f := s.isr.follower(node)
@@ -391,8 +389,8 @@ func (s *State) Missing(node int32, start int64) (missing, total int64) {
 // Lag is how far a follower is behind this leader.
 type Lag struct {
 	Node    int32
-	Records int64 // offsets that it has not synced; all there are if it was never heard from
-	Ms      int64 // since it had synced all that was there; 0: it has
+	Records int64 // offsets that the follower has not synced; the whole log if it has not fetched yet
+	Ms      int64 // milliseconds since the follower was last caught up; 0 if it is caught up
 }
 
 // Lags appends the lag of every other replica to dst.

@@ -9,8 +9,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// keyModel drives the key index as a replica does, and compares it with the full history.
-// Reads of the log are begun and finished in separate steps, so anything can come between.
+// keyModel drives the key index as a replica does, and compares it with the full history. A log
+// scan starts and finishes in separate steps, so any other operation can happen in between.
 type keyModel struct {
 	t      *testing.T
 	seed   uint64
@@ -35,7 +35,7 @@ type modelTxn struct {
 type modelWrite struct {
 	h   record.Header
 	key BatchKey
-	txn *modelTxn // nil: a plain write
+	txn *modelTxn // nil for a non-transactional write
 }
 
 func (w *modelWrite) aborted() bool { return w.txn != nil && w.txn.marker != NoOffset && !w.txn.commit }
@@ -49,7 +49,7 @@ func (m *keyModel) fail(format string, args ...any) {
 
 func (m *keyModel) key() []byte { return []byte{byte(m.random.IntN(8))} }
 
-// read gives the writes in a range that a committed read of the log returns now.
+// read returns the writes in an offset range that a committed read of the log would return now.
 func (m *keyModel) read(from, below int64, add func(*record.Header, int64, []BatchKey)) {
 	for i := range m.log {
 		if w := &m.log[i]; !w.aborted() && from <= w.h.BaseOffset && w.h.BaseOffset < below {
@@ -58,7 +58,7 @@ func (m *keyModel) read(from, below int64, add func(*record.Header, int64, []Bat
 	}
 }
 
-// last is the last write of a key that counts; one without an offset if there is none.
+// last returns the key's last write that passes the filter, with NoOffset if there is none.
 func (m *keyModel) last(h KeyHash, counts func(*modelWrite) bool) *modelWrite {
 	for i := len(m.log) - 1; i >= 0; i-- {
 		if w := &m.log[i]; w.key.Hash == h && !w.aborted() && w.h.BaseOffset >= m.s.logStart && counts(w) {
@@ -98,7 +98,7 @@ func (m *keyModel) end(producer int64) {
 	}
 }
 
-// build begins a scan if the index needs one, or finishes the one that was begun.
+// build starts a scan if the index needs one, or finishes the scan in progress.
 func (m *keyModel) build() {
 	if m.scan != nil {
 		m.read(0, m.scanFrom, m.scan.AddBatch)
@@ -120,7 +120,7 @@ func (m *keyModel) finish(search *KeySearch, h KeyHash) *KnownKey {
 	return search.Known()
 }
 
-// checkRead reports whether the index gave a result, which must be right.
+// checkRead checks a lookup against the model, and reports whether the index had a result.
 func (m *keyModel) checkRead(h KeyHash, known *KnownKey) bool {
 	got, ok := m.s.LookupSettled(h, known)
 	if want := m.committed(h); ok && m.s.hw >= m.built && got != want {
@@ -211,8 +211,8 @@ func (m *keyModel) step() {
 	}
 }
 
-// Reads and conditions match the model beside open, committed and aborted transactions,
-// with an index that is too small for the keys and is built at any moment.
+// Reads and conditions match the model in the presence of open, committed and aborted transactions,
+// with an index that is too small for all keys and is built at a random moment.
 func TestKeysBesideTransactionsMatchTheModel(t *testing.T) {
 	for seed := range uint64(180) {
 		m := &keyModel{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 4)), open: map[int64]*modelTxn{}}

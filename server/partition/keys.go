@@ -6,8 +6,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// KeyHash stands for a record key: 16 bytes of its SHA-256, so that no two
-// keys are taken for one another, even by a client that tries.
+// KeyHash identifies a record key by the first 16 bytes of its SHA-256. A cryptographic hash keeps
+// clients from crafting collisions.
 type KeyHash [16]byte
 
 // HashKey hashes a record key.
@@ -23,8 +23,7 @@ type BatchKey struct {
 	Live  bool  // the value is not null
 }
 
-// HashKeys appends the keys of a batch's records, in order, to dst. r is a
-// reader to reuse.
+// HashKeys appends the keys of a batch's records to dst, in order. It resets and reuses r.
 func HashKeys(dst []BatchKey, r *record.Reader, batch []byte, maxDecompressed int) ([]BatchKey, error) {
 	h, err := r.Reset(batch, maxDecompressed)
 	if err != nil {
@@ -46,65 +45,65 @@ func HashKeys(dst []BatchKey, r *record.Reader, batch []byte, maxDecompressed in
 
 // KeyState is the last write of a key.
 type KeyState struct {
-	Offset int64 // NoOffset: there is none
+	Offset int64 // NoOffset if the key has no write
 	Live   bool  // the value is not null
 }
 
-// keyWrite is a KeyState with its key, as queued.
+// keyWrite is an entry in the queue of staged writes.
 type keyWrite struct {
 	hash KeyHash
 	KeyState
 }
 
-// settledKey is a write that readers see.
+// settledKey is a write that is visible to readers.
 type settledKey struct {
 	KeyState
 	at int64 // offset that made it visible: its own, or that of its commit marker
 }
 
-// keyRef names an entry of the settled layer.
+// keyRef is an entry in keyIndex.order, the eviction queue of the settled layer.
 type keyRef struct {
 	hash KeyHash
 	at   int64
 }
 
-// KnownKey is what a look-up in the log found: the last write of a key that
-// readers see when the high watermark is Below. Offset is NoOffset when there is none.
+// KnownKey is the result of looking up a key in the log: the key's last write that is visible when
+// the high watermark is at Below. Offset is NoOffset if there is no such write.
 type KnownKey struct {
 	Below  int64
 	Offset int64
 	Live   bool
 
-	txns *txnWrites // nil: not searched
+	txns *txnWrites // the key's writes in undecided transactions; nil if they were not searched
 }
 
-// keyIndex holds the last write of keys. A key's value is its write with the highest
-// offset among those that readers see: plain writes below the high watermark, and writes
-// of transactions whose commit marker is below it. The last stable offset plays no part,
-// so an open transaction does not affect the keys that it did not write.
+// keyIndex holds the last write of each key. A key's value is its visible write with the highest offset. A
+// plain (non-transactional) write is visible once it is below the high watermark, and a transactional write
+// once its commit marker is. The last stable offset is not used, so an open transaction does not affect
+// keys that it did not write.
 //
-// There are three layers: settled, which readers see; staged, the plain writes above the
-// high watermark; and txns. Each holds about max keys at most. settled has every write that
-// became visible at or above floor, or a later write of its key; the rest is in the log only.
+// The index has three layers of at most about max keys each: settled holds visible writes, staged holds
+// plain writes above the high watermark, and txns holds transactional writes that are not visible yet.
+// settled covers every write that became visible at or above floor. Older writes may be only in the log.
 type keyIndex struct {
 	active    bool
 	needsScan bool // the log below floor has not been read into settled
 	max       int
 	floor     int64
-	below     int64 // settled is up to date with this high watermark
-	since     int64 // a KnownKey from before this offset may lack a commit that settled lacks too
-	decided   int64 // offset after the last marker
+	below     int64 // high watermark up to which settled is current
+	minKnown  int64 // a KnownKey with a lower Below is stale: it may miss a commit that is not in settled
+	markerEnd int64 // offset after the last transaction marker
 	settled   map[KeyHash]settledKey
-	order     []keyRef // of settled, by at; entries that settled supersedes are stale
+	order     []keyRef // eviction queue of settled, sorted by at; may contain superseded entries
 	staged    map[KeyHash]KeyState
-	pending   []keyWrite // of staged, by offset
+	pending   []keyWrite // the staged writes in offset order
 	txns      keyTxns
 }
 
 func newKeyIndex(limit int) keyIndex { return keyIndex{max: limit} }
 
-// stage remembers a write that is not settled, of a producer's transaction or
-// record.NoProducerID.
+// stage records a write that is not visible yet. producer is the producer id for a transactional
+// write, and record.NoProducerID otherwise.
 func (x *keyIndex) stage(h KeyHash, k KeyState, producer int64) {
 	if producer != record.NoProducerID {
 		x.txns.put(x.txns.open[producer], h, k)
@@ -115,7 +114,7 @@ func (x *keyIndex) stage(h KeyHash, k KeyState, producer int64) {
 	x.pending = append(x.pending, keyWrite{h, k})
 }
 
-// settle moves what the high watermark has passed to the settled layer, in log order.
+// settle moves the writes that are visible at high watermark hw to the settled layer, in log order.
 func (x *keyIndex) settle(hw int64) {
 	for len(x.txns.committed) > 0 && x.txns.committed[0].marker < hw {
 		t := x.txns.committed[0]
@@ -143,7 +142,8 @@ func (x *keyIndex) settlePlain(below int64) {
 	}
 }
 
-// add puts a write, later than any before it, in the settled layer.
+// add inserts a write into the settled layer and evicts keys over the limit. Writes must be added
+// in offset order.
 func (x *keyIndex) add(h KeyHash, k KeyState) {
 	x.put(h, k, k.Offset)
 	x.shrink()
@@ -154,13 +154,13 @@ func (x *keyIndex) put(h KeyHash, k KeyState, at int64) {
 	x.order = append(x.order, keyRef{h, at})
 }
 
-// shrink evicts the keys that became visible first. The keys of a transaction go together,
-// so the result does not depend on the order in which they were added.
+// shrink enforces the size limit by evicting the keys that became visible first. All keys of a transaction
+// are evicted together, so the result does not depend on the order in which they were added.
 func (x *keyIndex) shrink() {
 	for len(x.settled) > x.max || len(x.order) > 0 && x.order[0].at < x.floor {
 		ref := x.order[0]
 		x.order = x.order[1:]
-		if x.holds(ref) {
+		if x.isCurrent(ref) {
 			delete(x.settled, ref.hash)
 			x.floor = ref.at + 1
 		}
@@ -170,33 +170,31 @@ func (x *keyIndex) shrink() {
 	}
 }
 
-func (x *keyIndex) holds(ref keyRef) bool {
+func (x *keyIndex) isCurrent(ref keyRef) bool {
 	k, ok := x.settled[ref.hash]
 	return ok && k.at == ref.at
 }
 
-// compactOrder drops the stale entries.
+// compactOrder drops superseded entries from the eviction queue.
 func (x *keyIndex) compactOrder() {
 	live := make([]keyRef, 0, 2*len(x.settled)+17)
 	for _, ref := range x.order {
-		if x.holds(ref) {
+		if x.isCurrent(ref) {
 			live = append(live, ref)
 		}
 	}
 	x.order = live
 }
 
-// IndexesKeys tells whether the index of keys is in use, so that StageBatch
-// needs the keys of each batch.
+// IndexesKeys reports whether the key index is active. If so, StageBatch needs each batch's keys.
 func (s *State) IndexesKeys() bool { return s.keys.active }
 
-// ActivateKeys begins to index keys: those written from now on, at or above
-// the offset it returns. The executor then reads the log below that offset
-// into a KeyScan and hands it to MergeKeys.
+// ActivateKeys starts indexing the keys written at or above the returned offset. The caller then
+// reads the log below that offset into a KeyScan and passes it to MergeKeys.
 func (s *State) ActivateKeys() (from int64) {
 	if x := &s.keys; !x.active {
 		x.active, x.needsScan = true, true
-		x.floor, x.below, x.since = s.end, s.end, s.end
+		x.floor, x.below, x.minKnown = s.end, s.end, s.end
 		x.settled = make(map[KeyHash]settledKey)
 		x.staged = make(map[KeyHash]KeyState)
 		for _, t := range s.OpenTransactions(len(s.undecided)) {
@@ -206,9 +204,9 @@ func (s *State) ActivateKeys() (from int64) {
 	return s.keys.floor
 }
 
-// KeysNeedScan reports whether the index waits for a KeyScan: after ActivateKeys, and
-// after the commit of a transaction whose keys it did not hold. Results are correct
-// without one, but most of them take a search of the log.
+// KeysNeedScan reports whether the index needs a KeyScan. It does after ActivateKeys, and after the
+// commit of a transaction whose keys it did not hold. Lookups are correct without the scan, but
+// most of them then have to search the log.
 func (s *State) KeysNeedScan() bool { return s.keys.needsScan }
 
 // KeyScan collects the last writes of keys from a read of the log.
@@ -218,20 +216,20 @@ type KeyScan struct {
 	txns map[int64]*keyTxn // the partial transactions that the scan can complete, by first offset
 }
 
-// NewKeyScan begins a scan at the log's start.
+// NewKeyScan returns an empty scan. The caller feeds it batches from the start of the log.
 func (s *State) NewKeyScan() *KeyScan {
 	k := &KeyScan{x: newKeyIndex(s.limits.Keys), view: s.keys.view(), txns: make(map[int64]*keyTxn)}
 	k.x.settled = make(map[KeyHash]settledKey)
 	for t := range s.keys.txns.all {
 		if t.partial() && t.floor <= s.keys.floor {
 			k.txns[t.first] = &keyTxn{first: t.first, floor: t.first}
-			k.x.txns.committed = append(k.x.txns.committed, k.txns[t.first]) // counts against the limit
+			k.x.txns.committed = append(k.x.txns.committed, k.txns[t.first]) // so its writes count toward the limit
 		}
 	}
 	return k
 }
 
-// Add takes the keys of the next batch that readers see, of those below the offset limit.
+// Add records the keys of the next visible batch, ignoring records at or above the offset limit.
 func (k *KeyScan) Add(base, limit int64, keys []BatchKey) {
 	for i := range keys {
 		if o := base + int64(keys[i].Delta); o < limit {
@@ -240,9 +238,10 @@ func (k *KeyScan) Add(base, limit int64, keys []BatchKey) {
 	}
 }
 
-// AddBatch is Add for any batch that was not aborted.
+// AddBatch is like Add, but accepts any batch that was not aborted. It keeps the writes of
+// transactions that are not visible yet separate.
 func (k *KeyScan) AddBatch(h *record.Header, limit int64, keys []BatchKey) {
-	hidden := k.view.hides(h)
+	hidden := k.view.hiddenTxn(h)
 	if hidden == nil {
 		k.Add(h.BaseOffset, limit, keys)
 		return
@@ -255,9 +254,9 @@ func (k *KeyScan) AddBatch(h *record.Header, limit int64, keys []BatchKey) {
 	}
 }
 
-// MergeKeys puts what a scan of the log below the index's first floor found
-// under what was written since. The settled keys are ignored if the index was
-// dropped meanwhile, or has had to forget newer keys already.
+// MergeKeys merges a scan of the log below from, the offset that ActivateKeys returned, into the
+// index. Newer writes in the index take precedence. The scan's visible keys are ignored if the
+// index has since been dropped or has already evicted newer keys.
 func (s *State) MergeKeys(from int64, k *KeyScan) {
 	x := &s.keys
 	if !x.active {
@@ -272,7 +271,7 @@ func (s *State) MergeKeys(from int64, k *KeyScan) {
 		}
 	}
 	x.txns.shrink(x.max, s.end)
-	if x.since > from { // a partial transaction committed during the scan
+	if x.minKnown > from { // a partial transaction committed during the scan
 		return
 	}
 	if x.needsScan = false; x.floor != from {
@@ -291,31 +290,30 @@ func (s *State) MergeKeys(from int64, k *KeyScan) {
 	x.compactOrder()
 }
 
-// KeyFloor is the offset below which keys may have been written last that the
-// index does not hold.
+// KeyFloor returns the offset from which the index is complete. A key that was last written below
+// it may be missing from the index.
 func (s *State) KeyFloor() int64 { return s.keys.floor }
 
-// LookupSettled is the last write of a key that readers may see; offset is
-// NoOffset if there is none. ok is false when only the log can tell: run a
-// KeySearch and come again.
+// LookupSettled returns a key's last visible write, with Offset NoOffset if there is none. If ok is
+// false, the index cannot tell: run a KeySearch and call again with its result as known.
 func (s *State) LookupSettled(h KeyHash, known *KnownKey) (k KeyState, ok bool) {
 	x := &s.keys
-	e, held := x.settled[h]
-	if !held {
+	e, found := x.settled[h]
+	if !found {
 		e = settledKey{KeyState{Offset: NoOffset}, NoOffset}
 	}
 	switch {
-	case e.Offset >= x.floor || x.floor <= s.logStart: // nothing later was evicted
-	case known == nil || known.Below < max(x.floor, x.since):
+	case e.Offset >= x.floor || x.floor <= s.logStart: // no later write of the key can have been evicted
+	case known == nil || known.Below < max(x.floor, x.minKnown):
 		return KeyState{}, false
 	case e.at < known.Below || e.Offset < known.Offset:
 		e.KeyState = KeyState{Offset: known.Offset, Live: known.Live}
 	}
-	return s.visible(e.KeyState), true
+	return s.unlessTrimmed(e.KeyState), true
 }
 
-// lookup finds the last write of a key that was staged and not aborted; open reports
-// that its transaction has not ended. ok is false when only the log can tell.
+// lookup returns a key's last write that was not aborted, including writes that are not visible yet.
+// open reports that the write belongs to an open transaction. ok is false if the log must be searched.
 func (s *State) lookup(h KeyHash, known *KnownKey) (k KeyState, open, ok bool) {
 	if k, ok = s.keys.staged[h]; !ok {
 		if k, ok = s.LookupSettled(h, known); !ok {
@@ -326,15 +324,15 @@ func (s *State) lookup(h KeyHash, known *KnownKey) (k KeyState, open, ok bool) {
 	for t := range s.keys.txns.all {
 		if w, found := t.lastWrite(h, known); !found {
 			unknown = max(unknown, t.floor)
-		} else if s.visible(w).Offset > k.Offset {
+		} else if s.unlessTrimmed(w).Offset > k.Offset {
 			k, open = w, t.marker == NoOffset
 		}
 	}
-	return s.visible(k), open, unknown <= k.Offset+1
+	return s.unlessTrimmed(k), open, unknown <= k.Offset+1
 }
 
-// visible forgets a write that was trimmed.
-func (s *State) visible(k KeyState) KeyState {
+// unlessTrimmed returns k, or "no write" if k is below the log start offset.
+func (s *State) unlessTrimmed(k KeyState) KeyState {
 	if k.Offset < s.logStart {
 		return KeyState{Offset: NoOffset}
 	}
@@ -354,14 +352,14 @@ func (s *State) checkKey(c *Conditions, key []byte, known *KnownKey) Verdict {
 		return Verdict{NeedKey: true}
 	}
 	if open {
-		return refuse(ErrKeyInTransaction, k.Offset+1)
+		return reject(ErrKeyInTransaction, k.Offset+1)
 	}
 	current, cites := NoOffset, s.end
 	if k.Live {
-		current, cites = k.Offset, max(k.Offset+1, s.keys.decided)
+		current, cites = k.Offset, max(k.Offset+1, s.keys.markerEnd)
 	}
 	if c.IfKeyAbsent && current != NoOffset || c.IfKeyOffset >= 0 && c.IfKeyOffset != current {
-		return refuse(&KeyPreconditionError{Current: current}, cites)
+		return reject(&KeyPreconditionError{Current: current}, cites)
 	}
 	return Verdict{}
 }

@@ -7,26 +7,26 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// keyTxn holds the key writes of a transaction that readers do not see yet: it is open,
-// or its commit marker is above the high watermark.
+// keyTxn holds the key writes of a transaction that is not visible to readers yet, because it is
+// open or its commit marker is above the high watermark.
 type keyTxn struct {
 	producer int64
 	first    int64 // offset of its first record
-	marker   int64 // NoOffset while it is open
-	// floor is the offset from which writes is complete. It is above first if the
-	// transaction is older than the index or exceeded the limit: earlier writes are
-	// then only in the log.
+	marker   int64 // offset of its commit marker, or NoOffset while it is open
+	// floor is the offset from which the writes map is complete. It is above first if the
+	// transaction began before the index was activated or exceeded the size limit. Its earlier
+	// writes are then only in the log, and the transaction is called partial.
 	floor  int64
 	writes map[KeyHash]KeyState
 }
 
 func (t *keyTxn) partial() bool { return t.floor > t.first }
 
-// keyTxns are the transactions of a key index.
+// keyTxns holds the key index's transactions that are not visible yet.
 type keyTxns struct {
-	open      map[int64]*keyTxn // by producer
-	committed []*keyTxn         // by marker
-	writes    int               // in all of them
+	open      map[int64]*keyTxn // by producer id
+	committed []*keyTxn         // sorted by marker offset
+	writes    int               // total number of writes in open and committed
 }
 
 func (ts *keyTxns) all(yield func(*keyTxn) bool) {
@@ -64,8 +64,8 @@ func (ts *keyTxns) put(t *keyTxn, h KeyHash, k KeyState) {
 	}
 }
 
-// shrink drops the writes of the largest transactions until at most limit are left. All
-// tracked writes are below end.
+// shrink drops the writes of the largest transactions until at most limit writes remain. end must
+// be above the offset of every tracked write.
 func (ts *keyTxns) shrink(limit int, end int64) {
 	for ts.writes > limit {
 		var largest *keyTxn
@@ -79,14 +79,14 @@ func (ts *keyTxns) shrink(limit int, end int64) {
 	}
 }
 
-// decide ends a producer's transaction with the marker at an offset.
+// decide commits or aborts a producer's open transaction. marker is the offset of its marker.
 func (x *keyIndex) decide(producer, marker int64, commit bool) {
 	t := x.txns.open[producer]
 	if t == nil {
 		return
 	}
 	delete(x.txns.open, producer)
-	x.decided = marker + 1
+	x.markerEnd = marker + 1
 	if commit {
 		t.marker = marker
 		x.txns.committed = append(x.txns.committed, t)
@@ -95,13 +95,13 @@ func (x *keyIndex) decide(producer, marker int64, commit bool) {
 	}
 }
 
-// settleTxn shows readers the writes of a transaction whose commit marker is below the
-// high watermark. A later write of the same key wins, as it does in compaction.
+// settleTxn makes the writes of a transaction visible, once its commit marker is below the high
+// watermark. A write of the same key at a higher offset wins, as it does in compaction.
 func (x *keyIndex) settleTxn(t *keyTxn) {
 	x.txns.writes -= len(t.writes)
-	if t.partial() { // it may have written any key
+	if t.partial() { // its keys are unknown, so any settled entry may be outdated
 		x.settled, x.order = make(map[KeyHash]settledKey), nil
-		x.floor, x.since, x.needsScan = t.marker+1, t.marker+1, true
+		x.floor, x.minKnown, x.needsScan = t.marker+1, t.marker+1, true
 		return
 	}
 	for h, k := range t.writes {
@@ -112,11 +112,11 @@ func (x *keyIndex) settleTxn(t *keyTxn) {
 	x.shrink()
 }
 
-// keyView tells a read of the log which batches count. It is a copy, so the read needs no
-// lock. The read must be one that leaves out aborted batches.
+// keyView lets a log scan determine which batches are visible. It is a copy, so the scan needs no
+// lock. The scan itself must skip aborted batches.
 type keyView struct {
-	below  int64              // the view holds for this high watermark
-	hidden map[int64][]keyTxn // by producer, without writes
+	below  int64              // high watermark at which the view was taken
+	hidden map[int64][]keyTxn // transactions that are not visible, by producer id; without their writes
 }
 
 func (x *keyIndex) view() keyView {
@@ -129,8 +129,8 @@ func (x *keyIndex) view() keyView {
 	return v
 }
 
-// hides returns the transaction of a batch if readers did not see it yet, else nil.
-func (v *keyView) hides(h *record.Header) *keyTxn {
+// hiddenTxn returns the batch's transaction if it is not visible in this view, and otherwise nil.
+func (v *keyView) hiddenTxn(h *record.Header) *keyTxn {
 	if !h.Transactional() {
 		return nil
 	}
@@ -144,7 +144,7 @@ func (v *keyView) hides(h *record.Header) *keyTxn {
 	return &list[i]
 }
 
-// stable is the offset below which the view hides nothing.
+// stable returns the offset below which the view hides no batch.
 func (v *keyView) stable() int64 {
 	stable := v.below
 	for list := range maps.Values(v.hidden) {
@@ -155,20 +155,20 @@ func (v *keyView) stable() int64 {
 	return stable
 }
 
-// txnWrites are the writes of one key by transactions that readers did not see yet.
+// txnWrites holds the writes of one key by transactions that were not visible when the search began.
 type txnWrites struct {
 	from, below int64              // the range of the log that was read
-	last        map[int64]KeyState // by the first offset of the transaction
+	last        map[int64]KeyState // each transaction's last write, keyed by its first offset
 }
 
-// KeySearch finds in the log what the index does not hold of one key.
+// KeySearch searches the log for the writes of one key that are missing from the index.
 type KeySearch struct {
 	view  keyView
 	known KnownKey
 }
 
-// NewKeySearch begins a search for a read of a key or, with condition, for a conditional
-// write, which also depends on the writes of open transactions.
+// NewKeySearch starts a search for a key. Set condition if the search is for a conditional write,
+// which also depends on the writes of open transactions.
 func (s *State) NewKeySearch(h KeyHash, condition bool) *KeySearch {
 	x := &s.keys
 	k := &KeySearch{view: x.view()}
@@ -185,23 +185,23 @@ func (s *State) NewKeySearch(h KeyHash, condition bool) *KeySearch {
 	return k
 }
 
-// Range is the part of the log to read.
+// Range returns the offsets that the caller must read: from is inclusive, below is exclusive.
 func (k *KeySearch) Range() (from, below int64) { return k.known.txns.from, k.known.txns.below }
 
-// Add takes the next write of the key, from a batch that was not aborted.
+// Add records the key's next write in log order. Its batch must not be aborted.
 func (k *KeySearch) Add(h *record.Header, w KeyState) {
-	if t := k.view.hides(h); t != nil {
+	if t := k.view.hiddenTxn(h); t != nil {
 		k.known.txns.last[t.first] = w
 	} else if w.Offset < k.known.Below {
 		k.known.Offset, k.known.Live = w.Offset, w.Live
 	}
 }
 
-// Known is the result, for LookupSettled and CheckRecord.
+// Known returns the search result, to be passed to LookupSettled or CheckRecord.
 func (k *KeySearch) Known() *KnownKey { return &k.known }
 
-// lastWrite is the transaction's last write of a key, with offset NoOffset if there is
-// none. ok is false when only the log can tell.
+// lastWrite returns the transaction's last write of a key, with Offset NoOffset if there is none.
+// ok is false if the log must be searched.
 func (t *keyTxn) lastWrite(h KeyHash, known *KnownKey) (k KeyState, ok bool) {
 	if k, ok := t.writes[h]; ok {
 		return k, true

@@ -2,19 +2,19 @@ package partition
 
 import "github.com/chroniklog/chronik/storage/record"
 
-// KeyWindow holds the last writes of keys that follow one another in the log, also of
-// those that the index has forgotten. Who lists keys asks for the next ones next.
+// KeyWindow caches the last writes of keys that are adjacent in the log, including keys that the index has
+// evicted. A client that lists keys requests them in log order, so one log scan serves many of its lookups.
 type KeyWindow struct {
 	max   int
-	below int64 // the log was read up to here
+	below int64 // the log has been scanned up to this offset
 	last  map[KeyHash]KeyState
 
-	from int64   // the first read began here
-	view keyView // of the last read
+	from int64   // offset where the first scan started
+	view keyView // visibility of transactions during the last scan
 }
 
-// NewKeyWindow begins one for keys that are wanted, and as many as have room of those
-// that Add finds behind them.
+// NewKeyWindow returns a window that tracks the wanted keys. Add also tracks the other keys that it
+// encounters, up to Limits.Keys in total.
 func (s *State) NewKeyWindow(wanted []KeyHash) *KeyWindow {
 	w := &KeyWindow{max: s.limits.Keys, last: make(map[KeyHash]KeyState, 2*len(wanted))}
 	for _, h := range wanted {
@@ -23,9 +23,9 @@ func (s *State) NewKeyWindow(wanted []KeyHash) *KeyWindow {
 	return w
 }
 
-// PrepareKeyWindow returns the part of the log whose batches AddBatch needs to bring a
-// window up to date. A new window starts at from. One that was read before continues at
-// the first transaction that it did not see, because that may have committed since.
+// PrepareKeyWindow returns the offset range that must be passed to AddBatch to bring a window up to
+// date. A new window starts at from. A window that was scanned before resumes at the first
+// transaction that was not visible then, because that transaction may have committed since.
 func (s *State) PrepareKeyWindow(w *KeyWindow, from int64) (start, below int64) {
 	if w.view.hidden == nil {
 		w.from = from
@@ -36,15 +36,15 @@ func (s *State) PrepareKeyWindow(w *KeyWindow, from int64) (start, below int64) 
 	return from, w.view.below
 }
 
-// AddBatch is Add for any batch that was not aborted.
+// AddBatch is like Add, but accepts any batch that was not aborted, and skips it if it is not visible.
 func (w *KeyWindow) AddBatch(h *record.Header, limit int64, keys []BatchKey) {
-	if w.view.hides(h) == nil {
+	if w.view.hiddenTxn(h) == nil {
 		w.Add(h.BaseOffset, limit, keys)
 	}
 }
 
-// FindFrom is Find for a reader of the log from an offset on. A window that found no write
-// of the key says nothing about the log before its start.
+// FindFrom is like Find for a caller that needs the writes at or above from. It returns nil if the
+// window found no write of the key but starts above from, because the write may precede it.
 func (w *KeyWindow) FindFrom(h KeyHash, from int64) *KnownKey {
 	known := w.Find(h)
 	if known != nil && known.Offset == NoOffset && from < w.from {
@@ -53,7 +53,7 @@ func (w *KeyWindow) FindFrom(h KeyHash, from int64) *KnownKey {
 	return known
 }
 
-// Add takes the keys of the next batch that readers see, of those below the offset limit.
+// Add records the keys of the next visible batch, ignoring records at or above the offset limit.
 func (w *KeyWindow) Add(base, limit int64, keys []BatchKey) {
 	for i := range keys {
 		o := base + int64(keys[i].Delta)
@@ -63,13 +63,14 @@ func (w *KeyWindow) Add(base, limit int64, keys []BatchKey) {
 	}
 }
 
-// Read tells that Add has had all keys below an offset.
+// Read records that all keys below the given offset have been passed to Add.
 func (w *KeyWindow) Read(below int64) { w.below = below }
 
-// Below is what Read was told last.
+// Below returns the offset that was last passed to Read.
 func (w *KeyWindow) Below() int64 { return w.below }
 
-// Find is what LookupSettled has to know of a key; nil if the window hasn't got it.
+// Find returns a key's last write in the form that LookupSettled takes, or nil if the window does
+// not track the key.
 func (w *KeyWindow) Find(h KeyHash) *KnownKey {
 	k, ok := w.last[h]
 	if !ok {

@@ -7,7 +7,7 @@ func (s *State) LastMarkers() map[int64]record.TxnNumber {
 	numbers := map[int64]record.TxnNumber{}
 	for id, p := range s.producers.byID {
 		if p.transactional() {
-			numbers[id] = p.number
+			numbers[id] = p.markerNumber
 		}
 	}
 	return numbers

@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// model answers appends by looking at everything that was ever appended.
+// model is a reference implementation that checks appends against the full history.
 type model struct {
 	appends []modelAppend
 	end     int64
@@ -32,9 +32,9 @@ type modelAppend struct {
 
 const day = int64(24 * 60 * 60 * 1000)
 
-// sequence is the naive reading of KIP-98.
+// sequence is a naive implementation of the sequence check in KIP-98.
 func (m *model) sequence(now int64, p ProducerSeq, count int32) (dup *modelAppend, err error) {
-	var last []*modelAppend // of the producer's latest epoch, newest first
+	var last []*modelAppend // appends in the producer's latest epoch, newest first
 	for i := len(m.appends) - 1; i >= 0; i-- {
 		a := &m.appends[i]
 		if a.producer == nil || a.producer.ID != p.ID {
@@ -45,7 +45,7 @@ func (m *model) sequence(now int64, p ProducerSeq, count int32) (dup *modelAppen
 		}
 		if len(last) > 0 && (a.producer.Epoch != last[0].producer.Epoch ||
 			last[len(last)-1].producer.Seq != int32((int64(a.producer.Seq)+int64(a.count))%(1<<31))) {
-			break // older epochs, and what was before a new beginning, are forgotten
+			break // older epochs and appends before a sequence restart do not count
 		}
 		last = append(last, a)
 	}
@@ -101,7 +101,7 @@ func (m *model) key(k string) int64 {
 	return NoOffset
 }
 
-// check is what CheckRecord should say.
+// check returns the verdict that CheckRecord should return.
 func (m *model) check(now int64, a *RecordAppend) (dup *modelAppend, err error) {
 	if a.Producer != nil {
 		if d, err := m.sequence(now, *a.Producer, 1); d != nil || err != nil {
@@ -230,15 +230,15 @@ func (m *model) step(t *rapid.T, s *State, now int64) {
 	}
 }
 
-// leaderState is the state of the only replica, leading epoch 1.
+// leaderState returns the state of a sole replica that is the leader in epoch 1.
 func leaderState(cfg Config, limits Limits) *State {
 	s := New(1, cfg, limits)
 	s.Apply(Leadership{Leader: 1, LeaderEpoch: 1, Replicas: []int32{1}, ISR: []int32{1}})
 	return s
 }
 
-// TestReplayEqualsStaging replays the log from any snapshot taken on the way
-// and compares the derived state with the one that staging left.
+// TestReplayEqualsStaging replays the log from any intermediate snapshot, and compares the derived
+// state with the one that staging produced.
 func TestReplayEqualsStaging(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := Config{MaxMessageBytes: 1 << 20, MinISR: 1, LogAppendTime: rapid.Bool().Draw(t, "append-time")}
@@ -286,7 +286,7 @@ func derived(s *State, now int64) []string {
 	sn := s.Snapshot(now)
 	out := []string{fmt.Sprintf("end %d fence %+v", sn.offset, sn.fence)}
 	for _, p := range sn.producers {
-		line := fmt.Sprintf("producer %d/%d seen %d:", p.id, p.epoch, p.seen)
+		line := fmt.Sprintf("producer %d/%d seen %d:", p.id, p.epoch, p.lastActive)
 		for i := range p.n {
 			line += fmt.Sprintf(" %+v", *p.at(i))
 		}
@@ -298,7 +298,7 @@ func derived(s *State, now int64) []string {
 	return out
 }
 
-// stageBatch stages one random append and returns it as it goes to the log.
+// stageBatch stages one random append and returns the batch as it would be stored.
 func stageBatch(t *rapid.T, s *State, now int64) []byte {
 	if rapid.IntRange(0, 7).Draw(t, "fence") == 0 {
 		token := rapid.SampledFrom([]string{"", "f1"}).Draw(t, "token")
@@ -342,6 +342,6 @@ func stageBatch(t *rapid.T, s *State, now int64) []byte {
 	})
 	s.StageRecord(now, &a, now)
 	batch := b.Build(nil)
-	batch[21] |= byte(MarkIdempotency >> 8) // the CRC is not looked at here
+	batch[21] |= byte(MarkIdempotency >> 8) // Replay does not check the CRC
 	return batch
 }

@@ -1,27 +1,27 @@
 package partition
 
-// Mutation switches safeguards of a partition off, for tests that must fail
-// then. The zero value is the real partition; nothing but a test makes another.
+// Mutation disables safeguards of a partition, so that tests can verify that they detect the
+// resulting bugs. Production code always uses the zero value.
 type Mutation struct {
-	// NoMinISR moves the watermark however small the ISR is.
+	// NoMinISR ignores min.insync.replicas, both for appends and for the high watermark.
 	NoMinISR bool
-	// NoTruncation takes every follower's log for a prefix of the leader's.
+	// NoTruncation treats every follower's log as a prefix of the leader's.
 	NoTruncation bool
-	// CommittedISR lets the watermark pass members that a proposal in flight
-	// would add.
+	// CommittedISR advances the high watermark without waiting for replicas that an in-flight
+	// proposal would add to the ISR.
 	CommittedISR bool
-	// DoubtIsNo takes back a proposal whose repetition was refused, though its
-	// first attempt went unanswered.
+	// DoubtIsNo drops an ISR proposal when its retry is rejected, even though the outcome of the
+	// first attempt is unknown.
 	DoubtIsNo bool
-	// OldProgress lets a follower that left the ISR count with what it had.
+	// OldProgress keeps the recorded progress of a follower that left the ISR.
 	OldProgress bool
-	// AnyMarker has each marker end what is open, however late it comes.
+	// AnyMarker lets a late or repeated marker end the producer's open transaction.
 	AnyMarker bool
-	// AnyTransaction takes a transaction for open without asking its coordinator.
+	// AnyTransaction assumes that a transaction is open without checking with its coordinator.
 	AnyTransaction bool
-	// Undecided shows readers what may yet be aborted.
+	// Undecided lets read_committed consumers see records of transactions that may still abort.
 	Undecided bool
 }
 
-// Mutate switches safeguards off. It is for tests.
+// Mutate disables the safeguards that m selects. It is for tests only.
 func (s *State) Mutate(m Mutation) { s.mutation = m }

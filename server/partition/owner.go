@@ -5,10 +5,10 @@ import "crypto/sha256"
 // Owner identifies the user who sent an Idempotency-Key. Each user has their own keys.
 // It is a hash of the principal, because Kafka consumers see the header that stores it.
 //
-// The zero Owner is unknown: the request was received by a node that does not scope keys
-// yet, and may be any user's retry. Entries that such a request or an anonymous one
-// creates have no owner. A user's request is a retry of one of those only if the content
-// is the same; otherwise it is stored under its own owner.
+// The zero Owner means unknown: the request arrived at a node that does not scope keys by user yet,
+// so it may be any user's retry. Unknown and anonymous requests create entries without an owner. A
+// user's request counts as a retry of such an entry only if the content is the same; otherwise it
+// gets an entry of its own.
 type Owner [16]byte
 
 // OwnerOf returns the Owner of a principal. The result is stored, so it must not change.
@@ -17,17 +17,17 @@ func OwnerOf(principal string) Owner {
 	return Owner(sum[:len(Owner{})])
 }
 
-// Anonymous is the Owner of a request without a login. Unlike the zero Owner, it never
+// Anonymous returns the Owner of an unauthenticated request. Unlike the zero Owner, it never
 // matches a user's entry.
 func Anonymous() Owner { return Owner{len(Owner{}) - 1: 1} }
 
 // Unknown reports whether o is the zero Owner.
 func (o Owner) Unknown() bool { return o == Owner{} }
 
-// isUser reports whether o is stored with the entries that it creates.
+// isUser reports whether o is an authenticated user, rather than unknown or anonymous.
 func (o Owner) isUser() bool { return !o.Unknown() && o != Anonymous() }
 
-// stored is the owner of the entries that o creates.
+// stored returns the owner to record in entries that o creates: o for a user, otherwise zero.
 func (o Owner) stored() Owner {
 	if o.isUser() {
 		return o
@@ -35,7 +35,7 @@ func (o Owner) stored() Owner {
 	return Owner{}
 }
 
-// size is the number of bytes that a stored owner adds to its key.
+// size returns the encoded size of a stored owner in bytes, which is 0 for the zero Owner.
 func (o Owner) size() int {
 	if !o.Unknown() {
 		return len(o)
@@ -43,19 +43,19 @@ func (o Owner) size() int {
 	return 0
 }
 
-// ScopedKey is an Idempotency-Key and its owner. Only Key selects the partition, so that
-// attempts with and without an owner meet there.
+// ScopedKey is an Idempotency-Key and its owner. The partition is chosen by Key alone, so that
+// attempts with and without an owner reach the same partition.
 type ScopedKey struct {
 	Owner Owner
 	Key   string
 }
 
-// stored is k as it is in an index.
+// stored returns k in the form that the indexes use; see Owner.stored.
 func (k ScopedKey) stored() ScopedKey { return ScopedKey{k.Owner.stored(), k.Key} }
 
-// entryOwner is the stored owner of a's entry. An anonymous key in the form of a LineKey is
-// stored as Anonymous: without an owner, it would pass for a line of an upload from before
-// the upgrade, and change where the retry of a user's upload goes.
+// entryOwner returns the owner to record in the append's idempotency entry. An anonymous key that looks
+// like a LineKey keeps the owner Anonymous. Without an owner, it would be mistaken for an upload line
+// written by an earlier release, and would change how the retry of a user's upload is routed.
 func (a *RecordAppend) entryOwner() Owner {
 	if _, ok := uploadOf(a.IdempotencyKey); ok {
 		return a.Owner
@@ -63,8 +63,8 @@ func (a *RecordAppend) entryOwner() Owner {
 	return a.Owner.stored()
 }
 
-// keyOwners maps keys and their owners to entry numbers. Few keys have more than one
-// owner, so the others take a single map slot.
+// keyOwners maps a key and its owner to an entry number. A key's first owner is in first and
+// further owners are in others, so the common case of one owner takes a single map slot.
 type keyOwners struct {
 	first  map[string]uint64
 	others map[string]map[Owner]uint64
@@ -111,8 +111,8 @@ func (x *idempotency) unindex(n uint64) {
 	}
 }
 
-// ofAnyOwner returns the newest unexpired entry of a key that has the body hash, or any
-// hash if it is nil.
+// ofAnyOwner returns the newest unexpired entry for key, regardless of its owner. If hash is not
+// nil, only entries with that body hash match.
 func (x *idempotency) ofAnyOwner(now int64, key string, hash *[16]byte) (newest *idemEntry) {
 	consider := func(n uint64) {
 		if e := x.slot(n); e.at > now-x.ttl && (hash == nil || e.hash == *hash) && (newest == nil || e.offset > newest.offset) {
@@ -128,7 +128,8 @@ func (x *idempotency) ofAnyOwner(now int64, key string, hash *[16]byte) (newest 
 	return newest
 }
 
-// earlierAttempt returns the entry that decides an append, or nil if the append is new.
+// earlierAttempt returns the entry that makes the append a duplicate or a mismatch, or nil if the
+// append is new.
 func (x *idempotency) earlierAttempt(now int64, a *RecordAppend) *idemEntry {
 	own := x.get(now, ScopedKey{a.entryOwner(), a.IdempotencyKey})
 	if a.Owner.Unknown() && (own == nil || own.hash != a.BodyHash) {
@@ -146,7 +147,7 @@ func (x *idempotency) earlierAttempt(now int64, a *RecordAppend) *idemEntry {
 	return own
 }
 
-// Attempt is what a partition needs to recognize the retry of a record.
+// Attempt holds the fields by which a partition recognizes the retry of a record.
 type Attempt struct {
 	ScopedKey
 	BodyHash [16]byte

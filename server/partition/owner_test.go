@@ -30,7 +30,7 @@ func TestKeysAreScopedByOwner(t *testing.T) {
 		{"alice", "alice", "duplicate", "mismatch"},
 		{"alice", "bob", "stored", "stored"},
 		{"alice", "anonymous", "stored", "stored"},
-		{"alice", "unknown", "duplicate", "stored"}, // through a node that has not learned of the agreement yet
+		{"alice", "unknown", "duplicate", "stored"}, // sent through a node that does not scope keys yet
 		{"anonymous", "alice", "duplicate", "stored"},
 		{"anonymous", "anonymous", "duplicate", "mismatch"},
 		{"anonymous", "unknown", "duplicate", "mismatch"},
@@ -96,7 +96,7 @@ func TestUploadsAreScopedByOwner(t *testing.T) {
 			{bob, 1, []int64{0}, []bool{false}},
 			{Anonymous(), 1, []int64{0, 1, 2}, []bool{false, false, false}},
 			{bob, 1, []int64{0, 1, 2, 3}, []bool{true, true, true, false}},  // may have been the anonymous client
-			{OwnerOf("User:carol"), 2, []int64{0, 1}, []bool{false, false}}, // was not
+			{OwnerOf("User:carol"), 2, []int64{0, 1}, []bool{false, false}}, // not the anonymous client
 			{OwnerOf("User:carol"), 2, []int64{0, 1, 2}, []bool{true, true, false}},
 			{alice, 1, []int64{0, 3}, []bool{true, false}},
 		} {
@@ -118,7 +118,7 @@ func TestUploadsAreScopedByOwner(t *testing.T) {
 	}
 }
 
-// A line that two different uploads have in common, such as a CSV header, is no duplicate.
+// A line that two different uploads have in common, such as a CSV header, is not a duplicate.
 func TestAnonymousUploadWithACommonLineIsNoAttempt(t *testing.T) {
 	l := newUploadLog(t, Limits{})
 	l.send("file", 1, NoConditions, 0)
@@ -155,7 +155,7 @@ func TestAnonymousKeyIsNoLineOfAUser(t *testing.T) {
 	}
 }
 
-// The stored forms of an owner. Data with them must stay readable.
+// These are the stored encodings of an owner, which must stay readable.
 const (
 	storedOwnedHeader   = "030700000000000000000000000000000000000000000003e8bd26178fddcf62e0002431f5a36fca0631"
 	storedOwnedSnapshot = "0406010000020131000600000000000000000000000000000000d00fd00f013110bd26178fddcf62e0002431f5a36fca06" +

@@ -8,33 +8,33 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// windowBatches is how many of its last batches are remembered of a producer
-// (KIP-98 allows as many requests in flight).
+// windowBatches is the number of recent batches that are kept per producer to detect duplicates.
+// KIP-98 allows that many requests in flight.
 const windowBatches = 5
 
-// span is where a batch went.
+// span is the sequence and offset range of an appended batch.
 type span struct {
-	seq       int32 // of its first record
+	seq       int32 // sequence of its first record
 	count     int32
 	base      int64 // offset of its first record
-	timestamp int64 // largest of its records
+	timestamp int64 // largest timestamp of its records
 }
 
 func (s *span) last() int64 { return s.base + int64(s.count) - 1 }
 
-// producer is the window of one idempotent producer: a ring of its last
-// batches, of one epoch.
+// producer is the state of one idempotent producer. Its window is a ring buffer of its most recent
+// batches, all from the same epoch.
 type producer struct {
-	id         int64
-	epoch      int16
-	n, head    uint8 // batches held; index of the oldest
-	origin     int32 // first sequence of the unbroken run that a full window ends; 0 after a snapshot
-	window     [windowBatches]span
-	seen       int64            // latest that the time may have been at its last append
-	first      int64            // of its open transaction; NoOffset: it has none here
-	number     record.TxnNumber // of the last end of one, zero if there was none
-	decided    int64            // offset after that marker
-	prev, next *producer
+	id           int64
+	epoch        int16
+	n, head      uint8 // number of batches in window, and index of the oldest
+	origin       int32 // sequence where its gapless run of batches began; 0 after a snapshot restore
+	window       [windowBatches]span
+	lastActive   int64            // time of its last batch or marker, or later if the clock was uncertain
+	txnFirst     int64            // first offset of its open transaction, or NoOffset
+	markerNumber record.TxnNumber // number of its last transaction marker, or zero
+	markerEnd    int64            // offset after that marker
+	prev, next   *producer
 }
 
 func (p *producer) at(i uint8) *span { return &p.window[(p.head+i)%windowBatches] }
@@ -51,10 +51,9 @@ func (p *producer) push(s span) {
 	p.head = (p.head + 1) % windowBatches
 }
 
-// stored reports whether the sequence that is behind records before the next
-// expected one was appended. A producer may begin at any sequence, and what precedes
-// its first batch may never have arrived.
-func (p *producer) stored(expected, behind int32) bool {
+// wasAppended reports whether the sequence expected-behind was appended. A producer may start at
+// any sequence, so sequences before its first batch may never have arrived.
+func (p *producer) wasAppended(expected, behind int32) bool {
 	origin := p.origin
 	if p.n < windowBatches {
 		origin = p.at(0).seq
@@ -64,8 +63,7 @@ func (p *producer) stored(expected, behind int32) bool {
 	return behind <= (expected-origin)&math.MaxInt32
 }
 
-// producers are the windows, in a list by last append: root.next is the one
-// that has been idle longest.
+// producers holds all producer states in an LRU list. root.next has been idle longest.
 type producers struct {
 	byID map[int64]*producer
 	root *producer
@@ -79,40 +77,41 @@ func newProducers(limit int, idle int64) producers {
 	return producers{root: root, max: limit, idle: idle}
 }
 
-// get finds a producer that has not expired.
+// get returns the producer with the given id, or nil if it is unknown or has expired.
 func (ps *producers) get(now, id int64) *producer {
 	p := ps.byID[id]
-	if p == nil || p.first == NoOffset && p.seen <= now-ps.idle {
+	if p == nil || p.txnFirst == NoOffset && p.lastActive <= now-ps.idle {
 		return nil
 	}
 	return p
 }
 
-// put remembers a batch as the producer's last one, of a sequence. Producers that are idle are
-// forgotten by expire: an append's clock, which may be wrong, forgets nobody.
+// put adds a batch to the producer's window, and reports whether that evicted the window's oldest batch. It
+// does not remove idle producers, because the clock of an append may be wrong; expire does that.
 func (ps *producers) put(now int64, seq *ProducerSeq, s span) (p *producer, evicted bool) {
-	p = ps.touch(now, seq.ID, seq.Epoch)
+	p = ps.markActive(now, seq.ID, seq.Epoch)
 	if p.n > 0 && seq.Seq != nextSequence(p.newest().seq, p.newest().count) {
-		p.n, p.head = 0, 0 // the leader had forgotten the producer
+		p.n, p.head = 0, 0 // a gap means that the leader had expired or evicted the producer
 	}
 	s.seq, evicted = seq.Seq, p.n == windowBatches
 	p.push(s)
 	return p, evicted
 }
 
-// append is put for a batch of the log, as opposed to one of a snapshot: it also
-// tracks where the producer's sequence began.
+// append is like put, but also tracks the sequence at which the producer started. It is used for
+// batches from the log, whereas a snapshot restore uses put.
 func (ps *producers) append(now int64, seq *ProducerSeq, s span) {
 	if p, evicted := ps.put(now, seq, s); !evicted {
 		p.origin = p.at(0).seq
 	}
 }
 
-// touch notes that a producer does something in an epoch of its.
-func (ps *producers) touch(now, id int64, epoch int16) *producer {
+// markActive returns a producer's state, creating it if needed, and makes it the most recently
+// used. A change of epoch clears its window.
+func (ps *producers) markActive(now, id int64, epoch int16) *producer {
 	p := ps.byID[id]
 	if p == nil {
-		p = &producer{id: id, epoch: epoch, first: NoOffset}
+		p = &producer{id: id, epoch: epoch, txnFirst: NoOffset}
 		if ps.byID == nil {
 			ps.byID = make(map[int64]*producer)
 		}
@@ -123,7 +122,7 @@ func (ps *producers) touch(now, id int64, epoch int16) *producer {
 	if p.epoch != epoch {
 		p.epoch, p.n, p.head = epoch, 0, 0
 	}
-	p.seen = now
+	p.lastActive = now
 	p.link(ps.root)
 	if len(ps.byID) > ps.max {
 		ps.evict(now)
@@ -131,15 +130,15 @@ func (ps *producers) touch(now, id int64, epoch int16) *producer {
 	return p
 }
 
-// evictTries bounds the producers that are looked at to forget one.
+// evictTries is the maximum number of producers that one call of evict examines.
 const evictTries = 8
 
-// evict forgets the producer that has been idle longest. Where transactions keep
-// the first ones the bound is exceeded.
+// evict removes the longest-idle producer that is not pinned by a transaction. If all candidates
+// are pinned, it removes none, and the number of producers exceeds the limit.
 func (ps *producers) evict(now int64) {
 	p := ps.root.next
 	for n := 0; n < evictTries && p != ps.root.prev; n++ {
-		if !p.held(now) {
+		if !p.pinned(now) {
 			ps.remove(p)
 			return
 		}
@@ -147,11 +146,11 @@ func (ps *producers) evict(now int64) {
 	}
 }
 
-// expire forgets the producers that are idle at now.
+// expire removes the producers that have been idle for too long and have no open transaction.
 func (ps *producers) expire(now int64) {
 	for p := ps.root.next; p != ps.root; {
 		next := p.next
-		if p.first == NoOffset && p.seen <= now-ps.idle {
+		if p.txnFirst == NoOffset && p.lastActive <= now-ps.idle {
 			ps.remove(p)
 		}
 		p = next
@@ -165,38 +164,37 @@ func (ps *producers) remove(p *producer) {
 
 func (p *producer) unlink() { p.prev.next, p.next.prev = p.next, p.prev }
 
-// link makes p the newest.
+// link inserts p at the most recently used end of the list.
 func (p *producer) link(root *producer) {
 	p.prev, p.next = root.prev, root
 	root.prev.next, root.prev = p, p
 }
 
-// checkSequence decides on count records from seq on (KIP-98). A producer that
-// is not known may begin anywhere, because its window may have expired, but not after
-// an append that was rejected.
+// checkSequence validates count records starting at seq (KIP-98). An unknown producer may start at
+// any sequence, because its state may have expired, but it must not skip a rejected append.
 func (s *State) checkSequence(now int64, seq *ProducerSeq, count int32, rejected *ProducerSeq) Verdict {
 	p := s.producers.get(now, seq.ID)
 	if p == nil {
 		return checkFirstSequence(seq, rejected)
 	}
-	cites := p.decided
+	cites := p.markerEnd
 	if p.n > 0 {
 		cites = max(cites, p.newest().last()+1)
 	}
 	switch {
 	case seq.Epoch < p.epoch:
-		return refuse(ErrStaleEpoch, cites)
+		return reject(ErrStaleEpoch, cites)
 	case p.n == 0 || seq.Seq == record.NoSequence:
 		return checkFirstSequence(seq, rejected)
 	case seq.Epoch > p.epoch:
 		if seq.Seq != 0 {
-			return refuse(&SequenceGapError{Expected: 0, Got: seq.Seq, Retriable: seq.behind(rejected)}, cites)
+			return reject(&SequenceGapError{Expected: 0, Got: seq.Seq, Retriable: seq.behind(rejected)}, cites)
 		}
 		return Verdict{}
 	}
 	for i := range p.n {
 		if b := p.at(i); b.seq == seq.Seq && b.count == count {
-			return Verdict{Duplicate: true, Answer: s.answer(b), Cites: b.last() + 1}
+			return Verdict{Duplicate: true, Answer: s.duplicateResult(b), Cites: b.last() + 1}
 		}
 	}
 	newest := p.newest()
@@ -204,16 +202,16 @@ func (s *State) checkSequence(now int64, seq *ProducerSeq, count int32, rejected
 	if seq.Seq == expected {
 		return Verdict{}
 	}
-	if behind := (expected - seq.Seq) & math.MaxInt32; behind < 1<<30 && count <= behind && p.stored(expected, behind) {
-		return refuse(ErrDuplicateSequence, cites)
+	if behind := (expected - seq.Seq) & math.MaxInt32; behind < 1<<30 && count <= behind && p.wasAppended(expected, behind) {
+		return reject(ErrDuplicateSequence, cites)
 	}
-	return refuse(&SequenceGapError{Expected: expected, Got: seq.Seq, Retriable: seq.behind(rejected)}, cites)
+	return reject(&SequenceGapError{Expected: expected, Got: seq.Seq, Retriable: seq.behind(rejected)}, cites)
 }
 
 // checkFirstSequence rejects an append that was pipelined behind a rejected one.
 func checkFirstSequence(seq, rejected *ProducerSeq) Verdict {
 	if seq.behind(rejected) {
-		return refuse(&SequenceGapError{Expected: rejected.Seq, Got: seq.Seq, Retriable: true}, 0)
+		return reject(&SequenceGapError{Expected: rejected.Seq, Got: seq.Seq, Retriable: true}, 0)
 	}
 	return Verdict{}
 }
@@ -229,30 +227,29 @@ func (s *ProducerSeq) Follows(other *ProducerSeq) bool {
 	return s.Epoch == other.Epoch && ahead > 0 && ahead < 1<<30
 }
 
-// answer is the first answer to the batch.
-func (s *State) answer(b *span) Appended {
+// duplicateResult returns the result for a retry of the already appended batch b.
+func (s *State) duplicateResult(b *span) Appended {
 	return Appended{
 		Offset: b.base, LastOffset: b.last(), Timestamp: b.timestamp, Duplicate: true,
 		LeaderEpoch: s.leaderEpoch, LogStart: s.logStart,
 	}
 }
 
-// ActiveProducer is an idempotent producer that the partition remembers.
+// ActiveProducer describes an idempotent producer that the partition tracks.
 type ActiveProducer struct {
 	ID    int64
 	Epoch int16
-	// LastSequence is of the last record, LastTimestamp the largest of the last
-	// batch, in Unix milliseconds.
+	// LastSequence is the sequence of the producer's last record. LastTimestamp is the largest
+	// timestamp in its last batch, in Unix milliseconds.
 	LastSequence  int32
 	LastTimestamp int64
-	// Transaction is the offset at which its open one began, NoOffset if it has
-	// none; CoordinatorEpoch is of the last one that ended, -1 if none has.
+	// Transaction is the first offset of the producer's open transaction, or NoOffset.
+	// CoordinatorEpoch is the coordinator epoch of its last transaction marker, or -1.
 	Transaction      int64
 	CoordinatorEpoch int32
 }
 
-// ActiveProducers are the producers that have not expired at now (Unix
-// milliseconds), by id.
+// ActiveProducers returns the producers that have not expired at now (Unix milliseconds), sorted by id.
 func (s *State) ActiveProducers(now int64) []ActiveProducer {
 	list := make([]ActiveProducer, 0, len(s.producers.byID))
 	for id := range s.producers.byID {
@@ -261,14 +258,14 @@ func (s *State) ActiveProducers(now int64) []ActiveProducer {
 			continue
 		}
 		a := ActiveProducer{
-			ID: id, Epoch: p.epoch, LastSequence: -1, LastTimestamp: -1, Transaction: p.first, CoordinatorEpoch: -1,
+			ID: id, Epoch: p.epoch, LastSequence: -1, LastTimestamp: -1, Transaction: p.txnFirst, CoordinatorEpoch: -1,
 		}
 		if p.n > 0 {
 			b := p.newest()
 			a.LastSequence, a.LastTimestamp = nextSequence(b.seq, b.count-1), b.timestamp
 		}
 		if p.transactional() {
-			a.CoordinatorEpoch = p.number.Epoch
+			a.CoordinatorEpoch = p.markerNumber.Epoch
 		}
 		list = append(list, a)
 	}

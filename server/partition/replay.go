@@ -6,21 +6,19 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Replay takes a batch that is in the log already: at a restart, or on a
-// follower. It leaves the producers, idempotency keys and fence that staging
-// the batch on the leader left. Records are decoded only where the batch is
-// marked as holding idempotency keys, or is a control batch.
+// Replay updates the derived state from a batch that is already in the log, after a restart or on a
+// follower. The producers, idempotency keys and fence end up as they did when the leader staged the
+// batch. Only control batches and batches marked as holding idempotency keys are decoded. A batch
+// that straddles the log start offset is replayed in full.
 //
-// A batch that the log was trimmed into the middle of is taken whole.
-//
-// Producers and uploads are taken to have been active now, the latest that the time may be,
-// not at their records' timestamps, which are the clients' to choose.
+// Producers and uploads are stamped with now, the latest possible current time, because clients
+// control the record timestamps.
 func (s *State) Replay(now int64, batch []byte, h *record.Header, r *record.Reader, maxDecompressed int) error {
-	if next := h.NextOffset(); next > s.covered { // else the snapshot covers it
+	if next := h.NextOffset(); next > s.derivedEnd { // otherwise the snapshot already includes the batch
 		if err := s.replay(now, batch, h, r, maxDecompressed); err != nil {
 			return fmt.Errorf("replay batch at %d: %w", h.BaseOffset, err)
 		}
-		s.covered = next
+		s.derivedEnd = next
 	}
 	s.end = max(s.end, h.NextOffset())
 	return nil
@@ -30,8 +28,8 @@ func (s *State) replay(now int64, batch []byte, h *record.Header, r *record.Read
 	if h.Control() {
 		return s.replayControl(now, batch, h)
 	}
-	// Compaction leaves LastOffsetDelta as it was, but not Count.
-	s.produced(now, h, span{base: h.BaseOffset, count: h.LastOffsetDelta + 1, timestamp: h.MaxTimestamp})
+	// Compaction changes Count but preserves LastOffsetDelta, so the latter gives the original count.
+	s.trackProducer(now, h, span{base: h.BaseOffset, count: h.LastOffsetDelta + 1, timestamp: h.MaxTimestamp})
 	if InUpload(h) {
 		return s.replayUpload(now, batch, h, r, maxDecompressed)
 	}
@@ -41,37 +39,35 @@ func (s *State) replay(now int64, batch []byte, h *record.Header, r *record.Read
 	return nil
 }
 
-// Replayed ends a replay: the log ends at end, which compaction may have moved
-// away from the end of the last batch that is left, or which is below the
-// snapshot's: see Ahead.
-func (s *State) Replayed(end int64) { s.end, s.covered = end, max(s.covered, end) }
+// Replayed finishes a replay and sets the log end offset. After compaction, end may be above the
+// last remaining batch. It may also be below the snapshot's offset; see Ahead.
+func (s *State) Replayed(end int64) { s.end, s.derivedEnd = end, max(s.derivedEnd, end) }
 
-// Ahead tells that what derives from the log is known beyond the log's end: a
-// follower was given its leader's state, because the leader's log does not hold
-// any more what that derives from. The batches up to there add nothing to it.
-func (s *State) Ahead() bool { return s.covered > s.end }
+// Ahead reports whether the derived state extends beyond the log end. This happens on a follower
+// that received a snapshot because its leader no longer has the records behind that state. Replay
+// skips the batches below the snapshot's offset.
+func (s *State) Ahead() bool { return s.derivedEnd > s.end }
 
-// ForgetAhead drops what was derived beyond the log's end, as a leader does that was elected
-// without those records.
+// ForgetAhead discards all derived state if it extends beyond the log end. A new leader must do
+// this, because it lacks the records behind that state.
 func (s *State) ForgetAhead() {
 	if s.Ahead() {
 		s.clearDerived(s.end)
 	}
 }
 
-// Adopt takes the log end and what derives from the log over from another
-// state, which was restored and replayed apart from this one; that one is not
-// to be used any more.
+// Adopt takes over the log end offset and the derived state of from, which the caller restored and
+// replayed separately. from must not be used afterward.
 func (s *State) Adopt(from *State) {
 	s.producers, s.undecided, s.idem, s.fence = from.producers, from.undecided, from.idem, from.fence
-	s.end, s.covered = from.end, from.covered
+	s.end, s.derivedEnd = from.end, from.derivedEnd
 	s.keys = newKeyIndex(s.limits.Keys)
 }
 
 func (s *State) replayControl(now int64, batch []byte, h *record.Header) error {
 	if m, ok, err := record.ParseMarker(batch); ok || err != nil {
 		if ok {
-			s.ended(now, &m, h.BaseOffset)
+			s.endTxn(now, &m, h.BaseOffset)
 		}
 		return err
 	}

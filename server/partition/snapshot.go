@@ -10,36 +10,36 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// snapshotVersion begins an encoded snapshot. Version 2 added transactions, version 3
-// uploads, version 4 the owners of Idempotency-Keys. The lowest one that holds the state
-// is written, for nodes that read no later one.
+// snapshotVersion is the highest version, which is the first byte of an encoded snapshot. Version 2
+// added transactions, 3 uploads, and 4 the owners of Idempotency-Keys. Encode writes the lowest
+// version that can represent the state, so that older nodes can read it.
 const snapshotVersion = 4
 
-// Snapshot is a copy of the derived state, made under the executor's lock and
-// encoded outside of it.
+// Snapshot is a copy of the derived state. The caller takes it under the partition's lock and can
+// encode it without the lock.
 type Snapshot struct {
 	offset    int64
 	fence     fence
-	producers []producer // idle longest first; links are nil
+	producers []producer // longest idle first; prev and next are nil
 	idem      []idemEntry
 	uploads   uploadSnapshot
 }
 
-// Offset is the log end that the snapshot holds for.
+// Offset returns the log end offset at which the snapshot was taken.
 func (sn *Snapshot) Offset() int64 { return sn.offset }
 
-// Empty tells whether there is nothing to remember.
+// Empty reports whether the snapshot contains no state.
 func (sn *Snapshot) Empty() bool {
 	return len(sn.producers) == 0 && len(sn.idem) == 0 && len(sn.uploads.batches) == 0 && sn.fence.offset == NoOffset
 }
 
-// HasDerived tells whether a snapshot would hold anything.
+// HasDerived reports whether there is any derived state to put in a snapshot.
 func (s *State) HasDerived() bool {
 	return len(s.producers.byID) > 0 || s.idem.head != s.idem.tail || len(s.idem.uploads.queue) > 0 || s.fence.offset != NoOffset
 }
 
-// Snapshot forgets what has expired at now, the earliest that the time may be,
-// and copies the rest of the derived state.
+// Snapshot removes the entries that have expired at now, the earliest possible current time, and
+// returns a copy of the remaining derived state.
 func (s *State) Snapshot(now int64) *Snapshot {
 	s.producers.expire(now)
 	s.idem.expire(now)
@@ -59,7 +59,7 @@ func (s *State) Snapshot(now int64) *Snapshot {
 	return sn
 }
 
-// Encode writes the snapshot: varints throughout, counts before lists.
+// Encode serializes the snapshot. Integers are varints, and each list is preceded by its length.
 func (sn *Snapshot) Encode() []byte {
 	b := make([]byte, 0, 64+len(sn.producers)*80+len(sn.idem)*80)
 	version := sn.version()
@@ -101,26 +101,27 @@ func (sn *Snapshot) version() byte {
 		return 3
 	}
 	for i := range sn.producers {
-		if p := &sn.producers[i]; p.first != NoOffset || p.n == 0 || p.transactional() {
+		if p := &sn.producers[i]; p.txnFirst != NoOffset || p.n == 0 || p.transactional() {
 			return 2
 		}
 	}
 	return 1
 }
 
-// appendTransaction has no place for a transaction that has ended: a snapshot is
-// kept once the watermark has passed its offset, and so the marker.
+// appendTransaction encodes the producer's open transaction and last marker. Ended transactions
+// need no entry: a snapshot is kept only after the high watermark has passed its offset, and
+// therefore their markers.
 func (p *producer) appendTransaction(b []byte) []byte {
-	b = binary.AppendVarint(b, p.first)
-	b = binary.AppendVarint(b, int64(p.number.Epoch))
-	b = binary.AppendVarint(b, p.number.Offset)
-	return binary.AppendVarint(b, p.decided)
+	b = binary.AppendVarint(b, p.txnFirst)
+	b = binary.AppendVarint(b, int64(p.markerNumber.Epoch))
+	b = binary.AppendVarint(b, p.markerNumber.Offset)
+	return binary.AppendVarint(b, p.markerEnd)
 }
 
 func (p *producer) append(b []byte) []byte {
 	b = binary.AppendVarint(b, p.id)
 	b = binary.AppendVarint(b, int64(p.epoch))
-	b = binary.AppendVarint(b, p.seen)
+	b = binary.AppendVarint(b, p.lastActive)
 	b = append(b, p.n)
 	for i := range p.n {
 		w := p.at(i)
@@ -139,9 +140,9 @@ func appendString(b []byte, s string) []byte {
 // appendOwner appends the length of a stored owner, 0 if there is none, and its bytes.
 func appendOwner(b []byte, o Owner) []byte { return append(append(b, byte(o.size())), o[:o.size()]...) }
 
-// Restore replaces the derived state by an encoded snapshot, whose offset
-// becomes the log end: Replay goes on from there. On ErrSnapshot the derived
-// state is empty and the log end 0.
+// Restore replaces the derived state with an encoded snapshot. The snapshot's offset becomes the
+// log end offset, and Replay continues from there. On ErrSnapshot, the derived state is empty and
+// the log end offset is 0.
 func (s *State) Restore(b []byte) error {
 	s.clearDerived(0)
 	d := decoder{binread.New(b)}
@@ -153,8 +154,7 @@ func (s *State) Restore(b []byte) error {
 	return nil
 }
 
-// ResetDerived empties the derived state of a log that now starts, or is to be
-// replayed, at offset.
+// ResetDerived clears the derived state, for a log that restarts at offset or is replayed from there.
 func (s *State) ResetDerived(offset int64) { s.clearDerived(offset) }
 
 func (s *State) restore(d *decoder) {
@@ -164,7 +164,7 @@ func (s *State) restore(d *decoder) {
 		return
 	}
 	s.end = d.offset()
-	s.covered = s.end
+	s.derivedEnd = s.end
 	s.fence.offset = d.VarintIn(NoOffset, math.MaxInt64)
 	s.fence.token = d.string(MaxFenceToken)
 	for n := d.Count(1); n > 0 && !d.Failed(); n-- {
@@ -191,25 +191,25 @@ func (s *State) restore(d *decoder) {
 
 func (s *State) restoreProducer(d *decoder, version byte) {
 	seq := ProducerSeq{ID: d.VarintIn(0, math.MaxInt64), Epoch: int16(d.VarintIn(0, math.MaxInt16))}
-	seen, n := d.Varint(), d.Byte()
+	lastActive, n := d.Varint(), d.Byte()
 	if n == 0 && version == 1 || n > windowBatches {
 		d.Fail("invalid number of batches")
 	}
 	if d.Failed() {
 		return
 	}
-	p := s.producers.touch(seen, seq.ID, seq.Epoch)
+	p := s.producers.markActive(lastActive, seq.ID, seq.Epoch)
 	for ; n > 0 && !d.Failed(); n-- {
 		seq.Seq = int32(d.VarintIn(0, math.MaxInt32))
 		w := span{count: int32(d.VarintIn(1, math.MaxInt32)), base: d.offset(), timestamp: d.Varint()}
 		if !d.Failed() {
-			s.producers.put(seen, &seq, w)
+			s.producers.put(lastActive, &seq, w)
 		}
 	}
 	if version > 1 {
-		p.first = d.VarintIn(NoOffset, math.MaxInt64)
-		p.number = record.TxnNumber{Epoch: int32(d.VarintIn(0, math.MaxInt32)), Offset: d.offset()}
-		p.decided = d.offset()
+		p.txnFirst = d.VarintIn(NoOffset, math.MaxInt64)
+		p.markerNumber = record.TxnNumber{Epoch: int32(d.VarintIn(0, math.MaxInt32)), Offset: d.offset()}
+		p.markerEnd = d.offset()
 	}
 }
 

@@ -60,8 +60,7 @@ func TestRestoreRefusesDamage(t *testing.T) {
 	}
 }
 
-// FuzzRestore: no input makes Restore panic; what it accepts, it can write and
-// read again.
+// FuzzRestore checks that Restore never panics, and that any input it accepts survives a round trip.
 func FuzzRestore(f *testing.F) {
 	f.Add(filled().Snapshot(8).Encode())
 	f.Add(New(1, DefaultConfig(), Limits{}).Snapshot(0).Encode())
@@ -95,14 +94,13 @@ func FuzzParseIdempotency(f *testing.F) {
 	})
 }
 
-// TestIdempotencyQueueMayHoldAKeyTwice: the clock was set back between two
-// uses of a key; forgetting the older use keeps the newer.
+// The clock was set back between two uses of a key. Evicting the older entry must keep the newer one.
 func TestIdempotencyQueueMayHoldAKeyTwice(t *testing.T) {
 	x := newIdempotency(3, 1_000)
 	x.put(idemEntry{key: "a", offset: 1, at: 5_000})
 	x.put(idemEntry{key: "a", offset: 2, at: 1_500})
 	x.put(idemEntry{key: "b", offset: 3, at: 1_501})
-	x.put(idemEntry{key: "c", offset: 4, at: 1_502}) // too many: the first goes
+	x.put(idemEntry{key: "c", offset: 4, at: 1_502}) // exceeds the limit and evicts the first entry
 	if e := x.get(1_600, ScopedKey{Key: "a"}); e == nil || e.offset != 2 {
 		t.Errorf("a: %+v", e)
 	}

@@ -1,25 +1,25 @@
 package partition
 
-// Role is what this node is to the partition.
+// Role is this node's role for the partition.
 type Role int8
 
 const (
-	// RoleNone neither leads nor follows: no metadata has arrived yet.
+	// RoleNone is the role before any metadata has arrived.
 	RoleNone Role = iota
-	// RoleFollower copies the leader's log.
+	// RoleFollower replicates the leader's log.
 	RoleFollower
 	// RoleLeader accepts appends.
 	RoleLeader
 )
 
-// String names the role.
+// String returns the role's name.
 func (r Role) String() string {
 	return [...]string{"none", "follower", "leader"}[r]
 }
 
-// State is one partition. It is not safe for concurrent use: its executor
-// holds a lock. Times are Unix milliseconds, offsets "next" offsets: the first
-// one not covered.
+// State is the state machine of one partition replica. It is not safe for concurrent use; the
+// caller holds a lock. Times are Unix milliseconds. End offsets are exclusive: each is the first
+// offset that is not included.
 type State struct {
 	node   int32
 	cfg    Config
@@ -30,78 +30,76 @@ type State struct {
 	leaderEpoch    int32
 	partitionEpoch int32
 	epochStart     int64  // log end when this node became leader
-	yielding       bool   // takes no appends: see Yield
-	yieldWindow    window // of Yield(from, until)
-	resumed        int32  // how often it went on after that in this epoch
+	yielding       bool   // appends are rejected until Resume; see Yield
+	yieldWindow    window // interval set by Yield(from, until)
+	resumed        int32  // number of resumes after a Yield in this leader epoch
 
 	logStart int64
 	hw       int64
-	told     int64 // a follower's: what its leader said of the watermark in this epoch
-	matched  bool  // a follower's: the leader of this epoch has accepted its log as a prefix
-	flushed  int64 // synced on this node
-	end      int64 // staged on this node
-	// covered is up to where the log is known to have told what derives from
-	// it. It is above end only on a follower that was given its leader's state
-	// and has yet to copy the log up to there.
-	covered int64
+	leaderHW int64 // on a follower: the highest high watermark that the leader sent in this epoch
+	matched  bool  // on a follower: this epoch's leader has confirmed that our log is a prefix of its own
+	flushed  int64 // end of the records that are synced on this node
+	end      int64 // end of the log on this node, including staged records
+	// derivedEnd is the offset up to which the derived state reflects the log. It exceeds end only on a
+	// follower that received its leader's snapshot and has not yet replicated the log that far.
+	derivedEnd int64
 
-	isr       inSync
+	isr       isrState
 	producers producers
-	undecided []pending // by first offset
+	undecided []pendingTxn // transactions that hold back the last stable offset, sorted by first offset
 	idem      idempotency
 	fence     fence
 	keys      keyIndex
 
-	mutation Mutation // zero but in tests
+	mutation Mutation // zero except in tests
 }
 
-// New is the state of an empty partition on the given node.
+// New returns the state of an empty partition on the given node.
 func New(node int32, cfg Config, limits Limits) *State {
 	s := &State{node: node, cfg: cfg, limits: limits.withDefaults(), leaderEpoch: -1, partitionEpoch: -1}
 	s.clearDerived(0)
 	return s
 }
 
-// clearDerived forgets everything that derives from the log, which now ends
-// at end.
+// clearDerived discards all derived state and sets the log end offset to end.
 func (s *State) clearDerived(end int64) {
 	s.producers = newProducers(s.limits.Producers, s.limits.ProducerIdle.Milliseconds())
 	s.undecided = nil
 	s.idem = newIdempotency(s.limits.IdempotencyKeys, s.limits.IdempotencyTTL.Milliseconds())
 	s.fence = fence{offset: NoOffset}
 	s.keys = newKeyIndex(s.limits.Keys)
-	s.end, s.covered = end, end
+	s.end, s.derivedEnd = end, end
 }
 
-// Config is the configuration in force.
+// Config returns the current configuration.
 func (s *State) Config() Config { return s.cfg }
 
-// SetConfig replaces the configuration. It reports whether the watermark
-// moved, which a lower MinISR may cause.
+// SetConfig replaces the configuration. It reports whether the high watermark advanced, which can
+// happen when MinISR is lowered.
 func (s *State) SetConfig(cfg Config) (advanced bool) {
 	s.cfg = cfg
 	if !cfg.Compact {
 		s.keys = newKeyIndex(s.limits.Keys)
 	}
-	return s.advance()
+	return s.advanceLeaderHW()
 }
 
-// Role is what this node is to the partition.
+// Role returns this node's role for the partition.
 func (s *State) Role() Role { return s.role }
 
-// Leader is the node that leads, 0 if none is known.
+// Leader returns the leader's node id, or 0 if no leader is known.
 func (s *State) Leader() int32 { return s.leader }
 
-// LeaderEpoch is the epoch of the leadership, -1 before the first.
+// LeaderEpoch returns the current leader epoch, or -1 before any metadata has arrived.
 func (s *State) LeaderEpoch() int32 { return s.leaderEpoch }
 
-// End is the offset that the next record gets.
+// End returns the log end offset, which is the offset that the next record will get.
 func (s *State) End() int64 { return s.end }
 
-// HighWatermark is the first offset that may still change.
+// HighWatermark returns the first offset that is not yet committed.
 func (s *State) HighWatermark() int64 { return s.hw }
 
-// Offsets describes the log.
+// Offsets returns the log's current offsets.
 func (s *State) Offsets() Offsets {
 	return Offsets{
 		LogStart: s.logStart, HighWatermark: s.hw, LastStable: s.LastStable(),
@@ -109,38 +107,37 @@ func (s *State) Offsets() Offsets {
 	}
 }
 
-// SetLogStart tells where the log starts now; it never moves back. It reports
-// whether it moved.
+// SetLogStart advances the log start offset and reports whether it changed. It never lowers it.
 func (s *State) SetLogStart(start int64) bool {
 	if start <= s.logStart {
 		return false
 	}
 	s.logStart = start
-	if s.hw < start { // a follower may be told to trim above its own watermark
+	if s.hw < start { // a follower may be told to trim above its own high watermark
 		s.hw = start
 	}
 	return true
 }
 
-// ReadEnd is the offset that a reader at from may read up to. Beyond it there
-// is nothing to see yet; the errors are OffsetTrimmedError,
-// OffsetBeyondEndError, ErrOffsetNotAvailable and NotLeaderError.
+// ReadEnd validates a read that starts at offset from, and returns the offset where the read must
+// stop, which is the high watermark. It can fail with OffsetTrimmedError, OffsetBeyondEndError,
+// ErrOffsetNotAvailable or NotLeaderError.
 func (s *State) ReadEnd(from int64) (int64, error) {
 	switch {
 	case s.role != RoleLeader:
 		return 0, s.notLeader()
 	case from < s.logStart:
 		return 0, &OffsetTrimmedError{Offset: from, LogStart: s.logStart}
-	case from > s.hw && s.hw < s.epochStart: // even beyond the end: the refusal would cite the watermark
+	case from > s.hw && s.hw < s.epochStart: // checked first: the next error would expose a stale s.hw
 		return 0, ErrOffsetNotAvailable
-	case from > s.end: // the log of a leader holds all that was ever committed
+	case from > s.end: // a leader's log contains every committed record, so from is out of range
 		return 0, &OffsetBeyondEndError{Offset: from, HighWatermark: s.hw}
 	}
 	return s.hw, nil
 }
 
-// TailKnown is nil when this leader knows where the committed log ends, so
-// that it may answer "latest"; else ErrOffsetNotAvailable or NotLeaderError.
+// TailKnown returns nil if this leader knows where the committed log ends, and so can serve a query
+// for the latest offset. Otherwise it returns ErrOffsetNotAvailable or NotLeaderError.
 func (s *State) TailKnown() error {
 	if s.role != RoleLeader {
 		return s.notLeader()
@@ -159,13 +156,11 @@ func (s *State) notLeader() error {
 	return &NotLeaderError{Leader: leader, Epoch: s.leaderEpoch, Resumed: s.resumed}
 }
 
-// Yield has this leader refuse appends, because it is about to be replaced, so
-// that it can finish what it has in hand: until it learns of a change of
-// leadership, or Resume.
+// Yield makes this leader reject new appends, so that it can finish those in flight before it hands over
+// leadership. This lasts until the leadership changes or Resume is called.
 //
-// Yield(from, until) rejects records and batches only between these times (Unix
-// milliseconds). It needs no Resume, and affects neither Yielding, pins nor markers.
-// Any other number of arguments panics.
+// Yield(from, until) rejects records and batches only between these times (Unix milliseconds). It needs no
+// Resume, and does not affect Yielding, pins or transaction markers. Any other number of arguments panics.
 func (s *State) Yield(times ...int64) {
 	switch len(times) {
 	case 0:
@@ -180,9 +175,9 @@ func (s *State) Yield(times ...int64) {
 // window is a half-open interval of Unix milliseconds.
 type window struct{ from, until int64 }
 
-// Resume has a leader go on that yielded and was not replaced. What was pinned to
-// it before is refused for the rest of the epoch: something that was sent ahead of
-// it may have been.
+// Resume makes a leader that yielded, but was not replaced, accept appends again. Appends with an
+// earlier PinSince are rejected for the rest of the epoch, because an append that was sent ahead of
+// them may have been rejected during the yield.
 func (s *State) Resume() {
 	s.yieldWindow = window{}
 	if s.yielding {
@@ -191,21 +186,20 @@ func (s *State) Resume() {
 	}
 }
 
-// Yielding tells whether this leader refuses appends since Yield.
+// Yielding reports whether this leader is rejecting appends because Yield() was called.
 func (s *State) Yielding() bool { return s.yielding }
 
-// acceptsAt is accepts that also honors Yield(from, until).
-func (s *State) acceptsAt(now int64, pin Pin) error {
+// checkLeaderAt is like checkLeader, but also rejects appends during a Yield(from, until) interval.
+func (s *State) checkLeaderAt(now int64, pin Pin) error {
 	if s.yieldWindow.from <= now && now < s.yieldWindow.until {
 		return s.notLeader()
 	}
-	return s.accepts(pin)
+	return s.checkLeader(pin)
 }
 
-// accepts is nil if this node takes an append that is pinned so. The refusal of
-// a leader that yields names no leader: who the next one is has to be waited
-// for.
-func (s *State) accepts(pin Pin) error {
+// checkLeader returns NotLeaderError unless this node is the leader, is not yielding and satisfies
+// pin. A yielding leader names no leader in the error, so the sender waits to learn the next one.
+func (s *State) checkLeader(pin Pin) error {
 	if s.role != RoleLeader || !pin.allows(s.leaderEpoch, s.resumed) || s.yielding {
 		return s.notLeader()
 	}

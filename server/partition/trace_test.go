@@ -77,7 +77,7 @@ func (tr *trace) nodes(name string) (nodes []int32) {
 	return nodes
 }
 
-// numbers are those of an argument like 7/0/12.
+// numbers parses an argument such as 7/0/12.
 func (tr *trace) numbers(name string, want int) []int64 {
 	parts := strings.Split(tr.str(name, ""), "/")
 	if len(parts) != want {
@@ -257,7 +257,7 @@ func (tr *trace) refused() string {
 	return fmt.Sprintf("advanced=%v hw=%d\n", tr.s.ProposalFailed(tr.p), tr.s.HighWatermark())
 }
 
-// unanswered: nobody knows what became of the last proposal.
+// unanswered marks the outcome of the last proposal as unknown.
 func (tr *trace) unanswered() string {
 	tr.s.ProposalStands(tr.p)
 	return fmt.Sprintf("in flight: %v\n", tr.s.Pending() != nil)
@@ -280,15 +280,15 @@ func (tr *trace) truncate() string {
 	return fmt.Sprintf("to %d\n", TruncateTo(EpochEnd{int32(d[0]), d[1]}, EpochEnd{int32(m[0]), m[1]}, tr.num("end", 0)))
 }
 
-// follow: a follower's log grew to end and the leader's watermark is hw.
+// follow simulates a follower whose log grew to end while the leader's high watermark is hw.
 func (tr *trace) follow() string {
 	tr.s.Replayed(tr.num("end", tr.s.End()))
 	advanced := tr.s.Followed(&FetchAnswer{HighWatermark: tr.num("hw", 0)})
 	return fmt.Sprintf("advanced=%v hw=%d\n", advanced, tr.s.HighWatermark())
 }
 
-// keys begins the index; the input lines are what a scan of the log finds:
-// offset key, with a minus for a tombstone.
+// keys activates the key index. The input lines are the result of a log scan, as "offset key", with
+// a minus for a tombstone.
 func (tr *trace) keys() string {
 	from := tr.s.ActivateKeys()
 	scan := tr.s.NewKeyScan()

@@ -7,47 +7,47 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Transaction goes with a batch of a transactional producer.
+// Transaction identifies the transaction that a batch belongs to.
 type Transaction struct {
 	ID string // the producer's transactional id
-	// Number is that of the last end that the coordinator had decided on when it
-	// said that the transaction is open and has this partition; nil: it was not
-	// asked yet.
+	// Number is nil until the coordinator confirms that the transaction is open and includes this
+	// partition. It is then the number of the last commit or abort that the coordinator had decided
+	// at that time, which lets the partition detect a stale confirmation.
 	Number *record.TxnNumber
-	// Fresh: each transaction has an epoch of its own (KIP-890), so its first
-	// batch here has sequence 0.
+	// Fresh is set if the producer uses a new epoch for each transaction (KIP-890). The
+	// transaction's first batch on this partition must then have sequence 0.
 	Fresh bool
 }
 
-// begun notes the first record of a producer's transaction.
-func (s *State) begun(p *producer, first int64) {
-	if p.first == NoOffset {
-		p.first = first
-		s.undecided, _ = addPending(s.undecided, pending{producer: p.id, first: first, marker: NoOffset, since: p.seen})
+// beginTxn opens a transaction for p at offset first, unless p already has one open.
+func (s *State) beginTxn(p *producer, first int64) {
+	if p.txnFirst == NoOffset {
+		p.txnFirst = first
+		s.undecided, _ = addPending(s.undecided, pendingTxn{producer: p.id, first: first, marker: NoOffset, since: p.lastActive})
 		if s.keys.active {
 			s.keys.txns.begin(p.id, first, first)
 		}
 	}
 }
 
-// ended takes a marker that stands at an offset.
-func (s *State) ended(now int64, m *record.Marker, offset int64) {
-	p := s.producers.touch(now, m.ProducerID, m.ProducerEpoch)
-	if p.first != NoOffset {
-		endPending(s.undecided, p.first, offset)
-		p.first = NoOffset
+// endTxn applies the commit or abort marker at the given offset.
+func (s *State) endTxn(now int64, m *record.Marker, offset int64) {
+	p := s.producers.markActive(now, m.ProducerID, m.ProducerEpoch)
+	if p.txnFirst != NoOffset {
+		endPending(s.undecided, p.txnFirst, offset)
+		p.txnFirst = NoOffset
 	}
-	if m.Number.Compare(p.number) > 0 {
-		p.number = m.Number
+	if m.Number.Compare(p.markerNumber) > 0 {
+		p.markerNumber = m.Number
 	}
-	p.decided = offset + 1
+	p.markerEnd = offset + 1
 	if s.keys.active {
 		s.keys.decide(p.id, offset, m.Commit)
 	}
 }
 
-// LastStable is the first offset whose fate may still change: readers of
-// committed records see what is below.
+// LastStable returns the last stable offset, below which every transaction is decided and
+// replicated. read_committed consumers read up to it.
 func (s *State) LastStable() int64 {
 	for len(s.undecided) > 0 && s.undecided[0].marker >= 0 && s.undecided[0].marker < s.hw {
 		if s.undecided = s.undecided[1:]; len(s.undecided) == 0 {
@@ -60,82 +60,81 @@ func (s *State) LastStable() int64 {
 	return max(min(s.hw, s.undecided[0].first), s.logStart)
 }
 
-// Undecided tells whether a transaction that began below offset is not decided, as
-// far as committed.
+// Undecided reports whether a transaction that began below offset is still open, or has a marker
+// that the high watermark has not passed yet.
 func (s *State) Undecided(offset int64) bool {
 	s.LastStable()
 	return len(s.undecided) > 0 && s.undecided[0].first < offset
 }
 
-// checkTransaction decides on what a batch is in: its producer's transaction, or
-// none.
+// checkTransaction checks a batch against its producer's transaction state. The first batch of a
+// transaction needs the coordinator's confirmation.
 func (s *State) checkTransaction(a *BatchAppend) Verdict {
 	p := s.producers.byID[a.Header.ProducerID]
-	open := p != nil && p.first != NoOffset
+	open := p != nil && p.txnFirst != NoOffset
 	switch t := a.Transaction; {
 	case t == nil && open:
-		return refuse(ErrInTransaction, p.first+1)
+		return reject(ErrInTransaction, p.txnFirst+1)
 	case t == nil || open && p.epoch == a.Header.ProducerEpoch:
 		return Verdict{}
 	case s.mutation.AnyTransaction:
-	case t.Number == nil || p != nil && t.Number.Compare(p.number) < 0:
-		// Not asked, or answered before an end that came meanwhile: the transaction
-		// may be over.
+	case t.Number == nil || p != nil && t.Number.Compare(p.markerNumber) < 0:
+		// There is no confirmation yet, or it predates the producer's last marker, so the
+		// transaction may already have ended.
 		return Verdict{NeedCoordinator: true}
 	case t.Fresh && a.Header.BaseSequence > 0 && (p == nil || p.n == 0):
-		return refuse(&SequenceGapError{Expected: 0, Got: a.Header.BaseSequence}, 0)
+		return reject(&SequenceGapError{Expected: 0, Got: a.Header.BaseSequence}, 0)
 	}
 	return Verdict{}
 }
 
-// Orphan is the marker that has to stand before a batch that was let pass: its
-// producer has left an earlier transaction open here, of which no coordinator
-// knows any more. ok is false if there is none.
+// Orphan returns an abort marker that must be written before a batch that passed CheckBatch, if the
+// producer left a transaction of an earlier epoch open here. No coordinator tracks that transaction
+// any more. ok is false if no marker is needed.
 func (s *State) Orphan(a *BatchAppend) (m record.Marker, ok bool) {
 	p := s.producers.byID[a.Header.ProducerID]
-	if a.Transaction == nil || a.Transaction.Number == nil || p == nil || p.first == NoOffset || p.epoch >= a.Header.ProducerEpoch {
+	if a.Transaction == nil || a.Transaction.Number == nil || p == nil || p.txnFirst == NoOffset || p.epoch >= a.Header.ProducerEpoch {
 		return m, false
 	}
 	return record.Marker{ProducerID: p.id, ProducerEpoch: a.Header.ProducerEpoch, Number: *a.Transaction.Number}, true
 }
 
-// CheckMarker decides on the marker of a transaction's end. One that was decided
-// before the last one here, or is that, comes late or again: it has been taken,
-// once the watermark has passed the last one. Nothing else is refused, for a
-// coordinator asks until it hears that the marker is there.
+// CheckMarker decides whether a commit or abort marker must be written. A marker whose number is not
+// above that of the producer's last marker is late or repeated, and is acknowledged as a duplicate. A
+// marker is never rejected for its content, because the coordinator retries until it succeeds.
 func (s *State) CheckMarker(m *record.Marker) Verdict {
-	if err := s.accepts(0); err != nil {
-		return refuse(err, 0)
+	if err := s.checkLeader(0); err != nil {
+		return reject(err, 0)
 	}
-	if err := s.enoughReplicas(AcksAll); err != nil {
-		return refuse(err, 0)
+	if err := s.checkMinISR(AcksAll); err != nil {
+		return reject(err, 0)
 	}
 	p := s.producers.byID[m.ProducerID]
 	switch {
 	case p == nil:
-	case m.Number.Compare(p.number) <= 0 && !s.mutation.AnyMarker:
-		return Verdict{Duplicate: true, Answer: Appended{Offset: p.decided - 1, Duplicate: true}, Cites: p.decided}
-	case p.first != NoOffset && p.epoch > m.TransactionEpoch: // the next transaction, after an election that lost the marker
-		return Verdict{Duplicate: true, Cites: p.first}
+	case m.Number.Compare(p.markerNumber) <= 0 && !s.mutation.AnyMarker:
+		return Verdict{Duplicate: true, Answer: Appended{Offset: p.markerEnd - 1, Duplicate: true}, Cites: p.markerEnd}
+	case p.txnFirst != NoOffset && p.epoch > m.TransactionEpoch: // a failover lost m; a later transaction is open
+		return Verdict{Duplicate: true, Cites: p.txnFirst}
 	}
 	return Verdict{}
 }
 
-// StageMarker gives a marker that was let pass its offset, and tells it what it
-// ends.
+// StageMarker assigns the next offset to a marker that passed CheckMarker, and ends the producer's
+// transaction. It fills in m.First and m.Stable, and may adjust m.ProducerEpoch and m.Commit.
 func (s *State) StageMarker(now int64, m *record.Marker) (offset int64) {
 	offset = s.end
 	s.end++
 	m.First = offset
 	if p := s.producers.byID[m.ProducerID]; p != nil {
 		m.ProducerEpoch = max(m.ProducerEpoch, p.epoch)
-		if p.first != NoOffset {
-			m.First = p.first
-			// What is open here is of an earlier transaction: this one wrote nothing.
+		if p.txnFirst != NoOffset {
+			m.First = p.txnFirst
+			// Open records from another epoch belong to an earlier transaction and must be aborted.
 			m.Commit = m.Commit && p.epoch == m.TransactionEpoch
 		}
 	}
-	s.ended(now, m, offset)
+	s.endTxn(now, m, offset)
 	m.Stable = offset + 1
 	if i, _ := oldestOpen(s.undecided); i < len(s.undecided) {
 		m.Stable = s.undecided[i].first
@@ -143,15 +142,15 @@ func (s *State) StageMarker(now int64, m *record.Marker) (offset int64) {
 	return offset
 }
 
-// Abandoned is the marker for what a producer has open since first, if it still has:
-// no coordinator knows of it. ok is false if it has ended, or is another one.
+// Abandoned returns an abort marker for a transaction that no coordinator tracks, identified by its
+// producer and first offset. ok is false if that transaction is no longer open.
 func (s *State) Abandoned(producer, first int64) (m record.Marker, ok bool) {
 	p := s.producers.byID[producer]
-	if p == nil || p.first == NoOffset || p.first != first {
+	if p == nil || p.txnFirst == NoOffset || p.txnFirst != first {
 		return m, false
 	}
 	return record.Marker{
-		ProducerID: producer, ProducerEpoch: p.epoch, TransactionEpoch: p.epoch, Number: p.number, CoordinatorEpoch: -1,
+		ProducerID: producer, ProducerEpoch: p.epoch, TransactionEpoch: p.epoch, Number: p.markerNumber, CoordinatorEpoch: -1,
 	}, true
 }
 
@@ -160,10 +159,10 @@ type OpenTransaction struct {
 	ProducerID int64
 	Epoch      int16
 	First      int64 // offset of its first record
-	Since      int64 // when it began, or this node heard of it, Unix milliseconds
+	Since      int64 // when it began or this node replayed it, in Unix milliseconds
 }
 
-// OpenTransactions are those that began first, by their first offset.
+// OpenTransactions returns up to limit of the oldest open transactions, sorted by first offset.
 func (s *State) OpenTransactions(limit int) (list []OpenTransaction) {
 	for i, _ := oldestOpen(s.undecided); i < len(s.undecided) && len(list) < limit; i++ {
 		if x := &s.undecided[i]; x.marker == NoOffset {
@@ -174,16 +173,15 @@ func (s *State) OpenTransactions(limit int) (list []OpenTransaction) {
 	return list
 }
 
-// restoreUndecided makes the list of transactions from what producers have open. It
-// reports whether their first offsets are distinct and below the log's end, which the
-// search in the list relies on.
+// restoreUndecided rebuilds s.undecided from the producers' open transactions. It reports whether their
+// first offsets are distinct and below the log end, which the binary search in that list relies on.
 func (s *State) restoreUndecided() bool {
 	for id, p := range s.producers.byID {
-		if p.first != NoOffset {
-			s.undecided = append(s.undecided, pending{producer: id, first: p.first, marker: NoOffset, since: p.seen})
+		if p.txnFirst != NoOffset {
+			s.undecided = append(s.undecided, pendingTxn{producer: id, first: p.txnFirst, marker: NoOffset, since: p.lastActive})
 		}
 	}
-	slices.SortFunc(s.undecided, func(a, b pending) int { return cmp.Compare(a.first, b.first) })
+	slices.SortFunc(s.undecided, func(a, b pendingTxn) int { return cmp.Compare(a.first, b.first) })
 	next := s.end
 	for _, x := range slices.Backward(s.undecided) {
 		if x.first >= next {
@@ -194,14 +192,14 @@ func (s *State) restoreUndecided() bool {
 	return true
 }
 
-// lingers is how long a producer is remembered after a batch or marker of its
-// transactions, however many there are: something of it may still be on its way.
-const lingers = 15 * 60 * 1000
+// txnLingerMs is how long a transactional producer is protected from eviction after its last batch
+// or marker, because a delayed request of that producer may still be in flight.
+const txnLingerMs = 15 * 60 * 1000
 
-// held tells whether a producer must not be forgotten at now.
-func (p *producer) held(now int64) bool {
-	return p.first != NoOffset || p.transactional() && p.seen > now-lingers
+// pinned reports whether the producer must not be evicted at time now.
+func (p *producer) pinned(now int64) bool {
+	return p.txnFirst != NoOffset || p.transactional() && p.lastActive > now-txnLingerMs
 }
 
-// transactional tells whether a transaction of the producer has ended here.
-func (p *producer) transactional() bool { return p.number != (record.TxnNumber{}) }
+// transactional reports whether this partition has seen a transaction marker of the producer.
+func (p *producer) transactional() bool { return p.markerNumber != (record.TxnNumber{}) }

@@ -12,17 +12,17 @@ import (
 
 // txnLog is a leader's state with the batches that it has staged.
 type txnLog struct {
-	t     *testing.T
-	s     *State
-	log   [][]byte
-	ends  int64 // decided by the coordinator so far
-	tells bool  // the coordinator says that every transaction is open
+	t        *testing.T
+	s        *State
+	log      [][]byte
+	ends     int64 // number of commits and aborts that the coordinator has decided
+	confirms bool  // the coordinator confirms that every transaction is open
 }
 
 func newTxnLog(t *testing.T) *txnLog {
 	s := New(1, DefaultConfig(), Limits{})
 	s.Apply(Leadership{Leader: 1, LeaderEpoch: 1, Replicas: []int32{1}, ISR: []int32{1}})
-	return &txnLog{t: t, s: s, tells: true}
+	return &txnLog{t: t, s: s, confirms: true}
 }
 
 func (l *txnLog) keep(b []byte, offset int64) {
@@ -31,7 +31,7 @@ func (l *txnLog) keep(b []byte, offset int64) {
 	l.s.Flushed(l.s.End())
 }
 
-// write offers a batch of one record; seq -1 is a batch without one.
+// write checks and stages a transactional batch of one record. seq -1 means no sequence.
 func (l *txnLog) write(producer int64, epoch int16, seq int32, fresh bool) Verdict {
 	l.t.Helper()
 	b := record.NewBuilder(record.CodecNone)
@@ -41,7 +41,7 @@ func (l *txnLog) write(producer int64, epoch int16, seq int32, fresh bool) Verdi
 	a := BatchAppend{Batch: b.Build(nil), Cond: NoConditions, Acks: AcksAll, Transaction: &Transaction{Fresh: fresh}}
 	a.Header, _ = record.ParseHeader(a.Batch)
 	v := l.s.CheckBatch(1, &a)
-	if v.NeedCoordinator && l.tells {
+	if v.NeedCoordinator && l.confirms {
 		a.Transaction.Number = &record.TxnNumber{Epoch: 1, Offset: l.ends}
 		v = l.s.CheckBatch(1, &a)
 	}
@@ -60,15 +60,15 @@ func (l *txnLog) stage(m record.Marker) {
 	l.keep(m.Batch(1), offset)
 }
 
-// mark brings a marker; number 0 is the next decision.
-func (l *txnLog) mark(producer int64, epoch, of int16, commit bool, number int64) Verdict {
+// mark checks and stages a marker. If number is 0, it uses the coordinator's next number.
+func (l *txnLog) mark(producer int64, epoch, txnEpoch int16, commit bool, number int64) Verdict {
 	l.t.Helper()
 	if number == 0 {
 		l.ends++
 		number = l.ends
 	}
 	m := record.Marker{
-		ProducerID: producer, ProducerEpoch: epoch, TransactionEpoch: of, Commit: commit,
+		ProducerID: producer, ProducerEpoch: epoch, TransactionEpoch: txnEpoch, Commit: commit,
 		Number: record.TxnNumber{Epoch: 1, Offset: number},
 	}
 	v := l.s.CheckMarker(&m)
@@ -94,8 +94,7 @@ func (l *txnLog) last() record.Marker {
 	return m
 }
 
-// Whoever looks at the producers sees no coordinator before one has ended a
-// transaction.
+// ActiveProducers reports no coordinator epoch until a transaction of the producer has ended.
 func TestProducersWithTransactions(t *testing.T) {
 	l := newTxnLog(t)
 	look := func(began int64, coordinator int32) {
@@ -128,7 +127,7 @@ func TestLastStable(t *testing.T) {
 	if m := l.last(); m.First != 0 || m.Stable != 3 || m.Commit {
 		t.Fatalf("%+v", m)
 	}
-	l.mark(3, 5, 5, true, 0) // 5: of a transaction that wrote nothing here
+	l.mark(3, 5, 5, true, 0) // 5: marker of a transaction that wrote nothing here
 	l.stable(3)
 	if m := l.last(); m.First != 5 {
 		t.Fatalf("%+v", m)
@@ -140,7 +139,7 @@ func TestLastStable(t *testing.T) {
 	l.stable(8)
 }
 
-// A marker counts for readers once it is committed, not when it is written.
+// A marker takes effect for readers once it is below the high watermark, not when it is written.
 func TestMarkerAboveTheWatermark(t *testing.T) {
 	l := newTxnLog(t)
 	l.write(1, 0, 0, false)
@@ -148,24 +147,24 @@ func TestMarkerAboveTheWatermark(t *testing.T) {
 	l.s.StageMarker(1, &m)
 	l.stable(0)
 	if v := l.s.CheckMarker(&m); !v.Duplicate || v.Cites != 2 {
-		t.Fatalf("a repeated marker: %+v", v) // it may be lost yet, with the only copy
+		t.Fatalf("a repeated marker: %+v", v) // the original marker is not replicated yet and may be lost
 	}
 	l.s.Flushed(2)
 	l.stable(2)
 }
 
-// Late and repeated messages never touch the next transaction.
+// Late and repeated messages never affect the next transaction.
 func TestLateMessages(t *testing.T) {
 	l := newTxnLog(t)
 	l.write(1, 0, 0, false)
 	l.mark(1, 0, 0, false, 0)
 	end := l.s.End()
-	l.tells = false
+	l.confirms = false
 	if v := l.write(1, 0, 1, false); !v.NeedCoordinator {
 		t.Fatalf("a batch after its transaction's abort: %+v", v)
 	}
-	l.tells = true
-	l.ends-- // the yes was given before the abort
+	l.confirms = true
+	l.ends-- // the confirmation predates the abort
 	if v := l.write(1, 0, 1, false); !v.NeedCoordinator {
 		t.Fatalf("an old yes opens a transaction: %+v", v)
 	}
@@ -191,8 +190,8 @@ func TestLateMessages(t *testing.T) {
 	}
 }
 
-// What a producer has left open for good, since no coordinator knows it, ends
-// before its next transaction, and is never shown.
+// An open transaction that no coordinator tracks is aborted before the producer's next transaction,
+// and never becomes visible.
 func TestOrphan(t *testing.T) {
 	l := newTxnLog(t)
 	l.write(1, 0, 0, true) // 0
@@ -206,7 +205,7 @@ func TestOrphan(t *testing.T) {
 
 	l = newTxnLog(t)
 	l.write(1, 0, 0, true)
-	l.mark(1, 3, 2, true, 0) // of a transaction that wrote nothing here
+	l.mark(1, 3, 2, true, 0) // marker of a transaction that wrote nothing here
 	if m := l.last(); m.Commit || m.First != 0 {
 		t.Fatalf("an orphan was committed: %+v", m)
 	}
@@ -241,7 +240,7 @@ func TestTransactionRefusals(t *testing.T) {
 	}
 }
 
-// No producer is forgotten while something of it may be on its way.
+// A producer is not evicted while one of its requests may still be in flight.
 func TestHeldProducers(t *testing.T) {
 	l := newTxnLog(t)
 	l.s.limits.Producers, l.s.producers.max = 3, 3
@@ -264,7 +263,7 @@ func TestHeldProducers(t *testing.T) {
 	}
 }
 
-// A follower, a restart and a restart from a snapshot know what the leader knows.
+// A follower, a restarted replica and a replica restored from a snapshot all reach the leader's state.
 func TestReplayOfTransactions(t *testing.T) {
 	for seed := range uint64(50) {
 		random := rand.New(rand.NewPCG(seed, 2))
@@ -316,7 +315,7 @@ func TestReplayOfTransactions(t *testing.T) {
 	}
 }
 
-// Keys that a transaction writes count when it commits.
+// Keys that a transaction writes become visible when it commits.
 func TestKeysInTransactions(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.Compact = true
@@ -359,12 +358,12 @@ func TestKeysInTransactions(t *testing.T) {
 	l.mark(7, 0, 0, true, 0)
 	sees("a", 5)
 
-	// One that stays open doesn't keep others from writing.
+	// An open transaction does not block other writers.
 	l.s.keys.max = 10
 	write(7, "a", "4")
 	for i := range 20 {
 		write(record.NoProducerID, fmt.Sprint("k", i), "1")
-		if err := l.s.room(AcksAll); err != nil {
+		if err := l.s.checkCapacity(AcksAll); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -7,26 +7,25 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Acks says when an append is answered. The numbers are Kafka's.
+// Acks selects when an append is acknowledged. The values are those of Kafka's acks setting.
 type Acks int16
 
 const (
-	// AcksAll answers when every in-sync replica has synced the record and
-	// at least min.insync.replicas of them exist. It is the default.
+	// AcksAll acknowledges once every in-sync replica has synced the record, and requires at least
+	// min.insync.replicas in-sync replicas. It is the default.
 	AcksAll Acks = -1
-	// AcksNone answers when the record is accepted into memory.
+	// AcksNone acknowledges once the record is accepted into memory.
 	AcksNone Acks = 0
-	// AcksLeader answers when the leader has synced the record; a failover
-	// may lose it.
+	// AcksLeader acknowledges once the leader has synced the record. A failover may lose the record.
 	AcksLeader Acks = 1
 )
 
-// NoOffset is the absence of an offset in conditions.
+// NoOffset is the value of an offset that is unset or does not exist.
 const NoOffset int64 = -1
 
-// Conditions are checked in order, record by record, against what is staged
-// too, under the partition's lock. The zero value is not "no conditions":
-// use NoConditions.
+// Conditions are the preconditions of an append. They are checked record by record under the
+// partition's lock, and take staged records into account. The zero value requires offset 0; use
+// NoConditions for an unconditional append.
 type Conditions struct {
 	// ExpectOffset is the offset that the first record must get, or NoOffset.
 	ExpectOffset int64
@@ -39,23 +38,23 @@ type Conditions struct {
 	IfKeyAbsent bool
 }
 
-// NoConditions requires nothing.
+// NoConditions are the Conditions of an unconditional append.
 var NoConditions = Conditions{ExpectOffset: NoOffset, IfKeyOffset: NoOffset}
 
-// ProducerSeq places an append in an idempotent producer's sequence (KIP-98).
+// ProducerSeq is the position of an append in an idempotent producer's sequence (KIP-98).
 type ProducerSeq struct {
 	ID    int64
 	Epoch int16
 	Seq   int32
 }
 
-// WithoutTimestamp is the Timestamp of a RecordAppend that is stored with record.NoTimestamp.
-// It is older than any limit allows, so it is never a time.
+// WithoutTimestamp, as RecordAppend.Timestamp, stores the record with record.NoTimestamp. It is
+// below every allowed timestamp, so it cannot be mistaken for a real one.
 const WithoutTimestamp int64 = math.MinInt64
 
-// RecordAppend is one record of a producer that sends records, not batches.
-// Records that arrive in one commit cycle without Producer share a batch.
-// Key, Value and Headers are copied before the call returns.
+// RecordAppend is a request to append a single record, as opposed to a client-built batch. Records
+// without Producer that arrive in the same commit cycle share a batch. Key, Value and Headers are
+// copied before the call returns.
 type RecordAppend struct {
 	Key, Value []byte // nil is Kafka's null
 	Headers    []record.HeaderKV
@@ -63,74 +62,71 @@ type RecordAppend struct {
 	Acks       Acks
 	Cond       Conditions
 	Producer   *ProducerSeq
-	// Rejected is as in BatchAppend.
+	// Rejected has the same meaning as BatchAppend.Rejected.
 	Rejected *ProducerSeq
-	// IdempotencyKey, when not empty, makes a repeat within 24 h answer the
-	// first append's offset; BodyHash tells a repeat from another body.
+	// IdempotencyKey, if not empty, makes a retry within 24 h return the offset of the first
+	// append. BodyHash distinguishes a retry from a reuse of the key with a different body.
 	IdempotencyKey string
 	BodyHash       [16]byte
-	Owner          Owner // of IdempotencyKey
+	Owner          Owner // the user who sent IdempotencyKey
 	Pin            Pin
-	Trace          *TraceContext // nil: not sampled
+	Trace          *TraceContext // nil if the append is not sampled for tracing
 }
 
-// BatchAppend is one record batch (v2) as a client built it. The partition
-// owns Batch from the call on and rewrites base offset and leader epoch.
+// BatchAppend is a request to append a record batch (v2) that a client built. The partition takes
+// ownership of Batch and rewrites its base offset and leader epoch.
 type BatchAppend struct {
 	Batch  []byte
-	Header record.Header // of Batch, as record.Validate returned it
+	Header record.Header // Batch's header, as returned by record.Validate
 	Acks   Acks
 	Cond   Conditions
-	// Transaction is set for a batch that says that it is part of one.
+	// Transaction is set if the batch has the transactional attribute.
 	Transaction *Transaction
-	// Upload is set for a batch of an upload. Its last record has the manifest as its
-	// first header, named IdempotencyHeader.
+	// Upload is set if the batch is part of an upload. The batch's last record then carries the
+	// manifest as its first header, named IdempotencyHeader.
 	Upload *Manifest
-	// Rejected is the producer's earliest append to this partition that this node
-	// rejected recently, or nil. A producer without a sequence here must not skip it.
-	// The leader sets it; it is not forwarded.
+	// Rejected is the producer's earliest append to this partition that this node rejected
+	// recently, or nil. It keeps a producer that has no sequence state here from starting after the
+	// rejected append. The leader sets this field; it is not forwarded between nodes.
 	Rejected *ProducerSeq
 	Pin      Pin
-	Trace    *TraceContext // nil: not sampled
+	Trace    *TraceContext // nil if the append is not sampled for tracing
 }
 
-// Pin names the only leader epoch in which an append may be taken; in others it
-// is refused as by a node that does not lead. The zero Pin is any epoch. It
-// keeps an append that was sent to one leader from being taken by the next,
-// before another one that the first has refused; or by the same one, which
-// refused the other while it yielded.
+// Pin restricts an append to one leader epoch; in any other epoch the append fails with NotLeaderError. The
+// zero Pin allows every epoch. Pins keep pipelined appends in order: if a leader rejects one append, a
+// later one must not be accepted by the next leader, or by the same leader after Yield and Resume.
 //
-// The lower half is one more than the epoch. The upper one is one more than how
-// often the leader went on in it after it had yielded, as far as the sender knew;
-// 0 is from a sender that does not count.
+// The low 32 bits hold the epoch plus one. The high 32 bits hold the leader's resume count, as known to the
+// sender, plus one; they are 0 if the sender does not track that count.
 type Pin int64
 
-// PinTo is the Pin to a leader epoch.
+// PinTo returns a Pin that allows only the given leader epoch.
 func PinTo(epoch int32) Pin { return Pin(uint32(epoch + 1)) }
 
-// PinSince is the Pin to a leader epoch in which the leader has gone on so often
-// after it had yielded, and does not again.
+// PinSince returns a Pin that allows only the given leader epoch, and only while the leader has
+// resumed after a Yield at most resumed times in that epoch.
 func PinSince(epoch, resumed int32) Pin { return Pin(resumed+1)<<32 | PinTo(epoch) }
 
 func (p Pin) allows(epoch, resumed int32) bool {
-	since := int32(p >> 32)
-	return p == 0 || int32(p) == epoch+1 && (since == 0 || since > resumed)
+	resumeLimit := int32(p >> 32)
+	return p == 0 || int32(p) == epoch+1 && (resumeLimit == 0 || resumeLimit > resumed)
 }
 
-// Appended is the answer to an append.
+// Appended is the result of a successful append.
 type Appended struct {
-	Offset      int64 // of the first record
+	Offset      int64 // offset of the first record
 	LastOffset  int64
-	Timestamp   int64 // Unix milliseconds, of the (last) record; -1 when the client's is kept
-	Duplicate   bool  // a repeat: Offset is the first append's
+	Timestamp   int64 // of the last record, in Unix milliseconds; -1 if the client's timestamp is kept
+	Duplicate   bool  // the append is a retry, and Offset is that of the original
 	LeaderEpoch int32
 	LogStart    int64
-	// Lines is set for a batch of an upload of which not all lines are new. It replaces
-	// Offset, LastOffset and Duplicate.
+	// Lines is set for an upload batch in which some lines are not new. It then replaces Offset,
+	// LastOffset and Duplicate.
 	Lines *LineResults
 }
 
-// Isolation chooses the end of what a read may see.
+// Isolation is the isolation level of a read, which determines the offset where the read stops.
 type Isolation int8
 
 const (
@@ -145,31 +141,30 @@ type Offsets struct {
 	LogStart      int64
 	HighWatermark int64
 	LastStable    int64
-	LogEnd        int64 // leader's staged end; never shown to consumers
+	LogEnd        int64 // includes the leader's staged records; never shown to consumers
 	LeaderEpoch   int32
 }
 
 // Cycle describes the commit cycle that made an append durable, for traces.
 type Cycle struct {
 	ID        uint64
-	Start     time.Time // cycle took what was staged
+	Start     time.Time // when the cycle collected the staged appends
 	SyncStart time.Time
-	End       time.Time // sync returned
+	End       time.Time // when the sync returned
 	Bytes     int64
 	Batches   int
-	Journal   bool // through the journal, else straight to segments
+	Journal   bool // written through the journal rather than directly to segments
 }
 
-// TraceContext is the trace context of an append, which its adapter encodes and
-// this package only carries: to the followers, so that their work shows in the
-// trace. It is on no disk.
+// TraceContext is the trace context of an append, encoded by the protocol adapter. This package
+// only passes it to followers, so that their work appears in the trace. It is never persisted.
 type TraceContext [25]byte
 
 // Traced is an append that is part of a sampled trace.
 type Traced struct {
-	Offset  int64 // of the append's first record
+	Offset  int64 // offset of the append's first record
 	Context TraceContext
 }
 
-// MaxTraced bounds the traced appends that travel with batches.
+// MaxTraced is the maximum number of traced appends in one fetch response.
 const MaxTraced = 64

@@ -15,7 +15,7 @@ func TestWorkPerTransactionIsLogarithmic(t *testing.T) {
 	const n = 20_000
 	for name, c := range map[string]struct {
 		open int           // transactions that are open at once
-		pick func(int) int // which of them ends next
+		pick func(int) int // selects the open transaction that ends next
 	}{
 		"one at a time":       {1, func(int) int { return 0 }},
 		"beside a long one":   {2, func(n int) int { return n - 1 }},
@@ -23,14 +23,14 @@ func TestWorkPerTransactionIsLogarithmic(t *testing.T) {
 		"many, newest first":  {n / 2, func(n int) int { return n - 1 }},
 		"many, in some order": {n / 2, rand.New(rand.NewPCG(1, 1)).IntN},
 	} {
-		var list []pending
+		var list []pendingTxn
 		var open []int64
 		var offset int64
 		work := 0
 		for began := 0; began < n || len(open) > 0; offset++ {
 			if began < n && len(open) < c.open {
 				var visited int
-				list, visited = addPending(list, pending{first: offset, marker: NoOffset})
+				list, visited = addPending(list, pendingTxn{first: offset, marker: NoOffset})
 				open, began, work = append(open, offset), began+1, work+visited
 				continue
 			}
@@ -91,8 +91,8 @@ func TestLastStableMatchesTheModel(t *testing.T) {
 	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 3))
 		s := leaderState(DefaultConfig(), Limits{})
-		var all []*pending
-		open := map[int64]*pending{}
+		var all []*pendingTxn
+		open := map[int64]*pendingTxn{}
 		for range 150 {
 			id := random.Int64N(6)
 			switch x := open[id]; {
@@ -100,7 +100,7 @@ func TestLastStableMatchesTheModel(t *testing.T) {
 				s.Flushed(s.hw + random.Int64N(s.End()-s.hw+1))
 			case x == nil:
 				h := record.Header{ProducerID: id, Count: 1, BaseSequence: record.NoSequence, Attributes: 1 << 4}
-				open[id] = &pending{first: s.StageBatch(1, &h, 1, nil), marker: NoOffset}
+				open[id] = &pendingTxn{first: s.StageBatch(1, &h, 1, nil), marker: NoOffset}
 				all = append(all, open[id])
 			default:
 				m := record.Marker{ProducerID: id}
@@ -133,7 +133,7 @@ func TestSnapshotWithImpossibleTransactionsIsRejected(t *testing.T) {
 	replayTransaction(t, s, 2, false)
 	for _, first := range []int64{0, s.End()} {
 		sn := s.Snapshot(1)
-		sn.producers[1].first = first
+		sn.producers[1].txnFirst = first
 		if err := New(1, DefaultConfig(), Limits{}).Restore(sn.Encode()); !errors.Is(err, ErrSnapshot) {
 			t.Errorf("second transaction at offset %d: %v, want ErrSnapshot", first, err)
 		}

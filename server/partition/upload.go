@@ -9,9 +9,9 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// An upload is a request with many records, its lines, under one Idempotency-Key.
-// Each of its batches has a manifest that lists the number and a digest of every
-// line in it. The manifest is stored as IdempotencyHeader of the batch's last record:
+// An upload is a request with many records, called lines, under one Idempotency-Key. Each of its
+// batches has a manifest that lists the number and a digest of every line in the batch. The
+// manifest is stored as the IdempotencyHeader of the batch's last record:
 //
 //	byte     manifestVersion, or ownedManifest and then the 16 bytes of its Owner
 //	uvarint  partitions of the topic when the upload began
@@ -23,20 +23,21 @@ const (
 	manifestVersion = 2
 	ownedManifest   = 4
 	digestBytes     = 4
-	maxPartitioner  = 32 // bytes of its name
+	maxPartitioner  = 32 // maximum length of a partitioner's name, in bytes
 	maxLine         = 1 << 53
 )
 
 // markUpload is a bit of the batch attributes that Kafka leaves unused.
 const markUpload = 1 << 13
 
-// MarkUpload are the attribute bits of a stored batch that has a manifest.
+// MarkUpload holds the attribute bits that are set on a stored batch that has a manifest.
 const MarkUpload int16 = markUpload | markIdempotency
 
 // InUpload reports whether a stored batch has a manifest.
 func InUpload(h *record.Header) bool { return h.Attributes&markUpload != 0 }
 
-// Layout is how a topic spread records when an upload began. Retries keep to it.
+// Layout is the topic's partitioning when an upload began. Retries use the same layout, so that
+// each line reaches the same partition.
 type Layout struct {
 	Partitions  int32
 	Partitioner record.Partitioner
@@ -45,20 +46,20 @@ type Layout struct {
 // Manifest describes the records of one batch of an upload. It is immutable.
 type Manifest struct {
 	encoded     []byte
-	key, lines  []byte // parts of encoded
-	owner       Owner  // zero: none
+	key, lines  []byte // subslices of encoded
+	owner       Owner  // zero if the upload has no owner
 	layout      Layout
 	count       int32
 	timestamp   int64
-	first, last int64 // line numbers
+	first, last int64 // first and last line number
 }
 
-// Bytes is the encoded manifest. The caller must not change it.
+// Bytes returns the encoded manifest. The caller must not change it.
 func (m *Manifest) Bytes() []byte { return m.encoded }
 
 func (m *Manifest) scopedKey() ScopedKey { return ScopedKey{m.owner, string(m.key)} }
 
-// ParseManifest decodes a manifest, which keeps b. The error is ErrInvalidAppend.
+// ParseManifest decodes a manifest. The result retains b. Errors wrap ErrInvalidAppend.
 func ParseManifest(b []byte) (*Manifest, error) {
 	d := decoder{binread.New(b)}
 	m := &Manifest{encoded: b, last: -1}
@@ -88,7 +89,7 @@ func ParseManifest(b []byte) (*Manifest, error) {
 // lineCursor iterates over the lines of a manifest.
 type lineCursor struct {
 	rest   []byte
-	index  int32 // of the record in its batch
+	index  int32 // index of the current record in its batch
 	line   int64
 	digest uint32
 }
@@ -123,11 +124,11 @@ func (b *ManifestBuilder) Add(line int64, digest uint32) {
 	b.count, b.next = b.count+1, line+1
 }
 
-// Len is the size of the lines that were added, in bytes.
+// Len returns the encoded size of the lines added so far, in bytes.
 func (b *ManifestBuilder) Len() int { return len(b.lines) }
 
-// ManifestSize is the most that a manifest with one line adds to a record. Further
-// lines add ManifestBuilder.Len.
+// ManifestSize returns the maximum number of bytes that a one-line manifest adds to a record. For
+// more lines, add ManifestBuilder.Len.
 func ManifestSize(k ScopedKey) int { return idempotencyHeaderSize(k.Key) + k.Owner.stored().size() + 2 }
 
 // Build returns the manifest of the lines that were added, and empties the builder.
@@ -148,27 +149,27 @@ func (b *ManifestBuilder) Build(k ScopedKey, layout Layout, timestamp int64) *Ma
 	return m
 }
 
-// LineResults is the result of a batch of which some lines were stored before.
+// LineResults holds the per-line results of an upload batch in which some lines were already stored.
 type LineResults struct {
 	Spans []LineSpan // cover the records of the batch, in order
 }
 
 // LineSpan is the result of consecutive records of a batch.
 type LineSpan struct {
-	Index, Count int32 // the records
-	Err          error // they are rejected; the fields below are not set
+	Index, Count int32 // index of the first record in the batch, and number of records
+	Err          error // if not nil, the records are rejected and the fields below are not set
 	Duplicate    bool
-	Offset       int64 // of the first one; the others follow it
-	// Timestamp of duplicates: that of all of them if AppendTime is set, else that of
-	// those without their own.
+	Offset       int64 // offset of the first record; the others follow consecutively
+	// Timestamp is set for duplicates. If AppendTime is set, it applies to all of the records, and
+	// otherwise only to those without a timestamp of their own.
 	Timestamp  int64
 	AppendTime bool
 }
 
-// isNew reports whether the records are appended now.
+// isNew reports whether the span's records still have to be appended.
 func (sp *LineSpan) isNew() bool { return sp.Err == nil && !sp.Duplicate }
 
-// add adds the result of the next record.
+// add appends the result of the next record, extending the last span if possible.
 func (r *LineResults) add(sp LineSpan) {
 	if n := len(r.Spans); n > 0 {
 		last := &r.Spans[n-1]
@@ -210,7 +211,7 @@ func (a *BatchAppend) KeepNew(results *LineResults, maxDecompressed int) error {
 		}
 		headers := rec.Headers
 		if c.index == a.Upload.count-1 && len(headers) > 0 {
-			headers = headers[1:] // the manifest of the whole batch
+			headers = headers[1:] // drop the original batch's manifest
 		}
 		if lines.Add(c.line, c.digest); lines.count == total {
 			manifest = lines.Build(a.Upload.scopedKey(), a.Upload.layout, a.Upload.timestamp)

@@ -69,7 +69,7 @@ func (l *uploadLog) send(key string, digest uint32, cond Conditions, lines ...in
 	return each
 }
 
-// reopen replaces the derived state by one from a snapshot, or else from the log.
+// reopen rebuilds the derived state, either from a snapshot or from the log.
 func (l *uploadLog) reopen(snapshot bool) {
 	l.t.Helper()
 	from := New(1, DefaultConfig(), l.limits)
@@ -87,8 +87,8 @@ func (l *uploadLog) reopen(snapshot bool) {
 	l.Adopt(from)
 }
 
-// values are the values of the log, each of which must have its own header and no other
-// than the manifest.
+// values returns the record values in the log. Each record must have its own header, and no other
+// header except the manifest.
 func (l *uploadLog) values() (list []string) {
 	for _, batch := range l.batches {
 		var r record.Reader

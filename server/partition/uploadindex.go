@@ -10,10 +10,11 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// uploadBatchOverhead is what a remembered batch counts beside its manifest, in bytes.
+// uploadBatchOverhead is the bytes that each indexed batch counts toward Limits.UploadBytes, in
+// addition to its manifest.
 const uploadBatchOverhead = 160
 
-// errLineEvicted rejects a line that may be a duplicate.
+// errLineEvicted rejects a line that may be a duplicate, but whose manifest has been evicted.
 var errLineEvicted = fmt.Errorf("%w: this part of the upload has left the deduplication window, so the line is not stored again",
 	ErrDuplicateSequence)
 
@@ -21,39 +22,39 @@ var errLineEvicted = fmt.Errorf("%w: this part of the upload has left the dedupl
 type uploadBatch struct {
 	*Manifest
 	base       int64
-	appendTime int64 // timestamp of all its records; negative: they have their own
-	at         int64 // latest that the time may have been when it was accepted
+	appendTime int64 // log append time of all its records; negative if they have their own timestamps
+	at         int64 // when it was accepted, or later if the clock was uncertain
 }
 
 func (b *uploadBatch) size() int { return len(b.encoded) + uploadBatchOverhead }
 
-// upload is what a partition remembers of one Idempotency-Key of one owner.
+// upload holds this partition's batches for one Idempotency-Key and owner.
 type upload struct {
-	batches []*uploadBatch // by first line; a retry fills gaps, so their ranges may overlap
-	widest  int64          // the most that last exceeds first in any of them
+	batches []*uploadBatch // sorted by first line; ranges may overlap, because a retry fills gaps
+	widest  int64          // largest last-first of any batch; limits how far back a search looks
 	evicted eviction
 }
 
-// eviction says that lines below a number were dropped before they expired.
+// eviction records that lines numbered lower than below may have been evicted before they expired.
 type eviction struct {
 	below int64
-	at    int64 // of the latest batch that was dropped
+	at    int64 // acceptance time of the most recently evicted batch
 }
 
-// uploadIndex remembers the manifests of recent batches, oldest evicted first.
+// uploadIndex holds the manifests of recent upload batches. It evicts the oldest first.
 type uploadIndex struct {
 	queue     []*uploadBatch // in log order
 	byKey     map[ScopedKey]*upload
 	bytes     int
-	evictedAt int64 // at of the latest batch that was evicted for room; 0: none
+	evictedAt int64 // acceptance time of the last batch evicted by the size limit, or 0
 }
 
-// from is the index of the first batch that begins at line or later.
+// from returns the index of the first batch that starts at or after line.
 func (u *upload) from(line int64) int {
 	return sort.Search(len(u.batches), func(i int) bool { return u.batches[i].first >= line })
 }
 
-// put remembers b and evicts what exceeds limit bytes.
+// put adds b, then evicts the oldest batches until the index fits in limit bytes or only b remains.
 func (x *uploadIndex) put(b *uploadBatch, limit int) {
 	u := x.byKey[b.scopedKey()]
 	if u == nil {
@@ -67,19 +68,19 @@ func (x *uploadIndex) put(b *uploadBatch, limit int) {
 	u.widest = max(u.widest, b.last-b.first)
 	x.queue = append(x.queue, b)
 	for x.bytes += b.size(); x.bytes > limit && len(x.queue) > 1; {
-		old, of := x.drop()
-		of.evicted = eviction{below: max(of.evicted.below, old.last+1), at: old.at}
+		old, oldUpload := x.drop()
+		oldUpload.evicted = eviction{below: max(oldUpload.evicted.below, old.last+1), at: old.at}
 		x.evictedAt = old.at
 	}
 }
 
-// drop forgets the oldest batch.
+// drop removes the oldest batch, and returns it together with its upload.
 func (x *uploadIndex) drop() (*uploadBatch, *upload) {
 	b := x.queue[0]
 	x.queue[0], x.queue = nil, x.queue[1:]
 	x.bytes -= b.size()
 	u := x.byKey[b.scopedKey()]
-	i := u.from(b.first) // of those with the same first line, the oldest comes first
+	i := u.from(b.first) // among batches with the same first line, the oldest comes first
 	copy(u.batches[1:], u.batches[:i])
 	u.batches[0], u.batches = nil, u.batches[1:]
 	if len(u.batches) == 0 {
@@ -88,7 +89,7 @@ func (x *uploadIndex) drop() (*uploadBatch, *upload) {
 	return b, u
 }
 
-// expire forgets the oldest batches that were accepted at or before horizon.
+// expire removes the batches accepted at or before horizon from the front of the queue.
 func (x *uploadIndex) expire(horizon int64) {
 	for len(x.queue) > 0 && x.queue[0].at <= horizon {
 		x.drop()
@@ -98,11 +99,11 @@ func (x *uploadIndex) expire(horizon int64) {
 	}
 }
 
-// storedLine is where a line is stored; batch is nil if it is not.
+// storedLine is the location of a stored line. batch is nil if the line is not stored.
 type storedLine struct {
 	batch *uploadBatch
 	index int32
-	same  bool // the digests match
+	same  bool // the stored line's digest matches that of the retried line
 }
 
 // find looks up each line of m among the batches accepted after horizon. It returns
@@ -137,16 +138,17 @@ func (u *upload) find(m *Manifest, horizon int64) (found []storedLine) {
 	return found
 }
 
-// LineSetSize is how many consecutive lines a LineSet covers.
+// LineSetSize is the number of consecutive lines that a LineSet covers.
 const LineSetSize = 1 << 16
 
-// LineSet has a bit for each line of an upload from some first line on. Missing bytes are zero.
+// LineSet is a bitmap of consecutive lines of an upload. Trailing zero bytes may be omitted.
 type LineSet []byte
 
-// Has reports whether the set has the line that is i lines after its first.
+// Has reports whether the set contains line i, counted from the first line that the set covers.
 func (s LineSet) Has(i int64) bool { return i/8 < int64(len(s)) && s[i/8]&(1<<(i%8)) != 0 }
 
-// UploadLines returns which of LineSetSize lines of an upload, from first on, are remembered at now.
+// UploadLines returns which of the LineSetSize lines starting at first are known to be stored.
+// Batches that have expired at now are ignored.
 func (s *State) UploadLines(now int64, k ScopedKey, first int64) (set LineSet) {
 	u := s.idem.uploads.byKey[k.stored()]
 	if u == nil || first < 0 || first > math.MaxInt64-LineSetSize {
@@ -169,7 +171,8 @@ func (s *State) UploadLines(now int64, k ScopedKey, first int64) (set LineSet) {
 	return bytes.TrimRight(set, "\x00")
 }
 
-// lines is find for one owner's upload. Lines under below were evicted.
+// lines looks up the lines of m in the given owner's upload. Lines numbered lower than below may
+// have been evicted.
 func (x *uploadIndex) lines(owner Owner, m *Manifest, horizon int64) (found []storedLine, below int64) {
 	u := x.byKey[ScopedKey{owner, string(m.key)}]
 	if u == nil {
@@ -181,9 +184,9 @@ func (x *uploadIndex) lines(owner Owner, m *Manifest, horizon int64) (found []st
 	return u.find(m, horizon), below
 }
 
-// earlierLines finds the lines of m that earlier attempts have stored. An upload without an
-// owner counts as an attempt of m's owner, unless one of its lines differs from m's. Its
-// evicted lines can't be compared, so they don't count.
+// earlierLines finds the lines of m that earlier attempts have stored. An ownerless upload with the
+// same key also counts as an earlier attempt, unless one of its lines differs from m's. Its evicted
+// lines cannot be compared, so they are ignored.
 func (x *uploadIndex) earlierLines(m *Manifest, horizon int64) (found []storedLine, below int64) {
 	found, below = x.lines(m.owner, m, horizon)
 	if !m.owner.isUser() {
@@ -204,9 +207,8 @@ func (x *uploadIndex) earlierLines(m *Manifest, horizon int64) (found []storedLi
 	return found, below
 }
 
-// checkUpload decides on a batch of an upload, line by line. known is false if all its
-// lines are new. Otherwise the verdict has Answer.Lines, and is final unless some
-// line is to be appended.
+// checkUpload checks an upload batch for duplicates, line by line. known is false if all lines are
+// new. Otherwise the verdict has Answer.Lines, and is final unless some line must be appended.
 func (s *State) checkUpload(now int64, a *BatchAppend) (v Verdict, known bool) {
 	m, horizon := a.Upload, now-s.idem.ttl
 	found, below := s.idem.uploads.earlierLines(m, horizon)
@@ -214,7 +216,7 @@ func (s *State) checkUpload(now int64, a *BatchAppend) (v Verdict, known bool) {
 		return v, false
 	}
 	results, next := new(LineResults), s.end
-	var failed Verdict // of the first new line that fails a condition; later ones fail too
+	var failed Verdict // result of the first new line that fails a condition; all later new lines fail too
 	for c := m.cursor(); c.next(); {
 		sp := LineSpan{Index: c.index}
 		switch {
@@ -235,8 +237,8 @@ func (s *State) checkUpload(now int64, a *BatchAppend) (v Verdict, known bool) {
 		results.add(sp)
 	}
 	if next > s.end {
-		if err := s.room(a.Acks); err != nil {
-			return refuse(err, 0), true
+		if err := s.checkCapacity(a.Acks); err != nil {
+			return reject(err, 0), true
 		}
 	}
 	v.Duplicate, v.Cites = next == s.end, max(v.Cites, failed.Cites)
@@ -244,7 +246,7 @@ func (s *State) checkUpload(now int64, a *BatchAppend) (v Verdict, known bool) {
 	return v, true
 }
 
-// span is the result of a retry of the line, which is record index of its batch.
+// span returns the result for a retry of the line. index is its position in the retried batch.
 func (l *storedLine) span(index int32) LineSpan {
 	if !l.same {
 		return LineSpan{Index: index, Err: ErrIdempotencyMismatch}
@@ -256,25 +258,25 @@ func (l *storedLine) span(index int32) LineSpan {
 	return sp
 }
 
-// checkLine checks the conditions of a batch for one of its records, which would get offset.
+// checkLine checks a batch's conditions for the record at index, which would be stored at offset.
 func (s *State) checkLine(c *Conditions, index int32, offset int64) Verdict {
 	if v := s.checkConditions(&Conditions{ExpectOffset: NoOffset, Fence: c.Fence}); v.Final() {
 		return v
 	}
 	if want := c.ExpectOffset + int64(index); c.ExpectOffset != NoOffset && want != offset {
-		return refuse(&OffsetConflictError{Expected: want, Current: offset}, s.end)
+		return reject(&OffsetConflictError{Expected: want, Current: offset}, s.end)
 	}
 	return Verdict{}
 }
 
-// StageUpload remembers the manifest of the batch that StageBatch has put at base. now is
-// the latest that the time may be; appendTime is negative unless the batch is stamped with it.
+// StageUpload indexes the manifest of the batch that StageBatch placed at base. now is the latest
+// possible current time. appendTime is the batch's log append time, or negative if it has none.
 func (s *State) StageUpload(now int64, m *Manifest, base, appendTime int64) {
 	s.idem.uploads.put(&uploadBatch{Manifest: m, base: base, appendTime: appendTime, at: now}, s.limits.UploadBytes)
 }
 
-// replayUpload remembers the manifest of a stored batch. Compaction may have removed
-// it, but only below a snapshot that has it.
+// replayUpload indexes the manifest of a stored batch. Compaction may have removed the manifest,
+// but only if a snapshot already contains it.
 func (s *State) replayUpload(now int64, batch []byte, h *record.Header, r *record.Reader, maxDecompressed int) error {
 	if _, err := r.Reset(batch, maxDecompressed); err != nil {
 		return err
@@ -295,17 +297,17 @@ func (s *State) replayUpload(now int64, batch []byte, h *record.Header, r *recor
 	return r.Err()
 }
 
-// UploadInfo is what a partition remembers of an upload.
+// UploadInfo describes what a partition has indexed for an upload.
 type UploadInfo struct {
-	// Layout is zero if no manifest of the upload is here. Other owners' manifests don't
-	// count, nor do anonymous ones for a user.
+	// Layout is zero if this partition has no manifest of the upload for the requested owner. For a
+	// user, anonymous manifests do not count.
 	Layout
-	// LineKeys reports lines of this upload that have a key each, see LineKey, and
-	// AnyLineKeys such lines of any upload.
+	// LineKeys is set if lines of this upload are stored with one key each (see LineKey).
+	// AnyLineKeys is set if that is true of any upload.
 	LineKeys, AnyLineKeys bool
 }
 
-// DescribeUpload reports what is remembered of an upload at now (Unix milliseconds).
+// DescribeUpload returns the unexpired state of an upload at now (Unix milliseconds).
 func (s *State) DescribeUpload(now int64, k ScopedKey) (info UploadInfo) {
 	x, horizon := &s.idem, now-s.idem.ttl
 	if u := x.uploads.byKey[k.stored()]; u != nil {

@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// uploadSnapshot is a copy of an uploadIndex. It ends a snapshot of version 3 or later.
+// uploadSnapshot is a copy of an uploadIndex. It is the last section of a snapshot of version 3 or later.
 type uploadSnapshot struct {
 	batches   []*uploadBatch
 	evicted   map[ScopedKey]eviction

@@ -37,8 +37,8 @@ func TestYield(t *testing.T) {
 	check("it leads after another", false)
 }
 
-// An append that is pinned to a leader epoch is taken in that one only, and not
-// after a yield that its sender did not know of.
+// A pinned append is accepted only in its leader epoch, and not after a yield that its sender did
+// not know about.
 func TestPin(t *testing.T) {
 	s := New(1, DefaultConfig(), Limits{})
 	s.Apply(Leadership{Leader: 1, LeaderEpoch: 4, Replicas: []int32{1}, ISR: []int32{1}})
