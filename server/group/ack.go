@@ -12,71 +12,70 @@ import (
 	"github.com/chroniklog/chronik/storage/binread"
 )
 
-// Conditions of an ack token.
+// Errors for invalid ack tokens.
 var (
-	// ErrInvalidAck: not a token of this cluster, or not unchanged.
+	// ErrInvalidAck: the token was not issued by this cluster, or has been modified.
 	ErrInvalidAck = errors.New("the ack token was not issued by this cluster")
-	// ErrForeignAck: a token of another group or member.
+	// ErrForeignAck: the token was issued to another group or member.
 	ErrForeignAck = errors.New("the ack token belongs to another member")
 )
 
 const (
-	// MaxAck bounds a token's text, in bytes.
+	// MaxAck is the maximum length of an encoded token, in bytes.
 	MaxAck = 64 << 10
-	// MaxAckPartitions bounds what one token acknowledges, in partitions and in
-	// records.
+	// MaxAckPartitions is the maximum number of partitions that one token covers, and also of records.
 	MaxAckPartitions = 1000
 )
 
 const (
-	ackUnordered = 1  // which the last release reads
-	ackOrdered   = 2  // has runs
-	ackSum       = 16 // bytes of the signature
-	ackEntry     = 16 + 1 + 1 + 1
-	ackRun       = 1 + 1 + 1
+	ackUnordered    = 1  // token version without Runs, which older releases can read
+	ackOrdered      = 2  // token version with Runs
+	ackSignatureLen = 16 // length of the signature in bytes
+	ackMinEntryLen  = 16 + 1 + 1 + 1
+	ackMinRunLen    = 1 + 1 + 1
 )
 
-// Next is the offset after what a member was given of a partition. The topic
-// is named by its id: one that was deleted and created anew is another.
+// Next is the offset that a member commits for one partition by acknowledging a poll. The topic is
+// identified by id, so that a re-created topic with the same name does not match.
 type Next struct {
 	Topic     [16]byte
 	Partition int32
-	// From is what the group had committed when the records were given, -1 for
-	// nothing; Offset comes after the last of them.
+	// From is the group's committed offset when the records were delivered, or -1 if there was
+	// none. Offset is the offset after the last delivered record.
 	From, Offset int64
 }
 
-// Follows tells whether the ack is to be committed where at is committed now,
-// -1 for nothing: it goes on from there, or further. One that does not is a
-// repeat that was overtaken, and must not move the group back. (A topic that
-// was made anew is read from its start: there From is ahead of Offset.)
+// Follows reports whether the ack should be committed, given the currently committed offset at (-1
+// if none). It should if it starts from that offset or goes beyond it. Any other ack is a stale
+// retry and must not move the group back. The first case allows Offset to be below From, as it is
+// when a re-created topic is read from its start.
 func (n *Next) Follows(at int64) bool { return at == n.From || n.Offset > at }
 
-// Ack is what a hosted member acknowledges by sending a token back: that in
-// this generation it is done with everything below the offsets.
+// Ack is the content of an ack token. By sending the token back, a hosted (HTTP) member confirms
+// that it has processed all records below the offsets in Next during this generation.
 type Ack struct {
 	Group, MemberID string
 	Generation      int32
 	Next            []Next
-	Runs            []Run // in the order of the records; none: nobody has told it
+	Runs            []Run // the order in which the records were delivered; empty if unknown
 }
 
-// Run are records that were given one after the other, and follow each other in their
-// partition, which is that of Next[At].
+// Run is a sequence of records with consecutive offsets that were delivered one after another. They
+// belong to the partition Ack.Next[At].
 type Run struct {
 	At    int
-	From  int64 // offset of the first
+	From  int64 // offset of the first record
 	Count int64
 }
 
-// First splits what was given behind its first n records: done acknowledges these, and
-// rest has the others in their order. Where that isn't known, none counts as done: too
-// little is given again, too much is lost. ok: there were as many.
+// First splits the delivered records after the first n. done acknowledges those n records, and rest
+// lists the others in delivery order. ok is false if fewer than n were delivered. If the order is
+// unknown, nothing is acknowledged, because redelivering records is safer than losing them.
 func (a *Ack) First(n int64) (done []Next, rest []Run, ok bool) {
 	if len(a.Runs) == 0 {
 		return nil, nil, true
 	}
-	last := make(map[int]int64) // of each partition, where its done records end
+	last := make(map[int]int64) // index in a.Next → offset after its last acknowledged record
 	for _, r := range a.Runs {
 		took := min(n, r.Count)
 		n -= took
@@ -93,7 +92,7 @@ func (a *Ack) First(n int64) (done []Next, rest []Run, ok bool) {
 			continue
 		}
 		if !slices.ContainsFunc(rest, func(r Run) bool { return r.At == i }) {
-			end = next.Offset // which passes over what is no record, too
+			end = next.Offset // also skips trailing offsets without records, such as markers
 		}
 		next.Offset = end
 		done = append(done, next)
@@ -101,8 +100,8 @@ func (a *Ack) First(n int64) (done []Next, rest []Run, ok bool) {
 	return done, rest, n == 0
 }
 
-// Token signs the ack with the cluster's secret. The text is what a URL and a
-// JSON string hold as it is.
+// Token encodes the ack and signs it with the cluster's secret. The result needs no escaping in a
+// URL or a JSON string.
 func (a *Ack) Token(secret []byte) string {
 	b := []byte{ackUnordered}
 	if len(a.Runs) > 0 {
@@ -130,27 +129,26 @@ func (a *Ack) Token(secret []byte) string {
 	return base64.RawURLEncoding.EncodeToString(append(b, sign(secret, b)...))
 }
 
-// sign uses a key of this purpose only: whatever else the secret signs can't
-// be taken for a token.
+// sign returns the signature of b. It derives a key just for ack tokens, so that nothing else that
+// is signed with the secret can pass as a token.
 func sign(secret, b []byte) []byte {
 	key := hmac.New(sha256.New, secret)
 	key.Write([]byte("group ack"))
 	sum := hmac.New(sha256.New, key.Sum(nil))
 	sum.Write(b)
-	return sum.Sum(nil)[:ackSum]
+	return sum.Sum(nil)[:ackSignatureLen]
 }
 
-// ParseAck reads a token back: ErrInvalidAck unless it was signed with the
-// secret.
+// ParseAck decodes a token. It returns ErrInvalidAck unless the token was signed with secret.
 func ParseAck(secret []byte, token string) (Ack, error) {
 	if len(token) > MaxAck {
 		return Ack{}, fmt.Errorf("%w: it is too long (%d bytes)", ErrInvalidAck, len(token))
 	}
 	b, err := base64.RawURLEncoding.Strict().DecodeString(token)
-	if err != nil || len(b) < ackSum+1 {
+	if err != nil || len(b) < ackSignatureLen+1 {
 		return Ack{}, fmt.Errorf("%w: it is truncated or modified", ErrInvalidAck)
 	}
-	body, sum := b[:len(b)-ackSum], b[len(b)-ackSum:]
+	body, sum := b[:len(b)-ackSignatureLen], b[len(b)-ackSignatureLen:]
 	if !hmac.Equal(sum, sign(secret, body)) {
 		return Ack{}, ErrInvalidAck
 	}
@@ -161,7 +159,7 @@ func ParseAck(secret []byte, token string) (Ack, error) {
 	return a, nil
 }
 
-// Of tells whether the token is that of a member of a group.
+// Of returns ErrForeignAck unless the token was issued to the given member of the given group.
 func (a *Ack) Of(group, memberID string) error {
 	if a.Group != group || a.MemberID != memberID {
 		return fmt.Errorf("%w: it was issued to %q in group %q", ErrForeignAck, a.MemberID, a.Group)
@@ -176,7 +174,7 @@ func decodeAck(b []byte) (a Ack, ok bool) {
 	r := binread.New(b[1:])
 	a.Group, a.MemberID, a.Generation = string(r.Bytes()), string(r.Bytes()), int32(r.UvarintMax(1<<31-1))
 	n := r.UvarintMax(MaxAckPartitions)
-	if r.Failed() || n > uint64(r.Len()/ackEntry) {
+	if r.Failed() || n > uint64(r.Len()/ackMinEntryLen) {
 		return a, false
 	}
 	a.Next = slices.Grow(a.Next, int(n))
@@ -196,7 +194,7 @@ func decodeAck(b []byte) (a Ack, ok bool) {
 // readRuns reads the runs of a token that has the given number of partitions.
 func readRuns(r *binread.Reader, partitions int) []Run {
 	n := r.UvarintMax(MaxAckPartitions)
-	if n == 0 || partitions == 0 || n > uint64(r.Len()/ackRun) {
+	if n == 0 || partitions == 0 || n > uint64(r.Len()/ackMinRunLen) {
 		r.Fail("invalid number of runs")
 		return nil
 	}

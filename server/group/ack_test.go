@@ -38,7 +38,7 @@ func TestAck(t *testing.T) {
 	if _, err := group.ParseAck([]byte("another"), token); !errors.Is(err, group.ErrInvalidAck) {
 		t.Errorf("another cluster's: %v", err)
 	}
-	// Any change of any byte is noticed.
+	// A change to any byte is detected.
 	raw, err := base64.RawURLEncoding.DecodeString(token)
 	if err != nil {
 		t.Fatal(err)
@@ -58,10 +58,10 @@ func TestAck(t *testing.T) {
 	}
 }
 
-// The first records of an answer are done, the others come again in its order.
+// First acknowledges the first records of a response, and returns the rest in delivery order.
 func TestFirstOfAck(t *testing.T) {
 	a := testAck()
-	a.Next[0].Offset, a.Next[1].Offset = 20, 5 // the log has something behind the last record
+	a.Next[0].Offset, a.Next[1].Offset = 20, 5 // the log continues after the last delivered record
 	a.Runs = []group.Run{{At: 0, From: 7, Count: 2}, {At: 1, From: 0, Count: 3}, {At: 0, From: 12, Count: 1}}
 	back, err := group.ParseAck(nil, a.Token(nil))
 	if err != nil || !cmp.Equal(a, back) {
@@ -96,7 +96,7 @@ func TestFirstOfAck(t *testing.T) {
 	}
 }
 
-// What the last release gave out still holds, and while it has nodes they get the same.
+// Tokens from an older release stay valid, and a token without runs is still encoded in that format.
 func TestAckOfTheLastRelease(t *testing.T) {
 	const token = "AQdiaWxsaW5nKWh0dHAuMDAwMDAwMDAtMDAwMC0wMDAwLTAwMDAtMDAwMDAwMDAwMDAxBwIBAgAAAAAAAAAAAAAAAAAAAwiAgICAgICAAgkAAAAAAAAAAAAAAAAAAAAAAAEmSfoHb24_6skltFLl9I_9"
 	a := testAck()
@@ -114,10 +114,10 @@ func TestAckFollows(t *testing.T) {
 		want                    bool
 	}{
 		{-1, 3, -1, true}, {0, 3, 0, true}, {3, 5, 3, true},
-		{0, 3, 3, false},                                            // the same again
-		{0, 3, 5, false},                                            // overtaken
+		{0, 3, 3, false},                                            // an exact retry
+		{0, 3, 5, false},                                            // superseded by a later commit
 		{0, 5, 3, true},                                             // a larger page of the same records
-		{500, 3, 500, true}, {500, 3, 3, false}, {500, 3, 5, false}, // made anew
+		{500, 3, 500, true}, {500, 3, 3, false}, {500, 3, 5, false}, // the topic was re-created
 	} {
 		n := group.Next{From: tt.from, Offset: tt.offset}
 		if got := n.Follows(tt.committed); got != tt.want {
@@ -126,7 +126,7 @@ func TestAckFollows(t *testing.T) {
 	}
 }
 
-// The largest ack that a poll can give fits into what a poll takes.
+// The largest token that a poll can return is within the size limit of the next poll.
 func TestLargestAckFits(t *testing.T) {
 	a := group.Ack{Group: strings.Repeat("g", 249), MemberID: hostedID("1"), Generation: 1<<31 - 1}
 	for i := range int32(group.MaxAckPartitions) {
@@ -146,8 +146,7 @@ func TestLargestAckFits(t *testing.T) {
 	}
 }
 
-// FuzzParseAck signs what it is given, so that the decoder behind the
-// signature is reached.
+// FuzzParseAck signs its input, so that the input passes the signature check and reaches the decoder.
 func FuzzParseAck(f *testing.F) {
 	a := testAck()
 	raw, err := base64.RawURLEncoding.DecodeString(a.Token(nil))

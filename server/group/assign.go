@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// The ways of sharing out that hosted members know. The names are Kafka's.
+// The assignors that hosted members support, under Kafka's names.
 const (
 	rangeAssignor       = "range"
 	roundRobinAssignor  = "roundrobin"
@@ -15,8 +15,8 @@ const (
 	stickyAssignor      = "sticky"
 )
 
-// Assignors are the protocols that a hosted member offers, best first: between
-// them they have one in common with the defaults of every client.
+// Assignors returns the protocols that a hosted member supports, in order of preference. The list
+// overlaps with the default assignors of every Kafka client.
 func Assignors() []string {
 	return []string{rangeAssignor, roundRobinAssignor, cooperativeAssignor, stickyAssignor}
 }
@@ -26,68 +26,68 @@ func (tp TopicPartition) Compare(o TopicPartition) int {
 	return cmp.Or(strings.Compare(tp.Topic, o.Topic), cmp.Compare(tp.Partition, o.Partition))
 }
 
-// sharer is a member with what it wants and gets.
-type sharer struct {
-	id    string
-	sub   Subscription
-	topic map[string]bool // those of sub; read-only
-	share []TopicPartition
-	of    *consumerMember // in a ConsumerGroup
+// assignee is a member as the assignors see it: its subscription and the partitions assigned so far.
+type assignee struct {
+	id       string
+	sub      Subscription
+	topics   map[string]bool // sub.Topics as a set; read-only
+	assigned []TopicPartition
+	member   *consumerMember // set only in a ConsumerGroup
 }
 
-func newSharer(id string, sub Subscription) *sharer {
-	s := &sharer{id: id, sub: sub, topic: make(map[string]bool, len(sub.Topics))}
+func newAssignee(id string, sub Subscription) *assignee {
+	s := &assignee{id: id, sub: sub, topics: make(map[string]bool, len(sub.Topics))}
 	for _, t := range sub.Topics {
-		s.topic[t] = true
+		s.topics[t] = true
 	}
 	return s
 }
 
-func (s *sharer) wants(topic string) bool { return s.topic[topic] }
+func (s *assignee) subscribes(topic string) bool { return s.topics[topic] }
 
-// Share shares the partitions of the members' topics out, as the protocol says:
-// each to one member that is subscribed to its topic. partitions tells how many
-// a topic has, 0 if there is none. A member whose subscription can't be read
-// gets nothing. The result has an assignment for every member.
+// Share runs the assignor named by protocol, and returns an encoded assignment for every member.
+// Each partition goes to at most one member that subscribes to its topic. partitions returns a
+// topic's partition count, or 0 if the topic does not exist. A member whose subscription cannot be
+// decoded gets no partitions.
 func Share(protocol string, members []Joined, partitions func(topic string) int32) map[string][]byte {
-	list := make([]*sharer, 0, len(members))
+	list := make([]*assignee, 0, len(members))
 	topics := make(map[string]int32)
 	for i := range members {
 		sub, err := ParseSubscription(members[i].Metadata)
 		if err != nil {
 			sub = Subscription{}
 		}
-		s := newSharer(members[i].MemberID, sub)
+		s := newAssignee(members[i].MemberID, sub)
 		for _, t := range s.sub.Topics {
 			topics[t] = partitions(t)
 		}
 		list = append(list, s)
 	}
-	slices.SortFunc(list, func(a, b *sharer) int { return strings.Compare(a.id, b.id) })
+	slices.SortFunc(list, func(a, b *assignee) int { return strings.Compare(a.id, b.id) })
 	switch protocol {
 	case rangeAssignor:
-		shareRanges(list, topics)
+		assignRange(list, topics)
 	case roundRobinAssignor:
-		shareRound(list, topics)
+		assignRoundRobin(list, topics)
 	default:
-		owners := shareSticky(list, topics)
+		owners := assignSticky(list, topics)
 		if protocol == cooperativeAssignor {
 			withhold(list, owners)
 		}
 	}
 	out := make(map[string][]byte, len(list))
 	for _, s := range list {
-		out[s.id] = AppendAssignment(nil, s.share)
+		out[s.id] = AppendAssignment(nil, s.assigned)
 	}
 	return out
 }
 
-// shareRanges gives each member neighbouring partitions of each topic.
-func shareRanges(list []*sharer, topics map[string]int32) {
+// assignRange gives each member a contiguous range of the partitions of each topic.
+func assignRange(list []*assignee, topics map[string]int32) {
 	for _, t := range slices.Sorted(maps.Keys(topics)) {
-		var want []*sharer
+		var want []*assignee
 		for _, s := range list {
-			if s.wants(t) {
+			if s.subscribes(t) {
 				want = append(want, s)
 			}
 		}
@@ -98,63 +98,61 @@ func shareRanges(list []*sharer, topics map[string]int32) {
 				count++
 			}
 			for range count {
-				s.share = append(s.share, TopicPartition{Topic: t, Partition: int32(next)})
+				s.assigned = append(s.assigned, TopicPartition{Topic: t, Partition: int32(next)})
 				next++
 			}
 		}
 	}
 }
 
-// shareRound deals the partitions of all topics out in turn.
-func shareRound(list []*sharer, topics map[string]int32) {
+// assignRoundRobin assigns the partitions of all topics to the subscribed members in turn.
+func assignRoundRobin(list []*assignee, topics map[string]int32) {
 	turn := 0
 	eachPartition(topics, func(tp TopicPartition) {
 		for range list {
 			s := list[turn%len(list)]
 			turn++
-			if s.wants(tp.Topic) {
-				s.share = append(s.share, tp)
+			if s.subscribes(tp.Topic) {
+				s.assigned = append(s.assigned, tp)
 				return
 			}
 		}
 	})
 }
 
-// shareSticky leaves members what they own, gives the rest to whoever has least,
-// and then moves what must be moved to make the shares even. It returns who
-// owned what.
-func shareSticky(list []*sharer, topics map[string]int32) map[TopicPartition]*sharer {
+// assignSticky lets members keep the partitions that they own, gives each unowned partition to the
+// least loaded subscriber, and then evens out the assignments. It returns the previous owners.
+func assignSticky(list []*assignee, topics map[string]int32) map[TopicPartition]*assignee {
 	owners := ownersOf(list, topics)
 	var free []TopicPartition
 	eachPartition(topics, func(tp TopicPartition) {
 		if s := owners[tp]; s != nil {
-			s.share = append(s.share, tp)
+			s.assigned = append(s.assigned, tp)
 			return
 		}
 		free = append(free, tp)
 	})
 	for _, tp := range free {
-		if s := poorest(list, tp.Topic); s != nil {
-			s.share = append(s.share, tp)
+		if s := leastLoaded(list, tp.Topic); s != nil {
+			s.assigned = append(s.assigned, tp)
 		}
 	}
-	level(list)
+	balance(list)
 	return owners
 }
 
-// level moves partitions from who has most to who has least until no move
-// makes the shares more even.
-func level(list []*sharer) {
+// balance moves partitions to less loaded members until no move makes the assignments more even.
+func balance(list []*assignee) {
 	for {
 		moved := false
 		for _, from := range list {
-			for i := len(from.share) - 1; i >= 0; i-- {
-				to := poorest(list, from.share[i].Topic)
-				if to == nil || len(to.share)+1 >= len(from.share) {
+			for i := len(from.assigned) - 1; i >= 0; i-- {
+				to := leastLoaded(list, from.assigned[i].Topic)
+				if to == nil || len(to.assigned)+1 >= len(from.assigned) {
 					continue
 				}
-				to.share = append(to.share, from.share[i])
-				from.share = slices.Delete(from.share, i, i+1)
+				to.assigned = append(to.assigned, from.assigned[i])
+				from.assigned = slices.Delete(from.assigned, i, i+1)
 				moved = true
 			}
 		}
@@ -164,24 +162,24 @@ func level(list []*sharer) {
 	}
 }
 
-// poorest is the member with the smallest share of those that want the topic.
-func poorest(list []*sharer, topic string) (best *sharer) {
+// leastLoaded returns the topic's subscriber with the fewest partitions, or nil if there is none.
+func leastLoaded(list []*assignee, topic string) (best *assignee) {
 	for _, s := range list {
-		if s.wants(topic) && (best == nil || len(s.share) < len(best.share)) {
+		if s.subscribes(topic) && (best == nil || len(s.assigned) < len(best.assigned)) {
 			best = s
 		}
 	}
 	return best
 }
 
-// ownersOf tells who owns which partition. Of two that claim one, the later
-// generation is right; in the same, neither.
-func ownersOf(list []*sharer, topics map[string]int32) map[TopicPartition]*sharer {
-	owners := make(map[TopicPartition]*sharer)
+// ownersOf returns the current owner of each partition. If two members claim a partition, the one
+// with the later generation wins; if the generations are equal, neither does.
+func ownersOf(list []*assignee, topics map[string]int32) map[TopicPartition]*assignee {
+	owners := make(map[TopicPartition]*assignee)
 	claimed := make(map[TopicPartition]int32)
 	for _, s := range list {
 		for _, tp := range s.sub.Owned {
-			if tp.Partition < 0 || tp.Partition >= topics[tp.Topic] || !s.wants(tp.Topic) {
+			if tp.Partition < 0 || tp.Partition >= topics[tp.Topic] || !s.subscribes(tp.Topic) {
 				continue
 			}
 			at, seen := claimed[tp]
@@ -196,12 +194,12 @@ func ownersOf(list []*sharer, topics map[string]int32) map[TopicPartition]*share
 	return owners
 }
 
-// withhold takes out of the shares what another member still reads: it stops
-// when it sees its own share and joins again, and the next generation hands it
-// on (KIP-429).
-func withhold(list []*sharer, owners map[TopicPartition]*sharer) {
+// withhold removes from each assignment the partitions that another member still owns. That member
+// revokes them when it sees its own assignment and rejoins, and the next generation assigns them to
+// the new owner (KIP-429).
+func withhold(list []*assignee, owners map[TopicPartition]*assignee) {
 	for _, s := range list {
-		s.share = slices.DeleteFunc(s.share, func(tp TopicPartition) bool {
+		s.assigned = slices.DeleteFunc(s.assigned, func(tp TopicPartition) bool {
 			o := owners[tp]
 			return o != nil && o != s
 		})

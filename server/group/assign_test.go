@@ -90,10 +90,9 @@ func TestShare(t *testing.T) {
 	}
 }
 
-// Whoever wants what: each partition goes to one member that wants its topic,
-// and with one topic the shares differ by one at most. The cooperative way
-// gives nobody what another still owns, and once everybody has given up what
-// it was not given, everything is shared out.
+// For any subscriptions, each partition goes to one subscriber of its topic, and with one topic the
+// partition counts differ by at most one. The cooperative assignor never assigns a partition that
+// another member still owns, and assigns all partitions once the members have revoked theirs.
 func TestShareProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		counts := map[string]int32{"t": rapid.Int32Range(0, 9).Draw(t, "t"), "u": rapid.Int32Range(0, 9).Draw(t, "u")}
@@ -163,8 +162,7 @@ func checkShares(t *rapid.T, protocol string, wishes []wish, shares map[string][
 	}
 }
 
-// The bytes of clients never panic, and what is understood is written as it
-// was read.
+// No client input causes a panic, and any input that decodes survives a round trip.
 func FuzzSubscription(f *testing.F) {
 	sub := group.Subscription{Topics: []string{"t", "u"}, Owned: []group.TopicPartition{{Topic: "t", Partition: 3}}}
 	f.Add(sub.Append(nil))

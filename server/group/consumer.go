@@ -6,149 +6,146 @@ import (
 	"time"
 )
 
-// ConsumerGroup is a group of the consumer protocol (KIP-848): its members only
-// send heartbeats, and the group itself shares the partitions out. Like Group
-// it is pure; it is not safe for concurrent use.
+// ConsumerGroup is a group that uses the consumer protocol (KIP-848): members only send heartbeats, and
+// the group computes the assignment. Like Group, it is pure and not safe for concurrent use.
 //
 // # Epochs
 //
-// The group's epoch counts what its members subscribe to and what topics there
-// are. When it has moved on, the next heartbeat of anybody makes a new target:
-// what each member is to have. A member's own epoch is that of the target which
-// it has reached, and its heartbeats, commits and fetches say it.
+// The group epoch increases when the members, their subscriptions or the subscribed topics change. The
+// next heartbeat from any member then computes a new target assignment. A member's epoch is that of the
+// target it has reached. The member sends it with heartbeats, offset commits and offset fetches.
 //
 // # Reconciliation
 //
-// A member first gives up what is not in its target (unrevoked: it stays in its
-// epoch until a heartbeat no longer names these partitions), then gets what is,
-// as far as no other member holds it (unreleased: the rest follows). So a
-// partition never has two members. One that does not give up in its rebalance
-// timeout, or is silent for the session's, is removed.
+// A member first revokes the partitions that are not in its target. It stays in its epoch, in state
+// unrevoked, until a heartbeat no longer lists them. It then gets each target partition once no other
+// member holds it, and is in state unreleased while it waits. A partition therefore never has two
+// owners. A member is removed if it does not revoke within its rebalance timeout, or if its session
+// expires.
 //
 // # Log
 //
-// What a step changes is asked to be written by one Store, in Kafka's own form;
-// replies that tell of it wait for Stored. A group whose write failed writes
-// everything with its next step.
+// The changes of one Step are written by a single Store, in Kafka's format. Replies that depend on them
+// wait for Stored. After a failed write, the next Step writes the group's entire state.
 type ConsumerGroup struct {
-	id      string
-	cfg     Config
-	topics  Catalog
-	epoch   int32
-	hash    int64  // of the topics that the epoch was made with
-	seen    uint64 // version of the catalog that hash is of
-	fresh   bool   // hash has to be computed whatever seen says
-	shared  int32  // epoch that the target was made for
-	members map[string]*consumerMember
-	static  map[string]string // instance → member id
-	holders map[PartitionID]string
-	regexes map[string]*topicRegex
-	view    View             // of the member that was heard of last
-	wishes  map[string]*wish // see subscribed
-	wished  uint64           // version of the catalog that they are of
-	changed int64            // when it became empty
+	id          string
+	cfg         Config
+	topics      Catalog
+	epoch       int32
+	hash        int64  // hash of the subscribed topics in this epoch; see hashTopics
+	hashVersion uint64 // catalog version from which hash was computed
+	hashStale   bool   // hash must be recomputed even if the catalog version is unchanged
+	targetEpoch int32  // group epoch for which the target assignment was computed
+	members     map[string]*consumerMember
+	static      map[string]string // instance id → member id
+	holders     map[PartitionID]string
+	regexes     map[string]*topicRegex
+	lastView    View                 // View in the most recent heartbeat
+	topicSets   map[string]*topicSet // resolved subscriptions, cached by the subscribed method
+	setsVersion uint64               // catalog version for which topicSets is valid
+	changed     int64                // when the group became empty
 
-	dirty   dirtyGroup
-	gone    map[string]uint64 // removed members → number of the Store with their tombstones, 0: none yet
-	stores  uint64            // asked for so far
-	stored  uint64            // done, with all before
-	waiting []waitingReply    // by number of the Store
-	out     []Effect
-	held    []Reply // of this step, to be given out when what it changed is stored
+	dirty       dirtyGroup
+	removed     map[string]uint64 // member id → Seq of the Store with its tombstones; 0 if not issued yet
+	lastSeq     uint64            // Seq of the last Store issued
+	storedSeq   uint64            // all Stores up to this Seq have completed
+	waiting     []waitingReply    // sorted by Seq
+	out         []Effect
+	stepReplies []Reply // replies of the current Step, which flush sends or adds to waiting
 }
 
-// dirtyGroup tells what of the group itself is to be written.
+// dirtyGroup marks the group-level records that must be written.
 type dirtyGroup struct{ epoch, target bool }
 
-// waitingReply is given out when a Store is done.
+// waitingReply is a reply that is sent once the Store numbered seq has completed.
 type waitingReply struct {
 	seq   uint64
 	reply Reply
 }
 
-// NewConsumerGroup makes an empty group that looks topics up in the catalog.
+// NewConsumerGroup returns an empty group that looks up topics in the given catalog.
 func NewConsumerGroup(id string, cfg Config, topics Catalog) *ConsumerGroup {
 	return &ConsumerGroup{
-		id: id, cfg: cfg.withDefaults(), topics: topics, fresh: true, members: map[string]*consumerMember{},
+		id: id, cfg: cfg.withDefaults(), topics: topics, hashStale: true, members: map[string]*consumerMember{},
 		static: map[string]string{}, holders: map[PartitionID]string{}, regexes: map[string]*topicRegex{},
-		wishes: map[string]*wish{},
-		gone:   map[string]uint64{},
+		topicSets: map[string]*topicSet{},
+		removed:   map[string]uint64{},
 	}
 }
 
-// PartitionID names a partition by its topic's id: a topic that is deleted and
-// created anew is another one.
+// PartitionID identifies a partition by topic id, so that a re-created topic with the same name
+// does not match.
 type PartitionID struct {
 	Topic     [16]byte
 	Partition int32
 }
 
-// CatalogTopic is a topic as a group is told of it.
+// CatalogTopic describes a topic in a Catalog.
 type CatalogTopic struct {
 	ID         [16]byte
 	Name       string
 	Partitions int32
 }
 
-// Catalog is the cluster's topics. What it says changes only with its version.
+// Catalog provides the cluster's topics. Its contents must not change unless Version changes.
 type Catalog interface {
 	Version() uint64
 	Topic(name string) (CatalogTopic, bool)
 	TopicByID(id [16]byte) (CatalogTopic, bool)
-	// Each visits all topics, by name.
+	// Each visits all topics in name order.
 	Each(visit func(CatalogTopic))
 }
 
-// Leaving epochs, as heartbeats say them.
+// Special member epochs that a heartbeat uses to leave the group.
 const (
-	// LeaveEpoch takes the member out.
+	// LeaveEpoch removes the member.
 	LeaveEpoch int32 = -1
-	// LeaveStaticEpoch keeps a static member's place until its session ends.
+	// LeaveStaticEpoch keeps a static member's assignment for its restart, until its session expires.
 	LeaveStaticEpoch int32 = -2
 )
 
-// ConsumerHeartbeat is all that a member says (ConsumerGroupHeartbeat). Nil and
-// -1 stand for "as before"; a member that joins says everything.
+// ConsumerHeartbeat is a ConsumerGroupHeartbeat request. Fields that are nil or -1 are unchanged
+// since the member's last heartbeat. A joining member sends all fields.
 type ConsumerHeartbeat struct {
 	Token    Token
 	MemberID string
-	// Epoch is the member's; 0 joins, LeaveEpoch and LeaveStaticEpoch leave.
+	// Epoch is the member epoch: 0 to join, or LeaveEpoch or LeaveStaticEpoch to leave.
 	Epoch          int32
-	Instance, Rack string // empty: not said
+	Instance, Rack string // empty if not sent
 	ClientID, Host string
-	Rebalance      time.Duration // negative: as before
+	Rebalance      time.Duration // rebalance timeout; negative if unchanged
 	Names          []string
-	// Regex is matched against whole names (RE2); empty ends the subscription.
+	// Regex subscribes to the topics whose whole name it matches (RE2). "" removes the regex.
 	Regex *string
-	// View is what of these topics the member's owner may see.
+	// View limits the topics that Regex matches to those that the member's user may see.
 	View     View
 	Assignor *string
-	// Owned are the partitions that the member still reads.
+	// Owned lists the partitions that the member is still reading.
 	Owned []PartitionID
-	// Said tells that Owned was said: no partitions are not "as before".
+	// Said is set if the request included Owned. It distinguishes an empty list from "unchanged".
 	Said bool
 }
 
 func (ConsumerHeartbeat) event() {}
 
-// full tells whether the member says everything, and wants to be told what it
-// has.
+// full reports whether the heartbeat has all fields. The reply to such a heartbeat always includes
+// the assignment.
 func (e *ConsumerHeartbeat) full() bool {
 	return e.Epoch == 0 || e.Rebalance >= 0 && (e.Names != nil || e.Regex != nil) && e.Said
 }
 
-// Beat is what a Reply tells a member of a ConsumerGroup beside its id and, as
-// Generation, its epoch.
+// Beat holds the fields of a Reply that are specific to a ConsumerHeartbeat. The member's id and
+// epoch are in Reply.MemberID and Reply.Generation.
 type Beat struct {
-	// Every is how often the member is to be heard of.
+	// Every is the heartbeat interval that the member must use.
 	Every time.Duration
-	// Assigned is what the member may read, in order, if it is to be told.
+	// Assigned is the member's assignment, sorted. It is valid only if Told is set.
 	Assigned []PartitionID
 	Told     bool
 }
 
-// memberState is how far a member is on its way to its target. The values are
-// those of Kafka's log.
+// memberState is a member's progress toward its target assignment. The values are stored in the log
+// and match Kafka's.
 type memberState int8
 
 const (
@@ -162,37 +159,36 @@ type consumerMember struct {
 	id, instance, rack string
 	clientID, host     string
 	rebalance          time.Duration
-	names              []string // sorted
+	names              []string // subscribed topic names, sorted
 	regex, assignor    string
-	wish               string // see wishKey
+	cachedKey          string // cached result of subscriptionKey
 	view               View
-	heard              bool   // view was said to this coordinator
-	sight              string // the key of what its regex has found
+	hasView            bool   // this coordinator has received view in a heartbeat
+	matchKey           string // regexMatches.key at the last refresh, to detect changes
 
-	epoch, previous int32
-	state           memberState
-	assigned        map[PartitionID]int32 // → epoch in which it was given
-	revoking        map[PartitionID]int32
-	target          map[PartitionID]struct{}
+	epoch, prevEpoch int32
+	state            memberState
+	assigned         map[PartitionID]int32 // partition → epoch in which it was assigned
+	revoking         map[PartitionID]int32
+	target           map[PartitionID]struct{}
 
-	expires  int64 // of the session, Unix milliseconds
-	revokeBy int64 // 0: nothing is to be given up
+	expires  int64 // session deadline in Unix milliseconds
+	revokeBy int64 // deadline for revoking partitions; 0 if there are none to revoke
 	dirty    dirtyMember
 }
 
-// dirtyMember tells what of a member is to be written.
-type dirtyMember struct{ said, target, current bool }
+// dirtyMember marks the records of a member that must be written.
+type dirtyMember struct{ metadata, target, current bool }
 
-// sameShares tells whether two members hold the same, whenever it was given.
-func sameShares(a, b map[PartitionID]int32) bool {
+// samePartitions reports whether two assignments have the same partitions, ignoring their epochs.
+func samePartitions(a, b map[PartitionID]int32) bool {
 	return maps.EqualFunc(a, b, func(int32, int32) bool { return true })
 }
 
-// Step takes an event at time now (Unix milliseconds) and returns what follows
-// from it. The slice is valid until the next Step. Deadlines that have passed
-// are taken into account first.
+// Step applies an event at time now (Unix milliseconds) and returns the resulting effects. It first
+// acts on expired deadlines. The slice is valid until the next Step.
 func (g *ConsumerGroup) Step(now int64, ev Event) []Effect {
-	g.out, g.held = g.out[:0], g.held[:0]
+	g.out, g.stepReplies = g.out[:0], g.stepReplies[:0]
 	g.tick(now)
 	switch e := ev.(type) {
 	case ConsumerHeartbeat:
@@ -201,27 +197,27 @@ func (g *ConsumerGroup) Step(now int64, ev Event) []Effect {
 		g.onRemove(now, &e)
 	case Stored:
 		g.onStored(&e)
-		return g.out // a write that is refused is not asked for again at once
+		return g.out // skip flush, so that a failed write is not retried immediately
 	case Join:
-		g.onClassicJoin(e.Token, e.MemberID)
+		g.rejectClassicJoin(e.Token, e.MemberID)
 	case Attend:
-		g.onClassicJoin(e.Token, e.MemberID)
+		g.rejectClassicJoin(e.Token, e.MemberID)
 	case Sync:
-		g.refuse(Reply{Token: e.Token, Err: ErrUnknownMember})
+		g.reject(Reply{Token: e.Token, Err: ErrUnknownMember})
 	case Heartbeat:
-		g.refuse(Reply{Token: e.Token, Err: ErrUnknownMember, MemberID: e.MemberID})
+		g.reject(Reply{Token: e.Token, Err: ErrUnknownMember, MemberID: e.MemberID})
 	}
 	g.flush()
 	return g.out
 }
 
-// refuse replies at once: what a refusal tells is not to be stored.
-func (g *ConsumerGroup) refuse(r Reply) { g.out = append(g.out, r) }
+// reject sends an error reply immediately, because it does not depend on any write.
+func (g *ConsumerGroup) reject(r Reply) { g.out = append(g.out, r) }
 
-// reply replies when everything that the group has changed is stored.
-func (g *ConsumerGroup) reply(r Reply) { g.held = append(g.held, r) }
+// reply queues a reply, which is sent once all of the group's changes so far are stored.
+func (g *ConsumerGroup) reply(r Reply) { g.stepReplies = append(g.stepReplies, r) }
 
-// tick removes the members whose time is over.
+// tick removes the members whose session or revocation deadline has passed.
 func (g *ConsumerGroup) tick(now int64) {
 	if at := g.Deadline(); at == 0 || at > now {
 		return
@@ -234,10 +230,10 @@ func (g *ConsumerGroup) tick(now int64) {
 	}
 }
 
-// ids are the members' ids, sorted: equal inputs have equal effects.
+// ids returns the member ids in sorted order, which keeps the effects deterministic.
 func (g *ConsumerGroup) ids() []string { return slices.Sorted(maps.Keys(g.members)) }
 
-// Deadline is when the group wants a Tick next, Unix milliseconds; 0: never.
+// Deadline returns when the group next needs a Tick, in Unix milliseconds, or 0 if it needs none.
 func (g *ConsumerGroup) Deadline() (at int64) {
 	for _, m := range g.members {
 		for _, t := range [2]int64{m.expires, m.revokeBy} {
@@ -249,39 +245,38 @@ func (g *ConsumerGroup) Deadline() (at int64) {
 	return at
 }
 
-// State is where the group stands.
+// State returns the group's current state.
 func (g *ConsumerGroup) State() State {
 	switch {
 	case len(g.members) == 0:
 		return Empty
-	case g.epoch > g.shared:
+	case g.epoch > g.targetEpoch:
 		return Assigning
 	}
 	for _, m := range g.members {
-		if !m.reached(g.shared) {
+		if !m.reached(g.targetEpoch) {
 			return Reconciling
 		}
 	}
 	return Stable
 }
 
-// ID is the group's id.
+// ID returns the group's id.
 func (g *ConsumerGroup) ID() string { return g.id }
 
-// Generation is the group's epoch.
+// Generation returns the group epoch.
 func (g *ConsumerGroup) Generation() int32 { return g.epoch }
 
-// Leader is empty: nobody leads such a group.
+// Leader returns "", because the consumer protocol has no group leader.
 func (g *ConsumerGroup) Leader() string { return "" }
 
-// Size is how many members the group has.
+// Size returns the number of members.
 func (g *ConsumerGroup) Size() int { return len(g.members) }
 
-// EmptySince is when the group became empty, by the clock of its steps.
+// EmptySince returns when the group became empty, on the clock that is passed to Step.
 func (g *ConsumerGroup) EmptySince() int64 { return g.changed }
 
-// Idle tells that the group has no members, and nothing that its log does not
-// have.
+// Idle reports whether the group has no members, no waiting replies and no write in flight.
 func (g *ConsumerGroup) Idle() bool {
-	return len(g.members) == 0 && len(g.waiting) == 0 && g.stored == g.stores
+	return len(g.members) == 0 && len(g.waiting) == 0 && g.storedSeq == g.lastSeq
 }

@@ -12,19 +12,19 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// reader is a client as it sees itself: it reads what it was told to until it
-// has stopped, whatever the group thinks by then.
+// reader is a client's own view of its membership. It keeps reading its assigned partitions until
+// it revokes them, regardless of the group's state.
 type reader struct {
 	id, instance string
 	epoch        int32
 	names        []string
 	reads        map[group.PartitionID]bool
 	told         map[group.PartitionID]bool
-	full         bool // the next heartbeat says everything
+	full         bool // the next heartbeat includes all fields
 	asked        group.Token
 }
 
-// crowd are readers of one group, with a log that takes its time.
+// crowd simulates the clients of one group, with a log whose writes complete asynchronously.
 type crowd struct {
 	t       *rapid.T
 	topics  topics
@@ -34,13 +34,13 @@ type crowd struct {
 	token   group.Token
 	next    int // number of the next reader
 	readers []*reader
-	stores  []group.Store // under way, in order
+	stores  []group.Store // writes in flight, in order
 	log     []group.LogRecord
 }
 
 func (c *crowd) draw(n int, what string) int { return rapid.IntRange(0, n-1).Draw(c.t, what) }
 
-// step gives the group an event and takes the replies to the readers.
+// step passes an event to the group and delivers the replies to the clients.
 func (c *crowd) step(ev group.Event) {
 	for _, e := range c.g.Step(c.now, ev) {
 		switch e := e.(type) {
@@ -56,7 +56,7 @@ func (c *crowd) step(ev group.Event) {
 	}
 }
 
-// take is what a client does with an answer.
+// take handles a reply as a client would.
 func (r *reader) take(t *rapid.T, e *group.Reply) {
 	r.asked = 0
 	switch {
@@ -73,12 +73,12 @@ func (r *reader) take(t *rapid.T, e *group.Reply) {
 		r.full = false
 	case errors.Is(e.Err, group.ErrFencedEpoch), errors.Is(e.Err, group.ErrUnknownMember):
 		r.epoch, r.reads, r.told = 0, map[group.PartitionID]bool{}, nil
-	default: // it was not stored
+	default: // the write failed
 		r.full = true
 	}
 }
 
-// stop has a client stop to read what it was told to give up.
+// stop makes a client stop reading the partitions that it must revoke.
 func (r *reader) stop() {
 	for p := range r.reads {
 		if !r.told[p] {
@@ -87,7 +87,7 @@ func (r *reader) stop() {
 	}
 }
 
-// beat sends a client's heartbeat. One whose answer it has not got yet is lost.
+// beat sends a client's heartbeat. The reply to an earlier, unanswered heartbeat is lost.
 func (c *crowd) beat(r *reader) {
 	c.token++
 	r.asked = c.token
@@ -101,14 +101,13 @@ func (c *crowd) beat(r *reader) {
 	c.step(e)
 }
 
-// check holds what the readers do against each other: those that are members
-// do not read one partition at once.
+// check verifies that no two current members read the same partition at the same time.
 func (c *crowd) check() {
 	by := make(map[group.PartitionID]string)
 	md := c.g.Describe()
 	for _, r := range c.readers {
 		if !slices.ContainsFunc(md.Members, func(m group.Member) bool { return m.ID == r.id }) {
-			continue // it was removed, and will learn of it
+			continue // it was removed, and its next heartbeat will fail
 		}
 		for p := range r.reads {
 			if by[p] != "" {
@@ -135,14 +134,14 @@ func (c *crowd) act() {
 	i := c.draw(len(c.readers), "reader")
 	r := c.readers[i]
 	switch c.draw(14, "kind") {
-	case 0: // it leaves, or its process ends without a word
+	case 0: // it leaves, or its process exits without leaving
 		if c.draw(2, "says so") == 0 && r.epoch > 0 {
 			c.token++
 			c.step(group.ConsumerHeartbeat{Token: c.token, MemberID: r.id, Epoch: group.LeaveEpoch, Instance: r.instance})
 		}
 		c.readers = slices.Delete(c.readers, i, i+1)
 	case 1:
-		if r.instance != "" && r.epoch > 0 { // the next process of a static member
+		if r.instance != "" && r.epoch > 0 { // a static member restarts
 			c.token++
 			c.step(group.ConsumerHeartbeat{
 				Token: c.token, MemberID: r.id, Epoch: group.LeaveStaticEpoch, Instance: r.instance,
@@ -158,7 +157,7 @@ func (c *crowd) act() {
 	case 4:
 		r.names, r.full = wishes[c.draw(len(wishes), "wish")], true
 	case 5:
-		if len(c.stores) > 0 { // a write that is refused
+		if len(c.stores) > 0 { // a write fails
 			s := c.stores[0]
 			c.stores = c.stores[1:]
 			c.step(group.Stored{Seq: s.Seq, Err: errors.New("not written")})
@@ -174,7 +173,7 @@ func (c *crowd) act() {
 	}
 }
 
-// write ends the first write that is under way.
+// write completes the oldest write in flight.
 func (c *crowd) write() {
 	if len(c.stores) > 0 {
 		s := c.stores[0]
@@ -184,7 +183,7 @@ func (c *crowd) write() {
 	}
 }
 
-// failover makes another coordinator, which has some of what was under way.
+// failover starts a new coordinator, whose log includes some of the writes that were in flight.
 func (c *crowd) failover() {
 	for len(c.stores) > 0 && c.draw(2, "arrived") == 0 {
 		c.log = append(c.log, c.stores[0].Records...)
@@ -197,7 +196,7 @@ func (c *crowd) failover() {
 	c.g = group.RestoreConsumerGroup(c.now, "g", replay(c.log), c.cfg, &c.topics)
 }
 
-// settle lets everybody do its part until nothing changes any more.
+// settle runs all clients and writes until the group stops changing.
 func (c *crowd) settle() {
 	for range 40 {
 		for _, r := range c.readers {
@@ -210,7 +209,7 @@ func (c *crowd) settle() {
 		}
 	}
 	if c.g.State() != group.Stable {
-		// Who was left behind without a word holds what it had until its session ends.
+		// A member that exited without leaving keeps its partitions until its session expires.
 		c.now += 44_000
 		for _, r := range c.readers {
 			c.beat(r)
@@ -229,12 +228,12 @@ func (c *crowd) settle() {
 	}
 }
 
-// Whatever members, time, topics, writes and coordinators do, no partition is
-// read by two members at once; left to itself, the group comes to rest and
-// everything is read that somebody wants.
+// Under any sequence of membership changes, clock ticks, topic changes, write failures and
+// failovers, two members never read the same partition at once. Once the disturbances stop, the
+// group settles and every subscribed partition is read.
 func TestConsumerGroupProperties(t *testing.T) { rapid.Check(t, consumerProperties) }
 
-// FuzzConsumerGroup has the fuzzer choose what happens.
+// FuzzConsumerGroup lets the fuzzer choose the sequence of events.
 func FuzzConsumerGroup(f *testing.F) { f.Fuzz(rapid.MakeFuzz(consumerProperties)) }
 
 func consumerProperties(t *rapid.T) {
@@ -249,7 +248,7 @@ func consumerProperties(t *rapid.T) {
 	if len(c.readers) == 0 {
 		return
 	}
-	c.now += 60_000 // who ended without a word is forgotten
+	c.now += 60_000 // expires the members that exited without leaving
 	c.settle()
 	if c.g.State() != group.Stable {
 		t.Fatalf("the group is %s", c.g.State())
@@ -274,7 +273,7 @@ func consumerProperties(t *rapid.T) {
 	}
 }
 
-// A replay of everything that was written makes the group that wrote it.
+// Replaying all written records restores the group that wrote them.
 func TestConsumerGroupReplay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := &crowd{t: t}
@@ -283,7 +282,7 @@ func TestConsumerGroupReplay(t *testing.T) {
 		for range rapid.IntRange(1, 80).Draw(t, "steps") {
 			c.act()
 		}
-		for range 3 { // a write that was refused is asked for again by the next step
+		for range 3 { // the next step retries a failed write
 			c.step(group.Tick{})
 			for len(c.stores) > 0 {
 				c.write()
@@ -306,7 +305,7 @@ func text(md *group.Metadata) string {
 	return s
 }
 
-// consumerRecords are one of each kind that a group of two members writes.
+// consumerRecords returns one record of each kind that a group of two members writes.
 func consumerRecords() (list []group.LogRecord) {
 	var all topics
 	all.set("t", 2)
@@ -325,11 +324,10 @@ func consumerRecords() (list []group.LogRecord) {
 	return list
 }
 
-// A log whose last epoch of the group was refused, and what follows it was not:
-// the coordinator that comes next must not go on in an epoch below that of the
-// assignment.
+// The write of the last group epoch failed, but later writes succeeded. The next coordinator must
+// not continue with a group epoch below that of the assignment.
 func TestConsumerGroupGoesPastItsAssignment(t *testing.T) {
-	const groupKey, currentKey = 3, 8 // of the group's epoch, and of what a member holds
+	const groupKey, currentKey = 3, 8 // record types of the group epoch and a member's current assignment
 	kind := func(r group.LogRecord) uint16 { return binary.BigEndian.Uint16(r.Key) }
 	records, last := consumerRecords(), -1
 	for i, r := range records {

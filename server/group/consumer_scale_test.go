@@ -8,7 +8,7 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// countedTopics counts what is looked up.
+// countedTopics is a catalog that counts lookups.
 type countedTopics struct {
 	topics
 	lookups int
@@ -31,8 +31,7 @@ func (c *countedTopics) Each(visit func(group.CatalogTopic)) {
 	})
 }
 
-// gathers has members join a group, one after the other, that subscribe to the
-// same topics by regex.
+// gathers joins members to a group one by one, all subscribed to the same topics by regex.
 func gathers(t testing.TB, members, topics int) *countedTopics {
 	c := new(countedTopics)
 	for i := range topics {
@@ -62,8 +61,8 @@ func gathers(t testing.TB, members, topics int) *countedTopics {
 	return c
 }
 
-// What a member costs that joins does not grow with what the others subscribe to:
-// topics are looked up once for all that want the same.
+// The cost of a join does not grow with the other members' subscriptions, because topics are looked
+// up once for all members with the same subscription.
 func TestMembersLookTopicsUpOnce(t *testing.T) {
 	few, many := gathers(t, 5, 100).lookups, gathers(t, 200, 100).lookups
 	if many != few || few > 1000 {

@@ -17,11 +17,11 @@ import (
 // topics is a catalog.
 type topics struct {
 	version uint64
-	last    byte // id given
+	last    byte // last topic id assigned
 	all     map[string]group.CatalogTopic
 }
 
-// set makes a topic, gives it partitions, or deletes it (0 partitions).
+// set creates a topic, changes its partition count, or deletes it (0 partitions).
 func (c *topics) set(name string, partitions int32) {
 	c.version++
 	t, known := c.all[name]
@@ -62,7 +62,7 @@ func (c *topics) Each(visit func(group.CatalogTopic)) {
 	}
 }
 
-// name is a topic's name, or its id where it has none any more.
+// name returns a topic's name, or its id if the topic was deleted.
 func (c *topics) name(id [16]byte) string {
 	if t, ok := c.TopicByID(id); ok {
 		return t.Name
@@ -72,14 +72,14 @@ func (c *topics) name(id [16]byte) string {
 
 // consumerWorld drives a ConsumerGroup from a trace. The commands:
 //
-//	topics t=2 u=1                     make topics or give them partitions; 0 deletes
+//	topics t=2 u=1                     create topics or set partition counts; 0 deletes
 //	beat id=a epoch=0 [names=(t,u)] [regex=x] [assignor=range] [own=(t:0,t:1)|-] [instance=i] [rebalance=20s]
 //	     [of=owner hidden=(t,u) rights=1]
-//	remove id=a                        an administrator's
-//	stored [fail] [seq=1]              of the last Store, or of another
-//	after 5s; restore                  a new coordinator, which has what was stored
+//	remove id=a                        removal by an administrator
+//	stored [fail] [seq=1]              result of the last Store, or of seq
+//	after 5s; restore                  a new coordinator, restored from the stored records
 //	commit id=a epoch=1 [of=(t:0)] [old]; fetch id=a epoch=1; subscribed t
-//	join; attend; sync; heartbeat      of the classic protocol
+//	join; attend; sync; heartbeat      requests of the classic protocol
 //	describe
 type consumerWorld struct {
 	topics topics
@@ -182,7 +182,7 @@ func (w *consumerWorld) beat(d *datadriven.TestData, arg func(key, def string) s
 			Sees: func(topic string) bool { return !slices.Contains(hidden, topic) },
 		}
 	}
-	if e.Epoch == 0 { // who joins says everything
+	if e.Epoch == 0 { // a joining member sends all fields
 		e.Said, e.Rebalance = true, duration(arg("rebalance", "20s"))
 	}
 	if d.HasArg("own") {
@@ -211,7 +211,7 @@ func (w *consumerWorld) named(s string) (list []group.TopicPartition) {
 	return list
 }
 
-// restore makes the group that a replay of the log makes.
+// restore rebuilds the group by replaying the log.
 func (w *consumerWorld) restore() {
 	w.g = group.RestoreConsumerGroup(w.now, "g", replay(w.log), w.cfg, &w.topics)
 }

@@ -5,42 +5,43 @@ import (
 	"slices"
 )
 
-// onConsumerHeartbeat takes a member in, one step further, or out.
+// onConsumerHeartbeat handles a heartbeat, which adds a member, reconciles it or removes it.
 func (g *ConsumerGroup) onConsumerHeartbeat(now int64, e *ConsumerHeartbeat) {
 	if e.Epoch == LeaveEpoch || e.Epoch == LeaveStaticEpoch {
 		g.onConsumerLeave(now, e)
 		return
 	}
-	m, err := g.admit(e)
+	m, err := g.findMember(e)
 	if e.Assignor != nil && *e.Assignor != "" && !slices.Contains(ServerAssignors(), *e.Assignor) {
 		err = fmt.Errorf("%w: %q; the supported assignors are %q", ErrUnsupportedAssignor, *e.Assignor, ServerAssignors())
 	}
 	if err == nil {
-		err = g.mayBeat(m, e)
+		err = g.checkHeartbeat(m, e)
 	}
 	if err != nil {
-		g.refuse(Reply{Token: e.Token, Err: err, MemberID: e.MemberID})
+		g.reject(Reply{Token: e.Token, Err: err, MemberID: e.MemberID})
 		return
 	}
-	m = g.take(now, m, e)
-	held := m.assigned
-	bump := m.said(e) || g.epoch == 0
-	bump = g.look(m, e.View) || bump
+	m = g.ensureMember(now, m, e)
+	before := m.assigned
+	bump := m.update(e) || g.epoch == 0
+	bump = g.updateView(m, e.View) || bump
 	g.refresh(bump)
-	if g.epoch > g.shared {
-		g.shareOut()
+	if g.epoch > g.targetEpoch {
+		g.computeTarget()
 	}
 	g.reconcile(now, m, e)
 	m.expires = now + g.cfg.ConsumerSession.Milliseconds()
 	r := Reply{Token: e.Token, MemberID: m.id, Generation: m.epoch, Beat: &Beat{Every: g.cfg.ConsumerHeartbeat}}
-	if e.full() || !sameShares(held, m.assigned) {
+	if e.full() || !samePartitions(before, m.assigned) {
 		r.Beat.Told, r.Beat.Assigned = true, partitionsOf(m.assigned)
 	}
 	g.reply(r)
 }
 
-// admit finds the member that a heartbeat is of; nil for one that joins.
-func (g *ConsumerGroup) admit(e *ConsumerHeartbeat) (*consumerMember, error) {
+// findMember returns the member that a heartbeat refers to, or nil for a new member. For a
+// restarted static member, it returns the entry to replace.
+func (g *ConsumerGroup) findMember(e *ConsumerHeartbeat) (*consumerMember, error) {
 	m := g.members[e.MemberID]
 	owner := g.members[g.static[e.Instance]]
 	switch {
@@ -62,9 +63,9 @@ func (g *ConsumerGroup) admit(e *ConsumerHeartbeat) (*consumerMember, error) {
 	return m, nil
 }
 
-// mayBeat judges what a heartbeat says. A member that has missed an answer
-// comes with the epoch before, and may if it reads nothing that it has lost.
-func (g *ConsumerGroup) mayBeat(m *consumerMember, e *ConsumerHeartbeat) error {
+// checkHeartbeat validates a heartbeat's regex and epoch. A member that lost a response still sends
+// its previous epoch, which is accepted if it owns no partition outside its current assignment.
+func (g *ConsumerGroup) checkHeartbeat(m *consumerMember, e *ConsumerHeartbeat) error {
 	if e.Regex != nil && *e.Regex != "" {
 		if _, err := g.regex(*e.Regex); err != nil {
 			return err
@@ -75,7 +76,7 @@ func (g *ConsumerGroup) mayBeat(m *consumerMember, e *ConsumerHeartbeat) error {
 		return nil
 	case e.Epoch > m.epoch:
 		return fmt.Errorf("%w: got epoch %d, but the member's epoch is %d", ErrFencedEpoch, e.Epoch, m.epoch)
-	case e.Epoch == m.previous && e.Said && !slices.ContainsFunc(e.Owned, m.lacks):
+	case e.Epoch == m.prevEpoch && e.Said && !slices.ContainsFunc(e.Owned, m.lacks):
 		return nil
 	}
 	return fmt.Errorf("%w: got epoch %d, but the member's epoch is %d", ErrFencedEpoch, e.Epoch, m.epoch)
@@ -86,8 +87,9 @@ func (m *consumerMember) lacks(p PartitionID) bool {
 	return !has
 }
 
-// take makes a member for who joins, or has a static one take its own place.
-func (g *ConsumerGroup) take(now int64, m *consumerMember, e *ConsumerHeartbeat) *consumerMember {
+// ensureMember returns the member for a heartbeat. It creates one if m is nil, and transfers m to
+// the new member id if a static member has restarted.
+func (g *ConsumerGroup) ensureMember(now int64, m *consumerMember, e *ConsumerHeartbeat) *consumerMember {
 	switch {
 	case m == nil:
 		m = &consumerMember{
@@ -97,18 +99,18 @@ func (g *ConsumerGroup) take(now int64, m *consumerMember, e *ConsumerHeartbeat)
 	case m.id == e.MemberID && (e.Epoch != 0 || m.epoch != LeaveStaticEpoch):
 		return m
 	default:
-		// What it had is its own: it reads on where its last process stopped.
+		// A restarted static member keeps the assignment of its previous process.
 		next := *m
-		g.forget(m)
-		next.id, next.state, next.epoch, next.previous, next.revokeBy = e.MemberID, reconciled, 0, 0, 0
+		g.unregister(m)
+		next.id, next.state, next.epoch, next.prevEpoch, next.revokeBy = e.MemberID, reconciled, 0, 0, 0
 		m = &next
 		for p := range m.assigned {
 			g.holders[p] = m.id
 		}
 	}
-	delete(g.gone, m.id)
+	delete(g.removed, m.id)
 	m.expires = now + g.cfg.ConsumerSession.Milliseconds()
-	m.dirty = dirtyMember{said: true, target: true, current: true}
+	m.dirty = dirtyMember{metadata: true, target: true, current: true}
 	g.members[m.id] = m
 	if m.instance != "" {
 		g.static[m.instance] = m.id
@@ -116,9 +118,9 @@ func (g *ConsumerGroup) take(now int64, m *consumerMember, e *ConsumerHeartbeat)
 	return m
 }
 
-// said notes what a heartbeat says of the member and tells whether the group
-// has to be shared out anew for it.
-func (m *consumerMember) said(e *ConsumerHeartbeat) (bump bool) {
+// update copies the fields of a heartbeat to the member. It reports whether the subscription or the
+// assignor changed, which requires a new group epoch.
+func (m *consumerMember) update(e *ConsumerHeartbeat) (bump bool) {
 	next := *m
 	if e.Epoch == 0 || e.Rack != "" {
 		next.rack = e.Rack
@@ -138,17 +140,17 @@ func (m *consumerMember) said(e *ConsumerHeartbeat) (bump bool) {
 	}
 	bump = !slices.Equal(m.names, next.names) || m.regex != next.regex || m.assignor != next.assignor
 	if bump {
-		next.wish = ""
+		next.cachedKey = ""
 	}
 	if bump || m.rack != next.rack || m.rebalance != next.rebalance || m.clientID != next.clientID || m.host != next.host {
-		next.dirty.said = true
+		next.dirty.metadata = true
 	}
 	*m = next
 	return bump
 }
 
-// onConsumerLeave takes a member out at its own wish. A static one that says
-// LeaveStaticEpoch keeps its place until its session ends.
+// onConsumerLeave handles a member's request to leave. A static member that sends LeaveStaticEpoch
+// keeps its assignment until its session expires.
 func (g *ConsumerGroup) onConsumerLeave(now int64, e *ConsumerHeartbeat) {
 	m := g.members[e.MemberID]
 	var err error
@@ -164,7 +166,7 @@ func (g *ConsumerGroup) onConsumerLeave(now int64, e *ConsumerHeartbeat) {
 		err = ErrUnknownMember
 	}
 	if err != nil {
-		g.refuse(Reply{Token: e.Token, Err: err, MemberID: e.MemberID})
+		g.reject(Reply{Token: e.Token, Err: err, MemberID: e.MemberID})
 		return
 	}
 	if e.Epoch == LeaveStaticEpoch && m.instance != "" {
@@ -177,8 +179,8 @@ func (g *ConsumerGroup) onConsumerLeave(now int64, e *ConsumerHeartbeat) {
 	g.reply(Reply{Token: e.Token, MemberID: e.MemberID, Generation: e.Epoch, Beat: &Beat{}})
 }
 
-// onRemove takes a member out at an administrator's wish. The member learns of
-// it by its next heartbeat.
+// onRemove removes a member at an administrator's request. The member finds out when its next
+// heartbeat fails.
 func (g *ConsumerGroup) onRemove(now int64, e *Leave) {
 	id := e.MemberID
 	if id == "" {
@@ -193,17 +195,17 @@ func (g *ConsumerGroup) onRemove(now int64, e *Leave) {
 		err = ErrFencedInstance
 	}
 	if err != nil {
-		g.refuse(Reply{Token: e.Token, Err: err, MemberID: id})
+		g.reject(Reply{Token: e.Token, Err: err, MemberID: id})
 		return
 	}
 	g.remove(now, m)
 	g.reply(Reply{Token: e.Token, MemberID: id})
 }
 
-// remove takes a member out: what it held is free, and who is left is shared
-// out anew.
+// remove deletes a member, releases its partitions and bumps the group epoch, so that the
+// partitions are reassigned.
 func (g *ConsumerGroup) remove(now int64, m *consumerMember) {
-	g.forget(m)
+	g.unregister(m)
 	g.release(m, m.assigned)
 	g.release(m, m.revoking)
 	g.refresh(true)
@@ -212,13 +214,13 @@ func (g *ConsumerGroup) remove(now int64, m *consumerMember) {
 	}
 }
 
-// forget takes a member off the lists; its records are to be deleted.
-func (g *ConsumerGroup) forget(m *consumerMember) {
+// unregister deletes a member from the group's maps and schedules tombstones for its records.
+func (g *ConsumerGroup) unregister(m *consumerMember) {
 	delete(g.members, m.id)
 	if g.static[m.instance] == m.id {
 		delete(g.static, m.instance)
 	}
-	g.gone[m.id] = 0
+	g.removed[m.id] = 0
 }
 
 func (g *ConsumerGroup) release(m *consumerMember, parts map[PartitionID]int32) {

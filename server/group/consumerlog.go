@@ -9,9 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 )
 
-// The kinds of a ConsumerGroup's records, as Kafka numbers them: the group's
-// epoch, what a member says, the target's epoch, a member's target, and what a
-// member holds.
+// The record types of a ConsumerGroup, numbered as in Kafka: the group epoch, a member's metadata,
+// the target assignment's epoch, a member's target assignment, and a member's current assignment.
 const (
 	keyConsumerGroup        = 3
 	keyConsumerMember       = 5
@@ -20,14 +19,14 @@ const (
 	keyConsumerCurrent      = 8
 )
 
-// ConsumerEntry is a record of a ConsumerGroup, decoded.
+// ConsumerEntry is a decoded log record of a ConsumerGroup.
 type ConsumerEntry struct {
 	kind          uint16
 	group, member string
 	deleted       bool
-	epoch         int32 // of the group or of the target
+	epoch         int32 // group epoch or target assignment epoch, depending on kind
 	hash          int64
-	said          consumerMember // what of it the kind has
+	fields        consumerMember // only the fields that this kind of record stores are set
 }
 
 func consumerKey(kind uint16, names ...string) []byte {
@@ -38,7 +37,7 @@ func consumerKey(kind uint16, names ...string) []byte {
 	return b
 }
 
-// noTags ends a structure.
+// noTags is the empty list of tagged fields that ends a structure in Kafka's encoding.
 const noTags = 0
 
 func epochValue(epoch int32, hash int64) []byte {
@@ -56,8 +55,8 @@ func orNull(s string) *string {
 	return &s
 }
 
-// saidValue is what a member says of itself.
-func (m *consumerMember) saidValue() []byte {
+// metadataValue encodes the member's metadata record: its client details and subscription.
+func (m *consumerMember) metadataValue() []byte {
 	b := kbin.AppendCompactNullableString([]byte{0, 0}, orNull(m.instance))
 	b = kbin.AppendCompactNullableString(b, orNull(m.rack))
 	b = kbin.AppendCompactString(b, m.clientID)
@@ -72,23 +71,23 @@ func (m *consumerMember) saidValue() []byte {
 	return append(b, noTags)
 }
 
-// targetValue is what a member is to have.
+// targetValue encodes the member's target assignment record.
 func (m *consumerMember) targetValue() []byte {
 	return append(appendParts([]byte{0, 0}, partitionsOf(m.target), nil), noTags)
 }
 
-// currentValue is what a member has.
+// currentValue encodes the member's current assignment record.
 func (m *consumerMember) currentValue() []byte {
 	b := kbin.AppendInt32([]byte{0, 0}, m.epoch)
-	b = kbin.AppendInt32(b, m.previous)
+	b = kbin.AppendInt32(b, m.prevEpoch)
 	b = kbin.AppendInt8(b, int8(m.state))
 	b = appendParts(b, partitionsOf(m.assigned), m.assigned)
 	b = appendParts(b, partitionsOf(m.revoking), m.revoking)
 	return append(b, noTags)
 }
 
-// appendParts writes partitions by topic and, with since, the epochs in which
-// they were given.
+// appendParts encodes sorted partitions, grouped by topic. If since is not nil, it adds the epoch
+// in which each partition was assigned, as a tagged field.
 func appendParts(b []byte, parts []PartitionID, since map[PartitionID]int32) []byte {
 	topics := 0
 	for i := range parts {
@@ -122,7 +121,7 @@ func appendParts(b []byte, parts []PartitionID, since map[PartitionID]int32) []b
 	return b
 }
 
-// parseConsumer reads a record of a ConsumerGroup.
+// parseConsumer decodes a log record of a ConsumerGroup.
 func parseConsumer(key, value []byte) (*ConsumerEntry, error) {
 	k := kbin.Reader{Src: key}
 	e := &ConsumerEntry{kind: uint16(k.Int16()), group: k.String(), deleted: value == nil}
@@ -146,9 +145,9 @@ func parseConsumer(key, value []byte) (*ConsumerEntry, error) {
 	return e, nil
 }
 
-// read reads what the kind has.
+// read decodes the record's value according to e.kind.
 func (e *ConsumerEntry) read(v *kbin.Reader) {
-	m := &e.said
+	m := &e.fields
 	switch e.kind {
 	case keyConsumerGroup, keyConsumerTarget:
 		e.epoch = v.Int32()
@@ -159,29 +158,29 @@ func (e *ConsumerEntry) read(v *kbin.Reader) {
 		})
 		return
 	case keyConsumerMember:
-		m.instance, m.rack = text(v.CompactNullableString()), text(v.CompactNullableString())
+		m.instance, m.rack = orEmpty(v.CompactNullableString()), orEmpty(v.CompactNullableString())
 		m.clientID, m.host = v.CompactString(), v.CompactString()
 		for range v.CompactArrayLen() {
 			m.names = append(m.names, v.CompactString())
 		}
-		m.regex = text(v.CompactNullableString())
+		m.regex = orEmpty(v.CompactNullableString())
 		m.rebalance = time.Duration(v.Int32()) * time.Millisecond
-		m.assignor = text(v.CompactNullableString())
+		m.assignor = orEmpty(v.CompactNullableString())
 	case keyConsumerTargetMember:
 		m.target = make(map[PartitionID]struct{})
 		for p := range readParts(v) {
 			m.target[p] = struct{}{}
 		}
 	default:
-		m.epoch, m.previous, m.state = v.Int32(), v.Int32(), memberState(v.Int8())
+		m.epoch, m.prevEpoch, m.state = v.Int32(), v.Int32(), memberState(v.Int8())
 		m.assigned = readParts(v)
 		m.revoking = readParts(v)
 	}
 	eachTag(v, func(uint32, *kbin.Reader) {})
 }
 
-// readParts reads partitions with the epochs in which they were given, 0 where
-// that is not said.
+// readParts decodes partitions and the epoch in which each was assigned, which is 0 if the record
+// does not store it.
 func readParts(v *kbin.Reader) map[PartitionID]int32 {
 	parts := make(map[PartitionID]int32)
 	for range v.CompactArrayLen() {
@@ -205,8 +204,7 @@ func readParts(v *kbin.Reader) map[PartitionID]int32 {
 	return parts
 }
 
-// eachTag visits the tags that end a structure. What a visitor leaves of one is
-// skipped.
+// eachTag visits the tagged fields that end a structure. Bytes that visit does not read are skipped.
 func eachTag(v *kbin.Reader, visit func(tag uint32, b *kbin.Reader)) {
 	for n := v.Uvarint(); n > 0 && v.Ok(); n-- {
 		tag := v.Uvarint()
@@ -215,21 +213,20 @@ func eachTag(v *kbin.Reader, visit func(tag uint32, b *kbin.Reader)) {
 	}
 }
 
-// ConsumerLog is what the log says of one ConsumerGroup.
+// ConsumerLog accumulates the state of one ConsumerGroup during a replay of the groups' log.
 type ConsumerLog struct {
-	epoch, shared int32
-	hash          int64
-	changed       int64
-	members       map[string]*consumerMember
-	alive         bool
+	epoch, targetEpoch int32
+	hash               int64
+	changed            int64
+	members            map[string]*consumerMember
+	alive              bool
 }
 
-// Alive tells whether, after all records, there is a group. Between them it
-// says nothing: a member's records may stand before the group's own, and do
-// after a compaction.
+// Alive reports whether the group exists. It is meaningful only after the whole log has been replayed,
+// because a member's records may precede the group's own record, as they do after compaction.
 func (l *ConsumerLog) Alive() bool { return l.alive }
 
-// Take takes the next record of the group; at is its time, Unix milliseconds.
+// Take applies the group's next record. at is the record's time in Unix milliseconds.
 func (l *ConsumerLog) Take(e *ConsumerEntry, at int64) {
 	if l.members == nil {
 		l.members = make(map[string]*consumerMember)
@@ -243,37 +240,37 @@ func (l *ConsumerLog) Take(e *ConsumerEntry, at int64) {
 	case e.kind == keyConsumerGroup:
 		l.alive, l.epoch, l.hash, l.changed = !e.deleted, e.epoch, e.hash, at
 	case e.kind == keyConsumerTarget:
-		l.shared = e.epoch
+		l.targetEpoch = e.epoch
 	case e.deleted:
 		if e.kind == keyConsumerMember {
 			delete(l.members, e.member)
 		}
 	case e.kind == keyConsumerMember:
-		e.said.target, e.said.assigned, e.said.revoking = m.target, m.assigned, m.revoking
-		e.said.epoch, e.said.previous, e.said.state = m.epoch, m.previous, m.state
-		*m = e.said
+		e.fields.target, e.fields.assigned, e.fields.revoking = m.target, m.assigned, m.revoking
+		e.fields.epoch, e.fields.prevEpoch, e.fields.state = m.epoch, m.prevEpoch, m.state
+		*m = e.fields
 		m.id = e.member
 	case e.kind == keyConsumerTargetMember:
-		m.target = e.said.target
+		m.target = e.fields.target
 	default:
-		m.assigned, m.revoking = e.said.assigned, e.said.revoking
-		m.epoch, m.previous, m.state = e.said.epoch, e.said.previous, e.said.state
+		m.assigned, m.revoking = e.fields.assigned, e.fields.revoking
+		m.epoch, m.prevEpoch, m.state = e.fields.epoch, e.fields.prevEpoch, e.fields.state
 	}
 }
 
-// RestoreConsumerGroup makes a group of what its log says. Its members have a
-// whole session from now on to be heard of.
+// RestoreConsumerGroup rebuilds a group from its replayed log. Each member gets a full session
+// timeout, starting at now, to contact the new coordinator.
 //
-// Where a write was refused and a later one was not, the log has gaps: members
-// and the assignment may be ahead of the group, which then goes past them, and a partition may have
-// two holders, of which nobody told the later one so.
+// The log has gaps if a write failed and a later one succeeded. If a member's or the target's epoch
+// is then ahead of the group epoch, the group epoch is raised above it. A partition may also have
+// two owners; the later one loses it, which is safe because it was never sent that assignment.
 func RestoreConsumerGroup(now int64, id string, l *ConsumerLog, cfg Config, topics Catalog) *ConsumerGroup {
 	g := NewConsumerGroup(id, cfg, topics)
-	g.epoch, g.shared, g.hash, g.changed = l.epoch, l.shared, l.hash, l.changed
-	ahead := l.shared
+	g.epoch, g.targetEpoch, g.hash, g.changed = l.epoch, l.targetEpoch, l.hash, l.changed
+	maxEpoch := l.targetEpoch
 	for member, m := range l.members {
 		if m.id != member {
-			continue // what is left of a member that was removed
+			continue // leftover assignment records of a removed member
 		}
 		if m.target == nil {
 			m.target = make(map[PartitionID]struct{})
@@ -292,20 +289,20 @@ func RestoreConsumerGroup(now int64, id string, l *ConsumerLog, cfg Config, topi
 		if m.instance != "" {
 			g.static[m.instance] = member
 		}
-		ahead = max(ahead, m.epoch)
+		maxEpoch = max(maxEpoch, m.epoch)
 	}
-	if ahead > g.epoch {
-		g.epoch, g.dirty.epoch = ahead+1, true
+	if maxEpoch > g.epoch {
+		g.epoch, g.dirty.epoch = maxEpoch+1, true
 	}
 	for _, member := range g.ids() {
-		g.hold(g.members[member])
+		g.restoreOwnership(g.members[member])
 	}
 	return g
 }
 
-// hold notes what a member of the log holds, or takes it from whoever got it
-// later.
-func (g *ConsumerGroup) hold(m *consumerMember) {
+// restoreOwnership registers a restored member as the holder of its partitions. If two members hold
+// a partition, the one that got it later loses it.
+func (g *ConsumerGroup) restoreOwnership(m *consumerMember) {
 	for _, set := range []map[PartitionID]int32{m.assigned, m.revoking} {
 		for p, since := range set {
 			other := g.members[g.holders[p]]
@@ -323,33 +320,33 @@ func (g *ConsumerGroup) hold(m *consumerMember) {
 	}
 }
 
-// onStored gives out the replies that waited for a Store, or fails them and has
-// everything written anew.
+// onStored sends the replies that waited for a Store. If the write failed, it fails them instead
+// and marks the group's entire state to be written again.
 func (g *ConsumerGroup) onStored(e *Stored) {
 	if e.Err == nil {
-		g.stored = max(g.stored, e.Seq)
-		for id, seq := range g.gone {
-			if seq > 0 && seq <= g.stored {
-				delete(g.gone, id)
+		g.storedSeq = max(g.storedSeq, e.Seq)
+		for id, seq := range g.removed {
+			if seq > 0 && seq <= g.storedSeq {
+				delete(g.removed, id)
 			}
 		}
 	} else {
 		g.dirty = dirtyGroup{epoch: true, target: true}
 		for _, m := range g.members {
-			m.dirty = dirtyMember{said: true, target: true, current: true}
+			m.dirty = dirtyMember{metadata: true, target: true, current: true}
 		}
-		for id := range g.gone {
-			g.gone[id] = 0
+		for id := range g.removed {
+			g.removed[id] = 0
 		}
-		if e.Seq == g.stores {
-			g.stored = e.Seq // nothing is under way any more
+		if e.Seq == g.lastSeq {
+			g.storedSeq = e.Seq // no write is in flight any more
 		}
 	}
 	g.waiting = slices.DeleteFunc(g.waiting, func(w waitingReply) bool {
 		switch {
-		case e.Err == nil && w.seq <= g.stored:
+		case e.Err == nil && w.seq <= g.storedSeq:
 			g.out = append(g.out, w.reply)
-		case e.Err != nil && w.seq >= e.Seq: // what came later rests on it
+		case e.Err != nil && w.seq >= e.Seq: // later replies also depend on the failed write
 			g.out = append(g.out, Reply{Token: w.reply.Token, Err: e.Err, MemberID: w.reply.MemberID})
 		default:
 			return false
@@ -358,22 +355,22 @@ func (g *ConsumerGroup) onStored(e *Stored) {
 	})
 }
 
-// flush asks to write what the step has changed, and has the step's replies
-// wait for all that is being written.
+// flush issues a Store for the changes of this Step, and delays the Step's replies until all writes
+// in flight have completed.
 func (g *ConsumerGroup) flush() {
-	records := g.changes()
+	records := g.takeChanges()
 	if len(records) > 0 {
-		g.stores++
-		g.out = append(g.out, Store{Seq: g.stores, Records: records})
-		for id, seq := range g.gone {
+		g.lastSeq++
+		g.out = append(g.out, Store{Seq: g.lastSeq, Records: records})
+		for id, seq := range g.removed {
 			if seq == 0 {
-				g.gone[id] = g.stores
+				g.removed[id] = g.lastSeq
 			}
 		}
 	}
-	for _, r := range g.held {
-		if g.stored < g.stores {
-			g.waiting = append(g.waiting, waitingReply{seq: g.stores, reply: r})
+	for _, r := range g.stepReplies {
+		if g.storedSeq < g.lastSeq {
+			g.waiting = append(g.waiting, waitingReply{seq: g.lastSeq, reply: r})
 		} else {
 			g.out = append(g.out, r)
 		}

@@ -10,13 +10,13 @@ func (p PartitionID) Compare(o PartitionID) int {
 	return cmp.Or(bytes.Compare(p.Topic[:], o.Topic[:]), cmp.Compare(p.Partition, o.Partition))
 }
 
-// reached tells whether the member has everything that the target of an epoch
-// gives it.
+// reached reports whether the member has fully reached the target assignment of the given epoch.
 func (m *consumerMember) reached(epoch int32) bool { return m.state == reconciled && m.epoch == epoch }
 
-// reconcile takes a member as far towards its target as others let it.
+// reconcile moves a member toward its target assignment, as far as its own and other members'
+// revocations allow.
 func (g *ConsumerGroup) reconcile(now int64, m *consumerMember, e *ConsumerHeartbeat) {
-	if m.reached(g.shared) {
+	if m.reached(g.targetEpoch) {
 		return
 	}
 	next := *m
@@ -29,8 +29,8 @@ func (g *ConsumerGroup) reconcile(now int64, m *consumerMember, e *ConsumerHeart
 		g.release(m, m.revoking)
 		g.advance(&next, m.epoch+1, e)
 	}
-	if next.state == m.state && next.epoch == m.epoch && next.previous == m.previous &&
-		sameShares(next.assigned, m.assigned) && sameShares(next.revoking, m.revoking) {
+	if next.state == m.state && next.epoch == m.epoch && next.prevEpoch == m.prevEpoch &&
+		samePartitions(next.assigned, m.assigned) && samePartitions(next.revoking, m.revoking) {
 		return
 	}
 	next.dirty.current, next.revokeBy = true, 0
@@ -43,7 +43,7 @@ func (g *ConsumerGroup) reconcile(now int64, m *consumerMember, e *ConsumerHeart
 	*m = next
 }
 
-// stillReads tells whether one of the partitions is among those to be given up.
+// stillReads reports whether owned includes a partition that must be revoked.
 func stillReads(owned []PartitionID, revoking map[PartitionID]int32) bool {
 	for _, p := range owned {
 		if _, ok := revoking[p]; ok {
@@ -53,8 +53,9 @@ func stillReads(owned []PartitionID, revoking map[PartitionID]int32) bool {
 	return false
 }
 
-// advance makes the next step of a member that is in an epoch and has given up
-// what it had to: to give up more, or to take what is free.
+// advance computes the next state of a member that has no revocation outstanding. If the member
+// must revoke more partitions, it moves to the given epoch. Otherwise it moves to the target's
+// epoch and gets the target partitions that no other member holds.
 func (g *ConsumerGroup) advance(m *consumerMember, epoch int32, e *ConsumerHeartbeat) {
 	keep, drop := make(map[PartitionID]int32), make(map[PartitionID]int32)
 	for p, since := range m.assigned {
@@ -66,7 +67,7 @@ func (g *ConsumerGroup) advance(m *consumerMember, epoch int32, e *ConsumerHeart
 	}
 	if len(drop) > 0 && (!e.Said || stillReads(e.Owned, drop)) {
 		m.state, m.assigned, m.revoking = unrevoked, keep, drop
-		m.enter(epoch)
+		m.setEpoch(epoch)
 		return
 	}
 	g.release(m, drop)
@@ -79,23 +80,23 @@ func (g *ConsumerGroup) advance(m *consumerMember, epoch int32, e *ConsumerHeart
 			m.state = unreleased
 			continue
 		}
-		keep[p] = g.shared
+		keep[p] = g.targetEpoch
 	}
 	m.assigned, m.revoking = keep, map[PartitionID]int32{}
-	m.enter(g.shared)
+	m.setEpoch(g.targetEpoch)
 }
 
-// enter moves a member to an epoch. It may say the last one once more, if it
-// did not get the answer that told it.
-func (m *consumerMember) enter(epoch int32) {
+// setEpoch moves a member to an epoch. The previous epoch is kept, because the member sends it
+// again if the response is lost.
+func (m *consumerMember) setEpoch(epoch int32) {
 	if m.epoch != epoch {
-		m.previous, m.epoch = m.epoch, epoch
+		m.prevEpoch, m.epoch = m.epoch, epoch
 	}
 }
 
-// MayCommit judges a commit of offsets: a member commits in its epoch, or in an
-// older one what it has held since (KIP-1251). Outside of a transaction, a client
-// that is not a member may commit only while the group is empty.
+// MayCommit validates an offset commit. A member may commit with its current epoch, or with an
+// older epoch for partitions that it has held since then (KIP-1251). Outside of a transaction, a
+// client that is not a member may commit only while the group is empty.
 func (g *ConsumerGroup) MayCommit(_ int64, c *Claim) error {
 	if c.Generation < 0 && len(g.members) == 0 || c.Transactional && c.anonymous() {
 		return nil
@@ -124,8 +125,8 @@ func (g *ConsumerGroup) MayCommit(_ int64, c *Claim) error {
 	return nil
 }
 
-// MayFetch judges a fetch of offsets by a member, or by nobody (generation -1
-// and no id).
+// MayFetch validates an offset fetch. A member must send its current epoch. A non-member
+// (generation -1, no id) may always fetch.
 func (g *ConsumerGroup) MayFetch(c *Claim) error {
 	if c.Generation < 0 && c.MemberID == "" {
 		return nil
@@ -140,13 +141,13 @@ func (g *ConsumerGroup) MayFetch(c *Claim) error {
 	return nil
 }
 
-// MayDeleteOffsets judges whether offsets may be deleted at all.
+// MayDeleteOffsets always returns nil, because the group knows every member's subscription.
 func (g *ConsumerGroup) MayDeleteOffsets() error { return nil }
 
-// Subscribed is ErrSubscribed if a member reads the topic.
+// Subscribed returns ErrSubscribed if a member subscribes to the topic.
 func (g *ConsumerGroup) Subscribed(topic string) error {
 	for _, m := range g.members {
-		if g.subscribed(m).wants[topic] {
+		if g.subscribed(m).has[topic] {
 			return ErrSubscribed
 		}
 	}

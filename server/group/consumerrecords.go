@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// changes are the records of what has changed since the last Store.
-func (g *ConsumerGroup) changes() (list []LogRecord) {
+// takeChanges returns the records for all changes since the last Store, and clears the dirty flags.
+func (g *ConsumerGroup) takeChanges() (list []LogRecord) {
 	add := func(key, value []byte) { list = append(list, LogRecord{Key: key, Value: value}) }
-	for _, id := range slices.Sorted(maps.Keys(g.gone)) {
-		if g.gone[id] == 0 {
+	for _, id := range slices.Sorted(maps.Keys(g.removed)) {
+		if g.removed[id] == 0 {
 			add(consumerKey(keyConsumerCurrent, g.id, id), nil)
 			add(consumerKey(keyConsumerTargetMember, g.id, id), nil)
 			add(consumerKey(keyConsumerMember, g.id, id), nil)
@@ -23,8 +23,8 @@ func (g *ConsumerGroup) changes() (list []LogRecord) {
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
-		if m := g.members[id]; m.dirty.said {
-			add(consumerKey(keyConsumerMember, g.id, id), m.saidValue())
+		if m := g.members[id]; m.dirty.metadata {
+			add(consumerKey(keyConsumerMember, g.id, id), m.metadataValue())
 		}
 	}
 	if g.dirty.epoch {
@@ -36,7 +36,7 @@ func (g *ConsumerGroup) changes() (list []LogRecord) {
 		}
 	}
 	if g.dirty.target {
-		add(consumerKey(keyConsumerTarget, g.id), epochValue(g.shared, 0))
+		add(consumerKey(keyConsumerTarget, g.id), epochValue(g.targetEpoch, 0))
 	}
 	for _, id := range ids {
 		m := g.members[id]
@@ -49,11 +49,10 @@ func (g *ConsumerGroup) changes() (list []LogRecord) {
 	return list
 }
 
-// Keys are the keys of all records that the log may have of a group without
-// members.
+// Keys returns the keys of all records that the log may hold for the group, which must have no members.
 func (g *ConsumerGroup) Keys() [][]byte {
 	list := [][]byte{consumerKey(keyConsumerGroup, g.id), consumerKey(keyConsumerTarget, g.id)}
-	for _, id := range slices.Sorted(maps.Keys(g.gone)) { // their tombstones may not have been written
+	for _, id := range slices.Sorted(maps.Keys(g.removed)) { // their tombstones may not have been written
 		for _, kind := range []uint16{keyConsumerCurrent, keyConsumerTargetMember, keyConsumerMember} {
 			list = append(list, consumerKey(kind, g.id, id))
 		}
@@ -61,16 +60,16 @@ func (g *ConsumerGroup) Keys() [][]byte {
 	return list
 }
 
-// Keys are the keys of all records that the log may have of the group.
+// Keys returns the keys of all records that the log may hold for the group.
 func (g *Group) Keys() [][]byte { return [][]byte{groupKey(g.id)} }
 
-// ConsumerDetails are what only a ConsumerGroup has.
+// ConsumerDetails holds the Metadata fields that only a ConsumerGroup has.
 type ConsumerDetails struct {
-	// AssignmentEpoch is the epoch that the target was made for.
+	// AssignmentEpoch is the group epoch for which the target assignment was computed.
 	AssignmentEpoch int32
 }
 
-// ConsumerMemberDetails are what only a member of a ConsumerGroup has.
+// ConsumerMemberDetails holds the Member fields that only a member of a ConsumerGroup has.
 type ConsumerMemberDetails struct {
 	Epoch            int32
 	Rack             string
@@ -79,11 +78,11 @@ type ConsumerMemberDetails struct {
 	Assigned, Target []PartitionID
 }
 
-// Describe is the group as it is now.
+// Describe returns the group's current metadata.
 func (g *ConsumerGroup) Describe() *Metadata {
 	md := &Metadata{
 		Group: g.id, State: g.State(), Generation: g.epoch, ProtocolType: consumerProtocol, Protocol: g.assignor(),
-		Changed: g.changed, Consumer: &ConsumerDetails{AssignmentEpoch: g.shared},
+		Changed: g.changed, Consumer: &ConsumerDetails{AssignmentEpoch: g.targetEpoch},
 	}
 	for _, id := range g.ids() {
 		m := g.members[id]
@@ -91,7 +90,7 @@ func (g *ConsumerGroup) Describe() *Metadata {
 		sub := Subscription{Topics: g.subscribed(m).names}
 		md.Members = append(md.Members, Member{
 			ID: m.id, Instance: m.instance, ClientID: m.clientID, Host: m.host, Session: g.cfg.ConsumerSession,
-			Rebalance: m.rebalance, Subscription: sub.Append(nil), Assignment: AppendAssignment(nil, g.named(assigned)),
+			Rebalance: m.rebalance, Subscription: sub.Append(nil), Assignment: AppendAssignment(nil, g.withTopicNames(assigned)),
 			Consumer: &ConsumerMemberDetails{
 				Epoch: m.epoch, Rack: m.rack, Names: m.names, Regex: m.regex,
 				Assigned: assigned, Target: partitionsOf(m.target),
@@ -101,9 +100,8 @@ func (g *ConsumerGroup) Describe() *Metadata {
 	return md
 }
 
-// named tells partitions by their topics' names, without those of topics that
-// are gone.
-func (g *ConsumerGroup) named(parts []PartitionID) (list []TopicPartition) {
+// withTopicNames converts topic ids to names, and omits the partitions of deleted topics.
+func (g *ConsumerGroup) withTopicNames(parts []PartitionID) (list []TopicPartition) {
 	for _, p := range parts {
 		if t, ok := g.topics.TopicByID(p.Topic); ok {
 			list = append(list, TopicPartition{Topic: t.Name, Partition: p.Partition})

@@ -7,17 +7,16 @@ import (
 	"strings"
 )
 
-// The ways in which a ConsumerGroup shares out. The names are Kafka's.
+// The assignors that a ConsumerGroup supports, under Kafka's names.
 const (
 	uniformAssignor = "uniform"
-	// rangeAssignor is one, too.
+	// rangeAssignor, in assign.go, is supported too.
 )
 
-// ServerAssignors are the assignors that members may ask for, the default
-// first.
+// ServerAssignors returns the assignors that members may request. The first is the default.
 func ServerAssignors() []string { return []string{uniformAssignor, rangeAssignor} }
 
-// assignor is what most members ask for.
+// assignor returns the assignor that most members request. The default wins a tie.
 func (g *ConsumerGroup) assignor() string {
 	votes := make(map[string]int)
 	for _, m := range g.members {
@@ -34,34 +33,34 @@ func (g *ConsumerGroup) assignor() string {
 	return best
 }
 
-// shareOut makes the target of the present epoch. Members keep what they were
-// to have as far as the assignor lets them.
-func (g *ConsumerGroup) shareOut() {
+// computeTarget computes the target assignment for the current group epoch. Members keep the
+// partitions of their previous target as far as the assignor allows.
+func (g *ConsumerGroup) computeTarget() {
 	topics := make(map[string]CatalogTopic)
-	wishes := make(map[*wish]struct{})
-	list := make([]*sharer, 0, len(g.members))
-	all := make([]sharer, len(g.members))
+	sets := make(map[*topicSet]struct{})
+	list := make([]*assignee, 0, len(g.members))
+	all := make([]assignee, len(g.members))
 	for id, m := range g.members {
-		if m.instance != "" { // it has the same place in the order after a restart
+		if m.instance != "" { // sort by instance id, which survives a restart of the member
 			id = m.instance
 		}
-		mine, s := g.subscribed(m), &all[len(list)]
-		if _, known := wishes[mine]; !known {
-			wishes[mine] = struct{}{}
-			maps.Copy(topics, mine.topics)
+		set, s := g.subscribed(m), &all[len(list)]
+		if _, known := sets[set]; !known {
+			sets[set] = struct{}{}
+			maps.Copy(topics, set.topics)
 		}
-		*s = sharer{id: id, sub: Subscription{Topics: mine.names}, topic: mine.wants, of: m}
+		*s = assignee{id: id, sub: Subscription{Topics: set.names}, topics: set.has, member: m}
 		if len(m.target) > 0 {
 			for _, p := range partitionsOf(m.target) {
-				if name, ok := mine.byID[p.Topic]; ok {
+				if name, ok := set.byID[p.Topic]; ok {
 					s.sub.Owned = append(s.sub.Owned, TopicPartition{Topic: name, Partition: p.Partition})
 				}
 			}
 		}
 		list = append(list, s)
 	}
-	slices.SortFunc(list, func(a, b *sharer) int {
-		return cmp.Or(strings.Compare(a.id, b.id), strings.Compare(a.of.id, b.of.id))
+	slices.SortFunc(list, func(a, b *assignee) int {
+		return cmp.Or(strings.Compare(a.id, b.id), strings.Compare(a.member.id, b.member.id))
 	})
 	counts := make(map[string]int32, len(topics))
 	for name, t := range topics {
@@ -69,32 +68,32 @@ func (g *ConsumerGroup) shareOut() {
 	}
 	switch {
 	case g.assignor() == rangeAssignor:
-		shareRanges(list, counts)
-	case alike(wishes):
-		shareUniform(list, counts)
+		assignRange(list, counts)
+	case allSameTopics(sets):
+		assignUniform(list, counts)
 	default:
-		shareSticky(list, counts)
+		assignSticky(list, counts)
 	}
 	for _, s := range list {
-		if len(s.share) == 0 && len(s.of.target) == 0 {
+		if len(s.assigned) == 0 && len(s.member.target) == 0 {
 			continue
 		}
-		target := make(map[PartitionID]struct{}, len(s.share))
-		for _, tp := range s.share {
+		target := make(map[PartitionID]struct{}, len(s.assigned))
+		for _, tp := range s.assigned {
 			target[PartitionID{Topic: topics[tp.Topic].ID, Partition: tp.Partition}] = struct{}{}
 		}
-		if !maps.Equal(s.of.target, target) {
-			s.of.target, s.of.dirty.target = target, true
+		if !maps.Equal(s.member.target, target) {
+			s.member.target, s.member.dirty.target = target, true
 		}
 	}
-	g.shared = g.epoch
+	g.targetEpoch = g.epoch
 	g.dirty.target = true
 }
 
-// alike tells whether all want the same topics.
-func alike(wishes map[*wish]struct{}) bool {
-	var first *wish
-	for w := range wishes {
+// allSameTopics reports whether all sets contain the same topics.
+func allSameTopics(sets map[*topicSet]struct{}) bool {
+	var first *topicSet
+	for w := range sets {
 		if first == nil {
 			first = w
 		}
@@ -105,9 +104,9 @@ func alike(wishes map[*wish]struct{}) bool {
 	return true
 }
 
-// shareUniform gives members that want the same topics shares that differ by
-// one partition at most, and moves as few as that takes.
-func shareUniform(list []*sharer, topics map[string]int32) {
+// assignUniform assigns partitions to members that all subscribe to the same topics. The members'
+// partition counts differ by at most one, and as few partitions as possible change owner.
+func assignUniform(list []*assignee, topics map[string]int32) {
 	if len(list) == 0 {
 		return
 	}
@@ -115,28 +114,28 @@ func shareUniform(list []*sharer, topics map[string]int32) {
 	for _, n := range topics {
 		total += int(n)
 	}
-	least, more := total/len(list), total%len(list) // so many members have one more than least
+	base, extra := total/len(list), total%len(list) // extra members get one partition more than base
 	taken := make(map[TopicPartition]bool, total)
-	quota := make(map[*sharer]int, len(list))
+	quota := make(map[*assignee]int, len(list))
 	for _, s := range list {
-		quota[s] = least
+		quota[s] = base
 		for _, tp := range s.sub.Owned {
 			if tp.Partition >= topics[tp.Topic] || taken[tp] {
 				continue
 			}
-			if len(s.share) == quota[s] {
-				if more == 0 || quota[s] > least {
+			if len(s.assigned) == quota[s] {
+				if extra == 0 || quota[s] > base {
 					break
 				}
-				quota[s], more = least+1, more-1
+				quota[s], extra = base+1, extra-1
 			}
-			s.share = append(s.share, tp)
+			s.assigned = append(s.assigned, tp)
 			taken[tp] = true
 		}
 	}
 	for _, s := range list {
-		if more > 0 && quota[s] == least {
-			quota[s], more = least+1, more-1
+		if extra > 0 && quota[s] == base {
+			quota[s], extra = base+1, extra-1
 		}
 	}
 	at := 0
@@ -144,16 +143,16 @@ func shareUniform(list []*sharer, topics map[string]int32) {
 		if taken[tp] {
 			return
 		}
-		for len(list[at%len(list)].share) >= quota[list[at%len(list)]] {
+		for len(list[at%len(list)].assigned) >= quota[list[at%len(list)]] {
 			at++
 		}
 		s := list[at%len(list)]
-		s.share = append(s.share, tp)
+		s.assigned = append(s.assigned, tp)
 		at++
 	})
 }
 
-// partitionsOf are the keys of a set, by topic id and number.
+// partitionsOf returns the keys of set, sorted by topic id and partition number.
 func partitionsOf[V any](set map[PartitionID]V) []PartitionID {
 	return slices.SortedFunc(maps.Keys(set), PartitionID.Compare)
 }

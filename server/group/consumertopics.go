@@ -9,18 +9,17 @@ import (
 	"slices"
 )
 
-// maxRegex bounds a topic regex, in bytes.
+// maxRegex is the maximum length of a topic regex, in bytes.
 const maxRegex = 8 << 10
 
-// topicRegex is a subscription by regex, with the topics that it matches in the
-// version of the catalog that the group has seen.
+// topicRegex is a compiled subscription regex, with the topics that it matched at the group's last refresh.
 type topicRegex struct {
-	re     *regexp.Regexp
-	topics []string
-	found  map[string]findings // of them, by whose view it is
+	re      *regexp.Regexp
+	topics  []string
+	visible map[string]regexMatches // the subset of topics that each user may see, keyed by View.Of
 }
 
-// regex finds or compiles a regex: ErrInvalidRegex.
+// regex returns the cached regex for text, or compiles it. Errors wrap ErrInvalidRegex.
 func (g *ConsumerGroup) regex(text string) (*topicRegex, error) {
 	if r := g.regexes[text]; r != nil {
 		return r, nil
@@ -28,7 +27,7 @@ func (g *ConsumerGroup) regex(text string) (*topicRegex, error) {
 	if len(text) > maxRegex {
 		return nil, fmt.Errorf("%w: it is longer than %d bytes", ErrInvalidRegex, maxRegex)
 	}
-	// On its own first: "a)(b" would be one only between the brackets.
+	// Validate the pattern on its own first: "a)(b" is invalid, but would compile inside the parentheses.
 	if _, err := regexp.Compile(text); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidRegex, err)
 	}
@@ -39,20 +38,19 @@ func (g *ConsumerGroup) regex(text string) (*topicRegex, error) {
 	return &topicRegex{re: re}, nil
 }
 
-// firstEpoch is that of a group which has no members yet.
+// firstEpoch is the group epoch before any member has joined.
 const firstEpoch = 1
 
-// refresh looks at what the members subscribe to, if that or the topics have
-// changed. The epoch moves on if it is to, or if there is something else to be
-// shared out than there was.
+// refresh resolves the members' subscriptions again if bump is set or the catalog has changed. It
+// increments the group epoch if bump is set or the subscribed topics or their partitions have changed.
 func (g *ConsumerGroup) refresh(bump bool) {
 	version := g.topics.Version()
-	if !bump && !g.fresh && version == g.seen {
+	if !bump && !g.hashStale && version == g.hashVersion {
 		return
 	}
-	g.resolve(g.fresh || version != g.seen)
-	g.sight()
-	g.seen, g.fresh = version, false
+	g.resolveRegexes(g.hashStale || version != g.hashVersion)
+	g.saveMatchKeys()
+	g.hashVersion, g.hashStale = version, false
 	hash := g.hashTopics()
 	if bump || hash != g.hash {
 		g.epoch, g.hash = max(g.epoch, firstEpoch)+1, hash
@@ -60,9 +58,9 @@ func (g *ConsumerGroup) refresh(bump bool) {
 	}
 }
 
-// resolve matches the members' regexes; with again those that were matched
-// before, too. Internal topics are topics, as in Kafka.
-func (g *ConsumerGroup) resolve(again bool) {
+// resolveRegexes matches new regexes against the catalog, or all regexes if rematch is set. As in
+// Kafka, internal topics can match too.
+func (g *ConsumerGroup) resolveRegexes(rematch bool) {
 	used := make(map[string]*topicRegex)
 	var match []*topicRegex
 	for _, m := range g.members {
@@ -70,12 +68,12 @@ func (g *ConsumerGroup) resolve(again bool) {
 			continue
 		}
 		r, err := g.regex(m.regex)
-		if err != nil { // it was compiled before by another release
+		if err != nil { // another release accepted this regex; treat it as matching nothing
 			r = &topicRegex{}
 		}
 		used[m.regex] = r
-		if r.re != nil && (again || g.regexes[m.regex] == nil) {
-			r.topics, r.found = nil, nil
+		if r.re != nil && (rematch || g.regexes[m.regex] == nil) {
+			r.topics, r.visible = nil, nil
 			match = append(match, r)
 		}
 	}
@@ -83,7 +81,7 @@ func (g *ConsumerGroup) resolve(again bool) {
 	if len(match) == 0 {
 		return
 	}
-	maps.DeleteFunc(g.wishes, func(_ string, w *wish) bool { return slices.Contains(match, used[w.regex]) })
+	maps.DeleteFunc(g.topicSets, func(_ string, w *topicSet) bool { return slices.Contains(match, used[w.regex]) })
 	g.topics.Each(func(t CatalogTopic) {
 		for _, r := range match {
 			if r.re.MatchString(t.Name) {
@@ -93,74 +91,74 @@ func (g *ConsumerGroup) resolve(again bool) {
 	})
 }
 
-// wish is what members want that say the same: most groups have one wish, so that
-// a member that joins costs the same whatever the others subscribe to.
-type wish struct {
+// topicSet is a subscription resolved to existing topics. Members with the same subscription share
+// one, so the cost of a join does not grow with the other members' subscriptions.
+type topicSet struct {
 	regex  string
-	topics map[string]CatalogTopic // those that exist, by name
-	names  []string                // of them, sorted
-	wants  map[string]bool
+	topics map[string]CatalogTopic // by name
+	names  []string                // keys of topics, sorted
+	has    map[string]bool
 	byID   map[[16]byte]string
 }
 
-// wishKey names the wish of a member.
-func (m *consumerMember) wishKey() string {
-	if m.wish == "" {
+// subscriptionKey returns a cache key that is equal for members with the same regex and topic names.
+func (m *consumerMember) subscriptionKey() string {
+	if m.cachedKey == "" {
 		b := appendText(nil, m.regex)
 		for _, name := range m.names {
 			b = appendText(b, name)
 		}
-		m.wish = string(b)
+		m.cachedKey = string(b)
 	}
-	return m.wish
+	return m.cachedKey
 }
 
-// subscribed are the topics of a member that exist.
-func (g *ConsumerGroup) subscribed(m *consumerMember) *wish {
-	if v := g.topics.Version(); v != g.wished {
-		clear(g.wishes)
-		g.wished = v
+// subscribed returns the existing topics that a member subscribes to, by name or by regex.
+func (g *ConsumerGroup) subscribed(m *consumerMember) *topicSet {
+	if v := g.topics.Version(); v != g.setsVersion {
+		clear(g.topicSets)
+		g.setsVersion = v
 	}
-	found := g.found(m)
-	key := m.wishKey() + found.key
-	if w := g.wishes[key]; w != nil {
+	found := g.visibleMatches(m)
+	key := m.subscriptionKey() + found.key
+	if w := g.topicSets[key]; w != nil {
 		return w
 	}
-	w := &wish{
-		regex: m.regex, topics: make(map[string]CatalogTopic), wants: make(map[string]bool),
+	w := &topicSet{
+		regex: m.regex, topics: make(map[string]CatalogTopic), has: make(map[string]bool),
 		byID: make(map[[16]byte]string),
 	}
 	note := func(names []string) {
 		for _, name := range names {
 			if t, ok := g.topics.Topic(name); ok {
-				w.topics[name], w.wants[name], w.byID[t.ID] = t, true, name
+				w.topics[name], w.has[name], w.byID[t.ID] = t, true, name
 			}
 		}
 	}
 	note(m.names)
 	note(found.topics)
 	w.names = slices.Sorted(maps.Keys(w.topics))
-	g.wishes[key] = w
+	g.topicSets[key] = w
 	return w
 }
 
-// wishesNow are those of the present members; the others are forgotten.
-func (g *ConsumerGroup) wishesNow() map[*wish]struct{} {
-	now := make(map[*wish]struct{})
+// liveTopicSets returns the topic sets of the current members, and drops all others from the cache.
+func (g *ConsumerGroup) liveTopicSets() map[*topicSet]struct{} {
+	live := make(map[*topicSet]struct{})
 	for _, m := range g.members {
-		now[g.subscribed(m)] = struct{}{}
+		live[g.subscribed(m)] = struct{}{}
 	}
-	if len(now) < len(g.wishes) {
-		maps.DeleteFunc(g.wishes, func(_ string, w *wish) bool { _, used := now[w]; return !used })
+	if len(live) < len(g.topicSets) {
+		maps.DeleteFunc(g.topicSets, func(_ string, w *topicSet) bool { _, used := live[w]; return !used })
 	}
-	return now
+	return live
 }
 
-// hashTopics sums up which topics there are to be shared out; 0 for none. It is
-// kept in the log, so it must not change from release to release.
+// hashTopics hashes the names, ids and partition counts of all subscribed topics, or returns 0 if
+// there are none. The hash is stored in the log, so the algorithm must not change between releases.
 func (g *ConsumerGroup) hashTopics() int64 {
 	all := make(map[string]CatalogTopic)
-	for w := range g.wishesNow() {
+	for w := range g.liveTopicSets() {
 		maps.Copy(all, w.topics)
 	}
 	if len(all) == 0 {

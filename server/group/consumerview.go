@@ -5,39 +5,39 @@ import (
 	"maps"
 )
 
-// View is what a member's owner may see: its regex finds no other topics, or
-// somebody would be given partitions that he can't read, and nobody would read them.
-// The zero View is that of a cluster where everybody sees everything.
+// View describes which topics a member's user is authorized to see. A regex subscription matches
+// only those topics; otherwise the member could be assigned partitions that it cannot read, and
+// they would go unconsumed. The zero View sees all topics.
 type View struct {
-	// Of names whose view it is: members with the same name see the same.
+	// Of identifies the user. Views with the same Of must see the same topics.
 	Of string
-	// Sees is asked again only with another Version of the cluster's rights.
+	// Version is the version of the cluster's ACLs. Results of Sees are cached until it changes.
 	Version uint64
 	Sees    func(topic string) bool
 }
 
-// findings are the topics that a regex has found in a view.
-type findings struct {
+// regexMatches holds the topics that match a regex and are visible in a View.
+type regexMatches struct {
 	topics []string
-	key    string // names them; empty: all that it matches
+	key    string // hash of topics; empty if the view hides none of the regex's matches
 }
 
-// found are what a member's regex finds.
-func (g *ConsumerGroup) found(m *consumerMember) findings {
+// visibleMatches returns the topics that match a member's regex and that its user may see.
+func (g *ConsumerGroup) visibleMatches(m *consumerMember) regexMatches {
 	r, v := g.regexes[m.regex], m.view
-	if !m.heard {
-		v = g.before(m)
+	if !m.hasView {
+		v = g.guessView(m)
 	}
 	switch {
 	case r == nil:
-		return findings{}
+		return regexMatches{}
 	case v.Sees == nil:
-		return findings{topics: r.topics}
+		return regexMatches{topics: r.topics}
 	}
-	if f, ok := r.found[v.Of]; ok {
+	if f, ok := r.visible[v.Of]; ok {
 		return f
 	}
-	var f findings
+	var f regexMatches
 	h := sha256.New()
 	for _, name := range r.topics {
 		if v.Sees(name) {
@@ -48,18 +48,18 @@ func (g *ConsumerGroup) found(m *consumerMember) findings {
 	if len(f.topics) < len(r.topics) {
 		f.key = string(h.Sum(nil))
 	}
-	if r.found == nil || len(r.found) > 2*len(g.members) { // owners come and go
-		r.found = make(map[string]findings)
+	if r.visible == nil || len(r.visible) > 2*len(g.members) { // limits the cache as users come and go
+		r.visible = make(map[string]regexMatches)
 	}
-	r.found[v.Of] = f
+	r.visible[v.Of] = f
 	return f
 }
 
-// before guesses the view of a member that was not heard of since the group was
-// restored, so that a failover moves nothing: what it was to have, and what the last
-// one heard sees, since most groups have one owner.
-func (g *ConsumerGroup) before(m *consumerMember) View {
-	last := g.view.Sees
+// guessView estimates the View of a member that has sent no heartbeat since the group was restored, so
+// that a coordinator failover moves no partitions. The estimate covers the topics in the member's
+// target, plus those visible in the most recent heartbeat, because most groups have a single user.
+func (g *ConsumerGroup) guessView(m *consumerMember) View {
+	last := g.lastView.Sees
 	if last == nil {
 		return View{}
 	}
@@ -76,26 +76,26 @@ func (g *ConsumerGroup) before(m *consumerMember) View {
 	}}
 }
 
-// look notes what a member may see by now, and tells whether the group has to be
-// shared out anew for that.
-func (g *ConsumerGroup) look(m *consumerMember, v View) (bump bool) {
-	changed := v.Version != g.view.Version
-	m.view, m.heard, g.view = v, true, v
+// updateView records the View in a member's heartbeat. It reports whether the visible regex matches
+// of any member changed, which requires a new group epoch.
+func (g *ConsumerGroup) updateView(m *consumerMember, v View) (bump bool) {
+	changed := v.Version != g.lastView.Version
+	m.view, m.hasView, g.lastView = v, true, v
 	if !changed {
-		return g.found(m).key != m.sight
+		return g.visibleMatches(m).key != m.matchKey
 	}
 	for _, r := range g.regexes {
-		r.found = nil
+		r.visible = nil
 	}
 	for other := range maps.Values(g.members) {
-		bump = bump || g.found(other).key != other.sight
+		bump = bump || g.visibleMatches(other).key != other.matchKey
 	}
 	return bump
 }
 
-// sight notes what the members find, for look to compare with.
-func (g *ConsumerGroup) sight() {
+// saveMatchKeys records each member's visible regex matches, so that updateView can detect changes.
+func (g *ConsumerGroup) saveMatchKeys() {
 	for _, m := range g.members {
-		m.sight = g.found(m).key
+		m.matchKey = g.visibleMatches(m).key
 	}
 }

@@ -30,7 +30,7 @@
 //
 // # Offsets
 //
-// Committed offsets are kept separately (offsets.go). MayCommit validates a commit,
-// and the coordinator appends it. It is stored with the position of its record, so
-// a replay of the log ends in the same state however it is split.
+// Committed offsets are kept separately (offsets.go). MayCommit validates a commit, and the
+// coordinator appends it to the groups' log. Each commit is kept with the log position of its
+// record, so a replay reaches the same state however it is split.
 package group

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// SignForTest makes a token of any body.
+// SignForTest returns a validly signed token with an arbitrary body.
 func SignForTest(secret, body []byte) string {
 	return base64.RawURLEncoding.EncodeToString(append(append([]byte{}, body...), sign(secret, body)...))
 }
 
-// Text shows a record; name is that of a topic.
+// Text formats a record for a golden trace. name returns a topic's name.
 func (e *ConsumerEntry) Text(name func([16]byte) string) string {
-	m := &e.said
+	m := &e.fields
 	parts := func(set map[PartitionID]int32) string {
 		var list []string
 		for _, p := range partitionsOf(set) {
@@ -39,10 +39,10 @@ func (e *ConsumerEntry) Text(name func([16]byte) string) string {
 		return "target " + e.member + "=" + strings.ReplaceAll(parts(set), "@0", "")
 	}
 	return fmt.Sprintf("current %s epoch=%d previous=%d state=%d assigned=%s revoking=%s",
-		e.member, m.epoch, m.previous, m.state, parts(m.assigned), parts(m.revoking))
+		e.member, m.epoch, m.prevEpoch, m.state, parts(m.assigned), parts(m.revoking))
 }
 
-// Value is the record anew, without its key; nil for one that deletes.
+// Value encodes the record's value again. It returns nil for a tombstone.
 func (e *ConsumerEntry) Value() []byte {
 	switch {
 	case e.deleted:
@@ -50,9 +50,9 @@ func (e *ConsumerEntry) Value() []byte {
 	case e.kind == keyConsumerGroup, e.kind == keyConsumerTarget:
 		return epochValue(e.epoch, e.hash)
 	case e.kind == keyConsumerMember:
-		return e.said.saidValue()
+		return e.fields.metadataValue()
 	case e.kind == keyConsumerTargetMember:
-		return e.said.targetValue()
+		return e.fields.targetValue()
 	}
-	return e.said.currentValue()
+	return e.fields.currentValue()
 }

@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// member is one member of a group.
+// member is a member of a classic group.
 type member struct {
-	id, instance   string
-	clientID, host string
-	session, rebal time.Duration
-	protocols      []Protocol
-	assignment     []byte
-	join, sync     Token // that waits; 0: none
-	expires        int64 // of the session, Unix milliseconds; not while join waits
-	fresh          bool  // has not got its first generation yet
-	mustSyncBefore int64 // 0: it has synced
-	// unstored is the number of the Store that writes the member's new id, 0
-	// when it is written.
-	unstored uint64
+	id, instance       string
+	clientID, host     string
+	session, rebalance time.Duration
+	protocols          []Protocol
+	assignment         []byte
+	join, sync         Token // its Join and Sync requests that await a reply; 0 if none
+	expires            int64 // session deadline in Unix milliseconds; ignored while a request is waiting
+	isNew              bool  // has not been part of a generation yet
+	syncDeadline       int64 // deadline for its Sync in Unix milliseconds; 0 once it has synced
+	// idStoreSeq is the Seq of the in-flight Store that persists a restarted static member's new
+	// id, or 0 if there is none.
+	idStoreSeq uint64
 }
 
 func (m *member) metadata(protocol string) []byte {
@@ -30,18 +30,18 @@ func (m *member) metadata(protocol string) []byte {
 	return nil
 }
 
-func (m *member) knows(protocol string) bool {
+func (m *member) supports(protocol string) bool {
 	return slices.ContainsFunc(m.protocols, func(p Protocol) bool { return p.Name == protocol })
 }
 
-// sameProtocols tells whether the member says what it said before.
+// sameProtocols reports whether list equals the member's current protocols, including their metadata.
 func (m *member) sameProtocols(list []Protocol) bool {
 	return slices.EqualFunc(m.protocols, list, func(a, b Protocol) bool {
 		return a.Name == b.Name && string(a.Metadata) == string(b.Metadata)
 	})
 }
 
-// Group is one group. It is not safe for concurrent use.
+// Group is a consumer group that uses the classic protocol. It is not safe for concurrent use.
 type Group struct {
 	id           string
 	cfg          Config
@@ -51,26 +51,26 @@ type Group struct {
 	protocol     string
 	leader       string
 	members      map[string]*member
-	order        []string          // members by age, so that equal inputs choose equal leaders
-	static       map[string]string // instance → member id
-	pending      map[string]int64  // ids given and not used yet → when they are forgotten
-	changed      int64             // when the state was entered
+	order        []string          // member ids, oldest first; makes the choice of leader deterministic
+	static       map[string]string // instance id → member id
+	pending      map[string]int64  // member id that was issued but has not joined yet → its expiry time
+	changed      int64             // when the current state was entered
 
-	joinBy    int64 // when Preparing ends at the latest
-	initial   bool  // Preparing began from Empty: it waits for more members
-	remaining time.Duration
-	grew      bool // a member came since the wait began
-	// What is being written: the leader's assignment, with the number of its
-	// Store, 0 if there is none, and joins that are answered when it is.
-	storing  uint64
-	next     map[string][]byte
-	stores   uint64 // so far
-	deferred map[uint64]Reply
+	joinDeadline int64 // deadline of the Preparing state
+	initial      bool  // Preparing began from Empty, so the group waits InitialDelay for more members
+	delayLeft    time.Duration
+	memberAdded  bool // a member was added since the current wait began
+	// storing is the Seq of the in-flight Store of the leader's assignment, or 0. That assignment
+	// is in pendingAssignment. deferred holds the join replies that wait for a Store, by its Seq.
+	storing           uint64
+	pendingAssignment map[string][]byte
+	lastSeq           uint64 // Seq of the last Store
+	deferred          map[uint64]Reply
 
 	out []Effect
 }
 
-// New makes an empty group.
+// New returns an empty group.
 func New(id string, cfg Config) *Group {
 	return &Group{
 		id: id, cfg: cfg.withDefaults(), members: map[string]*member{}, static: map[string]string{},
@@ -78,9 +78,8 @@ func New(id string, cfg Config) *Group {
 	}
 }
 
-// Step takes an event at time now (Unix milliseconds) and returns what follows
-// from it. The slice is valid until the next Step. Deadlines that have passed
-// are taken into account first.
+// Step applies an event at time now (Unix milliseconds) and returns the resulting effects. It first
+// acts on expired deadlines. The slice is valid until the next Step.
 func (g *Group) Step(now int64, ev Event) []Effect {
 	g.out = g.out[:0]
 	g.tick(now)
@@ -102,43 +101,43 @@ func (g *Group) Step(now int64, ev Event) []Effect {
 	case Stored:
 		g.onStored(now, &e)
 	case ConsumerHeartbeat:
-		g.onForeign(&e)
+		g.rejectConsumerHeartbeat(&e)
 	case Tick:
 	}
 	return g.out
 }
 
 func (g *Group) reply(r Reply) {
-	if r.Token != hosted {
+	if r.Token != hostedToken {
 		g.out = append(g.out, r)
 	}
 }
 
 func (g *Group) enter(now int64, s State) { g.state, g.changed = s, now }
 
-// State is where the group stands.
+// State returns the group's current state.
 func (g *Group) State() State { return g.state }
 
-// Generation counts the group's generations, from 1; 0 before the first.
+// Generation returns the current generation. It starts at 1, and is 0 before the first rebalance ends.
 func (g *Group) Generation() int32 { return g.generation }
 
-// Leader is the id of the member that leads, empty without members.
+// Leader returns the group leader's member id, or "" if the group has no members.
 func (g *Group) Leader() string { return g.leader }
 
-// ID is the group's id.
+// ID returns the group's id.
 func (g *Group) ID() string { return g.id }
 
-// Size is how many members the group has.
+// Size returns the number of members.
 func (g *Group) Size() int { return len(g.members) }
 
-// EmptySince is when the group became what it is, by the clock of its steps.
+// EmptySince returns when the group entered its current state, on the clock that is passed to Step.
 func (g *Group) EmptySince() int64 { return g.changed }
 
-// Idle tells that the group has neither members nor ids given out: it has
-// nothing that its log does not have.
+// Idle reports whether the group has no members, no issued member ids and no assignment being
+// written. An idle group can be rebuilt from its log.
 func (g *Group) Idle() bool { return g.state == Empty && len(g.pending) == 0 && g.storing == 0 }
 
-// Deadline is when the group wants a Tick next, Unix milliseconds; 0: never.
+// Deadline returns when the group next needs a Tick, in Unix milliseconds, or 0 if it needs none.
 func (g *Group) Deadline() (at int64) {
 	note := func(t int64) {
 		if t > 0 && (at == 0 || t < at) {
@@ -150,15 +149,15 @@ func (g *Group) Deadline() (at int64) {
 	}
 	for _, m := range g.members {
 		if m.sync != 0 {
-			continue // the leader's own deadline ends its wait
+			continue // it waits for the leader, whose own deadline limits the wait
 		}
 		if m.join == 0 {
 			note(m.expires)
 		}
-		note(m.mustSyncBefore)
+		note(m.syncDeadline)
 	}
 	if g.state == Preparing {
-		note(g.joinBy)
+		note(g.joinDeadline)
 	}
 	return at
 }
@@ -175,7 +174,7 @@ func (g *Group) tick(now int64) {
 		if m == nil {
 			continue
 		}
-		late := m.mustSyncBefore > 0 && m.mustSyncBefore <= now && m.sync == 0
+		late := m.syncDeadline > 0 && m.syncDeadline <= now && m.sync == 0
 		if late || m.join == 0 && m.sync == 0 && m.expires <= now {
 			g.remove(m)
 			g.rebalance(now)
@@ -186,11 +185,11 @@ func (g *Group) tick(now int64) {
 	}
 }
 
-// keepAlive moves a member's session on.
+// keepAlive restarts the member's session timeout.
 func (m *member) keepAlive(now int64) { m.expires = now + m.session.Milliseconds() }
 
-// find finds the member that a request names, or tells why it is not one
-// (KIP-345: a static instance belongs to its last member).
+// find returns the member that a request names. A static instance id belongs to the member that
+// joined with it last; earlier ones are fenced (KIP-345).
 func (g *Group) find(id, instance string) (*member, error) {
 	if instance != "" {
 		if owner, known := g.static[instance]; !known {
@@ -205,7 +204,7 @@ func (g *Group) find(id, instance string) (*member, error) {
 	return nil, ErrUnknownMember
 }
 
-// remove takes a member out of the group and answers what it waits for.
+// remove deletes a member from the group and fails its waiting requests.
 func (g *Group) remove(m *member) {
 	if m.join != 0 {
 		g.reply(Reply{Token: m.join, Err: ErrUnknownMember, MemberID: m.id, Generation: -1})
@@ -226,7 +225,7 @@ func (g *Group) remove(m *member) {
 	}
 }
 
-// onHeartbeat keeps a member alive and tells it of a rebalance.
+// onHeartbeat extends a member's session, and replies with ErrRebalance if the member must rejoin.
 func (g *Group) onHeartbeat(now int64, e *Heartbeat) {
 	m, err := g.find(e.MemberID, e.Instance)
 	switch {
@@ -244,7 +243,7 @@ func (g *Group) onHeartbeat(now int64, e *Heartbeat) {
 	g.reply(Reply{Token: e.Token, Err: err, MemberID: e.MemberID})
 }
 
-// onLeave takes a member out at its own wish.
+// onLeave removes a member, or an id that was issued but has not joined yet.
 func (g *Group) onLeave(now int64, e *Leave) {
 	id := e.MemberID
 	if id == "" {
@@ -266,13 +265,13 @@ func (g *Group) onLeave(now int64, e *Leave) {
 	g.reply(Reply{Token: e.Token, Err: err, MemberID: id})
 }
 
-// Claim is who commits or fetches offsets: a member in a generation or epoch, or
-// nobody (generation -1 and no id), and of which partitions.
+// Claim identifies the sender of an offset commit or fetch, and the partitions that it concerns. The
+// sender is a member with its generation or member epoch, or a non-member (generation -1, no id).
 type Claim struct {
 	MemberID, Instance string
 	Generation         int32
 	Partitions         []TopicPartition
-	// Old tells that the request knows nothing of the consumer protocol.
+	// Old is set if the request's version predates the consumer protocol.
 	Old bool
 	// Transactional marks a TxnOffsetCommit. Its producer is fenced by its transactional
 	// ID, so it need not name a member, and it may commit during a rebalance.
@@ -309,5 +308,5 @@ func (g *Group) MayCommit(now int64, c *Claim) error {
 	return nil
 }
 
-// MayFetch judges a fetch of offsets: everybody may.
+// MayFetch validates an offset fetch. A classic group allows every fetch.
 func (g *Group) MayFetch(*Claim) error { return nil }

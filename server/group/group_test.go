@@ -24,7 +24,7 @@ import (
 //	heartbeat t=3 id=a gen=1; leave t=4 id=a; commit id=a gen=1
 //	stored seq=1 [fail]; after 5s; restore
 //	attend t=5 id=1 [topics=t] [new] [instance=i]   hosted member h1
-//	led                                 shares out what was asked for: t has 4 partitions, u has 1
+//	led                                 computes the requested assignment: t has 4 partitions, u has 1
 //	reshare
 type world struct {
 	g     *group.Group
@@ -67,7 +67,7 @@ func (w *world) run(d *datadriven.TestData) string {
 		ev = s
 	case "heartbeat":
 		ev = group.Heartbeat{Token: token, MemberID: arg("id", ""), Generation: gen, Instance: arg("instance", "")}
-	case "beat": // of a member of the consumer protocol
+	case "beat": // a consumer protocol heartbeat
 		ev = group.ConsumerHeartbeat{Token: token, MemberID: arg("id", ""), Epoch: int32(number(arg("epoch", "0")))}
 	case "leave":
 		ev = group.Leave{Token: token, MemberID: arg("id", ""), Instance: arg("instance", "")}
@@ -154,7 +154,7 @@ func joinOf(t group.Token, arg func(key, def string) string, known bool) group.J
 		Token: t, MemberID: arg("id", ""), NewID: arg("new", ""), Instance: arg("instance", ""), ProtocolType: "consumer",
 		Session: duration(arg("session", "10s")), Rebalance: duration(arg("rebalance", "20s")), RequireKnown: known,
 	}
-	who := j.Instance // what a static member says does not depend on its id
+	who := j.Instance // a static member's metadata does not depend on its member id
 	if who == "" {
 		who = j.MemberID + j.NewID
 	}
@@ -194,9 +194,9 @@ func TestTraces(t *testing.T) {
 	})
 }
 
-// Whatever members and the clock do: a token is answered at most once, a
-// generation has one leader, which is its member, assignments are handed out
-// only for the current generation, and time alone brings the group to rest.
+// Under any sequence of requests and clock ticks, each request gets at most one reply, each
+// generation has one leader that is a member of it, assignments are returned only for the current
+// generation, and the group settles as time passes.
 func TestProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := group.New("g", group.Config{InitialDelay: time.Second})
@@ -255,7 +255,7 @@ func TestProperties(t *testing.T) {
 					j.MemberID = id
 				} else if member(g, id) {
 					delete(open, token)
-					continue // an id is given once
+					continue // each id is issued only once
 				}
 				step(j)
 			case 2:
@@ -302,7 +302,7 @@ func member(g *group.Group, id string) bool {
 	return slices.ContainsFunc(g.Describe().Members, func(m group.Member) bool { return m.ID == id })
 }
 
-// What is written is read back, and the bytes of others never panic.
+// Records survive a round trip, and arbitrary bytes never cause a panic.
 func FuzzParse(f *testing.F) {
 	md := &group.Metadata{Group: "g", Generation: 3, ProtocolType: "consumer", Protocol: "range", Leader: "a"}
 	md.Members = []group.Member{{ID: "a", Instance: "i", Session: time.Second, Subscription: []byte("s"), Assignment: []byte("x")}}

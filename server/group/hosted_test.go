@@ -9,7 +9,7 @@ import (
 
 const hostedForm = "http.00000000-0000-0000-0000-00000000000%s"
 
-// short writes hosted ids in traces as h1, h2, …
+// short abbreviates hosted member ids in traces as h1, h2, …
 var short = strings.NewReplacer(fmt.Sprintf(hostedForm, ""), "h")
 
 func hostedID(number string) string { return fmt.Sprintf(hostedForm, number) }
@@ -21,7 +21,7 @@ func attendOf(t group.Token, arg func(key, def string) string, fresh bool) group
 	}
 }
 
-// said is a member's metadata, readable.
+// said formats a member's metadata for a trace.
 func said(metadata []byte) string {
 	s, err := group.ParseSubscription(metadata)
 	if err != nil {
@@ -30,7 +30,7 @@ func said(metadata []byte) string {
 	return fmt.Sprint(s.Topics)
 }
 
-// given is an assignment, readable.
+// given formats an assignment for a trace.
 func given(assignment []byte) string {
 	list, err := group.ParseAssignment(assignment)
 	if err != nil {

@@ -5,21 +5,20 @@ import (
 	"time"
 )
 
-// newMemberWait is how long a member that has no generation yet may wait for
-// its first one, whatever its session says.
+// newMemberWait replaces the session timeout of a new member while it waits for its first generation.
 const newMemberWait = 5 * time.Minute
 
-// onJoin takes a member in, back, or refuses it.
+// onJoin handles a JoinGroup request from a new or an existing member.
 func (g *Group) onJoin(now int64, e *Join) {
-	if err := g.mayJoin(e); err != nil {
-		g.refuseJoin(e, err)
+	if err := g.checkJoin(e); err != nil {
+		g.rejectJoin(e, err)
 		return
 	}
 	if e.MemberID == "" {
 		g.joinNew(now, e)
 		return
 	}
-	if _, given := g.pending[e.MemberID]; given && e.Instance == "" {
+	if _, issued := g.pending[e.MemberID]; issued && e.Instance == "" {
 		delete(g.pending, e.MemberID)
 		g.add(now, e, e.MemberID)
 		g.rebalance(now)
@@ -27,31 +26,31 @@ func (g *Group) onJoin(now int64, e *Join) {
 	}
 	m, err := g.find(e.MemberID, e.Instance)
 	if err != nil {
-		g.refuseJoin(e, err)
+		g.rejectJoin(e, err)
 		return
 	}
 	same := m.sameProtocols(e.Protocols)
 	switch {
 	case g.state == Completing && same, g.state == Stable && same && m.id != g.leader:
-		// It has missed the answer, or only wants to know.
+		// Nothing changed; the member probably lost the response. Resend it without a rebalance.
 		g.update(m, e)
 		m.keepAlive(now)
 		g.replyJoin(e.Token, m)
 	default:
 		g.update(m, e)
-		g.await(now, m, e.Token)
+		g.parkJoin(now, m, e.Token)
 		g.rebalance(now)
 	}
 }
 
-func (g *Group) refuseJoin(e *Join, err error) {
+func (g *Group) rejectJoin(e *Join, err error) {
 	g.reply(Reply{Token: e.Token, Err: err, MemberID: e.MemberID, Generation: -1})
 }
 
-// mayJoin judges what a join says of itself.
-func (g *Group) mayJoin(e *Join) error {
+// checkJoin validates a join's session timeout and its protocols against those of the other members.
+func (g *Group) checkJoin(e *Join) error {
 	switch {
-	case !g.cfg.allowsSession(e.Session, e.Token == hosted):
+	case !g.cfg.allowsSession(e.Session, e.Token == hostedToken):
 		return ErrInvalidSession
 	case e.ProtocolType == "" || len(e.Protocols) == 0:
 		return ErrInconsistentProtocol
@@ -61,32 +60,31 @@ func (g *Group) mayJoin(e *Join) error {
 		return ErrInconsistentProtocol
 	}
 	for _, p := range e.Protocols {
-		if g.common(p.Name, e.MemberID) {
+		if g.allSupport(p.Name, e.MemberID) {
 			return nil
 		}
 	}
 	return ErrInconsistentProtocol
 }
 
-// common tells whether every member but the one named knows the protocol.
-func (g *Group) common(protocol, but string) bool {
+// allSupport reports whether all members, other than the one with id except, support the protocol.
+func (g *Group) allSupport(protocol, except string) bool {
 	for id, m := range g.members {
-		if id != but && !m.knows(protocol) {
+		if id != except && !m.supports(protocol) {
 			return false
 		}
 	}
 	return true
 }
 
-// joinNew takes in who has no id yet: a static member that comes back takes
-// its own place over.
+// joinNew handles a join without a member id. A restarted static member replaces its old entry.
 func (g *Group) joinNew(now int64, e *Join) {
 	old := g.members[g.static[e.Instance]]
 	switch {
 	case e.Instance != "" && old != nil:
 		g.replace(now, e, old)
 	case len(g.members)+len(g.pending) >= g.cfg.MaxMembers:
-		g.refuseJoin(e, ErrFull)
+		g.rejectJoin(e, ErrFull)
 	case e.Instance == "" && e.RequireKnown:
 		g.pending[e.NewID] = now + e.Session.Milliseconds()
 		g.reply(Reply{Token: e.Token, Err: ErrMemberIDRequired, MemberID: e.NewID, Generation: -1})
@@ -96,9 +94,9 @@ func (g *Group) joinNew(now int64, e *Join) {
 	}
 }
 
-// add makes a member that waits for its first generation.
+// add creates a member, whose join then waits for the next generation.
 func (g *Group) add(now int64, e *Join, id string) {
-	m := &member{id: id, instance: e.Instance, fresh: true}
+	m := &member{id: id, instance: e.Instance, isNew: true}
 	g.update(m, e)
 	if len(g.members) == 0 {
 		g.protocolType = e.ProtocolType
@@ -111,14 +109,13 @@ func (g *Group) add(now int64, e *Join, id string) {
 	if e.Instance != "" {
 		g.static[e.Instance] = id
 	}
-	g.grew = true
-	g.await(now, m, e.Token)
+	g.memberAdded = true
+	g.parkJoin(now, m, e.Token)
 }
 
-// replace gives a static member's place to its next process (KIP-345). As long
-// as the protocol stays the same there is no rebalance: not even when the
-// member says something else to it, since most assignors say there what the
-// last process had.
+// replace transfers a static member's entry to its restarted process (KIP-345). A stable group does
+// not rebalance unless the selected protocol or a hosted member's topics change. Other metadata
+// changes are ignored, because most assignors put the previous process's partitions there.
 func (g *Group) replace(now int64, e *Join, old *member) {
 	for _, waiting := range []Token{old.join, old.sync} {
 		if waiting != 0 {
@@ -136,69 +133,68 @@ func (g *Group) replace(now int64, e *Join, old *member) {
 		g.leader = m.id
 	}
 	g.update(&m, e)
-	if g.state != Stable || g.choose() != g.protocol || m.hosted() && !old.wantsAs(&m) {
-		g.await(now, &m, e.Token)
+	if g.state != Stable || g.selectProtocol() != g.protocol || m.hosted() && !old.sameTopics(&m) {
+		g.parkJoin(now, &m, e.Token)
 		g.rebalance(now)
 		return
 	}
 	m.keepAlive(now)
-	r := g.joined(e.Token, &m)
+	r := g.joinReply(e.Token, &m)
 	switch {
 	case m.id != g.leader:
 	case e.MaySkip:
 		r.SkipAssignment, r.Members = true, g.joinedMembers()
 	default:
-		r.Leader = leader // one that took itself for the leader would share out in vain
+		r.Leader = leader // report the old id, so the client does not compute an assignment that is ignored
 	}
-	// Its new id is written before it is used: the next coordinator knows it.
-	m.unstored = g.store(g.metadata())
-	g.deferred[m.unstored] = r
+	// Store the new id before replying, so that the next coordinator knows it after a failover.
+	m.idStoreSeq = g.store(g.metadata())
+	g.deferred[m.idStoreSeq] = r
 }
 
-// update takes over what a member says of itself.
+// update copies the client details, timeouts and protocols from a join to the member.
 func (g *Group) update(m *member, e *Join) {
-	m.clientID, m.host, m.session, m.rebal = e.ClientID, e.Host, e.Session, e.Rebalance
+	m.clientID, m.host, m.session, m.rebalance = e.ClientID, e.Host, e.Session, e.Rebalance
 	m.protocols = e.Protocols
 }
 
-// await has a member's join wait. An older one of the same member has lost its
-// connection.
-func (g *Group) await(now int64, m *member, t Token) {
+// parkJoin holds a member's join until the rebalance completes. An earlier join that is still
+// waiting must have lost its connection, and is failed.
+func (g *Group) parkJoin(now int64, m *member, t Token) {
 	if m.join != 0 {
 		g.reply(Reply{Token: m.join, Err: ErrRebalance, MemberID: m.id, Generation: -1})
 	}
 	m.join = t
 	m.keepAlive(now)
-	if m.fresh {
+	if m.isNew {
 		m.expires = now + newMemberWait.Milliseconds()
 	}
 }
 
-// rebalance begins a new generation, or looks whether the one that is being
-// prepared is complete.
+// rebalance starts a rebalance unless one is being prepared, and completes the join phase if possible.
 func (g *Group) rebalance(now int64) {
 	if g.state != Preparing {
 		g.interruptSyncs(now)
-		g.initial = g.state == Empty && g.cfg.InitialDelay > 0 && !g.alone()
+		g.initial = g.state == Empty && g.cfg.InitialDelay > 0 && !g.allHosted()
 		g.enter(now, Preparing)
 		wait := g.longestRebalance()
-		g.joinBy, g.remaining = now+wait.Milliseconds(), 0
+		g.joinDeadline, g.delayLeft = now+wait.Milliseconds(), 0
 		if g.initial {
-			g.remaining = max(wait-g.cfg.InitialDelay, 0)
-			g.joinBy = now + g.cfg.InitialDelay.Milliseconds()
+			g.delayLeft = max(wait-g.cfg.InitialDelay, 0)
+			g.joinDeadline = now + g.cfg.InitialDelay.Milliseconds()
 		}
-		g.grew = false
+		g.memberAdded = false
 	}
 	g.tryComplete(now)
 }
 
-// interruptSyncs sends those who wait for an assignment back to join; they
-// have been silent because they waited.
+// interruptSyncs fails the waiting syncs with ErrRebalance. It restarts those members' sessions,
+// because they could not send heartbeats while they waited.
 func (g *Group) interruptSyncs(now int64) {
-	g.storing, g.next = 0, nil
+	g.storing, g.pendingAssignment = 0, nil
 	for _, id := range g.order {
 		m := g.members[id]
-		m.mustSyncBefore = 0
+		m.syncDeadline = 0
 		if m.sync != 0 {
 			g.reply(Reply{Token: m.sync, Err: ErrRebalance})
 			m.sync = 0
@@ -209,25 +205,25 @@ func (g *Group) interruptSyncs(now int64) {
 
 func (g *Group) longestRebalance() (d time.Duration) {
 	for _, m := range g.members {
-		d = max(d, m.rebal)
+		d = max(d, m.rebalance)
 	}
 	return d
 }
 
-// tryComplete ends Preparing when everybody has joined or the time is over.
+// tryComplete ends the Preparing state once all members have joined or the deadline has passed.
 func (g *Group) tryComplete(now int64) {
 	if g.state != Preparing {
 		return
 	}
-	if now < g.joinBy {
+	if now < g.joinDeadline {
 		if g.initial && len(g.members) > 0 || len(g.pending) > 0 || !g.allJoined() {
 			return
 		}
-	} else if g.initial && g.grew && g.remaining > 0 {
-		// Members still arrive: wait once more, within the rebalance's time.
-		d := min(g.cfg.InitialDelay, g.remaining)
-		g.remaining, g.grew = g.remaining-d, false
-		g.joinBy = now + d.Milliseconds()
+	} else if g.initial && g.memberAdded && g.delayLeft > 0 {
+		// Members are still arriving: extend the initial delay, up to the rebalance timeout.
+		d := min(g.cfg.InitialDelay, g.delayLeft)
+		g.delayLeft, g.memberAdded = g.delayLeft-d, false
+		g.joinDeadline = now + d.Milliseconds()
 		return
 	}
 	g.complete(now)
@@ -242,8 +238,8 @@ func (g *Group) allJoined() bool {
 	return true
 }
 
-// complete makes the next generation of those who have joined. A static member
-// that has not is kept as long as its session lasts.
+// complete starts the next generation with the members that have rejoined. A static member that has
+// not rejoined is kept until its session expires.
 func (g *Group) complete(now int64) {
 	for _, id := range slices.Clone(g.order) {
 		if m := g.members[id]; m.join == 0 && (m.instance == "" || m.expires <= now) {
@@ -251,7 +247,7 @@ func (g *Group) complete(now int64) {
 		}
 	}
 	if g.electLeader(); len(g.members) > 0 && g.members[g.leader].join == 0 {
-		g.joinBy = now + g.longestRebalance().Milliseconds() // nobody is there to lead yet
+		g.joinDeadline = now + g.longestRebalance().Milliseconds() // wait for a member that can lead
 		return
 	}
 	g.generation = max(g.generation+1, 1)
@@ -261,19 +257,19 @@ func (g *Group) complete(now int64) {
 		g.store(g.metadata())
 		return
 	}
-	g.protocol = g.choose()
+	g.protocol = g.selectProtocol()
 	g.enter(now, Completing)
 	for _, id := range g.order {
 		m := g.members[id]
 		m.assignment = nil
-		m.mustSyncBefore = now + max(m.rebal, m.session).Milliseconds()
+		m.syncDeadline = now + max(m.rebalance, m.session).Milliseconds()
 		if m.join == 0 {
 			continue
 		}
-		m.fresh = false
+		m.isNew = false
 		m.keepAlive(now)
 		if m.hosted() {
-			g.host(m)
+			g.syncHosted(m)
 			continue
 		}
 		g.replyJoin(m.join, m)
@@ -281,8 +277,7 @@ func (g *Group) complete(now int64) {
 	}
 }
 
-// electLeader keeps the leader if it has joined, else takes the oldest member
-// that has.
+// electLeader keeps the current leader if it has rejoined, and otherwise picks the oldest member that has.
 func (g *Group) electLeader() {
 	if m := g.members[g.leader]; m != nil && m.join != 0 {
 		return
@@ -295,13 +290,13 @@ func (g *Group) electLeader() {
 	}
 }
 
-// choose picks the protocol by vote: each member votes for the first of its
-// own that all know. The leader's order decides between equals.
-func (g *Group) choose() string {
+// selectProtocol picks the protocol by vote. Each member votes for the first of its protocols that
+// all members support. The leader's order of preference breaks ties.
+func (g *Group) selectProtocol() string {
 	votes := make(map[string]int)
 	for _, id := range g.order {
 		for _, p := range g.members[id].protocols {
-			if g.common(p.Name, "") {
+			if g.allSupport(p.Name, "") {
 				votes[p.Name]++
 				break
 			}
@@ -313,7 +308,7 @@ func (g *Group) choose() string {
 			best = p.Name
 		}
 	}
-	for _, id := range g.order { // no vote came from the leader's list
+	for _, id := range g.order { // fallback if none of the leader's protocols got a vote
 		for _, p := range g.members[id].protocols {
 			if best == "" && votes[p.Name] > 0 {
 				best = p.Name
@@ -323,11 +318,11 @@ func (g *Group) choose() string {
 	return best
 }
 
-// replyJoin tells a member of the current generation; the leader gets the
-// members.
-func (g *Group) replyJoin(t Token, m *member) { g.reply(g.joined(t, m)) }
+// replyJoin responds to a join with the current generation. While the group awaits the assignment,
+// the leader also gets the member list.
+func (g *Group) replyJoin(t Token, m *member) { g.reply(g.joinReply(t, m)) }
 
-func (g *Group) joined(t Token, m *member) Reply {
+func (g *Group) joinReply(t Token, m *member) Reply {
 	r := Reply{
 		Token: t, MemberID: m.id, Generation: g.generation, Leader: g.leader,
 		ProtocolType: g.protocolType, Protocol: g.protocol,
@@ -338,7 +333,7 @@ func (g *Group) joined(t Token, m *member) Reply {
 	return r
 }
 
-// joinedMembers are all members, as the leader is told of them.
+// joinedMembers returns the member list from which the leader computes the assignment.
 func (g *Group) joinedMembers() (list []Joined) {
 	for _, id := range g.order {
 		m := g.members[id]

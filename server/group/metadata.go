@@ -7,26 +7,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Metadata is a group as it is written to its log, and as tools are shown it.
+// Metadata describes a group, both for storage in the groups' log and for admin tools.
 type Metadata struct {
 	Group                  string
-	State                  State // not written: Empty without members, else Stable
+	State                  State // not stored; a restored group is Stable, or Empty without members
 	Generation             int32
 	ProtocolType, Protocol string
 	Leader                 string
-	Changed                int64 // Unix milliseconds
+	Changed                int64 // time of the last state change, in Unix milliseconds
 	Members                []Member
-	// Consumer tells a ConsumerGroup: its Generation is the group's epoch, its
-	// Protocol the assignor, and what its members read is said as consumers of
-	// the classic protocol do.
+	// Consumer is set for a ConsumerGroup. Generation is then the group epoch, Protocol is the
+	// assignor, and the members' subscriptions and assignments are encoded as in the classic protocol.
 	Consumer *ConsumerDetails `json:",omitempty"`
 }
 
-// Shared tells whether the members' assignments hold: in a Group only while it
-// is stable.
+// Shared reports whether the members' assignments are valid. In a classic group, they are valid
+// only while the group is stable.
 func (md *Metadata) Shared() bool { return md.State == Stable || md.Consumer != nil }
 
-// Member is a member of a Metadata.
+// Member describes a group member in Metadata.
 type Member struct {
 	ID, Instance             string
 	ClientID, Host           string
@@ -35,7 +34,7 @@ type Member struct {
 	Consumer                 *ConsumerMemberDetails `json:",omitempty"`
 }
 
-// Describe is the group as it is now.
+// Describe returns the group's current metadata.
 func (g *Group) Describe() *Metadata { return g.metadata() }
 
 func (g *Group) metadata() *Metadata {
@@ -46,15 +45,15 @@ func (g *Group) metadata() *Metadata {
 	for _, id := range g.order {
 		m := g.members[id]
 		md.Members = append(md.Members, Member{
-			ID: m.id, Instance: m.instance, ClientID: m.clientID, Host: m.host, Session: m.session, Rebalance: m.rebal,
+			ID: m.id, Instance: m.instance, ClientID: m.clientID, Host: m.host, Session: m.session, Rebalance: m.rebalance,
 			Subscription: m.metadata(g.protocol), Assignment: m.assignment,
 		})
 	}
 	return md
 }
 
-// Restore makes a group of what its log says. Its members have a whole session
-// from now on to be heard of.
+// Restore rebuilds a group from its stored metadata. Each member gets a full session timeout,
+// starting at now, to contact the new coordinator.
 func Restore(now int64, md *Metadata, cfg Config) *Group {
 	g := New(md.Group, cfg)
 	g.generation, g.protocolType, g.protocol = md.Generation, md.ProtocolType, md.Protocol
@@ -62,7 +61,7 @@ func Restore(now int64, md *Metadata, cfg Config) *Group {
 	for i := range md.Members {
 		o := &md.Members[i]
 		m := &member{
-			id: o.ID, instance: o.Instance, clientID: o.ClientID, host: o.Host, session: o.Session, rebal: o.Rebalance,
+			id: o.ID, instance: o.Instance, clientID: o.ClientID, host: o.Host, session: o.Session, rebalance: o.Rebalance,
 			protocols: []Protocol{{Name: md.Protocol, Metadata: o.Subscription}}, assignment: o.Assignment,
 		}
 		if m.hosted() {
@@ -81,7 +80,7 @@ func Restore(now int64, md *Metadata, cfg Config) *Group {
 	return g
 }
 
-// Key is the key of the group's record: Kafka's own form.
+// Key returns the key of the group's metadata record, in Kafka's format.
 func (md *Metadata) Key() []byte { return groupKey(md.Group) }
 
 func groupKey(group string) []byte {
@@ -90,7 +89,7 @@ func groupKey(group string) []byte {
 	return key.AppendTo(nil)
 }
 
-// Value is the value of the group's record: Kafka's own form, version 3.
+// Value returns the value of the group's metadata record, in version 3 of Kafka's format.
 func (md *Metadata) Value() []byte {
 	v := kmsg.NewGroupMetadataValue()
 	v.Version, v.ProtocolType, v.Generation, v.CurrentStateTimestamp = 3, md.ProtocolType, md.Generation, md.Changed
@@ -112,7 +111,7 @@ func (md *Metadata) Value() []byte {
 	return v.AppendTo(nil)
 }
 
-// parseMetadata reads a group's record.
+// parseMetadata decodes the value of a group's metadata record.
 func parseMetadata(group string, value []byte) (*Metadata, error) {
 	v := kmsg.NewGroupMetadataValue()
 	if err := v.ReadFrom(value); err != nil {
@@ -120,12 +119,12 @@ func parseMetadata(group string, value []byte) (*Metadata, error) {
 	}
 	md := &Metadata{
 		Group: group, Generation: v.Generation, ProtocolType: v.ProtocolType, Changed: v.CurrentStateTimestamp,
-		Protocol: text(v.Protocol), Leader: text(v.Leader),
+		Protocol: orEmpty(v.Protocol), Leader: orEmpty(v.Leader),
 	}
 	for i := range v.Members {
 		m := &v.Members[i]
 		md.Members = append(md.Members, Member{
-			ID: m.MemberID, Instance: text(m.InstanceID), ClientID: m.ClientID, Host: m.ClientHost,
+			ID: m.MemberID, Instance: orEmpty(m.InstanceID), ClientID: m.ClientID, Host: m.ClientHost,
 			Session:      time.Duration(m.SessionTimeoutMillis) * time.Millisecond,
 			Rebalance:    time.Duration(m.RebalanceTimeoutMillis) * time.Millisecond,
 			Subscription: m.Subscription, Assignment: m.Assignment,
@@ -134,7 +133,7 @@ func parseMetadata(group string, value []byte) (*Metadata, error) {
 	return md, nil
 }
 
-func text(s *string) string {
+func orEmpty(s *string) string {
 	if s == nil {
 		return ""
 	}

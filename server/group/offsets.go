@@ -7,11 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// MaxOffsetMetadata bounds what a client keeps beside a committed offset, in
-// bytes, as Kafka does by default.
+// MaxOffsetMetadata is the maximum size in bytes of the metadata that a client stores with a
+// committed offset. It equals Kafka's default.
 const MaxOffsetMetadata = 4096
 
-// TopicPartition names what an offset belongs to.
+// TopicPartition identifies a partition by topic name.
 type TopicPartition struct {
 	Topic     string
 	Partition int32
@@ -20,31 +20,31 @@ type TopicPartition struct {
 // Commit is a committed offset.
 type Commit struct {
 	Offset      int64
-	LeaderEpoch int32 // of the record before it, -1 if not known
+	LeaderEpoch int32 // leader epoch of the record before Offset, or -1 if unknown
 	Metadata    string
-	At          int64 // when, Unix milliseconds
-	// TopicID is that of the topic, by which a later one of the same name is
-	// known; zero if the coordinator did not know it.
+	At          int64 // commit time in Unix milliseconds
+	// TopicID distinguishes the topic from a later one with the same name. It is zero if the
+	// coordinator did not know the id.
 	TopicID [16]byte `json:",omitzero"`
 }
 
-// Kept is a commit with the place of its record in the group's log: of two
-// commits the one that stands later holds.
+// Kept is a Commit together with the position of its record in the groups' log. Of two commits for
+// a partition, the one with the higher position wins.
 type Kept struct {
 	Commit
 	Place int64
-	Since int64 // when it was committed, by the clock of the group's steps
+	Since int64 // commit time on the clock that is passed to Step
 }
 
-// OffsetKey is the key of a commit's record: Kafka's own form.
+// OffsetKey returns the key of an offset commit record, in Kafka's format.
 func OffsetKey(group string, tp TopicPartition) []byte {
 	key := kmsg.NewOffsetCommitKey()
 	key.Version, key.Group, key.Topic, key.Partition = 1, group, tp.Topic, tp.Partition
 	return key.AppendTo(nil)
 }
 
-// Value is the value of a commit's record: Kafka's own form, version 4 with the
-// topic's id, else 3.
+// Value returns the value of the commit's record in Kafka's format: version 4 if it has a topic id,
+// and otherwise version 3.
 func (c *Commit) Value() []byte {
 	v := kmsg.NewOffsetCommitValue()
 	v.Version, v.TopicID = 3, c.TopicID
@@ -55,25 +55,24 @@ func (c *Commit) Value() []byte {
 	return v.AppendTo(nil)
 }
 
-// Entry is a record of the groups' log, decoded. A nil Metadata and Commit
-// mean that the record is a tombstone.
+// Entry is a decoded record of the groups' log. If Metadata, Commit and Consumer are all nil, the
+// record is a tombstone.
 type Entry struct {
 	Group string
-	// OfOffset tells a commit's record from a group's.
+	// OfOffset is set for an offset commit record, as opposed to a group metadata record.
 	OfOffset  bool
 	Partition TopicPartition
 	Commit    *Commit
 	Metadata  *Metadata
-	// Consumer is set for a record of a ConsumerGroup, which ConsumerLog takes.
+	// Consumer is set for a record of a ConsumerGroup. Pass it to ConsumerLog.Take.
 	Consumer *ConsumerEntry
 }
 
-// GroupKey is the key of a group's own record.
+// GroupKey returns the key of a classic group's metadata record.
 func GroupKey(group string) []byte { return groupKey(group) }
 
-// Parse decodes a record of the groups' log. ok is false for records of kinds
-// that this release does not write, which are to be skipped; the error is
-// ErrCorrupt.
+// Parse decodes a record of the groups' log. ok is false for record types that this release does
+// not write; the caller should skip them. Errors wrap ErrCorrupt.
 func Parse(key, value []byte) (e Entry, ok bool, err error) {
 	if len(key) < 2 {
 		return e, false, fmt.Errorf("%w: a key of %d bytes", ErrCorrupt, len(key))

@@ -7,31 +7,29 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// consumerProtocol is the protocol type whose metadata the group understands:
-// the topics that a consumer is subscribed to.
+// consumerProtocol is the protocol type of Kafka consumers. It is the only type whose member
+// metadata, a Subscription, this package can decode.
 const consumerProtocol = "consumer"
 
-// Bounds of what a member says of itself and is told, as far as the group reads
-// it: topics, and partitions of all of them.
+// Limits on a decoded subscription or assignment: the number of topics, and the total number of partitions.
 const (
 	maxTopics     = 10_000
 	maxPartitions = 1_000_000
 )
 
-// Subscription is what a consumer says when it joins: Kafka's
-// ConsumerProtocolSubscription.
+// Subscription is the metadata that a consumer sends when it joins: Kafka's ConsumerProtocolSubscription.
 type Subscription struct {
 	Topics []string
-	// Owned are the partitions that the member goes on reading while the group
-	// rebalances (version 1 on, KIP-429).
+	// Owned lists the partitions that the member keeps reading during a rebalance (since version 1,
+	// KIP-429).
 	Owned []TopicPartition
-	// Generation is the one in which it owns them, -1 if it does not say
-	// (version 2 on, KIP-792).
+	// Generation is the generation in which the member got Owned, or -1 if unknown (since version
+	// 2, KIP-792).
 	Generation int32
 }
 
-// ParseSubscription decodes a subscription of version 0 to 3, and what it knows
-// of later ones. The error is ErrCorrupt.
+// ParseSubscription decodes a subscription of version 0 to 3, or the known fields of a later
+// version. Errors wrap ErrCorrupt.
 func ParseSubscription(b []byte) (Subscription, error) {
 	v := kmsg.NewConsumerMemberMetadata()
 	if err := v.ReadFrom(b); err != nil {
@@ -65,9 +63,8 @@ func (s *Subscription) Append(dst []byte) []byte {
 	return v.AppendTo(dst)
 }
 
-// ParseAssignment decodes what a member was given to read: Kafka's
-// ConsumerProtocolAssignment, version 0 to 3. No bytes are no partitions. The
-// error is ErrCorrupt.
+// ParseAssignment decodes Kafka's ConsumerProtocolAssignment, version 0 to 3. Empty input means no
+// partitions. Errors wrap ErrCorrupt.
 func ParseAssignment(b []byte) ([]TopicPartition, error) {
 	if len(b) == 0 {
 		return nil, nil
@@ -101,7 +98,7 @@ func AppendAssignment(dst []byte, list []TopicPartition) []byte {
 	return v.AppendTo(dst)
 }
 
-// eachTopic visits partitions by topic, both in order.
+// eachTopic calls visit once per topic, in name order, with the topic's sorted partitions.
 func eachTopic(list []TopicPartition, visit func(topic string, partitions []int32)) {
 	list = slices.Clone(list)
 	slices.SortFunc(list, TopicPartition.Compare)
@@ -116,8 +113,8 @@ func eachTopic(list []TopicPartition, visit func(topic string, partitions []int3
 	}
 }
 
-// MayDeleteOffsets judges whether offsets may be deleted at all: of a group
-// with members only if it can be told what they read.
+// MayDeleteOffsets returns ErrNotEmpty if the group has members that are not consumers, because it
+// cannot tell which topics such members read.
 func (g *Group) MayDeleteOffsets() error {
 	if g.state != Empty && g.protocolType != consumerProtocol {
 		return fmt.Errorf("%w: its state is %s", ErrNotEmpty, g.state)
@@ -125,8 +122,8 @@ func (g *Group) MayDeleteOffsets() error {
 	return nil
 }
 
-// Subscribed is ErrSubscribed if a member may read the topic; a member whose
-// metadata can't be read may read all.
+// Subscribed returns ErrSubscribed if a member subscribes to the topic. A member whose metadata
+// cannot be decoded counts as subscribed to all topics.
 func (g *Group) Subscribed(topic string) error {
 	for _, m := range g.members {
 		for i := range m.protocols {

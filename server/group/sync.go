@@ -1,6 +1,7 @@
 package group
 
-// onSync gives a member its assignment, now or when the leader has brought it.
+// onSync handles a SyncGroup request. Unless the group is already stable, the reply waits until the
+// leader's assignment has been received and stored.
 func (g *Group) onSync(now int64, e *Sync) {
 	m, err := g.find(e.MemberID, e.Instance)
 	switch {
@@ -19,37 +20,37 @@ func (g *Group) onSync(now int64, e *Sync) {
 		return
 	}
 	m.keepAlive(now)
-	m.mustSyncBefore = 0
+	m.syncDeadline = 0
 	if g.state == Stable {
 		g.replySync(e.Token, m)
 		return
 	}
-	if m.sync != 0 { // an older one has lost its connection
+	if m.sync != 0 { // the earlier sync must have lost its connection
 		g.reply(Reply{Token: m.sync, Err: ErrRebalance})
 	}
 	m.sync = e.Token
 	if m.id != g.leader || g.storing != 0 {
 		return
 	}
-	g.next = make(map[string][]byte, len(g.members))
+	g.pendingAssignment = make(map[string][]byte, len(g.members))
 	for id := range g.members {
-		g.next[id] = append([]byte{}, e.Assignments[id]...)
+		g.pendingAssignment[id] = append([]byte{}, e.Assignments[id]...)
 	}
 	md := g.metadata()
 	for i := range md.Members {
-		md.Members[i].Assignment = g.next[md.Members[i].ID]
+		md.Members[i].Assignment = g.pendingAssignment[md.Members[i].ID]
 	}
 	g.storing = g.store(md)
 }
 
 func (g *Group) store(md *Metadata) (seq uint64) {
-	g.stores++
-	g.out = append(g.out, Store{Seq: g.stores, Metadata: md})
-	return g.stores
+	g.lastSeq++
+	g.out = append(g.out, Store{Seq: g.lastSeq, Metadata: md})
+	return g.lastSeq
 }
 
-// onStored hands the assignment out, or begins anew when it could not be
-// written.
+// onStored handles the result of a write. It sends the stored assignment to the waiting members, or
+// starts a rebalance if the write failed.
 func (g *Group) onStored(now int64, e *Stored) {
 	if r, waits := g.deferred[e.Seq]; waits {
 		delete(g.deferred, e.Seq)
@@ -61,10 +62,10 @@ func (g *Group) onStored(now int64, e *Stored) {
 		return
 	}
 	if g.storing != e.Seq {
-		return // of a generation that is over, or of a group without members
+		return // the write was for a generation that has ended, or for an empty group
 	}
-	next := g.next
-	g.storing, g.next = 0, nil
+	next := g.pendingAssignment
+	g.storing, g.pendingAssignment = 0, nil
 	if e.Err != nil {
 		for _, id := range g.order {
 			if m := g.members[id]; m.sync != 0 {
@@ -87,15 +88,15 @@ func (g *Group) onStored(now int64, e *Stored) {
 	}
 }
 
-// idStored ends the wait of a member whose new id was written. When it could
-// not be, the next generation writes it.
+// idStored handles the result of writing a restarted static member's new id. If the write failed
+// for a hosted member, it starts a rebalance, which writes the id with the next generation.
 func (g *Group) idStored(now int64, e *Stored) {
 	for _, id := range g.order {
 		m := g.members[id]
-		if m.unstored != e.Seq {
+		if m.idStoreSeq != e.Seq {
 			continue
 		}
-		m.unstored = 0
+		m.idStoreSeq = 0
 		if e.Err != nil && m.hosted() {
 			g.rebalance(now)
 		}

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Why a request is refused. The names are Kafka's.
+// Errors that a group returns. Each comment starts with the matching Kafka error code, if any.
 var (
-	// ErrUnknownMember: UNKNOWN_MEMBER_ID; join anew without an id.
+	// ErrUnknownMember: UNKNOWN_MEMBER_ID; the client must rejoin without a member id.
 	ErrUnknownMember = errors.New("unknown group member")
-	// ErrMemberIDRequired: MEMBER_ID_REQUIRED; join again with the id given.
+	// ErrMemberIDRequired: MEMBER_ID_REQUIRED; the client must rejoin with the id in the reply.
 	ErrMemberIDRequired = errors.New("rejoin with the assigned member id")
-	// ErrIllegalGeneration: ILLEGAL_GENERATION; the group has moved on.
+	// ErrIllegalGeneration: ILLEGAL_GENERATION; the request is not for the current generation.
 	ErrIllegalGeneration = errors.New("the group has rebalanced to another generation")
-	// ErrRebalance: REBALANCE_IN_PROGRESS; join again.
+	// ErrRebalance: REBALANCE_IN_PROGRESS; the member must rejoin.
 	ErrRebalance = errors.New("the group is rebalancing")
 	// ErrInconsistentProtocol: INCONSISTENT_GROUP_PROTOCOL; no protocol is
 	// common to all members.
@@ -25,7 +25,7 @@ var (
 	ErrInvalidSession = errors.New("session timeout is out of range")
 	// ErrFull: GROUP_MAX_SIZE_REACHED.
 	ErrFull = errors.New("the group is full")
-	// ErrNotEmpty: NON_EMPTY_GROUP; it has members.
+	// ErrNotEmpty: NON_EMPTY_GROUP; the operation requires a group without members.
 	ErrNotEmpty = errors.New("the group has active members")
 	// ErrSubscribed: GROUP_SUBSCRIBED_TO_TOPIC.
 	ErrSubscribed = errors.New("members of the group are subscribed to the topic")
@@ -33,13 +33,13 @@ var (
 	ErrUnknownGroup = errors.New("unknown group")
 	// ErrInvalidGroup: INVALID_GROUP_ID.
 	ErrInvalidGroup = errors.New("invalid group id")
-	// ErrFencedEpoch: FENCED_MEMBER_EPOCH; give everything up and join anew.
+	// ErrFencedEpoch: FENCED_MEMBER_EPOCH; the member must drop all its partitions and rejoin.
 	ErrFencedEpoch = errors.New("the member epoch is fenced")
-	// ErrStaleEpoch: STALE_MEMBER_EPOCH; try again in the epoch that the next
-	// heartbeat tells.
+	// ErrStaleEpoch: STALE_MEMBER_EPOCH; the member must retry with the epoch from its next
+	// heartbeat response.
 	ErrStaleEpoch = errors.New("the member epoch is stale")
-	// ErrOldRequest: UNSUPPORTED_VERSION; members of the consumer protocol commit
-	// by versions of the request that know it.
+	// ErrOldRequest: UNSUPPORTED_VERSION; a member that uses the consumer protocol must commit with
+	// a request version that supports that protocol.
 	ErrOldRequest = errors.New("the request version does not support the consumer protocol")
 	// ErrUnreleasedInstance: UNRELEASED_INSTANCE_ID; another member holds the
 	// static instance id and has not left.
@@ -50,23 +50,22 @@ var (
 	ErrInvalidRegex = errors.New("invalid topic regex")
 	// ErrMetadataTooLarge: OFFSET_METADATA_TOO_LARGE.
 	ErrMetadataTooLarge = errors.New("offset metadata is too large")
-	// ErrCorrupt: a record of the group's log can't be read.
+	// ErrCorrupt: a record in the groups' log, a subscription or an assignment cannot be decoded.
 	ErrCorrupt = errors.New("corrupt group record")
 )
 
-// Config bounds a group. Zero fields take Kafka's defaults.
+// Config holds a group's limits and timeouts. Zero fields take Kafka's defaults.
 type Config struct {
-	// InitialDelay is how long an empty group waits for more members once the
-	// first has joined. Default 3 s; negative: not at all.
+	// InitialDelay is how long an empty group waits for more members after the first one joins.
+	// Default 3 s; a negative value disables the delay.
 	InitialDelay time.Duration
-	// MinSession and MaxSession limit the session timeouts of classic members. Default 6 s,
-	// 30 min. Hosted members may always use the default range, which the HTTP API documents.
+	// MinSession and MaxSession limit the session timeouts of classic members. Default 6 s and 30
+	// min. Hosted (HTTP) members may always use the default range, which the HTTP API documents.
 	MinSession, MaxSession time.Duration
-	// MaxMembers bounds the members. Default 10,000.
+	// MaxMembers is the maximum number of members. Default 10,000.
 	MaxMembers int
-	// ConsumerHeartbeat is how often members of the consumer protocol are to be
-	// heard of, and ConsumerSession how long they may be silent: there, the group
-	// says it and not the member. Default 5 s, 45 s.
+	// ConsumerHeartbeat and ConsumerSession are the heartbeat interval and the session timeout in the
+	// consumer protocol, where the server sets them instead of the member. Default 5 s and 45 s.
 	ConsumerHeartbeat, ConsumerSession time.Duration
 }
 
@@ -103,46 +102,46 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// State is where a group stands.
+// State is a group's phase in the rebalance protocol.
 type State int8
 
-// The states, in the order of a group's first life.
+// The states, in the order in which a new group passes through them.
 const (
 	Empty State = iota
 	Preparing
 	Completing
 	Stable
-	// Assigning and Reconciling are states of a ConsumerGroup only: its target
-	// is out of date, or not every member has reached it.
+	// Only a ConsumerGroup has the last two states. Assigning means that its target assignment is
+	// out of date, and Reconciling that some member has not reached its target yet.
 	Assigning
 	Reconciling
 )
 
-// String is the state as Kafka's tools call it.
+// String returns the state's name as Kafka's tools show it.
 func (s State) String() string {
 	return [...]string{
 		"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Assigning", "Reconciling",
 	}[s]
 }
 
-// Token names a request that awaits its Reply; the caller chooses it.
+// Token identifies a request, so that its Reply can be matched to it. The caller chooses it.
 type Token uint64
 
-// Protocol is one way to share out partitions that a member knows, with what
-// the member says to it. The metadata is opaque.
+// Protocol is an assignment strategy that a member supports, with the member's opaque metadata for
+// that strategy.
 type Protocol struct {
 	Name     string
 	Metadata []byte
 }
 
-// Event is what a group is told: one of the types below.
+// Event is an input to a group's Step method, such as a request, a write result or a clock tick.
 type Event interface{ event() }
 
-// Join asks to be a member of the next generation.
+// Join is a JoinGroup request, by which a member enters the next generation.
 type Join struct {
 	Token    Token
-	MemberID string // empty: a new member
-	NewID    string // the id that a new member gets
+	MemberID string // empty for a new member
+	NewID    string // the id to assign if the member is new
 	// Instance is the static instance id, empty for a dynamic member.
 	Instance       string
 	ClientID, Host string
@@ -150,18 +149,19 @@ type Join struct {
 	Rebalance      time.Duration
 	ProtocolType   string
 	Protocols      []Protocol
-	// RequireKnown has a new dynamic member come back with its id (KIP-394).
+	// RequireKnown makes a new dynamic member repeat the join with its assigned id (KIP-394).
 	RequireKnown bool
-	// MaySkip tells that the member knows what SkipAssignment says (KIP-814).
+	// MaySkip is set if the client supports Reply.SkipAssignment (KIP-814).
 	MaySkip bool
 }
 
-// Sync asks for the member's assignment; the leader brings everybody's.
+// Sync is a SyncGroup request, by which a member gets its assignment. The group leader's request
+// carries the assignments of all members.
 type Sync struct {
 	Token                  Token
 	MemberID, Instance     string
 	Generation             int32
-	ProtocolType, Protocol string // empty: not said
+	ProtocolType, Protocol string // not checked if empty
 	Assignments            map[string][]byte
 }
 
@@ -172,19 +172,19 @@ type Heartbeat struct {
 	Generation         int32
 }
 
-// Leave takes a member out. With an empty id the instance is meant.
+// Leave removes a member. If MemberID is empty, Instance identifies the member.
 type Leave struct {
 	Token              Token
 	MemberID, Instance string
 }
 
-// Stored tells how the write went that a Store effect asked for.
+// Stored reports the result of the Store effect with the same Seq.
 type Stored struct {
 	Seq uint64
 	Err error
 }
 
-// Tick tells only the time.
+// Tick only advances the time, so that the group acts on expired deadlines.
 type Tick struct{}
 
 func (Join) event()      {}
@@ -194,45 +194,44 @@ func (Leave) event()     {}
 func (Stored) event()    {}
 func (Tick) event()      {}
 
-// Effect is what a group wants done: a Reply, a Store or an Assign.
+// Effect is an action that the caller of Step must perform: a Reply, a Store or an Assign.
 type Effect interface{ effect() }
 
-// Reply answers a request.
+// Reply is the response to the request with the same Token.
 type Reply struct {
 	Token Token
 	Err   error
-	// MemberID is the member's id; with ErrMemberIDRequired the one to use.
+	// MemberID is the member's id. With ErrMemberIDRequired, it is the id to rejoin with.
 	MemberID string
-	// Of a join.
+	// The following fields are set in the reply to a Join.
 	Generation             int32
 	Leader                 string
 	ProtocolType, Protocol string
 	Members                []Joined // for the leader only
-	// SkipAssignment tells the leader that the assignment of its last process
-	// holds: it has only to watch whether another one is needed.
+	// SkipAssignment is set for a restarted static leader whose previous assignment is still valid.
+	// The leader only has to watch for changes that require a new one (KIP-814).
 	SkipAssignment bool
-	// Of a sync or an attendance, as is the protocol.
+	// Assignment is set in the reply to a Sync or an Attend, as are ProtocolType and Protocol.
 	Assignment []byte
-	// Of a heartbeat of the consumer protocol; Generation is the member's epoch.
+	// Beat is set in the reply to a ConsumerHeartbeat. Generation is then the member's epoch.
 	Beat *Beat
 }
 
-// Joined is a member as the leader is told of it.
+// Joined describes a member to the group leader, which computes the assignment.
 type Joined struct {
 	MemberID, Instance string
 	Metadata           []byte
 }
 
-// Store asks to write a group, after those asked for before, and to tell by
-// Stored, with the same number: a Group as it is in Metadata, a ConsumerGroup
-// by records.
+// Store requests a write to the groups' log: Metadata for a Group, or Records for a ConsumerGroup. The
+// caller must perform the writes in order, and report each result in a Stored event with the same Seq.
 type Store struct {
 	Seq      uint64
 	Metadata *Metadata
 	Records  []LogRecord
 }
 
-// LogRecord is a record of the groups' log; a nil value deletes.
+// LogRecord is a record of the groups' log. A nil Value is a tombstone.
 type LogRecord struct{ Key, Value []byte }
 
 func (Reply) effect() {}

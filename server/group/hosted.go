@@ -1,0 +1,231 @@
+package group
+
+import (
+	"math"
+	"regexp"
+	"slices"
+	"time"
+)
+
+// hostedToken marks the joins and syncs that the group performs on behalf of a hosted member. No
+// request waits for them, so their replies are dropped.
+const hostedToken Token = math.MaxUint64
+
+// hostedID matches the id of a hosted member. A Kafka client's member id ends with "-" and a UUID,
+// so it never matches.
+var hostedID = regexp.MustCompile(`^http\.[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$`)
+
+// HostedPrefix is the prefix of every hosted member's id. A UUID follows it.
+const HostedPrefix = "http."
+
+// Hosted reports whether memberID belongs to a hosted member, that is, an HTTP consumer; see Attend.
+func Hosted(memberID string) bool { return hostedID.MatchString(memberID) }
+
+// Attend is a poll by a hosted member: an HTTP consumer that does not speak Kafka's group protocol.
+// The group joins, syncs and, if needed, leads on its behalf. Each poll names the member's topics
+// and also counts as a heartbeat. The reply holds the member's assignment, or ErrRebalance if there
+// is none yet; the member then polls again after the group has changed.
+//
+// A hosted member joins the next generation only when it polls. Until then, it may still process
+// the records that it has read and commit them in the old generation.
+type Attend struct {
+	Token    Token
+	MemberID string // must satisfy Hosted; an unknown id is added to the group
+	// New is set if the client had no id and MemberID was generated for it. Only then may it
+	// replace the member that holds Instance; otherwise it is fenced.
+	New            bool
+	Instance       string
+	ClientID, Host string
+	// Session is both the member's session timeout and its rebalance timeout.
+	Session time.Duration
+	Topics  []string
+	// Renew only extends the session of an existing member, which keeps its topics and session
+	// timeout. An older coordinator ignores this field.
+	Renew bool `json:",omitempty"`
+}
+
+// Reshare requests a rebalance because the subscribed topics' partitions have changed. It affects
+// only a group with a hosted leader, because a Kafka client that leads detects such changes itself.
+type Reshare struct{}
+
+// Assign asks the caller to compute the assignments for a generation whose leader is a hosted
+// member. The caller passes the result to Step in a Led event.
+type Assign struct {
+	Generation int32
+	Protocol   string
+	Members    []Joined
+}
+
+// Led delivers the assignments that an Assign effect requested.
+type Led struct {
+	Generation  int32
+	Assignments map[string][]byte
+}
+
+func (Attend) event()  {}
+func (Reshare) event() {}
+func (Led) event()     {}
+func (Assign) effect() {}
+
+// onAttend handles a hosted member's poll: it returns the assignment, or makes the member (re)join.
+func (g *Group) onAttend(now int64, e *Attend) {
+	m := g.members[e.MemberID]
+	if e.Renew && m != nil {
+		e.Topics, _ = m.topics()
+		e.Session = m.session
+	}
+	join := e.join()
+	owner := g.static[e.Instance]
+	err := g.checkAttend(e, m, owner)
+	switch {
+	case err != nil:
+	case m != nil:
+		if g.refreshHosted(now, m, e, &join) {
+			g.reply(Reply{
+				Token: e.Token, MemberID: m.id, Generation: g.generation, Assignment: m.assignment,
+				ProtocolType: g.protocolType, Protocol: g.protocol,
+			})
+			return
+		}
+		err = ErrRebalance
+	case owner != "":
+		err = ErrRebalance
+		g.replace(now, &join, g.members[owner])
+	default:
+		err = ErrRebalance
+		g.add(now, &join, e.MemberID)
+		g.rebalance(now)
+	}
+	g.reply(Reply{Token: e.Token, Err: err, MemberID: e.MemberID, Generation: -1})
+}
+
+// join returns the Join that the group performs on behalf of the hosted member.
+func (e *Attend) join() Join {
+	return Join{
+		Token: hostedToken, MemberID: e.MemberID, NewID: e.MemberID, Instance: e.Instance, ClientID: e.ClientID, Host: e.Host,
+		Session: e.Session, Rebalance: e.Session, ProtocolType: consumerProtocol,
+		Protocols: hostedProtocols((&Subscription{Topics: e.Topics}).Append(nil)),
+	}
+}
+
+// hostedProtocols returns all protocols that a hosted member supports. Restore needs them too,
+// because the log stores only the protocol that the generation selected.
+func hostedProtocols(subscription []byte) (list []Protocol) {
+	for _, name := range Assignors() {
+		list = append(list, Protocol{Name: name, Metadata: subscription})
+	}
+	return list
+}
+
+// checkAttend validates a poll. m is the member with the poll's id, or nil. owner is the id of the
+// member that holds the poll's instance id, or "".
+func (g *Group) checkAttend(e *Attend, m *member, owner string) error {
+	switch {
+	case !Hosted(e.MemberID) || m != nil && !m.hosted() || m == nil && e.Renew:
+		return ErrUnknownMember
+	case !g.cfg.allowsSession(e.Session, true):
+		return ErrInvalidSession
+	case owner != "" && owner != e.MemberID && !e.New, m != nil && e.Instance != "" && m.instance != e.Instance:
+		return ErrFencedInstance
+	case m != nil:
+		return nil
+	case owner == "" && len(g.members)+len(g.pending) >= g.cfg.MaxMembers:
+		return ErrFull
+	}
+	join := e.join()
+	if owner != "" {
+		join.MemberID = owner // owner is being replaced, so ignore its protocols
+	}
+	return g.checkJoin(&join)
+}
+
+// refreshHosted handles the poll of an existing hosted member, and rejoins or syncs on its behalf
+// if needed. It reports whether the member's assignment can be returned.
+func (g *Group) refreshHosted(now int64, m *member, e *Attend, join *Join) bool {
+	same := m.subscribed(e.Topics)
+	m.keepAlive(now)
+	m.session, m.rebalance, m.clientID, m.host = join.Session, join.Rebalance, join.ClientID, join.Host
+	switch {
+	case m.join != 0:
+		m.protocols = join.Protocols
+	case g.state == Preparing || !same:
+		m.protocols = join.Protocols
+		g.parkJoin(now, m, hostedToken)
+		g.rebalance(now)
+	case g.state == Completing:
+		m.sync, m.syncDeadline = hostedToken, 0
+	default:
+		m.syncDeadline = 0
+		return m.idStoreSeq == 0
+	}
+	return false
+}
+
+func (m *member) hosted() bool { return Hosted(m.id) }
+
+// subscribed reports whether the member subscribes to exactly the given topics.
+func (m *member) subscribed(topics []string) bool {
+	have, ok := m.topics()
+	want := slices.Clone(topics)
+	slices.Sort(want)
+	return ok && slices.Equal(have, want)
+}
+
+// sameTopics reports whether two members subscribe to the same topics.
+func (m *member) sameTopics(o *member) bool {
+	topics, ok := o.topics()
+	return ok && m.subscribed(topics)
+}
+
+// topics returns the member's subscribed topics, sorted. ok is false if they cannot be decoded.
+func (m *member) topics() (list []string, ok bool) {
+	if len(m.protocols) == 0 {
+		return nil, false
+	}
+	s, err := ParseSubscription(m.protocols[0].Metadata)
+	if err != nil {
+		return nil, false
+	}
+	list = slices.Clone(s.Topics)
+	slices.Sort(list)
+	return list, true
+}
+
+// allHosted reports whether all members are hosted. Such a group skips the initial delay, because
+// rebalances are cheap for hosted members.
+func (g *Group) allHosted() bool {
+	for _, m := range g.members {
+		if !m.hosted() {
+			return false
+		}
+	}
+	return true
+}
+
+// ledByHosted reports whether the leader is a hosted member, whose assignments come from Assign.
+func (g *Group) ledByHosted() bool { return Hosted(g.leader) }
+
+// onReshare starts a rebalance if the group is stable and its leader is a hosted member.
+func (g *Group) onReshare(now int64) {
+	if g.state == Stable && g.ledByHosted() {
+		g.rebalance(now)
+	}
+}
+
+// onLed submits the computed assignments as the hosted leader's Sync.
+func (g *Group) onLed(now int64, e *Led) {
+	if g.state != Completing || !g.ledByHosted() || e.Generation != g.generation {
+		return // the assignments are for a generation that has ended
+	}
+	g.onSync(now, &Sync{Token: hostedToken, MemberID: g.leader, Generation: e.Generation, Assignments: e.Assignments})
+}
+
+// syncHosted syncs on behalf of a hosted member when a generation starts. If the member is the
+// leader, it also requests the assignments.
+func (g *Group) syncHosted(m *member) {
+	m.join, m.sync, m.syncDeadline = 0, hostedToken, 0
+	if m.id != g.leader {
+		return
+	}
+	g.out = append(g.out, Assign{Generation: g.generation, Protocol: g.protocol, Members: g.joinedMembers()})
+}

@@ -1,0 +1,29 @@
+package group
+
+import "fmt"
+
+// A group uses a single protocol while it has members. The functions below reject requests of the
+// other protocol. Once the group is empty, the coordinator converts it to the protocol of the next
+// member that joins.
+
+// rejectConsumerHeartbeat rejects a consumer protocol heartbeat that was sent to a classic group.
+func (g *Group) rejectConsumerHeartbeat(e *ConsumerHeartbeat) {
+	err := ErrUnknownGroup
+	if e.Epoch == 0 {
+		err = fmt.Errorf("%w: the members use the classic protocol; stop them all to switch to the consumer protocol",
+			ErrInconsistentProtocol)
+	}
+	g.reply(Reply{Token: e.Token, Err: err, MemberID: e.MemberID})
+}
+
+// rejectClassicJoin rejects a classic join that was sent to a consumer protocol group. If the group
+// is empty, the error is ErrUnknownMember, which makes clients rejoin without an id. They would
+// treat ErrInconsistentProtocol as fatal.
+func (g *ConsumerGroup) rejectClassicJoin(t Token, member string) {
+	err := ErrUnknownMember
+	if len(g.members) > 0 {
+		err = fmt.Errorf("%w: the members use the consumer protocol; stop them all to switch to the classic protocol",
+			ErrInconsistentProtocol)
+	}
+	g.reject(Reply{Token: t, Err: err, MemberID: member, Generation: -1})
+}
