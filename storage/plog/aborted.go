@@ -9,54 +9,54 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// Readers of committed records must not see what was aborted. An abort marker
-// tells what it ended. The newest markers, and all that are not in a segment yet, are in
-// memory. Older ones are read from their segments and cached.
+// read_committed consumers must not see aborted records. Each abort marker names the
+// range that it aborts. The newest markers, and all that are not in a segment yet, are
+// kept in memory. Older ones are read from their segments and cached.
 
-// aborted is what an abort marker ended: the records of a producer's transaction
-// from first up to the marker. What began below stable was decided by then.
-type aborted struct{ producer, first, marker, stable int64 }
+// abortedTxn is a producer's aborted transaction, from offset first to its abort marker at offset marker.
+// stable is the last stable offset after the marker: all transactions that began below it had ended.
+type abortedTxn struct{ producer, first, marker, stable int64 }
 
-// abortedBy is what a batch aborts; ok is false unless it is an abort marker.
-func abortedBy(h *record.Header, b []byte) (a aborted, ok bool) {
+// abortedBy returns the transaction that a batch aborts. ok is false unless the batch is an abort marker.
+func abortedBy(h *record.Header, b []byte) (a abortedTxn, ok bool) {
 	if !h.Control() || !h.Transactional() {
 		return a, false
 	}
 	m, ok, err := record.ParseMarker(b)
-	return aborted{h.ProducerID, m.First, h.BaseOffset, m.Stable}, ok && err == nil && !m.Commit
+	return abortedTxn{h.ProducerID, m.First, h.BaseOffset, m.Stable}, ok && err == nil && !m.Commit
 }
 
 // recentAborts is the default of Options.AbortMarkers.
 const recentAborts = 1 << 15
 
-// aborts are the abort markers of a log that are in memory, in its order.
+// aborts holds the abort markers of a log that are in memory, in offset order.
 type aborts struct {
-	recent []aborted // all from from on
+	recent []abortedTxn // every marker at or after the offset from
 	from   int64
-	old    map[uint64][]aborted // those before, by the number of their segment
-	kept   int                  // in old
+	cache  map[uint64][]abortedTxn // older markers, by the file number of their segment
+	cached int                     // number of markers in cache
 }
 
 // add records a marker. Markers are evicted only by evict.
-func (x *aborts) add(a aborted) { x.recent = append(x.recent, a) }
+func (x *aborts) add(a abortedTxn) { x.recent = append(x.recent, a) }
 
-// evict drops the markers below stored, except for the newest limit of the list. It
-// does so only when half of the list can go, which keeps the cost per marker constant.
+// evict drops markers below the offset stored, but keeps at least the newest limit markers. It
+// waits until half of the list can be dropped, which keeps the amortized cost per marker constant.
 func (x *aborts) evict(stored int64, limit int) {
 	if len(x.recent) <= 2*limit {
 		return
 	}
-	keep := max(limit, len(since(x.recent, stored)))
+	keep := max(limit, len(markersFrom(x.recent, stored)))
 	if len(x.recent) > 2*keep {
 		x.recent = slices.Clone(x.recent[len(x.recent)-keep:])
-		x.begin(x.recent[0].marker)
+		x.setFrom(x.recent[0].marker)
 	}
 }
 
-// addAbort records an abort marker at the end of the log. Evicted markers are read back
-// from segments, so a marker stays in memory until it is in one; Options.MaxUnwritten
-// bounds their number. A direct write can be undone until it is flushed. Under mu.
-func (l *Log) addAbort(a aborted) {
+// addAbort records an abort marker at the end of the log. Evicted markers are read back from
+// segments, so a marker stays in memory until it is in one; Options.MaxUnwritten limits their number.
+// It also stays until it is flushed, because a direct write can be undone until then. Under mu.
+func (l *Log) addAbort(a abortedTxn) {
 	l.aborts.add(a)
 	l.aborts.evict(min(l.written(), l.flushed.Load()), l.s.opts.AbortMarkers)
 }
@@ -64,39 +64,39 @@ func (l *Log) addAbort(a aborted) {
 // storedBelow records that recovery found the log in segments up to end. Markers after
 // end may be in the journal only, so they stay.
 func (x *aborts) storedBelow(end int64) {
-	x.recent = since(x.recent, end)
-	x.begin(max(x.from, end))
+	x.recent = markersFrom(x.recent, end)
+	x.setFrom(max(x.from, end))
 }
 
-// begin makes from the place where recent begins.
-func (x *aborts) begin(from int64) { x.from, x.old, x.kept = from, nil, 0 }
+// setFrom sets the offset at which recent begins, and clears the cache.
+func (x *aborts) setFrom(from int64) { x.from, x.cache, x.cached = from, nil, 0 }
 
-// cut forgets the markers from end on.
+// cut drops the markers at or after the offset end.
 func (x *aborts) cut(end int64) {
-	gone := len(since(x.recent, end))
-	x.recent = slices.Clip(x.recent[:len(x.recent)-gone]) // readers may have what came after
-	x.begin(min(x.from, end))
+	dropped := len(markersFrom(x.recent, end))
+	x.recent = slices.Clip(x.recent[:len(x.recent)-dropped]) // readers may hold the old slice, so append must copy
+	x.setFrom(min(x.from, end))
 }
 
-func (x *aborts) keep(number uint64, list []aborted, limit int) {
-	if x.old == nil || x.kept+len(list) > limit {
-		x.old, x.kept = map[uint64][]aborted{}, 0
+func (x *aborts) addToCache(number uint64, list []abortedTxn, limit int) {
+	if x.cache == nil || x.cached+len(list) > limit {
+		x.cache, x.cached = map[uint64][]abortedTxn{}, 0
 	}
-	x.old[number] = list
-	x.kept += len(list)
+	x.cache[number] = list
+	x.cached += len(list)
 }
 
-// since are the markers at or after an offset.
-func since(list []aborted, offset int64) []aborted {
-	i, _ := slices.BinarySearchFunc(list, offset, func(a aborted, offset int64) int { return cmp.Compare(a.marker, offset) })
+// markersFrom returns the markers in list that are at or after offset.
+func markersFrom(list []abortedTxn, offset int64) []abortedTxn {
+	i, _ := slices.BinarySearchFunc(list, offset, func(a abortedTxn, o int64) int { return cmp.Compare(a.marker, o) })
 	return list[i:]
 }
 
-// abortedIn is what was aborted of the records from from on and below to, where
-// every transaction is decided.
-func (l *Log) abortedIn(from, to int64) (found []aborted, err error) {
+// abortedIn returns the aborted transactions that overlap the offsets [from, to). to must
+// not exceed the last stable offset.
+func (l *Log) abortedIn(from, to int64) (found []abortedTxn, err error) {
 	for from < math.MaxInt64 {
-		var list []aborted
+		var list []abortedTxn
 		if list, from, err = l.abortsFrom(from); err != nil {
 			return nil, err
 		}
@@ -112,43 +112,43 @@ func (l *Log) abortedIn(from, to int64) (found []aborted, err error) {
 	return found, nil
 }
 
-// abortsFrom are the first abort markers at or after an offset: those of a
-// segment, or all that follow. next is where to look for more.
-func (l *Log) abortsFrom(offset int64) (list []aborted, next int64, err error) {
+// abortsFrom returns the next abort markers at or after offset: those of one segment, or
+// all recent ones. next is the offset at which to continue, or math.MaxInt64 at the end.
+func (l *Log) abortsFrom(offset int64) (list []abortedTxn, next int64, err error) {
 	for {
 		l.mu.Lock()
 		below := l.aborts.from
 		i := slices.IndexFunc(l.segs, func(s *segment.Segment) bool {
 			return s.Aborts && s.End.Next > offset && s.Base < below
 		})
-		if i < 0 || offset >= below || l.gone != nil {
-			list, err = since(l.aborts.recent, offset), l.gone
+		if i < 0 || offset >= below || l.unusable != nil {
+			list, err = markersFrom(l.aborts.recent, offset), l.unusable
 			l.mu.Unlock()
 			return list, math.MaxInt64, err
 		}
 		view, gen := *l.segs[i], l.gen
-		list, known := l.aborts.old[view.Number]
+		list, known := l.aborts.cache[view.Number]
 		l.mu.Unlock()
 		if !known {
 			list, err = l.readAborts(&view, below)
-			if l.changed(&view, gen) {
+			if l.viewInvalid(&view, gen) {
 				continue
 			}
 			if err != nil {
-				return nil, 0, l.corrupted(&view, err)
+				return nil, 0, l.reportCorrupt(&view, err)
 			}
 			l.mu.Lock()
 			if l.gen == gen && l.aborts.from == below {
-				l.aborts.keep(view.Number, list, 2*l.s.opts.AbortMarkers)
+				l.aborts.addToCache(view.Number, list, 2*l.s.opts.AbortMarkers)
 			}
 			l.mu.Unlock()
 		}
-		return since(list, offset), min(view.End.Next, below), nil
+		return markersFrom(list, offset), min(view.End.Next, below), nil
 	}
 }
 
-// readAborts looks for the abort markers of a segment, below an offset.
-func (l *Log) readAborts(view *segment.Segment, below int64) (list []aborted, err error) {
+// readAborts reads a segment and returns its abort markers below the given offset.
+func (l *Log) readAborts(view *segment.Segment, below int64) (list []abortedTxn, err error) {
 	_, err = view.Walk(l.s.segFiles, segment.Start(view.Base), func(_ segment.Mark, h *record.Header, b []byte) error {
 		if a, ok := abortedBy(h, b); ok && a.marker < below {
 			list = append(list, a)
@@ -158,31 +158,31 @@ func (l *Log) readAborts(view *segment.Segment, below int64) (list []aborted, er
 	return list, err
 }
 
-// fates tells the records that were aborted from the others.
-type fates map[int64][]aborted // by producer, in the log's order
+// abortIndex holds aborted transactions by producer ID, in offset order.
+type abortIndex map[int64][]abortedTxn
 
-func fatesOf(list []aborted) fates {
-	f := make(fates, len(list))
+func newAbortIndex(list []abortedTxn) abortIndex {
+	f := make(abortIndex, len(list))
 	for _, a := range list {
 		f[a.producer] = append(f[a.producer], a)
 	}
 	return f
 }
 
-// of finds the aborted transaction that a data batch belongs to.
-func (f fates) of(h *record.Header) (a aborted, ok bool) {
+// lookup returns the aborted transaction that a data batch belongs to, if any.
+func (f abortIndex) lookup(h *record.Header) (a abortedTxn, ok bool) {
 	if !h.Transactional() || h.Control() {
 		return a, false
 	}
-	after := since(f[h.ProducerID], h.BaseOffset)
+	after := markersFrom(f[h.ProducerID], h.BaseOffset)
 	if len(after) == 0 || after[0].first > h.BaseOffset {
 		return a, false
 	}
 	return after[0], true
 }
 
-// aborted tells whether a batch is of a transaction that was aborted.
-func (f fates) aborted(h *record.Header) bool {
-	_, ok := f.of(h)
+// aborted reports whether a data batch belongs to an aborted transaction.
+func (f abortIndex) aborted(h *record.Header) bool {
+	_, ok := f.lookup(h)
 	return ok
 }

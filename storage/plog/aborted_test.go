@@ -11,16 +11,15 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// script writes transactions of several producers to a log and knows what
-// readers must see of it.
+// script writes transactions of several producers to a log, and tracks what consumers must see.
 type script struct {
 	*kit
 	random *rand.Rand
 	cfg    Config
-	open   map[int64]int64   // first offsets, by producer
-	wrote  map[int64][]int64 // offsets of their records
-	sees   map[int64]string  // what is committed, by offset
-	keys   map[int64]string  // of those
+	open   map[int64]int64   // first offset of each open transaction, by producer
+	wrote  map[int64][]int64 // record offsets of each open transaction, by producer
+	sees   map[int64]string  // committed values, by offset
+	keys   map[int64]string  // record keys, by offset
 }
 
 func newScript(t *testing.T, seed uint64, cfg Config, tune ...func(*Options)) *script {
@@ -52,7 +51,7 @@ func (s *script) stable() int64 {
 	return stable
 }
 
-// write appends a record, of a producer's transaction if that is not 0.
+// write appends a record to the producer's transaction. Producer 0 writes outside transactions.
 func (s *script) write(producer int64, key string) {
 	offset := s.l.EndOffset()
 	value := fmt.Sprintf("%d of %d", offset, producer)
@@ -108,8 +107,8 @@ func (s *script) step() {
 	}
 }
 
-// committed reads up to the last stable offset, as a reader goes on.
-// A Kafka client, which filters by the list of aborted transactions, must get the same.
+// committed reads up to the last stable offset, as a consumer would. A Kafka client,
+// which filters by the list of aborted transactions, must get the same records.
 func (s *script) committed(from int64, maxBytes int) map[int64]string {
 	s.t.Helper()
 	got, start := map[int64]string{}, from
@@ -139,8 +138,8 @@ func (s *script) committed(from int64, maxBytes int) map[int64]string {
 	return got
 }
 
-// A reader of committed records sees them all, and nothing that was aborted,
-// wherever it begins, whatever happened to the store since.
+// A read_committed consumer sees all committed records and no aborted ones, from any
+// offset and after any restart.
 func TestReadCommitted(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -163,8 +162,8 @@ func TestReadCommitted(t *testing.T) {
 	}
 }
 
-// Compaction keeps the last committed value of each key, whatever was aborted
-// after it, and leaves what is undecided alone.
+// Compaction keeps the last committed value of each key, even if later values were
+// aborted, and does not touch open transactions.
 func TestCompactionOfTransactions(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -207,7 +206,7 @@ func TestCompactionOfTransactions(t *testing.T) {
 	}
 }
 
-// Markers go as tombstones do, once nothing is left that needs them.
+// Transaction markers expire like tombstones, once no record needs them.
 func TestMarkersExpire(t *testing.T) {
 	s := newScript(t, 1, Config{SegmentBytes: 300, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour})
 	for range 30 {
@@ -316,7 +315,7 @@ func TestManyAborts(t *testing.T) {
 	var x aborts
 	const n = 3 * recentAborts
 	for i := range int64(n) {
-		x.add(aborted{producer: 1, first: i, marker: i, stable: i + 1})
+		x.add(abortedTxn{producer: 1, first: i, marker: i, stable: i + 1})
 		x.evict(i, recentAborts)
 	}
 	if len(x.recent) > 2*recentAborts || x.recent[0].marker != x.from || x.recent[len(x.recent)-1].marker != n-1 {
@@ -324,15 +323,15 @@ func TestManyAborts(t *testing.T) {
 	}
 	before := x.recent
 	x.cut(n - 10)
-	x.add(aborted{marker: n - 10})
-	if len(since(x.recent, n-11)) != 2 || before[len(before)-1].marker != n-1 {
+	x.add(abortedTxn{marker: n - 10})
+	if len(markersFrom(x.recent, n-11)) != 2 || before[len(before)-1].marker != n-1 {
 		t.Fatal("a cut changed what a reader has")
 	}
 	const oldAborts = 2 * recentAborts
 	for i := range uint64(10) {
-		x.keep(i, slices.Repeat([]aborted{{}}, oldAborts/4), oldAborts)
+		x.addToCache(i, slices.Repeat([]abortedTxn{{}}, oldAborts/4), oldAborts)
 	}
-	if x.kept > oldAborts || len(x.old) == 0 {
-		t.Fatalf("%d old markers are kept", x.kept)
+	if x.cached > oldAborts || len(x.cache) == 0 {
+		t.Fatalf("%d old markers are kept", x.cached)
 	}
 }

@@ -1,7 +1,7 @@
 package plog
 
-// BytesAfterState estimates how much of the log follows its newest snapshot: what the owner
-// has to replay when it opens the log. It does no I/O.
+// BytesAfterState estimates the size of the log after its newest snapshot, which the
+// owner has to replay when it opens the log. It does no I/O.
 func (l *Log) BytesAfterState() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

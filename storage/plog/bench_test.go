@@ -31,12 +31,12 @@ func benchStore(b *testing.B, change func(*Options)) *Store {
 	return s
 }
 
-// packer is an owner that packs what waits into one batch, and wakes all who
-// share it with one channel.
+// packer is an owner that packs all waiting records into one batch, and wakes their
+// producers through one channel.
 type packer struct {
 	l     *Log
 	mu    sync.Mutex
-	n     int // records that wait
+	n     int // number of waiting records
 	open  chan struct{}
 	under []waiting
 	b     *record.Builder
@@ -200,7 +200,7 @@ func BenchmarkLarge(b *testing.B) {
 type loader struct {
 	l      *Log
 	batch  []byte
-	n      int // to append at the next cycle
+	n      int // number of copies to append in the next cycle
 	synced chan int64
 }
 

@@ -14,16 +14,15 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// The checkpoint is one file for all logs, in two copies that are overwritten
-// in turn: whatever happens to one, the other is whole, and no journal file is
-// recycled before both say that nobody needs it.
+// The checkpoint is one file for all logs. Its two copies are overwritten one after the other,
+// so one is always intact. A journal file is recycled only after neither copy needs it.
 const (
 	checkpointMagic   = "CHRNCKPT"
-	checkpointVersion = 4 // the newest that can be read
+	checkpointVersion = 4 // the newest version that this release reads
 	checkpointHeader  = 96
 )
 
-// The versions that added a field. The oldest one that suffices is written.
+// The versions that added a field. A checkpoint is written in the oldest version that can express it.
 const (
 	lateVersion   = 2 // segEntry.Late
 	abortsVersion = 3 // segEntry.Aborts
@@ -34,43 +33,43 @@ func (s *Store) checkpointName(copy int) string {
 	return path.Join(s.opts.Dir, fmt.Sprintf("checkpoint.%d", copy))
 }
 
-// checkpoint is what the file holds.
+// checkpoint is the decoded content of a checkpoint file.
 type checkpoint struct {
-	Seq   uint64 // of the checkpoint
+	Seq   uint64 // sequence number; the copy with the higher one is newer
 	Store [16]byte
-	LSN   uint64 // logs that are not listed need frames from here on
-	Files uint64 // highest number of a file
-	Clock int64  // the store's own time, Unix milliseconds
+	LSN   uint64 // replay starts here for logs that are not listed
+	Files uint64 // highest file number assigned
+	Clock int64  // the store's time in Unix milliseconds; see clock
 	Start journal.Start
 	Logs  []logEntry
 }
 
-// logEntry is a log as its durable segments have it.
+// logEntry describes the part of a log that is durable in segments.
 type logEntry struct {
 	ID          ID
 	Incarnation uint32
-	LSN         uint64 // frames from here on are to be replayed
+	LSN         uint64 // the log's replay starts here
 	Start       int64
 	Empty       int64
 	HW          int64
 	Cleaned     int64
 	Purged      int64
-	Broken      string // why the log can't be used
+	Broken      string // why the log is unusable; empty if it is usable
 	Epochs      epochs
 	Segs        []segEntry
 
-	log  *Log               // that was captured
-	segs []*segment.Segment // likewise
+	log  *Log               // the log that was captured; not encoded
+	segs []*segment.Segment // the segments that Segs describes; not encoded
 }
 
-// known notes that the checkpoint is durable: recovery knows what it lists.
-func (c *checkpoint) known() {
+// markKnown advances each segment's Known mark, the end that recovery would find, once c is durable.
+func (c *checkpoint) markKnown() {
 	for i := range c.Logs {
 		e := &c.Logs[i]
 		e.log.mu.Lock()
 		for j, seg := range e.segs {
 			mark := e.Segs[j].End
-			if mark.Pos > seg.End.Pos { // cut meanwhile
+			if mark.Pos > seg.End.Pos { // the segment was truncated since the capture
 				mark = seg.End
 			}
 			if mark.Pos > seg.Known.Pos {
@@ -81,9 +80,9 @@ func (c *checkpoint) known() {
 	}
 }
 
-// segEntry is a segment.
+// segEntry describes the durable part of a segment.
 type segEntry struct {
-	Number, Index  uint64 // of the files
+	Number, Index  uint64 // file numbers of the segment and its index
 	Base           int64
 	End            segment.Mark
 	Pages          int
@@ -96,39 +95,39 @@ type segEntry struct {
 	Aborts         bool
 }
 
-// checkpoint makes durable how far the segments are, so that recovery begins
-// there. With flush it first moves everything into the segments; closed says
-// that nothing follows.
+// checkpoint records how far each log is durable in segments, so that recovery starts there.
+// It then recycles journal files and empties the trash. With flush, it first writes and syncs
+// all journaled batches. closed means that the store is closing and writes no more frames.
 func (s *Store) checkpoint(flush, closed bool) error {
 	began := s.opts.Monotonic()
-	grown := s.grown.Load()
+	replayBytes := s.replayBytes.Load()
 	if flush {
 		if err := s.flushAll(); err != nil {
 			return err
 		}
 	}
-	garbage, condemned := s.takeTrash() // before the logs are looked at: none of them knows these files
-	defer s.trashGone()
+	garbage, toQuarantine := s.takeTrash() // before capture, so that c references none of these files
+	defer s.trashDone()
 	s.opts.pause("between")
-	c, least := s.capture()
+	c, minLSN := s.capture()
 	s.opts.pause("between")
-	c.Start = s.journal.Oldest(least, closed)
+	c.Start = s.journal.Oldest(minLSN, closed)
 	s.opts.pause("between")
 	bytes, err := s.writeCheckpoint(&c)
 	if err != nil {
 		s.trash(garbage...)
-		s.quarantine(condemned...)
+		s.quarantine(toQuarantine...)
 		return err
 	}
-	c.known()
+	c.markKnown()
 	s.opts.pause("between")
 	s.journal.Release(c.Start)
 	s.emptyTrash(garbage)
-	for _, x := range condemned {
-		s.putAway(x)
+	for _, x := range toQuarantine {
+		s.moveToQuarantine(x)
 	}
 	if flush {
-		s.grown.Add(-grown)
+		s.replayBytes.Add(-replayBytes)
 	}
 	if m := s.opts.Metrics.Checkpoint; m != nil {
 		m(s.opts.Monotonic()-began, int64(bytes))
@@ -139,16 +138,16 @@ func (s *Store) checkpoint(flush, closed bool) error {
 	return nil
 }
 
-// capture collects the state of all logs, and the least LSN that one needs.
-func (s *Store) capture() (c checkpoint, least uint64) {
-	// Before the list of logs is taken: a log that is made later has no frame
-	// below, so it needs no entry.
-	least = s.journaled.Load()
-	c = checkpoint{Store: s.id, LSN: least, Clock: s.clock.own.Load()}
-	for _, l := range s.snapshot() {
+// capture collects the state of all logs, and the lowest LSN that any of them needs for replay.
+func (s *Store) capture() (c checkpoint, minLSN uint64) {
+	// Load the LSN before listing the logs. A log that is created later has no frame below
+	// it, and so needs no entry.
+	minLSN = s.journaled.Load()
+	c = checkpoint{Store: s.id, LSN: minLSN, Clock: s.clock.storeTime.Load()}
+	for _, l := range s.allLogs() {
 		s.opts.pause("entry")
 		if e, ok := l.entry(); ok {
-			least = min(least, e.LSN)
+			minLSN = min(minLSN, e.LSN)
 			c.Logs = append(c.Logs, e)
 		}
 	}
@@ -164,8 +163,8 @@ func (s *Store) capture() (c checkpoint, least uint64) {
 			}
 		}
 	}
-	c.Files = s.files.Load()
-	return c, least
+	c.Files = s.lastFileNumber.Load()
+	return c, minLSN
 }
 
 // PersistArrivalTimes sets whether checkpoints record when late records arrived,
@@ -174,38 +173,36 @@ func (s *Store) capture() (c checkpoint, least uint64) {
 // no times of its own, so it is early enough to call this before the first Create.
 func (s *Store) PersistArrivalTimes(persist bool) {
 	if omitted := s.omitLate.Swap(!persist); omitted == persist {
-		s.dated.Store(true) // the next retention pass rewrites the checkpoint
+		s.arrivalsDirty.Store(true) // the next retention pass rewrites the checkpoint
 	}
 }
 
-// A log whose deletion is under way is still in a checkpoint, with a text of
-// its own in the place of why it can't be used: its files may go any time, so
-// frames from before the deletion must not be replayed, whether the deletion's
-// own frame is there or not.
+// Values of logEntry.Broken for a log whose deletion is in progress. Such a log needs an
+// entry because its files may be removed at any time: recovery must not replay its
+// earlier frames, even if the delete frame was lost.
 const (
-	deletedText = "deleted"
-	wreckText   = "deleted; it was corrupt"
+	deletedText        = "deleted"
+	deletedCorruptText = "deleted; it was corrupt"
 )
 
-// entry is the log's part of a checkpoint; ok is false if it needs none: that
-// is so of a log of which the journal never had a frame.
+// entry returns the log's checkpoint entry. ok is false if the log has never been written and needs none.
 func (l *Log) entry() (e logEntry, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if errors.Is(l.gone, ErrDeleted) {
+	if errors.Is(l.unusable, ErrDeleted) {
 		e = logEntry{ID: l.id, Incarnation: l.incarnation, Broken: deletedText, log: l}
-		e.LSN = min(l.removed, l.s.journaled.Load())
-		if l.wreck {
-			e.Broken = wreckText
+		e.LSN = min(l.deleteLSN, l.s.journaled.Load())
+		if l.wasCorrupt {
+			e.Broken = deletedCorruptText
 		}
 		return e, true
 	}
 	e = logEntry{
-		ID: l.id, Incarnation: l.incarnation, LSN: l.recoveryLSN(), Start: l.start.Load(), Empty: l.empty,
+		ID: l.id, Incarnation: l.incarnation, LSN: l.recoveryLSN(), Start: l.start.Load(), Empty: l.emptyBase,
 		HW: min(l.hw.Load(), l.stable.Load()), Cleaned: l.cleaned, Purged: l.purged.Load(), log: l,
 	}
-	if l.gone != nil {
-		e.Broken, e.LSN = l.gone.Error(), l.s.journaled.Load()
+	if l.unusable != nil {
+		e.Broken, e.LSN = l.unusable.Error(), l.s.journaled.Load()
 	}
 	end := l.synced()
 	for _, x := range l.epochs {
@@ -223,13 +220,13 @@ func (l *Log) entry() (e logEntry, ok bool) {
 			break
 		}
 	}
-	return e, l.end.Load() > 0 || l.gen > 0 || l.gone != nil
+	return e, l.end.Load() > 0 || l.gen > 0 || l.unusable != nil
 }
 
 func segmentEntry(seg *segment.Segment) segEntry {
 	index, _ := parseName(baseName(seg.Index.Name))
 	pages := seg.SyncedPages
-	if seg.Synced == seg.End { // what was noted since is of the same batches
+	if seg.Synced == seg.End { // the segment is fully synced, so all index pages cover durable batches
 		pages = seg.Index.Pages
 	}
 	return segEntry{
@@ -242,8 +239,8 @@ func segmentEntry(seg *segment.Segment) segEntry {
 
 func baseName(name string) string { return path.Base(name) }
 
-// writeCheckpoint writes both copies, one after the other. It begins with the
-// one that may not be whole: a write of it may have been cut off before.
+// writeCheckpoint writes both copies, one after the other. It begins with the copy that
+// an interrupted write may have left torn.
 func (s *Store) writeCheckpoint(c *checkpoint) (bytes int, err error) {
 	s.seq++
 	c.Seq = s.seq
@@ -254,15 +251,15 @@ func (s *Store) writeCheckpoint(c *checkpoint) (bytes int, err error) {
 // writeCopies writes both copies; with verify it reads them back from the disk.
 func (s *Store) writeCopies(b []byte, verify bool) error {
 	for range 2 {
-		if err := s.overwrite(s.checkpointName(s.weak), b, verify); err != nil {
+		if err := s.overwrite(s.checkpointName(s.nextCopy), b, verify); err != nil {
 			return fmt.Errorf("checkpoint: %w", err)
 		}
-		s.weak = 1 - s.weak
+		s.nextCopy = 1 - s.nextCopy
 	}
 	return nil
 }
 
-// overwrite writes b over a file, durably. A crash may leave a mixture.
+// overwrite writes b over the start of a file and syncs it. A crash may leave a mix of old and new bytes.
 func (s *Store) overwrite(name string, b []byte, verify bool) error {
 	f, err := s.opts.FS.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -284,8 +281,7 @@ func (s *Store) overwrite(name string, b []byte, verify bool) error {
 	return errors.Join(err, f.Close())
 }
 
-// encode makes the file: a header with the length and checksum of the body,
-// and the body, whose numbers are varints.
+// encode returns the file's content: a header with the body's length and checksum, then the entries.
 func (c *checkpoint) encode() []byte {
 	b := make([]byte, checkpointHeader, checkpointHeader+64+len(c.Logs)*128)
 	version := c.version()
@@ -303,8 +299,7 @@ func (c *checkpoint) encode() []byte {
 	} {
 		binary.LittleEndian.PutUint64(b[16+8*i:], v)
 	}
-	// The store's id is folded into the checksum: it tells strangers apart and
-	// is known from FORMAT.
+	// The header's checksum includes the store's id from FORMAT, so another store's checkpoint is rejected.
 	binary.LittleEndian.PutUint64(b[72:], uint64(len(body)))
 	binary.LittleEndian.PutUint32(b[80:], uint32(len(c.Logs)))
 	binary.LittleEndian.PutUint32(b[84:], crc32.Checksum(body, castagnoli))
@@ -313,7 +308,7 @@ func (c *checkpoint) encode() []byte {
 	return b
 }
 
-// version is the oldest that can say what is in the checkpoint.
+// version returns the oldest format version that can express the checkpoint.
 func (c *checkpoint) version() uint32 {
 	version := uint32(1)
 	for i := range c.Logs {
@@ -331,7 +326,7 @@ func (c *checkpoint) version() uint32 {
 	return version
 }
 
-// decodeCheckpoint reads what encode made for that store.
+// decodeCheckpoint is the inverse of encode. It rejects a checkpoint of another store.
 func decodeCheckpoint(b []byte, store [16]byte) (c checkpoint, err error) {
 	if len(b) < checkpointHeader || string(b[:8]) != checkpointMagic ||
 		crc32.Update(crc32.Checksum(store[:], castagnoli), castagnoli, b[:92]) != binary.LittleEndian.Uint32(b[92:]) {
@@ -371,8 +366,8 @@ func decodeCheckpoint(b []byte, store [16]byte) (c checkpoint, err error) {
 	return c, nil
 }
 
-// readCheckpoint reads what the header of a copy says that there is. It has no
-// bound: who wrote it had it in memory, too.
+// readCheckpoint reads a copy's header and as much body as the header declares. There is
+// no size limit, because the process that wrote the checkpoint also held it in memory.
 func (s *Store) readCheckpoint(copy int) ([]byte, error) {
 	name := s.checkpointName(copy)
 	f, err := s.opts.FS.OpenRead(name)
@@ -399,13 +394,12 @@ func (s *Store) readCheckpoint(copy int) ([]byte, error) {
 	return b, nil
 }
 
-// loadCheckpoint reads the newest copy that is whole, and writes both again: the
-// process before may have ended because a sync of them had failed, and then only
-// the page cache has what was read here. again: there was no space for that, and
-// a new checkpoint should be written soon.
-func (s *Store) loadCheckpoint() (c checkpoint, again bool, err error) {
+// loadCheckpoint reads the newest intact copy and rewrites both. The previous process may have
+// exited on a failed sync, leaving the data only in the page cache. needsCheckpoint is true if
+// the disk was too full for the rewrite, and the caller must write a new checkpoint soon.
+func (s *Store) loadCheckpoint() (c checkpoint, needsCheckpoint bool, err error) {
 	found := 0
-	var why []error
+	var errs []error
 	var newest []byte
 	for i := range 2 {
 		b, err := s.readCheckpoint(i)
@@ -414,19 +408,19 @@ func (s *Store) loadCheckpoint() (c checkpoint, again bool, err error) {
 			x, err = decodeCheckpoint(b, s.id)
 		}
 		if err != nil {
-			why = append(why, fmt.Errorf("%s: %w", s.checkpointName(i), err))
+			errs = append(errs, fmt.Errorf("%s: %w", s.checkpointName(i), err))
 			continue
 		}
 		found++
 		if found == 1 || x.Seq > c.Seq {
-			c, newest, s.weak = x, b, 1-i
+			c, newest, s.nextCopy = x, b, 1-i
 		}
 	}
 	if found == 0 {
-		return c, false, fmt.Errorf("%w: no checkpoint can be read: %w", ErrCorrupt, errors.Join(why...))
+		return c, false, fmt.Errorf("%w: no checkpoint can be read: %w", ErrCorrupt, errors.Join(errs...))
 	}
-	if len(why) > 0 {
-		s.opts.Logger.Warn("one copy of the checkpoint can't be read", "error", why[0])
+	if len(errs) > 0 {
+		s.opts.Logger.Warn("one copy of the checkpoint can't be read", "error", errs[0])
 	}
 	if err = s.writeCopies(newest, true); isDiskFull(err) {
 		return c, true, nil

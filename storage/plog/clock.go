@@ -6,100 +6,93 @@ import (
 	"time"
 )
 
-// clock is the time by which records, tombstones and segments age, in Unix
-// milliseconds. A wall clock that is wrong for a while must neither delete
-// anything early nor keep retention from going on. So the store has a time of
-// its own, which checkpoints keep. It follows the wall clock as the monotonic
-// one allows: it stands still while the wall clock is behind, and goes at most
-// twice as fast as time passes while that is ahead. After a start, when nobody
-// knows how long the process was down, it may be a day more. A wall clock that
-// ran on unset for a day is believed, whatever it says.
+// clock measures the age of records, tombstones and segments, in Unix milliseconds. A temporarily wrong
+// wall clock must neither delete data early nor stop retention, so the store keeps its own time and saves
+// it in checkpoints. The store time pauses while the wall clock is behind it, and catches up at no more
+// than twice the monotonic clock's rate while the wall clock is ahead. At startup it may jump ahead by up
+// to a day, because the downtime is unknown. A wall clock that has run for a day without a jump is trusted.
 //
-// What happens is dated by the later of the two, and what is old is judged by
-// the earlier: a wrong clock makes things live longer, not shorter.
+// Events are stamped with the later of the two times, and expiry is checked against the
+// earlier. So a wrong clock can only make data live longer.
 type clock struct {
 	wall      func() time.Time
 	monotonic func() time.Duration
 
-	kept   int64         // own at the start; not written after it
-	opened time.Duration // the start, by the monotonic clock; not written after it
-	own    atomic.Int64  // 0: not known yet
-	recent atomic.Int64  // the last result of latest
+	startTime int64         // the store time at startup; constant after the first read
+	opened    time.Duration // the monotonic time at startup; constant after the first read
+	storeTime atomic.Int64  // 0 until it is known
+	recent    atomic.Int64  // the most recent result of latest, for callers that avoid mu
 
-	mu     sync.Mutex // guards what follows
-	at     time.Duration
-	seen   bool          // at is of this process
-	offset time.Duration // of the wall clock to the monotonic one, since steady
-	steady time.Duration
+	mu          sync.Mutex // guards the fields below
+	at          time.Duration
+	started     bool          // read has been called, so at is valid
+	offset      time.Duration // wall time minus monotonic time, as of steadySince
+	steadySince time.Duration
 }
 
 const (
-	// openAdvance is how far ahead of the store's own time a start may find the
-	// wall clock and believe it.
-	openAdvance = 24 * time.Hour
-	// startDoubt is how long after a start nothing goes by what the wall clock
-	// said then alone: see Times.
-	startDoubt = time.Hour
-	// steadyTime is how long a wall clock must run on unset to be believed.
+	// maxOpenAdvance is how far the store time may jump ahead at startup to match the wall clock.
+	maxOpenAdvance = 24 * time.Hour
+	// startupGrace is how long after startup Times ignores that jump.
+	startupGrace = time.Hour
+	// steadyTime is how long the wall clock must run without a jump to be trusted.
 	steadyTime = 24 * time.Hour
-	// slew is what is no setting of the wall clock.
-	slew = time.Minute
+	// maxSlew is the largest drift of the wall clock that does not count as a jump.
+	maxSlew = time.Minute
 )
 
-// read returns the earliest and the latest that the time may be.
+// read updates the store time, and returns the earlier and the later of it and the wall time.
 func (c *clock) read() (earliest, latest int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now, at := c.wall(), c.monotonic()
 	wall := now.UnixMilli()
-	own, passed := c.own.Load(), at-c.at
+	own, passed := c.storeTime.Load(), at-c.at
 	offset := time.Duration(wall)*time.Millisecond - at
-	if !c.seen || (offset-c.offset).Abs() > slew {
-		c.offset, c.steady = offset, at
+	if !c.started || (offset-c.offset).Abs() > maxSlew {
+		c.offset, c.steadySince = offset, at
 	}
-	if !c.seen {
-		c.opened, c.kept = at, own
+	if !c.started {
+		c.opened, c.startTime = at, own
 		if own == 0 {
-			c.kept = wall
+			c.startTime = wall
 		}
 	}
 	switch {
-	case own == 0, at-c.steady >= steadyTime: // a new directory, or a clock to be believed
+	case own == 0, at-c.steadySince >= steadyTime: // a new directory, or a trusted wall clock
 		own = wall
-	case !c.seen:
-		own = min(max(wall, own), own+openAdvance.Milliseconds())
+	case !c.started:
+		own = min(max(wall, own), own+maxOpenAdvance.Milliseconds())
 	case passed >= time.Second:
 		own = min(max(wall, own), own+2*passed.Milliseconds())
 	}
-	if !c.seen || passed >= time.Second {
-		c.at, c.seen = at, true
+	if !c.started || passed >= time.Second {
+		c.at, c.started = at, true
 	}
-	c.own.Store(own)
+	c.storeTime.Store(own)
 	c.recent.Store(max(wall, own))
 	return min(wall, own), max(wall, own)
 }
 
-// earliest is the time by which things are old.
+// earliest returns a lower bound of the current time, for checking expiry.
 func (c *clock) earliest() int64 {
 	t, _ := c.read()
 	return t
 }
 
-// latest is the time at which things happen.
+// latest returns an upper bound of the current time, for stamping events.
 func (c *clock) latest() int64 {
 	_, t := c.read()
 	return t
 }
 
-// Times returns the earliest and the latest that the time may be, in Unix
-// milliseconds, for what has to be remembered for a time: it is dated by the
-// latest, and forgotten by the earliest. In the first hour the latter knows
-// nothing of how long the process was down: the wall clock may have been wrong
-// at the start, and be set soon.
+// Times returns a lower and an upper bound of the current time, in Unix milliseconds. To keep an item for a
+// minimum duration, stamp it with latest and expire it by earliest. For the first hour after startup,
+// earliest excludes the downtime, because the wall clock may have been wrong at boot and be corrected soon.
 func (s *Store) Times() (earliest, latest int64) {
 	earliest, latest = s.clock.read()
-	if up := s.clock.monotonic() - s.clock.opened; up < startDoubt {
-		earliest = min(earliest, s.clock.kept+up.Milliseconds())
+	if up := s.clock.monotonic() - s.clock.opened; up < startupGrace {
+		earliest = min(earliest, s.clock.startTime+up.Milliseconds())
 	}
 	return earliest, latest
 }

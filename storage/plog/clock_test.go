@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// What the clock says after steps of time that pass (p) and settings of the wall
-// clock (j): how far the earliest and the latest time are from the right one.
+// Each case lets time pass (p) and makes the wall clock jump (j), then checks how far the
+// earliest and the latest time are from the true time.
 func TestClock(t *testing.T) {
 	const day = 24 * time.Hour
 	type step struct{ p, j time.Duration }
@@ -49,13 +49,13 @@ func TestClock(t *testing.T) {
 	}
 }
 
-// What has to be remembered for a day outlives a start at which the clock is
-// wrong, and is forgotten in time after one at which it is right.
+// An item that must be kept for a day survives a start with a wrong clock, and expires on
+// time after a start with a correct one.
 func TestTimesAfterAStart(t *testing.T) {
 	const day = 24 * time.Hour
 	ck := newClocks()
 	s := &Store{clock: clock{wall: ck.now, monotonic: ck.monotonic}}
-	s.clock.own.Store(ck.now().UnixMilli())
+	s.clock.storeTime.Store(ck.now().UnixMilli())
 	right := ck.now().UnixMilli()
 	expect := func(when string, earliest, latest time.Duration) {
 		t.Helper()

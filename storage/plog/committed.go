@@ -14,18 +14,18 @@ type AbortedTransaction struct{ ProducerID, FirstOffset, MarkerOffset int64 }
 // they see its marker, which compaction may have removed from any other transaction. And
 // KafkaJS takes at most one entry from the list per record.
 func (l *Log) ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []AbortedTransaction, error) {
-	b, f, err := l.readDecided(from, limit, maxBytes)
+	b, f, err := l.readStable(from, limit, maxBytes)
 	if err != nil || len(f) == 0 {
 		return b, nil, err
 	}
 	var list []AbortedTransaction
 	listed := map[int64]bool{} // by the marker's offset
 	err = eachBatch(b, func(h *record.Header, batch []byte) {
-		a, ok := f.of(h)
+		a, ok := f.lookup(h)
 		if !ok {
 			a, ok = abortedBy(h, batch)
 		}
-		if ok && a.first < a.marker && !listed[a.marker] { // as in Kafka, a transaction without records here is not listed
+		if ok && a.first < a.marker && !listed[a.marker] { // as in Kafka, transactions without records are omitted
 			listed[a.marker] = true
 			list = append(list, AbortedTransaction{ProducerID: a.producer, FirstOffset: a.first, MarkerOffset: a.marker})
 		}
@@ -40,7 +40,7 @@ func (l *Log) ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []Aborte
 // know nothing of transactions. Batches without records replace the aborted ones, and
 // abort markers read as commit markers, because nothing is left for them to abort.
 func (l *Log) ReadCommitted(from, limit int64, maxBytes int) ([]byte, error) {
-	b, f, err := l.readDecided(from, limit, maxBytes)
+	b, f, err := l.readStable(from, limit, maxBytes)
 	if err != nil || len(f) == 0 {
 		return b, err
 	}
@@ -69,18 +69,18 @@ func asCommit(h *record.Header, b []byte) []byte {
 	return b
 }
 
-// readDecided reads batches, then the abort markers that apply to them. It starts over if
-// a truncation, a trim or compaction may have removed a marker between the two steps:
-// the aborted batches would pass for committed ones.
-func (l *Log) readDecided(from, limit int64, maxBytes int) ([]byte, fates, error) {
+// readStable reads batches, then the abort markers that apply to them. It starts over if
+// a truncation, a trim or compaction may have removed a marker between the two steps,
+// because aborted batches would then appear committed.
+func (l *Log) readStable(from, limit int64, maxBytes int) ([]byte, abortIndex, error) {
 	for {
 		before := l.version()
 		b, err := l.Read(from, limit, maxBytes)
-		if err != nil || len(b) == 0 || !before.aborting {
+		if err != nil || len(b) == 0 || !before.hasAborts {
 			return b, nil, err
 		}
 		l.s.opts.pause("markers")
-		f, err := l.fatesIn(b)
+		f, err := l.abortIndexFor(b)
 		if err != nil {
 			return nil, nil, l.wrap("read", err)
 		}
@@ -90,9 +90,9 @@ func (l *Log) readDecided(from, limit int64, maxBytes int) ([]byte, fates, error
 	}
 }
 
-// fatesIn looks up the aborted transactions that overlap the batches in b.
-func (l *Log) fatesIn(b []byte) (fates, error) {
-	first, next := int64(-1), int64(-1) // of the transactional batches
+// abortIndexFor looks up the aborted transactions that overlap the batches in b.
+func (l *Log) abortIndexFor(b []byte) (abortIndex, error) {
+	first, next := int64(-1), int64(-1) // offset range of the transactional batches
 	err := eachBatch(b, func(h *record.Header, _ []byte) {
 		if h.Transactional() {
 			if first < 0 {
@@ -105,19 +105,19 @@ func (l *Log) fatesIn(b []byte) (fates, error) {
 		return nil, err
 	}
 	list, err := l.abortedIn(first, next)
-	return fatesOf(list), err
+	return newAbortIndex(list), err
 }
 
 // logVersion changes when batches are removed from a log other than at its start.
 type logVersion struct {
 	gen, rewrites uint64
-	aborting      bool // there may be abort markers
+	hasAborts     bool // the log may contain abort markers
 }
 
 func (l *Log) version() logVersion {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return logVersion{gen: l.gen, rewrites: l.rewrites, aborting: l.aborting}
+	return logVersion{gen: l.gen, rewrites: l.rewrites, hasAborts: l.hasAborts}
 }
 
 // eachBatch calls fn for each of the whole batches in b.

@@ -10,8 +10,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// filtered reads up to the last stable offset like KafkaJS, the client that asks the most of
-// the list: it does not sort it, and takes at most one entry per record.
+// filtered reads up to the last stable offset like KafkaJS, the client with the strictest needs:
+// it does not sort the list of aborted transactions, and takes at most one entry per record.
 func (s *script) filtered(from int64, maxBytes int) map[int64]string {
 	s.t.Helper()
 	got := map[int64]string{}
@@ -70,7 +70,7 @@ func TestReadWithAbortedListsWhatItReturns(t *testing.T) {
 	}
 }
 
-// A reader has aborted batches in hand when their marker is removed.
+// A marker is removed after a reader has read its aborted batches, and before it looks up the marker.
 func TestAbortMarkerRemovedDuringARead(t *testing.T) {
 	cfg := Config{SegmentBytes: 300, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
 	for name, c := range map[string]struct {

@@ -9,33 +9,31 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// Compaction keeps the last record of each key among the sealed segments below
-// the high watermark and the last stable offset. A pass maps the keys of what is new since the last one,
-// as many as fit in memory, to their last offsets, and rewrites the segments up
-// to there without the records that a later one supersedes. Offsets stay, and
-// so do control batches and records without a key. Records of aborted transactions
-// go, whatever their keys; those of committed ones become like all others, so that
-// nothing needs their markers, which go as tombstones do.
+// Compaction keeps the last record of each key in the sealed segments below the high watermark
+// and the last stable offset. A pass maps the keys written since the previous pass, as many as
+// fit in memory, to their last offsets. It then rewrites the segments up to that point without
+// the superseded records. Offsets do not change, and control batches and records without a key
+// are kept. Records of aborted transactions are removed. Records of committed transactions
+// become non-transactional, so their markers are no longer needed and expire like tombstones.
 //
 // Tombstones and markers in the last readable batch do not expire until another
 // batch follows. Many Kafka clients advance only by records, and could not reach the
 // end of the log otherwise. Kafka gets the same by never cleaning the active segment.
 //
-// The new segments are complete and durable before the log lets go of the old
-// ones, and the old files stay until a checkpoint lists the new: whichever of
-// the two a crash leaves, the log reads the same.
+// New segments are durable before they replace the old ones, and the old files are kept
+// until a checkpoint lists the new ones. So a crash leaves one complete set or the other.
 
-// compactAll compacts the logs that want it. What has to be compacted now, on a
-// quiet node, too, may still be in the journal.
+// compactAll compacts the logs that are due. On a quiet node, overdue records may still
+// be only in the journal, so it first writes a checkpoint if necessary.
 func (s *Store) compactAll(ctx context.Context, now int64) error {
-	if slices.ContainsFunc(s.snapshot(), func(l *Log) bool { return l.waits(now) }) {
+	if slices.ContainsFunc(s.allLogs(), func(l *Log) bool { return l.compactionOverdue(now) }) {
 		if err := s.Checkpoint(ctx); err != nil {
 			return err
 		}
 	}
 	return s.eachClaimed(ctx, func(l *Log) error {
 		if err := l.sealByAge(now); err != nil {
-			return s.orFatal(err)
+			return s.failOnWriteError(err)
 		}
 		for {
 			c := l.planCompaction(now)
@@ -53,54 +51,54 @@ func (s *Store) compactAll(ctx context.Context, now int64) error {
 	})
 }
 
-// waits tells whether something is as old as Config.MaxCompactionLag that no
-// checkpoint knows yet.
-func (l *Log) waits(now int64) bool {
+// compactionOverdue reports whether the log has data that has reached
+// Config.MaxCompactionLag but cannot be compacted until a checkpoint covers it.
+func (l *Log) compactionOverdue(now int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.claimed || l.gone != nil || !l.cfg.Compact || l.cfg.MaxCompactionLag <= 0 {
+	if !l.claimed || l.unusable != nil || !l.cfg.Compact || l.cfg.MaxCompactionLag <= 0 {
 		return false
 	}
 	due := now - l.cfg.MaxCompactionLag.Milliseconds()
-	return l.pending > 0 && l.since <= due || slices.ContainsFunc(l.segs, func(seg *segment.Segment) bool {
+	return l.pending > 0 && l.pendingSince <= due || slices.ContainsFunc(l.segs, func(seg *segment.Segment) bool {
 		return seg.Known != seg.End && seg.Created <= due
 	})
 }
 
 // compaction is one pass over a log.
 type compaction struct {
-	l     *Log
-	cfg   Config
-	now   int64
-	gen   uint64
-	start int64
-	end   int64             // of the log
-	hw    int64             // or the last stable offset
-	purge int64             // tombstones and markers may be removed below here
-	spare uint64            // Log.spared
-	segs  []segment.Segment // copies, those that may be rewritten
-	from  int64             // keys are new from here
-	fates fates             // of the segment at hand
-	keys  keyMap
-	upto  int64 // keys are mapped below here
-	// What rewriting did, in bytes.
+	l         *Log
+	cfg       Config
+	now       int64
+	gen       uint64
+	start     int64
+	end       int64             // the log's end offset
+	hw        int64             // the lower of the high watermark and the last stable offset
+	purge     int64             // tombstones and markers may be removed only below this offset
+	sparedSeg uint64            // copy of Log.sparedSeg
+	segs      []segment.Segment // views of the segments that may be rewritten
+	from      int64             // first offset that is not compacted yet
+	aborts    abortIndex        // aborted transactions of the current segment
+	keys      keyMap
+	upto      int64 // keys covers the offsets below this one
+	// before and after are the total sizes of the rewritten segments, in bytes.
 	before, after int64
-	garbage       int64 // of files that go with the next checkpoint
+	garbage       int64 // size of the replaced files that wait for a checkpoint to remove them
 }
 
-// errCut ends a pass: the log was cut or deleted meanwhile.
-var errCut = errors.New("the log was truncated")
+// errTruncated stops a compaction pass or a Stream whose log was truncated or deleted concurrently.
+var errTruncated = errors.New("the log was truncated")
 
-// planCompaction decides whether a log is worth a pass now.
+// planCompaction returns the next compaction pass for the log, or nil if none is due.
 func (l *Log) planCompaction(now int64) *compaction {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.cfg.Compact || l.gone != nil {
+	if !l.cfg.Compact || l.unusable != nil {
 		return nil
 	}
 	c := &compaction{
 		l: l, cfg: l.cfg, now: now, gen: l.gen, start: l.start.Load(), end: l.end.Load(), hw: min(l.hw.Load(), l.stable.Load()),
-		from: max(l.cleaned, l.start.Load()), purge: l.purgeLimit.Load(), spare: l.spared,
+		from: max(l.cleaned, l.start.Load()), purge: l.purgeLimit.Load(), sparedSeg: l.sparedSeg,
 	}
 	young := now - l.cfg.MinCompactionLag.Milliseconds()
 	var clean, dirty int64
@@ -117,7 +115,7 @@ func (l *Log) planCompaction(now int64) *compaction {
 			clean += seg.End.Pos
 		} else {
 			dirty += seg.End.Pos
-			// Of what was not compacted, the oldest was written no earlier.
+			// The segment's creation time stands for the arrival of its oldest record.
 			overdue = overdue || l.cfg.MaxCompactionLag > 0 && now-seg.Created >= l.cfg.MaxCompactionLag.Milliseconds()
 		}
 		overdue = overdue || c.expired(seg)
@@ -132,30 +130,30 @@ func (l *Log) planCompaction(now int64) *compaction {
 	return c
 }
 
-// expired tells whether a segment's tombstones have been kept long enough.
+// expired reports whether a segment's tombstones and markers may be removed now.
 func (c *compaction) expired(seg *segment.Segment) bool {
-	if seg.Number == c.spare && c.last(seg.End.Next) {
+	if seg.Number == c.sparedSeg && c.isLast(seg.End.Next) {
 		return false // another pass would read the segment and remove nothing
 	}
 	return seg.Tombstones && seg.CleanedAt > 0 && seg.End.Next <= c.purge &&
 		c.now-seg.CleanedAt >= c.cfg.DeleteRetention.Milliseconds()
 }
 
-// last reports whether no readable batch follows the one that ends at next.
-func (c *compaction) last(next int64) bool { return next == min(c.end, c.hw) }
+// isLast reports whether no readable batch follows the one that ends at next.
+func (c *compaction) isLast(next int64) bool { return next == min(c.end, c.hw) }
 
-// pass maps keys and rewrites. done: there is nothing left for another pass.
+// pass maps the keys and rewrites the segments. done is false if another pass is needed.
 func (c *compaction) pass(ctx context.Context) (done bool, err error) {
 	end := c.segs[len(c.segs)-1].End.Next
 	err = c.mapKeys(ctx)
 	for groups := c.groups(); err == nil && len(groups) > 0; groups = groups[1:] {
 		err = c.rewrite(ctx, groups[0])
-		if err == nil && c.garbage >= c.l.s.opts.garbageBytes { // the disk need not have room for all of the log
+		if err == nil && c.garbage >= c.l.s.opts.garbageBytes { // avoids needing space for a full copy of the log
 			c.garbage = 0
-			err = c.l.s.ask(ctx, request{})
+			err = c.l.s.requestCheckpoint(ctx, request{})
 		}
 	}
-	if errors.Is(err, errCut) {
+	if errors.Is(err, errTruncated) {
 		return true, nil
 	}
 	if err != nil {
@@ -178,8 +176,7 @@ func (c *compaction) pass(ctx context.Context) (done bool, err error) {
 	return !same || c.upto >= end, nil
 }
 
-// mapKeys maps the keys from c.from on, as far as memory allows, but of one
-// batch at least.
+// mapKeys maps the keys from c.from on until Options.CompactionMemory is used up, but at least one batch.
 func (c *compaction) mapKeys(ctx context.Context) error {
 	c.keys, c.upto = keyMap{}, c.from
 	var r record.Reader
@@ -188,7 +185,7 @@ func (c *compaction) mapKeys(ctx context.Context) error {
 		if view.End.Next <= c.from {
 			continue
 		}
-		if err := c.judge(view); err != nil {
+		if err := c.loadAborts(view); err != nil {
 			return err
 		}
 		err := c.walk(ctx, view, func(h *record.Header, batch []byte) error {
@@ -198,7 +195,7 @@ func (c *compaction) mapKeys(ctx context.Context) error {
 			if c.keys.bytes >= c.l.s.opts.CompactionMemory {
 				return errFound
 			}
-			if !h.Control() && !c.fates.aborted(h) {
+			if !h.Control() && !c.aborts.aborted(h) {
 				if err := c.keys.add(&r, batch); err != nil {
 					return err
 				}
@@ -217,41 +214,41 @@ func (c *compaction) mapKeys(ctx context.Context) error {
 	return nil
 }
 
-// judge finds out what was aborted in a segment.
-func (c *compaction) judge(view *segment.Segment) error {
+// loadAborts sets c.aborts to the aborted transactions that overlap a segment.
+func (c *compaction) loadAborts(view *segment.Segment) error {
 	list, err := c.l.abortedIn(view.Base, view.End.Next)
-	c.fates = fatesOf(list)
+	c.aborts = newAbortIndex(list)
 	return err
 }
 
-// walk reads a segment at the rate of maintenance. One that a trim takes
-// meanwhile counts as read: nobody wants what was in it. errCut.
+// walk calls fn for each batch of a segment, limited to Options.MaintenanceRate. It ignores a read error
+// if the segment was trimmed concurrently, and returns errTruncated if the log was truncated or deleted.
 func (c *compaction) walk(ctx context.Context, view *segment.Segment, fn func(*record.Header, []byte) error) error {
 	_, err := view.Walk(c.l.s.segFiles, segment.Start(view.Base),
 		func(_ segment.Mark, h *record.Header, batch []byte) error {
-			if err := c.l.s.pace(ctx, int64(h.Size())); err != nil {
+			if err := c.l.s.throttle(ctx, int64(h.Size())); err != nil {
 				return err
 			}
 			return fn(h, batch)
 		})
-	if err == nil || errors.Is(err, errFound) || ctx.Err() != nil || !c.l.changed(view, c.gen) {
-		return c.l.corrupted(view, err)
+	if err == nil || errors.Is(err, errFound) || ctx.Err() != nil || !c.l.viewInvalid(view, c.gen) {
+		return c.l.reportCorrupt(view, err)
 	}
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()
-	if c.l.gone != nil || c.l.gen != c.gen {
-		return errCut
+	if c.l.unusable != nil || c.l.gen != c.gen {
+		return errTruncated
 	}
 	return nil
 }
 
-// keyMap has the last offset of each key.
+// keyMap maps each key to its last offset.
 type keyMap struct {
 	last  map[string]int64
-	bytes int64 // about what it takes
+	bytes int64 // approximate memory use
 }
 
-// keyOverhead is about what a key takes in the map beside its bytes.
+// keyOverhead is the approximate memory use of a map entry, in addition to the key's bytes.
 const keyOverhead = 56
 
 func (m *keyMap) add(r *record.Reader, batch []byte) error {
@@ -275,9 +272,8 @@ func (m *keyMap) add(r *record.Reader, batch []byte) error {
 	return r.Err()
 }
 
-// groups joins neighbours that fit in one segment together. Only segments where
-// a key that was mapped may be are looked at, those that were never looked at to
-// their end, and those whose tombstones go.
+// groups selects the segments to rewrite, and groups adjacent ones that fit in one segment. It selects
+// a segment if it may contain a mapped key, was never fully compacted, or has expired tombstones.
 func (c *compaction) groups() [][]segment.Segment {
 	var groups [][]segment.Segment
 	size, limit := int64(0), c.cfg.segmentBytes()
@@ -289,7 +285,7 @@ func (c *compaction) groups() [][]segment.Segment {
 		if n := len(groups); n > 0 {
 			last := groups[n-1]
 			if last[len(last)-1].End.Next == seg.Base && size+seg.End.Pos <= limit &&
-				seg.End.Next-last[0].Base < 1<<32 && c.alike(last, seg) {
+				seg.End.Next-last[0].Base < 1<<32 && c.sameExpiry(last, seg) {
 				groups[n-1] = append(last, *seg)
 				size += seg.End.Pos
 				continue
@@ -301,9 +297,8 @@ func (c *compaction) groups() [][]segment.Segment {
 	return groups
 }
 
-// alike tells whether a segment may join a group: the time that tombstones
-// have left must not change by that.
-func (c *compaction) alike(group []segment.Segment, seg *segment.Segment) bool {
+// sameExpiry reports whether seg can join group without changing when any tombstone expires.
+func (c *compaction) sameExpiry(group []segment.Segment, seg *segment.Segment) bool {
 	for i := range group {
 		a, b := c.cleanedAt(&group[i]), c.cleanedAt(seg)
 		if a != b && a >= 0 && b >= 0 {
@@ -313,8 +308,8 @@ func (c *compaction) alike(group []segment.Segment, seg *segment.Segment) bool {
 	return true
 }
 
-// cleanedAt is when a segment's tombstones began to expire: 0, they have not,
-// for it was not cleaned to its end before; -1, it has none.
+// cleanedAt returns the time from which a segment's tombstones age. It returns 0 if the
+// segment was never fully compacted, and -1 if it was and has no tombstones.
 func (c *compaction) cleanedAt(seg *segment.Segment) int64 {
 	if seg.CleanedAt > 0 && !seg.Tombstones {
 		return -1
@@ -322,36 +317,36 @@ func (c *compaction) cleanedAt(seg *segment.Segment) int64 {
 	return seg.CleanedAt
 }
 
-// rewrite replaces a group of segments by one without superseded records. A
-// segment that would stay as it is is only read.
+// rewrite replaces a group of segments with one segment that omits the superseded
+// records. A single segment with nothing to remove is only read.
 func (c *compaction) rewrite(ctx context.Context, group []segment.Segment) error {
 	last := &group[len(group)-1]
 	cleanedAt := int64(0)
 	for i := range group {
 		cleanedAt = max(cleanedAt, c.cleanedAt(&group[i]))
 	}
-	if cleanedAt == 0 && last.End.Next <= c.upto { // else it has records that wait for the next pass
+	if cleanedAt == 0 && last.End.Next <= c.upto { // otherwise some of its records are left for the next pass
 		cleanedAt = c.now
 	}
 	if len(group) == 1 {
-		look := rewriter{c: c, looking: true, drop: c.expired(last)}
-		err := c.judge(last)
+		probe := rewriter{c: c, dryRun: true, dropTombstones: c.expired(last)}
+		err := c.loadAborts(last)
 		if err == nil {
-			err = c.walk(ctx, last, look.batch)
+			err = c.walk(ctx, last, probe.batch)
 		}
 		if err == nil {
-			c.mark(last, &look, cleanedAt)
+			c.markCleaned(last, &probe, cleanedAt)
 		}
 		if !errors.Is(err, errFound) {
 			return err
 		}
 	}
-	w := rewriter{c: c, seg: c.l.begin(group[0].Base)}
+	w := rewriter{c: c, seg: c.l.newSegment(group[0].Base)}
 	w.seg.Sparse, w.seg.CleanedAt = true, cleanedAt
 	for i := range group {
 		w.seg.Late = max(w.seg.Late, group[i].Late)
-		w.drop = c.expired(&group[i])
-		err := c.judge(&group[i])
+		w.dropTombstones = c.expired(&group[i])
+		err := c.loadAborts(&group[i])
 		if err == nil {
 			err = c.walk(ctx, &group[i], w.batch)
 		}
@@ -362,7 +357,7 @@ func (c *compaction) rewrite(ctx context.Context, group []segment.Segment) error
 	}
 	if err := w.complete(last); err != nil {
 		w.abandon()
-		return c.l.s.orFatal(err)
+		return c.l.s.failOnWriteError(err)
 	}
 	if !c.swap(group, &w) {
 		w.abandon()
@@ -376,30 +371,29 @@ func (c *compaction) rewrite(ctx context.Context, group []segment.Segment) error
 	return nil
 }
 
-// mark notes that a segment was cleaned, though it stays as it is.
-func (c *compaction) mark(view *segment.Segment, look *rewriter, cleanedAt int64) {
+// markCleaned records that a segment was compacted without being rewritten.
+func (c *compaction) markCleaned(view *segment.Segment, probe *rewriter, cleanedAt int64) {
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()
-	if seg := c.l.original(view); seg != nil && c.l.gen == c.gen {
-		seg.Tombstones, seg.CleanedAt = look.tombstones, cleanedAt
-		if look.spared {
-			c.l.spared = seg.Number
+	if seg := c.l.liveSegment(view); seg != nil && c.l.gen == c.gen {
+		seg.Tombstones, seg.CleanedAt = probe.tombstones, cleanedAt
+		if probe.spared {
+			c.l.sparedSeg = seg.Number
 		}
 	}
 }
 
-// swap puts a new segment in the place of a group, or of what a trim has left
-// of it: the range counts as cleaned, so its tombstones must not outlive the
-// records that they stand for.
-// False: nothing is left, or the log was cut.
+// swap replaces a group with the new segment. It does so even if a trim has dropped part of the
+// group: the range will count as compacted, so superseded records must not outlive their
+// tombstones. It returns false if the whole group was trimmed, or the log was truncated or deleted.
 func (c *compaction) swap(group []segment.Segment, w *rewriter) bool {
 	l, seg := c.l, w.seg
 	l.lockFiles()
 	defer l.io.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	last := l.original(&group[len(group)-1])
-	if l.gone != nil || l.gen != c.gen || last == nil {
+	last := l.liveSegment(&group[len(group)-1])
+	if l.unusable != nil || l.gen != c.gen || last == nil {
 		return false
 	}
 	from := slices.IndexFunc(l.segs, func(s *segment.Segment) bool { return s.Base >= seg.Base })
@@ -407,14 +401,14 @@ func (c *compaction) swap(group []segment.Segment, w *rewriter) bool {
 	for _, old := range l.segs[from:to] {
 		l.s.trash(old.Name, old.Index.Name)
 	}
-	l.notePurged(w.purged) // before anybody can read the new segment
+	l.notePurged(w.purged) // before readers can see the new segment
 	l.localPurged.Store(max(l.localPurged.Load(), w.purged))
 	l.rewrites++
 	if w.spared {
-		l.spared = seg.Number
+		l.sparedSeg = seg.Number
 	}
 	l.segs = slices.Replace(l.segs, from, to, seg)
-	// What is in memory still has the records that are gone.
-	l.s.forget(l.tail.dropBelow(seg.End.Next))
+	// The tail may still hold the removed records.
+	l.s.releaseTailCost(l.tail.dropBelow(seg.End.Next))
 	return true
 }

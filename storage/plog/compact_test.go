@@ -9,7 +9,7 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// faulty opens the kit's disk again behind a Fault.
+// faulty reopens the kit's store with fault injection.
 func (k *kit) faulty(cfg Config) *vfs.Fault {
 	k.s.Abort()
 	f := vfs.NewFault(k.fs)
@@ -17,16 +17,15 @@ func (k *kit) faulty(cfg Config) *vfs.Fault {
 	return f
 }
 
-// A trim that comes while a pass rewrites segments doesn't keep the pass from
-// replacing what is left of them: a tombstone must not expire before the
-// records that it stands for are gone.
+// A pass still replaces the remaining segments of a group after a concurrent trim.
+// Otherwise a tombstone could expire before the records that it deletes are gone.
 func TestTrimDuringCompaction(t *testing.T) {
 	for to := range int64(4) {
 		t.Run(fmt.Sprint(to), func(t *testing.T) {
 			cfg := Config{SegmentAge: time.Hour, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
 			k := newKit(t, cfg)
 			disk := k.faulty(cfg)
-			for i, key := range []string{"a", "k", "k", "b"} { // in a segment each
+			for i, key := range []string{"a", "k", "k", "b"} { // one segment each
 				if i == 2 {
 					k.add(tomb(k.ms(), key))
 				} else {
@@ -50,7 +49,7 @@ func TestTrimDuringCompaction(t *testing.T) {
 			if err := <-done; err != nil {
 				t.Fatal(err)
 			}
-			for range 6 { // the log goes on, and tombstones expire
+			for range 6 { // append more, so that tombstones expire
 				k.add(rec(k.ms(), "c", value(1, 1000)))
 				k.checkpoint()
 				k.ck.pass(2 * time.Hour)
@@ -64,7 +63,7 @@ func TestTrimDuringCompaction(t *testing.T) {
 	}
 }
 
-// Many keys, none of which is superseded, and one tombstone.
+// largeTable has many keys, none of which is superseded, and one tombstone.
 func largeTable(t *testing.T, n int, tune ...func(*Options)) (*kit, *vfs.Fault, Config) {
 	cfg := Config{SegmentBytes: 10_000, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
 	k := newKit(t, cfg, append(tune, func(o *Options) { o.DirectBytes, o.JournalFileBytes = -1, 4<<20 })...)
@@ -79,7 +78,7 @@ func largeTable(t *testing.T, n int, tune ...func(*Options)) (*kit, *vfs.Fault, 
 	return k, disk, cfg
 }
 
-// Only segments that lose something are written again.
+// Only segments with records to remove are rewritten.
 func TestCompactionWritesWhatChanges(t *testing.T) {
 	k, disk, _ := largeTable(t, 200)
 	written := func(what string, most int) {
@@ -104,11 +103,11 @@ func TestCompactionWritesWhatChanges(t *testing.T) {
 	written("one key is superseded", 3)
 }
 
-// A pass needs room for some segments, not for another log.
+// A pass needs disk space for a few segments, not for a copy of the whole log.
 func TestCompactionSpace(t *testing.T) {
 	const room = 50_000
 	k, disk, cfg := largeTable(t, 500, func(o *Options) { o.garbageBytes = room })
-	for i := range 500 { // each segment loses something
+	for i := range 500 { // each segment has a superseded record
 		if i%5 == 0 {
 			k.f.add(tomb(1, fmt.Sprint("key", i)))
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// A segment that was sealed by its age is found by its index after a restart,
-// too: a read of its last record doesn't read what is before.
+// A segment that was sealed by age keeps its index across a restart: reading its last
+// record does not read the earlier ones.
 func TestReadOfASegmentSealedByAge(t *testing.T) {
 	cfg := Config{SegmentAge: time.Hour}
 	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.JournalFileBytes = -1, 16<<20 })
@@ -28,7 +28,7 @@ func TestReadOfASegmentSealedByAge(t *testing.T) {
 	}
 	k.checkpoint()
 	disk := k.faulty(cfg)
-	for _, most := range []int{2, 1} { // the first finds out whether the index is whole
+	for _, most := range []int{2, 1} { // the first read also validates the index
 		before := disk.Count(vfs.OpRead, "*.seg")
 		if _, err := k.l.Read(n-1, n, 1); err != nil {
 			t.Fatal(err)
@@ -39,8 +39,8 @@ func TestReadOfASegmentSealedByAge(t *testing.T) {
 	}
 }
 
-// The newest record is looked for in one segment at most, and once, after a
-// trim took the one that had the highest timestamp.
+// After a trim removes the record with the highest timestamp, MaxTimestamp searches at
+// most one segment, and only once.
 func TestMaxTimestampAfterATrim(t *testing.T) {
 	cfg := Config{SegmentBytes: 100_000}
 	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.JournalFileBytes = -1, 4<<20 })
@@ -98,7 +98,7 @@ func TestMaxTimestampWhileTrimmed(t *testing.T) {
 	}
 }
 
-// A reader that opens a segment just before it is removed doesn't keep its space.
+// A reader that opens a segment just before its removal does not pin its disk space.
 func TestSpaceOfARemovedSegment(t *testing.T) {
 	cfg := Config{SegmentBytes: 100_000}
 	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.JournalFileBytes = -1, 4<<20 })
@@ -109,7 +109,7 @@ func TestSpaceOfARemovedSegment(t *testing.T) {
 	k.f.wait(t, 150)
 	k.checkpoint()
 	k.l.mu.Lock()
-	view, _ := k.l.find(0) // a read has got so far
+	view, _ := k.l.find(0) // the first step of a read
 	k.l.mu.Unlock()
 	var once sync.Once
 	disk.Watch(func(op vfs.Op, name string) {

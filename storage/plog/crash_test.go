@@ -31,8 +31,8 @@ func TestCrashes(t *testing.T) {
 
 var soak = flag.Duration("soak", 0, "how long TestSoak looks for a seed that fails")
 
-// TestSoak looks for a seed that fails, for hours if it is told so. What a seed
-// does depends on the scheduler too: so a failure says everything that happened.
+// TestSoak runs random seeds for the duration given by -soak. A seed's behavior also
+// depends on the scheduler, so a failure prints the full trace.
 func TestSoak(t *testing.T) {
 	if *soak == 0 {
 		t.Skip("see make soak")
@@ -51,7 +51,7 @@ func TestSoak(t *testing.T) {
 				if n%8 != 0 {
 					runCrasher(t, seed+n)
 				} else if !t.Run("compaction", func(t *testing.T) { crashCompaction(t, seed+n) }) {
-					return // a test of its own, so that its stores are let go when it ends
+					return // a subtest, so that its stores are released when it ends
 				}
 			}
 		})
@@ -87,7 +87,7 @@ func runCrasher(t *testing.T, seed uint64) {
 	}
 }
 
-// The mutation NoSync must be noticed by the very test that guards the syncs.
+// A simulated power loss must lose data when syncs are disabled, or the crash tests would prove nothing.
 func TestCrashesNoticeNoSync(t *testing.T) {
 	noticed := false
 	for seed := uint64(0); seed < 20 && !noticed; seed++ {

@@ -16,17 +16,17 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// modelLog is what a log must be: its batches from start on.
+// modelLog is the expected state of a log.
 type modelLog struct {
 	id          ID
 	incarnation uint32
 	cfg         Config
 	start       int64
-	batches     [][]byte // all that were appended and not cut
-	discarded   [][]byte // by the last recovery or truncation
+	batches     [][]byte // all batches that were appended and not truncated
+	discarded   [][]byte // the batches that the last recovery or truncation dropped
 	acked       int64
-	state       []savedState    // the snapshots that must be there
-	valid       map[string]bool // those that may be
+	state       []savedState    // the snapshots that must exist
+	valid       map[string]bool // the snapshots that may exist
 	exists      bool
 	l           *Log
 	f           *feeder
@@ -38,7 +38,7 @@ type savedState struct {
 	text   string
 }
 
-// renewed is the model of a log of that ID that is empty at start.
+// renewed returns a model of the same log, empty at offset start.
 func (m *modelLog) renewed(start int64) modelLog {
 	return modelLog{id: m.id, incarnation: m.incarnation, cfg: m.cfg, start: start, acked: start, valid: map[string]bool{}}
 }
@@ -50,7 +50,7 @@ func (m *modelLog) end() int64 {
 	return mustHeader(m.batches[len(m.batches)-1]).NextOffset()
 }
 
-// discard removes the batches that reach beyond an offset.
+// discard removes the batches that end after the offset to.
 func (m *modelLog) discard(to int64) {
 	all := m.batches
 	for len(m.batches) > 0 && m.end() > to {
@@ -75,8 +75,7 @@ func stateOffset(text string) (offset int64) {
 	return offset
 }
 
-// matches compares the whole log: at least what was acknowledged is there, and
-// nothing but what was appended.
+// matches checks that the log has every acknowledged batch, and only batches that were appended.
 func (m *modelLog) matches(got [][]byte) error {
 	l := m.l
 	if l.StartOffset() != m.start || l.EndOffset() < m.acked || l.FlushedOffset() < m.acked || l.EndOffset() > m.end() {
@@ -105,22 +104,22 @@ func (m *modelLog) matches(got [][]byte) error {
 	return nil
 }
 
-// crasher drives a store at random, crashes it, and compares.
+// crasher runs random operations on a store, crashes it, and compares the recovered logs with their models.
 type crasher struct {
-	t      *testing.T
-	seed   uint64
-	rng    *rand.Rand
-	fs     *vfs.Mem
-	o      Options
-	s      *Store
-	p      *pauser
-	often  float64 // that somebody waits
-	scarce float64 // that a write finds no space
-	logs   []*modelLog
-	ts     int64
-	saved  int
-	trace  []string
-	disk   *vfs.Mem // as the last Open found it
+	t         *testing.T
+	seed      uint64
+	rng       *rand.Rand
+	fs        *vfs.Mem
+	o         Options
+	s         *Store
+	p         *pauser
+	pauseRate float64 // probability that a goroutine pauses at a hook
+	fullRate  float64 // probability that a write runs out of space
+	logs      []*modelLog
+	ts        int64
+	saved     int
+	trace     []string
+	disk      *vfs.Mem // the disk as the last Open found it
 }
 
 func newCrasher(t *testing.T, seed uint64) *crasher {
@@ -132,8 +131,8 @@ func newCrasher(t *testing.T, seed uint64) *crasher {
 	}
 	c.o.treeFiles = 1 + c.rng.IntN(3)
 	c.o.spacePause = 100 * time.Microsecond
-	c.often = []float64{0, 0.05, 0.3}[c.rng.IntN(3)]
-	c.scarce = []float64{0, 0, 0.002, 0.02}[c.rng.IntN(4)]
+	c.pauseRate = []float64{0, 0.05, 0.3}[c.rng.IntN(3)]
+	c.fullRate = []float64{0, 0, 0.002, 0.02}[c.rng.IntN(4)]
 	for i := range 4 {
 		m := &modelLog{
 			id: testID(byte(i + 1)), incarnation: 1,
@@ -156,10 +155,10 @@ func (c *crasher) fatalf(format string, args ...any) {
 		c.seed, fmt.Sprintf(format, args...), strings.Join(c.trace, "\n"), describe(c.disk, c.o))
 }
 
-// prepare notes what is about to be opened, and how.
+// prepare sets up fault injection for the next Open, and saves a disk image for failure reports.
 func (c *crasher) prepare() {
-	c.p = newPauser(c.rng.Uint64(), c.often)
-	c.p.full = c.scarce
+	c.p = newPauser(c.rng.Uint64(), c.pauseRate)
+	c.p.fullRate = c.fullRate
 	c.o.FS, c.o.pause = c.p.over(c.fs), c.p.pause
 	c.disk = c.fs.CrashKeepingAll()
 }
@@ -171,7 +170,7 @@ func (c *crasher) open() {
 	}
 }
 
-// tryOpen opens the disk; nil: it was full, which must do no harm.
+// tryOpen opens the store. It returns nil if the disk was full, which must do no harm.
 func (c *crasher) tryOpen() *Store {
 	s, err := Open(context.Background(), c.o)
 	if err != nil && !isDiskFull(err) {
@@ -180,7 +179,7 @@ func (c *crasher) tryOpen() *Store {
 	return s
 }
 
-// unlessFull ends the test for any error but that there is no space.
+// unlessFull fails the test on any error except a full disk.
 func (c *crasher) unlessFull(err error) {
 	c.t.Helper()
 	if err != nil && !isDiskFull(err) {
@@ -188,14 +187,14 @@ func (c *crasher) unlessFull(err error) {
 	}
 }
 
-// reopen opens what a crash has left. That may end in another crash.
+// reopen opens the store after a crash, and may crash it again during recovery.
 func (c *crasher) reopen() {
 	for c.rng.IntN(3) == 0 {
 		c.prepare()
-		image := c.photograph(1 + c.rng.Int64N(80))
+		image := c.scheduleImage(1 + c.rng.Int64N(80))
 		s := c.tryOpen()
 		if c.rng.IntN(2) == 0 {
-			c.p.moved(c.rng.Int64N(30))
+			c.p.letRun(c.rng.Int64N(30))
 		}
 		disk := image(false)
 		if s != nil {
@@ -214,9 +213,9 @@ func (c *crasher) abort(s *Store) {
 	s.Abort()
 }
 
-// photograph takes an image of the disk, as a power loss leaves it, after so
-// many events. The result returns it; with now, it is taken at the latest then.
-func (c *crasher) photograph(events int64) func(now bool) *vfs.Mem {
+// scheduleImage schedules a power-loss image of the disk after the given number of events. The returned
+// function gets the image. If it was not taken yet, the function takes it if now is set, or returns nil.
+func (c *crasher) scheduleImage(events int64) func(now bool) *vfs.Mem {
 	images, seed, disk := make(chan *vfs.Mem, 1), c.rng.Uint64(), c.fs
 	take := func() {
 		for _, m := range c.logs {
@@ -275,8 +274,8 @@ func (c *crasher) append(m *modelLog, batches, size int) {
 	}
 }
 
-// nextBatch has records of about size bytes. Where batches were discarded, it mostly has
-// their sizes and timestamps instead, with other values: only the content tells them apart.
+// nextBatch returns records of about size bytes in total. After batches were discarded, it usually
+// repeats their sizes and timestamps with other values, so that only the content tells them apart.
 func (c *crasher) nextBatch(m *modelLog, size int) []record.Record {
 	if len(m.discarded) > 0 && c.rng.IntN(16) > 0 {
 		var r record.Reader
@@ -300,8 +299,7 @@ func (c *crasher) nextBatch(m *modelLog, size int) []record.Record {
 	return recs
 }
 
-// drain waits until all that was given to a log is flushed, and takes that
-// into the model.
+// drain waits until all staged batches of a log are flushed, and updates the model.
 func (c *crasher) drain(m *modelLog) {
 	c.awaitFlush(m)
 	c.learn(m)
@@ -329,7 +327,7 @@ func (c *crasher) awaitFlush(m *modelLog) {
 	}
 }
 
-// learn takes what was appended so far into the model.
+// learn adds the batches appended so far to the model.
 func (c *crasher) learn(m *modelLog) {
 	if m.f == nil {
 		return
@@ -340,7 +338,7 @@ func (c *crasher) learn(m *modelLog) {
 	m.f.model = nil
 }
 
-// learnAcked takes what was acknowledged so far into the model.
+// learnAcked updates the model's acknowledged offset.
 func (m *modelLog) learnAcked() {
 	if m.f == nil {
 		return
@@ -350,7 +348,7 @@ func (m *modelLog) learnAcked() {
 	m.acked = max(m.acked, m.f.flushed)
 }
 
-// compare fails unless the log is as the model says.
+// compare fails the test unless the log matches its model.
 func (c *crasher) compare(m *modelLog, when string) {
 	c.t.Helper()
 	if when == "live" {
@@ -381,7 +379,7 @@ func (c *crasher) retain() {
 	}
 }
 
-// check compares all logs, and goes on from what they are.
+// check compares all logs with their models, then resets the models to the logs' actual contents.
 func (c *crasher) check(when string) {
 	for _, m := range c.logs {
 		if !m.exists {

@@ -50,12 +50,12 @@ func (c *crasher) step() {
 	}
 }
 
-// full lets a log meet a full disk for a moment: nothing is acknowledged then.
+// full appends to a log while the disk is briefly full.
 func (c *crasher) full(m *modelLog) {
 	c.drain(m)
 	c.fs.SetCapacity(c.fs.Used() + c.rng.Int64N(30_000))
 	c.append(m, 3+c.rng.IntN(8), 1000+c.rng.IntN(1500))
-	c.p.moved(20)
+	c.p.letRun(20)
 	c.fs.SetCapacity(0)
 	if c.rng.IntN(2) == 0 {
 		c.drain(m)
@@ -101,7 +101,7 @@ func (c *crasher) save(m *modelLog) error {
 	c.drain(m)
 	offset := m.acked
 	if offset == 0 {
-		return nil // a log that never held anything isn't kept
+		return nil // a log that was never written does not survive a restart
 	}
 	c.saved++
 	s := savedState{offset: offset, text: fmt.Sprintf("state %d, the %dth", offset, c.saved)}
@@ -115,20 +115,20 @@ func (c *crasher) save(m *modelLog) error {
 	return nil
 }
 
-// half is an operation that was begun and may be done after a crash, or not.
-type half struct {
+// pendingOp is an operation that is in progress during a crash, and so may or may not take effect.
+type pendingOp struct {
 	m       *modelLog
-	other   modelLog // what the log is when it was done
+	after   modelLog // the model if the operation takes effect
 	empties bool     // it may stop halfway, with the log empty at offset 0
 	cuts    bool     // it is a truncation
 	done    chan struct{}
 }
 
-// begin begins an operation and doesn't wait for it.
-func (c *crasher) begin(m *modelLog) *half {
+// begin starts a random operation without waiting for it.
+func (c *crasher) begin(m *modelLog) *pendingOp {
 	c.drain(m)
-	h := &half{m: m, other: *m, done: make(chan struct{})}
-	h.other.batches, h.other.valid = slices.Clone(m.batches), maps.Clone(m.valid)
+	h := &pendingOp{m: m, after: *m, done: make(chan struct{})}
+	h.after.batches, h.after.valid = slices.Clone(m.batches), maps.Clone(m.valid)
 	ctx := context.Background()
 	var op func() error
 	to := m.start + c.rng.Int64N(m.end()-m.start+1)
@@ -136,19 +136,19 @@ func (c *crasher) begin(m *modelLog) *half {
 	switch l := m.l; kind {
 	case 0:
 		op = func() error { return l.Trim(ctx, to) }
-		h.other.start = to
+		h.after.start = to
 	case 1:
 		op = func() error { return l.Truncate(ctx, to) }
-		h.other.cut(to)
+		h.after.cut(to)
 	case 2:
 		to = (to + c.rng.Int64N(100)) * c.rng.Int64N(2)
 		op = func() error { return l.Reset(ctx, to) }
-		h.other = m.renewed(to)
-		h.other.exists = true
+		h.after = m.renewed(to)
+		h.after.exists = true
 	default:
 		s := c.s
 		op = func() error { return s.Delete(ctx, m.id) }
-		h.other = m.renewed(0)
+		h.after = m.renewed(0)
 	}
 	h.empties, h.cuts = kind == 2, kind == 1
 	c.note("%s: half an operation of kind %d to %d; model %d to %d", m.id, kind, to, m.start, m.end())
@@ -159,20 +159,20 @@ func (c *crasher) begin(m *modelLog) *half {
 	return h
 }
 
-// resolve finds out whether the operation was done.
-func (c *crasher) resolve(h *half) {
+// resolve determines whether the operation took effect, and updates the model.
+func (c *crasher) resolve(h *pendingOp) {
 	m := h.m
-	if _, ok := c.s.Log(m.id); !ok && !h.other.exists {
-		*m = h.other
+	if _, ok := c.s.Log(m.id); !ok && !h.after.exists {
+		*m = h.after
 		return
 	}
 	c.attach(m)
-	h.other.l, h.other.f = m.l, m.f
-	if got := readAll(c.t, m.l); h.other.exists && m.matches(got) != nil && h.other.matches(got) == nil {
-		*m = h.other
+	h.after.l, h.after.f = m.l, m.f
+	if got := readAll(c.t, m.l); h.after.exists && m.matches(got) != nil && h.after.matches(got) == nil {
+		*m = h.after
 	} else if h.empties && m.l.EndOffset() == 0 {
 		*m = m.renewed(0)
-		m.l, m.f = h.other.l, h.other.f
+		m.l, m.f = h.after.l, h.after.f
 	}
 	if m.acked == 0 && m.l.EndOffset() == 0 {
 		m.exists = false
@@ -182,15 +182,15 @@ func (c *crasher) resolve(h *half) {
 	}
 }
 
-// crash takes the disk at some moment, kills the store and opens what is left.
-// Operations may be under way: they have happened then or they haven't.
+// crash takes a disk image at a random moment, kills the store and reopens it. Operations
+// that are in progress must take effect completely or not at all.
 func (c *crasher) crash() {
-	var halves []*half
+	var pending []*pendingOp
 	begun := map[*modelLog]bool{}
 	for range c.rng.IntN(3) {
 		if m := c.logs[c.rng.IntN(len(c.logs))]; m.l != nil && !begun[m] {
 			begun[m] = true
-			halves = append(halves, c.begin(m))
+			pending = append(pending, c.begin(m))
 		}
 	}
 	if c.rng.IntN(8) == 0 {
@@ -204,20 +204,20 @@ func (c *crasher) crash() {
 	}
 	kill := c.rng.IntN(4) == 0
 	events := c.rng.Int64N(80)
-	image := c.photograph(events)
+	image := c.scheduleImage(events)
 	if kill {
 		c.p.disarm()
 	}
-	c.p.moved(events + 1)
+	c.p.letRun(events + 1)
 	var disk *vfs.Mem
 	if !kill {
 		disk = image(true)
 	}
-	c.restart(disk, halves)
+	c.restart(disk, pending)
 }
 
-// crashWhileWriting loses power before one of the syncs that follow an append, when
-// the most is unsynced. Some batches may have been acknowledged just before.
+// crashWhileWriting loses power before one of the syncs that follow an append, when the
+// most data is unsynced. Some batches may have been acknowledged just before.
 func (c *crasher) crashWhileWriting(m *modelLog) {
 	if m.l == nil {
 		c.attach(m)
@@ -231,7 +231,7 @@ func (c *crasher) crashWhileWriting(m *modelLog) {
 	for i := range batches {
 		batches[i] = c.nextBatch(m, size())
 	}
-	image := c.photograph(math.MaxInt32)
+	image := c.scheduleImage(math.MaxInt32)
 	c.p.advance([]int{1, 1, 2, 3}[c.rng.IntN(4)])
 	m.f.addBatches(batches...)
 	c.awaitFlush(m)
@@ -239,16 +239,16 @@ func (c *crasher) crashWhileWriting(m *modelLog) {
 	c.restart(image(true), nil)
 }
 
-// restart kills the store and opens the disk that a power loss has left or, if that
-// is nil, the same one with its unsynced bytes.
-func (c *crasher) restart(disk *vfs.Mem, halves []*half) {
+// restart kills the store and reopens it on disk, the image after a power loss. If disk
+// is nil, it keeps the current disk with its unsynced bytes.
+func (c *crasher) restart(disk *vfs.Mem, pending []*pendingOp) {
 	kill := disk == nil
 	c.abort(c.s)
-	for _, h := range halves {
+	for _, h := range pending {
 		<-h.done
 	}
 	for _, m := range c.logs {
-		c.learn(m) // appended, perhaps kept; what was acknowledged since the image is gone
+		c.learn(m) // these batches may survive; acknowledgments after the image do not count
 		if kill {
 			m.learnAcked()
 		}
@@ -260,7 +260,7 @@ func (c *crasher) restart(disk *vfs.Mem, halves []*half) {
 	c.fs.SetCapacity(0)
 	c.note("crash; power loss: %v", !kill)
 	c.reopen()
-	for _, h := range halves {
+	for _, h := range pending {
 		c.resolve(h)
 	}
 	c.check("after the crash")
@@ -273,7 +273,7 @@ func (c *crasher) close() {
 		}
 	}
 	c.note("close")
-	c.p.off.Store(true) // there is space, or the rest would stay in the journal
+	c.p.off.Store(true) // stop injecting a full disk, so that Close can empty the journal
 	if err := c.s.Close(context.Background()); err != nil {
 		c.fatalf("%v", err)
 	}
@@ -285,7 +285,7 @@ func (c *crasher) close() {
 	c.check("after a clean close")
 }
 
-// describe tells everything that recovery finds on a disk.
+// describe dumps the files, checkpoints and journal frames that recovery would find on a disk.
 func describe(disk *vfs.Mem, o Options) string {
 	var b strings.Builder
 	disk = disk.CrashKeepingAll()

@@ -12,10 +12,9 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// BenchmarkCrossover compares, for one log and a size per cycle, the journal
-// with the direct way and with the disk's own append and fdatasync. The three
-// take turns within each round, so that what else the disk does hits all of
-// them alike; the medians of the rounds are reported in microseconds.
+// BenchmarkCrossover compares journaled writes, direct writes and a plain append with
+// fdatasync, for one log and several sizes per cycle. The three alternate within each round,
+// so that other disk activity affects them equally. It reports the medians in microseconds.
 func BenchmarkCrossover(b *testing.B) {
 	for _, size := range []int{64 << 10, 256 << 10, 512 << 10, 1 << 20, 4 << 20} {
 		b.Run(fmt.Sprint(size>>10, "KiB"), func(b *testing.B) {

@@ -10,7 +10,7 @@ import (
 	"github.com/chroniklog/chronik/storage/journal"
 )
 
-// part is what a cycle writes of one log.
+// part is the range of one log's batches that a cycle writes.
 type part struct {
 	log     *Log
 	owner   Owner
@@ -18,11 +18,11 @@ type part struct {
 	end     int64
 	bytes   int64
 	batches int
-	direct  bool // straight to the segments
+	direct  bool // written directly to the segments, bypassing the journal
 	locked  bool // the log's io is held, for a direct write
 }
 
-// enqueue puts a log into the next cycle.
+// enqueue queues a log for the next cycle.
 func (s *Store) enqueue(l *Log) {
 	s.queueMu.Lock()
 	s.queue = append(s.queue, l)
@@ -37,10 +37,9 @@ func (s *Store) wake() {
 	}
 }
 
-// commit is the committer: it runs cycles until the store is closed. There is
-// no timer: what becomes dirty while a cycle runs is the next one, which
-// starts as soon as the sync has returned.
-func (s *Store) commit() {
+// runCommitter runs commit cycles until the store is closed. There is no timer: logs that
+// become dirty during a cycle form the next one, which starts as soon as the sync has returned.
+func (s *Store) runCommitter() {
 	defer s.committer.Done()
 	for {
 		select {
@@ -51,12 +50,12 @@ func (s *Store) commit() {
 			}
 		}
 		if err := s.failure(); err != nil {
-			s.tellFailed(err)
+			s.failOwners(err)
 			return
 		}
-		// Whoever is ready to run may stage something first: the last cycle has
-		// just woken its waiters, and one cycle for all costs less than two for
-		// half of them. With nobody ready this returns at once.
+		// Yield so that the producers that the last cycle woke can stage their next batches:
+		// one cycle for all of them is cheaper than two smaller ones. This returns immediately
+		// if no goroutine is runnable.
 		runtime.Gosched()
 		s.opts.Staging.Lock()
 		s.turns.Add(1)
@@ -67,15 +66,15 @@ func (s *Store) commit() {
 			if !errors.Is(err, ErrClosed) {
 				s.fail(err)
 			}
-			s.tellFailed(firstErr(s.failure(), ErrClosed))
+			s.failOwners(firstErr(s.failure(), ErrClosed))
 			return
 		}
 	}
 }
 
-// Turns is a number that grows whenever the committer begins or ends a cycle,
-// or tries again on a full disk; busy: a cycle is under way. One that is busy
-// for long at the same number is stuck in a write, a sync, or an owner.
+// Turns returns a counter that grows whenever the committer begins or ends a cycle or
+// retries on a full disk, and whether a cycle is running. If busy stays true and n does not
+// change for a long time, the committer is stuck in a write, a sync or an Owner method.
 func (s *Store) Turns() (n uint64, busy bool) {
 	n = s.turns.Load()
 	return n, n%2 == 1
@@ -87,27 +86,26 @@ func (s *Store) hasWork() bool {
 	return len(s.queue) > 0 || len(s.ops) > 0
 }
 
-// cycle makes durable what is staged when it starts: operations first, in
-// their order, then what the owners of dirty logs append now. Small parts of
-// any number of logs go through the journal; see direct.go for large ones.
+// cycle runs one commit cycle. It applies the queued operations in order, collects the batches of the
+// dirty logs, and makes both durable. Small parts go through the journal; see direct.go for large ones.
 func (s *Store) cycle() error { return s.complete(s.gather()) }
 
-// underway is a cycle between gather and complete.
-type underway struct {
+// activeCycle is the state of a cycle between gather and complete.
+type activeCycle struct {
 	Cycle
 	ops []*op
 	err error
 }
 
-// gather collects what the cycle writes.
-func (s *Store) gather() *underway {
-	u := &underway{Cycle: Cycle{Start: s.opts.Now()}}
+// gather applies the queued operations, collects the cycle's frames and writes its direct parts.
+func (s *Store) gather() *activeCycle {
+	u := &activeCycle{Cycle: Cycle{Start: s.opts.Now()}}
 	var logs []*Log
-	if u.err = s.catchUp(); u.err != nil {
+	if u.err = s.deferredCheckpoint(); u.err != nil {
 		return u
 	}
 	logs, u.ops = s.takeQueue()
-	s.held = u.ops
+	s.cycleOps = u.ops
 	s.frames, s.parts, s.directs = s.frames[:0], s.parts[:0], 0
 	for _, o := range u.ops {
 		s.apply(o)
@@ -122,23 +120,24 @@ func (s *Store) gather() *underway {
 	return u
 }
 
-// catchUp makes the checkpoint for which Open found no space.
-func (s *Store) catchUp() error {
-	if !s.behind {
+// deferredCheckpoint writes the checkpoint that Open could not write because the disk was
+// full. It retries until there is space.
+func (s *Store) deferredCheckpoint() error {
+	if !s.needsCheckpoint {
 		return nil
 	}
-	s.starve()
-	defer s.fed()
-	for s.behind {
-		err := s.settleTorn()
+	s.beginJournalStall()
+	defer s.endJournalStall()
+	for s.needsCheckpoint {
+		err := s.syncTornLogs()
 		if err == nil {
-			err = s.ask(s.running, request{})
+			err = s.requestCheckpoint(s.running, request{})
 		}
 		if isDiskFull(err) {
 			err = s.awaitSpace(err)
 			s.turns.Add(2)
 		} else if err == nil {
-			s.behind = false
+			s.needsCheckpoint = false
 		}
 		if err != nil {
 			return err
@@ -147,16 +146,16 @@ func (s *Store) catchUp() error {
 	return nil
 }
 
-// settleTorn settles the logs for which Open found no space.
-func (s *Store) settleTorn() error {
+// syncTornLogs writes and syncs the logs in s.torn, for which Open had no disk space.
+func (s *Store) syncTornLogs() error {
 	for len(s.torn) > 0 {
 		l := s.torn[0]
 		locked := l.io.TryLock()
 		if !locked && !s.lockedForCycle(l) {
-			time.Sleep(time.Millisecond) // a reader, or the maintenance
+			time.Sleep(time.Millisecond) // a reader or a maintenance pass holds io
 			continue
 		}
-		err := l.settle()
+		err := l.flushAndSync()
 		if locked {
 			l.io.Unlock()
 		}
@@ -168,16 +167,16 @@ func (s *Store) settleTorn() error {
 	return nil
 }
 
-// lockedForCycle tells whether an operation that waits for the next cycle holds
-// the log's io: then nobody else can have it, and the committer may act for it.
+// lockedForCycle reports whether a queued operation holds the log's io lock. The lock is then held
+// until that operation's cycle ends, so the committer may write the log's files without taking it.
 func (s *Store) lockedForCycle(l *Log) bool {
 	s.queueMu.Lock()
 	defer s.queueMu.Unlock()
 	return slices.ContainsFunc(s.ops, func(o *op) bool { return o.log == l && o.unlock })
 }
 
-// complete makes it durable and tells everybody.
-func (s *Store) complete(u *underway) error {
+// complete makes a gathered cycle durable and notifies its owners and operations.
+func (s *Store) complete(u *activeCycle) error {
 	if u.err == nil {
 		u.err = s.run(&u.Cycle)
 	}
@@ -206,7 +205,7 @@ func (s *Store) run(c *Cycle) error {
 		return err
 	}
 	c.End = s.opts.Now()
-	return s.failure() // a sync failed elsewhere: vouch for nothing
+	return s.failure() // acknowledge nothing if another goroutine's sync has failed
 }
 
 func (s *Store) takeQueue() ([]*Log, []*op) {
@@ -218,9 +217,9 @@ func (s *Store) takeQueue() ([]*Log, []*op) {
 	return logs, ops
 }
 
-// take seals a log and collects what is staged in it.
+// take calls the owner's Seal and adds the log's staged batches to the cycle.
 func (s *Store) take(l *Log, c *Cycle) {
-	l.dirty.Store(false) // before Seal: what comes later is for the next cycle
+	l.dirty.Store(false) // before Seal, so that a later MarkDirty queues the log again
 	l.mu.Lock()
 	owner := l.owner
 	l.mu.Unlock()
@@ -229,7 +228,7 @@ func (s *Store) take(l *Log, c *Cycle) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.gone != nil {
+	if l.unusable != nil {
 		return
 	}
 	p := part{log: l, owner: owner, from: l.taken, end: l.end.Load(), bytes: l.staged}
@@ -247,7 +246,7 @@ func (s *Store) take(l *Log, c *Cycle) {
 	s.parts = append(s.parts, p)
 }
 
-// addData adds the frames of a log's batches from an offset on. Under its lock.
+// addData adds a data frame for each batch from offset from on, and returns their number. Under l.mu.
 func (s *Store) addData(l *Log, from int64) int {
 	q := l.tail.batches()[l.tail.from(from):]
 	for i := range q {
@@ -256,7 +255,7 @@ func (s *Store) addData(l *Log, from int64) int {
 	return len(q)
 }
 
-// addFrame gives a frame of a log the next LSN.
+// addFrame adds a frame for l to the cycle and returns the LSN that it assigned.
 func (s *Store) addFrame(l *Log, f journal.Frame) uint64 {
 	f.Topic, f.Partition, f.Incarnation = l.id.Topic, l.id.Partition, l.incarnation
 	f.LSN = s.lsn
@@ -265,16 +264,16 @@ func (s *Store) addFrame(l *Log, f journal.Frame) uint64 {
 	return f.LSN
 }
 
-// writeJournal writes the frames. A full disk is waited for: nothing is
-// acknowledged meanwhile, and reads go on.
+// writeJournal writes and syncs the cycle's frames. On a full disk it retries until there
+// is space. Meanwhile nothing is acknowledged, but reads continue.
 func (s *Store) writeJournal() error {
-	for starved := false; ; starved = true {
+	for stalled := false; ; stalled = true {
 		err := s.journal.Write(s.frames)
 		if err == nil {
 			s.journaled.Store(s.lsn)
 		}
-		if starved && err == nil {
-			s.fed()
+		if stalled && err == nil {
+			s.endJournalStall()
 		}
 		if !isDiskFull(err) {
 			return err
@@ -282,17 +281,17 @@ func (s *Store) writeJournal() error {
 		if err := firstErr(s.emptyJournal(), s.awaitSpace(err)); err != nil {
 			return err
 		}
-		s.turns.Add(2) // it waits, which is no standstill
+		s.turns.Add(2) // waiting for space does not count as being stuck; see Turns
 	}
 }
 
-// finish tells everybody that the cycle is on disk.
+// finish advances the flushed offsets and notifies the owners and operations that the cycle is durable.
 func (s *Store) finish(c *Cycle, ops []*op) {
 	s.opts.pause("between")
 	for i := range s.parts {
 		p := &s.parts[i]
 		p.log.mu.Lock()
-		if p.log.gone == nil {
+		if p.log.unusable == nil {
 			p.log.flushed.Store(p.end)
 		}
 		p.log.mu.Unlock()
@@ -303,7 +302,7 @@ func (s *Store) finish(c *Cycle, ops []*op) {
 	for _, o := range ops {
 		if o.kind == journal.Delete && o.err == nil {
 			s.drop(o.log)
-			o.log.orphan(ErrDeleted)
+			o.log.failOwner(ErrDeleted)
 		}
 		o.finish(nil)
 	}
@@ -312,34 +311,34 @@ func (s *Store) finish(c *Cycle, ops []*op) {
 	}
 }
 
-// account notes what the cycle wrote, makes room in the tails, and wakes the
-// background writer when it has something to do.
+// account updates the store's counters after a cycle, evicts old batches from the tails,
+// and wakes the background writer if it has work.
 func (s *Store) account() {
-	grown := int64(0)
-	s.evicting.Lock()
+	written := int64(0)
+	s.evictMu.Lock()
 	for i := range s.parts {
 		p := &s.parts[i]
 		if p.bytes > 0 {
 			s.cachedQueue.push(cachedRef{log: p.log, upto: p.end, cost: cost(int(p.bytes), p.batches)})
 		}
 		if p.direct {
-			grown += p.bytes
+			written += p.bytes
 		}
 	}
-	s.evicting.Unlock()
+	s.evictMu.Unlock()
 	for i := range s.frames {
-		grown += int64(s.frames[i].Size())
+		written += int64(s.frames[i].Size())
 	}
 	if len(s.frames) > 0 {
-		grown = (grown + journal.PageBytes - 1) &^ (journal.PageBytes - 1)
+		written = (written + journal.PageBytes - 1) &^ (journal.PageBytes - 1)
 	}
-	s.grown.Add(grown)
-	s.sinceSpace += grown
+	s.replayBytes.Add(written)
+	s.sinceSpaceCheck += written
 	clear(s.frames)
 	clear(s.parts)
 	s.evict()
-	if s.sinceSpace >= spaceBytes {
-		s.sinceSpace = 0
+	if s.sinceSpaceCheck >= spaceCheckBytes {
+		s.sinceSpaceCheck = 0
 		s.checkSpace()
 	}
 	if m := s.opts.Metrics.Backlog; m != nil {
@@ -350,27 +349,22 @@ func (s *Store) account() {
 	}
 }
 
-// Direct writes. A part of a cycle that is large goes straight to the log's
-// segments, which are synced in parallel with the journal; the journal gets
-// one small frame per segment, an extent, that says what was written where.
-// So the journal stays the only order of things: an extent supersedes the
-// earlier frames of its log, which were written to the segment with it, and
-// frames after it are replayed on top. That is what makes switching between
-// the two ways safe at any cycle.
+// Direct writes. A large part of a cycle is written straight to the log's segments, which are synced
+// in parallel with the journal. The journal gets one small frame per segment, an extent, with the
+// written range. So the journal still orders all changes: an extent supersedes its log's earlier
+// data frames, whose batches were written to the segment with it, and later frames are replayed on
+// top of it. A log can therefore switch between journaled and direct writes in any cycle.
 
-// maxDirect bounds the logs of one cycle that are written directly: each costs
-// a sync of its own, and more than a few of them cost more than writing the
-// bytes twice.
+// maxDirect limits the number of logs that one cycle writes directly. Each needs its own
+// sync, and more than a few syncs cost more than writing the bytes twice.
 const maxDirect = 4
 
-// wantsDirect tells whether a part is large enough to be worth a sync of its
-// own. The journal's sync is the faster one at any size, for it overwrites
-// blocks that exist where a segment grows: measured in turns on ext4
-// (BenchmarkCrossover), 1.2 to 1.3 ms against 1.6 to 1.9 ms at 512 KiB to 1 MiB.
-// But its bytes are written a second time: for seconds on end, 1 MiB per cycle
-// went at 650 MB/s through the journal and at 930 MB/s directly (690 MB/s are
-// the disk's plain append and sync), 400 KiB at 390 and 260 MB/s. So the
-// default lies between those two.
+// wantsDirect reports whether a part is large enough to justify its own sync. A journal sync
+// is faster at any size, because it overwrites existing blocks while a segment has to grow:
+// 1.2 to 1.3 ms against 1.6 to 1.9 ms for 512 KiB to 1 MiB on ext4 (BenchmarkCrossover). But
+// journaled bytes are written twice. Sustained throughput at 1 MiB per cycle was 650 MB/s
+// journaled and 930 MB/s direct (a plain append and sync reaches 690 MB/s); at 400 KiB it
+// was 390 and 260 MB/s. The default threshold lies between these sizes.
 func (s *Store) wantsDirect(p *part) bool {
 	return s.opts.DirectBytes >= 0 && p.bytes >= s.opts.DirectBytes && p.bytes > 0 && s.directs < maxDirect
 }

@@ -64,7 +64,7 @@ func FuzzCheckpoint(f *testing.F) {
 	})
 }
 
-// The entries are behind a checksum that a fuzzer doesn't get past.
+// Entries are fuzzed separately, because a fuzzer cannot get past the checkpoint's checksum.
 func FuzzCheckpointEntries(f *testing.F) {
 	c := sampleCheckpoint()
 	for i := range c.Logs {
@@ -147,7 +147,7 @@ func TestStateRoundTrip(t *testing.T) {
 	}
 }
 
-// A damaged snapshot is skipped for the one before.
+// LoadState skips a damaged snapshot and returns the previous one.
 func TestStateFallsBack(t *testing.T) {
 	k := newKit(t, Config{})
 	for i := range 3 {

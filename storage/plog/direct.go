@@ -11,13 +11,12 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// reserveStep is how far ahead disk space is preallocated for a segment that
-// is written directly: few extents, and a full disk is noticed before a write.
+// reserveStep is how much disk space is preallocated ahead of direct writes.
+// Preallocation reduces fragmentation and detects a full disk before the write.
 const reserveStep = 4 << 20
 
-// writeDirect writes the direct parts to their segments, with what the log has
-// left in the journal before, and adds their extents. A part that finds no
-// space goes through the journal.
+// writeDirect writes each direct part to its log's segments, after the log's pending journaled
+// batches, and adds the extents. A part that runs out of disk space falls back to the journal.
 func (s *Store) writeDirect() error {
 	for i := range s.parts {
 		p := &s.parts[i]
@@ -27,7 +26,7 @@ func (s *Store) writeDirect() error {
 		err := p.log.writeDirect(p)
 		if isDiskFull(err) {
 			s.noteDiskFull(err)
-			s.viaJournal(p)
+			s.fallBackToJournal(p)
 			continue
 		}
 		if err != nil {
@@ -38,9 +37,9 @@ func (s *Store) writeDirect() error {
 	return nil
 }
 
-// writeDirect writes a part, or nothing of it.
+// writeDirect writes a part to the segments. If the disk is full, it undoes the partial write.
 func (l *Log) writeDirect(p *part) error {
-	err := l.flush(p.from, 0) // the journal has it
+	err := l.flush(p.from, 0) // first the batches that are already journaled
 	var last *segment.Segment
 	l.mu.Lock()
 	n := len(l.segs)
@@ -49,34 +48,33 @@ func (l *Log) writeDirect(p *part) error {
 	}
 	l.mu.Unlock()
 	if err == nil && last != nil && !last.Sealed {
-		err = l.unlessGone(l.ready(last))
+		err = l.unlessDeleted(l.ensureIndex(last))
 	}
 	if err == nil {
-		err = l.unlessGone(l.eraseStale(last))
+		err = l.unlessDeleted(l.eraseStale(last))
 	}
 	if err != nil {
 		return err
 	}
-	var was segment.Segment
+	var saved segment.Segment
 	if last != nil {
 		l.mu.Lock()
-		was = *last
+		saved = *last
 		l.mu.Unlock()
 	}
 	if err = l.flush(p.end, reserveStep); isDiskFull(err) {
-		l.takeBack(n, last, was)
+		l.undoDirect(n, last, saved)
 	}
 	return err
 }
 
-// takeBack undoes what a direct write has done before it found no space: its
-// batches are still to be written, for they go through the journal now, and
-// segments must not be ahead of that. n is how many segments there were, and
-// was what the last one was.
-func (l *Log) takeBack(n int, last *segment.Segment, was segment.Segment) {
+// undoDirect rolls back a direct write that ran out of space. Its batches now go through
+// the journal, and the segments must not be ahead of the journal. n is the number of
+// segments before the write, and saved is the state of the last one at that time.
+func (l *Log) undoDirect(n int, last *segment.Segment, saved segment.Segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.gone != nil {
+	if l.unusable != nil {
 		return
 	}
 	for _, seg := range l.segs[n:] {
@@ -84,14 +82,14 @@ func (l *Log) takeBack(n int, last *segment.Segment, was segment.Segment) {
 	}
 	l.segs = slices.Delete(l.segs, n, len(l.segs))
 	if last != nil {
-		was.Index.Rest = slices.Clip(was.Index.Rest) // readers may have what came after
-		last.End, last.Index, last.Sealed, last.FirstLSN = was.End, was.Index, was.Sealed, was.FirstLSN
+		saved.Index.Rest = slices.Clip(saved.Index.Rest) // readers may hold the longer slice, so append must copy
+		last.End, last.Index, last.Sealed, last.FirstLSN = saved.End, saved.Index, saved.Sealed, saved.FirstLSN
 	}
 	l.recount()
 }
 
-// viaJournal gives up writing a part directly.
-func (s *Store) viaJournal(p *part) {
+// fallBackToJournal turns a direct part into a journaled one and releases the log's io lock.
+func (s *Store) fallBackToJournal(p *part) {
 	p.log.mu.Lock()
 	s.addData(p.log, p.from)
 	p.log.direct = false
@@ -101,8 +99,7 @@ func (s *Store) viaJournal(p *part) {
 	p.log.io.Unlock()
 }
 
-// addExtents adds a frame for each segment of a log of which recovery doesn't
-// know all that it holds.
+// addExtents adds an extent frame for each segment with data that no checkpoint or extent covers yet.
 func (s *Store) addExtents(l *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -115,13 +112,13 @@ func (s *Store) addExtents(l *Log) {
 			From: seg.Known, To: seg.End, Sealed: seg.Sealed, Index: seg.Index.Name,
 		}
 		lsn := s.addFrame(l, journal.Frame{Kind: journal.Extent, Payload: x.encode()})
-		if l.inflight == 0 {
-			l.inflight = lsn
+		if l.directLSN == 0 {
+			l.directLSN = lsn
 		}
 	}
 }
 
-// persist writes the journal and syncs the direct parts' segments, at once.
+// persist writes the journal and, concurrently, syncs the segments of the direct parts.
 func (s *Store) persist() error {
 	if s.directs == 0 {
 		return s.writeJournal()
@@ -136,7 +133,7 @@ func (s *Store) persist() error {
 	err := s.writeJournal()
 	wg.Wait()
 	for i := range s.parts {
-		// The simulator gets the order in which an extent is durable before its data.
+		// Under simulation, use the riskier order: the extent is durable before its data.
 		if p := &s.parts[i]; p.direct && s.opts.Manual {
 			errs[i] = p.log.syncSegs()
 		}
@@ -144,13 +141,13 @@ func (s *Store) persist() error {
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return err
 	}
-	s.known()
+	s.markExtentsKnown()
 	s.opts.pause("between")
 	s.releaseParts()
 	return nil
 }
 
-// releaseParts ends the direct writes.
+// releaseParts ends the cycle's direct writes and releases their logs' io locks.
 func (s *Store) releaseParts() {
 	for i := range s.parts {
 		p := &s.parts[i]
@@ -159,14 +156,14 @@ func (s *Store) releaseParts() {
 		}
 		p.locked = false
 		p.log.mu.Lock()
-		p.log.inflight, p.log.direct = 0, false
+		p.log.directLSN, p.log.direct = 0, false
 		p.log.mu.Unlock()
 		p.log.io.Unlock()
 	}
 }
 
-// known notes that the extents of the direct parts are durable.
-func (s *Store) known() {
+// markExtentsKnown advances the Known marks of the direct parts' segments, once their extents are durable.
+func (s *Store) markExtentsKnown() {
 	for i := range s.parts {
 		if p := &s.parts[i]; p.direct {
 			p.log.mu.Lock()
@@ -178,9 +175,9 @@ func (s *Store) known() {
 	}
 }
 
-// extent is the payload of a frame: offsets that were written to a segment.
+// extent is the payload of a journal frame that records a range written directly to a segment.
 type extent struct {
-	Number   uint64 // of the segment's file
+	Number   uint64 // file number of the segment
 	Base     int64
 	Created  int64
 	From, To segment.Mark
@@ -206,8 +203,7 @@ func (x *extent) encode() []byte {
 	return binary.LittleEndian.AppendUint32(b, 0) // reserved
 }
 
-// decodeExtent reads what encode made; the index's name stays open, its number
-// is returned.
+// decodeExtent is the inverse of encode. It leaves x.Index empty and returns the index's file number.
 func decodeExtent(b []byte) (x extent, index uint64, err error) {
 	if len(b) != extentBytes {
 		return x, 0, fmt.Errorf("extent of %d bytes, expected %d", len(b), extentBytes)

@@ -11,12 +11,13 @@
 // # The commit cycle
 //
 // One goroutine, the committer, runs cycles back to back while there is data to
-// write. It asks the owners of dirty logs to append, collects their batches, makes
-// them durable and notifies the owners. There is no timer: data that arrives during
-// a sync forms the next cycle. Small writes of any number of logs go through the
-// shared journal, with one write and one sync. A large write goes directly to the
-// log's segments and leaves an extent in the journal (direct.go). Truncations,
-// trims, resets and deletions are journal frames too.
+// write. It calls the owners of dirty logs to append, collects their batches, makes
+// them durable and notifies the owners. There is no timer: data that arrives during a
+// sync forms the next cycle. Small writes of any number of logs go through the shared
+// journal, with one write and one sync. Each journal entry is a frame with a log
+// sequence number (LSN). A large write goes directly to the log's segments and leaves
+// only an extent, a frame with the written range (direct.go). Truncations, trims,
+// resets and deletions are journal frames too.
 //
 // # Background work
 //
@@ -32,8 +33,8 @@
 //
 //   - Durable bytes are never overwritten: a truncation seals the segment that it
 //     cuts. A frame can therefore be replayed any number of times.
-//   - Discarded bytes never return. Those behind the end of a segment are durably
-//     erased before an extent covers their place (stale.go).
+//   - Discarded bytes never reappear. Those past the end of a segment are durably
+//     erased before an extent covers their position (stale.go).
 //   - Files have unique numbers, so no name is used twice.
 //   - A log's recovery LSN is exact. Frames below it are in the durable segments.
 //     Later frames are not, except those whose replay changes nothing.

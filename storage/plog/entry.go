@@ -8,7 +8,7 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// The entries of a checkpoint, as varints; see FORMAT.md.
+// This file encodes and decodes the entries of a checkpoint; see FORMAT.md.
 
 const (
 	flagSealed     = 1
@@ -81,7 +81,7 @@ func readLogEntry(d *binread.Reader, version uint32) (e logEntry) {
 	for _, v := range []*int64{&e.Start, &e.Empty, &e.HW, &e.Cleaned} {
 		*v = d.Varint()
 	}
-	e.Purged = e.Cleaned // what an older version implies: nothing above was compacted
+	e.Purged = e.Cleaned // older versions do not store it; nothing above Cleaned was compacted
 	if version >= purgedVersion {
 		e.Purged = d.Varint()
 	}

@@ -6,20 +6,19 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// epochStart says at which offset the batches of a leader epoch begin.
+// epochStart is a leader epoch and the offset of its first batch.
 type epochStart struct {
 	epoch int32
 	start int64
 }
 
-// epochs is the history of leader epochs of a log, oldest first; epochs and
-// starts both ascend (KIP-101). Guarded by the log's lock.
+// epochs is a log's leader epoch history (KIP-101), ascending by both epoch and offset. Guarded by Log.mu.
 type epochs []epochStart
 
-// maxEpochs bounds the history. Beyond it the oldest epochs count as one.
+// maxEpochs limits the length of the history. At the limit, the two oldest epochs are merged.
 const maxEpochs = 1 << 16
 
-// add notes a batch of an epoch at start.
+// add records that epoch begins at start, unless the history already has that epoch or a later one.
 func (e *epochs) add(epoch int32, start int64) {
 	if n := len(*e); n > 0 && (*e)[n-1].epoch >= epoch {
 		return
@@ -30,13 +29,13 @@ func (e *epochs) add(epoch int32, start int64) {
 	*e = append(*e, epochStart{epoch, start})
 }
 
-// cut forgets what began at or after end.
+// cut drops the epochs that begin at or after end.
 func (e *epochs) cut(end int64) {
 	n := sort.Search(len(*e), func(i int) bool { return (*e)[i].start >= end })
 	*e = (*e)[:n]
 }
 
-// trim forgets the epochs that ended at or below start.
+// trim drops the epochs that end at or below start.
 func (e *epochs) trim(start int64) {
 	n := 0
 	for n+1 < len(*e) && (*e)[n+1].start <= start {
@@ -48,8 +47,7 @@ func (e *epochs) trim(start int64) {
 	}
 }
 
-// at is the epoch of the batch that holds an offset of the log, -1 if there is
-// none.
+// at returns the epoch that contains offset, or -1 if there is none.
 func (e epochs) at(offset int64) int32 {
 	i := sort.Search(len(e), func(i int) bool { return e[i].start > offset })
 	if i == 0 {
@@ -58,9 +56,8 @@ func (e epochs) at(offset int64) int32 {
 	return e[i-1].epoch
 }
 
-// hole makes batches without records that span the offsets from … to-1: one for
-// each epoch, as many as fit in maxBytes, but at least one if there are such
-// offsets.
+// hole returns empty batches that span the offsets [from, to), one for each epoch. It
+// returns as many as fit in maxBytes, but at least one unless the range is empty.
 func (e epochs) hole(from, to int64, maxBytes int) (b []byte) {
 	for from < to && (b == nil || len(b)+record.HeaderLen <= maxBytes) {
 		i := sort.Search(len(e), func(i int) bool { return e[i].start > from })
@@ -74,8 +71,7 @@ func (e epochs) hole(from, to int64, maxBytes int) (b []byte) {
 	return b
 }
 
-// end finds the last epoch that is not above the one asked for, and where it
-// ended; see Log.EpochEnd.
+// end implements Log.EpochEnd for a log with the offsets [start, logEnd).
 func (e epochs) end(epoch int32, start, logEnd int64) (int32, int64) {
 	n := len(e)
 	switch {

@@ -5,37 +5,37 @@ import (
 	"fmt"
 )
 
-// The conditions that this package reports.
+// The sentinel errors of this package.
 var (
-	// ErrCorrupt: something that was durable once can't be read any more. The
-	// text names the log and the file. Nothing was deleted.
+	// ErrCorrupt means that data that was durable is no longer readable. The error's text
+	// names the log and the file. Nothing was deleted.
 	ErrCorrupt = errors.New("log is corrupt")
-	// ErrTrimmed: the offset is below the log's start.
+	// ErrTrimmed means that the offset is below the log's start.
 	ErrTrimmed = errors.New("offset was trimmed")
-	// ErrBeyondEnd: the offset is above the log's end.
+	// ErrBeyondEnd means that the offset is above the log's end.
 	ErrBeyondEnd = errors.New("offset is beyond the end of the log")
-	// ErrUnknownLog: the store has no log of that ID.
+	// ErrUnknownLog means that the store has no log with that ID.
 	ErrUnknownLog = errors.New("unknown log")
-	// ErrDeleted: the log was deleted, or replaced by a newer incarnation.
+	// ErrDeleted means that the log was deleted, or replaced by a newer incarnation.
 	ErrDeleted = errors.New("log is deleted")
-	// ErrStaleIncarnation: the store has a newer incarnation of the log.
+	// ErrStaleIncarnation means that the store has a newer incarnation of the log.
 	ErrStaleIncarnation = errors.New("stale incarnation of the log")
-	// ErrDiskFull: the disk's free space has reached the reserve. Appends are
-	// refused, reads go on; it ends when space returns. Retryable.
+	// ErrDiskFull means that the free disk space has dropped to the reserve. Appends are
+	// rejected until space is freed, but reads continue. It is retryable.
 	ErrDiskFull = errors.New("disk is full")
-	// ErrBacklog: the bytes not yet in segments stayed at their cap while the
-	// caller waited. Retryable.
+	// ErrBacklog means that Reserve timed out with Options.MaxUnwritten bytes still waiting
+	// to be written to segments. It is retryable.
 	ErrBacklog = errors.New("too much data is waiting to be written to segments")
-	// ErrClosed: the store is closed.
+	// ErrClosed means that the store is closed.
 	ErrClosed = errors.New("store is closed")
-	// ErrFailed: a write or sync failed; what the disk holds is unknown, and
-	// the process must end. Options.Fatal was called with the cause.
+	// ErrFailed means that a write or sync failed. The disk's contents are unknown, so the
+	// process must exit. Options.Fatal was called with the cause.
 	ErrFailed = errors.New("storage has failed")
-	// ErrFormat: the data directory is of another format version, or none.
+	// ErrFormat means that the directory's FORMAT file is missing, invalid or of another version.
 	ErrFormat = errors.New("data directory has an unknown format")
 )
 
-// corrupt names a log and a file.
+// corrupt returns an ErrCorrupt that names the log and the file.
 func corrupt(id ID, file string, format string, args ...any) error {
 	return fmt.Errorf("%w: log %s, %s: %s", ErrCorrupt, id, file, fmt.Sprintf(format, args...))
 }

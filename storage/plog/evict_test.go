@@ -7,7 +7,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// budget is what the tails of these tests may hold.
+// budget is Options.TailBytes in these tests.
 const budget = 64 << 10
 
 // newEvictKit has a store that writes to segments at checkpoints only.
@@ -18,7 +18,7 @@ func newEvictKit(t *testing.T) *kit {
 	})
 }
 
-// quiet makes a log that has one record in the journal, and none in a segment.
+// quiet creates a log that has one record in the journal, and none in a segment.
 func quiet(t *testing.T, k *kit, n byte) *Log {
 	t.Helper()
 	l := createLog(t, k.s, testID(n), Config{})
@@ -28,8 +28,7 @@ func quiet(t *testing.T, k *kit, n byte) *Log {
 	return l
 }
 
-// fill appends so much to the kit's log that the budget is exceeded many times
-// over, and has it all written to segments, by the log alone.
+// fill appends many times the budget to the kit's log, and writes only that log to segments.
 func fill(t *testing.T, k *kit) {
 	t.Helper()
 	for range 40 {
@@ -43,14 +42,13 @@ func fill(t *testing.T, k *kit) {
 
 func expectWithinBudget(t *testing.T, k *kit) {
 	t.Helper()
-	// The last batches are younger than any eviction.
-	if n := k.s.cached.Load(); n > budget+16<<10 {
+	// The last batches were appended after the last eviction.
+	if n := k.s.tailCost.Load(); n > budget+16<<10 {
 		t.Errorf("tails hold %d bytes, and may %d", n, budget)
 	}
 }
 
-// A deleted log's memory is nobody's, and must not keep the others' from being
-// let go of.
+// A deleted log must not block the eviction of other logs' batches.
 func TestDeletedLogHoldsNoMemory(t *testing.T) {
 	k := newEvictKit(t)
 	l := quiet(t, k, 2)
@@ -61,8 +59,7 @@ func TestDeletedLogHoldsNoMemory(t *testing.T) {
 	expectWithinBudget(t, k)
 }
 
-// The bytes of a quiet log are pinned until they are in a segment, but those
-// that came after them are not.
+// The bytes of a quiet log are pinned until they are in a segment, but newer bytes of other logs are not.
 func TestQuietLogHoldsOnlyItsOwnMemory(t *testing.T) {
 	k := newEvictKit(t)
 	logs := make([]*Log, 0, 2*maxPinned)
@@ -78,7 +75,7 @@ func TestQuietLogHoldsOnlyItsOwnMemory(t *testing.T) {
 	}
 }
 
-// What trims and deletions have taken out of the tails leaves nothing behind.
+// Trims and deletions do not leak refs in the eviction queue.
 func TestEvictionQueueStaysSmall(t *testing.T) {
 	k := newEvictKit(t)
 	for i := range 400 {
@@ -87,15 +84,15 @@ func TestEvictionQueueStaysSmall(t *testing.T) {
 		f.add(record.Record{Value: make([]byte, 1<<10)})
 		f.wait(t, 1)
 		if i%2 == 0 {
-			k.add(rec(k.ms(), "k", "x")) // others are in between
+			k.add(rec(k.ms(), "k", "x")) // interleave another log's refs
 		}
 		if err := k.s.Delete(context.Background(), l.ID()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	k.add(rec(k.ms(), "k", "the cycle that accounts"))
-	k.s.evicting.Lock()
-	defer k.s.evicting.Unlock()
+	k.s.evictMu.Lock()
+	defer k.s.evictMu.Unlock()
 	if refs := len(k.s.cachedQueue.q) - k.s.cachedQueue.head; k.s.cachedQueue.cost > 2*budget || refs > 300 {
 		t.Errorf("%d refs tell of %d bytes, where tails may hold %d", refs, k.s.cachedQueue.cost, budget)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// faulty is a store on a disk that can be broken.
+// faulty is a store on a disk with fault injection.
 type faulty struct {
 	*kit
 	ft     *vfs.Fault
@@ -41,7 +41,7 @@ func newFaulty(t *testing.T, change func(*Options)) *faulty {
 	return x
 }
 
-// awaitFailure waits until the owner is told of a failure.
+// awaitFailure waits for the call of Failed and returns its error.
 func (f *feeder) awaitFailure(t *testing.T) error {
 	t.Helper()
 	deadline := time.After(10 * time.Second)
@@ -60,9 +60,8 @@ func (f *feeder) awaitFailure(t *testing.T) error {
 	}
 }
 
-// A failed sync, wherever it is, ends the store: once, for everybody, and
-// nothing is acknowledged after it. The want of space is no excuse: the next sync
-// might write nothing and succeed.
+// Any failed sync fails the whole store, once, and nothing is acknowledged after it. This includes
+// a sync that fails on a full disk, because the next sync might succeed without writing anything.
 func TestSyncErrorIsFatal(t *testing.T) {
 	for _, cause := range []error{syscall.EIO, syscall.ENOSPC, syscall.EDQUOT} {
 		t.Run(cause.Error(), func(t *testing.T) { syncErrorIsFatal(t, cause) })
@@ -101,7 +100,7 @@ func syncErrorIsFatal(t *testing.T, cause error) {
 					t.Fatalf("the owner was told %v", err)
 				}
 			}
-			x.ft.Clear() // the disk works again, but nobody may believe it
+			x.ft.Clear() // the disk works again, but the store must stay failed
 			flushed := x.l.FlushedOffset()
 			x.l.MarkDirty()
 			if err := x.l.Trim(context.Background(), 0); !errors.Is(err, ErrFailed) {
@@ -128,8 +127,8 @@ func syncErrorIsFatal(t *testing.T, cause error) {
 	}
 }
 
-// No space for segments is no failure: the journal has the bytes, and the
-// writer goes on when there is space again.
+// Running out of space for segments does not fail the store: the journal has the data,
+// and the background writer resumes when there is space again.
 func TestNoSpaceForSegments(t *testing.T) {
 	for _, direct := range []int64{-1, 1} {
 		t.Run(fmt.Sprint("direct=", direct), func(t *testing.T) {
@@ -152,7 +151,7 @@ func TestNoSpaceForSegments(t *testing.T) {
 			}
 			sameBatches(t, "while full", readAll(t, x.l), x.f.model)
 			x.ft.Clear()
-			x.ck.pass(time.Second) // look again
+			x.ck.pass(time.Second) // so that DiskFull checks the space again
 			if x.s.DiskFull() {
 				t.Fatal("the disk is still said to be full")
 			}
@@ -172,8 +171,8 @@ func TestNoSpaceForSegments(t *testing.T) {
 	}
 }
 
-// A small disk fills up: appends are refused before it is full, reads go on,
-// and when space returns appends are taken again.
+// As a small disk fills up, appends are rejected before it is full, and reads continue.
+// Appends are accepted again when space is freed.
 func TestReserve(t *testing.T) {
 	fs := vfs.NewMem()
 	o := testOptions(t, fs)
@@ -213,7 +212,7 @@ func TestReserve(t *testing.T) {
 	}
 }
 
-// The journal finds no space for another file: the cycle waits, and goes on.
+// Without space for another journal file, the cycle waits and then resumes.
 func TestNoSpaceForTheJournal(t *testing.T) {
 	x := newFaulty(t, func(o *Options) { o.DirectBytes = -1; o.CheckpointBytes = 1 << 40; o.WriteBehindBytes = 1 << 40 })
 	rule := x.ft.Add(vfs.Rule{Op: vfs.OpCreate, Glob: "journal/*", Err: syscall.ENOSPC})
@@ -317,7 +316,7 @@ func TestCorruptionBelowTheRecoveryPoint(t *testing.T) {
 				t.Fatalf("something was removed:\n%s\n%s", before, after)
 			}
 
-			// With somebody to tell, the other log opens.
+			// With OnCorrupt set, Open succeeds and the other log is usable.
 			var told []ID
 			o.OnCorrupt = func(id ID, _ error) { told = append(told, id) }
 			s := openStore(t, o)
@@ -335,7 +334,7 @@ func TestCorruptionBelowTheRecoveryPoint(t *testing.T) {
 			if _, err := s.Create(testID(1), Config{}, 1); !errors.Is(err, ErrCorrupt) {
 				t.Fatalf("after a restart: %v", err)
 			}
-			// A new incarnation starts empty; the old files are put away.
+			// A new incarnation starts empty, and the old files are quarantined.
 			l, err := s.Create(testID(1), Config{}, 2)
 			if err != nil || l.EndOffset() != 0 {
 				t.Fatalf("%v, %v", l, err)
@@ -363,8 +362,7 @@ func TestCorruptionBelowTheRecoveryPoint(t *testing.T) {
 	}
 }
 
-// A flipped bit in a durable batch is found by who reads it, and no other
-// batch suffers.
+// Reading a durable batch with a flipped bit fails, and the other batches stay readable.
 func TestFlippedBitInASegment(t *testing.T) {
 	o, _ := damage(t, func(fs *vfs.Mem, names []string) { _ = fs.FlipBit(names[0], 1500) })
 	told := 0
@@ -390,7 +388,7 @@ func TestFlippedBitInASegment(t *testing.T) {
 	}
 }
 
-// The index is no more than a help.
+// A damaged index loses no data.
 func TestDamagedIndex(t *testing.T) {
 	for _, how := range []string{"missing", "flipped", "zero"} {
 		t.Run(how, func(t *testing.T) {
@@ -490,7 +488,7 @@ func TestFormatFile(t *testing.T) {
 	}
 }
 
-// Either copy of the checkpoint is enough; without both nothing is done.
+// Either copy of the checkpoint is enough. If both are damaged, Open fails.
 func TestCheckpointCopies(t *testing.T) {
 	for i := range 2 {
 		o, fs := damage(t, func(fs *vfs.Mem, _ []string) { _ = fs.FlipBit(fmt.Sprint("data/checkpoint.", i), 40) })

@@ -7,44 +7,43 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// flushers is how many logs are written and synced at a time: on many small
-// files a few syncs at once share the file system's own commits.
+// flushers is the number of logs that are written and synced concurrently. Concurrent
+// syncs of small files share the file system's journal commits.
 const flushers = 8
 
-// behindBytes is what a log must have waiting for the background writer to
-// write it between two checkpoints: a file costs the same for less.
-const behindBytes = 32 << 10
+// minWriteBehind is the number of pending bytes from which writeBehind writes a log. A
+// smaller write would cost about as much.
+const minWriteBehind = 32 << 10
 
-// writeBehind writes what waits to segments, without a sync: of the logs where
-// that is much, and of all of them if little remains until producers have to
-// wait.
+// writeBehind writes pending batches to segments, without a sync. It skips logs with few pending bytes,
+// unless the backlog has reached half of Options.MaxUnwritten, the limit at which producers block.
 func (s *Store) writeBehind() error {
-	least := int64(behindBytes)
-	if s.unwritten.Load() >= s.opts.MaxUnwritten/2 || s.opts.WriteBehindBytes < behindBytes {
-		least = 1
+	minBytes := int64(minWriteBehind)
+	if s.unwritten.Load() >= s.opts.MaxUnwritten/2 || s.opts.WriteBehindBytes < minWriteBehind {
+		minBytes = 1
 	}
-	err := s.each(func(l *Log) error { return l.writeBack(least) })
-	s.nextBehind.Store(s.unwritten.Load() + s.opts.WriteBehindBytes/4)
+	err := s.eachLog(func(l *Log) error { return l.writeBack(minBytes) })
+	s.nextWriteBehind.Store(s.unwritten.Load() + s.opts.WriteBehindBytes/4)
 	return err
 }
 
-// isBehind tells whether there is enough to write behind; what the last look
-// has left, because it was little for each log, doesn't count again.
-func (s *Store) isBehind() bool {
-	return s.unwritten.Load() >= max(s.opts.WriteBehindBytes, s.nextBehind.Load())
+// needsWriteBehind reports whether enough bytes are pending to run writeBehind. The bytes
+// that its last run skipped do not trigger another run by themselves.
+func (s *Store) needsWriteBehind() bool {
+	return s.unwritten.Load() >= max(s.opts.WriteBehindBytes, s.nextWriteBehind.Load())
 }
 
-// writeBack writes what is journaled of a log, if that is at least so many
-// bytes. A log whose files are locked until the cycle ends is left out while that
-// cycle waits for the space that this writing is to free.
-func (l *Log) writeBack(least int64) error {
+// writeBack writes the log's journaled batches to segments if at least minBytes are pending.
+// It skips a locked log while the committer waits for journal space: the lock may be held
+// until the cycle ends, and the cycle needs the space that the background writer frees.
+func (l *Log) writeBack(minBytes int64) error {
 	l.mu.Lock()
-	idle := l.gone != nil || l.pending < least
+	idle := l.unusable != nil || l.pending < minBytes
 	l.mu.Unlock()
 	if idle {
 		return nil
 	}
-	if !l.io.LockUnless(l.s.starving()) {
+	if !l.io.LockUnless(l.s.journalStall()) {
 		return nil
 	}
 	defer l.io.Unlock()
@@ -53,28 +52,27 @@ func (l *Log) writeBack(least int64) error {
 	return err
 }
 
-// defaultTreeFiles is from how many files on one sync of everything on the disk
-// is better than one for each. Measured on ext4, with 10,000 small files: 0.2 to
-// 0.8 s against 0.8 to 1.9 s, and the journal's own syncs wait less meanwhile.
+// defaultTreeFiles is the number of files from which one sync of the whole file system
+// beats one sync per file. For 10,000 small files on ext4 it took 0.2 to 0.8 s against
+// 0.8 to 1.9 s, and delayed the journal's syncs less.
 const defaultTreeFiles = 128
 
-// flushAll writes everything that is journaled to segments, and makes it
-// durable there.
+// flushAll writes all journaled batches to segments and syncs them.
 func (s *Store) flushAll() error {
-	if err := s.each(func(l *Log) error { return l.writeBack(1) }); err != nil {
+	if err := s.eachLog(func(l *Log) error { return l.writeBack(1) }); err != nil {
 		return err
 	}
-	s.nextBehind.Store(0)
+	s.nextWriteBehind.Store(0)
 	var todo []unsynced
 	files := 0
-	for _, l := range s.snapshot() {
+	for _, l := range s.allLogs() {
 		if u := l.unsyncedMarks(); len(u.segs) > 0 {
 			todo = append(todo, u)
 			files += len(u.segs)
 		}
 	}
 	if s.tree != nil && files >= s.opts.treeFiles && !s.opts.NoSync {
-		if err := s.orEnd(s.segFiles.SyncAll()); err != nil {
+		if err := s.failOnSyncError(s.segFiles.SyncAll()); err != nil {
 			return err
 		}
 	} else if err := s.parallel(len(todo), func(i int) error { return todo[i].sync() }); err != nil {
@@ -82,7 +80,7 @@ func (s *Store) flushAll() error {
 	}
 	var named [shards]bool
 	for i := range todo {
-		if shard := shardOf(todo[i].log.id); todo[i].unnamed && !named[shard] {
+		if shard := shardOf(todo[i].log.id); todo[i].needsDirSync && !named[shard] {
 			if err := s.syncDir(shard); err != nil {
 				return err
 			}
@@ -96,27 +94,27 @@ func (s *Store) flushAll() error {
 	return nil
 }
 
-// unsynced is what a log had written and not synced at some moment.
+// unsynced is a point-in-time list of a log's segments that have unsynced data.
 type unsynced struct {
-	log     *Log
-	gen     uint64
-	segs    []*segment.Segment
-	copies  []segment.Segment // as they were
-	unnamed bool              // some file's name is not durable
+	log          *Log
+	gen          uint64
+	segs         []*segment.Segment
+	copies       []segment.Segment // the state of segs when the list was taken
+	needsDirSync bool              // a file's directory entry is not durable yet
 }
 
 func (l *Log) unsyncedMarks() unsynced {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	u := unsynced{log: l, gen: l.gen}
-	// A direct write ends with a sync of its own, and may be taken back before.
-	if l.gone != nil || l.direct {
+	// Skip a log during a direct write, which syncs the segments itself and may still be undone.
+	if l.unusable != nil || l.direct {
 		return u
 	}
 	for _, seg := range l.unsyncedSegs() {
 		u.segs = append(u.segs, seg)
 		u.copies = append(u.copies, *seg)
-		u.unnamed = u.unnamed || !seg.Named
+		u.needsDirSync = u.needsDirSync || !seg.Named
 	}
 	return u
 }
@@ -125,20 +123,19 @@ func (l *Log) unsyncedMarks() unsynced {
 func (u *unsynced) sync() error {
 	for i := range u.copies {
 		if err := u.log.s.syncSeg(&u.copies[i]); err != nil {
-			return u.log.unlessGone(err)
+			return u.log.unlessDeleted(err)
 		}
 	}
 	return nil
 }
 
-// publish notes that it is durable: of the segments that have not changed
-// since, for of the others the log can't tell any more. They are unsynced
-// until the next time.
+// publish marks the segments as synced. A segment that has changed since the list was
+// taken stays unsynced until the next flushAll.
 func (u *unsynced) publish() {
 	l := u.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.gone != nil || l.gen != u.gen || l.direct {
+	if l.unusable != nil || l.gen != u.gen || l.direct {
 		return
 	}
 	for i, seg := range u.segs {
@@ -149,13 +146,13 @@ func (u *unsynced) publish() {
 	}
 }
 
-// each calls do for every log, several at a time, until one fails.
-func (s *Store) each(do func(*Log) error) error {
-	logs := s.snapshot()
+// eachLog calls do for every log, several at a time, until a call fails.
+func (s *Store) eachLog(do func(*Log) error) error {
+	logs := s.allLogs()
 	return s.parallel(len(logs), func(i int) error { return do(logs[i]) })
 }
 
-// parallel calls do for 0 to n-1, several at a time, until one fails.
+// parallel calls do for 0 to n-1, several at a time, until a call fails.
 func (s *Store) parallel(n int, do func(int) error) error {
 	var (
 		wg   sync.WaitGroup

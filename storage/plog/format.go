@@ -17,8 +17,8 @@ import (
 // formatVersion is the version of the data directory as a whole.
 const formatVersion = 1
 
-// formatText is the content of the file FORMAT. It is written last when a
-// directory is set up: its presence says that the rest is there.
+// formatText returns the content of the FORMAT file. The file is written last during
+// initialization, so its presence means that the directory is complete.
 func formatText(id [16]byte) string {
 	text := fmt.Sprintf("chronik storage %d\nid %s\n", formatVersion, hex.EncodeToString(id[:]))
 	return text + fmt.Sprintf("crc %08x\n", crc32.Checksum([]byte(text), castagnoli))
@@ -27,7 +27,7 @@ func formatText(id [16]byte) string {
 // castagnoli is never written after its initialization.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// parseFormat reads what formatText wrote.
+// parseFormat is the inverse of formatText.
 func parseFormat(text string) (id [16]byte, err error) {
 	var version int
 	var hexID string
@@ -51,12 +51,12 @@ func parseFormat(text string) (id [16]byte, err error) {
 	return id, nil
 }
 
-// format reads the format file, or sets a new directory up.
-func (s *Store) format() error {
+// loadFormat reads the FORMAT file, or initializes the directory if there is none.
+func (s *Store) loadFormat() error {
 	name := path.Join(s.opts.Dir, "FORMAT")
 	text, err := readFile(s.opts.FS, name, 4096)
 	if errors.Is(err, fs.ErrNotExist) {
-		return s.setUp(name)
+		return s.initDir(name)
 	}
 	if err != nil {
 		return err
@@ -67,10 +67,10 @@ func (s *Store) format() error {
 	return nil
 }
 
-// setUp makes a new data directory.
-func (s *Store) setUp(name string) error {
+// initDir initializes a new data directory.
+func (s *Store) initDir(name string) error {
 	fsys, dir := s.opts.FS, s.opts.Dir
-	for n := range shards { // there is a file FORMAT before any log has one
+	for n := range shards { // FORMAT is written before any log file, so the shards must be empty
 		infos, err := fsys.ReadDir(s.shard(n))
 		if err == nil && len(infos) > 0 {
 			return fmt.Errorf("%w: %s is missing, but %s is not empty", ErrFormat, name, s.shard(n))
@@ -121,8 +121,7 @@ func readFile(fsys vfs.FS, name string, limit int64) ([]byte, error) {
 	return b, nil
 }
 
-// writeFile writes a file in one step: it is there whole, and durably, or not
-// at all.
+// writeFile writes a file atomically and durably, through a temporary file.
 func (s *Store) writeFile(name string, b []byte) error {
 	fsys := s.opts.FS
 	tmp := name + ".tmp"
@@ -142,7 +141,7 @@ func (s *Store) writeFile(name string, b []byte) error {
 	if err := fsys.Rename(tmp, name); err != nil {
 		return err
 	}
-	return s.orEnd(vfs.SyncFailed(path.Dir(name), fsys.SyncDir(path.Dir(name))))
+	return s.failOnSyncError(vfs.SyncFailed(path.Dir(name), fsys.SyncDir(path.Dir(name))))
 }
 
 // sync makes a file durable.
@@ -150,12 +149,12 @@ func (s *Store) sync(f vfs.File, name string) error {
 	if s.opts.NoSync {
 		return nil
 	}
-	return s.orEnd(vfs.SyncFailed(name, f.Sync()))
+	return s.failOnSyncError(vfs.SyncFailed(name, f.Sync()))
 }
 
-// orEnd ends the store if err says that a sync failed, whoever asked for it and
-// whatever the reason: another one might succeed without a write.
-func (s *Store) orEnd(err error) error {
+// failOnSyncError fails the store if err is a sync error, and returns err. A failed sync
+// is never retried, because the retry could succeed without writing the data.
+func (s *Store) failOnSyncError(err error) error {
 	var failed *vfs.SyncError
 	if s.running != nil && errors.As(err, &failed) {
 		s.fail(err)

@@ -13,10 +13,9 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// What happens on a full disk. See TestNoSpaceForSegments and the others beside
-// it for what is refused.
+// This file tests recovery and progress on a full disk. The tests of rejected appends are in fault_test.go.
 
-// stage gives the feeder batches for one cycle, without beginning it.
+// stage queues batches for one cycle, without starting it.
 func (f *feeder) stage(batches, size int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -25,11 +24,10 @@ func (f *feeder) stage(batches, size int) {
 	}
 }
 
-// A node restarts on a disk that others have filled up. What there is can be
-// read, also of a log whose truncation is in the journal, and when there is space
-// again nothing is damaged.
+// A node restarts on a disk that other processes have filled. The log is readable even
+// though its truncation has to be replayed, and it is intact when there is space again.
 func TestStartOnAFullDisk(t *testing.T) {
-	const n = 1600 // 6.4 MB: more than a page of the index tells of
+	const n = 1600 // 6.4 MB: more than one index page covers
 	k := newKit(t, Config{}, func(o *Options) { o.DirectBytes, o.JournalFileBytes = -1, 16<<20 })
 	for i := range n {
 		k.f.add(rec(1, "", value(i, 4000)))
@@ -59,9 +57,8 @@ func TestStartOnAFullDisk(t *testing.T) {
 	}
 }
 
-// The last cycle was cut off in the middle of a direct write, and the disk is
-// full at the next start. The log can be read, and what was torn is not taken for
-// corrupt when there is space again and later cycles follow it.
+// The last cycle has a torn direct write, and the disk is full at the next start. The log is readable,
+// and the torn write does not count as corruption once there is space again and later cycles follow it.
 func TestTornWriteOnAFullDisk(t *testing.T) {
 	k := newKit(t, Config{}, func(o *Options) { o.DirectBytes, o.spacePause = 20<<10, time.Millisecond })
 	for i := range 10 {
@@ -98,11 +95,11 @@ func TestTornWriteOnAFullDisk(t *testing.T) {
 	}
 }
 
-// An operation that waits for space has the log's files to itself. Reads go on,
-// also where they would complete an index first.
+// An operation that waits for disk space holds the log's io lock. Reads must not block on
+// it, even if they would normally complete an index first.
 func TestReadsWhileAnOperationWaitsForSpace(t *testing.T) {
 	x := newFaulty(t, func(o *Options) { o.DirectBytes, o.JournalFileBytes, o.spacePause = -1, 64<<10, time.Millisecond })
-	for i := range 40 { // over a segment, whose index nobody has completed after the restart
+	for i := range 40 { // fill a segment, whose index is incomplete after the restart
 		x.add(rec(1, "", value(i, 3000)))
 	}
 	if err := x.s.Close(context.Background()); err != nil {
@@ -116,7 +113,7 @@ func TestReadsWhileAnOperationWaitsForSpace(t *testing.T) {
 	x.ft.Add(vfs.Rule{Op: vfs.OpWrite, Glob: "checkpoint.*", Err: syscall.ENOSPC})
 	waits := func() bool {
 		select {
-		case <-s.starving():
+		case <-s.journalStall():
 			return true
 		default:
 			return false
@@ -159,8 +156,8 @@ func TestReadsWhileAnOperationWaitsForSpace(t *testing.T) {
 	}
 }
 
-// While a large write goes straight to segments, their batches stay in memory:
-// if it finds no space for the last of them, none of them counts.
+// The batches of a direct write stay in memory until it completes, because the whole
+// write is undone if its last batch runs out of space.
 func TestEvictionDuringADirectWrite(t *testing.T) {
 	cfg := Config{SegmentBytes: 32 << 10}
 	x := newFaulty(t, func(o *Options) { o.DirectBytes = 64 << 10 })
@@ -168,7 +165,7 @@ func TestEvictionDuringADirectWrite(t *testing.T) {
 	for i := range 60 {
 		x.add(rec(1, "", value(i, 1000)))
 	}
-	if err := x.l.Truncate(t.Context(), 10); err != nil { // refs to what was cut are left
+	if err := x.l.Truncate(t.Context(), 10); err != nil { // leaves refs to the truncated batches
 		t.Fatal(err)
 	}
 	x.f.rewind(10)
@@ -183,9 +180,8 @@ func TestEvictionDuringADirectWrite(t *testing.T) {
 	sameBatches(t, "acknowledged", readAll(t, x.l), x.f.model)
 }
 
-// A cycle finds no space for another journal file. Everything is written to
-// segments then, which frees the old files, and the cycle goes on, whatever lock
-// on its log's files it holds itself.
+// A cycle has no space for another journal file. The store then writes everything to segments, which frees
+// the old journal files, and the cycle resumes. This must work even if the cycle holds the log's io lock.
 func TestFullJournalEmptiesItself(t *testing.T) {
 	for name, wait := range map[string]func(x *faulty) error{
 		"small write": func(x *faulty) error { x.f.stage(1, 12<<10); x.l.MarkDirty(); return nil },
@@ -215,11 +211,11 @@ func TestFullJournalEmptiesItself(t *testing.T) {
 			}
 			done := make(chan error, 1)
 			go func() { done <- wait(x) }()
-			for i := 0; full.Waiting() < 2 && i < 5000; i++ { // who prepares a file, and the cycle
+			for i := 0; full.Waiting() < 2 && i < 5000; i++ { // the background writer and the committer
 				time.Sleep(time.Millisecond)
 			}
 			x.f.stage(1, 10)
-			x.f.Seal() // as a follower appends what it is sent meanwhile
+			x.f.Seal() // as a follower appends replicated batches in the meantime
 			full.Release()
 			select {
 			case err := <-done:
@@ -236,7 +232,7 @@ func TestFullJournalEmptiesItself(t *testing.T) {
 	}
 }
 
-// A batch of another node may be larger than a file of this one's journal.
+// A replicated batch may be larger than this node's journal files.
 func TestBatchLargerThanAJournalFile(t *testing.T) {
 	for _, direct := range []int64{-1, 1} {
 		k := newKit(t, Config{}, func(o *Options) { o.DirectBytes = direct })

@@ -9,8 +9,8 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// readOn reads from an offset as every reader does: it goes on behind the last
-// batch of each answer. It returns where that ends.
+// readOn reads from an offset like a consumer, continuing after the last batch of each
+// result. It returns the offset at which it stops.
 func readOn(t testing.TB, l *Log, from, limit int64, maxBytes int) int64 {
 	t.Helper()
 	for {
@@ -48,9 +48,8 @@ func reachEnd(t testing.TB, l *Log) {
 	}
 }
 
-// A log whose last records are compacted away can be read to its end: by its
-// last batch, which stays, and, where that is not there, by what Read says of
-// the hole.
+// A log whose last records are compacted away can be read to its end: through its last
+// batch, which is kept, or else through the empty batches that Read returns for the hole.
 func TestReadersPassWhatCompactionRemoved(t *testing.T) {
 	cfg := Config{SegmentBytes: 300, SegmentAge: time.Hour, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
 	for _, cut := range []bool{false, true} {
@@ -87,7 +86,7 @@ func TestReadersPassWhatCompactionRemoved(t *testing.T) {
 			}
 			reachEnd(t, k.l)
 			var epoch int32
-			for from := int64(0); from < last; { // as it was before
+			for from := int64(0); from < last; { // every earlier offset
 				b, err := k.l.Read(from, last, 1)
 				if err != nil {
 					t.Fatal(err)
@@ -111,12 +110,12 @@ func TestReadersPassWhatCompactionRemoved(t *testing.T) {
 	}
 }
 
-// A replica that lacked the end is elected, and a follower is cut where its own
-// compaction has left a hole. It goes on from there, also over a power loss.
+// After the election of a replica with a shorter log, a follower is truncated inside a
+// hole that its own compaction left. It can append from there, also across a power loss.
 func TestTruncateInAHole(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		keys string // a letter is the key of a record
+		keys string // one record per letter, which is its key
 		to   int64
 	}{
 		{"behind a batch", "abbcdef", 1},

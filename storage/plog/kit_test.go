@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// feeder is an owner that appends what it is given, when a cycle asks for it.
+// feeder is an owner that appends its queued records when a cycle calls Seal.
 type feeder struct {
 	l *Log
 
@@ -28,7 +28,7 @@ type feeder struct {
 	changed chan struct{} // closed when flushed or failed change
 	failed  error
 	cycles  []Cycle
-	model   [][]byte // every batch, by order
+	model   [][]byte // every appended batch, in order
 }
 
 func newFeeder(l *Log) *feeder {
@@ -79,7 +79,7 @@ func (f *feeder) Failed(err error) {
 	f.changed = make(chan struct{})
 }
 
-// rewind takes a truncation or a reset.
+// rewind sets the flushed offset after a truncation or a reset.
 func (f *feeder) rewind(to int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -1,6 +1,6 @@
 package plog
 
-// fileLock is a mutex that can also be waited for in vain.
+// fileLock is a mutex whose wait can be canceled; see LockUnless.
 type fileLock struct{ held chan struct{} }
 
 func newFileLock() fileLock { return fileLock{held: make(chan struct{}, 1)} }
@@ -18,7 +18,8 @@ func (l fileLock) TryLock() bool {
 	}
 }
 
-// LockUnless takes the lock, or gives up when it isn't free and end is closed.
+// LockUnless waits for the lock until end is closed, and reports whether it got the lock.
+// It always takes a free lock.
 func (l fileLock) LockUnless(end <-chan struct{}) bool {
 	if l.TryLock() {
 		return true
@@ -31,5 +32,5 @@ func (l fileLock) LockUnless(end <-chan struct{}) bool {
 	}
 }
 
-// Unlock releases the lock, from any goroutine.
+// Unlock releases the lock. Any goroutine may call it.
 func (l fileLock) Unlock() { <-l.held }

@@ -9,58 +9,57 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// Log is one partition's log. Its methods may be called from many goroutines,
-// but Append, Truncate and Reset are for its one owner.
+// Log is one partition's log. Its methods are safe for concurrent use, but only its owner
+// may call Append, Truncate and Reset.
 type Log struct {
 	s           *Store
 	id          ID
 	incarnation uint32
 
-	dirty atomic.Bool // in the store's list for the next cycle
-	// Copies of what mu guards, for readers without the lock.
+	dirty atomic.Bool // the log is queued for the next commit cycle
+	// These offsets are atomic so that readers do not need mu.
 	start, end, flushed atomic.Int64
 	hw, stable          atomic.Int64
 	purged, localPurged atomic.Int64
 	// purgeLimit is set by LimitPurge.
 	purgeLimit atomic.Int64
 
-	// io orders what changes the log's files: the background writer, direct
-	// writes, truncation, retention, compaction. It is taken before mu.
+	// io serializes changes to the log's files: by the background writer, direct writes,
+	// truncation, retention and compaction. It is taken before mu.
 	io    fileLock
 	stale bool // see markStale; guarded by io
 
-	stateMu    sync.Mutex // orders work on the snapshots' files; taken before mu
-	stateNames bool       // some were removed, not durably yet; guarded by stateMu
+	stateMu       sync.Mutex // serializes access to the snapshot files; taken before mu
+	stateDirDirty bool       // snapshots were removed without a directory sync; guarded by stateMu
 
-	mu      sync.Mutex // guards what follows; never held over I/O
-	owner   Owner
-	cfg     Config
-	claimed bool   // Create was called since the store was opened
-	gone    error  // ErrDeleted, or why the log can't be used
-	removed uint64 // LSN of the frame that deleted it
-	wreck   bool   // it was corrupt when it was deleted: its files are put away
-	tail    tail
-	staged  int64 // bytes at or above taken
-	taken   int64 // batches below it are on disk, or in a cycle under way
-	pending int64 // bytes of the tail that are not in segments
-	epochs  epochs
-	segs    []*segment.Segment // oldest first; each begins where the one before ends
-	empty   int64              // where the first segment begins if there is none
-	direct  bool               // a direct write is under way
-	// inflight is the LSN of the first frame of a direct write under way; 0:
-	// there is none.
-	inflight uint64
-	gen      uint64 // counts truncations and resets
-	damaged  bool   // a Stream failed: Read looks before it answers
-	cleaned  int64  // compaction has seen the offsets below
-	rewrites uint64 // counts the segments that compaction has replaced
-	spared   uint64 // number of the segment whose tombstones and markers are gone, except for the last batch's
-	replayed int64  // what follows was replayed when the store was opened; until claim
-	since    int64  // when the first of pending came, by the store's clock
-	newest   newest
-	aborts   aborts
-	aborting bool       // there may be abort markers
-	states   []stateRef // snapshots on disk, by age
+	mu         sync.Mutex // guards the fields below; never held during I/O
+	owner      Owner
+	cfg        Config
+	claimed    bool   // Create was called since the store was opened
+	unusable   error  // ErrDeleted or the corruption error; nil while the log is usable
+	deleteLSN  uint64 // LSN of the log's delete frame
+	wasCorrupt bool   // the log was corrupt when it was deleted, so its files are quarantined
+	tail       tail
+	staged     int64 // size of the batches that no cycle has taken yet
+	taken      int64 // batches below this offset are durable or in the current cycle
+	pending    int64 // bytes in the tail that are not yet written to a segment
+	epochs     epochs
+	segs       []*segment.Segment // oldest first; each begins where the previous one ends
+	emptyBase  int64              // base offset of the next segment while segs is empty
+	direct     bool               // a direct write is in progress
+	// directLSN is the LSN of the first extent of the direct write in progress, or 0 if there is none.
+	directLSN    uint64
+	gen          uint64 // incremented by each truncation and reset
+	streamFailed bool   // a Stream failed, so all further reads go through Read
+	cleaned      int64  // the log is compacted below this offset
+	rewrites     uint64 // number of segments that compaction has replaced
+	sparedSeg    uint64 // number of the segment whose only remaining tombstones or marker are in the last batch
+	replayedFrom int64  // batches from this offset on were replayed by Open; used by claim
+	pendingSince int64  // arrival time of the oldest pending batch, by the store's clock
+	newest       newestRecord
+	aborts       aborts
+	hasAborts    bool       // the log may contain abort markers
+	states       []stateRef // snapshots on disk, oldest first
 }
 
 func newLog(s *Store, id ID, incarnation uint32) *Log {
@@ -69,21 +68,20 @@ func newLog(s *Store, id ID, incarnation uint32) *Log {
 	return l
 }
 
-// ID names the log.
+// ID returns the log's topic and partition.
 func (l *Log) ID() ID { return l.id }
 
-// Incarnation is the life of this replica, as Create was told.
+// Incarnation returns the incarnation that was passed to Create.
 func (l *Log) Incarnation() uint32 { return l.incarnation }
 
-// Bind makes o the owner, who feeds the log and is told when bytes are on
-// disk.
+// Bind makes o the log's owner, which appends to the log and is notified when the data is durable.
 func (l *Log) Bind(o Owner) {
 	l.mu.Lock()
 	l.owner = o
 	l.mu.Unlock()
 }
 
-// SetConfig takes a changed configuration.
+// SetConfig replaces the log's configuration.
 func (l *Log) SetConfig(cfg Config) {
 	l.mu.Lock()
 	l.cfg = cfg
@@ -93,31 +91,28 @@ func (l *Log) SetConfig(cfg Config) {
 // StartOffset is the first offset that can be read.
 func (l *Log) StartOffset() int64 { return l.start.Load() }
 
-// EndOffset is the offset that the next batch gets; what is below it may be in
-// memory only.
+// EndOffset is the offset of the next batch to be appended. Batches below it may not be durable yet.
 func (l *Log) EndOffset() int64 { return l.end.Load() }
 
-// FlushedOffset is the end of what is on disk.
+// FlushedOffset is the offset below which all batches are durable.
 func (l *Log) FlushedOffset() int64 { return l.flushed.Load() }
 
-// SetHighWatermark tells how far a log without transactions is committed. It is
-// a hint that is kept with the next checkpoint.
+// SetHighWatermark sets the high watermark of a log without transactions. The next
+// checkpoint stores it as a hint for restarts.
 func (l *Log) SetHighWatermark(hw int64) { l.SetCommitted(hw, hw) }
 
-// SetCommitted tells how far the log is committed, and up to where every
-// transaction is decided. Retention stays below the first, compaction below
-// both.
+// SetCommitted sets the high watermark and the last stable offset. Retention stays below
+// the high watermark, and compaction below both.
 func (l *Log) SetCommitted(hw, stable int64) {
 	l.stable.Store(stable)
 	l.hw.Store(hw)
 }
 
-// HighWatermark is the last one that was set, or kept from before a restart.
+// HighWatermark returns the high watermark that was last set or, after a restart, the checkpointed one.
 func (l *Log) HighWatermark() int64 { return l.hw.Load() }
 
-// MarkDirty makes the next commit cycle call the owner's Seal and write what
-// it appends. It is cheap and may be called any number of times. The cycle
-// starts as soon as the last one has ended; there is no timer.
+// MarkDirty makes the next commit cycle call the owner's Seal and write the appended batches. It is
+// cheap and idempotent. The cycle starts as soon as the previous one has ended; there is no timer.
 func (l *Log) MarkDirty() {
 	if l.dirty.Load() || l.dirty.Swap(true) {
 		return
@@ -125,21 +120,20 @@ func (l *Log) MarkDirty() {
 	l.s.enqueue(l)
 }
 
-// maxBatch bounds a batch: no node takes a larger one from a client.
+// maxBatch is the size limit of a batch in bytes. No node accepts a larger one from a client.
 const maxBatch = 1 << 30
 
-// Append puts a batch at the log's end, in memory: Read sees it at once, and
-// it is written by the cycle that MarkDirty causes. h must be the batch's
-// header; its base offset must be EndOffset, and its size at most 1 GiB: above
-// Store.MaxBatchBytes it costs a journal file of its own. The log owns batch
-// from the call on. Calls must not overlap; the owner's lock sees to that.
+// Append adds a batch to the end of the log, in memory. Read sees it immediately, and the cycle that
+// MarkDirty triggers writes it. h must be the batch's header, its base offset must be EndOffset, and
+// its size at most 1 GiB. A batch above Store.MaxBatchBytes needs a journal file of its own. The log
+// takes ownership of batch. Calls must not overlap, which the owner's lock ensures.
 func (l *Log) Append(batch []byte, h record.Header) {
 	if len(batch) > maxBatch || h.Size() != len(batch) {
 		panic(fmt.Sprintf("plog: log %s: batch of %d bytes, header says %d, limit is %d",
 			l.id, len(batch), h.Size(), maxBatch))
 	}
 	l.mu.Lock()
-	if l.gone != nil { // the owner has been told, or is about to be
+	if l.unusable != nil { // the owner learns of this through Owner.Failed
 		l.mu.Unlock()
 		return
 	}
@@ -152,19 +146,19 @@ func (l *Log) Append(batch []byte, h record.Header) {
 	l.mu.Unlock()
 }
 
-// push puts a batch at the end. Under mu.
+// push appends a batch to the tail and updates the log's counters. Under mu.
 func (l *Log) push(b []byte, h *record.Header) {
 	l.tail.push(b, h)
 	now := l.s.clock.recent.Load()
-	if l.late(h.MaxTimestamp, now) {
+	if l.isLate(h.MaxTimestamp, now) {
 		l.tail.q[len(l.tail.q)-1].late = now
 	}
 	if a, ok := abortedBy(h, b); ok {
 		l.addAbort(a)
-		l.aborting, l.tail.q[len(l.tail.q)-1].aborts = true, true
+		l.hasAborts, l.tail.q[len(l.tail.q)-1].aborts = true, true
 	}
 	if l.pending == 0 {
-		l.since = now
+		l.pendingSince = now
 	}
 	if hasGaps(h) {
 		l.notePurged(h.NextOffset())
@@ -172,24 +166,22 @@ func (l *Log) push(b []byte, h *record.Header) {
 	l.epochs.add(h.LeaderEpoch, h.BaseOffset)
 	l.pending += int64(len(b))
 	l.s.unwritten.Add(int64(len(b)))
-	l.s.cached.Add(cost(len(b), 1))
+	l.s.tailCost.Add(cost(len(b), 1))
 	l.end.Store(h.NextOffset())
 }
 
-// EpochEnd answers a follower that asks where an epoch ended (KIP-101,
-// OffsetForLeaderEpoch): the largest epoch of this log that is not above the
-// one asked for, and the offset after its last batch. An epoch before the
-// log's first one ended where that began. -1, -1: the log has no batch, or the
-// epoch is newer than all of its batches.
+// EpochEnd implements OffsetForLeaderEpoch (KIP-101). It returns the log's largest epoch that
+// is at most the requested one, and the offset after that epoch's last batch. For an epoch
+// older than the log's first, it returns the requested epoch and the start of the first. It
+// returns -1, -1 if the log has no epochs or the requested epoch is newer than all of them.
 func (l *Log) EpochEnd(epoch int32) (foundEpoch int32, endOffset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.epochs.end(epoch, l.start.Load(), l.end.Load())
 }
 
-// EpochAt is the leader epoch that the record at an offset was appended in, -1
-// if the log doesn't have it. Where compaction has removed the record, it is
-// that of those around it.
+// EpochAt returns the leader epoch in which the record at offset was appended, even if
+// compaction has removed the record. It returns -1 if offset is outside the log.
 func (l *Log) EpochAt(offset int64) int32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -209,9 +201,9 @@ func (l *Log) LastEpoch() int32 {
 	return -1
 }
 
-// usable is why the log can't be used, or nil.
-func (l *Log) usable() error {
+// checkUsable returns an error if the log is deleted or corrupt.
+func (l *Log) checkUsable() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.gone
+	return l.unusable
 }

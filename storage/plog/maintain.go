@@ -7,38 +7,38 @@ import (
 	"time"
 )
 
-// upkeep has the locks of maintenance. Its parts go on beside each other: an hour
-// of compaction must not keep retention from making room.
-type upkeep struct {
-	keeping, compacting, scrubbing sync.Mutex // held by a pass of that part
+// maintenance holds the locks of retention, compaction and scrubbing. The three run
+// concurrently, so that a long compaction cannot keep retention from freeing space.
+type maintenance struct {
+	retentionMu, compactionMu, scrubMu sync.Mutex // each is held during a pass of its task
 
-	pacing sync.Mutex // held while who reads waits; guards debt
-	debt   time.Duration
+	throttleMu sync.Mutex // guards debt; held while throttle sleeps
+	debt       time.Duration
 }
 
-// hold waits for the passes under way, and keeps others out until release.
-func (u *upkeep) hold() (release func()) {
-	for _, part := range []*sync.Mutex{&u.keeping, &u.compacting, &u.scrubbing} {
+// lockAll waits for the running passes, and blocks new ones until release is called.
+func (u *maintenance) lockAll() (release func()) {
+	for _, part := range []*sync.Mutex{&u.retentionMu, &u.compactionMu, &u.scrubMu} {
 		part.Lock()
 	}
 	return func() {
-		u.keeping.Unlock()
-		u.compacting.Unlock()
-		u.scrubbing.Unlock()
+		u.retentionMu.Unlock()
+		u.compactionMu.Unlock()
+		u.scrubMu.Unlock()
 	}
 }
 
-// maintain starts the goroutines that run passes of maintenance now and then.
-func (s *Store) maintain(ctx context.Context) {
+// startMaintenance starts one goroutine for each periodic maintenance task.
+func (s *Store) startMaintenance(ctx context.Context) {
 	if s.opts.MaintenanceInterval < 0 {
 		return
 	}
-	for _, pass := range []func(context.Context) error{s.keep, s.compact, s.scrub} {
-		s.wg.Go(func() { s.repeat(ctx, pass) })
+	for _, pass := range []func(context.Context) error{s.retentionPass, s.compactionPass, s.scrubPass} {
+		s.wg.Go(func() { s.runPeriodically(ctx, pass) })
 	}
 }
 
-func (s *Store) repeat(ctx context.Context, pass func(context.Context) error) {
+func (s *Store) runPeriodically(ctx context.Context, pass func(context.Context) error) {
 	t := time.NewTicker(s.opts.MaintenanceInterval)
 	defer t.Stop()
 	for {
@@ -53,37 +53,36 @@ func (s *Store) repeat(ctx context.Context, pass func(context.Context) error) {
 	}
 }
 
-// Maintain runs one pass of all maintenance: it looks at the disk's space, seals
-// segments by age, applies retention, compacts, and scrubs what is due. What
-// goes wrong with one log doesn't keep the pass from the others; the errors are
-// joined.
+// Maintain runs one pass of all maintenance. It checks the free disk space, seals
+// segments by age, applies retention, compacts, and scrubs the segments that are due. An
+// error in one log does not stop the others; the errors are joined.
 func (s *Store) Maintain(ctx context.Context) error {
-	return errors.Join(s.keep(ctx), s.compact(ctx), s.scrub(ctx))
+	return errors.Join(s.retentionPass(ctx), s.compactionPass(ctx), s.scrubPass(ctx))
 }
 
-// keep looks at the disk's space, seals segments by age, and applies retention.
-func (s *Store) keep(ctx context.Context) error {
-	return s.pass(ctx, &s.upkeep.keeping, func(ctx context.Context) error {
+// retentionPass checks the free disk space, seals segments by age and applies retention.
+func (s *Store) retentionPass(ctx context.Context) error {
+	return s.runPass(ctx, &s.maint.retentionMu, func(ctx context.Context) error {
 		s.checkSpace()
 		return s.retainAll(ctx, s.clock.earliest())
 	})
 }
 
-func (s *Store) compact(ctx context.Context) error {
-	return s.pass(ctx, &s.upkeep.compacting, func(ctx context.Context) error {
+func (s *Store) compactionPass(ctx context.Context) error {
+	return s.runPass(ctx, &s.maint.compactionMu, func(ctx context.Context) error {
 		return s.compactAll(ctx, s.clock.earliest())
 	})
 }
 
-func (s *Store) scrub(ctx context.Context) error {
-	return s.pass(ctx, &s.upkeep.scrubbing, func(ctx context.Context) error {
+func (s *Store) scrubPass(ctx context.Context) error {
+	return s.runPass(ctx, &s.maint.scrubMu, func(ctx context.Context) error {
 		return s.scrubAll(ctx, s.clock.earliest())
 	})
 }
 
-// pass runs a part of maintenance, until the store is closed, and removes the
-// files that it let go of.
-func (s *Store) pass(ctx context.Context, part *sync.Mutex, do func(context.Context) error) error {
+// runPass runs one maintenance task under its lock, and cancels it if the store is
+// closed. It then requests a checkpoint to remove any trashed files.
+func (s *Store) runPass(ctx context.Context, part *sync.Mutex, do func(context.Context) error) error {
 	part.Lock()
 	defer part.Unlock()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -94,19 +93,19 @@ func (s *Store) pass(ctx context.Context, part *sync.Mutex, do func(context.Cont
 	}
 	err := do(ctx)
 	if s.hasTrash() {
-		err = errors.Join(err, s.ask(ctx, request{}))
+		err = errors.Join(err, s.requestCheckpoint(ctx, request{}))
 	}
 	return err
 }
 
-// pace waits so that n more bytes of background reading stay within the rate.
-func (s *Store) pace(ctx context.Context, n int64) error {
+// throttle accounts for n bytes of background reads, and sleeps as needed to stay within MaintenanceRate.
+func (s *Store) throttle(ctx context.Context, n int64) error {
 	if s.opts.MaintenanceRate <= 0 {
 		return context.Cause(ctx)
 	}
-	u := &s.upkeep
-	u.pacing.Lock()
-	defer u.pacing.Unlock()
+	u := &s.maint
+	u.throttleMu.Lock()
+	defer u.throttleMu.Unlock()
 	u.debt += time.Duration(float64(n) / float64(s.opts.MaintenanceRate) * float64(time.Second))
 	if u.debt < 20*time.Millisecond {
 		return context.Cause(ctx)
@@ -122,20 +121,20 @@ func (s *Store) pace(ctx context.Context, n int64) error {
 	}
 }
 
-// eachClaimed calls do for every log that a topic has, one after the other.
+// eachClaimed calls do, sequentially, for every usable log for which Create was called.
 func (s *Store) eachClaimed(ctx context.Context, do func(*Log) error) error {
 	var errs []error
-	for _, l := range s.snapshot() {
+	for _, l := range s.allLogs() {
 		if err := context.Cause(ctx); err != nil {
 			return errors.Join(append(errs, err)...)
 		}
 		l.mu.Lock()
-		use := l.claimed && l.gone == nil
+		use := l.claimed && l.unusable == nil
 		l.mu.Unlock()
 		if !use {
 			continue
 		}
-		if err := do(l); err != nil && !errors.Is(l.usable(), ErrDeleted) {
+		if err := do(l); err != nil && !errors.Is(l.checkUsable(), ErrDeleted) {
 			errs = append(errs, err)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// clocks are a wall clock and a monotonic one, moved by hand.
+// clocks are a fake wall clock and a fake monotonic clock.
 type clocks struct {
 	mu   sync.Mutex
 	wall time.Time
@@ -34,14 +34,14 @@ func (c *clocks) monotonic() time.Duration {
 	return c.mono
 }
 
-// pass lets time pass.
+// pass advances both clocks.
 func (c *clocks) pass(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.wall, c.mono = c.wall.Add(d), c.mono+d
 }
 
-// jump sets the wall clock.
+// jump moves only the wall clock.
 func (c *clocks) jump(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -54,7 +54,7 @@ type kit struct {
 	fs *vfs.Mem
 	o  Options
 	ck *clocks
-	p  *pauser // nil: none
+	p  *pauser // optional
 	s  *Store
 	l  *Log
 	f  *feeder
@@ -81,21 +81,21 @@ func (k *kit) open(cfg Config) {
 	k.openOver(k.fs, cfg)
 }
 
-// openOver opens the store on a disk that is laid over the kit's.
+// openOver opens the store on a file system that wraps the kit's disk.
 func (k *kit) openOver(disk vfs.FS, cfg Config) {
 	k.o.FS = disk
 	var err error
 	if k.s, err = Open(context.Background(), k.o); err != nil {
 		k.t.Fatalf("%v\n%s", err, describe(k.fs, k.o))
 	}
-	if k.p == nil { // else it is aborted by who crashes it
+	if k.p == nil { // otherwise the test aborts the store itself
 		k.t.Cleanup(k.s.Abort)
 	}
 	k.l = createLog(k.t, k.s, testID(1), cfg)
 	k.f = newFeeder(k.l)
 }
 
-// crash opens what a power loss leaves.
+// crash simulates a power loss and reopens the store.
 func (k *kit) crash(seed uint64, cfg Config) {
 	k.t.Helper()
 	disk := k.fs.Crash(seed)
@@ -214,7 +214,7 @@ func TestRetentionClock(t *testing.T) {
 	if start := k.l.StartOffset(); start != 6 {
 		t.Fatalf("after 70 minutes the start is %d", start)
 	}
-	// A jump that stays is caught up with, in as much time as it was.
+	// If the jump is permanent, the store's time catches up within the length of the jump.
 	k.add(rec(k.ms(), "", "x"))
 	k.ck.jump(10 * time.Hour)
 	for range 10 {
@@ -226,8 +226,8 @@ func TestRetentionClock(t *testing.T) {
 	}
 }
 
-// A node starts before its clock is set: one look at that must not stop
-// retention for as long as the clock was behind.
+// A node starts before its clock is set. That one reading must not stop retention for as
+// long as the clock was behind.
 func TestRetentionAfterAClockThatWasBehind(t *testing.T) {
 	const month = 30 * 24 * time.Hour
 	cfg := Config{SegmentBytes: 1100, Delete: true, Retention: time.Hour}
@@ -249,7 +249,7 @@ func TestRetentionAfterAClockThatWasBehind(t *testing.T) {
 	}
 }
 
-// Nor is what a clock that was ahead has dated to the future kept until then.
+// Likewise, data that a fast clock has stamped with a future time is not kept until that time.
 func TestRetentionAfterAClockThatWasAhead(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	k := newKit(t, Config{SegmentBytes: 1100, Delete: true, Retention: 10 * time.Hour})
@@ -271,8 +271,8 @@ func TestRetentionAfterAClockThatWasAhead(t *testing.T) {
 	}
 }
 
-// A directory that nobody used for a year: what comes now is kept, and what is
-// old goes a day later, when the clock has proved itself.
+// After a year of downtime, new records are kept. Old records expire a day later, once
+// the wall clock is trusted.
 func TestRetentionAfterAYear(t *testing.T) {
 	cfg := Config{SegmentBytes: 1100, Delete: true, Retention: 100 * time.Hour}
 	k := newKit(t, cfg)
@@ -300,14 +300,13 @@ func TestRetentionAfterAYear(t *testing.T) {
 	}
 }
 
-// Records that are older than their retention when they come, copied from
-// elsewhere, are kept as long as others from then on.
+// Records that arrive already past their retention are kept for the full retention time from their arrival.
 func TestRetentionOfLateRecords(t *testing.T) {
 	for _, direct := range []int64{-1, 1} {
 		for _, crash := range []bool{false, true} {
 			cfg := Config{SegmentBytes: 1100, Delete: true, Retention: 10 * time.Hour}
 			k := newKit(t, cfg, func(o *Options) { o.DirectBytes = direct })
-			k.add(rec(k.ms()/1000, "", value(1, 400)), rec(-1, "", value(2, 400))) // seconds, and none
+			k.add(rec(k.ms()/1000, "", value(1, 400)), rec(-1, "", value(2, 400))) // a timestamp in seconds, and none
 			k.add(rec(k.ms(), "", value(3, 400)))
 			again := func() {
 				k.maintain()
@@ -331,7 +330,7 @@ func TestRetentionOfLateRecords(t *testing.T) {
 	}
 }
 
-// Retention of a topic goes on while another is compacted.
+// Retention of one topic continues while another is being compacted.
 func TestRetentionDuringCompaction(t *testing.T) {
 	cfg := Config{SegmentBytes: 1100, Compact: true, MinDirtyRatio: 0.01}
 	k := newKit(t, cfg)
@@ -350,7 +349,7 @@ func TestRetentionDuringCompaction(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	k.s.opts.MaintenanceInterval = time.Millisecond
-	k.s.maintain(ctx)
+	k.s.startMaintenance(ctx)
 	<-block.Entered()
 	defer block.Release()
 	wait.Until(t, "retention during compaction", func() bool { return other.StartOffset() != 0 })
@@ -443,7 +442,7 @@ func testCompaction(t *testing.T, memory int64) {
 			t.Fatalf("after a crash: %d records, %v", n, again)
 		}
 	}
-	// A hole is no end: a read from within it finds the next batch.
+	// A read from inside a hole returns the next batch.
 	for from := int64(0); from < k.l.EndOffset(); from += 7 {
 		if b, err := k.l.Read(from, k.l.EndOffset(), 1); err != nil || len(b) == 0 {
 			t.Fatalf("read from %d: %d bytes, %v", from, len(b), err)
@@ -461,7 +460,7 @@ func testCompaction(t *testing.T, memory int64) {
 	}
 }
 
-// What compaction has removed can't be read from memory either.
+// Records that compaction has removed are not served from memory either.
 func TestCompactionOfWhatIsInMemory(t *testing.T) {
 	cfg := Config{SegmentBytes: 1200, Compact: true, MinDirtyRatio: 0.01}
 	k := newKit(t, cfg, func(o *Options) { o.TailBytes = 1 << 20 })
@@ -469,12 +468,12 @@ func TestCompactionOfWhatIsInMemory(t *testing.T) {
 		k.add(rec(k.ms(), "k", value(i, 300)))
 	}
 	k.checkpoint()
-	before := k.s.cached.Load()
+	before := k.s.tailCost.Load()
 	k.maintain()
 	if _, records := table(t, k.l); records > 4 { // in the active segment
 		t.Fatalf("%d records can be read, the segments are %+v", records, k.l.Segments())
 	}
-	if after := k.s.cached.Load(); after <= 0 || after > before/4 {
+	if after := k.s.tailCost.Load(); after <= 0 || after > before/4 {
 		t.Fatalf("the account of the tails was %d and is %d", before, after)
 	}
 	k.add(rec(k.ms(), "k", "last"))
@@ -546,7 +545,7 @@ func TestCompactionKeepsBatches(t *testing.T) {
 	}
 }
 
-// Compaction stays below the watermark, and out of what is younger than the lag.
+// Compaction stays below the high watermark, and skips records younger than MinCompactionLag.
 func TestCompactionBounds(t *testing.T) {
 	k := newKit(t, Config{SegmentBytes: 1000, Compact: true, MinDirtyRatio: 0.01, MinCompactionLag: time.Hour})
 	for i := range 40 {
@@ -565,8 +564,8 @@ func TestCompactionBounds(t *testing.T) {
 	}
 }
 
-// What is older than the longest lag is compacted, however little of the log
-// that is, and the active segment too, whether anything else happens or not.
+// Records older than MaxCompactionLag are compacted regardless of the dirty ratio, even
+// in the active segment of an idle log.
 func TestCompactionInTime(t *testing.T) {
 	cfg := Config{SegmentBytes: 4000, Compact: true, MinDirtyRatio: 0.9, MaxCompactionLag: time.Hour}
 	k := newKit(t, cfg)

@@ -7,57 +7,54 @@ import (
 	"slices"
 )
 
-// A store that was opened with Options.Manual starts no goroutine: a simulator
-// calls, from one goroutine, what the committer and the background writer would
-// do. Operations that wait for a cycle (Truncate, Reset, Trim, Delete) run the
-// cycles that they need themselves. Everything is done in a fixed order.
+// A store that is opened with Options.Manual starts no goroutines. Instead a simulator runs
+// the steps of the committer and the background writer from one goroutine, in a deterministic
+// order. Truncate, Reset, Trim and Delete run the cycles that they wait for themselves.
 
-// manual is the committer's cycle under way in a store without goroutines.
-type manual struct {
-	cycle *underway // nil: none
-	ended bool      // the committer has returned
+// manualState is the committer's state in a store with Options.Manual.
+type manualState struct {
+	cycle *activeCycle // the cycle between StartCycle and EndCycle, or nil
+	ended bool         // the committer has stopped after an error
 }
 
-// Pending tells whether StartCycle has something to do.
-func (s *Store) Pending() bool { return s.man.cycle == nil && !s.man.ended && s.hasWork() }
+// Pending reports whether StartCycle would start a cycle.
+func (s *Store) Pending() bool { return s.manual.cycle == nil && !s.manual.ended && s.hasWork() }
 
-// StartCycle begins a commit cycle, up to its sync: owners are sealed, and what
-// is appended from now on is for the next one. It reports whether there was
-// something to do.
+// StartCycle runs a commit cycle up to its sync. It calls the owners' Seal, and later
+// appends go into the next cycle. It reports whether it started a cycle.
 func (s *Store) StartCycle() bool {
 	if !s.Pending() {
 		return false
 	}
 	if err := s.failure(); err != nil {
-		s.man.ended = true
-		s.tellFailed(err)
+		s.manual.ended = true
+		s.failOwners(err)
 		return false
 	}
-	s.man.cycle = s.gather()
+	s.manual.cycle = s.gather()
 	return true
 }
 
-// EndCycle syncs, and tells the owners, what StartCycle began.
+// EndCycle syncs the cycle that StartCycle began and notifies the owners.
 func (s *Store) EndCycle() {
-	u := s.man.cycle
+	u := s.manual.cycle
 	if u == nil {
 		return
 	}
-	s.man.cycle = nil
+	s.manual.cycle = nil
 	if err := s.complete(u); err != nil {
-		s.man.ended = true
+		s.manual.ended = true
 		if !errors.Is(err, ErrClosed) {
 			s.fail(err)
 		}
-		s.tellFailed(firstErr(s.failure(), ErrClosed))
+		s.failOwners(firstErr(s.failure(), ErrClosed))
 	}
 }
 
-// Background does what the background writer would do now, if anything. While
-// a cycle writes straight to segments it would wait for the end of the cycle,
-// which is the caller's to bring: there is nothing to do until then.
+// Background runs one step of the background writer, if it has work. It does nothing during
+// a cycle with direct writes, because the step would block until the caller ends that cycle.
 func (s *Store) Background() {
-	if s.man.cycle != nil && s.directs > 0 {
+	if s.manual.cycle != nil && s.directs > 0 {
 		return
 	}
 	select {
@@ -67,7 +64,7 @@ func (s *Store) Background() {
 	}
 	err := s.failure()
 	if err == nil {
-		err = s.step(s.running)
+		err = s.writerStep(s.running)
 	}
 	switch {
 	case isDiskFull(err):
@@ -76,21 +73,20 @@ func (s *Store) Background() {
 	case err != nil:
 		s.fail(err)
 	}
-	for _, r := range s.takeRequests(s.failure() != nil) { // nobody else would answer
+	for _, r := range s.takeRequests(s.failure() != nil) { // there is no writer goroutine to complete them
 		r.done <- err
 	}
 }
 
-// endDirect ends the cycle under way if it writes straight to segments: it
-// holds their logs' files, and nobody but the caller, who wants them, could end
-// it.
+// endDirect ends the current cycle of a Manual store if it has direct writes. Such a
+// cycle holds io locks, and the only goroutine would deadlock waiting for one of them.
 func (s *Store) endDirect() {
-	if s.opts.Manual && s.man.cycle != nil && s.directs > 0 {
+	if s.opts.Manual && s.manual.cycle != nil && s.directs > 0 {
 		s.EndCycle()
 	}
 }
 
-// lockFiles takes the log's io, for all but the writers themselves.
+// lockFiles takes the log's io lock. The committer and the background writer must not use it.
 func (l *Log) lockFiles() {
 	l.s.endDirect()
 	l.io.Lock()
@@ -98,15 +94,15 @@ func (l *Log) lockFiles() {
 
 // await waits until an operation is durable.
 func (s *Store) await(ctx context.Context, o *op) error {
-	for s.opts.Manual && len(o.done) == 0 && !s.man.ended {
+	for s.opts.Manual && len(o.done) == 0 && !s.manual.ended {
 		s.EndCycle()
 		s.StartCycle()
 	}
 	return o.wait(ctx)
 }
 
-// inOrder sorts logs, for a store whose steps have to repeat.
-func inOrder(logs []*Log) []*Log {
+// sortLogs sorts logs by ID and incarnation, which makes a Manual store deterministic.
+func sortLogs(logs []*Log) []*Log {
 	slices.SortFunc(logs, func(a, b *Log) int {
 		return cmp.Or(compareIDs(a.id, b.id), cmp.Compare(a.incarnation, b.incarnation))
 	})

@@ -8,35 +8,35 @@ import (
 	"strings"
 )
 
-// The kinds of files of a log; they are the names' extensions.
+// The extensions of a log's files.
 const (
 	segmentExt = "seg"   // records
-	indexExt   = "idx"   // where offsets are in a segment
+	indexExt   = "idx"   // maps offsets to positions in a segment
 	stateExt   = "state" // snapshot of the owner's state
 )
 
-// shards is the number of directories that logs' files are spread over. It
-// bounds the directory syncs that any number of new files needs.
+// shards is the number of directories over which log files are spread. Any number of new
+// files therefore needs at most this many directory syncs.
 const shards = 16
 
-// fileName is a log's file. No two files ever have the same number, so a name
-// is never used twice, and an old file can be removed at leisure.
+// fileName is the parsed name of a log's file. Every file has a unique number, so a name
+// is never reused and an old file can be removed at any later time.
 type fileName struct {
 	id          ID
 	incarnation uint32
-	base        int64 // first offset; of a state: the offset it stands at
+	base        int64 // base offset of a segment or index; offset of a snapshot
 	number      uint64
 	ext         string
 }
 
-// shard is the directory of the log's files.
+// shard returns the path of the nth log directory.
 func (s *Store) shard(n int) string {
 	return path.Join(s.opts.Dir, "logs", strconv.FormatInt(int64(n), shards))
 }
 
 func shardOf(id ID) int { return int(id.Topic[15] % shards) }
 
-// path is where the file is.
+// path returns the full path of a log's file.
 func (s *Store) path(f fileName) string { return path.Join(s.shard(shardOf(f.id)), f.String()) }
 
 // String is the name without the directory.
@@ -73,7 +73,7 @@ func parseName(name string) (f fileName, ok bool) {
 	return f, f.String() == name
 }
 
-// newName gives a file of the log a number of its own.
+// newName returns a name with a new file number.
 func (l *Log) newName(base int64, ext string) fileName {
-	return fileName{id: l.id, incarnation: l.incarnation, base: base, number: l.s.files.Add(1), ext: ext}
+	return fileName{id: l.id, incarnation: l.incarnation, base: base, number: l.s.lastFileNumber.Add(1), ext: ext}
 }

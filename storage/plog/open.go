@@ -11,18 +11,17 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// Open locks the data directory and recovers every log in it: the checkpoint
-// says what the segments hold, and the journal what has happened since. Sealed
-// segments are not read. It never removes what it can't judge: ErrCorrupt names
-// the log and the file, ErrFormat a directory of another version,
-// vfs.ErrLocked that another process has it.
+// Open locks the data directory and recovers every log in it from the checkpoint and the
+// journal. It does not read sealed segments, and never removes data that it cannot validate.
+// It returns ErrCorrupt with the names of the log and the file, ErrFormat for a directory of
+// another version, and vfs.ErrLocked if another process has the directory open.
 func Open(ctx context.Context, opts Options) (*Store, error) {
 	opts.setDefaults()
 	s := &Store{
 		opts: opts, logs: map[ID]*Log{}, replaced: map[*Log]struct{}{},
 		wakeup: make(chan struct{}, 1), writerWake: make(chan struct{}, 1), stopping: make(chan struct{}),
-		clock:   clock{wall: opts.Now, monotonic: opts.Monotonic},
-		starved: make(chan struct{}),
+		clock:          clock{wall: opts.Now, monotonic: opts.Monotonic},
+		journalStalled: make(chan struct{}),
 	}
 	if err := s.open(ctx); err != nil {
 		errs := []error{err}
@@ -41,7 +40,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	return s, nil
 }
 
-// start starts the goroutines.
+// start starts the committer, the background writer and maintenance, unless Options.Manual is set.
 func (s *Store) start() {
 	s.running, s.stop = context.WithCancel(context.Background())
 	if s.opts.Manual {
@@ -50,9 +49,9 @@ func (s *Store) start() {
 	}
 	s.wg.Add(1)
 	s.committer.Add(1)
-	go s.commit()
-	go s.write(s.running)
-	s.maintain(s.running)
+	go s.runCommitter()
+	go s.runWriter(s.running)
+	s.startMaintenance(s.running)
 	s.kickWriter()
 }
 
@@ -64,7 +63,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if s.lock, err = fsys.Lock(path.Join(dir, "LOCK")); err != nil {
 		return err
 	}
-	if err := s.format(); err != nil {
+	if err := s.loadFormat(); err != nil {
 		return err
 	}
 	if s.tree, err = vfs.OpenTree(fsys, path.Join(dir, "logs")); err != nil && !errors.Is(err, errors.ErrUnsupported) {
@@ -74,7 +73,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if s.tree != nil {
 		s.segFiles.SyncAllBy(func() error { return vfs.SyncFailed(path.Join(dir, "logs"), s.tree.Sync()) })
 	}
-	c, again, err := s.loadCheckpoint()
+	c, needsCheckpoint, err := s.loadCheckpoint()
 	if err != nil {
 		return err
 	}
@@ -96,14 +95,14 @@ func (s *Store) open(ctx context.Context) (err error) {
 	if err := r.finish(rec); err != nil {
 		return err
 	}
-	if again || r.again {
+	if needsCheckpoint || r.needsCheckpoint {
 		err := s.checkpoint(false, false)
 		if err != nil && !isDiskFull(err) {
 			return err
 		}
-		s.behind = s.behind || err != nil
+		s.needsCheckpoint = s.needsCheckpoint || err != nil
 	}
-	s.grown.Store(s.journal.LiveBytes())
+	s.replayBytes.Store(s.journal.LiveBytes())
 	s.checkSpace()
 	return nil
 }
@@ -127,7 +126,7 @@ func (s *Store) syncNames() error {
 	return nil
 }
 
-// asCorrupt gives the journal's ErrCorrupt this package's class too.
+// asCorrupt wraps a journal.ErrCorrupt so that it also matches this package's ErrCorrupt.
 func asCorrupt(err error) error {
 	if errors.Is(err, journal.ErrCorrupt) && !errors.Is(err, ErrCorrupt) {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)

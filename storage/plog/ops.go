@@ -10,22 +10,21 @@ import (
 	"github.com/chroniklog/chronik/storage/journal"
 )
 
-// op changes a log otherwise than by appending. The committer applies it at
-// the start of a cycle, before anything else of that log in the cycle, and its
-// frame is durable with the cycle.
+// op is a trim, truncation, reset or deletion of a log. The committer applies it at the start
+// of a cycle, before the log's appends, and its journal frame becomes durable with that cycle.
 type op struct {
 	log  *Log
 	kind journal.Kind
 	arg  int64
-	// apply runs under the log's lock; false: nothing changed, no frame.
+	// apply runs under Log.mu. It returns false if nothing changed, and then no frame is written.
 	apply func() (bool, error)
-	err   error // of apply
-	// The log's locks that are held until the operation is durable.
+	err   error // the error that apply returned
+	// unlock and unlockStates make finish release Log.io and Log.stateMu, which the submitter has locked.
 	unlock, unlockStates bool
-	done                 chan error // buffered; gets the outcome once
+	done                 chan error // buffered; receives the result once
 }
 
-// finish gives the outcome to who waits for it.
+// finish releases the operation's locks and delivers its result.
 func (o *op) finish(err error) {
 	if err == nil {
 		err = o.err
@@ -46,8 +45,8 @@ func newOp(l *Log, kind journal.Kind, arg int64, apply func() (bool, error)) *op
 // submit hands an operation to the committer.
 func (s *Store) submit(o *op) {
 	s.queueMu.Lock()
-	if s.noOps != nil {
-		err := s.noOps
+	if s.opsErr != nil {
+		err := s.opsErr
 		s.queueMu.Unlock()
 		o.finish(err)
 		return
@@ -69,8 +68,7 @@ func (s *Store) apply(o *op) {
 	s.addFrame(o.log, journal.Frame{Kind: o.kind, Payload: binary.LittleEndian.AppendUint64(nil, uint64(o.arg))})
 }
 
-// wait waits until the operation is durable. When ctx ends first it will still
-// be done.
+// wait blocks until the operation is durable. If ctx is done first, the operation is not canceled.
 func (o *op) wait(ctx context.Context) error {
 	select {
 	case err := <-o.done:
@@ -80,20 +78,20 @@ func (o *op) wait(ctx context.Context) error {
 	}
 }
 
-// Trim moves the log's start forward to before; what is below is removed, by
-// whole segments, in time. A start that is not below before stays. It is
-// durable on return. ErrBeyondEnd.
+// Trim durably advances the log's start offset to before. Segments entirely below it are
+// removed later. Trim does nothing if the start is already at or above before, and
+// returns ErrBeyondEnd if before is above the log's end.
 func (l *Log) Trim(ctx context.Context, before int64) error {
 	l.lockFiles()
 	return l.wrap("trim", l.doLocked(ctx, l.trimOp(before, nil)))
 }
 
-// trimOp makes the operation of Trim; dropped is told what it removes.
+// trimOp returns the operation for Trim. If dropped is not nil, it receives the amount removed.
 func (l *Log) trimOp(before int64, dropped func(segments int, bytes int64)) *op {
 	return newOp(l, journal.Trim, before, func() (bool, error) {
 		switch {
-		case l.gone != nil:
-			return false, l.gone
+		case l.unusable != nil:
+			return false, l.unusable
 		case before > l.end.Load():
 			return false, fmt.Errorf("%w: %d, the end is %d", ErrBeyondEnd, before, l.end.Load())
 		case before <= l.start.Load():
@@ -107,13 +105,12 @@ func (l *Log) trimOp(before int64, dropped func(segments int, bytes int64)) *op 
 	})
 }
 
-// Truncate cuts the log's end back to to, or to the start of the batch that
-// holds to; where that is below the log's start, the log is empty then, at its
-// start. What was staged above is dropped. It is durable on return, and before
-// anything that is appended then. A log that ends at or below to stays.
-// ErrTrimmed, ErrCorrupt.
+// Truncate cuts the log back to offset to, or to the start of the batch that contains it,
+// including staged batches. If that batch begins below the log's start, the log becomes empty
+// at its start. The truncation is durable on return, and before any later append. Truncate
+// does nothing if the log ends at or below to. It can return ErrTrimmed or ErrCorrupt.
 func (l *Log) Truncate(ctx context.Context, to int64) error {
-	l.stateMu.Lock() // no snapshot of what is being cut
+	l.stateMu.Lock() // keeps SaveState from saving a snapshot of the truncated range
 	l.lockFiles()
 	c, err := l.planCut(to)
 	if err == nil {
@@ -127,16 +124,16 @@ func (l *Log) Truncate(ctx context.Context, to int64) error {
 	o := newOp(l, journal.Truncate, to, nil)
 	o.apply = func() (bool, error) {
 		switch {
-		case l.gone != nil:
-			return false, l.gone
+		case l.unusable != nil:
+			return false, l.unusable
 		case to < l.start.Load():
 			return false, fmt.Errorf("%w: %d, the start is %d", ErrTrimmed, to, l.start.Load())
 		case to >= l.end.Load():
 			return false, nil
 		}
 		if start := l.start.Load(); l.cutEnd(to, c) < start {
-			// The start is in the batch that goes. The frame says so: when it
-			// is replayed, the log may start elsewhere already.
+			// The log's start is inside the removed batch. Journal this as a reset to that start,
+			// because the log may have a different start when the frame is replayed.
 			o.kind, o.arg = journal.Reset, start
 			l.resetTo(start)
 			return true, nil
@@ -148,9 +145,9 @@ func (l *Log) Truncate(ctx context.Context, to int64) error {
 	return l.wrap("truncate", l.doLocked(ctx, o))
 }
 
-// Reset empties the log and makes start its next offset, as for a follower
-// whose leader no longer has what it lacks. It is durable on return, and
-// before anything that is appended then. A crash may leave the log empty at offset 0.
+// Reset empties the log and makes start its next offset, as for a follower that has
+// fallen behind the leader's log start. The reset is durable on return, and before any
+// later append. A crash during the call may leave the log empty at offset 0.
 func (l *Log) Reset(ctx context.Context, start int64) error {
 	if start < 0 {
 		return l.wrap("reset", fmt.Errorf("offset %d is negative", start))
@@ -168,17 +165,17 @@ func (l *Log) Reset(ctx context.Context, start int64) error {
 
 func (l *Log) resetOp(start int64) *op {
 	return newOp(l, journal.Reset, start, func() (bool, error) {
-		if l.gone != nil {
-			return false, l.gone
+		if l.unusable != nil {
+			return false, l.unusable
 		}
 		l.resetTo(start)
 		return true, nil
 	})
 }
 
-// dropAllStates removes the snapshots of a log that is being reset. Its records go
-// first, because a trimmed or compacted log is incomplete without a snapshot. If a
-// crash leaves snapshots of an empty log, recovery removes them. Under stateMu.
+// dropAllStates removes the snapshots of a log that is being reset. It removes the
+// records first, because a trimmed or compacted log is incomplete without a snapshot. If
+// a crash leaves snapshots of an empty log, recovery removes them. Under stateMu.
 func (l *Log) dropAllStates(ctx context.Context) error {
 	l.mu.Lock()
 	saved := len(l.states) > 0
@@ -192,17 +189,16 @@ func (l *Log) dropAllStates(ctx context.Context) error {
 	return l.dropStates(-1)
 }
 
-// doLocked runs an operation and waits for it. The log's io is held, so that
-// nobody touches its files until the operation is durable; it is released
-// then.
+// doLocked submits an operation and waits for it. The caller holds io, which keeps the log's
+// files unchanged until the operation is durable. The operation releases io when it finishes.
 func (l *Log) doLocked(ctx context.Context, o *op) error {
 	o.unlock = true
 	l.s.submit(o)
 	return l.s.await(ctx, o)
 }
 
-// Delete ends a log and removes its files in time. It is durable on return.
-// ErrUnknownLog.
+// Delete durably deletes a log. Its files are removed later. It returns ErrUnknownLog if
+// there is no such log.
 func (s *Store) Delete(ctx context.Context, id ID) error {
 	l, ok := s.Log(id)
 	if !ok {
@@ -211,32 +207,32 @@ func (s *Store) Delete(ctx context.Context, id ID) error {
 	l.stateMu.Lock()
 	defer l.stateMu.Unlock()
 	l.mu.Lock()
-	states, corrupt := slices.Clone(l.states), l.gone != nil
+	states, corrupt := slices.Clone(l.states), l.unusable != nil
 	l.mu.Unlock()
 	o := s.deletion(l)
 	s.submit(o)
-	if err := s.await(ctx, o); err != nil || corrupt { // what is left of a corrupt log is kept
+	if err := s.await(ctx, o); err != nil || corrupt { // a corrupt log's files are kept
 		return l.wrap("delete", err)
 	}
-	// The log's next life may have the same incarnation, and would take the snapshots
-	// for its own. They go last, because a trimmed or compacted log that survives a
-	// crash is incomplete without them. Recovery removes those that a crash leaves.
+	// A re-created log may have the same incarnation and would load these snapshots, so
+	// remove them now. They are removed last, because a trimmed or compacted log that
+	// survives a crash is incomplete without them. Recovery removes any that a crash leaves.
 	return l.wrap("delete", l.removeStates(states))
 }
 
-// deletion makes the operation that ends l.
+// deletion returns the operation that deletes l.
 func (s *Store) deletion(l *Log) *op {
 	return newOp(l, journal.Delete, 0, func() (bool, error) {
-		if errors.Is(l.gone, ErrDeleted) {
+		if errors.Is(l.unusable, ErrDeleted) {
 			return false, ErrDeleted
 		}
 		l.remove()
-		l.removed = s.lsn
+		l.deleteLSN = s.lsn
 		return true, nil
 	})
 }
 
-// wrap names the operation and the log; nil stays nil.
+// wrap adds the operation and the log's ID to a non-nil error.
 func (l *Log) wrap(what string, err error) error {
 	if err == nil {
 		return nil
@@ -253,8 +249,8 @@ func firstErr(errs ...error) error {
 	return nil
 }
 
-// The changes themselves, for operations and for replay. Under mu, and all but
-// remove under io.
+// The functions below change the log's state, for both operations and replay. The caller
+// holds mu and, except for remove, io.
 
 func (l *Log) trimTo(before int64) (segments int, bytes int64) {
 	l.start.Store(before)
@@ -262,8 +258,8 @@ func (l *Log) trimTo(before int64) (segments int, bytes int64) {
 	return l.dropSegs(before)
 }
 
-// cutEnd is where the log ends after a truncation: at a batch's boundary.
-func (l *Log) cutEnd(to int64, c *cut) int64 {
+// cutEnd returns the log's end after a truncation to offset to, which is rounded down to a batch boundary.
+func (l *Log) cutEnd(to int64, c *cutPoint) int64 {
 	end := to
 	if q := l.tail.batches(); len(q) > 0 {
 		if i := l.tail.from(to); i < len(q) {
@@ -276,11 +272,11 @@ func (l *Log) cutEnd(to int64, c *cut) int64 {
 	return end
 }
 
-func (l *Log) cutTo(to int64, c *cut) {
+func (l *Log) cutTo(to int64, c *cutPoint) {
 	end := l.cutEnd(to, c)
-	l.s.forget(l.tail.cut(to))
+	l.s.releaseTailCost(l.tail.cut(to))
 	l.cutSegs(c)
-	l.markStale() // a write that found no space may have left some of the batches
+	l.markStale() // a write that ran out of space may have left discarded batches in the file
 	l.gen++
 	l.end.Store(end)
 	l.flushed.Store(min(l.flushed.Load(), end))
@@ -296,8 +292,8 @@ func (l *Log) cutTo(to int64, c *cut) {
 func (l *Log) resetTo(start int64) {
 	l.clear()
 	l.gen++
-	l.epochs, l.aborts, l.aborting = nil, aborts{from: start}, false
-	l.empty, l.cleaned, l.taken = start, start, start
+	l.epochs, l.aborts, l.hasAborts = nil, aborts{from: start}, false
+	l.emptyBase, l.cleaned, l.taken = start, start, start
 	l.purged.Store(0)
 	l.localPurged.Store(0)
 	l.start.Store(start)
@@ -307,26 +303,26 @@ func (l *Log) resetTo(start int64) {
 }
 
 func (l *Log) remove() {
-	if l.wreck = l.gone != nil; l.wreck { // corrupt: what is left of it may be wanted
-		l.s.quarantine(life{l.id, l.incarnation})
+	if l.wasCorrupt = l.unusable != nil; l.wasCorrupt { // keep a corrupt log's files for manual recovery
+		l.s.quarantine(logKey{l.id, l.incarnation})
 		l.segs, l.states = nil, nil
 	}
 	l.clear()
-	l.gone = ErrDeleted
+	l.unusable = ErrDeleted
 	for _, ref := range l.states {
 		l.s.trash(l.s.path(l.stateName(ref)))
 	}
 	l.states = nil
 }
 
-// clear lets go of all batches.
+// clear drops all batches and segments.
 func (l *Log) clear() {
-	l.s.forget(l.tail.cut(-1))
+	l.s.releaseTailCost(l.tail.cut(-1))
 	l.tail = tail{}
 	for _, seg := range l.segs {
 		l.s.trash(seg.Name, seg.Index.Name)
 	}
 	l.segs = nil
 	l.s.unwritten.Add(-l.pending)
-	l.pending, l.staged, l.inflight = 0, 0, 0
+	l.pending, l.staged, l.directLSN = 0, 0, 0
 }

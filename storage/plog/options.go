@@ -10,99 +10,92 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// Options makes a Store. Dir and Fatal are required.
+// Options configures a Store. Dir and Fatal are required.
 type Options struct {
 	FS     vfs.FS // default vfs.OS()
-	Dir    string // data directory, made if it is missing
+	Dir    string // data directory; created if it is missing
 	Logger *slog.Logger
-	// Now is the wall clock, for retention and Cycle's times.
+	// Now is the wall clock, used for retention and for the times in Cycle.
 	Now func() time.Time
-	// Monotonic is a clock that nobody sets; its zero doesn't matter.
-	// Retention believes it more than Now. Default: since Open.
+	// Monotonic is a clock that never jumps; its origin is arbitrary. Retention trusts it
+	// more than Now. Default: the time since Open.
 	Monotonic func() time.Duration
-	// Random makes the store's id; default crypto/rand.
+	// Random generates the store's id. Default crypto/rand.
 	Random io.Reader
 
-	// JournalFileBytes is the size of a journal file; it bounds a batch
-	// (MaxBatchBytes). Default 64 MiB.
+	// JournalFileBytes is the size of a journal file, which determines MaxBatchBytes. Default 64 MiB.
 	JournalFileBytes int64
-	// MaxUnwritten caps the bytes that are not yet in segments. They are
-	// pinned in memory. Beyond it Reserve waits. Default 256 MiB.
+	// MaxUnwritten limits the bytes that are not yet in segments and are therefore pinned in
+	// memory. Reserve blocks at the limit. Default 256 MiB.
 	MaxUnwritten int64
-	// WriteBehindBytes is how many journaled bytes may wait before they are
-	// written to segments in the background. Default MaxUnwritten/8.
+	// WriteBehindBytes is how many journaled bytes may accumulate before the background
+	// writer writes them to segments. Default MaxUnwritten/8.
 	WriteBehindBytes int64
-	// CheckpointBytes of live journal, or of bytes written straight to
-	// segments, cause a checkpoint. It bounds what recovery reads. Default
-	// 2 × JournalFileBytes.
+	// CheckpointBytes is how many bytes of journal and direct writes trigger a checkpoint,
+	// which limits how much recovery reads. Default 2 × JournalFileBytes.
 	CheckpointBytes int64
-	// DirectBytes is how much of one log a cycle must hold to go straight to
-	// its segment. Default 512 KiB; negative: never.
+	// DirectBytes is the size from which a log's batches in one cycle bypass the journal and
+	// are written directly to its segment. Default 512 KiB; negative disables direct writes.
 	DirectBytes int64
-	// TailBytes is the memory for recent batches of all logs together.
-	// Default 64 MiB.
+	// TailBytes is the memory budget for the recent batches of all logs. Default 64 MiB.
 	TailBytes int64
-	// AbortMarkers is how many of its newest abort markers a log keeps in memory at
-	// least; older ones are read from segments. Default 32,768. Tests lower it.
+	// AbortMarkers is the minimum number of recent abort markers that a log keeps in memory.
+	// Older ones are read from segments. Default 32,768. Tests lower it.
 	AbortMarkers int
-	// MaxOpenFiles bounds the segment and index files that are open. Default
-	// 1024.
+	// MaxOpenFiles limits the number of open segment and index files. Default 1024.
 	MaxOpenFiles int
-	// ReserveBytes of the disk stay free: appends are refused before. Default
-	// 1 GiB, but at most 5 % of the disk; negative: none.
+	// ReserveBytes is the disk space to keep free by rejecting appends. Default 1 GiB, but
+	// at most 5% of the disk; negative disables the reserve.
 	ReserveBytes   int64
 	reserveDefault bool
 
-	// MaintenanceInterval is the pause between passes of retention,
-	// compaction and scrub. Default 30 s; negative: only Maintain does them.
+	// MaintenanceInterval is the time between passes of retention, compaction and scrubbing.
+	// Default 30 s. If it is negative, they run only when Maintain is called.
 	MaintenanceInterval time.Duration
-	// CompactionMemory bounds the map of keys of one compaction pass, in
-	// bytes. Default 64 MiB.
+	// CompactionMemory limits the key map of one compaction pass, in bytes. Default 64 MiB.
 	CompactionMemory int64
-	// MaintenanceRate bounds what compaction and scrub read, in bytes per
-	// second. Default 64 MiB; negative: no bound.
+	// MaintenanceRate limits the reads of compaction and scrubbing, in bytes per second.
+	// Default 64 MiB; negative means unlimited.
 	MaintenanceRate int64
-	// ScrubInterval is the time in which every sealed segment is read once.
-	// Default 7 days; negative: never.
+	// ScrubInterval is how often each sealed segment is verified. Default 7 days; negative disables it.
 	ScrubInterval time.Duration
 
-	// Fatal is called once, with the cause, when a write or a sync fails. It
-	// must end the process: what the disk holds is unknown.
+	// Fatal is called once, with the cause, when a write or a sync fails. It must exit the
+	// process, because the disk's contents are unknown.
 	Fatal func(error)
-	// OnCorrupt is told of a log whose durable bytes can't be read. With it,
-	// Open goes on with the other logs; without, Open fails. It must not
-	// block.
+	// OnCorrupt is called for a log whose durable data is unreadable, and must not block. If
+	// it is set, Open continues with the other logs; otherwise Open fails.
 	OnCorrupt func(ID, error)
 	Metrics   *Metrics
 
 	treeFiles int // see defaultTreeFiles; tests set it
-	// garbageBytes of files that compaction has replaced cause a checkpoint, so
-	// that they can go; tests set it.
+	// garbageBytes is the size of the files that compaction may replace before it requests a
+	// checkpoint, which removes them. Tests set it.
 	garbageBytes int64
-	// spacePause is how long a full disk is left alone; tests make it short.
+	// spacePause is the time between retries on a full disk. Tests shorten it.
 	spacePause time.Duration
-	// pause is called where others may come between; tests set it.
+	// pause is a test hook, called at points where other goroutines may interleave.
 	pause func(where string)
 
-	// Staging is held by who stages batches of many clients in a row: cycles begin when it
-	// is free. Optional.
+	// Staging, if set, delays the start of a cycle while it is locked. A caller holds it to
+	// get the batches of many clients into one cycle.
 	Staging sync.Locker
 
-	// NoSync skips every sync: a mutation, for tests that must fail then.
+	// NoSync skips every sync. It exists to prove that the crash tests detect missing syncs.
 	NoSync bool
-	// Manual starts no goroutine; see StartCycle. For simulators.
+	// Manual makes the store start no goroutines, for simulators; see StartCycle.
 	Manual bool
-	// Room is called by a Manual store that can't go on without space on a full
-	// disk: where others would wait for somebody to make room, it has to.
+	// Room is called by a Manual store when the disk is full, where a normal store would
+	// wait. It must free disk space.
 	Room func()
 }
 
-// Metrics are told what the store does. Nil funcs are skipped; none may block.
+// Metrics are callbacks for the store's events. Nil funcs are skipped; none may block.
 type Metrics struct {
 	Cycle      func(*Cycle)                          // a commit cycle ended
 	Backlog    func(bytes int64)                     // bytes not yet in segments, after each cycle
 	Journal    func(files int, bytes int64)          // live journal, after each checkpoint
-	Checkpoint func(took time.Duration, bytes int64) // bytes: of the checkpoint file
+	Checkpoint func(took time.Duration, bytes int64) // bytes is the size of the checkpoint file
 	Retained   func(segments int, bytes int64)       // removed by retention
 	Compacted  func(before, after int64)             // bytes of the segments that a pass rewrote
 	Scrubbed   func(bytes int64)
@@ -175,33 +168,31 @@ func (o *Options) sizes() {
 	}
 }
 
-// Config is what a topic's configuration means to its logs. The zero value
+// Config is the part of a topic's configuration that applies to its logs. The zero value
 // keeps everything, in segments of 1 GiB.
 type Config struct {
 	SegmentBytes int64         // a segment is sealed before it exceeds this; 0: 1 GiB
 	SegmentAge   time.Duration // maintenance seals a segment of that age; 0: never
-	// Delete removes old records (cleanup.policy=delete): those older than
-	// Retention (0 or less: none are), and the oldest above RetentionBytes (0
-	// or less: no bound).
+	// Delete enables retention (cleanup.policy=delete). It removes records that are older than
+	// Retention, and the oldest records in excess of RetentionBytes. A limit of 0 or less is disabled.
 	Delete         bool
 	Retention      time.Duration
 	RetentionBytes int64
 	// Compact keeps only the last record of each key (cleanup.policy=compact).
 	Compact bool
-	// MinCompactionLag protects younger records from compaction.
+	// MinCompactionLag is the age that a record must reach before it is compacted.
 	MinCompactionLag time.Duration
-	// MaxCompactionLag makes a compacted log worth compacting, whatever is new
-	// in it, when a segment that was not is so old, and seals the active one
-	// then. 0: never.
+	// MaxCompactionLag forces compaction, regardless of MinDirtyRatio, when an uncompacted
+	// segment reaches this age. The active segment is sealed at this age too. 0 disables it.
 	MaxCompactionLag time.Duration
-	// DeleteRetention is how long a tombstone outlives its first compaction.
+	// DeleteRetention is how long a tombstone is kept after its segment was first compacted.
 	DeleteRetention time.Duration
-	// MinDirtyRatio of a log's bytes must be new since the last compaction
-	// for maintenance to compact it (min.cleanable.dirty.ratio); 0: 0.5.
+	// MinDirtyRatio is the share of a log's bytes that must be uncompacted for maintenance
+	// to compact it (min.cleanable.dirty.ratio). Default 0.5.
 	MinDirtyRatio float64
 }
 
-// sealAge is the age at which an active segment is sealed; 0: at none.
+// sealAge returns the age at which the active segment is sealed, or 0 if there is no age limit.
 func (c *Config) sealAge() time.Duration {
 	if c.Compact && c.MaxCompactionLag > 0 && (c.SegmentAge <= 0 || c.MaxCompactionLag < c.SegmentAge) {
 		return c.MaxCompactionLag

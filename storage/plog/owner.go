@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// ID names a log: a topic's UUID and a partition of it.
+// ID identifies a log by its topic's UUID and its partition.
 type ID struct {
 	Topic     [16]byte
 	Partition int32
@@ -19,26 +19,26 @@ func (id ID) String() string {
 	return hex.EncodeToString(id.Topic[:]) + "/" + strconv.Itoa(int(id.Partition))
 }
 
-// Cycle is one commit cycle: everything that was staged when it started was on
-// disk when it ended.
+// Cycle describes one commit cycle. All batches that were staged at its start are durable at its end.
 type Cycle struct {
 	ID        uint64
-	Start     time.Time // the cycle took what was staged
+	Start     time.Time // when the cycle began to collect batches
 	SyncStart time.Time
-	End       time.Time // the sync returned
+	End       time.Time // when the sync returned
 	Bytes     int64
 	Batches   int
-	Journal   bool // through the journal, else straight to segments
+	Journal   bool // at least one log was written through the journal instead of directly
 }
 
-// Owner is the partition that feeds a log. Its methods are called from the
-// commit goroutine; none may block or call back into the Store.
+// Owner is the partition that appends to a log. Its methods are called from the commit
+// goroutine, and must not block or call back into the Store.
 type Owner interface {
-	// Seal: a cycle starts; append now what is packed.
+	// Seal is called when a cycle starts. The owner must append its buffered batches now.
 	Seal()
-	// Flushed: everything below end is on disk.
+	// Flushed is called when all offsets below end are durable.
 	Flushed(end int64, c *Cycle)
-	// Failed: the store is dead; fail every waiter with an unknown outcome.
+	// Failed is called when the log is deleted, or the store fails or closes. The owner must
+	// fail all pending writes, whose outcome is unknown.
 	Failed(err error)
 }
 

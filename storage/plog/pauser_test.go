@@ -11,33 +11,32 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// pauser makes some writes of a store find no space, and its goroutines wait where they call the disk, and where
-// Options.pause is called: mostly not at all, now and then until the others
-// have done a good deal. So they interleave in ways that a machine would show
-// once in a year.
+// pauser injects random pauses at a store's disk calls and Options.pause hooks, and makes some
+// writes run out of space. Most pauses are short or skipped, and a few let other goroutines
+// get far ahead. This produces interleavings that would be very rare in production.
 type pauser struct {
-	often  float64
-	events atomic.Int64
-	off    atomic.Bool
-	full   float64 // how often a write finds no space
+	pauseRate float64
+	events    atomic.Int64
+	off       atomic.Bool
+	fullRate  float64 // probability that a write runs out of space
 
 	mu   sync.Mutex
 	rng  *rand.Rand
-	at   int64  // take is called at this event
-	take func() // nil: not, or no more
+	at   int64  // the event number at which take is called
+	take func() // nil unless armed
 	// syncs counts down to the sync that sets at.
 	syncs int
 }
 
-func newPauser(seed uint64, often float64) *pauser {
-	return &pauser{often: often, rng: rand.New(rand.NewPCG(seed, 7))}
+func newPauser(seed uint64, pauseRate float64) *pauser {
+	return &pauser{pauseRate: pauseRate, rng: rand.New(rand.NewPCG(seed, 7))}
 }
 
-// over is the disk whose calls are such places.
+// over wraps disk with the pauses and faults.
 func (p *pauser) over(disk vfs.FS) vfs.FS {
 	f := vfs.NewFault(disk)
 	f.Watch(func(op vfs.Op, _ string) { p.pause(string(op)) })
-	if p.full > 0 {
+	if p.fullRate > 0 {
 		for _, op := range []vfs.Op{vfs.OpCreate, vfs.OpPreallocate} {
 			f.Add(vfs.Rule{Op: op, If: p.isFull(1), Err: syscall.ENOSPC})
 		}
@@ -50,17 +49,16 @@ func (p *pauser) over(disk vfs.FS) vfs.FS {
 	return f
 }
 
-// isFull tells, now and then, that there is no space.
+// isFull returns a condition that is true with probability p.fullRate/part.
 func (p *pauser) isFull(part float64) func() bool {
 	return func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return !p.off.Load() && p.rng.Float64() < p.full/part
+		return !p.off.Load() && p.rng.Float64() < p.fullRate/part
 	}
 }
 
-// arm has take called at one of the next events, in the middle of whatever
-// comes to it.
+// arm schedules take to run after in more events, on the goroutine that causes that event.
 func (p *pauser) arm(in int64, take func()) {
 	p.mu.Lock()
 	p.at, p.take = p.events.Load()+in, take
@@ -74,7 +72,7 @@ func (p *pauser) advance(n int) {
 	p.mu.Unlock()
 }
 
-// disarm tells whether take was not called; it won't be any more.
+// disarm cancels the armed call, and reports whether it was still pending.
 func (p *pauser) disarm() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -104,19 +102,19 @@ func (p *pauser) pause(place string) {
 	}
 	switch {
 	case p.off.Load():
-	case dice < p.often/8:
+	case dice < p.pauseRate/8:
 		for i := 0; i < 8 && p.events.Load() < n+turns && !p.off.Load(); i++ {
 			time.Sleep(10 * time.Microsecond)
 		}
-	case dice < p.often:
+	case dice < p.pauseRate:
 		for range turns {
 			runtime.Gosched()
 		}
 	}
 }
 
-// moved waits until so many events have passed, or for a while.
-func (p *pauser) moved(events int64) {
+// letRun lets the store run for up to the given number of events. It gives up early if the store is idle.
+func (p *pauser) letRun(events int64) {
 	until := p.events.Load() + events
 	for i := 0; i < 20 && p.events.Load() < until; i++ {
 		time.Sleep(10 * time.Microsecond)

@@ -10,9 +10,9 @@ import (
 // NoPurgeLimit lets compaction remove every tombstone and marker that has expired.
 const NoPurgeLimit int64 = math.MaxInt64
 
-// PurgedOffset is the offset below which tombstones or transaction markers may have
-// been removed, here or in the log that this one was copied from. A copy that ends
-// below it can't be continued from this log: it would keep what they deleted.
+// PurgedOffset is the offset below which tombstones or transaction markers may have been
+// removed, here or in the log that this one was replicated from. A follower whose log
+// ends below it cannot resume from this log, because it would miss those deletions.
 //
 // It is only an upper bound, because every appended batch with gaps raises it.
 // Tombstones below it may still exist, together with the records that they delete.
@@ -23,8 +23,8 @@ func (l *Log) PurgedOffset() int64 { return l.purged.Load() }
 // batches do not count. No tombstone or marker below it has records left to delete.
 func (l *Log) LocalPurgedOffset() int64 { return l.localPurged.Load() }
 
-// LimitPurge keeps the tombstones and markers from an offset on, starting with the
-// next compaction pass, because a follower has yet to copy them. It is not stored.
+// LimitPurge makes compaction keep the tombstones and markers from offset on, because a
+// follower has yet to replicate them. It applies from the next pass on and is not persisted.
 func (l *Log) LimitPurge(offset int64) { l.purgeLimit.Store(offset) }
 
 // PersistPurgedOffsets sets whether checkpoints record PurgedOffset, which needs
@@ -59,5 +59,5 @@ func (e *logEntry) estimatePurged() {
 // notePurged raises PurgedOffset. Under mu.
 func (l *Log) notePurged(offset int64) { l.purged.Store(max(l.purged.Load(), offset)) }
 
-// hasGaps reports whether a batch lacks records, which may have been tombstones.
+// hasGaps reports whether a batch has offsets without a record, which may have been tombstones.
 func hasGaps(h *record.Header) bool { return h.Count <= h.LastOffsetDelta }

@@ -65,7 +65,7 @@ func TestPurgedOffsetFollowsTheLastRemovedTombstone(t *testing.T) {
 	}
 }
 
-// A copy of a compacted log can't know what its gaps held.
+// A replica of a compacted log must assume that the gaps held tombstones.
 func TestCopiedGapsCountAsPurged(t *testing.T) {
 	for _, direct := range []int64{-1, 1} {
 		k := newKit(t, purgingConfig(), func(o *Options) { o.DirectBytes = direct })

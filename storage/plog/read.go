@@ -11,29 +11,27 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// slicePool has lists for the batches that readers collect under the lock.
+// slicePool recycles the slices in which Read collects batches from the tail.
 var slicePool = sync.Pool{New: func() any { return new([][]byte) }}
 
-// Read returns whole batches, concatenated, from the one that holds from
-// (which may begin before it), or the first after it where compaction has left
-// a hole: as many as fit in maxBytes, but at least one if there is any, and
-// only those that end at or below limit.
+// Read returns whole batches, concatenated. It starts with the batch that contains from (and may
+// begin before it), or with the next batch if compaction has left a hole there. It returns only
+// batches that end at or below limit: as many as fit in maxBytes, but at least one if there is any.
 //
-// A hole without a batch behind it is told by batches without records that span
-// it, from from on, in the epochs of what was there. So whoever goes on at the
-// offset after the last batch reaches limit, or the batch that ends beyond it:
-// only there, and at the log's end, nothing is returned.
+// If no such batch follows a hole, Read returns empty batches that span the hole from offset from on,
+// with the original leader epochs. So a reader that continues after each last batch always advances.
+// The result is empty only at limit, at a batch that ends after limit, and at the log's end.
 //
-// The bytes may be shared: they must not be changed. ErrTrimmed, ErrBeyondEnd,
-// ErrCorrupt, ErrDeleted.
+// The result may be shared and must not be modified. Read can return ErrTrimmed,
+// ErrBeyondEnd, ErrCorrupt or ErrDeleted.
 func (l *Log) Read(from, limit int64, maxBytes int) ([]byte, error) {
 	list := slicePool.Get().(*[][]byte)
 	defer slicePool.Put(list)
-	at, to := from, limit // there is nothing between from and at
+	at, to := from, limit // the offsets from from up to at are a hole
 	var gen uint64
 	for {
 		l.mu.Lock()
-		if l.gen != gen { // the log was cut, and may have gone on since
+		if l.gen != gen { // start over: the log was truncated and may have new batches
 			at, to, gen = from, limit, l.gen
 		}
 		if err := l.checkRange(at); err != nil {
@@ -61,27 +59,27 @@ func (l *Log) Read(from, limit int64, maxBytes int) ([]byte, error) {
 			panic(fmt.Sprintf("plog: log %s: offset %d is neither in memory nor in a segment", l.id, at))
 		}
 		b, next, err := l.readSegment(&view, at, to, maxBytes)
-		if l.changed(&view, gen) {
+		if l.viewInvalid(&view, gen) {
 			continue
 		}
 		if err != nil {
-			return nil, l.wrap("read", l.corrupted(&view, err))
+			return nil, l.wrap("read", l.reportCorrupt(&view, err))
 		}
 		if len(b) > 0 {
 			return b, nil
 		}
 		if next <= at {
-			to = at // the batch there reaches beyond limit
+			to = at // the batch at this offset ends after limit
 		}
 		at = max(at, next)
 	}
 }
 
-// checkRange tells whether from is a place in the log. Under mu.
+// checkRange returns an error if the log is unusable or from is outside it. Under mu.
 func (l *Log) checkRange(from int64) error {
 	switch start, end := l.start.Load(), l.end.Load(); {
-	case l.gone != nil:
-		return l.gone
+	case l.unusable != nil:
+		return l.unusable
 	case from < start:
 		return fmt.Errorf("%w: %d, the start is %d", ErrTrimmed, from, start)
 	case from > end:
@@ -90,16 +88,15 @@ func (l *Log) checkRange(from int64) error {
 	return nil
 }
 
-// readSegment reads from a copy of a segment, whose index it repairs if need
-// be: the copy's too.
+// readSegment reads from a view of a segment. If the index is invalid, it rebuilds it and updates the view.
 func (l *Log) readSegment(view *segment.Segment, from, limit int64, maxBytes int,
 ) (b []byte, next int64, err error) {
-	if err := l.prepare(view, false); err != nil {
+	if err := l.prepareIndex(view, false); err != nil {
 		return nil, from, err
 	}
 	b, next, err = view.ReadNext(l.s.segFiles, from, limit, maxBytes)
 	if errors.Is(err, segment.ErrIndex) {
-		if err := l.prepare(view, true); err != nil {
+		if err := l.prepareIndex(view, true); err != nil {
 			return nil, from, err
 		}
 		b, next, err = view.ReadNext(l.s.segFiles, from, limit, maxBytes)
@@ -107,32 +104,32 @@ func (l *Log) readSegment(view *segment.Segment, from, limit int64, maxBytes int
 	return b, next, err
 }
 
-// prepare completes the index of a copy of a segment, or, anew, replaces it.
-// A segment that the log has let go of meanwhile is left as it is.
-func (l *Log) prepare(view *segment.Segment, anew bool) error {
-	if view.Index.Ready && !anew {
+// prepareIndex completes the index of a segment, or replaces it if rebuild is set, and
+// updates view. It does nothing if the log has dropped the segment.
+func (l *Log) prepareIndex(view *segment.Segment, rebuild bool) error {
+	if view.Index.Ready && !rebuild {
 		return nil
 	}
 	l.s.endDirect()
-	if !l.io.LockUnless(l.s.starving()) { // who has it waits for space; readers don't
-		if anew {
+	if !l.io.LockUnless(l.s.journalStall()) { // reads must not block while the lock holder waits for disk space
+		if rebuild {
 			view.Index = segment.Index{}
 		}
 		return nil
 	}
 	defer l.io.Unlock()
 	l.mu.Lock()
-	seg := l.original(view)
+	seg := l.liveSegment(view)
 	same := seg != nil && seg.Index.Name == view.Index.Name
 	l.mu.Unlock()
 	if seg == nil {
 		return nil
 	}
 	var err error
-	if anew && same {
+	if rebuild && same {
 		err = l.reindex(seg)
 	} else {
-		err = l.ready(seg)
+		err = l.ensureIndex(seg)
 	}
 	if err != nil {
 		return err
@@ -143,12 +140,12 @@ func (l *Log) prepare(view *segment.Segment, anew bool) error {
 	return nil
 }
 
-// changed tells whether what was read from a copy of a segment can't be
-// believed: the log was cut, or doesn't have that file any more.
-func (l *Log) changed(view *segment.Segment, gen uint64) bool {
+// viewInvalid reports whether data read through view must be discarded, because the log
+// was truncated or has dropped the segment since the view was taken.
+func (l *Log) viewInvalid(view *segment.Segment, gen uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.gen != gen || l.original(view) == nil
+	return l.gen != gen || l.liveSegment(view) == nil
 }
 
 // collect appends to list the batches that Read returns.
@@ -165,7 +162,7 @@ func (t *tail) collect(list [][]byte, from, limit int64, maxBytes int) (_ [][]by
 	return list, total
 }
 
-// join concatenates; a single slice is returned as it is.
+// join concatenates the slices. It does not copy a single slice.
 func join(list [][]byte) []byte {
 	switch len(list) {
 	case 0:
@@ -173,15 +170,14 @@ func join(list [][]byte) []byte {
 	case 1:
 		return list[0]
 	}
-	return bytes.Join(list, nil) // which clears no memory before it fills it
+	return bytes.Join(list, nil) // unlike make, Join does not zero the memory first
 }
 
 // scanBytes is how much Scan reads at a time.
 const scanBytes = 1 << 20
 
-// Scan calls fn for each batch from the one that holds from to the end that
-// the log has when Scan begins. The batch must not be changed, nor kept after
-// fn returned. An error of fn ends it.
+// Scan calls fn for each batch, from the one that contains from up to the log's end at the time of the
+// call. fn must not modify or retain the batch. Scan stops at the first error from fn and returns it.
 func (l *Log) Scan(ctx context.Context, from int64, fn func(batch []byte, h record.Header) error) error {
 	end := l.EndOffset()
 	for from < end {
@@ -211,15 +207,14 @@ func (l *Log) Scan(ctx context.Context, from int64, fn func(batch []byte, h reco
 
 // SegmentInfo describes a segment.
 type SegmentInfo struct {
-	Base, Next   int64 // offsets from Base, below Next
+	Base, Next   int64 // the segment covers the offsets [Base, Next)
 	Bytes        int64
-	MaxTimestamp int64 // Unix milliseconds; -1: no batch
+	MaxTimestamp int64 // Unix milliseconds, or -1 if there is no batch
 	Sealed       bool
 	Compacted    bool
 }
 
-// Segments lists the log's segments, oldest first. What is not yet written to
-// one is not among them.
+// Segments lists the log's segments, oldest first. Batches that are not yet in a segment are not counted.
 func (l *Log) Segments() []SegmentInfo {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -233,7 +228,7 @@ func (l *Log) Segments() []SegmentInfo {
 	return list
 }
 
-// Size is the log's size in bytes: its segments, and what is not yet in one.
+// Size returns the log's size in bytes, including batches that are not yet in a segment.
 func (l *Log) Size() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

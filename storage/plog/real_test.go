@@ -16,7 +16,7 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// realOptions are those of a store on the machine's own disk.
+// realOptions returns the options of a store on the real file system.
 func realOptions(t testing.TB) Options {
 	return Options{
 		Dir: filepath.Join(t.TempDir(), "data"), JournalFileBytes: 1 << 20, MaintenanceInterval: -1, ReserveBytes: -1,
@@ -159,7 +159,7 @@ func TestManyLogs(t *testing.T) {
 	}
 }
 
-// once is an owner that appends a batch each time it is asked.
+// once is an owner that appends one batch on each Seal, and calls done when the first is durable.
 type once struct {
 	l    *Log
 	done func()
@@ -176,14 +176,14 @@ func (o once) Flushed(end int64, _ *Cycle) {
 }
 func (o once) Failed(error) {}
 
-// A checkpoint has no size at which it is refused.
+// Open accepts a checkpoint file of any size.
 func TestCheckpointOfAnySize(t *testing.T) {
 	o := realOptions(t)
 	s := openStore(t, o)
 	if err := s.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for i := range 2 { // as a larger one has left them, but for its bytes
+	for i := range 2 { // an earlier, larger checkpoint leaves the files this long
 		if err := os.Truncate(s.checkpointName(i), 5<<30); err != nil {
 			t.Skip("no sparse files:", err)
 		}

@@ -17,55 +17,56 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// recovery rebuilds the logs: from the checkpoint, then frame by frame, and
-// judges at the end, when it is known which cycle was the last.
+// recovery rebuilds the logs from the checkpoint and then replays the journal. It separates
+// torn writes from corruption only at the end, when the last cycle is known.
 type recovery struct {
-	s       *Store
-	c       *checkpoint
-	logs    map[life]*lost
-	files   map[string]int64 // sizes of the files of logs, by path
-	states  map[life][]stateRef
-	wrecks  map[life]bool // deleted logs that were corrupt
-	strange []string      // left-overs of writeFile
-	again   bool          // a checkpoint must follow
+	s               *Store
+	c               *checkpoint
+	logs            map[logKey]*recoveringLog
+	files           map[string]int64 // size of each log file, by path
+	states          map[logKey][]stateRef
+	wasCorrupt      map[logKey]bool // for each deleted log, whether it was corrupt
+	tmpFiles        []string        // temporary files that writeFile left behind
+	needsCheckpoint bool            // Open must write a checkpoint after recovery
 }
 
-// life is one incarnation of a log.
-type life struct {
+// logKey identifies one incarnation of a log.
+type logKey struct {
 	id          ID
 	incarnation uint32
 }
 
-// lost is a log that is being recovered.
-type lost struct {
+// recoveringLog is a log with the state that only recovery needs.
+type recoveringLog struct {
 	*Log
-	lsn    uint64 // frames below are reflected
+	lsn    uint64 // frames below this LSN are already reflected in the checkpoint
 	broken error
-	// leaving says that it was being deleted when the checkpoint was made.
-	leaving bool
-	// doubt is an extent that can't be read. In the last cycle it is a torn
-	// write; else the log is corrupt.
-	doubt      error
-	doubtCycle uint64
-	adopted    []adopted // of the cycle adoptedIn
-	adoptedIn  uint64
+	// deleting is set if the log was being deleted when the checkpoint was written.
+	deleting bool
+	// badExtent is the error of an extent whose data is unreadable. If the extent is in the
+	// last cycle, it is a torn write; otherwise the log is corrupt.
+	badExtent      error
+	badExtentCycle uint64
+	applied        []appliedExtent // the extents applied in cycle appliedCycle
+	appliedCycle   uint64
 }
 
-// adopted is what an extent has added to a segment.
-type adopted struct {
+// appliedExtent is the range that an extent has added to a segment: from the mark from to its end.
+type appliedExtent struct {
 	seg  *segment.Segment
 	from segment.Mark
 }
 
 func newRecovery(s *Store, c *checkpoint) *recovery {
 	r := &recovery{
-		s: s, wrecks: map[life]bool{}, c: c, logs: map[life]*lost{}, files: map[string]int64{}, states: map[life][]stateRef{},
+		s: s, wasCorrupt: map[logKey]bool{}, c: c, logs: map[logKey]*recoveringLog{},
+		files: map[string]int64{}, states: map[logKey][]stateRef{},
 	}
 	s.seq = c.Seq
 	exact := c.version() >= purgedVersion
 	s.PersistPurgedOffsets(exact)
-	s.files.Store(c.Files)
-	s.clock.own.Store(c.Clock)
+	s.lastFileNumber.Store(c.Files)
+	s.clock.storeTime.Store(c.Clock)
 	s.clock.read()
 	for i := range c.Logs {
 		if !exact {
@@ -76,10 +77,10 @@ func newRecovery(s *Store, c *checkpoint) *recovery {
 	return r
 }
 
-// load makes a log as the checkpoint has it.
+// load creates a log from its checkpoint entry.
 func (r *recovery) load(e *logEntry) {
-	l := &lost{Log: newLog(r.s, e.ID, e.Incarnation), lsn: e.LSN}
-	l.empty, l.cleaned, l.epochs = e.Empty, e.Cleaned, e.Epochs
+	l := &recoveringLog{Log: newLog(r.s, e.ID, e.Incarnation), lsn: e.LSN}
+	l.emptyBase, l.cleaned, l.epochs = e.Empty, e.Cleaned, e.Epochs
 	l.SetHighWatermark(e.HW)
 	l.purged.Store(e.Purged)
 	for i := range e.Segs {
@@ -92,21 +93,21 @@ func (r *recovery) load(e *logEntry) {
 			Index: segment.Index{Name: l.file(x.Base, x.Index, indexExt), Pages: x.Pages},
 		})
 	}
-	l.aborting = slices.ContainsFunc(l.segs, func(s *segment.Segment) bool { return s.Aborts })
+	l.hasAborts = slices.ContainsFunc(l.segs, func(s *segment.Segment) bool { return s.Aborts })
 	l.start.Store(e.Start)
 	l.end.Store(l.written())
-	l.replayed, l.aborts.from = l.written(), l.written()
+	l.replayedFrom, l.aborts.from = l.written(), l.written()
 	switch e.Broken {
 	case "":
-	case deletedText, wreckText:
-		l.leaving, l.broken = true, ErrDeleted
-		if l.wreck = e.Broken == wreckText; l.wreck {
+	case deletedText, deletedCorruptText:
+		l.deleting, l.broken = true, ErrDeleted
+		if l.wasCorrupt = e.Broken == deletedCorruptText; l.wasCorrupt {
 			l.broken = ErrCorrupt
 		}
 	default:
 		l.broken = fmt.Errorf("%w: %s", ErrCorrupt, strings.TrimPrefix(e.Broken, ErrCorrupt.Error()+": "))
 	}
-	r.logs[life{e.ID, e.Incarnation}] = l
+	r.logs[logKey{e.ID, e.Incarnation}] = l
 }
 
 func (l *Log) header(base int64, number uint64) segment.Header {
@@ -119,7 +120,7 @@ func (l *Log) file(base int64, number uint64, ext string) string {
 	return l.s.path(fileName{id: l.id, incarnation: l.incarnation, base: base, number: number, ext: ext})
 }
 
-// list finds out which files there are, and hands the snapshots to their logs.
+// list scans the log directories and assigns the snapshot files to their logs.
 func (r *recovery) list() error {
 	for n := range shards {
 		dir := r.s.shard(n)
@@ -131,18 +132,18 @@ func (r *recovery) list() error {
 			name := path.Join(dir, info.Name)
 			if stem, found := strings.CutSuffix(info.Name, ".tmp"); found {
 				if _, ok := parseName(stem); ok {
-					r.strange = append(r.strange, name)
+					r.tmpFiles = append(r.tmpFiles, name)
 				}
 				continue
 			}
 			f, ok := parseName(info.Name)
 			if !ok || shardOf(f.id) != n {
-				continue // not ours
+				continue // not a file of this store
 			}
 			r.files[name] = info.Size
-			r.s.files.Store(max(r.s.files.Load(), f.number))
+			r.s.lastFileNumber.Store(max(r.s.lastFileNumber.Load(), f.number))
 			if f.ext == stateExt {
-				key := life{f.id, f.incarnation}
+				key := logKey{f.id, f.incarnation}
 				r.states[key] = append(r.states[key], stateRef{offset: f.base, number: f.number})
 			}
 		}
@@ -158,13 +159,13 @@ func (r *recovery) list() error {
 
 // replay applies a frame of the journal.
 func (r *recovery) replay(f *journal.Frame) error {
-	key := life{ID{Topic: f.Topic, Partition: f.Partition}, f.Incarnation}
+	key := logKey{ID{Topic: f.Topic, Partition: f.Partition}, f.Incarnation}
 	l := r.logs[key]
 	if l == nil {
 		if f.LSN < r.c.LSN {
-			return nil // of a log that was gone when the checkpoint was made
+			return nil // the log was deleted before the checkpoint
 		}
-		l = &lost{Log: newLog(r.s, key.id, key.incarnation)}
+		l = &recoveringLog{Log: newLog(r.s, key.id, key.incarnation)}
 		l.states = r.states[key]
 		r.logs[key] = l
 	}
@@ -175,8 +176,8 @@ func (r *recovery) replay(f *journal.Frame) error {
 		r.remove(l)
 		return nil
 	}
-	if l.doubt != nil && f.Cycle > l.doubtCycle && l.broken == nil {
-		l.broken = l.doubt
+	if l.badExtent != nil && f.Cycle > l.badExtentCycle && l.broken == nil {
+		l.broken = l.badExtent
 	}
 	if l.broken != nil {
 		return nil
@@ -185,24 +186,24 @@ func (r *recovery) replay(f *journal.Frame) error {
 	case journal.Data:
 		l.broken = l.replayData(f)
 	case journal.Extent:
-		return r.extent(l, f)
+		return r.replayExtent(l, f)
 	default:
 		return l.replayOp(f)
 	}
 	return nil
 }
 
-// remove ends a log.
-func (r *recovery) remove(l *lost) {
+// remove deletes a log during recovery.
+func (r *recovery) remove(l *recoveringLog) {
 	if l.broken != nil && !errors.Is(l.broken, ErrDeleted) {
-		l.gone = l.broken
+		l.unusable = l.broken
 	}
 	l.Log.remove()
-	r.wrecks[life{l.id, l.incarnation}] = l.wreck
-	delete(r.logs, life{l.id, l.incarnation})
+	r.wasCorrupt[logKey{l.id, l.incarnation}] = l.wasCorrupt
+	delete(r.logs, logKey{l.id, l.incarnation})
 }
 
-func (l *lost) replayData(f *journal.Frame) error {
+func (l *recoveringLog) replayData(f *journal.Frame) error {
 	h, err := record.ParseHeader(f.Payload)
 	switch end := l.end.Load(); {
 	case err != nil || h.Size() != len(f.Payload) || h.NextOffset() <= h.BaseOffset:
@@ -212,21 +213,21 @@ func (l *lost) replayData(f *journal.Frame) error {
 			f.LSN, h.BaseOffset, end)
 	}
 	l.push(bytes.Clone(f.Payload), &h)
-	if h.MaxTimestamp > 0 { // else it would be young again after every crash
-		l.since = min(l.since, h.MaxTimestamp)
+	if h.MaxTimestamp > 0 { // otherwise every crash would reset the batch's age
+		l.pendingSince = min(l.pendingSince, h.MaxTimestamp)
 	}
 	q := l.tail.batches()
 	q[len(q)-1].lsn = f.LSN
 	return nil
 }
 
-func (l *lost) replayOp(f *journal.Frame) error {
+func (l *recoveringLog) replayOp(f *journal.Frame) error {
 	if len(f.Payload) != 8 {
 		return corrupt(l.id, "journal", "the frame with LSN %d is malformed", f.LSN)
 	}
 	arg := int64(binary.LittleEndian.Uint64(f.Payload))
 	switch f.Kind {
-	case journal.Trim: // segments go at the end: an extent may tell more of them
+	case journal.Trim: // segments are dropped after replay, because a later extent may extend them
 		if arg > l.start.Load() {
 			l.start.Store(arg)
 			l.epochs.trim(arg)
@@ -241,30 +242,30 @@ func (l *lost) replayOp(f *journal.Frame) error {
 				l.broken = err
 				return nil
 			}
-			if err != nil { // proves nothing about the log
+			if err != nil { // an I/O error does not prove that the log is corrupt
 				return l.wrap("truncate", err)
 			}
 			l.cutTo(arg, c)
 		}
 	case journal.Reset:
 		l.resetTo(arg)
-	} // snapshots that these made untrue were removed before the frame was written
-	l.replayed = min(l.replayed, l.end.Load())
+	} // snapshots that these operations invalidate were removed before the frame was written
+	l.replayedFrom = min(l.replayedFrom, l.end.Load())
 	return nil
 }
 
-// extent takes a direct write over: what it says is in the segment, if it can
-// be read there.
-func (r *recovery) extent(l *lost, f *journal.Frame) error {
+// replayExtent applies the extent of a direct write, if its batches can be read from the
+// segment. Otherwise it records the error in badExtent.
+func (r *recovery) replayExtent(l *recoveringLog, f *journal.Frame) error {
 	x, index, err := decodeExtent(f.Payload)
 	if err != nil {
 		return corrupt(l.id, "journal", "the frame with LSN %d: %v", f.LSN, err)
 	}
-	if l.doubt != nil {
-		return nil // the rest of a torn cycle
+	if l.badExtent != nil {
+		return nil // skip the remaining extents of a torn cycle
 	}
-	r.s.files.Store(max(r.s.files.Load(), x.Number, index))
-	if l.knows(&x) {
+	r.s.lastFileNumber.Store(max(r.s.lastFileNumber.Load(), x.Number, index))
+	if l.hasExtent(&x) {
 		return nil
 	}
 	var from segment.Mark
@@ -277,20 +278,20 @@ func (r *recovery) extent(l *lost, f *journal.Frame) error {
 		if !errors.Is(err, segment.ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		l.doubt = corrupt(l.id, l.file(x.Base, x.Number, segmentExt), "%v", err)
-		l.doubtCycle = f.Cycle
+		l.badExtent = corrupt(l.id, l.file(x.Base, x.Number, segmentExt), "%v", err)
+		l.badExtentCycle = f.Cycle
 		return nil
 	}
-	if l.adoptedIn != f.Cycle {
-		l.adopted, l.adoptedIn = nil, f.Cycle
+	if l.appliedCycle != f.Cycle {
+		l.applied, l.appliedCycle = nil, f.Cycle
 	}
-	l.adopted = append(l.adopted, adopted{seg: seg, from: from})
+	l.applied = append(l.applied, appliedExtent{seg: seg, from: from})
 	return nil
 }
 
-// knows tells whether the checkpoint has all of an extent: it may have been
-// made while the extent was being written.
-func (l *lost) knows(x *extent) bool {
+// hasExtent reports whether the log already covers the whole extent. That happens if the
+// checkpoint was taken while the extent was being written.
+func (l *recoveringLog) hasExtent(x *extent) bool {
 	for _, seg := range l.segs {
 		if seg.Number == x.Number {
 			return seg.End.Pos >= x.To.Pos
@@ -299,11 +300,10 @@ func (l *lost) knows(x *extent) bool {
 	return false
 }
 
-// segmentFor finds the segment of an extent, or makes a new one, which is not
-// in the log's list yet.
-func (l *lost) segmentFor(x *extent, index uint64) (*segment.Segment, error) {
+// segmentFor returns the segment that an extent extends, or a new segment that is not in l.segs yet.
+func (l *recoveringLog) segmentFor(x *extent, index uint64) (*segment.Segment, error) {
 	if n := len(l.segs); n > 0 && l.segs[n-1].Number == x.Number {
-		// A checkpoint may know more than the extent's writer thought.
+		// The checkpoint may already cover the beginning of the extent.
 		if seg := l.segs[n-1]; x.From.Pos <= seg.End.Pos && seg.End.Pos <= x.To.Pos {
 			return seg, nil
 		}
@@ -311,10 +311,10 @@ func (l *lost) segmentFor(x *extent, index uint64) (*segment.Segment, error) {
 			segment.ErrCorrupt, x.From.Pos, x.To.Pos, l.segs[n-1].End.Pos)
 	}
 	if x.Base > l.written() && x.Base <= l.start.Load() {
-		// All below had been trimmed, and was let go of.
+		// Everything below the extent was trimmed, and its segments were dropped.
 		l.dropSegs(x.Base)
-		l.s.forget(l.tail.dropBelow(x.Base))
-		l.empty = x.Base
+		l.s.releaseTailCost(l.tail.dropBelow(x.Base))
+		l.emptyBase = x.Base
 		l.end.Store(max(l.end.Load(), x.Base))
 	}
 	if x.From != segment.Start(x.Base) || x.Base != l.written() {
@@ -328,22 +328,22 @@ func (l *lost) segmentFor(x *extent, index uint64) (*segment.Segment, error) {
 	}, nil
 }
 
-// verify reads the range of an extent, and takes it over.
-func (r *recovery) verify(l *lost, seg *segment.Segment, x *extent) error {
-	grown := *seg
-	grown.End = x.To
-	if err := grown.Check(r.s.segFiles); err != nil {
+// verify checks the batches in an extent's range and, if they are valid, adds them to the log.
+func (r *recovery) verify(l *recoveringLog, seg *segment.Segment, x *extent) error {
+	extended := *seg
+	extended.End = x.To
+	if err := extended.Check(r.s.segFiles); err != nil {
 		return err
 	}
 	var found epochs
 	var purged int64
-	m, err := grown.Walk(r.s.segFiles, seg.End, func(at segment.Mark, h *record.Header, b []byte) error {
+	m, err := extended.Walk(r.s.segFiles, seg.End, func(at segment.Mark, h *record.Header, b []byte) error {
 		found.add(h.LeaderEpoch, at.Next)
 		if hasGaps(h) {
 			purged = h.NextOffset()
 		}
 		_, aborts := abortedBy(h, b)
-		grown.Aborts = grown.Aborts || aborts
+		extended.Aborts = extended.Aborts || aborts
 		return l.checkJournaled(at, b)
 	})
 	if err != nil {
@@ -364,27 +364,27 @@ func (r *recovery) verify(l *lost, seg *segment.Segment, x *extent) error {
 	}
 	r.files[seg.Name] = max(r.files[seg.Name], x.To.Pos)
 	seg.End, seg.Synced, seg.Known, seg.Named, seg.Sealed = x.To, x.To, x.To, true, x.Sealed
-	seg.Index.Ready, seg.Index.Rest, seg.Aborts = false, nil, grown.Aborts
-	l.aborting = l.aborting || seg.Aborts
+	seg.Index.Ready, seg.Index.Rest, seg.Aborts = false, nil, extended.Aborts
+	l.hasAborts = l.hasAborts || seg.Aborts
 	l.aborts.storedBelow(x.To.Next)
 	seg.SyncedPages = seg.Index.Pages
 	l.end.Store(max(l.end.Load(), x.To.Next))
-	l.s.forget(l.tail.dropBelow(x.To.Next)) // the tail must have no gap
+	l.s.releaseTailCost(l.tail.dropBelow(x.To.Next)) // the tail must stay contiguous up to the log's end
 	l.recount()
 	return nil
 }
 
-// finish judges what is in doubt and hands the logs to the store.
+// finish completes the recovery of each log and installs the logs in the store.
 func (r *recovery) finish(rec journal.Recovered) error {
 	r.s.lsn = rec.NextLSN
 	r.s.journaled.Store(rec.NextLSN)
-	for _, key := range r.order() {
-		if l := r.logs[key]; l.leaving {
+	for _, key := range r.sortedKeys() {
+		if l := r.logs[key]; l.deleting {
 			r.remove(l)
-			r.again = true // before the same life can have other frames
+			r.needsCheckpoint = true // before a re-created log with the same incarnation writes frames
 			continue
 		}
-		if err := r.judge(r.logs[key], rec.LastCycle); err != nil {
+		if err := r.finishLog(r.logs[key], rec.LastCycle); err != nil {
 			return err
 		}
 	}
@@ -396,19 +396,19 @@ func (r *recovery) finish(rec journal.Recovered) error {
 	return nil
 }
 
-// dropLeftStates completes the deletions and resets that a crash has interrupted,
-// before new records can get the offsets of their snapshots.
+// dropLeftStates removes the snapshots that an interrupted deletion or reset left behind,
+// before new records can reuse their offsets.
 func (r *recovery) dropLeftStates() error {
-	for _, key := range slices.SortedFunc(maps.Keys(r.states), compareLives) {
-		if r.logs[key] != nil || r.wrecks[key] {
+	for _, key := range slices.SortedFunc(maps.Keys(r.states), compareLogKeys) {
+		if r.logs[key] != nil || r.wasCorrupt[key] {
 			continue
 		}
 		if err := newLog(r.s, key.id, key.incarnation).removeStates(r.states[key]); err != nil {
 			return err
 		}
 	}
-	for _, key := range r.order() {
-		if l := r.logs[key]; l.gone == nil && l.end.Load() == 0 && len(l.states) > 0 {
+	for _, key := range r.sortedKeys() {
+		if l := r.logs[key]; l.unusable == nil && l.end.Load() == 0 && len(l.states) > 0 {
 			if err := l.dropStates(-1); err != nil {
 				return err
 			}
@@ -417,64 +417,64 @@ func (r *recovery) dropLeftStates() error {
 	return nil
 }
 
-// judge ends the recovery of one log.
-func (r *recovery) judge(l *lost, lastCycle uint64) error {
-	if l.doubt != nil && l.doubtCycle != lastCycle && l.broken == nil {
-		l.broken = l.doubt
+// finishLog completes the recovery of one log, or marks it as corrupt.
+func (r *recovery) finishLog(l *recoveringLog, lastCycle uint64) error {
+	if l.badExtent != nil && l.badExtentCycle != lastCycle && l.broken == nil {
+		l.broken = l.badExtent
 	}
 	if l.broken == nil {
 		l.dropSegs(min(l.start.Load(), l.end.Load()))
-		l.broken = r.missing(l)
+		l.broken = r.checkSegments(l)
 	}
 	if l.broken != nil {
 		if r.s.opts.OnCorrupt == nil {
 			return l.broken
 		}
-		r.s.forget(l.tail.cut(-1))
+		r.s.releaseTailCost(l.tail.cut(-1))
 		r.s.unwritten.Add(-l.pending)
-		l.pending, l.tail, l.gone = 0, tail{}, l.broken
-		r.again = true
-		r.s.report(l.id, l.broken)
+		l.pending, l.tail, l.unusable = 0, tail{}, l.broken
+		r.needsCheckpoint = true
+		r.s.reportCorruption(l.id, l.broken)
 		return nil
 	}
-	if l.adoptedIn == lastCycle {
-		// What a process that ended has left in the page cache counts from
-		// now on.
-		for _, a := range l.adopted {
-			if err := errors.Join(r.renew(a), r.s.syncDir(shardOf(l.id))); err != nil {
+	if l.appliedCycle == lastCycle {
+		// The last cycle's direct writes may be only in the page cache. They count as durable
+		// from now on, so rewrite and sync them.
+		for _, a := range l.applied {
+			if err := errors.Join(r.rewriteExtent(a), r.s.syncDir(shardOf(l.id))); err != nil {
 				return err
 			}
 		}
 	}
 	end := l.end.Load()
-	l.start.Store(min(l.start.Load(), end)) // a trim of what was not durable yet
+	l.start.Store(min(l.start.Load(), end)) // a trim may have passed batches that were lost
 	l.flushed.Store(end)
 	l.taken, l.staged = end, 0
 	l.markStale()
-	l.stateNames = true // the previous process may have removed snapshots without a sync
-	if l.doubt != nil {
-		// The torn extent must not be judged again when later cycles follow
-		// it, so the log's replay has to begin after it.
-		r.again = true
-		err := l.settle()
-		if isDiskFull(err) { // until then it can be read
-			r.s.torn, r.s.behind, err = append(r.s.torn, l.Log), true, nil
+	l.stateDirDirty = true // the previous process may have removed snapshots without a sync
+	if l.badExtent != nil {
+		// Once later cycles follow the torn extent, another recovery would take it for corruption.
+		// So sync the log and write a checkpoint that starts its replay after the extent.
+		r.needsCheckpoint = true
+		err := l.flushAndSync()
+		if isDiskFull(err) { // the committer retries; the log is readable meanwhile
+			r.s.torn, r.s.needsCheckpoint, err = append(r.s.torn, l.Log), true, nil
 		}
 		return err
 	}
 	return nil
 }
 
-// settle writes all that the journal has of a log to segments, durably. Under io.
-func (l *Log) settle() error {
+// flushAndSync writes all of the log's journaled batches to segments and syncs them. Under io.
+func (l *Log) flushAndSync() error {
 	if err := l.flush(l.flushed.Load(), 0); err != nil {
 		return err
 	}
 	return l.syncSegs()
 }
 
-// renew makes durable what an extent told of.
-func (r *recovery) renew(a adopted) error {
+// rewriteExtent writes an extent's bytes again and syncs them.
+func (r *recovery) rewriteExtent(a appliedExtent) error {
 	if r.s.opts.NoSync {
 		return nil
 	}
@@ -484,8 +484,8 @@ func (r *recovery) renew(a adopted) error {
 	return nil
 }
 
-// missing tells of a segment that is not there, or too short.
-func (r *recovery) missing(l *lost) error {
+// checkSegments returns ErrCorrupt if a segment's file is missing or too short.
+func (r *recovery) checkSegments(l *recoveringLog) error {
 	for _, seg := range l.segs {
 		size, ok := r.files[seg.Name]
 		switch {
@@ -498,18 +498,18 @@ func (r *recovery) missing(l *lost) error {
 	return nil
 }
 
-// order is the lives that were found, by id and then by age.
-func (r *recovery) order() []life {
-	return slices.SortedFunc(maps.Keys(r.logs), compareLives)
+// sortedKeys returns the keys of the recovered logs, sorted by ID and then by incarnation.
+func (r *recovery) sortedKeys() []logKey {
+	return slices.SortedFunc(maps.Keys(r.logs), compareLogKeys)
 }
 
-func compareLives(a, b life) int {
+func compareLogKeys(a, b logKey) int {
 	return cmp.Or(compareIDs(a.id, b.id), cmp.Compare(a.incarnation, b.incarnation))
 }
 
-// install puts the newest life of each log into the store; the others end.
+// install adds the newest incarnation of each log to the store and queues the deletion of older ones.
 func (r *recovery) install() {
-	for _, key := range r.order() {
+	for _, key := range r.sortedKeys() {
 		l := r.logs[key]
 		if n := l.tail.bytesFrom(-1); n > 0 {
 			price := cost(int(n), len(l.tail.batches()))
@@ -533,15 +533,14 @@ func (r *recovery) install() {
 	}
 }
 
-// sweep lets go of the files that no log knows: the process ended before they
-// were needed, or before they could be removed. They go after the next
-// checkpoint, for until then the next recovery would look for them. A corrupt
-// log keeps its files.
+// sweep trashes the files that no log references: the previous process stopped before it
+// used or removed them. They are removed after the next checkpoint, because until then
+// another recovery could need them. A corrupt log keeps its files.
 func (r *recovery) sweep() {
 	known := map[string]bool{}
-	broken := map[life]bool{}
+	broken := map[logKey]bool{}
 	for key, l := range r.logs {
-		broken[key] = l.gone != nil
+		broken[key] = l.unusable != nil
 		for _, seg := range l.segs {
 			known[seg.Name], known[seg.Index.Name] = true, true
 		}
@@ -549,15 +548,15 @@ func (r *recovery) sweep() {
 			known[l.s.path(l.stateName(ref))] = true
 		}
 	}
-	_, condemned := r.s.takeTrash() // the garbage is among the unknown
-	r.s.quarantine(condemned...)
-	r.s.trashGone()
-	for _, x := range condemned {
+	_, toQuarantine := r.s.takeTrash() // the loop below finds the garbage again, as unreferenced files
+	r.s.quarantine(toQuarantine...)
+	r.s.trashDone()
+	for _, x := range toQuarantine {
 		broken[x] = true
 	}
-	for _, name := range append(slices.Sorted(maps.Keys(r.files)), r.strange...) {
+	for _, name := range append(slices.Sorted(maps.Keys(r.files)), r.tmpFiles...) {
 		f, ok := parseName(path.Base(name))
-		if !ok || !known[name] && !broken[life{f.id, f.incarnation}] {
+		if !ok || !known[name] && !broken[logKey{f.id, f.incarnation}] {
 			r.s.trash(name)
 		}
 	}

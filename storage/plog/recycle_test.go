@@ -28,7 +28,7 @@ func TestSteadyLoadCreatesNoJournalFiles(t *testing.T) {
 	}
 }
 
-// arrive appends a batch without waiting for a cycle to ask for it, as a client's batch is.
+// arrive appends a batch outside Seal, as the partition does with a client's batch.
 func (x *faulty) arrive(n, size int) {
 	x.f.add(rec(1, "", value(n, size)))
 	x.f.Seal()

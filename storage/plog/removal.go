@@ -25,7 +25,7 @@ func (l *Log) Expiries(until int64) (list []Expiry) {
 		}
 	}
 	for _, b := range l.tail.batches()[l.tail.from(l.written()):] {
-		if b.maxTs < 0 || !add(b.next, max(b.maxTs, b.late)) { // without a timestamp, its segment will date it
+		if b.maxTs < 0 || !add(b.next, max(b.maxTs, b.late)) { // a batch without a timestamp ages with its future segment
 			break
 		}
 	}

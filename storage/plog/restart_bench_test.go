@@ -7,9 +7,9 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// BenchmarkRestart opens a store that was killed: with a gigabyte in one log,
-// or with 10,000 logs; both have as much in the journal as the checkpoints
-// allow. A large last cycle is what has to be written again.
+// BenchmarkRestart opens a killed store with a gigabyte in one log, or with 10,000 logs.
+// Both have as much in the journal as CheckpointBytes allows. Recovery also has to
+// rewrite the last cycle, which may be large.
 func BenchmarkRestart(b *testing.B) {
 	b.Run("1GiB", func(b *testing.B) { benchRestart(b, 1, 1<<20, 1024) })
 	b.Run("last-cycle-of-200MiB", func(b *testing.B) { benchRestart(b, 4, 50<<20, 1) })

@@ -7,42 +7,40 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// Retention removes whole segments from a log's start: those whose newest
-// record is older than Config.Retention, and the oldest ones above
-// Config.RetentionBytes. A record that was older when it came, as one that is
-// copied from elsewhere may be, has that time from then on: what was just
-// acknowledged is not gone a minute later. Retention stays below the high
-// watermark, and touches only what a checkpoint knows; where something is due
-// that none knows yet, the pass makes one first.
+// Retention removes whole segments from the start of a log: those whose newest record is older than
+// Config.Retention, and the oldest ones in excess of Config.RetentionBytes. A late record, one that
+// arrives already past its retention (a mirrored one, for example), ages from its arrival instead. So an
+// acknowledged write does not vanish a minute later. Retention stays below the high watermark and removes
+// only data that a checkpoint or extent covers. If other data is due, the pass writes a checkpoint first.
 
 // retainAll applies retention, and seals segments by age.
 func (s *Store) retainAll(ctx context.Context, now int64) error {
-	behind := false
+	needsCheckpoint := false
 	pass := func() error {
-		behind = false
+		needsCheckpoint = false
 		latest := s.clock.latest()
 		return s.eachClaimed(ctx, func(l *Log) error {
-			l.redate(latest)
+			l.clampTimes(latest)
 			if err := l.sealByAge(now); err != nil {
-				return s.orFatal(err)
+				return s.failOnWriteError(err)
 			}
 			to, more := l.retainTo(now)
-			behind = behind || more
+			needsCheckpoint = needsCheckpoint || more
 			return l.retain(ctx, to)
 		})
 	}
-	if s.dated.Swap(false) { // else each restart would date them anew
+	if s.arrivalsDirty.Swap(false) { // save the arrival times, or each restart would reset them
 		if err := s.Checkpoint(ctx); err != nil {
-			s.dated.Store(true)
+			s.arrivalsDirty.Store(true)
 			return err
 		}
 	}
 	err := pass()
-	if err != nil || !behind {
+	if err != nil || !needsCheckpoint {
 		return err
 	}
-	if s.hasTrash() { // the disk may need what was trimmed already
-		if err := s.ask(ctx, request{}); err != nil {
+	if s.hasTrash() { // first free the trimmed files, as the flush may need their space
+		if err := s.requestCheckpoint(ctx, request{}); err != nil {
 			return err
 		}
 	}
@@ -52,26 +50,26 @@ func (s *Store) retainAll(ctx context.Context, now int64) error {
 	return pass()
 }
 
-// orFatal fails the store with an error of writing that is not about space.
-func (s *Store) orFatal(err error) error {
+// failOnWriteError fails the store on any error except a full disk, and returns err.
+func (s *Store) failOnWriteError(err error) error {
 	if err != nil && !isDiskFull(err) {
 		s.fail(err)
 	}
 	return err
 }
 
-// redate dates to now what a clock that was ahead has dated to the future.
-func (l *Log) redate(latest int64) {
+// clampTimes lowers creation and arrival times to latest if a wrong clock has set them in the future.
+func (l *Log) clampTimes(latest int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.since = min(l.since, latest)
+	l.pendingSince = min(l.pendingSince, latest)
 	for _, seg := range l.segs {
 		seg.Created, seg.Late = min(seg.Created, latest), min(seg.Late, latest)
 	}
 }
 
-// retainTo is where the log should start, by its configuration. more says that
-// retention would go further if a checkpoint knew all that is written.
+// retainTo returns the start offset that the log's retention settings call for. more
+// reports whether retention could remove more after a full checkpoint.
 func (l *Log) retainTo(now int64) (to int64, more bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,36 +104,34 @@ func (l *Log) retainTo(now int64) (to int64, more bool) {
 	return to, more
 }
 
-// late tells whether a batch that comes now is past its retention. Under mu.
-func (l *Log) late(maxTs, now int64) bool {
+// isLate reports whether a batch that arrives now is already past its retention. Under mu.
+func (l *Log) isLate(maxTs, now int64) bool {
 	return l.cfg.Retention > 0 && maxTs < now-l.cfg.Retention.Milliseconds()
 }
 
-// claim tells a log that was found on disk what its topic wants. When that was
-// replayed which no checkpoint knew, nobody knows: what is past its retention
-// may have come late, just before the restart, and counts as come now.
+// claim sets the configuration of a recovered log. The arrival times of replayed batches are unknown,
+// so those that are past their retention are treated as late records that arrived now. Under mu.
 func (l *Log) claim(cfg Config) {
 	l.cfg, l.claimed = cfg, true
 	now := l.s.clock.latest()
-	dated := false
+	changed := false
 	for _, seg := range l.segs {
-		if seg.End.Next > l.replayed && l.late(newestTime(seg), now) {
-			seg.Late, dated = now, true
+		if seg.End.Next > l.replayedFrom && l.isLate(newestTime(seg), now) {
+			seg.Late, changed = now, true
 		}
 	}
 	q := l.tail.batches()
-	for i := l.tail.from(l.replayed); i < len(q); i++ {
-		if l.late(q[i].maxTs, now) {
-			q[i].late, dated = now, true
+	for i := l.tail.from(l.replayedFrom); i < len(q); i++ {
+		if l.isLate(q[i].maxTs, now) {
+			q[i].late, changed = now, true
 		}
 	}
-	if dated {
-		l.s.dated.Store(true)
+	if changed {
+		l.s.arrivalsDirty.Store(true)
 	}
 }
 
-// newestTime is the time of a segment's newest record; without timestamps, of
-// its beginning.
+// newestTime returns a segment's highest timestamp, or its creation time if its records have none.
 func newestTime(seg *segment.Segment) int64 {
 	if seg.End.MaxTs < 0 {
 		return seg.Created
@@ -143,7 +139,7 @@ func newestTime(seg *segment.Segment) int64 {
 	return seg.End.MaxTs
 }
 
-// retain trims the log.
+// retain trims the log to the offset to, and logs and counts the removed segments.
 func (l *Log) retain(ctx context.Context, to int64) error {
 	if to <= l.StartOffset() {
 		return nil
@@ -162,19 +158,18 @@ func (l *Log) retain(ctx context.Context, to int64) error {
 	return nil
 }
 
-// sealByAge ends an active segment that is older than Config.SegmentAge, or as
-// old as compaction may let it become.
+// sealByAge seals the active segment if it has reached Config.SegmentAge or Config.MaxCompactionLag.
 func (l *Log) sealByAge(now int64) error {
 	old := func() *segment.Segment {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		most := l.cfg.sealAge()
-		if most <= 0 || len(l.segs) == 0 || l.gone != nil {
+		maxAge := l.cfg.sealAge()
+		if maxAge <= 0 || len(l.segs) == 0 || l.unusable != nil {
 			return nil
 		}
 		seg := l.segs[len(l.segs)-1]
 		age := time.Duration(now-seg.Created) * time.Millisecond
-		if seg.Sealed || seg.Blank() || age < most {
+		if seg.Sealed || seg.Blank() || age < maxAge {
 			return nil
 		}
 		return seg
@@ -184,9 +179,9 @@ func (l *Log) sealByAge(now int64) error {
 	}
 	l.lockFiles()
 	defer l.io.Unlock()
-	seg := old() // again: it may have been sealed or cut meanwhile
+	seg := old() // check again under io: the segment may have been sealed or truncated
 	if seg == nil {
 		return nil
 	}
-	return l.unlessGone(l.seal(seg))
+	return l.unlessDeleted(l.seal(seg))
 }

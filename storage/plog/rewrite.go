@@ -12,41 +12,41 @@ import (
 // rewriter copies batches to a new segment, without the records that
 // compaction drops.
 type rewriter struct {
-	c          *compaction
-	seg        *segment.Segment
-	looking    bool // nothing is written: is there anything to drop?
-	drop       bool // tombstones have been kept long enough
-	todo       []segment.Batch
-	bytes      int
-	changed    int // records that are gone, and batches that are not what they were
-	tombstones bool
-	spared     bool  // the last readable batch was exempted from drop
-	purged     int64 // offset after the last tombstone or marker that was removed
-	reader     record.Reader
-	builders   [record.CodecZstd + 1]*record.Builder
+	c              *compaction
+	seg            *segment.Segment
+	dryRun         bool // write nothing, and stop with errFound at the first change
+	dropTombstones bool // the current segment's tombstones and markers have expired
+	todo           []segment.Batch
+	bytes          int
+	changed        int // number of removed records plus modified batches
+	tombstones     bool
+	spared         bool  // the last readable batch was exempted from dropTombstones
+	purged         int64 // offset after the last tombstone or marker that was removed
+	reader         record.Reader
+	builders       [record.CodecZstd + 1]*record.Builder
 }
 
-// batch copies one batch, as it is if all of its records stay.
+// batch compacts one batch and buffers the result for the new segment.
 func (w *rewriter) batch(h *record.Header, b []byte) error {
-	if w.drop && w.c.last(h.NextOffset()) {
-		w.drop, w.spared = false, true
+	if w.dropTombstones && w.c.isLast(h.NextOffset()) {
+		w.dropTombstones, w.spared = false, true
 	}
-	out, err := w.left(h, b)
-	if w.looking && err == nil && w.changed > 0 {
+	out, err := w.compactBatch(h, b)
+	if w.dryRun && err == nil && w.changed > 0 {
 		return errFound
 	}
-	if err != nil || w.looking || out == nil {
+	if err != nil || w.dryRun || out == nil {
 		return err
 	}
 	if len(out) == len(b) && &out[0] == &b[0] {
-		out = bytes.Clone(b) // Walk's memory
+		out = bytes.Clone(b) // Walk reuses its buffer
 	}
 	n, err := record.ParseHeader(out)
 	if err != nil {
 		return err
 	}
 	if keep := w.c.cfg.Retention.Milliseconds(); keep > 0 && n.Count > 0 && n.MaxTimestamp < h.MaxTimestamp-keep {
-		w.seg.Late = max(w.seg.Late, h.MaxTimestamp) // what is left was late, but came with others
+		w.seg.Late = max(w.seg.Late, h.MaxTimestamp) // the batch must not expire earlier than before
 	}
 	_, aborts := abortedBy(&n, out)
 	w.seg.Aborts = w.seg.Aborts || aborts
@@ -57,8 +57,8 @@ func (w *rewriter) batch(h *record.Header, b []byte) error {
 	return w.flush()
 }
 
-// left is what stays of a batch, nil if nothing does.
-func (w *rewriter) left(h *record.Header, b []byte) ([]byte, error) {
+// compactBatch returns the compacted form of a batch, or nil if the whole batch is removed.
+func (w *rewriter) compactBatch(h *record.Header, b []byte) ([]byte, error) {
 	switch {
 	case h.NextOffset() <= w.c.start: // trimmed
 		w.changed += max(int(h.Count), 1)
@@ -67,9 +67,9 @@ func (w *rewriter) left(h *record.Header, b []byte) ([]byte, error) {
 		return w.marker(h, b), nil
 	case h.Control():
 		return b, nil
-	case w.c.fates.aborted(h):
+	case w.c.aborts.aborted(h):
 		w.changed += max(int(h.Count), 1)
-		return w.none(h), nil
+		return w.emptyBatch(h), nil
 	}
 	out, err := w.filter(h, b)
 	if err != nil || len(out) == 0 || out[atBatchAttributes+1]&transactional == 0 {
@@ -81,11 +81,11 @@ func (w *rewriter) left(h *record.Header, b []byte) ([]byte, error) {
 	return out, nil
 }
 
-// marker is what stays of the end of a transaction. Nothing before a segment
-// that was cleaned needs its markers; but who has read the transaction's records
-// already may still wait for them, as for a tombstone.
+// marker returns a transaction marker, or nil if it has expired. A compacted segment no
+// longer needs its markers, but a consumer that has already read the transaction's
+// records does. So markers are kept as long as tombstones.
 func (w *rewriter) marker(h *record.Header, b []byte) []byte {
-	if !w.drop {
+	if !w.dropTombstones {
 		w.tombstones = true
 		return b
 	}
@@ -94,44 +94,45 @@ func (w *rewriter) marker(h *record.Header, b []byte) []byte {
 	return nil
 }
 
-// none is what stays of a batch without records: nothing, but for the log's last.
-func (w *rewriter) none(h *record.Header) []byte {
+// emptyBatch returns the replacement for a batch that has lost all its records: nil, or
+// an empty batch if it is the log's last.
+func (w *rewriter) emptyBatch(h *record.Header) []byte {
 	if h.NextOffset() != w.c.end {
 		return nil
 	}
 	return record.AppendHole(nil, h.BaseOffset, w.c.end, h.LeaderEpoch)
 }
 
-// filter returns the batch without the records that go: itself if none does,
-// nil if all do. The log's last batch stays even then, without records.
+// filter returns the batch without its dropped records: b itself if all are kept, and nil
+// if none is. The log's last batch is kept as an empty batch instead.
 func (w *rewriter) filter(h *record.Header, b []byte) ([]byte, error) {
 	if _, err := w.reader.Reset(b, maxDecompressed); err != nil {
 		return nil, err
 	}
 	var rec record.Record
-	kept, gone := 0, 0
+	kept, dropped := 0, 0
 	for w.reader.Next(&rec) {
 		if w.keeps(&rec) {
 			kept++
 			w.tombstones = w.tombstones || rec.Value == nil && rec.Key != nil
 		} else {
-			gone++
+			dropped++
 		}
 	}
 	if err := w.reader.Err(); err != nil {
 		return nil, err
 	}
-	w.changed += gone
+	w.changed += dropped
 	switch {
-	case gone == 0 && (kept > 0 || h.NextOffset() == w.c.end):
+	case dropped == 0 && (kept > 0 || h.NextOffset() == w.c.end):
 		return b, nil
 	case kept == 0:
-		return w.none(h), nil
+		return w.emptyBatch(h), nil
 	}
 	return w.rebuild(h, b)
 }
 
-// keeps tells whether a record stays.
+// keeps reports whether a record survives compaction.
 func (w *rewriter) keeps(rec *record.Record) bool {
 	if rec.Key == nil || rec.Offset >= w.c.upto {
 		return true
@@ -139,28 +140,27 @@ func (w *rewriter) keeps(rec *record.Record) bool {
 	if last, ok := w.c.keys.last[string(rec.Key)]; ok && last > rec.Offset {
 		return false
 	}
-	if rec.Value == nil && w.drop {
+	if rec.Value == nil && w.dropTombstones {
 		w.purged = rec.Offset + 1
 		return false
 	}
 	return true
 }
 
-// Places in a batch's header.
+// Byte positions in a batch header.
 const (
 	atBatchCRC        = 17
 	atBatchAttributes = 21
-	transactional     = 1 << 4 // in the attributes
+	transactional     = 1 << 4 // bit in the attributes
 )
 
-// setAttributes changes a batch's attributes, and its checksum.
+// setAttributes sets a batch's attributes and updates its checksum.
 func setAttributes(b []byte, attributes int16) {
 	binary.BigEndian.PutUint16(b[atBatchAttributes:], uint16(attributes))
 	binary.BigEndian.PutUint32(b[atBatchCRC:], crc32.Checksum(b[atBatchAttributes:], castagnoli))
 }
 
-// rebuild encodes the records that stay: same codec, offsets, producer and
-// attributes.
+// rebuild encodes the surviving records as a batch with the same codec, offsets, producer and attributes.
 func (w *rewriter) rebuild(h *record.Header, b []byte) ([]byte, error) {
 	builder := w.builders[h.Codec()]
 	if builder == nil {
@@ -183,11 +183,11 @@ func (w *rewriter) rebuild(h *record.Header, b []byte) ([]byte, error) {
 	}
 	builder.SetLastOffset(h.LastOffset())
 	out := builder.Build(nil)
-	setAttributes(out, h.Attributes) // those that the builder doesn't know are kept too
+	setAttributes(out, h.Attributes) // also preserves the attributes that the builder does not set
 	return out, w.reader.Err()
 }
 
-// flush writes what was gathered.
+// flush writes the buffered batches to the new segment.
 func (w *rewriter) flush() error {
 	if len(w.todo) == 0 {
 		return nil
@@ -201,8 +201,7 @@ func (w *rewriter) flush() error {
 	return nil
 }
 
-// complete makes the new segment durable. It takes the place of others, the
-// last of which is given.
+// complete seals and syncs the new segment. last is the last of the segments that it replaces.
 func (w *rewriter) complete(last *segment.Segment) error {
 	s := w.c.l.s
 	if err := w.flush(); err != nil {
@@ -220,11 +219,11 @@ func (w *rewriter) complete(last *segment.Segment) error {
 		return err
 	}
 	w.seg.Index, w.seg.Sealed, w.seg.Named = index, true, true
-	// Known: until a checkpoint lists this segment, recovery knows the old
-	// ones, which are as good.
+	// The segment counts as Known already: until a checkpoint lists it, recovery finds the
+	// old segments, which are equivalent.
 	w.seg.Synced, w.seg.Known, w.seg.SyncedPages = w.seg.End, w.seg.End, index.Pages
 	return nil
 }
 
-// abandon lets go of a segment that is not wanted.
+// abandon trashes the files of the new segment.
 func (w *rewriter) abandon() { w.c.l.s.trash(w.seg.Name, w.seg.Index.Name) }

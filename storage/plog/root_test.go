@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// TestRootFullDisk fills a filesystem of its own: appends are refused before it
-// is full, and when something else eats the rest, nothing that was acknowledged
-// is lost. It needs root, to mount one: make test-root.
+// TestRootFullDisk fills a dedicated file system. Appends are rejected before it is full,
+// and no acknowledged data is lost when another writer uses up the rest. Mounting it
+// needs root: run make test-root.
 func TestRootFullDisk(t *testing.T) {
 	if os.Getenv("CHRONIK_TEST_ROOT") == "" {
 		t.Skip("set CHRONIK_TEST_ROOT and be root")

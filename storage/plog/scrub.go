@@ -8,8 +8,8 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// scrubAll reads the sealed segments that were not read for ScrubInterval, and
-// reports those that are corrupt.
+// scrubAll verifies the sealed segments that were not scrubbed within ScrubInterval, and
+// reports corruption.
 func (s *Store) scrubAll(ctx context.Context, now int64) error {
 	if s.opts.ScrubInterval < 0 {
 		return nil
@@ -18,17 +18,16 @@ func (s *Store) scrubAll(ctx context.Context, now int64) error {
 	return s.eachClaimed(ctx, func(l *Log) error { return l.scrub(ctx, now, due) })
 }
 
-// Scrub reads every sealed segment now, whenever it was read last, and reports
-// those that are corrupt, as the maintenance does: to Options.OnCorrupt, and
-// by the error, which joins what was found.
+// Scrub verifies every sealed segment now, regardless of when it was last scrubbed. It
+// reports each corrupt segment to Options.OnCorrupt and returns the joined errors.
 func (s *Store) Scrub(ctx context.Context) error {
-	s.upkeep.scrubbing.Lock()
-	defer s.upkeep.scrubbing.Unlock()
+	s.maint.scrubMu.Lock()
+	defer s.maint.scrubMu.Unlock()
 	now := s.clock.earliest()
 	return s.eachClaimed(ctx, func(l *Log) error { return l.scrub(ctx, now, now+1) })
 }
 
-// scrub reads the log's segments that were read last before due.
+// scrub verifies the log's sealed segments that were created and last scrubbed before due.
 func (l *Log) scrub(ctx context.Context, now, due int64) error {
 	var list []segment.Segment
 	l.mu.Lock()
@@ -46,15 +45,15 @@ func (l *Log) scrub(ctx context.Context, now, due int64) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if l.changed(view, gen) {
+		if l.viewInvalid(view, gen) {
 			continue
 		}
 		l.mu.Lock()
-		if seg := l.original(view); seg != nil {
+		if seg := l.liveSegment(view); seg != nil {
 			seg.Scrubbed = now
 		}
 		l.mu.Unlock()
-		errs = append(errs, l.corrupted(view, err))
+		errs = append(errs, l.reportCorrupt(view, err))
 	}
 	return errors.Join(errs...)
 }
@@ -68,7 +67,7 @@ func (l *Log) scrubSegment(ctx context.Context, view *segment.Segment) error {
 			if m := l.s.opts.Metrics.Scrubbed; m != nil {
 				m(int64(h.Size()))
 			}
-			return l.s.pace(ctx, int64(h.Size()))
+			return l.s.throttle(ctx, int64(h.Size()))
 		})
 	if err == nil && (end.MaxTs != view.End.MaxTs || !view.Sparse && end.Next != view.End.Next) {
 		err = segment.ErrCorrupt

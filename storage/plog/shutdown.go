@@ -17,8 +17,8 @@ const (
 	maxShutdownBytes = 64 << 20
 )
 
-// shutdownRecord says where logs ended when a process stopped writing them. It is never
-// removed: it names the process, so it says nothing about any later one.
+// shutdownRecord holds the end offsets of logs at a clean shutdown. It is never removed,
+// because it names the process that wrote it and does not apply to any later one.
 type shutdownRecord struct {
 	Process string `json:"process"`
 	// Ends has the end offsets by topic id and partition.
@@ -46,8 +46,8 @@ func (s *Store) RecordShutdown(process [16]byte, ids []ID) error {
 	return nil
 }
 
-// UnchangedSinceShutdown returns the logs that end where the given process recorded. There
-// are none if it crashed, or if the directory is a copy from before its shutdown.
+// UnchangedSinceShutdown returns the logs whose end offsets match those that the given process recorded at
+// shutdown. There are none if that process crashed, or if the directory is a copy from before its shutdown.
 func (s *Store) UnchangedSinceShutdown(process [16]byte) (map[ID]bool, error) {
 	data, err := vfs.ReadFile(s.opts.FS, path.Join(s.opts.Dir, shutdownName), maxShutdownBytes)
 	if errors.Is(err, fs.ErrNotExist) {

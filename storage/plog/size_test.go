@@ -7,9 +7,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// The store's size is that of its logs: it grows by what is appended, whether
-// that is in segments yet or not, is the same after a restart, and shrinks by a
-// log that is deleted.
+// The store's size is the sum of its logs' sizes. It includes batches that are not yet in
+// segments, is unchanged by a restart, and shrinks when a log is deleted.
 func TestStoreSize(t *testing.T) {
 	fs := vfs.NewMem()
 	o := testOptions(t, fs)

@@ -6,29 +6,28 @@ import (
 	"time"
 )
 
-// spaceBytes is how much is written between two looks at the disk's space.
-const spaceBytes = 8 << 20
+// spaceCheckBytes is the number of bytes written between two checks of the free disk space.
+const spaceCheckBytes = 8 << 20
 
-// Backlogged tells whether the bytes that are not yet in segments have reached
-// their cap: callers should hold appends back.
+// Backlogged reports whether the bytes that are not yet in segments have reached
+// Options.MaxUnwritten. Callers should then delay appends.
 func (s *Store) Backlogged() bool { return s.unwritten.Load() >= s.opts.MaxUnwritten }
 
-// DiskFull tells whether appends are to be refused: the disk's free space has
-// reached the reserve. It looks again, at most five times a second, once that
-// is so.
+// DiskFull reports whether appends must be rejected because the free disk space has dropped
+// to the reserve. While the disk is full, it rechecks the space at most five times a second.
 func (s *Store) DiskFull() bool {
 	if !s.diskFull.Load() {
 		return false
 	}
 	now := s.opts.Monotonic()
-	s.space.Lock()
-	look := now-s.lastLook >= s.opts.spacePause
-	if look {
-		s.lastLook = now
+	s.spaceMu.Lock()
+	due := now-s.lastSpaceCheck >= s.opts.spacePause
+	if due {
+		s.lastSpaceCheck = now
 	}
-	s.space.Unlock()
-	if look {
-		if s.hasTrash() { // what a trim or a deletion let go of is the room that is wanted
+	s.spaceMu.Unlock()
+	if due {
+		if s.hasTrash() { // removing trimmed or deleted files may free enough space
 			s.kickWriter()
 		}
 		s.checkSpace()
@@ -36,14 +35,13 @@ func (s *Store) DiskFull() bool {
 	return s.diskFull.Load()
 }
 
-// DiskExhausted reports whether copies of other nodes' records must be rejected, too:
-// an eighth of the reserve is used up, and the rest belongs to the metadata log. With
-// equal disks, leaders therefore stop before their followers. It ends with DiskFull.
+// DiskExhausted reports whether replicated records must be rejected too: an eighth of the
+// reserve is used up, and the rest is kept for the metadata log. With equal disks, leaders
+// therefore stop before their followers. The condition clears together with DiskFull.
 func (s *Store) DiskExhausted() bool { return s.DiskFull() && s.exhausted.Load() }
 
-// Free tells the bytes that are free on the disk, and how many of them are
-// kept back: the reserve, what is not yet in segments, and room for another
-// file of the journal. Both are 0 if that can't be found out.
+// Free returns the free disk space and the part of it that is reserved: Options.ReserveBytes, the
+// bytes not yet in segments, and one more journal file. Both are 0 if the free space is unknown.
 func (s *Store) Free() (free, reserve int64) {
 	free, reserve, err := s.free()
 	if err != nil {
@@ -52,8 +50,7 @@ func (s *Store) Free() (free, reserve int64) {
 	return free, reserve
 }
 
-// Volume is the size of the volume that the directory is on, and how much of
-// it is free, in bytes.
+// Volume returns the total and free bytes of the volume that holds the data directory.
 func (s *Store) Volume() (total, free int64, err error) {
 	free, total, err = s.opts.FS.Free(s.opts.Dir)
 	return total, free, err
@@ -71,8 +68,8 @@ func (s *Store) free() (free, reserve int64, err error) {
 	return free, reserve + s.unwritten.Load() + s.journal.FileBytes(), nil
 }
 
-// checkSpace compares the free space with the reserve. It ends a full disk
-// only when there is an eighth more than that, so that it doesn't flicker.
+// checkSpace compares the free space with the reserve and updates the disk-full state. To avoid
+// flapping, it clears that state only when the free space exceeds the reserve by an eighth.
 func (s *Store) checkSpace() {
 	if s.opts.ReserveBytes < 0 && !s.diskFull.Load() {
 		return
@@ -104,14 +101,14 @@ func (s *Store) setDiskFull(full bool, free int64) {
 	s.wakeReservers()
 }
 
-// noteDiskFull takes a write that found no space.
+// noteDiskFull logs a write that ran out of space and marks the disk as full.
 func (s *Store) noteDiskFull(err error) {
 	s.opts.Logger.Warn("no space on disk", "error", err)
 	s.setDiskFull(true, 0)
 }
 
-// awaitSpace waits a little after a write that found no space. It fails when
-// the store is closed or has failed.
+// awaitSpace marks the disk as full and pauses before the caller retries. It returns an
+// error if the store is closed or has failed.
 func (s *Store) awaitSpace(cause error) error {
 	s.noteDiskFull(cause)
 	if s.opts.Manual {
@@ -128,30 +125,29 @@ func (s *Store) awaitSpace(cause error) error {
 	}
 }
 
-// starving is closed while the committer waits for space in the journal.
-func (s *Store) starving() <-chan struct{} {
-	s.space.Lock()
-	defer s.space.Unlock()
-	return s.starved
+// journalStall returns a channel that is closed while the committer waits for journal space.
+func (s *Store) journalStall() <-chan struct{} {
+	s.spaceMu.Lock()
+	defer s.spaceMu.Unlock()
+	return s.journalStalled
 }
 
-// starve makes those who write to segments pass over logs whose files are locked
-// until the committer goes on.
-func (s *Store) starve() {
-	s.space.Lock()
-	defer s.space.Unlock()
+// beginJournalStall makes the background writer and readers stop waiting for io locks,
+// which may be held until the stalled cycle ends.
+func (s *Store) beginJournalStall() {
+	s.spaceMu.Lock()
+	defer s.spaceMu.Unlock()
 	select {
-	case <-s.starved:
+	case <-s.journalStalled:
 	default:
-		close(s.starved)
+		close(s.journalStalled)
 	}
 }
 
-// emptyJournal has everything written to segments, so that there are journal
-// files again. What the logs have whose files are locked until the cycle under
-// way ends, the committer has to write itself.
+// emptyJournal makes the background writer move everything to segments, so that journal files can be
+// recycled. The writer skips the logs that this cycle's operations have locked, so they are written here.
 func (s *Store) emptyJournal() error {
-	for _, o := range s.held {
+	for _, o := range s.cycleOps {
 		if !o.unlock {
 			continue
 		}
@@ -159,22 +155,22 @@ func (s *Store) emptyJournal() error {
 			return err
 		}
 	}
-	s.starve()
-	s.relieve.Store(true)
+	s.beginJournalStall()
+	s.journalFull.Store(true)
 	s.kickWriter()
 	return nil
 }
 
-// fed ends starving.
-func (s *Store) fed() {
-	s.space.Lock()
-	s.starved = make(chan struct{})
-	s.space.Unlock()
+// endJournalStall reverses beginJournalStall.
+func (s *Store) endJournalStall() {
+	s.spaceMu.Lock()
+	s.journalStalled = make(chan struct{})
+	s.spaceMu.Unlock()
 }
 
-// Reserve waits until more bytes may be appended: it is back-pressure, not an
-// allotment. ErrDiskFull at once if the disk is full; ErrBacklog if ctx ends
-// first; ErrFailed, ErrClosed.
+// Reserve blocks until n more bytes fit within Options.MaxUnwritten. It only applies
+// back-pressure and sets nothing aside. It returns ErrDiskFull immediately if the disk is
+// full, ErrBacklog if ctx is done first, and ErrFailed or ErrClosed if the store has stopped.
 func (s *Store) Reserve(ctx context.Context, n int) error {
 	for {
 		if err := s.failure(); err != nil {
@@ -183,16 +179,16 @@ func (s *Store) Reserve(ctx context.Context, n int) error {
 		if s.DiskFull() {
 			return ErrDiskFull
 		}
-		s.space.Lock()
+		s.spaceMu.Lock()
 		if s.unwritten.Load()+int64(n) <= s.opts.MaxUnwritten || s.unwritten.Load() == 0 {
-			s.space.Unlock()
+			s.spaceMu.Unlock()
 			return nil
 		}
-		if s.changed == nil {
-			s.changed = make(chan struct{})
+		if s.spaceChanged == nil {
+			s.spaceChanged = make(chan struct{})
 		}
-		changed := s.changed
-		s.space.Unlock()
+		changed := s.spaceChanged
+		s.spaceMu.Unlock()
 		s.kickWriter()
 		select {
 		case <-changed:
@@ -204,15 +200,15 @@ func (s *Store) Reserve(ctx context.Context, n int) error {
 	}
 }
 
-// wakeReservers lets those who wait in Reserve look again.
+// wakeReservers makes blocked Reserve calls check the backlog again.
 func (s *Store) wakeReservers() {
-	s.space.Lock()
-	if s.changed != nil {
-		close(s.changed)
-		s.changed = nil
+	s.spaceMu.Lock()
+	if s.spaceChanged != nil {
+		close(s.spaceChanged)
+		s.spaceChanged = nil
 	}
-	s.space.Unlock()
+	s.spaceMu.Unlock()
 }
 
-// forget takes what tails have dropped out of the account.
-func (s *Store) forget(cost int64) { s.cached.Add(-cost) }
+// releaseTailCost subtracts the cost of dropped batches from the memory used by the tails.
+func (s *Store) releaseTailCost(cost int64) { s.tailCost.Add(-cost) }

@@ -9,10 +9,9 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// After a recovery or a truncation, offsets are assigned again. The files of the
-// active segment may still hold the discarded batches and their index pages behind
-// its end. These stale bytes have valid checksums, and overwriting them does not
-// help until the next sync: a power loss would bring them back.
+// After a recovery or a truncation, offsets are assigned again. The files of the active segment may
+// still hold the discarded batches and their index pages past its end. These stale bytes have valid
+// checksums, and overwriting them does not help until the next sync: a power loss would bring them back.
 
 // markStale notes that the active segment may have stale bytes. File sizes cannot
 // rule that out, because the previous process may have truncated without a sync.
@@ -23,7 +22,7 @@ func (l *Log) markStale() {
 		return
 	}
 	if last := l.segs[n-1]; last.Blank() { // its first write failed
-		l.cutSegs(&cut{seg: last, at: last.End})
+		l.cutSegs(&cutPoint{seg: last, at: last.End})
 	} else {
 		l.stale, last.Index.Ready = true, false
 	}
@@ -55,8 +54,8 @@ func (l *Log) eraseStale(last *segment.Segment) error {
 	return nil
 }
 
-// hasStalePages reports whether an index file may continue behind its valid pages.
-// Indexes are never synced, so such a file must be replaced instead of overwritten.
+// hasStalePages reports whether an index file may extend past its valid pages. Indexes
+// are never synced, so such a file must be replaced instead of overwritten.
 func (l *Log) hasStalePages(x *segment.Index) bool {
 	info, err := l.s.opts.FS.Stat(x.Name)
 	if err != nil {
@@ -67,7 +66,7 @@ func (l *Log) hasStalePages(x *segment.Index) bool {
 
 // checkJournaled compares a batch that an extent covers with the journal's copy, if
 // there is one. Releases up to 4fbd93f2 wrote extents without erasing stale bytes.
-func (l *lost) checkJournaled(at segment.Mark, batch []byte) error {
+func (l *recoveringLog) checkJournaled(at segment.Mark, batch []byte) error {
 	if l.tail.holds(at.Next) && !bytes.Equal(l.tail.batches()[l.tail.from(at.Next)].b, batch) {
 		return fmt.Errorf("%w: the batch at byte %d differs from offset %d in the journal", segment.ErrCorrupt, at.Pos, at.Next)
 	}

@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// A state snapshot is a file: header, then the owner's bytes.
+// A state snapshot file consists of a header and the owner's opaque state; see FORMAT.md.
 const (
 	stateMagic   = "CHRNSTAT"
 	stateVersion = 1
@@ -18,13 +18,13 @@ const (
 	maxState     = 1 << 30
 )
 
-// stateRef is a snapshot that is on disk.
+// stateRef identifies a snapshot file.
 type stateRef struct {
 	offset int64
 	number uint64
 }
 
-// encodeState makes the file's content.
+// encodeState returns the content of a snapshot file.
 func encodeState(f fileName, state []byte) []byte {
 	b := make([]byte, stateHeader, stateHeader+len(state))
 	copy(b, stateMagic)
@@ -59,10 +59,10 @@ func decodeState(f fileName, b []byte) ([]byte, error) {
 	return state, nil
 }
 
-// SaveState keeps a snapshot of what the owner derived from the batches below
-// offset. It is durable on return. The newest of the two highest offsets are
-// kept; Truncate and Reset remove those that they make untrue. The state must
-// not exceed 1 GiB. ErrBeyondEnd.
+// SaveState durably stores a snapshot of the state that the owner derived from the batches
+// below offset. It replaces a snapshot at the same offset, and only the two most recent
+// snapshots are kept. Truncate and Reset remove those that they invalidate. The state must
+// not exceed 1 GiB. SaveState returns ErrBeyondEnd if offset is above the log's end.
 func (l *Log) SaveState(offset int64, state []byte) error {
 	if len(state) > maxState {
 		return l.wrap("save state of", fmt.Errorf("%d bytes exceed the limit of %d", len(state), maxState))
@@ -78,7 +78,7 @@ func (l *Log) SaveState(offset int64, state []byte) error {
 	}
 	l.mu.Lock()
 	drop := []stateRef{{offset: offset, number: f.number}}
-	err := l.gone
+	err := l.unusable
 	if err == nil {
 		kept := slices.DeleteFunc(slices.Clone(l.states), func(r stateRef) bool { return r.offset == offset })
 		kept = kept[max(0, len(kept)-statesKept+1):]
@@ -89,35 +89,34 @@ func (l *Log) SaveState(offset int64, state []byte) error {
 	l.mu.Unlock()
 	for _, ref := range drop {
 		l.s.discard(l.s.path(l.stateName(ref)))
-		l.stateNames = true
+		l.stateDirDirty = true
 	}
 	return l.wrap("save state of", err)
 }
 
-// checkState tells whether a snapshot at offset may be saved.
+// checkState returns an error if a snapshot at offset cannot be saved.
 func (l *Log) checkState(offset int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.gone != nil:
-		return l.gone
+	case l.unusable != nil:
+		return l.unusable
 	case offset < 0 || offset > l.end.Load():
 		return fmt.Errorf("%w: %d, the end is %d", ErrBeyondEnd, offset, l.end.Load())
 	}
 	return nil
 }
 
-// LoadState returns the newest snapshot at or below atMost that can be read;
-// none is not an error, for the log itself tells the same. What can't be read
-// is skipped, and logged.
+// LoadState returns the newest readable snapshot at or below atMost. Unreadable snapshots are logged
+// and skipped. Finding none is not an error, because the owner can rebuild its state from the log.
 func (l *Log) LoadState(atMost int64) (offset int64, state []byte, ok bool, err error) {
 	l.stateMu.Lock()
 	defer l.stateMu.Unlock()
 	l.mu.Lock()
-	states, gone := slices.Clone(l.states), l.gone
+	states, unusable := slices.Clone(l.states), l.unusable
 	l.mu.Unlock()
-	if gone != nil {
-		return 0, nil, false, l.wrap("load state of", gone)
+	if unusable != nil {
+		return 0, nil, false, l.wrap("load state of", unusable)
 	}
 	for _, ref := range slices.Backward(states) {
 		if ref.offset > atMost {
@@ -141,8 +140,8 @@ func (l *Log) stateName(r stateRef) fileName {
 	return fileName{id: l.id, incarnation: l.incarnation, base: r.offset, number: r.number, ext: stateExt}
 }
 
-// dropStates removes, durably, the snapshots above offset. It comes before
-// other records can get their offsets, which would make them untrue. Under stateMu.
+// dropStates durably removes the snapshots above offset. It must run before new records
+// reuse those offsets, which would make the snapshots wrong. Under stateMu.
 func (l *Log) dropStates(offset int64) error {
 	l.mu.Lock()
 	kept, dropped := splitStates(l.states, offset)
@@ -159,15 +158,15 @@ func (l *Log) removeStates(dropped []stateRef) error {
 			return err
 		}
 	}
-	if len(dropped) == 0 && !l.stateNames {
+	if len(dropped) == 0 && !l.stateDirDirty {
 		return nil
 	}
 	err := l.s.syncDir(shardOf(l.id))
-	l.stateNames = err != nil
+	l.stateDirDirty = err != nil
 	return err
 }
 
-// splitStates tells the snapshots at or below offset from those above.
+// splitStates separates the snapshots at or below offset from those above it.
 func splitStates(states []stateRef, offset int64) (below, above []stateRef) {
 	for _, ref := range states {
 		if ref.offset <= offset {
@@ -179,8 +178,8 @@ func splitStates(states []stateRef, offset int64) (below, above []stateRef) {
 	return below, above
 }
 
-// discard removes a file that nothing needs. That it fails only costs space:
-// the next Open removes what no log knows.
+// discard removes an unneeded file. A failure only wastes space until the next Open,
+// which removes unreferenced files.
 func (s *Store) discard(name string) {
 	if err := s.opts.FS.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.opts.Logger.Warn("file was not removed", "file", name, "error", err)

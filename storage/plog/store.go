@@ -23,101 +23,97 @@ type Store struct {
 	lock     io.Closer
 	journal  *journal.Journal
 	segFiles *segment.Files
-	tree     vfs.Tree // syncs all segments at once; nil where that isn't supported
+	tree     vfs.Tree // syncs all segments with one call; nil if the file system cannot
 
-	journaled  atomic.Uint64 // LSN of the next frame to be durable
-	files      atomic.Uint64 // highest number of a file so far
-	unwritten  atomic.Int64  // bytes not yet in segments
-	cached     atomic.Int64  // cost of the tails
-	grown      atomic.Int64  // bytes that recovery would have to read
-	clock      clock
-	dated      atomic.Bool // logs have dated what a checkpoint should know
-	omitLate   atomic.Bool // see PersistArrivalTimes
-	savePurged atomic.Bool // see PersistPurgedOffsets
-	// nextBehind is from how many unwritten bytes on the background writer
-	// looks again what to write behind.
-	nextBehind atomic.Int64
-	diskFull   atomic.Bool
-	exhausted  atomic.Bool // see DiskExhausted
-	aborted    atomic.Bool
-	// relieve says that the committer needs journal files: everything is to be
-	// written to segments.
-	relieve atomic.Bool
+	journaled      atomic.Uint64 // frames below this LSN are durable
+	lastFileNumber atomic.Uint64 // highest file number assigned so far
+	unwritten      atomic.Int64  // bytes not yet in segments
+	tailCost       atomic.Int64  // memory used by the tails of all logs; see cost
+	replayBytes    atomic.Int64  // bytes that recovery would have to read
+	clock          clock
+	arrivalsDirty  atomic.Bool // arrival times of late records changed and need a checkpoint
+	omitLate       atomic.Bool // see PersistArrivalTimes
+	savePurged     atomic.Bool // see PersistPurgedOffsets
+	// nextWriteBehind is the value of unwritten at which writeBehind is worth running again.
+	nextWriteBehind atomic.Int64
+	diskFull        atomic.Bool
+	exhausted       atomic.Bool // see DiskExhausted
+	aborted         atomic.Bool
+	// journalFull is set when the committer has run out of journal space. The background
+	// writer then writes everything to segments, so that journal files can be recycled.
+	journalFull atomic.Bool
 
-	mu       sync.RWMutex // guards what follows
+	mu       sync.RWMutex // guards logs and replaced
 	logs     map[ID]*Log
 	replaced map[*Log]struct{} // older incarnations that are being deleted
 
-	queueMu    sync.Mutex // guards what follows
-	queue      []*Log     // dirty
+	queueMu    sync.Mutex // guards the fields below
+	queue      []*Log     // dirty logs
 	ops        []*op
-	noOps      error // why no more operations are taken
+	opsErr     error // once set, new operations fail with this error
 	spareQueue []*Log
-	wakeup     chan struct{} // one token: there is something in the queues
+	wakeup     chan struct{} // capacity 1; signals that queue or ops has work
 
-	// Of the committer.
-	lsn     uint64 // of the next frame
-	frames  []journal.Frame
-	parts   []part
-	held    []*op // of the cycle under way
-	directs int   // parts that are written directly
-	// behind says that Open had no space for a checkpoint, which must come before
-	// any cycle, and torn are the logs that must be in segments before that.
-	behind     bool
-	torn       []*Log
-	sinceSpace int64 // bytes written since the last look at the disk's space
+	// These fields belong to the committer.
+	lsn      uint64 // LSN of the next frame
+	frames   []journal.Frame
+	parts    []part
+	cycleOps []*op // operations of the current cycle
+	directs  int   // number of parts that are written directly
+	// needsCheckpoint is set if the disk was too full for Open's checkpoint, which must precede the first
+	// cycle. The logs in torn had a torn extent, and must be synced to segments before that checkpoint.
+	needsCheckpoint bool
+	torn            []*Log
+	sinceSpaceCheck int64 // bytes written since the committer last checked the free space
 	// turns is odd while a cycle runs; see Turns.
 	turns atomic.Uint64
 
-	man manual // of a store without goroutines
+	manual manualState // used only with Options.Manual
 
-	// Of the background writer.
-	seq        uint64 // of the last checkpoint
-	weak       int    // the copy of it that is to be overwritten next
+	// These fields belong to the background writer.
+	seq        uint64 // sequence number of the last checkpoint
+	nextCopy   int    // the checkpoint copy (0 or 1) to overwrite first
 	writerWake chan struct{}
 
-	requestMu  sync.Mutex // guards what follows
-	requests   []request
-	noRequests bool
+	requestMu      sync.Mutex // guards requests and requestsClosed
+	requests       []request
+	requestsClosed bool
 
-	evicting    sync.Mutex // guards what follows
+	evictMu     sync.Mutex // guards cachedQueue
 	cachedQueue refQueue
 
-	trashMu   sync.Mutex // guards what follows
-	garbage   []string   // files that no log knows any more
-	emptying  bool       // some that were among them are being removed
-	condemned []life     // corrupt logs that were replaced
+	trashMu      sync.Mutex // guards the fields below
+	garbage      []string   // files that no log references any more
+	emptying     bool       // a checkpoint has taken trash and is still removing it
+	toQuarantine []logKey   // corrupt logs that were deleted or replaced
 
-	space    sync.Mutex // guards what follows
-	lastLook time.Duration
-	changed  chan struct{} // closed when there may be room again; nil: nobody waits
-	starved  chan struct{} // closed while the committer waits for a journal file
+	spaceMu        sync.Mutex // guards the fields below
+	lastSpaceCheck time.Duration
+	spaceChanged   chan struct{} // closed to wake Reserve calls; nil if none is waiting
+	journalStalled chan struct{} // closed while the committer waits for journal space
 
-	upkeep upkeep
+	maint maintenance
 
 	failMu sync.Mutex
 	failed error
 
 	committer sync.WaitGroup
-	wg        sync.WaitGroup  // the other goroutines
-	running   context.Context // of the background goroutines
+	wg        sync.WaitGroup  // all goroutines except the committer
+	running   context.Context // canceled to stop the background goroutines
 	stop      context.CancelFunc
 	stopping  chan struct{} // closed by Close and Abort
 	closeOnce sync.Once
 	closeErr  error
 }
 
-// MaxBatchBytes is the size of the largest batch that this node should take from
-// clients: it fits in a journal file. What comes from another node may be larger,
-// for that may have larger files.
+// MaxBatchBytes is the size of the largest batch that fits in a journal file, and so the limit for
+// clients. Replicated batches may be larger, because the leader may have larger journal files.
 func (s *Store) MaxBatchBytes() int { return s.journal.MaxPayload() }
 
-// Create returns the log of id, making it if the store has none. It does no
-// I/O: files appear when there is something to write. incarnation numbers the
-// lives of this replica: a log of an older one is deleted first (or put into
-// quarantine if it is corrupt), and ErrStaleIncarnation says that the store
-// has a newer one. ErrCorrupt: the log can't be used; only a newer incarnation
-// helps.
+// Create returns the log with the given id, creating it if necessary. It does no I/O: files are created
+// on the first write. incarnation increases each time the replica is re-created. A log with an older
+// incarnation is deleted first, or quarantined if it is corrupt. Create returns ErrStaleIncarnation if
+// the store has a newer one, and ErrCorrupt if the log is corrupt and must be replaced by a newer one.
 func (s *Store) Create(id ID, cfg Config, incarnation uint32) (*Log, error) {
 	if err := s.failure(); err != nil {
 		return nil, err
@@ -127,7 +123,7 @@ func (s *Store) Create(id ID, cfg Config, incarnation uint32) (*Log, error) {
 	l := s.logs[id]
 	if l != nil && l.incarnation < incarnation {
 		s.replaced[l] = struct{}{}
-		s.submit(s.deletion(l)) // before anything that the new log appends
+		s.submit(s.deletion(l)) // ordered before any append to the new log
 		l = nil
 	}
 	if l == nil {
@@ -141,8 +137,8 @@ func (s *Store) Create(id ID, cfg Config, incarnation uint32) (*Log, error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.gone != nil {
-		return nil, fmt.Errorf("create log %s: %w", id, l.gone)
+	if l.unusable != nil {
+		return nil, fmt.Errorf("create log %s: %w", id, l.unusable)
 	}
 	if l.claimed {
 		l.cfg = cfg
@@ -152,7 +148,7 @@ func (s *Store) Create(id ID, cfg Config, incarnation uint32) (*Log, error) {
 	return l, nil
 }
 
-// Log returns the log of id, if the store has it.
+// Log returns the log with the given id, if the store has it.
 func (s *Store) Log(id ID) (*Log, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -160,12 +156,11 @@ func (s *Store) Log(id ID) (*Log, bool) {
 	return l, ok
 }
 
-// IDs lists the logs, ordered. Those that were found on disk are among them
-// whether Create was called for them or not.
+// IDs returns the sorted IDs of all logs, including recovered logs for which Create was not called.
 func (s *Store) IDs() []ID { return s.list(func(*Log) bool { return true }) }
 
-// Unclaimed lists the logs that were found on disk and for which Create was
-// not called: their topics may be gone, or not known yet.
+// Unclaimed lists the recovered logs for which Create was not called. Their topics may be
+// deleted, or not known to this node yet.
 func (s *Store) Unclaimed() []ID {
 	return s.list(func(l *Log) bool {
 		l.mu.Lock()
@@ -187,17 +182,17 @@ func (s *Store) list(want func(*Log) bool) []ID {
 	return ids
 }
 
-// Size is the bytes of all logs. It looks at each for a moment, and holds no
-// lock over all: some 10 ms with 100,000 logs.
+// Size returns the total size of all logs in bytes. It locks one log at a time, and takes
+// about 10 ms for 100,000 logs.
 func (s *Store) Size() (bytes int64) {
-	for _, l := range s.snapshot() {
+	for _, l := range s.allLogs() {
 		bytes += l.Size()
 	}
 	return bytes
 }
 
-// snapshot is the logs of this moment, and those that are being deleted.
-func (s *Store) snapshot() []*Log {
+// allLogs returns the current logs, including replaced incarnations that are being deleted.
+func (s *Store) allLogs() []*Log {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	all := make([]*Log, 0, len(s.logs)+len(s.replaced))
@@ -208,12 +203,12 @@ func (s *Store) snapshot() []*Log {
 		all = append(all, l)
 	}
 	if s.opts.Manual {
-		return inOrder(all)
+		return sortLogs(all)
 	}
 	return all
 }
 
-// drop forgets a deleted log, unless another has its place already.
+// drop removes a deleted log from the store. A newer incarnation with the same ID stays.
 func (s *Store) drop(l *Log) {
 	s.mu.Lock()
 	if s.logs[l.id] == l {
@@ -223,15 +218,14 @@ func (s *Store) drop(l *Log) {
 	s.mu.Unlock()
 }
 
-// failure is ErrFailed with its cause once the store has failed.
+// failure returns ErrFailed with its cause if the store has failed, and nil otherwise.
 func (s *Store) failure() error {
 	s.failMu.Lock()
 	defer s.failMu.Unlock()
 	return s.failed
 }
 
-// fail makes the store refuse everything from now on. Only the first call
-// counts.
+// fail marks the store as failed, so that it rejects all further work. Only the first call has an effect.
 func (s *Store) fail(cause error) {
 	s.failMu.Lock()
 	first := s.failed == nil
@@ -240,7 +234,7 @@ func (s *Store) fail(cause error) {
 	}
 	s.failMu.Unlock()
 	if first {
-		s.refuseOps(s.failed)
+		s.rejectOps(s.failed)
 		if s.opts.Fatal != nil {
 			s.opts.Fatal(cause)
 		}
@@ -248,16 +242,16 @@ func (s *Store) fail(cause error) {
 	}
 }
 
-// tellFailed fails every owner, and who waits for an operation.
-func (s *Store) tellFailed(err error) {
-	for _, l := range s.snapshot() {
-		l.orphan(err)
+// failOwners reports err to every log's owner and to all queued operations.
+func (s *Store) failOwners(err error) {
+	for _, l := range s.allLogs() {
+		l.failOwner(err)
 	}
-	s.refuseOps(err)
+	s.rejectOps(err)
 }
 
-// orphan tells the log's owner that it won't hear of the log again.
-func (l *Log) orphan(err error) {
+// failOwner unbinds the log's owner and calls its Failed method.
+func (l *Log) failOwner(err error) {
 	l.mu.Lock()
 	o := l.owner
 	l.owner = nil
@@ -267,13 +261,13 @@ func (l *Log) orphan(err error) {
 	}
 }
 
-// refuseOps fails the operations that wait, and those to come.
-func (s *Store) refuseOps(err error) {
+// rejectOps fails all queued and future operations with err.
+func (s *Store) rejectOps(err error) {
 	s.queueMu.Lock()
 	ops := s.ops
 	s.ops = nil
-	if s.noOps == nil {
-		s.noOps = err
+	if s.opsErr == nil {
+		s.opsErr = err
 	}
 	s.queueMu.Unlock()
 	for _, o := range ops {
@@ -281,9 +275,8 @@ func (s *Store) refuseOps(err error) {
 	}
 }
 
-// Close makes everything that was appended durable, and closes the directory.
-// Owners should have stopped appending. When ctx ends first the rest is
-// dropped, as Abort does; the journal holds what was acknowledged.
+// Close makes all appended data durable and closes the directory. Owners should have stopped appending.
+// If ctx is done first, Close stops as Abort does; acknowledged data is safe in the journal.
 func (s *Store) Close(ctx context.Context) error {
 	s.closeOnce.Do(func() {
 		s.closeErr = s.close(ctx)
@@ -291,8 +284,7 @@ func (s *Store) Close(ctx context.Context) error {
 	return s.closeErr
 }
 
-// Abort stops at once: nothing more is written, as if the process were killed.
-// For tests.
+// Abort stops the store without writing anything more, as if the process were killed. It is for tests.
 func (s *Store) Abort() {
 	s.closeOnce.Do(func() {
 		s.aborted.Store(true)
@@ -304,9 +296,9 @@ func (s *Store) close(ctx context.Context) error {
 	close(s.stopping)
 	s.stop()
 	s.committer.Wait()
-	s.refuseOps(ErrClosed) // before the writer is waited for: operations hold locks
+	s.rejectOps(ErrClosed) // first, because queued operations hold locks that the writer may wait for
 	s.wg.Wait()
-	defer s.upkeep.hold()() // a caller's pass is over
+	defer s.maint.lockAll()() // waits for running Maintain and Scrub calls
 	var err error
 	if s.failure() == nil && !s.aborted.Load() {
 		undo := context.AfterFunc(ctx, func() { s.aborted.Store(true) })
@@ -315,8 +307,8 @@ func (s *Store) close(ctx context.Context) error {
 		}
 		undo()
 	}
-	for _, l := range s.snapshot() {
-		l.orphan(ErrClosed)
+	for _, l := range s.allLogs() {
+		l.failOwner(ErrClosed)
 	}
 	return errors.Join(err, s.closeFiles(), s.journal.Close(), s.lock.Close())
 }

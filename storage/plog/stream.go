@@ -7,8 +7,8 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// Stream reads batches of a segment while they are sent on; see segment.Stream.
-// After an error what was read is worth nothing.
+// Stream reads a segment's batches incrementally, so that they can be sent without buffering;
+// see segment.Stream. After an error, the caller must discard all bytes read so far.
 type Stream struct {
 	*segment.Stream
 	l    *Log
@@ -16,20 +16,20 @@ type Stream struct {
 	gen  uint64
 }
 
-// Stream has the batches that Read would return or, with committed, that
-// ReadCommitted would. It is nil where these do as well, or better, and where there
-// may be batches without records, which the caller could not leave out.
+// Stream returns a stream of the batches that Read would return, or ReadCommitted if committed is
+// set. It returns nil if the caller should use those methods instead: when streaming has no
+// advantage, or the range may have aborted or empty batches, which cannot be filtered from a stream.
 func (l *Log) Stream(from, limit int64, maxBytes int, committed bool) *Stream {
 	l.mu.Lock()
 	holes := l.cfg.Compact || from < l.purged.Load()
-	if l.checkRange(from) != nil || l.tail.holds(from) || l.damaged || holes || committed && l.aborting {
+	if l.checkRange(from) != nil || l.tail.holds(from) || l.streamFailed || holes || committed && l.hasAborts {
 		l.mu.Unlock()
 		return nil
 	}
 	view, ok := l.find(from)
 	gen := l.gen
 	l.mu.Unlock()
-	if !ok || l.prepare(&view, false) != nil {
+	if !ok || l.prepareIndex(&view, false) != nil {
 		return nil
 	}
 	s := view.Stream(l.s.segFiles, from, limit, maxBytes)
@@ -39,20 +39,20 @@ func (l *Log) Stream(from, limit int64, maxBytes int, committed bool) *Stream {
 	return &Stream{Stream: s, l: l, view: view, gen: gen}
 }
 
-// Read reads the next bytes. ErrCorrupt; io.EOF after the last. After a failure there
-// are no more streams of the log, so that whoever asks again is told by Log.Read.
+// Read implements io.Reader, and can return ErrCorrupt. After a read error, Log.Stream returns nil
+// for this log, so that a retry uses Log.Read, which detects the error before any bytes are sent.
 func (s *Stream) Read(p []byte) (int, error) {
 	n, err := s.Stream.Read(p)
 	switch {
 	case errors.Is(err, io.EOF):
 		return n, err
 	case s.l.version().gen != s.gen:
-		return 0, s.l.wrap("read", errCut)
+		return 0, s.l.wrap("read", errTruncated)
 	case err != nil:
 		s.l.mu.Lock()
-		s.l.damaged = true
+		s.l.streamFailed = true
 		s.l.mu.Unlock()
-		return 0, s.l.wrap("read", s.l.corrupted(&s.view, err))
+		return 0, s.l.wrap("read", s.l.reportCorrupt(&s.view, err))
 	}
 	return n, nil
 }

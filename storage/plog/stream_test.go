@@ -52,7 +52,7 @@ func TestStream(t *testing.T) {
 	}
 }
 
-// The files of a stream stay when the log lets go of them.
+// An open stream stays readable after the log drops its segment.
 func TestStreamOutlivesTrim(t *testing.T) {
 	k := newStreamKit(t)
 	want, err := k.l.Read(2, k.l.EndOffset(), 100_000)
@@ -70,7 +70,7 @@ func TestStreamOutlivesTrim(t *testing.T) {
 	}
 }
 
-// What was cut off, and may have been written anew, is not told as the log's.
+// A stream fails after a truncation, instead of returning discarded batches.
 func TestStreamOfATruncatedLog(t *testing.T) {
 	k := newStreamKit(t)
 	s := mustStream(t, k.l, false)
@@ -80,7 +80,7 @@ func TestStreamOfATruncatedLog(t *testing.T) {
 	if err := k.l.Truncate(context.Background(), 5); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := io.ReadAll(s); !errors.Is(err, errCut) {
+	if got, err := io.ReadAll(s); !errors.Is(err, errTruncated) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
 }
@@ -103,7 +103,7 @@ func TestStreamReportsCorruption(t *testing.T) {
 	}
 }
 
-// Whoever asks again after a disk has failed is told so, instead of being cut off anew.
+// After a stream's read error, a retry gets the error up front instead of another broken stream.
 func TestStreamOfAFailingDisk(t *testing.T) {
 	x := newFaulty(t, nil)
 	for i := range 3 {

@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// Appends, reads, trims, checkpoints and maintenance at once: what is read is
-// always whole and in place.
+// With concurrent appends, reads, trims, checkpoints and maintenance, every read returns
+// intact batches at the right offsets.
 func TestEverythingAtOnce(t *testing.T) {
 	fs := vfs.NewMem()
 	o := testOptions(t, fs)
@@ -79,7 +79,7 @@ func TestEverythingAtOnce(t *testing.T) {
 	if err := s.Close(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	if n := s.cached.Load(); n < 0 {
+	if n := s.tailCost.Load(); n < 0 {
 		t.Fatalf("the account of the tails is at %d", n)
 	}
 	if reads.Load() < 1<<20 {
@@ -87,7 +87,7 @@ func TestEverythingAtOnce(t *testing.T) {
 	}
 }
 
-// readSome reads from a random place, and checks what it gets.
+// readSome reads from a random offset and checks the result.
 func readSome(rng *rand.Rand, l *Log) (read int, err error) {
 	start, end := l.StartOffset(), l.EndOffset()
 	if start >= end {
@@ -123,7 +123,7 @@ func readSome(rng *rand.Rand, l *Log) (read int, err error) {
 	return read, nil
 }
 
-// Compaction is cut off at any moment: the table that the log stands for stays.
+// A crash at any point of compaction preserves the last value of every key.
 func TestCompactionCrashes(t *testing.T) {
 	passes := int64(0)
 	for seed := range uint64(25) {
@@ -134,7 +134,7 @@ func TestCompactionCrashes(t *testing.T) {
 	}
 }
 
-// crashCompaction returns how many passes there were.
+// crashCompaction runs one seed and returns the number of compaction passes that rewrote segments.
 func crashCompaction(t *testing.T, seed uint64) int64 {
 	var passes atomic.Int64
 	cfg := Config{SegmentBytes: 2500, Compact: true, DeleteRetention: time.Hour, MinDirtyRatio: 0.01}
@@ -167,9 +167,9 @@ func crashCompaction(t *testing.T, seed uint64) int64 {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			_ = k.s.Maintain(context.Background()) // the crash may cut it off
+			_ = k.s.Maintain(context.Background()) // the crash may interrupt it
 		}()
-		k.p.moved(rng.Int64N(200)) // let it get somewhere
+		k.p.letRun(rng.Int64N(200)) // let it make some progress
 		if rng.IntN(3) == 0 {
 			<-done
 		}
@@ -257,7 +257,7 @@ func TestTimes(t *testing.T) {
 	check()
 	k.crash(2, Config{SegmentBytes: 40 << 10})
 	check()
-	// The highest timestamp goes with a trim, though its segment stays.
+	// A trim removes the record with the highest timestamp, but its segment stays.
 	k.add(rec(9999, "", "high"))
 	k.add(rec(7, "", "low"), rec(8, "", "lower"))
 	if err := k.l.Trim(context.Background(), 202); err != nil {

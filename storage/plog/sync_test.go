@@ -11,13 +11,12 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// A process ends because a sync has failed; the next one finds in the page cache
-// what the disk may not have. Whatever it says is durable survives a power loss
-// at any time from then on.
+// A process exits on a failed sync, and the next one finds data in the page cache that may not be on
+// disk. Everything that the new process reports as durable must survive a power loss at any later time.
 func TestRestartAfterAFailedSync(t *testing.T) {
 	for _, c := range []struct {
 		name, glob string
-		checkpoint bool // it fails there, else in a cycle
+		checkpoint bool // the sync fails in a checkpoint instead of a cycle
 	}{
 		{"the journal", "journal/*", false}, {"a direct write", "1/*.seg", false},
 		{"the first copy of the checkpoint", "checkpoint.0", true},
@@ -47,7 +46,7 @@ func TestRestartAfterAFailedSync(t *testing.T) {
 			_ = x.f.awaitFailure(t)
 			x.s.Abort()
 
-			var images []*vfs.Mem // the power fails here and there
+			var images []*vfs.Mem // power-loss images from several moments
 			photograph := func(op vfs.Op, _ string) {
 				if op != vfs.OpSync && op != vfs.OpRemove {
 					return
@@ -90,9 +89,8 @@ func TestRestartAfterAFailedSync(t *testing.T) {
 	}
 }
 
-// The kernel can't write back what a file has that was closed to make room for
-// others, and has forgotten it by the time of the sync. The store hears of it
-// all the same, however few files are to be synced.
+// Writeback fails for a file that the store has closed to stay within MaxOpenFiles, and the kernel forgets
+// the error before the file's sync. The store must still detect it, however few files need a sync.
 func TestWriteBackErrorOfAClosedFile(t *testing.T) {
 	for _, direct := range []bool{false, true} {
 		t.Run(fmt.Sprint("direct=", direct), func(t *testing.T) {
@@ -124,7 +122,7 @@ func TestWriteBackErrorOfAClosedFile(t *testing.T) {
 	}
 }
 
-// A cycle doesn't begin while somebody stages.
+// No cycle starts while Options.Staging is locked.
 func TestCyclesWaitForStaging(t *testing.T) {
 	const rounds = 50
 	var staging sync.Mutex

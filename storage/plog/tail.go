@@ -6,21 +6,20 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// batch is a record batch in memory. Its bytes are never written again.
+// batch is a record batch in memory. Its bytes are immutable.
 type batch struct {
 	b          []byte
 	base, next int64
 	maxTs      int64
 	epoch      int32
-	lsn        uint64 // of its journal frame; 0: it has none (yet)
-	late       int64  // when it came, if it was past its retention then; else 0
+	lsn        uint64 // LSN of its journal frame, or 0 if it has none (yet)
+	late       int64  // arrival time if it arrived already past its retention, otherwise 0
 	aborts     bool   // it is an abort marker
 }
 
-// tail is the newest batches of a log, without a gap up to its end. It is
-// guarded by the log's lock.
+// tail holds a log's newest batches in memory, contiguously up to the log's end. It is guarded by Log.mu.
 type tail struct {
-	q    []batch // oldest first, from head on
+	q    []batch // oldest first; entries before head are unused
 	head int
 }
 
@@ -30,27 +29,26 @@ func (t *tail) push(b []byte, h *record.Header) {
 	t.q = append(t.q, batch{b: b, base: h.BaseOffset, next: h.NextOffset(), maxTs: h.MaxTimestamp, epoch: h.LeaderEpoch})
 }
 
-// from finds the first batch that reaches beyond offset; the result is the
-// number of batches if none does.
+// from returns the index in batches() of the first batch that ends after offset, or the
+// number of batches if there is none.
 func (t *tail) from(offset int64) int {
 	q := t.batches()
 	return sort.Search(len(q), func(i int) bool { return q[i].next > offset })
 }
 
-// holds tells whether the tail has the batch that holds offset.
+// holds reports whether the batch that contains offset is in the tail.
 func (t *tail) holds(offset int64) bool {
 	q := t.batches()
 	return len(q) > 0 && q[0].base <= offset && offset < q[len(q)-1].next
 }
 
-// batchOverhead is about what a batch in a tail costs beside its bytes.
+// batchOverhead is the approximate memory use of a batch in a tail, in addition to its bytes.
 const batchOverhead = 128
 
-// cost is what batches cost the budget of tails.
+// cost returns the memory that batches count against Options.TailBytes.
 func cost(bytes, batches int) int64 { return int64(bytes + batches*batchOverhead) }
 
-// dropBelow forgets the batches that end at or below offset, and returns what
-// they cost.
+// dropBelow removes the batches that end at or below offset, and returns their cost.
 func (t *tail) dropBelow(offset int64) (freed int64) {
 	n := t.head
 	for ; n < len(t.q) && t.q[n].next <= offset; n++ {
@@ -68,8 +66,7 @@ func (t *tail) dropBelow(offset int64) (freed int64) {
 	return freed
 }
 
-// cut forgets the batches that reach beyond offset, and returns what they
-// cost.
+// cut removes the batches that end after offset, and returns their cost.
 func (t *tail) cut(offset int64) (freed int64) {
 	i := t.head + t.from(offset)
 	for j := i; j < len(t.q); j++ {
@@ -80,7 +77,7 @@ func (t *tail) cut(offset int64) (freed int64) {
 	return freed
 }
 
-// bytesFrom is the size of the batches from the one that holds offset.
+// bytesFrom returns the total size of the batches that end after offset.
 func (t *tail) bytesFrom(offset int64) (n int64) {
 	for _, b := range t.batches()[t.from(offset):] {
 		n += int64(len(b.b))
@@ -88,19 +85,19 @@ func (t *tail) bytesFrom(offset int64) (n int64) {
 	return n
 }
 
-// cachedRef says that a log's tail may hold batches below an offset of which
-// an earlier ref doesn't tell.
+// cachedRef is an entry in the eviction queue. It stands for the batches in a log's tail
+// below upto that no earlier ref covers.
 type cachedRef struct {
 	log  *Log
 	upto int64
-	cost int64 // of those batches when the ref was made
+	cost int64 // cost of those batches when the ref was created
 }
 
-// refQueue is a queue of refs by age.
+// refQueue is a FIFO queue of cachedRefs.
 type refQueue struct {
 	q    []cachedRef
 	head int
-	cost int64 // of all in it
+	cost int64 // total cost of the queued refs
 }
 
 func (r *refQueue) push(x cachedRef) {
@@ -128,25 +125,23 @@ func (r *refQueue) pop() {
 	}
 }
 
-// maxPinned bounds the refs that one eviction passes over.
+// maxPinned limits the number of pinned refs that one call of evict skips.
 const maxPinned = 64
 
-// evict forgets the oldest batches of all logs until the tails are within
-// their budget. What is not yet in a segment is pinned, and gets a second
-// chance at the queue's end: the few bytes of a quiet log, which nobody writes
-// before the next checkpoint, must not keep what is younger in memory.
+// evict drops the oldest batches of all logs until the tails fit Options.TailBytes. Batches that are not
+// yet in a segment are pinned, and their ref moves to the back of the queue. Otherwise a few bytes of a
+// quiet log, which stay unwritten until the next checkpoint, would block the eviction of newer batches.
 //
-// Trims and deletions take batches out of tails and leave their refs. So refs
-// that tell of nothing any more go when they are the oldest, and all refs
-// together may tell of twice the budget at most: a queue that outgrows what it
-// is about would be a leak of its own.
+// Trims and deletions remove batches from tails but leave their refs. To keep the queue
+// from growing without limit, evict drops such empty refs from its front, and also evicts
+// while the refs' total cost exceeds twice the budget.
 func (s *Store) evict() {
-	s.evicting.Lock()
-	defer s.evicting.Unlock()
+	s.evictMu.Lock()
+	defer s.evictMu.Unlock()
 	q := &s.cachedQueue
 	for pinned := 0; !q.empty() && pinned < maxPinned; {
 		ref := q.first()
-		full := s.cached.Load() > s.opts.TailBytes || q.cost > 2*s.opts.TailBytes
+		full := s.tailCost.Load() > s.opts.TailBytes || q.cost > 2*s.opts.TailBytes
 		used, kept := ref.evict(full)
 		if used && !full {
 			return
@@ -159,8 +154,8 @@ func (s *Store) evict() {
 	}
 }
 
-// evict forgets, if it shall, what the ref tells of and is in a segment. It
-// tells whether there was anything, and whether some of it had to be kept.
+// evict drops the ref's batches that are in a segment, if forget is set. used reports
+// whether the tail had any of the ref's batches, and kept whether some of them remain.
 func (r cachedRef) evict(forget bool) (used, kept bool) {
 	l := r.log
 	l.mu.Lock()
@@ -169,9 +164,8 @@ func (r cachedRef) evict(forget bool) (used, kept bool) {
 	if used = len(q) > 0 && q[0].base < r.upto; !used || !forget {
 		return used, used
 	}
-	// What a direct write has just written is still to be taken back if it
-	// finds no space for the rest.
+	// Keep batches above the flushed offset: their direct write is undone if it runs out of disk space.
 	written := min(l.written(), l.flushed.Load())
-	l.s.forget(l.tail.dropBelow(min(r.upto, written)))
+	l.s.releaseTailCost(l.tail.dropBelow(min(r.upto, written)))
 	return used, written < min(r.upto, l.end.Load())
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/chroniklog/chronik/storage/segment"
 )
 
-// maxDecompressed bounds a batch's records when the log looks into it.
+// maxDecompressed limits the decompressed size of a batch whose records the log reads.
 const maxDecompressed = record.HardMaxDecompressed
 
-// OffsetForTime finds the first record at or after ts (Unix milliseconds)
-// among those in batches that end at or below limit, as Kafka's ListOffsets
-// does. ok is false if there is none. ErrCorrupt.
+// OffsetForTime finds the first record with a timestamp at or after ts (Unix
+// milliseconds) in the batches that end at or below limit, like Kafka's ListOffsets. ok
+// is false if there is none. It can return ErrCorrupt.
 func (l *Log) OffsetForTime(ts, limit int64) (offset, timestamp int64, ok bool, err error) {
 	m, ok, err := l.FindTime(ts, limit)
 	return m.Offset, m.Timestamp, ok, err
@@ -23,40 +23,40 @@ func (l *Log) OffsetForTime(ts, limit int64) (offset, timestamp int64, ok bool, 
 // TimeMatch is the record that a lookup by time has found.
 type TimeMatch struct {
 	Offset, Timestamp int64
-	// Plain is set if it is known to be a data record outside a transaction, which every reader sees.
+	// Plain is set if the record is known to be non-transactional data, which every consumer sees.
 	Plain bool
 }
 
 // FindTime is OffsetForTime that also reports the kind of the record.
 func (l *Log) FindTime(ts, limit int64) (m TimeMatch, ok bool, err error) {
-	return l.firstSince(l.StartOffset(), ts, limit)
+	return l.findTimeFrom(l.StartOffset(), ts, limit)
 }
 
-// firstSince is FindTime from an offset on.
-func (l *Log) firstSince(from, ts, limit int64) (m TimeMatch, ok bool, err error) {
+// findTimeFrom is FindTime for the records at or after the offset from.
+func (l *Log) findTimeFrom(from, ts, limit int64) (m TimeMatch, ok bool, err error) {
 	for {
 		l.mu.Lock()
-		if l.gone != nil {
-			err := l.gone
+		if l.unusable != nil {
+			err := l.unusable
 			l.mu.Unlock()
 			return TimeMatch{}, false, l.wrap("find time in", err)
 		}
 		from = max(from, l.start.Load())
-		view, inSegment := l.findTime(from, ts)
+		view, inSegment := l.segmentForTime(from, ts)
 		gen := l.gen
 		var found []byte
 		if !inSegment {
-			found = l.tail.since(from, ts, limit)
+			found = l.tail.findTime(from, ts, limit)
 		}
 		l.mu.Unlock()
 		if inSegment {
 			found, err = l.searchTime(&view, from, ts, limit)
-			if l.changed(&view, gen) {
+			if l.viewInvalid(&view, gen) {
 				from = l.StartOffset()
 				continue
 			}
 			if err != nil {
-				return TimeMatch{}, false, l.wrap("find time in", l.corrupted(&view, err))
+				return TimeMatch{}, false, l.wrap("find time in", l.reportCorrupt(&view, err))
 			}
 			if found == nil {
 				if from = view.End.Next; from >= limit {
@@ -78,9 +78,9 @@ func (l *Log) firstSince(from, ts, limit int64) (m TimeMatch, ok bool, err error
 	}
 }
 
-// findTime finds the first segment that has a batch beyond from and a
+// segmentForTime returns a view of the first segment that ends after from and has a
 // timestamp at or after ts. Under mu.
-func (l *Log) findTime(from, ts int64) (segment.Segment, bool) {
+func (l *Log) segmentForTime(from, ts int64) (segment.Segment, bool) {
 	for _, s := range l.segs {
 		if s.End.Next > from && s.End.MaxTs >= ts {
 			return *s, true
@@ -89,9 +89,8 @@ func (l *Log) findTime(from, ts int64) (segment.Segment, bool) {
 	return segment.Segment{}, false
 }
 
-// since finds the first batch that reaches beyond from and has a
-// timestamp at or after ts.
-func (t *tail) since(from, ts, limit int64) []byte {
+// findTime returns the first batch that ends in (from, limit] and has a timestamp at or after ts, or nil.
+func (t *tail) findTime(from, ts, limit int64) []byte {
 	q := t.batches()
 	for i := t.from(from); i < len(q) && q[i].next <= limit; i++ {
 		if q[i].maxTs >= ts {
@@ -101,15 +100,15 @@ func (t *tail) since(from, ts, limit int64) []byte {
 	return nil
 }
 
-// searchTime does the same in a copy of a segment.
+// searchTime is like tail.findTime, but searches a segment.
 func (l *Log) searchTime(view *segment.Segment, from, ts, limit int64) ([]byte, error) {
-	if err := l.prepare(view, false); err != nil {
+	if err := l.prepareIndex(view, false); err != nil {
 		return nil, err
 	}
-	at, err := laterMark(view, l.s.segFiles, from, ts)
+	at, err := searchStart(view, l.s.segFiles, from, ts)
 	if errors.Is(err, segment.ErrIndex) {
-		if err = l.prepare(view, true); err == nil {
-			at, err = laterMark(view, l.s.segFiles, from, ts)
+		if err = l.prepareIndex(view, true); err == nil {
+			at, err = searchStart(view, l.s.segFiles, from, ts)
 		}
 	}
 	if err != nil {
@@ -132,8 +131,8 @@ func (l *Log) searchTime(view *segment.Segment, from, ts, limit int64) ([]byte, 
 	return found, err
 }
 
-// laterMark is where a search for ts from an offset begins.
-func laterMark(view *segment.Segment, files *segment.Files, from, ts int64) (segment.Mark, error) {
+// searchStart returns the later of the index positions for the timestamp ts and the offset from.
+func searchStart(view *segment.Segment, files *segment.Files, from, ts int64) (segment.Mark, error) {
 	byTime, err := view.SeekTime(files, ts)
 	if err != nil {
 		return byTime, err
@@ -148,40 +147,40 @@ func laterMark(view *segment.Segment, files *segment.Files, from, ts int64) (seg
 // MaxTimestamp finds the highest timestamp among the batches that end at or
 // below limit, and the first record that has it (Kafka's ListOffsets, -3).
 func (l *Log) MaxTimestamp(limit int64) (offset, timestamp int64, ok bool, err error) {
-	first, rest, err := l.newestOfFirst(limit)
-	for errors.Is(err, ErrTrimmed) && l.StartOffset() > first.start { // trimmed meanwhile
-		first, rest, err = l.newestOfFirst(limit)
+	first, rest, err := l.newestInFirst(limit)
+	for errors.Is(err, ErrTrimmed) && l.StartOffset() > first.start { // retry after a concurrent trim
+		first, rest, err = l.newestInFirst(limit)
 	}
 	if err != nil {
 		return 0, 0, false, l.wrap("find time in", err)
 	}
-	highest, err := l.highest(rest, limit)
+	highest, err := l.maxTimestampIn(rest, limit)
 	if err != nil {
 		return 0, 0, false, l.wrap("find time in", err)
 	}
 	if highest > first.timestamp {
-		m, ok, err := l.firstSince(rest, highest, limit)
+		m, ok, err := l.findTimeFrom(rest, highest, limit)
 		return m.Offset, m.Timestamp, ok, err
 	}
 	return first.offset, first.timestamp, first.offset >= 0, nil
 }
 
-// newest is the newest record of a segment that a trim has left a part of. What
-// the segment says of itself may be of a record that is gone.
-type newest struct {
-	name              string // of the segment
-	start             int64  // of the log
-	upto              int64  // it was looked for below
+// newestRecord caches the record with the highest timestamp in a partly trimmed segment.
+// The segment's own MaxTs may belong to a trimmed record.
+type newestRecord struct {
+	name              string // path of the segment
+	start             int64  // the log's start offset at the time of the search
+	upto              int64  // the search has covered the offsets below this one
 	offset, timestamp int64
 }
 
-// newestOfFirst finds the newest record of what the log's start is in the midst
-// of, a segment or a batch in memory; rest is where that ends. It reads what it
-// has not read before.
-func (l *Log) newestOfFirst(limit int64) (n newest, rest int64, err error) {
+// newestInFirst finds the untrimmed record with the highest timestamp in the segment or
+// in-memory batch that the log's start splits. rest is the end of that segment or batch,
+// or the start if it splits none. The search resumes from the cached result.
+func (l *Log) newestInFirst(limit int64) (n newestRecord, rest int64, err error) {
 	l.mu.Lock()
 	start := l.start.Load()
-	n, rest = newest{start: start, upto: start, offset: -1, timestamp: segment.NoTs}, start
+	n, rest = newestRecord{start: start, upto: start, offset: -1, timestamp: segment.NoTs}, start
 	if view, ok := l.find(start); ok && view.Base < start {
 		n.name, rest = view.Name, view.End.Next
 	} else if i := l.tail.from(start); !ok && i < len(l.tail.batches()) && l.tail.batches()[i].base < start {
@@ -224,9 +223,9 @@ func (l *Log) newestOfFirst(limit int64) (n newest, rest int64, err error) {
 	return n, rest, nil
 }
 
-// highest is the highest timestamp from an offset on, where a segment or a
-// batch begins, and below limit, by what these say of themselves.
-func (l *Log) highest(from, limit int64) (int64, error) {
+// maxTimestampIn returns the highest timestamp in [from, limit) according to segment
+// metadata and batch headers. from must be the start of a segment or batch.
+func (l *Log) maxTimestampIn(from, limit int64) (int64, error) {
 	highest := segment.NoTs
 	l.mu.Lock()
 	var partial *segment.Segment
@@ -246,10 +245,10 @@ func (l *Log) highest(from, limit int64) (int64, error) {
 		}
 	}
 	l.mu.Unlock()
-	if partial == nil || l.holds(partial.Base) {
+	if partial == nil || l.inTail(partial.Base) {
 		return highest, nil
 	}
-	if err := l.prepare(partial, false); err != nil {
+	if err := l.prepareIndex(partial, false); err != nil {
 		return highest, err
 	}
 	at, err := partial.Seek(l.s.segFiles, limit)
@@ -264,20 +263,19 @@ func (l *Log) highest(from, limit int64) (int64, error) {
 		return nil
 	})
 	if err != nil && !errors.Is(err, errFound) {
-		return highest, l.corrupted(partial, err)
+		return highest, l.reportCorrupt(partial, err)
 	}
 	return highest, nil
 }
 
-// holds tells whether all from offset on is in memory.
-func (l *Log) holds(offset int64) bool {
+// inTail reports whether all batches from offset on are in memory.
+func (l *Log) inTail(offset int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.tail.holds(offset)
 }
 
-// firstAt finds the first record of a batch at or after ts, and at or after
-// the offset from.
+// firstAt finds the first record in a batch with a timestamp of at least ts and an offset of at least from.
 func firstAt(batch []byte, ts, from int64) (offset, timestamp int64, ok bool, err error) {
 	var r record.Reader
 	if _, err := r.Reset(batch, maxDecompressed); err != nil {

@@ -6,56 +6,55 @@ import (
 	"strings"
 )
 
-// trash lets go of files: they are removed when a checkpoint that doesn't know
-// them is durable.
+// trash schedules files for removal once a checkpoint that does not reference them is durable.
 func (s *Store) trash(names ...string) {
 	s.trashMu.Lock()
 	s.garbage = append(s.garbage, names...)
 	s.trashMu.Unlock()
 }
 
-// quarantine does so with the files of corrupt logs: they are put away.
-func (s *Store) quarantine(logs ...life) {
+// quarantine is like trash for the files of corrupt logs, which are moved aside instead of removed.
+func (s *Store) quarantine(logs ...logKey) {
 	s.trashMu.Lock()
-	s.condemned = append(s.condemned, logs...)
+	s.toQuarantine = append(s.toQuarantine, logs...)
 	s.trashMu.Unlock()
 }
 
-// hasTrash tells whether there are files to be removed, or just being removed.
+// hasTrash reports whether any files are waiting for removal or are being removed.
 func (s *Store) hasTrash() bool {
 	s.trashMu.Lock()
 	defer s.trashMu.Unlock()
-	return s.emptying || len(s.garbage)+len(s.condemned) > 0
+	return s.emptying || len(s.garbage)+len(s.toQuarantine) > 0
 }
 
-// takeTrash takes what there is, until trashGone.
-func (s *Store) takeTrash() (garbage []string, condemned []life) {
+// takeTrash empties the trash lists and returns their contents. The caller must call trashDone afterwards.
+func (s *Store) takeTrash() (garbage []string, toQuarantine []logKey) {
 	s.trashMu.Lock()
 	defer s.trashMu.Unlock()
-	garbage, condemned = s.garbage, s.condemned
-	s.garbage, s.condemned = nil, nil
-	s.emptying = len(garbage)+len(condemned) > 0
-	return garbage, condemned
+	garbage, toQuarantine = s.garbage, s.toQuarantine
+	s.garbage, s.toQuarantine = nil, nil
+	s.emptying = len(garbage)+len(toQuarantine) > 0
+	return garbage, toQuarantine
 }
 
-// trashGone tells that what takeTrash took was removed, or given back.
-func (s *Store) trashGone() {
+// trashDone records that the files from takeTrash were removed or put back into the trash.
+func (s *Store) trashDone() {
 	s.trashMu.Lock()
 	s.emptying = false
 	s.trashMu.Unlock()
 }
 
-// emptyTrash removes files.
+// emptyTrash removes files and closes their cached handles.
 func (s *Store) emptyTrash(names []string) {
 	for _, name := range names {
 		s.discard(name)
-		s.segFiles.Forget(name) // after: a reader may open it until it is gone, and would keep its space
+		s.segFiles.Forget(name) // after the removal, or a reader could reopen the file and pin its space
 	}
 }
 
-// putAway moves the files of a corrupt log to the directory quarantine, where
-// the store never looks again: they may be all that is left of the records.
-func (s *Store) putAway(x life) {
+// moveToQuarantine moves the files of a corrupt log to the quarantine directory, which
+// the store never reads. They are kept because they may be the only copy of the records.
+func (s *Store) moveToQuarantine(x logKey) {
 	from, to := s.shard(shardOf(x.id)), path.Join(s.opts.Dir, "quarantine")
 	infos, err := s.opts.FS.ReadDir(from)
 	if err == nil {

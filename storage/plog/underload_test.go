@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// loadedStore has few open files and nothing in memory, so that readers depend
-// on files that come and go.
+// loadedStore allows few open files and caches no batches, so that readers depend on
+// files that are being closed and removed.
 func loadedStore(t *testing.T) (*Store, *vfs.Mem) {
 	fs := vfs.NewMem()
 	o := testOptions(t, fs)
@@ -26,9 +26,8 @@ func loadedStore(t *testing.T) (*Store, *vfs.Mem) {
 	return openStore(t, o), fs
 }
 
-// follow reads a log from its start to its end, over and over, until the log is
-// gone or stop is closed. It counts the batches that it gets, and returns how
-// often it had to go on from a later start.
+// follow reads a log from start to end repeatedly, until the log is deleted or stop is
+// closed. It counts the batches, and returns how often a trim made it skip ahead.
 func follow(l *Log, stop <-chan struct{}, batches *atomic.Int64) (jumps int, err error) {
 	from := l.StartOffset()
 	for {
@@ -67,8 +66,7 @@ func follow(l *Log, stop <-chan struct{}, batches *atomic.Int64) (jumps int, err
 	}
 }
 
-// Retention removes what readers are reading: they get whole batches, without
-// a gap, or hear that it is gone.
+// Retention removes segments that are being read. Readers get intact, contiguous batches or ErrTrimmed.
 func TestRetentionUnderReaders(t *testing.T) {
 	s, fs := loadedStore(t)
 	l := createLog(t, s, testID(1), Config{SegmentBytes: 4 << 10, Delete: true, RetentionBytes: 12 << 10})
@@ -99,13 +97,13 @@ func TestRetentionUnderReaders(t *testing.T) {
 			}
 		}
 	})
-	for i := 0; i < 60 || read.Load() == 0 || scans.Load() == 0; i++ { // readers may come late
+	for i := 0; i < 60 || read.Load() == 0 || scans.Load() == 0; i++ { // readers may start late
 		for range 6 {
 			f.add(rec(1, "", value(i, 900)))
 		}
 		f.wait(t, int64(6*i+6))
 		l.SetHighWatermark(l.FlushedOffset())
-		if i%10 == 9 { // else the writer's first turn may take longer than all of this
+		if i%10 == 9 { // otherwise the background writer might not run before the test ends
 			if err := s.Checkpoint(context.Background()); err != nil {
 				t.Fatal(err)
 			}
@@ -123,8 +121,7 @@ func TestRetentionUnderReaders(t *testing.T) {
 	noFiles(t, s, fs, func(name fileName) bool { return name.base+100 < l.StartOffset() })
 }
 
-// noFiles fails if there are files that should be gone, or open ones of which
-// nobody keeps account.
+// noFiles fails the test if unwanted files remain, or more than MaxOpenFiles are open.
 func noFiles(t *testing.T, s *Store, fs *vfs.Mem, unwanted func(fileName) bool) {
 	t.Helper()
 	if err := s.Checkpoint(context.Background()); err != nil {
@@ -146,7 +143,7 @@ func noFiles(t *testing.T, s *Store, fs *vfs.Mem, unwanted func(fileName) bool) 
 	}
 }
 
-// put appends and waits for a cycle, or the end.
+// put appends records and waits for the next cycle or a failure.
 func (f *feeder) put(recs ...record.Record) error {
 	f.mu.Lock()
 	changed, failed := f.changed, f.failed
@@ -159,8 +156,8 @@ func (f *feeder) put(recs ...record.Record) error {
 	return failed
 }
 
-// Logs are deleted and made anew while everything goes on: whoever uses one
-// gets a clear answer, and nothing is left of it.
+// Logs are deleted and re-created under load. Every user of a deleted log gets
+// ErrDeleted, and none of its files remain.
 func TestDeletionUnderLoad(t *testing.T) {
 	s, fs := loadedStore(t)
 	ctx := context.Background()
@@ -168,8 +165,8 @@ func TestDeletionUnderLoad(t *testing.T) {
 	elsewhere := newFeeder(other)
 	cfg := Config{SegmentBytes: 4 << 10, Delete: true, RetentionBytes: 20 << 10}
 	var read, appended atomic.Int64
-	for life := range 6 {
-		incarnation := uint32(1 + life/2) // each is used twice
+	for round := range 6 {
+		incarnation := uint32(1 + round/2) // each is used twice
 		l, err := s.Create(testID(1), cfg, incarnation)
 		if err != nil {
 			t.Fatal(err)
@@ -195,15 +192,15 @@ func TestDeletionUnderLoad(t *testing.T) {
 		use("append", func() error {
 			elsewhere.add(rec(1, "", "x"))
 			appended.Add(1)
-			return f.put(rec(1, "k", value(life, 700)), rec(2, "k", value(life, 700)))
+			return f.put(rec(1, "k", value(round, 700)), rec(2, "k", value(round, 700)))
 		})
 		use("save", func() error { return l.SaveState(l.FlushedOffset(), []byte("state")) })
 		use("load", func() error { _, _, _, err := l.LoadState(l.EndOffset()); return err })
 		use("trim", func() error { return l.Trim(ctx, l.FlushedOffset()/2) })
-		use("maintain", func() error { return errors.Join(s.Maintain(ctx), l.usable()) })
-		use("checkpoint", func() error { return errors.Join(s.Checkpoint(ctx), l.usable()) })
-		f.wait(t, int64(20+life*5))
-		for read.Load() == 0 { // the reader may come late
+		use("maintain", func() error { return errors.Join(s.Maintain(ctx), l.checkUsable()) })
+		use("checkpoint", func() error { return errors.Join(s.Checkpoint(ctx), l.checkUsable()) })
+		f.wait(t, int64(20+round*5))
+		for read.Load() == 0 { // the reader may start late
 			runtime.Gosched()
 		}
 		if err := s.Delete(ctx, testID(1)); err != nil {

@@ -8,10 +8,10 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// The background writer moves bytes from memory to segments, checkpoints, and
-// keeps a spare journal file. None of it is on the path of an answer.
+// The background writer moves batches from memory to segments, writes checkpoints and
+// prepares a spare journal file. None of this work is on the path that acknowledges a write.
 
-// request asks the writer for something, and is answered.
+// request is a checkpoint request to the background writer, which sends the result to done.
 type request struct {
 	flush bool // write and sync everything first
 	done  chan error
@@ -25,18 +25,20 @@ func (s *Store) kickWriter() {
 }
 
 func (s *Store) writerHasWork() bool {
-	return s.isBehind() || s.grown.Load() >= s.opts.CheckpointBytes ||
+	return s.needsWriteBehind() || s.replayBytes.Load() >= s.opts.CheckpointBytes ||
 		s.journal.NeedsSpare() && !s.diskFull.Load()
 }
 
-// Checkpoint writes everything that is journaled to segments, syncs them, and
-// checkpoints: recovery has nothing to replay then.
-func (s *Store) Checkpoint(ctx context.Context) error { return s.ask(ctx, request{flush: true}) }
+// Checkpoint writes all journaled batches to segments, syncs them and writes a
+// checkpoint, which leaves recovery nothing to replay.
+func (s *Store) Checkpoint(ctx context.Context) error {
+	return s.requestCheckpoint(ctx, request{flush: true})
+}
 
-func (s *Store) ask(ctx context.Context, r request) error {
+func (s *Store) requestCheckpoint(ctx context.Context, r request) error {
 	r.done = make(chan error, 1)
 	s.requestMu.Lock()
-	if s.noRequests {
+	if s.requestsClosed {
 		s.requestMu.Unlock()
 		return firstErr(s.failure(), ErrClosed)
 	}
@@ -55,18 +57,18 @@ func (s *Store) ask(ctx context.Context, r request) error {
 	}
 }
 
-// takeRequests takes the requests; last: there will be no others.
+// takeRequests removes and returns the queued requests. If last is set, later requests are rejected.
 func (s *Store) takeRequests(last bool) []request {
 	s.requestMu.Lock()
 	defer s.requestMu.Unlock()
 	list := s.requests
 	s.requests = nil
-	s.noRequests = s.noRequests || last
+	s.requestsClosed = s.requestsClosed || last
 	return list
 }
 
-// write is the background writer.
-func (s *Store) write(ctx context.Context) {
+// runWriter is the background writer's main loop.
+func (s *Store) runWriter(ctx context.Context) {
 	defer s.wg.Done()
 	defer func() {
 		for _, r := range s.takeRequests(true) {
@@ -82,7 +84,7 @@ func (s *Store) write(ctx context.Context) {
 		if s.failure() != nil {
 			return
 		}
-		if err := s.step(ctx); err != nil {
+		if err := s.writerStep(ctx); err != nil {
 			if ctx.Err() != nil || errors.Is(err, ErrClosed) {
 				return
 			}
@@ -98,9 +100,9 @@ func (s *Store) write(ctx context.Context) {
 	}
 }
 
-// step does what there is to do.
-func (s *Store) step(ctx context.Context) error {
-	if s.diskFull.Load() && s.hasTrash() { // room first
+// writerStep runs one iteration of the background writer.
+func (s *Store) writerStep(ctx context.Context) error {
+	if s.diskFull.Load() && s.hasTrash() { // free disk space first
 		if err := s.checkpoint(false, false); err != nil {
 			return err
 		}
@@ -112,7 +114,7 @@ func (s *Store) step(ctx context.Context) error {
 		}
 	}
 	requests := s.takeRequests(false)
-	full := s.relieve.Swap(false) || s.grown.Load() >= s.opts.CheckpointBytes
+	full := s.journalFull.Swap(false) || s.replayBytes.Load() >= s.opts.CheckpointBytes
 	for _, r := range requests {
 		full = full || r.flush
 	}
@@ -120,12 +122,12 @@ func (s *Store) step(ctx context.Context) error {
 	switch {
 	case full || len(requests) > 0:
 		err = s.checkpoint(full, false)
-	case s.isBehind():
+	case s.needsWriteBehind():
 		err = s.writeBehind()
 	}
 	s.evict()
 	if isDiskFull(err) {
-		s.setDiskFull(true, 0) // before anybody is told
+		s.setDiskFull(true, 0) // before the requesters see the error
 	}
 	for _, r := range requests {
 		r.done <- err
@@ -136,6 +138,5 @@ func (s *Store) step(ctx context.Context) error {
 	return err
 }
 
-// isDiskFull tells whether an error says that a write found no space; a failed
-// sync never does.
+// isDiskFull reports whether err is a write that ran out of space. It is false for every failed sync.
 func isDiskFull(err error) bool { return vfs.IsFull(err) }

@@ -12,12 +12,10 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// A keeper is a random life of one log: records, tombstones and control batches
-// come, and every kind of maintenance goes over them, also at the same time.
-// Whatever that leaves, readers from any offset get to the log's end, what they
-// read is what was written, and no key has lost its last value or got an older
-// one back.
-type keeper struct {
+// maintenanceRun is a random history of one log: it appends records, tombstones and control batches, and
+// runs all kinds of maintenance, sometimes concurrently. Readers from any offset must always reach the
+// log's end and read only what was written. No key may lose its last value or revert to an older one.
+type maintenanceRun struct {
 	*kit
 	t     *testing.T
 	rng   *rand.Rand
@@ -32,33 +30,32 @@ type keeper struct {
 
 // put is what was written at an offset.
 type put struct {
-	key, value string // no value: a tombstone
+	key, value string // an empty value is a tombstone
 	epoch      int32
 	control    bool
 	ts, came   int64
-	// gone: a truncation below the watermark, as an election of a replica that
-	// lacked something makes, finds it compacted away: later records that were
-	// cut off had replaced it.
+	// gone is set if the record was already compacted away when a truncation below the high
+	// watermark (an unclean election) removed the records that superseded it.
 	gone bool
 }
 
-func (u *keeper) note(format string, args ...any) {
+func (u *maintenanceRun) note(format string, args ...any) {
 	u.trace = append(u.trace, fmt.Sprintf(format, args...))
 }
 
-func (u *keeper) fatalf(format string, args ...any) {
+func (u *maintenanceRun) fatalf(format string, args ...any) {
 	u.t.Helper()
 	u.t.Fatalf("%s\n%s\nsegments: %+v", fmt.Sprintf(format, args...), strings.Join(u.trace, "\n"), u.l.Segments())
 }
 
-func (u *keeper) must(err error) {
+func (u *maintenanceRun) must(err error) {
 	u.t.Helper()
 	if err != nil {
 		u.fatalf("%v", err)
 	}
 }
 
-func (u *keeper) end() int64 { return int64(len(u.puts)) }
+func (u *maintenanceRun) end() int64 { return int64(len(u.puts)) }
 
 func TestUpkeep(t *testing.T) {
 	for seed := range uint64(25) {
@@ -69,7 +66,7 @@ func TestUpkeep(t *testing.T) {
 func runUpkeep(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 77))
 	pick := func(of ...int64) int64 { return of[rng.IntN(len(of))] }
-	u := &keeper{t: t, rng: rng, cfg: Config{
+	u := &maintenanceRun{t: t, rng: rng, cfg: Config{
 		SegmentBytes: 500 + rng.Int64N(6000), SegmentAge: time.Hour, Compact: rng.IntN(5) > 0, Delete: rng.IntN(2) == 0,
 		Retention:        time.Duration(pick(0, 0, 5)) * time.Hour,
 		DeleteRetention:  time.Duration(rng.IntN(5)) * time.Hour,
@@ -89,7 +86,7 @@ func runUpkeep(t *testing.T, seed uint64) {
 	}
 }
 
-func (u *keeper) step() {
+func (u *maintenanceRun) step() {
 	ctx := context.Background()
 	switch p := u.rng.IntN(100); {
 	case p < 50:
@@ -117,8 +114,8 @@ func (u *keeper) step() {
 	}
 }
 
-// append appends some batches, and moves the watermark, mostly.
-func (u *keeper) append() {
+// append appends some batches, and usually advances the high watermark.
+func (u *maintenanceRun) append() {
 	if u.rng.IntN(4) == 0 {
 		u.epoch += int32(u.rng.IntN(3))
 	}
@@ -154,8 +151,8 @@ func (u *keeper) append() {
 	u.note("append up to %d in epoch %d, watermark %d", u.end(), u.epoch, u.hw)
 }
 
-// control appends a control batch, which has no key that anybody may replace.
-func (u *keeper) control() {
+// control appends a control batch, which compaction must not treat as a keyed record.
+func (u *maintenanceRun) control() {
 	b := record.FenceControl("token", u.ms())
 	record.Place(b, u.l.EndOffset(), u.epoch)
 	u.puts = append(u.puts, put{control: true, epoch: u.epoch, ts: u.ms(), came: u.ms()})
@@ -164,13 +161,13 @@ func (u *keeper) control() {
 	u.f.wait(u.t, u.end())
 }
 
-// maintainAndTrim runs a pass of maintenance, and now and then a trim meanwhile.
-func (u *keeper) maintainAndTrim() {
+// maintainAndTrim runs a maintenance pass, sometimes with a concurrent trim.
+func (u *maintenanceRun) maintainAndTrim() {
 	u.ck.pass(time.Duration(u.rng.IntN(4)) * time.Hour)
 	done := make(chan error, 1)
 	go func() { done <- u.s.Maintain(context.Background()) }()
 	if u.rng.IntN(2) == 0 && u.start < u.hw {
-		u.p.moved(u.rng.Int64N(40))
+		u.p.letRun(u.rng.Int64N(40))
 		u.start += u.rng.Int64N(min(u.hw-u.start, 8) + 1)
 		u.must(u.l.Trim(context.Background(), u.start))
 		u.note("trim to %d during maintenance", u.start)
@@ -180,13 +177,13 @@ func (u *keeper) maintainAndTrim() {
 	u.retained()
 }
 
-// retained takes over where retention has let the log start.
-func (u *keeper) retained() {
+// retained checks the start offset after retention and adopts it.
+func (u *maintenanceRun) retained() {
 	start, cutoff := u.l.StartOffset(), u.ms()-u.cfg.Retention.Milliseconds()
 	if start > u.start && (!u.cfg.Delete || u.cfg.Retention == 0 || start > u.hw) {
 		u.fatalf("the log starts at %d", start)
 	}
-	cutoff += 1000 // records are not dated to the moment
+	cutoff += 1000 // record timestamps are approximate
 	for _, o := range u.have {
 		if o >= u.start && o < start && max(u.puts[o].ts, u.puts[o].came) >= cutoff {
 			u.fatalf("offset %d is gone before its time: %+v", o, u.puts[o])
@@ -195,8 +192,8 @@ func (u *keeper) retained() {
 	u.start = max(u.start, start)
 }
 
-// truncate cuts the log, sometimes below its watermark.
-func (u *keeper) truncate() {
+// truncate cuts the log, sometimes below its high watermark.
+func (u *maintenanceRun) truncate() {
 	to := u.hw + u.rng.Int64N(u.end()-u.hw+1)
 	unclean := u.rng.IntN(3) == 0
 	if unclean {
@@ -223,7 +220,7 @@ func (u *keeper) truncate() {
 }
 
 // read reads the log from its start, a random amount at a time.
-func (u *keeper) read(fn func(offset int64, r *record.Record)) {
+func (u *maintenanceRun) read(fn func(offset int64, r *record.Record)) {
 	var r record.Reader
 	for from := u.start; from < u.end(); {
 		b, err := u.l.Read(from, u.end(), 1+u.rng.IntN(3000))
@@ -251,7 +248,7 @@ func (u *keeper) read(fn func(offset int64, r *record.Record)) {
 	}
 }
 
-func (u *keeper) check() {
+func (u *maintenanceRun) check() {
 	u.t.Helper()
 	if u.l.EndOffset() != u.end() || u.l.StartOffset() != u.start {
 		u.fatalf("the log has offsets %d to %d, want %d to %d", u.l.StartOffset(), u.l.EndOffset(), u.start, u.end())
@@ -290,8 +287,8 @@ func (u *keeper) check() {
 	u.checkTimes(have)
 }
 
-// checkTimes compares lookups by time with what a look at every record finds.
-func (u *keeper) checkTimes(have []int64) {
+// checkTimes compares lookups by time with a scan of all records.
+func (u *maintenanceRun) checkTimes(have []int64) {
 	ts, most := u.ms()-u.rng.Int64N(1000)*36_000, int64(-1)
 	first := int64(-1)
 	for _, o := range have {

@@ -12,9 +12,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// A log that is changed while a checkpoint is collected: frames from before
-// the change, which that checkpoint no longer covers, must not be replayed on
-// nothing.
+// A log changes while a checkpoint is being captured. Recovery must not replay the frames
+// from before the change, because the checkpoint no longer has the state that they apply to.
 func TestChangeMeanwhile(t *testing.T) {
 	ctx := context.Background()
 	for name, c := range map[string]struct {
@@ -53,8 +52,8 @@ func TestChangeMeanwhile(t *testing.T) {
 	}
 }
 
-// A checkpoint may be in the page cache only when the process is killed. What
-// the one before needs must stay until it is durable.
+// When the process is killed, a checkpoint may be only in the page cache. The files that
+// the previous checkpoint needs must be kept until the new one is durable.
 func TestCheckpointThatWasNotSynced(t *testing.T) {
 	fs := vfs.NewMem()
 	faults := vfs.NewFault(fs)
@@ -98,8 +97,7 @@ func TestCheckpointThatWasNotSynced(t *testing.T) {
 	}
 }
 
-// Where one copy of the checkpoint is not whole, it is the one that is written
-// first: the other is all that there is until then.
+// If one copy of the checkpoint is torn, it is overwritten first, because the other is the only valid one.
 func TestWeakCopyFirst(t *testing.T) {
 	for damaged := range 2 {
 		fs := vfs.NewMem()
@@ -127,12 +125,12 @@ func TestWeakCopyFirst(t *testing.T) {
 			t.Errorf("copy %d is damaged, %q were written", damaged, written)
 		}
 	}
-	// The same after a write that found no space.
+	// The same holds after a write that ran out of space.
 	faults := vfs.NewFault(vfs.NewMem())
 	o := testOptions(t, faults)
 	o.Manual = true
 	s := openStore(t, o)
-	first, second := path.Base(s.checkpointName(s.weak)), path.Base(s.checkpointName(1-s.weak))
+	first, second := path.Base(s.checkpointName(s.nextCopy)), path.Base(s.checkpointName(1-s.nextCopy))
 	before := faults.Count(vfs.OpWrite, first)
 	for range 2 {
 		faults.Add(vfs.Rule{Op: vfs.OpWrite, Glob: second, Times: 1, Short: 50, Err: syscall.ENOSPC})
@@ -145,8 +143,8 @@ func TestWeakCopyFirst(t *testing.T) {
 	}
 }
 
-// A direct write that finds no space goes through the journal: a checkpoint
-// made meanwhile must not be ahead of that.
+// A direct write that runs out of space falls back to the journal. A concurrent
+// checkpoint must not cover the batches that were undone.
 func TestNoSpaceMeanwhile(t *testing.T) {
 	ctx := context.Background()
 	fs := vfs.NewMem()
@@ -159,7 +157,7 @@ func TestNoSpaceMeanwhile(t *testing.T) {
 	f.add(rec(1, "", value(0, 300)))
 	s.StartCycle()
 	s.EndCycle()
-	faults.Add(vfs.Rule{Op: vfs.OpPreallocate, Glob: "*.seg", Skip: 1, Err: syscall.ENOSPC}) // of the second segment
+	faults.Add(vfs.Rule{Op: vfs.OpPreallocate, Glob: "*.seg", Skip: 1, Err: syscall.ENOSPC}) // the second segment
 	for i := range 12 {
 		f.add(rec(1, "", value(i, 1000)))
 	}
@@ -201,7 +199,7 @@ func changeMeanwhile(t *testing.T, change func(*Store, *Log) error, exists bool,
 			do()
 		}
 	}
-	var disk *vfs.Mem // as the power failed, right after that checkpoint
+	var disk *vfs.Mem // the image after a power loss right after that checkpoint
 	o.Metrics = &Metrics{Checkpoint: func(time.Duration, int64) {
 		if disk == nil {
 			disk = fs.CrashLosingAll()
@@ -235,7 +233,7 @@ func changeMeanwhile(t *testing.T, change func(*Store, *Log) error, exists bool,
 	if ok != exists || ok && l.EndOffset() != end {
 		t.Fatalf("the log is there: %v; want %v, ending at %d", ok, exists, end)
 	}
-	if exists { // and goes on, over another crash
+	if exists { // the log still works, also across another crash
 		f = newFeeder(l)
 		add()
 		o.FS = disk.CrashLosingAll()

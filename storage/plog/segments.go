@@ -11,15 +11,15 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// written is the end of what is in segments. Under mu.
+// written returns the offset up to which the log is written to segments. Under mu.
 func (l *Log) written() int64 {
 	if n := len(l.segs); n > 0 {
 		return l.segs[n-1].End.Next
 	}
-	return l.empty
+	return l.emptyBase
 }
 
-// synced is the end of what is durable in segments. Under mu.
+// synced returns the offset up to which the log is durable in segments. Under mu.
 func (l *Log) synced() int64 {
 	for _, s := range l.segs {
 		if s.Synced != s.End {
@@ -29,13 +29,13 @@ func (l *Log) synced() int64 {
 	return l.written()
 }
 
-// recoveryLSN is where the replay of this log has to begin: the first frame
-// that the durable segments do not reflect. It is never beyond what is durable
-// in the journal, for after a crash other frames may get those LSNs. Under mu.
+// recoveryLSN returns the LSN at which the log's replay must begin: the first frame that
+// its durable segments do not reflect. It never exceeds the journal's durable end,
+// because later LSNs may be reassigned after a crash. Under mu.
 func (l *Log) recoveryLSN() uint64 {
 	lsn := l.s.journaled.Load()
-	if l.inflight != 0 {
-		lsn = min(lsn, l.inflight)
+	if l.directLSN != 0 {
+		lsn = min(lsn, l.directLSN)
 	}
 	for _, seg := range l.segs {
 		if seg.Synced != seg.End && seg.FirstLSN != 0 {
@@ -49,7 +49,7 @@ func (l *Log) recoveryLSN() uint64 {
 	return lsn
 }
 
-// recount brings the accounts of unwritten bytes up to date. Under mu.
+// recount recomputes pending and staged from the tail, and adjusts the store's total. Under mu.
 func (l *Log) recount() {
 	pending := l.tail.bytesFrom(l.written())
 	l.s.unwritten.Add(pending - l.pending)
@@ -57,8 +57,8 @@ func (l *Log) recount() {
 	l.staged = l.tail.bytesFrom(l.taken)
 }
 
-// begin makes a segment that starts at base; it has no file yet.
-func (l *Log) begin(base int64) *segment.Segment {
+// newSegment returns a segment that starts at base. Its file is created by the first write.
+func (l *Log) newSegment(base int64) *segment.Segment {
 	name := l.newName(base, segmentExt)
 	return &segment.Segment{
 		Header: segment.Header{
@@ -71,14 +71,14 @@ func (l *Log) begin(base int64) *segment.Segment {
 	}
 }
 
-// writeBatches bounds what one step of flush takes.
+// Limits of a single segment write in flush.
 const (
 	flushBytes   = 4 << 20
 	flushBatches = 4096
 )
 
-// flush writes what is staged below upto to segments, without a sync. Under
-// io. A log that is deleted meanwhile is no error.
+// flush writes the pending batches below upto to segments, without a sync. It returns nil
+// if the log is deleted concurrently. Under io.
 func (l *Log) flush(upto int64, reserve int64) error {
 	var todo []segment.Batch
 	for {
@@ -91,34 +91,34 @@ func (l *Log) flush(upto int64, reserve int64) error {
 		}
 		if full {
 			if err := l.seal(seg); err != nil {
-				return l.unlessGone(err)
+				return l.unlessDeleted(err)
 			}
 			continue
 		}
-		if err := l.ready(seg); err != nil {
-			return l.unlessGone(err)
+		if err := l.ensureIndex(seg); err != nil {
+			return l.unlessDeleted(err)
 		}
 		if err := l.write(seg, todo, reserve); err != nil {
-			return l.unlessGone(err)
+			return l.unlessDeleted(err)
 		}
 	}
 }
 
-// unlessGone is err, or nil if the log was deleted: its files may be gone.
-func (l *Log) unlessGone(err error) error {
-	if errors.Is(l.usable(), ErrDeleted) {
+// unlessDeleted returns err, or nil if the log was deleted, because its files may then be missing.
+func (l *Log) unlessDeleted(err error) error {
+	if errors.Is(l.checkUsable(), ErrDeleted) {
 		return nil
 	}
 	return err
 }
 
-// collect finds the batches to write next, and the segment for them, which it
-// makes if need be. full: the segment has to be sealed first.
+// collect fills todo with the next batches to write and returns the active segment, which it
+// creates if necessary. If full is true, no batch fits and the caller must seal the segment first.
 func (l *Log) collect(upto int64, todo *[]segment.Batch) (seg *segment.Segment, full bool) {
 	*todo = (*todo)[:0]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.gone != nil {
+	if l.unusable != nil {
 		return nil, false
 	}
 	written := l.written()
@@ -130,8 +130,8 @@ func (l *Log) collect(upto int64, todo *[]segment.Batch) (seg *segment.Segment, 
 	if n := len(l.segs); n > 0 && !l.segs[n-1].Sealed {
 		seg = l.segs[n-1]
 	} else {
-		seg = l.begin(written)
-		seg.Created = min(seg.Created, l.since) // it is as old as what it begins with
+		seg = l.newSegment(written)
+		seg.Created = min(seg.Created, l.pendingSince) // its age counts from the arrival of its first batch
 		l.segs = append(l.segs, seg)
 	}
 	m, limit := seg.End, l.cfg.segmentBytes()
@@ -151,7 +151,7 @@ func (l *Log) collect(upto int64, todo *[]segment.Batch) (seg *segment.Segment, 
 	return seg, false
 }
 
-// write writes batches to a segment and publishes that.
+// write appends batches to a segment's file and then advances the segment's end.
 func (l *Log) write(seg *segment.Segment, batches []segment.Batch, reserve int64) error {
 	var bytes int64
 	for i := range batches {
@@ -171,14 +171,14 @@ func (l *Log) write(seg *segment.Segment, batches []segment.Batch, reserve int64
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	seg.Reserved = reserved
-	if l.gone == nil {
+	if l.unusable == nil {
 		if seg.Synced == seg.End {
 			seg.FirstLSN = batches[0].LSN
 		}
 		seg.End, seg.Index = end, index
 		l.pending -= bytes
 		l.s.unwritten.Add(-bytes)
-		l.since = l.s.clock.latest()
+		l.pendingSince = l.s.clock.latest()
 		for i := range batches {
 			seg.Late = max(seg.Late, batches[i].Late)
 			seg.Aborts = seg.Aborts || batches[i].Aborts
@@ -187,9 +187,9 @@ func (l *Log) write(seg *segment.Segment, batches []segment.Batch, reserve int64
 	return nil
 }
 
-// seal ends the active segment. Under io.
+// seal closes the active segment to further appends. Under io.
 func (l *Log) seal(seg *segment.Segment) error {
-	if err := l.ready(seg); err != nil {
+	if err := l.ensureIndex(seg); err != nil {
 		return err
 	}
 	index, err := seg.Seal(l.s.segFiles)
@@ -202,8 +202,8 @@ func (l *Log) seal(seg *segment.Segment) error {
 	return nil
 }
 
-// ready completes a segment's index where that was put off. Under io.
-func (l *Log) ready(seg *segment.Segment) error {
+// ensureIndex completes a segment's index if it is not ready, as after a restart. Under io.
+func (l *Log) ensureIndex(seg *segment.Segment) error {
 	if seg.Index.Ready {
 		return nil
 	}
@@ -215,7 +215,7 @@ func (l *Log) ready(seg *segment.Segment) error {
 		return l.reindex(seg)
 	}
 	if err != nil {
-		return l.corrupted(seg, err)
+		return l.reportCorrupt(seg, err)
 	}
 	l.mu.Lock()
 	seg.Index = index
@@ -237,7 +237,7 @@ func (l *Log) replaceIndex(seg *segment.Segment) error {
 	name := l.s.path(l.newName(seg.Base, indexExt))
 	index, err := seg.Build(l.s.segFiles, name, seg.End.Pos)
 	if err != nil {
-		return l.corrupted(seg, err)
+		return l.reportCorrupt(seg, err)
 	}
 	l.mu.Lock()
 	old := seg.Index.Name
@@ -247,18 +247,19 @@ func (l *Log) replaceIndex(seg *segment.Segment) error {
 	return nil
 }
 
-// corrupted turns a segment's ErrCorrupt into the log's, and reports it.
-func (l *Log) corrupted(seg *segment.Segment, err error) error {
+// reportCorrupt converts a segment.ErrCorrupt to this package's ErrCorrupt and reports
+// it. It returns other errors unchanged.
+func (l *Log) reportCorrupt(seg *segment.Segment, err error) error {
 	if !errors.Is(err, segment.ErrCorrupt) {
 		return err
 	}
 	err = corrupt(l.id, seg.Name, "%v", err)
-	l.s.report(l.id, err)
+	l.s.reportCorruption(l.id, err)
 	return err
 }
 
-// report tells of corruption that was found.
-func (s *Store) report(id ID, err error) {
+// reportCorruption logs and counts a corruption error, and passes it to Options.OnCorrupt.
+func (s *Store) reportCorruption(id ID, err error) {
 	s.opts.Logger.Error("corruption found", "log", id.String(), "error", err)
 	if s.opts.Metrics.Corrupt != nil {
 		s.opts.Metrics.Corrupt()
@@ -268,8 +269,7 @@ func (s *Store) report(id ID, err error) {
 	}
 }
 
-// unsyncedSegs are the segments that have something that is not durable. Under
-// mu.
+// unsyncedSegs returns the segments whose data or directory entry is not durable yet. Under mu.
 func (l *Log) unsyncedSegs() []*segment.Segment {
 	var list []*segment.Segment
 	for _, s := range l.segs {
@@ -280,8 +280,7 @@ func (l *Log) unsyncedSegs() []*segment.Segment {
 	return list
 }
 
-// syncSegs makes durable what is written to segments. Under io, so that
-// nothing is written meanwhile.
+// syncSegs syncs the log's segments. The caller holds io, so there are no concurrent writes.
 func (l *Log) syncSegs() error {
 	l.mu.Lock()
 	list := l.unsyncedSegs()
@@ -292,16 +291,16 @@ func (l *Log) syncSegs() error {
 	l.mu.Unlock()
 	for _, seg := range list {
 		if err := l.s.syncSeg(seg); err != nil {
-			return l.unlessGone(err)
+			return l.unlessDeleted(err)
 		}
 	}
 	if !named {
 		if err := l.s.syncDir(shardOf(l.id)); err != nil {
-			return l.unlessGone(err)
+			return l.unlessDeleted(err)
 		}
 	}
 	l.mu.Lock()
-	for _, seg := range list { // at once: recoveryLSN tells of all of them
+	for _, seg := range list { // in one critical section, because recoveryLSN reads all of them
 		seg.Named, seg.Synced, seg.SyncedPages = true, seg.End, seg.Index.Pages
 	}
 	l.mu.Unlock()
@@ -312,22 +311,21 @@ func (s *Store) syncSeg(seg *segment.Segment) error {
 	if s.opts.NoSync {
 		return nil
 	}
-	return s.orEnd(seg.Sync(s.segFiles))
+	return s.failOnSyncError(seg.Sync(s.segFiles))
 }
 
 func (s *Store) syncDir(shard int) error {
 	if s.opts.NoSync {
 		return nil
 	}
-	return s.orEnd(vfs.SyncFailed(s.shard(shard), s.opts.FS.SyncDir(s.shard(shard))))
+	return s.failOnSyncError(vfs.SyncFailed(s.shard(shard), s.opts.FS.SyncDir(s.shard(shard))))
 }
 
-// dropSegs lets go of the segments that end at or below before. Under io and
-// mu.
+// dropSegs removes the segments that end at or below before and trashes their files. Under io and mu.
 func (l *Log) dropSegs(before int64) (segments int, bytes int64) {
 	for len(l.segs) > 0 && l.segs[0].End.Next <= before && !l.segs[0].Blank() {
 		seg := l.segs[0]
-		l.empty = seg.End.Next
+		l.emptyBase = seg.End.Next
 		l.segs = slices.Delete(l.segs, 0, 1)
 		l.s.trash(seg.Name, seg.Index.Name)
 		segments++
@@ -336,8 +334,7 @@ func (l *Log) dropSegs(before int64) (segments int, bytes int64) {
 	return segments, bytes
 }
 
-// find returns a copy of the segment that holds offset, or the first after it.
-// Under mu.
+// find returns a view (a copy to use without mu) of the first segment that ends after offset. Under mu.
 func (l *Log) find(offset int64) (segment.Segment, bool) {
 	i, _ := slices.BinarySearchFunc(l.segs, offset, func(s *segment.Segment, offset int64) int {
 		if s.End.Next <= offset {
@@ -351,13 +348,12 @@ func (l *Log) find(offset int64) (segment.Segment, bool) {
 	return *l.segs[i], true
 }
 
-// original is the segment that view is a copy of, if the log still has it.
-// Under mu.
-func (l *Log) original(view *segment.Segment) *segment.Segment {
+// liveSegment returns the segment that view was copied from, or nil if the log has dropped it. Under mu.
+func (l *Log) liveSegment(view *segment.Segment) *segment.Segment {
 	i, _ := slices.BinarySearchFunc(l.segs, view.Base, func(s *segment.Segment, base int64) int {
 		return cmp.Compare(s.Base, base)
 	})
-	for ; i < len(l.segs) && l.segs[i].Base == view.Base; i++ { // a blank one may come first
+	for ; i < len(l.segs) && l.segs[i].Base == view.Base; i++ { // a blank segment can have the same base
 		if l.segs[i].Name == view.Name {
 			return l.segs[i]
 		}
@@ -365,28 +361,28 @@ func (l *Log) original(view *segment.Segment) *segment.Segment {
 	return nil
 }
 
-// cut is where a truncation ends in a segment.
-type cut struct {
+// cutPoint is the position at which a truncation cuts a segment.
+type cutPoint struct {
 	seg   *segment.Segment
 	at    segment.Mark
-	index segment.Index // up to there
+	index segment.Index // index of the part that remains
 }
 
-// planCut finds where a truncation to an offset cuts the segments; nil: not at
-// all. It does the reading that the truncation needs. Under io.
-func (l *Log) planCut(to int64) (*cut, error) {
+// planCut finds the point at which a truncation to offset to cuts the segments, or nil if
+// it leaves them unchanged. It does all the I/O that cutSegs needs. Under io.
+func (l *Log) planCut(to int64) (*cutPoint, error) {
 	l.mu.Lock()
 	view, ok := l.find(to)
 	if !ok {
 		l.mu.Unlock()
 		return nil, nil
 	}
-	c := &cut{seg: l.original(&view), at: segment.Start(view.Base)}
+	c := &cutPoint{seg: l.liveSegment(&view), at: segment.Start(view.Base)}
 	l.mu.Unlock()
 	if to <= view.Base {
 		return c, nil
 	}
-	if err := l.ready(c.seg); err != nil {
+	if err := l.ensureIndex(c.seg); err != nil {
 		return nil, err
 	}
 	from, err := c.seg.Seek(l.s.segFiles, to)
@@ -406,27 +402,26 @@ func (l *Log) planCut(to int64) (*cut, error) {
 		return nil
 	})
 	if err != nil && !errors.Is(err, errFound) {
-		return nil, l.corrupted(c.seg, err)
+		return nil, l.reportCorrupt(c.seg, err)
 	}
-	c.at.Next = to // compaction may have left a hole before it
+	c.at.Next = to // compaction may have left a hole before this offset
 	if to == view.Base {
 		return c, nil
 	}
 	l.mu.Lock()
-	sealed := *c.seg // a checkpoint may note meanwhile what it knows of it
+	sealed := *c.seg // copied under mu, because a checkpoint may update the segment
 	l.mu.Unlock()
 	sealed.Sealed = true
 	c.index, err = sealed.Build(l.s.segFiles, l.s.path(l.newName(view.Base, indexExt)), c.at.Pos)
 	return c, err
 }
 
-// errFound ends a walk.
+// errFound stops a walk or scan early.
 var errFound = errors.New("found")
 
-// cutSegs lets go of what is behind a cut. The segment that was cut is sealed,
-// and keeps its bytes: they are not overwritten, because a frame of the journal
-// that is still to be replayed may tell of them. Under io and mu.
-func (l *Log) cutSegs(c *cut) {
+// cutSegs drops everything after the cut point. The segment that is cut is sealed, so that its discarded
+// bytes are never overwritten: an extent that recovery may still replay can refer to them. Under io and mu.
+func (l *Log) cutSegs(c *cutPoint) {
 	if c == nil {
 		return
 	}
@@ -435,20 +430,20 @@ func (l *Log) cutSegs(c *cut) {
 		return
 	}
 	keep := i
-	if c.at.Next > c.seg.Base { // though it may have a hole only
+	if c.at.Next > c.seg.Base { // the segment keeps some offsets, if only a hole
 		keep = i + 1
 		l.s.trash(c.seg.Index.Name)
 		c.seg.End, c.seg.Index, c.seg.Sealed = c.at, c.index, true
-		if c.seg.Known.Pos >= c.at.Pos { // at the same place a hole may begin
+		if c.seg.Known.Pos >= c.at.Pos { // even at the same position, the end offset can differ by a hole
 			c.seg.Known = c.at
 		}
 		if c.seg.Synced.Pos >= c.at.Pos {
 			c.seg.Synced, c.seg.SyncedPages = c.at, c.index.Pages
 		} else {
-			c.seg.SyncedPages = 0 // its pages may know what is not durable
+			c.seg.SyncedPages = 0 // the index pages may cover unsynced batches
 		}
 	} else if i == 0 {
-		l.empty = c.seg.Base
+		l.emptyBase = c.seg.Base
 	}
 	for _, s := range l.segs[keep:] {
 		l.s.trash(s.Name, s.Index.Name)
