@@ -66,7 +66,7 @@ func TestTrimDuringCompaction(t *testing.T) {
 // largeTable has many keys, none of which is superseded, and one tombstone.
 func largeTable(t *testing.T, n int, tune ...func(*Options)) (*kit, *vfs.Fault, Config) {
 	cfg := Config{SegmentBytes: 10_000, Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
-	k := newKit(t, cfg, append(tune, func(o *Options) { o.DirectBytes, o.JournalFileBytes = -1, 4<<20 })...)
+	k := newKit(t, cfg, append(tune, func(o *Options) { o.DirectBytes, o.CheckpointBytes = -1, 8<<20 })...)
 	disk := k.faulty(cfg)
 	k.f.add(tomb(1, "gone"))
 	for i := range n {

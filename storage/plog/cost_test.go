@@ -13,7 +13,7 @@ import (
 // record does not read the earlier ones.
 func TestReadOfASegmentSealedByAge(t *testing.T) {
 	cfg := Config{SegmentAge: time.Hour}
-	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.JournalFileBytes = -1, 16<<20 })
+	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.CheckpointBytes = -1, 32<<20 })
 	const n = 3000
 	for i := range n {
 		k.f.add(rec(1, "", value(i, 1000)))
@@ -43,7 +43,7 @@ func TestReadOfASegmentSealedByAge(t *testing.T) {
 // most one segment, and only once.
 func TestMaxTimestampAfterATrim(t *testing.T) {
 	cfg := Config{SegmentBytes: 100_000}
-	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.JournalFileBytes = -1, 4<<20 })
+	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.CheckpointBytes = -1, 8<<20 })
 	k.f.add(rec(1_000_000, "", "from a clock that was ahead"))
 	const n = 1000
 	for i := range n {
@@ -69,7 +69,7 @@ func TestMaxTimestampAfterATrim(t *testing.T) {
 
 func TestMaxTimestampWhileTrimmed(t *testing.T) {
 	cfg := Config{SegmentBytes: 100_000}
-	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.JournalFileBytes = -1, 4<<20 })
+	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.CheckpointBytes = -1, 8<<20 })
 	const n = 300
 	for i := range n {
 		k.f.add(rec(int64(i), "", value(i, 1000)))
@@ -101,7 +101,7 @@ func TestMaxTimestampWhileTrimmed(t *testing.T) {
 // A reader that opens a segment just before its removal does not pin its disk space.
 func TestSpaceOfARemovedSegment(t *testing.T) {
 	cfg := Config{SegmentBytes: 100_000}
-	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.JournalFileBytes = -1, 4<<20 })
+	k := newKit(t, cfg, func(o *Options) { o.DirectBytes, o.CheckpointBytes = -1, 8<<20 })
 	disk := k.faulty(cfg)
 	for i := range 150 {
 		k.f.add(rec(1, "", value(i, 1000)))

@@ -13,8 +13,7 @@ const budget = 64 << 10
 // newEvictKit has a store that writes to segments at checkpoints only.
 func newEvictKit(t *testing.T) *kit {
 	return newKit(t, Config{}, func(o *Options) {
-		o.TailBytes, o.JournalFileBytes, o.WriteBehindBytes, o.DirectBytes = budget, 16<<20, 8<<20, -1
-		o.CheckpointBytes = 64 << 20
+		o.TailBytes, o.CheckpointBytes, o.WriteBehindBytes, o.DirectBytes = budget, 64<<20, 8<<20, -1
 	})
 }
 

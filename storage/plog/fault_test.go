@@ -394,7 +394,7 @@ func TestDamagedIndex(t *testing.T) {
 		t.Run(how, func(t *testing.T) {
 			fs := vfs.NewMem()
 			o := testOptions(t, fs)
-			o.JournalFileBytes, o.DirectBytes = 8<<20, -1
+			o.CheckpointBytes, o.DirectBytes = 16<<20, -1
 			s := openStore(t, o)
 			f := newFeeder(createLog(t, s, testID(1), Config{SegmentBytes: 3 << 20}))
 			for i := range 1000 {

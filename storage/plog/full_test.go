@@ -28,7 +28,7 @@ func (f *feeder) stage(batches, size int) {
 // though its truncation has to be replayed, and it is intact when there is space again.
 func TestStartOnAFullDisk(t *testing.T) {
 	const n = 1600 // 6.4 MB: more than one index page covers
-	k := newKit(t, Config{}, func(o *Options) { o.DirectBytes, o.JournalFileBytes = -1, 16<<20 })
+	k := newKit(t, Config{}, func(o *Options) { o.DirectBytes, o.CheckpointBytes = -1, 32<<20 })
 	for i := range n {
 		k.f.add(rec(1, "", value(i, 4000)))
 	}
