@@ -75,7 +75,7 @@ func TestCheckpointThatWasNotSynced(t *testing.T) {
 	faults = vfs.NewFault(fs)
 	removed := 0
 	faults.Watch(func(op vfs.Op, _ string) {
-		for seed := uint64(0); removed > 0 && seed < 20 && len(disks) < 200; seed++ {
+		for seed := uint64(0); removed > 0 && seed < scale[uint64](4, 20) && len(disks) < scale(40, 200); seed++ {
 			disks = append(disks, fs.Crash(seed))
 		}
 		if op == vfs.OpRemove {

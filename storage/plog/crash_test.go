@@ -14,9 +14,9 @@ import (
 )
 
 func TestCrashes(t *testing.T) {
-	seeds := uint64(60)
+	seeds := scale[uint64](4, 60)
 	if testing.Short() {
-		seeds = 20
+		seeds = min(seeds, 20)
 	}
 	const workers = 4 // a crasher mostly waits
 	for i := range uint64(workers) {

@@ -58,7 +58,7 @@ func (u *maintenanceRun) must(err error) {
 func (u *maintenanceRun) end() int64 { return int64(len(u.puts)) }
 
 func TestUpkeep(t *testing.T) {
-	for seed := range uint64(25) {
+	for seed := range scale[uint64](4, 25) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runUpkeep(t, seed) })
 	}
 }

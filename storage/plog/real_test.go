@@ -92,22 +92,25 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// Ten thousand logs in one store: what an idle one costs, and a restart.
+// In a store with thousands of logs, an idle log needs little memory, and a restart no file operation
+// per log. The long variant has 10,000 logs on the real file system.
 func TestManyLogs(t *testing.T) {
-	const logs = 10_000
+	logs, mem := scale[uint64](2000, 10_000), vfs.NewMem()
+	heap := func() uint64 { return heap() - uint64(mem.HeapBytes()) }
 	o := realOptions(t)
-	o.JournalFileBytes, o.TailBytes, o.MaxOpenFiles = 16<<20, 1<<20, 200
+	o.FS, o.JournalFileBytes = scale[vfs.FS](mem, vfs.OS()), scale[int64](1<<20, 16<<20)
+	o.TailBytes, o.MaxOpenFiles = 1<<20, 200
 	s := openStore(t, o)
 	before, goroutines := heap(), runtime.NumGoroutine()
 	all := make([]*Log, logs)
 	for i := range all {
 		all[i] = createLog(t, s, ID{Topic: [16]byte{1, 15: byte(i)}, Partition: int32(i)}, Config{})
 	}
-	if each := (heap() - before) / logs; each > 2<<10 {
+	if each := (max(heap(), before) - before) / logs; each > 2<<10 {
 		t.Errorf("a log that was never used takes %d bytes", each)
 	}
 	var mu sync.Mutex
-	flushed := 0
+	flushed := uint64(0)
 	done := make(chan struct{})
 	for i := range all {
 		l := all[i]
@@ -147,14 +150,14 @@ func TestManyLogs(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Abort()
-	disk := vfs.NewFault(vfs.OS())
+	disk := vfs.NewFault(o.FS)
 	o.FS = disk
 	s = openStore(t, o)
-	if n := len(s.IDs()); n != logs {
+	if n := len(s.IDs()); n != len(all) {
 		t.Fatalf("%d logs after the restart", n)
 	}
 	// BenchmarkRestart measures the time.
-	if calls := disk.Count(vfs.OpAny, ""); calls > logs/10 {
+	if calls := disk.Count(vfs.OpAny, ""); calls > len(all)/10 {
 		t.Errorf("a restart took %d file operations", calls)
 	}
 }

@@ -126,10 +126,10 @@ func readSome(rng *rand.Rand, l *Log) (read int, err error) {
 // A crash at any point of compaction preserves the last value of every key.
 func TestCompactionCrashes(t *testing.T) {
 	passes := int64(0)
-	for seed := range uint64(25) {
+	for seed := range scale[uint64](4, 25) {
 		passes += crashCompaction(t, seed)
 	}
-	if passes < 20 {
+	if passes < scale[int64](4, 20) {
 		t.Fatalf("%d passes of compaction: nothing was tested", passes)
 	}
 }

@@ -51,7 +51,7 @@ func TestRestartAfterAFailedSync(t *testing.T) {
 				if op != vfs.OpSync && op != vfs.OpRemove {
 					return
 				}
-				for range 30 {
+				for range scale(5, 30) {
 					images = append(images, x.fs.Crash(uint64(len(images))))
 				}
 			}
