@@ -11,6 +11,7 @@ import (
 
 	"github.com/chroniklog/chronik/storage/record"
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // This file tests recovery and progress on a full disk. The tests of rejected appends are in fault_test.go.
@@ -82,7 +83,7 @@ func TestTornWriteOnAFullDisk(t *testing.T) {
 	k.f.add(rec(1, "", "it waits for space"))
 	trimmed := make(chan error, 1)
 	go func() { trimmed <- k.l.Trim(context.Background(), 1) }() // it locks the log's files
-	time.Sleep(5 * time.Millisecond)
+	wait.Until(t, "the trim is queued", func() bool { return k.s.lockedForCycle(k.l) })
 	k.fs.SetCapacity(0)
 	k.f.wait(t, 11)
 	if err := <-trimmed; err != nil {
@@ -123,17 +124,13 @@ func TestReadsWhileAnOperationWaitsForSpace(t *testing.T) {
 		if i == 10_000 {
 			t.Fatal("the disk is never full")
 		}
+		end := l.EndOffset() + 1
 		f.add(rec(1, "", value(i, 3000)))
-		time.Sleep(time.Millisecond)
+		wait.Until(t, "the cycle ends or stalls", func() bool { return l.FlushedOffset() >= end || waits() })
 	}
 	trimmed := make(chan error, 1)
 	go func() { trimmed <- l.Trim(context.Background(), 1) }()
-	for i := 0; !s.lockedForCycle(l); i++ {
-		if i == 10_000 {
-			t.Fatal("nobody trims")
-		}
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "the trim is queued", func() bool { return s.lockedForCycle(l) })
 	read := make(chan error, 1)
 	go func() {
 		b, err := l.Read(15, 16, 1)
@@ -183,7 +180,7 @@ func TestEvictionDuringADirectWrite(t *testing.T) {
 // A cycle has no space for another journal file. The store then writes everything to segments, which frees
 // the old journal files, and the cycle resumes. This must work even if the cycle holds the log's io lock.
 func TestFullJournalEmptiesItself(t *testing.T) {
-	for name, wait := range map[string]func(x *faulty) error{
+	for name, start := range map[string]func(x *faulty) error{
 		"small write": func(x *faulty) error { x.f.stage(1, 12<<10); x.l.MarkDirty(); return nil },
 		"direct write": func(x *faulty) error {
 			x.s.opts.DirectBytes = 8 << 10
@@ -199,21 +196,15 @@ func TestFullJournalEmptiesItself(t *testing.T) {
 				o.DirectBytes, o.JournalFileBytes, o.CheckpointBytes, o.spacePause = -1, 64<<10, 1<<30, time.Millisecond
 			})
 			x.add(rec(1, "", "x"))
-			for i := 0; x.ft.Count(vfs.OpSyncDir, "journal") < 3; i++ { // Open, the first file, and a spare
-				if i == 10_000 {
-					t.Fatal("there is no spare")
-				}
-				time.Sleep(time.Millisecond)
-			}
+			// The directory is synced by Open, for the first file, and for the spare.
+			wait.Until(t, "a spare journal file", func() bool { return x.ft.Count(vfs.OpSyncDir, "journal") >= 3 })
 			full := x.ft.Add(vfs.Rule{Op: vfs.OpCreate, Glob: "journal/*", Block: true, Err: syscall.ENOSPC})
 			for range 30 - 1 { // the rest of both files, a page each
 				x.add(rec(1, "", "x"))
 			}
 			done := make(chan error, 1)
-			go func() { done <- wait(x) }()
-			for i := 0; full.Waiting() < 2 && i < 5000; i++ { // the background writer and the committer
-				time.Sleep(time.Millisecond)
-			}
+			go func() { done <- start(x) }()
+			wait.Until(t, "the writer and the committer both need a file", func() bool { return full.Waiting() >= 2 })
 			x.f.stage(1, 10)
 			x.f.Seal() // as a follower appends replicated batches in the meantime
 			full.Release()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/storage/vfs"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // realOptions returns the options of a store on the real file system.
@@ -101,6 +102,9 @@ func TestManyLogs(t *testing.T) {
 	o.FS, o.JournalFileBytes = scale[vfs.FS](mem, vfs.OS()), scale[int64](1<<20, 16<<20)
 	o.TailBytes, o.MaxOpenFiles = 1<<20, 200
 	s := openStore(t, o)
+	if err := s.Checkpoint(t.Context()); err != nil { // waits until the spare journal file is allocated
+		t.Fatal(err)
+	}
 	before, goroutines := heap(), runtime.NumGoroutine()
 	all := make([]*Log, logs)
 	for i := range all {
@@ -133,9 +137,7 @@ func TestManyLogs(t *testing.T) {
 	if open := s.segFiles.Open(); open > 200+flushers {
 		t.Errorf("%d files are open", open)
 	}
-	if n := runtime.NumGoroutine(); n > goroutines {
-		t.Errorf("%d goroutines, %d before there were logs", n, goroutines)
-	}
+	wait.Until(t, "no more goroutines than without logs", func() bool { return runtime.NumGoroutine() <= goroutines })
 	used := heap()
 	if each := (used - min(before, used)) / logs; each > 10<<10 {
 		t.Errorf("an idle log takes %d bytes", each)

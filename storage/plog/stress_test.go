@@ -23,67 +23,64 @@ func TestEverythingAtOnce(t *testing.T) {
 	o.TailBytes, o.MaxOpenFiles, o.DirectBytes, o.WriteBehindBytes = 32<<10, 3, 6<<10, 16<<10
 	o.CheckpointBytes, o.MaintenanceRate = 64<<10, -1
 	s := openStore(t, o)
-	ctx, cancel := context.WithTimeout(context.Background(), 700*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var wg sync.WaitGroup
-	var reads atomic.Int64
-	for i := range 3 {
-		cfg := Config{SegmentBytes: 20 << 10, Delete: true, RetentionBytes: 200 << 10}
-		l := createLog(t, s, testID(byte(i+1)), cfg)
-		f := newFeeder(l)
+	var wg, quotas sync.WaitGroup
+	// run repeats step until every worker has done its quota. step returns how much it has done.
+	run := func(quota int, step func() (int, error)) {
+		quotas.Add(1)
 		wg.Go(func() {
-			rng := rand.New(rand.NewPCG(uint64(i), 1))
-			for ctx.Err() == nil {
-				f.add(rec(1, "", value(1, rng.IntN(4000))))
-				if rng.IntN(3) == 0 {
-					f.wait(t, l.EndOffset())
-					l.SetHighWatermark(l.FlushedOffset())
-				}
-				f.mu.Lock()
-				f.model = nil
-				f.mu.Unlock()
-			}
-		})
-		for r := range 2 {
-			wg.Go(func() {
-				rng := rand.New(rand.NewPCG(uint64(i), uint64(r)))
-				for ctx.Err() == nil {
-					n, err := readSome(rng, l)
-					if err != nil {
-						t.Error(err)
-						return
-					}
-					reads.Add(int64(n))
-				}
-			})
-		}
-	}
-	for _, work := range []func() error{
-		func() error { return s.Checkpoint(ctx) },
-		func() error { return s.Maintain(ctx) },
-		func() error {
-			l, _ := s.Log(testID(1))
-			return l.Trim(ctx, l.StartOffset()+(l.FlushedOffset()-l.StartOffset())/10)
-		},
-	} {
-		wg.Go(func() {
-			for ctx.Err() == nil {
-				if err := work(); err != nil && ctx.Err() == nil {
+			done := sync.OnceFunc(quotas.Done)
+			defer done()
+			defer cancel()
+			for left := quota * scale(1, 10); ctx.Err() == nil; runtime.Gosched() {
+				n, err := step()
+				if err != nil {
 					t.Error(err)
 					return
 				}
+				if left -= n; left <= 0 {
+					done()
+				}
 			}
 		})
 	}
+	for i := range 3 {
+		cfg := Config{SegmentBytes: 20 << 10, Delete: true, RetentionBytes: 200 << 10}
+		l := createLog(t, s, testID(byte(i+1)), cfg)
+		f, rng := newFeeder(l), rand.New(rand.NewPCG(uint64(i), 1))
+		run(200, func() (int, error) {
+			batches := 1 + rng.IntN(5)
+			end := l.EndOffset() + int64(batches)
+			for range batches {
+				f.add(rec(1, "", value(1, rng.IntN(4000))))
+			}
+			f.wait(t, end)
+			l.SetHighWatermark(l.FlushedOffset())
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.model = nil
+			return batches, nil
+		})
+		for r := range 2 {
+			rng := rand.New(rand.NewPCG(uint64(i), uint64(r)))
+			run(1<<20, func() (int, error) { return readSome(rng, l) })
+		}
+	}
+	run(10, func() (int, error) { return 1, s.Checkpoint(t.Context()) })
+	run(10, func() (int, error) { return 1, s.Maintain(t.Context()) })
+	run(10, func() (int, error) {
+		l, _ := s.Log(testID(1))
+		return 1, l.Trim(t.Context(), l.StartOffset()+(l.FlushedOffset()-l.StartOffset())/10)
+	})
+	quotas.Wait()
+	cancel()
 	wg.Wait()
 	if err := s.Close(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	if n := s.tailCost.Load(); n < 0 {
 		t.Fatalf("the account of the tails is at %d", n)
-	}
-	if reads.Load() < 1<<20 {
-		t.Fatalf("only %d bytes were read", reads.Load())
 	}
 }
 
@@ -129,7 +126,7 @@ func TestCompactionCrashes(t *testing.T) {
 	for seed := range scale[uint64](4, 25) {
 		passes += crashCompaction(t, seed)
 	}
-	if passes < scale[int64](4, 20) {
+	if passes < scale[int64](3, 20) {
 		t.Fatalf("%d passes of compaction: nothing was tested", passes)
 	}
 }

@@ -84,7 +84,7 @@ func TestRetentionUnderReaders(t *testing.T) {
 		})
 	}
 	wg.Go(func() {
-		for done := false; !done; {
+		for done := false; !done; runtime.Gosched() {
 			err := l.Scan(context.Background(), l.StartOffset(), func([]byte, record.Header) error { return nil })
 			if err != nil && !errors.Is(err, ErrTrimmed) {
 				t.Error(err)
@@ -175,7 +175,7 @@ func TestDeletionUnderLoad(t *testing.T) {
 		var wg sync.WaitGroup
 		use := func(what string, do func() error) {
 			wg.Go(func() {
-				for {
+				for ; ; runtime.Gosched() {
 					if err := do(); err != nil {
 						if !errors.Is(err, ErrDeleted) {
 							t.Errorf("%s: %v", what, err)
