@@ -10,34 +10,33 @@ import (
 
 // Frame types of calls.
 const (
-	frameRequest uint8 = 1
-	frameAnswer  uint8 = 2
-	frameError   uint8 = 3
+	frameRequest  uint8 = 1
+	frameResponse uint8 = 2
+	frameError    uint8 = 3
 )
 
 // Limits of calls.
 const (
-	// MaxCall bounds requests and answers in bytes.
+	// MaxCall limits the size of a request or response, in bytes.
 	MaxCall = 8 << 20
-	// maxServed bounds the requests of one connection that are served at a
-	// time; further ones wait in the connection.
+	// maxServed limits the requests of one connection that are handled concurrently. At the limit, the server
+	// stops reading from the connection.
 	maxServed = 512
-	// maxPending bounds the calls that wait for answers on one connection.
+	// maxPending limits the calls that await a response on one connection.
 	maxPending = 4096
 
 	callWriteTimeout = 5 * time.Second
 )
 
-// ErrCall is a called handler's error; the text is the handler's.
+// ErrCall means that the remote handler returned an error. The error text includes the handler's.
 var ErrCall = errors.New("call failed")
 
-// ErrNoAnswer: the connection broke after the request was sent. It may have
-// been handled.
+// ErrNoAnswer means that the connection broke before the response. The request may have been handled.
 var ErrNoAnswer = errors.New("connection lost before the response")
 
-// ServeCalls is a Handler that answers requests, several at a time. An error
-// goes back as text.
-func ServeCalls(answer func(ctx context.Context, from Identity, request []byte) ([]byte, error)) Handler {
+// ServeCalls returns a Handler that calls handle for each request, concurrently. An error from handle is
+// sent to the caller as text.
+func ServeCalls(handle func(ctx context.Context, from Identity, request []byte) ([]byte, error)) Handler {
 	return func(ctx context.Context, c *Conn) {
 		ctx, cancel := context.WithCancel(ctx)
 		var group sync.WaitGroup
@@ -52,61 +51,60 @@ func ServeCalls(answer func(ctx context.Context, from Identity, request []byte) 
 			slots <- struct{}{}
 			group.Go(func() {
 				defer func() { <-slots }()
-				out := Frame{Type: frameAnswer, Stream: f.Stream}
-				out.Payload, err = answer(ctx, c.Remote(), f.Payload)
+				out := Frame{Type: frameResponse, Stream: f.Stream}
+				out.Payload, err = handle(ctx, c.Remote(), f.Payload)
 				if err != nil {
 					out.Type, out.Payload = frameError, []byte(err.Error())
 				}
 				if c.SetWriteDeadline(time.Now().Add(callWriteTimeout)) != nil || c.Write(out) != nil {
-					_ = c.Close() // the reader ends, and with it the connection
+					_ = c.Close() // also stops the read loop
 				}
 			})
 		}
 	}
 }
 
-// Caller makes calls of one class, over one connection per address that is
-// made when it is needed and shared by concurrent calls.
+// Caller sends the calls of one traffic class. It keeps one connection per address, which is dialed on demand
+// and shared by concurrent calls.
 type Caller struct {
 	e     *Endpoint
 	class Class
 
 	mu    sync.Mutex
-	lines map[string]*line
+	conns map[string]*callConn
 }
 
-// NewCaller makes a caller; Close it before the endpoint.
+// NewCaller returns a Caller, which must be closed before the endpoint.
 func (e *Endpoint) NewCaller(class Class) *Caller {
-	return &Caller{e: e, class: class, lines: map[string]*line{}}
+	return &Caller{e: e, class: class, conns: map[string]*callConn{}}
 }
 
-// line is the connection to one address.
-type line struct {
+// callConn is a Caller's connection to one address.
+type callConn struct {
 	mu      sync.Mutex // held while dialing
 	conn    *Conn
-	pending *pending
+	pending *pendingCalls
 }
 
-// pending are the calls that wait on one connection.
-type pending struct {
+// pendingCalls tracks the calls that await a response on one connection, by stream id.
+type pendingCalls struct {
 	mu     sync.Mutex
 	next   uint32
 	calls  map[uint32]chan Frame
 	closed bool
 }
 
-// Call sends a request and waits for the answer. ErrUnreachable: the request
-// was not sent. ErrCall: the handler's error. ErrNoAnswer, or the context's
-// error: it may have been handled.
+// Call sends a request and waits for the response. ErrUnreachable means that the request was not sent, and
+// ErrCall that the handler failed. After ErrNoAnswer or a context error, the request may have been handled.
 func (c *Caller) Call(ctx context.Context, addr string, request []byte) ([]byte, error) {
 	if len(request) > MaxCall {
 		return nil, fmt.Errorf("%w: request of %d bytes", ErrUnreachable, len(request))
 	}
-	conn, p, err := c.line(addr).connect(ctx, c, addr)
+	conn, p, err := c.connTo(addr).connect(ctx, c, addr)
 	if err != nil {
 		return nil, err
 	}
-	stream, answer, err := p.add()
+	stream, response, err := p.add()
 	if err != nil {
 		return nil, err
 	}
@@ -116,11 +114,11 @@ func (c *Caller) Call(ctx context.Context, addr string, request []byte) ([]byte,
 		err = conn.Write(Frame{Type: frameRequest, Stream: stream, Payload: request})
 	}
 	if err != nil {
-		_ = conn.Close() // part of a frame may be out; the reader tells the others
+		_ = conn.Close() // a partial frame may have been sent; the read loop fails the other calls
 		return nil, fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	}
 	select {
-	case f, ok := <-answer:
+	case f, ok := <-response:
 		switch {
 		case !ok:
 			return nil, ErrNoAnswer
@@ -133,19 +131,19 @@ func (c *Caller) Call(ctx context.Context, addr string, request []byte) ([]byte,
 	}
 }
 
-func (c *Caller) line(addr string) *line {
+func (c *Caller) connTo(addr string) *callConn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l := c.lines[addr]
+	l := c.conns[addr]
 	if l == nil {
-		l = &line{}
-		c.lines[addr] = l
+		l = &callConn{}
+		c.conns[addr] = l
 	}
 	return l
 }
 
-// connect returns the live connection, or makes one.
-func (l *line) connect(ctx context.Context, c *Caller, addr string) (*Conn, *pending, error) {
+// connect returns the current connection, or dials a new one if that is closed or retired.
+func (l *callConn) connect(ctx context.Context, c *Caller, addr string) (*Conn, *pendingCalls, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn != nil && !l.pending.isClosed() && !l.conn.Retired() {
@@ -155,7 +153,7 @@ func (l *line) connect(ctx context.Context, c *Caller, addr string) (*Conn, *pen
 	if err != nil {
 		return nil, nil, err
 	}
-	p := &pending{calls: map[uint32]chan Frame{}}
+	p := &pendingCalls{calls: map[uint32]chan Frame{}}
 	l.conn, l.pending = conn, p
 	c.e.group.Go(func() {
 		defer conn.Close()
@@ -171,20 +169,20 @@ func (l *line) connect(ctx context.Context, c *Caller, addr string) (*Conn, *pen
 	return conn, p, nil
 }
 
-// Close ends the connections; calls that wait end with ErrNoAnswer.
+// Close closes the connections. Pending calls fail with ErrNoAnswer.
 func (c *Caller) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, l := range c.lines {
+	for _, l := range c.conns {
 		l.mu.Lock()
 		if l.conn != nil {
-			_ = l.conn.Close() // its reader ends and fails the calls
+			_ = l.conn.Close() // the read loop then exits and fails the pending calls
 		}
 		l.mu.Unlock()
 	}
 }
 
-func (p *pending) add() (uint32, chan Frame, error) {
+func (p *pendingCalls) add() (uint32, chan Frame, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed || len(p.calls) >= maxPending {
@@ -200,13 +198,13 @@ func (p *pending) add() (uint32, chan Frame, error) {
 	return id, ch, nil
 }
 
-func (p *pending) remove(stream uint32) {
+func (p *pendingCalls) remove(stream uint32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.calls, stream)
 }
 
-func (p *pending) deliver(f Frame) {
+func (p *pendingCalls) deliver(f Frame) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ch := p.calls[f.Stream]; ch != nil {
@@ -215,13 +213,13 @@ func (p *pending) deliver(f Frame) {
 	}
 }
 
-func (p *pending) isClosed() bool {
+func (p *pendingCalls) isClosed() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.closed
 }
 
-func (p *pending) close() {
+func (p *pendingCalls) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true

@@ -14,15 +14,15 @@ import (
 
 const frameHead = 16
 
-// Conn is a connection after the handshake. Read is for one goroutine; Write
-// and Flush may be called concurrently.
+// Conn is a connection that has completed the handshake. Only one goroutine may call Read; Write and Flush
+// are safe for concurrent use.
 type Conn struct {
 	c       net.Conn
 	r       *bufio.Reader
 	remote  Identity
 	version uint16
-	// security is that of a dialed connection.
-	security *security
+	// security is nil for an accepted connection.
+	security *connSecurity
 
 	mu sync.Mutex
 	w  *bufio.Writer
@@ -32,14 +32,14 @@ func newConn(c net.Conn, r *bufio.Reader, remote Identity, version uint16) *Conn
 	return &Conn{c: c, r: r, w: bufio.NewWriterSize(c, 32<<10), remote: remote, version: version}
 }
 
-// Remote is what the other side said of itself.
+// Remote returns the identity that the peer sent in the handshake.
 func (c *Conn) Remote() Identity { return c.remote }
 
-// Version is what both sides speak.
+// Version returns the negotiated protocol version.
 func (c *Conn) Version() uint16 { return c.version }
 
-// Retired tells whether a dialed connection will be closed within ReviewGrace,
-// because it would be made otherwise now. Make new calls on another one.
+// Retired reports whether Review will close this dialed connection within ReviewGrace because its TLS
+// settings are out of date. New calls should use a new connection.
 func (c *Conn) Retired() bool { return c.security != nil && c.security.retired.Load() }
 
 // Write writes a frame and flushes it.
@@ -52,7 +52,7 @@ func (c *Conn) Write(f Frame) error {
 	return c.w.Flush()
 }
 
-// Buffer writes a frame that Flush, or a later Write, sends.
+// Buffer adds a frame to the write buffer. Flush or a later Write sends it.
 func (c *Conn) Buffer(f Frame) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -83,8 +83,8 @@ func (c *Conn) buffer(f Frame) error {
 	return err
 }
 
-// Read reads the next frame with a payload of up to maxPayload bytes.
-// ErrFrame if there is none; io.EOF at a clean end.
+// Read reads the next frame. It returns ErrFrame if the frame is corrupt or its payload exceeds maxPayload
+// bytes, and io.EOF if the peer closed the connection cleanly.
 func (c *Conn) Read(maxPayload int) (Frame, error) { return readFrame(c.r, maxPayload) }
 
 func readFrame(r io.Reader, maxPayload int) (Frame, error) {
@@ -107,8 +107,7 @@ func readFrame(r io.Reader, maxPayload int) (Frame, error) {
 	return Frame{Type: head[8], Stream: binary.LittleEndian.Uint32(head[12:]), Payload: payload}, nil
 }
 
-// readPayload allocates as the bytes arrive, so that a length alone costs
-// nothing.
+// readPayload grows its buffer as data arrives, so that a false length cannot force a large allocation.
 func readPayload(r io.Reader, n int) ([]byte, error) {
 	const step = 1 << 20
 	out := make([]byte, 0, min(n, step))
@@ -123,23 +122,23 @@ func readPayload(r io.Reader, n int) ([]byte, error) {
 	return out, nil
 }
 
-// SetDeadline bounds reads and writes; the zero time means none.
+// SetDeadline sets the read and write deadlines. The zero time means no deadline.
 func (c *Conn) SetDeadline(t time.Time) error { return c.c.SetDeadline(t) }
 
-// SetReadDeadline bounds reads.
+// SetReadDeadline sets the read deadline.
 func (c *Conn) SetReadDeadline(t time.Time) error { return c.c.SetReadDeadline(t) }
 
-// SetWriteDeadline bounds writes.
+// SetWriteDeadline sets the write deadline.
 func (c *Conn) SetWriteDeadline(t time.Time) error { return c.c.SetWriteDeadline(t) }
 
-// Close ends the connection; reads and writes fail.
+// Close closes the connection. Pending reads and writes fail.
 func (c *Conn) Close() error { return c.c.Close() }
 
-// Send writes one message as a frame of type 0; with Receive, for protocols
-// that do their own framing inside. msg may be reused afterwards.
+// Send writes msg as a frame of type 0, and does not retain it. Send and Receive are for protocols that
+// encode their own message types in the payload.
 func (c *Conn) Send(msg []byte) error { return c.Write(Frame{Payload: msg}) }
 
-// Receive returns the payload of the next frame; it is the caller's.
+// Receive returns the payload of the next frame. The caller owns it.
 func (c *Conn) Receive() ([]byte, error) {
 	f, err := c.Read(MaxFrame)
 	return f.Payload, err

@@ -12,58 +12,56 @@ import (
 	"time"
 )
 
-// Handler serves a connection of one class; the connection is closed when it
-// returns. The context ends with the endpoint, which closes the connection
-// then, too.
+// Handler serves a connection of one class, which is closed when the handler returns. Closing the endpoint
+// cancels ctx and closes the connection.
 type Handler func(ctx context.Context, c *Conn)
 
-// Options of an endpoint; Listener is required.
+// Options configures an Endpoint. Listener is required.
 type Options struct {
-	// Listener accepts plain TCP, or *tls.Conn after their handshakes beside it; the
-	// endpoint owns it.
+	// Listener yields plain TCP connections, or *tls.Conn values that have completed their
+	// handshake. The endpoint closes it.
 	Listener net.Listener
-	// TLS, when set, is used for both directions.
+	// TLS, if set, is used for both accepted and dialed connections.
 	TLS *tls.Config
-	// Secured tells whether this node speaks nothing but TLS with others; nil:
-	// never. It may become true, and stays so: call Review then.
+	// Secured reports whether this node requires TLS for all peer connections. Nil means false. It may change
+	// from false to true, but never back. Call Review after the change.
 	Secured func() bool
-	// Prefers tells whether others are dialed by TLS, while plaintext is accepted;
-	// nil: only once Secured is true. If it is true on all nodes for ReviewGrace
-	// before Secured is, no call gets lost.
+	// Prefers reports whether to dial with TLS while plaintext is still accepted. If nil, TLS is dialed only
+	// once Secured is true. No call is lost in the switch to TLS if Prefers is true on all nodes for
+	// ReviewGrace before Secured becomes true.
 	Prefers func() bool
-	// DialTLS is the configuration of the next connection that is dialed by TLS:
-	// also to a node that demands it before this one knows; nil: there is none. Its
-	// VerifyConnection, if it has one, must be able to judge the connection again
-	// at any time.
+	// DialTLS returns the configuration for dialing with TLS. It is also used when a peer requires TLS before
+	// this node prefers it. Nil means that the node has no certificate. Review calls the configuration's
+	// VerifyConnection again on established connections, at any time.
 	DialTLS func() *tls.Config
 	Logger  *slog.Logger
-	// Dial connects; nil: TCP.
+	// Dial opens a connection. Nil means plain TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// version and oldest are Version and the one before, but for tests.
+	// version and oldest override the range of supported protocol versions in tests.
 	version, oldest uint16
-	// silence is the constant, but for tests.
-	silence time.Duration
+	// peerTimeout overrides defaultPeerTimeout in tests.
+	peerTimeout time.Duration
 }
 
-// Endpoint accepts and makes connections in the name of one node.
+// Endpoint accepts and dials the peer connections of one node.
 type Endpoint struct {
 	opts Options
 
 	mu       sync.Mutex
 	self     Identity
 	handlers map[Class]Handler
-	conns    map[net.Conn]*security
-	// complained is when a refused connection was last logged as a warning.
-	complained time.Time
+	conns    map[net.Conn]*connSecurity
+	// lastWarning is when a rejected connection was last logged as a warning.
+	lastWarning time.Time
 
-	strangers strangers
+	handshakes handshakeLimiter
 
 	ctx   context.Context
 	stop  context.CancelFunc
 	group sync.WaitGroup
 }
 
-// New makes an endpoint. It accepts connections from Serve on.
+// New returns an endpoint, which accepts no connections until Serve is called.
 func New(o Options) *Endpoint {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -76,10 +74,10 @@ func New(o Options) *Endpoint {
 	if o.version == 0 {
 		o.version, o.oldest = Version, max(Version-1, 1)
 	}
-	if o.silence == 0 {
-		o.silence = silence
+	if o.peerTimeout == 0 {
+		o.peerTimeout = defaultPeerTimeout
 	}
-	e := &Endpoint{opts: o, handlers: map[Class]Handler{}, conns: map[net.Conn]*security{}}
+	e := &Endpoint{opts: o, handlers: map[Class]Handler{}, conns: map[net.Conn]*connSecurity{}}
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	return e
 }
@@ -87,35 +85,35 @@ func New(o Options) *Endpoint {
 // Addr is the listener's address.
 func (e *Endpoint) Addr() net.Addr { return e.opts.Listener.Addr() }
 
-// SetIdentity says who this node is, in handshakes from now on.
+// SetIdentity sets the identity that this node sends in future handshakes.
 func (e *Endpoint) SetIdentity(id Identity) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.self = id
 }
 
-// SetCluster sets the cluster alone.
+// SetCluster changes only the cluster id of the identity.
 func (e *Endpoint) SetCluster(cluster string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.self.Cluster = cluster
 }
 
-// Accepted is how many connections of other nodes are open.
+// Accepted returns the number of open peer connections, including dialed ones.
 func (e *Endpoint) Accepted() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return len(e.conns)
 }
 
-// Identity is what SetIdentity and SetCluster said.
+// Identity returns the identity set by SetIdentity and SetCluster.
 func (e *Endpoint) Identity() Identity {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.self
 }
 
-// Handle sets the handler of a class; nil refuses it.
+// Handle sets the handler of a class. With a nil handler, connections of that class are rejected.
 func (e *Endpoint) Handle(class Class, h Handler) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -128,7 +126,7 @@ func (e *Endpoint) handler(class Class) Handler {
 	return e.handlers[class]
 }
 
-// Serve begins to accept.
+// Serve starts accepting connections in the background.
 func (e *Endpoint) Serve() { e.group.Go(e.accept) }
 
 func (e *Endpoint) accept() {
@@ -138,7 +136,7 @@ func (e *Endpoint) accept() {
 			if e.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			// Out of descriptors, for example: others may be freed.
+			// The error may be temporary, such as running out of file descriptors, so retry.
 			e.opts.Logger.Warn("accept peer", "error", err)
 			select {
 			case <-time.After(100 * time.Millisecond):
@@ -146,15 +144,15 @@ func (e *Endpoint) accept() {
 			}
 			continue
 		}
-		if e.track(c, secure(c)) {
+		if e.track(c, acceptedSecurity(c)) {
 			e.group.Go(func() { e.serve(c) })
 		}
 	}
 }
 
-// track registers a connection so that Close ends it. A connection that comes
-// too late, or is one too many, is closed.
-func (e *Endpoint) track(c net.Conn, s *security) bool {
+// track registers a connection so that Close closes it. If the endpoint is closed or at maxConns, track
+// closes the connection and returns false.
+func (e *Endpoint) track(c net.Conn, s *connSecurity) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.ctx.Err() != nil || len(e.conns) >= maxConns {
@@ -166,54 +164,53 @@ func (e *Endpoint) track(c net.Conn, s *security) bool {
 }
 
 func (e *Endpoint) untrack(c net.Conn) {
-	_ = c.Close() // whoever used it knows how it ended
+	_ = c.Close() // the connection's user has already seen any error
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if s := e.conns[c]; s != nil && s.end != nil {
-		s.end.Stop()
+	if s := e.conns[c]; s != nil && s.closeTimer != nil {
+		s.closeTimer.Stop()
 	}
 	delete(e.conns, c)
 }
 
 func (e *Endpoint) serve(raw net.Conn) {
 	defer e.untrack(raw)
-	leave, ok := e.strangers.enter(raw)
+	release, ok := e.handshakes.acquire(raw)
 	if !ok {
 		return
 	}
-	c, h, err := e.welcome(raw)
-	leave()
+	c, h, err := e.serverHandshake(raw)
+	release()
 	if err != nil {
-		e.complain(raw.RemoteAddr().String(), err)
+		e.logHandshakeFailure(raw.RemoteAddr().String(), err)
 		return
 	}
 	h(e.ctx, c)
 }
 
-// complainEvery is how often a refused connection is logged for operators: who
-// refused it may be the one that is wrong, and a stranger comes again and again.
-const complainEvery = 10 * time.Second
+// warnInterval is the minimum time between warnings about rejected connections. They are warnings because
+// this node may be the misconfigured one, and rate-limited because a rejected peer keeps retrying.
+const warnInterval = 10 * time.Second
 
-// errNotServed: a class that this node does not serve yet, or any more. While
-// nodes start and stop that is as it should be.
+// errNotServed means that the requested class has no handler, which is normal during startup and shutdown.
 var errNotServed = errors.New("class is not served")
 
-// complain logs a handshake that failed.
-func (e *Endpoint) complain(addr string, err error) {
+// logHandshakeFailure logs a failed handshake at debug level, or as a rate-limited warning.
+func (e *Endpoint) logHandshakeFailure(addr string, err error) {
 	level := slog.LevelDebug
 	if (errors.Is(err, ErrRefused) || errors.Is(err, ErrFrame)) && !errors.Is(err, errNotServed) {
 		e.mu.Lock()
-		if now := time.Now(); now.Sub(e.complained) >= complainEvery {
-			e.complained, level = now, slog.LevelWarn
+		if now := time.Now(); now.Sub(e.lastWarning) >= warnInterval {
+			e.lastWarning, level = now, slog.LevelWarn
 		}
 		e.mu.Unlock()
 	}
 	e.opts.Logger.Log(e.ctx, level, "refused a connection to the peer port", "addr", addr, "error", err)
 }
 
-// welcome is the accepting half of the handshake.
-func (e *Endpoint) welcome(raw net.Conn) (*Conn, Handler, error) {
-	if err := errors.Join(watch(raw, e.opts.silence), raw.SetDeadline(time.Now().Add(handshakeTimeout))); err != nil {
+// serverHandshake performs the handshake on an accepted connection, and returns the handler of its class.
+func (e *Endpoint) serverHandshake(raw net.Conn) (*Conn, Handler, error) {
+	if err := errors.Join(setPeerTimeout(raw, e.opts.peerTimeout), raw.SetDeadline(time.Now().Add(handshakeTimeout))); err != nil {
 		return nil, nil, err
 	}
 	if e.opts.TLS != nil {
@@ -226,13 +223,13 @@ func (e *Endpoint) welcome(raw net.Conn) (*Conn, Handler, error) {
 	}
 	own := e.Identity()
 	h := e.handler(in.class)
-	verdict, text := judge(own, in, e.opts.version, e.opts.oldest, h != nil)
+	verdict, text := checkHello(own, in, e.opts.version, e.opts.oldest, h != nil)
 	if _, encrypted := raw.(*tls.Conn); !encrypted && e.secured() {
 		verdict, text = statusTLS, fmt.Sprintf("node %d speaks TLS only: start node %d with the cluster's --secret-file",
 			own.Node, in.self.Node)
-		own = Identity{} // a stranger hears no more than that
+		own = Identity{} // do not reveal the identity to an unauthenticated peer
 	}
-	version := common(e.opts.version, e.opts.oldest, in.version, in.oldest)
+	version := commonVersion(e.opts.version, e.opts.oldest, in.version, in.oldest)
 	out := hello{version: e.opts.version, oldest: e.opts.oldest, class: in.class, status: verdict, self: own, text: text}
 	if verdict == statusOK {
 		out.version = version
@@ -249,17 +246,17 @@ func (e *Endpoint) welcome(raw net.Conn) (*Conn, Handler, error) {
 	return newConn(raw, r, in.self, version), h, raw.SetDeadline(time.Time{})
 }
 
-// Dial connects to the node at an address. Non-zero fields of to are demanded:
-// another node, or another incarnation, refuses. The context bounds the
-// handshake, too. ErrUnreachable, ErrRefused, ErrCluster, ErrVersion.
+// Dial connects to the node at addr, whose identity must match the non-zero Node and Raft fields of to.
+// ctx also limits the handshake. Errors wrap ErrUnreachable, and ErrRefused, ErrCluster or ErrVersion if
+// the peer rejected the handshake.
 func (e *Endpoint) Dial(ctx context.Context, addr string, class Class, to Identity) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	secured := e.prefers()
+	secured := e.prefersTLS()
 	c, err := e.dial(ctx, addr, class, to, secured)
-	if errors.Is(err, errDemandsTLS) && !secured && e.opts.DialTLS != nil {
-		// This node was away when the cluster was secured, and is told so. Who
-		// makes that up gets TLS, which is no loss.
+	if errors.Is(err, errTLSRequired) && !secured && e.opts.DialTLS != nil {
+		// This node was down when the cluster switched to TLS. The peer's response is not authenticated, but
+		// a forged one is harmless: it only makes this node use TLS.
 		return e.dial(ctx, addr, class, to, true)
 	}
 	return c, err
@@ -270,15 +267,15 @@ func (e *Endpoint) dial(ctx context.Context, addr string, class Class, to Identi
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	s := &security{dialed: true, encrypted: secured}
+	s := &connSecurity{dialed: true, encrypted: secured}
 	if !e.track(raw, s) {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, ErrClosed)
 	}
-	if !secured && e.prefers() { // since a moment: Review has not seen this connection
+	if !secured && e.prefersTLS() { // TLS was just enabled, and Review may have missed this connection
 		e.untrack(raw)
-		return nil, fmt.Errorf("dial %s: %w: %w", addr, ErrUnreachable, errDemandsTLS)
+		return nil, fmt.Errorf("dial %s: %w: %w", addr, ErrUnreachable, errTLSRequired)
 	}
-	c, err := e.greet(ctx, raw, class, to, s)
+	c, err := e.clientHandshake(ctx, raw, class, to, s)
 	if err != nil {
 		e.untrack(raw)
 		return nil, fmt.Errorf("dial %s: %w", addr, err)
@@ -286,12 +283,12 @@ func (e *Endpoint) dial(ctx context.Context, addr string, class Class, to Identi
 	return c, nil
 }
 
-// greet is the dialing half of the handshake.
-func (e *Endpoint) greet(ctx context.Context, raw net.Conn, class Class, to Identity, s *security) (*Conn, error) {
-	// A context that ends closes the connection under the handshake.
+// clientHandshake performs the handshake on a dialed connection.
+func (e *Endpoint) clientHandshake(ctx context.Context, raw net.Conn, class Class, to Identity, s *connSecurity) (*Conn, error) {
+	// Abort the handshake by closing the connection when ctx is done.
 	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
 	defer stop()
-	if err := watch(raw, e.opts.silence); err != nil {
+	if err := setPeerTimeout(raw, e.opts.peerTimeout); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
 	wire := raw
@@ -305,7 +302,7 @@ func (e *Endpoint) greet(ctx context.Context, raw net.Conn, class Class, to Iden
 	case e.opts.TLS != nil:
 		wire = tls.Client(raw, e.opts.TLS)
 	}
-	out := hello{version: e.opts.version, oldest: e.opts.oldest, class: class, self: e.Identity(), meant: to}
+	out := hello{version: e.opts.version, oldest: e.opts.oldest, class: class, self: e.Identity(), expected: to}
 	if _, err := wire.Write(out.encode()); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
@@ -318,7 +315,7 @@ func (e *Endpoint) greet(ctx context.Context, raw net.Conn, class Class, to Iden
 	case in.status == statusVersion:
 		return nil, fmt.Errorf("%w: %w: %s", ErrUnreachable, ErrVersion, in.text)
 	case in.status == statusTLS:
-		return nil, fmt.Errorf("%w: %w: %s", ErrUnreachable, errDemandsTLS, in.text)
+		return nil, fmt.Errorf("%w: %w: %s", ErrUnreachable, errTLSRequired, in.text)
 	case in.status == statusCluster:
 		return nil, fmt.Errorf("%w: %w: %s", ErrUnreachable, ErrCluster, in.text)
 	case in.status != statusOK:
@@ -330,20 +327,20 @@ func (e *Endpoint) greet(ctx context.Context, raw net.Conn, class Class, to Iden
 		return nil, fmt.Errorf("%w: %w: the peer is node %d", ErrUnreachable, ErrRefused, in.self.Node)
 	}
 	return &Conn{
-		c: tracked{Conn: wire, e: e, raw: raw}, r: r, w: bufio.NewWriterSize(wire, 32<<10),
+		c: trackedConn{Conn: wire, e: e, raw: raw}, r: r, w: bufio.NewWriterSize(wire, 32<<10),
 		remote: in.self, version: in.version, security: s,
 	}, nil
 }
 
-// tracked is a dialed connection whose Close the endpoint hears of.
-type tracked struct {
+// trackedConn is a dialed connection whose Close also unregisters it from the endpoint.
+type trackedConn struct {
 	net.Conn
 	e   *Endpoint
 	raw net.Conn
 }
 
 // Close implements net.Conn.
-func (t tracked) Close() error {
+func (t trackedConn) Close() error {
 	t.e.untrack(t.raw)
 	return nil
 }
@@ -354,7 +351,7 @@ func (e *Endpoint) Close() error {
 	err := e.opts.Listener.Close()
 	e.mu.Lock()
 	for c := range e.conns {
-		_ = c.Close() // its user sees the error
+		_ = c.Close() // the connection's user gets an error from its next read or write
 	}
 	e.mu.Unlock()
 	e.group.Wait()

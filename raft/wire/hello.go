@@ -13,7 +13,7 @@ var magic = [4]byte{'C', 'H', 'K', 'P'}
 
 const helloHead = 4 + 2 + 2 + 2 + 4
 
-// status is the answer's verdict.
+// status is the outcome in a handshake response.
 type status uint8
 
 const (
@@ -23,15 +23,15 @@ const (
 	statusRecipient
 	statusClass
 	statusBusy
-	statusTLS // releases that don't know it take it for a refusal, as they take every other
+	statusTLS // older releases treat it, like any unknown status, as a rejection
 )
 
-// hello is one side's half of the handshake.
+// hello is a handshake request or response.
 type hello struct {
 	version, oldest uint16
 	class           Class
 	status          status
-	self, meant     Identity // meant has no cluster
+	self, expected  Identity // expected.Cluster is not transmitted
 	text            string
 }
 
@@ -39,8 +39,8 @@ func (h hello) encode() []byte {
 	body := []byte{byte(h.class), byte(h.status)}
 	body = binary.LittleEndian.AppendUint64(body, h.self.Raft)
 	body = binary.LittleEndian.AppendUint32(body, uint32(h.self.Node))
-	body = binary.LittleEndian.AppendUint64(body, h.meant.Raft)
-	body = binary.LittleEndian.AppendUint32(body, uint32(h.meant.Node))
+	body = binary.LittleEndian.AppendUint64(body, h.expected.Raft)
+	body = binary.LittleEndian.AppendUint32(body, uint32(h.expected.Node))
 	cluster := h.self.Cluster[:min(len(h.self.Cluster), maxCluster)]
 	body = append(append(body, byte(len(cluster))), cluster...)
 	text := h.text[:min(len(h.text), 255)]
@@ -53,8 +53,8 @@ func (h hello) encode() []byte {
 	return append(out, body...)
 }
 
-// readHello reads one half. Fields behind those it knows are a newer
-// release's and are ignored: only the versions decide.
+// readHello reads a handshake message. It ignores trailing fields that a newer release may have added,
+// because only the version numbers decide compatibility.
 func readHello(r io.Reader) (hello, error) {
 	var h hello
 	var head [helloHead]byte
@@ -87,7 +87,7 @@ func (h *hello) decode(b []byte) error {
 	}
 	h.class, h.status = Class(b[0]), status(b[1])
 	h.self = Identity{Raft: binary.LittleEndian.Uint64(b[2:]), Node: int32(binary.LittleEndian.Uint32(b[10:]))}
-	h.meant = Identity{Raft: binary.LittleEndian.Uint64(b[14:]), Node: int32(binary.LittleEndian.Uint32(b[22:]))}
+	h.expected = Identity{Raft: binary.LittleEndian.Uint64(b[14:]), Node: int32(binary.LittleEndian.Uint32(b[22:]))}
 	b = b[fixed:]
 	n := int(b[0])
 	if n > maxCluster || len(b) < 1+n+1 {
@@ -103,8 +103,8 @@ func (h *hello) decode(b []byte) error {
 	return nil
 }
 
-// common is the version that two sides speak; 0: none.
-func common(aNew, aOld, bNew, bOld uint16) uint16 {
+// commonVersion returns the newest version that is in both ranges, or 0 if there is none.
+func commonVersion(aNew, aOld, bNew, bOld uint16) uint16 {
 	v := min(aNew, bNew)
 	if v < aOld || v < bOld {
 		return 0
@@ -112,10 +112,10 @@ func common(aNew, aOld, bNew, bOld uint16) uint16 {
 	return v
 }
 
-// judge decides over a dialer's hello.
-func judge(own Identity, in hello, version, oldest uint16, known bool) (status, string) {
+// checkHello validates a dialer's hello, and returns the status and the error text for the response.
+func checkHello(own Identity, in hello, version, oldest uint16, known bool) (status, string) {
 	switch {
-	case common(version, oldest, in.version, in.oldest) == 0:
+	case commonVersion(version, oldest, in.version, in.oldest) == 0:
 		older, newer := own.Node, in.self.Node
 		if version > in.version {
 			older, newer = newer, older
@@ -125,9 +125,9 @@ func judge(own Identity, in hello, version, oldest uint16, known bool) (status, 
 			own.Node, oldest, version, in.self.Node, in.oldest, in.version, older, newer)
 	case own.Cluster != "" && in.self.Cluster != "" && own.Cluster != in.self.Cluster:
 		return statusCluster, fmt.Sprintf("node %d belongs to cluster %s, not %s", own.Node, own.Cluster, in.self.Cluster)
-	case in.meant.Raft != 0 && in.meant.Raft != own.Raft, in.meant.Node != 0 && in.meant.Node != own.Node:
+	case in.expected.Raft != 0 && in.expected.Raft != own.Raft, in.expected.Node != 0 && in.expected.Node != own.Node:
 		return statusRecipient, fmt.Sprintf("this is node %d (%x), not %d (%x)",
-			own.Node, own.Raft, in.meant.Node, in.meant.Raft)
+			own.Node, own.Raft, in.expected.Node, in.expected.Raft)
 	case !known:
 		return statusClass, fmt.Sprintf("traffic class %d is not served", in.class)
 	}

@@ -10,38 +10,37 @@ import (
 	"time"
 )
 
-// errDemandsTLS: the other node speaks TLS only.
-var errDemandsTLS = fmt.Errorf("%w: TLS is required", ErrRefused)
+// errTLSRequired means that the peer accepts only TLS.
+var errTLSRequired = fmt.Errorf("%w: TLS is required", ErrRefused)
 
 var errNoTLS = errors.New("this node has no peer certificate")
 
-// ReviewGrace is how long a dialed connection goes on that Review has retired, for
-// the calls on it.
+// ReviewGrace is how long a connection stays open after Review retires it, so that its calls can finish.
 const ReviewGrace = 10 * time.Second
 
-// security is what a connection is secured by.
-type security struct {
+// connSecurity is the TLS state of a connection.
+type connSecurity struct {
 	dialed    bool
-	encrypted bool      // or will be, after its handshake
-	tls       *tls.Conn // nil: plaintext, a handshake, or TLS that Options.TLS sees to
-	// fine tells whether a dialed connection would still be made. Who accepted
-	// the others judges them.
-	fine    func(tls.ConnectionState) error
-	retired atomic.Bool
-	end     *time.Timer // under the endpoint's lock
+	encrypted bool      // also true while the TLS handshake is in progress
+	tls       *tls.Conn // nil for plaintext, during the handshake, and with Options.TLS
+	// verify checks a dialed connection against the current certificates. It is nil for accepted connections,
+	// which the listener is responsible for.
+	verify     func(tls.ConnectionState) error
+	retired    atomic.Bool
+	closeTimer *time.Timer // closes a retired connection; guarded by Endpoint.mu
 }
 
-// secure is that of an accepted connection.
-func secure(c net.Conn) *security {
+// acceptedSecurity returns the TLS state of an accepted connection.
+func acceptedSecurity(c net.Conn) *connSecurity {
 	secured, ok := c.(*tls.Conn)
-	return &security{encrypted: ok, tls: secured}
+	return &connSecurity{encrypted: ok, tls: secured}
 }
 
 func (e *Endpoint) secured() bool { return e.opts.Secured != nil && e.opts.Secured() }
 
-func (e *Endpoint) prefers() bool { return e.opts.Prefers != nil && e.opts.Prefers() || e.secured() }
+func (e *Endpoint) prefersTLS() bool { return e.opts.Prefers != nil && e.opts.Prefers() || e.secured() }
 
-// ProbeTLS tells whether a node can be reached by TLS, whatever Prefers says.
+// ProbeTLS checks that a node is reachable over TLS, regardless of Options.Prefers.
 func (e *Endpoint) ProbeTLS(ctx context.Context, addr string, to Identity) error {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -52,8 +51,8 @@ func (e *Endpoint) ProbeTLS(ctx context.Context, addr string, to Identity) error
 	return c.Close()
 }
 
-// encrypt makes a dialed connection one of TLS.
-func (e *Endpoint) encrypt(ctx context.Context, raw net.Conn) (*security, error) {
+// encrypt performs the TLS handshake on a dialed connection.
+func (e *Endpoint) encrypt(ctx context.Context, raw net.Conn) (*connSecurity, error) {
 	if e.opts.DialTLS == nil {
 		return nil, errNoTLS
 	}
@@ -62,46 +61,45 @@ func (e *Endpoint) encrypt(ctx context.Context, raw net.Conn) (*security, error)
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
-	s := &security{dialed: true, encrypted: true, tls: c, fine: config.VerifyConnection}
+	s := &connSecurity{dialed: true, encrypted: true, tls: c, verify: config.VerifyConnection}
 	e.mu.Lock()
 	if e.conns[raw] != nil {
 		e.conns[raw] = s
 	}
 	e.mu.Unlock()
-	// The certificates may have changed since the handshake, when Review did not
-	// see this connection.
-	return s, s.judge()
+	// Verify again, because Review skips this connection if the certificates change during the handshake.
+	return s, s.reverify()
 }
 
-func (s *security) judge() error {
-	if s.fine == nil {
+func (s *connSecurity) reverify() error {
+	if s.verify == nil {
 		return nil
 	}
-	return s.fine(s.tls.ConnectionState())
+	return s.verify(s.tls.ConnectionState())
 }
 
-// Review ends the connections that would not be made any more. Plaintext ends at
-// once when Secured is true. Who has dialed in plaintext, or with certificates that
-// are no longer in force, makes new calls elsewhere and has ReviewGrace for others.
+// Review closes the connections that violate the current TLS settings. If Secured is true, plaintext
+// connections close immediately. Other dialed connections that use plaintext although TLS is preferred, or
+// whose certificates are no longer trusted, are retired: they get no new calls and close after ReviewGrace.
 func (e *Endpoint) Review() {
-	secured, prefers := e.secured(), e.prefers()
-	for c, s := range e.open() {
+	secured, prefers := e.secured(), e.prefersTLS()
+	for c, s := range e.copyConns() {
 		switch {
 		case !s.encrypted && secured:
-			_ = c.Close() // its user sees the error, and connects again
-		case s.dialed && (!s.encrypted && prefers || s.judge() != nil) && !s.retired.Swap(true):
+			_ = c.Close() // the connection's user gets an error and reconnects
+		case s.dialed && (!s.encrypted && prefers || s.reverify() != nil) && !s.retired.Swap(true):
 			e.mu.Lock()
 			if e.conns[c] == s {
-				s.end = time.AfterFunc(ReviewGrace, func() { _ = c.Close() })
+				s.closeTimer = time.AfterFunc(ReviewGrace, func() { _ = c.Close() })
 			}
 			e.mu.Unlock()
 		}
 	}
 }
 
-// Peers are the connections with other nodes that are secured by certificates.
+// Peers returns the TLS state of the open peer connections that use certificates.
 func (e *Endpoint) Peers() (list []tls.ConnectionState) {
-	for _, s := range e.open() {
+	for _, s := range e.copyConns() {
 		if s.tls != nil {
 			list = append(list, s.tls.ConnectionState())
 		}
@@ -109,11 +107,11 @@ func (e *Endpoint) Peers() (list []tls.ConnectionState) {
 	return list
 }
 
-// open are the connections at this time.
-func (e *Endpoint) open() map[net.Conn]*security {
+// copyConns returns a copy of the map of open connections.
+func (e *Endpoint) copyConns() map[net.Conn]*connSecurity {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	all := make(map[net.Conn]*security, len(e.conns))
+	all := make(map[net.Conn]*connSecurity, len(e.conns))
 	for c, s := range e.conns {
 		all[c] = s
 	}

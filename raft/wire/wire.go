@@ -36,8 +36,8 @@ import (
 	"time"
 )
 
-// Version is the protocol that this release speaks; it accepts the one before,
-// too. It is raised by a release that changes what a frame means.
+// Version is the protocol version of this release, which also accepts the previous version. A release that
+// changes the meaning of a frame increments it.
 const Version = 1
 
 // Class is a kind of traffic. Numbers are never reused.
@@ -45,7 +45,7 @@ type Class uint8
 
 // The classes. Each class has its own connections and its own handler.
 const (
-	ClassCall        Class = 1 // requests and answers of the metadata group
+	ClassCall        Class = 1 // requests and responses of the metadata group
 	ClassControl     Class = 2 // votes, heartbeats and acknowledgements
 	ClassBulk        Class = 3 // log entries
 	ClassSnapshot    Class = 4 // metadata snapshots
@@ -54,45 +54,43 @@ const (
 	ClassForward     Class = 7 // client requests, one hop
 )
 
-// Limits in bytes, and times.
+// Size limits (in bytes), connection limits and timeouts.
 const (
-	// MaxFrame bounds a frame's payload.
+	// MaxFrame limits a frame's payload.
 	MaxFrame = 80 << 20
-	// maxHello bounds the handshake: nothing larger is read from a stranger.
+	// maxHello limits a handshake body, and thus what is read from an unidentified peer.
 	maxHello = 1024
-	// maxCluster bounds a cluster id.
+	// maxCluster limits the length of a cluster id.
 	maxCluster = 64
 
 	handshakeTimeout = 5 * time.Second
-	// maxConns bounds the accepted connections.
+	// maxConns limits the open connections, accepted and dialed together.
 	maxConns = 1024
 )
 
 var (
-	// ErrRefused: the other side doesn't want the connection; the text says
-	// why.
+	// ErrRefused means that the peer rejected the handshake. The error text gives the reason.
 	ErrRefused = errors.New("peer refused the connection")
-	// ErrCluster: the other side belongs to another cluster; the text says to
-	// which.
+	// ErrCluster means that the peer belongs to another cluster, which the error text names.
 	ErrCluster = fmt.Errorf("%w: the peer belongs to another cluster", ErrRefused)
-	// ErrVersion: the other side speaks no version that this one does.
+	// ErrVersion means that the two nodes have no protocol version in common.
 	ErrVersion = errors.New("incompatible peer protocol version")
-	// ErrFrame: bytes that are no frame. The connection is of no more use.
+	// ErrFrame means that a frame is malformed or too large. The connection must not be used again.
 	ErrFrame = errors.New("bad frame")
-	// ErrUnreachable: there is no connection; nothing was sent.
+	// ErrUnreachable means that no connection was established, so nothing was sent.
 	ErrUnreachable = errors.New("peer is unreachable")
-	// ErrClosed: the endpoint is closed.
+	// ErrClosed means that the endpoint is closed.
 	ErrClosed = errors.New("peer endpoint is closed")
 )
 
-// Identity is who a node is. Zero fields are not known, or not demanded.
+// Identity identifies a node. A zero field is unknown or, in an expected identity, matches any value.
 type Identity struct {
 	Cluster string
 	Node    int32
-	Raft    uint64 // the incarnation
+	Raft    uint64 // raft id, which changes when the node loses its metadata log
 }
 
-// Frame is one message. Payload is the receiver's.
+// Frame is one message. The reader of a frame owns its Payload.
 type Frame struct {
 	Type    uint8
 	Stream  uint32

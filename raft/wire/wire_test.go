@@ -241,7 +241,7 @@ func TestCallLosesItsConnection(t *testing.T) {
 			return
 		}
 		if string(f.Payload) == "answer" {
-			_ = c.Write(Frame{Type: frameAnswer, Stream: f.Stream, Payload: []byte("ok")})
+			_ = c.Write(Frame{Type: frameResponse, Stream: f.Stream, Payload: []byte("ok")})
 			_, _ = c.Read(100)
 		}
 		got <- c

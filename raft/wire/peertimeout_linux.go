@@ -7,9 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// boundUnacknowledged bounds the silence while something was sent: keep-alives
-// are for idle connections only.
-func boundUnacknowledged(c *net.TCPConn, d time.Duration) error {
+// setUserTimeout limits how long sent data may stay unacknowledged. Keep-alives cover only idle connections.
+func setUserTimeout(c *net.TCPConn, d time.Duration) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return err

@@ -64,7 +64,7 @@ func TestConnectionToAVanishedPeerEnds(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				e := New(Options{Listener: l, silence: 2 * time.Second})
+				e := New(Options{Listener: l, peerTimeout: 2 * time.Second})
 				t.Cleanup(func() { _ = e.Close() })
 				return e
 			}
@@ -110,7 +110,7 @@ func TestSendingToAStoppedPeerEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	server := endpoint(t, Identity{}, 0, 0)
-	client := New(Options{Listener: l, silence: time.Second})
+	client := New(Options{Listener: l, peerTimeout: time.Second})
 	defer client.Close()
 	server.Handle(ClassReplication, func(ctx context.Context, _ *Conn) { <-ctx.Done() })
 	c, err := client.Dial(t.Context(), server.Addr().String(), ClassReplication, Identity{})

@@ -19,7 +19,7 @@ func TestStrangersTakeFewPlaces(t *testing.T) {
 			_ = c.Close()
 		}
 	}()
-	for range maxStrangers + 20 {
+	for range maxHandshakesPerAddr + 20 {
 		c, err := net.Dial("tcp", s.Addr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -32,7 +32,7 @@ func TestStrangersTakeFewPlaces(t *testing.T) {
 	if n, err := last.Read(make([]byte, 1)); n > 0 || isTimeout(err) {
 		t.Errorf("%d bytes, %v", n, err)
 	}
-	wait.Until(t, "the limit on unidentified connections", func() bool { return s.Accepted() <= maxStrangers })
+	wait.Until(t, "the limit on unidentified connections", func() bool { return s.Accepted() <= maxHandshakesPerAddr })
 	for _, c := range silent {
 		_ = c.Close()
 	}
