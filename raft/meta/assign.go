@@ -5,20 +5,18 @@ import (
 	"slices"
 )
 
-// Assign places n new partitions with rf replicas each. Leaders are spread evenly
-// over the live brokers (counting what they lead already), and over racks on a tie.
-// Each further replica goes to the rack with the fewest replicas of its partition,
-// and there to the broker with the fewest replicas. Draining and fenced brokers are
-// used only where the others don't suffice, even if that leaves out a rack. Nothing
-// is random: equal images give equal assignments. ErrNotEnoughBrokers if fewer than
-// rf are registered.
+// Assign places n new partitions with rf replicas each. Leaders are spread evenly over the live brokers,
+// counting existing partitions, and over racks on a tie. Each further replica goes to the rack with the
+// fewest replicas of its partition, and there to the broker with the fewest replicas. Draining and fenced
+// brokers are used only if there are too few others, even if that leaves out a rack. The result is
+// deterministic. Assign returns ErrNotEnoughBrokers if fewer than rf brokers are registered.
 func Assign(m *Image, n, rf int) ([][]NodeID, error) {
 	l := newLoads(m)
 	if rf < 1 || n < 1 || n > MaxPartitions || rf > MaxReplicas {
-		return nil, refuse(ErrInvalidCommand, "%d partitions with %d replicas", n, rf).Err()
+		return nil, reject(ErrInvalidCommand, "%d partitions with %d replicas", n, rf).Err()
 	}
 	if len(l.brokers) < rf {
-		return nil, refuse(ErrNotEnoughBrokers, "%d replicas, but %d brokers are registered", rf, len(l.brokers)).Err()
+		return nil, reject(ErrNotEnoughBrokers, "%d replicas, but %d brokers are registered", rf, len(l.brokers)).Err()
 	}
 	out := make([][]NodeID, n)
 	for i := range out {
@@ -34,9 +32,8 @@ func Assign(m *Image, n, rf int) ([][]NodeID, error) {
 	return out, nil
 }
 
-// Raise adds replicas to a topic's partitions up to rf, as far as there are
-// brokers that do not drain: the argument of RaiseTopic. Nil if there is
-// nothing to add.
+// Raise returns the assignments for a RaiseTopic that brings each partition of t up to rf replicas, as far as
+// there are enough brokers that are not draining. It returns nil if there is nothing to add.
 func Raise(m *Image, t *Topic, rf int) [][]NodeID {
 	l := newLoads(m)
 	l.brokers = slices.DeleteFunc(l.brokers, func(b load) bool { return b.draining })
@@ -45,7 +42,7 @@ func Raise(m *Image, t *Topic, rf int) [][]NodeID {
 	raised := false
 	for i := range t.Partitions {
 		replicas := slices.Clone(t.Partitions[i].Replicas)
-		for len(replicas) < rf && l.has(replicas) {
+		for len(replicas) < rf && l.hasCandidate(replicas) {
 			replicas = append(replicas, l.pick(replicas))
 			raised = true
 		}
@@ -57,81 +54,81 @@ func Raise(m *Image, t *Topic, rf int) [][]NodeID {
 	return out
 }
 
-// loads counts what each broker has.
+// loads tracks the leaders and replicas per broker while a placement is computed.
 type loads struct {
 	brokers []load
-	// rack is from Image.RackIndexes, and keeps the brokers that are filtered from brokers.
+	// rack is the result of Image.RackIndexes. It also covers brokers that were removed from brokers.
 	rack map[NodeID]int
-	// rackLeads counts the preferred leaders in each rack. inRack is scratch space of choose.
-	rackLeads, inRack []int
+	// rackLeaders counts the preferred leaders in each rack. inRack is scratch space for choose.
+	rackLeaders, inRack []int
 }
 
 type load struct {
 	id                NodeID
 	rack              int
 	usable, draining  bool
-	leads, replicates int
+	leaders, replicas int
 }
 
 func newLoads(m *Image) *loads {
 	rack, racks := m.RackIndexes()
-	l := &loads{rack: rack, rackLeads: make([]int, racks), inRack: make([]int, racks)}
+	l := &loads{rack: rack, rackLeaders: make([]int, racks), inRack: make([]int, racks)}
 	for _, b := range m.Brokers() {
-		has := m.Tally(b.ID)
+		tally := m.Tally(b.ID)
 		l.brokers = append(l.brokers, load{
 			id: b.ID, rack: rack[b.ID], usable: b.Live() && !b.Draining, draining: b.Draining,
-			leads: has.Preferred, replicates: has.Replicas,
+			leaders: tally.Preferred, replicas: tally.Replicas,
 		})
-		l.rackLeads[rack[b.ID]] += has.Preferred
+		l.rackLeaders[rack[b.ID]] += tally.Preferred
 	}
 	return l
 }
 
-// has tells whether there is a broker without a replica.
-func (l *loads) has(replicas []NodeID) bool {
+// hasCandidate reports whether some broker is not in replicas.
+func (l *loads) hasCandidate(replicas []NodeID) bool {
 	return slices.ContainsFunc(l.brokers, func(b load) bool { return !slices.Contains(replicas, b.id) })
 }
 
-// pick chooses the next replica of a partition that has the given ones.
+// pick chooses the next replica for a partition whose replicas so far are have.
 func (l *loads) pick(have []NodeID) NodeID { return l.choose(have, len(have) == 0).id }
 
-// choose selects a broker for one more replica of a partition, and counts that replica.
-// There must be a broker without one.
+// choose selects a broker for one more replica of a partition, and adds the replica to that broker's load. At
+// least one broker must not be in have.
 func (l *loads) choose(have []NodeID, leader bool) (best *load) {
 	clear(l.inRack)
 	for _, id := range have {
 		l.inRack[l.rack[id]]++
 	}
 	for i := range l.brokers {
-		if b := &l.brokers[i]; !slices.Contains(have, b.id) && (best == nil || l.before(b, best, leader)) {
+		if b := &l.brokers[i]; !slices.Contains(have, b.id) && (best == nil || l.prefer(b, best, leader)) {
 			best = b
 		}
 	}
-	best.replicates++
+	best.replicas++
 	if leader {
-		best.leads++
-		l.rackLeads[best.rack]++
+		best.leaders++
+		l.rackLeaders[best.rack]++
 	}
 	return best
 }
 
-// before orders the candidates for a replica. Without racks, each broker is a rack of its
-// own, and the comparisons of racks decide nothing.
-func (l *loads) before(a, b *load, leader bool) bool {
+// prefer reports whether a is a better place for the replica than b. Without racks, each broker counts as a
+// separate rack, and the rack comparisons have no effect.
+func (l *loads) prefer(a, b *load, leader bool) bool {
 	if a.usable != b.usable {
 		return a.usable
 	}
 	order := cmp.Compare(l.inRack[a.rack], l.inRack[b.rack])
 	if leader {
-		order = cmp.Or(order, cmp.Compare(a.leads, b.leads), cmp.Compare(l.rackLeads[a.rack], l.rackLeads[b.rack]))
+		order = cmp.Or(order, cmp.Compare(a.leaders, b.leaders), cmp.Compare(l.rackLeaders[a.rack], l.rackLeaders[b.rack]))
 	}
-	return cmp.Or(order, cmp.Compare(a.replicates, b.replicates), cmp.Compare(a.id, b.id)) < 0
+	return cmp.Or(order, cmp.Compare(a.replicas, b.replicas), cmp.Compare(a.id, b.id)) < 0
 }
 
-// varySuccessors reorders the followers of new partitions, so that the partitions of a
-// failed broker get their next leaders in all other racks instead of in one.
+// varySuccessors reorders the followers of new partitions, so that when a broker fails, the new leaders of
+// its partitions are spread over all other racks instead of one.
 func (l *loads) varySuccessors(assignments [][]NodeID) {
-	succeeds := map[[2]int]int{} // by the racks of the leader and of the second replica
+	succeeds := map[[2]int]int{} // partition counts, keyed by the racks of the first two replicas
 	for _, replicas := range assignments {
 		if len(replicas) < 3 {
 			return

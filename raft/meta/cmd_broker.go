@@ -5,16 +5,14 @@ import (
 	"slices"
 )
 
-// RegisterBroker announces a broker's process. A process that was not known
-// gets a new broker epoch, Result.Value, and while Result.More is set the
-// command must be proposed again: every partition that the broker led gets the
-// next leader epoch, so that the new process can't reuse offsets that the old
-// one handed out unsynced. With another Directory the broker has lost its logs
-// and leaves every ISR. The broker is not live until the last repetition.
+// RegisterBroker registers a broker's process. A new process gets a new broker epoch, which is Result.Value.
+// Every partition that the broker led gets a new leader epoch, because the new process may reuse offsets that
+// the old one assigned but did not sync. A broker with a different Directory has lost its logs and leaves
+// every ISR. Propose the command again while Result.More is set; the broker is not live until then.
 type RegisterBroker struct {
 	ID                NodeID
-	Incarnation       ID // of the process
-	Directory         ID // of the data directory
+	Incarnation       ID // see Broker.Incarnation
+	Directory         ID // see Broker.Directory
 	HTTP, Kafka, Peer string
 }
 
@@ -36,7 +34,7 @@ func (c *RegisterBroker) decode(d *decoder) {
 
 func (c *RegisterBroker) apply(s *step) Result {
 	if c.ID < 1 || c.Incarnation == (ID{}) {
-		return refuse(ErrInvalidCommand, "broker %d needs an id and an incarnation", c.ID)
+		return reject(ErrInvalidCommand, "broker %d needs an id and an incarnation", c.ID)
 	}
 	b := s.brokers[c.ID]
 	if b == nil {
@@ -49,7 +47,7 @@ func (c *RegisterBroker) apply(s *step) Result {
 	}
 	if b.Incarnation != c.Incarnation {
 		lost := b.Epoch != 0 && b.Directory != c.Directory
-		b.sweep = sweep{active: true, lost: lost || b.sweep.active && b.sweep.lost, partition: -1}
+		b.sweep = sweep{active: true, logsLost: lost || b.sweep.active && b.sweep.logsLost, partition: -1}
 		b.Epoch, b.Incarnation, b.Directory = s.index, c.Incarnation, c.Directory
 		b.Draining = false
 	}
@@ -67,7 +65,7 @@ func (c *RegisterBroker) apply(s *step) Result {
 	return r
 }
 
-// sweepRegistered visits partitions from the broker's position on.
+// sweepRegistered continues a registration from the broker's cursor, and changes up to sweepLimit partitions.
 func (s *step) sweepRegistered(b *Broker) (changed int32, more bool) {
 	i, found := slices.BinarySearchFunc(s.order, b.sweep.topic, byName)
 	for ; i < len(s.order) && s.Tally(b.ID).Replicas > 0; i++ {
@@ -77,11 +75,11 @@ func (s *step) sweepRegistered(b *Broker) (changed int32, more bool) {
 			from = b.sweep.partition + 1
 		}
 		for p := from; int(p) < len(t.Partitions); p++ {
-			next, ok := s.registered(b, t.Partitions[p])
+			next, ok := s.afterRegistration(b, t.Partitions[p])
 			if !ok {
 				continue
 			}
-			s.change(t, p, next)
+			s.updatePartition(t, p, next)
 			changed++
 			if int(changed) == s.sweepLimit {
 				b.sweep.topic, b.sweep.partition = t.Name, p
@@ -92,33 +90,33 @@ func (s *step) sweepRegistered(b *Broker) (changed int32, more bool) {
 	return changed, false
 }
 
-// registered is a partition after a broker came back as a new process.
-func (s *step) registered(b *Broker, p Partition) (Partition, bool) {
+// afterRegistration returns the state of p after broker b has restarted, and whether the state changed.
+func (s *step) afterRegistration(b *Broker, p Partition) (Partition, bool) {
 	inSync := slices.Contains(p.ISR, b.ID)
 	switch {
 	case !inSync && !slices.Contains(p.Eligible, b.ID):
 		return p, false
-	case b.sweep.lost && inSync && len(p.ISR) == 1 && len(p.Eligible) == 0:
+	case b.sweep.logsLost && inSync && len(p.ISR) == 1 && len(p.Eligible) == 0:
 		p.Lost = true
-		lead(&p, 0)
-	case b.sweep.lost:
+		setLeader(&p, 0)
+	case b.sweep.logsLost:
 		s.disqualify(&p, b.ID)
 	case p.Leader == b.ID:
-		lead(&p, b.ID)
+		setLeader(&p, b.ID)
 	case p.Leader == 0 && !p.Lost:
-		promote(&p, b.ID)
+		setLeaderFromEligible(&p, b.ID)
 	default:
 		return p, false
 	}
 	return p, true
 }
 
-// FenceBroker takes a broker for dead: it leaves every ISR (never as the last
-// member), and each partition that it led gets the first live in-sync or
-// eligible replica as leader, or none. Propose again while Result.More.
+// FenceBroker marks a broker as down. The broker leaves every ISR of which it is not the last member. Each
+// partition that it led elects the first live in-sync or eligible replica, or goes offline. Propose the
+// command again while Result.More is set.
 type FenceBroker struct {
 	ID    NodeID
-	Epoch uint64 // of the broker; 0: any
+	Epoch uint64 // expected broker epoch; 0 matches any
 }
 
 func (*FenceBroker) kind() kind          { return kindFenceBroker }
@@ -136,9 +134,9 @@ func (c *FenceBroker) apply(s *step) Result {
 		s.saveBroker(b)
 		s.emit(BrokerChanged{Old: old, New: *b})
 	}
-	has := s.tallies.of(c.ID)
-	left := func() bool { return has.Leaders > 0 || has.Shared > 0 }
-	return s.sweepAll(left, func(t *Topic, p Partition) (Partition, bool) {
+	tally := s.tallies.of(c.ID)
+	remaining := func() bool { return tally.Leaders > 0 || tally.Shared > 0 }
+	return s.sweepAll(remaining, func(t *Topic, p Partition) (Partition, bool) {
 		if !slices.Contains(p.ISR, c.ID) || len(p.ISR) == 1 && p.Leader != c.ID {
 			return p, false
 		}
@@ -152,11 +150,11 @@ func (c *FenceBroker) apply(s *step) Result {
 	})
 }
 
-// UnfenceBroker takes a broker for alive again, and elects it where no other
-// complete replica is live. Propose again while Result.More.
+// UnfenceBroker marks a broker as live again, and elects it in the offline partitions for which it has all
+// committed records. Propose the command again while Result.More is set.
 type UnfenceBroker struct {
 	ID    NodeID
-	Epoch uint64 // of the broker; 0: any
+	Epoch uint64 // expected broker epoch; 0 matches any
 }
 
 func (*UnfenceBroker) kind() kind          { return kindUnfenceBroker }
@@ -169,7 +167,7 @@ func (c *UnfenceBroker) apply(s *step) Result {
 		return r
 	}
 	if b.sweep.active {
-		return refuse(ErrConflict, "broker %d is still registering", c.ID)
+		return reject(ErrConflict, "broker %d is still registering", c.ID)
 	}
 	if b.Fenced {
 		old := *b
@@ -177,9 +175,9 @@ func (c *UnfenceBroker) apply(s *step) Result {
 		s.saveBroker(b)
 		s.emit(BrokerChanged{Old: old, New: *b})
 	}
-	has := s.tallies.of(c.ID)
-	left := func() bool { return has.Orphans > 0 }
-	return s.sweepAll(left, func(_ *Topic, p Partition) (Partition, bool) {
+	tally := s.tallies.of(c.ID)
+	remaining := func() bool { return tally.Orphans > 0 }
+	return s.sweepAll(remaining, func(_ *Topic, p Partition) (Partition, bool) {
 		if p.Leader != 0 || !p.Complete(c.ID) {
 			return p, false
 		}
@@ -188,8 +186,8 @@ func (c *UnfenceBroker) apply(s *step) Result {
 	})
 }
 
-// DrainBroker moves leadership away from a broker, where another in-sync
-// replica can take it, or ends the draining. Propose again while Result.More.
+// DrainBroker starts or stops draining a broker. Draining moves the leadership of its partitions to other
+// in-sync replicas where possible. Propose the command again while Result.More is set.
 type DrainBroker struct {
 	ID       NodeID
 	Draining bool
@@ -213,22 +211,22 @@ func (c *DrainBroker) apply(s *step) Result {
 	if !c.Draining {
 		return Result{}
 	}
-	has := s.tallies.of(c.ID)
-	left := func() bool { return has.Leaders > 0 }
-	return s.sweepAll(left, func(_ *Topic, p Partition) (Partition, bool) {
+	tally := s.tallies.of(c.ID)
+	remaining := func() bool { return tally.Leaders > 0 }
+	return s.sweepAll(remaining, func(_ *Topic, p Partition) (Partition, bool) {
 		if p.Leader != c.ID {
 			return p, false
 		}
-		to := s.electable(&p)
+		to := s.chooseLeader(&p)
 		if to == c.ID || to == 0 {
 			return p, false
 		}
-		lead(&p, to)
+		setLeader(&p, to)
 		return p, true
 	})
 }
 
-// RemoveBroker forgets a fenced broker that has no replicas.
+// RemoveBroker unregisters a fenced broker that has no replicas.
 type RemoveBroker struct{ ID NodeID }
 
 func (*RemoveBroker) kind() kind          { return kindRemoveBroker }
@@ -241,7 +239,7 @@ func (c *RemoveBroker) apply(s *step) Result {
 		return r
 	}
 	if !b.Fenced {
-		return refuse(ErrConflict, "broker %d is live; stop it first", c.ID)
+		return reject(ErrConflict, "broker %d is live; stop it first", c.ID)
 	}
 	for _, t := range s.order {
 		if s.Tally(c.ID).Replicas == 0 {
@@ -249,7 +247,7 @@ func (c *RemoveBroker) apply(s *step) Result {
 		}
 		for i := range t.Partitions {
 			if p := &t.Partitions[i]; slices.Contains(p.Replicas, c.ID) || slices.Contains(p.Target, c.ID) {
-				return refuse(ErrConflict, "broker %d has a replica of %s/%d; reassign it first", c.ID, t.Name, i)
+				return reject(ErrConflict, "broker %d has a replica of %s/%d; reassign it first", c.ID, t.Name, i)
 			}
 		}
 	}
@@ -259,25 +257,24 @@ func (c *RemoveBroker) apply(s *step) Result {
 	return Result{}
 }
 
-// broker finds a broker by id and, unless 0, epoch; nil and a refusal if not.
+// broker returns the broker with the given id and epoch (0 matches any), or nil and a rejection.
 func (s *step) broker(id NodeID, epoch uint64) (*Broker, Result) {
 	b := s.brokers[id]
 	if b == nil {
-		return nil, refuse(ErrUnknownBroker, "broker %d", id)
+		return nil, reject(ErrUnknownBroker, "broker %d", id)
 	}
 	if epoch != 0 && epoch != b.Epoch {
-		return nil, refuse(ErrStaleBrokerEpoch, "broker %d is at epoch %d, not %d", id, b.Epoch, epoch)
+		return nil, reject(ErrStaleBrokerEpoch, "broker %d is at epoch %d, not %d", id, b.Epoch, epoch)
 	}
 	return b, Result{Value: int64(min(b.Epoch, math.MaxInt64))}
 }
 
-// sweepAll offers every partition to next, in order, and changes up to
-// SweepLimit of those for which it has another state. It ends before the last
-// partition when nothing is left that next could want.
-func (s *step) sweepAll(left func() bool, next func(*Topic, Partition) (Partition, bool)) Result {
+// sweepAll calls next for every partition in order, and stores the new state if next returns true, for up to
+// SweepLimit partitions. It stops early once remaining reports that no partition is left to change.
+func (s *step) sweepAll(remaining func() bool, next func(*Topic, Partition) (Partition, bool)) Result {
 	var r Result
 	for _, t := range s.order {
-		if !left() {
+		if !remaining() {
 			return r
 		}
 		for p := range t.Partitions {
@@ -289,7 +286,7 @@ func (s *step) sweepAll(left func() bool, next func(*Topic, Partition) (Partitio
 				r.More = true
 				return r
 			}
-			s.change(t, int32(p), to)
+			s.updatePartition(t, int32(p), to)
 			r.Changed++
 		}
 	}

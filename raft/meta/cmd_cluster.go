@@ -2,20 +2,20 @@ package meta
 
 import "bytes"
 
-// MaxEntry bounds an entry's value in bytes.
+// MaxEntry limits an entry's value, in bytes.
 const MaxEntry = 64 << 10
 
-// MaxConditions bounds the entries that a SetEntry names in While.
+// MaxConditions limits the length of SetEntry.While and SetEntries.While.
 const MaxConditions = 16
 
-// EntryAt is a version that an entry is expected to be at; 0: there is none.
+// EntryAt is the condition that an entry has a certain version. Version 0 means that it must not exist.
 type EntryAt struct {
 	Space, Key string
 	Version    uint64
 }
 
-// SetClusterInfo gives the cluster its identity, once. Repeating the same is
-// harmless; another one is refused.
+// SetClusterInfo sets the cluster's id and secret once. Repeating it with the same values succeeds, and
+// different values are rejected.
 type SetClusterInfo struct {
 	ID     string
 	Secret []byte
@@ -27,11 +27,11 @@ func (c *SetClusterInfo) decode(d *decoder) { c.ID, c.Secret = d.str(), d.bytes(
 
 func (c *SetClusterInfo) apply(s *step) Result {
 	if c.ID == "" || len(c.ID) > 64 || len(c.Secret) > 256 {
-		return refuse(ErrInvalidCommand, "a cluster needs an id of 1 to 64 bytes")
+		return reject(ErrInvalidCommand, "a cluster needs an id of 1 to 64 bytes")
 	}
 	if s.info.ID != "" {
 		if s.info.ID != c.ID || !bytes.Equal(s.info.Secret, c.Secret) {
-			return refuse(ErrConflict, "the cluster is %q", s.info.ID)
+			return reject(ErrConflict, "the cluster is %q", s.info.ID)
 		}
 		return Result{}
 	}
@@ -41,18 +41,16 @@ func (c *SetClusterInfo) apply(s *step) Result {
 	return Result{}
 }
 
-// SetEntry stores a named value: a user, an ACL, a quota. Result.Value is its
-// new version.
+// SetEntry sets or deletes an Entry, such as a user, ACL or quota. Result.Value is the new version.
 type SetEntry struct {
 	Space, Key string
 	Value      []byte
 	Delete     bool
-	// IfVersion, when Check is set, must be the present version; 0: absent.
+	// If Check is set, the entry's current version must equal IfVersion, which is 0 for a missing entry.
 	Check     bool
 	IfVersion uint64
-	// While are entries, mostly others, by which the proposer has judged that this may
-	// be done. If one of them is at another version, it was judged by what holds no
-	// more: ErrOvertaken.
+	// While lists the entries that the proposer read to validate or authorize this change. If any of them has
+	// a different version now, the command is rejected with ErrOvertaken.
 	While []EntryAt
 }
 
@@ -80,14 +78,14 @@ func (c *SetEntry) decode(d *decoder) {
 
 func (c *SetEntry) apply(s *step) Result {
 	if !validEntryName(c.Space, c.Key) || len(c.Value) > MaxEntry {
-		return refuse(ErrInvalidCommand, "an entry needs a space and a key, and at most %d bytes", MaxEntry)
+		return reject(ErrInvalidCommand, "an entry needs a space and a key, and at most %d bytes", MaxEntry)
 	}
 	if rejection, ok := s.checkConditions(c.While); !ok {
 		return rejection
 	}
 	old, ok := s.entries[c.Space][c.Key]
 	if c.Check && old.Version != c.IfVersion {
-		return refuse(ErrConflict, "%s/%s is at version %d", c.Space, c.Key, old.Version)
+		return reject(ErrConflict, "%s/%s is at version %d", c.Space, c.Key, old.Version)
 	}
 	if c.Delete {
 		if !ok {

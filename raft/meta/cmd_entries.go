@@ -10,7 +10,7 @@ const MaxEntryChanges = 12_000
 type SetEntries struct {
 	Space   string
 	Changes []EntryChange
-	// While are the entries that the proposer relied on: ErrOvertaken if one has another version.
+	// While lists the entries that the proposer relied on; see SetEntry.While.
 	While []EntryAt
 }
 
@@ -48,7 +48,7 @@ func (c *SetEntries) decode(d *decoder) {
 func (c *SetEntries) apply(s *step) Result {
 	for _, change := range c.Changes {
 		if !validEntryName(c.Space, change.Key) {
-			return refuse(ErrInvalidCommand, "an entry needs a space and a key")
+			return reject(ErrInvalidCommand, "an entry needs a space and a key")
 		}
 	}
 	if rejection, ok := s.checkConditions(c.While); !ok {
@@ -74,8 +74,8 @@ func validEntryName(space, key string) bool {
 
 func (s *step) checkConditions(while []EntryAt) (rejection Result, ok bool) {
 	for _, w := range while {
-		if now := s.entries[w.Space][w.Key].Version; now != w.Version {
-			return refuse(ErrOvertaken, "%s/%s is at version %d, not %d", w.Space, w.Key, now, w.Version), false
+		if version := s.entries[w.Space][w.Key].Version; version != w.Version {
+			return reject(ErrOvertaken, "%s/%s is at version %d, not %d", w.Space, w.Key, version, w.Version), false
 		}
 	}
 	return Result{}, true

@@ -5,12 +5,11 @@ import (
 	"slices"
 )
 
-// AlterPartition is the leader's proposal of another ISR: a compare-and-set on
-// the leader, its broker epoch, the leader epoch and the partition epoch. Each
-// new member must be live, and at the broker epoch that the leader saw in its
-// fetches: one that restarted since may have lost its log (KIP-903). It
-// completes a reassignment whose target is in sync. Result.Value is the new
-// partition epoch.
+// AlterPartition is the leader's proposal of a new ISR. It is a compare-and-set on the leader, its
+// broker epoch, the leader epoch and the partition epoch. Each new member must be live and still have
+// the broker epoch that the leader saw in its fetches, because a restarted broker may have lost its
+// log (KIP-903). The command completes a reassignment once all target replicas are in sync.
+// Result.Value is the new partition epoch.
 type AlterPartition struct {
 	TopicID        ID
 	Partition      int32
@@ -19,13 +18,12 @@ type AlterPartition struct {
 	LeaderEpoch    int32
 	PartitionEpoch int32
 	ISR            []NodeID
-	// ISREpochs, when not empty, are the broker epochs of ISR; 0 is not
-	// checked.
+	// ISREpochs, if not empty, holds the broker epoch of each ISR member. An epoch of 0 is not checked.
 	ISREpochs []uint64
-	// MinISR is the leader's min.insync.replicas: an ISR of that size has no
-	// eligible replicas. 0: not known.
+	// MinISR is the leader's min.insync.replicas, or 0 if unknown. An ISR of at least that size
+	// clears the eligible replicas.
 	MinISR int32
-	// Trim, if not zero, is added to the partition's.
+	// Trim, if not zero, is added to Partition.Trims.
 	Trim Trim
 }
 
@@ -76,10 +74,10 @@ func (c *AlterPartition) apply(s *step) Result {
 		p.Replicas, p.Target = p.Target, nil
 		p.ISR = p.Replicas
 		if !slices.Contains(p.Replicas, p.Leader) {
-			lead(&p, s.electable(&p))
+			setLeader(&p, s.chooseLeader(&p))
 		}
 	}
-	s.change(t, c.Partition, p)
+	s.updatePartition(t, c.Partition, p)
 	return Result{Value: int64(t.Partitions[c.Partition].PartitionEpoch)}
 }
 
@@ -89,29 +87,28 @@ func (c *AlterPartition) check(s *step, p *Partition) Result {
 	}
 	switch {
 	case p.Leader != c.Leader || p.LeaderEpoch != c.LeaderEpoch:
-		return refuse(ErrStaleLeaderEpoch, "leader is %d at epoch %d", p.Leader, p.LeaderEpoch)
+		return reject(ErrStaleLeaderEpoch, "leader is %d at epoch %d", p.Leader, p.LeaderEpoch)
 	case p.PartitionEpoch != c.PartitionEpoch:
-		return refuse(ErrStalePartitionEpoch, "epoch is %d", p.PartitionEpoch)
+		return reject(ErrStalePartitionEpoch, "epoch is %d", p.PartitionEpoch)
 	case !slices.Contains(c.ISR, c.Leader) || !subset(c.ISR, p.Replicas) || !distinct(c.ISR):
-		return refuse(ErrInvalidCommand, "ISR %v of leader %d and replicas %v", c.ISR, c.Leader, p.Replicas)
+		return reject(ErrInvalidCommand, "ISR %v of leader %d and replicas %v", c.ISR, c.Leader, p.Replicas)
 	case len(c.ISREpochs) > 0 && len(c.ISREpochs) != len(c.ISR):
-		return refuse(ErrInvalidCommand, "%d epochs for %d in-sync replicas", len(c.ISREpochs), len(c.ISR))
+		return reject(ErrInvalidCommand, "%d epochs for %d in-sync replicas", len(c.ISREpochs), len(c.ISR))
 	}
 	for i, id := range c.ISR {
 		known := len(c.ISREpochs) > 0 && c.ISREpochs[i] != 0
 		switch b := s.brokers[id]; {
 		case b == nil || known && b.Epoch != c.ISREpochs[i]:
-			return refuse(ErrIneligibleReplica, "broker %d registered anew", id)
+			return reject(ErrIneligibleReplica, "broker %d registered anew", id)
 		case !b.Live() && !slices.Contains(p.ISR, id):
-			return refuse(ErrIneligibleReplica, "broker %d is fenced", id)
+			return reject(ErrIneligibleReplica, "broker %d is fenced", id)
 		}
 	}
 	return Result{}
 }
 
-// LeaveISR is a replica's own admission that its log is corrupt: it leaves the
-// ISR. If it was the last complete replica the partition is Lost and offline. The
-// partition's incarnation grows.
+// LeaveISR removes a replica from the ISR after it has found its own log corrupt, and increments
+// Partition.Incarnation. If no other replica has all committed records, the partition is Lost and offline.
 type LeaveISR struct {
 	TopicID     ID
 	Partition   int32
@@ -142,27 +139,27 @@ func (c *LeaveISR) apply(s *step) Result {
 	}
 	p := t.Partitions[c.Partition]
 	if !slices.Contains(p.Replicas, c.Broker) {
-		return refuse(ErrIneligibleReplica, "broker %d has no replica", c.Broker)
+		return reject(ErrIneligibleReplica, "broker %d has no replica", c.Broker)
 	}
 	p.Incarnation++
 	s.disqualify(&p, c.Broker)
-	s.change(t, c.Partition, p)
+	s.updatePartition(t, c.Partition, p)
 	return Result{Value: int64(t.Partitions[c.Partition].PartitionEpoch)}
 }
 
-// partition finds a partition's topic; nil and a refusal if there is none.
+// partition returns the topic of an existing partition, or nil and a rejection.
 func (s *step) partition(id ID, p int32) (*Topic, Result) {
 	t := s.topics[id]
 	if t == nil {
-		return nil, refuse(ErrUnknownTopic, "id %x", id)
+		return nil, reject(ErrUnknownTopic, "id %x", id)
 	}
 	if p < 0 || int(p) >= len(t.Partitions) {
-		return nil, refuse(ErrUnknownPartition, "%s/%d of %d", t.Name, p, len(t.Partitions))
+		return nil, reject(ErrUnknownPartition, "%s/%d of %d", t.Name, p, len(t.Partitions))
 	}
 	return t, Result{}
 }
 
-// inOrder is the members of ids in the order of replicas.
+// inOrder returns the members of ids in the order in which they appear in replicas.
 func inOrder(replicas, ids []NodeID) []NodeID {
 	out := make([]NodeID, 0, len(ids))
 	for _, id := range replicas {

@@ -6,18 +6,17 @@ import (
 	"strings"
 )
 
-// MaxProducerBlock bounds the producer ids of one allocation.
+// MaxProducerBlock limits the number of producer ids in one allocation.
 const MaxProducerBlock = 100_000
 
-// MaxProducerName bounds a producer's name in bytes.
+// MaxProducerName limits a producer name, in bytes.
 const MaxProducerName = 256
 
-// expiredPerCommand bounds how many expired names one command forgets: at
-// least as many as it adds, so that the table can't grow without bound.
+// expiredPerCommand limits the expired names that one command deletes. A command adds at most one name, so
+// expired names cannot accumulate.
 const expiredPerCommand = 8
 
-// AllocateProducerIDs gives the proposer Count ids that nobody had before;
-// Result.Value is the first.
+// AllocateProducerIDs reserves Count consecutive, unused producer ids. Result.Value is the first.
 type AllocateProducerIDs struct{ Count int32 }
 
 func (*AllocateProducerIDs) kind() kind          { return kindAllocateProducerIDs }
@@ -26,7 +25,7 @@ func (c *AllocateProducerIDs) decode(d *decoder) { c.Count = d.i32() }
 
 func (c *AllocateProducerIDs) apply(s *step) Result {
 	if c.Count < 1 || c.Count > MaxProducerBlock {
-		return refuse(ErrInvalidCommand, "%d producer ids; 1 to %d are possible", c.Count, MaxProducerBlock)
+		return reject(ErrInvalidCommand, "%d producer ids; 1 to %d are possible", c.Count, MaxProducerBlock)
 	}
 	first := s.nextProducer
 	s.nextProducer += int64(c.Count)
@@ -34,8 +33,8 @@ func (c *AllocateProducerIDs) apply(s *step) Result {
 	return Result{Value: first}
 }
 
-// MapProducer finds or makes the producer id of a name, Result.Value, and
-// keeps it for TTLMs from the proposer's now.
+// MapProducer looks up or allocates the producer id of a name, and returns it in Result.Value. The mapping is
+// kept for at least TTLMs after the request's time.
 type MapProducer struct {
 	Name  string
 	TTLMs int64
@@ -47,7 +46,7 @@ func (c *MapProducer) decode(d *decoder) { c.Name, c.TTLMs = d.str(), d.Varint()
 
 func (c *MapProducer) apply(s *step) Result {
 	if c.Name == "" || len(c.Name) > MaxProducerName || c.TTLMs < 1 {
-		return refuse(ErrInvalidCommand, "a producer needs a name of 1 to %d bytes and a time to live", MaxProducerName)
+		return reject(ErrInvalidCommand, "a producer needs a name of 1 to %d bytes and a time to live", MaxProducerName)
 	}
 	s.expireProducers()
 	p, ok := s.producers[c.Name]
@@ -67,7 +66,7 @@ func (s *step) expireProducers() {
 	for n := 0; n < expiredPerCommand && len(s.expiry) > 0 && s.expiry[0].ExpiresMs <= s.now; {
 		p := heap.Pop(&s.expiry).(Producer)
 		if s.producers[p.Name] != p {
-			continue // refreshed since: its later turn is in the heap
+			continue // stale heap item: the mapping was renewed and has a later item
 		}
 		delete(s.producers, p.Name)
 		s.del(producerKey(p.Name))
@@ -87,10 +86,10 @@ func (h expiryHeap) Less(i, j int) bool {
 	return cmp.Or(cmp.Compare(h[i].ExpiresMs, h[j].ExpiresMs), strings.Compare(h[i].Name, h[j].Name)) < 0
 }
 
-// Push is heap.Interface's.
+// Push implements heap.Interface.
 func (h *expiryHeap) Push(x any) { *h = append(*h, x.(Producer)) }
 
-// Pop is heap.Interface's.
+// Pop implements heap.Interface.
 func (h *expiryHeap) Pop() any {
 	last := len(*h) - 1
 	p := (*h)[last]

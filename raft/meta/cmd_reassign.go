@@ -2,16 +2,14 @@ package meta
 
 import "slices"
 
-// ReassignPartition leads a partition to another assignment: the new replicas
-// are added at once, the old ones leave when all of the target are in sync. An
-// empty Target cancels: what was assigned before stays, and what was added
-// leaves, unless it is in sync and a former replica is not.
+// ReassignPartition moves a partition to the replicas in Target. New replicas are added immediately, and old
+// ones are removed once all of Target is in sync. An empty Target cancels the reassignment and restores the
+// previous replicas. If one of those is out of sync, added replicas that are in sync stay as well.
 type ReassignPartition struct {
 	TopicID   ID
 	Partition int32
 	Target    []NodeID
-	// Throttle: see Partition. Repeating the command with another one changes
-	// it.
+	// Throttle sets Partition.Throttle. Repeat the command with a different value to change it.
 	Throttle int64
 }
 
@@ -43,13 +41,13 @@ func (c *ReassignPartition) apply(s *step) Result {
 		return r
 	}
 	if next := c.next(s, p); s.version < EligibleVersion || !sameReassignment(&p, &next) {
-		s.change(t, c.Partition, next)
+		s.updatePartition(t, c.Partition, next)
 	}
 	return Result{Value: int64(t.Partitions[c.Partition].PartitionEpoch)}
 }
 
-// sameReassignment reports a repeated request. It keeps the partition epoch, or a client
-// that polls by repeating it would void each ISR change that could complete the move.
+// sameReassignment reports whether next only repeats the reassignment in progress. A repeat must keep the
+// partition epoch, or a client that polls this way would invalidate each ISR change that completes the move.
 func sameReassignment(p, next *Partition) bool {
 	return len(p.Target) > 0 && slices.Equal(p.Target, next.Target) && slices.Equal(p.Replicas, next.Replicas) && p.Throttle == next.Throttle
 }
@@ -57,43 +55,42 @@ func sameReassignment(p, next *Partition) bool {
 func (c *ReassignPartition) check(s *step, t *Topic, p *Partition) Result {
 	switch {
 	case len(c.Target) == 0 && len(p.Target) == 0:
-		return refuse(ErrConflict, "%s/%d is not being reassigned", t.Name, c.Partition)
+		return reject(ErrConflict, "%s/%d is not being reassigned", t.Name, c.Partition)
 	case len(c.Target) == 0:
 		return Result{}
 	case c.Throttle < 0:
-		return refuse(ErrInvalidCommand, "throttle of %d bytes per second", c.Throttle)
+		return reject(ErrInvalidCommand, "throttle of %d bytes per second", c.Throttle)
 	}
 	return s.checkReplicas(c.Target)
 }
 
-// next is the partition's state after the command.
+// next returns the partition's state after the command.
 func (c *ReassignPartition) next(s *step, p Partition) Partition {
-	// A new target replaces the one under way, as if that had been cancelled.
+	// A new target replaces the one in progress, as if that had been canceled first.
 	base := p.Replicas
 	if len(p.Target) > 0 {
-		base = settled(&p)
+		base = replicasAfterCancel(&p)
 	} else if s.version >= 3 {
 		p.Former = p.Replicas
 	}
 	p.Replicas = union(c.Target, base)
 	p.Target, p.Throttle = c.Target, c.Throttle
 	p.ISR = inOrder(p.Replicas, p.ISR)
-	arrived := len(p.Target) > 0 && subset(p.Target, p.ISR)
-	if arrived {
+	completed := len(p.Target) > 0 && subset(p.Target, p.ISR)
+	if completed {
 		p.Replicas, p.Target = p.Target, nil
 		p.ISR = inOrder(p.Replicas, p.ISR)
 	}
-	if !slices.Contains(p.Replicas, p.Leader) && (arrived || p.Leader != 0) {
-		lead(&p, s.electable(&p))
+	if !slices.Contains(p.Replicas, p.Leader) && (completed || p.Leader != 0) {
+		setLeader(&p, s.chooseLeader(&p))
 	}
 	return p
 }
 
-// settled is the replicas of a partition without the target's additions:
-// what was assigned before, live or not, in that order. As long as one of those
-// is not in sync, additions that are stay, too. Where the former assignment is
-// not known, additions are told by not being in sync.
-func settled(p *Partition) []NodeID {
+// replicasAfterCancel returns the replicas that remain when a reassignment is canceled: the former
+// assignment, in its order, whether live or not. If a former replica is out of sync, added replicas that are
+// in sync also remain. If Former is unknown, the target replicas that are out of sync count as added.
+func replicasAfterCancel(p *Partition) []NodeID {
 	if len(p.Former) > 0 {
 		if subset(p.Former, p.ISR) {
 			return p.Former
@@ -119,16 +116,15 @@ func union(first, second []NodeID) []NodeID {
 	return out
 }
 
-// ElectLeaders gives leadership back to preferred replicas, the first of each
-// assignment, where they are live and in sync. With a zero TopicID it visits
-// every topic: propose again while Result.More. With Unclean it makes the
-// broker Leader lead one partition whatever its log lacks: an operator's
-// acceptance of loss.
+// ElectLeaders moves leadership to the preferred replica (the first of the assignment) where it is live and
+// in sync. A zero TopicID selects all topics. Propose the command again while Result.More is set. With
+// Unclean, it makes Leader the leader of one offline partition even if that broker lacks committed records,
+// which is how an operator accepts data loss.
 type ElectLeaders struct {
 	TopicID   ID
-	Partition int32 // -1: all of the topic
+	Partition int32 // -1 selects all partitions of the topic
 	Unclean   bool
-	Leader    NodeID // for Unclean
+	Leader    NodeID // used only with Unclean
 }
 
 func (*ElectLeaders) kind() kind { return kindElectLeaders }
@@ -149,26 +145,26 @@ func (c *ElectLeaders) apply(s *step) Result {
 	case c.Unclean:
 		return c.unclean(s)
 	case c.TopicID == (ID{}):
-		return s.sweepAll(func() bool { return true }, func(_ *Topic, p Partition) (Partition, bool) { return s.preferred(p) })
+		return s.sweepAll(func() bool { return true }, func(_ *Topic, p Partition) (Partition, bool) { return s.electPreferred(p) })
 	case c.Partition >= 0:
 		t, r := s.partition(c.TopicID, c.Partition)
 		if t == nil {
 			return r
 		}
-		p, ok := s.preferred(t.Partitions[c.Partition])
+		p, ok := s.electPreferred(t.Partitions[c.Partition])
 		if !ok {
-			return refuse(ErrNoElection, "%s/%d", t.Name, c.Partition)
+			return reject(ErrNoElection, "%s/%d", t.Name, c.Partition)
 		}
-		s.change(t, c.Partition, p)
+		s.updatePartition(t, c.Partition, p)
 		return Result{Changed: 1}
 	}
 	t := s.topics[c.TopicID]
 	if t == nil {
-		return refuse(ErrUnknownTopic, "id %x", c.TopicID)
+		return reject(ErrUnknownTopic, "id %x", c.TopicID)
 	}
 	var r Result
 	for i := range t.Partitions {
-		p, ok := s.preferred(t.Partitions[i])
+		p, ok := s.electPreferred(t.Partitions[i])
 		if !ok {
 			continue
 		}
@@ -176,17 +172,17 @@ func (c *ElectLeaders) apply(s *step) Result {
 			r.More = true
 			return r
 		}
-		s.change(t, int32(i), p)
+		s.updatePartition(t, int32(i), p)
 		r.Changed++
 	}
 	return r
 }
 
-func (s *step) preferred(p Partition) (Partition, bool) {
-	if p.Lost || p.Leader == p.Replicas[0] || s.electable(&p) != p.Replicas[0] {
+func (s *step) electPreferred(p Partition) (Partition, bool) {
+	if p.Lost || p.Leader == p.Replicas[0] || s.chooseLeader(&p) != p.Replicas[0] {
 		return p, false
 	}
-	lead(&p, p.Replicas[0])
+	setLeader(&p, p.Replicas[0])
 	return p, true
 }
 
@@ -198,20 +194,19 @@ func (c *ElectLeaders) unclean(s *step) Result {
 	p := t.Partitions[c.Partition]
 	switch {
 	case p.Leader != 0:
-		return refuse(ErrNoElection, "%s/%d has leader %d", t.Name, c.Partition, p.Leader)
+		return reject(ErrNoElection, "%s/%d has leader %d", t.Name, c.Partition, p.Leader)
 	case !slices.Contains(p.Replicas, c.Leader) || !s.live(c.Leader):
-		return refuse(ErrIneligibleReplica, "broker %d is no live replica of %s/%d", c.Leader, t.Name, c.Partition)
+		return reject(ErrIneligibleReplica, "broker %d is no live replica of %s/%d", c.Leader, t.Name, c.Partition)
 	}
 	p.ISR, p.Eligible, p.Lost = []NodeID{c.Leader}, nil, false
-	lead(&p, c.Leader)
-	s.change(t, c.Partition, p)
+	setLeader(&p, c.Leader)
+	s.updatePartition(t, c.Partition, p)
 	return Result{Changed: 1}
 }
 
-// RaiseTopic adds replicas to the partitions of a topic whose replication
-// factor was not chosen; see Raise. Each assignment begins with the present
-// replicas. It is the partition's Target until all of it is in sync, and may
-// be raised again before.
+// RaiseTopic adds replicas to a topic without an explicit replication factor; see Raise. Each assignment must
+// begin with the partition's current replicas. It becomes the partition's Target until all its replicas are
+// in sync, and may be raised again in the meantime.
 type RaiseTopic struct {
 	ID          ID
 	Assignments [][]NodeID
@@ -225,11 +220,11 @@ func (c *RaiseTopic) apply(s *step) Result {
 	t := s.topics[c.ID]
 	switch {
 	case t == nil:
-		return refuse(ErrUnknownTopic, "id %x", c.ID)
+		return reject(ErrUnknownTopic, "id %x", c.ID)
 	case t.RFExplicit:
-		return refuse(ErrConflict, "the replication factor of %q was chosen", t.Name)
+		return reject(ErrConflict, "the replication factor of %q was chosen", t.Name)
 	case len(c.Assignments) != len(t.Partitions):
-		return refuse(ErrConflict, "%q has %d partitions, not %d", t.Name, len(t.Partitions), len(c.Assignments))
+		return reject(ErrConflict, "%q has %d partitions, not %d", t.Name, len(t.Partitions), len(c.Assignments))
 	}
 	for i, to := range c.Assignments {
 		if r := s.checkReplicas(to); r.Code != 0 {
@@ -238,7 +233,7 @@ func (c *RaiseTopic) apply(s *step) Result {
 		p := &t.Partitions[i]
 		raised := s.version >= 3 && slices.Equal(p.Target, p.Replicas)
 		if len(p.Target) > 0 && !raised || len(to) < len(p.Replicas) || !slices.Equal(to[:len(p.Replicas)], p.Replicas) {
-			return refuse(ErrConflict, "%s/%d has replicas %v", t.Name, i, p.Replicas)
+			return reject(ErrConflict, "%s/%d has replicas %v", t.Name, i, p.Replicas)
 		}
 	}
 	var r Result
@@ -254,7 +249,7 @@ func (c *RaiseTopic) apply(s *step) Result {
 			p.Target = to
 		}
 		p.Replicas = to
-		s.change(t, int32(i), p)
+		s.updatePartition(t, int32(i), p)
 		r.Changed++
 	}
 	return r

@@ -2,11 +2,10 @@ package meta
 
 import "math"
 
-// RestoreTopic makes a topic as another cluster had it: with its id, and with
-// partitions that nobody leads. The first live replica of each is its only
-// in-sync one and is to be given the records; until ElectLeaders, unclean,
-// makes it the leader, nobody is elected. Partition p begins in leader epoch
-// Epochs[p], which is to be above that of every batch that it will be given.
+// RestoreTopic re-creates a topic of another cluster, with the same id. Its partitions have no leader, and
+// their ISR is only the first live replica, into which the caller restores the records. They stay offline
+// until an unclean ElectLeaders. Partition p starts at leader epoch Epochs[p], which must be higher than the
+// epoch of every restored batch.
 type RestoreTopic struct {
 	Topic     CreateTopic
 	Epochs    []int32 // one per partition
@@ -34,16 +33,16 @@ func (c *RestoreTopic) decode(d *decoder) {
 	c.CreatedMs, c.Born = d.Varint(), d.i32()
 }
 
-// maxRestoredEpoch leaves room for elections.
+// maxRestoredEpoch limits a restored leader epoch, so that later elections cannot overflow it.
 const maxRestoredEpoch = math.MaxInt32 / 2
 
 func (c *RestoreTopic) apply(s *step) Result {
 	if len(c.Epochs) != len(c.Topic.Assignments) {
-		return refuse(ErrInvalidCommand, "%d epochs for %d partitions", len(c.Epochs), len(c.Topic.Assignments))
+		return reject(ErrInvalidCommand, "%d epochs for %d partitions", len(c.Epochs), len(c.Topic.Assignments))
 	}
 	for p, v := range c.Epochs {
 		if v < 0 || v > maxRestoredEpoch {
-			return refuse(ErrInvalidCommand, "epoch %d of partition %d", v, p)
+			return reject(ErrInvalidCommand, "epoch %d of partition %d", v, p)
 		}
 	}
 	if r := c.Topic.apply(s); r.Code != 0 {
@@ -60,14 +59,13 @@ func (c *RestoreTopic) apply(s *step) Result {
 		s.tally(p, -1)
 		p.ISR, p.Eligible, p.Leader, p.LeaderEpoch, p.Lost = p.ISR[:1:1], nil, 0, epoch, true
 		s.tally(p, 1)
-		s.savePart(t, int32(i))
+		s.savePartition(t, int32(i))
 	}
 	return Result{}
 }
 
-// RestoreProducers takes producers over from another cluster: no producer id
-// below Next is given out from now on, and names have the ids and expiry that
-// they had. A name that is known already keeps its id.
+// RestoreProducers imports the producers of another cluster. Producer ids below Next are never issued
+// afterward. Names keep their ids and expiry times, but a name that already exists here is not changed.
 type RestoreProducers struct {
 	Next  int64
 	Names []Producer
@@ -92,16 +90,16 @@ func (c *RestoreProducers) decode(d *decoder) {
 	}
 }
 
-// maxProducerID is far above what any cluster hands out.
+// maxProducerID limits a restored producer id. It is far above the ids that any cluster issues.
 const maxProducerID = math.MaxInt64 / 2
 
 func (c *RestoreProducers) apply(s *step) Result {
 	if c.Next < 0 || c.Next > maxProducerID {
-		return refuse(ErrInvalidCommand, "next producer id %d", c.Next)
+		return reject(ErrInvalidCommand, "next producer id %d", c.Next)
 	}
 	for _, p := range c.Names {
 		if p.Name == "" || len(p.Name) > MaxProducerName || p.ID < 0 || p.ID >= c.Next {
-			return refuse(ErrInvalidCommand, "producer %q with id %d, below %d", p.Name, p.ID, c.Next)
+			return reject(ErrInvalidCommand, "producer %q with id %d, below %d", p.Name, p.ID, c.Next)
 		}
 	}
 	s.nextProducer = max(s.nextProducer, c.Next)

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// CreateTopic makes a topic with one assignment per partition (see Assign).
-// Replicas that are live are in sync from the start; the first of them leads.
+// CreateTopic creates a topic with one assignment per partition (see Assign). The live replicas form the
+// initial ISR, and the first of them is the leader.
 type CreateTopic struct {
 	ID          ID
 	Name        string
@@ -34,15 +34,15 @@ func (c *CreateTopic) decode(d *decoder) {
 
 func (c *CreateTopic) apply(s *step) Result {
 	if len(c.Name) == 0 || len(c.Name) > MaxTopicName || c.ID == (ID{}) {
-		return refuse(ErrInvalidCommand, "a topic needs an id and a name of 1 to %d bytes", MaxTopicName)
+		return reject(ErrInvalidCommand, "a topic needs an id and a name of 1 to %d bytes", MaxTopicName)
 	}
 	if _, ok := s.names[c.Name]; ok {
-		return refuse(ErrTopicExists, "%q", c.Name)
+		return reject(ErrTopicExists, "%q", c.Name)
 	}
 	if _, ok := s.topics[c.ID]; ok {
-		return refuse(ErrTopicExists, "id %x", c.ID)
+		return reject(ErrTopicExists, "id %x", c.ID)
 	}
-	parts, r := s.place(c.Assignments, c.Configs)
+	parts, r := s.newPartitions(c.Assignments, c.Configs)
 	if r.Code != 0 {
 		return r
 	}
@@ -54,27 +54,27 @@ func (c *CreateTopic) apply(s *step) Result {
 	s.addTopic(t)
 	s.saveTopic(t)
 	for p := range parts {
-		s.savePart(t, int32(p))
+		s.savePartition(t, int32(p))
 	}
 	s.emit(TopicCreated{ID: t.ID, Name: t.Name, Partitions: int32(len(parts))})
 	return Result{}
 }
 
-// maxPlaced bounds the replicas that one command places: its changes must fit
-// into one transaction of the store.
-const maxPlaced = 10 * MaxPartitions
+// maxReplicasPerCommand limits the replicas that one command creates, because its changes must fit into one
+// transaction of the store.
+const maxReplicasPerCommand = 10 * MaxPartitions
 
-// place makes new partitions of assignments.
-func (s *step) place(assignments [][]NodeID, configs map[string]string) ([]Partition, Result) {
+// newPartitions validates assignments and returns the initial state of a partition for each.
+func (s *step) newPartitions(assignments [][]NodeID, configs map[string]string) ([]Partition, Result) {
 	if len(assignments) == 0 || len(assignments) > MaxPartitions {
-		return nil, refuse(ErrInvalidCommand, "%d partitions; 1 to %d are possible", len(assignments), MaxPartitions)
+		return nil, reject(ErrInvalidCommand, "%d partitions; 1 to %d are possible", len(assignments), MaxPartitions)
 	}
 	total := 0
 	for _, replicas := range assignments {
 		total += len(replicas)
 	}
-	if total > maxPlaced {
-		return nil, refuse(ErrInvalidCommand, "%d replicas in one command; create the partitions in steps", total)
+	if total > maxReplicasPerCommand {
+		return nil, reject(ErrInvalidCommand, "%d replicas in one command; create the partitions in steps", total)
 	}
 	parts := make([]Partition, len(assignments))
 	for i, replicas := range assignments {
@@ -83,29 +83,28 @@ func (s *step) place(assignments [][]NodeID, configs map[string]string) ([]Parti
 		}
 		live := slices.DeleteFunc(slices.Clone(replicas), func(id NodeID) bool { return !s.live(id) })
 		if len(live) == 0 {
-			return nil, refuse(ErrNotEnoughBrokers, "none of %v is live", replicas)
+			return nil, reject(ErrNotEnoughBrokers, "none of %v is live", replicas)
 		}
-		p := Partition{Replicas: replicas, ISR: replicas, Incarnation: 1} // an empty log is complete
+		p := Partition{Replicas: replicas, ISR: replicas, Incarnation: 1} // every replica of an empty log is in sync
 		s.setISR(&p, live, estimatedMinISR(configs, &p))
-		tidyEligible(&p)
-		p.Leader = s.electable(&p)
+		pruneEligible(&p)
+		p.Leader = s.chooseLeader(&p)
 		parts[i] = p
 	}
 	return parts, Result{}
 }
 
-// checkReplicas refuses an assignment that is empty, repeats a broker or names
-// one that is not registered.
+// checkReplicas rejects an assignment that is empty, too long, or has a duplicate or unregistered broker.
 func (s *step) checkReplicas(replicas []NodeID) Result {
 	if len(replicas) == 0 || len(replicas) > MaxReplicas {
-		return refuse(ErrInvalidCommand, "%d replicas; 1 to %d are possible", len(replicas), MaxReplicas)
+		return reject(ErrInvalidCommand, "%d replicas; 1 to %d are possible", len(replicas), MaxReplicas)
 	}
 	for i, id := range replicas {
 		if s.brokers[id] == nil {
-			return refuse(ErrNotEnoughBrokers, "broker %d is not registered", id)
+			return reject(ErrNotEnoughBrokers, "broker %d is not registered", id)
 		}
 		if slices.Contains(replicas[:i], id) {
-			return refuse(ErrInvalidCommand, "broker %d twice in %v", id, replicas)
+			return reject(ErrInvalidCommand, "broker %d twice in %v", id, replicas)
 		}
 	}
 	return Result{}
@@ -121,7 +120,7 @@ func (c *DeleteTopic) decode(d *decoder) { c.ID = d.id() }
 func (c *DeleteTopic) apply(s *step) Result {
 	t := s.topics[c.ID]
 	if t == nil {
-		return refuse(ErrUnknownTopic, "id %x", c.ID)
+		return reject(ErrUnknownTopic, "id %x", c.ID)
 	}
 	s.dropTopic(t)
 	s.del(topicKey(t.ID))
@@ -132,7 +131,7 @@ func (c *DeleteTopic) apply(s *step) Result {
 	return Result{}
 }
 
-// CreatePartitions adds partitions to a topic that has From of them.
+// CreatePartitions adds partitions to a topic. From must be the topic's current number of partitions.
 type CreatePartitions struct {
 	ID          ID
 	From        int32
@@ -151,13 +150,13 @@ func (c *CreatePartitions) apply(s *step) Result {
 	t := s.topics[c.ID]
 	switch {
 	case t == nil:
-		return refuse(ErrUnknownTopic, "id %x", c.ID)
+		return reject(ErrUnknownTopic, "id %x", c.ID)
 	case int(c.From) != len(t.Partitions):
-		return refuse(ErrConflict, "%q has %d partitions, not %d", t.Name, len(t.Partitions), c.From)
+		return reject(ErrConflict, "%q has %d partitions, not %d", t.Name, len(t.Partitions), c.From)
 	case len(t.Partitions)+len(c.Assignments) > MaxPartitions:
-		return refuse(ErrInvalidCommand, "%q would have more than %d partitions", t.Name, MaxPartitions)
+		return reject(ErrInvalidCommand, "%q would have more than %d partitions", t.Name, MaxPartitions)
 	}
-	parts, r := s.place(c.Assignments, t.Configs)
+	parts, r := s.newPartitions(c.Assignments, t.Configs)
 	if r.Code != 0 {
 		return r
 	}
@@ -166,14 +165,14 @@ func (c *CreatePartitions) apply(s *step) Result {
 	s.tallyAll(parts, 1)
 	s.saveTopic(t)
 	for i := range parts {
-		s.savePart(t, c.From+int32(i))
+		s.savePartition(t, c.From+int32(i))
 	}
 	s.emit(PartitionsAdded{ID: t.ID, Topic: t.Name, From: c.From, To: int32(len(t.Partitions))})
 	return Result{}
 }
 
-// AlterConfig sets and removes configs of a topic, or of the cluster when ID
-// is zero. Names and values are the proposer's to check.
+// AlterConfig sets and removes configs of a topic, or of the cluster if ID is zero. The proposer must
+// validate the names and values.
 type AlterConfig struct {
 	ID     ID
 	Set    map[string]string
@@ -196,7 +195,7 @@ func (c *AlterConfig) apply(s *step) Result {
 	}
 	t := s.topics[c.ID]
 	if t == nil {
-		return refuse(ErrUnknownTopic, "id %x", c.ID)
+		return reject(ErrUnknownTopic, "id %x", c.ID)
 	}
 	t.Configs = c.merge(t.Configs)
 	s.saveTopic(t)
@@ -204,7 +203,7 @@ func (c *AlterConfig) apply(s *step) Result {
 	return Result{}
 }
 
-// merge makes a new map, so that a reader of the old one is not disturbed.
+// merge returns the updated configs in a new map, because readers may still hold the old one.
 func (c *AlterConfig) merge(old map[string]string) map[string]string {
 	next := maps.Clone(old)
 	if next == nil {

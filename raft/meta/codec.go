@@ -10,10 +10,10 @@ import (
 	"github.com/chroniklog/chronik/storage/binread"
 )
 
-// encoder appends fields; the order is the format. Integers are varints.
+// encoder appends fields without tags, so their order defines the format. Integers are varints.
 type encoder struct {
 	b       []byte
-	version byte // of a command
+	version byte // command version; unused for stored records
 }
 
 func (e *encoder) u64(v uint64)   { e.b = binary.AppendUvarint(e.b, v) }
@@ -65,7 +65,7 @@ func (e *encoder) strMap(m map[string]string) {
 // decoder reads what encoder wrote. Its own methods copy, so that results do not alias the input.
 type decoder struct {
 	binread.Reader
-	version byte // of a command
+	version byte // command version; unused for stored records
 }
 
 func (d *decoder) i32() int32  { return int32(d.VarintIn(math.MinInt32, math.MaxInt32)) }

@@ -6,8 +6,7 @@ import (
 	"github.com/chroniklog/chronik/storage/binread"
 )
 
-// Command is something to change. The types of this package are the only
-// commands; use pointers.
+// Command is a change to the metadata. Only pointers to this package's command types implement it.
 type Command interface {
 	kind() kind
 	encode(*encoder)
@@ -16,7 +15,7 @@ type Command interface {
 	apply(*step) Result
 }
 
-// kind numbers the commands in the log. Numbers are never reused.
+// kind identifies a command's type in the log. Numbers are never reused.
 type kind uint8
 
 const (
@@ -48,7 +47,7 @@ const (
 // commands has a row for each kind.
 var commands = [kindEnd]struct {
 	since byte           // the first version that has the command; see Needs
-	empty func() Command // to decode into
+	empty func() Command // returns a zero command to decode into
 }{
 	kindRegisterBroker:      {firstVersion, func() Command { return new(RegisterBroker) }},
 	kindFenceBroker:         {firstVersion, func() Command { return new(FenceBroker) }},
@@ -74,7 +73,7 @@ var commands = [kindEnd]struct {
 	kindSetEntries:          {EntriesVersion, func() Command { return new(SetEntries) }},
 }
 
-// Encode makes the bytes that the log carries, in the request's version:
+// Encode returns the log entry for a command, in the request's version:
 //
 //	version u8, kind u8, request id 16, time varint, seq uvarint, fields
 func Encode(r Request, c Command) []byte {
@@ -92,8 +91,8 @@ func Encode(r Request, c Command) []byte {
 	return e.b
 }
 
-// Decode reads an encoded command. ErrVersion: a newer release wrote it;
-// ErrCorrupt: none did. The command shares nothing with b.
+// Decode parses an encoded command. It returns ErrVersion if a newer release wrote it, and ErrCorrupt if it
+// is malformed. The command shares no memory with b.
 func Decode(b []byte) (Request, Command, error) {
 	if len(b) > MaxCommand {
 		return Request{}, nil, fmt.Errorf("%w: command of %d bytes", ErrCorrupt, len(b))
@@ -122,8 +121,7 @@ func Decode(b []byte) (Request, Command, error) {
 	return r, c, nil
 }
 
-// RequestID reads the request id of an encoded command, zero if it is too
-// short to have one.
+// RequestID returns the request id of an encoded command, or the zero ID if b is too short.
 func RequestID(b []byte) (id ID) {
 	if len(b) >= 18 {
 		copy(id[:], b[2:])

@@ -6,9 +6,8 @@ import (
 	"github.com/chroniklog/chronik/storage/binread"
 )
 
-// dedup remembers the results of the last DedupWindow requests. Slot i of the
-// ring has the key for i in the store: the window costs one write per command
-// and leaves no tombstones.
+// dedup keeps the results of the last DedupWindow requests in a ring. Each slot has a fixed key in the store,
+// so the window costs one write per command and leaves no tombstones.
 type dedup struct {
 	seq   uint64 // requests so far
 	ring  []dedupItem
@@ -29,8 +28,7 @@ func (d *dedup) find(id ID) (Result, bool) {
 	return d.ring[i].result, true
 }
 
-// expired tells that a request which was first sent when the count was seq may
-// have been forgotten.
+// expired reports whether a request that was first sent at sequence number seq may have left the window.
 func (d *dedup) expired(seq uint64) bool { return seq+DedupWindow <= d.seq }
 
 func (d *dedup) add(id ID, r Result) Change {
@@ -83,7 +81,7 @@ func decodeResult(d *decoder) Result {
 	}
 }
 
-// AppendResult encodes a result for another node, behind dst.
+// AppendResult appends the wire encoding of r to dst.
 func AppendResult(dst []byte, r Result) []byte {
 	e := encoder{b: dst}
 	encodeResult(&e, r)

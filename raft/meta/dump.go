@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// dump encodes everything, in key order.
+// dump encodes the whole image as key-value pairs, sorted by key.
 func (m *Image) dump() []Change {
 	var out []Change
 	put := func(k, v []byte) { out = append(out, Change{Key: k, Value: v}) }
@@ -47,7 +47,7 @@ func (m *Image) dump() []Change {
 	return out
 }
 
-// sorted is the topics by name.
-func (m *Image) sorted() []*Topic {
+// sortedTopics returns the topics sorted by name.
+func (m *Image) sortedTopics() []*Topic {
 	return slices.SortedFunc(maps.Values(m.topics), func(a, b *Topic) int { return strings.Compare(a.Name, b.Name) })
 }

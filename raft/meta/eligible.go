@@ -16,8 +16,8 @@ func (p *Partition) Complete(id NodeID) bool {
 	return !p.Lost && (slices.Contains(p.ISR, id) || slices.Contains(p.Eligible, id))
 }
 
-// estimatedMinISR is min.insync.replicas unless a node's flag changes its default.
-// A leader with a lower value empties the list with AlterPartition.
+// estimatedMinISR returns the topic's min.insync.replicas, or the built-in default, which a node's flag may
+// override. A leader with a lower value clears Partition.Eligible with AlterPartition.
 func estimatedMinISR(configs map[string]string, p *Partition) int {
 	if n, err := strconv.Atoi(configs["min.insync.replicas"]); err == nil {
 		return n
@@ -28,7 +28,7 @@ func estimatedMinISR(configs map[string]string, p *Partition) int {
 	return 2
 }
 
-// setISR replaces the ISR. Below minISR, the members that leave stay eligible.
+// setISR replaces the ISR. If the new ISR is smaller than minISR, the removed members become eligible.
 func (s *step) setISR(p *Partition, isr []NodeID, minISR int) {
 	switch {
 	case len(isr) >= minISR:
@@ -39,8 +39,8 @@ func (s *step) setISR(p *Partition, isr []NodeID, minISR int) {
 	p.ISR = isr
 }
 
-// tidyEligible keeps the eligible replicas that are assigned and not in the ISR.
-func tidyEligible(p *Partition) {
+// pruneEligible removes the eligible replicas that are no longer assigned or are back in the ISR.
+func pruneEligible(p *Partition) {
 	var kept []NodeID
 	for _, id := range p.Replicas {
 		if slices.Contains(p.Eligible, id) && !slices.Contains(p.ISR, id) {
@@ -53,24 +53,24 @@ func tidyEligible(p *Partition) {
 // elect starts the next leader epoch with a live in-sync replica, else with a live
 // eligible one, else without a leader.
 func (m *Image) elect(p *Partition) {
-	leader := m.electable(p)
+	leader := m.chooseLeader(p)
 	if i := slices.IndexFunc(p.Eligible, m.live); leader == 0 && i >= 0 {
 		leader = p.Eligible[i]
 	}
-	promote(p, leader)
+	setLeaderFromEligible(p, leader)
 }
 
-// promote is lead for a replica that may be eligible rather than in sync. It then
-// replaces the ISR, whose members stay eligible.
-func promote(p *Partition, leader NodeID) {
+// setLeaderFromEligible is setLeader for a replica that may be eligible rather than in sync. An eligible
+// leader becomes the only ISR member, and the previous members become eligible.
+func setLeaderFromEligible(p *Partition, leader NodeID) {
 	if slices.Contains(p.Eligible, leader) {
 		p.Eligible, p.ISR = union(without(p.Eligible, leader), p.ISR), []NodeID{leader}
 	}
-	lead(p, leader)
+	setLeader(p, leader)
 }
 
-// disqualify records that a replica lacks committed records. If it was the last
-// complete one, the partition is lost.
+// disqualify removes a replica that lacks committed records from the ISR and the eligible replicas. If no
+// other replica has all committed records, it marks the partition as lost instead.
 func (m *Image) disqualify(p *Partition, id NodeID) {
 	p.Eligible = without(p.Eligible, id)
 	if !slices.Contains(p.ISR, id) {
@@ -86,7 +86,7 @@ func (m *Image) disqualify(p *Partition, id NodeID) {
 	default:
 		p.Lost = true
 	}
-	if p.Leader == id || last && m.electable(p) != 0 {
+	if p.Leader == id || last && m.chooseLeader(p) != 0 {
 		m.elect(p)
 	}
 }
@@ -100,11 +100,11 @@ type DemoteReplica struct {
 	PartitionEpoch int32
 	Broker         NodeID
 	BrokerEpoch    uint64
-	// Successor, if not 0, leads instead of Broker, which found its log to be longer.
-	// A leader that names itself stays in the ISR and gets a new leader epoch.
+	// Successor, if not 0, takes over from the leader Broker, which found that Successor has a longer log. A
+	// leader that names itself stays in the ISR and gets a new leader epoch.
 	Successor      NodeID
 	SuccessorEpoch uint64
-	// Trim, if not zero, is one that Successor missed. It is added to the partition's.
+	// Trim, if not zero, is a trim that Successor missed. It is added to Partition.Trims.
 	Trim Trim
 }
 
@@ -141,9 +141,9 @@ func (c *DemoteReplica) apply(s *step) Result {
 	} else {
 		p.ISR = inOrder(p.Replicas, append(without(p.ISR, c.Broker), c.Successor))
 		p.addTrim(c.Trim)
-		lead(&p, c.Successor)
+		setLeader(&p, c.Successor)
 	}
-	s.change(t, c.Partition, p)
+	s.updatePartition(t, c.Partition, p)
 	return Result{Value: int64(t.Partitions[c.Partition].PartitionEpoch)}
 }
 
@@ -153,13 +153,13 @@ func (c *DemoteReplica) check(s *step, p *Partition) Result {
 	}
 	switch {
 	case p.PartitionEpoch != c.PartitionEpoch:
-		return refuse(ErrStalePartitionEpoch, "epoch is %d", p.PartitionEpoch)
+		return reject(ErrStalePartitionEpoch, "epoch is %d", p.PartitionEpoch)
 	case c.Successor == 0:
 		return Result{}
 	case p.Leader != c.Broker:
-		return refuse(ErrStaleLeaderEpoch, "leader is %d at epoch %d", p.Leader, p.LeaderEpoch)
+		return reject(ErrStaleLeaderEpoch, "leader is %d at epoch %d", p.Leader, p.LeaderEpoch)
 	case !slices.Contains(p.Replicas, c.Successor) || !s.live(c.Successor):
-		return refuse(ErrIneligibleReplica, "broker %d is not a live replica", c.Successor)
+		return reject(ErrIneligibleReplica, "broker %d is not a live replica", c.Successor)
 	}
 	_, r := s.broker(c.Successor, c.SuccessorEpoch)
 	return r

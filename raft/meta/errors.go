@@ -5,54 +5,52 @@ import (
 	"fmt"
 )
 
-// The conditions under which a command is refused. The command changed
-// nothing, on no node.
+// The reasons for rejecting a command. A rejected command changes nothing on any node.
 var (
-	// ErrTopicExists: the name, or the id, is taken.
+	// ErrTopicExists means that the topic's name or id is already in use.
 	ErrTopicExists = errors.New("topic already exists")
-	// ErrUnknownTopic: no topic has that id.
+	// ErrUnknownTopic means that no topic has the id.
 	ErrUnknownTopic = errors.New("unknown topic")
-	// ErrUnknownPartition: the topic has no partition of that number.
+	// ErrUnknownPartition means that the topic has no partition with the number.
 	ErrUnknownPartition = errors.New("unknown partition")
-	// ErrUnknownBroker: the broker is not registered.
+	// ErrUnknownBroker means that the broker is not registered.
 	ErrUnknownBroker = errors.New("unknown broker")
-	// ErrStaleBrokerEpoch: the broker registered anew since.
+	// ErrStaleBrokerEpoch means that the broker has restarted and registered with a newer epoch.
 	ErrStaleBrokerEpoch = errors.New("stale broker epoch")
-	// ErrStaleLeaderEpoch: the partition has another leader or leader epoch.
+	// ErrStaleLeaderEpoch means that the partition has a different leader or leader epoch.
 	ErrStaleLeaderEpoch = errors.New("stale leader epoch")
-	// ErrStalePartitionEpoch: the partition changed since.
+	// ErrStalePartitionEpoch means that the partition changed after the proposer read it.
 	ErrStalePartitionEpoch = errors.New("stale partition epoch")
-	// ErrIneligibleReplica: a broker that is to be in sync is fenced, not a
-	// replica, or registered anew since.
+	// ErrIneligibleReplica means that a broker cannot join the ISR or lead, because it is fenced, is not a
+	// replica, or has restarted.
 	ErrIneligibleReplica = errors.New("ineligible replica")
-	// ErrNotEnoughBrokers: an assignment names more brokers than there are,
-	// or none of a partition's brokers is live.
+	// ErrNotEnoughBrokers means that an assignment needs more brokers than are registered, or that none of a
+	// partition's brokers is live.
 	ErrNotEnoughBrokers = errors.New("not enough brokers")
-	// ErrInvalidCommand: the command contradicts itself or a limit.
+	// ErrInvalidCommand means that the command is inconsistent or exceeds a limit.
 	ErrInvalidCommand = errors.New("invalid command")
-	// ErrConflict: the value changed since, or is set already.
+	// ErrConflict means that a value has changed since the proposer read it, or is already set.
 	ErrConflict = errors.New("conflict")
-	// ErrNoElection: no leader can be elected, or the preferred one leads.
+	// ErrNoElection means that no leader can be elected, or that the preferred replica already leads.
 	ErrNoElection = errors.New("no leader to elect")
-	// ErrRequestExpired: the request is too old to tell whether it was
-	// applied before.
+	// ErrRequestExpired means that the request is older than DedupWindow, so it is unknown whether an
+	// earlier attempt was applied.
 	ErrRequestExpired = errors.New("request is older than the deduplication window")
-	// ErrOvertaken: an entry by which the proposer has judged the command changed
-	// since.
+	// ErrOvertaken means that an entry that the proposer validated the command against has changed.
 	ErrOvertaken = errors.New("the metadata changed after the request was validated")
 )
 
-// Conditions of bytes rather than of the cluster.
+// Errors of encoding and decoding.
 var (
-	// ErrCorrupt: bytes that no release wrote.
+	// ErrCorrupt means that the encoded data is malformed.
 	ErrCorrupt = errors.New("corrupt metadata")
-	// ErrVersion: bytes of a newer release.
+	// ErrVersion means that a newer release wrote the data.
 	ErrVersion = errors.New("metadata was written by a newer release")
-	// ErrNotAgreed: some node of the cluster could not read the command; see Needs.
+	// ErrNotAgreed means that some node of the cluster may be unable to read the command; see Needs.
 	ErrNotAgreed = errors.New("not every node of the cluster can read this command yet")
 )
 
-// Code is an error's number in a result. Numbers are never reused.
+// Code is the number of an error in a Result. Numbers are never reused.
 type Code uint8
 
 // codes maps numbers to sentinels; index 0 is success.
@@ -73,7 +71,7 @@ var codes = [...]error{
 	14: ErrOvertaken,
 }
 
-// codeOf finds the number of the sentinel that err wraps.
+// codeOf returns the code of the sentinel that err wraps, or that of ErrInvalidCommand.
 func codeOf(err error) Code {
 	for c, sentinel := range codes {
 		if sentinel != nil && errors.Is(err, sentinel) {
@@ -83,27 +81,25 @@ func codeOf(err error) Code {
 	return 10
 }
 
-// Result is how a command went.
+// Result is the outcome of a command.
 type Result struct {
 	Code Code
-	// Detail says more about a refusal.
+	// Detail explains a rejection.
 	Detail string
-	// Value is RegisterBroker's broker epoch, AllocateProducerIDs' first id,
-	// MapProducer's id, a partition's new epoch, an entry's version; else 0.
+	// Value depends on the command: the broker epoch (RegisterBroker), the first id (AllocateProducerIDs),
+	// the producer id (MapProducer), a partition's new epoch, an entry's version, or 0.
 	Value int64
 	// Changed is the number of partitions that a sweep changed.
 	Changed int32
-	// More: the command is to be proposed again to do the rest.
+	// More is true if work remains, and the command must be proposed again.
 	More bool
-	// Duplicate: the request had been applied before; the rest is the first
-	// result.
+	// Duplicate is true if the request was applied before. The other fields are from that first time.
 	Duplicate bool
-	// Index is the raft index that the command was applied at (the first
-	// time).
+	// Index is the raft index at which the request was first applied.
 	Index uint64
 }
 
-// Err is nil for success, else an error that wraps the sentinel.
+// Err returns nil on success, and otherwise an error that wraps the sentinel for Code.
 func (r Result) Err() error {
 	if r.Code == 0 {
 		return nil
@@ -117,7 +113,7 @@ func (r Result) Err() error {
 	return fmt.Errorf("%w: %s", codes[r.Code], r.Detail)
 }
 
-// refuse makes a result of a refusal.
-func refuse(err error, format string, args ...any) Result {
+// reject returns the Result of a command that is rejected with err.
+func reject(err error, format string, args ...any) Result {
 	return Result{Code: codeOf(err), Detail: fmt.Sprintf(format, args...)}
 }

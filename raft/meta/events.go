@@ -1,31 +1,31 @@
 package meta
 
-// Event is something that a command changed. Events are emitted in apply
-// order and share memory with the image: slices are read-only and stay valid.
+// Event describes a change that a command made. Events are emitted in apply order. Their slices share memory
+// with the image, and are read-only but stay valid.
 type Event interface{ event() }
 
-// TopicCreated: see the image for its partitions.
+// TopicCreated reports a new topic. The state of its partitions is in the image.
 type TopicCreated struct {
 	ID         ID
 	Name       string
 	Partitions int32
 }
 
-// TopicDeleted follows a deletion; the name may be taken anew.
+// TopicDeleted reports a deleted topic. Its name may be reused.
 type TopicDeleted struct {
 	ID         ID
 	Name       string
 	Partitions int32
 }
 
-// PartitionsAdded: partitions From … To-1 exist now.
+// PartitionsAdded reports the new partitions From to To-1.
 type PartitionsAdded struct {
 	ID       ID
 	Topic    string
 	From, To int32
 }
 
-// PartitionChanged is any change of an existing partition.
+// PartitionChanged reports any change to an existing partition.
 type PartitionChanged struct {
 	TopicID   ID
 	Topic     string
@@ -33,43 +33,43 @@ type PartitionChanged struct {
 	Old, New  Partition
 }
 
-// ConfigChanged: a topic's configs changed; the zero ID is the cluster's own.
+// ConfigChanged reports a change to a topic's configs, or to the cluster's if TopicID is zero.
 type ConfigChanged struct {
 	TopicID ID
 	Topic   string
 }
 
-// BrokerChanged: a broker registered (Old.ID is 0 the first time), was fenced
-// or unfenced, or began or stopped draining.
+// BrokerChanged reports that a broker registered, was fenced or unfenced, or started or stopped draining.
+// Old.ID is 0 at the first registration.
 type BrokerChanged struct{ Old, New Broker }
 
-// BrokerRemoved: a broker was unregistered.
+// BrokerRemoved reports that a broker was unregistered.
 type BrokerRemoved struct{ Broker Broker }
 
-// ClusterInfoSet: the cluster has its identity now.
+// ClusterInfoSet reports that the cluster's id and secret were set.
 type ClusterInfoSet struct{ ClusterID string }
 
-// MembersChanged: raft peers were added or removed.
+// MembersChanged reports that raft peers were added, updated or removed.
 type MembersChanged struct{}
 
-// EntryChanged: an entry was set or, with Deleted, removed.
+// EntryChanged reports that an entry was set or deleted.
 type EntryChanged struct {
 	Space, Key string
 	Deleted    bool
 }
 
-// EntriesChanged carries the values of a SetEntries, so that a copy of the space can change atomically.
+// EntriesChanged carries the values of a SetEntries, so that a cache of the space can update atomically.
 type EntriesChanged struct {
 	Space   string
 	Changes []EntryChange
 	Version uint64
 }
 
-// ProducersRestored: no producer id below Next is to be given out any more,
-// those of blocks that brokers hold among them.
+// ProducersRestored reports that producer ids below Next must no longer be issued, including those in blocks
+// that brokers have already allocated.
 type ProducersRestored struct{ Next int64 }
 
-// ImageReplaced: a snapshot was installed; anything may have changed.
+// ImageReplaced reports that a snapshot was installed, so anything may have changed.
 type ImageReplaced struct{}
 
 func (ImageReplaced) event()     {}

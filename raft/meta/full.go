@@ -2,23 +2,23 @@ package meta
 
 import "strconv"
 
-// FullSpace notes which brokers the controller drains because their disks are
-// full, so that only those lead again by themselves: what an operator drains
-// stays drained. It is this cluster's, and belongs into no backup.
+// FullSpace records the brokers that the controller drains because their disks are full. Only these stop
+// draining automatically; a broker that an operator drains stays drained. The space is specific to this
+// cluster and must not be included in backups.
 const FullSpace = "full"
 
-// NoteFull is the command that notes it of a broker's process.
+// NoteFull returns the command that records that the broker's current process is drained for a full disk.
 func NoteFull(b *Broker) *SetEntry {
 	return &SetEntry{Space: FullSpace, Key: fullKey(b.ID), Value: strconv.AppendUint(nil, b.Epoch, 10)}
 }
 
-// ForgetFull is the command that takes the note back.
+// ForgetFull returns the command that deletes the record of NoteFull.
 func ForgetFull(id NodeID) *SetEntry {
 	return &SetEntry{Space: FullSpace, Key: fullKey(id), Delete: true}
 }
 
-// Full tells whether there is a note of a broker, and whether it is about the
-// present process: a new one does not drain any more.
+// Full reports whether the broker has a NoteFull record, and whether the record is of its current process. A
+// restart ends the draining, so the record of an earlier process is not valid.
 func (m *Image) Full(b *Broker) (noted, valid bool) {
 	e, noted := m.Entry(FullSpace, fullKey(b.ID))
 	return noted, noted && string(e.Value) == strconv.FormatUint(b.Epoch, 10)

@@ -5,18 +5,17 @@ import (
 	"slices"
 )
 
-// Handover is a partition whose leader, which lives, a command replaces.
+// Handover identifies a partition whose running leader a command would replace.
 type Handover struct {
 	TopicID   ID
 	Partition int32
-	Leader    NodeID // the present one
+	Leader    NodeID // the current leader
 }
 
-// Handovers are the partitions that a command would take from their leaders,
-// if it were applied to this image, up to SweepLimit of them: for others, or,
-// where a broker that stops has the only copy, for nobody. Whoever proposes it
-// has those leaders finish what they have in hand. A command that would be
-// refused has none: a leader that prepares in vain takes no appends meanwhile.
+// Handovers returns up to SweepLimit partitions whose leader cmd would replace if it were applied to m. This
+// includes partitions that would go offline because a stopping broker has the only replica. The proposer
+// first lets these leaders finish their in-flight appends. A command that would be rejected has no handovers,
+// because a leader accepts no appends while it prepares for one.
 func Handovers(m *Image, cmd Command) []Handover {
 	s := &step{Image: m}
 	switch c := cmd.(type) {
@@ -36,13 +35,13 @@ func Handovers(m *Image, cmd Command) []Handover {
 			return nil
 		}
 		if p := t.Partitions[c.Partition]; len(p.Target) > 0 && c.check(s, &p).Code == 0 {
-			return leaves(t, c.Partition, p.Target, c.ISR)
+			return completionHandover(t, c.Partition, p.Target, c.ISR)
 		}
 	}
 	return nil
 }
 
-// handovers are the partitions that match.
+// handovers returns up to sweepLimit partitions that have a leader and satisfy match.
 func (s *step) handovers(match func(*Partition) bool) (list []Handover) {
 	for _, t := range s.order {
 		for i := range t.Partitions {
@@ -62,15 +61,15 @@ func (c *DrainBroker) handovers(s *step) []Handover {
 	if b == nil || !c.Draining {
 		return nil
 	}
-	draining, then := *b, *s.Image
+	draining, after := *b, *s.Image
 	draining.Draining = true
-	then.brokers = maps.Clone(s.brokers)
-	then.brokers[c.ID] = &draining
+	after.brokers = maps.Clone(s.brokers)
+	after.brokers[c.ID] = &draining
 	return s.handovers(func(p *Partition) bool {
 		if p.Leader != c.ID {
 			return false
 		}
-		to := then.electable(p)
+		to := after.chooseLeader(p)
 		return to != c.ID && to != 0
 	})
 }
@@ -89,11 +88,11 @@ func (c *ReassignPartition) handovers(s *step) []Handover {
 
 func (c *ElectLeaders) handovers(s *step) (list []Handover) {
 	preferred := func(p *Partition) bool {
-		_, ok := s.preferred(*p)
+		_, ok := s.electPreferred(*p)
 		return ok
 	}
 	switch {
-	case c.Unclean: // of partitions without a leader
+	case c.Unclean: // applies only to partitions without a leader
 		return nil
 	case c.TopicID == (ID{}):
 		return s.handovers(preferred)
@@ -112,9 +111,9 @@ func (c *ElectLeaders) handovers(s *step) (list []Handover) {
 	return list
 }
 
-// leaves is the partition if a reassignment to target comes to its end with
-// such an ISR, and its leader is not part of it.
-func leaves(t *Topic, number int32, target, isr []NodeID) []Handover {
+// completionHandover returns the partition's handover if isr completes the reassignment to target and the
+// current leader is not in target.
+func completionHandover(t *Topic, number int32, target, isr []NodeID) []Handover {
 	leader := t.Partitions[number].Leader
 	if leader == 0 || slices.Contains(target, leader) || !subset(target, isr) {
 		return nil

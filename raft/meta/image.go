@@ -6,19 +6,19 @@ import (
 	"strings"
 )
 
-// Image is the cluster's metadata at one raft index. It is not safe for
-// concurrent use: raft.Node guards it. Make one with NewImage or Load.
+// Image is the cluster's metadata at one raft index. Create one with NewImage or Load. It is not safe for
+// concurrent use; raft.Node guards it with a lock.
 type Image struct {
 	topics     map[ID]*Topic
 	names      map[string]*Topic
-	order      []*Topic // by name
+	order      []*Topic // sorted by name
 	partitions int
 	tallies    tallies
 
 	brokers map[NodeID]*Broker
 	members map[uint64]Member
 	info    ClusterInfo
-	configs map[string]string // of the cluster
+	configs map[string]string // cluster-wide configs
 
 	nextProducer int64
 	producers    map[string]Producer
@@ -30,7 +30,7 @@ type Image struct {
 	sweepLimit int // SweepLimit, except in tests
 }
 
-// NewImage is the metadata of a cluster in which nothing happened yet.
+// NewImage returns the metadata of an empty cluster.
 func NewImage() *Image {
 	return &Image{
 		topics:    map[ID]*Topic{},
@@ -47,15 +47,14 @@ func NewImage() *Image {
 	}
 }
 
-// LimitSweeps is for tests that interrupt commands between their steps without
-// thousands of partitions: n takes SweepLimit's place in this image.
+// LimitSweeps replaces SweepLimit with n in this image, so that tests can interrupt a sweep without
+// creating thousands of partitions.
 func (m *Image) LimitSweeps(n int) { m.sweepLimit = n }
 
-// Apply applies an encoded command, as committed at index. Results of refused
-// commands have a Code and no events. A repeated request changes nothing and
-// has the first result. The slices belong to the caller; what they point to is
-// shared and read-only. An error, ErrVersion or ErrCorrupt, leaves the image
-// as it was: the node must stop.
+// Apply applies the encoded command that was committed at index. A rejected command has a non-zero
+// Result.Code and no events. A retried request changes nothing and returns its first result. The caller owns
+// the returned slices, but their elements share read-only memory with the image. After an error (ErrVersion
+// or ErrCorrupt), the image is unchanged and the node must stop.
 func (m *Image) Apply(index uint64, cmd []byte) (Result, []Change, []Event, error) {
 	req, c, err := Decode(cmd)
 	if err != nil {
@@ -67,7 +66,7 @@ func (m *Image) Apply(index uint64, cmd []byte) (Result, []Change, []Event, erro
 			return r, nil, nil, nil
 		}
 		if m.dedup.expired(req.Seq) {
-			return refuse(ErrRequestExpired, "sent %d commands ago", m.dedup.seq-req.Seq), nil, nil, nil
+			return reject(ErrRequestExpired, "sent %d commands ago", m.dedup.seq-req.Seq), nil, nil, nil
 		}
 	}
 	s := step{Image: m, index: index, now: req.TimeMs, version: req.Version}
@@ -79,8 +78,7 @@ func (m *Image) Apply(index uint64, cmd []byte) (Result, []Change, []Event, erro
 	return r, s.changes, s.events, nil
 }
 
-// SetMember records a raft peer that a configuration change adds, or, with a
-// zero Node, forgets it.
+// SetMember stores a raft peer after a configuration change, or deletes the peer if p.Node is 0.
 func (m *Image) SetMember(p Member) ([]Change, []Event) {
 	s := step{Image: m}
 	if p.Node == 0 {
@@ -93,12 +91,12 @@ func (m *Image) SetMember(p Member) ([]Change, []Event) {
 	return s.changes, []Event{MembersChanged{}}
 }
 
-// step is the application of one command.
+// step holds the context of the command being applied, and collects its changes and events.
 type step struct {
 	*Image
 	index   uint64
 	now     int64
-	version byte // of the command
+	version byte // encoding version of the command
 	changes []Change
 	events  []Event
 }
@@ -108,22 +106,22 @@ func (s *step) del(key []byte)        { s.changes = append(s.changes, Change{Key
 func (s *step) emit(e Event)          { s.events = append(s.events, e) }
 func (s *step) saveTopic(t *Topic)    { s.put(topicKey(t.ID), encodeTopic(t)) }
 func (s *step) saveBroker(b *Broker)  { s.put(brokerKey(b.ID), encodeBroker(b)) }
-func (s *step) savePart(t *Topic, p int32) {
+func (s *step) savePartition(t *Topic, p int32) {
 	s.put(partitionKey(t.ID, p), encodePartition(&t.Partitions[p]))
 }
 
-// change replaces a partition's state, with the next partition epoch.
-func (s *step) change(t *Topic, p int32, next Partition) {
+// updatePartition replaces a partition's state and increments its partition epoch.
+func (s *step) updatePartition(t *Topic, p int32, next Partition) {
 	old := t.Partitions[p]
 	next.PartitionEpoch = old.PartitionEpoch + 1
 	if len(next.Target) == 0 {
 		next.Throttle, next.Former = 0, nil
 	}
-	tidyEligible(&next)
+	pruneEligible(&next)
 	s.tally(&old, -1)
 	s.tally(&next, 1)
 	t.Partitions[p] = next
-	s.savePart(t, p)
+	s.savePartition(t, p)
 	s.emit(PartitionChanged{TopicID: t.ID, Topic: t.Name, Partition: p, Old: old, New: next})
 }
 
@@ -148,15 +146,15 @@ func (m *Image) dropTopic(t *Topic) {
 
 func byName(t *Topic, name string) int { return strings.Compare(t.Name, name) }
 
-// live tells whether a broker may lead and be in sync.
+// live reports whether a broker is registered and may be a leader or join an ISR.
 func (m *Image) live(id NodeID) bool {
 	b := m.brokers[id]
 	return b != nil && b.Live()
 }
 
-// electable picks the leader of a partition: the first live in-sync replica in
-// replica order, one that isn't draining if there is one; 0 if there is none.
-func (m *Image) electable(p *Partition) NodeID {
+// chooseLeader returns the first live ISR member in replica order, preferring one that is not draining. It
+// returns 0 if there is none.
+func (m *Image) chooseLeader(p *Partition) NodeID {
 	if p.Lost {
 		return 0
 	}
@@ -175,13 +173,13 @@ func (m *Image) electable(p *Partition) NodeID {
 	return fallback
 }
 
-// lead gives the partition a leader, or none, under the next leader epoch.
-func lead(p *Partition, leader NodeID) {
+// setLeader sets the leader (0 for none) and increments the leader epoch.
+func setLeader(p *Partition, leader NodeID) {
 	p.Leader = leader
 	p.LeaderEpoch++
 }
 
-// without is a copy of ids that lacks id.
+// without returns a copy of ids with id removed.
 func without(ids []NodeID, id NodeID) []NodeID {
 	out := make([]NodeID, 0, len(ids))
 	for _, n := range ids {

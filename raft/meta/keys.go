@@ -2,7 +2,7 @@ package meta
 
 import "encoding/binary"
 
-// First bytes of the keys in the store. Never reused.
+// The first byte of each key in the store. Values are never reused.
 const (
 	keyTopic     = 't' // + id
 	keyPartition = 'p' // + topic id, partition BE32
@@ -16,15 +16,14 @@ const (
 	keyDedup     = 'r' // + slot BE32
 )
 
-// recordVersion is the first byte of every value. Since version 2 topics tell
-// how many partitions they were created with, and partitions their throttle.
+// recordVersion is the first byte of every value. Version 2 added Topic.Born and Partition.Throttle.
 const recordVersion = 2
 
-// movedVersion is that of partitions that tell their former assignment. There
-// are none before all nodes read them: a snapshot may go to any.
+// movedVersion is the record version of partitions that have Former set. No such record is written until all
+// nodes can read it, because a snapshot may be sent to any node.
 const movedVersion = 3
 
-// eligibleVersion is that of partitions with eligible replicas or trims; likewise.
+// eligibleVersion is the record version of partitions with Eligible or Trims. The same rule applies.
 const eligibleVersion = 4
 
 func topicKey(id ID) []byte { return append([]byte{keyTopic}, id[:]...) }
@@ -63,9 +62,8 @@ func encodeTopic(t *Topic) []byte {
 	return e.b
 }
 
-// decodeTopic reads a topic without its partitions, which have keys of their
-// own, and how many there must be. Of one that version 1 wrote it is not known
-// whether partitions were added.
+// decodeTopic returns a topic without its partitions, which have their own keys, and the partition count.
+// Version 1 did not store Born, so it defaults to that count.
 func decodeTopic(d *decoder, id ID, version byte) (*Topic, uint64) {
 	t := &Topic{ID: id, Name: d.str(), Configs: d.strMap()}
 	n := d.Uvarint()
@@ -142,7 +140,7 @@ func encodeBroker(b *Broker) []byte {
 	e.bool(b.Fenced)
 	e.bool(b.Draining)
 	e.bool(b.sweep.active)
-	e.bool(b.sweep.lost)
+	e.bool(b.sweep.logsLost)
 	e.str(b.sweep.topic)
 	e.i32(b.sweep.partition)
 	return e.b
@@ -153,7 +151,7 @@ func decodeBroker(d *decoder, id NodeID) *Broker {
 		ID: id, Epoch: d.Uvarint(), Incarnation: d.id(), Directory: d.id(),
 		HTTP: d.str(), Kafka: d.str(), Peer: d.str(),
 		Fenced: d.Bool(), Draining: d.Bool(),
-		sweep: sweep{active: d.Bool(), lost: d.Bool(), topic: d.str(), partition: d.i32()},
+		sweep: sweep{active: d.Bool(), logsLost: d.Bool(), topic: d.str(), partition: d.i32()},
 	}
 }
 

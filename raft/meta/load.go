@@ -10,13 +10,13 @@ import (
 	"github.com/chroniklog/chronik/storage/binread"
 )
 
-// Load makes the image that wrote the given keys and values, in any order.
-// The pairs may be reused after each yield. ErrVersion: a newer release wrote
-// one; ErrCorrupt: a key or value is malformed, or something is missing.
+// Load rebuilds an image from its stored keys and values, which may come in any order. The iterator
+// may reuse its slices. Load returns ErrVersion if a newer release wrote a record, and ErrCorrupt if
+// a record is malformed or missing.
 func Load(pairs iter.Seq2[[]byte, []byte]) (*Image, error) {
 	l := loader{Image: NewImage(), parts: map[ID]map[int32]Partition{}, counts: map[ID]uint64{}}
 	for k, v := range pairs {
-		if err := l.pair(k, v); err != nil {
+		if err := l.loadPair(k, v); err != nil {
 			return nil, fmt.Errorf("key %q: %w", k, err)
 		}
 	}
@@ -34,7 +34,7 @@ type loader struct {
 	version byte // of the record being read
 }
 
-func (l *loader) pair(k, v []byte) error {
+func (l *loader) loadPair(k, v []byte) error {
 	if len(k) == 0 {
 		return fmt.Errorf("%w: empty key", ErrCorrupt)
 	}
@@ -53,16 +53,16 @@ func (l *loader) pair(k, v []byte) error {
 		return fmt.Errorf("%w: record version 0", ErrCorrupt)
 	}
 	l.version = version
-	if err := l.value(k[0], k[1:], &d); err != nil {
+	if err := l.loadValue(k[0], k[1:], &d); err != nil {
 		return err
 	}
 	return d.end()
 }
 
-func (l *loader) value(class byte, k []byte, d *decoder) error {
+func (l *loader) loadValue(class byte, k []byte, d *decoder) error {
 	switch class {
 	case keyTopic, keyPartition, keyBroker, keyMember, keyDedup:
-		return l.fixed(class, k, d)
+		return l.loadFixedKey(class, k, d)
 	case keyInfo:
 		l.info = ClusterInfo{ID: d.str(), Secret: d.bytes()}
 	case keyConfigs:
@@ -87,8 +87,8 @@ func (l *loader) value(class byte, k []byte, d *decoder) error {
 	return nil
 }
 
-// fixed reads the classes whose keys have a fixed length.
-func (l *loader) fixed(class byte, k []byte, d *decoder) error {
+// loadFixedKey decodes a record of a class whose keys have a fixed length.
+func (l *loader) loadFixedKey(class byte, k []byte, d *decoder) error {
 	want := map[byte]int{keyTopic: 16, keyPartition: 20, keyBroker: 4, keyMember: 8, keyDedup: 4}
 	if len(k) != want[class] {
 		return fmt.Errorf("%w: key length", ErrCorrupt)
@@ -150,12 +150,11 @@ func (l *loader) finish() error {
 		l.partitions += len(t.Partitions)
 		l.tallyAll(t.Partitions, 1)
 	}
-	l.order = l.sorted()
+	l.order = l.sortedTopics()
 	return nil
 }
 
-// Pairs yields the whole image as keys and values in key order: what the
-// changes of its commands left in the store.
+// Pairs yields the whole image in key order, as the keys and values that its changes leave in the store.
 func (m *Image) Pairs() iter.Seq2[[]byte, []byte] {
 	return func(yield func(k, v []byte) bool) {
 		all := m.dump()
@@ -167,7 +166,7 @@ func (m *Image) Pairs() iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// Equal tells whether two images would go on in the same way.
+// Equal reports whether two images have the same stored state, and thus behave the same.
 func (m *Image) Equal(other *Image) bool {
 	a, b := m.dump(), other.dump()
 	if len(a) != len(b) {

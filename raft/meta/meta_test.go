@@ -348,8 +348,8 @@ func TestAssignSpreads(t *testing.T) {
 		if b.id == 5 {
 			want = 0
 		}
-		if b.leads != want || b.replicates != 3*want {
-			t.Errorf("broker %d leads %d and replicates %d", b.id, b.leads, b.replicates)
+		if b.leaders != want || b.replicas != 3*want {
+			t.Errorf("broker %d leads %d and replicates %d", b.id, b.leaders, b.replicas)
 		}
 	}
 	tp, _ := w.image.Topic("3")

@@ -13,14 +13,14 @@ func (m *Image) Topic(name string) (*Topic, bool) {
 	return t, ok
 }
 
-// TopicByID finds a topic by its UUID; read-only as Topic's.
+// TopicByID finds a topic by its UUID. The result is read-only and shared with the image.
 func (m *Image) TopicByID(id ID) (*Topic, bool) {
 	t, ok := m.topics[id]
 	return t, ok
 }
 
-// Topics lists up to limit topics by name: those that begin with prefix and
-// come after the given name. A limit ≤ 0 is none. The topics are read-only.
+// Topics lists the topics whose names start with prefix and sort after the name after, in name order. It
+// returns at most limit topics, or all if limit ≤ 0. The topics are read-only.
 func (m *Image) Topics(prefix, after string, limit int) (list []*Topic, more bool) {
 	i, _ := slices.BinarySearchFunc(m.order, max(prefix, after), byName)
 	for ; i < len(m.order); i++ {
@@ -39,7 +39,7 @@ func (m *Image) Topics(prefix, after string, limit int) (list []*Topic, more boo
 	return list, false
 }
 
-// Counts are the topics and partitions that exist.
+// Counts returns the number of topics and partitions.
 func (m *Image) Counts() (topics, partitions int) { return len(m.topics), m.partitions }
 
 // Broker finds a registered broker.
@@ -51,7 +51,7 @@ func (m *Image) Broker(id NodeID) (Broker, bool) {
 	return *b, true
 }
 
-// Brokers lists the registered brokers by id.
+// Brokers returns the registered brokers, sorted by id.
 func (m *Image) Brokers() []Broker {
 	out := make([]Broker, 0, len(m.brokers))
 	for _, id := range slices.Sorted(maps.Keys(m.brokers)) {
@@ -66,7 +66,7 @@ func (m *Image) Member(raftID uint64) (Member, bool) {
 	return p, ok
 }
 
-// Members lists the raft peers by raft id.
+// Members returns the raft peers, sorted by raft id.
 func (m *Image) Members() []Member {
 	out := make([]Member, 0, len(m.members))
 	for _, id := range slices.Sorted(maps.Keys(m.members)) {
@@ -75,14 +75,14 @@ func (m *Image) Members() []Member {
 	return out
 }
 
-// ClusterID is empty until SetClusterInfo.
+// ClusterID returns the cluster's id, which is empty until SetClusterInfo is applied.
 func (m *Image) ClusterID() string { return m.info.ID }
 
-// ClusterInfo includes the secret; read-only.
+// ClusterInfo returns the cluster's id and secret. The secret is read-only.
 func (m *Image) ClusterInfo() ClusterInfo { return m.info }
 
-// ClusterConfigs are the configs that were set for the cluster; read-only,
-// valid under the lock.
+// ClusterConfigs returns the cluster-wide configs that were set. The map is read-only and valid only
+// while the image is locked.
 func (m *Image) ClusterConfigs() map[string]string { return m.configs }
 
 // Producer finds the producer id of a name that has not expired at nowMs.
@@ -91,8 +91,7 @@ func (m *Image) Producer(name string, nowMs int64) (Producer, bool) {
 	return p, ok && p.ExpiresMs > nowMs
 }
 
-// Producers lists the names of producers that have not expired at nowMs, and
-// the least producer id that was never given out.
+// Producers returns the named producers that have not expired at nowMs, and the next unused producer id.
 func (m *Image) Producers(nowMs int64) (list []Producer, next int64) {
 	for _, name := range slices.Sorted(maps.Keys(m.producers)) {
 		if p := m.producers[name]; p.ExpiresMs > nowMs {
@@ -102,7 +101,7 @@ func (m *Image) Producers(nowMs int64) (list []Producer, next int64) {
 	return list, m.nextProducer
 }
 
-// AllEntries lists every space, by space and key.
+// AllEntries returns the entries of all spaces, sorted by space and key.
 func (m *Image) AllEntries() (list []Entry) {
 	for _, space := range slices.Sorted(maps.Keys(m.entries)) {
 		list = append(list, m.Entries(space)...)
@@ -110,13 +109,13 @@ func (m *Image) AllEntries() (list []Entry) {
 	return list
 }
 
-// Entry finds a named value.
+// Entry finds an entry by space and key.
 func (m *Image) Entry(space, key string) (Entry, bool) {
 	v, ok := m.entries[space][key]
 	return v, ok
 }
 
-// Entries lists a space by key.
+// Entries returns the entries of a space, sorted by key.
 func (m *Image) Entries(space string) []Entry {
 	out := make([]Entry, 0, len(m.entries[space]))
 	for _, k := range slices.Sorted(maps.Keys(m.entries[space])) {
@@ -125,5 +124,5 @@ func (m *Image) Entries(space string) []Entry {
 	return out
 }
 
-// Seq counts the requests so far; see Request.Seq.
+// Seq returns the number of deduplicated requests applied so far; see Request.Seq.
 func (m *Image) Seq() uint64 { return m.dedup.seq }

@@ -5,17 +5,17 @@ import (
 	"strconv"
 )
 
-// RackSpace has the rack of each broker, by id. An empty value says that the broker has
-// none. No command reads it: proposers choose assignments, so racks cannot make the
-// state machines of different releases diverge. It belongs into no backup.
+// RackSpace stores each broker's rack, keyed by broker id. An empty value means no rack. No command reads it:
+// proposers choose assignments, so racks cannot make the state machines of different releases diverge. It
+// must not be included in backups.
 const RackSpace = "racks"
 
-// SetRack is the command that stores a broker's rack.
+// SetRack returns the command that stores a broker's rack.
 func SetRack(id NodeID, rack string) *SetEntry {
 	return &SetEntry{Space: RackSpace, Key: strconv.Itoa(int(id)), Value: []byte(rack)}
 }
 
-// ForgetRack is the command that deletes the rack of a removed broker.
+// ForgetRack returns the command that deletes the rack of a removed broker.
 func ForgetRack(id NodeID) *SetEntry {
 	return &SetEntry{Space: RackSpace, Key: strconv.Itoa(int(id)), Delete: true}
 }
@@ -36,8 +36,8 @@ func (m *Image) HasRacks() bool {
 	return false
 }
 
-// RacksPending reports that racks are in use and a live broker has yet to store its own,
-// or that it has none. A placement made now could put two replicas into one rack.
+// RacksPending reports whether racks are in use and a live broker has not reported its rack, or lack of one,
+// yet. A placement made now could put two replicas into one rack.
 func (m *Image) RacksPending() bool {
 	for id, b := range m.brokers {
 		if _, stored := m.Rack(id); !stored && b.Live() {
@@ -47,8 +47,8 @@ func (m *Image) RacksPending() bool {
 	return false
 }
 
-// RackIndexes numbers the racks of the registered brokers from 0 to n-1. A broker without
-// a rack is a rack of its own.
+// RackIndexes numbers the racks of the registered brokers from 0 to n-1. A broker without a rack
+// counts as a separate rack.
 func (m *Image) RackIndexes() (of map[NodeID]int, n int) {
 	of = make(map[NodeID]int, len(m.brokers))
 	named := map[string]int{}
@@ -64,10 +64,9 @@ func (m *Image) RackIndexes() (of map[NodeID]int, n int) {
 	return of, n
 }
 
-// RackHealth counts the partitions that are in fewer racks than their replicas could be,
-// given the racks of all registered brokers, and those of them that are in a single rack.
-// A partition that is being moved counts with the replicas that it had before. It visits
-// every partition, unless no broker has a rack.
+// RackHealth counts the partitions that span fewer racks than they could, given the racks of all registered
+// brokers, and how many of these are in a single rack. For a partition that is being moved, it uses the
+// former replicas. It visits every partition, unless no broker has a rack.
 func (m *Image) RackHealth() (underSpread, oneRack int) {
 	if !m.HasRacks() {
 		return 0, 0
@@ -90,7 +89,7 @@ func (m *Image) RackHealth() (underSpread, oneRack int) {
 	return underSpread, oneRack
 }
 
-// CountRacks returns how many racks the replicas are in; of is from RackIndexes.
+// CountRacks returns the number of racks that the replicas span. The map of comes from RackIndexes.
 func CountRacks(of map[NodeID]int, replicas []NodeID) (n int) {
 	for i, id := range replicas {
 		if !slices.ContainsFunc(replicas[:i], func(other NodeID) bool { return of[other] == of[id] }) {

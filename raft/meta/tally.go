@@ -2,18 +2,18 @@ package meta
 
 import "slices"
 
-// Tally is what a broker has of the cluster's partitions. The image counts it
-// as partitions change, so that nobody has to visit them all to know it.
+// Tally holds one broker's partition counts. The image updates them with each change, so reading them needs
+// no scan of the partitions.
 type Tally struct {
 	Leaders   int // partitions that it leads
 	Replicas  int // partitions that it has a replica of
 	Preferred int // partitions whose preferred leader it is
-	Leaving   int // replicas that go when their reassignment is through
-	Shared    int // partitions that have it in sync among others
-	Orphans   int // partitions without a leader, not lost, that have it in sync or eligible
+	Leaving   int // replicas that a reassignment in progress will remove
+	Shared    int // partitions whose ISR contains it and at least one other broker
+	Orphans   int // offline partitions, not Lost, in which it is in sync or eligible
 }
 
-// Tally counts what a broker has.
+// Tally returns a broker's partition counts.
 func (m *Image) Tally(id NodeID) Tally {
 	if t := m.tallies.brokers[id]; t != nil {
 		return *t
@@ -21,9 +21,8 @@ func (m *Image) Tally(id NodeID) Tally {
 	return Tally{}
 }
 
-// Unfinished tells that FenceBroker or UnfenceBroker, whichever suits the
-// broker as it is, has partitions left to change: an earlier one was not
-// repeated to its end.
+// Unfinished reports whether the broker's last FenceBroker or UnfenceBroker still has partitions to change,
+// because it was not repeated until Result.More was false.
 func (m *Image) Unfinished(id NodeID) bool {
 	b, t := m.brokers[id], m.Tally(id)
 	switch {
@@ -41,7 +40,7 @@ type tallies struct {
 	offline, underReplicated, moving int
 }
 
-// tally counts a partition's state, by 1, or takes it out again, by -1.
+// tally adds a partition to the counts (by = 1) or removes it from them (by = -1).
 func (m *Image) tally(p *Partition, by int) {
 	c := &m.tallies
 	for rank, id := range p.Replicas {
@@ -87,7 +86,7 @@ func (c *tallies) of(id NodeID) *Tally {
 	return t
 }
 
-// tallyAll counts partitions that came or, by -1, go.
+// tallyAll calls tally for each partition.
 func (m *Image) tallyAll(parts []Partition, by int) {
 	for i := range parts {
 		m.tally(&parts[i], by)

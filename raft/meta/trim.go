@@ -2,19 +2,19 @@ package meta
 
 import "slices"
 
-// maxTrims bounds Partition.Trims. The oldest one is dropped.
+// maxTrims limits the length of Partition.Trims. Beyond it, the oldest trim is dropped.
 const maxTrims = 8
 
-// Trim deletes the records below Offset whose leader epoch is at most Epoch. A later
-// leader with a shorter log uses those offsets again, and its records stay.
+// Trim deletes the records below Offset whose leader epoch is at most Epoch. The epoch protects the records
+// of a later leader that had a shorter log and reused those offsets.
 type Trim struct {
-	Offset int64 // 0: no trim
+	Offset int64 // 0 means no trim
 	Epoch  int32
 }
 
 func (t Trim) includes(other Trim) bool { return t.Offset >= other.Offset && t.Epoch >= other.Epoch }
 
-// HasTrim reports whether every leader already deletes what t does.
+// HasTrim reports whether t is empty or already covered by one of the partition's trims.
 func (p *Partition) HasTrim(t Trim) bool {
 	return t.Offset <= 0 || slices.ContainsFunc(p.Trims, func(stored Trim) bool { return stored.includes(t) })
 }

@@ -5,48 +5,48 @@ import (
 	"slices"
 )
 
-// NodeID names a broker, chosen by its operator; ≥ 1. 0 is "none".
+// NodeID identifies a broker. The operator chooses it. Valid ids start at 1, and 0 means none.
 type NodeID = int32
 
-// ID is a 128-bit identifier: a topic's UUID, an incarnation, a request.
+// ID is a 128-bit identifier of a topic, a process incarnation, a directory or a request.
 type ID = [16]byte
 
-// Limits of what one command may carry or touch.
+// Limits on the size and the effects of one command.
 const (
-	// MaxTopicName bounds a topic's name in bytes (Kafka's rule).
+	// MaxTopicName limits a topic name, in bytes, as in Kafka.
 	MaxTopicName = 249
-	// MaxPartitions bounds the partitions that one command creates.
+	// MaxPartitions limits the partitions of a topic, and thus of one command.
 	MaxPartitions = 10_000
-	// MaxReplicas bounds a partition's replicas.
+	// MaxReplicas limits the replicas of a partition.
 	MaxReplicas = 64
-	// SweepLimit bounds the partitions that one command changes on behalf of
-	// a broker.
+	// SweepLimit limits the partitions that one command changes in a sweep, which is a pass over all
+	// partitions, as when a broker is fenced.
 	SweepLimit = 4_000
-	// DedupWindow is how many of the last commands a retry is recognised in.
+	// DedupWindow is the number of recent requests whose retries are recognized.
 	DedupWindow = 16_384
-	// MaxCommand bounds an encoded command in bytes. It stays below the size
-	// at which the store would move values out of line.
+	// MaxCommand limits an encoded command, in bytes. It is below the size at which the store would move a
+	// value to its separate value log.
 	MaxCommand = 900 << 10
 )
 
-// Topic is a topic's metadata. Inside View it may share memory with the image:
-// it is read-only, and only valid until View returns, unless cloned.
+// Topic is a topic's metadata. A Topic from an Image shares memory with it: it is read-only, and must be
+// cloned to be used after raft.Node.View returns.
 type Topic struct {
 	ID         ID
 	Name       string
-	Configs    map[string]string // only what was set
+	Configs    map[string]string // only the configs that were set explicitly
 	Partitions []Partition
-	// RFExplicit: the creator chose the replication factor; otherwise it is
-	// raised as brokers join.
+	// RFExplicit is true if the creator chose the replication factor. Otherwise the
+	// factor is raised as brokers join.
 	RFExplicit bool
 	Internal   bool
-	CreatedMs  int64 // Unix milliseconds, the proposer's clock
-	// Born is how many partitions it was created with. Where there are more,
-	// what is placed by their number may have had another place before.
+	CreatedMs  int64 // Unix milliseconds, by the proposer's clock
+	// Born is the number of partitions at creation. If the topic has more now, older records with a given key
+	// may be in a different partition than new ones.
 	Born int32
 }
 
-// Clone is a copy that shares nothing mutable with the image.
+// Clone returns a copy that shares nothing mutable with the image.
 func (t *Topic) Clone() Topic {
 	c := *t
 	c.Configs = maps.Clone(t.Configs)
@@ -70,30 +70,29 @@ type Partition struct {
 	Replicas []NodeID
 	// ISR are the in-sync replicas, in replica order; never empty.
 	ISR []NodeID
-	// Eligible are outside the ISR but have all committed records, and are elected if
-	// no member of the ISR is live. The leader commits nothing while there are any.
+	// Eligible are the replicas outside the ISR that have all committed records. One is elected if no ISR
+	// member is live. The leader commits nothing while the list is not empty.
 	Eligible []NodeID
-	// Trims were missed by an electable replica. Every leader repeats them. None includes
-	// another, so there are several only after offsets were used again.
+	// Trims are record deletions that an electable replica missed, so every new leader repeats them. No trim
+	// covers another, so there are several only after offsets were reused.
 	Trims []Trim
-	// Target, when not empty, is the assignment that a reassignment leads to.
+	// Target is the final assignment of the reassignment in progress, or empty if there is none.
 	Target []NodeID
-	// Former is what was assigned before the replicas began to be moved or
-	// raised to Target; empty where that was not noted. Cancelling leads back
-	// to it.
+	// Former is the assignment from before the move or raise to Target, which a cancellation restores. It is
+	// empty if an older command version did not record it.
 	Former []NodeID
-	// Throttle, bytes per second, bounds what a node sends to those of Target
-	// that are not in sync; 0: nothing does.
+	// Throttle limits the bytes per second that a node sends to the replicas in Target that are not in
+	// sync. Zero means no limit.
 	Throttle int64
-	Leader   NodeID // 0: offline
-	// LeaderEpoch grows when the leader changes or is a new process.
+	Leader   NodeID // 0 if the partition is offline
+	// LeaderEpoch increases when the leader changes or restarts.
 	LeaderEpoch int32
-	// PartitionEpoch grows with every change.
+	// PartitionEpoch increases with every change to the partition.
 	PartitionEpoch int32
-	// Incarnation grows when a replica gave up its log as corrupt.
+	// Incarnation increases when a replica discards its log as corrupt.
 	Incarnation uint32
-	// Lost: the last in-sync copy is gone (its directory was emptied or its
-	// log is corrupt). Nobody is elected until an operator accepts the loss.
+	// Lost is true if the last in-sync replica lost its log (an emptied directory or corruption). No leader
+	// is elected until an operator accepts the data loss.
 	Lost bool
 }
 
@@ -102,38 +101,36 @@ type Broker struct {
 	ID NodeID
 	// Epoch is the raft index at which this process registered.
 	Epoch uint64
-	// Incarnation is random, made anew by every start of the process.
+	// Incarnation is a random id that changes at every start of the process.
 	Incarnation ID
-	// Directory is random, made with the data directory: a broker that comes
-	// back with another one has lost its logs.
+	// Directory is a random id that is created with the data directory. A broker that registers with a
+	// different one has lost its logs.
 	Directory         ID
 	HTTP, Kafka, Peer string // advertised addresses, host:port
-	// Fenced brokers lead nothing and enter no ISR.
+	// Fenced brokers are considered down. They lead no partition and cannot join an ISR.
 	Fenced bool
-	// Draining brokers give up leadership and get no new one.
+	// Draining brokers give up leadership, and are elected only if no other replica can be.
 	Draining bool
-	// sweep is how far the partitions have been visited on behalf of the last
-	// registration.
+	// sweep is the progress of the latest registration through the partitions.
 	sweep sweep
 }
 
-// Registering tells that the registration has not visited all partitions yet.
+// Registering reports whether the broker's registration still has partitions to update.
 func (b *Broker) Registering() bool { return b.sweep.active }
 
-// Live tells whether the broker may lead and be in sync.
+// Live reports whether the broker may be a leader or join an ISR.
 func (b *Broker) Live() bool { return !b.Fenced && !b.sweep.active }
 
-// sweep is a position in the order (topic name, partition): everything up to
-// and including it has been visited.
+// sweep is a cursor over all partitions, ordered by topic name and partition number. The partitions up to and
+// including the cursor have been visited.
 type sweep struct {
 	active    bool
-	lost      bool // the directory is new: leave every ISR
+	logsLost  bool // the broker has a new directory, so it must leave every ISR
 	topic     string
-	partition int32 // -1: before the topic's first
+	partition int32 // -1 means before the topic's first partition
 }
 
-// Member is a raft peer: the random raft id of one incarnation of a node's
-// metadata log, and the node that it belongs to.
+// Member is a raft peer. RaftID is random, and changes when the node's metadata log is re-created.
 type Member struct {
 	RaftID uint64
 	Node   NodeID
@@ -143,7 +140,7 @@ type Member struct {
 // ClusterInfo identifies the cluster.
 type ClusterInfo struct {
 	ID     string
-	Secret []byte // signs what nodes hand to clients; never shown
+	Secret []byte // signs tokens that nodes give to clients; never exposed
 }
 
 // Producer is the mapping of an HTTP producer name to a producer id.
@@ -153,29 +150,29 @@ type Producer struct {
 	ExpiresMs int64
 }
 
-// Entry is a named value of a space: users, ACLs, quotas and whatever else is
-// stored but not interpreted here.
+// Entry is a key-value pair in a namespace (Space). Entries hold users, ACLs, quotas and other data that this
+// package stores but does not interpret.
 type Entry struct {
 	Space, Key string
 	Value      []byte // read-only
 	Version    uint64 // raft index of the last change
 }
 
-// Change is one key of the store to write, or to delete when Value is nil.
+// Change is a write of one key to the store, or a deletion if Value is nil.
 type Change struct {
 	Key, Value []byte
 }
 
 // Request identifies a command for exactly-once application.
 type Request struct {
-	// ID is random; a retry carries the same. The zero ID is never
-	// remembered: such a command is applied each time.
+	// ID is random, and stays the same across retries. A command with the zero ID is not deduplicated.
 	ID ID
 	// TimeMs is the proposer's clock, Unix milliseconds.
 	TimeMs int64
-	// Seq is Image.Seq as the proposer saw it when it first sent the request.
+	// Seq is the proposer's Image.Seq at the first attempt. It shows whether a retry
+	// is too old to deduplicate.
 	Seq uint64
-	// Version is that of the command's fields; 0: CommandVersion. What goes to
-	// the log is written in Image.Version.
+	// Version is the encoding version of the command's fields. Zero means CommandVersion. Commands for the
+	// log must use Image.Version.
 	Version byte
 }
