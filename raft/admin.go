@@ -12,8 +12,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// adminRequest is a change of the members, for the controller. Repeating one
-// is harmless.
+// adminRequest asks the controller for a membership change or a leadership transfer. It is idempotent.
 type adminRequest struct {
 	Op     string      `json:"op"` // enter, leave, transfer
 	Member meta.Member `json:"member,omitzero"`
@@ -25,33 +24,33 @@ const (
 	opLeave    = "leave"
 	opTransfer = "transfer"
 
-	// adminStep bounds one attempt at the controller; adminRepeat is when it
-	// proposes again what raft may have dropped (one change at a time).
-	adminStep   = 10 * time.Second
-	adminRepeat = 500 * time.Millisecond
+	// adminTimeout limits one attempt on the controller. adminRetryInterval is the wait before a change is
+	// proposed again, because raft drops it while another change is pending.
+	adminTimeout       = 10 * time.Second
+	adminRetryInterval = 500 * time.Millisecond
 )
 
-// RemoveNode removes a node from the metadata group, from any node. A node
-// that is the controller hands over first. ErrLastVoter; no error if it is no
-// member.
+// RemoveNode removes a node from the metadata group, and works on any node. A controller transfers its
+// leadership before it is removed. Removing the only voter fails with ErrLastVoter, and removing a node that
+// is not a member succeeds.
 func (n *Node) RemoveNode(ctx context.Context, node NodeID) error {
-	if err := n.atController(ctx, adminRequest{Op: opLeave, Node: node}); err != nil {
+	if err := n.runAtController(ctx, adminRequest{Op: opLeave, Node: node}); err != nil {
 		return fmt.Errorf("remove node %d: %w", node, err)
 	}
 	return nil
 }
 
-// TransferController makes a voter the controller, from any node, and waits
-// until it is. ErrUnknownNode if the node is no voter.
+// TransferController makes a voter the controller and waits for the transfer. It works on any node, and
+// returns ErrUnknownNode if the target is not a voter.
 func (n *Node) TransferController(ctx context.Context, node NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, n.opts.ProposeTimeout)
 	defer cancel()
 	for {
-		changed := n.changed.wait()
+		changed := n.leaderChanged.wait()
 		if n.Status().Leader == node {
 			return nil
 		}
-		if err := n.atController(ctx, adminRequest{Op: opTransfer, Node: node}); err != nil {
+		if err := n.runAtController(ctx, adminRequest{Op: opTransfer, Node: node}); err != nil {
 			return fmt.Errorf("transfer controller to node %d: %w", node, err)
 		}
 		timer := time.NewTimer(2 * electionTicks * n.opts.Tick)
@@ -62,14 +61,14 @@ func (n *Node) TransferController(ctx context.Context, node NodeID) error {
 		case <-n.ctx.Done():
 		}
 		timer.Stop()
-		if err := n.over(ctx); err != nil {
+		if err := n.stopErr(ctx); err != nil {
 			return fmt.Errorf("transfer controller to node %d: %w", node, err)
 		}
 	}
 }
 
-// atController carries out a request at the controller, wherever it is.
-func (n *Node) atController(ctx context.Context, a adminRequest) error {
+// runAtController executes a request on the controller, locally or remotely, and retries if that changes.
+func (n *Node) runAtController(ctx context.Context, a adminRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, n.opts.ProposeTimeout)
 	defer cancel()
 	request, err := json.Marshal(a)
@@ -78,17 +77,17 @@ func (n *Node) atController(ctx context.Context, a adminRequest) error {
 	}
 	request = append([]byte{methodAdmin}, request...)
 	for {
-		changed := n.changed.wait()
-		if a.Op == opLeave && a.Node == n.opts.NodeID && n.gone() {
-			return nil // nobody would tell
+		changed := n.leaderChanged.wait()
+		if a.Op == opLeave && a.Node == n.opts.NodeID && n.sawOwnRemoval() {
+			return nil // a removed node no longer hears from the controller
 		}
 		err := errNotLeader
 		switch s := n.Status(); {
 		case s.Controller():
-			err = n.administer(ctx, a)
+			err = n.handleAdmin(ctx, a)
 		case s.leader != 0 && n.opts.Transport != nil:
 			if addr := n.addr(s.leader); addr != "" {
-				_, err = readAnswer(n.opts.Transport.Call(ctx, addr, request))
+				_, err = decodeResponse(n.opts.Transport.Call(ctx, addr, request))
 			}
 		}
 		retry := errors.Is(err, errNotLeader) || errors.Is(err, errDropped) || errors.Is(err, errUncertain)
@@ -101,21 +100,21 @@ func (n *Node) atController(ctx context.Context, a adminRequest) error {
 	}
 }
 
-// gone tells that this node saw its own removal.
-func (n *Node) gone() bool {
-	gone := false
+// sawOwnRemoval reports whether this node has applied its own removal.
+func (n *Node) sawOwnRemoval() bool {
+	removed := false
 	n.View(func(m *meta.Image) {
 		_, present := m.Member(n.id().raftID)
-		gone = !present && len(m.Members()) > 0
+		removed = !present && len(m.Members()) > 0
 	})
-	return gone
+	return removed
 }
 
-// administer carries out a request as the controller.
-func (n *Node) administer(ctx context.Context, a adminRequest) error {
+// handleAdmin executes a request on this node, which must be the controller.
+func (n *Node) handleAdmin(ctx context.Context, a adminRequest) error {
 	switch a.Op {
 	case opTransfer:
-		return n.do(func(c *Core) error { return n.transfer(c, a.Node) })
+		return n.runOnLoop(func(c *Core) error { return n.transfer(c, a.Node) })
 	case opEnter:
 		if a.Member.RaftID == 0 || a.Member.Node < 1 || a.Member.Addr == "" || len(a.Member.Addr) > 256 {
 			return fmt.Errorf("%w: member without id, node or address", meta.ErrInvalidCommand)
@@ -125,16 +124,16 @@ func (n *Node) administer(ctx context.Context, a adminRequest) error {
 		return fmt.Errorf("unknown operation %q; upgrade this node", a.Op)
 	}
 	for {
-		applied := n.members.wait()
+		applied := n.membersUpdated.wait()
 		done := false
-		err := n.do(func(c *Core) (err error) {
-			done, err = n.change(c, a)
+		err := n.runOnLoop(func(c *Core) (err error) {
+			done, err = n.proposeChange(c, a)
 			return err
 		})
 		if err != nil || done {
 			return err
 		}
-		timer := time.NewTimer(adminRepeat)
+		timer := time.NewTimer(adminRetryInterval)
 		select {
 		case <-applied:
 		case <-timer.C:
@@ -142,82 +141,81 @@ func (n *Node) administer(ctx context.Context, a adminRequest) error {
 		case <-n.ctx.Done():
 		}
 		timer.Stop()
-		if n.over(ctx) != nil {
+		if n.stopErr(ctx) != nil {
 			return errUncertain
 		}
 	}
 }
 
-// change proposes what is left to do; done if nothing is.
-func (n *Node) change(c *Core, a adminRequest) (done bool, err error) {
+// proposeChange proposes the next step of a request. done is true if no step remains.
+func (n *Node) proposeChange(c *Core, a adminRequest) (done bool, err error) {
 	st := c.State()
 	if st.Role != etcd.StateLeader {
 		return false, errNotLeader
 	}
 	if len(st.Conf.GetVotersOutgoing()) > 0 {
-		return false, nil // an earlier change is under way
+		return false, nil // an earlier change is still in joint consensus
 	}
 	if a.Op == opEnter {
-		twin, known := n.twin(a.Member)
+		duplicate, known := n.findDuplicate(a.Member)
 		switch {
 		case !known:
 			return false, nil
-		case twin.Node != 0:
+		case duplicate.Node != 0:
 			return true, fmt.Errorf("%w: %d is used by a node running at %s: start this node with a different --node-id and its own "+
 				"data directory, or stop the other node",
-				ErrNodeIDTaken, twin.Node, twin.Addr)
+				ErrNodeIDTaken, duplicate.Node, duplicate.Addr)
 		}
-		cc := enter(a.Member, n.image.Members(), st.Conf)
+		cc := joinChange(a.Member, n.image.Members(), st.Conf)
 		if cc == nil {
 			return true, nil
 		}
 		return false, c.ProposeConf(cc)
 	}
-	cc, err := leave(a.Node, n.image.Members(), st.Conf)
+	cc, err := leaveChange(a.Node, n.image.Members(), st.Conf)
 	if err != nil || cc == nil {
 		return true, err
 	}
 	if a.Node == n.opts.NodeID {
-		// The others would have to miss the controller first.
-		for _, id := range n.member.active {
+		// Transfer leadership first, or the other voters would have to wait for an election timeout.
+		for _, id := range n.membership.active {
 			if id != n.id().raftID {
 				c.Transfer(id)
 				return false, errNotLeader
 			}
 		}
-		return false, errDropped // nobody is known to be there yet
+		return false, errDropped // no other voter is known to be active yet; the caller retries
 	}
 	voters, learners := n.candidates()
-	cc, comes := replaced(cc, voters, learners)
-	if comes {
+	cc, wait := addReplacement(cc, voters, learners)
+	if wait {
 		return false, nil
 	}
 	return false, c.ProposeConf(cc)
 }
 
-// twin is a member that runs under the same node id as one that wants to
-// enter, zero if there is none: with another directory, or with a copy of that
-// one's. A node that lost its disk, or moved to another address, has none: its
-// former incarnation is not heard from any more. A new controller has to listen
-// for as long before it knows that.
-func (n *Node) twin(m meta.Member) (twin meta.Member, known bool) {
+// findDuplicate returns an active member that has the same node id as the joining member m, or the zero
+// Member. A duplicate runs on another directory or on a copy. A node that lost its disk or changed its
+// address has none, because its previous incarnation is inactive. known is false while this node has not been
+// the controller long enough to decide.
+func (n *Node) findDuplicate(m meta.Member) (duplicate meta.Member, known bool) {
 	known = true
 	if m == n.self() {
-		return twin, known
+		return duplicate, known
 	}
-	for _, p := range n.reachable(n.image.Members()) {
+	for _, p := range n.withCurrentAddrs(n.image.Members()) {
 		if p.Node != m.Node || p == m {
 			continue
 		}
-		if p.RaftID == n.id().raftID || n.member.hears(p.RaftID) {
+		if p.RaftID == n.id().raftID || n.membership.isActive(p.RaftID) {
 			return p, true
 		}
-		known = known && n.member.listens()
+		known = known && n.membership.canDetectInactive()
 	}
 	return meta.Member{}, known
 }
 
-// transfer asks for a handover.
+// transfer starts a leadership transfer to the voter with the given node id.
 func (n *Node) transfer(c *Core, node NodeID) error {
 	st := c.State()
 	if st.Role != etcd.StateLeader {

@@ -9,22 +9,22 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// Bounds of the changes that go into one transaction of the state, beside
-// those of the command that exceeds them.
+// Limits on the changes in one transaction of the state store. A command's changes are never split, so the
+// last command may exceed the limits.
 const (
 	applyBytes = 256 << 10
 	applyKeys  = 2_000
 )
 
-// application collects the effects of committed entries for one transaction.
-type application struct {
+// applyBatch collects the effects of committed entries for one transaction.
+type applyBatch struct {
 	changes []meta.Change
 	bytes   int
 	events  []meta.Event
-	results []outcome
+	results []requestResult
 }
 
-type outcome struct {
+type requestResult struct {
 	id     meta.ID
 	result meta.Result
 }
@@ -37,7 +37,7 @@ func (c *Core) apply(entries []*pb.Entry) error {
 	if err := c.hook(StageApply); err != nil {
 		return err
 	}
-	var a application
+	var a applyBatch
 	for _, e := range entries {
 		if e.GetIndex() <= c.applied.Index {
 			return fmt.Errorf("%w: entry %d was applied before (%d)", ErrCorrupt, e.GetIndex(), c.applied.Index)
@@ -50,19 +50,19 @@ func (c *Core) apply(entries []*pb.Entry) error {
 			if err := c.flush(&a); err != nil {
 				return err
 			}
-			a = application{}
+			a = applyBatch{}
 		}
 	}
 	c.logged.add(c.cfg.Logger, len(entries), c.applied.Index)
 	return c.flush(&a)
 }
 
-func (c *Core) applyEntry(e *pb.Entry, a *application) error {
+func (c *Core) applyEntry(e *pb.Entry, a *applyBatch) error {
 	if e.GetType() != pb.EntryNormal {
 		return c.applyConf(e, a)
 	}
 	if len(e.GetData()) == 0 {
-		return nil // a leader's first entry
+		return nil // the empty entry that starts a leader's term
 	}
 	c.cfg.Lock.Lock()
 	r, changes, events, err := c.image.Apply(e.GetIndex(), e.GetData())
@@ -71,11 +71,11 @@ func (c *Core) applyEntry(e *pb.Entry, a *application) error {
 		return fmt.Errorf("apply: %w", err)
 	}
 	a.add(changes, events)
-	a.results = append(a.results, outcome{id: meta.RequestID(e.GetData()), result: r})
+	a.results = append(a.results, requestResult{id: meta.RequestID(e.GetData()), result: r})
 	return nil
 }
 
-func (a *application) add(changes []meta.Change, events []meta.Event) {
+func (a *applyBatch) add(changes []meta.Change, events []meta.Event) {
 	a.changes = append(a.changes, changes...)
 	for _, ch := range changes {
 		a.bytes += len(ch.Key) + len(ch.Value)
@@ -83,8 +83,8 @@ func (a *application) add(changes []meta.Change, events []meta.Event) {
 	a.events = append(a.events, events...)
 }
 
-// applyConf applies a change of the members. Its context says who they are.
-func (c *Core) applyConf(e *pb.Entry, a *application) error {
+// applyConf applies a membership change, whose Context holds the node ids and addresses of the members.
+func (c *Core) applyConf(e *pb.Entry, a *applyBatch) error {
 	cc := &pb.ConfChangeV2{}
 	if e.GetType() == pb.EntryConfChange {
 		v1 := &pb.ConfChange{}
@@ -115,8 +115,8 @@ func (c *Core) applyConf(e *pb.Entry, a *application) error {
 	return nil
 }
 
-// flush makes what was applied durable, and only then tells about it.
-func (c *Core) flush(a *application) error {
+// flush writes the batch durably, and only then reports its events and results.
+func (c *Core) flush(a *applyBatch) error {
 	if err := c.cfg.Storage.Apply(Applied{Position: c.applied, Conf: c.conf, Changes: a.changes}); err != nil {
 		return fmt.Errorf("save state: %w", err)
 	}

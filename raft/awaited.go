@@ -16,9 +16,9 @@ const maxAwaited = 10
 // Viewer is a *Node, or a released interface that wraps one.
 type Viewer interface{ View(func(*meta.Image)) }
 
-// AwaitedNodes names the nodes that keep the cluster from agreeing on this release's version,
-// for an error message. Only the controller hears their heartbeats, and it may run an older
-// release itself, so the live nodes are queried. That takes up to a second.
+// AwaitedNodes lists, for an error message, the nodes that keep the cluster from agreeing on this release's
+// version. Only the controller receives their heartbeats, and it may run an older release itself, so this
+// function queries the live nodes directly. That takes up to a second.
 func AwaitedNodes(ctx context.Context, log Viewer) string {
 	reasons, live := map[NodeID]string{}, map[NodeID]string{}
 	log.View(func(img *meta.Image) {
@@ -33,7 +33,7 @@ func AwaitedNodes(ctx context.Context, log Viewer) string {
 		}
 	})
 	if n, ok := log.(*Node); ok && n.opts.Transport != nil {
-		responses, errs := n.askAll(ctx, live)
+		responses, errs := n.queryPeers(ctx, live)
 		for id := range errs {
 			reasons[id] = "is unreachable"
 		}

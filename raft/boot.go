@@ -15,11 +15,11 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// id is the identity as it is now; read-only.
+// id returns the current identity, which the caller must not modify.
 func (n *Node) id() *identity { return n.ident.Load() }
 
-// identify reads or makes the identity of the directory.
-func (n *Node) identify() error {
+// loadOrCreateIdentity reads the directory's identity file, or creates one in a new directory.
+func (n *Node) loadOrCreateIdentity() error {
 	id, err := loadIdentity(n.opts.FS, n.opts.Dir)
 	if err == nil && id.node != n.opts.NodeID {
 		return fmt.Errorf("%s belongs to node %d, not %d", n.opts.Dir, id.node, n.opts.NodeID)
@@ -35,7 +35,7 @@ func (n *Node) identify() error {
 	return err
 }
 
-// newIdentity gives the node a raft id that nobody had.
+// newIdentity assigns a new random raft id to id and saves it as the node's identity.
 func (n *Node) newIdentity(id identity) error {
 	raftID, err := newRaftID()
 	if err != nil {
@@ -46,27 +46,27 @@ func (n *Node) newIdentity(id identity) error {
 	return id.save(n.opts.FS, n.opts.Dir)
 }
 
-// boot opens the log, or founds or finds the cluster. Nothing here waits for
-// other nodes, except when the log is corrupt.
+// boot opens the existing log, or starts to create or join a cluster. It does not depend on other nodes being
+// up, unless the log is corrupt.
 func (n *Node) boot(ctx context.Context) error {
 	d, err := openDisk(n.opts.disk(n.id().raftID))
 	if err == nil {
 		err = n.launch(d)
 	}
 	if errors.Is(err, ErrCorrupt) && n.opts.Transport != nil {
-		if err := n.abandon(ctx, err); err != nil {
+		if err := n.abandonLog(ctx, err); err != nil {
 			return err
 		}
-		n.group.Go(n.enterCluster)
+		n.group.Go(n.joinCluster)
 		return nil
 	}
 	switch {
 	case err == nil:
-		if err := n.checkHome(ctx); err != nil {
+		if err := n.checkSameCluster(ctx); err != nil {
 			return err
 		}
 		if n.opts.Transport != nil {
-			n.group.Go(n.settleAgain)
+			n.group.Go(n.resumeMembership)
 		}
 		return nil
 	case !errors.Is(err, errFresh):
@@ -78,19 +78,19 @@ func (n *Node) boot(ctx context.Context) error {
 		n.group.Go(n.rejoin)
 		return nil
 	case n.opts.Join != "":
-		n.group.Go(n.enterCluster)
+		n.group.Go(n.joinCluster)
 		return nil
 	case len(n.opts.Peers) > 1:
-		n.group.Go(n.search)
+		n.group.Go(n.bootstrap)
 		return nil
 	}
-	return n.found(Seed{Members: []meta.Member{n.self()}, Version: n.opts.Version})
+	return n.createLog(Seed{Members: []meta.Member{n.self()}, Version: n.opts.Version})
 }
 
-// checkHome refuses a directory where the flags name nodes of another cluster,
-// and none of its own: the node would go on in its own as if it had not been
-// told. One foreign node among its own is no reason: somebody took a port.
-func (n *Node) checkHome(ctx context.Context) error {
+// checkSameCluster fails if --peers or --join reach a node of another cluster and none of this directory's
+// cluster. Otherwise the node would silently ignore the flags. A foreign node is tolerated if a node of the
+// right cluster also responds, because another process may have taken over a port.
+func (n *Node) checkSameCluster(ctx context.Context) error {
 	if n.opts.Transport == nil {
 		return nil
 	}
@@ -100,24 +100,24 @@ func (n *Node) checkHome(ctx context.Context) error {
 	}
 	delete(addrs, "")
 	delete(addrs, n.opts.Addr)
-	type answer struct {
+	type result struct {
 		addr string
 		err  error
 	}
-	answers := make(chan answer, len(addrs))
+	results := make(chan result, len(addrs))
 	for addr, other := range addrs {
 		n.group.Go(func() {
-			a := answer{addr: addr, err: wire.ErrUnreachable}
+			a := result{addr: addr, err: wire.ErrUnreachable}
 			if other {
-				_, a.err = n.ask(ctx, addr)
+				_, a.err = n.queryPeer(ctx, addr)
 			}
-			answers <- a
+			results <- a
 		})
 	}
 	var foreign error
 	own := false
 	for range addrs {
-		a := <-answers
+		a := <-results
 		own = own || a.err == nil
 		if errors.Is(a.err, wire.ErrCluster) {
 			foreign = fmt.Errorf("%w: the data directory %s does not belong to the cluster at %s: give this node its own directory, "+
@@ -130,29 +130,28 @@ func (n *Node) checkHome(ctx context.Context) error {
 	return foreign
 }
 
-// settleAgain is for a node that was here before: it may have a new address,
-// or not have been let in yet. One that was removed stays out.
-func (n *Node) settleAgain() {
+// resumeMembership runs after a restart with an existing log. It completes an unfinished join, or registers
+// the node's new address. A node that was removed from the cluster does not rejoin.
+func (n *Node) resumeMembership() {
 	var present meta.Member
 	fresh := false
-	var strangers []NodeID
+	var unknown []NodeID
 	n.View(func(m *meta.Image) {
 		present, _ = m.Member(n.id().raftID)
 		fresh = len(m.Members()) == 0
-		strangers = notAmong(n.opts.Peers, m.Members())
+		unknown = nonMembers(n.opts.Peers, m.Members())
 	})
-	if len(strangers) > 0 {
+	if len(unknown) > 0 {
 		n.opts.Logger.Warn("--peers names nodes that are no members: the list counts at the first start only; "+
-			"start them with --join to have them enter", "nodes", strangers)
+			"start them with --join to have them enter", "nodes", unknown)
 	}
 	if fresh || present.Node != 0 && present != n.self() && n.opts.Addr != "" {
-		n.settle()
+		n.ensureMembership()
 	}
 }
 
-// notAmong are the nodes of a list that are no members; none if there are no
-// members at all.
-func notAmong(peers map[NodeID]string, members []meta.Member) (out []NodeID) {
+// nonMembers returns the nodes in peers that are not members. It returns nil if members is empty.
+func nonMembers(peers map[NodeID]string, members []meta.Member) (out []NodeID) {
 	for _, id := range slices.Sorted(maps.Keys(peers)) {
 		is := func(m meta.Member) bool { return m.Node == id }
 		if len(members) > 0 && !slices.ContainsFunc(members, is) {
@@ -162,13 +161,13 @@ func notAmong(peers map[NodeID]string, members []meta.Member) (out []NodeID) {
 	return out
 }
 
-// self is this node as a member.
+// self returns this node's member record.
 func (n *Node) self() meta.Member {
 	return meta.Member{RaftID: n.id().raftID, Node: n.opts.NodeID, Addr: n.opts.Addr}
 }
 
-// found makes the log that begins with a seed.
-func (n *Node) found(seed Seed) error {
+// createLog creates a log that starts from seed, and launches the node on it.
+func (n *Node) createLog(seed Seed) error {
 	n.opts.Logger.Info("creating metadata log", "dir", n.opts.Dir, "raft_id", n.id().raftID,
 		"voters", len(seed.Members))
 	d, err := createDisk(n.opts.disk(n.id().raftID), seed)
@@ -178,30 +177,29 @@ func (n *Node) found(seed Seed) error {
 	return n.launch(d)
 }
 
-// corruptDir is where a corrupt log is moved to, one at a time.
+// corruptDir holds the most recently abandoned corrupt log.
 const corruptDir = "corrupt"
 
-// abandonWait is for how many ticks a node with a corrupt log looks for a
-// controller with a quorum before it refuses to start.
-const abandonWait = 10 * electionTicks
+// abandonTimeoutTicks is how long a node with a corrupt log looks for a controller with a
+// quorum before its start fails.
+const abandonTimeoutTicks = 10 * electionTicks
 
-// abandonTicks is for how long a controller must have had its majority: longer
-// than it goes on counting on voters that it doesn't hear from.
-const abandonTicks = 4 * electionTicks
+// abandonStableTicks is how long the controller must keep its majority before a corrupt log is abandoned. It
+// is longer than the controller takes to notice that a voter is down.
+const abandonStableTicks = 4 * electionTicks
 
-// abandon moves a corrupt log aside, if the cluster has a healthy majority of
-// voters without it, and gives the node a new raft id: under the old one it
-// might break a promise that it has forgotten. Otherwise it returns the cause,
-// and nothing was touched.
-func (n *Node) abandon(ctx context.Context, cause error) error {
-	if !n.spared(ctx) {
+// abandonLog moves a corrupt log aside if the other voters form a healthy majority. It also assigns a new
+// raft id, because under the old one the node could contradict a vote or acknowledgment that it has lost.
+// Without such a majority, it changes nothing and returns an error that wraps cause.
+func (n *Node) abandonLog(ctx context.Context, cause error) error {
+	if !n.awaitOtherMajority(ctx) {
 		return fmt.Errorf("%w; this node is needed for a majority, or no controller is reachable: restore the directory, "+
 			"or start a majority of the other nodes first", cause)
 	}
 	n.opts.Logger.Error("metadata log is abandoned; entering the cluster anew", "error", cause)
 	old := n.id()
-	// The new id comes first: a crash from here on leaves a log that is not
-	// this id's, which is corrupt again, rather than an old id without memory.
+	// Save the new id first. A crash after this leaves a log of another raft id, which counts as corrupt
+	// again. The reverse order could leave the old id with an empty log.
 	if err := n.newIdentity(identity{node: old.node, cluster: old.cluster, members: old.members}); err != nil {
 		return err
 	}
@@ -224,7 +222,7 @@ func (n *Node) moveAside() error {
 		return fmt.Errorf("move corrupt log: %w", err)
 	}
 	for _, name := range names {
-		if name.Name != logDir && name.Name != fenceName && !strings.HasPrefix(name.Name, statePre) {
+		if name.Name != logDir && name.Name != fenceName && !strings.HasPrefix(name.Name, stateDirPrefix) {
 			continue
 		}
 		if err := n.opts.FS.Rename(path.Join(n.opts.Dir, name.Name), path.Join(dir, name.Name)); err != nil {
@@ -234,8 +232,9 @@ func (n *Node) moveAside() error {
 	return errors.Join(n.opts.FS.SyncDir(dir), n.opts.FS.SyncDir(n.opts.Dir))
 }
 
-// spared asks around for a controller that has a majority without this node.
-func (n *Node) spared(ctx context.Context) bool {
+// awaitOtherMajority polls the peers, and reports whether a controller had a majority without this
+// node for abandonStableTicks.
+func (n *Node) awaitOtherMajority(ctx context.Context) bool {
 	peers := map[NodeID]string{}
 	for _, m := range n.id().members {
 		peers[m.Node] = m.Addr
@@ -247,19 +246,19 @@ func (n *Node) spared(ctx context.Context) bool {
 	if len(peers) == 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, abandonWait*n.opts.Tick)
+	ctx, cancel := context.WithTimeout(ctx, abandonTimeoutTicks*n.opts.Tick)
 	defer cancel()
 	var since time.Time
 	for ctx.Err() == nil {
 		switch {
-		case !n.rest(ctx, peers):
+		case !n.probeOtherMajority(ctx, peers):
 			since = time.Time{}
 		case since.IsZero():
 			since = time.Now()
-		case time.Since(since) > abandonTicks*n.opts.Tick:
+		case time.Since(since) > abandonStableTicks*n.opts.Tick:
 			return true
 		}
-		timer := time.NewTimer(searchPause)
+		timer := time.NewTimer(probeInterval)
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
@@ -269,16 +268,16 @@ func (n *Node) spared(ctx context.Context) bool {
 	return false
 }
 
-// rest asks around once.
-func (n *Node) rest(ctx context.Context, peers map[NodeID]string) bool {
-	answers, _ := n.askAll(ctx, peers)
-	return n.majorityWithout(answers)
+// probeOtherMajority queries the peers once and evaluates hasOtherMajority.
+func (n *Node) probeOtherMajority(ctx context.Context, peers map[NodeID]string) bool {
+	responses, _ := n.queryPeers(ctx, peers)
+	return n.hasOtherMajority(responses)
 }
 
-// majorityWithout tells whether a controller is among the answers that hears
-// from a majority of voters, this node not counted.
-func (n *Node) majorityWithout(answers map[NodeID]greeted) bool {
-	for _, g := range answers {
+// hasOtherMajority reports whether one of the responses is from a controller that is in contact with a
+// majority of the voters, not counting this node.
+func (n *Node) hasOtherMajority(responses map[NodeID]helloResponse) bool {
+	for _, g := range responses {
 		others := slices.DeleteFunc(g.Active, func(id uint64) bool { return id == n.id().raftID })
 		if len(g.Voters) > 0 && len(others) > len(g.Voters)/2 {
 			return true

@@ -15,48 +15,46 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// greeting is what a node that looks for its cluster says.
-type greeting struct {
+// helloRequest is the request that a node sends to discover its peers and their cluster.
+type helloRequest struct {
 	From meta.Member `json:"from"`
 	List string      `json:"list"` // hash of --peers
 }
 
-// greeted is the answer, of any node.
-type greeted struct {
+// helloResponse describes the responding node. Any node responds, even one without a log.
+type helloResponse struct {
 	Self    meta.Member `json:"self"`
 	List    string      `json:"list,omitempty"`
 	Cluster string      `json:"cluster,omitempty"`
 	// Version is the node's Options.Version. Releases up to 4fbd93f2 omit it.
 	Version byte `json:"version,omitempty"`
-	// Empty: it has no log and looks for its cluster, too.
+	// Empty is true if the node has no log and is also looking for its cluster.
 	Empty bool `json:"empty,omitempty"`
-	// Expects is the Options.ClusterID of an empty node, which will not be a founder.
+	// Expects is the Options.ClusterID of an empty node. Such a node never helps to create a cluster.
 	Expects string `json:"expects,omitempty"`
-	// View is the hash of the founders as the node knows them, once all
-	// answered it.
+	// View is the hash of the seed that an empty node computed after all of its peers responded.
 	View    string        `json:"view,omitempty"`
 	Members []meta.Member `json:"members,omitempty"`
 	Leader  NodeID        `json:"leader,omitempty"`
-	// Electors are who votes, as far as this node knows.
+	// Electors are the raft ids of the voters, as far as the node knows.
 	Electors []uint64 `json:"electors,omitempty"`
-	// Voters and Active are the controller's: who votes, and who of them was
-	// heard from lately.
+	// Only the controller sets Voters and Active: the raft ids of all voters and of the recently active ones.
 	Voters []uint64 `json:"voters,omitempty"`
 	Active []uint64 `json:"active,omitempty"`
 }
 
-// takenTicks is for how long a twin must be heard from to be one.
-const takenTicks = 10 * electionTicks
+// duplicateTicks is how long another process with this node's id must stay active before this node gives up.
+const duplicateTicks = 10 * electionTicks
 
-// Pauses of a node that looks for its cluster.
+// Intervals and timeouts of a node that is looking for its cluster.
 const (
-	searchPause   = 100 * time.Millisecond
-	searchTimeout = time.Second
-	searchLog     = 10 * time.Second
+	probeInterval   = 100 * time.Millisecond
+	probeTimeout    = time.Second
+	waitLogInterval = 10 * time.Second
 )
 
-// listHash identifies a --peers list.
-func listHash(peers map[NodeID]string) string {
+// hashPeers returns a fingerprint of a --peers list.
+func hashPeers(peers map[NodeID]string) string {
 	h := sha256.New()
 	for _, id := range slices.Sorted(maps.Keys(peers)) {
 		fmt.Fprintf(h, "%d@%s\n", id, peers[id])
@@ -64,9 +62,9 @@ func listHash(peers map[NodeID]string) string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// foundersHash identifies a seed, whose members are sorted by node. Without a version, it
-// is the hash that older releases compute.
-func foundersHash(seed Seed) string {
+// hashSeed returns a fingerprint of a seed whose members are sorted by node id. For a seed without a version,
+// it equals the hash that older releases compute.
+func hashSeed(seed Seed) string {
 	h := sha256.New()
 	for _, m := range seed.Members {
 		fmt.Fprintf(h, "%d %x %s\n", m.Node, m.RaftID, m.Addr)
@@ -77,48 +75,48 @@ func foundersHash(seed Seed) string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// greet answers a greeting.
-func (n *Node) greet(g greeting) greeted {
-	out := greeted{Self: n.self(), List: listHash(n.opts.Peers), Version: n.opts.Version}
+// handleHello responds to a helloRequest.
+func (n *Node) handleHello(g helloRequest) helloResponse {
+	out := helloResponse{Self: n.self(), List: hashPeers(n.opts.Peers), Version: n.opts.Version}
 	if !n.launched.Load() {
 		out.Empty, out.Expects = true, n.opts.ClusterID
-		if v := n.view.Load(); v != nil {
+		if v := n.seedHash.Load(); v != nil {
 			out.View = *v
 		}
 		return out
 	}
-	n.relocate(g.From)
+	n.recordNewAddr(g.From)
 	s := n.Status()
 	out.Leader, out.Electors = s.Leader, s.voters
 	n.View(func(m *meta.Image) { out.Cluster, out.Members = m.ClusterID(), m.Members() })
 	if !s.Controller() {
 		return out
 	}
-	// If the loop doesn't answer, the node can't vouch for a quorum either.
-	_ = n.do(func(c *Core) error {
+	// If the event loop has stopped, Voters and Active stay empty, so the node reports no quorum.
+	_ = n.runOnLoop(func(c *Core) error {
 		out.Voters = slices.Clone(c.State().Conf.GetVoters())
-		out.Active = slices.Clone(n.member.active)
+		out.Active = slices.Clone(n.membership.active)
 		return nil
 	})
 	return out
 }
 
-// ask greets one node.
-func (n *Node) ask(ctx context.Context, addr string) (greeted, error) {
-	g, err := n.sendGreeting(ctx, addr, n.self())
+// queryPeer sends a helloRequest to addr, and records the peer's address if it has changed.
+func (n *Node) queryPeer(ctx context.Context, addr string) (helloResponse, error) {
+	g, err := n.sendHello(ctx, addr, n.self())
 	if err == nil {
-		n.relocate(g.Self)
+		n.recordNewAddr(g.Self)
 	}
 	return g, err
 }
 
-func (n *Node) sendGreeting(ctx context.Context, addr string, from meta.Member) (greeted, error) {
-	var g greeted
-	request, err := json.Marshal(greeting{From: from, List: listHash(n.opts.Peers)})
+func (n *Node) sendHello(ctx context.Context, addr string, from meta.Member) (helloResponse, error) {
+	var g helloResponse
+	request, err := json.Marshal(helloRequest{From: from, List: hashPeers(n.opts.Peers)})
 	if err != nil {
 		return g, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	b, err := n.opts.Transport.Call(ctx, addr, append([]byte{methodHello}, request...))
 	if err != nil {
@@ -128,76 +126,74 @@ func (n *Node) sendGreeting(ctx context.Context, addr string, from meta.Member) 
 	return g, err
 }
 
-// askAll greets all other nodes of the list at once; answers has those that
-// answered, errs why others didn't.
-func (n *Node) askAll(
+// queryPeers queries all peers except this node concurrently. It returns a response or an error for each.
+func (n *Node) queryPeers(
 	ctx context.Context, peers map[NodeID]string,
-) (answered map[NodeID]greeted, errs map[NodeID]error) {
-	type answer struct {
+) (responded map[NodeID]helloResponse, errs map[NodeID]error) {
+	type result struct {
 		id  NodeID
-		g   greeted
+		g   helloResponse
 		err error
 	}
-	answers := make(chan answer, len(peers))
-	asked := 0
+	results := make(chan result, len(peers))
+	queried := 0
 	for id, addr := range peers {
 		if id == n.opts.NodeID || addr == "" {
 			continue
 		}
-		asked++
+		queried++
 		n.group.Go(func() {
-			g, err := n.ask(ctx, addr)
-			answers <- answer{id, g, err}
+			g, err := n.queryPeer(ctx, addr)
+			results <- result{id, g, err}
 		})
 	}
-	answered, errs = map[NodeID]greeted{}, map[NodeID]error{}
-	for range asked {
-		if a := <-answers; a.err == nil {
-			answered[a.id] = a.g
+	responded, errs = map[NodeID]helloResponse{}, map[NodeID]error{}
+	for range queried {
+		if a := <-results; a.err == nil {
+			responded[a.id] = a.g
 		} else {
 			errs[a.id] = a.err
 		}
 	}
-	return answered, errs
+	return responded, errs
 }
 
-// search is the first start of a static quorum: the cluster is founded when
-// every node of the list has answered that it is empty, has the same list and
-// knows the same founders; if one of them has a cluster already this node
-// enters it.
-func (n *Node) search() {
+// bootstrap runs at the first start with --peers. It creates the cluster once every listed node reports
+// that it has no log, the same peer list and the same seed. If a peer already belongs to the cluster,
+// this node joins it instead.
+func (n *Node) bootstrap() {
 	var logged time.Time
 	for n.ctx.Err() == nil {
-		answers, errs := n.askAll(n.ctx, n.opts.Peers)
-		home, err := n.home(answers)
+		responses, errs := n.queryPeers(n.ctx, n.opts.Peers)
+		exists, err := n.findOwnCluster(responses)
 		switch {
 		case err != nil:
-			n.refuse(err)
+			n.giveUp(err)
 			return
-		case home:
-			n.enterCluster()
+		case exists:
+			n.joinCluster()
 			return
 		}
-		seed, agreed, why := n.founders(answers, errs)
+		seed, agreed, reason := n.buildSeed(responses, errs)
 		if agreed {
-			n.foundWith(seed)
+			n.bootstrapCluster(seed)
 			return
 		}
-		n.note(errors.New(why))
-		if time.Since(logged) > searchLog {
-			n.opts.Logger.Info("waiting for the peers of the first start", "missing", why)
+		n.setWaiting(errors.New(reason))
+		if time.Since(logged) > waitLogInterval {
+			n.opts.Logger.Info("waiting for the peers of the first start", "missing", reason)
 			logged = time.Now()
 		}
-		n.pause(searchPause)
+		n.pause(probeInterval)
 	}
 }
 
-// home tells whether one of the peers has the cluster that this node belongs
-// to, having lost its directory. A cluster that has never heard of the node is
-// another one, on an address that was meant for a peer.
-func (n *Node) home(answers map[NodeID]greeted) (bool, error) {
+// findOwnCluster reports whether a peer already runs this node's cluster, for example because this node lost
+// its directory. A cluster that does not list this node is a different one that occupies a peer's address,
+// which results in ErrForeign.
+func (n *Node) findOwnCluster(responses map[NodeID]helloResponse) (bool, error) {
 	found := false
-	for id, g := range answers {
+	for id, g := range responses {
 		switch {
 		case g.Empty:
 		case g.Self.Node != id, len(g.Members) > 0 && !slices.ContainsFunc(g.Members, func(m meta.Member) bool {
@@ -213,19 +209,19 @@ func (n *Node) home(answers map[NodeID]greeted) (bool, error) {
 	return found, nil
 }
 
-// note remembers why the node waits.
-func (n *Node) note(err error) { n.waiting.Store(&err) }
+// setWaiting stores the error that Waiting returns.
+func (n *Node) setWaiting(err error) { n.waiting.Store(&err) }
 
-// founders builds the seed from the responses, and reports whether all founders have the same.
-func (n *Node) founders(
-	answers map[NodeID]greeted, errs map[NodeID]error,
-) (seed Seed, agreed bool, why string) {
+// buildSeed builds the seed from the responses, and reports whether all peers computed the same seed.
+func (n *Node) buildSeed(
+	responses map[NodeID]helloResponse, errs map[NodeID]error,
+) (seed Seed, agreed bool, reason string) {
 	seed = Seed{Members: []meta.Member{n.self()}, Version: n.opts.Version}
 	for _, id := range slices.Sorted(maps.Keys(n.opts.Peers)) {
 		if id == n.opts.NodeID {
 			continue
 		}
-		g, ok := answers[id]
+		g, ok := responses[id]
 		switch {
 		case !ok:
 			return Seed{}, false, fmt.Sprintf("node %d at %s is unreachable: %v", id, n.opts.Peers[id], errs[id])
@@ -234,51 +230,50 @@ func (n *Node) founders(
 		case g.Expects != "":
 			return Seed{}, false, fmt.Sprintf("node %d expects the existing cluster %s: start the nodes with their original data "+
 				"directories, or remove its --cluster-id to create a new cluster", id, g.Expects)
-		case g.List != listHash(n.opts.Peers):
+		case g.List != hashPeers(n.opts.Peers):
 			return Seed{}, false, fmt.Sprintf("node %d was started with a different peer list: use the same --peers on every node", id)
 		}
 		seed.Members, seed.Version = append(seed.Members, g.Self), min(seed.Version, g.Version)
 	}
 	slices.SortFunc(seed.Members, func(a, b meta.Member) int { return cmp.Compare(a.Node, b.Node) })
-	view := foundersHash(seed)
-	n.view.Store(&view)
-	for id, g := range answers {
-		if g.View != view {
+	hash := hashSeed(seed)
+	n.seedHash.Store(&hash)
+	for id, g := range responses {
+		if g.View != hash {
 			return Seed{}, false, fmt.Sprintf("node %d has not reached all of its peers yet", id)
 		}
 	}
 	return seed, true, ""
 }
 
-func (n *Node) foundWith(seed Seed) {
-	if err := n.found(seed); err != nil {
+func (n *Node) bootstrapCluster(seed Seed) {
+	if err := n.createLog(seed); err != nil {
 		n.fail(err)
 		return
 	}
 	if seed.Members[0].Node == n.opts.NodeID {
-		// One of them needn't wait for an election timeout.
-		n.later(func(c *Core) { _ = c.Campaign() }) // refused if there is a leader
+		// The node with the lowest id campaigns immediately, to save an election timeout.
+		n.runLater(func(c *Core) { _ = c.Campaign() }) // has no effect if there already is a leader
 	}
 }
 
-// enterCluster starts with an empty log, to get everything from the leader.
-func (n *Node) enterCluster() {
-	if err := n.found(Seed{}); err != nil {
+// joinCluster joins an existing cluster with an empty log, which the leader then fills.
+func (n *Node) joinCluster() {
+	if err := n.createLog(Seed{}); err != nil {
 		n.fail(err)
 		return
 	}
-	n.settle()
+	n.ensureMembership()
 }
 
-// settle has the cluster know this node and its address: it asks members to
-// let it in until the image has it so.
+// ensureMembership sends join requests until the local image lists this node at its current address.
 //
-// It gives up when another process runs under its node id, and goes on to: a
-// former incarnation of this node is not heard from for long.
-func (n *Node) settle() {
-	var logged, taken time.Time
+// It gives up if another process stays active under the same node id for duplicateTicks. A previous
+// incarnation of this node counts as active for a shorter time than that.
+func (n *Node) ensureMembership() {
+	var logged, takenSince time.Time
 	for n.ctx.Err() == nil {
-		changed := n.members.wait()
+		changed := n.membersUpdated.wait()
 		known := false
 		n.View(func(m *meta.Image) {
 			p, _ := m.Member(n.id().raftID)
@@ -288,24 +283,24 @@ func (n *Node) settle() {
 			n.waiting.Store(nil)
 			return
 		}
-		err := n.requestEntry()
+		err := n.requestJoin()
 		switch {
 		case !errors.Is(err, ErrNodeIDTaken):
-			taken = time.Time{}
-		case taken.IsZero():
-			taken = time.Now()
-		case time.Since(taken) > takenTicks*n.opts.Tick:
-			n.refuse(err)
+			takenSince = time.Time{}
+		case takenSince.IsZero():
+			takenSince = time.Now()
+		case time.Since(takenSince) > duplicateTicks*n.opts.Tick:
+			n.giveUp(err)
 			return
 		}
 		if err != nil {
-			n.note(err)
+			n.setWaiting(err)
 		}
-		if err != nil && time.Since(logged) > searchLog {
+		if err != nil && time.Since(logged) > waitLogInterval {
 			n.opts.Logger.Info("waiting to enter the cluster", "error", err)
 			logged = time.Now()
 		}
-		timer := time.NewTimer(searchPause)
+		timer := time.NewTimer(probeInterval)
 		select {
 		case <-changed:
 		case <-timer.C:
@@ -315,59 +310,58 @@ func (n *Node) settle() {
 	}
 }
 
-// requestEntry asks the controller, found through whoever answers, to let this
-// node in.
-func (n *Node) requestEntry() error {
+// requestJoin sends a join request to the controller, which it finds through any node that responds.
+func (n *Node) requestJoin() error {
 	a := adminRequest{Op: opEnter, Member: n.self()}
 	if s := n.Status(); s.Leader != 0 {
-		return n.atController(n.ctx, a)
+		return n.runAtController(n.ctx, a)
 	}
 	request, err := json.Marshal(a)
 	if err != nil {
 		return err
 	}
 	err = errors.New("no node of the cluster is reachable")
-	var answers []greeted
-	for _, addr := range n.entrances() {
-		g, askErr := n.ask(n.ctx, addr)
-		if askErr != nil {
-			err = askErr
+	var responses []helloResponse
+	for _, addr := range n.contactAddrs() {
+		g, queryErr := n.queryPeer(n.ctx, addr)
+		if queryErr != nil {
+			err = queryErr
 			continue
 		}
-		answers = append(answers, g)
-		n.learn(g)
+		responses = append(responses, g)
+		n.learnMembers(g)
 		if i := slices.IndexFunc(g.Members, func(m meta.Member) bool { return m.Node == g.Leader }); i >= 0 {
 			addr = g.Members[i].Addr
 		}
-		ctx, cancel := context.WithTimeout(n.ctx, adminStep)
-		_, err = readAnswer(n.opts.Transport.Call(ctx, addr, append([]byte{methodAdmin}, request...)))
+		ctx, cancel := context.WithTimeout(n.ctx, adminTimeout)
+		_, err = decodeResponse(n.opts.Transport.Call(ctx, addr, append([]byte{methodAdmin}, request...)))
 		cancel()
 		if err == nil {
 			return nil
 		}
 	}
-	if lost := n.stranded(answers); lost != nil {
+	if lost := n.checkStranded(responses); lost != nil {
 		return lost
 	}
 	return err
 }
 
-// learn tells the transport who the members are, as long as the image doesn't:
-// without their addresses this node could not even vote. The lock keeps it from
-// undoing what the loop learns meanwhile. Who knows no members teaches nothing.
-func (n *Node) learn(g greeted) {
+// learnMembers passes a peer's member list to the transport while the local image has none, because the
+// node cannot even vote without addresses. It holds the image lock so that it cannot overwrite a newer
+// list from the event loop.
+func (n *Node) learnMembers(g helloResponse) {
 	if len(g.Members) == 0 {
 		return
 	}
 	n.View(func(m *meta.Image) {
 		if len(m.Members()) == 0 {
-			n.opts.Transport.SetMembers(n.announced(g.Cluster), g.Members)
+			n.opts.Transport.SetMembers(n.handshakeClusterID(g.Cluster), g.Members)
 		}
 	})
 }
 
-// entrances are the addresses at which members may be.
-func (n *Node) entrances() []string {
+// contactAddrs returns the addresses at which other members may be: --join, --peers and the saved members.
+func (n *Node) contactAddrs() []string {
 	var out []string
 	add := func(addr string) {
 		if addr != "" && addr != n.opts.Addr && !slices.Contains(out, addr) {

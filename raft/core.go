@@ -12,31 +12,29 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// Timing, in ticks. The driver of a core decides what a tick is; Node's is
-// TickInterval.
+// Timeouts in ticks. The caller of Core.Tick decides how long a tick is; Node uses TickInterval.
 const (
-	// Half of the messages of an idle group are heartbeats' and their answers;
-	// five of them fit into the shortest election.
+	// Heartbeats and their responses are half of an idle group's messages, so they are not sent on every
+	// tick. Five still fit into the shortest election timeout.
 	heartbeatTicks = 2
-	electionTicks  = 10 // to 19, at random
+	electionTicks  = 10 // etcd raft randomizes the timeout to between 10 and 19
 )
 
-// Limits of the log's traffic in bytes and messages.
+// Flow control limits of log replication, in bytes or messages.
 const (
 	maxMessageBytes     = 1 << 20
 	maxInflightMessages = 256
 	maxInflightBytes    = 16 << 20
 	maxUncommittedBytes = 16 << 20
-	// maxCommittedBytes bounds the commands of one apply; what they expand to
-	// is cut into transactions.
+	// maxCommittedBytes limits the entries that one Process call applies. The resulting key changes can be
+	// larger, and are split into several transactions.
 	maxCommittedBytes = 1 << 20
 )
 
-// Core is the raft node without clock, goroutine or network: Tick, Step,
-// Propose and the like change it in memory, and Process does what they amount
-// to. Calls must come from one goroutine at a time. With Memory as storage,
-// and etcd raft's random numbers seeded (testing/cryptotest.SetGlobalRandom),
-// equal calls have equal outcomes.
+// Core is a raft node without a clock, goroutine or network. Methods such as Tick, Step and Propose change
+// only its memory; Process then performs the resulting writes, sends and applies. A Core is not safe for
+// concurrent use. It is deterministic if its storage is a Memory and etcd raft's random numbers are seeded
+// (testing/cryptotest.SetGlobalRandom).
 type Core struct {
 	cfg  CoreConfig
 	rn   *etcd.RawNode
@@ -46,48 +44,45 @@ type Core struct {
 	conf    *pb.ConfState
 	image   *meta.Image
 	logged  appliedLog
-	// onRead has the results of readIndex.
+	// onRead receives the results of readIndex.
 	onRead func(etcd.ReadState)
-	// stand is how many ticks are left to a candidature, 0 if there is none.
-	stand int
-	// lost is what Process is going to stop the core with.
-	lost error
-	// err is what stopped the core; it does nothing any more.
+	// campaignIn is the number of ticks until the election that Gone scheduled, or 0 if none is.
+	campaignIn int
+	// pendingErr is a fatal error that Step detected. The next Process call returns it.
+	pendingErr error
+	// err is the error that stopped the core. Once it is set, the core makes no more progress.
 	err error
 }
 
-// CoreConfig is what a core works with; ID, Storage, Fence and Send are
-// required.
+// CoreConfig configures a Core. ID, Storage, Fence and Send are required.
 type CoreConfig struct {
-	// ID is the raft id: random, new for each incarnation of the storage.
+	// ID is the raft id. It is random, and must change whenever the storage is re-created.
 	ID      uint64
 	Storage Storage
 	Fence   Fence
-	// Send takes messages for other members. It must not block or call the
-	// core. MsgSnap messages carry what Storage.Snapshot returned, and the
-	// storage is still at that position.
+	// Send receives the messages for other members. It must not block or call the core. A MsgSnap carries the
+	// result of Storage.Snapshot, and the storage is still at that position.
 	Send func([]*pb.Message)
-	// Lock is held while the image changes; nil if nobody else reads it.
+	// Lock is held while the image changes. It may be nil if no other goroutine reads the image.
 	Lock sync.Locker
-	// OnApply has the events of applied entries, in order, after they are
-	// durable. It must not block or call the core.
+	// OnApply receives the events of applied entries, in order, once they are durable. It must
+	// not block or call the core.
 	OnApply func(index uint64, events []meta.Event)
-	// OnResult has the result of each applied command.
+	// OnResult receives the result of each applied command.
 	OnResult func(request meta.ID, r meta.Result)
 	Logger   *slog.Logger
-	// CompactEvery is how many applied entries trigger a compaction of the
-	// log; CompactKeep how many it leaves for followers that lag.
+	// CompactEvery is the number of applied entries that triggers a log compaction. CompactKeep is the number
+	// of entries that a compaction keeps for lagging followers.
 	CompactEvery, CompactKeep uint64
-	// Hook, when set, is called before each step of Process; an error from it
-	// stops the core there, as a crash would.
+	// Hook, if set, is called before each step of Process. If it returns an error, the core stops at that
+	// step, which simulates a crash.
 	Hook func(Stage) error
 }
 
 // Stage names the steps of Process for Hook.
 type Stage int
 
-// The steps, in order. StageInstall comes only with a snapshot, StageCompact
-// when the log is long.
+// The steps, in order. StageInstall occurs only with a snapshot, StageCompact only when compaction is due.
 const (
 	StageInstall Stage = iota
 	StageSave
@@ -116,7 +111,7 @@ func NewCore(cfg CoreConfig) (*Core, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load metadata: %w", err)
 	}
-	// What was applied was committed; commits alone are not written.
+	// Save skips changes of only the commit index, but every applied entry is known to be committed.
 	b.Hard.Commit = new(max(b.Hard.GetCommit(), b.Applied.Index))
 	if b.Hard.GetCommit() > cfg.Storage.LastIndex() {
 		return nil, fmt.Errorf("%w: commit %d is beyond the last entry %d", ErrCorrupt,
@@ -149,7 +144,7 @@ func NewCore(cfg CoreConfig) (*Core, error) {
 	return c, nil
 }
 
-// logView is Storage as etcd raft wants it.
+// logView adapts Storage to etcd raft's Storage interface.
 type logView struct {
 	Storage
 	boot *Boot
@@ -166,24 +161,23 @@ func (v *logView) FirstIndex() (uint64, error) { return v.Storage.FirstIndex(), 
 // LastIndex implements etcd raft's Storage.
 func (v *logView) LastIndex() (uint64, error) { return v.Storage.LastIndex(), nil }
 
-// Tick is one unit of time.
+// Tick advances the core's logical clock by one tick.
 func (c *Core) Tick() {
 	if c.err == nil {
 		c.logged.tick(c.cfg.Logger)
 		c.rn.Tick()
-		c.succeed()
+		c.tickCampaign()
 	}
 }
 
-// Step takes a message from another member. Messages that make no sense here
-// are dropped.
+// Step handles a message from another member. Invalid and misaddressed messages are dropped.
 func (c *Core) Step(m *pb.Message) {
-	if c.err != nil || c.lost != nil || m.GetTo() != c.cfg.ID {
+	if c.err != nil || c.pendingErr != nil || m.GetTo() != c.cfg.ID {
 		return
 	}
-	// A heartbeat commits no more than what this member acknowledged.
+	// The commit index in a heartbeat never exceeds what this member has acknowledged.
 	if last := c.cfg.Storage.LastIndex(); m.GetType() == pb.MsgHeartbeat && m.GetCommit() > last {
-		c.lost = fmt.Errorf("%w: this node acknowledged entry %d, but its log ends at %d: the data directory is an older copy, "+
+		c.pendingErr = fmt.Errorf("%w: this node acknowledged entry %d, but its log ends at %d: the data directory is an older copy, "+
 			"or the disk lost synced writes; start this node with --join and an empty data directory", ErrCorrupt, m.GetCommit(), last)
 		return
 	}
@@ -192,13 +186,12 @@ func (c *Core) Step(m *pb.Message) {
 	}
 }
 
-// Campaign starts an election at once.
+// Campaign starts an election immediately.
 func (c *Core) Campaign() error { return c.rn.Campaign() }
 
-// Propose proposes an encoded command. ErrNotLeader: another member must do
-// it; ErrBusy: too much is uncommitted. Otherwise the result comes to
-// OnResult, unless the leader changes before: then it may or may not be
-// applied later.
+// Propose proposes an encoded command. It fails if this member is not the leader, or if raft drops the
+// proposal, for example because too much is uncommitted. Otherwise the result goes to OnResult. If the leader
+// changes first, the command may or may not be applied later.
 func (c *Core) Propose(cmd []byte) error {
 	if c.err != nil {
 		return c.err
@@ -209,7 +202,7 @@ func (c *Core) Propose(cmd []byte) error {
 	return proposeError(c.rn.Propose(cmd))
 }
 
-// ProposeConf proposes a change of the members.
+// ProposeConf proposes a membership change.
 func (c *Core) ProposeConf(cc *pb.ConfChangeV2) error {
 	if c.err != nil {
 		return c.err
@@ -227,14 +220,13 @@ func proposeError(err error) error {
 	return err
 }
 
-// Transfer asks the leader to hand over to another voter.
+// Transfer starts a leadership transfer to another voter.
 func (c *Core) Transfer(to uint64) { c.rn.TransferLeader(to) }
 
-// Unreachable tells that messages to a member were lost.
+// Unreachable reports to raft that messages to a member were lost.
 func (c *Core) Unreachable(id uint64) { c.rn.ReportUnreachable(id) }
 
-// SnapshotSent tells how the sending of a snapshot ended. It must be called
-// once for each MsgSnap.
+// SnapshotSent reports to raft whether a snapshot was delivered. It must be called once for each MsgSnap.
 func (c *Core) SnapshotSent(id uint64, ok bool) {
 	status := etcd.SnapshotFinish
 	if !ok {
@@ -243,16 +235,16 @@ func (c *Core) SnapshotSent(id uint64, ok bool) {
 	c.rn.ReportSnapshot(id, status)
 }
 
-// State is where the core is.
+// State is the raft state of a Core at one moment.
 type State struct {
 	Term, Commit, LastIndex uint64
 	Applied                 Position
-	Lead                    uint64 // raft id; 0: none known
+	Lead                    uint64 // raft id of the leader, or 0 if none is known
 	Role                    etcd.StateType
 	Conf                    *pb.ConfState // read-only
 }
 
-// State reads the core's state.
+// State returns the core's current raft state.
 func (c *Core) State() State {
 	st := c.rn.BasicStatus()
 	return State{
@@ -261,6 +253,6 @@ func (c *Core) State() State {
 	}
 }
 
-// Image is the applied state. Without CoreConfig.Lock only the core's
-// goroutine may read it. Install replaces it.
+// Image returns the applied state. Other goroutines may read it only while they hold CoreConfig.Lock.
+// Installing a snapshot replaces its contents.
 func (c *Core) Image() *meta.Image { return c.image }

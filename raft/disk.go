@@ -26,10 +26,9 @@ import (
 //	fence      see fenceFile
 //	snap/      snapshots being received
 //
-// Only entries between s and h's last count: cutting the log at either end is
-// one small transaction, and the leftovers are removed later. Installing a
-// snapshot fills a new state directory and then, in one transaction of the
-// log, points s to it.
+// Only the entries after the position in s, up to the last entry in h, are valid. Truncating the log at
+// either end is therefore one small transaction, and the stale keys are deleted later. Installing a snapshot
+// fills a new state directory, and then points s to it in one log transaction.
 type Disk struct {
 	files   vfs.FS
 	dir     string
@@ -43,7 +42,7 @@ type Disk struct {
 
 	hard  *pb.HardState
 	seq   uint64
-	start Position // of the entry before the first
+	start Position // position of the entry before the first
 	last  Position
 	tail  tail
 
@@ -51,31 +50,30 @@ type Disk struct {
 	stateNum uint64
 	applied  Position
 	conf     *pb.ConfState
-	tally    tally
+	digest   stateDigest
 
-	// step, when set, is called after each durable write of an installation or
-	// a compaction: a crash may come there.
-	step func()
+	// afterWrite, if set, is called after each durable write of a snapshot installation or a compaction.
+	// Tests use it to simulate a crash at that point.
+	afterWrite func()
 }
 
-// wrote tells of a durable write.
-func (d *Disk) wrote() {
-	if d.step != nil {
-		d.step()
+func (d *Disk) notifyWrite() {
+	if d.afterWrite != nil {
+		d.afterWrite()
 	}
 }
 
-// diskOptions say where the metadata is and what disk must remain free.
+// diskOptions configures the location of a Disk and the space that must remain free.
 type diskOptions struct {
-	FS      vfs.FS // nil: the machine's. The stores' own files are always there
+	FS      vfs.FS // nil means the OS file system, which the Badger stores always use
 	Dir     string
-	RaftID  uint64 // the log's owner
+	RaftID  uint64 // raft id that the log must belong to
 	Logger  *slog.Logger
 	MinFree int64 // kv.Options.MinFree
 	Ballast int64 // kv.Options.Ballast
 }
 
-// recordVersion begins each value of both stores.
+// recordVersion is the first byte of the records in both stores.
 const recordVersion = 1
 
 var (
@@ -88,16 +86,16 @@ var (
 )
 
 const (
-	logDir   = "log"
-	statePre = "state-"
-	snapDir  = "snap"
+	logDir         = "log"
+	stateDirPrefix = "state-"
+	snapDir        = "snap"
 )
 
-// errFresh: the directory holds no log yet.
+// errFresh means that the directory has no log yet.
 var errFresh = errors.New("no metadata log yet")
 
-// openDisk opens a log that createDisk made. ErrCorrupt if what is there
-// contradicts the fence or itself; errFresh if there is nothing.
+// openDisk opens a log that createDisk created. It returns errFresh if there is none, and ErrCorrupt if the
+// log is inconsistent or contradicts the fence.
 func openDisk(o diskOptions) (*Disk, error) {
 	d := newDisk(o)
 	fenced, err := fenceExists(d.files, d.dir)
@@ -105,7 +103,7 @@ func openDisk(o diskOptions) (*Disk, error) {
 		return nil, fmt.Errorf("open metadata log: %w", err)
 	}
 	if !fenced {
-		return nil, d.unfenced()
+		return nil, d.checkUnfenced()
 	}
 	if err := d.openLog(); err != nil {
 		return nil, errors.Join(err, d.Close())
@@ -127,9 +125,9 @@ func newDisk(o diskOptions) *Disk {
 	return d
 }
 
-// unfenced judges a directory without a fence: nothing may be there that is
-// older than one.
-func (d *Disk) unfenced() error {
+// checkUnfenced returns the error for a directory without a fence file: errFresh, or ErrCorrupt if it has a
+// log, because the fence file is always created before the log.
+func (d *Disk) checkUnfenced() error {
 	names, err := d.files.ReadDir(d.dir)
 	if err != nil {
 		return fmt.Errorf("open metadata log: %w", err)
@@ -175,7 +173,7 @@ func (d *Disk) openLog() error {
 	if err := d.Mark().check(mark); err != nil {
 		return d.corrupt("%v", err)
 	}
-	return d.sweep()
+	return d.removeLeftovers()
 }
 
 func (d *Disk) openKV(name string, ballast int64) (*kv.DB, error) {
@@ -183,11 +181,11 @@ func (d *Disk) openKV(name string, ballast int64) (*kv.DB, error) {
 		Dir: filepath.FromSlash(path.Join(d.dir, name)), Logger: d.logger, MinFree: d.minFree,
 		Ballast: ballast, FS: d.files,
 	})
-	return db, asCorrupt(err)
+	return db, translateStoreError(err)
 }
 
-// asCorrupt gives the store's conditions this package's names.
-func asCorrupt(err error) error {
+// translateStoreError wraps package kv's ErrCorrupt and ErrDiskFull in this package's sentinels.
+func translateStoreError(err error) error {
 	switch {
 	case errors.Is(err, kv.ErrCorrupt):
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
@@ -201,9 +199,8 @@ func (d *Disk) corrupt(format string, args ...any) error {
 	return fmt.Errorf("%w: %s: %s", ErrCorrupt, d.dir, fmt.Sprintf(format, args...))
 }
 
-// createDisk makes a log that begins with a seed. Remains of an attempt that
-// a crash interrupted are replaced; it must not be called on a log that
-// openDisk can open.
+// createDisk creates a log that starts from seed, replacing the remains of an interrupted attempt. It must
+// not be called on a log that openDisk can open.
 func createDisk(o diskOptions, seed Seed) (*Disk, error) {
 	d := newDisk(o)
 	if err := d.create(seed); err != nil {
@@ -239,7 +236,7 @@ func (d *Disk) create(seed Seed) error {
 		return err
 	}
 	var batch kv.Batch
-	batch.Put(keyOwner, record(d.raftID))
+	batch.Put(keyOwner, encodeRecord(d.raftID))
 	d.putStart(&batch)
 	if err := d.writeLog(&batch); err != nil {
 		return err
@@ -247,17 +244,17 @@ func (d *Disk) create(seed Seed) error {
 	return d.fence.Write(d.Mark())
 }
 
-func (d *Disk) stateName() string { return fmt.Sprintf("%s%d", statePre, d.stateNum) }
+func (d *Disk) stateName() string { return fmt.Sprintf("%s%d", stateDirPrefix, d.stateNum) }
 
-// wipe removes everything of this log. The fence goes last: while it is there
-// a log that is not looks corrupt, not fresh.
+// wipe deletes the stores, received snapshots and the fence file. The fence file goes last, because a crash
+// that left a log without it would look like corruption.
 func (d *Disk) wipe() error {
 	names, err := d.files.ReadDir(d.dir)
 	if err != nil {
 		return err
 	}
 	for _, n := range names {
-		if n.Name == logDir || n.Name == snapDir || strings.HasPrefix(n.Name, statePre) {
+		if n.Name == logDir || n.Name == snapDir || strings.HasPrefix(n.Name, stateDirPrefix) {
 			if err := d.files.RemoveAll(path.Join(d.dir, n.Name)); err != nil {
 				return err
 			}
@@ -272,15 +269,15 @@ func (d *Disk) wipe() error {
 	return d.files.SyncDir(d.dir)
 }
 
-// sweep removes what a crash left: other state directories, received
-// snapshots, entries outside of the log.
-func (d *Disk) sweep() error {
+// removeLeftovers deletes what a crash may have left behind: unused state directories, received
+// snapshots and compacted entries.
+func (d *Disk) removeLeftovers() error {
 	names, err := d.files.ReadDir(d.dir)
 	if err != nil {
 		return fmt.Errorf("open metadata log: %w", err)
 	}
 	for _, n := range names {
-		stale := strings.HasPrefix(n.Name, statePre) && n.Name != d.stateName()
+		stale := strings.HasPrefix(n.Name, stateDirPrefix) && n.Name != d.stateName()
 		if !stale && n.Name != snapDir {
 			continue
 		}
@@ -299,9 +296,9 @@ func (d *Disk) Mark() Mark {
 	}
 }
 
-// CheckSpace is ErrDiskFull when n more bytes would be refused.
+// CheckSpace returns ErrDiskFull if there is no room to write n more bytes.
 func (d *Disk) CheckSpace(n int) error {
-	return asCorrupt(errors.Join(d.log.CheckSpace(n)))
+	return translateStoreError(errors.Join(d.log.CheckSpace(n)))
 }
 
 // Close closes both stores and the fence.
@@ -320,30 +317,30 @@ func (d *Disk) Close() error {
 	return errors.Join(errs...)
 }
 
-// readHeads reads h and s; fresh if there is neither.
+// readHeads reads the records h and s (see Disk). fresh is true if the log was never written.
 func (d *Disk) readHeads() (fresh bool, err error) {
 	h, err := d.log.Get(keyHard)
 	if errors.Is(err, kv.ErrNotFound) {
 		return true, nil
 	}
 	if err != nil {
-		return false, asCorrupt(err)
+		return false, translateStoreError(err)
 	}
 	s, err := d.log.Get(keyStart)
 	if errors.Is(err, kv.ErrNotFound) {
 		return false, d.corrupt("log has no start")
 	}
 	if err != nil {
-		return false, asCorrupt(err)
+		return false, translateStoreError(err)
 	}
 	if err := d.checkOwner(); err != nil {
 		return false, err
 	}
-	hv, err := d.numbers(h, 6)
+	hv, err := d.decodeRecord(h, 6)
 	if err != nil {
 		return false, err
 	}
-	sv, err := d.numbers(s, 3)
+	sv, err := d.decodeRecord(s, 3)
 	if err != nil {
 		return false, err
 	}
@@ -353,22 +350,22 @@ func (d *Disk) readHeads() (fresh bool, err error) {
 	return false, nil
 }
 
-// checkOwner makes sure that the log is this raft id's, not one that a crash
-// left when the node had given it up.
+// checkOwner verifies that the log belongs to this raft id. A crash during Node.abandonLog can leave the log
+// of the previous id behind.
 func (d *Disk) checkOwner() error {
 	b, err := d.log.Get(keyOwner)
 	if err != nil {
 		return fmt.Errorf("%w: %s: owner: %w", ErrCorrupt, path.Join(d.dir, logDir), err)
 	}
-	v, err := d.numbers(b, 1)
+	v, err := d.decodeRecord(b, 1)
 	if err == nil && v[0] != d.raftID {
 		return d.corrupt("log belongs to raft id %x, not %x", v[0], d.raftID)
 	}
 	return err
 }
 
-// numbers reads a record of n u64.
-func (d *Disk) numbers(b []byte, n int) ([]uint64, error) {
+// decodeRecord decodes a record that consists of a version byte and n uint64 values.
+func (d *Disk) decodeRecord(b []byte, n int) ([]uint64, error) {
 	if len(b) > 0 && b[0] > recordVersion {
 		return nil, fmt.Errorf("%s: record version %d, this release reads up to %d; upgrade this node",
 			d.dir, b[0], recordVersion)
@@ -383,7 +380,7 @@ func (d *Disk) numbers(b []byte, n int) ([]uint64, error) {
 	return out, nil
 }
 
-func record(v ...uint64) []byte {
+func encodeRecord(v ...uint64) []byte {
 	b := make([]byte, 0, 1+8*len(v))
 	b = append(b, recordVersion)
 	for _, n := range v {

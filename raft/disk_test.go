@@ -312,7 +312,7 @@ func TestFlippedBits(t *testing.T) {
 			dir := build(t)
 			noticed, tried := 0, 0
 			rng := rand.New(rand.NewPCG(1, 2))
-			for _, sub := range []string{logDir, statePre + "1"} {
+			for _, sub := range []string{logDir, stateDirPrefix + "1"} {
 				files, err := filepath.Glob(filepath.Join(dir, sub, "*"+ext))
 				if err != nil || len(files) == 0 {
 					t.Fatalf("no %s in %s: %v", ext, sub, err)
@@ -433,7 +433,7 @@ func TestFenceFile(t *testing.T) {
 func TestMissingPartsAreCorrupt(t *testing.T) {
 	d := newTestDisk(t)
 	save(t, d, 2, 10, 1)
-	for _, part := range []string{fenceName, logDir, statePre + "1"} {
+	for _, part := range []string{fenceName, logDir, stateDirPrefix + "1"} {
 		dir := copyDir(t, d.dir)
 		if err := os.RemoveAll(filepath.Join(dir, part)); err != nil {
 			t.Fatal(err)

@@ -80,7 +80,7 @@ func TestCrashAtEachWriteOfAnInstallation(t *testing.T) {
 		src.to(index, uint64(round)+2)
 		name := filepath.Join(dst.dir, fmt.Sprintf("received-%d", round))
 		writeSnapshotFile(t, src.Disk, name)
-		dst.step = func() {
+		dst.afterWrite = func() {
 			steps++
 			reopens(t, dst.Disk, before, index)
 		}
@@ -93,7 +93,7 @@ func TestCrashAtEachWriteOfAnInstallation(t *testing.T) {
 	if steps < 8 {
 		t.Errorf("%d steps", steps)
 	}
-	dst.step = nil
+	dst.afterWrite = nil
 	reopens(t, dst.Disk, 420)
 }
 
@@ -103,7 +103,7 @@ func TestCrashAtEachWriteOfACompaction(t *testing.T) {
 	d := &growingDisk{Disk: newTestDisk(t), t: t, image: meta.NewImage()}
 	d.to(200, 1)
 	steps := 0
-	d.step = func() {
+	d.afterWrite = func() {
 		steps++
 		reopens(t, d.Disk, 200)
 	}
@@ -115,6 +115,6 @@ func TestCrashAtEachWriteOfACompaction(t *testing.T) {
 	if steps < 9 {
 		t.Errorf("%d steps", steps)
 	}
-	d.step = nil
+	d.afterWrite = nil
 	reopens(t, d.Disk, 200)
 }

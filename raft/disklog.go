@@ -37,7 +37,7 @@ func decodeEntry(index uint64, b []byte) (*pb.Entry, error) {
 	return e, nil
 }
 
-// readEntries checks that every entry is there and fills the tail.
+// readEntries verifies that the log has no gaps and that its terms are in order, and fills the tail cache.
 func (d *Disk) readEntries() error {
 	switch {
 	case d.last.Index < d.start.Index:
@@ -55,7 +55,7 @@ func (d *Disk) readEntries() error {
 		}
 		index := binary.BigEndian.Uint64(k[1:])
 		if index > d.last.Index {
-			return nil // left over from a longer log
+			return nil // left over from a truncation of the log
 		}
 		e, err := decodeEntry(index, v)
 		switch {
@@ -71,7 +71,7 @@ func (d *Disk) readEntries() error {
 		return nil
 	})
 	if err != nil {
-		return asCorrupt(err)
+		return translateStoreError(err)
 	}
 	if next != d.last.Index+1 {
 		return d.corrupt("entry %d is missing", next)
@@ -143,9 +143,9 @@ func (d *Disk) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
-// Save implements Storage. Entries that exceed one transaction go in several;
-// the log is whole after each of them, because the hard state (which never
-// takes anything back) and the end of the log go with it.
+// Save implements Storage. Entries that do not fit into one transaction are split across several.
+// The log is consistent after each one, because each also writes the last index and the hard
+// state, which only moves forward.
 func (d *Disk) Save(entries []*pb.Entry, hard *pb.HardState) error {
 	if len(entries) > 0 {
 		if first := entries[0].GetIndex(); first <= d.start.Index || first > d.last.Index+1 {
@@ -171,16 +171,16 @@ func (d *Disk) Save(entries []*pb.Entry, hard *pb.HardState) error {
 	return d.writeLog(&batch)
 }
 
-// writeLog commits a batch together with the head of the log.
+// writeLog commits a batch together with the record h: the hard state and the last entry's position.
 func (d *Disk) writeLog(b *kv.Batch) error {
 	d.seq++
-	b.Put(keyHard, record(d.seq, d.hard.GetTerm(), d.hard.GetVote(), min(d.hard.GetCommit(), d.last.Index),
+	b.Put(keyHard, encodeRecord(d.seq, d.hard.GetTerm(), d.hard.GetVote(), min(d.hard.GetCommit(), d.last.Index),
 		d.last.Index, d.last.Term))
-	return asCorrupt(d.log.Write(b))
+	return translateStoreError(d.log.Write(b))
 }
 
 func (d *Disk) putStart(b *kv.Batch) {
-	b.Put(keyStart, record(d.start.Index, d.start.Term, d.stateNum))
+	b.Put(keyStart, encodeRecord(d.start.Index, d.start.Term, d.stateNum))
 }
 
 // Compact implements Storage.
@@ -203,17 +203,16 @@ func (d *Disk) Compact(index uint64) error {
 	if err := d.writeLog(&batch); err != nil {
 		return err
 	}
-	d.wrote()
+	d.notifyWrite()
 	if err := d.fence.Write(d.Mark()); err != nil {
 		return err
 	}
-	d.wrote()
+	d.notifyWrite()
 	return d.dropBelow(from, index)
 }
 
-// dropBelow removes what entries there are from the key on up to index, in
-// transactions of bounded size. Starting behind what was removed before keeps
-// the scan off Badger's tombstones.
+// dropBelow deletes the entries from the key from up to and including index, in transactions of limited size.
+// Starting after the previous deletion avoids scanning Badger's tombstones.
 func (d *Disk) dropBelow(from []byte, index uint64) error {
 	var keys [][]byte
 	s := d.log.Snapshot()
@@ -226,7 +225,7 @@ func (d *Disk) dropBelow(from []byte, index uint64) error {
 	})
 	s.Close()
 	if err != nil && err != errStop {
-		return asCorrupt(err)
+		return translateStoreError(err)
 	}
 	for len(keys) > 0 {
 		var batch kv.Batch
@@ -235,9 +234,9 @@ func (d *Disk) dropBelow(from []byte, index uint64) error {
 			batch.Delete(k)
 		}
 		if err := d.log.Write(&batch); err != nil {
-			return asCorrupt(err)
+			return translateStoreError(err)
 		}
-		d.wrote()
+		d.notifyWrite()
 		keys = keys[n:]
 	}
 	return nil

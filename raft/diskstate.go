@@ -15,12 +15,12 @@ import (
 	"github.com/chroniklog/chronik/storage/kv"
 )
 
-// tally counts the state's keys and sums their hashes. The store checks each
-// value that it returns, but can't tell that a key is missing.
-type tally struct{ keys, sum uint64 }
+// stateDigest counts the state's keys and sums their hashes, to detect a missing key. The store's own
+// checksums only cover the values that it returns.
+type stateDigest struct{ keys, sum uint64 }
 
-func (t *tally) add(k, v []byte) { t.keys++; t.sum += pairHash(k, v) }
-func (t *tally) sub(k, v []byte) { t.keys--; t.sum -= pairHash(k, v) }
+func (t *stateDigest) add(k, v []byte) { t.keys++; t.sum += pairHash(k, v) }
+func (t *stateDigest) sub(k, v []byte) { t.keys--; t.sum -= pairHash(k, v) }
 
 // pairHash is FNV-1a over key, value and the key's length.
 func pairHash(k, v []byte) uint64 {
@@ -48,7 +48,7 @@ func (d *Disk) Load() (Boot, error) {
 }
 
 func (d *Disk) loadImage() (*meta.Image, error) {
-	var seen tally
+	var seen stateDigest
 	var scanErr error
 	s := d.state.Snapshot()
 	defer s.Close()
@@ -62,7 +62,7 @@ func (d *Disk) loadImage() (*meta.Image, error) {
 		})
 	})
 	if scanErr != nil && scanErr != errStop {
-		return nil, asCorrupt(scanErr)
+		return nil, translateStoreError(scanErr)
 	}
 	if errors.Is(err, meta.ErrVersion) {
 		return nil, fmt.Errorf("%s: %w", path.Join(d.dir, d.stateName()), err)
@@ -70,14 +70,14 @@ func (d *Disk) loadImage() (*meta.Image, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrCorrupt, path.Join(d.dir, d.stateName()), err)
 	}
-	if seen != d.tally {
+	if seen != d.digest {
 		return nil, fmt.Errorf("%w: %s: %d keys with sum %x, not %d with %x", ErrCorrupt,
-			path.Join(d.dir, d.stateName()), seen.keys, seen.sum, d.tally.keys, d.tally.sum)
+			path.Join(d.dir, d.stateName()), seen.keys, seen.sum, d.digest.keys, d.digest.sum)
 	}
 	return image, nil
 }
 
-// openState opens the state that s points to and reads a.
+// openState opens the current state directory and reads its applied position.
 func (d *Disk) openState() error {
 	name := path.Join(d.dir, d.stateName())
 	if _, err := d.files.Stat(name); err != nil {
@@ -104,12 +104,12 @@ func (d *Disk) openState() error {
 
 func (d *Disk) encodeApplied() ([]byte, error) {
 	conf, err := proto.MarshalOptions{Deterministic: true}.Marshal(d.conf)
-	return append(record(d.applied.Index, d.applied.Term, d.tally.keys, d.tally.sum), conf...), err
+	return append(encodeRecord(d.applied.Index, d.applied.Term, d.digest.keys, d.digest.sum), conf...), err
 }
 
 func (d *Disk) decodeApplied(b []byte) error {
 	const fixed = 1 + 4*8
-	v, err := d.numbers(b[:min(len(b), fixed)], 4)
+	v, err := d.decodeRecord(b[:min(len(b), fixed)], 4)
 	if err != nil {
 		return err
 	}
@@ -117,12 +117,12 @@ func (d *Disk) decodeApplied(b []byte) error {
 	if err := proto.Unmarshal(b[fixed:], conf); err != nil {
 		return d.corrupt("configuration: %v", err)
 	}
-	d.applied, d.tally = Position{Index: v[0], Term: v[1]}, tally{keys: v[2], sum: v[3]}
+	d.applied, d.digest = Position{Index: v[0], Term: v[1]}, stateDigest{keys: v[2], sum: v[3]}
 	d.conf = pb.EnsureConfState(conf)
 	return nil
 }
 
-// Apply implements Storage: one transaction.
+// Apply implements Storage. It writes all changes in one transaction.
 func (d *Disk) Apply(a Applied) error {
 	final := make(map[string][]byte, len(a.Changes))
 	for _, c := range a.Changes {
@@ -131,7 +131,7 @@ func (d *Disk) Apply(a Applied) error {
 	var batch kv.Batch
 	s := d.state.Snapshot()
 	defer s.Close()
-	next := d.tally
+	next := d.digest
 	for key, value := range final {
 		k := []byte(key)
 		old, err := s.Get(stateKey(k))
@@ -139,7 +139,7 @@ func (d *Disk) Apply(a Applied) error {
 		case err == nil:
 			next.sub(k, old)
 		case !errors.Is(err, kv.ErrNotFound):
-			return asCorrupt(err)
+			return translateStoreError(err)
 		}
 		if value == nil {
 			batch.Delete(stateKey(k))
@@ -148,16 +148,16 @@ func (d *Disk) Apply(a Applied) error {
 		next.add(k, value)
 		batch.Put(stateKey(k), value)
 	}
-	d.applied, d.conf, d.tally = a.Position, a.Conf, next
+	d.applied, d.conf, d.digest = a.Position, a.Conf, next
 	v, err := d.encodeApplied()
 	if err != nil {
 		return err
 	}
 	batch.Put(keyApplied, v)
-	return asCorrupt(d.state.Write(&batch))
+	return translateStoreError(d.state.Write(&batch))
 }
 
-// Snapshot implements Storage: Data is empty, the stream is OpenSnapshot's.
+// Snapshot implements Storage. Data is empty, because the sender streams the state from openSnapshot.
 func (d *Disk) Snapshot() (*pb.Snapshot, error) {
 	if d.applied.Index == 0 {
 		return nil, etcd.ErrSnapshotTemporarilyUnavailable
@@ -165,8 +165,8 @@ func (d *Disk) Snapshot() (*pb.Snapshot, error) {
 	return &pb.Snapshot{Metadata: snapshotMetadata(d.applied, d.conf)}, nil
 }
 
-// snapshotSource is the applied state at one moment. It may be read by another
-// goroutine; Close it before the Disk.
+// snapshotSource is a point-in-time view of the applied state. Another goroutine may read it. It must
+// be closed before the Disk.
 type snapshotSource struct {
 	meta SnapshotMeta
 	snap *kv.Snapshot
@@ -181,15 +181,14 @@ func (d *Disk) openSnapshot() *snapshotSource {
 
 func (s *snapshotSource) Close() { s.snap.Close() }
 
-// Install implements Storage. Data is the name of the file that holds the
-// stream.
+// Install implements Storage. The snapshot's Data is the name of the file that holds the stream.
 func (d *Disk) Install(snap *pb.Snapshot, hard *pb.HardState) (*meta.Image, error) {
 	name := string(snap.GetData())
 	next := newDisk(diskOptions{
 		FS: d.files, Dir: filepath.FromSlash(d.dir), Logger: d.logger, MinFree: d.minFree,
 	})
-	next.stateNum, next.step = d.stateNum+1, d.step
-	if err := next.fill(name); err != nil {
+	next.stateNum, next.afterWrite = d.stateNum+1, d.afterWrite
+	if err := next.restoreState(name); err != nil {
 		return nil, errors.Join(fmt.Errorf("install snapshot: %w", err), next.Close())
 	}
 	m := snap.GetMetadata()
@@ -204,7 +203,7 @@ func (d *Disk) Install(snap *pb.Snapshot, hard *pb.HardState) (*meta.Image, erro
 	old := d.state
 	oldName := d.stateName()
 	d.state, d.stateNum = next.state, next.stateNum
-	d.applied, d.conf, d.tally = next.applied, next.conf, next.tally
+	d.applied, d.conf, d.digest = next.applied, next.conf, next.digest
 	d.start, d.last = d.applied, d.applied
 	d.tail.reset(d.start.Index + 1)
 	if !etcd.IsEmptyHardState(hard) {
@@ -215,19 +214,19 @@ func (d *Disk) Install(snap *pb.Snapshot, hard *pb.HardState) (*meta.Image, erro
 	if err := errors.Join(d.writeLog(&batch), old.Close()); err != nil {
 		return nil, err
 	}
-	d.wrote()
+	d.notifyWrite()
 	if err := d.files.RemoveAll(path.Join(d.dir, oldName)); err != nil {
 		return nil, fmt.Errorf("install snapshot: %w", err)
 	}
 	if err := os.Remove(name); err != nil {
 		return nil, fmt.Errorf("install snapshot: %w", err)
 	}
-	d.wrote()
+	d.notifyWrite()
 	return image, d.dropBelow(nil, d.start.Index)
 }
 
-// fill makes the state directory of d from a snapshot file.
-func (d *Disk) fill(name string) error {
+// restoreState creates the state directory of d from a snapshot file.
+func (d *Disk) restoreState(name string) error {
 	if err := d.files.RemoveAll(path.Join(d.dir, d.stateName())); err != nil {
 		return err
 	}
@@ -241,13 +240,13 @@ func (d *Disk) fill(name string) error {
 	}
 	var batch kv.Batch
 	m, err := readSnapshot(f, func(k, v []byte) error {
-		d.tally.add(k, v)
+		d.digest.add(k, v)
 		batch.Put(stateKey(k), append([]byte{}, v...))
 		if batch.Size() < kv.MaxBatch/2 && batch.Len() < kv.MaxBatchKeys/2 {
 			return nil
 		}
 		defer batch.Reset()
-		return asCorrupt(d.state.Write(&batch))
+		return translateStoreError(d.state.Write(&batch))
 	})
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
@@ -257,11 +256,11 @@ func (d *Disk) fill(name string) error {
 	if err != nil {
 		return err
 	}
-	d.wrote()
+	d.notifyWrite()
 	batch.Put(keyApplied, v)
 	if err := d.state.Write(&batch); err != nil {
-		return asCorrupt(err)
+		return translateStoreError(err)
 	}
-	d.wrote()
+	d.notifyWrite()
 	return d.files.SyncDir(d.dir)
 }

@@ -23,7 +23,7 @@
 //
 // At startup, a log that is behind the fence file, has a gap or fails a checksum
 // is not used. If the node is the only voter, or the cluster has no healthy
-// majority without it, the node refuses to start, names the file and deletes
+// majority without it, the node fails to start, names the file and deletes
 // nothing. Otherwise it moves the log aside and rejoins as a learner with a new
 // raft id.
 //

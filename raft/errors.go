@@ -8,26 +8,26 @@ import (
 )
 
 var (
-	// ErrNotController: another node is the controller; see
-	// NotControllerError. Not applied.
+	// ErrNotController means that another node is the controller; see NotControllerError.
+	// The command was not applied.
 	ErrNotController = errors.New("not the controller")
-	// ErrNoController: no controller could be reached in time. Not applied.
+	// ErrNoController means that no controller was reached in time. The command was not applied.
 	ErrNoController = errors.New("no controller")
-	// ErrOutcomeUnknown: the wait ended after the command was sent to a
-	// controller; it may have been applied or may yet be.
+	// ErrOutcomeUnknown means that the command was sent to a controller but no result arrived. It may have
+	// been applied, or may still be applied later.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
-	// ErrBusy: the queue of proposals is full. Not applied; retry later.
+	// ErrBusy means that the proposal queue is full. The command was not applied; retry later.
 	ErrBusy = errors.New("too many proposals in flight")
-	// ErrClosed: the node is closed, or failed. Not applied.
+	// ErrClosed means that the node is closed or has failed. The command was not applied.
 	ErrClosed = errors.New("metadata log is closed")
-	// ErrUnknownNode: no member of that node id.
+	// ErrUnknownNode means that no member has the node id.
 	ErrUnknownNode = errors.New("node is not a member")
-	// ErrLastVoter: the only voter can't be removed.
+	// ErrLastVoter rejects the removal of the only voter.
 	ErrLastVoter = errors.New("the last voter can't be removed")
-	// ErrNodeIDTaken: another process runs under this node id.
+	// ErrNodeIDTaken means that another running process uses this node id.
 	ErrNodeIDTaken = errors.New("node id is taken")
-	// ErrForeign: the data directory, or what --peers and --join lead to, is
-	// another cluster's than was meant.
+	// ErrForeign means that the data directory, or a node in --peers or --join, belongs to a
+	// different cluster than expected.
 	ErrForeign = errors.New("cluster mismatch")
 )
 
@@ -45,7 +45,7 @@ func (e *NotControllerError) Error() string {
 // Is matches ErrNotController.
 func (e *NotControllerError) Is(target error) bool { return target == ErrNotController }
 
-// Internal outcomes of a proposal.
+// Internal errors after which a proposal is retried.
 var (
 	errNotLeader = errors.New("not the leader")
 	errDropped   = errors.New("proposal dropped")

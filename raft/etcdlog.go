@@ -6,8 +6,8 @@ import (
 	"log/slog"
 )
 
-// etcdLogger passes what etcd raft says on to slog; its information is debug
-// output here. Fatal and Panic are panics, which Node turns into a failure.
+// etcdLogger adapts slog to etcd raft's logger, and lowers Info messages to debug level. Fatal and Panic both
+// panic, which Node turns into a fatal error.
 type etcdLogger struct{ l *slog.Logger }
 
 func (l etcdLogger) Debug(v ...any)            {}

@@ -13,7 +13,7 @@ import (
 
 // This file implements Options.ClusterID.
 
-// checkExpected rejects the identity of another cluster.
+// checkExpected fails if the directory belongs to a different cluster than Options.ClusterID.
 func (n *Node) checkExpected() error {
 	if own, want := n.id().cluster, n.opts.ClusterID; own != "" && want != "" && own != want {
 		return fmt.Errorf("%w: %s belongs to cluster %s, but --cluster-id is %s: use this node's own data directory, "+
@@ -22,9 +22,9 @@ func (n *Node) checkExpected() error {
 	return nil
 }
 
-// announced is the cluster id for handshakes, given the one in the log. Announcing the expected
-// id until the log has one makes the nodes of other clusters reject this node.
-func (n *Node) announced(known string) string { return cmp.Or(known, n.opts.ClusterID) }
+// handshakeClusterID returns the cluster id to send in handshakes: known (from the log) if set, otherwise
+// Options.ClusterID. The fallback makes other clusters reject this node before it has any data.
+func (n *Node) handshakeClusterID(known string) string { return cmp.Or(known, n.opts.ClusterID) }
 
 // rejoin starts a node without a log in the expected cluster. It creates the log only after a
 // member has responded, so an attempt with wrong flags leaves nothing behind.
@@ -37,27 +37,27 @@ func (n *Node) rejoin() {
 	for n.ctx.Err() == nil {
 		switch err := n.findExpected(peers); {
 		case err == nil:
-			n.enterCluster()
+			n.joinCluster()
 			return
 		case errors.Is(err, ErrForeign):
-			n.refuse(err)
+			n.giveUp(err)
 			return
 		case n.ctx.Err() == nil:
-			if n.note(err); time.Since(logged) > searchLog {
+			if n.setWaiting(err); time.Since(logged) > waitLogInterval {
 				n.opts.Logger.Warn("waiting for a node of the expected cluster", "error", err)
 				logged = time.Now()
 			}
 		}
-		n.pause(searchPause)
+		n.pause(probeInterval)
 	}
 }
 
-// findExpected queries the peers once, and returns nil if one is a member of the expected
-// cluster. ErrForeign is final. After other errors, a peer may yet start with its data.
+// findExpected queries the peers once, and returns nil if one is a member of the expected cluster. ErrForeign
+// is final. Other errors are worth a retry, because a peer may still start with its data.
 func (n *Node) findExpected(peers map[NodeID]string) error {
 	want := n.opts.ClusterID
-	responses, errs := n.askAll(n.ctx, peers)
-	members := map[NodeID]greeted{}
+	responses, errs := n.queryPeers(n.ctx, peers)
+	members := map[NodeID]helloResponse{}
 	for id, g := range responses {
 		switch g.Cluster {
 		case want:
@@ -71,7 +71,7 @@ func (n *Node) findExpected(peers map[NodeID]string) error {
 		if n.opts.Join != "" {
 			return nil
 		}
-		_, err := n.home(members)
+		_, err := n.findOwnCluster(members)
 		return err
 	}
 	var foreign, unreachable error
@@ -95,7 +95,7 @@ func (n *Node) findExpected(peers map[NodeID]string) error {
 		want)
 }
 
-// errNoPeers is the error of a node that would have become the sole voter of a new cluster.
+// errNoPeers is the error for a node that expects a cluster, but has no log and no peer to join.
 func (n *Node) errNoPeers() error {
 	return fmt.Errorf("%w: %s has no log of cluster %s (--cluster-id), and there is no other node to replicate it from: "+
 		"add --join with the peer address of a running node", ErrForeign, n.opts.Dir, n.opts.ClusterID)

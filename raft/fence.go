@@ -12,8 +12,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// The fence file is two slots of 4 KiB, written in turn, so that a torn write
-// leaves the other one:
+// The fence file has two 4 KiB slots that are written alternately, so that a torn write
+// leaves the other slot intact:
 //
 //	magic u32, version u32, count u64, seq u64, term u64, vote u64,
 //	last index u64, last term u64, applied u64, CRC-32C u32 of all before
@@ -26,7 +26,7 @@ const (
 	fenceVersion = 1
 )
 
-// fenceFile is the fence on disk.
+// fenceFile implements Fence with a file.
 type fenceFile struct {
 	f     vfs.File
 	name  string
@@ -34,7 +34,7 @@ type fenceFile struct {
 	buf   [fenceSlot]byte
 }
 
-// createFence makes an empty fence file, durable in its directory.
+// createFence creates an empty fence file, and syncs it and its directory.
 func createFence(files vfs.FS, dir string) error {
 	name := path.Join(dir, fenceName)
 	f, err := files.Create(name)
@@ -48,10 +48,10 @@ func createFence(files vfs.FS, dir string) error {
 	return files.SyncDir(dir)
 }
 
-// openFence opens the fence and returns its newest mark; the zero mark if
-// nothing was written yet. The mark is durable then, whatever became of the
-// process that wrote it: the next one goes to the other slot. fs.ErrNotExist if there is none; ErrCorrupt if
-// neither slot is good.
+// openFence opens the fence file and returns its newest mark, or the zero mark if none was written.
+// It rewrites and syncs that mark, because the previous process may have failed to sync it and the
+// next Write overwrites the other slot. It returns fs.ErrNotExist if the file is missing, and
+// ErrCorrupt if neither slot is valid.
 func openFence(files vfs.FS, dir string) (*fenceFile, Mark, error) {
 	name := path.Join(dir, fenceName)
 	f, err := files.Open(name)
@@ -131,7 +131,7 @@ func parseMark(b []byte) (count uint64, m Mark, ok bool) {
 	return v[0], Mark{Seq: v[1], Term: v[2], Vote: v[3], LastIndex: v[4], LastTerm: v[5], Applied: v[6]}, true
 }
 
-// check compares the store with the fence.
+// check returns an error if the store's mark m is behind the fence's mark or contradicts it.
 func (m Mark) check(fence Mark) error {
 	switch {
 	case m.Seq < fence.Seq || m.Applied < fence.Applied:

@@ -12,21 +12,18 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// A leader whose process has ended need not be missed for an election's
-// timeout: its connections end, and its address refuses new ones. That is no
-// proof (an address may change, a firewall may refuse), and none is needed:
-// whoever forgets a leader that lives can't win a vote, since the others still
-// hear from it, and learns of it again by its next heartbeat.
+// Followers can detect that the leader's process has exited without waiting for an election timeout: its
+// connections close and its address refuses new ones. This can be wrong (an address change, a firewall), but
+// that is harmless. A follower that forgets a live leader cannot win a vote while the others still hear from
+// that leader, and the next heartbeat corrects it.
 
-// graceTicks lie between noticing that the leader is gone and standing for
-// election, for the others to notice, too: before that they grant no vote.
-// Between one voter and the next they lie once more, so that the first has won
-// before the second stands.
+// graceTicks is the delay between noticing that the leader is down and campaigning. It gives the other voters
+// time to notice too, because they grant no vote until they do. Each successive voter waits graceTicks
+// longer, so that the first wins before the second campaigns.
 const graceTicks = 2
 
-// Gone tells that a member's process seems to have ended. If it was the
-// leader, this member forgets it and soon stands for election, in an order
-// that all voters know.
+// Gone reports that a member's process seems to have exited. If it was the leader, this member forgets it and
+// schedules an early election. Voters campaign in the order of their raft ids.
 func (c *Core) Gone(id uint64) {
 	st := c.rn.BasicStatus()
 	if c.err != nil || st.Lead != id || st.RaftState != etcd.StateFollower {
@@ -36,21 +33,21 @@ func (c *Core) Gone(id uint64) {
 	voters := slices.DeleteFunc(slices.Clone(c.conf.GetVoters()), func(v uint64) bool { return v == id })
 	slices.Sort(voters)
 	if rank := slices.Index(voters, c.cfg.ID); rank >= 0 {
-		c.stand = graceTicks * (rank + 1)
+		c.campaignIn = graceTicks * (rank + 1)
 	}
 }
 
-// succeed counts down to the candidature that Gone decided on. It is dropped
-// when there is a leader, or an election, before.
-func (c *Core) succeed() {
-	if c.stand == 0 {
+// tickCampaign counts down to the election that Gone scheduled. It cancels the election if a leader appears
+// or this member stops being a follower.
+func (c *Core) tickCampaign() {
+	if c.campaignIn == 0 {
 		return
 	}
 	if st := c.rn.BasicStatus(); st.Lead != etcd.None || st.RaftState != etcd.StateFollower {
-		c.stand = 0
+		c.campaignIn = 0
 		return
 	}
-	if c.stand--; c.stand == 0 {
+	if c.campaignIn--; c.campaignIn == 0 {
 		if err := c.rn.Campaign(); err != nil {
 			c.cfg.Logger.Debug("campaign", "error", err)
 		}
@@ -61,21 +58,21 @@ func (c *Core) succeed() {
 func (n *Node) Gone(id uint64) {
 	select {
 	case n.control <- func(c *Core) { c.Gone(id) }:
-	default: // a hint only: an election's timeout tells, too
+	default: // safe to drop: the election timeout also detects the failure
 	}
 }
 
 const (
-	// gonePause lies between two looks at a member whose connection ended: of
-	// a process that ends, connections may end before the listener.
-	gonePause = 20 * time.Millisecond
-	// goneTime is how long it is looked at; longer, and an election is near.
-	goneTime = 400 * time.Millisecond
+	// goneProbeInterval is the wait between dials to a member whose connection closed. One dial is not
+	// enough, because an exiting process may close its connections before its listener.
+	goneProbeInterval = 20 * time.Millisecond
+	// goneProbeTimeout limits the probing. After that, the election timeout is about to expire anyway.
+	goneProbeTimeout = 400 * time.Millisecond
 )
 
-// watch looks whether a member whose connection has ended is gone.
-func (l *link) watch() {
-	ctx, cancel := context.WithTimeout(l.ctx, goneTime)
+// probeGone redials a member whose connection closed, to find out whether its process has exited.
+func (l *link) probeGone() {
+	ctx, cancel := context.WithTimeout(l.ctx, goneProbeTimeout)
 	defer cancel()
 	for ctx.Err() == nil {
 		c, err := l.t.ep.Dial(ctx, l.member.Addr, wire.ClassControl,
@@ -84,18 +81,18 @@ func (l *link) watch() {
 			_ = c.Close()
 			return
 		}
-		if l.refused(err) {
+		if l.reportIfGone(err) {
 			return
 		}
 		select {
-		case <-time.After(gonePause):
+		case <-time.After(goneProbeInterval):
 		case <-ctx.Done():
 		}
 	}
 }
 
-// refused reports a member whose address refuses connections as gone.
-func (l *link) refused(err error) bool {
+// reportIfGone calls Handler.Gone and returns true if the dial error is "connection refused".
+func (l *link) reportIfGone(err error) bool {
 	if !errors.Is(err, syscall.ECONNREFUSED) {
 		return false
 	}

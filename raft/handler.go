@@ -16,31 +16,30 @@ import (
 func (n *Node) Message(m *pb.Message) {
 	select {
 	case n.inbox <- m:
-	default: // the loop is behind; raft repeats what matters
+	default: // the inbox is full; raft resends lost messages as needed
 	}
 }
 
 // Unreachable implements Handler.
 func (n *Node) Unreachable(id uint64) {
-	if n.Status().leader == id && n.unheard.Swap(id) != id {
-		n.changed.signal()
+	if n.Status().leader == id && n.unreachableLeader.Swap(id) != id {
+		n.leaderChanged.signal()
 	}
 	select {
 	case n.control <- func(c *Core) { c.Unreachable(id) }:
-	default: // a hint only
+	default: // safe to drop: the report is only an optimization
 	}
 }
 
-// errSnapshotBusy: one snapshot at a time is enough.
+// errSnapshotBusy rejects a snapshot while another one is being received.
 var errSnapshotBusy = errors.New("another snapshot is being received")
 
-// Snapshot implements Handler: the stream goes to a file, durable and checked,
-// and only then raft hears of it.
+// Snapshot implements Handler. It verifies the stream and syncs it to a file before it passes m to raft.
 func (n *Node) Snapshot(m *pb.Message, r io.Reader) error {
-	if !n.receiving.TryLock() {
+	if !n.snapshotMu.TryLock() {
 		return errSnapshotBusy
 	}
-	defer n.receiving.Unlock()
+	defer n.snapshotMu.Unlock()
 	dir := filepath.Join(n.opts.Dir, snapDir)
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("receive snapshot: %w", err)
@@ -62,7 +61,7 @@ func (n *Node) Snapshot(m *pb.Message, r io.Reader) error {
 	}
 }
 
-// storeSnapshot writes and checks a stream.
+// storeSnapshot copies a snapshot stream to a new file, verifies it against m and syncs the file.
 func storeSnapshot(name string, m *pb.Message, r io.Reader) error {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o640)
 	if err != nil {
@@ -71,7 +70,7 @@ func storeSnapshot(name string, m *pb.Message, r io.Reader) error {
 	in := io.TeeReader(r, f)
 	sm, err := readSnapshot(in, func(_, _ []byte) error { return nil })
 	if err == nil {
-		_, err = io.Copy(io.Discard, in) // its end is part of the protocol
+		_, err = io.Copy(io.Discard, in) // the protocol requires reading to the end of the stream
 	}
 	if err == nil && sm.Index != m.GetSnapshot().GetMetadata().GetIndex() {
 		err = fmt.Errorf("%w: stream of %d in a message of %d", ErrCorrupt,
@@ -80,7 +79,7 @@ func storeSnapshot(name string, m *pb.Message, r io.Reader) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// stream writes the snapshot.
+// stream writes the snapshot to w.
 func (s *snapshotSource) stream(w io.Writer) error {
 	out := newSnapshotWriter(w, s.meta)
 	err := s.snap.Scan(prefixState, nil, func(k, v []byte) error {
@@ -88,7 +87,7 @@ func (s *snapshotSource) stream(w io.Writer) error {
 		return out.err
 	})
 	if err != nil {
-		return asCorrupt(err)
+		return translateStoreError(err)
 	}
 	return out.finish()
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// Limits of one read of History, which blocks the loop.
+// Limits on each batch that History reads, because a read blocks the event loop.
 const (
 	historyEntries = 256
 	historyBytes   = 1 << 20
@@ -22,7 +22,7 @@ func (n *Node) History(ctx context.Context, visit func(meta.Request, meta.Comman
 	var next, end uint64
 	for ctx.Err() == nil {
 		var entries []*pb.Entry
-		err := n.do(func(c *Core) (err error) {
+		err := n.runOnLoop(func(c *Core) (err error) {
 			if end == 0 {
 				end = c.applied.Index + 1
 			}

@@ -14,8 +14,8 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// identity says whose log a directory holds. It is a file of its own, so that
-// it survives the log:
+// identity records the node and cluster that a directory belongs to. It is a separate file so that it
+// survives the loss of the log:
 //
 //	magic "CHKRAFT" version u8, raft id u64, node id u32,
 //	cluster id length u8, cluster id, members (encodeMembers), CRC-32C u32
@@ -23,8 +23,8 @@ type identity struct {
 	raftID  uint64
 	node    NodeID
 	cluster string
-	// members are those that were known last: where to ask for a healthy
-	// quorum when the log is corrupt.
+	// members is the last known member list. If the log is corrupt, these nodes are
+	// queried for a healthy majority.
 	members []meta.Member
 }
 
@@ -35,7 +35,7 @@ const (
 	maxIdentity     = 64 << 10
 )
 
-// newRaftID is random and neither 0 nor one of etcd raft's own numbers.
+// newRaftID returns a random raft id that is neither 0 nor one that etcd raft reserves.
 func newRaftID() (uint64, error) {
 	var b [8]byte
 	if _, err := rand.Read(b[:]); err != nil {
@@ -80,7 +80,7 @@ func parseIdentity(b []byte) (identity, error) {
 	return i, err
 }
 
-// loadIdentity reads the identity; fs.ErrNotExist if there is none.
+// loadIdentity reads the identity file. It returns fs.ErrNotExist if there is none.
 func loadIdentity(files vfs.FS, dir string) (identity, error) {
 	name := path.Join(dir, identityName)
 	f, err := files.OpenRead(name)
@@ -98,7 +98,7 @@ func loadIdentity(files vfs.FS, dir string) (identity, error) {
 	return i, nil
 }
 
-// save replaces the identity; a crash leaves the old or the new one.
+// save replaces the identity file atomically.
 func (i *identity) save(files vfs.FS, dir string) error {
 	name := path.Join(dir, identityName)
 	tmp := name + ".tmp"

@@ -12,11 +12,10 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// run is the loop: it owns the core. While a round of Process writes to disk,
-// messages and proposals gather in the queues; the next round takes all of
-// them. Missed ticks are not made up for.
+// run is the event loop, which owns the core. While Process writes to disk, messages and proposals accumulate
+// in the queues, and the next round handles them as one batch. Missed ticks are skipped.
 func (n *Node) run() {
-	defer n.group.Go(n.refuseProposals)
+	defer n.group.Go(n.rejectQueuedProposals)
 	defer func() {
 		if r := recover(); r != nil {
 			n.fail(fmt.Errorf("metadata log: %v\n%s", r, debug.Stack()))
@@ -32,13 +31,13 @@ func (n *Node) run() {
 				return
 			}
 			n.opts.Metrics.Round(time.Since(began))
-			n.publish()
-			n.waiters.reached(n.Status().Applied)
+			n.publishStatus()
+			n.waiters.setApplied(n.Status().Applied)
 			n.drain()
 			n.turns.Add(1)
 		}
-		n.publish()
-		n.waiters.reached(n.Status().Applied)
+		n.publishStatus()
+		n.waiters.setApplied(n.Status().Applied)
 		n.dropSnapshots()
 		n.turns.Add(1)
 		select {
@@ -58,7 +57,7 @@ func (n *Node) run() {
 	}
 }
 
-// drain takes what is queued, up to a queue's length of each.
+// drain handles up to maxProposals queued messages, proposals and control functions without blocking.
 func (n *Node) drain() {
 	for range maxProposals {
 		select {
@@ -74,8 +73,8 @@ func (n *Node) drain() {
 	}
 }
 
-// refuseProposals answers what is queued when the loop has ended.
-func (n *Node) refuseProposals() {
+// rejectQueuedProposals fails the proposals that are still queued after the event loop has exited.
+func (n *Node) rejectQueuedProposals() {
 	for {
 		select {
 		case p := <-n.proposals:
@@ -86,13 +85,13 @@ func (n *Node) refuseProposals() {
 	}
 }
 
-// step gives a message to the core. A follower on a full disk ignores entries,
-// as if they were lost: it goes on voting and hearing from the leader.
+// step passes a message to the core. When the disk is full, a follower drops entries and snapshots as if the
+// network had lost them, but it still votes and receives heartbeats.
 func (n *Node) step(m *pb.Message) {
 	if m.GetType() == pb.MsgSnap {
-		n.member.files = append(n.member.files, string(m.GetSnapshot().GetData()))
+		n.membership.snapshotFiles = append(n.membership.snapshotFiles, string(m.GetSnapshot().GetData()))
 	}
-	read := m.GetType() == pb.MsgReadIndex || m.GetType() == pb.MsgReadIndexResp // their entries are not stored
+	read := m.GetType() == pb.MsgReadIndex || m.GetType() == pb.MsgReadIndexResp // a read's entries are never written to disk
 	if len(m.GetEntries()) > 0 && !read || m.GetType() == pb.MsgSnap {
 		if n.disk.CheckSpace(int(max(n.opts.MinFree, 0))) != nil {
 			return
@@ -101,18 +100,17 @@ func (n *Node) step(m *pb.Message) {
 	n.core.Step(m)
 }
 
-// dropSnapshots removes the files of received snapshots, which are installed
-// by now, or were not wanted.
+// dropSnapshots deletes the files of received snapshots, which raft has installed or ignored by now.
 func (n *Node) dropSnapshots() {
-	for _, name := range n.member.files {
+	for _, name := range n.membership.snapshotFiles {
 		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			n.opts.Logger.Warn("remove received snapshot", "error", err)
 		}
 	}
-	n.member.files = n.member.files[:0]
+	n.membership.snapshotFiles = n.membership.snapshotFiles[:0]
 }
 
-// propose gives a proposal to the core.
+// propose passes a proposal to the core, or rejects it if the disk is too full.
 func (n *Node) propose(p *proposal) {
 	if err := n.disk.CheckSpace(int(max(n.opts.MinFree, 0)) + len(p.cmd)); err != nil {
 		n.waiters.reject(p, err)
@@ -123,7 +121,7 @@ func (n *Node) propose(p *proposal) {
 	}
 }
 
-// send is called by the core: it must not block.
+// send is the node's CoreConfig.Send callback, so it must not block.
 func (n *Node) send(msgs []*pb.Message) {
 	if n.opts.Transport == nil {
 		return
@@ -137,26 +135,26 @@ func (n *Node) send(msgs []*pb.Message) {
 	}
 }
 
-// sendSnapshot streams the applied state as it is now.
+// sendSnapshot streams the current applied state to the recipient of m.
 func (n *Node) sendSnapshot(m *pb.Message) {
 	src := n.disk.openSnapshot()
 	if src.meta.Index != m.GetSnapshot().GetMetadata().GetIndex() {
-		// The state has moved on since the message was made; tell raft to try
-		// again, but not from within the core.
+		// More entries were applied after raft created the message. Report a failure so that raft retries.
+		// The report is deferred because Send must not call the core.
 		src.Close()
-		n.later(func(c *Core) { c.SnapshotSent(m.GetTo(), false) })
+		n.runLater(func(c *Core) { c.SnapshotSent(m.GetTo(), false) })
 		return
 	}
 	n.group.Add(1)
 	n.opts.Transport.SendSnapshot(m, func(w io.Writer) error { return src.stream(w) }, func(ok bool) {
 		defer n.group.Done()
 		src.Close()
-		n.later(func(c *Core) { c.SnapshotSent(m.GetTo(), ok) })
+		n.runLater(func(c *Core) { c.SnapshotSent(m.GetTo(), ok) })
 	})
 }
 
-// later runs f on the loop, unless it ends before.
-func (n *Node) later(f func(*Core)) {
+// runLater queues f for the event loop without blocking. f is dropped if the node stops first.
+func (n *Node) runLater(f func(*Core)) {
 	select {
 	case n.control <- f:
 	default:
@@ -169,8 +167,8 @@ func (n *Node) later(f func(*Core)) {
 	}
 }
 
-// do runs f on the loop and waits for it.
-func (n *Node) do(f func(*Core) error) error {
+// runOnLoop runs f on the event loop and returns its error, or ErrClosed if the node stops first.
+func (n *Node) runOnLoop(f func(*Core) error) error {
 	done := make(chan error, 1)
 	select {
 	case n.control <- func(c *Core) { done <- f(c) }:
@@ -185,4 +183,4 @@ func (n *Node) do(f func(*Core) error) error {
 	}
 }
 
-var errLost = errors.New("leadership was lost while the command was in flight")
+var errLeadershipLost = errors.New("leadership was lost while the command was in flight")

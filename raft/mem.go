@@ -13,12 +13,11 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// Memory is a Storage, and a Fence, without a disk, for tests and simulators.
-// Whatever a method was given when it returned survives a restart: give the
-// same Memory to the next core. Snapshots carry the whole state in Data.
+// Memory is an in-memory Storage and Fence for tests and simulators. To simulate a restart, pass the same
+// Memory to a new core: every completed write survives. Snapshots carry the whole state in Data.
 type Memory struct {
 	hard    *pb.HardState
-	start   Position // of the entry before the first
+	start   Position // position of the entry before the first
 	entries []*pb.Entry
 	conf    *pb.ConfState
 	applied Position
@@ -28,7 +27,7 @@ type Memory struct {
 	Fenced Mark
 }
 
-// NewMemory is a storage that holds a seed.
+// NewMemory returns a storage that starts from seed.
 func NewMemory(seed Seed) *Memory {
 	b, changes := seed.boot()
 	m := &Memory{hard: b.Hard, start: b.Applied, applied: b.Applied, conf: b.Conf, pairs: map[string][]byte{}}
@@ -36,7 +35,7 @@ func NewMemory(seed Seed) *Memory {
 	return m
 }
 
-// Clone is an independent copy, as of a disk at one moment.
+// Clone returns an independent copy, like a disk image taken at this moment.
 func (m *Memory) Clone() *Memory {
 	c := *m
 	c.hard = proto.Clone(m.hard).(*pb.HardState)
@@ -46,8 +45,8 @@ func (m *Memory) Clone() *Memory {
 	return &c
 }
 
-// ForgetVote loses the vote of the current term, as a store does that forgets a
-// synced write, and nothing notices: a mutation, for tests that must fail then.
+// ForgetVote silently drops the vote of the current term, like a store that loses a synced write. It injects
+// a bug that safety tests must detect.
 func (m *Memory) ForgetVote() { m.hard.Vote = nil }
 
 func (m *Memory) write(changes []meta.Change) {
@@ -108,8 +107,7 @@ func (m *Memory) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return limitSize(m.entries[lo-m.start.Index-1:hi-m.start.Index-1], maxSize), nil
 }
 
-// limitSize is a copy of the longest prefix of up to maxSize bytes, at least
-// one entry.
+// limitSize returns a copy of the longest prefix that fits into maxSize bytes, but at least one entry.
 func limitSize(entries []*pb.Entry, maxSize uint64) []*pb.Entry {
 	var size uint64
 	for i, e := range entries {
@@ -202,8 +200,7 @@ func (m *Memory) Mark() Mark {
 	}
 }
 
-// Check compares what is stored with the fence, as a start from disk does
-// before it may vote: ErrCorrupt.
+// Check returns ErrCorrupt if the stored state contradicts the fence. Disk makes the same check at startup.
 func (m *Memory) Check() error {
 	if err := m.Mark().check(m.Fenced); err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)

@@ -34,7 +34,7 @@ func TestVotersPreferDifferentRacks(t *testing.T) {
 		return spreadVoters(voters, learners, controller)
 	}
 	thirdLeaves := func(voters, learners []candidate) []*pb.ConfChangeSingle {
-		cc, _ := replaced(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{single(pb.ConfChangeRemoveNode, 3)}}, voters, learners)
+		cc, _ := addReplacement(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{confChange(pb.ConfChangeRemoveNode, 3)}}, voters, learners)
 		return cc.Changes
 	}
 	for _, tc := range []struct {

@@ -172,7 +172,7 @@ func TestReplaced(t *testing.T) {
 		}
 		return out
 	}
-	coming := candidate{id: 4, comes: true}
+	coming := candidate{id: 4, catchingUp: true}
 	for _, c := range []struct {
 		name             string
 		voters, learners []candidate
@@ -190,8 +190,8 @@ func TestReplaced(t *testing.T) {
 		{"a learner leaves", list(true, 1, 2), list(true, 3, 4), 4, "r4"},
 		{"the second learner", list(true, 1, 2, 3), append(list(false, 4), list(true, 5)...), 3, "r3 v5"},
 	} {
-		cc := &pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{single(pb.ConfChangeRemoveNode, c.leaves)}}
-		cc, comes := replaced(cc, c.voters, c.learners)
+		cc := &pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{confChange(pb.ConfChangeRemoveNode, c.leaves)}}
+		cc, comes := addReplacement(cc, c.voters, c.learners)
 		if got := pb.ConfChangesToString(cc.Changes); comes != (c.want == "") || !comes && got != c.want {
 			t.Errorf("%s: %q, waits: %t, want %q", c.name, got, comes, c.want)
 		}
@@ -320,13 +320,13 @@ func TestLearn(t *testing.T) {
 	r := &recorder{}
 	n := &Node{opts: Options{Transport: r}, image: meta.NewImage()}
 	known := []meta.Member{{RaftID: 1, Node: 1, Addr: "a"}}
-	n.learn(greeted{Members: known})
-	n.learn(greeted{})
+	n.learnMembers(helloResponse{Members: known})
+	n.learnMembers(helloResponse{})
 	if !slices.Equal(r.members, known) {
 		t.Errorf("members: %v", r.members)
 	}
 	n.image.SetMember(meta.Member{RaftID: 2, Node: 2, Addr: "b"})
-	n.learn(greeted{Members: []meta.Member{{RaftID: 3, Node: 3, Addr: "c"}}})
+	n.learnMembers(helloResponse{Members: []meta.Member{{RaftID: 3, Node: 3, Addr: "c"}}})
 	if !slices.Equal(r.members, known) {
 		t.Errorf("members: %v", r.members)
 	}

@@ -11,53 +11,54 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// maxVoters bounds the voters; further nodes stay learners.
+// maxVoters limits the number of voters. Additional nodes stay learners.
 const maxVoters = 5
 
-// maintainTicks is how often the controller looks at its members.
+// maintainTicks is the interval at which the controller checks whether to change the voters.
 const maintainTicks = 10
 
-// readyLag is how many entries behind a learner may be to become a voter.
+// readyLag is the most entries that a learner may lag behind the commit index and still be promoted.
 const readyLag = 256
 
-// membership is what the loop remembers about the members.
+// membership is the event loop's state about the members.
 type membership struct {
-	conf  *pb.ConfState // that Status describes
+	conf  *pb.ConfState // the configuration that Status last published
 	ticks int
-	// heard is the tick at which the controller last knew of a member's
-	// activity: etcd raft forgets it at every check of the quorum.
-	heard map[uint64]int
-	since int // the tick at which this node became the controller
-	// active are the voters that the controller heard from lately.
+	// lastActive is the tick at which the controller last saw each member active. etcd raft's own
+	// RecentActive flag is not enough, because every quorum check resets it.
+	lastActive  map[uint64]int
+	leaderSince int // the tick at which this node became the controller
+	// active holds the raft ids of the voters that the controller heard from recently.
 	active []uint64
-	// moved are members whose address is not the log's.
+	// moved holds the members whose current address differs from the one in the log.
 	moved map[uint64]relocation
-	// files hold snapshots that were received since the last round.
-	files []string
+	// snapshotFiles are the files of the snapshots that were received since the last round.
+	snapshotFiles []string
 }
 
-// silence is how many ticks without a sign of a member mean that it is not
-// there.
-const silence = 2 * electionTicks
+// inactiveTicks is how long a member may be silent before the controller considers it down.
+const inactiveTicks = 2 * electionTicks
 
-// hears tells whether a member was heard from lately.
-func (m *membership) hears(id uint64) bool {
-	at, ok := m.heard[id]
-	return ok && m.ticks-at <= silence
+// isActive reports whether the controller heard from a member within inactiveTicks.
+func (m *membership) isActive(id uint64) bool {
+	at, ok := m.lastActive[id]
+	return ok && m.ticks-at <= inactiveTicks
 }
 
-// listens tells whether this node has been the controller for long enough to
-// take a member's silence for its absence.
-func (m *membership) listens() bool { return m.heard != nil && m.ticks-m.since > silence }
+// canDetectInactive reports whether this node has been the controller long enough to conclude
+// that a silent member is down.
+func (m *membership) canDetectInactive() bool {
+	return m.lastActive != nil && m.ticks-m.leaderSince > inactiveTicks
+}
 
-// membersChanged tells the transport and the identity file who the members
-// are. Only the loop may call it, or launch before.
+// membersChanged passes the current members to the transport and saves them in the identity file. Only the
+// event loop may call it, or launch before the loop starts.
 func (n *Node) membersChanged() {
 	members, cluster := n.image.Members(), n.image.ClusterID()
 	if n.opts.Transport != nil {
-		n.opts.Transport.SetMembers(n.announced(cluster), n.reachable(members))
+		n.opts.Transport.SetMembers(n.handshakeClusterID(cluster), n.withCurrentAddrs(members))
 	}
-	n.members.signal()
+	n.membersUpdated.signal()
 	id := n.id()
 	if len(members) == 0 || id.cluster == cluster && slices.Equal(id.members, members) {
 		return
@@ -66,43 +67,43 @@ func (n *Node) membersChanged() {
 	next.cluster, next.members = cluster, members
 	n.ident.Store(&next)
 	if err := next.save(n.opts.FS, n.opts.Dir); err != nil {
-		// The file only helps a later start whose log is corrupt.
+		// Not fatal: the saved members only help a later start with a corrupt log.
 		n.opts.Logger.Warn("save metadata members", "error", err)
 	}
 }
 
-// maintain is called at each tick.
+// maintain runs on every tick. On the controller, it tracks member activity and adjusts the voters.
 func (n *Node) maintain() {
-	m := &n.member
+	m := &n.membership
 	m.ticks++
 	if n.core.State().Role != etcd.StateLeader {
-		m.heard, m.active = nil, nil
+		m.lastActive, m.active = nil, nil
 		return
 	}
-	if m.heard == nil {
-		m.heard, m.since = map[uint64]int{}, m.ticks
+	if m.lastActive == nil {
+		m.lastActive, m.leaderSince = map[uint64]int{}, m.ticks
 	}
 	n.core.rn.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if pr.RecentActive || id == n.id().raftID {
-			m.heard[id] = m.ticks
+			m.lastActive[id] = m.ticks
 		}
 	})
 	if m.ticks%maintainTicks == 0 {
-		n.tendMembers()
+		n.reconcileVoters()
 	}
 }
 
-// candidates are the members as the controller knows them now.
+// candidates returns the controller's current view of the voters and learners.
 func (n *Node) candidates() (voters, learners []candidate) {
 	commit := n.core.rn.BasicStatus().GetCommit()
 	hasRacks := n.image.HasRacks()
 	n.core.rn.WithProgress(func(id uint64, typ etcd.ProgressType, pr tracker.Progress) {
-		c := candidate{id: id, node: n.nodeOf(id), lately: n.member.hears(id)}
+		c := candidate{id: id, node: n.nodeOf(id), active: n.membership.isActive(id)}
 		rack, stored := n.image.Rack(c.node)
 		c.rack, c.rackPending = rack, hasRacks && !stored
-		c.ready = c.lately && (id == n.id().raftID ||
+		c.ready = c.active && (id == n.id().raftID ||
 			pr.State == tracker.StateReplicate && pr.Match+readyLag >= commit)
-		c.comes = !c.ready && (c.lately || !n.member.listens())
+		c.catchingUp = !c.ready && (c.active || !n.membership.canDetectInactive())
 		if typ == etcd.ProgressTypeLearner {
 			learners = append(learners, c)
 		} else {
@@ -112,17 +113,17 @@ func (n *Node) candidates() (voters, learners []candidate) {
 	return voters, learners
 }
 
-// tendMembers notes who is active and promotes learners.
-func (n *Node) tendMembers() {
+// reconcileVoters records which voters are active, and proposes the next voter change, if any.
+func (n *Node) reconcileVoters() {
 	voters, learners := n.candidates()
 	active := []uint64{}
 	for _, c := range voters {
-		if c.lately {
+		if c.active {
 			active = append(active, c.id)
 		}
 	}
 	slices.Sort(active)
-	n.member.active = active
+	n.membership.active = active
 	if len(n.core.State().Conf.GetVotersOutgoing()) > 0 {
 		return
 	}
@@ -134,9 +135,9 @@ func (n *Node) tendMembers() {
 	}
 }
 
-// nextVoterChange returns the next change of the voters, or nil. Its parts take effect together,
-// by joint consensus. Voters that survive the loss of any rack are only ever replaced by others
-// that do, so the changes cannot oscillate.
+// nextVoterChange returns the next change of the voters, or nil. Its parts take effect together, by joint
+// consensus. A voter set that survives the loss of any rack is only replaced by another such set, so the
+// changes cannot oscillate.
 func nextVoterChange(voters, learners []candidate, controller uint64) []*pb.ConfChangeSingle {
 	if changes := promote(voters, learners); changes != nil {
 		return changes
@@ -147,22 +148,22 @@ func nextVoterChange(voters, learners []candidate, controller uint64) []*pb.Conf
 	return spreadVoters(voters, learners, controller)
 }
 
-// candidate is a member as promote sees it.
+// candidate is the state of a member that decides whether it should be a voter.
 type candidate struct {
-	id     uint64
-	node   NodeID
-	rack   string
-	lately bool // heard from
-	ready  bool // and caught up
-	comes  bool // not caught up, but heard from, as far as it is known yet
-	// rackPending is set if racks are in use and the node has yet to store its own, or that it has none.
+	id         uint64
+	node       NodeID
+	rack       string
+	active     bool // heard from recently
+	ready      bool // active and caught up
+	catchingUp bool // not ready, but active or not yet known to be down
+	// rackPending is true if racks are in use and the node has not reported its rack, or lack of one, yet.
 	rackPending bool
 }
 
-// promote decides which learners become voters. A learner of a node that has a
-// voter already (its former incarnation) takes that one's place. Otherwise the
-// number of voters is kept odd: two voters are worse than one. Voters that survive
-// the loss of any rack get no more if they then would not.
+// promote decides which learners become voters. If a ready learner's node already has a voter (its
+// previous incarnation), the learner replaces that voter. Otherwise the number of voters is kept odd,
+// because two voters are less available than one. No voters are added if the set would then no longer
+// survive the loss of any rack.
 func promote(voters, learners []candidate) []*pb.ConfChangeSingle {
 	order := func(a, b candidate) int { return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.id, b.id)) }
 	slices.SortFunc(voters, order)
@@ -174,7 +175,7 @@ func promote(voters, learners []candidate) []*pb.ConfChangeSingle {
 		}
 		i := slices.IndexFunc(voters, func(v candidate) bool { return v.node == l.node })
 		if i >= 0 {
-			return []*pb.ConfChangeSingle{single(pb.ConfChangeAddNode, l.id), single(pb.ConfChangeRemoveNode, voters[i].id)}
+			return []*pb.ConfChangeSingle{confChange(pb.ConfChangeAddNode, l.id), confChange(pb.ConfChangeRemoveNode, voters[i].id)}
 		}
 		spare = append(spare, l)
 	}
@@ -182,14 +183,14 @@ func promote(voters, learners []candidate) []*pb.ConfChangeSingle {
 	if survived {
 		spare = slices.DeleteFunc(spare, func(l candidate) bool { return l.rackPending })
 	}
-	want := 1 + len(voters)%2 // to the next odd number
+	want := 1 + len(voters)%2 // learners needed to reach the next odd number of voters
 	if len(spare) < want || len(voters)+want > maxVoters {
 		return nil
 	}
 	var out []*pb.ConfChangeSingle
 	for range want {
 		l := leastCrowded(spare, voters)
-		out = append(out, single(pb.ConfChangeAddNode, l.id))
+		out = append(out, confChange(pb.ConfChangeAddNode, l.id))
 		voters = append(slices.Clip(voters), l)
 		spare = slices.DeleteFunc(spare, func(c candidate) bool { return c.id == l.id })
 	}
@@ -199,7 +200,7 @@ func promote(voters, learners []candidate) []*pb.ConfChangeSingle {
 	return out
 }
 
-// holdsQuorum reports whether the voters outside a voter's rack are too few for a majority.
+// holdsQuorum reports whether losing the rack of v would leave no majority of the voters.
 func holdsQuorum(v candidate, voters []candidate) bool {
 	return 2*(rackmates(v, voters)+1) >= len(voters)
 }
@@ -209,7 +210,7 @@ func survivesRackLoss(voters []candidate) bool {
 	return !slices.ContainsFunc(voters, func(v candidate) bool { return holdsQuorum(v, voters) })
 }
 
-// countRacks counts the racks of the voters. A voter without a rack is a rack of its own.
+// countRacks counts the racks of the voters. A voter without a rack counts as a separate rack.
 func countRacks(voters []candidate) (n int) {
 	for i, v := range voters {
 		if rackmates(v, voters[:i]) == 0 {
@@ -234,11 +235,10 @@ func leastCrowded(learners, voters []candidate) candidate {
 	return slices.MinFunc(learners, func(a, b candidate) int { return cmp.Compare(rackmates(a, voters), rackmates(b, voters)) })
 }
 
-// spreadVoters takes voters from a rack that has the majority. It swaps one for a learner whose
-// rack has at least two voters fewer. Without such a learner it demotes two, provided that the
-// voters are in three racks or more: one voter in each survives what 3, 1 and 1 do not. It waits
-// until all voters are caught up, so that the change cannot cost the quorum. The controller stays
-// a voter.
+// spreadVoters moves votes out of a rack whose loss would cost the quorum. It swaps one voter for a learner
+// whose rack has at least two voters fewer. Without such a learner it demotes two voters, if the voters span
+// at least three racks: a 1-1-1 layout survives the loss of any rack, but 3-1-1 does not. It waits until all
+// voters are caught up, so that the change itself is safe. It never demotes the controller.
 func spreadVoters(voters, learners []candidate, controller uint64) []*pb.ConfChangeSingle {
 	unsettled := func(c candidate) bool { return !c.ready || c.rackPending }
 	surplus := slices.DeleteFunc(slices.Clone(voters), func(v candidate) bool { return v.id == controller || !holdsQuorum(v, voters) })
@@ -246,82 +246,81 @@ func spreadVoters(voters, learners []candidate, controller uint64) []*pb.ConfCha
 		return nil
 	}
 	last := surplus[len(surplus)-1]
-	demotion := single(pb.ConfChangeAddLearnerNode, last.id)
+	demotion := confChange(pb.ConfChangeAddLearnerNode, last.id)
 	if learners = slices.DeleteFunc(slices.Clone(learners), unsettled); len(learners) > 0 {
 		if l := leastCrowded(learners, voters); rackmates(l, voters) < rackmates(last, voters) {
-			return []*pb.ConfChangeSingle{single(pb.ConfChangeAddNode, l.id), demotion}
+			return []*pb.ConfChangeSingle{confChange(pb.ConfChangeAddNode, l.id), demotion}
 		}
 	}
 	if len(surplus) < 2 || countRacks(voters) < 3 {
 		return nil
 	}
-	return []*pb.ConfChangeSingle{demotion, single(pb.ConfChangeAddLearnerNode, surplus[len(surplus)-2].id)}
+	return []*pb.ConfChangeSingle{demotion, confChange(pb.ConfChangeAddLearnerNode, surplus[len(surplus)-2].id)}
 }
 
-// demote makes a learner of one voter where their number is even: after a
-// removal that nobody made up for. Two voters can't do without either, nor be
-// left by one; with one and a learner the learner may go. One that is not
-// heard from goes first, then one of the most crowded rack, the controller never.
+// demote turns one voter into a learner if the number of voters is even, as after a removal without a
+// replacement. With two voters, both must be up even to remove one; with a voter and a learner, the learner
+// may fail. It picks a voter that is not ready, else one in the most crowded rack, and never the controller.
 func demote(voters []candidate, controller uint64) []*pb.ConfChangeSingle {
 	if len(voters)%2 != 0 {
 		return nil
 	}
-	all := slices.Clone(voters) // sorting changes voters while they are counted
+	all := slices.Clone(voters) // rackmates needs a stable copy while voters is being sorted
 	slices.SortFunc(voters, func(a, b candidate) int {
 		if a.ready != b.ready {
-			return cmp.Compare(bit(a.ready), bit(b.ready))
+			return cmp.Compare(boolToInt(a.ready), boolToInt(b.ready))
 		}
 		return cmp.Or(-cmp.Compare(rackmates(a, all), rackmates(b, all)), -cmp.Compare(a.node, b.node), cmp.Compare(a.id, b.id))
 	})
 	for _, v := range voters {
 		if v.id != controller {
-			return []*pb.ConfChangeSingle{single(pb.ConfChangeAddLearnerNode, v.id)}
+			return []*pb.ConfChangeSingle{confChange(pb.ConfChangeAddLearnerNode, v.id)}
 		}
 	}
 	return nil
 }
 
-func bit(b bool) int {
+func boolToInt(b bool) int {
 	if b {
 		return 1
 	}
 	return 0
 }
 
-func single(t pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
+func confChange(t pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: t.Enum(), NodeId: new(id)}
 }
 
-// enter is the change that lets a member in: as a learner, in place of other
-// learners of its node, or with a new address. Nil if nothing is to do.
-func enter(m meta.Member, present []meta.Member, conf *pb.ConfState) *pb.ConfChangeV2 {
+// joinChange returns the change that adds m as a learner, replacing other learners of the same node, or that
+// updates the address of m. It returns nil if m is already a member at that address.
+func joinChange(m meta.Member, present []meta.Member, conf *pb.ConfState) *pb.ConfChangeV2 {
 	i := slices.IndexFunc(present, func(p meta.Member) bool { return p.RaftID == m.RaftID })
 	cc := &pb.ConfChangeV2{Context: encodeMembers([]meta.Member{m})}
 	if i >= 0 {
 		if present[i] == m {
 			return nil
 		}
-		cc.Changes = []*pb.ConfChangeSingle{single(pb.ConfChangeUpdateNode, m.RaftID)}
+		cc.Changes = []*pb.ConfChangeSingle{confChange(pb.ConfChangeUpdateNode, m.RaftID)}
 		return cc
 	}
-	cc.Changes = []*pb.ConfChangeSingle{single(pb.ConfChangeAddLearnerNode, m.RaftID)}
+	cc.Changes = []*pb.ConfChangeSingle{confChange(pb.ConfChangeAddLearnerNode, m.RaftID)}
 	for _, p := range present {
 		if p.Node == m.Node && slices.Contains(conf.GetLearners(), p.RaftID) {
-			cc.Changes = append(cc.Changes, single(pb.ConfChangeRemoveNode, p.RaftID))
+			cc.Changes = append(cc.Changes, confChange(pb.ConfChangeRemoveNode, p.RaftID))
 		}
 	}
 	return cc
 }
 
-// leave is the change that removes every incarnation of a node.
-func leave(node NodeID, present []meta.Member, conf *pb.ConfState) (*pb.ConfChangeV2, error) {
+// leaveChange returns the change that removes every incarnation of a node, or nil if it is not a member.
+func leaveChange(node NodeID, present []meta.Member, conf *pb.ConfState) (*pb.ConfChangeV2, error) {
 	cc := &pb.ConfChangeV2{}
 	voters := len(conf.GetVoters())
 	for _, p := range present {
 		if p.Node != node {
 			continue
 		}
-		cc.Changes = append(cc.Changes, single(pb.ConfChangeRemoveNode, p.RaftID))
+		cc.Changes = append(cc.Changes, confChange(pb.ConfChangeRemoveNode, p.RaftID))
 		if slices.Contains(conf.GetVoters(), p.RaftID) {
 			voters--
 		}
@@ -335,11 +334,10 @@ func leave(node NodeID, present []meta.Member, conf *pb.ConfState) (*pb.ConfChan
 	return cc, nil
 }
 
-// replaced has a learner that is ready take the place of a voter that leaves,
-// where an even number would be left: until promote makes up for it, two voters
-// could not lose either. comes: no learner is ready, but one will be soon, and
-// the leaving is better put off until then.
-func replaced(cc *pb.ConfChangeV2, voters, learners []candidate) (change *pb.ConfChangeV2, comes bool) {
+// addReplacement extends the removal cc with the promotion of a ready learner, if an even number of voters
+// would remain. Otherwise two voters could be left that tolerate no failure until promote runs. wait is true
+// if no learner is ready but one is catching up, so the removal should be postponed.
+func addReplacement(cc *pb.ConfChangeV2, voters, learners []candidate) (change *pb.ConfChangeV2, wait bool) {
 	stays := func(m candidate) bool {
 		return !slices.ContainsFunc(cc.Changes, func(c *pb.ConfChangeSingle) bool { return c.GetNodeId() == m.id })
 	}
@@ -349,8 +347,8 @@ func replaced(cc *pb.ConfChangeV2, voters, learners []candidate) (change *pb.Con
 	}
 	ready := slices.DeleteFunc(slices.Clone(learners), func(l candidate) bool { return !l.ready || !stays(l) })
 	if len(ready) > 0 {
-		cc.Changes = append(cc.Changes, single(pb.ConfChangeAddNode, leastCrowded(ready, left).id))
+		cc.Changes = append(cc.Changes, confChange(pb.ConfChangeAddNode, leastCrowded(ready, left).id))
 		return cc, false
 	}
-	return cc, slices.ContainsFunc(learners, func(l candidate) bool { return l.comes && stays(l) })
+	return cc, slices.ContainsFunc(learners, func(l candidate) bool { return l.catchingUp && stays(l) })
 }

@@ -16,22 +16,21 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// Node is a member of the metadata group. Its methods are safe for concurrent
-// use.
+// Node is a member of the metadata raft group. Its methods are safe for concurrent use.
 type Node struct {
 	opts  Options
 	ident atomic.Pointer[identity]
 
-	// imageMu guards the image; the loop is its only writer.
+	// imageMu guards image. Only the event loop (Node.run) writes to the image.
 	imageMu sync.RWMutex
 	image   *meta.Image
-	seq     atomic.Uint64 // image's request count, for new requests
+	seq     atomic.Uint64 // copy of image.Seq(), for stamping new requests
 
-	// core and disk belong to the loop once it has begun.
+	// Once the event loop has started, only it may use core and disk.
 	core *Core
 	disk *Disk
 
-	calls generations // of Propose and Await
+	calls generations // lets EndStalled cancel waiting Propose and Await calls
 
 	inbox     chan *pb.Message
 	proposals chan *proposal
@@ -39,24 +38,24 @@ type Node struct {
 	waiters   waiters
 	reads     pendingReads
 
-	status  atomic.Pointer[Status]
-	changed broadcast     // controller or term, or the controller can't be reached
-	unheard atomic.Uint64 // the controller's raft id, if it can't be reached
-	members broadcast
-	ready   chan struct{}
-	// refused has why the cluster does not let this node in; waiting is why it
-	// is not in yet.
+	status            atomic.Pointer[Status]
+	leaderChanged     broadcast     // signals a new leader or term, or an unreachable leader
+	unreachableLeader atomic.Uint64 // raft id of the leader if sending to it failed
+	membersUpdated    broadcast
+	ready             chan struct{}
+	// refused receives the error with which the cluster permanently rejected this node. waiting holds the
+	// reason why the node has not joined yet.
 	refused chan error
 	waiting atomic.Pointer[error]
-	// launched: there is a log. view is the founders that a node without one
-	// knows.
-	launched  atomic.Bool
-	view      atomic.Pointer[string]
-	receiving sync.Mutex // a snapshot
+	// launched is true once the log is open. Until then, seedHash is the hash of the seed (the initial
+	// voters) that this node would create the cluster with.
+	launched   atomic.Bool
+	seedHash   atomic.Pointer[string]
+	snapshotMu sync.Mutex // held while a snapshot is being received
 
-	member membership
+	membership membership
 
-	turns atomic.Uint64 // of the loop
+	turns atomic.Uint64 // iterations of the event loop
 
 	stop   context.CancelFunc
 	ctx    context.Context
@@ -68,16 +67,14 @@ type Node struct {
 // Status is the node's view of the metadata group.
 type Status struct {
 	Term, Commit, Applied, LastIndex uint64
-	// Leader is the controller's node id; 0: none is known.
+	// Leader is the controller's node id, or 0 if no controller is known.
 	Leader NodeID
-	// Voters and Learners are node ids; while members change a node may be
-	// in both.
+	// Voters and Learners are node ids. During a membership change, a node may be in both.
 	Voters, Learners []NodeID
-	// Changing: a change of the voters is under way; until it is over the old
-	// voters' majority is needed, too.
+	// Changing is true during joint consensus, when a majority of the old voters is also required.
 	Changing bool
-	// Alone is when this node lost sight of the last controller; zero while there
-	// is one, or before there was.
+	// Alone is the time since which this node has known no controller. It is zero while there is a
+	// controller, and before the first one.
 	Alone  time.Time
 	State  string // "booting", "StateFollower", "StateLeader", …
 	RaftID uint64
@@ -85,13 +82,12 @@ type Status struct {
 	voters []uint64 // raft ids
 }
 
-// Controller tells whether this node is the controller.
+// Controller reports whether this node is the controller, that is, the raft leader.
 func (s Status) Controller() bool { return s.leader != 0 && s.leader == s.RaftID }
 
-// Open starts a node. For a sole voter or a member that was here before the
-// log is opened, and errors are those of the disk: ErrCorrupt, ErrDiskFull. A
-// node that must first find its cluster returns at once and goes on looking;
-// see Ready.
+// Open starts a node. For a sole voter or an existing member it opens the log, which can fail with ErrCorrupt
+// or ErrDiskFull. If the node must first find its cluster, Open returns immediately and the search continues
+// in the background; see Ready.
 func Open(ctx context.Context, o Options) (*Node, error) {
 	if err := o.defaults(); err != nil {
 		return nil, err
@@ -105,8 +101,8 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 		ready:     make(chan struct{}),
 		refused:   make(chan error, 1),
 	}
-	n.changed.init()
-	n.members.init()
+	n.leaderChanged.init()
+	n.membersUpdated.init()
 	n.waiters.init()
 	n.ctx, n.stop = context.WithCancel(context.WithoutCancel(ctx))
 	n.status.Store(&Status{State: "booting"})
@@ -128,7 +124,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.opts.FS.MkdirAll(filepath.ToSlash(n.opts.Dir)); err != nil {
 		return err
 	}
-	if err := n.identify(); err != nil {
+	if err := n.loadOrCreateIdentity(); err != nil {
 		return err
 	}
 	if err := n.checkExpected(); err != nil {
@@ -145,7 +141,7 @@ func (n *Node) start(ctx context.Context) error {
 	return n.boot(ctx)
 }
 
-// launch starts the loop over an open disk.
+// launch creates the core on an open disk and starts the event loop.
 func (n *Node) launch(d *Disk) error {
 	core, err := NewCore(CoreConfig{
 		ID:           n.id().raftID,
@@ -174,30 +170,29 @@ func (n *Node) launch(d *Disk) error {
 			return errors.Join(fmt.Errorf("campaign: %w", err), d.Close())
 		}
 	}
-	n.publish()
+	n.publishStatus()
 	n.launched.Store(true)
 	n.group.Go(n.run)
 	if n.opts.Transport != nil {
-		n.group.Go(n.seek)
+		n.group.Go(n.discoverPeers)
 	}
 	return nil
 }
 
-// View calls f with the image under a read lock: it holds up the loop, so it
-// must be short, and must not call the node. What f takes away must be
-// cloned.
+// View calls f with the image under a read lock. The lock blocks the event loop, so f must be short and must
+// not call the node. f must clone any data that it keeps.
 func (n *Node) View(f func(*meta.Image)) {
 	n.imageMu.RLock()
 	defer n.imageMu.RUnlock()
 	f(n.image)
 }
 
-// Status is where the node was at the end of its last round.
+// Status returns the node's state as of the last iteration of the event loop.
 func (n *Node) Status() Status { return *n.status.Load() }
 
-// Turns is the number of turns of the loop so far, which makes one each Tick
-// at least; busy is false when it need not turn: before there is a log, and
-// once the node is closed or has failed.
+// Turns returns the number of event loop iterations so far. A healthy loop iterates at least once per
+// tick. busy is false when the loop is not expected to run: before the log is open, and after the
+// node has closed or failed.
 func (n *Node) Turns() (turns uint64, busy bool) {
 	return n.turns.Load(), n.launched.Load() && n.ctx.Err() == nil
 }
@@ -205,12 +200,11 @@ func (n *Node) Turns() (turns uint64, busy bool) {
 // Ready is closed when a leader is known and the image has caught up with it.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
-// Refused has the error of a node that will not be let in before somebody
-// changes something, ErrNodeIDTaken or ErrForeign; it gives up.
+// Refused receives ErrNodeIDTaken or ErrForeign if the node cannot join its cluster until an operator
+// intervenes. The node then stops trying.
 func (n *Node) Refused() <-chan error { return n.refused }
 
-// Waiting is why the node has not found or entered its cluster yet, as far as
-// it knows.
+// Waiting returns the last known reason why the node has not found or joined its cluster, or nil.
 func (n *Node) Waiting() error {
 	if err := n.waiting.Load(); err != nil {
 		return *err
@@ -218,21 +212,20 @@ func (n *Node) Waiting() error {
 	return nil
 }
 
-// refuse gives up.
-func (n *Node) refuse(err error) {
+// giveUp reports through Refused that the node has stopped trying to join.
+func (n *Node) giveUp(err error) {
 	n.waiting.Store(&err)
 	n.opts.Logger.Error("the cluster does not let this node in", "error", err)
-	n.refused <- err // the first and last: who calls it returns
+	n.refused <- err // never blocks: the channel is buffered and giveUp is called at most once
 }
 
-// Changed is closed when controller or term change; get it before Status.
-func (n *Node) Changed() <-chan struct{} { return n.changed.wait() }
+// Changed is closed when the controller or term changes. Call it before Status to miss no change.
+func (n *Node) Changed() <-chan struct{} { return n.leaderChanged.wait() }
 
 // NodeID is the node's own id.
 func (n *Node) NodeID() NodeID { return n.opts.NodeID }
 
-// Close stops the node and closes its files. Proposals that wait end with
-// ErrOutcomeUnknown.
+// Close stops the node and closes its files. Pending proposals fail with ErrOutcomeUnknown.
 func (n *Node) Close() error {
 	if n.closed.Swap(true) {
 		return nil
@@ -243,24 +236,24 @@ func (n *Node) Close() error {
 	if n.opts.Transport != nil {
 		err = n.opts.Transport.Close()
 	}
-	n.waiters.failAll(errLost)
+	n.waiters.failAll(errLeadershipLost)
 	if n.disk != nil {
 		err = errors.Join(err, n.disk.Close())
 	}
 	return err
 }
 
-// fail stops the node for good.
+// fail stops the node permanently and calls Options.Fatal.
 func (n *Node) fail(err error) {
 	n.failed.Store(&err)
 	n.stop()
-	n.waiters.failAll(errLost)
+	n.waiters.failAll(errLeadershipLost)
 	n.opts.Logger.Error("metadata log failed", "error", err)
 	n.opts.Fatal(err)
 }
 
-// publish makes the core's state visible, and says so when it matters.
-func (n *Node) publish() {
+// publishStatus copies the core's state to Status and notifies waiters of leader changes and readiness.
+func (n *Node) publishStatus() {
 	st := n.core.State()
 	old := n.status.Load()
 	s := &Status{
@@ -268,12 +261,12 @@ func (n *Node) publish() {
 		State: st.Role.String(), RaftID: n.id().raftID, leader: st.Lead,
 		Leader: n.nodeOf(st.Lead), Changing: len(st.Conf.GetVotersOutgoing()) > 0,
 	}
-	if st.Conf == n.member.conf && old.RaftID != 0 {
+	if st.Conf == n.membership.conf && old.RaftID != 0 {
 		s.Voters, s.Learners, s.voters = old.Voters, old.Learners, old.voters
 	} else {
 		s.Voters, s.Learners = n.nodesOf(st.Conf.GetVoters()), n.nodesOf(st.Conf.GetLearners())
 		s.voters = slices.Clone(st.Conf.GetVoters())
-		n.member.conf = st.Conf
+		n.membership.conf = st.Conf
 	}
 	if s.Leader == 0 {
 		if s.Alone = old.Alone; old.Leader != 0 {
@@ -283,10 +276,10 @@ func (n *Node) publish() {
 	n.status.Store(s)
 	wasLeader := old.leader == n.id().raftID && old.leader != 0
 	if wasLeader && st.Role != etcd.StateLeader {
-		n.waiters.failAll(errLost)
+		n.waiters.failAll(errLeadershipLost)
 	}
 	if old.leader != st.Lead || old.Term != st.Term {
-		n.changed.signal()
+		n.leaderChanged.signal()
 	}
 	if st.Lead != 0 && st.Applied.Term == st.Term && st.Applied.Index >= st.Commit {
 		select {
@@ -297,7 +290,7 @@ func (n *Node) publish() {
 	}
 }
 
-// nodeOf is the node id of a raft id. Only the loop may call it.
+// nodeOf returns the node id for a raft id. Only the event loop may call it.
 func (n *Node) nodeOf(raftID uint64) NodeID {
 	m, _ := n.image.Member(raftID)
 	return m.Node
@@ -311,7 +304,7 @@ func (n *Node) nodesOf(raftIDs []uint64) []NodeID {
 	return out
 }
 
-// onApply is called by the core.
+// onApply is the node's CoreConfig.OnApply callback.
 func (n *Node) onApply(index uint64, events []meta.Event) {
 	n.seq.Store(n.image.Seq())
 	for _, e := range events {
@@ -325,7 +318,7 @@ func (n *Node) onApply(index uint64, events []meta.Event) {
 	}
 }
 
-// broadcast is a channel that is closed at each signal and replaced.
+// broadcast wakes all waiters at each signal by closing a channel and replacing it.
 type broadcast struct {
 	mu sync.Mutex
 	ch chan struct{}

@@ -10,11 +10,11 @@ import (
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// NodeID names a broker.
+// NodeID identifies a node.
 type NodeID = meta.NodeID
 
-// TickInterval is the length of a tick: heartbeats go out each tick, elections
-// begin after 10 to 19 of silence.
+// TickInterval is the default length of a tick. The leader sends heartbeats every second tick, and a follower
+// starts an election after 10 to 19 ticks without one.
 const TickInterval = 50 * time.Millisecond
 
 // Defaults of Options.
@@ -24,66 +24,64 @@ const (
 	DefaultProposeTimeout = 30 * time.Second
 )
 
-// Bounds of the node's queues. What doesn't fit is refused (proposals) or
-// dropped (messages: raft sends them again).
+// Capacities of the node's queues. When a queue is full, proposals are rejected and messages are dropped,
+// which is safe because raft resends them.
 const (
 	maxProposals = 4096
 	maxInbox     = 1024
 )
 
-// Options of a node. Dir, NodeID and Fatal are required.
+// Options configures a Node. Dir, NodeID and Fatal are required.
 type Options struct {
-	Dir    string // for the metadata only; made if absent
+	Dir    string // holds only the metadata; created if missing
 	NodeID NodeID
-	// Addr is the peer address that other members are told, host:port.
+	// Addr is the peer address (host:port) that this node advertises to other members.
 	Addr string
-	// Peers is the static quorum of a first start, this node included: every
-	// node the same map. Empty, and no Join: this node is the sole voter.
+	// Peers lists the initial voters, including this node, and must be the same on every node. If both Peers
+	// and Join are empty, this node is the sole voter.
 	Peers map[NodeID]string
-	// Join is the peer address of a member of a running cluster to enter.
+	// Join is the peer address of any member of the running cluster that this node should join.
 	Join string
-	// ClusterID, if set, is the existing cluster that this node belongs to. The node then
-	// never founds a cluster, and neither enters another one nor opens its log.
+	// ClusterID, if set, is the existing cluster that this node belongs to. The node then never creates a
+	// cluster, joins a different one or opens the log of a different one.
 	ClusterID string
-	// Version is the newest version of commands that this node reports to others. A cluster
-	// whose founders all report one begins with the lowest. 0: none, like an older release.
+	// Version is the newest command version that this node advertises. If all initial voters advertise one, a
+	// new cluster starts with the lowest. Zero advertises none, like an older release.
 	Version byte
-	// Transport connects to other nodes; nil: a sole voter without peers. The
-	// node closes it.
+	// Transport connects to the other nodes. It may be nil for a sole voter. The node closes it.
 	Transport Transport
 
 	Logger *slog.Logger
 	Now    func() time.Time
-	// OnApply has the events of applied commands, in order, once they are
-	// durable. It is called by the loop: it must not block, nor propose.
+	// OnApply receives the events of applied commands, in order, once they are durable. It runs on the node's
+	// event loop, so it must not block or propose.
 	OnApply func(index uint64, events []meta.Event)
-	// Fatal must end the process. It is called at most once, by the loop.
+	// Fatal must exit the process. It is called at most once, by the event loop.
 	Fatal func(error)
 
-	// Metrics are told what the node does; nil: nobody is.
+	// Metrics, if not nil, receives the node's measurements.
 	Metrics *Metrics
 
-	// FS is where fence and identity are; nil: the machine's.
+	// FS holds the fence and identity files. Nil means the operating system's file system.
 	FS vfs.FS
-	// MinFree and Ballast are bytes; 0: the defaults, negative: none.
+	// MinFree and Ballast are in bytes. Zero selects the default, and a negative value disables them.
 	MinFree, Ballast int64
-	// Tick is the length of a tick; 0: TickInterval.
+	// Tick is the length of a tick. Zero means TickInterval.
 	Tick time.Duration
-	// ProposeTimeout ends a Propose whose context has no earlier deadline.
+	// ProposeTimeout limits a Propose call whose context has no earlier deadline.
 	ProposeTimeout time.Duration
-	// CompactEvery and CompactKeep: see CoreConfig.
+	// CompactEvery and CompactKeep control log compaction; see CoreConfig.
 	CompactEvery, CompactKeep uint64
 }
 
-// Metrics are told what a node does. None may block.
+// Metrics holds the callbacks that receive a node's measurements. They must not block.
 type Metrics struct {
-	// Round has the time of one round of the loop's work: save, sync, send,
-	// apply.
+	// Round receives the duration of one Core.Process call: save, sync, send and apply.
 	Round func(took time.Duration)
-	// Proposed has the time of one Propose; answered: the command got a
-	// result, a refusal included.
+	// Proposed receives the duration of one Propose call. answered is true if the command was applied or
+	// rejected by the state machine.
 	Proposed func(took time.Duration, answered bool)
-	// Installed: a snapshot was taken over.
+	// Installed is meant to count installed snapshots, but the node does not call it.
 	Installed func()
 }
 

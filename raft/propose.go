@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// proposal is a command on its way into the core of this node.
+// proposal is a command that is submitted to this node's core.
 type proposal struct {
 	id   meta.ID
 	cmd  []byte
@@ -23,26 +23,25 @@ type reply struct {
 	err    error
 }
 
-// waiters are the proposals whose results are awaited. A request that is
-// retried while an earlier attempt is still awaited shares its result.
+// waiters tracks the proposals that await a result. Concurrent attempts of the same request share one result.
 type waiters struct {
 	mu      sync.Mutex
 	pending map[meta.ID][]*proposal
 
-	applied uint64 // the loop's alone
-	moved   broadcast
+	applied  uint64 // used only by the event loop
+	advanced broadcast
 }
 
 func (w *waiters) init() {
 	w.pending = map[meta.ID][]*proposal{}
-	w.moved.init()
+	w.advanced.init()
 }
 
-// reached tells, once Status shows it, how far this node has applied.
-func (w *waiters) reached(applied uint64) {
+// setApplied wakes the callers of Await. It must be called after Status shows the applied index.
+func (w *waiters) setApplied(applied uint64) {
 	if applied != w.applied {
 		w.applied = applied
-		w.moved.signal()
+		w.advanced.signal()
 	}
 }
 
@@ -77,23 +76,23 @@ func (w *waiters) take(id meta.ID) []*proposal {
 	return list
 }
 
-// resolve gives an applied command's result to whoever waits for it.
+// resolve delivers an applied command's result to every proposal with that request id.
 func (w *waiters) resolve(id meta.ID, r meta.Result) {
 	for _, p := range w.take(id) {
 		p.done <- reply{result: r}
 	}
 }
 
-// reject ends one proposal.
+// reject fails one proposal with err.
 func (w *waiters) reject(p *proposal, err error) {
 	w.remove(p)
 	select {
 	case p.done <- reply{err: err}:
-	default: // resolved meanwhile
+	default: // the proposal already has a result
 	}
 }
 
-// failAll ends all.
+// failAll fails all pending proposals with err.
 func (w *waiters) failAll(err error) {
 	w.mu.Lock()
 	all := w.pending
@@ -106,12 +105,11 @@ func (w *waiters) failAll(err error) {
 	}
 }
 
-// Propose has the controller apply a command, from any node, and returns its
-// result once it is applied and durable here or there; see Await. A refused command's
-// error wraps one of meta's sentinels. ErrNoController, ErrBusy, ErrDiskFull,
-// ErrClosed and meta.ErrNotAgreed: it was not applied. ErrOutcomeUnknown: it may have
-// been, or may yet be. Attempts are repeated, with one request id, until the context
-// or Options.ProposeTimeout ends.
+// Propose submits a command to the controller, from any node, and returns its result once the controller has
+// applied it durably. Use Await to wait until this node has applied it too. The error of a rejected command
+// wraps a sentinel of package meta. After ErrNoController, ErrBusy, ErrDiskFull, ErrClosed or
+// meta.ErrNotAgreed, the command was not applied. After ErrOutcomeUnknown, it may have been applied or may be
+// later. Propose retries with the same request id until ctx is done or Options.ProposeTimeout expires.
 func (n *Node) Propose(ctx context.Context, cmd meta.Command) (meta.Result, error) {
 	req := meta.Request{TimeMs: n.opts.Now().UnixMilli()}
 	if _, err := rand.Read(req.ID[:]); err != nil {
@@ -124,10 +122,10 @@ func (n *Node) Propose(ctx context.Context, cmd meta.Command) (meta.Result, erro
 	defer cancel()
 	defer context.AfterFunc(n.calls.join(), cancel)()
 	began := time.Now()
-	r, err := n.attempts(ctx, req, cmd)
+	r, err := n.proposeWithRetry(ctx, req, cmd)
 	n.opts.Metrics.Proposed(time.Since(began), err == nil || r.Code != 0)
 	if err != nil && r.Code != 0 {
-		return r, err // a refusal says what it is about
+		return r, err // a rejection already describes its subject
 	}
 	if err != nil {
 		return r, fmt.Errorf("propose %T: %w", cmd, err)
@@ -135,13 +133,12 @@ func (n *Node) Propose(ctx context.Context, cmd meta.Command) (meta.Result, erro
 	return r, nil
 }
 
-// Await returns when this node has applied the entry at index, a Result's, so
-// that View shows it. A node on a full disk does not get there. ErrClosed, or
-// the context's error.
+// Await waits until this node has applied the entry at index (see meta.Result.Index), so that View shows it.
+// It fails with ErrClosed or the context's error. A node with a full disk does not catch up.
 func (n *Node) Await(ctx context.Context, index uint64) error {
 	stalled := n.calls.join().Done()
 	for {
-		moved := n.waiters.moved.wait()
+		moved := n.waiters.advanced.wait()
 		if n.Status().Applied >= index {
 			return nil
 		}
@@ -157,13 +154,12 @@ func (n *Node) Await(ctx context.Context, index uint64) error {
 	}
 }
 
-// retryPause is the wait between attempts when no change of the controller
-// ends it before.
+// retryPause is the wait between attempts. A change of the controller cuts it short.
 const retryPause = 50 * time.Millisecond
 
-// leaderlessTime is how long a proposal that nobody has seen waits while there
-// is no controller: some elections. A majority is missing then.
-const leaderlessTime = 5 * time.Second
+// leaderlessTimeout is how long a proposal that was never sent waits for a controller. It spans several
+// elections, so when it expires a majority of the voters is probably down.
+const leaderlessTimeout = 5 * time.Second
 
 // awaitRetry waits for a status change or for retryPause. It returns an error if ctx is done or the node has stopped.
 func (n *Node) awaitRetry(ctx context.Context, changed <-chan struct{}) error {
@@ -173,24 +169,24 @@ func (n *Node) awaitRetry(ctx context.Context, changed <-chan struct{}) error {
 	case <-ctx.Done():
 	case <-n.ctx.Done():
 	}
-	return n.over(ctx)
+	return n.stopErr(ctx)
 }
 
-// attempts proposes until there is a result or a final error.
-func (n *Node) attempts(ctx context.Context, req meta.Request, cmd meta.Command) (meta.Result, error) {
+// proposeWithRetry proposes cmd until it gets a result or an error that cannot be retried.
+func (n *Node) proposeWithRetry(ctx context.Context, req meta.Request, cmd meta.Command) (meta.Result, error) {
 	var raw []byte
 	sent := false
-	led := time.Now()
+	leaderSeen := time.Now()
 	for {
-		changed := n.changed.wait()
+		changed := n.leaderChanged.wait()
 		s := n.Status()
 		if s.leader != 0 {
-			led = time.Now()
-		} else if !sent && time.Since(led) > leaderlessTime {
+			leaderSeen = time.Now()
+		} else if !sent && time.Since(leaderSeen) > leaderlessTimeout {
 			return meta.Result{}, n.noController()
 		}
 		if raw == nil && s.leader != 0 {
-			// Only now the image is good enough to tell the request's age.
+			// Encode only once a leader is known: before that, the image may be too stale to supply Seq.
 			req.Seq = n.seq.Load()
 			n.View(func(m *meta.Image) { req.Version = m.Version() })
 			if req.Version < meta.Needs(cmd) {
@@ -198,7 +194,7 @@ func (n *Node) attempts(ctx context.Context, req meta.Request, cmd meta.Command)
 			}
 			raw = meta.Encode(req, cmd)
 		}
-		r, err := n.attempt(ctx, s, req.ID, raw)
+		r, err := n.proposeOnce(ctx, s, req.ID, raw)
 		if err == nil {
 			err = r.Err()
 		}
@@ -208,8 +204,8 @@ func (n *Node) attempts(ctx context.Context, req meta.Request, cmd meta.Command)
 		case errors.Is(err, errUncertain):
 			sent = true
 		case !errors.Is(err, errNotLeader) && !errors.Is(err, errDropped):
-			// Refusals of meta answer for the earlier attempts, too, unless
-			// those are too old to tell.
+			// Requests are deduplicated, so a rejection by the state machine also covers earlier attempts,
+			// unless the request has left the deduplication window.
 			if sent && (r.Code == 0 || errors.Is(err, meta.ErrRequestExpired)) {
 				return r, fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 			}
@@ -227,14 +223,14 @@ func (n *Node) attempts(ctx context.Context, req meta.Request, cmd meta.Command)
 	}
 }
 
-func (n *Node) over(ctx context.Context) error {
+func (n *Node) stopErr(ctx context.Context) error {
 	if n.ctx.Err() != nil {
 		return ErrClosed
 	}
 	return ctx.Err()
 }
 
-// noController is the error of a proposal that found no one to take it.
+// noController returns the error for a request that no controller accepted.
 func (n *Node) noController() error {
 	if s := n.Status(); s.Leader != 0 && s.Leader != n.opts.NodeID {
 		return errors.Join(ErrNoController, &NotControllerError{Leader: s.Leader})
@@ -242,22 +238,22 @@ func (n *Node) noController() error {
 	return ErrNoController
 }
 
-// errUncertain: the attempt failed after the command was handed over.
+// errUncertain means that an attempt failed after the command was sent, so it may have been applied.
 var errUncertain = errors.New("no answer")
 
-// attempt proposes once, here or at the controller.
-func (n *Node) attempt(ctx context.Context, s Status, id meta.ID, raw []byte) (meta.Result, error) {
+// proposeOnce proposes locally if this node is the controller, and otherwise forwards to the controller.
+func (n *Node) proposeOnce(ctx context.Context, s Status, id meta.ID, raw []byte) (meta.Result, error) {
 	switch {
 	case s.Controller():
-		return n.local(ctx, id, raw)
+		return n.proposeLocal(ctx, id, raw)
 	case s.leader == 0 || n.opts.Transport == nil:
 		return meta.Result{}, errNotLeader
 	}
 	return n.forward(ctx, s.leader, raw)
 }
 
-// local proposes to this node's core.
-func (n *Node) local(ctx context.Context, id meta.ID, raw []byte) (meta.Result, error) {
+// proposeLocal submits a command to this node's core and waits for the result.
+func (n *Node) proposeLocal(ctx context.Context, id meta.ID, raw []byte) (meta.Result, error) {
 	p := &proposal{id: id, cmd: raw, done: make(chan reply, 1)}
 	n.waiters.add(p)
 	select {
@@ -271,7 +267,7 @@ func (n *Node) local(ctx context.Context, id meta.ID, raw []byte) (meta.Result, 
 	}
 	select {
 	case r := <-p.done:
-		if errors.Is(r.err, errLost) {
+		if errors.Is(r.err, errLeadershipLost) {
 			return r.result, fmt.Errorf("%w: %w", errUncertain, r.err)
 		}
 		return r.result, r.err

@@ -16,24 +16,23 @@ type Quorum struct {
 	Controller NodeID         `json:"controller"`
 	Term       uint64         `json:"term"`
 	Commit     uint64         `json:"commit"`
-	Members    []QuorumMember `json:"members"` // by node id
+	Members    []QuorumMember `json:"members"` // sorted by node id
 }
 
-// QuorumMember is how far one member has come.
+// QuorumMember is the replication progress of one member.
 type QuorumMember struct {
 	Node  NodeID `json:"node"`
 	Voter bool   `json:"voter"`
-	// Match is the last entry that the member is known to hold.
+	// Match is the index of the last entry that the member is known to have.
 	Match uint64 `json:"match"`
-	// Active: the controller heard of it within the last election time.
+	// Active is true if the controller heard from the member within the last election timeout.
 	Active bool `json:"active"`
 }
 
-// Quorum asks the controller how far the members of the metadata group have
-// come, from any node, in one attempt. ErrNoController if it isn't known or
-// does not answer.
+// Quorum fetches the members' replication progress from the controller. It works on any node, does not retry,
+// and returns ErrNoController if the controller is unknown or does not respond.
 func (n *Node) Quorum(ctx context.Context) (q Quorum, err error) {
-	ctx, cancel := context.WithTimeout(ctx, adminStep)
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	s := n.Status()
 	addr := n.addr(s.leader)
@@ -44,7 +43,7 @@ func (n *Node) Quorum(ctx context.Context) (q Quorum, err error) {
 		err = errNotLeader
 	default:
 		var b []byte
-		if b, err = readAnswer(n.opts.Transport.Call(ctx, addr, []byte{methodQuorum})); err == nil {
+		if b, err = decodeResponse(n.opts.Transport.Call(ctx, addr, []byte{methodQuorum})); err == nil {
 			err = json.Unmarshal(b, &q)
 		}
 	}
@@ -57,9 +56,9 @@ func (n *Node) Quorum(ctx context.Context) (q Quorum, err error) {
 	return q, nil
 }
 
-// quorum is Quorum at the controller.
+// quorum implements Quorum on the controller.
 func (n *Node) quorum() (q Quorum, err error) {
-	err = n.do(func(c *Core) error {
+	err = n.runOnLoop(func(c *Core) error {
 		if c.State().Role != etcd.StateLeader {
 			return errNotLeader
 		}

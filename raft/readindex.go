@@ -10,12 +10,12 @@ import (
 	etcd "go.etcd.io/raft/v3"
 )
 
-// readRetry is when a read is sent again. Raft drops it silently if there is no leader, or if the leader changes.
+// readRetry is the interval for resending a read, which raft silently drops if it has no stable leader.
 const readRetry = 200 * time.Millisecond
 
-// ReadIndex returns an index that covers everything committed before the call. Unlike Quorum, it
-// has a majority confirm the controller, which may have been replaced without knowing it. It
-// writes nothing, and waits for a controller until ctx ends.
+// ReadIndex returns an index that covers everything committed before the call. Unlike Quorum, it requires a
+// majority to confirm the controller, which may have been deposed without knowing it. It writes nothing, and
+// waits for a controller until ctx is done.
 func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 	id, result := rand.Text(), make(chan uint64, 1)
 	n.reads.waiting.Store(id, result)
@@ -38,7 +38,7 @@ func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 	}
 }
 
-// Log is what AwaitCommitted needs of a *Node.
+// Log is the part of *Node that AwaitCommitted needs.
 type Log interface {
 	Quorum(ctx context.Context) (Quorum, error)
 	Await(ctx context.Context, index uint64) error
@@ -50,7 +50,7 @@ type Log interface {
 // The released interfaces that wrap a Node lack ReadIndex. For an implementation without that
 // method, the controller's own commit index is trusted.
 func AwaitCommitted(ctx context.Context, log Log) error {
-	limited, cancel := context.WithTimeout(ctx, leaderlessTime)
+	limited, cancel := context.WithTimeout(ctx, leaderlessTimeout)
 	defer cancel()
 	var q Quorum
 	var err error

@@ -11,19 +11,18 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// HasReady tells whether Process has something to do.
-func (c *Core) HasReady() bool { return c.err == nil && (c.lost != nil || c.rn.HasReady()) }
+// HasReady reports whether Process has work to do.
+func (c *Core) HasReady() bool { return c.err == nil && (c.pendingErr != nil || c.rn.HasReady()) }
 
-// Process does one round of work, in the order that keeps promises: the log
-// is durable, and the fence says so, before any message that depends on it
-// leaves; committed entries are applied and durable before raft counts them as
-// applied. Any error is final: what is on disk is not known, and the process
-// must end.
+// Process performs one round of work in the order that raft's safety requires. The log is synced and
+// recorded in the fence before any message that depends on it is sent. Committed entries are applied
+// durably before raft counts them as applied. Any error is fatal: the contents of the disk are then
+// unknown, and the process must exit.
 func (c *Core) Process() error {
 	switch {
 	case c.err != nil:
-	case c.lost != nil:
-		c.err = c.lost
+	case c.pendingErr != nil:
+		c.err = c.pendingErr
 	default:
 		c.err = c.process()
 	}
@@ -66,9 +65,9 @@ func (c *Core) hook(s Stage) error {
 	return c.cfg.Hook(s)
 }
 
-// save makes snapshot, entries and hard state durable. A hard state that only
-// commits more is left for the next time: what was applied is known to be
-// committed, and the rest is learned again from the leader.
+// save makes the snapshot, entries and hard state durable. A change of only the commit index is not
+// written: after a restart, applied entries are known to be committed, and the leader sends the rest
+// of the commit index again.
 func (c *Core) save(rd *etcd.Ready) error {
 	snap := !etcd.IsEmptySnap(rd.Snapshot)
 	if !snap && !rd.MustSync {
@@ -93,7 +92,7 @@ func (c *Core) save(rd *etcd.Ready) error {
 	return c.cfg.Fence.Write(c.cfg.Storage.Mark())
 }
 
-// install replaces state and image by a received snapshot.
+// install replaces the stored state and the image with a received snapshot.
 func (c *Core) install(rd *etcd.Ready) error {
 	if err := c.hook(StageInstall); err != nil {
 		return err
@@ -119,8 +118,8 @@ func (c *Core) emit(events []meta.Event) {
 	}
 }
 
-// compact drops old entries when there are many. The slowest follower that is
-// alive is spared a snapshot, within bounds.
+// compact deletes old entries once enough have accumulated. A leader keeps the entries that its slowest
+// active follower needs, to avoid sending a snapshot, until the log is four times its normal maximum.
 func (c *Core) compact() error {
 	first := c.cfg.Storage.FirstIndex()
 	if c.applied.Index < first+c.cfg.CompactEvery+c.cfg.CompactKeep {
@@ -147,12 +146,12 @@ func (c *Core) compact() error {
 	return nil
 }
 
-// appliedLog logs applied entries: the first ones at once, then what has come
-// together in about a second.
+// appliedLog rate-limits the log line about applied entries. It logs the first batch immediately, and then at
+// most one summary every appliedLogTicks (about a second).
 type appliedLog struct {
 	n     int
 	index uint64
-	wait  int // ticks until the next line
+	wait  int // ticks until the next log line is allowed
 }
 
 const appliedLogTicks = 20

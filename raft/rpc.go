@@ -11,16 +11,16 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// A request's first byte is its method. Requests are answered by whoever gets
-// them, in one hop: a node that isn't the controller says so.
+// The first byte of a request is its method. Requests are never forwarded a second time: if one needs the
+// controller, any other node responds with outcomeNotLeader.
 const (
-	methodHello   = 'h' // JSON greeting → JSON greeted
+	methodHello   = 'h' // JSON helloRequest → JSON helloResponse
 	methodPropose = 'p' // encoded command → outcome, meta.Result
 	methodAdmin   = 'a' // JSON adminRequest → outcome
 	methodQuorum  = 'q' // nothing → outcome, JSON Quorum
 )
 
-// The first byte of the answer to a proposal or an administrative request.
+// The outcome is the first byte of the response to every method except methodHello.
 const (
 	outcomeOK byte = iota
 	outcomeNotLeader
@@ -45,11 +45,11 @@ var outcomes = map[byte]error{
 	outcomeNodeIDTaken: ErrNodeIDTaken,
 }
 
-// errRefused: the controller failed at the request in a way of its own.
-var errRefused = errors.New("controller refused")
+// errControllerFailed wraps the text of a controller's error that has no outcome code of its own.
+var errControllerFailed = errors.New("controller refused")
 
-// answerOf encodes an outcome; payload is of success.
-func answerOf(payload []byte, err error) []byte {
+// encodeResponse encodes an outcome, followed by payload on success or by the error text on failure.
+func encodeResponse(payload []byte, err error) []byte {
 	if err == nil {
 		return append([]byte{outcomeOK}, payload...)
 	}
@@ -64,8 +64,8 @@ func answerOf(payload []byte, err error) []byte {
 	return append([]byte{outcomeFailed}, err.Error()...)
 }
 
-// readAnswer is the reverse, for the caller.
-func readAnswer(b []byte, err error) ([]byte, error) {
+// decodeResponse reverses encodeResponse. Its arguments are the results of Transport.Call.
+func decodeResponse(b []byte, err error) ([]byte, error) {
 	switch {
 	case errors.Is(err, wire.ErrUnreachable):
 		return nil, fmt.Errorf("%w: %w", errNotLeader, err)
@@ -83,7 +83,7 @@ func readAnswer(b []byte, err error) ([]byte, error) {
 		}
 		return nil, fmt.Errorf("at the controller: %w%s", sentinel, detail)
 	}
-	return nil, fmt.Errorf("%w: %s", errRefused, b[1:])
+	return nil, fmt.Errorf("%w: %s", errControllerFailed, b[1:])
 }
 
 // Answer implements Handler.
@@ -94,35 +94,36 @@ func (n *Node) Answer(ctx context.Context, request []byte) ([]byte, error) {
 	body := request[1:]
 	switch request[0] {
 	case methodHello:
-		var g greeting
+		var g helloRequest
 		if err := json.Unmarshal(body, &g); err != nil {
 			return nil, err
 		}
-		return json.Marshal(n.greet(g))
+		return json.Marshal(n.handleHello(g))
 	case methodPropose:
-		r, err := n.proposeFor(ctx, body)
-		return answerOf(meta.AppendResult(nil, r), err), nil
+		r, err := n.proposeForwarded(ctx, body)
+		return encodeResponse(meta.AppendResult(nil, r), err), nil
 	case methodAdmin:
 		var a adminRequest
 		if err := json.Unmarshal(body, &a); err != nil {
 			return nil, err
 		}
-		ctx, cancel := context.WithTimeout(ctx, adminStep)
+		ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 		defer cancel()
-		return answerOf(nil, n.administer(ctx, a)), nil
+		return encodeResponse(nil, n.handleAdmin(ctx, a)), nil
 	case methodQuorum:
 		q, err := n.quorum()
 		if err != nil {
-			return answerOf(nil, err), nil
+			return encodeResponse(nil, err), nil
 		}
 		b, err := json.Marshal(q)
-		return answerOf(b, err), nil
+		return encodeResponse(b, err), nil
 	}
 	return nil, fmt.Errorf("unknown method %q; upgrade this node", request[0])
 }
 
-// proposeFor proposes another node's command, if this one is the controller.
-func (n *Node) proposeFor(ctx context.Context, raw []byte) (meta.Result, error) {
+// proposeForwarded proposes a command that another node forwarded. It fails unless
+// this node is the controller.
+func (n *Node) proposeForwarded(ctx context.Context, raw []byte) (meta.Result, error) {
 	if _, _, err := meta.Decode(raw); err != nil {
 		return meta.Result{}, err
 	}
@@ -131,16 +132,16 @@ func (n *Node) proposeFor(ctx context.Context, raw []byte) (meta.Result, error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.opts.ProposeTimeout)
 	defer cancel()
-	return n.local(ctx, meta.RequestID(raw), raw)
+	return n.proposeLocal(ctx, meta.RequestID(raw), raw)
 }
 
-// forward has the controller propose.
+// forward sends a command to the controller and waits for the result.
 func (n *Node) forward(ctx context.Context, leader uint64, raw []byte) (meta.Result, error) {
 	addr := n.addr(leader)
 	if addr == "" {
 		return meta.Result{}, errNotLeader
 	}
-	b, err := readAnswer(n.opts.Transport.Call(ctx, addr, append([]byte{methodPropose}, raw...)))
+	b, err := decodeResponse(n.opts.Transport.Call(ctx, addr, append([]byte{methodPropose}, raw...)))
 	if err != nil {
 		return meta.Result{}, err
 	}

@@ -17,8 +17,7 @@ import (
 	"github.com/chroniklog/chronik/storage/binread"
 )
 
-// A snapshot is the state's keys and values as a stream, on the wire and in a
-// file:
+// A snapshot is a stream of the state's keys and values, in the same format on the wire and in a file:
 //
 //	magic  "CHKSNAP" version u8
 //	frame  length u32, CRC-32C u32 of the payload, payload
@@ -31,13 +30,13 @@ import (
 const (
 	snapshotMagic    = "CHKSNAP"
 	snapshotVersion  = 1
-	snapshotFrame    = 64 << 10 // a frame ends with the pair that exceeds it
+	snapshotFrame    = 64 << 10 // a frame is flushed once it reaches this size
 	maxSnapshotFrame = 2 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// SnapshotMeta is where a snapshot was taken.
+// SnapshotMeta is the log position and raft configuration at which a snapshot was taken.
 type SnapshotMeta struct {
 	Position
 	Conf *pb.ConfState
@@ -49,7 +48,7 @@ func snapshotMetadata(p Position, conf *pb.ConfState) *pb.SnapshotMetadata {
 	}
 }
 
-// snapshotWriter writes a snapshot; the first error sticks.
+// snapshotWriter writes a snapshot. After an error it writes nothing, and finish returns that error.
 type snapshotWriter struct {
 	w   io.Writer
 	buf []byte
@@ -102,9 +101,8 @@ func (s *snapshotWriter) finish() error {
 	return s.err
 }
 
-// readSnapshot reads a whole snapshot and calls fn with each pair, which is
-// valid until fn returns. ErrCorrupt if anything is wrong with it; pairs that
-// fn saw by then mean nothing.
+// readSnapshot reads a whole snapshot and calls fn for each pair. The slices are valid only during the call.
+// If the stream is damaged, it returns ErrCorrupt, and the caller must discard the pairs seen so far.
 func readSnapshot(r io.Reader, fn func(k, v []byte) error) (SnapshotMeta, error) {
 	in := snapshotReader{r: bufio.NewReader(r), sum: sha256.New()}
 	m, err := in.head()
@@ -140,7 +138,7 @@ func corruptSnapshot(what string) error { return fmt.Errorf("%w: snapshot: %s", 
 func (s *snapshotReader) head() (m SnapshotMeta, err error) {
 	var magic [len(snapshotMagic) + 1]byte
 	if _, err := io.ReadFull(s.r, magic[:]); err != nil {
-		return m, short(err)
+		return m, snapshotReadError(err)
 	}
 	if string(magic[:len(snapshotMagic)]) != snapshotMagic {
 		return m, corruptSnapshot("magic")
@@ -164,18 +162,18 @@ func (s *snapshotReader) head() (m SnapshotMeta, err error) {
 	return m, nil
 }
 
-// frame returns the next payload, valid until the next call; nil at a good
-// end.
+// frame returns the next payload, which is valid until the next call. At the end of the stream it verifies
+// the SHA-256 and returns nil.
 func (s *snapshotReader) frame() ([]byte, error) {
 	var head [8]byte
 	if _, err := io.ReadFull(s.r, head[:]); err != nil {
-		return nil, short(err)
+		return nil, snapshotReadError(err)
 	}
 	n, crc := binary.LittleEndian.Uint32(head[:]), binary.LittleEndian.Uint32(head[4:])
 	if n == 0 {
 		var sum [sha256.Size]byte
 		if _, err := io.ReadFull(s.r, sum[:]); err != nil {
-			return nil, short(err)
+			return nil, snapshotReadError(err)
 		}
 		if crc != 0 || !bytes.Equal(sum[:], s.sum.Sum(nil)) {
 			return nil, corruptSnapshot("SHA-256")
@@ -190,7 +188,7 @@ func (s *snapshotReader) frame() ([]byte, error) {
 	}
 	s.buf = s.buf[:n]
 	if _, err := io.ReadFull(s.r, s.buf); err != nil {
-		return nil, short(err)
+		return nil, snapshotReadError(err)
 	}
 	if crc32.Checksum(s.buf, castagnoli) != crc {
 		return nil, corruptSnapshot("frame checksum")
@@ -199,7 +197,7 @@ func (s *snapshotReader) frame() ([]byte, error) {
 	return s.buf, nil
 }
 
-func short(err error) error {
+func snapshotReadError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return corruptSnapshot("short")
 	}

@@ -5,14 +5,14 @@ import (
 	"sync"
 )
 
-// generations groups the calls that wait by the call of EndStalled that they began after.
+// generations groups waiting calls into generations. Each EndStalled call starts a new generation.
 type generations struct {
 	mu                      sync.Mutex
-	current                 context.Context // nil: no call has begun yet
+	current                 context.Context // nil until the first call of this generation
 	endCurrent, endPrevious context.CancelFunc
 }
 
-// join returns a context that the second next call of EndStalled cancels.
+// join returns the current generation's context, which the EndStalled call after the next one cancels.
 func (g *generations) join() context.Context {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -22,8 +22,8 @@ func (g *generations) join() context.Context {
 	return g.current
 }
 
-// EndStalled ends the calls of Propose and Await that were already waiting at its previous call.
-// A proposal fails as it does at its timeout. It is for a node that shuts down.
+// EndStalled cancels the Propose and Await calls that were already waiting at the previous EndStalled call. A
+// canceled proposal fails as if it had timed out. It is meant for use during shutdown.
 func (n *Node) EndStalled() {
 	g := &n.calls
 	g.mu.Lock()

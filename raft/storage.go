@@ -8,43 +8,41 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// Position is a place in the log.
+// Position identifies a log entry.
 type Position struct{ Index, Term uint64 }
 
-// Storage keeps the log and the state that the log's applied prefix amounts
-// to. Every method returns when its effect is durable; after an error other
-// than ErrCompacted and ErrUnavailable the process must end. Methods are
-// called by one goroutine, except for what an implementation states.
+// Storage stores the log and the state that results from its applied entries. Every method returns only after
+// its effect is durable. After an error other than etcd raft's ErrCompacted and ErrUnavailable, the process
+// must exit. Methods are called from one goroutine, unless an implementation says otherwise.
 type Storage interface {
-	// Load reads everything that a start needs.
+	// Load reads the state that a core starts from.
 	Load() (Boot, error)
-	// FirstIndex is the first entry that Entries can return; LastIndex is
+	// FirstIndex is the index of the first entry that Entries can return. LastIndex is
 	// FirstIndex-1 when the log is empty.
 	FirstIndex() uint64
 	LastIndex() uint64
 	// Term is the term of an entry in [FirstIndex-1, LastIndex].
 	Term(index uint64) (uint64, error)
-	// Entries returns entries [lo, hi) up to maxSize bytes, at least one. The
-	// slice is the caller's, the entries are shared and read-only.
+	// Entries returns the entries in [lo, hi), limited to maxSize bytes but at least one. The caller owns the
+	// slice; the entries are shared and read-only.
 	Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error)
-	// Save appends entries, dropping what the log holds from the first of
-	// them on, and then the hard state. Either may be empty.
+	// Save appends entries, replacing any existing entries from the first new index on, and stores the hard
+	// state. Either argument may be empty.
 	Save(entries []*pb.Entry, hard *pb.HardState) error
 	// Apply writes the changes of committed entries up to a.Position.
 	Apply(a Applied) error
-	// Snapshot describes the applied state. Data is whatever the sender of
-	// the message needs beside Storage itself.
+	// Snapshot describes the applied state. Its Data holds whatever the sender of the MsgSnap cannot
+	// read from the Storage itself.
 	Snapshot() (*pb.Snapshot, error)
-	// Install replaces state and log by a received snapshot, atomically, and
-	// returns the image that it holds.
+	// Install atomically replaces the state and the log with a received snapshot, and returns its image.
 	Install(snap *pb.Snapshot, hard *pb.HardState) (*meta.Image, error)
-	// Compact drops entries up to index, which must be applied.
+	// Compact deletes the entries up to and including index, which must already be applied.
 	Compact(index uint64) error
-	// Mark is what a fence must remember about what is durable now.
+	// Mark returns the current durable position, for writing to the Fence.
 	Mark() Mark
 }
 
-// Boot is what a core starts from.
+// Boot is the stored state that a core starts from.
 type Boot struct {
 	Hard    *pb.HardState
 	Conf    *pb.ConfState // as of Applied
@@ -52,20 +50,20 @@ type Boot struct {
 	Image   *meta.Image
 }
 
-// Applied is a step of the applied state.
+// Applied holds the changes that advance the applied state to Position.
 type Applied struct {
 	Position
 	Conf    *pb.ConfState
 	Changes []meta.Change
 }
 
-// Fence remembers, outside of the store, what the store must contain.
+// Fence records the store's durable position outside the store, so that lost writes are detected at startup.
 type Fence interface {
 	// Write makes the mark durable before it returns.
 	Write(Mark) error
 }
 
-// Mark is a point that the store had durably reached.
+// Mark is a position that the store has durably reached.
 type Mark struct {
 	Seq                 uint64 // counts log transactions
 	Term, Vote          uint64
@@ -74,27 +72,26 @@ type Mark struct {
 }
 
 var (
-	// ErrCorrupt: what is on disk contradicts itself or the fence. The text
-	// names the file. Nothing was deleted.
+	// ErrCorrupt means that the stored data is inconsistent or contradicts the fence. The error text names
+	// the file. Nothing was deleted.
 	ErrCorrupt = errors.New("metadata log is corrupt")
-	// ErrDiskFull: too little disk is left for the metadata log.
+	// ErrDiskFull means that too little disk space is free for the metadata log.
 	ErrDiskFull = errors.New("disk is too full for the metadata log")
 )
 
-// Seed is the first state of a cluster: every voter starts from the same one.
-// The zero seed is that of a node which gets everything from a leader.
+// Seed is the initial state of a cluster, which must be the same on every initial voter. A node that joins an
+// existing cluster uses the zero Seed and receives its state from the leader.
 type Seed struct {
 	Members []meta.Member
-	// Version is the version of commands that all Members read. With 0, the
-	// controller finds it from their heartbeats.
+	// Version is the command version that all Members support. If it is 0, the controller determines the
+	// version from their heartbeats.
 	Version byte
 }
 
-// seedIndex is the position of a seed: the log begins behind it.
+// seedIndex is the log index of the seed. The first entry follows it.
 const seedIndex = 1
 
-// boot is the seed as a state: its members are the voters, and the image
-// knows them.
+// boot returns the initial state, with the seed's members as voters, and the changes that store its image.
 func (s Seed) boot() (Boot, []meta.Change) {
 	b := Boot{Hard: &pb.HardState{}, Conf: pb.EnsureConfState(nil), Image: meta.NewImage()}
 	if len(s.Members) == 0 {

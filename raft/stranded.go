@@ -11,88 +11,87 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// ErrStranded: waiting for a controller is in vain, unless data directories come
-// back that are not in use now. The text says what to do.
+// ErrStranded means that no controller can be elected until the nodes' original data directories are
+// restored. The error text explains how to recover.
 var ErrStranded = errors.New("the metadata quorum is lost")
 
-// relocation is a member's address that the log does not know yet.
-type relocation struct{ was, now string }
+// relocation is a change of a member's address that is not in the log yet.
+type relocation struct{ oldAddr, newAddr string }
 
-// relocate takes note of where a member is that has come back with another
-// address, as it says itself. With a controller the log tells that; without one
-// the members need it to elect one, and to answer one that has moved. Of others
-// it is not believed: a copy of their directory may run.
-func (n *Node) relocate(m meta.Member) {
-	if s := n.Status(); m.Addr == "" || s.Leader != 0 && (s.leader != m.RaftID || n.inTouch()) {
+// recordNewAddr overrides the address of a member that reports a different one than the log has. The override
+// is needed to elect a controller, or to reach a controller that has itself moved. In all other cases the
+// claim is ignored: the log will carry the new address, and the claim may come from a process that runs on a
+// copy of the member's directory.
+func (n *Node) recordNewAddr(m meta.Member) {
+	if s := n.Status(); m.Addr == "" || s.Leader != 0 && (s.leader != m.RaftID || n.controllerReachable()) {
 		return
 	}
-	var was meta.Member
-	n.View(func(img *meta.Image) { was, _ = img.Member(m.RaftID) })
-	if was.Node == 0 || was.Node != m.Node || was.Addr == m.Addr || was.RaftID == n.id().raftID || n.stillAt(was) {
+	var stored meta.Member
+	n.View(func(img *meta.Image) { stored, _ = img.Member(m.RaftID) })
+	if stored.Node == 0 || stored.Node != m.Node || stored.Addr == m.Addr || stored.RaftID == n.id().raftID ||
+		n.respondsAtAddr(stored) {
 		return
 	}
-	n.later(func(*Core) {
-		next := relocation{was: was.Addr, now: m.Addr}
-		if n.member.moved[m.RaftID] == next {
+	n.runLater(func(*Core) {
+		next := relocation{oldAddr: stored.Addr, newAddr: m.Addr}
+		if n.membership.moved[m.RaftID] == next {
 			return
 		}
-		if n.member.moved == nil {
-			n.member.moved = map[uint64]relocation{}
+		if n.membership.moved == nil {
+			n.membership.moved = map[uint64]relocation{}
 		}
-		n.member.moved[m.RaftID] = next
-		n.opts.Logger.Info("a member has another address", "node", m.Node, "was", was.Addr, "addr", m.Addr)
+		n.membership.moved[m.RaftID] = next
+		n.opts.Logger.Info("a member has another address", "node", m.Node, "was", stored.Addr, "addr", m.Addr)
 		n.membersChanged()
 	})
 }
 
-// stillAt reports whether a member responds at its address. Then another process with
-// its identity runs on a copy of its directory, and must not replace it during an election.
-func (n *Node) stillAt(m meta.Member) bool {
-	ctx, cancel := context.WithTimeout(n.ctx, searchTimeout/2) // a greeting may be waiting for this
+// respondsAtAddr reports whether m still responds at m.Addr. If so, a process that claims its identity at
+// another address runs on a copy of its directory, and must not replace m during an election.
+func (n *Node) respondsAtAddr(m meta.Member) bool {
+	ctx, cancel := context.WithTimeout(n.ctx, probeTimeout/2) // a peer's helloRequest may be waiting for this check
 	defer cancel()
-	g, err := n.sendGreeting(ctx, m.Addr, meta.Member{}) // anonymous, so that it causes no such check in return
+	g, err := n.sendHello(ctx, m.Addr, meta.Member{}) // anonymous, so the peer does not probe this node in turn
 	return err == nil && g.Self == m
 }
 
-// reachable are the members with the addresses at which they are. Only the loop
-// may call it.
-func (n *Node) reachable(members []meta.Member) []meta.Member {
-	if len(n.member.moved) == 0 {
+// withCurrentAddrs applies the address overrides to members. Only the event loop may call it.
+func (n *Node) withCurrentAddrs(members []meta.Member) []meta.Member {
+	if len(n.membership.moved) == 0 {
 		return members
 	}
 	members = slices.Clone(members)
 	for i := range members {
 		m := &members[i]
-		if to, ok := n.member.moved[m.RaftID]; ok && to.was == m.Addr {
-			m.Addr = to.now
+		if to, ok := n.membership.moved[m.RaftID]; ok && to.oldAddr == m.Addr {
+			m.Addr = to.newAddr
 		} else if ok {
-			delete(n.member.moved, m.RaftID) // the log knows better by now
+			delete(n.membership.moved, m.RaftID) // the log has a newer address
 		}
 	}
 	return members
 }
 
-// lookout is how long a node goes without a controller before it asks where the
-// others are, and how often.
-const lookout = time.Second
+// discoveryInterval is the wait before each query of the peers while no controller is reachable.
+const discoveryInterval = time.Second
 
-// inTouch tells whether there is a controller, and what this node says gets to
-// it: one that has moved is heard, but commits nothing here until it is answered.
-func (n *Node) inTouch() bool {
+// controllerReachable reports whether a controller is known and this node can send to it. After the
+// controller has changed its address, this node still receives its messages but cannot respond.
+func (n *Node) controllerReachable() bool {
 	s := n.Status()
-	return s.Leader != 0 && n.unheard.Load() != s.leader
+	return s.Leader != 0 && n.unreachableLeader.Load() != s.leader
 }
 
-// seek looks for the other members whenever there is no controller in touch, and
-// says if that is in vain.
-func (n *Node) seek() {
-	said := false
+// discoverPeers queries the other members whenever no controller is reachable, to learn their new addresses.
+// It reports ErrStranded through Waiting if the quorum is permanently lost.
+func (n *Node) discoverPeers() {
+	logged := false
 	for n.ctx.Err() == nil {
-		changed := n.changed.wait()
-		if n.inTouch() {
-			if said {
+		changed := n.leaderChanged.wait()
+		if n.controllerReachable() {
+			if logged {
 				n.waiting.Store(nil)
-				said = false
+				logged = false
 			}
 			select {
 			case <-changed:
@@ -100,49 +99,49 @@ func (n *Node) seek() {
 			}
 			continue
 		}
-		if n.pause(lookout); n.inTouch() {
+		if n.pause(discoveryInterval); n.controllerReachable() {
 			continue
 		}
-		var answers []greeted
-		for _, addr := range n.entrances() {
-			if g, err := n.ask(n.ctx, addr); err == nil {
-				answers = append(answers, g)
+		var responses []helloResponse
+		for _, addr := range n.contactAddrs() {
+			if g, err := n.queryPeer(n.ctx, addr); err == nil {
+				responses = append(responses, g)
 			}
 		}
-		n.unheard.Store(0) // what is sent to it tells again if nothing has helped
-		err := n.stranded(answers)
+		n.unreachableLeader.Store(0) // the next failed send sets it again
+		err := n.checkStranded(responses)
 		if err == nil {
 			continue
 		}
-		if n.note(err); !said {
+		if n.setWaiting(err); !logged {
 			n.opts.Logger.Error("there will be no controller", "error", err)
-			said = true
+			logged = true
 		}
 	}
 }
 
-// stranded is ErrStranded if, of the voters that anybody knows, too many have
-// answered with a new log: their votes are gone.
-func (n *Node) stranded(answers []greeted) error {
-	own := greeted{Self: n.self(), Leader: n.Status().Leader, Electors: n.Status().voters}
+// checkStranded returns ErrStranded if so many voters responded with a new raft id, and thus have lost their
+// logs, that no known voter set can reach a majority.
+func (n *Node) checkStranded(responses []helloResponse) error {
+	own := helloResponse{Self: n.self(), Leader: n.Status().Leader, Electors: n.Status().voters}
 	n.View(func(m *meta.Image) { own.Members = m.Members() })
-	answers = append([]greeted{own}, answers...)
-	now := map[NodeID]uint64{}
-	for _, g := range answers {
+	responses = append([]helloResponse{own}, responses...)
+	currentIDs := map[NodeID]uint64{}
+	for _, g := range responses {
 		if g.Leader != 0 {
 			return nil
 		}
-		now[g.Self.Node] = g.Self.RaftID
+		currentIDs[g.Self.Node] = g.Self.RaftID
 	}
 	var lost []NodeID
 	known := false
-	for _, g := range answers {
+	for _, g := range responses {
 		if len(g.Electors) == 0 {
 			continue
 		}
 		known, lost = true, nil
 		for _, m := range g.Members {
-			if id, answered := now[m.Node]; answered && id != m.RaftID && slices.Contains(g.Electors, m.RaftID) {
+			if id, responded := currentIDs[m.Node]; responded && id != m.RaftID && slices.Contains(g.Electors, m.RaftID) {
 				lost = append(lost, m.Node)
 			}
 		}
@@ -156,8 +155,8 @@ func (n *Node) stranded(answers []greeted) error {
 			ErrStranded, nodeList(lost))
 	}
 	for id := range n.opts.Peers {
-		if now[id] == 0 {
-			return nil // it may know more
+		if currentIDs[id] == 0 {
+			return nil // this peer did not respond, and may still have its log
 		}
 	}
 	if len(n.opts.Peers) < 2 {

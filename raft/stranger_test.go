@@ -116,8 +116,8 @@ func TestCopyIsNotTakenForAMovedMember(t *testing.T) {
 	claim.Addr = c.addrs[4]
 	believed := func() (moved bool) {
 		wait.Until(t, "there is no controller", func() bool { return n.Status().Leader == 0 })
-		n.greet(greeting{From: claim})
-		if err := n.do(func(*Core) error { _, moved = n.member.moved[claim.RaftID]; return nil }); err != nil {
+		n.handleHello(helloRequest{From: claim})
+		if err := n.runOnLoop(func(*Core) error { _, moved = n.membership.moved[claim.RaftID]; return nil }); err != nil {
 			t.Fatal(err)
 		}
 		return moved
@@ -191,10 +191,10 @@ func named(t *testing.T, n *Node, cluster string) {
 func TestNotAmong(t *testing.T) {
 	members := []meta.Member{{RaftID: 1, Node: 1}, {RaftID: 2, Node: 2}, {RaftID: 22, Node: 2}}
 	peers := map[NodeID]string{1: "a", 2: "b", 3: "c", 4: "d"}
-	if got := notAmong(peers, members); !slices.Equal(got, []NodeID{3, 4}) {
+	if got := nonMembers(peers, members); !slices.Equal(got, []NodeID{3, 4}) {
 		t.Errorf("%v", got)
 	}
-	if got := notAmong(peers, nil); got != nil {
+	if got := nonMembers(peers, nil); got != nil {
 		t.Errorf("%v of a node that knows no members", got)
 	}
 }

@@ -6,20 +6,19 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// errStop ends a scan.
+// errStop is returned by a scan callback to stop the scan early.
 var errStop = errors.New("stop")
 
-// Bounds of the entries kept in memory: what followers that keep up and the
-// next Ready ask for.
+// Limits of the in-memory entry cache, which serves up-to-date followers and the next Ready.
 const (
 	tailEntries = 4096
 	tailBytes   = 8 << 20
 )
 
-// tail holds the newest entries of the log, without gaps.
+// tail caches the newest entries of the log, without gaps.
 type tail struct {
 	entries []*pb.Entry
-	next    uint64 // index of the entry to come
+	next    uint64 // index of the next entry to append
 	bytes   int
 }
 
@@ -27,7 +26,7 @@ func (t *tail) reset(next uint64) { *t = tail{next: next} }
 
 func (t *tail) first() uint64 { return t.next - uint64(len(t.entries)) }
 
-// append adds an entry, replacing those from its index on.
+// append adds an entry, first discarding any entries at or after its index.
 func (t *tail) append(e *pb.Entry) {
 	if i := e.GetIndex(); i < t.next {
 		if i < t.first() {
@@ -56,14 +55,14 @@ func (t *tail) drop(n int) {
 	t.entries = t.entries[n:]
 }
 
-// dropTo forgets entries up to index.
+// dropTo evicts the entries up to and including index.
 func (t *tail) dropTo(index uint64) {
 	if index >= t.first() {
 		t.drop(int(min(index+1, t.next) - t.first()))
 	}
 }
 
-// get is nil for an entry that is not in memory.
+// get returns the entry at index i, or nil if it is not cached.
 func (t *tail) get(i uint64) *pb.Entry {
 	if i < t.first() || i >= t.next {
 		return nil

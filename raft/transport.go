@@ -9,46 +9,43 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// Transport carries messages between nodes. All methods but Call return at
-// once; they may be called concurrently.
+// Transport carries messages between nodes. Its methods are safe for concurrent use, and
+// only Call and Close block.
 type Transport interface {
-	// Start begins to deliver what comes in, for the given raft id. A second
-	// call, with the same handler, changes the raft id.
+	// Start begins delivering incoming messages for self to h. A second call, with the same
+	// handler, changes the raft id.
 	Start(self Self, h Handler) error
-	// SetMembers replaces the members that Send can reach, and the cluster
-	// id that connections must agree on once it is not empty.
+	// SetMembers replaces the members that Send can reach, and sets the cluster id. Once the id is not empty,
+	// connections with other clusters are rejected.
 	SetMembers(clusterID string, members []meta.Member)
 	// Send sends a message to the member m.To, or drops it.
 	Send(m *pb.Message)
-	// SendSnapshot sends a MsgSnap and the stream that write produces, in a
-	// goroutine of the transport's. It calls done once, when the receiver has
-	// everything or has not.
+	// SendSnapshot sends a MsgSnap and the stream that write produces, in the background. It calls done
+	// exactly once, with ok set if the receiver got the whole snapshot.
 	SendSnapshot(m *pb.Message, write func(io.Writer) error, done func(ok bool))
-	// Call sends a request to the node at an address and waits for its
-	// answer. An error says nothing about whether the request was handled,
-	// unless it wraps ErrUnreachable.
+	// Call sends a request to the node at addr and waits for the response. After an error, the request may or
+	// may not have been handled, unless the error wraps ErrUnreachable.
 	Call(ctx context.Context, addr string, request []byte) ([]byte, error)
-	// Close stops everything and waits for it.
+	// Close stops the transport and waits for its goroutines.
 	Close() error
 }
 
-// Self is who a transport speaks for.
+// Self identifies the local node to a Transport.
 type Self struct {
 	RaftID uint64
 	Node   NodeID
 }
 
-// Handler is where a transport delivers to. Calls may be concurrent.
+// Handler receives incoming traffic from a Transport. Its methods may be called concurrently.
 type Handler interface {
-	// Message takes a message, or drops it; it doesn't block.
+	// Message accepts or drops a raft message without blocking.
 	Message(m *pb.Message)
-	// Snapshot takes a MsgSnap whose stream is r.
+	// Snapshot receives a MsgSnap and reads its stream from r.
 	Snapshot(m *pb.Message, r io.Reader) error
-	// Answer answers a Call.
+	// Answer returns the response to another node's Call.
 	Answer(ctx context.Context, request []byte) ([]byte, error)
-	// Unreachable tells that messages to a member were dropped.
+	// Unreachable reports that messages to a member were dropped.
 	Unreachable(id uint64)
-	// Gone tells that a member's address refuses connections: its process
-	// seems to have ended.
+	// Gone reports that a member's address refuses connections, so its process has probably exited.
 	Gone(id uint64)
 }

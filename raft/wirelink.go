@@ -13,16 +13,15 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// Times of a link.
+// Timeouts of a link.
 const (
 	linkDialTimeout  = time.Second
 	linkWriteTimeout = 5 * time.Second
-	// linkPause is the wait after a failed dial; messages are dropped
-	// meanwhile.
+	// linkPause is the wait after a failed dial or write. The messages that were queued are dropped.
 	linkPause = 100 * time.Millisecond
 )
 
-// link sends to one member over two connections.
+// link sends raft messages to one member over two connections: bulk for MsgApp, control for the rest.
 type link struct {
 	t      *WireTransport
 	member meta.Member
@@ -30,7 +29,7 @@ type link struct {
 	stop   context.CancelFunc
 
 	control, bulk chan *pb.Message
-	away          atomic.Bool // the last dial failed
+	dialFailed    atomic.Bool // the last dial failed
 }
 
 func newLink(t *WireTransport, m meta.Member) *link {
@@ -41,7 +40,7 @@ func newLink(t *WireTransport, m meta.Member) *link {
 	return l
 }
 
-// send queues a message, or drops it: raft repeats what matters.
+// send queues a message, or drops it if the queue is full. Raft resends lost messages as needed.
 func (l *link) send(m *pb.Message) {
 	queue := l.control
 	if m.GetType() == pb.MsgApp {
@@ -53,11 +52,10 @@ func (l *link) send(m *pb.Message) {
 	}
 }
 
-// run writes a queue to a connection that is made when there is something to
-// write, and anew after it broke.
+// run writes the queued messages to a connection. It dials on demand, and again after the connection breaks.
 func (l *link) run(class wire.Class, queue chan *pb.Message) {
 	var c *wire.Conn
-	var ended <-chan struct{} // closed when c has ended
+	var ended <-chan struct{} // closed when c is closed
 	defer func() {
 		if c != nil {
 			_ = c.Close()
@@ -71,7 +69,7 @@ func (l *link) run(class wire.Class, queue chan *pb.Message) {
 		case m = <-queue:
 		}
 		select {
-		case <-ended: // the member was started again since: nothing is lost by that
+		case <-ended: // the peer closed c, for example in a restart; redial instead of losing m
 			c, ended = nil, nil
 		default:
 		}
@@ -85,12 +83,12 @@ func (l *link) run(class wire.Class, queue chan *pb.Message) {
 			_ = c.Close()
 			c, ended = nil, nil
 		}
-		l.lost(queue)
+		l.handleSendFailure(queue)
 	}
 }
 
-// lost reports the member unreachable, drops what is queued and pauses.
-func (l *link) lost(queue chan *pb.Message) {
+// handleSendFailure reports the member as unreachable, drops the queued messages and waits for linkPause.
+func (l *link) handleSendFailure(queue chan *pb.Message) {
 	l.t.h.Unreachable(l.member.RaftID)
 	for range cap(queue) {
 		select {
@@ -108,49 +106,48 @@ func (l *link) lost(queue chan *pb.Message) {
 	}
 }
 
-// dial connects, nil if that fails; ended is closed with the connection.
+// dial connects to the member, and returns nil on failure. ended is closed when the connection closes.
 func (l *link) dial(class wire.Class) (c *wire.Conn, ended <-chan struct{}) {
 	ctx, cancel := context.WithTimeout(l.ctx, linkDialTimeout)
 	defer cancel()
 	c, err := l.t.ep.Dial(ctx, l.member.Addr, class, wire.Identity{Node: l.member.Node, Raft: l.member.RaftID})
 	if err != nil {
-		l.unreached(err)
-		l.refused(err)
+		l.logDialFailure(err)
+		l.reportIfGone(err)
 		return nil, nil
 	}
-	if l.away.Swap(false) {
+	if l.dialFailed.Swap(false) {
 		l.t.logger.Info("the node can be reached again", "node", l.member.Node, "addr", l.member.Addr)
 	}
-	over := make(chan struct{})
-	// Nothing comes back on these connections but their end: it is noticed
-	// here rather than by losing the next message.
+	closed := make(chan struct{})
+	// The peer never writes to this connection. The read only detects that it has closed, which would
+	// otherwise cost the next message.
 	l.t.group.Go(func() {
 		defer context.AfterFunc(l.ctx, func() { _ = c.Close() })()
 		_, _ = c.Read(0)
 		_ = c.Close()
-		close(over)
+		close(closed)
 		if class == wire.ClassControl {
-			l.watch()
+			l.probeGone()
 		}
 	})
-	return c, over
+	return c, closed
 }
 
-// unreached tells of a failed dial: of the first by a warning, of those after it
-// for whoever reads the code, until one succeeds.
-func (l *link) unreached(err error) {
+// logDialFailure logs the first failed dial as a warning, and later ones at debug level until one succeeds.
+func (l *link) logDialFailure(err error) {
 	if l.ctx.Err() != nil {
-		return // nobody wants the member any more
+		return // the link was stopped
 	}
 	level := slog.LevelDebug
-	if !l.away.Swap(true) {
+	if !l.dialFailed.Swap(true) {
 		level = slog.LevelWarn
 	}
 	l.t.logger.Log(l.ctx, level, "can't reach a node of the metadata group",
 		"node", l.member.Node, "addr", l.member.Addr, "error", err)
 }
 
-// write sends a message and whatever else is queued.
+// write sends m and all other queued messages with a single flush.
 func (l *link) write(c *wire.Conn, m *pb.Message, queue chan *pb.Message) error {
 	if err := c.SetWriteDeadline(time.Now().Add(linkWriteTimeout)); err != nil {
 		return err

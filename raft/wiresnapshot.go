@@ -13,8 +13,8 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// Frame types of a snapshot's connection: the message, then the stream, then
-// its end; the receiver answers with done or an error's text.
+// Frame types on a snapshot connection. The sender writes frameMessage, the stream in frameData, and
+// frameEnd. The receiver responds with frameDone, or with frameFailed and an error text.
 const (
 	frameMessage uint8 = 1
 	frameData    uint8 = 2
@@ -25,10 +25,10 @@ const (
 
 const (
 	snapshotChunk = 64 << 10
-	// snapshotStall is how long one frame may take.
-	snapshotStall = 20 * time.Second
-	// snapshotInstall is how long the receiver may take to store the stream.
-	snapshotInstall = 2 * time.Minute
+	// snapshotFrameTimeout limits the time to read or write one frame.
+	snapshotFrameTimeout = 20 * time.Second
+	// snapshotStoreTimeout is how long the sender waits for the receiver to store the stream.
+	snapshotStoreTimeout = 2 * time.Minute
 )
 
 // SendSnapshot implements Transport.
@@ -71,7 +71,7 @@ func (l *link) sendSnapshot(m *pb.Message, write func(io.Writer) error) error {
 	if err := errors.Join(w.flush(), w.frame(frameEnd, nil)); err != nil {
 		return err
 	}
-	if err := c.SetReadDeadline(time.Now().Add(snapshotInstall)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(snapshotStoreTimeout)); err != nil {
 		return err
 	}
 	f, err := c.Read(1024)
@@ -84,14 +84,14 @@ func (l *link) sendSnapshot(m *pb.Message, write func(io.Writer) error) error {
 	return nil
 }
 
-// frameWriter is the stream as frames.
+// frameWriter is an io.Writer that sends its input as frameData frames.
 type frameWriter struct {
 	c   *wire.Conn
 	buf []byte
 }
 
 func (w *frameWriter) frame(typ uint8, b []byte) error {
-	if err := w.c.SetWriteDeadline(time.Now().Add(snapshotStall)); err != nil {
+	if err := w.c.SetWriteDeadline(time.Now().Add(snapshotFrameTimeout)); err != nil {
 		return err
 	}
 	return w.c.Write(wire.Frame{Type: typ, Payload: b})
@@ -115,21 +115,21 @@ func (w *frameWriter) flush() error {
 	return err
 }
 
-// receiveSnapshot serves one snapshot.
+// receiveSnapshot handles an incoming snapshot connection and responds with the outcome.
 func (t *WireTransport) receiveSnapshot(_ context.Context, c *wire.Conn) {
 	defer context.AfterFunc(t.ctx, func() { _ = c.Close() })()
-	answer := wire.Frame{Type: frameDone}
-	if err := t.takeSnapshot(c); err != nil {
+	response := wire.Frame{Type: frameDone}
+	if err := t.acceptSnapshot(c); err != nil {
 		t.logger.Warn("receive metadata snapshot", "node", c.Remote().Node, "error", err)
 		text := err.Error()
-		answer = wire.Frame{Type: frameFailed, Payload: []byte(text[:min(len(text), 1000)])}
+		response = wire.Frame{Type: frameFailed, Payload: []byte(text[:min(len(text), 1000)])}
 	}
-	if c.SetWriteDeadline(time.Now().Add(snapshotStall)) == nil {
-		_ = c.Write(answer) // the sender takes silence for failure
+	if c.SetWriteDeadline(time.Now().Add(snapshotFrameTimeout)) == nil {
+		_ = c.Write(response) // the sender treats a missing response as a failure
 	}
 }
 
-func (t *WireTransport) takeSnapshot(c *wire.Conn) error {
+func (t *WireTransport) acceptSnapshot(c *wire.Conn) error {
 	r := &frameReader{c: c}
 	f, err := r.next(maxWireMessage)
 	if err != nil {
@@ -151,7 +151,7 @@ func (t *WireTransport) takeSnapshot(c *wire.Conn) error {
 	return t.h.Snapshot(m, r)
 }
 
-// frameReader is the frames as a stream.
+// frameReader is an io.Reader over the payloads of frameData frames, up to frameEnd.
 type frameReader struct {
 	c    *wire.Conn
 	rest []byte
@@ -159,7 +159,7 @@ type frameReader struct {
 }
 
 func (r *frameReader) next(limit int) (wire.Frame, error) {
-	if err := r.c.SetReadDeadline(time.Now().Add(snapshotStall)); err != nil {
+	if err := r.c.SetReadDeadline(time.Now().Add(snapshotFrameTimeout)); err != nil {
 		return wire.Frame{}, err
 	}
 	return r.c.Read(limit)
@@ -189,7 +189,7 @@ func (r *frameReader) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// noEOF makes the early end of a connection an error.
+// noEOF converts io.EOF to io.ErrUnexpectedEOF, because a stream must end with frameEnd.
 func noEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

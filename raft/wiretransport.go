@@ -14,22 +14,21 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// ErrUnreachable: a Call's request was not sent.
+// ErrUnreachable means that the request of a Call was not sent.
 var ErrUnreachable = wire.ErrUnreachable
 
-// Limits of one member's outgoing queues, in messages. Entries in flight are
-// bounded by etcd raft besides (maxInflightBytes).
+// Capacities of one member's outgoing queues, in messages. etcd raft also limits the bytes in
+// flight (maxInflightBytes).
 const (
 	controlQueue = 256
 	bulkQueue    = 512
-	// maxWireMessage bounds a message: one entry may exceed maxMessageBytes.
+	// maxWireMessage limits a received message. A single entry may make one larger than maxMessageBytes.
 	maxWireMessage = 4 << 20
 )
 
-// WireTransport is Transport over an endpoint: votes, heartbeats and
-// acknowledgements on one connection per member, entries on another, and each
-// snapshot and all calls on further ones. The endpoint is shared with other
-// classes of traffic; whoever made it closes it, after the node.
+// WireTransport implements Transport on a wire.Endpoint. Each member has one connection for votes, heartbeats
+// and acknowledgments, and one for entries. Snapshots and calls use further connections. The endpoint is
+// shared with other traffic classes, so its creator must close it, after the node.
 type WireTransport struct {
 	ep     *wire.Endpoint
 	logger *slog.Logger
@@ -45,8 +44,8 @@ type WireTransport struct {
 	group sync.WaitGroup
 }
 
-// NewWireTransport makes a transport over an endpoint that doesn't serve yet,
-// or does: before Start it refuses connections.
+// NewWireTransport returns a transport on ep, which may already be serving. Incoming raft connections
+// are rejected until Start.
 func NewWireTransport(ep *wire.Endpoint, logger *slog.Logger) *WireTransport {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
@@ -119,8 +118,7 @@ func (t *WireTransport) Call(ctx context.Context, addr string, request []byte) (
 	return t.caller.Call(ctx, addr, request)
 }
 
-// Close implements Transport; the endpoint stays open, but refuses this
-// transport's classes.
+// Close implements Transport. The endpoint stays open, but rejects this transport's traffic classes.
 func (t *WireTransport) Close() error {
 	for _, c := range []wire.Class{wire.ClassControl, wire.ClassBulk, wire.ClassSnapshot, wire.ClassCall} {
 		t.ep.Handle(c, nil)
@@ -131,7 +129,7 @@ func (t *WireTransport) Close() error {
 	return nil
 }
 
-// receive serves one connection of messages from a member.
+// receive passes the raft messages from one incoming connection to the handler.
 func (t *WireTransport) receive(_ context.Context, c *wire.Conn) {
 	defer context.AfterFunc(t.ctx, func() { _ = c.Close() })()
 	for {
@@ -152,8 +150,7 @@ func (t *WireTransport) receive(_ context.Context, c *wire.Conn) {
 	}
 }
 
-// check refuses messages for others, or in another's name: etcd raft takes
-// what it is given.
+// check rejects a message with the wrong recipient, sender or cluster. etcd raft does not verify these.
 func (t *WireTransport) check(m *pb.Message, from wire.Identity) error {
 	switch {
 	case m.GetTo() != t.ep.Identity().Raft:
