@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// drainable is an image of brokers and topics that a test draws.
+// drainable draws a random image with brokers and topics.
 func drainable(t *rapid.T) *Image {
 	m := NewImage()
 	index := uint64(0)
@@ -45,9 +45,8 @@ func drainable(t *rapid.T) *Image {
 	return m
 }
 
-// A plan moves each replica of the broker to a usable one that did not hold
-// the partition, and nothing else; the rest of the assignment stays. Where
-// there is none the partition has one replica fewer, if its topic may.
+// A plan moves each replica of the broker to a usable broker outside the assignment, and changes nothing
+// else. Without such a broker, the partition loses a replica if its topic allows that.
 func TestDrainPlans(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := drainable(t)
@@ -106,7 +105,7 @@ func checkMove(t *rapid.T, m *Image, id NodeID, topic *Topic, mv Move) {
 	}
 }
 
-// free tells whether there is a usable broker that does not hold a partition.
+// free reports whether a usable broker is outside the assignment.
 func free(m *Image, now []NodeID) bool {
 	return slices.ContainsFunc(m.Brokers(), func(b Broker) bool {
 		return b.Live() && !b.Draining && !slices.Contains(now, b.ID)
@@ -118,8 +117,7 @@ func shrinkable(t *Topic, now []NodeID) bool {
 	return !t.RFExplicit && len(now) > max(least, 1)
 }
 
-// crowded tells whether a partition of the broker has no place for the replica
-// and may not do without.
+// crowded reports whether the broker has a replica that can be neither moved nor dropped.
 func crowded(m *Image, id NodeID) bool {
 	for _, t := range m.order {
 		for i := range t.Partitions {
@@ -132,7 +130,7 @@ func crowded(m *Image, id NodeID) bool {
 	return false
 }
 
-// Replicas go where fewest are, and are not moved again.
+// Replicas go to the least loaded brokers, and are not moved twice.
 func TestDrainSpreads(t *testing.T) {
 	m := NewImage()
 	index := uint64(0)

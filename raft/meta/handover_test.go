@@ -8,10 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// foretold are the partitions that change hands when a command is applied,
-// according to the image before and after it: whose leader lived and lost its
-// place. Where it had none, or comes back as a new process, nobody is there to
-// finish what it has in hand.
+// foretold compares the partitions before and after a command, and lists those whose running leader was
+// replaced. A partition without a leader, or whose leader restarted, has no appends to finish.
 func foretold(before map[string]Partition, m *Image) (list []string) {
 	for _, t := range m.order {
 		for i := range t.Partitions {
@@ -34,8 +32,8 @@ func partitionsOf(m *Image) map[string]Partition {
 	return all
 }
 
-// inGoodOrder tells whether whoever proposes a command has leaders prepare for
-// it. The others come from a leader that is gone, or gives up its log.
+// inGoodOrder reports whether the proposer of c prepares the leaders first. Other commands replace a leader
+// that is down or discards its log.
 func inGoodOrder(c Command) bool {
 	switch c.(type) {
 	case *DrainBroker, *FenceBroker, *ElectLeaders, *ReassignPartition, *AlterPartition:
@@ -44,8 +42,7 @@ func inGoodOrder(c Command) bool {
 	return false
 }
 
-// genAimed draws a command that has something to do in the image: one that is
-// drawn blindly seldom knows the epochs.
+// genAimed draws a command that is valid for the image. Fully random commands rarely have the right epochs.
 func genAimed(t *rapid.T, m *Image) Command {
 	if len(m.order) == 0 || rapid.IntRange(0, 2).Draw(t, "blind") == 0 {
 		return genCommand(t)
@@ -85,7 +82,7 @@ func genAimed(t *rapid.T, m *Image) Command {
 	return c
 }
 
-// tellAndApply applies a command, and compares what was foretold of it.
+// tellAndApply applies a command, and compares its effect with the prediction of Handovers.
 func tellAndApply(w *world, c Command) (replaced bool, err error) {
 	before := partitionsOf(w.image)
 	var told []string
@@ -104,9 +101,8 @@ func tellAndApply(w *world, c Command) (replaced bool, err error) {
 	return len(want) > 0, err
 }
 
-// What is foretold of a command is what it does: a leader that is not prepared
-// leaves its appends in doubt, and one that is prepared for nothing takes none
-// for a while.
+// Handovers predicts exactly what a command does. An unprepared leader leaves its appends with an unknown
+// outcome, and a needlessly prepared one blocks appends for a while.
 func TestHandoversAreWhatHappens(t *testing.T) {
 	seen := map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {
@@ -126,7 +122,7 @@ func TestHandoversAreWhatHappens(t *testing.T) {
 			}
 		}
 	})
-	// The end of a reassignment that takes the leader's place is seldom drawn.
+	// Random commands rarely complete a reassignment that replaces the leader.
 	w := newWorld(t)
 	for id := range NodeID(4) {
 		w.apply(&RegisterBroker{ID: id + 1, Incarnation: ID{byte(id + 1)}, Directory: ID{byte(id + 1)}})
@@ -143,7 +139,7 @@ func TestHandoversAreWhatHappens(t *testing.T) {
 	} else if replaced {
 		seen[fmt.Sprintf("%T", last)]++
 	}
-	if testing.Short() { // too few are drawn to see all
+	if testing.Short() { // too few draws to cover every case
 		return
 	}
 	for _, c := range []Command{&DrainBroker{}, &FenceBroker{}, &ElectLeaders{}, &ReassignPartition{}, &AlterPartition{}} {
@@ -153,7 +149,7 @@ func TestHandoversAreWhatHappens(t *testing.T) {
 	}
 }
 
-// As many are foretold as one command changes: the proposer repeats both.
+// Handovers has the same limit as one command, because the proposer repeats both.
 func TestHandoversOfManyPartitions(t *testing.T) {
 	w := newWorld(t)
 	w.apply(&RegisterBroker{ID: 1, Incarnation: ID{1}})
@@ -172,7 +168,7 @@ func TestHandoversOfManyPartitions(t *testing.T) {
 	}
 }
 
-// A command that is refused prepares nobody.
+// A rejected command has no handovers.
 func TestHandoversOfRefusedCommands(t *testing.T) {
 	w := newWorld(t)
 	for id := range NodeID(3) {

@@ -77,7 +77,7 @@ func TestCommandsRoundTrip(t *testing.T) {
 		if RequestID(raw) != req.ID {
 			t.Errorf("%T: request id", c)
 		}
-		// A newer release's fields, kinds and versions are refused as such.
+		// Fields, kinds and versions of a newer release are rejected with ErrVersion.
 		if _, _, err := Decode(append(slices.Clone(raw), 1)); !errors.Is(err, ErrVersion) {
 			t.Errorf("%T with another field: %v", c, err)
 		}
@@ -112,7 +112,7 @@ func TestApplyRefusesWhatItCantRead(t *testing.T) {
 	}
 }
 
-// genCommand draws a command over few names, so that they meet.
+// genCommand draws a command from a small set of names, so that commands interact.
 func genCommand(t *rapid.T) Command {
 	node := rapid.Int32Range(1, 4)
 	topic := rapid.SampledFrom([]string{"a", "b", "c"})
@@ -177,8 +177,7 @@ func genCommand(t *rapid.T) Command {
 	}
 }
 
-// TestReplay: two images that apply the same commands are equal, and so is the
-// one loaded from the store at any point, which then goes on like them.
+// Two images that apply the same commands are equal. So is one that is loaded from the store at any point.
 func TestReplay(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(t)
@@ -208,7 +207,7 @@ func encodeAt(w *world, seq uint64, c Command) []byte {
 	return Encode(Request{ID: id, TimeMs: w.now, Seq: seq}, c)
 }
 
-// checkInvariants holds after every command, whatever it was.
+// checkInvariants checks the conditions that must hold after every command.
 func checkInvariants(t *rapid.T, m *Image) {
 	checkTallies(t, m)
 	for _, tp := range m.order {
@@ -239,7 +238,7 @@ func checkInvariants(t *rapid.T, m *Image) {
 	}
 }
 
-// checkTallies holds what was counted change by change against a fresh count.
+// checkTallies compares the incremental counts with a full recount.
 func checkTallies(t *rapid.T, m *Image) {
 	fresh := &Image{tallies: tallies{brokers: map[NodeID]*Tally{}}}
 	for _, tp := range m.order {
@@ -279,8 +278,8 @@ func TestDedupWindow(t *testing.T) {
 	}
 }
 
-// TestSweepInChunks: a broker's death touches a bounded number of partitions
-// per command, and a registration is not live before the last of them.
+// Each command of a sweep changes a limited number of partitions, and a registering broker is
+// live only after the last one.
 func TestSweepInChunks(t *testing.T) {
 	w := newWorld(t)
 	w.apply(&RegisterBroker{ID: 1, Incarnation: ID{1}})
@@ -429,8 +428,7 @@ func TestLoadRefuses(t *testing.T) {
 					}
 				}
 			})
-			// A broker that is missing can't be told here: the store's count
-			// does.
+			// Load cannot detect a missing broker. The key count of package raft does.
 			if err == nil && !(name == "missing" && key[0] == keyBroker) && !(name == "missing" && key[0] == keyDedup) {
 				t.Errorf("%s key %q is accepted", name, key)
 			}
@@ -460,8 +458,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil || r2 != r || !bytes.Equal(Encode(r2, c2), again) {
 			t.Errorf("%T doesn't survive: %v", c, err)
 		}
-		// Whatever it is, applying it must not panic, and the changes must
-		// make the same image.
+		// No input may cause a panic, and the changes must rebuild the same image.
 		w := newWorld(t)
 		w.apply(&RegisterBroker{ID: 1, Incarnation: ID{1}})
 		w.apply(&CreateTopic{ID: ID{1, 2, 3}, Name: "x", Assignments: [][]NodeID{{1}, {1}}})

@@ -25,7 +25,7 @@ func TestTraces(t *testing.T) {
 	})
 }
 
-// world is an image beside the store that its changes build.
+// world is an image together with the store that its changes build.
 type world struct {
 	t     testing.TB
 	image *Image
@@ -90,7 +90,7 @@ func (w *world) run(d *datadriven.TestData) string {
 		w.now += int64(args.num("add"))
 		return ""
 	case "repeat":
-		// The last request once more.
+		// Repeat the last request.
 		var id ID
 		binary.BigEndian.PutUint64(id[:], w.index)
 		r, events := w.request(Request{ID: id, TimeMs: w.now}, &AllocateProducerIDs{Count: 1})

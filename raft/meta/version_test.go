@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// Until all nodes read more, the log and the store have only what nodes of the
-// last release know.
+// Until the cluster agrees on a newer version, the log and the store use only the previous release's formats.
 func TestVersionsAreAgreedOn(t *testing.T) {
 	w := newWorld(t)
 	for id := NodeID(1); id <= 4; id++ {
@@ -30,7 +29,7 @@ func TestVersionsAreAgreedOn(t *testing.T) {
 	if p := move(); !slices.Equal(p.Former, []NodeID{1, 2, 3}) || !w.load().Equal(w.image) {
 		t.Fatalf("after: %+v", p)
 	}
-	w.apply(AgreeOn(commandVersion + 1)) // by a newer release, which this one may yet read the entry of
+	w.apply(AgreeOn(commandVersion + 1)) // as a newer release would; Version caps it
 	if v := w.image.Version(); v != commandVersion {
 		t.Fatalf("this release can't write %d", v)
 	}
@@ -56,8 +55,7 @@ func TestConditionsNeedTheirVersion(t *testing.T) {
 	}
 }
 
-// What the last release wrote is read as it was meant, and what it has to read is written
-// as it did.
+// Entries are read and written in the previous release's encoding.
 func TestEntriesOfTheLastRelease(t *testing.T) {
 	raw := "\x03\x12" + "0123456789abcdef" + "\x02\x05" + "\x01s\x01k\x01v" + "\x00\x01\x07"
 	r, c, err := Decode([]byte(raw))

@@ -8,8 +8,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// Strangers who begin a handshake and stop take a bounded number of places, and give
-// them back.
+// Stalled handshakes occupy a limited number of slots, and release them.
 func TestStrangersTakeFewPlaces(t *testing.T) {
 	s := endpoint(t, Identity{Node: 1}, 0, 0)
 	s.Handle(ClassBulk, echo)
@@ -26,7 +25,7 @@ func TestStrangersTakeFewPlaces(t *testing.T) {
 		}
 		silent = append(silent, c)
 	}
-	// The last one is refused at once, not after the time for a handshake.
+	// The last connection is rejected immediately, not after the handshake timeout.
 	last := silent[len(silent)-1]
 	_ = last.SetReadDeadline(time.Now().Add(20 * time.Second))
 	if n, err := last.Read(make([]byte, 1)); n > 0 || isTimeout(err) {

@@ -12,14 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cable is a network that this test has for itself and can cut. Sockets that the
-// calling goroutine makes belong to it.
+// cable moves the calling goroutine into a private network namespace, which the test can disconnect.
 func cable(t *testing.T) (plugged func(bool)) {
 	t.Helper()
 	if os.Getenv("CHRONIK_TEST_ROOT") == "" || os.Getuid() != 0 {
 		t.Skip("a network of its own needs root: make test-root")
 	}
-	runtime.LockOSThread() // for good: the thread ends with the test
+	runtime.LockOSThread() // never unlocked, so the thread exits with the test
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Skip("no network of its own here: ", err)
 	}
@@ -45,8 +44,7 @@ func cable(t *testing.T) (plugged func(bool)) {
 	return plugged
 }
 
-// A peer is cut off and closes nothing. Both sides give the connection up,
-// whether it is idle or something was under way.
+// A peer is partitioned without closing anything. Both sides close the connection, idle or not.
 func TestConnectionToAVanishedPeerEnds(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -102,8 +100,7 @@ func TestConnectionToAVanishedPeerEnds(t *testing.T) {
 	}
 }
 
-// A peer's process is stopped, so it takes nothing, while its machine answers.
-// Who sends to it is held no longer than by a machine that vanished.
+// A peer's process is paused while its kernel still responds. A sender times out as if the host were down.
 func TestSendingToAStoppedPeerEnds(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/chroniklog/chronik/test/testcert"
 )
 
-// both is a listener that tells TLS from plaintext, one connection at a time.
+// both is a listener that detects TLS or plaintext, one connection at a time.
 type both struct {
 	net.Listener
 	config *tls.Config
@@ -50,7 +50,7 @@ func (b both) Accept() (net.Conn, error) {
 	}
 }
 
-// guarded is a node that accepts both, and demands TLS once it is told to.
+// guarded is a node that accepts TLS and plaintext until the test makes it require TLS.
 type guarded struct {
 	*Endpoint
 	demands, distrusts atomic.Bool
@@ -87,7 +87,7 @@ func guard(t *testing.T, id int32) *guarded {
 	return g
 }
 
-// works tells whether a connection still carries frames.
+// works reports whether a connection still carries frames.
 func works(c *Conn) bool {
 	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
 	if c.Write(Frame{Type: 3}) != nil {
@@ -97,7 +97,7 @@ func works(c *Conn) bool {
 	return err == nil && f.Type == 3
 }
 
-// A cluster of three is secured while it runs: node 2 was told, node 3 was not yet.
+// A running cluster of three switches to TLS. Node 2 knows of the switch, and node 3 does not yet.
 func TestPlaintextEnds(t *testing.T) {
 	one, two, three := guard(t, 1), guard(t, 2), guard(t, 3)
 	dial := func(from *guarded) *Conn {
@@ -117,7 +117,7 @@ func TestPlaintextEnds(t *testing.T) {
 		t.Fatal("nodes use TLS before they are told to")
 	}
 	two.demands.Store(true)
-	early := dial(two) // by TLS, which node 1 takes already
+	early := dial(two) // over TLS, which node 1 already accepts
 	one.demands.Store(true)
 	one.Review()
 	if works(dialed) || works(plain) {
@@ -130,7 +130,7 @@ func TestPlaintextEnds(t *testing.T) {
 	if len(one.Peers()) != 3 || len(three.Peers()) != 1 {
 		t.Errorf("%d and %d connections are secured", len(one.Peers()), len(three.Peers()))
 	}
-	// The one who dialed closes what he would not dial any more.
+	// The dialer closes a connection that it would no longer open.
 	three.distrusts.Store(true)
 	three.Review()
 	if !last.Retired() || early.Retired() || !works(last) {
@@ -138,8 +138,7 @@ func TestPlaintextEnds(t *testing.T) {
 	}
 }
 
-// A node of the release before, or without the secret file, gets a refusal that it
-// can read, and nothing else, whatever it asks for.
+// A node of the previous release, or without the secret file, gets only a readable rejection for every class.
 func TestPlaintextIsRefused(t *testing.T) {
 	g := guard(t, 1)
 	g.demands.Store(true)
@@ -170,7 +169,7 @@ func TestPlaintextIsRefused(t *testing.T) {
 	}
 }
 
-// A node without certificates can't follow, and says so.
+// A node without certificates cannot switch to TLS, and reports that.
 func TestSecuredWithoutCertificates(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

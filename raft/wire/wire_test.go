@@ -218,7 +218,7 @@ func TestCalls(t *testing.T) {
 		t.Errorf("failing call: %v", err)
 	}
 
-	// Nobody there: certainly not sent.
+	// With no listener, the request is known not to have been sent.
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -230,8 +230,7 @@ func TestCalls(t *testing.T) {
 	}
 }
 
-// TestCallLosesItsConnection: whether the request was handled is not known;
-// the next call connects anew.
+// A call whose connection breaks has an unknown outcome, and the next call reconnects.
 func TestCallLosesItsConnection(t *testing.T) {
 	s := endpoint(t, Identity{Node: 2}, 0, 0)
 	got := make(chan *Conn, 2)
