@@ -19,14 +19,16 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// testCluster is nodes over TCP on loopback.
+// testCluster runs nodes with real disks over an in-memory network. Use it inside inVirtualTime.
 type testCluster struct {
 	t     testing.TB
 	dir   string
 	addrs map[NodeID]string
-	front map[NodeID]*front
 	nodes map[NodeID]*testNode
 	tune  func(*Options)
+
+	listeners sync.Map // address → the *pipeListener of the node that last started there
+	nextPort  int
 }
 
 type testNode struct {
@@ -35,96 +37,60 @@ type testNode struct {
 	fatal atomic.Pointer[error]
 }
 
-// front is a listener that outlives the nodes behind it, so that nobody else
-// gets the address while a node is down. Connections to a node that is down are
-// closed at once.
-type front struct {
-	net.Listener
-	mu   sync.Mutex
-	node *behind
+// pipeListener accepts in-memory connections for one run of a node.
+type pipeListener struct {
+	conns  chan net.Conn
+	closed context.Context
+	close  context.CancelFunc
 }
 
-// behind is the front as one life of a node sees it.
-type behind struct {
-	f     *front
-	conns chan net.Conn
-	done  chan struct{}
-	once  sync.Once
-}
-
-func newFront(t testing.TB) *front {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := &front{Listener: l}
-	var group sync.WaitGroup
-	group.Go(f.run)
-	t.Cleanup(func() {
-		_ = l.Close()
-		group.Wait()
-	})
-	return f
-}
-
-func (f *front) run() {
-	for {
-		c, err := f.Listener.Accept()
-		if err != nil {
-			return
-		}
-		f.mu.Lock()
-		b := f.node
-		f.mu.Unlock()
-		if b == nil {
-			_ = c.Close()
-			continue
-		}
-		select {
-		case b.conns <- c:
-		case <-b.done:
-			_ = c.Close()
-		}
-	}
-}
-
-func (f *front) attach() *behind {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.node = &behind{f: f, conns: make(chan net.Conn), done: make(chan struct{})}
-	return f.node
-}
-
-func (b *behind) Accept() (net.Conn, error) {
+func (l *pipeListener) Accept() (net.Conn, error) {
 	select {
-	case c := <-b.conns:
+	case c := <-l.conns:
 		return c, nil
-	case <-b.done:
+	case <-l.closed.Done():
 		return nil, net.ErrClosed
 	}
 }
 
-func (b *behind) Addr() net.Addr { return b.f.Addr() }
+func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-func (b *behind) Close() error {
-	b.once.Do(func() {
-		b.f.mu.Lock()
-		if b.f.node == b {
-			b.f.node = nil
-		}
-		b.f.mu.Unlock()
-		close(b.done)
-	})
+func (l *pipeListener) Close() error {
+	l.close()
 	return nil
+}
+
+func (c *testCluster) listen(addr string) net.Listener {
+	l := &pipeListener{conns: make(chan net.Conn)}
+	l.closed, l.close = context.WithCancel(context.Background())
+	c.listeners.Store(addr, l)
+	return l
+}
+
+// dial does not fail with ECONNREFUSED, so followers detect a stopped leader by the election timeout.
+func (c *testCluster) dial(_ context.Context, addr string) (net.Conn, error) {
+	if v, ok := c.listeners.Load(addr); ok {
+		l := v.(*pipeListener)
+		client, server := net.Pipe()
+		select {
+		case l.conns <- server:
+			return client, nil
+		case <-l.closed.Done():
+		}
+	}
+	return nil, errors.New("the node is down")
+}
+
+// newAddr gives a node an address that was not used before.
+func (c *testCluster) newAddr(id NodeID) {
+	c.nextPort++
+	c.addrs[id] = fmt.Sprintf("pipe:%d", 7000+c.nextPort)
 }
 
 func newTestCluster(t testing.TB, ids ...NodeID) *testCluster {
 	c := &testCluster{t: t, dir: t.TempDir(), addrs: map[NodeID]string{}, nodes: map[NodeID]*testNode{}}
-	c.front = map[NodeID]*front{}
 	for _, id := range ids {
-		c.front[id] = newFront(t)
-		c.addrs[id] = c.front[id].Addr().String()
+		c.newAddr(id)
 	}
 	t.Cleanup(func() {
 		for id := range c.nodes {
@@ -136,17 +102,17 @@ func newTestCluster(t testing.TB, ids ...NodeID) *testCluster {
 
 func (c *testCluster) nodeDir(id NodeID) string { return filepath.Join(c.dir, fmt.Sprint(id)) }
 
-// start starts a node; with join or peers as given.
+// start starts a node with the given Options.Peers and Options.Join.
 func (c *testCluster) start(id NodeID, peers map[NodeID]string, join string) (*testNode, error) {
 	c.t.Helper()
 	n := &testNode{}
 	log := slog.New(slog.NewTextHandler(testLog{c.t}, &slog.HandlerOptions{Level: slog.LevelInfo})).With("node", id)
-	n.ep = wire.New(wire.Options{Listener: c.front[id].attach(), Logger: log})
+	n.ep = wire.New(wire.Options{Listener: c.listen(c.addrs[id]), Dial: c.dial, Logger: log})
 	tr := NewWireTransport(n.ep, log)
 	n.ep.Serve()
 	o := Options{
 		Dir: c.nodeDir(id), NodeID: id, Addr: c.addrs[id], Peers: peers, Join: join, Transport: tr,
-		Logger: log, Ballast: -1, Tick: 20 * time.Millisecond,
+		Logger: log, Ballast: -1, MinFree: testMinFree(), Tick: 20 * time.Millisecond,
 		Fatal: func(err error) { n.fatal.Store(&err) },
 	}
 	if c.tune != nil {
@@ -170,8 +136,7 @@ func (c *testCluster) mustStart(id NodeID, peers map[NodeID]string, join string)
 	return n
 }
 
-// stop stops a node. Nothing is flushed for it that wasn't synced before:
-// what a node promised must not depend on its end.
+// stop closes a node. Closing syncs nothing new, so acknowledged writes must already be durable.
 func (c *testCluster) stop(id NodeID) {
 	n := c.nodes[id]
 	if n == nil {
@@ -204,7 +169,7 @@ func (c *testCluster) any() *testNode {
 	return nil
 }
 
-// leader waits until all running nodes agree on one that runs.
+// leader waits until all running nodes agree on a running leader.
 func (c *testCluster) leader() NodeID {
 	c.t.Helper()
 	var leader NodeID
@@ -251,11 +216,11 @@ func (c *testCluster) hasTopic(id NodeID, i int) bool {
 	return found
 }
 
-func TestStaticQuorum(t *testing.T) {
+func TestStaticQuorum(t *testing.T) { inVirtualTime(t, testStaticQuorum) }
+
+func testStaticQuorum(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
-	begin := time.Now()
 	c.static(1, 2, 3)
-	t.Logf("founded in %v", time.Since(begin))
 	lead := c.leader()
 	for id, n := range c.nodes { // from followers, too
 		propose(t, n.Node, register(id))
@@ -273,11 +238,9 @@ func TestStaticQuorum(t *testing.T) {
 
 	// The leader dies: the others elect one of them, and nothing is lost.
 	c.stop(lead)
-	begin = time.Now()
 	propose(t, c.any().Node, topic(2, 1, 1, 2, 3))
-	t.Logf("first proposal after the leader's death: %v", time.Since(begin))
 
-	// It comes back with what it had and catches up.
+	// The old leader restarts on its directory and catches up.
 	c.mustStart(lead, maps.Clone(c.addrs), "")
 	waitReady(t, c.nodes[lead].Node)
 	c.converged()

@@ -16,8 +16,7 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// simulation drives cores in one goroutine, over Memory and a network that
-// loses, delays and reorders as its seed says.
+// simulation drives cores on Memory in one goroutine. Its seeded network drops, delays and reorders messages.
 type simulation struct {
 	t     testing.TB
 	rng   *rand.Rand
@@ -32,7 +31,7 @@ type simulation struct {
 	// acked are the topics whose creation some core reported.
 	acked map[int]bool
 	asked map[meta.ID]int
-	// led is who led in each term.
+	// led is the leader of each term.
 	led map[uint64]uint64
 }
 
@@ -92,7 +91,7 @@ func (s *simulation) boot(id uint64) {
 	c.Core, c.down = core, false
 }
 
-// step is one tick for everyone, with everything that follows from it.
+// step ticks every core, and then processes and delivers the resulting messages.
 func (s *simulation) step() {
 	s.now++
 	for _, id := range s.ids() {
@@ -133,7 +132,7 @@ func (s *simulation) process() {
 	}
 }
 
-// oneLeader: no two lead in one term, ever.
+// oneLeader checks that no term has two leaders.
 func (s *simulation) oneLeader(c *simCore) {
 	st := c.State()
 	if c.down || st.Role != etcd.StateLeader {
@@ -175,7 +174,7 @@ func (s *simulation) leader() *simCore {
 	return nil
 }
 
-// propose asks the leader, if there is one, for the next topic.
+// propose proposes the next topic on the leader, if there is one.
 func (s *simulation) propose() {
 	l := s.leader()
 	if l == nil {
@@ -204,8 +203,7 @@ func (s *simulation) register() {
 	s.t.Fatal("no leader")
 }
 
-// settle ends the faults and checks that everyone has what was acknowledged,
-// and the same.
+// settle stops the faults, and checks that all cores have the same image, with every acknowledged topic.
 func (s *simulation) settle() {
 	s.loss = 0
 	for _, id := range s.ids() {
@@ -251,8 +249,8 @@ func (s *simulation) settle() {
 }
 
 func TestSimulatedFaults(t *testing.T) {
-	acked := 0
-	for seed := range uint64(25) {
+	acked, seeds := 0, sized(3, 25)
+	for seed := range uint64(seeds) {
 		cryptotest.SetGlobalRandom(t, seed)
 		s := newSimulation(t, seed, 1, 2, 3)
 		s.register()
@@ -274,13 +272,12 @@ func TestSimulatedFaults(t *testing.T) {
 		acked += len(s.acked)
 	}
 	t.Logf("%d acknowledged", acked)
-	if acked < 1000 {
+	if acked < 40*seeds {
 		t.Errorf("only %d commands were acknowledged: the faults leave nothing to check", acked)
 	}
 }
 
-// TestSimulationRepeats: equal seeds have equal traces, so that a failure can
-// be looked at again.
+// Equal seeds produce equal traces, so that failures are reproducible.
 func TestSimulationRepeats(t *testing.T) {
 	run := func(seed uint64) string {
 		cryptotest.SetGlobalRandom(t, seed)
@@ -303,8 +300,7 @@ func TestSimulationRepeats(t *testing.T) {
 	}
 }
 
-// TestCrashAtEachStage: a member crashes before each step of a round; what it
-// had promised by then it still knows.
+// A member that crashes before any step of Process loses nothing that it has acknowledged.
 func TestCrashAtEachStage(t *testing.T) {
 	for st := StageInstall; st <= StageCompact; st++ {
 		t.Run(fmt.Sprint(st), func(t *testing.T) {
@@ -340,8 +336,7 @@ func TestCrashAtEachStage(t *testing.T) {
 	}
 }
 
-// TestPromisesAreFenced: whatever a message promises, the fence knows before
-// it leaves.
+// The term, vote or entries that a message depends on are in the fence before the message is sent.
 func TestPromisesAreFenced(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 3)
 	s := newSimulation(t, 3, 1, 2, 3)
@@ -369,7 +364,7 @@ func TestPromisesAreFenced(t *testing.T) {
 	}
 }
 
-// promised tells whether a fence knows what a message promises.
+// promised reports whether the mark f covers the state that m depends on.
 func promised(m *pb.Message, f Mark) bool {
 	switch m.GetType() {
 	case pb.MsgVote:

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -26,7 +27,12 @@ func testSeed() Seed {
 	return Seed{Members: []meta.Member{{RaftID: testRaftID, Node: 1, Addr: "a"}, {RaftID: 78, Node: 2, Addr: "b"}}}
 }
 
-func diskOpts(dir string) diskOptions { return diskOptions{Dir: dir, RaftID: testRaftID} }
+// testMinFree turns off the free space check, and with it the costly preallocation, except in long runs.
+func testMinFree() int64 { return sized[int64](-1, 0) }
+
+func diskOpts(dir string) diskOptions {
+	return diskOptions{Dir: dir, RaftID: testRaftID, MinFree: testMinFree()}
+}
 
 func newTestDisk(t testing.TB) *Disk {
 	t.Helper()
@@ -68,8 +74,7 @@ func save(t testing.TB, d *Disk, from, to, term uint64) {
 	}
 }
 
-// copyDir copies what is on disk now, as a crash would leave it. Zeros at the
-// end of files are left out where the file system allows.
+// copyDir copies the directory as a crash at this moment would leave it.
 func copyDir(t testing.TB, from string) string {
 	t.Helper()
 	to := t.TempDir()
@@ -95,8 +100,8 @@ func copyDir(t testing.TB, from string) string {
 	return to
 }
 
-// copyFile copies up to the first megabyte of zeros, behind which the stores'
-// preallocated files have nothing.
+// copyFile copies a file up to its first chunk of zeros, after which the stores' preallocated files are empty.
+// Only long runs restore the full size, because opening a store reads all of it.
 func copyFile(from, to string) error {
 	in, err := os.Open(from)
 	if err != nil {
@@ -111,23 +116,20 @@ func copyFile(from, to string) error {
 	if err != nil {
 		return err
 	}
-	buf := make([]byte, 1<<20)
+	buf, size := make([]byte, 64<<10), int64(0)
 	for {
-		n, err := io.ReadFull(in, buf)
-		if n == 0 || len(strings.Trim(string(buf[:n]), "\x00")) == 0 {
-			break
+		n, _ := io.ReadFull(in, buf)
+		if size += int64(n); bytes.Count(buf[:n], []byte{0}) == n {
+			return errors.Join(out.Truncate(sized(size, info.Size())), out.Close())
 		}
 		if _, err := out.Write(buf[:n]); err != nil {
 			return errors.Join(err, out.Close())
 		}
-		if err != nil {
-			break
-		}
 	}
-	return errors.Join(out.Truncate(info.Size()), out.Close())
 }
 
 func TestDiskLog(t *testing.T) {
+	t.Parallel()
 	d := newTestDisk(t)
 	save(t, d, 2, 30, 1)
 	save(t, d, 20, 25, 2) // cuts the log
@@ -172,7 +174,7 @@ func TestDiskLog(t *testing.T) {
 	}
 	defer closeDisk(t, copied)
 	check(copied)
-	copied.tail.reset(copied.last.Index + 1) // from the store, then
+	copied.tail.reset(copied.last.Index + 1) // force reads from the store
 	check(copied)
 	b, err := copied.Load()
 	if err != nil || b.Hard.GetTerm() != 2 || b.Hard.GetVote() != testRaftID || len(b.Conf.GetVoters()) != 2 {
@@ -180,8 +182,9 @@ func TestDiskLog(t *testing.T) {
 	}
 }
 
-// TestDiskSavesMuch: more than one transaction holds.
+// Save splits entries that do not fit into one transaction.
 func TestDiskSavesMuch(t *testing.T) {
+	t.Parallel()
 	d := newTestDisk(t)
 	var es []*pb.Entry
 	for i := range uint64(40) {
@@ -207,6 +210,7 @@ func TestDiskSavesMuch(t *testing.T) {
 }
 
 func TestDiskCompacts(t *testing.T) {
+	t.Parallel()
 	d := newTestDisk(t)
 	save(t, d, 2, 200, 1)
 	if err := d.Compact(50); err == nil {
@@ -236,9 +240,9 @@ func TestDiskCompacts(t *testing.T) {
 	}
 }
 
-// TestFenceDetectsAmnesia: a log that has forgotten a vote, entries or applied
-// state, however consistent it is in itself, is not used.
+// A log that has lost a vote, entries or applied state does not open, even if it is internally consistent.
 func TestFenceDetectsAmnesia(t *testing.T) {
+	t.Parallel()
 	for name, promise := range map[string]func(t *testing.T, d *Disk){
 		"vote": func(t *testing.T, d *Disk) {
 			if err := d.Save(nil, hard(5, 78, 1)); err != nil {
@@ -264,7 +268,7 @@ func TestFenceDetectsAmnesia(t *testing.T) {
 			if err := d.fence.Write(d.Mark()); err != nil {
 				t.Fatal(err)
 			}
-			// The store goes back, the fence doesn't.
+			// Combine the older store with the newer fence file.
 			if err := copyFile(filepath.Join(d.dir, fenceName), filepath.Join(before, fenceName)); err != nil {
 				t.Fatal(err)
 			}
@@ -276,8 +280,7 @@ func TestFenceDetectsAmnesia(t *testing.T) {
 	}
 }
 
-// TestFlippedBits: a damaged byte anywhere in the stores' files is noticed, or
-// harmless: no log opens with less than was promised.
+// A flipped bit in the stores' files is either detected or harmless: no log opens with synced data missing.
 func TestFlippedBits(t *testing.T) {
 	t.Parallel()
 	build := func(t *testing.T) string {
@@ -317,7 +320,7 @@ func TestFlippedBits(t *testing.T) {
 				if err != nil || len(files) == 0 {
 					t.Fatalf("no %s in %s: %v", ext, sub, err)
 				}
-				for range 4 {
+				for range sized(2, 4) {
 					tried++
 					if flipOne(t, dir, files[0], rng) {
 						noticed++
@@ -332,8 +335,8 @@ func TestFlippedBits(t *testing.T) {
 	}
 }
 
-// flipOne flips a bit of a copy and reports whether the copy is refused. One
-// that opens must be whole.
+// flipOne flips a bit in a copy of dir, and reports whether the copy is rejected. If
+// not, it must be complete.
 func flipOne(t *testing.T, dir, file string, rng *rand.Rand) bool {
 	t.Helper()
 	work := copyDir(t, dir)
@@ -418,7 +421,7 @@ func TestFenceFile(t *testing.T) {
 	if m, err := damage(); err != nil || m.Seq != 3 || m.Applied != 6 {
 		t.Errorf("whole: %+v, %v", m, err)
 	}
-	// The third mark is in the second slot: torn, the one before counts.
+	// The third mark is in the second slot. If that is torn, the previous mark is used.
 	if m, err := damage(fenceSlot + 20); err != nil || m.Seq != 2 {
 		t.Errorf("newest torn: %+v, %v", m, err)
 	}
@@ -431,6 +434,7 @@ func TestFenceFile(t *testing.T) {
 }
 
 func TestMissingPartsAreCorrupt(t *testing.T) {
+	t.Parallel()
 	d := newTestDisk(t)
 	save(t, d, 2, 10, 1)
 	for _, part := range []string{fenceName, logDir, stateDirPrefix + "1"} {
@@ -454,9 +458,9 @@ func TestMissingPartsAreCorrupt(t *testing.T) {
 	}
 }
 
-// TestVoteSurvives: a member that crashed after its vote left gives no other
-// one in that term.
+// A member that crashes after voting does not vote for another candidate in the same term.
 func TestVoteSurvives(t *testing.T) {
+	t.Parallel()
 	d := newTestDisk(t)
 	ask := func(d *Disk, from uint64) (answer *pb.Message) {
 		c, err := NewCore(CoreConfig{ID: testRaftID, Storage: d, Fence: d.fence, Send: func(msgs []*pb.Message) {
@@ -499,8 +503,9 @@ func TestVoteSurvives(t *testing.T) {
 	}
 }
 
-// TestMissingKey: the store can't tell that a key is gone; the sum can.
+// The state digest detects a missing key, which the store cannot.
 func TestMissingKey(t *testing.T) {
+	t.Parallel()
 	d := newTestDisk(t)
 	if _, err := d.Load(); err != nil {
 		t.Fatal(err)
@@ -523,9 +528,9 @@ func TestMissingKey(t *testing.T) {
 	}
 }
 
-// TestInstallCrash: a copy of the disk taken at any step of an installation
-// opens as it was before, or as it is after.
+// A copy of the disk taken at any step of an installation opens with either the old or the new state.
 func TestInstallCrash(t *testing.T) {
+	t.Parallel()
 	src := newTestDisk(t)
 	image := meta.NewImage()
 	var changes []meta.Change
@@ -605,7 +610,7 @@ func writeSnapshotFile(t *testing.T, src *Disk, name string) {
 	}
 }
 
-// copyingFS runs copy before each change of a name.
+// copyingFS calls copy before each RemoveAll and SyncDir.
 type copyingFS struct {
 	vfs.FS
 	copy  func()
@@ -624,8 +629,7 @@ func (c *copyingFS) SyncDir(name string) error {
 	return c.FS.SyncDir(name)
 }
 
-// A process ended because the fence's sync had failed. What the next one reads
-// of it is on the disk before anything builds on that.
+// After a process exits on a failed sync of the fence, the next one makes the mark that it reads durable.
 func TestFenceIsDurableOnceItIsRead(t *testing.T) {
 	m := vfs.NewMem()
 	fault := vfs.NewFault(m)

@@ -37,8 +37,8 @@ func (g *growingDisk) to(index, term uint64) {
 	}
 }
 
-// reopens opens a copy of a disk as a crash at this moment leaves it, wants its
-// state to be of one of some positions, and has it go on from there.
+// reopens opens a crash copy of d, checks that its applied index is one of may, and checks that it can be
+// written to and opened again.
 func reopens(t *testing.T, d *Disk, may ...uint64) {
 	t.Helper()
 	dir := copyDir(t, d.dir)
@@ -68,15 +68,16 @@ func reopens(t *testing.T, d *Disk, may ...uint64) {
 	}
 }
 
-// Whatever step of an installation a crash comes after, the state is that from
-// before it or the snapshot's, whole; and so with the next one at its heels.
+// A crash at any step of an installation leaves either the old state or the snapshot's, complete. Long runs
+// also cover a second installation right after the first.
 func TestCrashAtEachWriteOfAnInstallation(t *testing.T) {
 	t.Parallel()
 	src := &growingDisk{Disk: newTestDisk(t), t: t, image: meta.NewImage()}
 	dst := &growingDisk{Disk: newTestDisk(t), t: t, image: meta.NewImage()}
 	dst.to(40, 1)
 	before, steps := uint64(40), 0
-	for round, index := range []uint64{300, 420} {
+	indexes := sized([]uint64{300}, []uint64{300, 420})
+	for round, index := range indexes {
 		src.to(index, uint64(round)+2)
 		name := filepath.Join(dst.dir, fmt.Sprintf("received-%d", round))
 		writeSnapshotFile(t, src.Disk, name)
@@ -90,14 +91,14 @@ func TestCrashAtEachWriteOfAnInstallation(t *testing.T) {
 		}
 		before = index
 	}
-	if steps < 8 {
+	if steps < 4*len(indexes) {
 		t.Errorf("%d steps", steps)
 	}
 	dst.afterWrite = nil
-	reopens(t, dst.Disk, 420)
+	reopens(t, dst.Disk, before)
 }
 
-// A compaction cuts the log in steps, too.
+// A crash at any step of a compaction leaves a usable log.
 func TestCrashAtEachWriteOfACompaction(t *testing.T) {
 	t.Parallel()
 	d := &growingDisk{Disk: newTestDisk(t), t: t, image: meta.NewImage()}
@@ -107,12 +108,13 @@ func TestCrashAtEachWriteOfACompaction(t *testing.T) {
 		steps++
 		reopens(t, d.Disk, 200)
 	}
-	for _, to := range []uint64{50, 120, 200} {
+	indexes := sized([]uint64{120}, []uint64{50, 120, 200})
+	for _, to := range indexes {
 		if err := d.Compact(to); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if steps < 9 {
+	if steps < 3*len(indexes) {
 		t.Errorf("%d steps", steps)
 	}
 	d.afterWrite = nil

@@ -46,7 +46,7 @@ func damage(t *testing.T, dir string) {
 	t.Fatal("nothing to damage")
 }
 
-// names lists what is in a directory, without what a start may leave.
+// names lists the files under dir, except lock files.
 func names(t *testing.T, dir string) (out []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(p string, e fs.DirEntry, err error) error {
@@ -61,9 +61,10 @@ func names(t *testing.T, dir string) (out []string) {
 	return out
 }
 
-// TestCorruptSoleVoter: it refuses to start, names the directory and deletes
-// nothing.
-func TestCorruptSoleVoter(t *testing.T) {
+// A sole voter with a corrupt log fails to start, names the directory and deletes nothing.
+func TestCorruptSoleVoter(t *testing.T) { inVirtualTime(t, testCorruptSoleVoter) }
+
+func testCorruptSoleVoter(t *testing.T) {
 	dir := t.TempDir()
 	n := openSole(t, soleOptions(t, dir))
 	propose(t, n, register(1))
@@ -86,10 +87,11 @@ func TestCorruptSoleVoter(t *testing.T) {
 	}
 }
 
-// TestCorruptMember: with a healthy majority it enters anew, under another
-// raft id; without one it refuses.
-func TestCorruptMember(t *testing.T) {
-	t.Parallel()
+// A member with a corrupt log rejoins under a new raft id if the others have a majority, and
+// otherwise fails to start.
+func TestCorruptMember(t *testing.T) { inVirtualTime(t, testCorruptMember) }
+
+func testCorruptMember(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	propose(t, c.nodes[1].Node, register(1))
@@ -115,23 +117,24 @@ func TestCorruptMember(t *testing.T) {
 	}
 	c.converged()
 
-	// Now two are gone: the third must not forget what it promised.
+	// With node 2 down as well, node 3 must not discard its log.
 	c.stop(3)
 	c.stop(2)
 	damage(t, c.nodeDir(3))
 	if _, err := c.start(3, nil, ""); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("without a majority: %v", err)
 	}
-	// With the majority back, it may.
+	// Once the others have a majority again, it may.
 	c.mustStart(2, nil, "")
 	c.leader()
 	n = c.mustStart(3, nil, "")
 	waitReady(t, n.Node)
 }
 
-// TestFenceErrorIsFatal: after a failed sync nothing is acknowledged and the
-// process is told to end.
-func TestFenceErrorIsFatal(t *testing.T) {
+// After a failed sync, nothing is acknowledged and Fatal is called.
+func TestFenceErrorIsFatal(t *testing.T) { inVirtualTime(t, testFenceErrorIsFatal) }
+
+func testFenceErrorIsFatal(t *testing.T) {
 	fault := vfs.NewFault(vfs.OS())
 	o := soleOptions(t, t.TempDir())
 	o.FS = fault
@@ -158,7 +161,7 @@ func TestFenceErrorIsFatal(t *testing.T) {
 	closeNode(t, n)
 }
 
-// smallDisk tells how much is free.
+// smallDisk reports a configurable amount of free space.
 type smallDisk struct {
 	vfs.FS
 	free atomic.Int64
@@ -166,11 +169,13 @@ type smallDisk struct {
 
 func (s *smallDisk) Free(string) (free, total int64, err error) { return s.free.Load(), 1 << 40, nil }
 
-func TestDiskFull(t *testing.T) {
+func TestDiskFull(t *testing.T) { inVirtualTime(t, testDiskFull) }
+
+func testDiskFull(t *testing.T) {
 	d := &smallDisk{FS: vfs.OS()}
 	d.free.Store(1 << 30)
 	o := soleOptions(t, t.TempDir())
-	o.FS = d
+	o.FS, o.MinFree = d, DefaultMinFree
 	n := openSole(t, o)
 	propose(t, n, register(1))
 
@@ -178,7 +183,7 @@ func TestDiskFull(t *testing.T) {
 	if _, err := n.Propose(t.Context(), topic(1, 1, 1)); !errors.Is(err, ErrDiskFull) {
 		t.Errorf("propose on a full disk: %v", err)
 	}
-	n.View(func(m *meta.Image) { // reads go on
+	n.View(func(m *meta.Image) { // reads still work
 		if _, ok := m.Broker(1); !ok {
 			t.Error("the image is gone")
 		}
@@ -193,16 +198,17 @@ func TestDiskFull(t *testing.T) {
 	}
 }
 
-// TestDiskFullMember: a follower on a full disk drops entries, and the others
-// go on; it catches up afterwards.
-func TestDiskFullMember(t *testing.T) {
+// A follower with a full disk drops entries while the others continue, and catches up afterward.
+func TestDiskFullMember(t *testing.T) { inVirtualTime(t, testDiskFullMember) }
+
+func testDiskFullMember(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	disks := map[NodeID]*smallDisk{}
 	c.tune = func(o *Options) {
 		d := &smallDisk{FS: vfs.OS()}
 		d.free.Store(1 << 30)
 		disks[o.NodeID] = d
-		o.FS = d
+		o.FS, o.MinFree = d, DefaultMinFree
 	}
 	c.static(1, 2, 3)
 	lead := c.leader()
@@ -219,8 +225,10 @@ func TestDiskFullMember(t *testing.T) {
 	c.converged()
 }
 
-// TestProposalsAreBounded: a queue that is full refuses, and says so.
-func TestProposalsAreBounded(t *testing.T) {
+// A full proposal queue rejects with ErrBusy.
+func TestProposalsAreBounded(t *testing.T) { inVirtualTime(t, testProposalsAreBounded) }
+
+func testProposalsAreBounded(t *testing.T) {
 	fault := vfs.NewFault(vfs.OS())
 	o := soleOptions(t, t.TempDir())
 	o.FS = fault
@@ -257,10 +265,10 @@ func TestProposalsAreBounded(t *testing.T) {
 	closeNode(t, n)
 }
 
-// TestMemberDiesMidProposals: proposers on all nodes, the controller is
-// stopped; each command is applied exactly once whatever its proposer heard.
-func TestMemberDiesMidProposals(t *testing.T) {
-	t.Parallel()
+// The controller stops while the followers propose. Each command is applied exactly once.
+func TestMemberDiesMidProposals(t *testing.T) { inVirtualTime(t, testMemberDiesMidProposals) }
+
+func testMemberDiesMidProposals(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.tune = func(o *Options) { o.CompactEvery, o.CompactKeep = 200, 50 }
 	c.static(1, 2, 3)
@@ -269,6 +277,7 @@ func TestMemberDiesMidProposals(t *testing.T) {
 	var group sync.WaitGroup
 	var mu sync.Mutex
 	created := map[int]bool{}
+	inFlight := make(chan struct{})
 	for id, n := range c.nodes {
 		if id == lead {
 			continue
@@ -277,7 +286,6 @@ func TestMemberDiesMidProposals(t *testing.T) {
 			group.Go(func() {
 				for i := range 40 {
 					k := int(id)*10_000 + w*1000 + i
-					// The deadline detects a proposal that hangs. One for all of them would assert the disk's speed.
 					ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 					_, err := n.Propose(ctx, topic(k, 1, 1))
 					cancel()
@@ -287,17 +295,19 @@ func TestMemberDiesMidProposals(t *testing.T) {
 						return
 					}
 					mu.Lock()
-					created[k] = true
+					if created[k] = true; len(created) == 60 {
+						close(inFlight)
+					}
 					mu.Unlock()
 				}
 			})
 		}
 	}
-	wait.Until(t, "progress of the proposals", func() bool {
-		mu.Lock()
-		defer mu.Unlock()
-		return len(created) > 60
-	})
+	select { // polling would be too late: virtual time advances only after the last proposal
+	case <-inFlight:
+	case <-time.After(20 * time.Second):
+		t.Error("the proposals make no progress")
+	}
 	c.stop(lead)
 	group.Wait()
 	c.mustStart(lead, nil, "")

@@ -21,26 +21,28 @@ func TestClusterBeginsWithTheVersionOfAllFounders(t *testing.T) {
 		{[]byte{current, current, 0}, unagreed},
 	} {
 		t.Run(fmt.Sprint(test.versions), func(t *testing.T) {
-			t.Parallel()
-			ids := []NodeID{1, 2, 3}[:len(test.versions)]
-			c := newTestCluster(t, ids...)
-			c.tune = func(o *Options) { o.Version = test.versions[o.NodeID-1] }
-			c.static(ids...)
-			c.stop(1)
-			waitReady(t, c.mustStart(1, maps.Clone(c.addrs), "").Node) // from its disk
-			for id, n := range c.nodes {
-				n.View(func(img *meta.Image) {
-					if got := img.Version(); got != test.want {
-						t.Errorf("node %d has version %d, want %d", id, got, test.want)
-					}
-				})
-			}
+			inVirtualTime(t, func(t *testing.T) {
+				ids := []NodeID{1, 2, 3}[:len(test.versions)]
+				c := newTestCluster(t, ids...)
+				c.tune = func(o *Options) { o.Version = test.versions[o.NodeID-1] }
+				c.static(ids...)
+				c.stop(1)
+				waitReady(t, c.mustStart(1, maps.Clone(c.addrs), "").Node) // from its disk
+				for id, n := range c.nodes {
+					n.View(func(img *meta.Image) {
+						if got := img.Version(); got != test.want {
+							t.Errorf("node %d has version %d, want %d", id, got, test.want)
+						}
+					})
+				}
+			})
 		})
 	}
 }
 
-func TestAwaitedNodes(t *testing.T) {
-	t.Parallel()
+func TestAwaitedNodes(t *testing.T) { inVirtualTime(t, testAwaitedNodes) }
+
+func testAwaitedNodes(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3, 4, 5)
 	c.tune = func(o *Options) {
 		if o.NodeID != 2 {

@@ -32,8 +32,7 @@ func TestGoneLeaderIsReplaced(t *testing.T) {
 	}
 }
 
-// The first in order does not notice, or has too little of the log: the next
-// one takes its place.
+// If only the last voter in the campaign order notices that the leader is down, a leader is still elected.
 func TestGoneLeaderIsNoticedByOne(t *testing.T) {
 	for seed := range uint64(20) {
 		cryptotest.SetGlobalRandom(t, seed)
@@ -57,7 +56,7 @@ func TestGoneLeaderIsNoticedByOne(t *testing.T) {
 	}
 }
 
-// A leader that lives is not deposed by a follower that takes it for gone.
+// A live leader is not deposed by a follower that wrongly considers it down.
 func TestGoneIsNoProof(t *testing.T) {
 	for seed := range uint64(20) {
 		cryptotest.SetGlobalRandom(t, seed)

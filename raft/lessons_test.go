@@ -10,11 +10,12 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// The tests of this file are failures that systems of this kind have had.
+// The tests in this file reproduce known failures of similar systems.
 
-// TestEveryEventArrives: no queue between the log and its observers drops
-// anything: whoever counts events knows the catalog.
-func TestEveryEventArrives(t *testing.T) {
+// No event is dropped between the log and OnApply.
+func TestEveryEventArrives(t *testing.T) { inVirtualTime(t, testEveryEventArrives) }
+
+func testEveryEventArrives(t *testing.T) {
 	var created []string
 	var last uint64
 	o := soleOptions(t, t.TempDir())
@@ -53,7 +54,7 @@ func TestEveryEventArrives(t *testing.T) {
 	}
 }
 
-// TestCompactionIsRare: entries trigger it, not rounds.
+// Compaction is triggered by the number of entries, not by the number of rounds.
 func TestCompactionIsRare(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 5)
 	s := newSimulation(t, 5, 1)
@@ -85,10 +86,10 @@ func TestCompactionIsRare(t *testing.T) {
 	}
 }
 
-// TestStartNeedsNobody: a member whose peers are all down is open at once,
-// serves its image, and says that there is no controller.
-func TestStartNeedsNobody(t *testing.T) {
-	t.Parallel()
+// A member whose peers are all down still opens and serves its image. Its proposals fail.
+func TestStartNeedsNobody(t *testing.T) { inVirtualTime(t, testStartNeedsNobody) }
+
+func testStartNeedsNobody(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	propose(t, c.nodes[1].Node, register(1))
@@ -97,9 +98,7 @@ func TestStartNeedsNobody(t *testing.T) {
 	for id := range c.addrs {
 		c.stop(id)
 	}
-	begin := time.Now()
 	n := c.mustStart(2, nil, "")
-	t.Logf("open without peers: %v", time.Since(begin))
 	if !c.hasTopic(2, 1) {
 		t.Error("the image is empty")
 	}
@@ -112,8 +111,7 @@ func TestStartNeedsNobody(t *testing.T) {
 	propose(t, n.Node, topic(2, 1, 1))
 }
 
-// TestViewsDontDeadlock: readers, proposers and observers that read, all at
-// once, over many terms of load.
+// Concurrent views, proposals and an OnApply callback that calls View do not deadlock.
 func TestViewsDontDeadlock(t *testing.T) {
 	var n *Node
 	var mu sync.Mutex
@@ -153,8 +151,7 @@ func TestViewsDontDeadlock(t *testing.T) {
 	closeNode(t, node)
 }
 
-// TestPausedLeader: a controller that doesn't hear from a majority steps down
-// and takes no more commands.
+// A controller that is cut off from the majority steps down and rejects commands.
 func TestPausedLeader(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 11)
 	s := newSimulation(t, 11, 1, 2, 3)

@@ -135,7 +135,7 @@ func (m *votersModel) step(t *testing.T, rng *rand.Rand) bool {
 
 func TestVotersSurviveRackLossInAnyJoinOrder(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(1000) {
+	for seed := range sized[uint64](100, 1000) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		racks := [][]string{{""}, {"a", "b"}, {"a", "b", "c"}, {"a", "a", "a", "b", "c"}, {"a", "a", "a", "b", "c", "d", ""}}[seed%5]
 		m := votersModel{votes: 1}

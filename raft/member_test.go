@@ -17,14 +17,15 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-func TestJoinAsLearnerThenVoter(t *testing.T) {
-	t.Parallel()
+func TestJoinAsLearnerThenVoter(t *testing.T) { inVirtualTime(t, testJoinAsLearnerThenVoter) }
+
+func testJoinAsLearnerThenVoter(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.tune = func(o *Options) { o.CompactEvery, o.CompactKeep = 20, 5 }
 	c.mustStart(1, nil, "")
 	waitReady(t, c.nodes[1].Node)
 	propose(t, c.nodes[1].Node, register(1))
-	for i := range 60 { // the log no longer begins at its beginning
+	for i := range 60 { // enough entries to compact the log
 		propose(t, c.nodes[1].Node, topic(i, 1, 1))
 	}
 
@@ -39,7 +40,7 @@ func TestJoinAsLearnerThenVoter(t *testing.T) {
 	propose(t, c.nodes[2].Node, register(2)) // forwarded
 
 	c.mustStart(3, nil, c.addrs[2]) // through a member that isn't the controller
-	// As long as the change is under way the old voter can't be missed.
+	// During joint consensus, the old voter is still required.
 	wait.Until(t, "three voters on every node", func() bool {
 		for _, n := range c.nodes {
 			if s := n.Status(); s.Changing || !slices.Equal(sorted(s.Voters), []NodeID{1, 2, 3}) {
@@ -56,7 +57,9 @@ func TestJoinAsLearnerThenVoter(t *testing.T) {
 	}
 }
 
-func TestRemoveAndTransfer(t *testing.T) {
+func TestRemoveAndTransfer(t *testing.T) { inVirtualTime(t, testRemoveAndTransfer) }
+
+func testRemoveAndTransfer(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	lead := c.leader()
@@ -70,7 +73,7 @@ func TestRemoveAndTransfer(t *testing.T) {
 	if err := c.nodes[lead].TransferController(t.Context(), 9); !errors.Is(err, ErrUnknownNode) {
 		t.Errorf("transfer to a stranger: %v", err)
 	}
-	// The controller removes itself: it hands over first.
+	// The controller removes itself, after transferring leadership.
 	if err := c.nodes[next].RemoveNode(t.Context(), next); err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +87,7 @@ func TestRemoveAndTransfer(t *testing.T) {
 	c.nodes[next] = removed
 	c.stop(next)
 
-	// It stays out when it is started again with its old directory.
+	// The removed node does not rejoin when it restarts with its old directory.
 	c.mustStart(next, maps.Clone(c.addrs), "")
 	other := c.any()
 	time.Sleep(200 * time.Millisecond)
@@ -93,7 +96,9 @@ func TestRemoveAndTransfer(t *testing.T) {
 	}
 }
 
-func TestSoleVoterIsNotRemoved(t *testing.T) {
+func TestSoleVoterIsNotRemoved(t *testing.T) { inVirtualTime(t, testSoleVoterIsNotRemoved) }
+
+func testSoleVoterIsNotRemoved(t *testing.T) {
 	n := openSole(t, soleOptions(t, t.TempDir()))
 	defer closeNode(t, n)
 	if err := n.RemoveNode(t.Context(), 1); !errors.Is(err, ErrLastVoter) {
@@ -104,8 +109,9 @@ func TestSoleVoterIsNotRemoved(t *testing.T) {
 	}
 }
 
-func TestEmptiedNodeReplacesItself(t *testing.T) {
-	t.Parallel()
+func TestEmptiedNodeReplacesItself(t *testing.T) { inVirtualTime(t, testEmptiedNodeReplacesItself) }
+
+func testEmptiedNodeReplacesItself(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	propose(t, c.nodes[1].Node, register(1))
@@ -163,8 +169,7 @@ func TestPromote(t *testing.T) {
 	}
 }
 
-// A voter that leaves is replaced in the same change, where that keeps their
-// number odd.
+// A removed voter is replaced in the same change if that keeps the number of voters odd.
 func TestReplaced(t *testing.T) {
 	list := func(ready bool, ids ...uint64) (out []candidate) {
 		for _, id := range ids {
@@ -177,7 +182,7 @@ func TestReplaced(t *testing.T) {
 		name             string
 		voters, learners []candidate
 		leaves           uint64
-		want             string // empty: the leaving waits
+		want             string // empty if the removal is postponed
 	}{
 		{"a learner takes its place", list(true, 1, 2, 3), list(true, 4), 2, "r2 v4"},
 		{"one that is not ready does not", list(true, 1, 2, 3), list(false, 4), 2, "r2"},
@@ -225,9 +230,10 @@ func TestDemote(t *testing.T) {
 	}
 }
 
-// A cluster of three shrinks to two and to one, each time by a node that is
-// stopped for good, and grows again: the number of voters stays odd.
-func TestShrinkAndGrow(t *testing.T) {
+// A cluster of three shrinks to two and to one node, and grows again. The number of voters stays odd.
+func TestShrinkAndGrow(t *testing.T) { inVirtualTime(t, testShrinkAndGrow) }
+
+func testShrinkAndGrow(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	voters := func(n int) bool {
@@ -240,7 +246,7 @@ func TestShrinkAndGrow(t *testing.T) {
 	}
 	for left := 2; left >= 1; left-- {
 		var gone NodeID
-		for id := range c.nodes { // the sole voter can't go
+		for id := range c.nodes { // the sole voter cannot be removed
 			if s := c.any().Status(); id != s.Leader && (len(s.Voters) > 1 || !slices.Contains(s.Voters, id)) {
 				gone = id
 			}
@@ -265,9 +271,10 @@ func TestShrinkAndGrow(t *testing.T) {
 	c.converged()
 }
 
-// TestDifferentLists: nodes that were started with different lists never found
-// a cluster, and say why.
-func TestDifferentLists(t *testing.T) {
+// Nodes that were started with different peer lists never create a cluster.
+func TestDifferentLists(t *testing.T) { inVirtualTime(t, testDifferentLists) }
+
+func testDifferentLists(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.mustStart(1, maps.Clone(c.addrs), "")
 	c.mustStart(2, map[NodeID]string{1: c.addrs[1], 2: c.addrs[2]}, "")
@@ -288,14 +295,15 @@ func TestDifferentLists(t *testing.T) {
 	}
 }
 
-// TestLateFounder: the founders needn't start together, nor survive each
-// other's restarts; the last one finds a cluster of which it is a voter.
-func TestLateFounder(t *testing.T) {
+// The initial voters may start at different times, and may restart before the cluster exists.
+func TestLateFounder(t *testing.T) { inVirtualTime(t, testLateFounder) }
+
+func testLateFounder(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.mustStart(1, maps.Clone(c.addrs), "")
 	c.mustStart(2, maps.Clone(c.addrs), "")
 	time.Sleep(250 * time.Millisecond)
-	c.stop(2) // restarts before the founding keep the raft id
+	c.stop(2) // a restart before the cluster exists keeps the raft id
 	c.mustStart(2, maps.Clone(c.addrs), "")
 	c.mustStart(3, maps.Clone(c.addrs), "")
 	for id, n := range c.nodes {
@@ -314,8 +322,7 @@ type recorder struct {
 
 func (r *recorder) SetMembers(_ string, members []meta.Member) { r.members = members }
 
-// TestLearn: a node without members keeps the addresses that it heard of when
-// another one without members answers, and its own image is better than both.
+// A learned member list is not overwritten by an empty one, and none is learned once the image has members.
 func TestLearn(t *testing.T) {
 	r := &recorder{}
 	n := &Node{opts: Options{Transport: r}, image: meta.NewImage()}
@@ -332,9 +339,10 @@ func TestLearn(t *testing.T) {
 	}
 }
 
-// A removal goes through though its controller is killed meanwhile, and the
-// removed node, which was cut off, stays out.
-func TestRemovalThroughAKill(t *testing.T) {
+// A removal completes although the controller stops during it, and the removed node does not rejoin.
+func TestRemovalThroughAKill(t *testing.T) { inVirtualTime(t, testRemovalThroughAKill) }
+
+func testRemovalThroughAKill(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3, 4, 5)
 	c.static(1, 2, 3, 4, 5)
 	lead := c.leader()

@@ -3,22 +3,55 @@ package raft
 import (
 	"context"
 	"encoding/binary"
+	"flag"
 	"fmt"
 	"log/slog"
+	"os"
+	"runtime/debug"
+	"slices"
 	"sync"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"go.uber.org/goleak"
 
 	"github.com/chroniklog/chronik/raft/meta"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func TestMain(m *testing.M) {
+	// Each Badger store allocates an 18 MiB arena that these tests barely touch. Fresh pages are free, but
+	// collected ones must be zeroed, so a short run needs less memory and half the CPU without the collector.
+	if flag.Parse(); isShortRun() {
+		debug.SetGCPercent(-1)
+	}
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/golang/glog.(*fileSink).flushDaemon"))
 }
 
-// testLog shows what a node says when a test is run with -v and fails.
+// isShortRun reports whether the tests run once, at their default size, without fuzzing, benchmarks or -race.
+func isShortRun() bool {
+	value := func(name string) string { return flag.Lookup(name).Value.String() }
+	info, ok := debug.ReadBuildInfo()
+	return ok && !slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) &&
+		sized(true, false) && value("test.count") == "1" && value("test.fuzz")+value("test.bench")+value("test.cpu") == ""
+}
+
+// inVirtualTime runs test in parallel with others, in a synctest bubble. Its clock stands still while any
+// goroutine computes or does disk I/O, so timeouts take no real time and a slow machine cannot trigger them.
+func inVirtualTime(t *testing.T, test func(*testing.T)) {
+	t.Parallel()
+	synctest.Test(t, test)
+}
+
+// sized returns long if CHRONIK_TEST_LONG=1 is set, as in CI, and otherwise short.
+func sized[T any](short, long T) T {
+	if os.Getenv("CHRONIK_TEST_LONG") == "1" {
+		return long
+	}
+	return short
+}
+
+// testLog writes a node's log to the test's log.
 type testLog struct{ t testing.TB }
 
 func (w testLog) Write(b []byte) (int, error) {
@@ -30,7 +63,7 @@ func soleOptions(t testing.TB, dir string) Options {
 	return Options{
 		Dir: dir, NodeID: 1, Logger: slog.New(slog.NewTextHandler(testLog{t}, nil)),
 		Fatal:   func(err error) { t.Errorf("fatal: %v", err) },
-		Ballast: -1,
+		Ballast: -1, MinFree: testMinFree(),
 	}
 }
 
@@ -46,11 +79,14 @@ func openSole(t testing.TB, o Options) *Node {
 
 func waitReady(t testing.TB, n *Node) {
 	t.Helper()
-	select {
-	case <-n.Ready():
-	case <-time.After(10 * time.Second):
-		t.Fatalf("not ready: %+v", n.Status())
-	}
+	wait.UntilState(t, "the node is ready", func() (bool, any) {
+		select {
+		case <-n.Ready():
+			return true, nil
+		default:
+			return false, n.Status()
+		}
+	})
 }
 
 func closeNode(t testing.TB, n *Node) {
@@ -86,11 +122,11 @@ func register(id NodeID) *meta.RegisterBroker {
 	return &meta.RegisterBroker{ID: id, Incarnation: meta.ID{1, byte(id)}, Directory: meta.ID{2, byte(id)}}
 }
 
-func TestSoleVoter(t *testing.T) {
+func TestSoleVoter(t *testing.T) { inVirtualTime(t, testSoleVoter) }
+
+func testSoleVoter(t *testing.T) {
 	dir := t.TempDir()
-	begin := time.Now()
 	n := openSole(t, soleOptions(t, dir))
-	t.Logf("first start: %v", time.Since(begin))
 	if r := propose(t, n, register(1)); r.Value == 0 || r.More {
 		t.Errorf("register: %+v", r)
 	}
@@ -101,9 +137,7 @@ func TestSoleVoter(t *testing.T) {
 	applied := n.Status().Applied
 	closeNode(t, n)
 
-	begin = time.Now()
 	n = openSole(t, soleOptions(t, dir))
-	t.Logf("restart: %v", time.Since(begin))
 	n.View(func(m *meta.Image) {
 		if tp, ok := m.Topic("topic-00001"); !ok || len(tp.Partitions) != 3 || tp.Partitions[2].Leader != 1 {
 			t.Errorf("topic after restart: %+v", tp)

@@ -7,16 +7,18 @@ import (
 	"github.com/chroniklog/chronik/raft/meta"
 )
 
-// Whoever proposed and awaited sees what came of it, also where the controller
-// is another node: a broker that has registered must not act by its old epochs.
-func TestAwaitShowsResult(t *testing.T) {
+// After Propose and Await, a follower's image shows the command. Otherwise a broker could act on its old
+// epochs after registering.
+func TestAwaitShowsResult(t *testing.T) { inVirtualTime(t, testAwaitShowsResult) }
+
+func testAwaitShowsResult(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	lead := c.leader()
 	for id, n := range c.nodes {
 		propose(t, n.Node, register(id))
 	}
-	for i := 1; i <= 60; i++ {
+	for i := 1; i <= sized(10, 60); i++ {
 		for id, n := range c.nodes {
 			if id == lead {
 				continue
@@ -35,10 +37,11 @@ func TestAwaitShowsResult(t *testing.T) {
 	}
 }
 
-// What a node of the last release could not read is not proposed while there may be
-// one: neither without the conditions nor in a version that would stop that node.
-func TestConditionsNeedAgreement(t *testing.T) {
-	t.Parallel()
+// A command that the previous release cannot read is not proposed until the cluster
+// has agreed on its version.
+func TestConditionsNeedAgreement(t *testing.T) { inVirtualTime(t, testConditionsNeedAgreement) }
+
+func testConditionsNeedAgreement(t *testing.T) {
 	n := openSole(t, soleOptions(t, t.TempDir()))
 	guarded := &meta.SetEntry{Space: "s", Key: "k", While: []meta.EntryAt{{Space: "s", Key: "other"}}}
 	if _, err := n.Propose(t.Context(), guarded); !errors.Is(err, meta.ErrNotAgreed) {

@@ -11,7 +11,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// founded is a cluster of three by --peers, whose nodes know the same.
+// founded returns a converged cluster of three nodes, started with --peers.
 func founded(t *testing.T) *testCluster {
 	t.Helper()
 	c := newTestCluster(t, 1, 2, 3)
@@ -21,18 +21,18 @@ func founded(t *testing.T) *testCluster {
 	return c
 }
 
-// Members that all come back with other addresses find each other by --peers,
-// and their log has the new addresses then. So does one that moved while no
-// majority ran, and the other that did not.
-func TestMembersThatMoved(t *testing.T) {
-	t.Parallel()
+// Members that restart at new addresses find each other through --peers, and the log then has the new
+// addresses. The same holds if one member moves while no majority is running.
+func TestMembersThatMoved(t *testing.T) { inVirtualTime(t, testMembersThatMoved) }
+
+func testMembersThatMoved(t *testing.T) {
 	c := founded(t)
 	for _, moved := range [][]NodeID{{1, 2, 3}, {2}} {
 		for id := range maps.Clone(c.nodes) {
 			c.stop(id)
 		}
 		for _, id := range moved {
-			c.outsider(id)
+			c.newAddr(id)
 		}
 		up := []NodeID{1, 2, 3}
 		if len(moved) == 1 {
@@ -58,16 +58,19 @@ func TestMembersThatMoved(t *testing.T) {
 	}
 }
 
-// A node that was away while the others moved hears from a controller that it
-// can't answer: it asks where that is.
+// A node that was down while the others moved receives messages from a controller that it cannot reach, and
+// looks up the new address.
 func TestMemberHearsFromAMovedController(t *testing.T) {
-	t.Parallel()
+	inVirtualTime(t, testMemberHearsFromAMovedController)
+}
+
+func testMemberHearsFromAMovedController(t *testing.T) {
 	c := founded(t)
 	for id := range maps.Clone(c.nodes) {
 		c.stop(id)
 	}
 	for _, id := range []NodeID{1, 2} {
-		c.outsider(id)
+		c.newAddr(id)
 		c.mustStart(id, maps.Clone(c.addrs), "")
 	}
 	for _, id := range []NodeID{1, 2} {
@@ -79,10 +82,10 @@ func TestMemberHearsFromAMovedController(t *testing.T) {
 	c.converged()
 }
 
-// Nodes that wait in vain, because a majority of the logs is gone, say so, and
-// what to do.
-func TestLostMajorityIsSaid(t *testing.T) {
-	t.Parallel()
+// When a majority of the logs is lost, the nodes report ErrStranded with recovery instructions.
+func TestLostMajorityIsSaid(t *testing.T) { inVirtualTime(t, testLostMajorityIsSaid) }
+
+func testLostMajorityIsSaid(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	propose(t, c.nodes[1].Node, register(1))

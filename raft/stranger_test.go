@@ -39,14 +39,7 @@ func wantText(t *testing.T, err error, want error, texts ...string) {
 	}
 }
 
-// outsider is a cluster's node on an address of its own, with a directory of
-// its own or a copy.
-func (c *testCluster) outsider(name NodeID) {
-	c.front[name] = newFront(c.t)
-	c.addrs[name] = c.front[name].Addr().String()
-}
-
-// startAs starts the outsider under a node id.
+// startAs starts a node with the address and directory of at, but with the node id id.
 func (c *testCluster) startAs(at, id NodeID, peers map[NodeID]string, join string) *testNode {
 	c.t.Helper()
 	tune := c.tune
@@ -60,21 +53,21 @@ func (c *testCluster) startAs(at, id NodeID, peers map[NodeID]string, join strin
 	return c.mustStart(at, peers, join)
 }
 
-// A second process under a node id is told so and gives up, whether it has a
-// directory of its own or a copy; the first one goes on.
-func TestNodeIDTaken(t *testing.T) {
-	t.Parallel()
+// A second process with the same node id is rejected, whether it has its own directory or a copy.
+// The first one keeps running.
+func TestNodeIDTaken(t *testing.T) { inVirtualTime(t, testNodeIDTaken) }
+
+func testNodeIDTaken(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	propose(t, c.nodes[1].Node, register(1))
 	peers := maps.Clone(c.addrs)
-	c.outsider(11)
+	c.newAddr(11)
 	n := c.startAs(11, 2, nil, c.addrs[1])
 	wantText(t, refused(t, n), ErrNodeIDTaken, c.addrs[2], "--node-id")
 	c.stop(11)
 
-	// The controller is a new one when the copy comes: it has yet to hear from
-	// whom there is.
+	// The copy joins under a new controller, which does not know yet which members are active.
 	wait.Until(t, "node 2 leads", func() bool {
 		_ = c.nodes[1].TransferController(t.Context(), 2)
 		return c.leader() == 2
@@ -102,9 +95,12 @@ func TestNodeIDTaken(t *testing.T) {
 	})
 }
 
-// Without a controller, a member is believed to have moved only if it has left its address.
+// Without a controller, a member's new address is accepted only if it no longer responds at the old one.
 func TestCopyIsNotTakenForAMovedMember(t *testing.T) {
-	t.Parallel()
+	inVirtualTime(t, testCopyIsNotTakenForAMovedMember)
+}
+
+func testCopyIsNotTakenForAMovedMember(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3, 4, 5)
 	c.static(1, 2, 3, 4, 5)
 	propose(t, c.nodes[1].Node, register(1))
@@ -130,35 +126,36 @@ func TestCopyIsNotTakenForAMovedMember(t *testing.T) {
 }
 
 // An empty node whose --peers lead to another cluster does not enter it.
-func TestPeersOfAnotherCluster(t *testing.T) {
+func TestPeersOfAnotherCluster(t *testing.T) { inVirtualTime(t, testPeersOfAnotherCluster) }
+
+func testPeersOfAnotherCluster(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	propose(t, c.nodes[1].Node, register(1))
-	c.outsider(11)
-	c.outsider(12)
+	c.newAddr(11)
+	c.newAddr(12)
 	for name, peers := range map[string]map[NodeID]string{
 		"a node that the cluster doesn't know": {4: c.addrs[11], 1: c.addrs[1], 5: c.addrs[12]},
 		"another node at the address":          {4: c.addrs[11], 6: c.addrs[1], 5: c.addrs[12]},
 	} {
-		t.Run(name, func(t *testing.T) {
-			n := c.startAs(11, 4, peers, "")
-			wantText(t, refused(t, n), ErrForeign, c.addrs[1], "--peers", "--join")
-			c.stop(11)
-			if _, err := os.Stat(c.nodeDir(11) + "/" + logDir); !os.IsNotExist(err) {
-				t.Errorf("it has a log: %v", err)
-			}
-		})
+		t.Log(name)
+		n := c.startAs(11, 4, peers, "")
+		wantText(t, refused(t, n), ErrForeign, c.addrs[1], "--peers", "--join")
+		c.stop(11)
+		if _, err := os.Stat(c.nodeDir(11) + "/" + logDir); !os.IsNotExist(err) {
+			t.Errorf("it has a log: %v", err)
+		}
 	}
 }
 
-// A node of one cluster that is pointed at another refuses to start; a foreign
-// node among its own is no reason.
-func TestDirectoryOfAnotherCluster(t *testing.T) {
-	t.Parallel()
+// A node whose flags point to another cluster fails to start, unless they also reach a node of its own.
+func TestDirectoryOfAnotherCluster(t *testing.T) { inVirtualTime(t, testDirectoryOfAnotherCluster) }
+
+func testDirectoryOfAnotherCluster(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	named(t, c.nodes[1].Node, "ours")
-	c.outsider(11)
+	c.newAddr(11)
 	other := c.startAs(11, 1, nil, "")
 	waitReady(t, other.Node)
 	named(t, other.Node, "theirs")
@@ -199,9 +196,10 @@ func TestNotAmong(t *testing.T) {
 	}
 }
 
-// A member whose directory is older than what it acknowledged stops, and says
-// what to do.
-func TestOlderDirectory(t *testing.T) {
+// A member whose directory lacks entries that it acknowledged stops with recovery instructions.
+func TestOlderDirectory(t *testing.T) { inVirtualTime(t, testOlderDirectory) }
+
+func testOlderDirectory(t *testing.T) {
 	c := newTestCluster(t, 1, 2, 3)
 	c.static(1, 2, 3)
 	propose(t, c.nodes[1].Node, register(1))

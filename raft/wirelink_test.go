@@ -16,7 +16,7 @@ import (
 	"github.com/chroniklog/chronik/raft/wire"
 )
 
-// nobody is a handler of a node that is sent nothing.
+// nobody is the Handler of a node that receives no messages.
 type nobody struct {
 	Handler
 	lost chan uint64
@@ -25,8 +25,8 @@ type nobody struct {
 func (n nobody) Unreachable(id uint64) { n.lost <- id }
 func (n nobody) Gone(uint64)           {}
 
-// A member that can't be reached is one warning that says which node, where and
-// why, however many messages are lost until it can.
+// An unreachable member causes a single warning with its node id, address and the error,
+// however many messages are lost.
 func TestUnreachableMemberIsOneWarning(t *testing.T) {
 	var out bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&out, nil))
@@ -45,7 +45,7 @@ func TestUnreachableMemberIsOneWarning(t *testing.T) {
 	tr.SetMembers("c", []meta.Member{{RaftID: 1, Node: 1}, {RaftID: 2, Node: 7, Addr: "far:7071"}})
 	beat := &pb.Message{}
 	beat.Type, beat.To, beat.From = pb.MsgHeartbeat.Enum(), new(uint64(2)), new(uint64(1))
-	again := time.NewTicker(10 * time.Millisecond) // what comes right after a loss is dropped with it: raft repeats
+	again := time.NewTicker(10 * time.Millisecond) // resend, because a failed dial drops the queued messages
 	defer again.Stop()
 	for n := 0; n < 3; {
 		tr.Send(beat)
