@@ -19,6 +19,8 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
+const testTick = 20 * time.Millisecond
+
 // testCluster runs nodes with real disks over an in-memory network. Use it inside inVirtualTime.
 type testCluster struct {
 	t     testing.TB
@@ -26,6 +28,9 @@ type testCluster struct {
 	addrs map[NodeID]string
 	nodes map[NodeID]*testNode
 	tune  func(*Options)
+	// downErr is the error of dialing a stopped node. Unless it is ECONNREFUSED, followers detect a stopped
+	// leader only by the election timeout.
+	downErr error
 
 	listeners sync.Map // address → the *pipeListener of the node that last started there
 	nextPort  int
@@ -67,7 +72,6 @@ func (c *testCluster) listen(addr string) net.Listener {
 	return l
 }
 
-// dial does not fail with ECONNREFUSED, so followers detect a stopped leader by the election timeout.
 func (c *testCluster) dial(_ context.Context, addr string) (net.Conn, error) {
 	if v, ok := c.listeners.Load(addr); ok {
 		l := v.(*pipeListener)
@@ -78,7 +82,7 @@ func (c *testCluster) dial(_ context.Context, addr string) (net.Conn, error) {
 		case <-l.closed.Done():
 		}
 	}
-	return nil, errors.New("the node is down")
+	return nil, c.downErr
 }
 
 // newAddr gives a node an address that was not used before.
@@ -89,6 +93,7 @@ func (c *testCluster) newAddr(id NodeID) {
 
 func newTestCluster(t testing.TB, ids ...NodeID) *testCluster {
 	c := &testCluster{t: t, dir: t.TempDir(), addrs: map[NodeID]string{}, nodes: map[NodeID]*testNode{}}
+	c.downErr = errors.New("the node is down")
 	for _, id := range ids {
 		c.newAddr(id)
 	}
@@ -112,7 +117,7 @@ func (c *testCluster) start(id NodeID, peers map[NodeID]string, join string) (*t
 	n.ep.Serve()
 	o := Options{
 		Dir: c.nodeDir(id), NodeID: id, Addr: c.addrs[id], Peers: peers, Join: join, Transport: tr,
-		Logger: log, Ballast: -1, MinFree: testMinFree(), Tick: 20 * time.Millisecond,
+		Logger: log, Ballast: -1, MinFree: testMinFree(), Tick: testTick,
 		Fatal: func(err error) { n.fatal.Store(&err) },
 	}
 	if c.tune != nil {

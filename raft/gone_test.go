@@ -1,8 +1,10 @@
 package raft
 
 import (
+	"syscall"
 	"testing"
 	"testing/cryptotest"
+	"time"
 )
 
 // Followers that know that the leader is gone elect another one within ticks,
@@ -78,4 +80,22 @@ func TestGoneIsNoProof(t *testing.T) {
 		}
 		s.settle()
 	}
+}
+
+// Nodes whose leader refuses connections elect another one before any election timeout can expire.
+func TestRefusedConnectionsStartAnElection(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, 2, 3)
+		c.downErr = syscall.ECONNREFUSED
+		c.static(1, 2, 3)
+		time.Sleep(2 * linkPause) // links may be pausing after dials that failed during startup
+		old := c.leader()
+		c.stop(old)
+		time.Sleep((electionTicks - heartbeatTicks - 1) * testTick)
+		for id, n := range c.nodes {
+			if lead := n.Status().Leader; lead == 0 || lead == old {
+				t.Errorf("node %d has leader %d after node %d stopped", id, lead, old)
+			}
+		}
+	})
 }
