@@ -16,9 +16,9 @@ type Event struct {
 	Host      netip.Addr `json:"host"`
 	Detail    string     `json:"detail,omitempty"`
 
-	// The following describe a denial.
+	// The next four fields are set only for a denial.
 	Reason   auth.Reason `json:"reason,omitempty"`
-	Token    string      `json:"token,omitempty"` // its ID
+	Token    string      `json:"token,omitempty"` // the token's ID
 	Protocol string      `json:"protocol,omitempty"`
 	Request  string      `json:"request,omitempty"`
 
@@ -44,21 +44,21 @@ func (s *Service) RecordChange(who *auth.Identity, detail string, outcomeUnknown
 	s.audit(e)
 }
 
-// Limits of the events that clients can cause at will, for each auditWindow. Every event
-// is kept for months.
+// Limits per auditWindow on the events that clients can trigger at will. They are needed because the audit
+// log keeps every event for months.
 const (
 	auditWindow = time.Minute
-	// maxCallerEvents bounds the distinct events of one kind from one caller.
+	// maxCallerEvents limits the distinct events of one kind from one caller.
 	maxCallerEvents = 50
-	// maxPoolEvents bounds the events of a pool. A caller's first event is exempt.
+	// maxPoolEvents limits the events of an eventPool. A caller's first event is exempt.
 	maxPoolEvents = 500
-	// maxPoolCallers bounds the callers of a pool.
+	// maxPoolCallers limits the callers that an eventPool tracks.
 	maxPoolCallers = 500
 )
 
-// eventSource is whose budget an event uses: a principal's, or an address's if the client
-// is not authenticated and so can claim any name. The zero value stands for all callers
-// beyond maxPoolCallers.
+// eventSource identifies the budget that an event is charged to. That is the principal, or the address if the
+// client is unauthenticated and so can claim any name. The zero value stands for all callers beyond
+// maxPoolCallers.
 type eventSource struct {
 	kind      string
 	principal string
@@ -67,13 +67,13 @@ type eventSource struct {
 
 type eventBudget struct{ written, suppressed int }
 
-// eventPool is the state of one window for a class of callers.
+// eventPool tracks the events of either authenticated or unauthenticated callers in the current window.
 type eventPool struct {
 	written map[Event]struct{}
 	callers map[eventSource]*eventBudget
 }
 
-// admit reports whether to write an event, and counts it otherwise.
+// admit reports whether to write an event. If not, it counts the event as suppressed.
 func (p *eventPool) admit(e *Event, source eventSource) bool {
 	if p.callers == nil {
 		p.written, p.callers = map[Event]struct{}{}, map[eventSource]*eventBudget{}
@@ -97,12 +97,12 @@ func (p *eventPool) admit(e *Event, source eventSource) bool {
 	return true
 }
 
-// eventLimiter limits events in fixed windows. Authenticated callers have a pool of their
-// own, which strangers cannot exhaust. The zero value is ready.
+// eventLimiter limits audit events in fixed time windows. Authenticated callers have their own pool, which
+// unauthenticated callers cannot exhaust. The zero value is ready.
 type eventLimiter struct {
-	mu                       sync.Mutex
-	start                    time.Time // of the window; zero: none is open
-	authenticated, strangers eventPool
+	mu                             sync.Mutex
+	start                          time.Time // start of the current window, or zero if none is open
+	authenticated, unauthenticated eventPool
 }
 
 // admit reports whether to write an event.
@@ -113,7 +113,7 @@ func (l *eventLimiter) admit(e *Event, now time.Time) bool {
 		l.start = now
 	}
 	if e.Event == "login_failed" || e.Principal == auth.Anonymous {
-		return l.strangers.admit(e, eventSource{kind: e.Event, host: e.Host})
+		return l.unauthenticated.admit(e, eventSource{kind: e.Event, host: e.Host})
 	}
 	return l.authenticated.admit(e, eventSource{kind: e.Event, principal: e.Principal})
 }
@@ -126,7 +126,7 @@ func (l *eventLimiter) close(now time.Time, force bool) (summaries []Event) {
 	if age := now.Sub(l.start); l.start.IsZero() || !force && age >= 0 && age < auditWindow {
 		return nil
 	}
-	for _, p := range [...]*eventPool{&l.authenticated, &l.strangers} {
+	for _, p := range [...]*eventPool{&l.authenticated, &l.unauthenticated} {
 		for source, b := range p.callers {
 			if b.suppressed > 0 {
 				summaries = append(summaries, Event{
@@ -140,32 +140,32 @@ func (l *eventLimiter) close(now time.Time, force bool) (summaries []Event) {
 	return summaries
 }
 
-// seldom audits an event that clients can cause at will, within the limits above.
-func (s *Service) seldom(e Event) {
+// auditLimited audits an event that clients can trigger at will, unless the eventLimiter suppresses it.
+func (s *Service) auditLimited(e Event) {
 	if s.o.Audit == nil {
 		return
 	}
-	s.summarize(false)
+	s.auditSuppressed(false)
 	if s.limiter.admit(&e, s.o.Now()) {
 		s.audit(e)
 	}
 }
 
-func (s *Service) summarize(force bool) {
+func (s *Service) auditSuppressed(force bool) {
 	for _, e := range s.limiter.close(s.o.Now(), force) {
 		s.audit(e)
 	}
 }
 
-// FlushAudit audits the counts of suppressed events without waiting for the end of their
-// minute. A node calls it when it shuts down.
-func (s *Service) FlushAudit() { s.summarize(true) }
+// FlushAudit audits the counts of suppressed events without waiting for the current window to end. A node
+// calls it when it shuts down.
+func (s *Service) FlushAudit() { s.auditSuppressed(true) }
 
-// failed audits a login that failed. What can't be a user's name may be a token or a
-// password in the wrong place.
-func (s *Service) failed(name string, from netip.Addr) {
+// auditLoginFailure audits a failed login. It omits an invalid user name, which may be a token or password
+// that was entered in the wrong field.
+func (s *Service) auditLoginFailure(name string, from netip.Addr) {
 	if auth.CheckUser(name) != nil {
 		name = ""
 	}
-	s.seldom(Event{Event: "login_failed", Principal: "User:" + name, Host: from})
+	s.auditLimited(Event{Event: "login_failed", Principal: "User:" + name, Host: from})
 }

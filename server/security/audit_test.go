@@ -41,13 +41,13 @@ func TestLongHeadersAreNotKept(t *testing.T) {
 	s := start(t)
 	header := basic("alice", s.user(t, "alice", auth.AdminRole))
 	s.enforce(t)
-	long := strings.Replace(header, " ", strings.Repeat(" ", maxHeader), 1)
+	long := strings.Replace(header, " ", strings.Repeat(" ", maxHeaderBytes), 1)
 	for _, h := range []string{header, long} {
 		if _, err := s.HTTP(t.Context(), h, here, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n := len(s.known.seen); n != 1 {
+	if n := len(s.identities.entries); n != 1 {
 		t.Errorf("%d headers are kept", n)
 	}
 }

@@ -10,8 +10,8 @@ import (
 // auditTopic is server.AuditTopic, which this package may not import.
 const auditTopic = "__audit"
 
-// LoginRequired reports whether this node denies anonymous access: the cluster is
-// enforced, or the node is not lenient. Where it does, ACLs and the admin role apply.
+// LoginRequired reports whether this node denies anonymous access, either because the cluster enforces
+// authentication or because Options.Lenient is false. If so, ACLs and the admin role apply.
 func (s *Service) LoginRequired() bool { return s.loginRequired(s.accounts.Load()) }
 
 func (s *Service) loginRequired(a *auth.Accounts) bool { return a.Policy.Enforced || !s.o.Lenient }
@@ -21,18 +21,18 @@ func (s *Service) Anonymous(from netip.Addr) *auth.Identity {
 	if s.LoginRequired() {
 		return nil
 	}
-	version, now, by := s.Version(), s.o.Now(), headerKey{from: from}
-	who := s.known.find(by, version, now) // saves an allocation for each request
+	version, now, key := s.Version(), s.o.Now(), identityKey{from: from}
+	who := s.identities.get(key, version, now) // saves an allocation for each request
 	if who == nil {
 		who = &auth.Identity{Principal: auth.Anonymous, Host: from}
-		s.known.keep(by, version, who, now)
+		s.identities.put(key, version, who, now)
 	}
 	return who
 }
 
-// Allowed reports whether an operation is allowed on this node. Token scopes always
-// apply. ACLs apply where a login is required, and to the audit log. It has no side
-// effect: whoever returns a denial to a client calls RecordDenial.
+// Allowed reports whether an operation is allowed on this node. Token scopes always apply. ACLs apply if a
+// login is required, and always to the audit log. Allowed has no side effects, so a caller that returns a
+// denial to a client must call RecordDenial.
 func (s *Service) Allowed(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
 	return s.allows(s.accounts.Load(), who, op, on)
 }
@@ -53,7 +53,7 @@ func (s *Service) allows(a *auth.Accounts, who *auth.Identity, op auth.Operation
 	return len(who.Scope) == 0 || a.Rules.Allowed(scopeOnly(who), op, on)
 }
 
-// scopeOnly returns an identity that nothing but who's token scope limits.
+// scopeOnly returns an identity that is limited only by who's token scope.
 func scopeOnly(who *auth.Identity) *auth.Identity {
 	return &auth.Identity{Principal: auth.RootPrincipal, Token: who.Token, Scope: who.Scope}
 }
@@ -64,7 +64,7 @@ func (s *Service) isAuditLog(on auth.Resource) bool {
 	if on.Type != auth.Topic || on.Name != auditTopic {
 		return false
 	}
-	audit := s.o.Keys != nil // this node creates it on the first event
+	audit := s.o.Keys != nil // a node with a secret file creates the topic on the first event
 	s.o.Metadata.View(func(img *meta.Image) {
 		if t, ok := img.Topic(auditTopic); ok {
 			audit = t.Internal
@@ -73,7 +73,7 @@ func (s *Service) isAuditLog(on auth.Resource) bool {
 	return audit
 }
 
-// Granted reports whether an enforced cluster would allow the operation.
+// Granted reports whether the operation would be allowed if authentication were enforced.
 func (s *Service) Granted(who *auth.Identity, op auth.Operation, on auth.Resource) bool {
 	return s.accounts.Load().Rules.Allowed(who, op, on)
 }

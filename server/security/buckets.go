@@ -7,27 +7,27 @@ import (
 )
 
 const (
-	// A quota for the client id <default> gives each id a bucket, and clients choose their ids.
-	// These limit such buckets, per user and in all. Beyond them, a user's new ids share one.
+	// A quota for the client ID <default> gives each ID its own bucket, and clients choose their IDs. These
+	// constants limit such buckets per user and in total. At a limit, a user's new IDs share one bucket.
 	maxUserBuckets = 10_000
 	maxBuckets     = 100_000
 
-	// Empty buckets are dropped every sweepInterval, or every fullSweepInterval at a limit.
+	// Empty buckets are dropped every sweepInterval, or every fullSweepInterval while a limit is reached.
 	sweepInterval     = time.Minute
 	fullSweepInterval = time.Second
 
-	// maxWait limits the wait that is reported at once.
+	// maxWait caps the wait time that is reported to a client.
 	maxWait = time.Hour
 )
 
-// bucket is a leaky bucket that holds one second of its rate. A client has to wait while
-// it overflows, so a request of any size passes once and is paid for afterwards.
+// bucket is a leaky bucket with a capacity of one second at its rate. A client has to wait while the bucket
+// overflows, so a request of any size is admitted and delays only the requests after it.
 type bucket struct {
 	level, rate float64
 	at          time.Time
-	creator     string // the user whose limit it counts against, if limited
+	creator     string // the user whose maxUserBuckets limit this bucket counts against, if limited is set
 	limited     bool
-	turn        time.Time // see queue; zero if nobody was rejected
+	turn        time.Time // when a rejected client may retry (see queue); zero if none was rejected
 }
 
 func (b *bucket) drain(now time.Time) {
@@ -46,11 +46,11 @@ func (b *bucket) use(n, rate float64, now time.Time) time.Duration {
 	return time.Duration(min((b.level-rate)/rate, maxWait.Seconds()) * float64(time.Second))
 }
 
-// queue is for clients that are rejected instead of delayed. Delayed clients resume the moment
-// that the bucket stops overflowing and fill it again, so a rejected one would never find room.
-// It gets a turn instead: once the overflow that it met has drained, one request passes, whatever
-// was added since. The next turn comes only after that request is paid for, so the rate holds.
-// queue returns the time until the turn, or until the overflow ends if that is sooner.
+// queue returns the wait time for a client whose requests are rejected instead of delayed. Delayed clients
+// refill the bucket as soon as it stops overflowing, which would starve a rejected client. So queue reserves
+// a turn: once the current overflow has drained, one request is admitted regardless of later usage. The next
+// turn comes only after that request has drained too, which preserves the rate. The result is the time until
+// the turn, or until the overflow ends if that is sooner.
 func (b *bucket) queue(rate float64, now time.Time) time.Duration {
 	wait := b.use(0, rate, now)
 	if wait == 0 {
@@ -65,15 +65,15 @@ func (b *bucket) queue(rate float64, now time.Time) time.Duration {
 	return max(min(wait, b.turn.Sub(now)), 0)
 }
 
-// takeTurn records that a request has passed.
+// takeTurn records that a request was admitted, which uses up the reserved turn if it is due.
 func (b *bucket) takeTurn(rate float64, now time.Time) {
 	if b.use(0, rate, now) == 0 || !b.turn.After(now) {
 		b.turn = time.Time{}
 	}
 }
 
-// spender is what a quota applies to: a user, a client id, or the pair.
-type spender struct {
+// quotaEntity is the user, client ID or pair of both that usage is charged to.
+type quotaEntity struct {
 	user, clientID, kind string
 	// creator is the requesting user. anyID means that the quota matched the client id as <default>.
 	creator string
@@ -87,17 +87,17 @@ type bucketKey struct {
 	overflow   bool
 }
 
-// buckets is the recent usage of all clients. Only empty buckets are dropped, so no client
-// can reset another's. The zero value is ready.
+// buckets tracks the recent usage of all clients. Only empty buckets are dropped, so a client cannot reset
+// another client's usage. The zero value is ready.
 type buckets struct {
 	mu      sync.Mutex
 	seed    maphash.Seed
 	all     map[bucketKey]*bucket
-	created map[string]int // limited buckets by creator
+	created map[string]int // number of limited buckets per creator
 	swept   time.Time
 }
 
-func (b *buckets) use(who spender, n, rate float64, now time.Time) time.Duration {
+func (b *buckets) use(who quotaEntity, n, rate float64, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if found := b.find(who, n > 0, now); found != nil {
@@ -106,7 +106,7 @@ func (b *buckets) use(who spender, n, rate float64, now time.Time) time.Duration
 	return 0
 }
 
-func (b *buckets) queue(who spender, rate float64, now time.Time) time.Duration {
+func (b *buckets) queue(who quotaEntity, rate float64, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if found := b.find(who, false, now); found != nil {
@@ -115,7 +115,7 @@ func (b *buckets) queue(who spender, rate float64, now time.Time) time.Duration 
 	return 0
 }
 
-func (b *buckets) takeTurn(who spender, rate float64, now time.Time) {
+func (b *buckets) takeTurn(who quotaEntity, rate float64, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if found := b.find(who, false, now); found != nil {
@@ -124,7 +124,7 @@ func (b *buckets) takeTurn(who spender, rate float64, now time.Time) {
 }
 
 // find returns the bucket of who, or nil if there is none and create is false. The caller holds mu.
-func (b *buckets) find(who spender, create bool, now time.Time) *bucket {
+func (b *buckets) find(who quotaEntity, create bool, now time.Time) *bucket {
 	if b.all == nil {
 		b.seed, b.all, b.created = maphash.MakeSeed(), map[bucketKey]*bucket{}, map[string]int{}
 	}
@@ -148,9 +148,9 @@ func (b *buckets) find(who spender, create bool, now time.Time) *bucket {
 	return found
 }
 
-// full reports whether a new bucket for who would exceed a limit. The buckets of users and of
-// named client ids have none: an administrator or the identity provider creates those names.
-func (b *buckets) full(who spender) bool {
+// full reports whether a new bucket for who would exceed a limit. Buckets for users and explicitly named
+// client IDs are unlimited, because an administrator or the identity provider creates those names.
+func (b *buckets) full(who quotaEntity) bool {
 	return who.anyID && (b.created[who.creator] >= maxUserBuckets || len(b.all) >= maxBuckets)
 }
 

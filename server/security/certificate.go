@@ -8,30 +8,30 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Connected returns the identity of a client before a login: its certificate's, or
-// anonymous, or nil if a login is required. state is nil without TLS.
+// Connected returns the identity of a client that has not logged in. That is the user in its certificate if
+// there is one, otherwise anonymous, or nil if a login is required. state is nil without TLS.
 func (s *Service) Connected(from netip.Addr, state *tls.ConnectionState) *auth.Identity {
-	if who := s.certified(from, state); who != nil {
+	if who := s.certificateIdentity(from, state); who != nil {
 		return who
 	}
 	return s.Anonymous(from)
 }
 
-// certified returns the identity in a client certificate, or nil.
-func (s *Service) certified(from netip.Addr, state *tls.ConnectionState) *auth.Identity {
+// certificateIdentity returns the identity in a client certificate, or nil.
+func (s *Service) certificateIdentity(from netip.Addr, state *tls.ConnectionState) *auth.Identity {
 	if s.o.Certificate == nil || state == nil || len(state.PeerCertificates) == 0 {
 		return nil
 	}
-	version, now := s.Version(), s.o.Now() // a change meanwhile has to be seen
-	by := headerKey{cert: state.PeerCertificates[0], from: from}
-	if who := s.known.find(by, version, now); who != nil {
+	version, now := s.Version(), s.o.Now() // read first, so that a concurrent change invalidates the cached result
+	key := identityKey{cert: state.PeerCertificates[0], from: from}
+	if who := s.identities.get(key, version, now); who != nil {
 		return who
 	}
 	name, err := s.o.Certificate(state)
 	if err != nil {
 		return nil
 	}
-	s.noteEnd(state.PeerCertificates[0].NotAfter.UnixMilli())
+	s.trackCertExpiry(state.PeerCertificates[0].NotAfter.UnixMilli())
 	who := &auth.Identity{
 		Principal: "User:" + name, External: true, Host: from, ExpiresMs: state.PeerCertificates[0].NotAfter.UnixMilli(),
 		Trusted: func() bool {
@@ -39,12 +39,12 @@ func (s *Service) certified(from netip.Addr, state *tls.ConnectionState) *auth.I
 			return err == nil
 		},
 	}
-	s.known.keep(by, version, who, now)
+	s.identities.put(key, version, who, now)
 	return who
 }
 
-// unauthenticated is ErrUnauthenticated, with the reason if the client has shown a
-// certificate that identifies no user.
+// unauthenticated returns ErrUnauthenticated. If the client presented a certificate that identifies no user,
+// the error explains why.
 func (s *Service) unauthenticated(state *tls.ConnectionState) error {
 	if s.o.Certificate != nil && state != nil && len(state.PeerCertificates) > 0 {
 		if _, err := s.o.Certificate(state); err != nil {
@@ -55,11 +55,11 @@ func (s *Service) unauthenticated(state *tls.ConnectionState) error {
 	return ErrUnauthenticated
 }
 
-// noteEnd makes Expire notify the watchers at a certificate's expiry.
-func (s *Service) noteEnd(ms int64) {
+// trackCertExpiry makes Expire notify the watchers when a certificate expires at ms (Unix milliseconds).
+func (s *Service) trackCertExpiry(ms int64) {
 	for {
-		first := s.ends.Load()
-		if first != 0 && first <= ms || s.ends.CompareAndSwap(first, ms) {
+		first := s.certExpiryMs.Load()
+		if first != 0 && first <= ms || s.certExpiryMs.CompareAndSwap(first, ms) {
 			return
 		}
 	}

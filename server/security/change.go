@@ -18,55 +18,55 @@ func random(n int) []byte {
 	return b
 }
 
-// password makes credentials of a chosen password, or of a made one, which it
-// returns.
-func password(chosen string) (c *auth.Credentials, made string, err error) {
+// newCredentials derives credentials from the chosen password. If chosen is empty, it generates a password
+// and returns that too.
+func newCredentials(chosen string) (c *auth.Credentials, generated string, err error) {
 	salt := random(24)
 	if chosen != "" {
 		c, err = auth.ChosenCredentials(chosen, salt)
 		return c, "", err
 	}
-	made = auth.RandomText(random(auth.RandomSize))
-	c, err = auth.RandomCredentials(made, salt)
-	return c, made, err
+	generated = auth.RandomText(random(auth.RandomSize))
+	c, err = auth.RandomCredentials(generated, salt)
+	return c, generated, err
 }
 
-// UserSpec is a new user.
+// UserSpec describes a user to create.
 type UserSpec struct {
 	Name  string
 	Roles []string
-	// Password is a chosen one; empty: one is made. NoPassword: he comes by tokens
-	// alone.
+	// If Password is empty, one is generated. With NoPassword, the user has no password and can authenticate
+	// only with tokens.
 	Password   string
 	NoPassword bool
 }
 
-// CreateUser stores a user and tells the password that was made for him.
-// ErrExists, auth.ErrInvalid, auth.ErrWeakPassword, ErrForbidden.
-func (s *Service) CreateUser(ctx context.Context, who *auth.Identity, spec UserSpec) (made string, err error) {
+// CreateUser stores a new user and returns the password if it generated one. It may return ErrExists,
+// auth.ErrInvalid, auth.ErrWeakPassword or ErrForbidden.
+func (s *Service) CreateUser(ctx context.Context, who *auth.Identity, spec UserSpec) (generated string, err error) {
 	if err := auth.CheckUser(spec.Name); err != nil {
 		return "", err
 	}
-	err = s.change(ctx, who, "creating user "+spec.Name, func(w *warrant) (err error) {
-		if err := w.admin(); err != nil {
+	err = s.change(ctx, who, "creating user "+spec.Name, func(az *changeAuth) (err error) {
+		if err := az.requireAdmin(); err != nil {
 			return err
 		}
-		if w.User(spec.Name) != nil {
+		if az.User(spec.Name) != nil {
 			return fmt.Errorf("%w: user %s", ErrExists, spec.Name)
 		}
 		u := s.newUser(spec.Name)
 		u.Roles = spec.Roles
 		if !spec.NoPassword {
-			if u.Credentials, made, err = password(spec.Password); err != nil {
+			if u.Credentials, generated, err = newCredentials(spec.Password); err != nil {
 				return err
 			}
 		}
-		return s.enter(ctx, w, u)
+		return s.insertUser(ctx, az, u)
 	})
 	if err != nil {
 		return "", err
 	}
-	return made, nil
+	return generated, nil
 }
 
 func (s *Service) newUser(name string) *auth.User {
@@ -74,83 +74,82 @@ func (s *Service) newUser(name string) *auth.User {
 	return &auth.User{Name: name, CreatedMs: now, ChangedMs: now, Epoch: uint64(now)}
 }
 
-// enter stores a new user.
-func (s *Service) enter(ctx context.Context, w *warrant, u *auth.User) error {
-	if err := s.prepare(ctx, w); err != nil {
+// insertUser stores a new user.
+func (s *Service) insertUser(ctx context.Context, az *changeAuth, u *auth.User) error {
+	if err := s.securePeers(ctx, az); err != nil {
 		return err
 	}
-	// Where deleting somebody of that name was interrupted, his tokens are left. They
-	// must not become this one's.
-	if err := s.removeTokens(ctx, w, u.Name); err != nil {
+	// An interrupted DeleteUser may have left tokens under this name. The new user must not inherit them.
+	if err := s.removeTokens(ctx, az, u.Name); err != nil {
 		return err
 	}
-	return s.put(ctx, w, auth.UserSpace, u.Name, u, 0)
+	return s.put(ctx, az, auth.UserSpace, u.Name, u, 0)
 }
 
-// alterUser changes a stored user.
-func (s *Service) alterUser(ctx context.Context, w *warrant, name string, change func(*auth.User) error) error {
-	if w.User(name) == nil {
+// alterUser applies change to a stored user. It fails if the user was modified after az's snapshot.
+func (s *Service) alterUser(ctx context.Context, az *changeAuth, name string, change func(*auth.User) error) error {
+	if az.User(name) == nil {
 		return fmt.Errorf("%w: user %.64q does not exist", ErrUnknownUser, name)
 	}
 	var u auth.User
-	version, err := s.stored(auth.UserSpace, name, &u)
+	version, err := s.readEntity(auth.UserSpace, name, &u)
 	if err != nil {
 		return err
 	}
-	if version != w.Version(auth.UserSpace, name) {
+	if version != az.Version(auth.UserSpace, name) {
 		return fmt.Errorf("%w: user %.64q", meta.ErrOvertaken, name)
 	}
 	if err := change(&u); err != nil {
 		return err
 	}
-	return s.put(ctx, w, auth.UserSpace, name, u, version)
+	return s.put(ctx, az, auth.UserSpace, name, u, version)
 }
 
-// SetRoles gives a user other roles. The last administrator keeps his.
+// SetRoles replaces a user's roles. Only the holder of the secret file may demote the last administrator.
 func (s *Service) SetRoles(ctx context.Context, who *auth.Identity, name string, roles []string) error {
-	return s.change(ctx, who, fmt.Sprintf("giving %.64q the roles %q", name, roles), func(w *warrant) error {
-		err := w.admin()
+	return s.change(ctx, who, fmt.Sprintf("giving %.64q the roles %q", name, roles), func(az *changeAuth) error {
+		err := az.requireAdmin()
 		if err == nil && !slices.Contains(roles, auth.AdminRole) {
-			err = w.spare(name)
+			err = az.protectLastAdmin(name)
 		}
 		if err != nil {
 			return err
 		}
-		return s.alterUser(ctx, w, name, func(u *auth.User) error {
+		return s.alterUser(ctx, az, name, func(u *auth.User) error {
 			u.Roles = roles
 			return nil
 		})
 	})
 }
 
-// PasswordSpec is a new password; empty: one is made. Who changes his own proves
-// the old one: a login that was left open must not be enough.
+// PasswordSpec describes a password change. If New is empty, a password is generated. Non-administrators must
+// give the Old password, so that an unattended session is not enough to change it.
 type PasswordSpec struct{ Old, New string }
 
-// SetPassword gives a user another password, and ends his logins. One that was
-// made is returned.
-func (s *Service) SetPassword(ctx context.Context, who *auth.Identity, name string, p PasswordSpec) (made string, err error) {
-	err = s.change(ctx, who, fmt.Sprintf("changing the password of %.64q", name), func(w *warrant) error {
-		own := w.who.User() == name && w.who.Token == "" && !w.who.External
-		if own && (p.Old != "" || !w.who.Admin()) {
+// SetPassword changes a user's password and revokes the user's sessions. It returns the password if it
+// generated one.
+func (s *Service) SetPassword(ctx context.Context, who *auth.Identity, name string, p PasswordSpec) (generated string, err error) {
+	err = s.change(ctx, who, fmt.Sprintf("changing the password of %.64q", name), func(az *changeAuth) error {
+		own := az.who.User() == name && az.who.Token == "" && !az.who.External
+		if own && (p.Old != "" || !az.who.Admin()) {
 			if _, err := s.Password(ctx, name, p.Old, who.Host); err != nil {
 				return fmt.Errorf("the old password: %w", err)
 			}
-		} else if err := w.admin(); err != nil {
+		} else if err := az.requireAdmin(); err != nil {
 			return err
 		}
-		return s.alterUser(ctx, w, name, func(u *auth.User) (err error) {
-			if u.Credentials, made, err = password(p.New); err != nil {
+		return s.alterUser(ctx, az, name, func(u *auth.User) (err error) {
+			if u.Credentials, generated, err = newCredentials(p.New); err != nil {
 				return err
 			}
-			s.renewed(u)
+			s.passwordChanged(u)
 			return nil
 		})
 	})
 	if err != nil {
 		return "", err
 	}
-	return made, nil
+	return generated, nil
 }
 
 // SetVerifier is SetVerifiers for one mechanism.
@@ -158,41 +157,41 @@ func (s *Service) SetVerifier(ctx context.Context, who *auth.Identity, name stri
 	return s.SetVerifiers(ctx, who, name, map[auth.Mechanism]*auth.Verifier{m: v})
 }
 
-// renewed notes that a user has another password.
-func (s *Service) renewed(u *auth.User) {
+// passwordChanged records the time of a password change and revokes the user's sessions.
+func (s *Service) passwordChanged(u *auth.User) {
 	u.ChangedMs = s.o.Now().UnixMilli()
 	s.endSessions(u)
 }
 
 func (s *Service) endSessions(u *auth.User) { u.Epoch = max(u.Epoch+1, uint64(s.o.Now().UnixMilli())) }
 
-// DeleteUser removes a user with his tokens. What he does ends.
+// DeleteUser removes a user and the user's tokens, which also revokes access for requests in flight.
 func (s *Service) DeleteUser(ctx context.Context, who *auth.Identity, name string) error {
-	return s.change(ctx, who, fmt.Sprintf("deleting user %.64q", name), func(w *warrant) error {
-		if err := w.admin(); err != nil {
+	return s.change(ctx, who, fmt.Sprintf("deleting user %.64q", name), func(az *changeAuth) error {
+		if err := az.requireAdmin(); err != nil {
 			return err
 		}
-		if w.User(name) == nil {
+		if az.User(name) == nil {
 			return fmt.Errorf("%w: user %.64q does not exist", ErrUnknownUser, name)
 		}
-		if err := w.spare(name); err != nil {
+		if err := az.protectLastAdmin(name); err != nil {
 			return err
 		}
-		// He first: his tokens are worth nothing without him.
-		if err := s.remove(ctx, w, auth.UserSpace, name); err != nil {
+		// Delete the user first, because that invalidates all of the tokens in one step.
+		if err := s.remove(ctx, az, auth.UserSpace, name); err != nil {
 			return err
 		}
-		return s.removeTokens(ctx, w, name)
+		return s.removeTokens(ctx, az, name)
 	})
 }
 
-// removeTokens deletes the tokens of a user whom there is not. That was judged when he
-// was deleted, perhaps by himself; it ends where there is one of his name again, who
-// has seen to it.
-func (s *Service) removeTokens(ctx context.Context, w *warrant, owner string) error {
-	orphaned := *w
+// removeTokens deletes the tokens of a user who does not exist. It drops az's preconditions, because callers
+// may just have deleted their own account. It stops if the name is re-created, because insertUser has then
+// removed the old tokens.
+func (s *Service) removeTokens(ctx context.Context, az *changeAuth, owner string) error {
+	orphaned := *az
 	orphaned.audited = true
-	orphaned.while = []meta.EntryAt{{Space: auth.UserSpace, Key: owner}}
+	orphaned.preconditions = []meta.EntryAt{{Space: auth.UserSpace, Key: owner}}
 	for _, t := range s.accounts.Load().Tokens() {
 		if t.Owner != owner {
 			continue
@@ -204,36 +203,37 @@ func (s *Service) removeTokens(ctx context.Context, w *warrant, owner string) er
 		if err != nil {
 			return err
 		}
-		w.index = orphaned.index
+		az.index = orphaned.index
 	}
 	return nil
 }
 
-// TokenTime is how long a token lasts unless said otherwise.
+// TokenTime is the default lifetime of an API token.
 const TokenTime = 90 * 24 * time.Hour
 
-// TokenSpec is a new token.
+// TokenSpec describes an API token to create.
 type TokenSpec struct {
-	Owner   string        // empty: whoever asks
-	Scope   []auth.Grant  // empty: all that the owner may
-	Note    string        // what it is for
-	Expires time.Duration // 0: TokenTime
+	Owner   string        // empty means the caller
+	Scope   []auth.Grant  // empty means all of the owner's permissions
+	Note    string        // the token's purpose
+	Expires time.Duration // the lifetime; 0 means TokenTime
 }
 
-// Never is the Expires of a token that does not end.
+// Never is the TokenSpec.Expires value for a token that does not expire.
 const Never time.Duration = -1
 
-// maxTokens bounds the tokens of one user: every node has all of them.
+// maxTokens limits the tokens per user, because every node keeps all tokens in memory.
 const maxTokens = 1000
 
-// room is an error if a user has too many tokens. Those that have ended go.
-func (s *Service) room(ctx context.Context, w *warrant, owner string) error {
-	now, ended, left := s.o.Now().UnixMilli(), []string(nil), 0
-	for _, t := range w.Tokens() {
+// makeRoomForToken returns an error if owner has maxTokens unexpired tokens. If the limit is reached only
+// because of expired tokens, it deletes those.
+func (s *Service) makeRoomForToken(ctx context.Context, az *changeAuth, owner string) error {
+	now, expired, left := s.o.Now().UnixMilli(), []string(nil), 0
+	for _, t := range az.Tokens() {
 		switch {
 		case t.Owner != owner:
 		case t.ExpiresMs != 0 && now >= t.ExpiresMs:
-			ended = append(ended, t.ID)
+			expired = append(expired, t.ID)
 		default:
 			left++
 		}
@@ -241,12 +241,12 @@ func (s *Service) room(ctx context.Context, w *warrant, owner string) error {
 	if left >= maxTokens {
 		return fmt.Errorf("%w: %.64q already has %d tokens: revoke some first", auth.ErrInvalid, owner, left)
 	}
-	if left+len(ended) < maxTokens {
+	if left+len(expired) < maxTokens {
 		return nil
 	}
-	quiet := *w
-	quiet.audited = true // the new token does not exist yet
-	for _, id := range ended {
+	quiet := *az
+	quiet.audited = true // do not audit the cleanup as the creation of the token
+	for _, id := range expired {
 		if err := s.remove(ctx, &quiet, auth.TokenSpace, id); err != nil {
 			return err
 		}
@@ -254,8 +254,8 @@ func (s *Service) room(ctx context.Context, w *warrant, owner string) error {
 	return nil
 }
 
-// CreateToken makes a token, which is told this once. Users make their own; an
-// administrator makes anybody's; a token makes none.
+// CreateToken creates an API token, which cannot be retrieved later. Users may create tokens for themselves,
+// and administrators for any user. A caller who authenticated with a token may not create one.
 func (s *Service) CreateToken(ctx context.Context, who *auth.Identity, spec TokenSpec) (token string, t *auth.Token, err error) {
 	if spec.Owner == "" {
 		spec.Owner = who.User()
@@ -263,19 +263,19 @@ func (s *Service) CreateToken(ctx context.Context, who *auth.Identity, spec Toke
 	if who.Token != "" {
 		return "", nil, fmt.Errorf("%w: a token cannot create tokens; authenticate with a password", ErrForbidden)
 	}
-	err = s.change(ctx, who, fmt.Sprintf("making a token of %.64q", spec.Owner), func(w *warrant) (err error) {
-		if w.who.User() != spec.Owner || w.who.External || spec.Owner == "" {
-			if err := w.admin(); err != nil {
+	err = s.change(ctx, who, fmt.Sprintf("making a token of %.64q", spec.Owner), func(az *changeAuth) (err error) {
+		if az.who.User() != spec.Owner || az.who.External || spec.Owner == "" {
+			if err := az.requireAdmin(); err != nil {
 				return err
 			}
 		}
-		if err := s.mayHave(ctx, w, spec.Owner); err != nil {
+		if err := s.prepareTokenOwner(ctx, az, spec.Owner); err != nil {
 			return err
 		}
 		if token, t, err = s.newToken(spec); err != nil {
 			return err
 		}
-		return s.put(ctx, w, auth.TokenSpace, t.ID, t, 0)
+		return s.put(ctx, az, auth.TokenSpace, t.ID, t, 0)
 	})
 	if err != nil {
 		return "", nil, err
@@ -283,14 +283,14 @@ func (s *Service) CreateToken(ctx context.Context, who *auth.Identity, spec Toke
 	return token, t, nil
 }
 
-// mayHave is an error if a user can't get another token. He must still be there when
-// it is stored, or it would be the next one's of his name.
-func (s *Service) mayHave(ctx context.Context, w *warrant, owner string) error {
-	if w.User(owner) == nil {
+// prepareTokenOwner checks that owner exists and has room for another token. It makes the change conditional
+// on the owner's entry, so that a later user of the same name cannot inherit the token.
+func (s *Service) prepareTokenOwner(ctx context.Context, az *changeAuth, owner string) error {
+	if az.User(owner) == nil {
 		return fmt.Errorf("%w: user %.64q does not exist", ErrUnknownUser, owner)
 	}
-	w.need(auth.UserSpace, owner)
-	return s.room(ctx, w, owner)
+	az.dependOn(auth.UserSpace, owner)
+	return s.makeRoomForToken(ctx, az, owner)
 }
 
 func (s *Service) newToken(spec TokenSpec) (token string, t *auth.Token, err error) {
@@ -311,41 +311,42 @@ func (s *Service) newToken(spec TokenSpec) (token string, t *auth.Token, err err
 	return token, t, nil
 }
 
-// DeleteToken ends a token. Users end their own.
+// DeleteToken revokes a token. Users may revoke their own tokens, a token may revoke itself, and
+// administrators may revoke any token.
 func (s *Service) DeleteToken(ctx context.Context, who *auth.Identity, id string) error {
-	return s.change(ctx, who, fmt.Sprintf("deleting token %.64q", id), func(w *warrant) error {
-		t := w.Token(id)
-		own := t != nil && t.Owner == w.who.User() && !w.who.External && (w.who.Token == "" || w.who.Token == id)
+	return s.change(ctx, who, fmt.Sprintf("deleting token %.64q", id), func(az *changeAuth) error {
+		t := az.Token(id)
+		own := t != nil && t.Owner == az.who.User() && !az.who.External && (az.who.Token == "" || az.who.Token == id)
 		if !own {
-			if err := w.admin(); err != nil {
+			if err := az.requireAdmin(); err != nil {
 				return err
 			}
 		}
 		if t == nil {
 			return fmt.Errorf("%w: token %.64q does not exist", ErrUnknownUser, id)
 		}
-		return s.remove(ctx, w, auth.TokenSpace, id)
+		return s.remove(ctx, az, auth.TokenSpace, id)
 	})
 }
 
-// AddACL stores a rule; it may be there already.
+// AddACL stores an ACL. Adding an existing ACL is not an error.
 func (s *Service) AddACL(ctx context.Context, who *auth.Identity, rule auth.ACL) error {
 	return s.AddACLs(ctx, who, []auth.ACL{rule})[0]
 }
 
-// AddACLs stores rules, and has an error or nil for each in its place.
+// AddACLs stores ACLs and returns one error, or nil, for each of them in the same order.
 func (s *Service) AddACLs(ctx context.Context, who *auth.Identity, rules []auth.ACL) []error {
 	errs, stored := make([]error, len(rules)), make([]bool, len(rules))
-	err := s.change(ctx, who, "adding rules", func(w *warrant) error {
-		if err := w.admin(); err != nil {
+	err := s.change(ctx, who, "adding rules", func(az *changeAuth) error {
+		if err := az.requireAdmin(); err != nil {
 			return err
 		}
 		for i, rule := range rules {
 			if errs[i] = rule.Check(); errs[i] != nil || stored[i] {
 				continue
 			}
-			w.begin("adding a rule: " + rule.String())
-			if err := s.set(ctx, w, &meta.SetEntry{Space: auth.ACLSpace, Key: rule.Key(), Value: auth.Encode(rule)}); err != nil {
+			az.nextStep("adding a rule: " + rule.String())
+			if err := s.set(ctx, az, &meta.SetEntry{Space: auth.ACLSpace, Key: rule.Key(), Value: auth.Encode(rule)}); err != nil {
 				return err
 			}
 			stored[i] = true
@@ -360,35 +361,35 @@ func (s *Service) AddACLs(ctx context.Context, who *auth.Identity, rules []auth.
 	return errs
 }
 
-// DeleteACLs removes the rules that match, and returns them.
-func (s *Service) DeleteACLs(ctx context.Context, who *auth.Identity, match func(auth.ACL) bool) (gone []auth.ACL, err error) {
-	err = s.change(ctx, who, "deleting rules", func(w *warrant) error {
-		if err := w.admin(); err != nil {
+// DeleteACLs removes the matching ACLs and returns them.
+func (s *Service) DeleteACLs(ctx context.Context, who *auth.Identity, match func(auth.ACL) bool) (deleted []auth.ACL, err error) {
+	err = s.change(ctx, who, "deleting rules", func(az *changeAuth) error {
+		if err := az.requireAdmin(); err != nil {
 			return err
 		}
-		for _, rule := range w.ACLs() {
+		for _, rule := range az.ACLs() {
 			if !match(rule) {
 				continue
 			}
-			w.begin("deleting a rule: " + rule.String())
-			if err := s.remove(ctx, w, auth.ACLSpace, rule.Key()); err != nil {
+			az.nextStep("deleting a rule: " + rule.String())
+			if err := s.remove(ctx, az, auth.ACLSpace, rule.Key()); err != nil {
 				return err
 			}
-			gone = append(gone, rule)
+			deleted = append(deleted, rule)
 		}
 		return nil
 	})
-	return gone, err
+	return deleted, err
 }
 
-// SetQuota stores the limits of a quota that are not 0 and removes the others.
+// SetQuota merges q's limits into the stored quota. A limit of 0 removes that limit.
 func (s *Service) SetQuota(ctx context.Context, who *auth.Identity, q auth.Quota, validateOnly bool) error {
 	what := fmt.Sprintf("changing the quota of user %.64q, client %.64q", q.User, q.ClientID)
-	return s.change(ctx, who, what, func(w *warrant) error {
-		if !w.who.Known() || !w.Rules.Allowed(w.who, auth.AlterConfigs, auth.TheCluster()) {
+	return s.change(ctx, who, what, func(az *changeAuth) error {
+		if !az.who.Known() || !az.Rules.Allowed(az.who, auth.AlterConfigs, auth.TheCluster()) {
 			return fmt.Errorf("%w: changing quotas requires AlterConfigs on the cluster", ErrForbidden)
 		}
-		old := w.Quotas()
+		old := az.Quotas()
 		merged := auth.Quota{User: q.User, ClientID: q.ClientID, Limits: map[string]float64{}}
 		if i := slices.IndexFunc(old, func(o *auth.Quota) bool { return o.Key() == q.Key() }); i >= 0 {
 			for name, limit := range old[i].Limits {
@@ -404,51 +405,49 @@ func (s *Service) SetQuota(ctx context.Context, who *auth.Identity, q auth.Quota
 			return err
 		}
 		if len(merged.Limits) == 0 {
-			return s.remove(ctx, w, auth.QuotaSpace, q.Key())
+			return s.remove(ctx, az, auth.QuotaSpace, q.Key())
 		}
-		return s.put(ctx, w, auth.QuotaSpace, q.Key(), merged, w.Version(auth.QuotaSpace, q.Key()))
+		return s.put(ctx, az, auth.QuotaSpace, q.Key(), merged, az.Version(auth.QuotaSpace, q.Key()))
 	})
 }
 
-// prepare secures the connections between nodes before there is anything to
-// protect.
-func (s *Service) prepare(ctx context.Context, w *warrant) error {
-	if s.o.SecurePeers == nil || w.Policy.Peers == auth.PeersSecured {
+// securePeers switches the connections between nodes to TLS, before any credentials are replicated.
+func (s *Service) securePeers(ctx context.Context, az *changeAuth) error {
+	if s.o.SecurePeers == nil || az.Policy.Peers == auth.PeersSecured {
 		return nil
 	}
-	quiet := *w
-	quiet.audited = true // nothing is done yet of what he wants
+	quiet := *az
+	quiet.audited = true // do not audit this preparation as the requested change
 	return s.o.SecurePeers(ctx, func(p auth.PeerPolicy) error {
 		return s.alterPolicy(ctx, &quiet, func(policy *auth.Policy) { policy.Peers = p })
 	})
 }
 
-func (s *Service) alterPolicy(ctx context.Context, w *warrant, change func(*auth.Policy)) error {
+func (s *Service) alterPolicy(ctx context.Context, az *changeAuth, change func(*auth.Policy)) error {
 	var policy auth.Policy
-	version, err := s.stored(auth.PolicySpace, auth.PolicyKey, &policy)
+	version, err := s.readEntity(auth.PolicySpace, auth.PolicyKey, &policy)
 	if err != nil {
 		return err
 	}
 	change(&policy)
-	return s.put(ctx, w, auth.PolicySpace, auth.PolicyKey, policy, version)
+	return s.put(ctx, az, auth.PolicySpace, auth.PolicyKey, policy, version)
 }
 
-// Enforce closes the cluster to those who have not logged in, or opens it.
-// There must be an administrator, or nobody could open it again but by the
-// secret file.
+// Enforce turns the enforcement of authentication on or off for the cluster. Turning it on requires that an
+// administrator exists, or else only the secret file could turn it off again.
 func (s *Service) Enforce(ctx context.Context, who *auth.Identity, enforced bool) error {
 	what := map[bool]string{true: "closing the cluster", false: "opening the cluster"}[enforced]
-	return s.change(ctx, who, what, func(w *warrant) error {
-		if err := w.admin(); err != nil {
+	return s.change(ctx, who, what, func(az *changeAuth) error {
+		if err := az.requireAdmin(); err != nil {
 			return err
 		}
 		if enforced {
-			admins := w.Admins()
+			admins := az.Admins()
 			if len(admins) == 0 {
 				return fmt.Errorf("%w: create an administrator first: chronik user create NAME --role admin", auth.ErrInvalid)
 			}
-			w.need(auth.UserSpace, admins[0])
+			az.dependOn(auth.UserSpace, admins[0])
 		}
-		return s.alterPolicy(ctx, w, func(p *auth.Policy) { p.Enforced = enforced })
+		return s.alterPolicy(ctx, az, func(p *auth.Policy) { p.Enforced = enforced })
 	})
 }

@@ -165,7 +165,7 @@ func TestChangesAreKnownEverywhere(t *testing.T) {
 		}
 		begun, slow = time.Now(), time.Hour
 		_, err := s.CreateUser(ctx, s.root, UserSpec{Name: "bob"})
-		if took := time.Since(begun); err != nil || took != spreadTime || !slices.Equal(unconfirmed, []raft.NodeID{2, 3}) {
+		if took := time.Since(begun); err != nil || took != propagationTimeout || !slices.Equal(unconfirmed, []raft.NodeID{2, 3}) {
 			t.Errorf("with a node that hangs: %v after %v, without %v", err, took, unconfirmed)
 		}
 	})

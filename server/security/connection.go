@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// Connection remembers the chosen password that an HTTP connection has last authenticated with.
-// Sending it again is not a guess, so an attacker at the same address does not delay the
+// Connection remembers the user-chosen password that an HTTP connection last authenticated with. Requests
+// that repeat it are exempt from the throttle, so an attacker at the same address cannot delay the
 // connection. The zero value is ready, and a nil Connection remembers nothing.
 type Connection struct {
 	header atomic.Pointer[[]byte]
@@ -25,8 +25,8 @@ func connectionOf(ctx context.Context) *Connection {
 	return c
 }
 
-// repeats reports whether header is the accepted one. Any other header ends the exemption,
-// because a proxy may send an attacker's requests over the same connection.
+// repeats reports whether header is the last accepted one. Any other header ends the exemption from the
+// throttle, because a proxy may send an attacker's requests over the same connection.
 func (c *Connection) repeats(header string) bool {
 	if c == nil {
 		return false
@@ -40,7 +40,7 @@ func (c *Connection) repeats(header string) bool {
 }
 
 func (c *Connection) accept(header string) {
-	if c != nil && len(header) <= maxHeader {
+	if c != nil && len(header) <= maxHeaderBytes {
 		c.header.Store(new([]byte(header)))
 	}
 }

@@ -27,7 +27,7 @@ func TestDelegations(t *testing.T) {
 	s.enforce(t)
 
 	d, secret, err := s.CreateDelegation(ctx, who["alice"], DelegationSpec{Renewers: []string{"bob"}})
-	if err != nil || d.Owner != "alice" || d.ExpiresMs != s.Now().Add(delegationTime).UnixMilli() || d.MaxMs != s.Now().Add(delegationMost).UnixMilli() {
+	if err != nil || d.Owner != "alice" || d.ExpiresMs != s.Now().Add(delegationRenewPeriod).UnixMilli() || d.MaxMs != s.Now().Add(delegationMaxLifetime).UnixMilli() {
 		t.Fatalf("%+v, %v", d, err)
 	}
 	password := delegationPassword(secret)

@@ -12,7 +12,7 @@ import (
 
 var _ auth.Auditor = (*Service)(nil)
 
-// Refusal is a kind of request that this node denied, or would deny in an enforced cluster.
+// Refusal summarizes similar requests that this node denied, or would deny if authentication were enforced.
 type Refusal struct {
 	Principal string
 	// Operation and Resource are zero if no single permission is missing.
@@ -20,24 +20,25 @@ type Refusal struct {
 	Resource  auth.Resource
 	Host      netip.Addr
 	Last      time.Time
-	Count     int // of requests
+	Count     int // number of requests
 
 	Reason   auth.Reason
 	Token    string // the ID of the client's token
 	Protocol string
-	Request  string // of the latest occurrence
-	Served   bool   // only because the node is open
-	Advice   string // what makes the request succeed; it ends with a command, if there is one
+	Request  string // the route or Kafka API of the latest request
+	Served   bool   // the request was served, but only because the cluster is open
+	Advice   string // how to make the request succeed; a suggested command comes last
 }
 
-// Previewing implements auth.Auditor. Without users there is nothing to prepare for.
+// Previewing implements auth.Auditor. It is false without users, because authentication cannot be enforced
+// yet.
 func (s *Service) Previewing() bool {
 	a := s.accounts.Load()
 	return !s.loginRequired(a) && a.Populated()
 }
 
-// maxDeniedName bounds a resource name that is kept, in bytes. It exceeds what
-// auth.ShellWord prints, so no command is made of a truncated name.
+// maxDeniedName limits the stored bytes of a resource name. It exceeds the longest name that auth.ShellWord
+// prints, so a suggested command never contains a truncated name.
 const maxDeniedName = 320
 
 // RecordDenial implements auth.Auditor. Every denial appears in Refusals. Those that the
@@ -46,8 +47,8 @@ func (s *Service) RecordDenial(d auth.Denial) {
 	d.Resource.Name = d.Resource.Name[:min(len(d.Resource.Name), maxDeniedName)]
 	d.Detail = d.Detail[:min(len(d.Detail), maxDeniedName)]
 	switch {
-	case d.Reason == auth.ReasonFiltered && (!d.Who.Known() || reserved(d.Resource)):
-		return // the client is listed as anonymous, or has no use for the topic
+	case d.Reason == auth.ReasonFiltered && (!d.Who.Known() || isInternalTopic(d.Resource)):
+		return // anonymous clients already have a row, and clients do not need to list internal topics
 	case !d.Who.Known() && d.Reason != auth.ReasonCredentials:
 		d.Reason = auth.ReasonLogin // no permission would help
 	}
@@ -65,22 +66,22 @@ func (s *Service) RecordDenial(d auth.Denial) {
 	if d.Reason == auth.ReasonACL {
 		e.Reason, _ = s.accounts.Load().Rules.Explain(d.Who, d.Operation, d.Resource)
 	}
-	s.seldom(e)
+	s.auditLimited(e)
 }
 
-// reserved reports whether a resource is one of the topics that wildcards do not cover.
-func reserved(on auth.Resource) bool {
+// isInternalTopic reports whether a resource is one of the topics that wildcard ACLs do not cover.
+func isInternalTopic(on auth.Resource) bool {
 	return on.Type == auth.Topic &&
 		(on.Name == auditTopic || on.Name == "__consumer_offsets" || on.Name == "__transaction_state" || on.Name == "__share_group_state")
 }
 
-// Refusals returns what this node denied or would deny, newest first. It omits what has
-// been granted since.
+// Refusals returns the requests that this node denied or would deny, newest first. It omits requests whose
+// permission has been granted since.
 func (s *Service) Refusals() []Refusal {
 	a, rows := s.accounts.Load(), s.denials.snapshot()
 	out := make([]Refusal, 0, len(rows))
 	for i := range rows {
-		if r, open := explain(a, &rows[i]); open {
+		if r, stillDenied := explain(a, &rows[i]); stillDenied {
 			out = append(out, r)
 		}
 	}
@@ -91,9 +92,9 @@ func (s *Service) Refusals() []Refusal {
 // RefusalsDropped returns how many entries of Refusals were dropped for lack of room.
 func (s *Service) RefusalsDropped() int { return s.denials.droppedRows() }
 
-// explain evaluates a denial against the current accounts. open is false if the request
-// would now be allowed.
-func explain(a *auth.Accounts, row *denialRow) (r Refusal, open bool) {
+// explain evaluates a recorded denial against the current accounts. stillDenied is false if the request would
+// now be allowed.
+func explain(a *auth.Accounts, row *denialRow) (r Refusal, stillDenied bool) {
 	who := row.who
 	if u := a.User(who.User()); u != nil && !who.External {
 		who.Roles = u.Roles
@@ -152,11 +153,11 @@ func (r *Refusal) explainPermission(rules *auth.Rules, who *auth.Identity) bool 
 	return true
 }
 
-// explainOmissions sets an example and the advice, and reports whether a list may still omit
-// anything. An omission that an ACL or a scope asks for is intended.
+// explainOmissions sets an example resource and the advice, and reports whether list responses may still omit
+// a resource for lack of an ACL. It ignores omissions due to a deny ACL or a token scope.
 func (r *Refusal) explainOmissions(rules *auth.Rules, who *auth.Identity, omitted *omittedNames) bool {
 	if r.Protocol == "kafka" && r.Resource.Type == auth.Group && rules.Allowed(who, auth.Describe, auth.TheCluster()) {
-		return false // that completes ListGroups
+		return false // with Describe on the cluster, ListGroups returns every group
 	}
 	lacks := func(who *auth.Identity, name string) bool {
 		on := auth.Resource{Type: r.Resource.Type, Name: name}
@@ -166,7 +167,7 @@ func (r *Refusal) explainOmissions(rules *auth.Rules, who *auth.Identity, omitte
 		reason, _ := rules.Explain(who, r.Operation, on)
 		return reason == auth.ReasonACL
 	}
-	// The latest example may be among the names that did not fit.
+	// Check the latest name too, because it may not have fit into omitted.names.
 	for _, name := range append(omitted.names, r.Resource.Name) {
 		if lacks(who, name) {
 			r.Resource.Name = name
@@ -178,7 +179,7 @@ func (r *Refusal) explainOmissions(rules *auth.Rules, who *auth.Identity, omitte
 	r.Resource.Name = ""
 	r.Advice = "its listings may omit more resources than can be tracked; " +
 		"allow a prefix: " + auth.AllowCommand(who.Principal, r.Operation, r.Resource)
-	unscoped := *who // the prefix may be shorter than those of the scope
+	unscoped := *who // ignore the scope, whose patterns may be longer than the common prefix
 	unscoped.Scope = nil
 	return omitted.overflow && lacks(&unscoped, omitted.prefix+"\x00")
 }

@@ -46,7 +46,7 @@ func TestNoisyCallersHideNothing(t *testing.T) {
 		s.add(time.Microsecond)
 		s.RecordDenial(readDenial("User:noisy", hostNumber(i%200), fmt.Sprint("guess", i)))
 		s.RecordDenial(readDenial(auth.Anonymous, hostNumber(i), "orders"))
-		s.failed(fmt.Sprint("guess", i), here)
+		s.auditLoginFailure(fmt.Sprint("guess", i), here)
 	}
 	s.RecordDenial(readDenial("User:late", here, "orders"))
 	listed := s.Refusals()

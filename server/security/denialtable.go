@@ -18,18 +18,18 @@ const (
 	evictionSample = 10
 )
 
-// denialRow counts the requests with denials of one kind. Denial is the latest of them.
+// denialRow counts one client's denied requests of one auth.DenialKind, and describes the latest of them.
 type denialRow struct {
-	auth.Denial               // without Who
+	auth.Denial               // Denial.Who is nil; see who
 	who         auth.Identity // a copy, so that the row does not keep a request's Tally alive
 	kind        auth.DenialKind
-	omitted     omittedNames // of ReasonFiltered
+	omitted     omittedNames // only for ReasonFiltered
 	last        time.Time
 	count       int
 }
 
-// note adds a denial of the row's kind.
-func (r *denialRow) note(d *auth.Denial, now time.Time) {
+// record adds a denial of the row's kind.
+func (r *denialRow) record(d *auth.Denial, now time.Time) {
 	r.last = now
 	if d.Reason == auth.ReasonFiltered {
 		r.omitted.add(d.Resource.Name)
@@ -51,9 +51,9 @@ type principalRows struct {
 	rows  int
 }
 
-// denialTable holds the latest denials. A client that exceeds its limit loses its own
-// oldest row, and when the table is full the principal with the most rows loses one, so a
-// noisy caller cannot hide others. The zero value is ready.
+// denialTable holds the latest denials. A client that exceeds its limit loses its own oldest row. When the
+// table is full, the principal with the most rows loses one. So a noisy caller cannot evict the denials of
+// others. The zero value is ready.
 type denialTable struct {
 	mu         sync.Mutex
 	principals map[string]*principalRows
@@ -73,7 +73,7 @@ func (t *denialTable) add(d *auth.Denial, now time.Time) {
 	kind := d.Kind()
 	for i := range rows {
 		if rows[i].kind == kind {
-			rows[i].note(d, now)
+			rows[i].record(d, now)
 			return
 		}
 	}
@@ -92,15 +92,16 @@ func (t *denialTable) add(d *auth.Denial, now time.Time) {
 		t.principals[principal] = p
 	}
 	row := denialRow{Denial: *d}
-	row.Resource.Name, row.Detail = strings.Clone(d.Resource.Name), strings.Clone(d.Detail) // they may be parts of a request
+	row.Resource.Name, row.Detail = strings.Clone(d.Resource.Name), strings.Clone(d.Detail) // do not retain the request's buffer
 	row.kind, row.Who = row.Kind(), nil
-	row.note(d, now)
+	row.record(d, now)
 	p.hosts[host] = append(p.hosts[host], row)
 	p.rows++
 	t.rows++
 }
 
-// largest returns the principal with the most rows, and one of its addresses with many.
+// largest returns the principal with the most rows and, from a sample of its addresses, the one with the
+// most.
 func (t *denialTable) largest() (principal string, host netip.Addr) {
 	var most *principalRows
 	for name, p := range t.principals {
@@ -131,7 +132,7 @@ func (t *denialTable) dropOldest(principal string, host netip.Addr) {
 	}
 	rows = slices.Delete(rows, oldest, oldest+1)
 	if len(rows) < cap(rows)/4 {
-		rows = slices.Clone(rows) // the limit is on rows, so memory has to shrink with them
+		rows = slices.Clone(rows) // release spare capacity, which the row limit does not count
 	}
 	if p.hosts[host] = rows; len(rows) == 0 {
 		delete(p.hosts, host)

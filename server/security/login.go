@@ -17,8 +17,8 @@ import (
 	"github.com/chroniklog/chronik/server/http1"
 )
 
-// HTTP proves who sends a request with an Authorization header, empty if there
-// is none. state is the connection's, nil without TLS.
+// HTTP authenticates a request by its Authorization header, which may be empty. state is the connection's TLS
+// state, or nil without TLS.
 func (s *Service) HTTP(ctx context.Context, header string, from netip.Addr, state *tls.ConnectionState) (*auth.Identity, error) {
 	if header == "" {
 		if who := s.Connected(from, state); who != nil {
@@ -26,42 +26,44 @@ func (s *Service) HTTP(ctx context.Context, header string, from netip.Addr, stat
 		}
 		return nil, s.unauthenticated(state)
 	}
-	version, now := s.Version(), s.o.Now() // a change meanwhile has to be seen
-	by := headerKey{header: header, from: from}
-	if who := s.known.find(by, version, now); who != nil {
+	version, now := s.Version(), s.o.Now() // read first, so that a concurrent change invalidates the cached result
+	key := identityKey{header: header, from: from}
+	if who := s.identities.get(key, version, now); who != nil {
 		return who, nil
 	}
 	conn := connectionOf(ctx)
 	repeated := conn.repeats(header)
-	who := s.chosen.find(by, version, now)
+	who := s.chosenIdentities.get(key, version, now)
 	if who != nil && repeated {
 		return who, nil
 	}
-	if who != nil && !s.logins.throttled(guess{who.User(), sourceOf(from)}) { // or a quick success would reveal a correct guess
+	// Skip the cache while the client is throttled, because a fast success would reveal a correct guess.
+	if who != nil && !s.passwords.throttled(throttleKey{who.User(), sourceOf(from)}) {
 		conn.accept(header)
 		return who, nil
 	}
-	who, err := s.byHeader(ctx, header, from, state, repeated)
+	who, err := s.authenticateHeader(ctx, header, from, state, repeated)
 	switch {
 	case err != nil:
 		conn.forget()
-	case who.Principal == auth.RootPrincipal: // its proof is valid for one connection
+	case who.Principal == auth.RootPrincipal: // not cached: the proof is valid for one connection only
 	case s.usedChosenPassword(who):
-		s.chosen.keep(by, version, who, now)
+		s.chosenIdentities.put(key, version, who, now)
 		conn.accept(header)
 	default:
-		s.known.keep(by, version, who, now)
+		s.identities.put(key, version, who, now)
 	}
 	if errors.Is(err, auth.ErrRetryLogin) {
 		return nil, err // the credentials may be valid, so the client is not anonymous
 	}
 	if err != nil {
-		// In an open cluster clients may send headers that are meant for others.
-		if anyone := s.Anonymous(from); anyone != nil {
+		// An open cluster ignores invalid credentials, which may be meant for another service such as a
+		// proxy.
+		if anonymous := s.Anonymous(from); anonymous != nil {
 			if errors.Is(err, auth.ErrCredentials) && hasPassword(header) {
-				s.known.keep(by, version, anyone, now) // or each of their requests would be delayed as a guess
+				s.identities.put(key, version, anonymous, now) // otherwise each of its requests would be delayed as a guess
 			}
-			return anyone, nil
+			return anonymous, nil
 		}
 		return nil, err
 	}
@@ -74,21 +76,22 @@ func (s *Service) usedChosenPassword(who *auth.Identity) bool {
 		return false
 	}
 	u := s.accounts.Load().User(who.User())
-	return u == nil || !generated(u.Credentials)
+	return u == nil || !isGenerated(u.Credentials)
 }
 
-// generated reports whether credentials are those of a generated password or token, which cannot be guessed.
-func generated(c *auth.Credentials) bool { return c != nil && c.Digest != nil }
+// isGenerated reports whether c belongs to a generated password or a token, which cannot be guessed.
+func isGenerated(c *auth.Credentials) bool { return c != nil && c.Digest != nil }
 
-// hasPassword tells whether a header has a password or an API token. Whether those are
-// accepted depends on the security data alone.
+// hasPassword reports whether a header carries a password or an API token. Their validity depends only on the
+// security data, so a rejection can be cached until that changes.
 func hasPassword(header string) bool {
 	scheme, value, _ := strings.Cut(header, " ")
 	return strings.EqualFold(scheme, "basic") || strings.HasPrefix(strings.TrimSpace(value), auth.TokenPrefix)
 }
 
-// byHeader authenticates a header. repeated means that the connection's previous password was the same, and correct.
-func (s *Service) byHeader(
+// authenticateHeader checks an Authorization header. repeated means that the connection last authenticated
+// successfully with the same header.
+func (s *Service) authenticateHeader(
 	ctx context.Context, header string, from netip.Addr, state *tls.ConnectionState, repeated bool,
 ) (*auth.Identity, error) {
 	scheme, value, _ := strings.Cut(header, " ")
@@ -103,66 +106,67 @@ func (s *Service) byHeader(
 		return s.password(ctx, user, password, from, repeated)
 	case "bearer":
 		if strings.HasPrefix(value, sessionPrefix) {
-			return s.session(value, from)
+			return s.authenticateSession(value, from)
 		}
 		if id, _, ok := auth.SplitToken(value); ok {
 			return s.Password(ctx, id, value, from)
 		}
 		return s.jwt(ctx, value, from)
 	case "chronik-root":
-		return s.root(value, from, state)
+		return s.authenticateRoot(value, from, state)
 	}
 	return nil, auth.ErrCredentials
 }
 
-// Password proves a user by his password, or a token: its id is the name, and the
-// whole token the password. auth.ErrCredentials, ErrExpired, ErrTooManyLogins.
+// Password authenticates a user name and password. For a token, name is its ID and password is the whole
+// token. It may return auth.ErrCredentials, ErrExpired or ErrTooManyLogins.
 func (s *Service) Password(ctx context.Context, name, password string, from netip.Addr) (*auth.Identity, error) {
 	return s.password(ctx, name, password, from, false)
 }
 
-// password is Password. A repeated password is not a guess, so it does not wait for a turn.
+// password implements Password. If repeated is set, the connection has already authenticated with this
+// password, so the attempt is not throttled as a guess.
 func (s *Service) password(ctx context.Context, name, password string, from netip.Addr, repeated bool) (*auth.Identity, error) {
 	a := s.accounts.Load()
-	credentials, who := s.find(a, name, from)
+	credentials, who := s.findCredentials(a, name, from)
 	proved, known := credentials.Quick(password)
 	var err error
 	switch {
 	case !a.Populated(): // there is no password to guess
 	case known && proved:
-		_, err = s.logins.pause(ctx, guessOf(name, from))
+		_, err = s.passwords.pause(ctx, newThrottleKey(name, from))
 	case known:
-		err = s.logins.report(ctx, guessOf(name, from), s.proof(name, password, credentials), false)
+		err = s.passwords.delayResult(ctx, newThrottleKey(name, from), s.passwordID(name, password, credentials), false)
 	default:
-		http1.Leave(ctx) // others must not wait for a derivation
-		id, derive := s.proof(name, password, credentials), func() bool { return credentials.Prove(password) }
+		http1.Leave(ctx) // a key derivation must not block the HTTP event loop
+		id, derive := s.passwordID(name, password, credentials), func() bool { return credentials.Prove(password) }
 		if repeated {
-			proved, err = s.logins.verify(ctx, id, false, derive)
+			proved, err = s.passwords.verify(ctx, id, false, derive)
 		} else {
-			proved, err = s.logins.prove(ctx, id, guessOf(name, from), derive)
+			proved, err = s.passwords.verifyThrottled(ctx, id, newThrottleKey(name, from), derive)
 		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("log in: %w", err)
 	}
 	if !proved || who == nil {
-		s.failed(name, from)
+		s.auditLoginFailure(name, from)
 		return nil, auth.ErrCredentials
 	}
 	if who.ExpiresMs != 0 && s.o.Now().UnixMilli() >= who.ExpiresMs {
-		s.failed(name, from)
+		s.auditLoginFailure(name, from)
 		return nil, ErrExpired
 	}
 	if who = s.Current(who); who == nil { // revoked while the login waited
-		s.failed(name, from)
+		s.auditLoginFailure(name, from)
 		return nil, auth.ErrCredentials
 	}
 	return who, nil
 }
 
-// find has credentials for every name; who is nil if there is nobody of that
-// name.
-func (s *Service) find(a *auth.Accounts, name string, from netip.Addr) (c *auth.Credentials, who *auth.Identity) {
+// findCredentials returns the credentials and identity of a token ID or user name. For an unknown name, it
+// returns fake credentials and a nil identity, so that a login does not reveal which users exist.
+func (s *Service) findCredentials(a *auth.Accounts, name string, from netip.Addr) (c *auth.Credentials, who *auth.Identity) {
 	if t := a.Token(name); t != nil && t.Credentials != nil {
 		if u := a.User(t.Owner); u != nil {
 			return t.Credentials, &auth.Identity{
@@ -182,7 +186,7 @@ func (s *Service) clusterSecret() (secret []byte) {
 	return secret
 }
 
-func sign(key []byte, text string) []byte {
+func hmacSHA256(key []byte, text string) []byte {
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte(text))
 	return h.Sum(nil)
@@ -195,27 +199,27 @@ func (s *Service) keys(label string) [][]byte {
 	return s.o.Keys(label)
 }
 
-// rootLabel binds a proof of the secret file to one TLS connection (RFC 9266).
+// rootLabel is the TLS exporter label that binds a RootProof to one connection (RFC 9266).
 const rootLabel = "EXPORTER-Channel-Binding"
 
-// RootProof is what somebody who has the secret file's key for "root" sends on a
-// connection, and only there.
+// RootProof returns the value that a client sends to show that it has the secret file. key is the file's key
+// for the label "root". The value is valid only on the given TLS connection.
 func RootProof(key []byte, state *tls.ConnectionState) (string, error) {
 	binding, err := state.ExportKeyingMaterial(rootLabel, nil, 32)
 	if err != nil {
 		return "", fmt.Errorf("bind to the connection: %w", err)
 	}
-	return base64.RawURLEncoding.EncodeToString(sign(key, string(binding))), nil
+	return base64.RawURLEncoding.EncodeToString(hmacSHA256(key, string(binding))), nil
 }
 
-func (s *Service) root(value string, from netip.Addr, state *tls.ConnectionState) (*auth.Identity, error) {
+func (s *Service) authenticateRoot(value string, from netip.Addr, state *tls.ConnectionState) (*auth.Identity, error) {
 	if state == nil {
 		return nil, fmt.Errorf("%w: authenticating with the secret file requires a TLS connection that terminates at the node, "+
 			"not at a proxy", auth.ErrCredentials)
 	}
 	for _, key := range s.keys("root") {
 		if proof, err := RootProof(key, state); err == nil && hmac.Equal([]byte(proof), []byte(value)) {
-			s.seldom(Event{Event: "root", Principal: auth.RootPrincipal, Host: from})
+			s.auditLimited(Event{Event: "root", Principal: auth.RootPrincipal, Host: from})
 			trusted := func() bool {
 				return slices.ContainsFunc(s.keys("root"), func(k []byte) bool { return hmac.Equal(k, key) })
 			}

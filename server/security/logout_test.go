@@ -121,7 +121,7 @@ func TestProviderSessionEndsWithItsSettings(t *testing.T) {
 func TestProviderSessionOfLastRelease(t *testing.T) {
 	t.Parallel()
 	s, _ := withProvider(t)
-	session, _, err := s.signed(sessionClaims{Principal: "User:oidc:carol"}, providerSessionTime)
+	session, _, err := s.signSession(sessionClaims{Principal: "User:oidc:carol"}, providerSessionTime)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +148,7 @@ func TestProviderLogoutFailsInMixedCluster(t *testing.T) {
 func TestProviderLogoutsAreBounded(t *testing.T) {
 	t.Parallel()
 	s, issuer := withProvider(t)
-	stored := fmt.Appendf(nil, `{"keep_until_ms":%d}`, s.Now().Add(logoutKeptFor).UnixMilli()) // the stored format
+	stored := fmt.Appendf(nil, `{"keep_until_ms":%d}`, s.Now().Add(logoutRetention).UnixMilli()) // the stored format
 	applied := s.log.applied
 	s.log.applied = nil
 	for i := range maxLogouts {
@@ -164,7 +164,7 @@ func TestProviderLogoutsAreBounded(t *testing.T) {
 	if err := s.EndSessionsOf(t.Context(), s.root, "oidc:0"); err != nil {
 		t.Errorf("a user with an entry: %v", err)
 	}
-	s.add(logoutKeptFor)
+	s.add(logoutRetention)
 	session := s.consoleLogin(t, issuer, "0")
 	if err := s.EndSessionsOf(t.Context(), s.root, "oidc:carol"); err != nil {
 		t.Fatalf("a day later: %v", err)

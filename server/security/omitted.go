@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// Limits of the names that one row keeps, in bytes.
+// Limits on the names that one denialRow stores, in bytes.
 const (
 	maxOmittedBytes = 4 << 10
 	nameOverhead    = 16
 )
 
-// omittedNames are the resources that a client's lists will omit. Of the names that do not
-// fit, only their common prefix is kept.
+// omittedNames records the resources that are filtered out of a client's list responses. For names beyond
+// maxOmittedBytes, it keeps only their common prefix.
 type omittedNames struct {
 	names    []string // sorted
 	bytes    int

@@ -13,21 +13,21 @@ import (
 	"github.com/chroniklog/chronik/server/oidc"
 )
 
-// Page is what a web page needs to send its user to the identity provider, and Code
-// what comes back.
+// Page holds the settings that a web page needs to redirect its user to the identity provider. Code is the
+// authorization code that the provider sends back.
 type (
 	Page = oidc.Page
 	Code = oidc.Code
 )
 
-// providerSessionTime is how long a login lasts of somebody whom the identity
-// provider knows: it does not tell us when he leaves.
+// providerSessionTime is the session lifetime for an identity provider's user. It is short because the
+// provider does not notify the cluster when it removes a user.
 const providerSessionTime = time.Hour
 
-// oauthBearer is the SASL mechanism of JWTs.
+// oauthBearer is the SASL mechanism that authenticates with a JWT.
 const oauthBearer = "OAUTHBEARER"
 
-// providerOutage is ErrProvider and auth.ErrRetryLogin, with the text of its cause.
+// providerOutage matches both ErrProvider and auth.ErrRetryLogin, and has the message of its cause.
 type providerOutage struct{ error }
 
 // Is implements errors.Is.
@@ -35,7 +35,7 @@ func (providerOutage) Is(target error) bool {
 	return target == ErrProvider || target == auth.ErrRetryLogin
 }
 
-// providerError has this package's errors for the provider's.
+// providerError translates errors of package oidc into this package's errors.
 func providerError(err error) error {
 	switch {
 	case errors.Is(err, oidc.ErrUnavailable):
@@ -53,7 +53,7 @@ func providerError(err error) error {
 	return err
 }
 
-// jwt proves somebody by what the identity provider has signed for him.
+// jwt authenticates a JWT that the identity provider has signed.
 func (s *Service) jwt(ctx context.Context, token string, from netip.Addr) (*auth.Identity, error) {
 	if s.o.Provider == nil {
 		return nil, auth.ErrCredentials
@@ -61,7 +61,7 @@ func (s *Service) jwt(ctx context.Context, token string, from netip.Addr) (*auth
 	who, err := s.o.Provider.Verify(ctx, token)
 	if err != nil {
 		if !errors.Is(err, oidc.ErrUnavailable) {
-			s.seldom(Event{Event: "login_failed", Principal: "User:oidc:", Host: from, Detail: err.Error()})
+			s.auditLimited(Event{Event: "login_failed", Principal: "User:oidc:", Host: from, Detail: err.Error()})
 		}
 		return nil, providerError(err)
 	}
@@ -69,8 +69,8 @@ func (s *Service) jwt(ctx context.Context, token string, from netip.Addr) (*auth
 	return who, nil
 }
 
-// LoginPage tells where users of the identity provider log in: ErrProvider if it
-// does not answer, ErrNoProvider if there is none.
+// LoginPage returns the settings for logging in at the identity provider. It returns ErrProvider if the
+// provider is unreachable, and ErrNoProvider if none is configured.
 func (s *Service) LoginPage(ctx context.Context) (Page, error) {
 	if s.o.Provider == nil {
 		return Page{}, ErrNoProvider
@@ -79,8 +79,8 @@ func (s *Service) LoginPage(ctx context.Context) (Page, error) {
 	return p, providerError(err)
 }
 
-// ExchangeCode makes a login for the user whom a code of the identity provider is
-// for. Every node takes it.
+// ExchangeCode redeems an authorization code at the identity provider and returns a session token that every
+// node accepts.
 func (s *Service) ExchangeCode(ctx context.Context, c Code) (token string, expires time.Time, err error) {
 	if s.o.Provider == nil {
 		return "", expires, ErrNoProvider
@@ -89,16 +89,16 @@ func (s *Service) ExchangeCode(ctx context.Context, c Code) (token string, expir
 	if err != nil {
 		return "", expires, providerError(err)
 	}
-	return s.signed(sessionClaims{
+	return s.signSession(sessionClaims{
 		Principal: who.Principal, Roles: who.Roles, Epoch: s.Accounts().SessionEpoch(who.Principal), Provider: s.o.Provider.Fingerprint(),
 	}, providerSessionTime)
 }
 
-// bearer takes the message of the mechanism OAUTHBEARER apart (RFC 7628).
-func bearer(message []byte) (token, as string, err error) {
+// parseOAuthBearer returns the token and authorization ID in a SASL OAUTHBEARER message (RFC 7628).
+func parseOAuthBearer(message []byte) (token, authzID string, err error) {
 	parts := strings.Split(string(message), "\x01")
 	header, ok := strings.CutPrefix(parts[0], "n,")
-	as, ok2 := strings.CutSuffix(header, ",")
+	authzID, ok2 := strings.CutSuffix(header, ",")
 	if !ok || !ok2 || len(parts) < 4 || parts[len(parts)-1] != "" || parts[len(parts)-2] != "" {
 		return "", "", fmt.Errorf("%w: expected n,,^Aauth=Bearer TOKEN^A^A", auth.ErrSASL)
 	}
@@ -111,30 +111,30 @@ func bearer(message []byte) (token, as string, err error) {
 			token = strings.TrimSpace(text)
 		}
 	}
-	return token, strings.TrimPrefix(as, "a="), nil
+	return token, strings.TrimPrefix(authzID, "a="), nil
 }
 
-// byBearer proves a Kafka client by a JWT.
-func (s *Service) byBearer(ctx context.Context, message []byte, from netip.Addr) (*auth.Identity, error) {
-	token, as, err := bearer(message)
+// authenticateOAuthBearer authenticates a Kafka client by the JWT in its SASL message.
+func (s *Service) authenticateOAuthBearer(ctx context.Context, message []byte, from netip.Addr) (*auth.Identity, error) {
+	token, authzID, err := parseOAuthBearer(message)
 	if err != nil {
 		return nil, err
 	}
 	who, err := s.jwt(ctx, token, from)
-	if err == nil && as != "" && "User:"+oidc.Prefix+as != who.Principal && "User:"+as != who.Principal {
+	if err == nil && authzID != "" && "User:"+oidc.Prefix+authzID != who.Principal && "User:"+authzID != who.Principal {
 		return nil, fmt.Errorf("%w: the authorization id must match the authenticated user", auth.ErrSASL)
 	}
 	return who, err
 }
 
-// signed makes a login that every node accepts.
-func (s *Service) signed(c sessionClaims, lasts time.Duration) (token string, expires time.Time, err error) {
+// signSession creates a session token that every node accepts.
+func (s *Service) signSession(c sessionClaims, lifetime time.Duration) (token string, expires time.Time, err error) {
 	keys := s.keys("login")
 	if len(keys) == 0 {
 		return "", expires, fmt.Errorf("%w: sessions require a secret file; start the node with --secret-file", ErrForbidden)
 	}
-	expires = s.o.Now().Add(lasts).Truncate(time.Second)
+	expires = s.o.Now().Add(lifetime).Truncate(time.Second)
 	c.Expires = expires.Unix()
 	claims := base64.RawURLEncoding.EncodeToString(auth.Encode(c))
-	return sessionPrefix + claims + "." + base64.RawURLEncoding.EncodeToString(sign(keys[0], claims)), expires, nil
+	return sessionPrefix + claims + "." + base64.RawURLEncoding.EncodeToString(hmacSHA256(keys[0], claims)), expires, nil
 }

@@ -7,59 +7,58 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// quota finds the limit that holds for a client, and whom it counts. There is none
-// for administrators: they must be able to help.
-func (s *Service) quota(who *auth.Identity, clientID, kind string) (rate float64, counted spender) {
+// quota returns the rate limit for a client, or 0 if there is none, and the entity to charge. Administrators
+// are exempt so that they can always manage the cluster.
+func (s *Service) quota(who *auth.Identity, clientID, kind string) (rate float64, entity quotaEntity) {
 	a := s.accounts.Load()
 	if who.Admin() {
-		return 0, counted
+		return 0, entity
 	}
 	rate, q := a.Quota(who.User(), clientID, kind)
 	if q == nil {
-		return 0, counted
+		return 0, entity
 	}
-	counted.kind, counted.creator, counted.anyID = kind, who.User(), q.ClientID == auth.DefaultEntity
+	entity.kind, entity.creator, entity.anyID = kind, who.User(), q.ClientID == auth.DefaultEntity
 	if q.User != "" {
-		counted.user = who.User()
+		entity.user = who.User()
 	}
 	if q.ClientID != "" {
-		counted.clientID = clientID
+		entity.clientID = clientID
 	}
-	return rate, counted
+	return rate, entity
 }
 
-// Allowance is how much of a kind a client may use in a second; 0: as much as it
-// likes.
+// Allowance returns a client's limit per second for a quota kind, or 0 if it is unlimited.
 func (s *Service) Allowance(who *auth.Identity, clientID, kind string) int {
 	rate, _ := s.quota(who, clientID, kind)
-	return int(min(math.Ceil(rate), math.MaxInt32)) // less than one is not none
+	return int(min(math.Ceil(rate), math.MaxInt32)) // round up, because 0 means unlimited
 }
 
-// Throttle charges n of a kind and returns how long the client has to wait now. With 0 it
-// only checks; a negative n is a refund. Both protocols count together.
+// Throttle charges n units of a quota kind and returns how long the client has to wait. An n of 0 only
+// checks, and a negative n is a refund. HTTP and Kafka requests count against the same quota.
 func (s *Service) Throttle(who *auth.Identity, clientID, kind string, n int) time.Duration {
-	rate, counted := s.quota(who, clientID, kind)
+	rate, entity := s.quota(who, clientID, kind)
 	if rate == 0 {
 		return 0
 	}
-	return s.used.use(counted, float64(n), rate, s.o.Now())
+	return s.usage.use(entity, float64(n), rate, s.o.Now())
 }
 
-// Queue returns how long a client has to wait before a request that would be rejected, not
-// delayed. Unlike with Throttle, what others use meanwhile does not prolong the wait. A caller
-// that then serves the request calls TakeTurn.
+// Queue returns how long a client has to wait, for requests that are rejected instead of delayed when over
+// quota. Unlike with Throttle, other clients' later usage does not extend the wait. A caller that serves the
+// request must call TakeTurn.
 func (s *Service) Queue(who *auth.Identity, clientID, kind string) time.Duration {
-	rate, counted := s.quota(who, clientID, kind)
+	rate, entity := s.quota(who, clientID, kind)
 	if rate == 0 {
 		return 0
 	}
-	return s.used.queue(counted, rate, s.o.Now())
+	return s.usage.queue(entity, rate, s.o.Now())
 }
 
-// TakeTurn ends the wait that Queue has begun.
+// TakeTurn records that a request was served, which uses up the turn that Queue reserved.
 func (s *Service) TakeTurn(who *auth.Identity, clientID, kind string) {
-	if rate, counted := s.quota(who, clientID, kind); rate != 0 {
-		s.used.takeTurn(counted, rate, s.o.Now())
+	if rate, entity := s.quota(who, clientID, kind); rate != 0 {
+		s.usage.takeTurn(entity, rate, s.o.Now())
 	}
 }
 

@@ -44,8 +44,8 @@ func TestClientIDsResetNoBuckets(t *testing.T) {
 	for i := range 2 * maxUserBuckets {
 		last = s.Throttle(mallory, strconv.Itoa(i), kind, 1)
 	}
-	if last == 0 || len(s.used.all) > maxUserBuckets+2 {
-		t.Errorf("%d buckets, and the last id waits %v", len(s.used.all), last)
+	if last == 0 || len(s.usage.all) > maxUserBuckets+2 {
+		t.Errorf("%d buckets, and the last id waits %v", len(s.usage.all), last)
 	}
 	for _, who := range []*auth.Identity{alice, mallory} {
 		if wait := s.Throttle(who, "app", kind, 0); wait != before || wait == 0 {
@@ -56,8 +56,8 @@ func TestClientIDsResetNoBuckets(t *testing.T) {
 		t.Error("another user's new ids share a bucket")
 	}
 	s.add(2 * fullSweepInterval)
-	if wait := s.Throttle(mallory, "new", kind, 1); wait != 0 || len(s.used.all) > 4 {
-		t.Errorf("%d buckets after most have drained; a new id waits %v", len(s.used.all), wait)
+	if wait := s.Throttle(mallory, "new", kind, 1); wait != 0 || len(s.usage.all) > 4 {
+		t.Errorf("%d buckets after most have drained; a new id waits %v", len(s.usage.all), wait)
 	}
 	if wait := s.Throttle(alice, "app", kind, 0); wait != before-2*fullSweepInterval {
 		t.Errorf("after the sweep alice waits %v, before %v", wait, before)

@@ -12,7 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Mechanisms are the SASL mechanisms of Kafka clients.
+// Mechanisms returns the SASL mechanisms that Kafka clients may use.
 func (s *Service) Mechanisms() []string {
 	list := []string{auth.SCRAMSHA512.String(), auth.SCRAMSHA256.String(), "PLAIN"}
 	if s.o.Provider != nil {
@@ -21,18 +21,18 @@ func (s *Service) Mechanisms() []string {
 	return list
 }
 
-// Exchange is one client's login by SASL.
+// Exchange is the state of one client's SASL authentication.
 type Exchange struct {
 	s         *Service
 	from      netip.Addr
-	mechanism auth.Mechanism // 0: PLAIN or, with jwt, OAUTHBEARER
+	mechanism auth.Mechanism // 0 for PLAIN and OAUTHBEARER, which jwt distinguishes
 	jwt       bool
 	scram     *auth.Exchange
 	who       *auth.Identity
 	generated bool // the SCRAM user's password cannot be guessed
 }
 
-// SASL begins a login; nil if there is no such mechanism.
+// SASL starts an authentication exchange. It returns nil if the mechanism is not supported.
 func (s *Service) SASL(mechanism string, from netip.Addr) *Exchange {
 	if !slices.ContainsFunc(s.Mechanisms(), func(known string) bool { return strings.EqualFold(known, mechanism) }) {
 		return nil
@@ -41,8 +41,8 @@ func (s *Service) SASL(mechanism string, from netip.Addr) *Exchange {
 	return &Exchange{s: s, from: from, mechanism: m, jwt: strings.EqualFold(mechanism, oauthBearer)}
 }
 
-// Lifetime is how long a successful login is valid, or 0 if it lasts until it is
-// revoked. Only a JWT has one, because nodes get no notification when it expires.
+// Lifetime returns how long a successful login is valid, or 0 if it lasts until it is revoked. Only a JWT
+// login has a lifetime, because Service.Expire does not track the expiry of JWTs.
 func (e *Exchange) Lifetime() time.Duration {
 	if !e.jwt || e.who == nil {
 		return 0
@@ -51,9 +51,9 @@ func (e *Exchange) Lifetime() time.Duration {
 }
 
 // Next handles the client's message. who is set once the client is authenticated.
-func (e *Exchange) Next(ctx context.Context, message []byte) (answer []byte, who *auth.Identity, err error) {
+func (e *Exchange) Next(ctx context.Context, message []byte) (response []byte, who *auth.Identity, err error) {
 	if e.jwt {
-		e.who, err = e.s.byBearer(ctx, message, e.from)
+		e.who, err = e.s.authenticateOAuthBearer(ctx, message, e.from)
 		return nil, e.who, err
 	}
 	if e.mechanism == 0 {
@@ -64,40 +64,40 @@ func (e *Exchange) Next(ctx context.Context, message []byte) (answer []byte, who
 		return nil, who, err
 	}
 	if e.scram == nil {
-		e.scram, answer, err = auth.First(e.mechanism, message, rand.Text(), func(name string, token bool) *auth.Verifier {
+		e.scram, response, err = auth.First(e.mechanism, message, rand.Text(), func(name string, token bool) *auth.Verifier {
 			var c *auth.Credentials
-			c, e.who = e.s.find(e.s.accounts.Load(), name, e.from)
-			e.generated = generated(c)
-			wanted := !token || e.who != nil && e.who.Token != "" // no user is taken for a token
+			c, e.who = e.s.findCredentials(e.s.accounts.Load(), name, e.from)
+			e.generated = isGenerated(c)
+			wanted := !token || e.who != nil && e.who.Token != "" // a user name must not be accepted as a token ID
 			if v := c.Verifier(e.mechanism); v != nil && wanted {
 				return v
 			}
-			e.who = nil // the password was set only for the other mechanism
+			e.who = nil // the name is unknown, is not a token, or has no verifier for this mechanism
 			return auth.Pretended(e.s.clusterSecret(), name).Verifier(e.mechanism)
 		})
-		return answer, nil, err
+		return response, nil, err
 	}
-	answer, err = e.scram.Final(message)
-	// The delay comes at the last message: a client could open many exchanges before its first failure.
-	if err := e.await(ctx, err == nil && e.who != nil); err != nil {
+	response, err = e.scram.Final(message)
+	// Throttle at the final message, because a client could start many exchanges before its first failure.
+	if err := e.delayResult(ctx, err == nil && e.who != nil); err != nil {
 		return nil, nil, fmt.Errorf("log in: %w", err)
 	}
 	if err == nil && (e.who == nil || e.s.Current(e.who) == nil) {
 		err = auth.ErrCredentials
 	}
 	if err != nil {
-		e.s.failed(e.scram.User, e.from)
+		e.s.auditLoginFailure(e.scram.User, e.from)
 		return nil, nil, err
 	}
-	return answer, e.who, nil
+	return response, e.who, nil
 }
 
-// await withholds the result of a SCRAM exchange for as long as the throttle requires.
-func (e *Exchange) await(ctx context.Context, correct bool) error {
-	who := guessOf(e.scram.User, e.from)
+// delayResult withholds the result of a SCRAM exchange for as long as the throttle requires.
+func (e *Exchange) delayResult(ctx context.Context, correct bool) error {
+	key := newThrottleKey(e.scram.User, e.from)
 	if correct && e.generated {
-		_, err := e.s.logins.pause(ctx, who)
+		_, err := e.s.passwords.pause(ctx, key)
 		return err
 	}
-	return e.s.logins.report(ctx, who, proof{}, correct)
+	return e.s.passwords.delayResult(ctx, key, passwordID{}, correct)
 }

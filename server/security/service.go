@@ -28,27 +28,27 @@ import (
 
 // Errors of logins and changes.
 var (
-	// ErrUnauthenticated: somebody has to say who he is.
+	// ErrUnauthenticated means that the request requires an authenticated client.
 	ErrUnauthenticated = errors.New("authentication is required")
-	// ErrExpired: a token or a login has ended.
+	// ErrExpired means that a token or session has expired or was revoked.
 	ErrExpired = errors.New("the token or session has expired")
-	// ErrTooManyLogins: so many wait that this one would not be served in time.
+	// ErrTooManyLogins means that the queue of logins waiting to be checked is full.
 	ErrTooManyLogins = fmt.Errorf("too many concurrent logins: %w", auth.ErrRetryLogin)
-	// ErrForbidden: somebody may not do that; the text says what he lacks.
+	// ErrForbidden means that the caller lacks a permission, which the wrapping error names.
 	ErrForbidden = errors.New("permission denied")
-	// ErrUnknownUser: there is no such user, token or rule.
+	// ErrUnknownUser means that the user, token or ACL does not exist.
 	ErrUnknownUser = errors.New("unknown user")
-	// ErrNotReady: some node could not go on if the cluster were secured.
+	// ErrNotReady means that a node is too old for a change or cannot use TLS with its peers.
 	ErrNotReady = errors.New("not all nodes are ready for this change")
-	// ErrNoProvider: there is no identity provider.
+	// ErrNoProvider means that the node has no OIDC identity provider.
 	ErrNoProvider = errors.New("no identity provider is configured")
-	// ErrProvider: the identity provider does not answer.
+	// ErrProvider means that the identity provider does not respond.
 	ErrProvider = errors.New("the identity provider is unreachable")
-	// ErrExists: there is such a user already.
+	// ErrExists means that the user name is taken.
 	ErrExists = errors.New("already exists")
 )
 
-// Metadata is the cluster's metadata log; *raft.Node has it.
+// Metadata is the cluster's metadata log. *raft.Node implements it.
 type Metadata interface {
 	View(func(*meta.Image))
 	Propose(ctx context.Context, cmd meta.Command) (meta.Result, error)
@@ -56,79 +56,77 @@ type Metadata interface {
 	Await(ctx context.Context, index uint64) error
 }
 
-// Options of a Service; all are required but those that say so.
+// Options configures a Service. A field is required unless its comment describes the zero value.
 type Options struct {
 	Metadata Metadata
 	Now      func() time.Time
 	Logger   *slog.Logger
-	// Keys are what the secret files in force give for a label, the one that signs
-	// first. Nil: there is no secret file, and so no first administrator.
+	// Keys returns the keys that the current secret files yield for a label, with the signing key first. It
+	// is nil if the node has no secret file, which is needed to create the first administrator.
 	Keys func(label string) [][]byte
-	// SecurePeers has nodes speak only TLS with each other, before the first user is
-	// stored: ErrNotReady. It sets the policies on the way. Nil: they do, or there
-	// are no others.
+	// SecurePeers switches the connections between nodes to TLS before the first user is stored, or returns
+	// ErrNotReady. It calls set to store each step's policy. If it is nil, no switch is needed.
 	SecurePeers func(ctx context.Context, set func(auth.PeerPolicy) error) error
-	// Confirm returns nil once a node has applied the metadata up to an index. It
-	// makes one attempt. Nil: this is the only node.
+	// Confirm returns nil once node has applied the metadata log up to index. It makes one attempt. It is nil
+	// if this is the only node.
 	Confirm func(ctx context.Context, node raft.NodeID, index uint64) error
-	// Audit is told what happened; it must not block. Nil: nobody is.
+	// Audit receives audit events and must not block. If it is nil, events are discarded.
 	Audit func(Event)
-	// Certificate names the client of a TLS connection by the certificate that it has
-	// shown; an error: it names nobody. Nil: none does. When it would answer
-	// otherwise, call Rejudge.
+	// Certificate returns the user name in a connection's client certificate, or an error if the certificate
+	// identifies no user. If it is nil, client certificates are ignored. Call Rejudge whenever its results
+	// may have changed.
 	Certificate func(*tls.ConnectionState) (name string, err error)
-	// Provider knows users by their JWTs; nil: there is none.
+	// Provider authenticates users by their JWTs. It is nil if there is no identity provider.
 	Provider *oidc.Provider
-	// Lenient: in an open cluster, this node serves who has not logged in.
+	// Lenient makes this node serve unauthenticated clients while the cluster is open.
 	Lenient bool
-	// Derivations is how many passwords are derived at once; 0: 1.
+	// Derivations limits the concurrent password key derivations (PBKDF2). The default is 1.
 	Derivations int
 }
 
-// Service is one node's judge of clients.
+// Service authenticates and authorizes the clients of one node.
 type Service struct {
-	o        Options
-	accounts atomic.Pointer[auth.Accounts]
-	process  [32]byte // key of what this process remembers
-	logins   *logins
-	denials  denialTable
-	known    headers
-	chosen   headers // those with a chosen password, whose use depends on the throttle
-	used     buckets
-	limiter  eventLimiter
-	version  atomic.Uint64
-	expired  atomic.Int64 // until when the ends of tokens have been told, in Unix milliseconds
-	ends     atomic.Int64 // the first end of a certificate that let somebody in since then; 0: none
+	o                Options
+	accounts         atomic.Pointer[auth.Accounts]
+	passwordIDKey    [32]byte // random HMAC key for password IDs
+	passwords        *passwordChecker
+	denials          denialTable
+	identities       identityCache
+	chosenIdentities identityCache // for user-chosen passwords, which are subject to the throttle
+	usage            buckets
+	limiter          eventLimiter
+	version          atomic.Uint64
+	lastExpireMs     atomic.Int64 // time of the last call to Expire, in Unix milliseconds
+	certExpiryMs     atomic.Int64 // earliest expiry of an accepted client certificate, in Unix milliseconds, or 0
 
-	updating sync.Mutex // of accounts
+	updateMu sync.Mutex // serializes updates of accounts
 
-	mu       sync.Mutex // guards what follows
-	watchers map[int]func()
-	next     int
+	mu          sync.Mutex // guards the fields below
+	watchers    map[int]func()
+	lastWatchID int
 }
 
-// New makes a Service that knows what the metadata has now. Applied keeps it up
-// to date.
+// New creates a Service from the current metadata. Call Applied to keep it up to date.
 func New(o Options) *Service {
 	s := &Service{o: o, watchers: map[int]func(){}}
-	_, _ = rand.Read(s.process[:]) // never fails
-	s.logins = newLogins(max(o.Derivations, 1), o.Now)
+	_, _ = rand.Read(s.passwordIDKey[:]) // never fails
+	s.passwords = newPasswordChecker(max(o.Derivations, 1), o.Now)
 	s.Reload()
 	return s
 }
 
-func ours(space string) bool { return slices.Contains(auth.Spaces(), space) }
+func isSecuritySpace(space string) bool { return slices.Contains(auth.Spaces(), space) }
 
 func entryOf(e meta.Entry) auth.Entry {
 	return auth.Entry{Space: e.Space, Key: e.Key, Value: e.Value, Version: e.Version}
 }
 
-// Reload reads everything anew.
+// Reload rebuilds the snapshot from the metadata and notifies the watchers.
 func (s *Service) Reload() {
-	s.updating.Lock()
-	defer s.updating.Unlock()
+	s.updateMu.Lock()
+	defer s.updateMu.Unlock()
 	s.load()
-	s.tell()
+	s.notifyWatchers()
 }
 
 func (s *Service) load() {
@@ -152,25 +150,25 @@ func (s *Service) replace(a *auth.Accounts, err error) {
 	s.accounts.Store(a)
 }
 
-// Applied tells what the metadata log has changed. It must be called for all
-// changes, in their order.
+// Applied updates the snapshot with the events of a metadata log entry. It must be called for every change,
+// in log order.
 func (s *Service) Applied(index uint64, events []meta.Event) {
 	var changed []auth.Entry
-	whole := false
+	reload := false
 	for _, event := range events {
 		switch e := event.(type) {
 		case meta.ImageReplaced:
-			whole = true
+			reload = true
 		case meta.EntryChanged:
-			if ours(e.Space) {
+			if isSecuritySpace(e.Space) {
 				changed = append(changed, auth.Entry{Space: e.Space, Key: e.Key})
 			}
 		}
 	}
-	s.updating.Lock() // what is read last is newest
-	defer s.updating.Unlock()
+	s.updateMu.Lock() // held while reading, so that an older read cannot overwrite a newer one
+	defer s.updateMu.Unlock()
 	switch {
-	case whole:
+	case reload:
 		s.load()
 	case len(changed) == 0:
 		return
@@ -184,15 +182,15 @@ func (s *Service) Applied(index uint64, events []meta.Event) {
 		})
 		s.replace(s.accounts.Load().With(index, changed))
 	}
-	s.tell()
+	s.notifyWatchers()
 }
 
 // Watch calls f, which must not block, after each change.
 func (s *Service) Watch(f func()) (cancel func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.next++
-	id := s.next
+	s.lastWatchID++
+	id := s.lastWatchID
 	s.watchers[id] = f
 	return func() {
 		s.mu.Lock()
@@ -201,33 +199,33 @@ func (s *Service) Watch(f func()) (cancel func()) {
 	}
 }
 
-// Accounts are the security data as this node knows them.
+// Accounts returns this node's current snapshot of the security data.
 func (s *Service) Accounts() *auth.Accounts { return s.accounts.Load() }
 
-// Version is raised by each change, and by Expire.
+// Version returns a counter that increases whenever the watchers are notified.
 func (s *Service) Version() uint64 { return s.version.Load() }
 
-// Expire tells those who watch if a token, or a certificate that has let somebody in,
-// has ended since it was called last. It also audits the counts of suppressed events.
+// Expire notifies the watchers if a token or an accepted client certificate has expired since the previous
+// call. It also audits the counts of suppressed events.
 func (s *Service) Expire() {
-	s.summarize(false)
+	s.auditSuppressed(false)
 	now := s.o.Now().UnixMilli()
-	before := s.expired.Swap(now)
-	if ends := s.ends.Load(); ends != 0 && ends <= now {
-		s.ends.Store(0) // before all are judged anew: those who go on note their ends again
-		s.tell()
+	before := s.lastExpireMs.Swap(now)
+	if expiry := s.certExpiryMs.Load(); expiry != 0 && expiry <= now {
+		s.certExpiryMs.Store(0) // reset first: certificates that are still valid register their expiry again
+		s.notifyWatchers()
 		return
 	}
 	for _, t := range s.accounts.Load().Tokens() {
 		if t.ExpiresMs > before && t.ExpiresMs <= now {
-			s.tell()
+			s.notifyWatchers()
 			return
 		}
 	}
 }
 
-// tell has everybody judge anew.
-func (s *Service) tell() {
+// notifyWatchers invalidates the cached identities and makes the watchers recheck their clients.
+func (s *Service) notifyWatchers() {
 	s.version.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,10 +234,10 @@ func (s *Service) tell() {
 	}
 }
 
-// Rejudge has everybody judged anew, although the security data are the same.
-func (s *Service) Rejudge() { s.tell() }
+// Rejudge forces all clients to be rechecked, even though the security data has not changed.
+func (s *Service) Rejudge() { s.notifyWatchers() }
 
-// Current is who somebody is now; nil: nobody any more.
+// Current returns who with up-to-date roles and scope, or nil if the identity is no longer valid.
 func (s *Service) Current(who *auth.Identity) *auth.Identity {
 	return s.current(s.accounts.Load(), who)
 }
@@ -251,7 +249,7 @@ func (s *Service) current(a *auth.Accounts, who *auth.Identity) *auth.Identity {
 		}
 		return who
 	}
-	if t := a.Token(who.Token); t != nil && t.ExpiresMs != who.ExpiresMs { // delegation tokens are renewed
+	if t := a.Token(who.Token); t != nil && t.ExpiresMs != who.ExpiresMs { // a delegation token was renewed
 		renewed := *who
 		renewed.ExpiresMs = t.ExpiresMs
 		who = &renewed
@@ -262,7 +260,7 @@ func (s *Service) current(a *auth.Accounts, who *auth.Identity) *auth.Identity {
 	return a.Current(who, s.o.Now().UnixMilli())
 }
 
-// Fresh waits until this node knows all changes that were acknowledged before.
+// Fresh waits until this node has applied every change that was acknowledged before the call.
 func (s *Service) Fresh(ctx context.Context) error {
 	if err := raft.AwaitCommitted(ctx, s.o.Metadata); err != nil {
 		return fmt.Errorf("fetch the latest security data: %w", err)

@@ -380,7 +380,7 @@ func TestSASL(t *testing.T) {
 func TestDerivations(t *testing.T) {
 	t.Parallel()
 	c := &clock{now: time.Unix(1e9, 0)}
-	l := newLogins(1, c.Now)
+	l := newPasswordChecker(1, c.Now)
 	begun, goOn := make(chan struct{}), make(chan struct{})
 	var wg sync.WaitGroup
 	derive := func() bool {
@@ -388,10 +388,10 @@ func TestDerivations(t *testing.T) {
 		<-goOn
 		return true
 	}
-	id, who := proof{1}, guess{"alice", here}
+	id, who := passwordID{1}, throttleKey{"alice", here}
 	for range 50 {
 		wg.Go(func() {
-			if ok, err := l.prove(t.Context(), id, who, derive); !ok || err != nil {
+			if ok, err := l.verifyThrottled(t.Context(), id, who, derive); !ok || err != nil {
 				t.Errorf("%v, %v", ok, err)
 			}
 		})
@@ -399,29 +399,29 @@ func TestDerivations(t *testing.T) {
 	<-begun
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := l.prove(gone, proof{2}, guess{"bob", here}, nil); !errors.Is(err, context.Canceled) {
+	if _, err := l.verifyThrottled(gone, passwordID{2}, throttleKey{"bob", here}, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("who has gone is served: %v", err)
 	}
 	close(goOn)
 	wg.Wait()
 	asked := false
 	again := func() bool { asked = true; return true }
-	if _, err := l.prove(t.Context(), id, who, again); err != nil || asked {
+	if _, err := l.verifyThrottled(t.Context(), id, who, again); err != nil || asked {
 		t.Errorf("it was forgotten at once: %v", err)
 	}
-	c.add(provenFor)
-	if _, err := l.prove(t.Context(), id, who, again); err != nil || !asked {
+	c.add(loginCacheTTL)
+	if _, err := l.verifyThrottled(t.Context(), id, who, again); err != nil || !asked {
 		t.Errorf("it is never forgotten: %v", err)
 	}
-	if ok, err := l.prove(t.Context(), proof{3}, who, func() bool { return false }); ok || err != nil {
+	if ok, err := l.verifyThrottled(t.Context(), passwordID{3}, who, func() bool { return false }); ok || err != nil {
 		t.Error(ok, err)
 	}
 	short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	if _, err := l.prove(short, proof{4}, who, func() bool { return true }); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := l.verifyThrottled(short, passwordID{4}, who, func() bool { return true }); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("the next guess need not wait: %v", err)
 	}
-	if ok, err := l.prove(t.Context(), proof{5}, guess{"bob", here}, func() bool { return true }); !ok || err != nil {
+	if ok, err := l.verifyThrottled(t.Context(), passwordID{5}, throttleKey{"bob", here}, func() bool { return true }); !ok || err != nil {
 		t.Errorf("another name waits: %v, %v", ok, err)
 	}
 }
@@ -431,32 +431,32 @@ func TestDerivations(t *testing.T) {
 func TestGuessesLockNobodyOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newLogins(1, time.Now)
-		admin := guess{"admin", here}
-		if ok, err := l.prove(t.Context(), proof{1}, admin, func() bool { return false }); ok || err != nil {
+		l := newPasswordChecker(1, time.Now)
+		admin := throttleKey{"admin", here}
+		if ok, err := l.verifyThrottled(t.Context(), passwordID{1}, admin, func() bool { return false }); ok || err != nil {
 			t.Fatal(ok, err)
 		}
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
 		for i := range 100 { // who guesses does not wait for the answer
-			if _, err := l.prove(gone, proof{2, byte(i)}, admin, nil); !errors.Is(err, context.Canceled) {
+			if _, err := l.verifyThrottled(gone, passwordID{2, byte(i)}, admin, nil); !errors.Is(err, context.Canceled) {
 				t.Fatal(err)
 			}
 		}
 		order := make(chan string, 2)
 		goOn := make(chan struct{})
-		login := func(id byte, who guess) {
+		login := func(id byte, who throttleKey) {
 			go func() {
-				if _, err := l.prove(t.Context(), proof{id}, who, func() bool { order <- who.name; <-goOn; return true }); err != nil {
+				if _, err := l.verifyThrottled(t.Context(), passwordID{id}, who, func() bool { order <- who.name; <-goOn; return true }); err != nil {
 					t.Error(err)
 				}
 			}()
 		}
-		login(3, guess{"bob", here})
+		login(3, throttleKey{"bob", here})
 		synctest.Wait()
 		<-order
 		begun := time.Now()
-		login(4, guess{"carol", here})
+		login(4, throttleKey{"carol", here})
 		login(5, admin)
 		time.Sleep(guessPause)
 		synctest.Wait() // both are in their queues, the admin as the newest

@@ -13,13 +13,13 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// sessionPrefix begins a login of the console or the command line.
+// sessionPrefix starts every session token. The console and the command line use sessions.
 const sessionPrefix = "chronik-login."
 
-// SessionTime is how long a login lasts.
+// SessionTime is the lifetime of a session that was created with a password.
 const SessionTime = 12 * time.Hour
 
-// sessionClaims are what a login says.
+// sessionClaims is the signed payload of a session token.
 type sessionClaims struct {
 	User    string `json:"u,omitempty"`
 	Epoch   uint64 `json:"e,omitempty"`
@@ -27,27 +27,27 @@ type sessionClaims struct {
 	// Principal and Roles replace User for an identity provider's user.
 	Principal string   `json:"p,omitempty"`
 	Roles     []string `json:"r,omitempty"`
-	// Provider is the fingerprint of the identity provider's settings. Sessions issued
-	// by 227633b have neither this nor an Epoch.
+	// Provider is the fingerprint of the identity provider's settings. Sessions issued by release 227633b
+	// have neither this field nor an Epoch.
 	Provider string `json:"i,omitempty"`
 }
 
-// Session creates a session for a user who authenticated with a password. It is signed,
-// not stored. Other callers get ErrForbidden.
+// Session creates a session token for a user who authenticated with a password. Any other caller gets
+// ErrForbidden. The token is signed, and the cluster does not store it.
 func (s *Service) Session(who *auth.Identity) (token string, expires time.Time, err error) {
 	// A session must not create another, or a stolen one would never expire.
 	if who.User() == "" || who.Token != "" || who.External || who.ExpiresMs != 0 {
 		return "", expires, fmt.Errorf("%w: only a user with a password can log in", ErrForbidden)
 	}
-	return s.signed(sessionClaims{User: who.User(), Epoch: who.Epoch}, SessionTime)
+	return s.signSession(sessionClaims{User: who.User(), Epoch: who.Epoch}, SessionTime)
 }
 
-// session authenticates a session token.
-func (s *Service) session(token string, from netip.Addr) (*auth.Identity, error) {
+// authenticateSession verifies a session token and returns its user.
+func (s *Service) authenticateSession(token string, from netip.Addr) (*auth.Identity, error) {
 	claims, mac, _ := strings.Cut(strings.TrimPrefix(token, sessionPrefix), ".")
 	sum, err := base64.RawURLEncoding.DecodeString(mac)
-	signed := func() bool { // until the secret file is rotated
-		return slices.ContainsFunc(s.keys("login"), func(key []byte) bool { return hmac.Equal(sum, sign(key, claims)) })
+	signed := func() bool { // becomes false when the signing key is rotated out
+		return slices.ContainsFunc(s.keys("login"), func(key []byte) bool { return hmac.Equal(sum, hmacSHA256(key, claims)) })
 	}
 	if err != nil || !signed() {
 		return nil, auth.ErrCredentials
@@ -72,8 +72,8 @@ func (s *Service) session(token string, from netip.Addr) (*auth.Identity, error)
 	}, nil
 }
 
-// providerSession authenticates the session of an identity provider's user. Its name
-// and roles were derived under the provider's settings, so it ends when they change.
+// providerSession authenticates the session of an identity provider's user. The session's name and roles
+// depend on the provider's settings, so the session expires when those settings change.
 func (s *Service) providerSession(c sessionClaims, from netip.Addr, signed func() bool) (*auth.Identity, error) {
 	if s.o.Provider == nil || c.Provider != "" && c.Provider != s.o.Provider.Fingerprint() {
 		return nil, fmt.Errorf("%w: the identity provider was removed or its settings have changed; log in again", ErrExpired)

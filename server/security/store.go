@@ -15,38 +15,38 @@ import (
 	"github.com/chroniklog/chronik/server/internal/outcome"
 )
 
-// put stores an entity if its entry is still at a version; 0: if there is none.
-func (s *Service) put(ctx context.Context, w *warrant, space, key string, entity any, version uint64) error {
-	return s.set(ctx, w, &meta.SetEntry{Space: space, Key: key, Value: auth.Encode(entity), Check: true, IfVersion: version})
+// put stores an entity if its entry still has the given version. Version 0 means that it must not exist.
+func (s *Service) put(ctx context.Context, az *changeAuth, space, key string, entity any, version uint64) error {
+	return s.set(ctx, az, &meta.SetEntry{Space: space, Key: key, Value: auth.Encode(entity), Check: true, IfVersion: version})
 }
 
-// remove deletes an entry if it is as it was judged.
-func (s *Service) remove(ctx context.Context, w *warrant, space, key string) error {
-	return s.set(ctx, w, &meta.SetEntry{Space: space, Key: key, Delete: true, Check: true, IfVersion: w.Version(space, key)})
+// remove deletes an entry if it still has the version that is in az's snapshot.
+func (s *Service) remove(ctx context.Context, az *changeAuth, space, key string) error {
+	return s.set(ctx, az, &meta.SetEntry{Space: space, Key: key, Delete: true, Check: true, IfVersion: az.Version(space, key)})
 }
 
-// set changes an entry while the warrant holds, and returns when this node judges by
-// the change.
-func (s *Service) set(ctx context.Context, w *warrant, cmd *meta.SetEntry) error {
-	if err := s.agree(ctx); err != nil {
+// set proposes cmd with az's preconditions, audits it unless it is a no-op, and waits until this node has
+// applied it.
+func (s *Service) set(ctx context.Context, az *changeAuth, cmd *meta.SetEntry) error {
+	if err := s.awaitFormat(ctx); err != nil {
 		return err
 	}
-	cmd.While = w.while
+	cmd.While = az.preconditions
 	before := s.entry(cmd.Space, cmd.Key)
 	if !cmd.Check && !cmd.Delete && before.Version != 0 && bytes.Equal(before.Value, cmd.Value) {
-		cmd.Check, cmd.IfVersion = true, before.Version // so that it fails if it is a change after all
+		cmd.Check, cmd.IfVersion = true, before.Version // fail if a concurrent write turns this no-op into a change
 	}
-	same := cmd.Check && cmd.IfVersion == before.Version &&
+	noop := cmd.Check && cmd.IfVersion == before.Version &&
 		(cmd.Delete && before.Version == 0 || !cmd.Delete && bytes.Equal(before.Value, cmd.Value))
 	res, err := outcome.Propose(ctx, s.o.Metadata, cmd)
-	if !same {
-		s.changed(w, err)
+	if !noop {
+		s.auditChange(az, err)
 	}
 	if err == nil {
-		w.index = res.Index
+		az.index = res.Index
 		err = s.o.Metadata.Await(ctx, res.Index)
-		if same { // nodes only confirm an index that changed something
-			w.index = s.accounts.Load().Index
+		if noop { // nodes confirm only indexes that changed the security data
+			az.index = s.accounts.Load().Index
 		}
 	}
 	if err != nil {
@@ -61,13 +61,13 @@ func (s *Service) entry(space, key string) (e meta.Entry) {
 	return e
 }
 
-// changed audits the change of a warrant, once, unless err says that it was not applied.
-func (s *Service) changed(w *warrant, err error) {
-	if w.audited || err != nil && !errors.Is(err, raft.ErrOutcomeUnknown) {
+// auditChange audits az's change at most once. It does nothing if err shows that the change was not applied.
+func (s *Service) auditChange(az *changeAuth, err error) {
+	if az.audited || err != nil && !errors.Is(err, raft.ErrOutcomeUnknown) {
 		return
 	}
-	w.audited = true
-	e := Event{Event: "change", Principal: w.who.Principal, Host: w.who.Host, Detail: w.what}
+	az.audited = true
+	e := Event{Event: "change", Principal: az.who.Principal, Host: az.who.Host, Detail: az.action}
 	if err != nil {
 		e.Outcome = "unknown"
 	}
@@ -75,17 +75,17 @@ func (s *Service) changed(w *warrant, err error) {
 }
 
 const (
-	// agreeTime is how long a change waits for a cluster that was just founded, or just
-	// upgraded: its nodes tell the controller with each heartbeat what they can read.
-	agreeTime = 10 * time.Second
-	// lookPause is the time between two checks of a condition.
+	// formatTimeout is how long a change waits for a new or just upgraded cluster to agree on a format
+	// version. Nodes report the version that they support in their heartbeats to the controller.
+	formatTimeout = 10 * time.Second
+	// lookPause is the polling interval while waiting for other nodes.
 	lookPause = 20 * time.Millisecond
 )
 
-// agree waits until all nodes read conditions. Without them, two changes at once could
-// leave nobody who may change anything.
-func (s *Service) agree(ctx context.Context) error {
-	limited, cancel := context.WithTimeout(ctx, agreeTime)
+// awaitFormat waits until all nodes support preconditions on writes (meta.SetEntry.While). Without them, two
+// concurrent changes could leave the cluster with no administrator.
+func (s *Service) awaitFormat(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, formatTimeout)
 	defer cancel()
 	for {
 		agreed := false
@@ -97,31 +97,31 @@ func (s *Service) agree(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return err
 			}
-			return fmt.Errorf("%w: %s; %s", ErrNotReady, s.behind(), raft.AwaitedNodes(ctx, s.o.Metadata))
+			return fmt.Errorf("%w: %s; %s", ErrNotReady, s.upgradeAdvice(), raft.AwaitedNodes(ctx, s.o.Metadata))
 		}
 	}
 }
 
-// behind says what keeps the cluster from agreeing on what this release writes.
-func (s *Service) behind() string {
-	var away []raft.NodeID
+// upgradeAdvice explains why the cluster has not agreed on this release's format, and how to fix that.
+func (s *Service) upgradeAdvice() string {
+	var fenced []raft.NodeID
 	s.o.Metadata.View(func(img *meta.Image) {
 		for _, b := range img.Brokers() {
 			if b.Fenced {
-				away = append(away, b.ID)
+				fenced = append(fenced, b.ID)
 			}
 		}
 	})
-	if len(away) > 0 {
+	if len(fenced) > 0 {
 		return fmt.Sprintf("nodes %v are down and may run the previous release: start them with this release, "+
-			"or remove those that are permanently down (chronik cluster remove NODE)", away)
+			"or remove those that are permanently down (chronik cluster remove NODE)", fenced)
 	}
 	return "a node still runs the previous release: upgrade all nodes before changing users and ACLs"
 }
 
-// stored reads an entity together with its version, 0 if there is none. It has fields
-// that the snapshot has not.
-func (s *Service) stored(space, key string, entity any) (version uint64, err error) {
+// readEntity decodes an entry from the metadata into entity and returns its version, or 0 if it does not
+// exist. Unlike the shared snapshot, the result may be modified.
+func (s *Service) readEntity(space, key string, entity any) (version uint64, err error) {
 	e := s.entry(space, key)
 	if e.Version == 0 {
 		return 0, nil

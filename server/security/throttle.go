@@ -13,25 +13,25 @@ const (
 	// guessPause is how long the next attempt waits after a wrong password. It does not grow:
 	// behind a load balancer, an attacker has the same address as the user.
 	guessPause = time.Second
-	// maxTurnWait limits the wait for a turn, so that an attacker cannot lock a user out. With guessPause
-	// it stays below the ten seconds after which some Kafka clients report a timeout.
+	// maxTurnWait limits the wait for a turn, so that an attacker cannot lock a user out. Added to
+	// guessPause, it stays below the ten seconds after which some Kafka clients time out.
 	maxTurnWait = 8 * time.Second
-	// wrongFor is how long a rejected password is remembered.
-	wrongFor   = 8 * time.Second
-	maxGuessed = 10_000
-	// maxGuessName limits the remembered part of a name, in bytes. No user's is longer.
-	maxGuessName = 256
+	// wrongPasswordTTL is how long a rejected password is remembered.
+	wrongPasswordTTL   = 8 * time.Second
+	maxThrottleEntries = 10_000
+	// maxThrottledName limits the bytes of a name that the throttle stores. No valid user name is longer.
+	maxThrottledName = 256
 )
 
-// guess is a user name and the address that tries to log in with it.
-type guess struct {
+// throttleKey is a user name and the address that tries to log in with it.
+type throttleKey struct {
 	name string
 	from netip.Addr
 }
 
-// guessOf copies the name, which may be part of a message with a password.
-func guessOf(name string, from netip.Addr) guess {
-	return guess{strings.Clone(name[:min(len(name), maxGuessName)]), sourceOf(from)}
+// newThrottleKey copies the name, so that the key does not retain a message that contains a password.
+func newThrottleKey(name string, from netip.Addr) throttleKey {
+	return throttleKey{strings.Clone(name[:min(len(name), maxThrottledName)]), sourceOf(from)}
 }
 
 // sourceOf reduces an IPv6 address to its /64 network, because one host can use all of its addresses.
@@ -43,39 +43,39 @@ func sourceOf(from netip.Addr) netip.Addr {
 }
 
 type wrongPassword struct {
-	guess
-	id proof
+	throttleKey
+	id passwordID
 }
 
-// throttle slows password guessing. The attempts of one name and address take turns, and a wrong
-// password delays the next turn. The wait comes before the check, even that of a cache, so a
-// client that stops waiting has learned nothing.
+// throttle slows password guessing. Login attempts with the same name and address run one at a time (they
+// take turns), and a wrong password delays the next turn. The wait comes before the password check, even a
+// cached one, so a client learns nothing by giving up early.
 type throttle struct {
-	lines  map[guess]*line             // only while they have attempts
-	paused map[guess]time.Time         // until when the next attempt waits
-	wrong  map[wrongPassword]time.Time // until when a retry is rejected without a turn
+	queues      map[throttleKey]*attemptQueue // only keys with attempts in flight
+	pausedUntil map[throttleKey]time.Time     // earliest start of the next attempt
+	wrong       map[wrongPassword]time.Time   // until this time, the same password is rejected without queuing
 }
 
-// line is the attempts in flight of one name and address.
-type line struct {
+// attemptQueue serializes the in-flight attempts of one name and address.
+type attemptQueue struct {
 	turn     chan struct{} // full while an attempt has the turn
 	attempts int
 }
 
 // throttled reports whether a new attempt would have to wait.
-func (l *logins) throttled(who guess) bool {
+func (l *passwordChecker) throttled(key throttleKey) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.lines[who] != nil || l.now().Before(l.paused[who])
+	return l.queues[key] != nil || l.now().Before(l.pausedUntil[key])
 }
 
-// attempt calls check in its turn. guessing means that it follows a wrong password. id is zero
-// if the password cannot be compared with others, as in SCRAM.
-func (l *logins) attempt(ctx context.Context, who guess, id proof, check func(guessing bool) (bool, error)) (bool, error) {
-	began, own := time.Now(), wrongPassword{who, id} // by the clock of timers
+// attempt waits for the turn of key and then calls check. guessing is true if the attempt was delayed by a
+// previous wrong password. id is zero if the server does not see the password, as in SCRAM.
+func (l *passwordChecker) attempt(ctx context.Context, key throttleKey, id passwordID, check func(guessing bool) (bool, error)) (bool, error) {
+	began, own := time.Now(), wrongPassword{key, id} // the real clock, which timers use, instead of l.now
 	wait, retry := l.retryDelay(own)
 	if !retry {
-		leave, err := l.awaitTurn(ctx, who)
+		leave, err := l.awaitTurn(ctx, key)
 		if err != nil {
 			return false, err
 		}
@@ -89,71 +89,72 @@ func (l *logins) attempt(ctx context.Context, who guess, id proof, check func(gu
 	return false, sleep(ctx, wait-time.Since(began))
 }
 
-// report is attempt for a result that is already known.
-func (l *logins) report(ctx context.Context, who guess, id proof, correct bool) error {
+// delayResult throttles an attempt whose result is already known.
+func (l *passwordChecker) delayResult(ctx context.Context, who throttleKey, id passwordID, correct bool) error {
 	_, err := l.attempt(ctx, who, id, func(bool) (bool, error) { return correct, nil })
 	return err
 }
 
-// retryDelay reports whether a password was rejected recently. If so, wait is the rest of the
-// pause after that rejection, and the password is remembered from the end of the wait.
-func (l *logins) retryDelay(p wrongPassword) (wait time.Duration, retry bool) {
+// retryDelay reports whether a password was rejected recently. If so, it returns the rest of the pause that
+// followed the rejection, and remembers the password for wrongPasswordTTL after that.
+func (l *passwordChecker) retryDelay(p wrongPassword) (wait time.Duration, retry bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now, until := l.now(), l.wrong[p]
 	if !now.Before(until) {
 		return 0, false
 	}
-	rejected := until.Add(-wrongFor)
+	rejected := until.Add(-wrongPasswordTTL)
 	wait = min(max(guessPause-now.Sub(rejected), 0), guessPause)
-	l.wrong[p] = now.Add(wait + wrongFor)
+	l.wrong[p] = now.Add(wait + wrongPasswordTTL)
 	return wait, true
 }
 
-// awaitTurn waits for the earlier attempts, for at most maxTurnWait. Unless it fails, the caller must call leave.
-func (l *logins) awaitTurn(ctx context.Context, who guess) (leave func(), err error) {
+// awaitTurn waits until earlier attempts have finished, or for maxTurnWait. If it succeeds, the caller must
+// call leave.
+func (l *passwordChecker) awaitTurn(ctx context.Context, key throttleKey) (leave func(), err error) {
 	l.mu.Lock()
-	q := l.lines[who]
+	q := l.queues[key]
 	if q == nil {
-		q = &line{turn: make(chan struct{}, 1)}
-		l.lines[who] = q
+		q = &attemptQueue{turn: make(chan struct{}, 1)}
+		l.queues[key] = q
 	}
 	q.attempts++
 	l.mu.Unlock()
-	leaveLine := func() {
+	leaveQueue := func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if q.attempts--; q.attempts == 0 {
-			delete(l.lines, who)
+			delete(l.queues, key)
 		}
 	}
-	passOn := func() {
+	endTurn := func() {
 		<-q.turn
-		leaveLine()
+		leaveQueue()
 	}
 	select {
 	case q.turn <- struct{}{}:
-		return passOn, nil
+		return endTurn, nil
 	default:
 	}
-	http1.Leave(ctx) // other connections must not wait
+	http1.Leave(ctx) // do not block the HTTP event loop
 	timer := time.NewTimer(maxTurnWait)
 	defer timer.Stop()
 	select {
 	case q.turn <- struct{}{}:
-		return passOn, nil
+		return endTurn, nil
 	case <-timer.C:
-		return leaveLine, nil
+		return leaveQueue, nil
 	case <-ctx.Done():
-		leaveLine()
+		leaveQueue()
 		return nil, context.Cause(ctx)
 	}
 }
 
-// takeTurn calls check after the pause, and starts another pause unless it succeeds. An abandoned
-// check counts too: its client has learned that the password is not a cached one.
-func (l *logins) takeTurn(ctx context.Context, p wrongPassword, check func(guessing bool) (bool, error)) (bool, error) {
-	guessing, err := l.pause(ctx, p.guess)
+// takeTurn waits out any pause and calls check. Unless check succeeds, it starts a new pause. A canceled
+// check counts as a failure, because the client has learned that the password is not cached.
+func (l *passwordChecker) takeTurn(ctx context.Context, p wrongPassword, check func(guessing bool) (bool, error)) (bool, error) {
+	guessing, err := l.pause(ctx, p.throttleKey)
 	if err != nil {
 		return false, err
 	}
@@ -161,20 +162,20 @@ func (l *logins) takeTurn(ctx context.Context, p wrongPassword, check func(guess
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if correct {
-		delete(l.paused, p.guess)
+		delete(l.pausedUntil, p.throttleKey)
 		return true, nil
 	}
-	remember(l.paused, p.guess, l.now(), guessPause, maxGuessed)
-	if err == nil && p.id != (proof{}) {
-		remember(l.wrong, p, l.now(), wrongFor, maxGuessed)
+	putExpiring(l.pausedUntil, p.throttleKey, l.now(), guessPause, maxThrottleEntries)
+	if err == nil && p.id != (passwordID{}) {
+		putExpiring(l.wrong, p, l.now(), wrongPasswordTTL, maxThrottleEntries)
 	}
 	return false, err
 }
 
 // pause waits for the rest of the delay after a wrong password, and reports whether there was one.
-func (l *logins) pause(ctx context.Context, who guess) (guessing bool, err error) {
+func (l *passwordChecker) pause(ctx context.Context, key throttleKey) (guessing bool, err error) {
 	l.mu.Lock()
-	wait := l.paused[who].Sub(l.now())
+	wait := l.pausedUntil[key].Sub(l.now())
 	l.mu.Unlock()
 	return wait > 0, sleep(ctx, min(wait, guessPause)) // the clock may have been set back
 }

@@ -23,7 +23,7 @@ func withBob(t *testing.T, mechanisms []string, test func(t *testing.T, s *setup
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := start(t)
-				s.logins.now, s.o.Audit = time.Now, nil
+				s.passwords.now, s.o.Audit = time.Now, nil
 				s.user(t, "admin", auth.AdminRole)
 				s.applyStep(t, "256=old")
 				s.enforce(t)
@@ -31,7 +31,7 @@ func withBob(t *testing.T, mechanisms []string, test func(t *testing.T, s *setup
 					t.Fatal(err)
 				}
 				test(t, s, how)
-				if n := len(s.logins.lines); n > 0 {
+				if n := len(s.passwords.queues); n > 0 {
 					t.Errorf("%d lines are left", n)
 				}
 			})
@@ -100,7 +100,7 @@ func TestAbandonedAttemptsRevealOneResultPerPause(t *testing.T) {
 // A client that leaves while its password awaits a derivation knows that it is not the cached one.
 func TestAbandonedDerivationCountsAsAFailure(t *testing.T) {
 	withBob(t, []string{"HTTP", "PLAIN"}, func(t *testing.T, s *setup, how string) {
-		s.logins.free = 0
+		s.passwords.free = 0
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		if err := s.tryPassword(ctx, how, "bob", "a guess", here); !errors.Is(err, context.DeadlineExceeded) {
@@ -221,13 +221,13 @@ func TestAuthenticatedConnectionIsNotDelayed(t *testing.T) {
 func TestThrottleMemoryIsLimited(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	l := newLogins(1, func() time.Time { return now })
-	for i := range maxGuessed + 100 {
-		if err := l.report(t.Context(), guess{fmt.Sprint(i), here}, proof{1}, false); err != nil {
+	l := newPasswordChecker(1, func() time.Time { return now })
+	for i := range maxThrottleEntries + 100 {
+		if err := l.delayResult(t.Context(), throttleKey{fmt.Sprint(i), here}, passwordID{1}, false); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if len(l.lines) > 0 || len(l.paused) > maxGuessed || len(l.wrong) > maxGuessed {
-		t.Errorf("%d lines, %d pauses, %d wrong passwords", len(l.lines), len(l.paused), len(l.wrong))
+	if len(l.queues) > 0 || len(l.pausedUntil) > maxThrottleEntries || len(l.wrong) > maxThrottleEntries {
+		t.Errorf("%d lines, %d pauses, %d wrong passwords", len(l.queues), len(l.pausedUntil), len(l.wrong))
 	}
 }

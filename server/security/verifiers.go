@@ -10,45 +10,44 @@ import (
 	"github.com/chroniklog/chronik/server/internal/format"
 )
 
-// pairTime is how long a verifier that a Kafka client has set waits for the one of the
-// other mechanism. Apache Kafka accepts one mechanism per user and request, so tools
-// set a password for both with two requests.
-const pairTime = 5 * time.Minute
+// pairWindow is the time within which verifiers for the two SCRAM mechanisms count as one password. Apache
+// Kafka accepts one mechanism per user and request, so tools set a password with a pair of requests.
+const pairWindow = 5 * time.Minute
 
-// SetVerifiers applies one AlterUserScramCredentials request to a user, who may be new.
-// A nil verifier deletes that mechanism's.
+// SetVerifiers applies one AlterUserScramCredentials request to a user, and creates the user if necessary. A
+// nil verifier deletes the verifier of that mechanism.
 //
-// A user has one password, so a new verifier replaces the verifiers of both mechanisms.
-// The exception is the second request of a pair (see pairTime). Clients send salted
-// hashes, so the node cannot tell whether two verifiers are of the same password.
+// A user has one password, so a new verifier replaces the verifiers of both mechanisms. The exception is the
+// second request of a pair (see pairWindow). Clients send salted hashes, so the node cannot check whether two
+// verifiers belong to the same password.
 func (s *Service) SetVerifiers(ctx context.Context, who *auth.Identity, name string, changes map[auth.Mechanism]*auth.Verifier) error {
-	return s.change(ctx, who, fmt.Sprintf("changing the password of %.64q", name), func(w *warrant) error {
-		if err := w.admin(); err != nil {
+	return s.change(ctx, who, fmt.Sprintf("changing the password of %.64q", name), func(az *changeAuth) error {
+		if err := az.requireAdmin(); err != nil {
 			return err
 		}
-		var marked bool
-		s.o.Metadata.View(func(img *meta.Image) { marked = format.LatestMechanism.Allowed(img.Version()) })
+		var latestSupported bool
+		s.o.Metadata.View(func(img *meta.Image) { latestSupported = format.LatestMechanism.Allowed(img.Version()) })
 		set := func(u *auth.User) error {
-			recent := s.o.Now().Sub(time.UnixMilli(u.ChangedMs)).Abs() < pairTime
-			u.Credentials = withVerifiers(u.Credentials, changes, recent, marked)
-			s.renewed(u)
+			recent := s.o.Now().Sub(time.UnixMilli(u.ChangedMs)).Abs() < pairWindow
+			u.Credentials = withVerifiers(u.Credentials, changes, recent, latestSupported)
+			s.passwordChanged(u)
 			return nil
 		}
-		if w.User(name) != nil || changes[auth.SCRAMSHA256] == nil && changes[auth.SCRAMSHA512] == nil {
-			return s.alterUser(ctx, w, name, set)
+		if az.User(name) != nil || changes[auth.SCRAMSHA256] == nil && changes[auth.SCRAMSHA512] == nil {
+			return s.alterUser(ctx, az, name, set)
 		}
 		if err := auth.CheckUser(name); err != nil {
 			return err
 		}
 		u := s.newUser(name)
 		_ = set(u) // never fails
-		return s.enter(ctx, w, u)
+		return s.insertUser(ctx, az, u)
 	})
 }
 
-// withVerifiers returns the credentials after changes; nil if no verifier is left. recent
-// means that old was stored within pairTime, marked that Credentials.Latest may be stored.
-func withVerifiers(old *auth.Credentials, changes map[auth.Mechanism]*auth.Verifier, recent, marked bool) *auth.Credentials {
+// withVerifiers applies changes to old, and returns nil if no verifier remains. recent means that old was
+// stored within pairWindow. latestSupported means that all nodes can read Credentials.Latest.
+func withVerifiers(old *auth.Credentials, changes map[auth.Mechanism]*auth.Verifier, recent, latestSupported bool) *auth.Credentials {
 	var c auth.Credentials
 	new256, new512 := changes[auth.SCRAMSHA256], changes[auth.SCRAMSHA512]
 	switch {
@@ -58,19 +57,19 @@ func withVerifiers(old *auth.Credentials, changes map[auth.Mechanism]*auth.Verif
 		if new512 != nil {
 			set, other = other, set
 		}
-		if recent && old != nil && old.Digest == nil && old.Verifier(set) == nil && (old.Latest == other || !marked) {
-			c = *old // the first request of a pair
+		if recent && old != nil && old.Digest == nil && old.Verifier(set) == nil && (old.Latest == other || !latestSupported) {
+			c = *old // keep the verifier from the first request of the pair
 		}
-		if marked {
+		if latestSupported {
 			c.Latest = set
 		}
 	case old != nil:
 		c = *old
 		if _, deleted := changes[c.Latest]; deleted && c.Retained == nil {
-			c.Retained = c.Verifier(c.Latest) // the verifier that is left may be of a replaced password
+			c.Retained = c.Verifier(c.Latest) // the remaining verifier may belong to an older password
 		}
 		if c.Retained == nil {
-			c.Latest = 0 // what a deletion leaves is not the first half of a pair
+			c.Latest = 0 // so that the remaining verifier is not treated as the first of a pair
 		}
 	}
 	for m, v := range changes {

@@ -103,7 +103,7 @@ func (s *setup) applyStep(t *testing.T, step string) {
 	var err error
 	switch step {
 	case "later":
-		s.add(pairTime)
+		s.add(pairWindow)
 	case "create":
 		_, err = s.CreateUser(t.Context(), s.root, UserSpec{Name: "bob", Password: "the password old"})
 	default:
@@ -129,7 +129,7 @@ func TestLoginsWaitAfterAFailure(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t)
-		s.logins.now = time.Now
+		s.passwords.now = time.Now
 		passwords := map[string]string{"generated": s.user(t, "generated", auth.AdminRole), "bob": "the password old"}
 		s.applyStep(t, "256=old 512=old")
 		token, created, err := s.CreateToken(t.Context(), s.root, TokenSpec{Owner: "bob"})
@@ -160,7 +160,7 @@ func TestLoginsWaitAfterAFailure(t *testing.T) {
 				try("bystander", bystander, from, nil, 0)
 				try(name, "wrong", from.Next(), auth.ErrCredentials, 0)
 				try(name, "wrong again", from, auth.ErrCredentials, guessPause)
-				if clear(s.logins.proven); password != "" {
+				if clear(s.passwords.verified); password != "" {
 					try(name, password, from, nil, guessPause)
 					try(name, password, from, nil, 0)
 				}

@@ -271,7 +271,7 @@ func TestChangesAreJudgedAnew(t *testing.T) {
 		s.log.before = always
 	}
 	s.log.before = always
-	if err := s.SetRoles(ctx, alice, "bob", nil); !errors.Is(err, meta.ErrConflict) || times != judgements {
+	if err := s.SetRoles(ctx, alice, "bob", nil); !errors.Is(err, meta.ErrConflict) || times != maxChangeAttempts {
 		t.Errorf("after %d attempts: %v", times, err)
 	}
 }
@@ -299,7 +299,7 @@ func TestChangesNeedAgreement(t *testing.T) {
 			t.Errorf("beside one that is away: %v", err)
 		}
 		go func() {
-			time.Sleep(agreeTime / 2)
+			time.Sleep(formatTimeout / 2)
 			s.agreeOn(t)
 		}()
 		if _, err := s.CreateUser(ctx, s.root, UserSpec{Name: "alice"}); err != nil {
