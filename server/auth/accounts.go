@@ -10,9 +10,9 @@ import (
 	"strings"
 )
 
-// Accounts are all security data as of one moment. They are immutable.
+// Accounts is an immutable snapshot of all security data.
 type Accounts struct {
-	// Index is that of the newest change in the metadata log.
+	// Index is the metadata log index of the latest change in the snapshot.
 	Index  uint64
 	Policy Policy
 	Rules  *Rules
@@ -20,62 +20,62 @@ type Accounts struct {
 	tokens map[string]*Token
 	acls   map[string]ACL
 	quotas map[string]*Quota
-	// quotaIndex has them by user and client id: a request must not compute a key.
+	// quotaIndex holds the quotas by user and client ID, so that a request does not have to hash a key.
 	quotaIndex map[[2]string]*Quota
 
 	logouts  map[string]*Logout
-	versions map[place]uint64
+	versions map[entryKey]uint64
 }
 
-// place is where an entry is.
-type place struct{ space, key string }
+// entryKey identifies a metadata entry.
+type entryKey struct{ space, key string }
 
-// Entry is a value of the metadata in one of Spaces.
+// Entry is a metadata entry in one of the Spaces.
 type Entry struct {
 	Space, Key string
 	Value      []byte
 	Version    uint64
 }
 
-// NewAccounts reads entries. What can't be read is left out and told: the rest
-// holds.
+// NewAccounts builds a snapshot from entries. Entries that cannot be decoded are reported in the error, but
+// the snapshot is still usable.
 func NewAccounts(index uint64, entries []Entry) (*Accounts, error) {
 	a := &Accounts{
 		Index: index, users: map[string]*User{}, tokens: map[string]*Token{}, acls: map[string]ACL{}, quotas: map[string]*Quota{},
-		logouts: map[string]*Logout{}, versions: map[place]uint64{},
+		logouts: map[string]*Logout{}, versions: map[entryKey]uint64{},
 	}
-	var faults []error
+	var errs []error
 	for _, e := range entries {
-		if err := a.read(e); err != nil {
-			faults = append(faults, fmt.Errorf("entry %s/%s: %w", e.Space, e.Key, err))
+		if err := a.apply(e); err != nil {
+			errs = append(errs, fmt.Errorf("entry %s/%s: %w", e.Space, e.Key, err))
 		}
 	}
 	a.Rules = NewRules(a.ACLs())
 	a.indexQuotas()
-	return a, errors.Join(faults...)
+	return a, errors.Join(errs...)
 }
 
-// With is the same with some entries changed; those without a value are gone.
+// With returns a copy of the snapshot with the changed entries applied. A nil Value deletes an entry.
 func (a *Accounts) With(index uint64, changed []Entry) (*Accounts, error) {
 	b := *a
 	b.Index = index
 	b.users, b.tokens, b.quotas = maps.Clone(a.users), maps.Clone(a.tokens), maps.Clone(a.quotas)
 	b.acls, b.logouts, b.versions = maps.Clone(a.acls), maps.Clone(a.logouts), maps.Clone(a.versions)
-	ruled := false
-	var faults []error
+	aclsChanged := false
+	var errs []error
 	for _, e := range changed {
-		ruled = ruled || e.Space == ACLSpace
-		if err := b.read(e); err != nil {
-			faults = append(faults, fmt.Errorf("entry %s/%s: %w", e.Space, e.Key, err))
+		aclsChanged = aclsChanged || e.Space == ACLSpace
+		if err := b.apply(e); err != nil {
+			errs = append(errs, fmt.Errorf("entry %s/%s: %w", e.Space, e.Key, err))
 		}
 	}
-	if ruled {
+	if aclsChanged {
 		b.Rules = NewRules(b.ACLs())
 	}
 	if slices.ContainsFunc(changed, func(e Entry) bool { return e.Space == QuotaSpace }) {
 		b.indexQuotas()
 	}
-	return &b, errors.Join(faults...)
+	return &b, errors.Join(errs...)
 }
 
 func (a *Accounts) indexQuotas() {
@@ -87,11 +87,11 @@ func (a *Accounts) indexQuotas() {
 	}
 }
 
-// Version is that of the entry by which something is known; 0: there is none.
-func (a *Accounts) Version(space, key string) uint64 { return a.versions[place{space, key}] }
+// Version returns the version of an entry in the snapshot, or 0 if it does not exist.
+func (a *Accounts) Version(space, key string) uint64 { return a.versions[entryKey{space, key}] }
 
 func (a *Accounts) remove(e Entry) {
-	delete(a.versions, place{e.Space, e.Key})
+	delete(a.versions, entryKey{e.Space, e.Key})
 	switch e.Space {
 	case UserSpace:
 		delete(a.users, e.Key)
@@ -108,12 +108,12 @@ func (a *Accounts) remove(e Entry) {
 	}
 }
 
-func (a *Accounts) read(e Entry) (err error) {
+func (a *Accounts) apply(e Entry) (err error) {
 	if e.Value == nil {
 		a.remove(e)
 		return nil
 	}
-	a.versions[place{e.Space, e.Key}] = e.Version
+	a.versions[entryKey{e.Space, e.Key}] = e.Version
 	switch e.Space {
 	case UserSpace:
 		a.users[e.Key], err = decode[User](e.Value)
@@ -131,14 +131,14 @@ func (a *Accounts) read(e Entry) (err error) {
 	case PolicySpace:
 		var p *Policy
 		if p, err = decode[Policy](e.Value); err != nil {
-			p = &Policy{Enforced: true, Peers: PeersSecured} // what can't be read must not open the cluster
+			p = &Policy{Enforced: true, Peers: PeersSecured} // fail closed: an unreadable policy must not open the cluster
 		}
 		a.Policy = *p
 	}
 	return err
 }
 
-// decode reads an entity. One that can't be read is nobody.
+// decode unmarshals an entity. On error it returns a zero entity, which has no credentials or roles.
 func decode[T any](value []byte) (*T, error) {
 	v := new(T)
 	if err := json.Unmarshal(value, v); err != nil {
@@ -147,25 +147,25 @@ func decode[T any](value []byte) (*T, error) {
 	return v, nil
 }
 
-// User finds a user; nil: there is none.
+// User returns the user with the given name, or nil.
 func (a *Accounts) User(name string) *User { return a.users[name] }
 
-// Populated tells whether there are users.
+// Populated reports whether any user exists.
 func (a *Accounts) Populated() bool { return len(a.users) > 0 }
 
-// Users are all users, by name.
+// Users returns all users, sorted by name.
 func (a *Accounts) Users() []*User { return sorted(a.users) }
 
-// Token finds a token; nil: there is none.
+// Token returns the token with the given ID, or nil.
 func (a *Accounts) Token(id string) *Token { return a.tokens[id] }
 
-// Tokens are all tokens, by id.
+// Tokens returns all tokens, sorted by ID.
 func (a *Accounts) Tokens() []*Token { return sorted(a.tokens) }
 
-// Quotas are all quotas.
+// Quotas returns all quotas.
 func (a *Accounts) Quotas() []*Quota { return sorted(a.quotas) }
 
-// ACLs are all rules, in the order of resource, principal and the rest.
+// ACLs returns all ACLs, sorted by resource pattern and then by their text.
 func (a *Accounts) ACLs() []ACL {
 	return slices.SortedFunc(maps.Values(a.acls), func(x, y ACL) int {
 		return strings.Compare(fmt.Sprint(x.Type, "\x00", x.Name, "\x00", x.Kind, "\x00", x), fmt.Sprint(y.Type, "\x00", y.Name, "\x00", y.Kind, "\x00", y))
@@ -180,7 +180,7 @@ func sorted[T any](m map[string]*T) []*T {
 	return out
 }
 
-// Admins are the users who manage the others.
+// Admins returns the sorted names of the users with the admin role.
 func (a *Accounts) Admins() (names []string) {
 	for _, u := range a.Users() {
 		if slices.Contains(u.Roles, AdminRole) {
@@ -196,15 +196,15 @@ func (a *Accounts) Logouts() iter.Seq2[string, *Logout] { return maps.All(a.logo
 // FirstSessionEpoch is the SessionEpoch of a user without a stored logout.
 const FirstSessionEpoch = 1
 
-// SessionEpoch is the Identity.Epoch of a new session of an identity provider's user.
-// A logout raises it, which ends the sessions with a lower one. JWTs and certificates
-// are not sessions: their Epoch is 0.
+// SessionEpoch returns the Identity.Epoch for a new session of an identity provider's user. A logout
+// increases it, which revokes the sessions with a lower epoch. JWTs and certificates are not sessions and
+// have epoch 0.
 func (a *Accounts) SessionEpoch(principal string) uint64 {
 	return FirstSessionEpoch + a.Version(LogoutSpace, principal)
 }
 
-// Current is who somebody is now: with the roles that he has today. nil: he is
-// nobody any more, since the user or the token is gone, or has ended.
+// Current returns who with the roles and scope that are in this snapshot. It returns nil if the credentials
+// have expired or were revoked, or if the user was deleted.
 func (a *Accounts) Current(who *Identity, nowMs int64) *Identity {
 	if who.ExpiresMs != 0 && nowMs >= who.ExpiresMs {
 		return nil
@@ -230,9 +230,9 @@ func (a *Accounts) Current(who *Identity, nowMs int64) *Identity {
 	if slices.Equal(who.Roles, u.Roles) && equalScopes(who.Scope, scope) {
 		return who
 	}
-	now := *who
-	now.Roles, now.Scope = u.Roles, scope
-	return &now
+	updated := *who
+	updated.Roles, updated.Scope = u.Roles, scope
+	return &updated
 }
 
 func equalScopes(a, b []Grant) bool {
@@ -241,9 +241,9 @@ func equalScopes(a, b []Grant) bool {
 	})
 }
 
-// Quota is the limit of a name that holds for a user and a client id, 0: none.
-// The order of what comes first is Kafka's.
-func (a *Accounts) Quota(user, clientID, name string) (limit float64, whose *Quota) {
+// Quota returns the named limit for a user and client ID, and the quota that sets it, or 0 and nil if there
+// is none. Quotas are matched in Kafka's order of precedence.
+func (a *Accounts) Quota(user, clientID, name string) (limit float64, source *Quota) {
 	if len(a.quotas) == 0 {
 		return 0, nil
 	}

@@ -14,7 +14,7 @@ type Reason string
 const (
 	ReasonLogin       Reason = "login"       // the client sent no credentials
 	ReasonCredentials Reason = "credentials" // the client's credentials are wrong or have expired
-	ReasonRevoked     Reason = "revoked"     // the credentials of a running stream or connection ended
+	ReasonRevoked     Reason = "revoked"     // the credentials of an open stream or connection expired or were revoked
 	ReasonACL         Reason = "acl"         // no ACL allows the operation
 	ReasonDenyACL     Reason = "deny_acl"    // an ACL denies the operation
 	ReasonScope       Reason = "scope"       // the operation is outside the token's scope
@@ -23,7 +23,7 @@ const (
 	ReasonOther       Reason = "other"       // see Denial.Detail
 )
 
-// Denial is a request that was denied, or that would be if the cluster were enforced.
+// Denial describes a request that was denied, or that would be denied if authentication were enforced.
 type Denial struct {
 	// Who is never nil. A client that is not authenticated has the principal Anonymous.
 	Who *Identity
@@ -35,25 +35,24 @@ type Denial struct {
 	Protocol  string // "http" or "kafka"
 	Request   string // the route or the Kafka API; empty if unknown
 	Detail    string // never a secret
-	// Served is set if the node served the request because it is open.
+	// Served is set if the node served the request anyway, because the cluster is open.
 	Served bool
-	// Repeat is set if the request has been counted already. It updates only the time.
+	// Repeat is set if the request was already counted. The denial then updates only the last-seen time.
 	Repeat bool
 }
 
-// Auditor records denials. Permission checks have no side effects, so the protocol that
-// returns a denial reports it here.
+// Auditor records denials. Permission checks have no side effects, so the HTTP or Kafka handler that denies a
+// request must report it here.
 type Auditor interface {
-	// Previewing reports whether the node serves requests that an enforced cluster would
-	// deny. Only then are denials with Served of interest.
+	// Previewing reports whether the node serves requests that it would deny if authentication were enforced.
+	// Callers need to record denials with Served set only if it is true.
 	Previewing() bool
 	// RecordDenial does not block, and copies the strings that it keeps.
 	RecordDenial(d Denial)
 }
 
-// Permits is Allowed, with the other permissions that a node accepts in place of the one
-// asked for: Create on the cluster for any topic, and Write on any topic for
-// IdempotentWrite (KIP-679).
+// Permits is like Allowed, but also accepts Kafka's substitute permissions: Create on the cluster allows
+// creating any topic, and Write on any topic allows IdempotentWrite (KIP-679).
 func (r *Rules) Permits(who *Identity, op Operation, on Resource) bool {
 	return r.Allowed(who, op, on) ||
 		op == Create && on.Type == Topic && r.Allowed(who, Create, TheCluster()) ||
@@ -66,7 +65,7 @@ func (r *Rules) Explain(who *Identity, op Operation, on Resource) (Reason, ACL) 
 	if !who.inScope(op, on) {
 		return ReasonScope, ACL{}
 	}
-	lists := [][]rule{r.literal[on], r.literal[Resource{Type: on.Type, Name: everything}]}
+	lists := [][]rule{r.literal[on], r.literal[Resource{Type: on.Type, Name: wildcard}]}
 	for _, n := range r.lengths {
 		if n <= len(on.Name) {
 			lists = append(lists, r.prefixed[Resource{Type: on.Type, Name: on.Name[:n]}])
@@ -74,7 +73,7 @@ func (r *Rules) Explain(who *Identity, op Operation, on Resource) (Reason, ACL) 
 	}
 	for _, rules := range lists {
 		for i := range rules {
-			if d := &rules[i]; d.Deny && (d.Operation == All || d.Operation == op) && d.concerns(who) {
+			if d := &rules[i]; d.Deny && (d.Operation == All || d.Operation == op) && d.appliesTo(who) {
 				return ReasonDenyACL, d.ACL
 			}
 		}
@@ -82,11 +81,11 @@ func (r *Rules) Explain(who *Identity, op Operation, on Resource) (Reason, ACL) 
 	return ReasonACL, ACL{}
 }
 
-// maxWord bounds a name in a printed command, in bytes. No topic or user name is longer.
+// maxWord limits a name in a suggested command, in bytes. No topic or user name is longer.
 const maxWord = 300
 
-// ShellWord quotes s as one shell word. It returns the placeholder NAME for text that is
-// too long or that must not reach a terminal.
+// ShellWord quotes s as one shell word. It returns the placeholder NAME if s is too long or contains
+// unprintable characters.
 func ShellWord(s string) string {
 	if !printable(s) {
 		return "NAME"
@@ -103,8 +102,8 @@ func printable(s string) bool {
 	return len(s) <= maxWord && utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
-// PrincipalArgument returns a principal as "chronik acl" reads it, without shell quotes.
-// "User:" is kept where the name alone would be read as another kind or as a flag.
+// PrincipalArgument formats a principal as an argument of "chronik acl", without shell quotes. It drops the
+// "User:" prefix unless the bare name would be parsed as another principal type or as a flag.
 func PrincipalArgument(principal string) string {
 	if name, ok := strings.CutPrefix(principal, "User:"); ok && !strings.Contains(name, ":") && !strings.HasPrefix(name, "-") {
 		return name
@@ -112,9 +111,8 @@ func PrincipalArgument(principal string) string {
 	return principal
 }
 
-// AllowCommand returns the command that grants one permission. A name that the command
-// line would read as a pattern becomes the placeholder NAME, so that the command never
-// grants more than was asked for.
+// AllowCommand returns the command that grants one permission. A name that the command line would parse as a
+// pattern becomes the placeholder NAME, so that the command never grants more than that permission.
 func AllowCommand(principal string, op Operation, on Resource) string {
 	resource := strings.ToLower(on.Type.String())
 	if on.Type == TransactionalID {
@@ -122,13 +120,13 @@ func AllowCommand(principal string, op Operation, on Resource) string {
 	}
 	switch {
 	case on.Type == Cluster:
-	case on.Name == "" || strings.Contains(on.Name, everything):
+	case on.Name == "" || strings.Contains(on.Name, wildcard):
 		resource += ":NAME"
 	default:
 		resource += ":" + on.Name
 	}
 	who := "NAME"
-	if principal != "User:"+everything {
+	if principal != "User:"+wildcard {
 		who = ShellWord(PrincipalArgument(principal))
 	}
 	return "chronik acl allow " + who + " " + strings.ToLower(op.String()) + " " + ShellWord(resource)

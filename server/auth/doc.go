@@ -1,5 +1,5 @@
-// Package auth makes authorization decisions. It is pure: package security
-// authenticates a client, and then evaluates the ACLs here.
+// Package auth makes authorization decisions. It is pure (no I/O, clock or randomness). Package security
+// authenticates a client, and then uses this package to evaluate the ACLs.
 //
 //	rules := auth.NewRules(acls)
 //	rules.Allowed(&who, auth.Write, auth.Resource{Type: auth.Topic, Name: "orders"})
@@ -16,9 +16,9 @@ package auth
 
 import "errors"
 
-// ErrInvalid: somebody wants to store what makes no sense; the text says why.
+// ErrInvalid means that a user, ACL, quota or other input is invalid. The wrapping error says why.
 var ErrInvalid = errors.New("invalid")
 
-// ErrWeakPassword: somebody has chosen a password that is too easy, or that some
-// clients can't send; the text says which.
+// ErrWeakPassword means that a chosen password is too easy to guess, or that some clients cannot send it. The
+// wrapping error says which.
 var ErrWeakPassword = errors.New("weak password")

@@ -10,8 +10,7 @@ import (
 	"strings"
 )
 
-// The spaces of the metadata's entries that hold security data, by what their
-// keys are.
+// The metadata spaces (key namespaces) that hold security data. Each comment gives the key of an entry.
 const (
 	UserSpace   = "users"    // the user's name
 	TokenSpace  = "tokens"   // the token's id
@@ -24,24 +23,24 @@ const (
 // PolicyKey is the key of the one entry in PolicySpace.
 const PolicyKey = "state"
 
-// Spaces are all of them.
+// Spaces returns all metadata spaces that hold security data.
 func Spaces() []string {
 	return []string{UserSpace, TokenSpace, ACLSpace, QuotaSpace, PolicySpace, LogoutSpace}
 }
 
-// User is somebody who may log in.
+// User is a stored user account.
 type User struct {
 	Name  string   `json:"name"`
 	Roles []string `json:"roles,omitempty"`
-	// Credentials are nil for a user who only comes by tokens.
+	// Credentials is nil for a user who authenticates only with tokens.
 	Credentials *Credentials `json:"credentials,omitempty"`
-	// Epoch is raised by a new password: logins that began before are over.
+	// Epoch increases on a password change or logout, which revokes all earlier sessions.
 	Epoch     uint64 `json:"epoch"`
 	CreatedMs int64  `json:"created_ms"`
-	ChangedMs int64  `json:"changed_ms"` // the password
+	ChangedMs int64  `json:"changed_ms"` // time of the last password change
 }
 
-// Token lets a program come as its owner, within its scope.
+// Token lets a program authenticate as the token's owner, limited to its scope.
 type Token struct {
 	ID          string       `json:"id"`
 	Owner       string       `json:"owner"`
@@ -52,43 +51,43 @@ type Token struct {
 	ExpiresMs   int64        `json:"expires_ms,omitempty"` // 0: never
 }
 
-// Logout records that the sessions of an identity provider's user were ended. The
-// version of its entry decides which sessions, so no clocks are compared.
+// Logout records that the sessions of an identity provider's user were revoked. The version of its entry
+// determines which sessions (see Accounts.SessionEpoch), so revocation does not depend on clocks.
 type Logout struct {
-	// KeepUntilMs is when the entry may be deleted: those sessions have expired by then.
+	// KeepUntilMs is when the entry may be deleted, because the revoked sessions have expired by then.
 	KeepUntilMs int64 `json:"keep_until_ms"`
 }
 
-// Policy is what holds for the whole cluster.
+// Policy holds the cluster-wide security settings.
 type Policy struct {
-	// Enforced: who has not proved who he is may do nothing.
+	// Enforced denies all access to unauthenticated clients.
 	Enforced bool       `json:"enforced"`
 	Peers    PeerPolicy `json:"peers,omitempty"`
 }
 
-// PeerPolicy is how nodes speak with each other.
+// PeerPolicy says whether the connections between nodes use TLS.
 type PeerPolicy int8
 
-// The policies. There is no way back from the last one.
+// The peer policies. A cluster never leaves PeersSecured.
 const (
-	PeersOpen    PeerPolicy = 0 // plaintext; TLS is accepted
-	PeersPrefer  PeerPolicy = 1 // TLS; plaintext is accepted
+	PeersOpen    PeerPolicy = 0 // connect in plaintext, but accept TLS
+	PeersPrefer  PeerPolicy = 1 // connect with TLS, but accept plaintext
 	PeersSecured PeerPolicy = 2 // TLS only
 )
 
-// Quota bounds what a user or a client does in a second, on each node.
+// Quota holds the per-second limits of a user or client ID. Each node applies them separately.
 type Quota struct {
-	// User and ClientID name whom it is for. Empty: it is not about that;
-	// "<default>": everybody who has none of his own.
+	// User and ClientID select the clients that the quota applies to. An empty field is not part of the
+	// selection, and DefaultEntity matches every name that has no quota of its own.
 	User     string             `json:"user,omitempty"`
 	ClientID string             `json:"client_id,omitempty"`
 	Limits   map[string]float64 `json:"limits"`
 }
 
-// DefaultEntity stands for everybody without a quota of his own.
+// DefaultEntity stands for every user or client ID that has no quota of its own.
 const DefaultEntity = "<default>"
 
-// The limits of a quota, by Kafka's names; RequestRate is ours.
+// The names of a quota's limits. All are Kafka's except RequestRate.
 const (
 	ProducerByteRate       = "producer_byte_rate"
 	ConsumerByteRate       = "consumer_byte_rate"
@@ -96,15 +95,15 @@ const (
 	RequestRate            = "request_rate"
 )
 
-// LimitNames are all of them.
+// LimitNames returns the names of all supported limits.
 func LimitNames() []string {
 	return []string{ProducerByteRate, ConsumerByteRate, ControllerMutationRate, RequestRate}
 }
 
-// Key names a quota's entry.
-func (q *Quota) Key() string { return key(q.User, q.ClientID) }
+// Key returns the key of the quota's metadata entry.
+func (q *Quota) Key() string { return hashKey(q.User, q.ClientID) }
 
-// Check tells what is wrong with a quota: ErrInvalid.
+// Check returns ErrInvalid if the quota is malformed.
 func (q *Quota) Check() error {
 	if q.User == "" && q.ClientID == "" {
 		return fmt.Errorf("%w: a quota requires a user, a client id or both", ErrInvalid)
@@ -116,20 +115,20 @@ func (q *Quota) Check() error {
 		if !slices.Contains(LimitNames(), name) {
 			return fmt.Errorf("%w: unknown quota %q: use one of %s", ErrInvalid, name, strings.Join(LimitNames(), ", "))
 		}
-		if !(limit > 0) || math.IsInf(limit, 1) { // not a number, too
+		if !(limit > 0) || math.IsInf(limit, 1) { // the negation also rejects NaN
 			return fmt.Errorf("%w: %s %v: use a number above 0", ErrInvalid, name, limit)
 		}
 	}
 	return nil
 }
 
-// Key names a rule's entry: equal rules have equal keys.
+// Key returns the key of the ACL's metadata entry. Equal ACLs have equal keys.
 func (a ACL) Key() string {
-	return key(a.Type.String(), fmt.Sprint(a.Kind), a.Name, a.Principal, a.Host, a.Operation.String(), fmt.Sprint(a.Deny))
+	return hashKey(a.Type.String(), fmt.Sprint(a.Kind), a.Name, a.Principal, a.Host, a.Operation.String(), fmt.Sprint(a.Deny))
 }
 
-// key makes a key of bounded size from parts of any.
-func key(parts ...string) string {
+// hashKey hashes parts of any length into a fixed-size key.
+func hashKey(parts ...string) string {
 	h := sha256.New()
 	for _, p := range parts {
 		fmt.Fprintf(h, "%d:%s", len(p), p)
@@ -137,10 +136,10 @@ func key(parts ...string) string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// maxName bounds a user's name.
+// maxName limits the length of a user name.
 const maxName = 64
 
-// CheckUser tells what is wrong with the name of a new user: ErrInvalid.
+// CheckUser returns ErrInvalid if name is not valid for a new user.
 func CheckUser(name string) error {
 	ok := name != "" && len(name) <= maxName && !strings.EqualFold(name, "ANONYMOUS") &&
 		!strings.HasPrefix(strings.ToLower(name), TokenPrefix)
@@ -154,29 +153,29 @@ func CheckUser(name string) error {
 	return nil
 }
 
-// Encode is the value of an entry.
+// Encode returns an entity's JSON, which is the value of its metadata entry.
 func Encode(entity any) []byte {
 	b, err := json.Marshal(entity)
 	if err != nil {
-		panic("auth: " + err.Error()) // all of them can be written
+		panic("auth: " + err.Error()) // every entity type can be marshaled
 	}
 	return b
 }
 
-// decodeACL reads a rule's entry. What a newer release has written and this one
-// can't tell denies what it names.
+// decodeACL decodes an ACL's entry. An ACL that this release does not understand, such as one from a newer
+// release, fails closed: it denies all operations on the resources that it names.
 func decodeACL(value []byte) (ACL, error) {
 	var a ACL
 	if err := json.Unmarshal(value, &a); err != nil {
 		return a, fmt.Errorf("read an ACL: %w", err)
 	}
 	if a.Check() != nil {
-		a.Deny, a.Operation, a.Host = true, All, everything
+		a.Deny, a.Operation, a.Host = true, All, wildcard
 		if a.Kind != Literal {
 			a.Kind = Prefixed
 		}
 		if kind, _, _ := strings.Cut(a.Principal, ":"); kind != "User" && kind != "Role" {
-			a.Principal = "User:*" // anybody may be meant
+			a.Principal = "User:*" // an unknown principal type could include any user
 		}
 	}
 	return a, nil

@@ -6,40 +6,39 @@ import (
 	"strings"
 )
 
-// Anonymous is the principal of who has proved nothing.
+// Anonymous is the principal of an unauthenticated client.
 const Anonymous = "User:ANONYMOUS"
 
-// RootPrincipal is whoever has the cluster's secret file.
+// RootPrincipal is the principal of a client that authenticated with the cluster's secret file.
 const RootPrincipal = "Root:file"
 
-// AdminRole is the role of those who manage users and rights, and may do all
-// else.
+// AdminRole is the role that may manage users and ACLs and perform every other operation.
 const AdminRole = "admin"
 
-// Identity is who a request comes from, as the node that he talks to has
-// proved it. It is never changed once it is made.
+// Identity describes the client of a request, as authenticated by this node. It is immutable.
 type Identity struct {
 	// Principal is User:NAME, Root:file or Anonymous.
 	Principal string
-	// Roles are the names of his roles, without "Role:".
+	// Roles are the user's role names, without the "Role:" prefix.
 	Roles []string
-	// Token is the id of the token that he came with, and Scope what it is good
-	// for: he may do what both he and the token may. Empty: no token, no bounds.
+	// Token is the ID of the token that the client authenticated with, if any. A non-empty Scope restricts
+	// it: an operation must be both in the scope and allowed for the user.
 	Token string
 	Scope []Grant
-	// Epoch is that of the user whose password he has proved.
+	// Epoch is User.Epoch at the time of authentication, or Accounts.SessionEpoch for an external session.
 	Epoch uint64
-	// External: somebody else knows him, an identity provider or the authority of
-	// his certificate. There is no user of that name here.
+	// External is set if an identity provider or a client certificate identified the user. The cluster does
+	// not store such users.
 	External bool
-	// ExpiresMs is when the token or login ends by which he came; 0: never.
+	// ExpiresMs is when the token, session or certificate expires, in Unix milliseconds, or 0 for never.
 	ExpiresMs int64
-	// Host is where he calls from.
+	// Host is the client's IP address.
 	Host netip.Addr
 	// Trusted reports whether the node still accepts the certificate or signing key
 	// behind the credential. It is nil for credentials that are in the metadata.
 	Trusted func() bool `json:"-"`
-	// Tally is set on a copy that belongs to one HTTP request to an open node.
+	// Tally deduplicates the denials of one HTTP request in an open cluster. It is set only on a per-request
+	// copy of the identity.
 	Tally *Tally `json:"-"`
 }
 
@@ -49,17 +48,17 @@ type Grant struct {
 	Pattern    Pattern     `json:"pattern"`
 }
 
-// Known tells whether somebody has proved who he is.
+// Known reports whether the client is authenticated.
 func (i *Identity) Known() bool { return i.Principal != "" && i.Principal != Anonymous }
 
-// Admin tells whether somebody may manage users and rights. A token never may.
-func (i *Identity) Admin() bool { return i.Token == "" && i.super() }
+// Admin reports whether the client may manage users and ACLs. It is always false for a token.
+func (i *Identity) Admin() bool { return i.Token == "" && i.isSuperuser() }
 
-func (i *Identity) super() bool {
+func (i *Identity) isSuperuser() bool {
 	return i.Principal == RootPrincipal || slices.Contains(i.Roles, AdminRole)
 }
 
-// User is the name of a principal that is a user's, else empty.
+// User returns the user name, or "" if the principal is anonymous or not a user.
 func (i *Identity) User() string {
 	name, ok := strings.CutPrefix(i.Principal, "User:")
 	if !ok || i.Principal == Anonymous {
@@ -68,7 +67,7 @@ func (i *Identity) User() string {
 	return name
 }
 
-// inScope tells whether the token is good for an operation.
+// inScope reports whether the token's scope covers an operation. It is true if there is no scope.
 func (i *Identity) inScope(op Operation, r Resource) bool {
 	if i.Token == "" || len(i.Scope) == 0 {
 		return true

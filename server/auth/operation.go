@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Operation is what somebody wants to do. The numbers and names are Kafka's.
+// Operation is an action that an ACL allows or denies. The numbers and names are Kafka's.
 type Operation int8
 
 // The operations.
@@ -26,8 +26,7 @@ const (
 	DescribeTokens  Operation = 14
 )
 
-// ResourceType is a kind of thing that rights are about. The numbers and names
-// are Kafka's.
+// ResourceType is a kind of resource that ACLs apply to. The numbers and names are Kafka's.
 type ResourceType int8
 
 // The resource types.
@@ -44,20 +43,18 @@ const (
 // ClusterName is the name of the one resource of type Cluster.
 const ClusterName = "kafka-cluster"
 
-// Resource is a thing that rights are about.
+// Resource is the target of an operation, such as one topic or group.
 type Resource struct {
 	Type ResourceType
 	Name string
 }
 
-// TheCluster is the resource of what concerns no single topic or group.
 var theCluster = Resource{Type: Cluster, Name: ClusterName}
 
-// TheCluster is the resource of what concerns no single topic or group.
+// TheCluster returns the resource for cluster-wide operations.
 func TheCluster() Resource { return theCluster }
 
-// names are as Kafka's tools print them; they are read without regard to case,
-// to "_" and to "-".
+// These names are spelled as Kafka's tools print them. Parsing ignores case, "_", "-" and spaces.
 var operationNames = [...]string{
 	AnyOperation: "Any", All: "All", Read: "Read", Write: "Write", Create: "Create", Delete: "Delete", Alter: "Alter",
 	Describe: "Describe", ClusterAction: "ClusterAction", DescribeConfigs: "DescribeConfigs", AlterConfigs: "AlterConfigs",
@@ -69,32 +66,32 @@ var resourceNames = [...]string{
 	DelegationToken: "DelegationToken", UserResource: "User",
 }
 
-// String is the operation's name.
-func (o Operation) String() string { return named(operationNames[:], int(o), "operation") }
+// String returns the operation's name.
+func (o Operation) String() string { return enumName(operationNames[:], int(o), "operation") }
 
-// String is the type's name.
-func (t ResourceType) String() string { return named(resourceNames[:], int(t), "resource type") }
+// String returns the resource type's name.
+func (t ResourceType) String() string { return enumName(resourceNames[:], int(t), "resource type") }
 
-func named(names []string, i int, kind string) string {
+func enumName(names []string, i int, kind string) string {
 	if i > 0 && i < len(names) {
 		return names[i]
 	}
 	return fmt.Sprintf("%s %d", kind, i)
 }
 
-// ParseOperation reads an operation's name as people type it.
+// ParseOperation parses an operation's name, ignoring case and word separators.
 func ParseOperation(s string) (Operation, error) {
-	i, err := parse(operationNames[:], s, "operation")
+	i, err := parseEnum(operationNames[:], s, "operation")
 	return Operation(i), err
 }
 
-// ParseResourceType reads a resource type's name as people type it.
+// ParseResourceType parses a resource type's name, ignoring case and word separators.
 func ParseResourceType(s string) (ResourceType, error) {
-	i, err := parse(resourceNames[:], s, "resource type")
+	i, err := parseEnum(resourceNames[:], s, "resource type")
 	return ResourceType(i), err
 }
 
-func parse(names []string, s, kind string) (int, error) {
+func parseEnum(names []string, s, kind string) (int, error) {
 	plain := strings.NewReplacer("_", "", "-", "", " ", "").Replace(s)
 	for i, name := range names {
 		if name != "" && strings.EqualFold(name, plain) {
@@ -104,8 +101,8 @@ func parse(names []string, s, kind string) (int, error) {
 	return 0, fmt.Errorf("%w: %q is not a valid %s: use one of %s", ErrInvalid, s, kind, strings.Join(names[2:], ", "))
 }
 
-// implied are the operations whose permission brings another's. A denial
-// brings nothing: who may not read may still be allowed to describe.
+// implies reports whether permission for granted includes wanted. It applies only to allow ACLs: a client
+// that is denied Read may still be allowed Describe.
 func implies(granted, wanted Operation) bool {
 	switch wanted {
 	case Describe:

@@ -22,7 +22,7 @@ const (
 	SCRAMSHA512 Mechanism = 2
 )
 
-// String is the mechanism's name in SASL.
+// String returns the mechanism's SASL name.
 func (m Mechanism) String() string {
 	if m == SCRAMSHA512 {
 		return "SCRAM-SHA-512"
@@ -30,7 +30,7 @@ func (m Mechanism) String() string {
 	return "SCRAM-SHA-256"
 }
 
-// ParseMechanism finds a mechanism by its name in SASL.
+// ParseMechanism returns the mechanism with the given SASL name, ignoring case.
 func ParseMechanism(name string) (Mechanism, bool) {
 	for _, m := range [...]Mechanism{SCRAMSHA256, SCRAMSHA512} {
 		if strings.EqualFold(name, m.String()) {
@@ -61,16 +61,16 @@ func (m Mechanism) sum(b []byte) []byte {
 	return h.Sum(nil)
 }
 
-// Bounds of the rounds of a verifier: those that Kafka's clients accept.
+// The range of PBKDF2 iteration counts that Kafka clients accept.
 const (
 	LeastIterations = 4096
 	MostIterations  = 16384
-	// saltSize is the size of the salts made here, in bytes.
+	// saltSize is the minimum size of a salt for new credentials, in bytes.
 	saltSize = 24
 )
 
-// Verifier is what a server keeps of a password for SCRAM (RFC 5802): it proves
-// the password, and guessing from it costs the rounds for each guess.
+// Verifier is what a server stores in place of a password for SCRAM (RFC 5802). Checking a password against
+// it, or guessing one from it, costs Iterations rounds of PBKDF2 per attempt.
 type Verifier struct {
 	Salt       []byte `json:"salt"`
 	StoredKey  []byte `json:"stored_key"`
@@ -87,7 +87,7 @@ func NewVerifier(m Mechanism, password string, salt []byte, iterations int) (*Ve
 	return SaltedVerifier(m, salted, salt, iterations), nil
 }
 
-// SaltedVerifier is the verifier of a password that the client has salted.
+// SaltedVerifier builds a verifier from a password that the client has already salted and hashed.
 func SaltedVerifier(m Mechanism, salted, salt []byte, iterations int) *Verifier {
 	return &Verifier{
 		Salt: salt, Iterations: iterations,
@@ -95,34 +95,33 @@ func SaltedVerifier(m Mechanism, salted, salt []byte, iterations int) *Verifier 
 	}
 }
 
-// Proves tells whether a password is the verifier's. It takes milliseconds.
+// Proves reports whether password matches the verifier. It takes milliseconds.
 func (v *Verifier) Proves(m Mechanism, password string) bool {
 	other, err := NewVerifier(m, password, v.Salt, v.Iterations)
 	return err == nil && subtle.ConstantTimeCompare(other.StoredKey, v.StoredKey) == 1
 }
 
-// Credentials are what is kept of one password.
+// Credentials are the stored hashes of one password.
 type Credentials struct {
 	SHA256 *Verifier `json:"scram_sha_256,omitempty"`
 	SHA512 *Verifier `json:"scram_sha_512,omitempty"`
-	// Digest is the SHA-256 of a password that was made at random: nobody can
-	// guess it, so it needs no slow hash. Of chosen ones there is none: it would
-	// be attacked in the verifiers' place.
+	// Digest is the SHA-256 of a generated password, which is too random to guess and so needs no slow hash.
+	// It is nil for a user-chosen password, because an attacker could crack it faster than the verifiers.
 	Digest []byte `json:"digest,omitempty"`
-	// Latest is the mechanism whose verifier a Kafka client has set last, by itself. The
-	// other verifier may be of an older password, so Prove ignores it. 0: both count.
+	// Latest is the mechanism that a Kafka client last set without also setting the other. The other verifier
+	// may belong to an older password, so Prove ignores it. If Latest is 0, both verifiers are valid.
 	Latest Mechanism `json:"latest,omitempty"`
-	// Retained is the verifier of Latest after that mechanism was deleted. Only Prove uses it.
+	// Retained keeps the verifier of Latest after that mechanism is deleted. Only Prove uses it.
 	Retained *Verifier `json:"retained,omitempty"`
 }
 
-// RandomSize is how many random bytes a made password and a token have.
+// RandomSize is the number of random bytes in a generated password or token.
 const RandomSize = 20
 
-// alphabet is without letters that look alike.
+// alphabet omits characters that look alike (l, 1, o and 0).
 const alphabet = "abcdefghijkmnpqrstuvwxyz23456789"
 
-// RandomText writes random bytes as text that people can type.
+// RandomText encodes random bytes as base32 text that is easy to type.
 func RandomText(random []byte) string {
 	out := make([]byte, 0, len(random)*8/5+1)
 	bits, n := uint(0), 0
@@ -138,10 +137,10 @@ func RandomText(random []byte) string {
 	return string(out)
 }
 
-// RandomCredentials are those of a password made from RandomSize random bytes.
-// salt is random, too.
+// RandomCredentials derives the credentials of a password that was generated from RandomSize random bytes.
+// salt must also be random.
 func RandomCredentials(password string, salt []byte) (*Credentials, error) {
-	c, err := credentials(password, salt, LeastIterations)
+	c, err := newCredentials(password, salt, LeastIterations)
 	if err != nil {
 		return nil, err
 	}
@@ -150,16 +149,15 @@ func RandomCredentials(password string, salt []byte) (*Credentials, error) {
 	return c, nil
 }
 
-// ChosenCredentials are those of a password that a person has chosen:
-// ErrWeakPassword.
+// ChosenCredentials derives the credentials of a user-chosen password, or returns ErrWeakPassword.
 func ChosenCredentials(password string, salt []byte) (*Credentials, error) {
 	if err := CheckPassword(password); err != nil {
 		return nil, err
 	}
-	return credentials(password, salt, MostIterations)
+	return newCredentials(password, salt, MostIterations)
 }
 
-func credentials(password string, salt []byte, iterations int) (*Credentials, error) {
+func newCredentials(password string, salt []byte, iterations int) (*Credentials, error) {
 	if len(salt) < saltSize {
 		return nil, fmt.Errorf("%w: a salt of %d bytes", ErrInvalid, len(salt))
 	}
@@ -174,15 +172,14 @@ func credentials(password string, salt []byte, iterations int) (*Credentials, er
 	return &Credentials{SHA256: a, SHA512: b}, nil
 }
 
-// leastPassword is the length of the shortest password that a person may choose.
-const leastPassword = 12
+// minPasswordLength is the minimum length of a user-chosen password.
+const minPasswordLength = 12
 
-// CheckPassword tells what is wrong with a password that a person has chosen:
-// ErrWeakPassword.
+// CheckPassword returns ErrWeakPassword if a user-chosen password is not acceptable.
 func CheckPassword(password string) error {
-	if len(password) < leastPassword || len(password) > 256 {
+	if len(password) < minPasswordLength || len(password) > 256 {
 		return fmt.Errorf("%w: a password must have %d to 256 characters; omit it to have a strong one generated",
-			ErrWeakPassword, leastPassword)
+			ErrWeakPassword, minPasswordLength)
 	}
 	for _, c := range []byte(password) {
 		if c < ' ' || c > '~' {
@@ -196,7 +193,7 @@ func CheckPassword(password string) error {
 	return nil
 }
 
-// Verifier is that of a mechanism; nil: there is none.
+// Verifier returns the verifier for a mechanism, or nil if there is none.
 func (c *Credentials) Verifier(m Mechanism) *Verifier {
 	switch {
 	case c == nil:
@@ -207,8 +204,8 @@ func (c *Credentials) Verifier(m Mechanism) *Verifier {
 	return c.SHA256
 }
 
-// Quick proves a random password without a derivation; known is false if that
-// can't be told without one.
+// Quick checks a generated password against its digest, which avoids a key derivation. known is false if c
+// has no digest, and the caller must then use Prove.
 func (c *Credentials) Quick(password string) (proved, known bool) {
 	if c == nil || c.Digest == nil {
 		return false, c == nil
@@ -217,7 +214,7 @@ func (c *Credentials) Quick(password string) (proved, known bool) {
 	return subtle.ConstantTimeCompare(digest[:], c.Digest) == 1, true
 }
 
-// Prove proves a password, by a derivation if need be, which takes milliseconds.
+// Prove reports whether password is correct. If that needs a key derivation, it takes milliseconds.
 func (c *Credentials) Prove(password string) bool {
 	if proved, known := c.Quick(password); known {
 		return proved
@@ -228,13 +225,14 @@ func (c *Credentials) Prove(password string) bool {
 	if c.SHA256 != nil && c.SHA256.Proves(SCRAMSHA256, password) {
 		return true
 	}
-	// Kafka's tools set a password for one mechanism; those made here are the same.
-	one := c.SHA256 != nil && c.SHA512 != nil && bytes.Equal(c.SHA256.Salt, c.SHA512.Salt)
-	return !one && c.SHA512 != nil && c.SHA512.Proves(SCRAMSHA512, password)
+	// Kafka's tools may set a different password for each mechanism. Verifiers with the same salt were
+	// derived here from one password, so the second derivation can be skipped.
+	samePassword := c.SHA256 != nil && c.SHA512 != nil && bytes.Equal(c.SHA256.Salt, c.SHA512.Salt)
+	return !samePassword && c.SHA512 != nil && c.SHA512.Proves(SCRAMSHA512, password)
 }
 
-// Pretended are the credentials of a user that does not exist: they cost a
-// caller what a real one's cost, look the same each time, and prove nothing.
+// Pretended returns fake credentials for a user who does not exist, so that a login does not reveal which
+// users do. They take as long to check as real ones, are stable for a name, and match no password.
 func Pretended(secret []byte, name string) *Credentials {
 	seed := SCRAMSHA512.mac(secret, "pretended user", "\x00", name)
 	v := func(m Mechanism) *Verifier {
@@ -244,16 +242,16 @@ func Pretended(secret []byte, name string) *Credentials {
 		}
 	}
 	c := &Credentials{SHA256: v(SCRAMSHA256), SHA512: v(SCRAMSHA512)}
-	if seed[len(seed)-1]&1 == 0 { // as with the users that there are, some passwords are made
+	if seed[len(seed)-1]&1 == 0 { // like real users, some fake ones have a generated password
 		c.SHA256.Iterations, c.SHA512.Iterations, c.Digest = LeastIterations, LeastIterations, seed[:sha256.Size]
 	}
 	return c
 }
 
-// TokenPrefix begins every token; no user has such a name.
+// TokenPrefix starts every API token. User names may not start with it.
 const TokenPrefix = "chronik_"
 
-// SplitToken takes a token apart; ok is false if it has not a token's form.
+// SplitToken returns the ID and secret of an API token. ok is false if the token is malformed.
 func SplitToken(token string) (id, secret string, ok bool) {
 	rest, ok := strings.CutPrefix(token, TokenPrefix)
 	id, secret, found := strings.Cut(rest, "_")

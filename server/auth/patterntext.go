@@ -2,13 +2,13 @@ package auth
 
 import "strings"
 
-// NameText returns a pattern's name as the command line reads it: a final * marks a prefix,
-// and \* is a * that is part of the name. Backslashes directly before a * are doubled.
+// NameText formats a pattern's name in the command line's syntax: a final * marks a prefix, and \* is a *
+// that is part of the name. Backslashes directly before a * are doubled.
 func NameText(name string, kind PatternType) string {
-	if kind != Prefixed && name == everything {
+	if kind != Prefixed && name == wildcard {
 		return name
 	}
-	parts := strings.Split(name, everything)
+	parts := strings.Split(name, wildcard)
 	for i, part := range parts {
 		if i < len(parts)-1 || kind == Prefixed {
 			parts[i] += part[len(strings.TrimRight(part, `\`)):]
@@ -16,27 +16,27 @@ func NameText(name string, kind PatternType) string {
 	}
 	text := strings.Join(parts, `\*`)
 	if kind == Prefixed {
-		text += everything
+		text += wildcard
 	}
 	return text
 }
 
 // ParseNameText is the inverse of NameText.
 func ParseNameText(text string) (name string, kind PatternType, ok bool) {
-	if text == everything {
+	if text == wildcard {
 		return text, Literal, true
 	}
 	for {
-		part, rest, star := strings.Cut(text, everything)
+		part, rest, star := strings.Cut(text, wildcard)
 		if !star {
 			name += part
-			return name, Literal, name != "" && name != everything // a rule named * would cover every name
+			return name, Literal, name != "" && name != wildcard // a rule named * would cover every name
 		}
 		backslashes := len(part) - len(strings.TrimRight(part, `\`))
 		name += part[:len(part)-(backslashes+1)/2]
 		if backslashes%2 == 0 {
 			return name, Prefixed, name != "" && rest == ""
 		}
-		name, text = name+everything, rest
+		name, text = name+wildcard, rest
 	}
 }

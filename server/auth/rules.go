@@ -7,26 +7,26 @@ import (
 	"strings"
 )
 
-// PatternType tells how a pattern's name is compared. The numbers are Kafka's.
+// PatternType says how a pattern's name is matched. The numbers are Kafka's.
 type PatternType int8
 
 // The pattern types. AnyPattern and Match are for filters only.
 const (
 	AnyPattern PatternType = 1
-	Match      PatternType = 2 // what would apply to the named resource
-	Literal    PatternType = 3 // the name itself; "*" is every name
-	Prefixed   PatternType = 4 // names that begin so
+	Match      PatternType = 2 // every pattern that applies to the named resource
+	Literal    PatternType = 3 // the exact name, or every name for "*"
+	Prefixed   PatternType = 4 // names that start with the pattern's name
 )
 
-// Pattern names resources.
+// Pattern selects resources of one type by name.
 type Pattern struct {
 	Type ResourceType `json:"type"`
 	Name string       `json:"name"`
 	Kind PatternType  `json:"kind"`
 }
 
-// everything is the literal name that stands for all.
-const everything = "*"
+// wildcard matches every resource name, user or host.
+const wildcard = "*"
 
 func (p Pattern) matches(r Resource) bool {
 	switch {
@@ -35,22 +35,21 @@ func (p Pattern) matches(r Resource) bool {
 	case p.Kind == Prefixed:
 		return strings.HasPrefix(r.Name, p.Name)
 	}
-	return p.Name == r.Name || p.Name == everything
+	return p.Name == r.Name || p.Name == wildcard
 }
 
 // ACL allows or denies a principal an operation, from a host, on the resources
 // of a pattern.
 type ACL struct {
 	Pattern
-	// Principal is User:NAME, Role:NAME, or User:* for everyone who has proved
-	// who he is.
+	// Principal is User:NAME, Role:NAME, or User:* for all authenticated clients.
 	Principal string    `json:"principal"`
 	Host      string    `json:"host"` // an address, or "*"
 	Operation Operation `json:"operation"`
 	Deny      bool      `json:"deny,omitempty"`
 }
 
-// String is the rule in words.
+// String returns a human-readable form of the ACL.
 func (a ACL) String() string {
 	verb := "allow"
 	if a.Deny {
@@ -59,7 +58,7 @@ func (a ACL) String() string {
 	return fmt.Sprintf("%s %s %s %s:%s from %s", verb, a.Principal, a.Operation, a.Type, NameText(a.Name, a.Kind), a.Host)
 }
 
-// Check tells what is wrong with a rule that somebody wants to add: ErrInvalid.
+// Check returns ErrInvalid if the ACL is malformed.
 func (a ACL) Check() error {
 	kind, name, ok := strings.Cut(a.Principal, ":")
 	switch {
@@ -70,13 +69,13 @@ func (a ACL) Check() error {
 	case a.Type < Topic || a.Type > UserResource:
 		return fmt.Errorf("%w: an ACL applies to topics, groups, the cluster, transactional ids, tokens or users, not %s",
 			ErrInvalid, a.Type)
-	case a.Type == Cluster && (a.Name != ClusterName || a.Kind != Literal) && a.Name != everything:
+	case a.Type == Cluster && (a.Name != ClusterName || a.Kind != Literal) && a.Name != wildcard:
 		return fmt.Errorf("%w: the cluster's resource name must be %s", ErrInvalid, ClusterName)
 	case a.Kind != Literal && a.Kind != Prefixed:
 		return fmt.Errorf("%w: an ACL's pattern must be literal or prefixed", ErrInvalid)
 	case a.Operation < All || a.Operation > DescribeTokens:
 		return fmt.Errorf("%w: %s can't be granted", ErrInvalid, a.Operation)
-	case a.Host == everything:
+	case a.Host == wildcard:
 		return nil
 	}
 	if _, err := netip.ParseAddr(a.Host); err != nil {
@@ -88,10 +87,10 @@ func (a ACL) Check() error {
 // rule is an ACL with its address parsed.
 type rule struct {
 	ACL
-	host netip.Addr // the zero Addr: every host
+	host netip.Addr // the zero Addr matches every host
 }
 
-func (r *rule) concerns(who *Identity) bool {
+func (r *rule) appliesTo(who *Identity) bool {
 	if r.host.IsValid() && r.host != who.Host {
 		return false
 	}
@@ -101,26 +100,26 @@ func (r *rule) concerns(who *Identity) bool {
 	return r.Principal == who.Principal || r.Principal == "User:*" && who.Known()
 }
 
-// Rules are the ACLs of a cluster, ready to be asked. They are immutable.
+// Rules indexes a cluster's ACLs for authorization checks. It is immutable.
 type Rules struct {
 	literal map[Resource][]rule
-	// prefixed are found by cutting a name to each length that a prefix has.
+	// prefixed is searched by truncating a resource name to each of the prefix lengths in lengths.
 	prefixed map[Resource][]rule
 	lengths  []int
 	byType   map[ResourceType][]rule
 }
 
-// NewRules takes ACLs that Check has passed.
+// NewRules indexes ACLs. They should have passed ACL.Check.
 func NewRules(acls []ACL) *Rules {
 	out := &Rules{literal: map[Resource][]rule{}, prefixed: map[Resource][]rule{}, byType: map[ResourceType][]rule{}}
 	for _, a := range acls {
 		r := rule{ACL: a}
-		if a.Host != everything {
+		if a.Host != wildcard {
 			host, err := netip.ParseAddr(a.Host)
 			if err != nil && !a.Deny {
-				continue // it allows nobody
+				continue // an allow ACL with an invalid host allows nothing
 			}
-			r.host = host.Unmap() // a denial whose host can't be read holds for all
+			r.host = host.Unmap() // a deny ACL with an invalid host applies to all hosts
 		}
 		at, key := out.literal, Resource{Type: a.Type, Name: a.Name}
 		if a.Kind == Prefixed {
@@ -136,86 +135,85 @@ func NewRules(acls []ACL) *Rules {
 	return out
 }
 
-// Allowed tells whether somebody may do something. Administrators may; for all
-// others a matching denial wins over every permission, and without a
-// permission the answer is no.
+// Allowed reports whether who may perform an operation on a resource. The operation must be within any token
+// scope. Beyond that, administrators may do everything, and other clients need a matching allow ACL and no
+// matching deny ACL.
 func (r *Rules) Allowed(who *Identity, op Operation, on Resource) bool {
 	if !who.inScope(op, on) {
 		return false
 	}
-	if who.super() {
+	if who.isSuperuser() {
 		return true
 	}
-	allowed, denied := judge(r.literal[on], who, op, on)
-	if on.Name != everything && !denied {
-		a, d := judge(r.literal[Resource{Type: on.Type, Name: everything}], who, op, on)
+	allowed, denied := evaluate(r.literal[on], who, op, on)
+	if on.Name != wildcard && !denied {
+		a, d := evaluate(r.literal[Resource{Type: on.Type, Name: wildcard}], who, op, on)
 		allowed, denied = allowed || a, d
 	}
 	for _, n := range r.lengths {
 		if denied || n > len(on.Name) {
 			break
 		}
-		a, d := judge(r.prefixed[Resource{Type: on.Type, Name: on.Name[:n]}], who, op, on)
+		a, d := evaluate(r.prefixed[Resource{Type: on.Type, Name: on.Name[:n]}], who, op, on)
 		allowed, denied = allowed || a, d
 	}
 	return allowed && !denied
 }
 
-// judge is what rules whose pattern matches a resource say.
-func judge(rules []rule, who *Identity, op Operation, on Resource) (allowed, denied bool) {
+// evaluate reports whether rules allow or deny an operation. Their patterns must already match the resource.
+func evaluate(rules []rule, who *Identity, op Operation, on Resource) (allowed, denied bool) {
 	for i := range rules {
 		r := &rules[i]
 		match := r.Operation == All || r.Operation == op
 		switch {
-		case !match && (r.Deny || !implies(r.Operation, op)), !r.concerns(who):
+		case !match && (r.Deny || !implies(r.Operation, op)), !r.appliesTo(who):
 		case r.Deny:
 			return false, true
-		case !internal(on) || r.Name == on.Name:
+		case !isInternalTopic(on) || r.Name == on.Name:
 			allowed = true
 		}
 	}
 	return allowed, false
 }
 
-// internal tells the topics that hold what others may not see: they are reached
-// only by a rule with their own name.
-func internal(on Resource) bool {
+// isInternalTopic reports whether a resource is an internal topic. These hold other clients' data, so only an
+// ACL with the topic's full name allows access.
+func isInternalTopic(on Resource) bool {
 	return on.Type == Topic &&
 		(on.Name == "__consumer_offsets" || on.Name == "__transaction_state" || on.Name == "__share_group_state" || on.Name == "__audit")
 }
 
-// AllowedAny tells whether somebody may do something on at least one resource
-// of a type, as far as rules can tell: on a name that a permission is for, and
-// no denial.
+// AllowedAny reports whether who may perform an operation on at least one resource name of a type. It
+// considers only the ACLs, so no resource with that name has to exist.
 func (r *Rules) AllowedAny(who *Identity, op Operation, on ResourceType) bool {
-	// Where the patterns of a rule and of the token's scope overlap, the narrower one is
-	// within the other.
+	// If the patterns of an ACL and of the token's scope overlap, one contains the other. So it is enough to
+	// test a sample name from each scope pattern here, and from each ACL below.
 	for _, g := range who.Scope {
-		if g.Pattern.Type == on && r.Allowed(who, op, Resource{Type: on, Name: g.Pattern.some()}) {
+		if g.Pattern.Type == on && r.Allowed(who, op, Resource{Type: on, Name: g.Pattern.sampleName()}) {
 			return true
 		}
 	}
-	if who.super() { // all that his token may
+	if who.isSuperuser() { // only the token's scope, checked above, limits an administrator
 		return len(who.Scope) == 0
 	}
 	for i := range r.byType[on] {
 		rule := &r.byType[on][i]
-		if rule.Deny || !rule.concerns(who) {
+		if rule.Deny || !rule.appliesTo(who) {
 			continue
 		}
-		if r.Allowed(who, op, Resource{Type: on, Name: rule.some()}) {
+		if r.Allowed(who, op, Resource{Type: on, Name: rule.sampleName()}) {
 			return true
 		}
 	}
 	return false
 }
 
-// some is, of all names that the pattern has, the one that the fewest denials meet.
-func (p Pattern) some() string {
+// sampleName returns the name that matches the pattern and is least likely to match a narrower deny ACL.
+func (p Pattern) sampleName() string {
 	switch {
 	case p.Kind == Prefixed:
 		return p.Name + "\x00"
-	case p.Name == everything:
+	case p.Name == wildcard:
 		return "\x00"
 	}
 	return p.Name
