@@ -2,17 +2,17 @@ package http1
 
 import "context"
 
-// Await lets others of this package's connections be served until done is closed. It may
-// return before: then the caller waits by itself. It is called where the handler was,
-// with the request's context or one made of it.
+// Await lets the event loop serve other connections until done is closed. It may return earlier, so the
+// caller must still wait for done afterwards. Call it on the handler's goroutine, with the request's context
+// or one derived from it.
 func Await(ctx context.Context, done <-chan struct{}) {
 	if c, ok := ctx.Value(loopKey{}).(*loopConn); ok {
 		c.await(done)
 	}
 }
 
-// Leave tells that what follows may take time: the connection gets a goroutine of its
-// own, and is watched. It is called like Await.
+// Leave moves the request's connection off the event loop to its own goroutine, where it is watched for a
+// client disconnect. A handler calls it before slow work, under the same rules as Await.
 func Leave(ctx context.Context) {
 	if c, ok := ctx.Value(loopKey{}).(*loopConn); ok {
 		c.leave()
@@ -21,7 +21,7 @@ func Leave(ctx context.Context) {
 
 type loopKey struct{}
 
-// loopContext is that of requests on a connection that a loop serves.
+// loopContext is the request context while a loop serves the connection. Await and Leave find it by loopKey.
 type loopContext struct {
 	context.Context
 	conn *loopConn

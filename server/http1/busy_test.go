@@ -75,7 +75,7 @@ func busyClients(t *testing.T, config *tls.Config) {
 		Staging: new(sync.Mutex), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		FirstTimeout: time.Minute, IdleTimeout: time.Minute, AnswerTimeout: time.Minute,
 	})
-	lane.often = 1
+	lane.busyRate = 1
 	server := &http.Server{Handler: handler}
 	Configure(server, refuse)
 	served := make(chan error)

@@ -14,61 +14,61 @@ import (
 )
 
 const (
-	// readBytes is what a connection reads at a time; it holds as many while it is idle.
+	// readBytes is the size of the read buffer, which a connection also holds while it is idle.
 	readBytes = 4 << 10
-	// mostUnsent is what may wait for the answers of requests that came together.
-	mostUnsent = 64 << 10
-	// restTime is how long the rest of a request is waited for before net/http does so.
-	restTime = time.Second
-	// lingerTime is for the client to read the last answer before the connection is cut.
+	// maxUnsent is the size at which buffered responses to pipelined requests are flushed.
+	maxUnsent = 64 << 10
+	// partialTimeout is how long the fast path waits for the rest of a request before handing it off.
+	partialTimeout = time.Second
+	// lingerTime is how long the client has to read the last response before the connection is closed.
 	lingerTime = 500 * time.Millisecond
-	// leastRequest are the bytes behind a request that are worth an answer.
-	leastRequest = 4
-	// slack is by how much deadlines may be too early, so as to be set rarely.
-	slack = 5 * time.Second
+	// minRequestBytes is the least input after a request that counts as another one, as in net/http.
+	minRequestBytes = 4
+	// deadlineSlack is how early the idle deadline may fire, so that it need not be reset on each request.
+	deadlineSlack = 5 * time.Second
 )
 
-// conn is a connection while it is ours.
+// conn is a connection on the fast path.
 type conn struct {
 	net.Conn
 	l *Listener
-	// socket is within TLS and other wrappers. Others than who serves the connection close
-	// only that: to close TLS is to write.
-	socket   net.Conn
-	buf      []byte // read, and not served yet
-	head     head
-	answer   answer
-	body     body
-	remote   string
-	tls      *tls.ConnectionState // nil: plaintext
-	served   int                  // requests
-	posted   bool                 // the last one was a POST
-	returned time.Time            // from net/http; zero: it has not been there
-	begun    bool                 // the rest of a request is waited for
-	handling bool
-	state    atomic.Int32
+	// socket is the connection beneath TLS and other wrappers. Other goroutines close socket instead of Conn,
+	// because closing a TLS connection writes to it and may block.
+	socket      net.Conn
+	buf         []byte // input that was read but not yet served
+	head        head
+	response    response
+	body        body
+	remote      string
+	tls         *tls.ConnectionState // nil without TLS
+	served      int                  // number of requests served
+	lastWasPost bool
+	returnedAt  time.Time // when net/http returned the connection; zero if it never had it
+	midRequest  bool      // a request is partly read, and partialTimeout is running
+	handling    bool
+	state       atomic.Int32
 
-	ctx    context.Context // of the requests; it ends when the client is seen to have left
-	cancel context.CancelFunc
-	watch  watch
-	loop   *loopConn // which serves it; nil: a goroutine of its own does
-	moved  bool      // that is to be another one from now on
-	recent int       // requests in this second
-	often  int       // as many of them make it busy
+	ctx      context.Context // the requests' context; canceled when a client disconnect is detected
+	cancel   context.CancelFunc
+	watch    watch
+	loop     *loopConn // nil while the connection has its own goroutine
+	leftLoop bool      // it left the loop, so the coroutine must end at the next request boundary
+	recent   int       // requests in the current second
+	busyRate int       // requests per second at which it moves to a loop
 
-	until time.Time // the deadline of reads
-	date  time.Time // to the second
-	text  []byte    // of it
+	readDeadline time.Time // kept so that it can be restored
+	date         time.Time // time of the last request, truncated to the second
+	dateText     []byte    // date in the format of the Date header
 }
 
-// States of a connection: a shutdown closes the idle ones.
+// Connection states. Shutdown closes idle connections and marks them retired.
 const (
 	idle int32 = iota
 	busy
 	retired
 )
 
-// body is a request's, which has been read.
+// body is a request body that is already in memory.
 type body struct{ rest []byte }
 
 func (b *body) Read(p []byte) (int, error) {
@@ -85,33 +85,33 @@ func (b *body) Close() error {
 	return nil
 }
 
-func newConn(l *Listener, of net.Conn) *conn {
-	c := &conn{Conn: of, socket: socketOf(of), l: l, often: l.often, cancel: func() {}}
-	if secured, ok := of.(*tls.Conn); ok {
+func newConn(l *Listener, nc net.Conn) *conn {
+	c := &conn{Conn: nc, socket: socketOf(nc), l: l, busyRate: l.busyRate, cancel: func() {}}
+	if secured, ok := nc.(*tls.Conn); ok {
 		c.tls = new(secured.ConnectionState())
 	}
 	return c
 }
 
-// prepare makes what only requests need that are ours: many connections have none.
+// prepare allocates request state on the first fast-path request, which many connections never send.
 func (c *conn) prepare() {
-	c.remote, c.answer.header = c.RemoteAddr().String(), make(http.Header)
+	c.remote, c.response.header = c.RemoteAddr().String(), make(http.Header)
 	c.ctx, c.cancel = context.WithCancel(c.l.Context)
 	if c.l.ConnContext != nil {
 		c.ctx = c.l.ConnContext(c.ctx, c.Conn)
 	}
 	c.watch.done = make(chan struct{}, 1)
-	c.watch.timer = time.AfterFunc(time.Hour, c.lookForEnd)
+	c.watch.timer = time.AfterFunc(time.Hour, c.watchForDisconnect)
 	c.watch.timer.Stop()
 }
 
-// watch looks whether the client of a slow request leaves.
+// watch detects a client disconnect during a slow request, by reading the connection in the background.
 type watch struct {
-	timer *time.Timer // of the present request
-	armed bool
-	done  chan struct{}
-	next  [1]byte // of the next request, instead
-	came  bool
+	timer   *time.Timer // starts the read once the request has run for Listener.watchAfter
+	armed   bool
+	done    chan struct{}
+	next    [1]byte // receives the first byte of a pipelined request, if one arrives
+	gotByte bool
 }
 
 func (c *conn) startWatch() {
@@ -119,9 +119,9 @@ func (c *conn) startWatch() {
 	c.watch.timer.Reset(c.l.watchAfter)
 }
 
-func (c *conn) lookForEnd() {
+func (c *conn) watchForDisconnect() {
 	n, err := c.Read(c.watch.next[:])
-	c.watch.came = n > 0
+	c.watch.gotByte = n > 0
 	var timeout net.Error
 	if n == 0 && !(errors.As(err, &timeout) && timeout.Timeout()) {
 		c.cancel()
@@ -129,8 +129,8 @@ func (c *conn) lookForEnd() {
 	c.watch.done <- struct{}{}
 }
 
-// endWatch is called behind a request.
-func (c *conn) endWatch() {
+// stopWatch cancels the background read after a request, and waits for it if it has started.
+func (c *conn) stopWatch() {
 	if !c.watch.armed {
 		return
 	}
@@ -138,44 +138,45 @@ func (c *conn) endWatch() {
 	if !c.watch.timer.Stop() {
 		_ = c.SetReadDeadline(time.Unix(1, 0))
 		<-c.watch.done
-		_ = c.SetReadDeadline(c.until)
+		_ = c.SetReadDeadline(c.readDeadline)
 	}
 }
 
-// readWithin bounds all reads from now on.
-func (c *conn) readWithin(d time.Duration) {
-	c.until = time.Now().Add(d)
-	_ = c.SetReadDeadline(c.until) // it fails on a closed connection, like the read after it
+// setReadTimeout sets the deadline for all further reads to d from now.
+func (c *conn) setReadTimeout(d time.Duration) {
+	c.readDeadline = time.Now().Add(d)
+	_ = c.SetReadDeadline(c.readDeadline) // fails only on a closed connection, and then the next read fails too
 }
 
-// talk serves requests until one comes that is not ours, the connection ends, or it is
-// to go on elsewhere. It returns what is left for net/http, nil if nothing is.
-func (c *conn) talk() (left net.Conn, moves bool) {
+// serveRequests serves requests until the connection closes, needs net/http, or has to move. If it needs
+// net/http, handoff is the connection to pass on. moves is true if it should continue on a loop, or outside
+// the coroutine of the loop that it has left.
+func (c *conn) serveRequests() (handoff net.Conn, moves bool) {
 	for {
-		text, size, v := c.head.read(c.buf, c.l.Mine)
+		payload, size, v := c.head.read(c.buf, c.l.Mine)
 		more := true
 		switch {
-		case v == foreign:
-			return c.leave(), false
-		case v == whole:
-			more = c.serve(text)
+		case v == unsupported:
+			return c.handOff(), false
+		case v == complete:
+			more = c.serve(payload)
 			c.buf = append(c.buf[:0], c.buf[size:]...)
-			if c.watch.came {
-				c.buf, c.watch.came = append(c.buf, c.watch.next[0]), false
+			if c.watch.gotByte {
+				c.buf, c.watch.gotByte = append(c.buf, c.watch.next[0]), false
 			}
-		case c.send() != nil:
+		case c.flush() != nil:
 			more = false
-		case len(c.buf) == 0 && (c.moved || c.loop == nil && c.recent >= c.often):
-			c.moved = false
+		case len(c.buf) == 0 && (c.leftLoop || c.loop == nil && c.recent >= c.busyRate):
+			c.leftLoop = false
 			return nil, true
 		case len(c.buf) == 0:
-			more = c.next()
+			more = c.awaitRequest()
 		default:
-			switch err := c.rest(size); {
-			case err == io.EOF && (c.served > 0 || !c.returned.IsZero()) && len(c.buf) < leastRequest:
+			switch err := c.readMore(size); {
+			case err == io.EOF && (c.served > 0 || !c.returnedAt.IsZero()) && len(c.buf) < minRequestBytes:
 				more = false
 			case err != nil:
-				return c.leave(), false
+				return c.handOff(), false
 			}
 		}
 		if !more {
@@ -185,25 +186,25 @@ func (c *conn) talk() (left net.Conn, moves bool) {
 	}
 }
 
-// stepOut leaves the loop: what follows may take time.
-func (c *conn) stepOut() {
+// leaveLoop detaches the connection from its loop, if it has one, before an operation that may block.
+func (c *conn) leaveLoop() {
 	if c.loop != nil {
 		c.loop.leave()
 	}
 }
 
-// alone is called when it has left the loop. It has to be busier to come back.
-func (c *conn) alone() {
-	c.loop, c.moved, c.recent = nil, true, 0
-	c.often = min(4*c.often, mostOften)
-	_ = c.SetReadDeadline(c.until)
+// onDetached runs when the connection has left its loop. It raises the request rate needed to rejoin one.
+func (c *conn) onDetached() {
+	c.loop, c.leftLoop, c.recent = nil, true, 0
+	c.busyRate = min(4*c.busyRate, maxBusyRate)
+	_ = c.SetReadDeadline(c.readDeadline)
 	if c.handling {
 		c.startWatch()
 	}
 }
 
-// next waits for a request to begin.
-func (c *conn) next() bool {
+// awaitRequest waits for the first bytes of a request. It returns false if the connection should close.
+func (c *conn) awaitRequest() bool {
 	if cap(c.buf) != readBytes {
 		c.buf = c.l.buffers.Get().(*[readBytes]byte)[:0]
 	}
@@ -213,72 +214,73 @@ func (c *conn) next() bool {
 	}
 	n, err := c.Read(c.buf[:cap(c.buf)])
 	c.buf = c.buf[:n]
-	return c.state.CompareAndSwap(idle, busy) && (err == nil || n > 0) // TLS tells of its end with the last bytes
+	return c.state.CompareAndSwap(idle, busy) && (err == nil || n > 0) // TLS may return EOF together with data
 }
 
-// retire closes the connection if it is idle. Else it sees by itself that all do.
+// retire closes the connection if it is idle. A busy connection notices the shutdown after its request.
 func (c *conn) retire() {
 	if c.state.CompareAndSwap(idle, retired) {
 		_ = c.socket.Close()
 	}
 }
 
-// errLong: a request is net/http's, since there is no end of it in what may be read here.
-var errLong = errors.New("the request is long")
+// errTooLong means that a request exceeds maxRequestBytes, so net/http has to serve it.
+var errTooLong = errors.New("the request is long")
 
-// rest reads more of a request that has begun. After an error that is net/http's.
-func (c *conn) rest(size int) error {
-	if len(c.buf) >= most {
-		return errLong
+// readMore reads more of a partial request. After an error, the caller hands the request off to net/http.
+func (c *conn) readMore(size int) error {
+	if len(c.buf) >= maxRequestBytes {
+		return errTooLong
 	}
-	c.stepOut()
-	if room := min(max(size, 2*len(c.buf)), most); cap(c.buf) < room {
+	c.leaveLoop()
+	if room := min(max(size, 2*len(c.buf)), maxRequestBytes); cap(c.buf) < room {
 		c.buf = append(make([]byte, 0, room), c.buf...)
 	}
-	if !c.begun { // once, or a byte now and then would keep it from net/http's timeouts
-		c.begun = true
-		c.readWithin(restTime)
+	if !c.midRequest { // set the deadline once, or a trickling client could evade net/http's timeouts
+		c.midRequest = true
+		c.setReadTimeout(partialTimeout)
 	}
 	n, err := c.Read(c.buf[len(c.buf):cap(c.buf)])
 	c.buf = c.buf[:len(c.buf)+n]
 	return err
 }
 
-// leave hands the connection on, with what was read and not served.
-func (c *conn) leave() net.Conn {
-	c.stepOut()
-	if c.send() != nil || c.SetDeadline(time.Time{}) != nil {
+// handOff flushes pending responses and wraps the connection and its unserved input for net/http. It closes
+// the connection and returns nil on error.
+func (c *conn) handOff() net.Conn {
+	c.leaveLoop()
+	if c.flush() != nil || c.SetDeadline(time.Time{}) != nil {
 		_ = c.Close()
 		return nil
 	}
 	rest := c.buf
-	if c.posted {
-		first := rest[:min(len(rest), 4)] // line ends that old clients send behind a form; net/http would pass over them
+	if c.lastWasPost {
+		first := rest[:min(len(rest), 4)] // like net/http, skip the CRLF that old clients send after a POST body
 		rest = rest[len(first)-len(bytes.TrimLeft(first, "\r\n")):]
 	}
-	h := &handed{Conn: c.Conn, l: c.l, rest: bytes.Clone(rest), once: time.Since(c.returned) >= seldom}
+	h := &handoffConn{Conn: c.Conn, l: c.l, buffered: bytes.Clone(rest), returnEarly: time.Since(c.returnedAt) >= rareHandoffInterval}
 	if c.tls != nil {
-		return handedTLS{h, c.tls}
+		return handoffTLSConn{h, c.tls}
 	}
 	return h
 }
 
-// giveBuffer is called once nothing more is read here.
-func (c *conn) giveBuffer() {
+// releaseBuffer returns the read buffer to the pool once the fast path is done with the connection.
+func (c *conn) releaseBuffer() {
 	if cap(c.buf) == readBytes {
 		c.l.buffers.Put((*[readBytes]byte)(c.buf[:readBytes]))
 	}
 	c.buf = nil
 }
 
-// serve answers a request; false: it was the last one.
-func (c *conn) serve(text []byte) (more bool) {
+// serve handles one request and buffers its response. It returns false if the connection must close.
+func (c *conn) serve(payload []byte) (more bool) {
 	if c.served == 0 {
 		c.prepare()
 	}
 	now := time.Now()
-	if left := c.until.Sub(now); left < c.l.IdleTimeout-slack || left > c.l.IdleTimeout { // for the next request to come
-		c.readWithin(c.l.IdleTimeout)
+	if left := c.readDeadline.Sub(now); left < c.l.IdleTimeout-deadlineSlack || left > c.l.IdleTimeout { // the idle deadline for the next request
+		c.setReadTimeout(c.l.IdleTimeout)
 	}
 	ctx := c.ctx
 	if c.loop != nil {
@@ -286,32 +288,32 @@ func (c *conn) serve(text []byte) (more bool) {
 	}
 	r := c.head.request.WithContext(ctx)
 	r.RemoteAddr, r.TLS = c.remote, c.tls
-	c.begun, c.posted = false, r.Method == http.MethodPost
-	if len(text) > 0 {
-		c.body.rest = text
+	c.midRequest, c.lastWasPost = false, r.Method == http.MethodPost
+	if len(payload) > 0 {
+		c.body.rest = payload
 		r.Body = &c.body
 	}
 	if !c.handle(r) {
 		return false
 	}
 	if second := now.Truncate(time.Second); !second.Equal(c.date) {
-		c.date, c.text = second, second.UTC().AppendFormat(c.text[:0], http.TimeFormat)
+		c.date, c.dateText = second, second.UTC().AppendFormat(c.dateText[:0], http.TimeFormat)
 		c.recent = 0
 	}
 	c.recent++
-	c.answer.finish(c.text, c.l.closing.Load())
-	if c.answer.close {
-		c.end()
+	c.response.finish(c.dateText, c.l.closing.Load())
+	if c.response.close {
+		c.flushLast()
 		return false
 	}
-	return len(c.answer.out) < mostUnsent || c.send() == nil
+	return len(c.response.out) < maxUnsent || c.flush() == nil
 }
 
-// handle calls the handler; false: it has the connection cut.
+// handle calls the handler. It returns false if the handler panicked, which aborts the connection.
 func (c *conn) handle(r *http.Request) (ok bool) {
 	defer func() {
 		c.handling = false
-		c.endWatch()
+		c.stopWatch()
 		if ok {
 			return
 		}
@@ -324,32 +326,32 @@ func (c *conn) handle(r *http.Request) (ok bool) {
 	if c.loop == nil {
 		c.startWatch()
 	}
-	c.l.Handler.ServeHTTP(&c.answer, r)
+	c.l.Handler.ServeHTTP(&c.response, r)
 	return true
 }
 
-// send writes the answers that are ready, all at once.
-func (c *conn) send() error {
-	if len(c.answer.out) == 0 {
+// flush sends all buffered responses in one write.
+func (c *conn) flush() error {
+	if len(c.response.out) == 0 {
 		return nil
 	}
 	if c.loop == nil {
-		c.boundWrite()
+		c.setWriteTimeout()
 	}
-	_, err := c.Write(c.answer.out)
-	c.answer.out = c.answer.out[:0]
+	_, err := c.Write(c.response.out)
+	c.response.out = c.response.out[:0]
 	if c.tls != nil {
-		_ = c.SetWriteDeadline(time.Time{}) // a read writes, too, when the client renews its keys
+		_ = c.SetWriteDeadline(time.Time{}) // a TLS read also writes when the client updates its keys
 	}
 	return err
 }
 
-func (c *conn) boundWrite() { _ = c.SetWriteDeadline(time.Now().Add(c.l.AnswerTimeout)) }
+func (c *conn) setWriteTimeout() { _ = c.SetWriteDeadline(time.Now().Add(c.l.AnswerTimeout)) }
 
-// end sends the last answer, and lets the client read it.
-func (c *conn) end() {
-	c.stepOut()
-	if c.send() == nil {
+// flushLast sends the final response and gives the client time to read it.
+func (c *conn) flushLast() {
+	c.leaveLoop()
+	if c.flush() == nil {
 		linger(c.Conn)
 	}
 }
@@ -362,5 +364,5 @@ func linger(c net.Conn) {
 		return
 	}
 	_ = c.SetReadDeadline(time.Now().Add(lingerTime))
-	_, _ = io.CopyN(io.Discard, c, 1<<20) // until it ends, one way or another
+	_, _ = io.CopyN(io.Discard, c, 1<<20) // stops at EOF, the deadline or the size limit
 }

@@ -3,11 +3,10 @@
 // been read completely and that the caller selects, and passes them to the same
 // handler with the same http.Request.
 //
-// For any other request, the connection and the bytes read so far are handed to
-// net/http. The connection may return between two requests; see handed. This package
-// rejects only requests with ambiguous framing; see framing. A request with bare LF
-// line endings or a folded header is served, and then its connection is closed.
-// An incomplete HTTP/1.0 response ends with a TCP reset.
+// For any other request, the connection and the bytes read so far are handed off to net/http. The connection
+// may return to the fast path between two requests; see handoffConn. This package rejects only requests with
+// ambiguous framing; see framing. A request with bare LF line endings or a folded header is served, and then
+// its connection is closed. An incomplete HTTP/1.0 response ends with a TCP reset.
 //
 // The fast path avoids net/http's costs per request: parsing the whole header again,
 // a goroutine that watches the connection, several deadlines, and allocating a

@@ -59,7 +59,7 @@ func newStage(t *testing.T, loop bool, first, idle, answer time.Duration) *stage
 		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), FirstTimeout: first, IdleTimeout: idle, AnswerTimeout: answer,
 	})
 	if loop {
-		s.l.often = 1
+		s.l.busyRate = 1
 	}
 	s.l.watchAfter = time.Nanosecond
 	s.http = &http.Server{Handler: handler}

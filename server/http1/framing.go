@@ -7,74 +7,73 @@ import (
 	"strconv"
 )
 
-// What leaves in doubt where a request ends (RFC 9112, 11.2). A proxy that decides
-// otherwise than this server would let one client's bytes begin another's request.
+// Errors for requests with ambiguous framing (RFC 9112, section 11.2). If a proxy and this server disagreed
+// on where a request ends, one client could smuggle bytes into another client's request.
 var (
-	errFoldedLength = errors.New("Content-Length or Transfer-Encoding is part of a folded header: write it on one line, without leading whitespace")
-	errBothLengths  = errors.New("it has both Content-Length and Transfer-Encoding: send one of them")
-	errOldChunked   = errors.New("HTTP/1.0 has no Transfer-Encoding: send HTTP/1.1, or Content-Length")
-	errLost         = errors.New("the previous request on this connection had ambiguous framing: retry on a new connection")
+	errFoldedLength  = errors.New("Content-Length or Transfer-Encoding is part of a folded header: write it on one line, without leading whitespace")
+	errBothLengths   = errors.New("it has both Content-Length and Transfer-Encoding: send one of them")
+	errChunkedHTTP10 = errors.New("HTTP/1.0 has no Transfer-Encoding: send HTTP/1.1, or Content-Length")
+	errFramingLost   = errors.New("the previous request on this connection had ambiguous framing: retry on a new connection")
 )
 
-// errLenient marks a request with bare LF line ends or a folded header, and an
-// unambiguous length. It is served. A proxy may have split its lines differently, so
-// it is the last request of its connection.
+// errLenient marks a request that has bare LF line endings or a folded header, but an unambiguous length. The
+// request is served and its connection is then closed, because a proxy may have split the lines differently.
 var errLenient = errors.New("bare LF or a folded header")
 
 // errHTTP2 marks the preface of HTTP/2, which has its own framing.
-var errHTTP2 = fmt.Errorf("%w", errLost)
+var errHTTP2 = fmt.Errorf("%w", errFramingLost)
 
-// mostLine is more than net/http takes by default for a whole head.
-const mostLine = 2 << 20
+// maxLineBytes limits a buffered line. It exceeds net/http's default limit for all headers together.
+const maxLineBytes = 2 << 20
 
-// framing follows the requests in what net/http reads, to find those that it would
-// take by a guess: it shows handlers nothing of that. What it refuses itself (different
-// lengths, spaces before a colon, other encodings, broken chunks) is left to it.
+// framing tracks request boundaries in the bytes that net/http reads. It detects ambiguous framing, which
+// net/http would resolve silently, hiding it from handlers. It does not check what net/http rejects itself:
+// conflicting lengths, a space before a colon, unknown encodings and malformed chunks.
 type framing struct {
-	heads int64 // that were whole and clear
-	doubt error // of the request behind those; nothing is followed from there on
+	heads int64 // number of complete, unambiguous request heads
+	err   error // framing error of the request after those; tracking stops once it is set
 
-	at   place
-	line []byte // the beginning of one that came in pieces
-	skip uint64 // bytes of a body or a chunk, before at
+	at   lineKind
+	line []byte // the start of a line that spans several reads
+	skip uint64 // bytes of a body or chunk to skip before the next line
 	head framedHead
 }
 
-// place is what the next line is.
-type place int
+// lineKind is the kind of line that framing expects next.
+type lineKind int
 
 const (
-	atRequest place = iota
+	atRequest lineKind = iota
 	atHeader
 	atChunk
 	atChunkEnd
 	atTrailer
-	atEmptyLine // as atRequest, behind an empty line
+	atEmptyLine // like atRequest, but after an empty line
 )
 
-// framedHead is what a head has said so far.
+// framedHead is the framing information from the lines of a request head so far.
 type framedHead struct {
-	length              uint64
-	sized, chunked, old bool
-	lenient             bool // see errLenient
-	afterLength         bool // the previous line was Content-Length or Transfer-Encoding
-	foldedLength        bool
+	length                     uint64
+	hasLength, chunked, http10 bool
+	lenient                    bool // see errLenient
+	afterLength                bool // the previous line was Content-Length or Transfer-Encoding
+	foldedLength               bool
 }
 
-// behind tells whether just so many requests have come, and no byte more.
-func (f *framing) behind(requests int64) bool {
-	return f.doubt == nil && f.heads == requests && f.at == atRequest && f.skip == 0 && len(f.line) == 0
+// atBoundary reports whether the input so far is exactly that many complete requests.
+func (f *framing) atBoundary(requests int64) bool {
+	return f.err == nil && f.heads == requests && f.at == atRequest && f.skip == 0 && len(f.line) == 0
 }
 
-// follow takes the next bytes of the connection.
-func (f *framing) follow(b []byte) {
-	for f.doubt == nil {
+// feed processes the next bytes of the connection.
+func (f *framing) feed(b []byte) {
+	for f.err == nil {
 		n := min(f.skip, uint64(len(b)))
 		f.skip, b = f.skip-n, b[n:]
 		end := bytes.IndexByte(b, '\n')
 		if end < 0 {
-			if f.line = append(f.line, b...); len(f.line) > mostLine {
-				f.doubt = errLost
+			if f.line = append(f.line, b...); len(f.line) > maxLineBytes {
+				f.err = errFramingLost
 			}
 			return
 		}
@@ -82,21 +81,21 @@ func (f *framing) follow(b []byte) {
 		if len(f.line) > 0 {
 			line, f.line = append(f.line, line...), nil
 		}
-		f.doubt, b = f.take(bytes.CutSuffix(line, []byte("\r"))), b[end+1:]
+		f.err, b = f.parseLine(bytes.CutSuffix(line, []byte("\r"))), b[end+1:]
 	}
 }
 
-// take takes a line without its end.
-func (f *framing) take(line []byte, crlf bool) error {
+// parseLine processes one line without its line ending. crlf is false if the line ended with a bare LF.
+func (f *framing) parseLine(line []byte, crlf bool) error {
 	switch f.at {
 	case atRequest, atEmptyLine:
 		switch line = bytes.TrimLeft(line, "\r"); string(line) {
 		case "":
 			f.at = atEmptyLine
-		case "PRI * HTTP/2.0": // no request of HTTP/1 follows
+		case "PRI * HTTP/2.0": // no HTTP/1 request follows
 			return errHTTP2
 		default:
-			f.at, f.head = atHeader, framedHead{lenient: !crlf, old: bytes.HasSuffix(line, []byte(" HTTP/1.0"))}
+			f.at, f.head = atHeader, framedHead{lenient: !crlf, http10: bytes.HasSuffix(line, []byte(" HTTP/1.0"))}
 		}
 	case atHeader:
 		f.head.lenient = f.head.lenient || !crlf
@@ -108,14 +107,14 @@ func (f *framing) take(line []byte, crlf bool) error {
 		digits, _, _ := bytes.Cut(line, []byte(";"))
 		size, err := strconv.ParseUint(string(bytes.TrimRight(digits, " \t")), 16, 64)
 		if err != nil || !crlf {
-			return errLost
+			return errFramingLost
 		}
 		if f.at, f.skip = atChunkEnd, size; size == 0 {
 			f.at = atTrailer
 		}
 	case atChunkEnd:
 		if len(line) > 0 || !crlf {
-			return errLost
+			return errFramingLost
 		}
 		f.at = atChunk
 	case atTrailer:
@@ -135,32 +134,32 @@ func isFolded(line []byte) bool { return len(line) > 0 && (line[0] == ' ' || lin
 func (h *framedHead) add(line []byte) {
 	name, value, _ := bytes.Cut(line, []byte(":"))
 	name = bytes.TrimSpace(name)
-	chunked, sized := bytes.EqualFold(name, []byte("Transfer-Encoding")), bytes.EqualFold(name, []byte("Content-Length"))
+	chunked, hasLength := bytes.EqualFold(name, []byte("Transfer-Encoding")), bytes.EqualFold(name, []byte("Content-Length"))
 	switch {
 	case isFolded(line):
-		// A proxy that does not unfold would see another value, or one more header. A line
-		// that only names the header may continue a list of names, as in a CORS preflight.
-		hidden := (chunked || sized) && bytes.IndexByte(line, ':') >= 0
+		// A proxy that does not unfold lines would see a different value, or an extra header. A line with the
+		// header's name but no colon is harmless: it may continue a list of names, as in a CORS preflight.
+		hidden := (chunked || hasLength) && bytes.IndexByte(line, ':') >= 0
 		h.lenient, h.foldedLength = true, h.foldedLength || h.afterLength || hidden
 		return
 	case chunked:
 		h.chunked = true
-	case sized:
-		h.sized = true
-		h.length, _ = strconv.ParseUint(string(bytes.TrimSpace(value)), 10, 63) // net/http refuses what is no number
+	case hasLength:
+		h.hasLength = true
+		h.length, _ = strconv.ParseUint(string(bytes.TrimSpace(value)), 10, 63) // net/http rejects an invalid number
 	}
-	h.afterLength = chunked || sized
+	h.afterLength = chunked || hasLength
 }
 
 func (f *framing) endHead() error {
 	switch h := f.head; {
 	case h.foldedLength:
 		return errFoldedLength
-	case h.chunked && h.sized:
+	case h.chunked && h.hasLength:
 		return errBothLengths
-	case h.chunked && h.old:
-		return errOldChunked
-	case h.lenient: // last, because the request is served
+	case h.chunked && h.http10:
+		return errChunkedHTTP10
+	case h.lenient: // checked after the other errors, because this one still serves the request
 		return errLenient
 	case h.chunked:
 		f.at = atChunk

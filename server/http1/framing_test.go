@@ -35,7 +35,7 @@ func TestAmbiguousFraming(t *testing.T) {
 		{"space before the colon", begin + "Content-Length : 2\r\n\r\nhi", "invalid header name"},
 		{"a length, and chunked", begin + "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", errBothLengths.Error()},
 		{"chunked, and a length", begin + "transfer-encoding: chunked\r\nCONTENT-LENGTH:0\r\n\r\n0\r\n\r\n", errBothLengths.Error()},
-		{"chunked HTTP/1.0", "POST /mine HTTP/1.0\r\nConnection: keep-alive\r\nTransfer-Encoding: chunked\r\n\r\n", errOldChunked.Error()},
+		{"chunked HTTP/1.0", "POST /mine HTTP/1.0\r\nConnection: keep-alive\r\nTransfer-Encoding: chunked\r\n\r\n", errChunkedHTTP10.Error()},
 		{"a length in a folded header", begin + "X: 1\r\n Content-Length: 2\r\n\r\n", errFoldedLength.Error()},
 		{"chunked in a folded header", begin + "X: 1\n 2\n\ttransfer-encoding : chunked\n\n", errFoldedLength.Error()},
 		{"a folded length", begin + "Content-Length:\r\n\t2\r\n\r\nhi", errFoldedLength.Error()},
@@ -43,7 +43,7 @@ func TestAmbiguousFraming(t *testing.T) {
 		{"LF and two lengths", begin + "Content-Length: 2\nContent-Length: 3\n\nhi!", "Bad Request"},
 		{"LF, a length and chunked", begin + "Content-Length: 3\nTransfer-Encoding: chunked\n\n0\r\n\r\n", errBothLengths.Error()},
 		{"folded, a length and chunked", begin + "X: 1\r\n 2\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", errBothLengths.Error()},
-		{"LF and chunked HTTP/1.0", "POST /mine HTTP/1.0\nTransfer-Encoding: chunked\n\n", errOldChunked.Error()},
+		{"LF and chunked HTTP/1.0", "POST /mine HTTP/1.0\nTransfer-Encoding: chunked\n\n", errChunkedHTTP10.Error()},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			for _, before := range [][]string{
@@ -150,7 +150,7 @@ func TestRefusedRequestEnds(t *testing.T) {
 
 // Nobody waits for CR LF behind a head that may be whole without.
 func TestBareLineFeedsAreHandedOn(t *testing.T) {
-	for text, want := range map[string]verdict{"GET / HTTP/1.0\n\n": foreign, "GET / HTTP/1.0\r\n\n": foreign, "GET / HTTP/1.0\r\n\r": partial} {
+	for text, want := range map[string]parseResult{"GET / HTTP/1.0\n\n": unsupported, "GET / HTTP/1.0\r\n\n": unsupported, "GET / HTTP/1.0\r\n\r": partial} {
 		if _, _, got := new(head).read([]byte(text), nil); got != want {
 			t.Errorf("%q: %v, want %v", text, got, want)
 		}
@@ -186,10 +186,10 @@ func FuzzFraming(f *testing.F) {
 				return // that, too
 			}
 			for end := len(text) - source.Len() - theirs.Buffered(); at < end; at++ {
-				if ours.follow(text[at : at+1]); ours.doubt != nil {
+				if ours.feed(text[at : at+1]); ours.err != nil {
 					return
 				}
-				if ours.behind(n) != (at == end-1) {
+				if ours.atBoundary(n) != (at == end-1) {
 					t.Fatalf("%q: request %d ends at %d; at %d: %+v", text, n, end, at+1, ours)
 				}
 			}

@@ -9,58 +9,58 @@ import (
 	"strings"
 )
 
-// verdict is what is to be done with what a connection has brought.
-type verdict int
+// parseResult classifies the input that a connection has buffered.
+type parseResult int
 
 const (
-	whole   verdict = iota // a request, with its body
-	partial                // the beginning of one
-	foreign                // one for net/http
+	complete    parseResult = iota // a complete request, including its body
+	partial                        // the start of a request
+	unsupported                    // a request that net/http has to serve
 )
 
-// most bounds a request, head and body together.
-const most = 16 << 10
+// maxRequestBytes limits a fast-path request, head and body together.
+const maxRequestBytes = 16 << 10
 
-// head is what stands before a request's body, as it was written, and what it says.
+// head caches the last request head (request line and headers), both raw and parsed.
 type head struct {
-	text     []byte // with the empty line
-	from, to int    // of the value of Content-Length in it; both 0: there is none
+	text     []byte // including the final empty line
+	from, to int    // offsets of the Content-Length value in text; both 0 if it is absent
 	request  http.Request
 }
 
 // emptyLine ends a head.
 var emptyLine = []byte("\r\n\r\n")
 
-// read finds the request that b begins with, and how many bytes it has. A head that
-// says the same as the one before, but for the body's length, is not parsed again: most
-// clients send the same all the time.
-func (h *head) read(b []byte, mine func(*http.Request) bool) (body []byte, size int, v verdict) {
-	n := h.same(b)
+// read parses the request at the start of b, and returns its body and total size. Most clients repeat the
+// same head, so a head that differs from the previous one only in Content-Length is not parsed again.
+func (h *head) read(b []byte, mine func(*http.Request) bool) (body []byte, size int, v parseResult) {
+	n := h.matchCached(b)
 	if n == 0 {
 		at := bytes.Index(b, emptyLine)
 		if at < 0 && bytes.Count(b, []byte("\n")) > bytes.Count(b, []byte("\r\n")) {
-			return nil, 0, foreign // with bare line feeds it may be whole
+			return nil, 0, unsupported // with bare LF line endings, the head may already be complete
 		}
 		if at < 0 {
 			return nil, 0, partial
 		}
 		n = at + len(emptyLine)
 		if !h.parse(string(b[:n]), mine) {
-			return nil, 0, foreign
+			return nil, 0, unsupported
 		}
 	}
 	size = n + int(h.request.ContentLength)
-	if size > most {
-		return nil, size, foreign
+	if size > maxRequestBytes {
+		return nil, size, unsupported
 	}
 	if size > len(b) {
 		return nil, size, partial
 	}
-	return b[n:size], size, whole
+	return b[n:size], size, complete
 }
 
-// same is the length of b's head if it is that of h with any Content-Length, else 0.
-func (h *head) same(b []byte) int {
+// matchCached returns the length of b's head if it equals the cached head apart from the Content-Length
+// value, which it then updates. Otherwise it returns 0.
+func (h *head) matchCached(b []byte) int {
 	if len(h.text) == 0 || !bytes.HasPrefix(b, h.text[:h.from]) {
 		return 0
 	}
@@ -74,7 +74,7 @@ func (h *head) same(b []byte) int {
 	size := n + len(h.text) - h.to
 	if digits := b[h.from:n]; !bytes.Equal(digits, h.text[h.from:h.to]) {
 		value := string(digits)
-		length, ok := lengthOf(value)
+		length, ok := parseLength(value)
 		if !ok {
 			return 0
 		}
@@ -85,25 +85,25 @@ func (h *head) same(b []byte) int {
 	return size
 }
 
-func lengthOf(value string) (int64, bool) {
+func parseLength(value string) (int64, bool) {
 	for _, c := range []byte(value) {
 		if c < '0' || c > '9' {
 			return 0, false
 		}
 	}
-	n, err := strconv.ParseInt(value, 10, 64) // nor is it empty
-	return n, err == nil && n <= most
+	n, err := strconv.ParseInt(value, 10, 64) // also rejects an empty value
+	return n, err == nil && n <= maxRequestBytes
 }
 
-// elsewhere are headers that change how a request is read or answered, or that a
-// handler changes.
-var elsewhere = map[string]bool{
+// slowPathHeaders send a request to net/http. They change how the request is read or responded to, or a
+// handler modifies them, which would corrupt the cached head.
+var slowPathHeaders = map[string]bool{
 	"Content-Encoding": true, "Expect": true, "Http2-Settings": true, "If-Match": true, "If-None-Match": true,
 	"Pragma": true, "Te": true, "Trailer": true, "Transfer-Encoding": true, "Upgrade": true,
 }
 
-// parse takes a head that is written in the one way that leaves no doubt. What it
-// doesn't take need not be wrong: net/http judges it.
+// parse parses and caches a head that is in the strict form that the fast path supports. A false result does
+// not mean that the request is invalid; net/http decides that.
 func (h *head) parse(text string, mine func(*http.Request) bool) bool {
 	h.text = h.text[:0]
 	line, rest, _ := strings.Cut(text[:len(text)-2], "\r\n")
@@ -132,7 +132,7 @@ func (h *head) parse(text string, mine func(*http.Request) bool) bool {
 			return false
 		}
 		switch name = textproto.CanonicalMIMEHeaderKey(name); {
-		case elsewhere[name], name == "Connection" && !strings.EqualFold(value, "keep-alive"):
+		case slowPathHeaders[name], name == "Connection" && !strings.EqualFold(value, "keep-alive"):
 			return false
 		case name == "Host":
 			if r.Host != "" || !isHost(value) {
@@ -140,7 +140,7 @@ func (h *head) parse(text string, mine func(*http.Request) bool) bool {
 			}
 			r.Host = value
 		case name == "Content-Length":
-			if r.ContentLength, ok = lengthOf(value); !ok || to > 0 {
+			if r.ContentLength, ok = parseLength(value); !ok || to > 0 {
 				return false
 			}
 			from = len(text) - 2 - len(rest) + strings.LastIndex(line, value)
@@ -158,7 +158,7 @@ func (h *head) parse(text string, mine func(*http.Request) bool) bool {
 	return true
 }
 
-// isToken tells whether a text is one of RFC 9110, 5.6.2, without its rarer characters.
+// isToken reports whether s is a token (RFC 9110, section 5.6.2) of only letters, digits, "-" and "_".
 func isToken(s string) bool {
 	for _, c := range []byte(s) {
 		if letter := c | 0x20; (letter < 'a' || letter > 'z') && (c < '0' || c > '9') && c != '-' && c != '_' {
@@ -168,7 +168,7 @@ func isToken(s string) bool {
 	return s != ""
 }
 
-// isVisible tells whether a text has some characters, all of ASCII that can be seen.
+// isVisible reports whether s is non-empty and contains only visible ASCII characters.
 func isVisible(s string) bool {
 	for _, c := range []byte(s) {
 		if c <= ' ' || c > '~' {
@@ -178,7 +178,7 @@ func isVisible(s string) bool {
 	return s != ""
 }
 
-// isHost tells whether a text is a name or an address, with or without a port.
+// isHost reports whether s has only the characters of a host name or IP address and an optional port.
 func isHost(s string) bool {
 	return isToken(strings.Map(func(r rune) rune {
 		if strings.ContainsRune(".:[]", r) {

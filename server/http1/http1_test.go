@@ -84,7 +84,7 @@ func server(t testing.TB, l net.Listener, own bool) {
 			FirstTimeout: time.Minute, IdleTimeout: time.Minute, AnswerTimeout: time.Minute,
 		})
 		if _, ok := l.(held); ok {
-			lane.often = 0
+			lane.busyRate = 0
 		}
 		Configure(s, refuse)
 		l = lane
@@ -234,7 +234,7 @@ func FuzzAnswers(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		want := dial(t, theirs, string(text))
 		var all framing
-		if all.follow(text); all.doubt != nil { // net/http alone would guess
+		if all.feed(text); all.err != nil { // net/http alone would guess
 			want = dial(t, ours, string(text))
 		}
 		if got := dial(t, ours, string(text)); got != want {
@@ -294,7 +294,7 @@ func TestHeadIsKept(t *testing.T) {
 		text := fmt.Appendf(nil, "POST /t HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\nX: 1\r\n\r\n", length)
 		text = append(text, bytes.Repeat([]byte("x"), length)...)
 		body, size, v := h.read(append(text, "POST"...), mine)
-		if v != whole || len(body) != length || size != len(text) || h.request.ContentLength != int64(length) ||
+		if v != complete || len(body) != length || size != len(text) || h.request.ContentLength != int64(length) ||
 			h.request.Header.Get("Content-Length") != fmt.Sprint(length) {
 			t.Errorf("%d: %d bytes of %d, %v %v", length, len(body), size, v, h.request.Header)
 		}

@@ -14,61 +14,62 @@ import (
 	"time"
 )
 
-// Options make a Listener. All but ConnContext are required.
+// Options configures a Listener. All fields except ConnContext are required.
 type Options struct {
-	// Handler answers the requests that are Mine. It answers at once, without flushing or
-	// taking the connection over, and keeps nothing of a request.
+	// Handler serves the requests that Mine selects for the fast path. It must not flush, hijack the
+	// connection, or retain any part of a request. Its response is buffered until it returns.
 	Handler http.Handler
-	Mine    func(*http.Request) bool // by method and URL: it has no headers yet
-	Context context.Context          // of the requests
-	// ConnContext is as that of an http.Server.
+	Mine    func(*http.Request) bool // decides by method and URL, before the headers are parsed
+	Context context.Context          // the parent of all request contexts
+	// ConnContext works like http.Server.ConnContext.
 	ConnContext func(context.Context, net.Conn) context.Context
-	// Staging is held while the requests of several connections are handled as far as
-	// they get: what they write is worth one sync.
+	// Staging is held while an event loop runs the handlers of one round. Storage waits for it before a sync,
+	// so that all of their writes share one fsync.
 	Staging sync.Locker
 	Logger  *slog.Logger
-	// FirstTimeout is for the first request of a connection to begin, IdleTimeout for the
-	// others, AnswerTimeout for a client to read its answers.
+	// FirstTimeout limits the wait for a connection's first request, and IdleTimeout the wait for each later
+	// one. AnswerTimeout limits the time for writing responses to the client.
 	FirstTimeout, IdleTimeout, AnswerTimeout time.Duration
 }
 
-// Holder is a connection that stands before the one that it holds. It is found within
-// wrappers by their NetConn. Once it is closed, it closes what it is given to hold.
+// Holder is a connection wrapper whose inner connection can be replaced, which an event loop needs to take
+// over the socket. Outer wrappers must expose it through a NetConn method. After Close, Hold must close the
+// connection that it is given.
 type Holder interface {
 	net.Conn
 	Held() net.Conn
 	Hold(c net.Conn)
 }
 
-// Requests in a second that make a connection busy: at first, and after it has left loops
-// again and again.
+// A connection moves to an event loop at initialBusyRate requests per second. Each time it leaves a loop, its
+// threshold rises, up to maxBusyRate.
 const (
-	busyOften = 32
-	mostOften = 1 << 16
+	initialBusyRate = 32
+	maxBusyRate     = 1 << 16
 )
 
-// Listener stands before an http.Server; see Configure. The connections that it accepts
-// are those with a request that isn't served here.
+// Listener serves fast-path requests in front of an http.Server; see Configure. Accept returns only the
+// connections that have a request for net/http.
 type Listener struct {
 	net.Listener
 	Options
 
-	begin    sync.Once
-	accepted chan accepted
-	closed   chan struct{}
-	close    func() error
+	startOnce sync.Once
+	accepted  chan accepted
+	closed    chan struct{}
+	close     func() error
 
-	cancel  context.CancelFunc // ends all requests
+	cancel  context.CancelFunc // cancels all requests
 	closing atomic.Bool
-	mu      sync.Mutex // guards conns, and that nobody is added once all are waited for
+	mu      sync.Mutex // guards conns, and prevents new work from starting once closing is set
 	conns   map[*conn]struct{}
 	work    sync.WaitGroup
 	buffers sync.Pool // of *[readBytes]byte
 
-	loops      []*loop // for busy connections
-	turn       atomic.Uint32
-	often      int
-	watchAfter time.Duration // how long a request may take before it is watched
+	loops      []*loop // event loops for busy connections
+	nextLoop   atomic.Uint32
+	busyRate   int
+	watchAfter time.Duration // how long a request runs before it is watched for a client disconnect
 }
 
 type accepted struct {
@@ -76,29 +77,29 @@ type accepted struct {
 	err  error
 }
 
-// New stands before l. It begins with the first Accept.
+// New wraps l. Serving starts with the first call to Accept.
 func New(l net.Listener, o Options) *Listener {
 	ctx, cancel := context.WithCancel(o.Context)
 	o.Context = ctx
 	closed := make(chan struct{})
-	lane := &Listener{
+	fast := &Listener{
 		Listener: l, Options: o, cancel: cancel, accepted: make(chan accepted), closed: closed, conns: make(map[*conn]struct{}),
-		often: busyOften, watchAfter: 50 * time.Millisecond,
+		busyRate: initialBusyRate, watchAfter: 50 * time.Millisecond,
 		close: sync.OnceValue(func() error {
 			close(closed)
 			return l.Close()
 		}),
 	}
-	lane.buffers.New = func() any { return new([readBytes]byte) }
-	for range max(1, runtime.GOMAXPROCS(0)/2) { // what the handlers cause takes as much
-		lane.loops = append(lane.loops, newLoop(lane))
+	fast.buffers.New = func() any { return new([readBytes]byte) }
+	for range max(1, runtime.GOMAXPROCS(0)/2) { // leave half of the CPUs for the work that handlers trigger
+		fast.loops = append(fast.loops, newLoop(fast))
 	}
-	return lane
+	return fast
 }
 
 // Accept implements net.Listener.
 func (l *Listener) Accept() (net.Conn, error) {
-	l.begin.Do(func() {
+	l.startOnce.Do(func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if !l.closing.Load() {
@@ -113,14 +114,14 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener: connections go on.
+// Close implements net.Listener. Open connections are not affected.
 func (l *Listener) Close() error { return l.close() }
 
 func (l *Listener) accept() {
 	for {
 		c, err := l.Listener.Accept()
 		if err != nil || !mayBeHTTP1(c) {
-			if !l.pass(accepted{c, err}) || errors.Is(err, net.ErrClosed) {
+			if !l.deliver(accepted{c, err}) || errors.Is(err, net.ErrClosed) {
 				return
 			}
 			continue
@@ -129,7 +130,7 @@ func (l *Listener) accept() {
 	}
 }
 
-// mayBeHTTP1 is false for TLS that has agreed on HTTP/2, or on nothing yet.
+// mayBeHTTP1 returns false for a TLS connection that negotiated HTTP/2 or has not finished its handshake.
 func mayBeHTTP1(c net.Conn) bool {
 	secured, ok := c.(*tls.Conn)
 	if !ok {
@@ -139,8 +140,8 @@ func mayBeHTTP1(c net.Conn) bool {
 	return state.HandshakeComplete && state.NegotiatedProtocol != "h2"
 }
 
-// pass gives a connection, or what went wrong, to who accepts.
-func (l *Listener) pass(a accepted) bool {
+// deliver passes a to Accept. If the listener is closed, it closes a's connection and returns false.
+func (l *Listener) deliver(a accepted) bool {
 	select {
 	case l.accepted <- a:
 		return true
@@ -152,8 +153,8 @@ func (l *Listener) pass(a accepted) bool {
 	}
 }
 
-// start serves a connection whose next request has to begin within some time.
-func (l *Listener) start(c *conn, within time.Duration) {
+// start serves c on a new goroutine. Its next request must begin within timeout.
+func (l *Listener) start(c *conn, timeout time.Duration) {
 	l.mu.Lock()
 	if l.closing.Load() {
 		l.mu.Unlock()
@@ -163,36 +164,36 @@ func (l *Listener) start(c *conn, within time.Duration) {
 	defer l.mu.Unlock()
 	l.conns[c] = struct{}{}
 	l.work.Go(func() {
-		c.readWithin(within)
-		left, moves := c.talk()
-		l.attend(c, left, moves)
+		c.setReadTimeout(timeout)
+		handoff, moves := c.serveRequests()
+		l.dispatch(c, handoff, moves)
 	})
 }
 
-// attend goes on behind a talk: with another one, or with a loop while the connection is
-// busy.
-func (l *Listener) attend(c *conn, left net.Conn, moves bool) {
+// dispatch acts on the results of conn.serveRequests. It moves a busy connection to a loop, keeps serving one
+// that has left its loop, or else unregisters the connection and passes any handoff to net/http.
+func (l *Listener) dispatch(c *conn, handoff net.Conn, moves bool) {
 	for moves {
-		if c.recent >= c.often {
-			if l.loops[int(l.turn.Add(1))%len(l.loops)].adopt(c) {
+		if c.recent >= c.busyRate {
+			if l.loops[int(l.nextLoop.Add(1))%len(l.loops)].adopt(c) {
 				return
 			}
-			c.often = math.MaxInt
+			c.busyRate = math.MaxInt
 		}
-		left, moves = c.talk()
+		handoff, moves = c.serveRequests()
 	}
 	c.cancel()
-	c.giveBuffer()
+	c.releaseBuffer()
 	l.mu.Lock()
 	delete(l.conns, c)
 	l.mu.Unlock()
-	if left != nil {
-		l.pass(accepted{conn: left})
+	if handoff != nil {
+		l.deliver(accepted{conn: handoff})
 	}
 }
 
-// Shutdown closes the listener and what is idle, and waits for the requests that are
-// being served. When ctx ends, they do.
+// Shutdown closes the listener and all idle connections, and waits for the requests in progress. If ctx is
+// done first, it cancels those requests and closes their connections.
 func (l *Listener) Shutdown(ctx context.Context) error {
 	err := l.Close()
 	l.mu.Lock()
@@ -201,7 +202,7 @@ func (l *Listener) Shutdown(ctx context.Context) error {
 		c.retire()
 	}
 	l.mu.Unlock()
-	stop := context.AfterFunc(ctx, l.cut)
+	stop := context.AfterFunc(ctx, l.closeAll)
 	l.work.Wait()
 	if !stop() {
 		err = errors.Join(err, context.Cause(ctx))
@@ -210,19 +211,19 @@ func (l *Listener) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// Cut ends everything at once, and waits until it has.
+// Cut closes the listener and all connections immediately, and waits for their goroutines to exit.
 func (l *Listener) Cut() error {
 	err := l.Close()
 	l.mu.Lock()
 	l.closing.Store(true)
 	l.mu.Unlock()
-	l.cut()
+	l.closeAll()
 	l.work.Wait()
 	return err
 }
 
-// cut ends all connections.
-func (l *Listener) cut() {
+// closeAll cancels all requests and closes all connections.
+func (l *Listener) closeAll() {
 	l.cancel()
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,99 +15,97 @@ import (
 )
 
 const (
-	// mostEvents is how many connections a loop learns of at a time.
-	mostEvents = 128
-	// glance is how long requests that can be answered may wait for one that can't.
-	glance = time.Millisecond
-	// patience is how long a request may take while others that came later are answered,
-	// and mostPatience how long any may.
-	patience     = 50 * time.Millisecond
-	mostPatience = time.Second
-	// mostWork is how long a handler may keep the loop, once or twice.
-	mostWork = 5 * time.Millisecond
-	// restAfter is how long a connection without requests stays.
-	restAfter = time.Second
+	// maxEvents limits the events that one epoll_wait call returns.
+	maxEvents = 128
+	// awaitSlice is how long the loop blocks on one request in Await before it serves the others.
+	awaitSlice = time.Millisecond
+	// A request in Await is moved off the loop after overtakenTimeout if a later request is ready first, and
+	// after awaitTimeout in any case.
+	overtakenTimeout = 50 * time.Millisecond
+	awaitTimeout     = time.Second
+	// watchdogInterval is the time between checks for a handler that blocks the loop; see rescue.
+	watchdogInterval = 5 * time.Millisecond
+	// idleInterval is how long a connection may be idle before it is moved off the loop.
+	idleInterval = time.Second
 )
 
-// loop serves busy connections on one goroutine: it takes the requests that all of them
-// have sent, has them handled as far as they get, waits for what they wait for, mostly
-// one sync for all, and sends the answers. To wake a goroutine for each, twice a
-// request, would cost more than that.
+// loop is an epoll event loop that serves busy connections on one goroutine. In each round it reads the
+// pending requests, runs each handler until it returns or calls Await, waits for the awaited events (usually
+// one fsync for all), and sends the responses. That is cheaper than two goroutine wakeups per request.
 //
-// The talk of each connection is a coroutine, which gives way in Await and before it
-// reads. Where it may wait for anything else it leaves the loop, and goes on with a
-// goroutine of its own.
+// Each connection runs conn.serveRequests as a coroutine, which yields in Await and before each read. Before
+// it blocks on anything else, the connection detaches from the loop and continues on its own goroutine.
 type loop struct {
 	l *Listener
 
-	mu    sync.Mutex // guards conns, and poll's changes
-	conns map[int32]*loopConn
-	poll  int // epoll's descriptor; -1: nothing runs the loop
+	mu      sync.Mutex // guards conns and changes to epollFD
+	conns   map[int32]*loopConn
+	epollFD int // -1 while no goroutine runs the loop
 
-	// What follows is of the goroutine that runs the loop.
-	due     []*loopConn // can go on
-	unread  []*loopConn // sent more than was read
-	waiting []*loopConn // in Await
-	taken   bool        // since it last waited for those
-	staging bool        // Staging is held
-	now     time.Time   // when it last took requests
-	looked  time.Time   // for connections without requests
-	events  [mostEvents]unix.EpollEvent
-	timer   *time.Timer
-	thread  int // milliseconds for which it may keep a thread to wait
+	// The fields below belong to the goroutine that runs the loop.
+	runnable  []*loopConn // ready to be resumed
+	unread    []*loopConn // may have more input, which edge-triggered epoll will not report again
+	waiting   []*loopConn // suspended in Await
+	polled    bool        // poll has run since the last call to await
+	staging   bool        // the loop holds Options.Staging
+	now       time.Time   // time of the last poll
+	lastSweep time.Time   // time of the last check for idle connections
+	events    [maxEvents]unix.EpollEvent
+	timer     *time.Timer
+	blockMs   int // how long epoll_wait may block a thread, in milliseconds
 
-	// A handler that waits outside of Await keeps that goroutine: another one goes on.
+	// State for rescue. serving is the running connection, and suspect is the one seen at the previous check.
 	serving, suspect atomic.Pointer[loopConn]
-	another          *loopConn // stands in serving between one connection and the next
-	guard            *time.Timer
+	between          *loopConn // placeholder in serving between two connections
+	watchdog         *time.Timer
 }
 
 // loopConn is the socket of a connection that a loop serves.
 type loopConn struct {
-	net.Conn // closed, for its addresses
+	net.Conn // the original connection, closed and kept only for its addresses
 	loop     *loop
 	conn     *conn
 	holder   Holder
 	ctx      loopContext
-	mu       sync.Mutex // guards fd against Close; it is written by who serves the connection
+	mu       sync.Mutex // synchronizes fd with Close; only the serving goroutine changes fd
 	fd       int
 
-	next  func() (struct{}, bool)
-	yield func(struct{}) bool
-	left  net.Conn // what the talk ended with
-	moves bool
+	next    func() (struct{}, bool)
+	yield   func(struct{}) bool
+	handoff net.Conn // handoff and moves are the results of conn.serveRequests
+	moves   bool
 
-	waits  want
-	done   <-chan struct{} // what Await waits for
-	since  time.Time
-	ready  bool  // there may be something to read
-	ended  bool  // and nothing comes behind it
-	served int   // requests, when the loop last looked
-	alone  bool  // it has left the loop
-	err    error // there: it has no socket anymore
+	waitsFor   waitReason
+	done       <-chan struct{} // the channel passed to Await
+	awaitStart time.Time
+	readable   bool  // the socket may have input
+	hungUp     bool  // epoll reported a hangup or error, so keep reading until EOF
+	served     int   // conn.served at the last check for idle connections
+	detached   bool  // the connection has left the loop
+	err        error // set if the socket could not be restored after detaching
 }
 
-// want is what a talk that gave way waits for.
-type want int
+// waitReason says why a connection's coroutine yielded.
+type waitReason int
 
 const (
-	forInput want = iota
+	forInput waitReason = iota
 	forDone
-	forItself // to be alone
+	forDetach // it wants its own goroutine
 )
 
 func newLoop(l *Listener) *loop {
-	x := &loop{l: l, conns: make(map[int32]*loopConn), poll: -1, another: new(loopConn), timer: time.NewTimer(time.Hour)}
+	x := &loop{l: l, conns: make(map[int32]*loopConn), epollFD: -1, between: new(loopConn), timer: time.NewTimer(time.Hour)}
 	x.timer.Stop()
 	if runtime.GOMAXPROCS(0) > 1 {
-		x.thread = 1
+		x.blockMs = 1
 	}
-	x.guard = time.AfterFunc(time.Hour, x.rescue)
-	x.guard.Stop()
+	x.watchdog = time.AfterFunc(time.Hour, x.rescue)
+	x.watchdog.Stop()
 	return x
 }
 
-// adopt serves c from now on; false: it can't.
+// adopt moves c onto the loop, and reports whether that was possible.
 func (x *loop) adopt(c *conn) bool {
 	holder, ok := c.socket.(Holder)
 	if !ok {
@@ -117,7 +115,7 @@ func (x *loop) adopt(c *conn) bool {
 	if !ok {
 		return false
 	}
-	fd, err := copyOf(old)
+	fd, err := dupSocket(old)
 	if err != nil {
 		return false
 	}
@@ -130,176 +128,179 @@ func (x *loop) adopt(c *conn) bool {
 	c.loop = lc
 	lc.next, _ = iter.Pull(func(yield func(struct{}) bool) {
 		lc.yield = yield
-		lc.left, lc.moves = c.talk()
+		lc.handoff, lc.moves = c.serveRequests()
 	})
 	if _, more := lc.next(); !more {
-		lc.end()
-	} else if lc.waits != forInput || x.add(lc) != nil { // TLS may have read a request ahead
-		x.l.work.Go(lc.goOn)
+		lc.finish()
+	} else if lc.waitsFor != forInput || x.add(lc) != nil { // with TLS, a buffered request may already be running
+		x.l.work.Go(lc.runDetached)
 	}
 	return true
 }
 
-// copyOf is a descriptor of a connection that Go's poller knows nothing of: it would be
-// woken for each request.
-func copyOf(c *net.TCPConn) (fd int, err error) {
+// dupSocket duplicates a connection's descriptor. Go's network poller does not watch the duplicate, and so is
+// not woken for each request.
+func dupSocket(c *net.TCPConn) (fd int, err error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return -1, err
 	}
-	closed := raw.Control(func(of uintptr) { fd, err = unix.FcntlInt(of, unix.F_DUPFD_CLOEXEC, 0) })
-	return fd, errors.Join(closed, err)
+	controlErr := raw.Control(func(original uintptr) { fd, err = unix.FcntlInt(original, unix.F_DUPFD_CLOEXEC, 0) })
+	return fd, errors.Join(controlErr, err)
 }
 
 func (x *loop) add(c *loopConn) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.poll < 0 {
-		poll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	if x.epollFD < 0 {
+		fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 		if err != nil {
 			return err
 		}
-		x.poll = poll
+		x.epollFD = fd
 		x.l.work.Go(x.run)
 	}
 	event := unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLET, Fd: int32(c.fd)}
-	if err := unix.EpollCtl(x.poll, unix.EPOLL_CTL_ADD, c.fd, &event); err != nil {
+	if err := unix.EpollCtl(x.epollFD, unix.EPOLL_CTL_ADD, c.fd, &event); err != nil {
 		return err
 	}
 	x.conns[int32(c.fd)] = c
 	return nil
 }
 
-func (x *loop) forget(c *loopConn) {
+func (x *loop) remove(c *loopConn) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	delete(x.conns, int32(c.fd))
-	_ = unix.EpollCtl(x.poll, unix.EPOLL_CTL_DEL, c.fd, nil) // it is there
+	_ = unix.EpollCtl(x.epollFD, unix.EPOLL_CTL_DEL, c.fd, nil) // cannot fail: fd is registered
 }
 
-// dismiss has a connection go on by itself.
-func (x *loop) dismiss(c *loopConn) {
-	x.forget(c)
-	x.l.work.Go(c.goOn)
+// detach removes a connection from the loop and gives it its own goroutine.
+func (x *loop) detach(c *loopConn) {
+	x.remove(c)
+	x.l.work.Go(c.runDetached)
 }
 
-// run goes on until no connection is left, or another goroutine runs the loop.
+// run runs the loop until no connection is left, or until rescue moves the loop to another goroutine.
 func (x *loop) run() {
 	for x.serve() {
-		if x.taken && len(x.waiting) > 0 {
+		if x.polled && len(x.waiting) > 0 {
 			x.await()
-		} else if x.over() {
+		} else if x.stopIfEmpty() {
 			return
 		} else {
-			x.take()
+			x.poll()
 		}
 	}
 }
 
-// over ends the loop if no connection is left.
-func (x *loop) over() bool {
+// stopIfEmpty closes the epoll descriptor and returns true if no connection is left.
+func (x *loop) stopIfEmpty() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if len(x.conns) > 0 {
 		return false
 	}
-	_ = unix.Close(x.poll)
-	x.poll = -1
+	_ = unix.Close(x.epollFD)
+	x.epollFD = -1
 	return true
 }
 
-// serve lets those go on that can; false: another goroutine runs the loop.
+// serve resumes all runnable connections. It returns false if rescue has moved the loop to another goroutine
+// in the meantime.
 func (x *loop) serve() bool {
-	if len(x.due) == 0 {
+	if len(x.runnable) == 0 {
 		return true
 	}
-	x.guard.Reset(mostWork)
-	for len(x.due) > 0 {
-		c := x.due[len(x.due)-1]
-		x.due = x.due[:len(x.due)-1]
+	x.watchdog.Reset(watchdogInterval)
+	for len(x.runnable) > 0 {
+		c := x.runnable[len(x.runnable)-1]
+		x.runnable = x.runnable[:len(x.runnable)-1]
 		x.serving.Store(c)
 		_, more := c.next()
-		if !x.serving.CompareAndSwap(c, x.another) {
+		if !x.serving.CompareAndSwap(c, x.between) {
 			if more {
-				c.goOn()
+				c.runDetached()
 			} else {
-				c.end()
+				c.finish()
 			}
 			return false
 		}
 		switch {
 		case !more:
-			x.forget(c)
-			c.end()
-		case c.waits == forDone:
-			c.since = x.now
+			x.remove(c)
+			c.finish()
+		case c.waitsFor == forDone:
+			c.awaitStart = x.now
 			x.waiting = append(x.waiting, c)
-		case c.waits == forItself:
-			x.dismiss(c)
-		case c.ready:
+		case c.waitsFor == forDetach:
+			x.detach(c)
+		case c.readable:
 			x.unread = append(x.unread, c)
 		}
 	}
 	x.serving.Store(nil)
-	x.guard.Stop()
-	x.staged()
+	x.watchdog.Stop()
+	x.releaseStaging()
 	return true
 }
 
-// staged is called when the requests of a turn have been handled as far as they get.
-func (x *loop) staged() {
+// releaseStaging lets storage sync, once all handlers of a round have returned or yielded.
+func (x *loop) releaseStaging() {
 	if x.staging {
 		x.staging = false
 		x.l.Staging.Unlock()
 	}
 }
 
-// rescue has another goroutine run the loop if one connection has kept it for as long as
-// it takes to be called twice.
+// rescue is the watchdog. If the same connection is running at two consecutive checks, its handler is assumed
+// to be blocked. The handler keeps the current goroutine, and the loop moves to a new one.
 func (x *loop) rescue() {
 	c := x.serving.Load()
 	if c == nil {
 		return
 	}
-	if x.suspect.Swap(c) != c || c == x.another {
-		x.guard.Reset(mostWork)
+	if x.suspect.Swap(c) != c || c == x.between {
+		x.watchdog.Reset(watchdogInterval)
 		return
 	}
-	x.l.mu.Lock() // who served c needs it to end, so that work can't be over before
+	// c needs l.mu to finish, so l.work cannot drop to zero before the new goroutine is added.
+	x.l.mu.Lock()
 	defer x.l.mu.Unlock()
 	if x.serving.CompareAndSwap(c, nil) {
-		x.forget(c)
-		x.staged()
+		x.remove(c)
+		x.releaseStaging()
 		x.l.work.Go(x.run)
 	}
 }
 
-// await waits for what the first request waits for: mostly all others do, too.
+// await waits briefly for the oldest request in Await, whose event usually completes the others too. It then
+// makes completed requests runnable and detaches those that have waited too long.
 func (x *loop) await() {
-	x.taken = false
+	x.polled = false
 	if first := x.waiting[0].done; !isClosed(first) {
-		x.timer.Reset(glance)
+		x.timer.Reset(awaitSlice)
 		select {
 		case <-first:
 		case <-x.timer.C:
 		}
 		x.timer.Stop()
-		runtime.Gosched() // others are answered next, if another node answers them
+		runtime.Gosched() // let a response from another node complete the other requests too
 	}
-	ended := x.l.Context.Err() != nil
+	canceled := x.l.Context.Err() != nil
 	now := time.Now()
 	waiting := x.waiting
 	x.waiting = x.waiting[:0]
-	answered := len(waiting) - 1 // the last that can be
-	for answered >= 0 && !isClosed(waiting[answered].done) {
-		answered--
+	lastDone := len(waiting) - 1 // index of the newest completed request, or -1
+	for lastDone >= 0 && !isClosed(waiting[lastDone].done) {
+		lastDone--
 	}
 	for i, c := range waiting {
-		switch waited := now.Sub(c.since); {
+		switch waited := now.Sub(c.awaitStart); {
 		case isClosed(c.done):
-			x.due = append(x.due, c)
-		case ended, waited > mostPatience, waited > patience && i < answered:
-			x.dismiss(c)
+			x.runnable = append(x.runnable, c)
+		case canceled, waited > awaitTimeout, waited > overtakenTimeout && i < lastDone:
+			x.detach(c)
 		default:
 			x.waiting = append(x.waiting, c)
 		}
@@ -316,113 +317,114 @@ func isClosed(ch <-chan struct{}) bool {
 	}
 }
 
-// take learns who has sent something, and waits for it if there is nothing else to do.
-func (x *loop) take() {
-	x.taken = true
-	wait := 0
+// poll makes the connections with new input runnable. It blocks only if the loop has no other work.
+func (x *loop) poll() {
+	x.polled = true
+	timeoutMs := 0
 	if len(x.waiting)+len(x.unread) == 0 {
-		wait = x.thread
+		timeoutMs = x.blockMs
 	}
-	n := x.look(wait)
+	n := x.epollWait(timeoutMs)
 	if n == 0 && len(x.waiting)+len(x.unread) == 0 {
-		n = x.sleep()
+		n = x.park()
 	}
-	x.due, x.unread = append(x.due, x.unread...), x.unread[:0]
+	x.runnable, x.unread = append(x.runnable, x.unread...), x.unread[:0]
 	x.mu.Lock()
 	for _, e := range x.events[:n] {
 		c, ok := x.conns[e.Fd]
 		if !ok {
 			continue
 		}
-		if c.waits == forInput && !c.ready {
-			x.due = append(x.due, c)
+		if c.waitsFor == forInput && !c.readable {
+			x.runnable = append(x.runnable, c)
 		}
-		c.ready, c.ended = true, c.ended || e.Events&^unix.EPOLLIN != 0
+		c.readable, c.hungUp = true, c.hungUp || e.Events&^unix.EPOLLIN != 0
 	}
 	x.now = time.Now()
-	resting := x.resting()
+	idleConns := x.sweepIdle()
 	x.mu.Unlock()
-	for _, c := range resting {
-		x.dismiss(c)
+	for _, c := range idleConns {
+		x.detach(c)
 	}
-	if len(x.due) > 0 {
+	if len(x.runnable) > 0 {
 		x.staging = true
 		x.l.Staging.Lock()
 	}
 }
 
-// look waits for some milliseconds. That takes a thread, and one of the processors that
-// Go has.
-func (x *loop) look(wait int) int {
-	n, _ := unix.EpollWait(x.poll, x.events[:], wait) // it fails when a signal comes: nobody has sent anything then
+// epollWait waits up to timeoutMs for events, occupying a thread and a Go scheduler processor.
+func (x *loop) epollWait(timeoutMs int) int {
+	n, _ := unix.EpollWait(x.epollFD, x.events[:], timeoutMs) // a signal interrupts it, which counts as no events
 	return max(n, 0)
 }
 
-// sleep waits in Go's poller, which takes neither. It isn't told of each request before.
-func (x *loop) sleep() (n int) {
-	fd, err := unix.FcntlInt(uintptr(x.poll), unix.F_DUPFD_CLOEXEC, 0)
+// park waits for events in Go's network poller, which occupies no thread or processor. The epoll descriptor
+// is registered there only during the call, so a busy loop does not wake the poller.
+func (x *loop) park() (n int) {
+	fd, err := unix.FcntlInt(uintptr(x.epollFD), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
-		return x.look(1)
+		return x.epollWait(1)
 	}
-	_ = unix.SetNonblock(fd, true) // Go's poller takes no others
+	_ = unix.SetNonblock(fd, true) // Go's poller accepts only nonblocking descriptors
 	file := os.NewFile(uintptr(fd), "epoll")
 	defer file.Close()
 	raw, err := file.SyscallConn()
-	if err != nil || file.SetReadDeadline(time.Now().Add(restAfter)) != nil {
-		return x.look(1)
+	if err != nil || file.SetReadDeadline(time.Now().Add(idleInterval)) != nil {
+		return x.epollWait(1)
 	}
-	_ = raw.Read(func(uintptr) bool { // until its deadline
-		n = x.look(0)
+	_ = raw.Read(func(uintptr) bool { // returns on the first event or at the deadline
+		n = x.epollWait(0)
 		return n > 0
 	})
 	return n
 }
 
-// resting are the connections without a request for some time. Its caller holds mu.
-func (x *loop) resting() (list []*loopConn) {
-	if x.now.Sub(x.looked) < restAfter {
+// sweepIdle returns the connections without a request since the previous sweep, and lowers each busyRate.
+// It runs at most once per idleInterval. The caller holds mu.
+func (x *loop) sweepIdle() (list []*loopConn) {
+	if x.now.Sub(x.lastSweep) < idleInterval {
 		return nil
 	}
-	x.looked = x.now
+	x.lastSweep = x.now
 	for _, c := range x.conns {
-		if c.waits == forInput && !c.ready && c.served == c.conn.served {
+		if c.waitsFor == forInput && !c.readable && c.served == c.conn.served {
 			list = append(list, c)
 		}
-		c.served, c.conn.often = c.conn.served, max(x.l.often, c.conn.often/2)
+		c.served, c.conn.busyRate = c.conn.served, max(x.l.busyRate, c.conn.busyRate/2)
 	}
 	return list
 }
 
-// giveWay returns when it is the connection's turn again, or when it is alone.
-func (c *loopConn) giveWay(to want) {
-	c.waits = to
+// suspend yields to the loop. It returns when the loop resumes the connection, or after it is detached.
+func (c *loopConn) suspend(reason waitReason) {
+	c.waitsFor = reason
 	c.yield(struct{}{})
 }
 
 func (c *loopConn) await(done <-chan struct{}) {
-	if c.alone || isClosed(done) {
+	if c.detached || isClosed(done) {
 		return
 	}
 	c.done = done
-	c.giveWay(forDone)
+	c.suspend(forDone)
 	c.done = nil
 }
 
 func (c *loopConn) leave() {
-	if !c.alone {
-		c.giveWay(forItself)
+	if !c.detached {
+		c.suspend(forDetach)
 	}
 }
 
-// Read reads what is there once it is the connection's turn; nothing: it is alone now.
+// Read yields until there is input. If the connection gets detached, it returns 0, nil and the caller retries.
 func (c *loopConn) Read(p []byte) (int, error) {
 	for c.err == nil {
-		c.giveWay(forInput)
-		if c.alone {
+		c.suspend(forInput)
+		if c.detached {
 			return 0, nil
 		}
 		n, err := unix.Read(c.fd, p)
-		c.ready = c.ended || n == len(p) || errors.Is(err, unix.EINTR)
+		c.readable = c.hungUp || n == len(p) || errors.Is(err, unix.EINTR)
 		switch {
 		case n > 0:
 			return n, nil
@@ -435,7 +437,7 @@ func (c *loopConn) Read(p []byte) (int, error) {
 	return 0, c.err
 }
 
-// Write leaves the loop if the client doesn't take all at once.
+// Write writes without blocking. If the socket buffer is full, it leaves the loop to write the rest.
 func (c *loopConn) Write(p []byte) (int, error) {
 	if c.err != nil {
 		return 0, c.err
@@ -446,13 +448,12 @@ func (c *loopConn) Write(p []byte) (int, error) {
 	}
 	n = max(n, 0)
 	c.leave()
-	c.conn.boundWrite()
+	c.conn.setWriteTimeout()
 	m, err := c.holder.Write(p[n:])
 	return n + m, err
 }
 
-// Close ends the connection for both sides. Its descriptor stays until the talk has
-// ended.
+// Close shuts the socket down in both directions. The descriptor stays open until the coroutine ends.
 func (c *loopConn) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -462,7 +463,7 @@ func (c *loopConn) Close() error {
 	return unix.Shutdown(c.fd, unix.SHUT_RDWR)
 }
 
-// takeFD leaves the descriptor to the caller.
+// takeFD transfers ownership of the descriptor to the caller.
 func (c *loopConn) takeFD() (fd int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -470,40 +471,40 @@ func (c *loopConn) takeFD() (fd int) {
 	return fd
 }
 
-// Deadlines are set when it leaves: silence has it leave soon.
+// Deadlines are ignored on the loop. An idle connection is soon detached, and gets its deadline back then.
 
 func (c *loopConn) SetDeadline(time.Time) error      { return nil }
 func (c *loopConn) SetReadDeadline(time.Time) error  { return nil }
 func (c *loopConn) SetWriteDeadline(time.Time) error { return nil }
 
-// goOn serves the connection alone.
-func (c *loopConn) goOn() {
+// runDetached continues serving the connection on the calling goroutine, outside the loop.
+func (c *loopConn) runDetached() {
 	c.restore()
-	c.next() // which is the rest of the talk, up to the next request
-	c.loop.l.attend(c.conn, c.left, c.moves)
+	c.next() // runs the coroutine to its end, which is the next request boundary
+	c.loop.l.dispatch(c.conn, c.handoff, c.moves)
 }
 
-// restore makes the connection what it was before the loop.
+// restore turns the descriptor back into a regular net.Conn that Go's poller manages.
 func (c *loopConn) restore() {
 	l := c.loop.l
 	l.mu.Lock()
 	file := os.NewFile(uintptr(c.takeFD()), "")
-	again, err := net.FileConn(file)
+	restored, err := net.FileConn(file)
 	_ = file.Close()
 	if err == nil {
-		c.holder.Hold(again)
+		c.holder.Hold(restored)
 	}
 	l.mu.Unlock()
-	c.alone, c.err = true, err
-	c.conn.alone()
+	c.detached, c.err = true, err
+	c.conn.onDetached()
 }
 
-// end is for a connection that has ended here.
-func (c *loopConn) end() {
+// finish cleans up a connection that ended while it was on the loop.
+func (c *loopConn) finish() {
 	l := c.loop.l
 	l.mu.Lock() // rescue may still be removing the descriptor from the loop
 	fd := c.takeFD()
 	l.mu.Unlock()
 	_ = unix.Close(fd)
-	l.attend(c.conn, nil, false)
+	l.dispatch(c.conn, nil, false)
 }

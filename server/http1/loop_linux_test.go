@@ -18,10 +18,10 @@ func TestConnectionEndsDuringRescue(t *testing.T) {
 		}
 		x := newLoop(l)
 		c := &loopConn{loop: x, conn: &conn{cancel: func() {}}, fd: fd}
-		x.conns[int32(fd)], x.due = c, []*loopConn{c}
+		x.conns[int32(fd)], x.runnable = c, []*loopConn{c}
 		x.mu.Lock() // rescue stops before it removes the entry
 		c.next = func() (struct{}, bool) {
-			x.guard.Stop()
+			x.watchdog.Stop()
 			x.suspect.Store(c)
 			l.work.Go(x.rescue)
 			for x.serving.Load() == c {

@@ -2,7 +2,7 @@
 
 package http1
 
-// loop is made of Linux's epoll. Elsewhere each connection keeps its goroutine.
+// loop requires Linux's epoll. On other systems, each connection keeps its own goroutine.
 type loop struct{}
 
 type loopConn struct{ ctx loopContext }

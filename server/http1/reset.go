@@ -11,32 +11,32 @@ import (
 // the response is complete. Any close in between is a TCP reset, including the one that the
 // kernel performs when the process is killed.
 
-// States of handed.delimited.
+// States of handoffConn.resetState.
 const (
-	framed    int32 = iota // the response states its own end, or is complete
-	unwritten              // an HTTP/1.0 handler runs, and nothing is sent yet
+	framed    int32 = iota // the response has explicit framing, or is complete
+	unwritten              // an HTTP/1.0 handler is running, and nothing was sent yet
 	resetting              // closing the socket resets the connection
 )
 
 // serve calls the handler. If that panics, the connection stays in state resetting.
-func (h *handed) serve(handler http.Handler, w http.ResponseWriter, r *http.Request) {
+func (h *handoffConn) serve(handler http.Handler, w http.ResponseWriter, r *http.Request) {
 	if h == nil || r.ProtoAtLeast(1, 1) {
 		handler.ServeHTTP(w, r)
 		return
 	}
-	h.delimited.Store(unwritten)
+	h.resetState.Store(unwritten)
 	handler.ServeHTTP(w, r)
-	if h.delimited.CompareAndSwap(unwritten, framed) {
+	if h.resetState.CompareAndSwap(unwritten, framed) {
 		return // the response fits net/http's buffer, which is sent in one write
 	}
 	if http.NewResponseController(w).Flush() == nil {
 		setLinger(h.Conn, -1)
-		h.delimited.Store(framed)
+		h.resetState.Store(framed)
 	}
 }
 
-func (h *handed) Write(p []byte) (int, error) {
-	if h.delimited.CompareAndSwap(unwritten, resetting) {
+func (h *handoffConn) Write(p []byte) (int, error) {
+	if h.resetState.CompareAndSwap(unwritten, resetting) {
 		setLinger(h.Conn, 0)
 	}
 	return h.Conn.Write(p)

@@ -77,13 +77,13 @@ func TestConnectionsComeBack(t *testing.T) {
 			for range 3 {
 				v.ask(other, "theirs")
 				v.ask(post, "ours")
-				time.Sleep(seldom)
+				time.Sleep(rareHandoffInterval)
 			}
 		},
 		"behind many of ours": func(v *visitor) {
 			v.ask(other, "theirs")
 			v.ask(other, "theirs")
-			for range backAfter {
+			for range returnAfter {
 				v.ask(post, "theirs")
 			}
 			v.ask(post, "ours")
@@ -127,9 +127,9 @@ func TestTrickleEnds(t *testing.T) {
 				if _, err := v.Write([]byte{c}); err != nil {
 					return
 				}
-				time.Sleep(restTime * 3 / 4)
+				time.Sleep(partialTimeout * 3 / 4)
 			}
 		})
-		v.endsAfter(restTime + testFirst)
+		v.endsAfter(partialTimeout + testFirst)
 	})
 }
