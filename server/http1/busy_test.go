@@ -49,11 +49,12 @@ func (s shaken) Accept() (net.Conn, error) {
 }
 
 func busyClients(t *testing.T, config *tls.Config) {
-	before := descriptors(t)
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The first socket of a process also opens the poller's descriptors, so count after Listen.
+	before := max(descriptors(t)-1, 0)
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		text, err := io.ReadAll(r.Body)
 		if err != nil || (r.TLS != nil) != (config != nil) {
@@ -82,10 +83,10 @@ func busyClients(t *testing.T, config *tls.Config) {
 	go func() { served <- server.Serve(lane) }()
 
 	var clients sync.WaitGroup
-	for seed := range uint64(40) {
+	for seed := range uint64(scaled(10, 40)) {
 		clients.Go(func() {
 			random := rand.New(rand.NewPCG(seed, 0))
-			for range 10 {
+			for range scaled(2, 10) {
 				if err := visit(lane.Addr().String(), config, random); err != nil {
 					t.Errorf("client %d: %v", seed, err)
 				}

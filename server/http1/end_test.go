@@ -336,11 +336,11 @@ func TestFloodStarvesNobody(t *testing.T) {
 			}
 		}
 	}()
-	for range 200 {
+	for range scaled(20, 200) {
 		s.send(other, strings.Replace(post, "/mine", "/quick", 1))
 		s.read(other, "quick")
 	}
-	slow := make([]net.Conn, 1000)
+	slow := make([]net.Conn, scaled(2*maxEvents, 1000))
 	for i := range slow {
 		slow[i] = s.dial(strings.Replace(post, "/mine", "/quick", 1))
 	}

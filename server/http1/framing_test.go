@@ -46,12 +46,13 @@ func TestAmbiguousFraming(t *testing.T) {
 		{"LF and chunked HTTP/1.0", "POST /mine HTTP/1.0\nTransfer-Encoding: chunked\n\n", errChunkedHTTP10.Error()},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			for _, before := range [][]string{
+			for i, before := range [][]string{
 				nil, {post}, {other, post + "\r\n"}, {"OPTIONS * HTTP/1.1\r\nHost: a\r\n\r\n"},
 				{chunked + "3;a=b\r\n\n \n\r\n0\r\nX: 1\r\n\r\n"},
 			} {
 				text := strings.Join(before, "") + tc.text
-				for at := range len(text) {
+				stride := scaled(10, 1)
+				for at := 2 * i % stride; at < len(text); at += stride {
 					client, served := net.Pipe()
 					ours <- served
 					got := exchange(t, client, text[:at], text[at:]+post+last)

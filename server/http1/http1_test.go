@@ -17,6 +17,14 @@ import (
 	"time"
 )
 
+// scaled returns long if CHRONIK_TEST_LONG=1, and otherwise short.
+func scaled(short, long int) int {
+	if os.Getenv("CHRONIK_TEST_LONG") == "1" {
+		return long
+	}
+	return short
+}
+
 // echo answers with all that it can see of a request. Its path says how.
 func echo(w http.ResponseWriter, r *http.Request) {
 	text, err := io.ReadAll(r.Body)
@@ -207,12 +215,12 @@ func TestAnswersAreThoseOfNetHTTP(t *testing.T) {
 		p <- served
 		return exchange(t, client, parts...)
 	}
-	for _, tc := range requests {
+	for i, tc := range requests {
 		t.Run(tc.name, func(t *testing.T) {
 			text := tc.text + last
 			want := ask(theirs, text)
-			step := 1 + len(text)/200
-			for at := 0; at < len(text); at += step {
+			step, stride := 1+len(text)/200, scaled(7, 1)
+			for at := i % stride * step; at < len(text); at += stride * step {
 				if got := ask(ours, text[:at], text[at:]); got != want {
 					t.Fatalf("cut at %d:\n%s\nnet/http:\n%s", at, clip(got), clip(want))
 				}
