@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -13,6 +14,10 @@ import (
 // as somebody likes: each event is written to the disk.
 func TestFailedLoginsAreAudited(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testFailedLoginsAreAudited)
+}
+
+func testFailedLoginsAreAudited(t *testing.T) {
 	s := start(t)
 	ctx := t.Context()
 	s.user(t, "alice", auth.AdminRole)

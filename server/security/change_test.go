@@ -178,6 +178,7 @@ func TestTokensAreBounded(t *testing.T) {
 	ctx := t.Context()
 	s.user(t, "alice")
 	ends := s.Now().Add(time.Hour).UnixMilli()
+	s.log.applied = nil // rebuild the snapshot once instead of for each token
 	for i := range maxTokens {
 		id := fmt.Sprint("t", i)
 		value := auth.Encode(auth.Token{ID: id, Owner: "alice", ExpiresMs: ends})
@@ -185,6 +186,8 @@ func TestTokensAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	s.log.applied = s.Applied
+	s.Reload()
 	if _, _, err := s.CreateToken(ctx, s.root, TokenSpec{Owner: "alice"}); !errors.Is(err, auth.ErrInvalid) {
 		t.Errorf("one too many: %v", err)
 	}

@@ -2,6 +2,7 @@ package security
 
 import (
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -131,13 +132,36 @@ func startOld(t testing.TB) *setup {
 	return out
 }
 
+// user creates a user with a generated password, like CreateUser but with cheap credentials.
 func (s *setup) user(t testing.TB, name string, roles ...string) (password string) {
 	t.Helper()
-	password, err := s.CreateUser(t.Context(), s.root, UserSpec{Name: name, Roles: roles})
+	password = auth.RandomText(random(auth.RandomSize))
+	c, digest := cheapCredentials(t, password), sha256.Sum256([]byte(password))
+	c.Digest = digest[:]
+	s.storeUser(t, name, c, roles...)
+	return password
+}
+
+func (s *setup) storeUser(t testing.TB, name string, c *auth.Credentials, roles ...string) {
+	t.Helper()
+	u := s.newUser(name)
+	u.Roles, u.Credentials = roles, c
+	err := s.change(t.Context(), s.root, "creating user "+name, func(az *changeAuth) error { return s.insertUser(t.Context(), az, u) })
 	if err != nil {
 		t.Fatal(err)
 	}
-	return password
+}
+
+// cheapCredentials is like auth.ChosenCredentials, but with one PBKDF2 iteration instead of thousands.
+func cheapCredentials(t testing.TB, password string) *auth.Credentials {
+	t.Helper()
+	salt := random(24)
+	v256, err256 := auth.NewVerifier(auth.SCRAMSHA256, password, salt, 1)
+	v512, err512 := auth.NewVerifier(auth.SCRAMSHA512, password, salt, 1)
+	if err := errors.Join(err256, err512); err != nil {
+		t.Fatal(err)
+	}
+	return &auth.Credentials{SHA256: v256, SHA512: v512}
 }
 
 var here = netip.MustParseAddr("127.0.0.1")
@@ -156,9 +180,16 @@ func (s *setup) enforce(t testing.TB) {
 // Every way to come, right and wrong, in an enforced cluster.
 func TestHTTPLogins(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testHTTPLogins)
+}
+
+func testHTTPLogins(t *testing.T) {
 	s := start(t)
 	ctx := t.Context()
-	password := s.user(t, "alice", auth.AdminRole)
+	password, err := s.CreateUser(ctx, s.root, UserSpec{Name: "alice", Roles: []string{auth.AdminRole}})
+	if err != nil {
+		t.Fatal(err)
+	}
 	chosen := "correct horse battery"
 	if _, err := s.CreateUser(ctx, s.root, UserSpec{Name: "bob", Password: chosen}); err != nil {
 		t.Fatal(err)
@@ -379,6 +410,10 @@ func TestSASL(t *testing.T) {
 // for a while after; wrong ones for a name are spaced.
 func TestDerivations(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testDerivations)
+}
+
+func testDerivations(t *testing.T) {
 	c := &clock{now: time.Unix(1e9, 0)}
 	l := newPasswordChecker(1, c.Now)
 	begun, goOn := make(chan struct{}), make(chan struct{})

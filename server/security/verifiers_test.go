@@ -1,17 +1,23 @@
 package security
 
 import (
+	"bytes"
 	"context"
+	"crypto/hmac"
+	"crypto/pbkdf2"
+	"crypto/sha256"
+	"crypto/sha512"
+	"crypto/subtle"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/chroniklog/chronik/server/auth"
 )
@@ -26,16 +32,42 @@ func (s *setup) tryPassword(ctx context.Context, how, user, password string, fro
 		_, _, err := s.SASL(how, from).Next(ctx, []byte("\x00"+user+"\x00"+password))
 		return err
 	}
-	mechanism := scram.Auth{User: user, Pass: password}.AsSha256Mechanism()
-	if how == auth.SCRAMSHA512.String() {
-		mechanism = scram.Auth{User: user, Pass: password}.AsSha512Mechanism()
+	return scramLogin(ctx, s.SASL(how, from), user, password)
+}
+
+// scramLogin is the client side of RFC 5802. Unlike Kafka clients, it accepts any iteration count.
+func scramLogin(ctx context.Context, e *Exchange, user, password string) error {
+	newHash := sha256.New
+	if e.mechanism == auth.SCRAMSHA512 {
+		newHash = sha512.New
 	}
-	exchange := s.SASL(how, from)
-	session, message, err := mechanism.Authenticate(ctx, "")
-	for done := false; err == nil && !done; {
-		if message, _, err = exchange.Next(ctx, message); err == nil {
-			done, message, err = session.Challenge(message)
-		}
+	mac := func(key []byte, text string) []byte {
+		h := hmac.New(newHash, key)
+		h.Write([]byte(text))
+		return h.Sum(nil)
+	}
+	first := "n=" + user + ",r=nonce"
+	challenge, _, err := e.Next(ctx, []byte("n,,"+first))
+	if err != nil {
+		return err
+	}
+	fields := strings.Split(string(challenge), ",") // r=NONCE,s=SALT,i=ITERATIONS
+	salt, saltErr := base64.StdEncoding.DecodeString(fields[1][2:])
+	iterations, countErr := strconv.Atoi(fields[2][2:])
+	if bytes.Equal(salt, auth.Pretended(e.s.clusterSecret(), user).SHA256.Salt) {
+		iterations = 1 // no password matches a fake verifier, so skip the work
+	}
+	salted, err := pbkdf2.Key(newHash, password, salt, iterations, newHash().Size())
+	if err := errors.Join(saltErr, countErr, err); err != nil {
+		return err
+	}
+	final := "c=biws," + fields[0]
+	transcript := first + "," + string(challenge) + "," + final
+	keys, proof := auth.SaltedVerifier(e.mechanism, salted, salt, iterations), mac(salted, "Client Key")
+	subtle.XORBytes(proof, proof, mac(keys.StoredKey, transcript))
+	signature, _, err := e.Next(ctx, []byte(final+",p="+base64.StdEncoding.EncodeToString(proof)))
+	if err == nil && string(signature) != "v="+base64.StdEncoding.EncodeToString(mac(keys.ServerKey, transcript)) {
+		return fmt.Errorf("wrong server signature %q", signature)
 	}
 	return err
 }
@@ -105,14 +137,14 @@ func (s *setup) applyStep(t *testing.T, step string) {
 	case "later":
 		s.add(pairWindow)
 	case "create":
-		_, err = s.CreateUser(t.Context(), s.root, UserSpec{Name: "bob", Password: "the password old"})
+		s.storeUser(t, "bob", cheapCredentials(t, "the password old"))
 	default:
 		changes := map[auth.Mechanism]*auth.Verifier{}
 		for change := range strings.FieldsSeq(step) {
 			bits, password, _ := strings.Cut(change, "=")
 			m, _ := auth.ParseMechanism("SCRAM-SHA-" + bits)
 			if changes[m] = nil; password != "" {
-				if changes[m], err = auth.NewVerifier(m, "the password "+password, random(20), auth.LeastIterations); err != nil {
+				if changes[m], err = auth.NewVerifier(m, "the password "+password, random(20), 1); err != nil {
 					t.Fatal(err)
 				}
 			}
