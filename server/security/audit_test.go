@@ -10,8 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Failed logins are told, but not what was sent in a name's place, and not as often
-// as somebody likes: each event is written to the disk.
+// Failed logins are audited, but without duplicates, and without a token that was sent as the user name.
 func TestFailedLoginsAreAudited(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, testFailedLoginsAreAudited)
@@ -40,7 +39,7 @@ func testFailedLoginsAreAudited(t *testing.T) {
 	}
 }
 
-// A header of any length proves somebody, but is not kept in memory.
+// An oversized header authenticates, but is not cached.
 func TestLongHeadersAreNotKept(t *testing.T) {
 	t.Parallel()
 	s := start(t)

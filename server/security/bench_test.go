@@ -7,8 +7,8 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// busy is an enforced cluster with as many rules, and requests in it: each is proved,
-// judged and counted.
+// busy sets up an enforced cluster with the given number of ACLs. request authenticates, authorizes and
+// charges one request.
 func busy(t testing.TB, rules int) (request func(header string), headers map[string]string) {
 	s := start(t)
 	headers = map[string]string{"basic": basic("alice", s.user(t, "alice"))}
@@ -46,7 +46,7 @@ func busy(t testing.TB, rules int) (request func(header string), headers map[str
 	}, headers
 }
 
-// Who was known before costs no allocation, however he comes.
+// A request with cached credentials does not allocate, whatever the authentication scheme.
 func TestRequestsAllocateNothing(t *testing.T) {
 	request, headers := busy(t, 20)
 	for name, header := range headers {
@@ -56,8 +56,7 @@ func TestRequestsAllocateNothing(t *testing.T) {
 	}
 }
 
-// BenchmarkRequest is what users and rights add to a request of somebody who was
-// known before.
+// BenchmarkRequest measures the cost of security checks for a request with cached credentials.
 func BenchmarkRequest(b *testing.B) {
 	request, headers := busy(b, 1000)
 	for name, header := range headers {

@@ -14,7 +14,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// elsewhere is a change through another node, which this one has not heard of.
+// elsewhere commits a change that this node's snapshot does not include yet.
 func (s *setup) elsewhere(t *testing.T, cmd meta.Command) {
 	t.Helper()
 	s.log.late = []func(){}
@@ -23,8 +23,7 @@ func (s *setup) elsewhere(t *testing.T, cmd meta.Command) {
 	}
 }
 
-// Who was deleted, or whose password was changed since his login was stolen, leaves
-// himself no way back through a node that is behind.
+// A revoked identity cannot make changes through a node that has not applied the revocation yet.
 func TestNoWayBackThroughANodeThatIsBehind(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -54,8 +53,7 @@ func TestNoWayBackThroughANodeThatIsBehind(t *testing.T) {
 	}
 }
 
-// The metadata are newer than the snapshot for a moment. A change that is made then
-// keeps the one before.
+// A change made while the snapshot lags behind the metadata does not undo the previous change.
 func TestChangesKeepOthers(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -78,7 +76,7 @@ func TestChangesKeepOthers(t *testing.T) {
 	}
 }
 
-// Another user of the same name does not get the tokens of the one before.
+// A re-created user does not inherit the tokens of the deleted one.
 func TestTokensDieWithTheirOwner(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -93,7 +91,7 @@ func TestTokensDieWithTheirOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.log.Propose(ctx, &meta.SetEntry{Space: auth.UserSpace, Key: "alice", Delete: true}); err != nil {
-		t.Fatal(err) // and no more: the node died
+		t.Fatal(err) // the tokens remain, as if the node had crashed here
 	}
 	s.user(t, "root", auth.AdminRole)
 	s.user(t, "alice")
@@ -106,9 +104,8 @@ func TestTokensDieWithTheirOwner(t *testing.T) {
 	}
 }
 
-// A change is answered once the nodes that are alive know it: a new user can log in, and
-// a right is there or gone, at each of them. The caller is told of fenced nodes, and of
-// slow ones after a limit.
+// A change returns once all live nodes have applied it. Fenced nodes are reported to the caller, and so are
+// slow nodes after a timeout.
 func TestChangesAreKnownEverywhere(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -171,7 +168,7 @@ func TestChangesAreKnownEverywhere(t *testing.T) {
 	})
 }
 
-// Nobody fills the metadata with tokens; those that have ended make room.
+// The number of tokens per user is limited, and expired tokens are deleted to make room.
 func TestTokensAreBounded(t *testing.T) {
 	t.Parallel()
 	s := start(t)

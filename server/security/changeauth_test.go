@@ -13,7 +13,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// login makes a user who has logged in.
+// login creates a user and returns its authenticated identity.
 func (s *setup) login(t *testing.T, name string, roles ...string) *auth.Identity {
 	t.Helper()
 	who, err := s.Password(t.Context(), name, s.user(t, name, roles...), here)
@@ -23,8 +23,7 @@ func (s *setup) login(t *testing.T, name string, roles ...string) *auth.Identity
 	return who
 }
 
-// meanwhile has others do something while the next change is on its way: it was
-// judged, and is not applied yet.
+// meanwhile runs do after the next change is authorized but before it is applied.
 func (s *setup) meanwhile(t *testing.T, do func() error) {
 	t.Helper()
 	s.log.before = func() {
@@ -34,7 +33,7 @@ func (s *setup) meanwhile(t *testing.T, do func() error) {
 	}
 }
 
-// Of two administrators who delete each other at the same time, one stays.
+// If two administrators delete each other concurrently, one remains.
 func TestAdministratorsWhoDeleteEachOther(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -50,7 +49,7 @@ func TestAdministratorsWhoDeleteEachOther(t *testing.T) {
 	}
 }
 
-// The last administrator stays, also where the last two go at the same time.
+// One administrator remains, even if the last two are removed concurrently.
 func TestLastAdministratorStays(t *testing.T) {
 	t.Parallel()
 	for name, leave := range map[string]func(s *setup, ctx context.Context, who *auth.Identity, name string) error{
@@ -68,7 +67,7 @@ func TestLastAdministratorStays(t *testing.T) {
 		if err := leave(s, ctx, alice, "alice"); !errors.Is(err, auth.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
 		}
-		// By somebody who is in no entry himself, of somebody who was none when that was judged.
+		// An external administrator removes a user who concurrently becomes the last administrator.
 		s.login(t, "carol")
 		provider := &auth.Identity{Principal: "User:oidc:dave", Roles: []string{auth.AdminRole}, External: true}
 		s.meanwhile(t, func() error {
@@ -80,7 +79,7 @@ func TestLastAdministratorStays(t *testing.T) {
 		if err := leave(s, ctx, provider, "carol"); !errors.Is(err, auth.ErrInvalid) {
 			t.Errorf("%s by a user of the identity provider: %v", name, err)
 		}
-		// There was none when it was judged.
+		// No administrator existed when the change was authorized.
 		if err := s.SetRoles(ctx, s.root, "carol", nil); err != nil {
 			t.Fatal(err)
 		}
@@ -91,7 +90,7 @@ func TestLastAdministratorStays(t *testing.T) {
 		if admins := s.Accounts().Admins(); len(admins) != 1 {
 			t.Errorf("%s: %q are left", name, admins)
 		}
-		// Nobody closes a cluster that he could not open again.
+		// Enforce fails if the last administrator is deleted concurrently.
 		s.meanwhile(t, func() error { return s.DeleteUser(ctx, s.root, "carol") })
 		if err := s.Enforce(ctx, s.root, true); !errors.Is(err, auth.ErrInvalid) || s.Accounts().Policy.Enforced {
 			t.Errorf("closed without an administrator: %v", err)
@@ -99,8 +98,7 @@ func TestLastAdministratorStays(t *testing.T) {
 	}
 }
 
-// What somebody has sent as an administrator is not done once he is none, however long
-// it was on its way: each kind of change.
+// No kind of in-flight change is applied after its caller has been deleted.
 func TestChangesOfFormerAdministrators(t *testing.T) {
 	t.Parallel()
 	rule := auth.ACL{
@@ -198,7 +196,7 @@ func TestChangesOfFormerAdministrators(t *testing.T) {
 	}
 }
 
-// A token does not pass to the next user of its owner's name, however their ways cross.
+// A token never passes to a later user with its owner's name, in any interleaving.
 func TestTokensStayWithTheirOwner(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -221,7 +219,8 @@ func TestTokensStayWithTheirOwner(t *testing.T) {
 	if _, _, err := s.CreateToken(ctx, alice, TokenSpec{}); !errors.Is(err, ErrExpired) || len(s.Accounts().Tokens()) != 0 {
 		t.Errorf("a user's token for the next of his name: %v", err)
 	}
-	// Who deletes himself takes his tokens along, although he is nobody by then.
+	// Users who delete their own account also delete their tokens, although they are no longer authorized by
+	// then.
 	s.user(t, "root", auth.AdminRole)
 	bob := s.login(t, "bob", auth.AdminRole)
 	for range 2 {
@@ -232,7 +231,7 @@ func TestTokensStayWithTheirOwner(t *testing.T) {
 	if err := s.DeleteUser(ctx, bob, "bob"); err != nil || len(s.Accounts().Tokens()) != 0 {
 		t.Errorf("%d tokens are left: %v", len(s.Accounts().Tokens()), err)
 	}
-	// A user who has come meanwhile, and has a token, keeps it.
+	// A user who was created concurrently keeps their token.
 	s.meanwhile(t, func() error {
 		s.user(t, "carol")
 		_, _, err := s.CreateToken(ctx, s.root, TokenSpec{Owner: "carol"})
@@ -243,8 +242,7 @@ func TestTokensStayWithTheirOwner(t *testing.T) {
 	}
 }
 
-// Administrators who are busy at the same time don't get in each other's way; one who
-// never gets through is told so.
+// A change is retried after a conflict, and fails with ErrConflict if every attempt conflicts.
 func TestChangesAreJudgedAnew(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -276,8 +274,8 @@ func TestChangesAreJudgedAnew(t *testing.T) {
 	}
 }
 
-// While there is a node of the last release, security data are not changed: it could
-// not read by what they were judged. A cluster that is about to agree is waited for.
+// Changes are rejected while a node runs a release without write preconditions. A change waits for a cluster
+// that is about to agree on the new format.
 func TestChangesNeedAgreement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Delegation tokens are made by users who have logged in, for themselves or by a
-// right; they last as long as somebody renews them, and a week at most.
+// Authenticated users create delegation tokens for themselves, or for others with a permission. A token stays
+// valid while it is renewed, for at most a week.
 func TestDelegations(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -81,7 +81,7 @@ func TestDelegations(t *testing.T) {
 		t.Errorf("with the right, carol sees %d tokens", n)
 	}
 
-	// A connection goes on while the token is renewed, and ends when it is cut short.
+	// An identity stays valid while its token is renewed, and expires when the lifetime is shortened.
 	s.add(23 * time.Hour)
 	if _, err := s.RenewDelegation(ctx, who["bob"], secret, 0); err != nil {
 		t.Error(err)

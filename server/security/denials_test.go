@@ -36,7 +36,7 @@ func TestPermissionChecksRecordNothing(t *testing.T) {
 	}
 }
 
-// Every denial is written or counted, and floods hide nobody else's.
+// Every denial is audited or counted, and one caller's flood does not hide other callers' denials.
 func TestNoisyCallersHideNothing(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -72,7 +72,7 @@ func TestNoisyCallersHideNothing(t *testing.T) {
 	}
 }
 
-// A denial that goes on is audited each minute, with the number of its repetitions.
+// A recurring denial is audited once a minute, with the number of repetitions.
 func TestRepeatedDenialsAreCounted(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -170,7 +170,7 @@ func TestOnlyAppliedChangesAreAudited(t *testing.T) {
 	}
 }
 
-// An anonymous client has one remedy, so its resources do not displace other clients.
+// An anonymous client only needs to log in, so its denials share a row and do not evict other clients.
 func TestAnonymousResourcesShareARow(t *testing.T) {
 	t.Parallel()
 	s := start(t)

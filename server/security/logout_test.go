@@ -58,7 +58,7 @@ func TestProviderLogout(t *testing.T) {
 	s, issuer := withProvider(t)
 	jwt := issuer.Sign(issuer.Claims("carol", "chronik", s.Now()))
 	other := s.consoleLogin(t, issuer, "dave")
-	// The clock stands still: a login right after a logout must be valid all the same.
+	// The clock does not advance: a login in the same instant as a logout must still be valid.
 	for name, end := range map[string]func(session *auth.Identity) error{
 		"by the session":      func(who *auth.Identity) error { return s.EndSessions(t.Context(), who) },
 		"by a JWT":            func(*auth.Identity) error { return s.EndSessions(t.Context(), s.wantBearer(t, "JWT", jwt, nil)) },
@@ -117,7 +117,7 @@ func TestProviderSessionEndsWithItsSettings(t *testing.T) {
 	s.wantBearer(t, "no provider", session, ErrExpired)
 }
 
-// A session issued by 227633b is valid after the upgrade, and can be ended.
+// A session issued by release 227633b is valid after the upgrade, and can be revoked.
 func TestProviderSessionOfLastRelease(t *testing.T) {
 	t.Parallel()
 	s, _ := withProvider(t)
@@ -177,7 +177,7 @@ func TestProviderLogoutsAreBounded(t *testing.T) {
 	s.wantBearer(t, "a newer session, after its user's entry was deleted", session, nil)
 }
 
-// A change that is on its way when its session is ended is not applied.
+// An in-flight change is not applied if its session is revoked.
 func TestProviderLogoutOvertakesChange(t *testing.T) {
 	t.Parallel()
 	s, issuer := withProvider(t)

@@ -6,8 +6,8 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// A node that others reach, without --insecure, asks for a login in an open cluster, too.
-// "Users, rights and tokens stay", says chronik security open.
+// A node on a public address without --insecure requires a login even in an open cluster, and then ACLs and
+// token scopes apply.
 func TestRightsHoldWhereLoginsAreAskedFor(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -36,7 +36,7 @@ func TestRightsHoldWhereLoginsAreAskedFor(t *testing.T) {
 	}
 }
 
-// What applies in an open cluster, on a node that serves anonymous clients and on one that does not.
+// Authorization in an open cluster, on a node that serves anonymous clients and on one that does not.
 func TestOpenClusterAuthorization(t *testing.T) {
 	t.Parallel()
 	s := start(t)

@@ -10,7 +10,7 @@ import (
 	"github.com/chroniklog/chronik/test/testcert"
 )
 
-// pipe is both ends of a TLS connection, before its handshake.
+// pipe returns both ends of a TLS connection before its handshake.
 func pipe(t *testing.T) (client, server *tls.Conn) {
 	t.Helper()
 	cert := testcert.SelfSigned(t, &x509.Certificate{

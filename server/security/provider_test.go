@@ -12,8 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/oidc/oidctest"
 )
 
-// A JWT is good until it ends, over both protocols, and a login by the provider's
-// page for an hour.
+// A JWT is valid on both protocols until it expires. A session from the provider's login page lasts an hour.
 func TestProviderLogins(t *testing.T) {
 	t.Parallel()
 	s := start(t)

@@ -9,7 +9,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// The least and the largest limits that can be set hold, too.
+// The smallest and largest possible limits are enforced too.
 func TestExtremeQuotas(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -28,7 +28,7 @@ func TestExtremeQuotas(t *testing.T) {
 	}
 }
 
-// Made-up client ids fill neither memory nor another user's share, and reset no bucket.
+// Arbitrary client IDs cannot exhaust memory, use up another user's buckets, or reset a bucket.
 func TestClientIDsResetNoBuckets(t *testing.T) {
 	t.Parallel()
 	s := start(t)

@@ -20,14 +20,14 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// soleLog is the metadata log of a cluster of one.
+// soleLog is the metadata log of a single-node cluster.
 type soleLog struct {
 	mu      sync.Mutex
 	image   *meta.Image
 	index   uint64
 	applied func(uint64, []meta.Event)
-	late    []func() // what is told only to who awaits it; nil: all is told at once
-	before  func()   // what others do while the next command is on its way; nil: nothing
+	late    []func() // notifications held back until Await; if nil, they are delivered immediately
+	before  func()   // if set, runs once before the next proposal is applied
 }
 
 func (l *soleLog) View(f func(*meta.Image)) {
@@ -73,7 +73,7 @@ func (l *soleLog) Await(context.Context, uint64) error {
 	return nil
 }
 
-// clock is turned by hand.
+// clock is a fake clock that tests advance.
 type clock struct {
 	mu  sync.Mutex
 	now time.Time
@@ -96,7 +96,7 @@ type setup struct {
 	*clock
 	log     *soleLog
 	root    *auth.Identity
-	audited []Event // by calls from one goroutine
+	audited []Event // not safe for concurrent use
 }
 
 func start(t testing.TB) *setup {
@@ -106,7 +106,7 @@ func start(t testing.TB) *setup {
 	return s
 }
 
-// agreeOn has all nodes of the cluster read what this release writes.
+// agreeOn makes the cluster agree on this release's format version.
 func (s *setup) agreeOn(t testing.TB) {
 	t.Helper()
 	if _, err := s.log.Propose(t.Context(), meta.AgreeOn(meta.CommandVersion())); err != nil {
@@ -114,7 +114,7 @@ func (s *setup) agreeOn(t testing.TB) {
 	}
 }
 
-// startOld is start in a cluster with a node of the last release.
+// startOld is like start, but the cluster has not agreed on this release's format.
 func startOld(t testing.TB) *setup {
 	t.Helper()
 	log := &soleLog{image: meta.NewImage()}
@@ -177,7 +177,7 @@ func (s *setup) enforce(t testing.TB) {
 	}
 }
 
-// Every way to come, right and wrong, in an enforced cluster.
+// Each HTTP authentication scheme, with valid and invalid credentials, in an enforced cluster.
 func TestHTTPLogins(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, testHTTPLogins)
@@ -250,8 +250,8 @@ func testHTTPLogins(t *testing.T) {
 	}
 }
 
-// In an open cluster everybody is served as before, whatever header he sends,
-// but nobody gets at users without being an administrator.
+// An open cluster serves every client regardless of its Authorization header, but only administrators may
+// manage users and ACLs.
 func TestOpenCluster(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -285,7 +285,7 @@ func TestOpenCluster(t *testing.T) {
 	}
 }
 
-// What is changed or deleted ends what was allowed by it, at once.
+// Deleting a user or changing the password immediately revokes existing identities and sessions.
 func TestRevoked(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -336,7 +336,7 @@ func TestRevoked(t *testing.T) {
 	if err := s.DeleteUser(ctx, root, "boss"); !errors.Is(err, auth.ErrInvalid) {
 		t.Errorf("the last administrator is gone: %v", err)
 	}
-	// An administrator who is none any more, known as one to whoever asked then.
+	// A demoted administrator cannot use an identity from before the demotion.
 	password := s.user(t, "eve", auth.AdminRole)
 	eve, err := s.Password(ctx, "eve", password, here)
 	if err != nil {
@@ -395,7 +395,7 @@ func TestSASL(t *testing.T) {
 	if _, who, err := s.SASL("PLAIN", here).Next(ctx, []byte("\x00alice\x00wrong")); !errors.Is(err, auth.ErrCredentials) {
 		t.Errorf("%+v, %v", who, err)
 	}
-	for _, name := range []string{"alice", "nobody"} { // both are answered alike
+	for _, name := range []string{"alice", "nobody"} { // known and unknown users get the same kind of response
 		answer, who, err := s.SASL("SCRAM-SHA-512", here).Next(ctx, []byte("n,,n="+name+",r=x"))
 		if err != nil || who != nil || !strings.HasPrefix(string(answer), "r=x") {
 			t.Errorf("%s: %s, %+v, %v", name, answer, who, err)
@@ -406,8 +406,8 @@ func TestSASL(t *testing.T) {
 	}
 }
 
-// A chosen password costs one derivation for all who come back at once, and none
-// for a while after; wrong ones for a name are spaced.
+// Concurrent logins with one chosen password share a derivation, and the result is cached for a while. A
+// wrong password delays the next attempt for that name.
 func TestDerivations(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, testDerivations)
@@ -461,8 +461,7 @@ func testDerivations(t *testing.T) {
 	}
 }
 
-// Guesses at a password come after everybody else's logins, and keep nobody out: he
-// may have the same address as who guesses.
+// Guesses queue behind other logins, but do not lock out the real user, who may share the attacker's address.
 func TestGuessesLockNobodyOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -473,7 +472,7 @@ func TestGuessesLockNobodyOut(t *testing.T) {
 		}
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
-		for i := range 100 { // who guesses does not wait for the answer
+		for i := range 100 { // the attacker does not wait for responses
 			if _, err := l.verifyThrottled(gone, passwordID{2, byte(i)}, admin, nil); !errors.Is(err, context.Canceled) {
 				t.Fatal(err)
 			}
@@ -502,7 +501,7 @@ func TestGuessesLockNobodyOut(t *testing.T) {
 	})
 }
 
-// The proof of the secret file is good for one connection.
+// A RootProof is valid on one connection only.
 func TestRoot(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -528,7 +527,7 @@ func TestRoot(t *testing.T) {
 	}
 }
 
-// connection is the state of a TLS connection of its own.
+// connection returns the state of a new TLS connection.
 func connection(t *testing.T) *tls.ConnectionState {
 	t.Helper()
 	client, server := pipe(t)
@@ -544,7 +543,7 @@ func connection(t *testing.T) *tls.ConnectionState {
 	return &state
 }
 
-// Who came by a certificate is judged anew when that ends, and only then.
+// Watchers are notified when an accepted client certificate expires, and only then.
 func TestCertificatesEnd(t *testing.T) {
 	t.Parallel()
 	s := start(t)

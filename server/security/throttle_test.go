@@ -16,7 +16,8 @@ import (
 
 const chosenPassword = "the password old"
 
-// withBob runs test in a bubble for each mechanism. Bob has chosenPassword, and has just used it from here.
+// withBob runs test in a synctest bubble for each mechanism. Bob has chosenPassword, and has just logged in
+// from the address here.
 func withBob(t *testing.T, mechanisms []string, test func(t *testing.T, s *setup, how string)) {
 	t.Parallel()
 	for _, how := range mechanisms {
@@ -51,7 +52,8 @@ func (s *setup) timeLogin(ctx context.Context, t *testing.T, how, user, password
 	return time.Since(began)
 }
 
-// flood starts n concurrent attempts, and returns when all wait. wait returns when each was rejected, in order.
+// flood starts n concurrent logins with wrong passwords, and returns once all are blocked or done. wait
+// returns the sorted times until their rejections.
 func (s *setup) flood(t *testing.T, how, user string, n, passwords int) (wait func() []time.Duration) {
 	began, rejected := time.Now(), make([]time.Duration, n)
 	var wg sync.WaitGroup
@@ -97,7 +99,8 @@ func TestAbandonedAttemptsRevealOneResultPerPause(t *testing.T) {
 	})
 }
 
-// A client that leaves while its password awaits a derivation knows that it is not the cached one.
+// A client that disconnects while waiting for a derivation has learned that its password is not the cached
+// one.
 func TestAbandonedDerivationCountsAsAFailure(t *testing.T) {
 	withBob(t, []string{"HTTP", "PLAIN"}, func(t *testing.T, s *setup, how string) {
 		s.passwords.free = 0
@@ -207,7 +210,7 @@ func TestAuthenticatedConnectionIsNotDelayed(t *testing.T) {
 			if waited := s.timeLogin(conn, t, how, "bob", chosenPassword, here); waited > 0 {
 				t.Errorf("waited %v", waited)
 			}
-			s.Rejudge() // empties the cache of headers
+			s.Rejudge() // clears the identity caches
 		}
 		abandoned, cancel := context.WithCancel(conn)
 		cancel()
