@@ -17,7 +17,7 @@ func accounts(t *testing.T, entries ...Entry) *Accounts {
 	return a
 }
 
-// Who has logged in is somebody for as long as what he proved holds.
+// An identity stays valid as long as the credentials that it authenticated with.
 func TestCurrent(t *testing.T) {
 	t.Parallel()
 	a := accounts(t, entry(UserSpace, "alice", User{Name: "alice", Epoch: 3, Roles: []string{"ops"}}),
@@ -30,7 +30,7 @@ func TestCurrent(t *testing.T) {
 	for name, c := range map[string]struct {
 		who   Identity
 		now   int64
-		roles int // -1: nobody
+		roles int // -1 means that the identity is revoked
 	}{
 		"other roles":    {Identity{Principal: "User:alice", Epoch: 3}, 0, 1},
 		"a new password": {Identity{Principal: "User:alice", Epoch: 2}, 0, -1},
@@ -49,8 +49,7 @@ func TestCurrent(t *testing.T) {
 	}
 }
 
-// Of several rules one goes; the others hold. What can't be read denies what it
-// names, and opens nothing.
+// Deleting one ACL keeps the others. An unreadable entry denies what it names and never grants access.
 func TestEntriesOfRules(t *testing.T) {
 	t.Parallel()
 	on := Pattern{Topic, "orders", Literal}
@@ -133,7 +132,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// What Kafka's clients can send as a limit and JSON can't write would end the node.
+// Limits that Kafka clients can send but JSON cannot encode are rejected, because Encode would panic.
 func TestQuotaLimits(t *testing.T) {
 	t.Parallel()
 	for limit, fine := range map[float64]bool{0.5: true, math.MaxFloat64: true, 0: false, -1: false, math.NaN(): false, math.Inf(1): false} {

@@ -31,8 +31,7 @@ func TestNonceWrittenTwice(t *testing.T) {
 	}
 }
 
-// What a login by a password that a person has chosen costs the node, unless the
-// client can do SCRAM.
+// This measures the node's cost of checking a user-chosen password for a client that does not use SCRAM.
 func BenchmarkChosenPassword(b *testing.B) {
 	c, err := ChosenCredentials("correct horse battery", make([]byte, saltSize))
 	if err != nil {

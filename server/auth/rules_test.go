@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// allowedByTheBook is what Kafka's authorizer does, word by word, but for roles,
-// for who User:* is, and for internal topics.
+// allowedByTheBook is a literal port of Kafka's authorizer, except for roles, User:* and internal topics.
 func allowedByTheBook(acls []ACL, who *Identity, op Operation, on Resource) bool {
 	matching := func(deny bool, ops ...Operation) bool {
 		for _, a := range acls {
@@ -127,8 +126,7 @@ func TestWhoMayWhat(t *testing.T) {
 	}
 }
 
-// A producer with a token that is good for some topics needs a producer id, whoever
-// the owner is.
+// A producer whose token covers only some topics still needs a producer ID, whoever owns the token.
 func TestAllowedAnyByToken(t *testing.T) {
 	t.Parallel()
 	rules := NewRules([]ACL{{Pattern: Pattern{Topic, "orders", Prefixed}, Principal: "User:alice", Host: "*", Operation: Write}})

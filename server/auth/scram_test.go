@@ -44,7 +44,7 @@ func TestSCRAM(t *testing.T) {
 		t.Errorf("answered %s, %v", answer, err)
 	}
 	if _, err := begin().Final([]byte(strings.Replace(final, "r=", "r="+theirs, 1))); !errors.Is(err, ErrCredentials) {
-		t.Errorf("old librdkafka's nonce: %v", err) // the proof is of the other text
+		t.Errorf("old librdkafka's nonce: %v", err) // the nonce is accepted, but the proof covers the original message
 	}
 	for name, message := range map[string]string{
 		"the nonce of another login": strings.Replace(final, "hNlF$k0", "hNlF$k1", 1),
