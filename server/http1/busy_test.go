@@ -19,8 +19,7 @@ import (
 	"time"
 )
 
-// Clients that do all kinds of things at once get the answers to what they sent, and
-// leave no descriptor behind.
+// Concurrent clients with random behavior get the right responses, and no descriptor leaks.
 func TestBusyClients(t *testing.T) {
 	t.Run("plaintext", func(t *testing.T) { busyClients(t, nil) })
 	t.Run("TLS", func(t *testing.T) {
@@ -32,7 +31,7 @@ func TestBusyClients(t *testing.T) {
 	})
 }
 
-// shaken has connections behind their handshake, if it has a config.
+// shaken completes the TLS handshake of each accepted connection, if config is set.
 type shaken struct {
 	net.Listener
 	config *tls.Config
@@ -106,7 +105,7 @@ func busyClients(t *testing.T, config *tls.Config) {
 	}
 }
 
-// visit is one connection with some requests.
+// visit sends random requests on one connection and checks the responses.
 func visit(address string, config *tls.Config, random *rand.Rand) error {
 	c, err := net.Dial("tcp", address)
 	if err != nil {
@@ -124,7 +123,7 @@ func visit(address string, config *tls.Config, random *rand.Rand) error {
 	for range random.IntN(30) {
 		var requests strings.Builder
 		var want []string
-		for range 1 + random.IntN(3) { // together
+		for range 1 + random.IntN(3) { // pipelined
 			path, body := paths[random.IntN(len(paths))], strings.Repeat("x", random.IntN(6000))
 			fmt.Fprintf(&requests, "POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", path, len(body), body)
 			want = append(want, path+" "+body)
@@ -155,7 +154,7 @@ func visit(address string, config *tls.Config, random *rand.Rand) error {
 	return nil
 }
 
-// descriptors counts those of the process, where it can.
+// descriptors returns the number of open file descriptors, or 0 without /proc.
 func descriptors(t *testing.T) int {
 	t.Helper()
 	list, err := os.ReadDir("/proc/self/fd")

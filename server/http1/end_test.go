@@ -13,15 +13,15 @@ import (
 	"time"
 )
 
-// stage is a server whose handler waits for what the test says.
+// stage is a server whose handler blocks until the test releases it.
 type stage struct {
 	*testing.T
 	l     *Listener
 	http  *http.Server
 	done  chan error
 	came  chan *http.Request
-	turn  chan string   // an answer
-	await chan struct{} // what requests for /await wait for
+	turn  chan string   // supplies a response body
+	await chan struct{} // releases requests for /await
 }
 
 func newStage(t *testing.T, loop bool, first, idle, answer time.Duration) *stage {
@@ -87,7 +87,7 @@ func (s *stage) dial(text string) net.Conn {
 	return c
 }
 
-// ends reads what comes until the connection ends.
+// ends reads until the server closes the connection.
 func (s *stage) ends(c net.Conn) string {
 	s.Helper()
 	text, err := io.ReadAll(c)
@@ -98,13 +98,13 @@ func (s *stage) ends(c net.Conn) string {
 	return string(text)
 }
 
-// each runs a test with a goroutine for each connection, and with loops.
+// each runs a test twice: with a goroutine per connection, and with event loops.
 func each(t *testing.T, run func(t *testing.T, loop bool)) {
 	t.Run("goroutines", func(t *testing.T) { run(t, false) })
 	t.Run("loops", func(t *testing.T) { run(t, true) })
 }
 
-// A shutdown closes what is idle at once, and waits for who is being served.
+// Shutdown closes idle connections immediately, and waits for requests in progress.
 func TestShutdownWaitsForRequests(t *testing.T) { each(t, shutdownWaitsForRequests) }
 
 func shutdownWaitsForRequests(t *testing.T, loop bool) {
@@ -140,7 +140,7 @@ func shutdownWaitsForRequests(t *testing.T, loop bool) {
 	}
 }
 
-// When the time of a shutdown is over, requests end.
+// Requests are canceled when Shutdown's context is done.
 func TestShutdownEnds(t *testing.T) { each(t, shutdownEnds) }
 
 func shutdownEnds(t *testing.T, loop bool) {
@@ -158,7 +158,7 @@ func shutdownEnds(t *testing.T, loop bool) {
 	s.ends(busy)
 }
 
-// Who says nothing for too long is closed, before and after a request.
+// An idle connection times out, both before and after its first request.
 func TestSilenceEnds(t *testing.T) { each(t, silenceEnds) }
 
 func silenceEnds(t *testing.T, loop bool) {
@@ -175,7 +175,7 @@ func silenceEnds(t *testing.T, loop bool) {
 	}
 }
 
-// A client that sends and never reads is cut: its answers don't pile up.
+// A client that never reads is disconnected, so its responses do not accumulate.
 func TestUnreadAnswersEnd(t *testing.T) { each(t, unreadAnswersEnd) }
 
 func unreadAnswersEnd(t *testing.T, loop bool) {
@@ -202,7 +202,7 @@ func unreadAnswersEnd(t *testing.T, loop bool) {
 	}
 }
 
-// looped is a connection that a loop serves: it has answered a request.
+// looped returns a connection that has served one request, and so has moved to a loop if loops are enabled.
 func (s *stage) looped() net.Conn {
 	s.Helper()
 	c := s.dial(post)
@@ -212,7 +212,7 @@ func (s *stage) looped() net.Conn {
 	return c
 }
 
-// read reads an answer, whose last bytes are end.
+// read reads a response whose body is end.
 func (s *stage) read(c net.Conn, end string) {
 	s.Helper()
 	text := make([]byte, 0, 1000)
@@ -232,13 +232,13 @@ func (s *stage) send(c net.Conn, text string) {
 	}
 }
 
-// A handler that waits keeps no other connection of its loop waiting, nor a sync.
+// A blocked handler blocks neither the other connections of its loop nor a sync.
 func TestSlowHandlerIsAlone(t *testing.T) {
 	s := newStage(t, true, time.Minute, time.Minute, time.Minute)
 	slow, quick := s.looped(), s.looped()
 	s.send(slow, post)
-	<-s.came           // it waits for its turn
-	s.l.Staging.Lock() // nobody has it for long
+	<-s.came           // the handler now blocks on s.turn
+	s.l.Staging.Lock() // the loop must release it despite the blocked handler
 	s.send(quick, strings.Replace(post, "/mine", "/quick", 1))
 	s.l.Staging.Unlock()
 	s.read(quick, "quick")
@@ -255,7 +255,7 @@ func TestSlowHandlerIsAlone(t *testing.T) {
 	s.read(slow, "quick")
 }
 
-// What one request waits for in Await keeps no other connection waiting.
+// A request in Await does not block other connections.
 func TestAwaitIsAlone(t *testing.T) {
 	s := newStage(t, true, time.Minute, time.Minute, time.Minute)
 	slow, quick := s.looped(), s.looped()
@@ -268,8 +268,7 @@ func TestAwaitIsAlone(t *testing.T) {
 	s.read(slow, "awaited")
 }
 
-// Requests of many connections wait together: they are all taken before the first is
-// answered.
+// Requests of many connections wait concurrently: all handlers start before the first one responds.
 func TestRequestsWaitTogether(t *testing.T) {
 	s := newStage(t, true, time.Minute, time.Minute, time.Minute)
 	conns := make([]net.Conn, 50)
@@ -288,7 +287,7 @@ func TestRequestsWaitTogether(t *testing.T) {
 	}
 }
 
-// A slow request ends when its client leaves.
+// A slow request is canceled when its client disconnects.
 func TestClientLeaves(t *testing.T) { each(t, clientLeaves) }
 
 func clientLeaves(t *testing.T, loop bool) {
@@ -304,13 +303,13 @@ func clientLeaves(t *testing.T, loop bool) {
 	}
 }
 
-// What is sent behind a slow request is not lost while that is watched.
+// The disconnect watch on a slow request does not lose bytes of the next request.
 func TestNextRequestIsKept(t *testing.T) { each(t, nextRequestIsKept) }
 
 func nextRequestIsKept(t *testing.T, loop bool) {
 	s := newStage(t, loop, time.Minute, time.Minute, time.Minute)
 	c := s.looped()
-	for range 200 { // the watch may come before the next request, or behind it
+	for range 200 { // the watch may start before or after the next request arrives
 		s.send(c, strings.Replace(post, "/mine", "/leave", 1))
 		<-s.came
 		s.send(c, post)
@@ -322,8 +321,7 @@ func nextRequestIsKept(t *testing.T, loop bool) {
 	}
 }
 
-// Who sends without end keeps no other connection of its loop waiting, nor a thousand
-// that send little.
+// A client that floods the server starves neither another busy connection nor many light ones.
 func TestFloodStarvesNobody(t *testing.T) {
 	s := newStage(t, true, time.Minute, time.Minute, time.Minute)
 	flood, other := s.looped(), s.looped()

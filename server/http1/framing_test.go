@@ -20,8 +20,8 @@ const (
 	chunked = "POST /other HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
 )
 
-// A request whose end is in doubt is refused wherever it stands and however it is cut.
-// What came before it is served, and nothing behind it.
+// A request with ambiguous framing is rejected, whatever precedes it and however it is split. Earlier
+// requests are served, and later ones are not.
 func TestAmbiguousFraming(t *testing.T) {
 	const begin = "POST /mine HTTP/1.1\r\nHost: a\r\n"
 	ours := make(pipes)
@@ -66,8 +66,8 @@ func TestAmbiguousFraming(t *testing.T) {
 	}
 }
 
-// A request with bare LF or a folded header gets the response of plain net/http, wherever
-// it stands and however it is split. Then the connection is closed.
+// A request with bare LF or a folded header gets the same response as from plain net/http, whatever precedes
+// it and however it is split. Then the connection is closed.
 func TestLenientRequestIsServedLast(t *testing.T) {
 	const begin = "POST /mine HTTP/1.1\r\nHost: a\r\n"
 	texts := []string{
@@ -138,7 +138,7 @@ func TestLastResponseSurvivesUnreadInput(t *testing.T) {
 	}
 }
 
-// The body of a refused request is not waited for without end.
+// The server does not wait forever for the body of a rejected request.
 func TestRefusedRequestEnds(t *testing.T) {
 	ours := make(pipes)
 	server(t, ours, true)
@@ -149,7 +149,7 @@ func TestRefusedRequestEnds(t *testing.T) {
 	}
 }
 
-// Nobody waits for CR LF behind a head that may be whole without.
+// A head with bare LF line endings is handed off immediately, because it may already be complete.
 func TestBareLineFeedsAreHandedOn(t *testing.T) {
 	for text, want := range map[string]parseResult{"GET / HTTP/1.0\n\n": unsupported, "GET / HTTP/1.0\r\n\n": unsupported, "GET / HTTP/1.0\r\n\r": partial} {
 		if _, _, got := new(head).read([]byte(text), nil); got != want {
@@ -158,8 +158,7 @@ func TestBareLineFeedsAreHandedOn(t *testing.T) {
 	}
 }
 
-// Unless it has a doubt, framing finds each request's end where net/http does, and none
-// before.
+// Unless it reports an error, framing finds exactly the request boundaries that net/http finds.
 func FuzzFraming(f *testing.F) {
 	for _, tc := range requests {
 		if len(tc.text) < 2000 {
@@ -180,11 +179,11 @@ func FuzzFraming(f *testing.F) {
 			}
 			for name := range r.Header {
 				if strings.Contains(name, " ") {
-					return // a server refuses it
+					return // a server rejects it
 				}
 			}
 			if r.ProtoMajor != 1 {
-				return // that, too
+				return // a server rejects this too
 			}
 			for end := len(text) - source.Len() - theirs.Buffered(); at < end; at++ {
 				if ours.feed(text[at : at+1]); ours.err != nil {

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// visitor is a connection to a server whose answers say who has served them. It needs
-// synctest's clock.
+// visitor is a connection to a server whose responses say whether the fast path ("ours") or net/http
+// ("theirs") served them. It must run in a synctest bubble.
 type visitor struct {
 	net.Conn
 	t       *testing.T
@@ -116,7 +116,7 @@ func TestConnectionsComeBack(t *testing.T) {
 	}
 }
 
-// A head that comes byte by byte has little more time than net/http gives it.
+// A head that arrives byte by byte times out only slightly later than with net/http alone.
 func TestTrickleEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVisitor(t)

@@ -25,7 +25,7 @@ func scaled(short, long int) int {
 	return short
 }
 
-// echo answers with all that it can see of a request. Its path says how.
+// echo responds with everything that it can see of the request. The path selects the kind of response.
 func echo(w http.ResponseWriter, r *http.Request) {
 	text, err := io.ReadAll(r.Body)
 	h := w.Header()
@@ -63,7 +63,7 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, said)
 }
 
-// held has connections that a loop can take.
+// held wraps accepted connections in a Holder, so that a loop can adopt them.
 type held struct{ net.Listener }
 
 type holder struct{ net.Conn }
@@ -80,8 +80,8 @@ func (h held) Accept() (net.Conn, error) {
 	return &holder{c}, nil
 }
 
-// server serves what begins with /mine itself, or has net/http do all. If l is held,
-// loops serve every connection as long as they can.
+// server starts a server on l. With own, the fast path serves paths that start with /mine; otherwise net/http
+// serves everything. If l is a held, connections move to a loop whenever possible.
 func server(t testing.TB, l net.Listener, own bool) {
 	s := &http.Server{Handler: http.HandlerFunc(echo), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0)}
 	var lane *Listener
@@ -110,7 +110,7 @@ func server(t testing.TB, l net.Listener, own bool) {
 	})
 }
 
-// pipes is a listener whose connections pass on each write as one read.
+// pipes is a listener of in-memory connections, on which each write arrives as one read.
 type pipes chan net.Conn
 
 func (p pipes) Accept() (net.Conn, error) {
@@ -130,7 +130,7 @@ func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
 var dates = regexp.MustCompile(`Date: [^\r]*\r\n`)
 
-// exchange sends parts on a connection and returns all answers, without their dates.
+// exchange sends parts on a connection and returns all responses, without their Date headers.
 func exchange(t testing.TB, c net.Conn, parts ...string) string {
 	t.Helper()
 	defer c.Close()
@@ -138,7 +138,7 @@ func exchange(t testing.TB, c net.Conn, parts ...string) string {
 	go func() {
 		for _, part := range parts {
 			if _, err := io.WriteString(c, part); err != nil {
-				return // an answer ended the connection
+				return // the server closed the connection
 			}
 		}
 		if half, ok := c.(interface{ CloseWrite() error }); ok {
@@ -205,7 +205,7 @@ var requests = []struct{ name, text string }{
 	{"a large head", strings.Replace(post, "\r\n", "\r\nX: "+strings.Repeat("x", 20000)+"\r\n", 1) + post},
 }
 
-// Whatever comes with a clear end, and however it is cut into pieces, is answered as net/http does.
+// Every request with unambiguous framing gets the same response as from net/http, however it is split.
 func TestAnswersAreThoseOfNetHTTP(t *testing.T) {
 	theirs, ours := make(pipes), make(pipes)
 	server(t, theirs, false)
@@ -231,7 +231,8 @@ func TestAnswersAreThoseOfNetHTTP(t *testing.T) {
 
 func clip(s string) string { return s[:min(len(s), 2000)] }
 
-// FuzzAnswers does so with any bytes, over TCP: clients may close their half early.
+// FuzzAnswers compares responses with net/http's for arbitrary input. It uses TCP, so that clients can
+// half-close.
 func FuzzAnswers(f *testing.F) {
 	for _, tc := range requests {
 		if len(tc.text) < 2000 {
@@ -242,7 +243,7 @@ func FuzzAnswers(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		want := dial(t, theirs, string(text))
 		var all framing
-		if all.feed(text); all.err != nil { // net/http alone would guess
+		if all.feed(text); all.err != nil { // net/http alone would accept the ambiguous framing
 			want = dial(t, ours, string(text))
 		}
 		if got := dial(t, ours, string(text)); got != want {
@@ -277,7 +278,7 @@ func dial(t testing.TB, address string, parts ...string) string {
 	return exchange(t, c, parts...)
 }
 
-// In a loop the answers are the same, too.
+// Responses from an event loop also match net/http's.
 func TestLoopAnswers(t *testing.T) {
 	theirs, ours := listen(t, false, false), listen(t, true, true)
 	for _, tc := range requests {
@@ -293,7 +294,7 @@ func TestLoopAnswers(t *testing.T) {
 	}
 }
 
-// A head is parsed once, and its like with another length needs no more.
+// A head that differs from the previous one only in Content-Length is not parsed again.
 func TestHeadIsKept(t *testing.T) {
 	var h head
 	asked := 0

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A connection that ends while rescue takes the loop from it must leave no entry behind.
+// A connection that ends during a rescue must not stay in loop.conns.
 func TestConnectionEndsDuringRescue(t *testing.T) {
 	t.Parallel()
 	l := new(Listener)
