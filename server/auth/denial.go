@@ -35,7 +35,7 @@ type Denial struct {
 	Protocol  string // "http" or "kafka"
 	Request   string // the route or the Kafka API; empty if unknown
 	Detail    string // never a secret
-	// Served is set if the node served the request anyway, because the cluster is open.
+	// Served is set if the node served the request anyway, because authentication is not enforced.
 	Served bool
 	// Repeat is set if the request was already counted. The denial then updates only the last-seen time.
 	Repeat bool

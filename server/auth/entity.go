@@ -60,7 +60,7 @@ type Logout struct {
 
 // Policy holds the cluster-wide security settings.
 type Policy struct {
-	// Enforced denies all access to unauthenticated clients.
+	// Enforced denies all access to unauthenticated clients. A cluster without it is called "open".
 	Enforced bool       `json:"enforced"`
 	Peers    PeerPolicy `json:"peers,omitempty"`
 }

@@ -2,7 +2,7 @@ package auth
 
 import "sync"
 
-// DenialKind is what distinguishes the denials of one client that are counted separately.
+// DenialKind groups a client's denials. Denials of the same kind are counted together.
 type DenialKind struct {
 	reason                           Reason
 	served                           bool
@@ -11,8 +11,8 @@ type DenialKind struct {
 	protocol, token, request, detail string
 }
 
-// Kind leaves out what does not change the remedy: what an anonymous client asked for, and
-// which resources a list omits.
+// Kind returns the denial's kind. It ignores details that do not affect how to fix the denial: the
+// permission that an anonymous client lacks, and the names of the resources that a list omits.
 func (d *Denial) Kind() DenialKind {
 	k := DenialKind{served: d.Served, protocol: d.Protocol, reason: ReasonLogin}
 	if !d.Who.Known() {
@@ -38,7 +38,7 @@ type Tally struct {
 	WrongCredentials bool
 
 	mu    sync.Mutex
-	first DenialKind // most requests have no other
+	first DenialKind // avoids a map for the common case of one kind
 	more  map[DenialKind]struct{}
 }
 
