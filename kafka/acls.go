@@ -10,7 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// securityAPIs manage rights, the users' SCRAM verifiers and quotas.
+// securityAPIs manage ACLs, SCRAM credentials and quotas.
 func securityAPIs() []api {
 	return []api{
 		{key: 29, name: "DescribeAcls", min: 1, max: 3, handle: plain((*Listener).describeACLs),
@@ -29,22 +29,23 @@ func securityAPIs() []api {
 	}
 }
 
-// changeTimeout bounds a change of security data, whose request has no timeout.
+// changeTimeout limits changes of security data, whose requests have no timeout field.
 const changeTimeout = allocateTimeout
 
-// rulesFilter finds rules. A nil text is any.
-type rulesFilter struct {
-	on              auth.ResourceType
-	kind            auth.PatternType
+// aclFilter selects ACLs. A nil name, principal or host matches any value.
+type aclFilter struct {
+	resourceType    auth.ResourceType
+	patternType     auth.PatternType
 	name            *string
 	principal, host *string
 	op              auth.Operation
 	permission      kmsg.ACLPermissionType
 }
 
-// check tells what the filter has that no rule can be.
-func (f *rulesFilter) check() error {
-	if f.on < auth.AnyResource || f.on > auth.UserResource || f.kind < auth.AnyPattern || f.kind > auth.Prefixed ||
+// check returns an error if the filter has an unknown resource, pattern, operation or permission type.
+func (f *aclFilter) check() error {
+	if f.resourceType < auth.AnyResource || f.resourceType > auth.UserResource ||
+		f.patternType < auth.AnyPattern || f.patternType > auth.Prefixed ||
 		f.op < auth.AnyOperation || f.op > auth.DescribeTokens ||
 		f.permission < kmsg.ACLPermissionTypeAny || f.permission > kmsg.ACLPermissionTypeAllow {
 		return fmt.Errorf("%w: the filter has an unknown type", auth.ErrInvalid)
@@ -52,22 +53,22 @@ func (f *rulesFilter) check() error {
 	return nil
 }
 
-func (f *rulesFilter) matches(a auth.ACL) bool {
+func (f *aclFilter) matches(a auth.ACL) bool {
 	same := func(want *string, is string) bool { return want == nil || *want == is }
-	return (f.on == auth.AnyResource || f.on == a.Type) && f.matchesName(a.Pattern) &&
+	return (f.resourceType == auth.AnyResource || f.resourceType == a.Type) && f.matchesName(a.Pattern) &&
 		same(f.principal, a.Principal) && same(f.host, a.Host) && (f.op == auth.AnyOperation || f.op == a.Operation) &&
 		(f.permission == kmsg.ACLPermissionTypeAny || f.permission == permission(a))
 }
 
-// matchesName compares the patterns themselves, or finds with Match those that
-// hold for a name.
-func (f *rulesFilter) matchesName(p auth.Pattern) bool {
+// matchesName compares the filter's name and pattern type with p. With the pattern type Match,
+// it also accepts the wildcard and prefixed patterns that apply to the name.
+func (f *aclFilter) matchesName(p auth.Pattern) bool {
 	switch {
-	case f.kind != auth.AnyPattern && f.kind != auth.Match && f.kind != p.Kind:
+	case f.patternType != auth.AnyPattern && f.patternType != auth.Match && f.patternType != p.Kind:
 		return false
 	case f.name == nil || *f.name == p.Name:
 		return true
-	case f.kind != auth.Match:
+	case f.patternType != auth.Match:
 		return false
 	case p.Kind == auth.Prefixed:
 		return strings.HasPrefix(*f.name, p.Name)
@@ -82,11 +83,11 @@ func permission(a auth.ACL) kmsg.ACLPermissionType {
 	return kmsg.ACLPermissionTypeAllow
 }
 
-// describeACLs answers DescribeAcls.
+// describeACLs handles DescribeAcls.
 func (k *Listener) describeACLs(_ context.Context, call *call, req *kmsg.DescribeACLsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeACLsResponse()
-	f := rulesFilter{
-		on: auth.ResourceType(req.ResourceType), kind: auth.PatternType(req.ResourcePatternType), name: req.ResourceName,
+	f := aclFilter{
+		resourceType: auth.ResourceType(req.ResourceType), patternType: auth.PatternType(req.ResourcePatternType), name: req.ResourceName,
 		principal: req.Principal, host: req.Host, op: auth.Operation(req.Operation), permission: req.PermissionType,
 	}
 	err := call.authorizeCluster()
@@ -119,18 +120,18 @@ func (k *Listener) describeACLs(_ context.Context, call *call, req *kmsg.Describ
 	return resp
 }
 
-// errPermission is a rule that neither allows nor denies.
-var errPermission = fmt.Errorf("%w: an ACL's permission type must be ALLOW or DENY", auth.ErrInvalid)
+// errPermissionType rejects an ACL that neither allows nor denies.
+var errPermissionType = fmt.Errorf("%w: an ACL's permission type must be ALLOW or DENY", auth.ErrInvalid)
 
-// createACLs answers CreateAcls: each rule on its own.
+// createACLs handles CreateAcls. Each ACL succeeds or fails independently.
 func (k *Listener) createACLs(ctx context.Context, call *call, req *kmsg.CreateACLsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrCreateACLsResponse()
-	who, refused := call.administrator()
+	who, denied := call.administrator()
 	errs := make([]error, len(req.Creations))
-	var good []auth.ACL
-	var places []int
+	var valid []auth.ACL
+	var indexes []int
 	for i := range req.Creations {
 		c := &req.Creations[i]
 		a := auth.ACL{
@@ -140,19 +141,19 @@ func (k *Listener) createACLs(ctx context.Context, call *call, req *kmsg.CreateA
 			Principal: c.Principal, Host: c.Host, Operation: auth.Operation(c.Operation),
 			Deny: c.PermissionType == kmsg.ACLPermissionTypeDeny,
 		}
-		if errs[i] = refused; refused != nil {
+		if errs[i] = denied; denied != nil {
 			continue
 		}
 		if errs[i] = a.Check(); errs[i] == nil && !a.Deny && c.PermissionType != kmsg.ACLPermissionTypeAllow {
-			errs[i] = errPermission
+			errs[i] = errPermissionType
 		}
 		if errs[i] == nil {
-			good, places = append(good, a), append(places, i)
+			valid, indexes = append(valid, a), append(indexes, i)
 		}
 	}
-	if len(good) > 0 {
-		for i, err := range k.security.CreateACLs(ctx, who, good) {
-			errs[places[i]] = call.changeResult(err)
+	if len(valid) > 0 {
+		for i, err := range k.security.CreateACLs(ctx, who, valid) {
+			errs[indexes[i]] = call.changeResult(err)
 		}
 	}
 	for _, err := range errs {
@@ -163,25 +164,24 @@ func (k *Listener) createACLs(ctx context.Context, call *call, req *kmsg.CreateA
 	return resp
 }
 
-// deleteACLs answers DeleteAcls: what each filter finds. A rule that several
-// find is deleted once, and told for each.
+// deleteACLs handles DeleteAcls. An ACL that matches several filters is deleted once and reported for each.
 func (k *Listener) deleteACLs(ctx context.Context, call *call, req *kmsg.DeleteACLsRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrDeleteACLsResponse()
-	who, refused := call.administrator()
+	who, denied := call.administrator()
 	var all, found []auth.ACL
-	if refused == nil {
+	if denied == nil {
 		all = k.security.ACLs()
 	}
-	filters, errs := make([]rulesFilter, len(req.Filters)), make([]error, len(req.Filters))
+	filters, errs := make([]aclFilter, len(req.Filters)), make([]error, len(req.Filters))
 	for i := range req.Filters {
 		from := &req.Filters[i]
-		filters[i] = rulesFilter{
-			on: auth.ResourceType(from.ResourceType), kind: auth.PatternType(from.ResourcePatternType), name: from.ResourceName,
+		filters[i] = aclFilter{
+			resourceType: auth.ResourceType(from.ResourceType), patternType: auth.PatternType(from.ResourcePatternType), name: from.ResourceName,
 			principal: from.Principal, host: from.Host, op: auth.Operation(from.Operation), permission: from.PermissionType,
 		}
-		if errs[i] = refused; refused == nil {
+		if errs[i] = denied; denied == nil {
 			errs[i] = filters[i].check()
 		}
 	}

@@ -14,34 +14,32 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// resource is what a request alters: AlterConfigs and IncrementalAlterConfigs
-// differ only in how its changes are read.
-type resource struct {
+// configResource identifies the topic, group or node whose configs a request alters.
+type configResource struct {
 	kind kmsg.ConfigResourceType
 	name string
 }
 
-// alterConfigs answers AlterConfigs: the configs given replace all that the
-// resource has set.
+// alterConfigs handles AlterConfigs, which replaces all configs that are set on a resource.
 func (k *Listener) alterConfigs(ctx context.Context, call *call, req *kmsg.AlterConfigsRequest) kmsg.Response {
 	resp := kmsg.NewPtrAlterConfigsResponse()
-	seen := make(map[resource]bool)
+	seen := make(map[configResource]bool)
 	for i := range req.Resources {
 		want := &req.Resources[i]
-		r := resource{want.ResourceType, want.ResourceName}
-		err := k.alter(ctx, call, r, seen, req.ValidateOnly, func(t *target) (map[string]*string, error) {
-			return replacement(t, want.Configs)
+		r := configResource{want.ResourceType, want.ResourceName}
+		err := k.alter(ctx, call, r, seen, req.ValidateOnly, func(t *configTarget) (map[string]*string, error) {
+			return replacementChanges(t, want.Configs)
 		})
-		answer := kmsg.NewAlterConfigsResponseResource()
-		answer.ResourceType, answer.ResourceName = r.kind, r.name
-		answer.ErrorCode, answer.ErrorMessage = requestCode(err), requestMessage(err)
-		resp.Resources = append(resp.Resources, answer)
+		result := kmsg.NewAlterConfigsResponseResource()
+		result.ResourceType, result.ResourceName = r.kind, r.name
+		result.ErrorCode, result.ErrorMessage = requestCode(err), requestMessage(err)
+		resp.Resources = append(resp.Resources, result)
 	}
 	return resp
 }
 
-// replacement takes every config that is not given back to its default.
-func replacement(t *target, configs []kmsg.AlterConfigsRequestResourceConfig) (map[string]*string, error) {
+// replacementChanges returns changes that set the given configs and reset all others to their defaults.
+func replacementChanges(t *configTarget, configs []kmsg.AlterConfigsRequestResourceConfig) (map[string]*string, error) {
 	changes := make(map[string]*string)
 	for name := range t.set {
 		changes[name] = nil
@@ -55,27 +53,27 @@ func replacement(t *target, configs []kmsg.AlterConfigsRequestResourceConfig) (m
 	return changes, nil
 }
 
-// incrementalAlterConfigs answers IncrementalAlterConfigs (KIP-339).
+// incrementalAlterConfigs handles IncrementalAlterConfigs (KIP-339).
 func (k *Listener) incrementalAlterConfigs(ctx context.Context, call *call, req *kmsg.IncrementalAlterConfigsRequest,
 ) kmsg.Response {
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
-	seen := make(map[resource]bool)
+	seen := make(map[configResource]bool)
 	for i := range req.Resources {
 		want := &req.Resources[i]
-		r := resource{want.ResourceType, want.ResourceName}
-		err := k.alter(ctx, call, r, seen, req.ValidateOnly, func(t *target) (map[string]*string, error) {
-			return increments(t, want.Configs)
+		r := configResource{want.ResourceType, want.ResourceName}
+		err := k.alter(ctx, call, r, seen, req.ValidateOnly, func(t *configTarget) (map[string]*string, error) {
+			return incrementalChanges(t, want.Configs)
 		})
-		answer := kmsg.NewIncrementalAlterConfigsResponseResource()
-		answer.ResourceType, answer.ResourceName = r.kind, r.name
-		answer.ErrorCode, answer.ErrorMessage = requestCode(err), requestMessage(err)
-		resp.Resources = append(resp.Resources, answer)
+		result := kmsg.NewIncrementalAlterConfigsResponseResource()
+		result.ResourceType, result.ResourceName = r.kind, r.name
+		result.ErrorCode, result.ErrorMessage = requestCode(err), requestMessage(err)
+		resp.Resources = append(resp.Resources, result)
 	}
 	return resp
 }
 
-// increments reads the operations on one resource.
-func increments(t *target, configs []kmsg.IncrementalAlterConfigsRequestResourceConfig,
+// incrementalChanges converts the operations on one resource to new values. A nil value resets a config.
+func incrementalChanges(t *configTarget, configs []kmsg.IncrementalAlterConfigsRequestResourceConfig,
 ) (map[string]*string, error) {
 	changes := make(map[string]*string)
 	for i := range configs {
@@ -103,8 +101,8 @@ func increments(t *target, configs []kmsg.IncrementalAlterConfigsRequestResource
 	return changes, nil
 }
 
-// editList adds words to a config that is a list, or takes them out.
-func editList(t *target, c *kmsg.IncrementalAlterConfigsRequestResourceConfig) (string, error) {
+// editList returns the value of a list config after an APPEND or SUBTRACT operation.
+func editList(t *configTarget, c *kmsg.IncrementalAlterConfigsRequestResourceConfig) (string, error) {
 	var words []string
 	for _, e := range t.entries {
 		if e.Name != c.Name {
@@ -113,7 +111,7 @@ func editList(t *target, c *kmsg.IncrementalAlterConfigsRequestResourceConfig) (
 		if !e.Kind.IsList() {
 			return "", fmt.Errorf("%w: %s is not a list, so APPEND and SUBTRACT do not apply", server.ErrInvalidConfig, c.Name)
 		}
-		words = strings.Fields(strings.ReplaceAll(e.Value, ",", " ")) // it is stored as it was typed
+		words = strings.Fields(strings.ReplaceAll(e.Value, ",", " ")) // the stored value may contain spaces
 	}
 	for _, w := range strings.Split(*c.Value, ",") {
 		w = strings.TrimSpace(w)
@@ -127,16 +125,16 @@ func editList(t *target, c *kmsg.IncrementalAlterConfigsRequestResourceConfig) (
 	return strings.Join(words, ","), nil
 }
 
-// target is a topic, a group, a node or all nodes: what has configs.
-type target struct {
-	set     map[string]string   // what is not a default
-	entries []topicconfig.Entry // all, with their values
-	// change alters configs, or only judges that; nil takes one back.
+// configTarget gives access to the configs of a topic, a group, one node or all nodes.
+type configTarget struct {
+	set     map[string]string   // the configs that are set explicitly
+	entries []topicconfig.Entry // the descriptions of all configs
+	// change applies changes, or only validates them. A nil value resets a config to its default.
 	change func(ctx context.Context, changes map[string]*string, validateOnly bool) error
 }
 
-// target finds what a resource names.
-func (k *Listener) target(call *call, r resource) (*target, error) {
+// findTarget looks up the topic, group or node that r names.
+func (k *Listener) findTarget(call *call, r configResource) (*configTarget, error) {
 	switch r.kind {
 	case kmsg.ConfigResourceTypeTopic:
 		return k.topicTarget(call, r.name)
@@ -150,8 +148,8 @@ func (k *Listener) target(call *call, r resource) (*target, error) {
 				return nil, fmt.Errorf("%w: %q is not a broker id", errResource, r.name)
 			}
 		}
-		return &target{
-			set: k.broker.NodeConfigs(int32(id)), entries: changeable(),
+		return &configTarget{
+			set: k.broker.NodeConfigs(int32(id)), entries: dynamicNodeConfigs(),
 			change: func(ctx context.Context, changes map[string]*string, validateOnly bool) error {
 				return k.broker.AlterNodeConfigs(ctx, int32(id), changes, validateOnly)
 			},
@@ -167,13 +165,13 @@ type configChecker interface {
 
 var _ configChecker = (*server.Broker)(nil)
 
-func (k *Listener) topicTarget(call *call, name string) (*target, error) {
+func (k *Listener) topicTarget(call *call, name string) (*configTarget, error) {
 	t, err := k.broker.Topic(name)
 	if err != nil {
 		return nil, err
 	}
 	rf := int32(t.ReplicationFactor)
-	return &target{
+	return &configTarget{
 		set: t.Configs, entries: topicconfig.Describe(t.Configs, rf),
 		change: func(ctx context.Context, changes map[string]*string, validateOnly bool) error {
 			if subject := changes[topicconfig.ValueSchema]; subject != nil && *subject != t.Configs[topicconfig.ValueSchema] {
@@ -181,8 +179,7 @@ func (k *Listener) topicTarget(call *call, name string) (*target, error) {
 					return err
 				}
 			}
-			// Tools that copy topics from other releases of Kafka take back what
-			// those have and this one never had.
+			// Ignore resets of unknown configs. Tools that mirror topics from other Kafka releases send them.
 			maps.DeleteFunc(changes, func(name string, value *string) bool {
 				_, set := t.Configs[name]
 				return value == nil && !set && !topicconfig.Known(name)
@@ -203,9 +200,9 @@ func (k *Listener) topicTarget(call *call, name string) (*target, error) {
 	}, nil
 }
 
-// alter changes one resource's configs, or only judges the change.
-func (k *Listener) alter(ctx context.Context, call *call, r resource, seen map[resource]bool, validateOnly bool,
-	read func(*target) (map[string]*string, error),
+// alter changes or only validates the configs of one resource. read extracts the changes from the request.
+func (k *Listener) alter(ctx context.Context, call *call, r configResource, seen map[configResource]bool, validateOnly bool,
+	read func(*configTarget) (map[string]*string, error),
 ) error {
 	if seen[r] {
 		return fmt.Errorf("%w: duplicate resource", errResource)
@@ -214,7 +211,7 @@ func (k *Listener) alter(ctx context.Context, call *call, r resource, seen map[r
 	if err := call.authorizeConfigs(r.kind, r.name); err != nil {
 		return err
 	}
-	t, err := k.target(call, r)
+	t, err := k.findTarget(call, r)
 	if err != nil {
 		return err
 	}
@@ -227,5 +224,5 @@ func (k *Listener) alter(ctx context.Context, call *call, r resource, seen map[r
 	return t.change(ctx, changes, validateOnly)
 }
 
-// alterTimeout bounds a change of configs, whose request has no timeout.
+// alterTimeout limits config changes, whose requests have no timeout field.
 const alterTimeout = allocateTimeout

@@ -9,7 +9,7 @@ import (
 )
 
 func TestSubtractFromAListWithSpaces(t *testing.T) {
-	topic := &target{entries: []topicconfig.Entry{{Name: "cleanup.policy", Kind: topicconfig.KindList, Value: "compact, delete"}}}
+	topic := &configTarget{entries: []topicconfig.Entry{{Name: "cleanup.policy", Kind: topicconfig.KindList, Value: "compact, delete"}}}
 	got, err := editList(topic, &kmsg.IncrementalAlterConfigsRequestResourceConfig{
 		Name: "cleanup.policy", Op: kmsg.IncrementalAlterConfigOpSubtract, Value: new("delete"),
 	})

@@ -12,7 +12,7 @@ import (
 func (k *Listener) alterReplicaLogDirs(_ context.Context, call *call, req *kmsg.AlterReplicaLogDirsRequest) kmsg.Response {
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
 	denied, node := codeOf(call.authorizeCluster()), k.broker.Cluster().NodeID
-	positions := make(map[string]int) // of topics in the response, which has no directories
+	positions := make(map[string]int) // each topic's index in resp.Topics
 	for _, dir := range req.Dirs {
 		dirCode := denied
 		if dirCode == codeNone && dir.Dir != k.setting("log.dirs") {
@@ -38,7 +38,7 @@ func (k *Listener) alterReplicaLogDirs(_ context.Context, call *call, req *kmsg.
 	return resp
 }
 
-// replicaCode is codeNone if a node has a replica of the partition.
+// replicaCode returns codeNone if the node has a replica of the partition, and otherwise an error code.
 func (k *Listener) replicaCode(node int32, topic string, index int32) int16 {
 	info, err := k.broker.PartitionState(topic, index)
 	if err == nil && !slices.Contains(info.Replicas, node) {

@@ -37,8 +37,8 @@ type api struct {
 	advertised int16
 	// flexible is the lowest version with tagged fields (KIP-482). The function table sets it.
 	flexible int16
-	// begin, if set, receives the body in the connection's reader: in request order, but before
-	// the responses to earlier requests are written.
+	// begin, if set, processes the request body in the connection's reader goroutine. It runs in
+	// request order, but does not wait for the responses to earlier requests.
 	begin  func(c *conn, call *call, body []byte) error
 	handle handlerFunc
 	// permissions and policy say who may use the API.
@@ -81,7 +81,7 @@ func table(groups, security bool) []api {
 	return list
 }
 
-// recordAPIs write and read records.
+// recordAPIs lists the APIs that write and read records.
 func recordAPIs() []api {
 	return []api{
 		{
@@ -116,7 +116,7 @@ func recordAPIs() []api {
 	}
 }
 
-// adminAPIs describe and change topics and nodes.
+// adminAPIs lists the APIs that describe and change topics and nodes.
 func adminAPIs() []api {
 	return []api{
 		{key: 3, name: "Metadata", min: 0, max: 13, handle: plain((*Listener).metadata),

@@ -7,22 +7,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// featuresFromZero is the version from which a feature's lowest level may be 0:
-// the Java clients of before fail at it.
-const featuresFromZero = 4
+// zeroFeatureLevelVersion is the first version of ApiVersions in which a supported feature may
+// have the minimum level 0. Older Java clients fail on that level.
+const zeroFeatureLevelVersion = 4
 
-// softwareName is what KIP-511 allows a client to call itself or its version.
+// softwareName matches the client software names and versions that KIP-511 allows.
 var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
 
-// handleApiVersions tells which keys and versions are spoken. A version of
-// ApiVersions itself that is not spoken gets UNSUPPORTED_VERSION in version 0,
-// with the list, so that the client can ask again (KIP-511).
+// handleApiVersions lists the supported APIs and versions. If the request's own version is unsupported,
+// it responds in version 0 with UNSUPPORTED_VERSION and the list, so that the client can retry (KIP-511).
 func handleApiVersions(_ context.Context, c *call, out *output) error {
 	k := c.frame.c.k
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = c.version
-	// Clients cache this response, so its keys must not change while the node runs. Transactions are
-	// advertised before all nodes have agreed on them; FindCoordinator waits for that.
+	// Clients cache this response, so the list of APIs must not change while the node runs.
+	// Transactions are therefore advertised even before all nodes support them.
 	resp.ApiKeys = k.keys
 	for _, f := range k.features() {
 		if f.level > 0 {
@@ -31,7 +30,7 @@ func handleApiVersions(_ context.Context, c *call, out *output) error {
 			resp.FinalizedFeatures = append(resp.FinalizedFeatures, final)
 			resp.FinalizedFeaturesEpoch = int64(len(resp.FinalizedFeatures)) // features are only ever added
 		}
-		if c.version >= featuresFromZero {
+		if c.version >= zeroFeatureLevelVersion {
 			supported := kmsg.NewApiVersionsResponseSupportedFeature()
 			supported.Name, supported.MaxVersion = f.name, f.supported
 			resp.SupportedFeatures = append(resp.SupportedFeatures, supported)
@@ -40,7 +39,7 @@ func handleApiVersions(_ context.Context, c *call, out *output) error {
 	if c.unsupported {
 		resp.ErrorCode = codeUnsupportedVersion
 	} else {
-		resp.ErrorCode = k.judgeClient(c.req.(*kmsg.ApiVersionsRequest))
+		resp.ErrorCode = k.validateClient(c.req.(*kmsg.ApiVersionsRequest))
 	}
 	if resp.ErrorCode == codeInvalidRequest {
 		resp.ApiKeys = nil
@@ -69,9 +68,9 @@ func (k *Listener) features() (list []feature) {
 	return list
 }
 
-// judgeClient checks what a client tells of itself and whom it takes this node
-// for (KIP-1242).
-func (k *Listener) judgeClient(req *kmsg.ApiVersionsRequest) int16 {
+// validateClient checks the client's software name and version, and that the client has reached
+// the cluster and node that it expects (KIP-1242).
+func (k *Listener) validateClient(req *kmsg.ApiVersionsRequest) int16 {
 	if req.Version >= 3 &&
 		(!softwareName.MatchString(req.ClientSoftwareName) || !softwareName.MatchString(req.ClientSoftwareVersion)) {
 		return codeInvalidRequest

@@ -39,19 +39,19 @@ const (
 // client is the authentication state of a connection. It exists only with a Security.
 type client struct {
 	security Security
-	audit    auth.Auditor // nil: the Security records no denials
-	rejected string       // the API of the request that the reader rejected
-	from     netip.Addr
-	tls      *tls.ConnectionState // nil in plaintext
+	audit    auth.Auditor // nil if the Security does not record denials
+	rejected string       // the API of the request that the reader rejected, for the audit log
+	addr     netip.Addr
+	tls      *tls.ConnectionState // nil on a plaintext connection
 	login    login
-	now      atomic.Pointer[authState] // nil: not authenticated yet
+	state    atomic.Pointer[authState] // nil until the client has authenticated
 	// changed wakes a waiting request when the security data has changed.
 	changed     chan struct{}
-	drained     chan struct{} // closed when the connection must close
-	member      atomic.Bool   // the connection has sent a group heartbeat
-	pausedUntil atomic.Int64  // reading is paused until then, in Unix nanoseconds
-	// The last decisions of the connection's reader and writer.
-	read, write decision
+	drained     chan struct{} // closed when the connection starts to drain
+	member      atomic.Bool   // set by a group heartbeat or a share request
+	pausedUntil atomic.Int64  // when throttling ends, in Unix nanoseconds
+	// The reader and the writer goroutine each cache their last authorization decision.
+	readerDecision, writerDecision decision
 }
 
 // authState is a client's identity as of one version of the security data. It is immutable, so
@@ -59,14 +59,14 @@ type client struct {
 type authState struct {
 	who      *auth.Identity
 	version  uint64
-	loggedIn bool // by SASL, which takes precedence over the client certificate
+	loggedIn bool // the client used SASL, which takes precedence over its certificate
 }
 
 type decision struct {
-	by *authState
-	op auth.Operation
-	on auth.Resource
-	ok bool
+	state *authState
+	op    auth.Operation
+	on    auth.Resource
+	ok    bool
 }
 
 var (
@@ -78,10 +78,10 @@ func newClient(s Security, nc net.Conn) *client {
 	p := &client{security: s, changed: make(chan struct{}, 1), drained: make(chan struct{})}
 	p.audit, _ = s.(auth.Auditor)
 	if at, err := netip.ParseAddrPort(nc.RemoteAddr().String()); err == nil {
-		p.from = at.Addr().Unmap().WithZone("")
+		p.addr = at.Addr().Unmap().WithZone("")
 	}
-	if secured, ok := nc.(*tls.Conn); ok { // the handshake is complete
-		state := secured.ConnectionState()
+	if tlsConn, ok := nc.(*tls.Conn); ok { // the TLS handshake is already complete
+		state := tlsConn.ConnectionState()
 		p.tls = &state
 	}
 	return p
@@ -91,24 +91,24 @@ func newClient(s Security, nc net.Conn) *client {
 // errLoginFirst before authentication, and errRevoked if the credentials are no longer valid.
 func (p *client) current() (*authState, error) {
 	for {
-		was, version := p.now.Load(), p.security.Version()
-		if was != nil && was.version == version {
-			return was, nil
+		old, version := p.state.Load(), p.security.Version()
+		if old != nil && old.version == version {
+			return old, nil
 		}
 		var who *auth.Identity
-		loggedIn := was != nil && was.loggedIn
+		loggedIn := old != nil && old.loggedIn
 		if loggedIn {
-			who = p.security.Current(was.who)
+			who = p.security.Current(old.who)
 		} else {
-			who = p.security.Connected(p.from, p.tls)
+			who = p.security.Connected(p.addr, p.tls)
 		}
 		switch {
-		case who == nil && was == nil:
+		case who == nil && old == nil:
 			return nil, errLoginFirst
 		case who == nil:
 			return nil, errRevoked
 		}
-		if next := (&authState{who: who, version: version, loggedIn: loggedIn}); p.now.CompareAndSwap(was, next) {
+		if next := (&authState{who: who, version: version, loggedIn: loggedIn}); p.state.CompareAndSwap(old, next) {
 			return next, nil
 		}
 	}
@@ -116,11 +116,11 @@ func (p *client) current() (*authState, error) {
 
 // allowedAny reports whether the client may perform an operation on at least one resource of a type.
 func (c *call) allowedAny(op auth.Operation, on auth.ResourceType) bool {
-	who := c.who()
+	who := c.identity()
 	return who != nil && c.frame.c.client.security.AllowedAny(who, op, on)
 }
 
-// maxCachedName limits the resource name of a cached decision. All topic names fit.
+// maxCachedName is the length of the longest resource name whose decision is cached. All topic names fit.
 const maxCachedName = 256
 
 // allowed reports whether the client may perform an operation. Without a Security, everything
@@ -130,22 +130,22 @@ func (c *call) allowed(op auth.Operation, on auth.Resource) bool {
 	if p == nil {
 		return true
 	}
-	now, err := p.current()
+	state, err := p.current()
 	if err != nil {
 		return false
 	}
-	if v := c.last; v.by == now && v.op == op && v.on == on {
+	if v := c.lastDecision; v.state == state && v.op == op && v.on == on {
 		return v.ok
 	}
-	ok := p.security.Allowed(now.who, op, on)
+	ok := p.security.Allowed(state.who, op, on)
 	if len(on.Name) <= maxCachedName {
-		*c.last = decision{by: now, op: op, on: on, ok: ok}
+		*c.lastDecision = decision{state: state, op: op, on: on, ok: ok}
 	}
 	return ok
 }
 
-// sees reports whether a topic is visible to the client.
-func (c *call) sees(topic string) bool {
+// canDescribe reports whether the client has the Describe permission on a topic, which makes it visible.
+func (c *call) canDescribe(topic string) bool {
 	on := auth.Resource{Type: auth.Topic, Name: topic}
 	ok := c.allowedQuietly(auth.Describe, on)
 	if ok && c.frame.c.client.previewing() && !c.granted(auth.Describe, on) {
@@ -154,62 +154,64 @@ func (c *call) sees(topic string) bool {
 	return ok
 }
 
-// allowedQuietly is allowed for a resource that the request does not name.
+// allowedQuietly is like allowed, but for filtering lists, whose resources the request does not name.
 func (c *call) allowedQuietly(op auth.Operation, on auth.Resource) bool {
 	p := c.frame.c.client
 	if p == nil {
 		return true
 	}
-	now, err := p.current()
-	return err == nil && p.security.AllowedQuietly(now.who, op, on)
+	state, err := p.current()
+	return err == nil && p.security.AllowedQuietly(state.who, op, on)
 }
 
-// may reports whether the client has the API's permission on a resource. It records nothing.
-func (c *call) may(on auth.ResourceType, name string) bool { return c.mayBy(c.allowed, on, name) }
+// hasPermission reports whether the client has the API's permission on a resource. It records no denial.
+func (c *call) hasPermission(on auth.ResourceType, name string) bool {
+	return c.checkPermission(c.allowed, on, name)
+}
 
-// lists reports whether the API's response may list a resource.
-func (c *call) lists(on auth.ResourceType, name string) bool {
-	ok := c.mayBy(c.allowedQuietly, on, name)
-	if ok && c.frame.c.client.previewing() && !c.mayBy(c.granted, on, name) {
+// canList reports whether the client has the permission to see a resource in a list that the API returns.
+func (c *call) canList(on auth.ResourceType, name string) bool {
+	ok := c.checkPermission(c.allowedQuietly, on, name)
+	if ok && c.frame.c.client.previewing() && !c.checkPermission(c.granted, on, name) {
 		c.preview(auth.ReasonFiltered, c.api.permissions[on], auth.Resource{Type: on, Name: name})
 	}
 	return ok
 }
 
-func (c *call) mayBy(allowed func(auth.Operation, auth.Resource) bool, on auth.ResourceType, name string) bool {
+func (c *call) checkPermission(allowed func(auth.Operation, auth.Resource) bool, on auth.ResourceType, name string) bool {
 	if c.frame.c.client == nil {
 		return true
 	}
 	op := c.api.permissions[on]
 	if c.api.policy == secured {
-		who := c.who()
+		who := c.identity()
 		return who != nil && who.Known() && c.frame.c.client.security.Granted(who, op, auth.Resource{Type: on, Name: name})
 	}
 	return op != 0 && allowed(op, auth.Resource{Type: on, Name: name}) ||
 		c.api.policy == clusterOrResource && on != auth.Cluster && allowed(c.api.permissions[auth.Cluster], auth.TheCluster())
 }
 
-// authorize returns a *permissionError unless may is true, and records the denial. Call it
-// only if the client will receive the error.
+// authorize checks the API's permission on a resource. If the client lacks it, authorize records
+// the denial and returns a *permissionError. Call it only if the client will receive that error.
 func (c *call) authorize(on auth.ResourceType, name string) error {
 	op, resource := c.api.permissions[on], auth.Resource{Type: on, Name: name}
-	if !c.may(on, name) {
-		return c.deny(&permissionError{who: c.who(), op: op, on: resource})
+	if !c.hasPermission(on, name) {
+		return c.deny(&permissionError{who: c.identity(), op: op, on: resource})
 	}
-	if c.frame.c.client.previewing() && !c.mayBy(c.granted, on, name) {
+	if c.frame.c.client.previewing() && !c.checkPermission(c.granted, on, name) {
 		c.preview(auth.ReasonACL, op, resource)
 	}
 	return nil
 }
 
-// authorizeCluster is authorize for the cluster resource.
+// authorizeCluster calls authorize for the cluster resource.
 func (c *call) authorizeCluster() error { return c.authorize(auth.Cluster, auth.ClusterName) }
 
 // authorizeCreation checks that the client may create a topic, regardless of the API's permissions.
 func (c *call) authorizeCreation(topic string) error {
 	on := auth.Resource{Type: auth.Topic, Name: topic}
 	if !c.allowed(auth.Create, on) && !c.allowed(auth.Create, auth.TheCluster()) {
-		return c.deny(&permissionError{who: c.who(), op: auth.Create, on: on})
+		return c.deny(&permissionError{who: c.identity(), op: auth.Create, on: on})
 	}
 	if c.frame.c.client.previewing() && !c.granted(auth.Create, on) && !c.granted(auth.Create, auth.TheCluster()) {
 		c.preview(auth.ReasonACL, auth.Create, on)
@@ -224,7 +226,7 @@ func (c *call) authorizeValueSchema(subject string) error {
 	}
 	on := auth.Resource{Type: auth.Topic, Name: schema.TopicOf(subject)}
 	if !c.allowed(auth.Describe, on) {
-		return c.deny(&permissionError{who: c.who(), op: auth.Describe, on: on})
+		return c.deny(&permissionError{who: c.identity(), op: auth.Describe, on: on})
 	}
 	if c.frame.c.client.previewing() && !c.granted(auth.Describe, on) {
 		c.preview(auth.ReasonACL, auth.Describe, on)
@@ -248,8 +250,8 @@ func (c *call) topicByID(id server.TopicID) (server.Topic, error) {
 	return server.Topic{}, fmt.Errorf("%w: id %x", server.ErrUnknownTopic, id)
 }
 
-// operationsOmitted is the authorized operations field if it was not requested or there is no
-// Security.
+// operationsOmitted is the value of an AuthorizedOperations field that was not requested, or
+// that is unknown because there is no Security.
 const operationsOmitted = math.MinInt32
 
 // operations lists the operations that can be reported for each type of resource.
@@ -265,8 +267,8 @@ var operations = [...][]auth.Operation{
 }
 
 // operations returns the client's authorized operations on a resource as a bit set (KIP-430).
-func (c *call) operations(asked bool, on auth.Resource) (bits int32) {
-	if !asked || c.frame.c.client == nil {
+func (c *call) operations(include bool, on auth.Resource) (bits int32) {
+	if !include || c.frame.c.client == nil {
 		return operationsOmitted
 	}
 	if on.Type == auth.Cluster && !c.allowedQuietly(auth.Describe, on) {
@@ -283,26 +285,26 @@ func (c *call) operations(asked bool, on auth.Resource) (bits int32) {
 // administrator returns the client's identity if it has the admin role, and otherwise records
 // a denial.
 func (c *call) administrator() (*auth.Identity, error) {
-	who := c.who()
+	who := c.identity()
 	if who != nil && who.Admin() {
 		return who, nil
 	}
 	return nil, c.deny(&permissionError{who: who, op: auth.Alter, on: auth.TheCluster(), admin: true})
 }
 
-// who returns the client's identity, or nil if it has none.
-func (c *call) who() *auth.Identity {
+// identity returns the client's identity, or nil if it is not authenticated or there is no Security.
+func (c *call) identity() *auth.Identity {
 	if p := c.frame.c.client; p != nil {
-		if now, err := p.current(); err == nil {
-			return now.who
+		if state, err := p.current(); err == nil {
+			return state.who
 		}
 	}
 	return nil
 }
 
-// principal is the client's name, empty without a Security.
+// principal returns the client's principal, or "" if the client has no identity.
 func (c *call) principal() string {
-	if who := c.who(); who != nil {
+	if who := c.identity(); who != nil {
 		return who.Principal
 	}
 	return ""
@@ -313,7 +315,7 @@ type permissionError struct {
 	who   *auth.Identity
 	op    auth.Operation
 	on    auth.Resource
-	admin bool // the admin role is what is missing
+	admin bool // the client lacks the admin role, not an ACL
 }
 
 // Error names the principal, the missing permission and the command that grants it.

@@ -25,8 +25,9 @@ func (constant) Throttle(*auth.Identity, string, string, int) time.Duration { re
 
 func callOf(who auth.Identity) *call {
 	p := &client{security: constant{}}
-	p.now.Store(&authState{who: &who, version: 1})
-	return &call{frame: &frame{c: &conn{client: p}}, last: &p.write, api: &api{permissions: permissions{auth.Topic: auth.Write}}}
+	p.state.Store(&authState{who: &who, version: 1})
+	return &call{frame: &frame{c: &conn{client: p}}, lastDecision: &p.writerDecision,
+		api: &api{permissions: permissions{auth.Topic: auth.Write}}}
 }
 
 // Authorizing an allowed request allocates nothing, whether or not the decision is cached.
@@ -85,7 +86,7 @@ func TestEveryAnswerCanBeThrottled(t *testing.T) {
 		if err := answer(t.Context(), c, new(output)); err != nil {
 			t.Errorf("%s: %v", row.name, err)
 		}
-		if c.wait > 0 {
+		if c.throttleTime > 0 {
 			held++
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/chroniklog/chronik/server/replica"
 )
 
-// Broker is the cluster as the listener needs it; *server.Broker is one. Its
-// errors are those that errors.go maps.
+// Broker gives the listener access to the cluster. *server.Broker implements it. Its errors
+// must be ones that errors.go maps to Kafka error codes.
 type Broker interface {
 	topicBroker
 	adminBroker
@@ -20,7 +20,7 @@ type Broker interface {
 	Draining() <-chan struct{}
 }
 
-// adminBroker is what administrators of partitions and nodes need.
+// adminBroker is the part of Broker that administers partitions and nodes.
 type adminBroker interface {
 	NodeConfigs(id server.NodeID) map[string]string
 	AlterNodeConfigs(ctx context.Context, id server.NodeID, changes map[string]*string, validateOnly bool) error
@@ -33,7 +33,7 @@ type adminBroker interface {
 	Quorum(ctx context.Context) (raft.Quorum, error)
 }
 
-// topicBroker is the part that knows topics.
+// topicBroker is the part of Broker that describes and changes topics.
 type topicBroker interface {
 	CreateTopic(ctx context.Context, spec server.TopicSpec) (server.Topic, error)
 	DeleteTopic(ctx context.Context, name string) error
@@ -50,8 +50,8 @@ type topicBroker interface {
 	PartitionState(topic string, p int32) (server.PartitionInfo, error)
 }
 
-// Logs are the partitions that this node leads; *server.LedLogs are. For
-// others they answer ErrNotLeader or ErrNoLeader of package server.
+// Logs gives access to the partitions that this node leads. *server.LedLogs implements it. For
+// any other partition, the methods return server.ErrNotLeader or server.ErrNoLeader.
 type Logs interface {
 	BeginBatch(ctx context.Context, topic string, p int32, r partition.BatchAppend) (*replica.Pending, error)
 	Read(ctx context.Context, req server.ReadRequest) (server.ReadResult, error)
@@ -61,7 +61,7 @@ type Logs interface {
 	EpochAt(topic string, p int32, offset int64) (int32, error)
 	LeaderEpochEnd(topic string, p, epoch int32) (partition.EpochEnd, error)
 	ActiveProducers(topic string, p int32) ([]partition.ActiveProducer, error)
-	// Subscribe signals ch when a partition changes, until cancel.
+	// Subscribe signals ch whenever the partition changes, until cancel is called.
 	Subscribe(topic string, p int32, ch chan<- struct{}) (cancel func(), err error)
 	Trim(ctx context.Context, topic string, p int32, before int64) (logStart int64, err error)
 }

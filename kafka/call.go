@@ -13,33 +13,31 @@ import (
 	"github.com/chroniklog/chronik/storage/binread"
 )
 
-// call is one request, from its frame to its answer.
+// call holds the state of one request until its response has been sent.
 type call struct {
-	frame       *frame
-	api         *api
-	version     int16
-	correlation int32
-	clientID    string
-	received    time.Time
-	req         kmsg.Request     // decoded, unless begin did it its own way
-	produce     *produce         // a produce request that was dispatched
-	last        *decision        // of who handles the call; nil without a Security
-	login       *loginAnswer     // which begin has found
-	wait        time.Duration    // that the client is told
-	denied      *permissionError // the last one that was recorded
-	recorded    bool             // a denial of this call, real or previewed
-	tally       *auth.Tally      // nil until the first denial
-	// rejected and served record that a quota has rejected a part of the request, or let one pass.
+	frame        *frame
+	api          *api
+	version      int16
+	correlation  int32
+	clientID     string
+	received     time.Time
+	req          kmsg.Request     // nil if the API's begin function decodes the body
+	produce      *produce         // set for a Produce request, once its batches are dispatched
+	lastDecision *decision        // the cache of the goroutine that authorizes the call; nil without a Security
+	login        *loginResponse   // the response to a SASL request, prepared by the reader
+	throttleTime time.Duration    // the throttle time to report to the client
+	denied       *permissionError // the last denial that was recorded
+	recorded     bool             // whether a real or previewed denial was recorded
+	tally        *auth.Tally      // detects repeated denials; nil until the first one
+	// rejected is set if a quota rejected a part of the request, and served if a part was executed.
 	rejected, served bool
-	// unsupported is set for a version of ApiVersions that is not spoken: its
-	// body is not looked at.
+	// unsupported is set for an unsupported version of ApiVersions, whose body is not decoded.
 	unsupported bool
-	// traced is the span of the call, or of one of its parts, if it has any.
-	traced trace.SpanContext
+	// span is the trace span of the request or of one of its batches, if there is one.
+	span trace.SpanContext
 }
 
-// receive reads a request's header, decodes its body and begins what must
-// begin in the order of the requests.
+// receive parses a request's header. It then decodes the body, or passes it to the API's begin function.
 func (c *conn) receive(f *frame) (*call, error) {
 	call := &call{frame: f, received: time.Now()}
 	key, version := f.key, int16(binary.BigEndian.Uint16(f.b[2:]))
@@ -56,9 +54,9 @@ func (c *conn) receive(f *frame) (*call, error) {
 		return nil, fmt.Errorf("%w: %s version %d is not supported", errProtocol, call.api.name, version)
 	}
 	if p := c.client; p != nil {
-		call.last = &p.write
+		call.lastDecision = &p.writerDecision
 		if call.api.begin != nil {
-			call.last = &p.read
+			call.lastDecision = &p.readerDecision
 		}
 		if key == keyHeartbeat || key == keyConsumerHeartbeat || key == keyShareHeartbeat {
 			p.member.Store(true)
@@ -89,8 +87,8 @@ func plain[R kmsg.Request](handle func(*Listener, context.Context, *call, R) kms
 		resp := handle(c.frame.c.k, ctx, c, c.req.(R))
 		resp.SetVersion(c.version)
 		if millis := c.throttle(); millis > 0 {
-			if told, ok := resp.(kmsg.SetThrottleResponse); ok { // DescribeQuorum has no place for it
-				told.SetThrottle(millis)
+			if throttled, ok := resp.(kmsg.SetThrottleResponse); ok { // DescribeQuorum has no throttle time field
+				throttled.SetThrottle(millis)
 			}
 		}
 		out.buf = resp.AppendTo(out.buf)
@@ -98,25 +96,24 @@ func plain[R kmsg.Request](handle func(*Listener, context.Context, *call, R) kms
 	}
 }
 
-// deadline bounds a handler by the timeout that its request brings.
-func deadline(ctx context.Context, millis int32) (context.Context, context.CancelFunc) {
+// withRequestTimeout derives a context with the timeout that a request specifies, at most maxTimeout.
+func withRequestTimeout(ctx context.Context, millis int32) (context.Context, context.CancelFunc) {
 	d := time.Duration(max(millis, 0)) * time.Millisecond
 	return context.WithTimeout(ctx, min(d, maxTimeout))
 }
 
-// allocateTimeout bounds the wait for producer ids, of which the request says
-// nothing.
+// allocateTimeout limits the wait for a producer id, because InitProducerId has no timeout field.
 const allocateTimeout = 30 * time.Second
 
-// maxTimeout bounds the time that a client may have the node wait.
+// maxTimeout is the upper limit for timeouts that clients specify.
 const maxTimeout = 5 * time.Minute
 
-// once tells what a request has asked for before. Where an answer is larger
-// than its question, asking again must not multiply it.
-type once[K comparable] map[K]struct{}
+// seenSet detects duplicate entries in a request. Handlers skip duplicates if a small entry has
+// a large result, so that a client cannot inflate the response by repeating the entry.
+type seenSet[K comparable] map[K]struct{}
 
-func (o once[K]) again(k K) bool {
-	_, asked := o[k]
+func (o seenSet[K]) repeats(k K) bool {
+	_, seen := o[k]
 	o[k] = struct{}{}
-	return asked
+	return seen
 }

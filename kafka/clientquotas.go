@@ -11,18 +11,18 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Whom quotas are for.
+// Quota entity types.
 const (
 	userEntity   = "user"
 	clientEntity = "client-id"
-	ipEntity     = "ip" // Kafka's; there are none here
+	ipEntity     = "ip" // valid in filters, but Chronik has no IP quotas
 )
 
-// quotaOwner is whom a quota is for, by the type of entity: nil is the default.
-type quotaOwner map[string]*string
+// quotaEntity maps entity types to the names that a quota applies to. A nil name is the default entity.
+type quotaEntity map[string]*string
 
-func ownerOf(user, clientID string) quotaOwner {
-	o := quotaOwner{}
+func entityOf(user, clientID string) quotaEntity {
+	o := quotaEntity{}
 	for kind, name := range map[string]string{userEntity: user, clientEntity: clientID} {
 		switch name {
 		case "":
@@ -35,15 +35,15 @@ func ownerOf(user, clientID string) quotaOwner {
 	return o
 }
 
-// checkFilter tells what is wrong with what a client looks for.
+// checkFilter validates the filter of a DescribeClientQuotas request.
 func checkFilter(list []kmsg.DescribeClientQuotasRequestComponent) error {
-	seen := once[string]{}
+	seen := seenSet[string]{}
 	for i := range list {
 		c := &list[i]
 		switch {
 		case c.EntityType != userEntity && c.EntityType != clientEntity && c.EntityType != ipEntity:
 			return fmt.Errorf("%w: quota entity type %q is not supported; use user or client-id", auth.ErrInvalid, c.EntityType)
-		case seen.again(c.EntityType):
+		case seen.repeats(c.EntityType):
 			return fmt.Errorf("%w: the filter has %s twice", auth.ErrInvalid, c.EntityType)
 		case c.MatchType < 0 || c.MatchType > 2 || c.MatchType == 0 && c.Match == nil:
 			return fmt.Errorf("%w: the filter for %s matches nothing", auth.ErrInvalid, c.EntityType)
@@ -52,9 +52,9 @@ func checkFilter(list []kmsg.DescribeClientQuotasRequestComponent) error {
 	return nil
 }
 
-// found tells whether a filter finds a quota; a strict one wants it to be for
-// nothing else than what it names.
-func (o quotaOwner) found(list []kmsg.DescribeClientQuotasRequestComponent, strict bool) bool {
+// matches reports whether the entity matches a filter. A strict filter also requires that the
+// entity has no types other than those in the filter.
+func (o quotaEntity) matches(list []kmsg.DescribeClientQuotasRequestComponent, strict bool) bool {
 	for i := range list {
 		name, has := o[list[i].EntityType]
 		switch {
@@ -67,7 +67,7 @@ func (o quotaOwner) found(list []kmsg.DescribeClientQuotasRequestComponent, stri
 	return !strict || len(o) == len(list)
 }
 
-// describeQuotas answers DescribeClientQuotas (KIP-546).
+// describeQuotas handles DescribeClientQuotas (KIP-546).
 func (k *Listener) describeQuotas(_ context.Context, call *call, req *kmsg.DescribeClientQuotasRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeClientQuotasResponse()
 	err := call.authorizeCluster()
@@ -78,13 +78,13 @@ func (k *Listener) describeQuotas(_ context.Context, call *call, req *kmsg.Descr
 		resp.ErrorCode, resp.ErrorMessage = codeOf(err), message(err)
 		return resp
 	}
-	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // null goes with an error
+	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // null is reserved for errors
 	if k.security == nil {
 		return resp
 	}
 	k.security.EachQuota(func(user, clientID string, limits map[string]float64) {
-		o := ownerOf(user, clientID)
-		if !o.found(req.Components, req.Strict) {
+		o := entityOf(user, clientID)
+		if !o.matches(req.Components, req.Strict) {
 			return
 		}
 		e := kmsg.NewDescribeClientQuotasResponseEntry()
@@ -103,19 +103,19 @@ func (k *Listener) describeQuotas(_ context.Context, call *call, req *kmsg.Descr
 	return resp
 }
 
-// alterQuotas answers AlterClientQuotas: each quota on its own.
+// alterQuotas handles AlterClientQuotas. Each entry succeeds or fails independently.
 func (k *Listener) alterQuotas(ctx context.Context, call *call, req *kmsg.AlterClientQuotasRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrAlterClientQuotasResponse()
-	who, refused := call.who(), call.authorizeCluster()
-	if who == nil { // deleted this moment
+	who, denied := call.identity(), call.authorizeCluster()
+	if who == nil { // the client's credentials have just been revoked
 		return resp
 	}
 	for i := range req.Entries {
 		want := &req.Entries[i]
 		e := quotaResult(want)
-		err := refused
+		err := denied
 		if err == nil {
 			err = call.changeResult(k.alterQuota(ctx, who, want, req.ValidateOnly))
 		}
@@ -125,7 +125,7 @@ func (k *Listener) alterQuotas(ctx context.Context, call *call, req *kmsg.AlterC
 	return resp
 }
 
-// quotaResult is the entry of the response for an entry of the request.
+// quotaResult returns a response entry with the same entity as the request entry.
 func quotaResult(want *kmsg.AlterClientQuotasRequestEntry) kmsg.AlterClientQuotasResponseEntry {
 	e := kmsg.NewAlterClientQuotasResponseEntry()
 	for _, from := range want.Entity {

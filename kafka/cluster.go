@@ -10,11 +10,11 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// endpointBrokers is the only kind of endpoint that DescribeCluster knows
-// here; controllers have no listener of their own.
+// endpointBrokers is the only endpoint type that DescribeCluster supports, because controllers
+// have no separate listener.
 const endpointBrokers = 1
 
-// describeCluster answers DescribeCluster.
+// describeCluster handles DescribeCluster.
 func (k *Listener) describeCluster(ctx context.Context, call *call, req *kmsg.DescribeClusterRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	info := k.broker.Cluster()
@@ -38,19 +38,18 @@ func (k *Listener) describeCluster(ctx context.Context, call *call, req *kmsg.De
 	return resp
 }
 
-// mostDescribed bounds the partitions of one answer to
-// DescribeTopicPartitions.
-const mostDescribed = 2000
+// maxDescribedPartitions limits the number of partitions in one DescribeTopicPartitions response.
+const maxDescribedPartitions = 2000
 
-// describeTopicPartitions answers DescribeTopicPartitions (KIP-966): topics in
-// the order of their names, in pages.
+// describeTopicPartitions handles DescribeTopicPartitions (KIP-966). It returns one page of
+// topics, sorted by name.
 func (k *Listener) describeTopicPartitions(ctx context.Context, call *call, req *kmsg.DescribeTopicPartitionsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
-	seen := k.see(ctx, call, codeListenerNotFound)
-	seen.operations = true
+	view := k.viewCluster(ctx, call, codeListenerNotFound)
+	view.operations = true
 	left := int(req.ResponsePartitionLimit)
-	if left <= 0 || left > mostDescribed {
-		left = mostDescribed
+	if left <= 0 || left > maxDescribedPartitions {
+		left = maxDescribedPartitions
 	}
 	for _, name := range k.wantedTopics(call, req) {
 		from := int32(0)
@@ -66,9 +65,9 @@ func (k *Listener) describeTopicPartitions(ctx context.Context, call *call, req 
 			resp.NextCursor = cursorAt(name, from)
 			break
 		}
-		answer, next := k.describePart(seen, name, from, left)
-		left -= max(len(answer.Partitions), 1)
-		resp.Topics = append(resp.Topics, answer)
+		result, next := k.describeTopicPage(view, name, from, left)
+		left -= max(len(result.Partitions), 1)
+		resp.Topics = append(resp.Topics, result)
 		if next >= 0 {
 			resp.NextCursor = cursorAt(name, next)
 			break
@@ -83,7 +82,7 @@ func cursorAt(topic string, p int32) *kmsg.DescribeTopicPartitionsResponseNextCu
 	return &c
 }
 
-// wantedTopics are the names to describe, sorted; none means all.
+// wantedTopics returns the sorted names of the requested topics, or of all visible topics if none is named.
 func (k *Listener) wantedTopics(call *call, req *kmsg.DescribeTopicPartitionsRequest) []string {
 	var names []string
 	for i := range req.Topics {
@@ -91,7 +90,7 @@ func (k *Listener) wantedTopics(call *call, req *kmsg.DescribeTopicPartitionsReq
 	}
 	if len(req.Topics) == 0 {
 		k.allTopics(func(t server.Topic) {
-			if call.sees(t.Name) {
+			if call.canDescribe(t.Name) {
 				names = append(names, t.Name)
 			}
 		})
@@ -100,15 +99,15 @@ func (k *Listener) wantedTopics(call *call, req *kmsg.DescribeTopicPartitionsReq
 	return names
 }
 
-// describePart describes a topic from a partition on. next is the partition at
-// which the rest begins, -1 if there is none.
-func (k *Listener) describePart(seen *sight, name string, from int32, most int,
-) (answer kmsg.DescribeTopicPartitionsResponseTopic, next int32) {
-	answer = kmsg.NewDescribeTopicPartitionsResponseTopic()
-	answer.Topic = &name
+// describeTopicPage describes up to limit partitions of a topic, starting at partition from.
+// next is the first partition of the next page, or -1 if the topic is complete.
+func (k *Listener) describeTopicPage(view *clusterView, name string, from int32, limit int,
+) (result kmsg.DescribeTopicPartitionsResponseTopic, next int32) {
+	result = kmsg.NewDescribeTopicPartitionsResponseTopic()
+	result.Topic = &name
 	var t server.Topic
 	var parts []server.PartitionInfo
-	err := seen.call.authorize(auth.Topic, name)
+	err := view.call.authorize(auth.Topic, name)
 	if err == nil {
 		t, err = k.broker.Topic(name)
 	}
@@ -116,24 +115,24 @@ func (k *Listener) describePart(seen *sight, name string, from int32, most int,
 		parts, err = k.broker.PartitionStates(name)
 	}
 	if err != nil {
-		answer.ErrorCode = codeOf(err)
+		result.ErrorCode = codeOf(err)
 		if server.CheckTopicName(name) != nil {
-			answer.ErrorCode = codeInvalidTopic
+			result.ErrorCode = codeInvalidTopic
 		}
-		return answer, -1
+		return result, -1
 	}
-	answer.TopicID, answer.IsInternal = t.ID, t.Internal
-	answer.AuthorizedOperations = seen.call.operations(seen.operations, auth.Resource{Type: auth.Topic, Name: name})
+	result.TopicID, result.IsInternal = t.ID, t.Internal
+	result.AuthorizedOperations = view.call.operations(view.operations, auth.Resource{Type: auth.Topic, Name: name})
 	for i := int(from); i < len(parts); i++ {
-		if len(answer.Partitions) == most {
-			return answer, int32(i)
+		if len(result.Partitions) == limit {
+			return result, int32(i)
 		}
 		p := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
 		p.Partition, p.LeaderEpoch = parts[i].Partition, parts[i].LeaderEpoch
-		p.Replicas, p.ISR, p.OfflineReplicas = parts[i].Replicas, parts[i].ISR, away(&seen.ClusterInfo, parts[i].Replicas)
+		p.Replicas, p.ISR, p.OfflineReplicas = parts[i].Replicas, parts[i].ISR, offlineReplicas(&view.ClusterInfo, parts[i].Replicas)
 		p.EligibleLeaderReplicas, p.LastKnownELR = append([]int32{}, parts[i].Eligible...), []int32{}
-		p.LeaderID, p.ErrorCode = seen.leader(parts[i].ServingLeader())
-		answer.Partitions = append(answer.Partitions, p)
+		p.LeaderID, p.ErrorCode = view.leader(parts[i].ServingLeader())
+		result.Partitions = append(result.Partitions, p)
 	}
-	return answer, -1
+	return result, -1
 }

@@ -1,6 +1,6 @@
 package kafka
 
-// Error codes of the Kafka protocol, as far as they are answered here.
+// The Kafka error codes that this package returns.
 const (
 	codeUnknown                 int16 = -1
 	codeNone                    int16 = 0

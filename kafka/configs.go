@@ -16,14 +16,13 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// errResource is a resource that has no configs here, or a request about one
-// that contradicts itself.
+// errResource rejects a config request that is inconsistent or names a resource that has no configs.
 var errResource = errors.New("invalid config request")
 
-// minInsync is the one topic config whose default is a flag of the node.
+// minInsync is the only topic config whose default comes from a command-line flag.
 const minInsync = "min.insync.replicas"
 
-// typeOf is Kafka's type of a config.
+// typeOf converts a config's kind to Kafka's config type.
 func typeOf(kind topicconfig.Kind) kmsg.ConfigType {
 	switch kind {
 	case topicconfig.KindInt:
@@ -41,31 +40,30 @@ func typeOf(kind topicconfig.Kind) kmsg.ConfigType {
 	return kmsg.ConfigTypeString
 }
 
-// layer is a place that values of a node's configs come from.
-type layer struct {
+// configLayer holds the node configs that come from one source.
+type configLayer struct {
 	source kmsg.ConfigSource
 	values map[string]string
 }
 
-// layers are the places that values come from before the built-in defaults, the
-// most specific first: set for this node while it ran, set for all nodes, the
-// node's flags.
-func (k *Listener) layers() []layer {
+// layers returns the sources that override the built-in defaults, in order of precedence: the
+// dynamic configs of this node, the dynamic configs of all nodes, and this node's flags.
+func (k *Listener) layers() []configLayer {
 	flags := make(map[string]string)
 	for _, s := range k.settings {
 		if s.Set {
 			flags[s.Name] = s.Value
 		}
 	}
-	return []layer{
+	return []configLayer{
 		{kmsg.ConfigSourceDynamicBrokerConfig, k.broker.NodeConfigs(k.broker.Cluster().NodeID)},
 		{kmsg.ConfigSourceDynamicDefaultBrokerConfig, k.broker.NodeConfigs(server.AllNodes)},
 		{kmsg.ConfigSourceStaticBrokerConfig, flags},
 	}
 }
 
-// sourceOf tells where the value of a node's config comes from.
-func sourceOf(layers []layer, name string) kmsg.ConfigSource {
+// sourceOf returns the source of a node config's effective value.
+func sourceOf(layers []configLayer, name string) kmsg.ConfigSource {
 	for _, l := range layers {
 		if _, ok := l.values[name]; ok {
 			return l.source
@@ -74,25 +72,25 @@ func sourceOf(layers []layer, name string) kmsg.ConfigSource {
 	return kmsg.ConfigSourceDefaultConfig
 }
 
-// describeConfigs answers DescribeConfigs.
+// describeConfigs handles DescribeConfigs.
 func (k *Listener) describeConfigs(_ context.Context, call *call, req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	type resource struct {
 		kind kmsg.ConfigResourceType
 		name string
 	}
-	asked := once[resource]{}
+	seen := seenSet[resource]{}
 	for i := range req.Resources {
 		want := &req.Resources[i]
-		if asked.again(resource{want.ResourceType, want.ResourceName}) {
+		if seen.repeats(resource{want.ResourceType, want.ResourceName}) {
 			continue
 		}
-		answer := kmsg.NewDescribeConfigsResponseResource()
-		answer.ResourceType, answer.ResourceName = want.ResourceType, want.ResourceName
+		result := kmsg.NewDescribeConfigsResponseResource()
+		result.ResourceType, result.ResourceName = want.ResourceType, want.ResourceName
 		all, err := k.configsOf(call, want)
-		answer.ErrorCode, answer.ErrorMessage = requestCode(err), requestMessage(err)
+		result.ErrorCode, result.ErrorMessage = requestCode(err), requestMessage(err)
 		for _, c := range all {
-			if len(want.ConfigNames) > 0 && !slices.Contains(want.ConfigNames, c.Name) { // none means all, as null does
+			if len(want.ConfigNames) > 0 && !slices.Contains(want.ConfigNames, c.Name) { // an empty list selects all
 				continue
 			}
 			if !req.IncludeSynonyms {
@@ -101,14 +99,14 @@ func (k *Listener) describeConfigs(_ context.Context, call *call, req *kmsg.Desc
 			if !req.IncludeDocumentation {
 				c.Documentation = nil
 			}
-			answer.Configs = append(answer.Configs, c)
+			result.Configs = append(result.Configs, c)
 		}
-		resp.Resources = append(resp.Resources, answer)
+		resp.Resources = append(resp.Resources, result)
 	}
 	return resp
 }
 
-// authorizeConfigs is authorize for the configs of a topic, a group or a node.
+// authorizeConfigs authorizes access to the configs of a topic, a group or a node.
 func (c *call) authorizeConfigs(kind kmsg.ConfigResourceType, name string) error {
 	switch kind {
 	case kmsg.ConfigResourceTypeTopic:
@@ -119,7 +117,7 @@ func (c *call) authorizeConfigs(kind kmsg.ConfigResourceType, name string) error
 	return c.authorizeCluster()
 }
 
-func (k *Listener) configsOf(call *call, want *kmsg.DescribeConfigsRequestResource) ([]described, error) {
+func (k *Listener) configsOf(call *call, want *kmsg.DescribeConfigsRequestResource) ([]configDescription, error) {
 	if err := call.authorizeConfigs(want.ResourceType, want.ResourceName); err != nil {
 		return nil, err
 	}
@@ -132,7 +130,7 @@ func (k *Listener) configsOf(call *call, want *kmsg.DescribeConfigsRequestResour
 		return k.topicConfigs(t), nil
 	case kmsg.ConfigResourceTypeBroker:
 		if want.ResourceName == "" {
-			return k.commonConfigs(), nil
+			return k.clusterDefaultConfigs(), nil
 		}
 		if err := k.checkNode(want.ResourceName); err != nil {
 			return nil, err
@@ -144,7 +142,7 @@ func (k *Listener) configsOf(call *call, want *kmsg.DescribeConfigsRequestResour
 	return nil, fmt.Errorf("%w: resource type %d has no configs", errResource, want.ResourceType)
 }
 
-// checkNode judges the name of a broker resource: it must be this node's id.
+// checkNode returns an error unless the name of a broker resource is this node's id.
 func (k *Listener) checkNode(name string) error {
 	id, err := strconv.ParseInt(name, 10, 32)
 	if own := k.broker.Cluster().NodeID; err != nil || int32(id) != own {
@@ -153,24 +151,24 @@ func (k *Listener) checkNode(name string) error {
 	return nil
 }
 
-// described is a config as DescribeConfigs shows it.
-type described = kmsg.DescribeConfigsResponseResourceConfig
+// configDescription is one config in a DescribeConfigs response.
+type configDescription = kmsg.DescribeConfigsResponseResourceConfig
 
-func describe(name, value string, source kmsg.ConfigSource, typ kmsg.ConfigType) described {
+func describe(name, value string, source kmsg.ConfigSource, typ kmsg.ConfigType) configDescription {
 	c := kmsg.NewDescribeConfigsResponseResourceConfig()
 	c.Name, c.Value, c.Source, c.ConfigType = name, &value, source, typ
 	c.IsDefault = source == kmsg.ConfigSourceDefaultConfig
 	return c
 }
 
-func addSynonym(c *described, name, value string, source kmsg.ConfigSource) {
+func addSynonym(c *configDescription, name, value string, source kmsg.ConfigSource) {
 	s := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
 	s.Name, s.Value, s.Source = name, &value, source
 	c.ConfigSynonyms = append(c.ConfigSynonyms, s)
 }
 
-// addLayers adds the values that a config would have without the ones before.
-func addLayers(c *described, layers []layer, e *topicconfig.Entry) {
+// addLayers adds the node-level values of a config to c as synonyms, in order of precedence.
+func addLayers(c *configDescription, layers []configLayer, e *topicconfig.Entry) {
 	if e.Node == "" {
 		return
 	}
@@ -183,10 +181,10 @@ func addLayers(c *described, layers []layer, e *topicconfig.Entry) {
 }
 
 // topicConfigs describes a topic's configs.
-func (k *Listener) topicConfigs(t server.Topic) []described {
+func (k *Listener) topicConfigs(t server.Topic) []configDescription {
 	details := topicconfig.Describe(nil, int32(t.ReplicationFactor))
 	entries, layers := k.broker.DescribeConfigs(t), k.layers()
-	list := make([]described, 0, len(entries))
+	list := make([]configDescription, 0, len(entries))
 	for i := range entries {
 		e, d := &entries[i], &details[i]
 		c := describe(e.Name, e.Value, topicSource(layers, e, d.Node), typeOf(d.Kind))
@@ -200,19 +198,18 @@ func (k *Listener) topicConfigs(t server.Topic) []described {
 	return list
 }
 
-// topicSource tells where the value of a topic's config comes from; node is the
-// name of its default.
-func topicSource(layers []layer, e *server.ConfigEntry, node string) kmsg.ConfigSource {
+// topicSource returns the source of a topic config's value. node names the node config that is its default.
+func topicSource(layers []configLayer, e *server.ConfigEntry, node string) kmsg.ConfigSource {
 	if !e.IsDefault {
 		return kmsg.ConfigSourceDynamicTopicConfig
 	}
 	return sourceOf(layers, node)
 }
 
-// commonConfigs describes what was set for all nodes while they ran.
-func (k *Listener) commonConfigs() (list []described) {
+// clusterDefaultConfigs describes the dynamic configs that are set for all nodes.
+func (k *Listener) clusterDefaultConfigs() (list []configDescription) {
 	source, values := kmsg.ConfigSourceDynamicDefaultBrokerConfig, k.broker.NodeConfigs(server.AllNodes)
-	for _, e := range changeable() {
+	for _, e := range dynamicNodeConfigs() {
 		if value, ok := values[e.Name]; ok {
 			c := describe(e.Name, value, source, typeOf(e.Kind))
 			addSynonym(&c, e.Name, value, source)
@@ -222,10 +219,9 @@ func (k *Listener) commonConfigs() (list []described) {
 	return list
 }
 
-// changeable are the configs of a node that are not its flags: topics'
-// defaults, under their names there, and those that have no value until one is
-// set.
-func changeable() []topicconfig.Entry {
+// dynamicNodeConfigs lists the node configs that are not flags: the defaults of topic configs,
+// under their node-level names, and the configs that only nodes have.
+func dynamicNodeConfigs() []topicconfig.Entry {
 	list := topicconfig.NodeOnly()
 	for _, e := range topicconfig.Describe(nil, 1) {
 		if e.Name = e.Node; e.Name != "" && e.Name != minInsync {
@@ -235,11 +231,10 @@ func changeable() []topicconfig.Entry {
 	return list
 }
 
-// nodeConfigs describes a node: its flags and limits, which only its operator
-// changes, and what can be set while it runs.
-func (k *Listener) nodeConfigs() []described {
+// nodeConfigs describes this node's flags and limits, which are read-only, and its dynamic configs.
+func (k *Listener) nodeConfigs() []configDescription {
 	layers := k.layers()
-	var list []described
+	var list []configDescription
 	for _, s := range append(k.limits.settings(), k.settings...) {
 		c := describe(s.Name, s.Value, sourceOf(layers, s.Name), s.Type)
 		c.ReadOnly = true
@@ -250,7 +245,7 @@ func (k *Listener) nodeConfigs() []described {
 		}
 		list = append(list, c)
 	}
-	for _, e := range changeable() {
+	for _, e := range dynamicNodeConfigs() {
 		value := e.Default
 		for _, l := range slices.Backward(layers) {
 			if v, ok := l.values[e.Name]; ok {
@@ -258,7 +253,7 @@ func (k *Listener) nodeConfigs() []described {
 			}
 		}
 		if value == "" {
-			continue // nobody set it
+			continue // it is not set and has no default
 		}
 		c := describe(e.Name, value, sourceOf(layers, e.Name), typeOf(e.Kind))
 		c.ReadOnly, c.Documentation = topicconfig.CheckNode(e.Name, value) != nil, kmsg.StringPtr(e.Doc)
@@ -272,16 +267,16 @@ func (k *Listener) nodeConfigs() []described {
 			list = append(list, hours)
 		}
 	}
-	slices.SortFunc(list, func(a, b described) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(list, func(a, b configDescription) int { return strings.Compare(a.Name, b.Name) })
 	return list
 }
 
-// inHours is the older form of a node's config, which many tools read.
-func inHours(name, value string) (described, bool) {
+// inHours converts log.retention.ms or log.roll.ms to the older config in hours, which many tools read.
+func inHours(name, value string) (configDescription, bool) {
 	older := map[string]string{"log.retention.ms": "log.retention.hours", "log.roll.ms": "log.roll.hours"}[name]
 	ms, err := strconv.ParseInt(value, 10, 64)
 	if older == "" || err != nil {
-		return described{}, false
+		return configDescription{}, false
 	}
 	if ms > 0 {
 		ms /= time.Hour.Milliseconds()
@@ -291,7 +286,7 @@ func inHours(name, value string) (described, bool) {
 	return c, true
 }
 
-// settings are the limits that Kafka has a name for.
+// settings returns the limits that correspond to Kafka broker configs.
 func (l *Limits) settings() []Setting {
 	number := func(name string, value int64, typ kmsg.ConfigType) Setting {
 		return Setting{Name: name, Value: strconv.FormatInt(value, 10), Type: typ}
@@ -304,8 +299,7 @@ func (l *Limits) settings() []Setting {
 	}
 }
 
-// setting is the value of one of the node's own settings, empty if it has
-// none.
+// setting returns the value of one of Options.Settings, or "" if there is no such setting.
 func (k *Listener) setting(name string) string {
 	for i := range k.settings {
 		if k.settings[i].Name == name {

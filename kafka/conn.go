@@ -16,119 +16,118 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// conn is one client's connection. Its reader fills the queue, its writer
-// empties it; both end before run returns. One that rests has no writer and no
-// buffer.
+// conn is a client connection. Its reader goroutine adds requests to queue, and its writer goroutine
+// responds to them. Both exit before run returns. An idle connection has no writer and no read buffer.
 type conn struct {
 	k       *Listener
 	nc      net.Conn
-	number  uint64 // in the order of accepting
-	source  source
-	r       *bufio.Reader   // of source
-	ctx     context.Context // ends with the connection
+	number  uint64 // higher for connections that were accepted later
+	source  prefetchConn
+	r       *bufio.Reader   // reads from source
+	ctx     context.Context // canceled when the connection closes
 	cancel  context.CancelCauseFunc
 	queue   chan *call
-	bytes   *semaphore.Weighted // of requests in flight
+	bytes   *semaphore.Weighted // limits the total size of the requests in flight
 	in, out transfer
-	client  *client // nil: there is no Security
+	client  *client // nil if the listener has no Security
 
-	last time.Time // when a request was read
-	// busy: it came within Limits.Rest of the one before. Only then are the writer and
-	// the buffer kept for the next one.
+	lastRequest time.Time // when the last request was read
+	// busy is set if the last two requests arrived within Limits.Rest of each other. Only a busy
+	// connection keeps its writer goroutine and read buffer between requests.
 	busy    atomic.Bool
-	writing atomic.Bool // there is a writer
+	writing atomic.Bool // a writer goroutine is running
 	writers sync.WaitGroup
-	failed  bool // an answer was not written
+	failed  bool // a response failed, so later ones are dropped
 
 	redirects redirects // used only by the writer
-	isolation isolation // likewise
+	isolation isolation // used only by the writer
 
-	unanswered sync.WaitGroup // queued calls
-	rested     bool           // a quota has delayed the request that is being read
-	produced   bool           // a Produce request has been read
-	clientID   string         // of the last request
+	pending   sync.WaitGroup // counts the calls that still need a response
+	throttled bool           // a quota has delayed the current request
+	produced  bool           // a Produce request has been read
+	clientID  string         // the client id of the last request
 
-	deadline sync.Mutex // of reads: none is set once draining is
-	draining atomic.Bool
+	deadlineMu sync.Mutex // ensures that no read deadline is set once draining is true
+	draining   atomic.Bool
 }
 
-// readBuffer is enough for the requests of an idle consumer.
+// readBuffer is the size of a connection's read buffer. The requests of an idle consumer fit in it.
 const readBuffer = 4 << 10
 
-// Reasons why a connection ends.
+// Reasons for closing a connection.
 var (
-	errGone     = errors.New("the client closed the connection")
-	errDrained  = errors.New("the node is shutting down")
-	errAborted  = errors.New("the connection was aborted")
-	errProtocol = errors.New("protocol violation")
+	errClientClosed = errors.New("the client closed the connection")
+	errDrained      = errors.New("the node is shutting down")
+	errAborted      = errors.New("the connection was aborted")
+	errProtocol     = errors.New("protocol violation")
 )
 
 func newConn(k *Listener, nc net.Conn, via server.Via) *conn {
 	c := &conn{
-		k: k, nc: nc, source: source{Conn: nc}, queue: make(chan *call, k.limits.ConnRequests),
+		k: k, nc: nc, source: prefetchConn{Conn: nc}, queue: make(chan *call, k.limits.ConnRequests),
 		bytes: semaphore.NewWeighted(k.limits.ConnBytes),
 	}
-	c.takeBuffer()
+	c.acquireBuffer()
 	c.ctx, c.cancel = context.WithCancelCause(server.WithVia(context.Background(), via))
 	if k.security != nil {
 		c.client = newClient(k.security, nc)
-		c.client.login.due = time.Now().Add(k.limits.Login)
+		c.client.login.deadline = time.Now().Add(k.limits.Login)
 	}
 	return c
 }
 
-// run serves the connection to its end.
+// run serves the connection until it closes.
 func (c *conn) run() {
 	err := c.read()
 	c.recordEnd(err)
 	close(c.queue)
 	finish := errors.Is(err, errDrained) || errors.Is(err, errLogin)
 	if !finish {
-		c.cancel(err) // nobody waits for what is queued
+		c.cancel(err) // abandon the queued requests
 	}
 	c.writers.Wait()
 	c.k.shareSessions.disconnect(c)
 	if finish {
 		c.linger()
 	}
-	c.cancel(errGone)
+	c.cancel(errClientClosed)
 	_ = c.nc.Close()
-	c.giveBuffer()
+	c.releaseBuffer()
 	if errors.Is(err, errLogin) {
-		c.k.metrics.refused.WithLabelValues("login").Inc()
+		c.k.metrics.closed.WithLabelValues("login").Inc()
 	}
 	if errors.Is(err, errProtocol) {
-		c.k.metrics.refused.WithLabelValues("protocol").Inc()
+		c.k.metrics.closed.WithLabelValues("protocol").Inc()
 		c.k.log.Debug("kafka connection closed", "client", c.nc.RemoteAddr().String(), "error", err)
 	}
 }
 
-// drain has the reader stop and the queued requests answered.
+// drain stops the reader. Requests that are already queued still get their responses.
 func (c *conn) drain() {
-	c.deadline.Lock()
-	defer c.deadline.Unlock()
+	c.deadlineMu.Lock()
+	defer c.deadlineMu.Unlock()
 	if !c.draining.Swap(true) && c.client != nil {
 		close(c.client.drained)
 	}
 	_ = c.nc.SetReadDeadline(time.Unix(1, 0))
 }
 
-// lingering is how long a client may take to notice the end, and quiet how
-// long it sends nothing once it has.
+// A closing connection discards input for at most lingerTimeout, and stops earlier if the
+// client sends nothing for lingerIdle.
 const (
-	lingering = time.Second
-	quiet     = 100 * time.Millisecond
+	lingerTimeout = time.Second
+	lingerIdle    = 100 * time.Millisecond
 )
 
-// linger ends the answers and drops what still comes: a socket that is closed
-// before its input was read forgets the answers that it still has to send.
+// linger closes the sending side of the connection and discards further input. Closing a socket that
+// has unread input would reset the connection and lose the responses that have not been delivered yet.
 func (c *conn) linger() {
 	half, ok := c.nc.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil {
 		return
 	}
-	for end := time.Now().Add(lingering); time.Now().Before(end); {
-		if c.nc.SetReadDeadline(time.Now().Add(quiet)) != nil {
+	for end := time.Now().Add(lingerTimeout); time.Now().Before(end); {
+		if c.nc.SetReadDeadline(time.Now().Add(lingerIdle)) != nil {
 			return
 		}
 		if _, err := c.r.Discard(max(c.r.Buffered(), 1)); err != nil {
@@ -137,32 +136,32 @@ func (c *conn) linger() {
 	}
 }
 
-// abort ends the connection at once.
+// abort closes the connection immediately.
 func (c *conn) abort() {
 	c.cancel(errAborted)
 	_ = c.nc.Close()
 }
 
-// read takes requests until the connection ends; the error tells why.
+// read queues requests until the connection must close, and returns the reason.
 func (c *conn) read() error {
 	if c.client != nil {
-		_, _ = c.client.current() // who may stay without a login has time
+		_, _ = c.client.current() // a client that needs no SASL is exempt from the login deadline
 	}
 	for {
 		call, err := c.next()
 		if err != nil {
 			return err
 		}
-		c.busy.Store(call.received.Sub(c.last) < c.k.limits.Rest)
-		c.last, c.clientID = call.received, call.clientID
-		c.unanswered.Add(1)
+		c.busy.Store(call.received.Sub(c.lastRequest) < c.k.limits.Rest)
+		c.lastRequest, c.clientID = call.received, call.clientID
+		c.pending.Add(1)
 		select {
 		case c.queue <- call:
 			if c.writing.CompareAndSwap(false, true) {
 				c.writers.Go(c.write)
 			}
 		case <-c.ctx.Done():
-			c.unanswered.Done()
+			c.pending.Done()
 			call.frame.release()
 			return context.Cause(c.ctx)
 		}
@@ -172,46 +171,47 @@ func (c *conn) read() error {
 	}
 }
 
-// source gives back the byte that was read without a buffer.
-type source struct {
+// prefetchConn is a connection whose next Read first returns the byte that awaitByte has read.
+type prefetchConn struct {
 	net.Conn
-	first [1]byte
-	held  bool
+	first    [1]byte
+	hasFirst bool
 }
 
-func (s *source) Read(p []byte) (int, error) {
-	if s.held && len(p) > 0 {
-		s.held = false
+func (s *prefetchConn) Read(p []byte) (int, error) {
+	if s.hasFirst && len(p) > 0 {
+		s.hasFirst = false
 		return copy(p, s.first[:]), nil
 	}
 	return s.Conn.Read(p)
 }
 
-func (c *conn) takeBuffer() {
+func (c *conn) acquireBuffer() {
 	c.r = c.k.readers.Get().(*bufio.Reader)
 	c.r.Reset(&c.source)
 }
 
-func (c *conn) giveBuffer() {
+func (c *conn) releaseBuffer() {
 	c.r.Reset(nil)
 	c.k.readers.Put(c.r)
 	c.r = nil
 }
 
-// await waits until a request begins, and sets the time for it to go on.
-func (c *conn) await() error {
+// awaitRequest waits for the first byte of a request, and sets the deadline for reading its header.
+func (c *conn) awaitRequest() error {
 	if c.r.Buffered() == 0 {
 		if err := c.awaitByte(); err != nil {
-			return c.gone(err)
+			return c.readError(err)
 		}
 	}
 	if c.r.Buffered() >= lengthBytes+peekBytes {
-		return nil // it is here
+		return nil // the length, key and version are already buffered
 	}
 	return c.readWithin(c.k.limits.Idle)
 }
 
-// awaitByte waits for at most Idle, and for most of it without a buffer.
+// awaitByte waits up to Limits.Idle for input. It returns the read buffer to the pool while it
+// waits, except for the first Limits.Rest on a busy connection.
 func (c *conn) awaitByte() error {
 	left := c.k.limits.Idle
 	if c.busy.Load() {
@@ -226,20 +226,20 @@ func (c *conn) awaitByte() error {
 	if err := c.readWithin(left); err != nil {
 		return err
 	}
-	c.giveBuffer()
+	c.releaseBuffer()
 	n, err := c.source.Conn.Read(c.source.first[:])
-	c.source.held = n == 1
-	c.takeBuffer()
+	c.source.hasFirst = n == 1
+	c.acquireBuffer()
 	if n == 1 {
 		return nil
 	}
 	return err
 }
 
-// next reads a request.
+// next reads the next request.
 func (c *conn) next() (*call, error) {
-	if c.client != nil && c.client.login.bare {
-		return c.readBare()
+	if c.client != nil && c.client.login.raw {
+		return c.readRawSASL()
 	}
 	f, err := c.readFrame()
 	if err != nil {
@@ -253,7 +253,7 @@ func (c *conn) next() (*call, error) {
 	return call, nil
 }
 
-// write answers the queued calls in order, until no other is to be expected.
+// write responds to the queued calls in order. It returns when the connection becomes idle or closes.
 func (c *conn) write() {
 	rest := time.NewTimer(c.k.limits.Rest)
 	defer rest.Stop()
@@ -263,11 +263,11 @@ func (c *conn) write() {
 			if !ok {
 				return
 			}
-			if c.reply(call); !c.busy.Load() && c.resign() {
+			if c.reply(call); !c.busy.Load() && c.stopWriting() {
 				return
 			}
 		case <-rest.C:
-			if c.resign() {
+			if c.stopWriting() {
 				return
 			}
 		}
@@ -275,30 +275,30 @@ func (c *conn) write() {
 	}
 }
 
-// resign tells whether the writer may end: the reader starts another one.
-func (c *conn) resign() bool {
+// stopWriting reports whether the writer may exit. If so, the reader starts a new one for the next call.
+func (c *conn) stopWriting() bool {
 	c.writing.Store(false)
 	return len(c.queue) == 0 || !c.writing.CompareAndSwap(false, true)
 }
 
-// reply answers a call. After a failure the rest is dropped.
+// reply responds to a call. After one response has failed, it drops all later calls.
 func (c *conn) reply(call *call) {
-	defer c.unanswered.Done()
+	defer c.pending.Done()
 	defer call.frame.release()
 	if c.failed {
 		return
 	}
-	if err := c.answer(call); err != nil {
+	if err := c.execute(call); err != nil {
 		c.failed = true
 		c.abort() // wakes the reader
 		if errors.Is(err, errProtocol) {
-			c.k.metrics.refused.WithLabelValues("protocol").Inc()
+			c.k.metrics.closed.WithLabelValues("protocol").Inc()
 		}
 	}
 }
 
-// answer executes one call and sends its answer, if it has one.
-func (c *conn) answer(call *call) error {
+// execute runs the call's handler and sends the response, if there is one.
+func (c *conn) execute(call *call) error {
 	if err := context.Cause(c.ctx); err != nil {
 		return err
 	}
@@ -320,27 +320,27 @@ func (c *conn) answer(call *call) error {
 		return err
 	}
 	c.k.metrics.observe(call)
-	if err := c.account(out); err != nil {
+	if err := c.reserveResponse(out); err != nil {
 		return err
 	}
 	return c.send(out, call.produce != nil && call.produce.probed)
 }
 
-// account counts an answer that was built beside the log. One that fits into
-// a kept buffer is not worth it.
-func (c *conn) account(out *output) error {
+// reserveResponse reserves memory for a response whose handler has not done so. Responses of up
+// to maxKeptBuffer bytes are too small to be worth counting.
+func (c *conn) reserveResponse(out *output) error {
 	size := min(int64(len(out.buf)), c.k.limits.InFlightBytes)
-	if out.held > 0 || size <= maxKeptBuffer {
+	if out.reserved > 0 || size <= maxKeptBuffer {
 		return nil
 	}
-	if err := c.k.take(c.ctx, c.k.room.answers, size); err != nil {
+	if err := c.k.acquireMemory(c.ctx, c.k.memory.responses, size); err != nil {
 		return err
 	}
-	out.held = size
+	out.reserved = size
 	return nil
 }
 
-// send writes an answer. A client that does not take it in time is cut off.
+// send writes a response. It fails if the client does not read the response within transferTime.
 func (c *conn) send(out *output, probed bool) error {
 	size := out.finish()
 	if probed {
@@ -351,20 +351,20 @@ func (c *conn) send(out *output, probed bool) error {
 	c.out.begin()
 	defer c.out.end()
 	end := time.Now().Add(c.transferTime(size))
-	if secured, ok := c.nc.(*tls.Conn); ok {
-		return c.encrypt(secured, out, end)
+	if tlsConn, ok := c.nc.(*tls.Conn); ok {
+		return c.writeTLS(tlsConn, out, end)
 	}
-	if out.reads {
-		return out.pieces(min(streamedPiece, size), func(piece []byte) error { return c.deliver(&net.Buffers{piece}, end) })
+	if out.hasStreams {
+		return out.pieces(min(streamPieceSize, size), func(piece []byte) error { return c.writePlain(&net.Buffers{piece}, end) })
 	}
-	return c.deliver(out.whole(), end)
+	return c.writePlain(out.buffers(), end)
 }
 
-// deliver writes parts of an answer, until end at most.
-func (c *conn) deliver(parts *net.Buffers, end time.Time) error {
+// writePlain writes parts of a response to a plaintext connection. It fails at the deadline end.
+func (c *conn) writePlain(parts *net.Buffers, end time.Time) error {
 	for {
 		now := time.Now()
-		step := now.Add(patience) // to see how it gets on
+		step := now.Add(transferGrace) // wake up regularly to record the progress
 		if step.After(end) {
 			step = end
 		}
@@ -378,47 +378,45 @@ func (c *conn) deliver(parts *net.Buffers, end time.Time) error {
 		case !isTimeout(err):
 			return err
 		case step.Equal(end):
-			c.k.metrics.refused.WithLabelValues("slow_reader").Inc()
+			c.k.metrics.closed.WithLabelValues("slow_reader").Inc()
 			return err
 		}
 	}
 }
 
-// encrypt writes an answer to a TLS connection. A write that has timed out breaks
-// it for good, so one deadline is set for the whole answer, and the pieces tell
-// how it gets on.
-func (c *conn) encrypt(secured *tls.Conn, out *output, end time.Time) error {
-	if err := secured.SetWriteDeadline(end); err != nil {
+// writeTLS writes a response to a TLS connection. A write that times out breaks the connection
+// permanently, so one deadline covers the whole response, and progress is recorded after each piece.
+func (c *conn) writeTLS(tlsConn *tls.Conn, out *output, end time.Time) error {
+	if err := tlsConn.SetWriteDeadline(end); err != nil {
 		return err
 	}
-	err := out.pieces(securedPiece, func(piece []byte) error {
-		n, err := secured.Write(piece)
+	err := out.pieces(tlsPieceSize, func(piece []byte) error {
+		n, err := tlsConn.Write(piece)
 		c.out.moved.Add(int64(n))
 		c.k.metrics.sent.Add(float64(n))
 		return err
 	})
 	if isTimeout(err) {
-		c.k.metrics.refused.WithLabelValues("slow_reader").Inc()
+		c.k.metrics.closed.WithLabelValues("slow_reader").Inc()
 	}
 	if err != nil {
 		return err
 	}
-	if inner, ok := secured.NetConn().(retiring); ok && inner.Retired() {
-		c.drain() // rather than be cut between a request and its answer
+	if inner, ok := tlsConn.NetConn().(retirableConn); ok && inner.Retired() {
+		c.drain() // close now rather than in the middle of a later request
 	}
-	return secured.SetWriteDeadline(time.Time{}) // the reader writes, too, when the client renews its keys
+	return tlsConn.SetWriteDeadline(time.Time{}) // the reader also writes, on a TLS key update
 }
 
-// retiring is a connection that may say that it will be closed soon.
-type retiring interface{ Retired() bool }
+// retirableConn is a connection that can report that the node will close it soon.
+type retirableConn interface{ Retired() bool }
 
-// partsWriter is a connection that wraps another, and hands on writes of many
-// parts in one.
+// partsWriter is a connection wrapper that passes vectored writes on to the underlying socket.
 type partsWriter interface {
 	WriteParts(parts *net.Buffers) (int64, error)
 }
 
-// writeParts takes what it writes out of parts.
+// writeParts writes parts to nc and removes the written bytes from parts.
 func writeParts(nc net.Conn, parts *net.Buffers) (int64, error) {
 	if w, ok := nc.(partsWriter); ok {
 		return w.WriteParts(parts)
@@ -426,7 +424,7 @@ func writeParts(nc net.Conn, parts *net.Buffers) (int64, error) {
 	return parts.WriteTo(nc)
 }
 
-// transferTime is how long n bytes may take.
+// transferTime returns the time allowed for reading or writing n bytes.
 func (c *conn) transferTime(n int) time.Duration {
 	return c.k.limits.Transfer + time.Duration(n>>20)*time.Second
 }
@@ -436,16 +434,16 @@ func isTimeout(err error) bool {
 	return errors.As(err, &ne) && ne.Timeout()
 }
 
-// gone names the end of a read.
-func (c *conn) gone(err error) error {
+// readError converts the error of a failed read to the reason for closing the connection.
+func (c *conn) readError(err error) error {
 	switch {
 	case c.draining.Load():
 		return errDrained
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed):
-		return errGone
+		return errClientClosed
 	case isTimeout(err):
-		c.k.metrics.refused.WithLabelValues("idle").Inc()
-		return errGone
+		c.k.metrics.closed.WithLabelValues("idle").Inc()
+		return errClientClosed
 	}
 	return err
 }

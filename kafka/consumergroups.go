@@ -13,15 +13,15 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// handleConsumerHeartbeat answers ConsumerGroupHeartbeat (KIP-848): when what
-// it tells is stored.
+// handleConsumerHeartbeat handles ConsumerGroupHeartbeat (KIP-848). It responds once the group
+// state in the response has been stored.
 func handleConsumerHeartbeat(ctx context.Context, c *call, out *output) error {
 	req := c.req.(*kmsg.ConsumerGroupHeartbeatRequest)
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.Version = c.version
 	var r group.Reply
 	err := c.authorizeSubscription(req)
-	if fault := faultOf(req); err == nil && fault != "" {
+	if fault := consumerHeartbeatFault(req); err == nil && fault != "" {
 		resp.ErrorCode, resp.ErrorMessage = codeInvalidRequest, &fault
 		out.buf = resp.AppendTo(out.buf)
 		return nil
@@ -38,8 +38,8 @@ func handleConsumerHeartbeat(ctx context.Context, c *call, out *output) error {
 		if r.Beat.Told {
 			a := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
 			eachTopicID(r.Beat.Assigned, func(id [16]byte, partitions []int32) {
-				if topic, err := c.frame.c.k.broker.TopicByID(id); err == nil && !c.sees(topic.Name) {
-					return // what he has seen until now is on its way to others
+				if topic, err := c.frame.c.k.broker.TopicByID(id); err == nil && !c.canDescribe(topic.Name) {
+					return // the member has lost access, and the topic is being reassigned
 				}
 				t := kmsg.NewConsumerGroupHeartbeatResponseAssignmentTopic()
 				t.TopicID, t.Partitions = id, partitions
@@ -52,22 +52,22 @@ func handleConsumerHeartbeat(ctx context.Context, c *call, out *output) error {
 	return nil
 }
 
-// view is which topics the client may see, now and after changes of rights.
+// view returns a filter for the topics that the client may describe. It follows later ACL changes.
 func (c *call) view() group.View {
 	p := c.frame.c.client
 	if p == nil {
 		return group.View{}
 	}
-	now, err := p.current()
+	state, err := p.current()
 	if err != nil {
-		return group.View{Sees: func(string) bool { return false }} // it gets no answer
+		return group.View{Sees: func(string) bool { return false }} // the connection is about to close
 	}
-	who := now.who
+	who := state.who
 	return group.View{
 		Of:      strings.Join(append([]string{who.Principal, who.Token, who.Host.String()}, who.Roles...), "\x00"),
-		Version: now.version,
+		Version: state.version,
 		Sees: func(topic string) bool {
-			// Who is gone keeps what he has until his session ends, as others who fall silent.
+			// A revoked user keeps its last roles, and so its assignment, until its session times out.
 			if by := p.security.Current(who); by != nil {
 				who = by
 			}
@@ -76,8 +76,7 @@ func (c *call) view() group.View {
 	}
 }
 
-// authorizeSubscription is nil if a member may belong to its group, and see each
-// topic that it names.
+// authorizeSubscription checks that the client may join the group and describe each topic that it names.
 func (c *call) authorizeSubscription(req *kmsg.ConsumerGroupHeartbeatRequest) error {
 	err := c.authorize(auth.Group, req.Group)
 	for i := 0; err == nil && i < len(req.SubscribedTopicNames); i++ {
@@ -86,14 +85,14 @@ func (c *call) authorizeSubscription(req *kmsg.ConsumerGroupHeartbeatRequest) er
 	return err
 }
 
-// clientMemberIDs is the version of ConsumerGroupHeartbeat from which clients
-// make their member ids (KIP-1082).
+// clientMemberIDs is the first version of ConsumerGroupHeartbeat in which clients generate
+// their own member ids (KIP-1082).
 const clientMemberIDs = 1
 
-// faultOf tells what a heartbeat says that no member may.
-func faultOf(req *kmsg.ConsumerGroupHeartbeatRequest) string {
+// consumerHeartbeatFault returns the reason why a heartbeat is invalid, or "" if it is valid.
+func consumerHeartbeatFault(req *kmsg.ConsumerGroupHeartbeatRequest) string {
 	empty := func(s *string) bool { return s != nil && *s == "" }
-	joins := req.MemberEpoch == 0
+	joining := req.MemberEpoch == 0
 	switch {
 	case req.MemberID == "" && (req.Version >= clientMemberIDs || req.MemberEpoch > 0 || req.MemberEpoch == -1):
 		return "the member id is required"
@@ -107,17 +106,17 @@ func faultOf(req *kmsg.ConsumerGroupHeartbeatRequest) string {
 		return fmt.Sprintf("invalid member epoch %d", req.MemberEpoch)
 	case req.MemberEpoch == group.LeaveStaticEpoch && req.InstanceID == nil:
 		return "only a static member can leave temporarily: the instance id is required"
-	case joins && req.RebalanceTimeoutMillis == -1:
+	case joining && req.RebalanceTimeoutMillis == -1:
 		return "the rebalance timeout is required when joining"
-	case joins && (req.Topics == nil || len(req.Topics) > 0):
+	case joining && (req.Topics == nil || len(req.Topics) > 0):
 		return "the owned partitions must be an empty list when joining"
-	case joins && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil:
+	case joining && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil:
 		return "subscribed topic names or a regex are required when joining"
 	}
 	return ""
 }
 
-// consumerHeartbeat is what a request says, for the group.
+// consumerHeartbeat converts a request to the group coordinator's event.
 func consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) group.ConsumerHeartbeat {
 	e := group.ConsumerHeartbeat{
 		MemberID: req.MemberID, Epoch: req.MemberEpoch, Instance: text(req.InstanceID), Rack: text(req.RackID),
@@ -135,7 +134,7 @@ func consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) group.ConsumerHe
 	return e
 }
 
-// eachTopicID visits partitions, which are in order, by topic.
+// eachTopicID calls visit with the partitions of each topic in list, which must be sorted by topic.
 func eachTopicID(list []group.PartitionID, visit func(id [16]byte, partitions []int32)) {
 	for len(list) > 0 {
 		n := slices.IndexFunc(list, func(p group.PartitionID) bool { return p.Topic != list[0].Topic })
@@ -155,7 +154,7 @@ func eachTopicID(list []group.PartitionID, visit func(id [16]byte, partitions []
 // The denial's own text would name one of them.
 const hiddenTopics = "The group has described topic(s) that the client is not authorized to describe."
 
-// describeConsumerGroups answers ConsumerGroupDescribe.
+// describeConsumerGroups handles ConsumerGroupDescribe.
 func (k *Listener) describeConsumerGroups(ctx context.Context, call *call, req *kmsg.ConsumerGroupDescribeRequest) kmsg.Response {
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
 	for _, id := range req.Groups {
@@ -181,7 +180,7 @@ func (k *Listener) describeConsumerGroups(ctx context.Context, call *call, req *
 			g.State, g.Epoch, g.AssignmentEpoch = md.State.String(), md.Generation, md.Consumer.AssignmentEpoch
 			g.AssignorName = md.Protocol
 			for i := range md.Members {
-				g.Members = append(g.Members, k.showConsumer(&md.Members[i]))
+				g.Members = append(g.Members, k.describeConsumerMember(&md.Members[i]))
 			}
 		}
 		resp.Groups = append(resp.Groups, g)
@@ -194,7 +193,7 @@ func (k *Listener) authorizeMembers(call *call, md *group.Metadata) (err error) 
 	if call.frame.c.client == nil {
 		return nil
 	}
-	judge := func(topic string) {
+	check := func(topic string) {
 		if err == nil {
 			err = call.authorize(auth.Topic, topic)
 		}
@@ -202,7 +201,7 @@ func (k *Listener) authorizeMembers(call *call, md *group.Metadata) (err error) 
 	for i := range md.Members {
 		d := md.Members[i].Consumer
 		for _, name := range d.Names {
-			judge(name)
+			check(name)
 		}
 		for _, list := range [...][]group.PartitionID{d.Assigned, d.Target} {
 			eachTopicID(list, func(id [16]byte, _ []int32) {
@@ -210,7 +209,7 @@ func (k *Listener) authorizeMembers(call *call, md *group.Metadata) (err error) 
 					return
 				}
 				if topic, unknown := k.broker.TopicByID(id); unknown == nil {
-					judge(topic.Name)
+					check(topic.Name)
 				}
 			})
 		}
@@ -218,10 +217,10 @@ func (k *Listener) authorizeMembers(call *call, md *group.Metadata) (err error) 
 	return err
 }
 
-// consumerMember is the type of every member of such a group here.
+// consumerMember is the MemberType of a member that uses the consumer protocol, as all described ones do.
 const consumerMember int8 = 1
 
-func (k *Listener) showConsumer(from *group.Member) kmsg.ConsumerGroupDescribeResponseGroupMember {
+func (k *Listener) describeConsumerMember(from *group.Member) kmsg.ConsumerGroupDescribeResponseGroupMember {
 	m := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 	m.MemberID, m.ClientID, m.ClientHost, m.MemberType = from.ID, from.ClientID, from.Host, consumerMember
 	if from.Instance != "" {
@@ -236,8 +235,7 @@ func (k *Listener) showConsumer(from *group.Member) kmsg.ConsumerGroupDescribeRe
 	return m
 }
 
-// assignment names the topics of partitions; one that is gone has no name and
-// is left out.
+// assignment groups partitions by topic and adds the topic names. It omits deleted topics.
 func (k *Listener) assignment(list []group.PartitionID) kmsg.Assignment {
 	a := kmsg.NewAssignment()
 	eachTopicID(list, func(id [16]byte, partitions []int32) {

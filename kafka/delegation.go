@@ -10,7 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// delegationAPIs are about tokens by which programs come as a user (KIP-48).
+// delegationAPIs manage delegation tokens, with which programs authenticate as a user (KIP-48).
 func delegationAPIs() []api {
 	return []api{
 		{key: 38, name: "CreateDelegationToken", min: 1, max: 3, handle: plain((*Listener).createDelegation), policy: anyLogin,
@@ -24,19 +24,19 @@ func delegationAPIs() []api {
 	}
 }
 
-// userType is the only type of principals that have to do with tokens.
+// userType is the only principal type that can own or renew a token.
 const userType = "User"
 
-// whoever is who asks; who has gone meanwhile is anonymous.
-func (c *call) whoever() *auth.Identity {
-	if who := c.who(); who != nil {
+// identityOrAnonymous returns the client's identity, or an anonymous one if its credentials were revoked.
+func (c *call) identityOrAnonymous() *auth.Identity {
+	if who := c.identity(); who != nil {
 		return who
 	}
 	return &auth.Identity{Principal: auth.Anonymous}
 }
 
-// lasting is a time that a request tells in milliseconds; what is below 0 stays so.
-func lasting(millis int64) time.Duration {
+// millisToDuration converts milliseconds, and caps values that are too large. Negative values stay negative.
+func millisToDuration(millis int64) time.Duration {
 	return time.Duration(min(millis, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 }
 
@@ -59,7 +59,7 @@ func (k *Listener) createDelegation(ctx context.Context, call *call, req *kmsg.C
 		}
 		renewers = append(renewers, r.PrincipalName)
 	}
-	d, hmac, err := k.security.CreateDelegation(ctx, call.whoever(), owner, renewers, lasting(req.MaxLifetimeMillis))
+	d, hmac, err := k.security.CreateDelegation(ctx, call.identityOrAnonymous(), owner, renewers, millisToDuration(req.MaxLifetimeMillis))
 	if resp.ErrorCode = codeOf(call.changeResult(err)); err != nil {
 		return resp
 	}
@@ -75,21 +75,21 @@ func (k *Listener) renewDelegation(ctx context.Context, call *call, req *kmsg.Re
 	defer cancel()
 	resp := kmsg.NewPtrRenewDelegationTokenResponse()
 	var err error
-	resp.ExpiryTimestamp, err = k.security.RenewDelegation(ctx, call.whoever(), req.HMAC, lasting(req.RenewTimeMillis))
+	resp.ExpiryTimestamp, err = k.security.RenewDelegation(ctx, call.identityOrAnonymous(), req.HMAC, millisToDuration(req.RenewTimeMillis))
 	resp.ErrorCode = codeOf(call.changeResult(err))
 	return resp
 }
 
-// expireDelegation ends a token at once, or after a while.
+// expireDelegation handles ExpireDelegationToken. The token expires now, or after the requested period.
 func (k *Listener) expireDelegation(ctx context.Context, call *call, req *kmsg.ExpireDelegationTokenRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrExpireDelegationTokenResponse()
 	var err error
-	if req.ExpiryPeriodMillis <= 0 {
-		resp.ExpiryTimestamp, err = k.security.EndDelegation(ctx, call.whoever(), req.HMAC)
+	if who := call.identityOrAnonymous(); req.ExpiryPeriodMillis <= 0 {
+		resp.ExpiryTimestamp, err = k.security.EndDelegation(ctx, who, req.HMAC)
 	} else {
-		resp.ExpiryTimestamp, err = k.security.RenewDelegation(ctx, call.whoever(), req.HMAC, lasting(req.ExpiryPeriodMillis))
+		resp.ExpiryTimestamp, err = k.security.RenewDelegation(ctx, who, req.HMAC, millisToDuration(req.ExpiryPeriodMillis))
 	}
 	resp.ErrorCode = codeOf(call.changeResult(err))
 	return resp
@@ -104,9 +104,9 @@ func (k *Listener) describeDelegations(ctx context.Context, call *call, req *kms
 		}
 	}
 	if req.Owners != nil && len(owners) == 0 {
-		return resp // nobody's
+		return resp // none of the requested owners is a user
 	}
-	list, err := k.security.Delegations(ctx, call.whoever(), owners)
+	list, err := k.security.Delegations(ctx, call.identityOrAnonymous(), owners)
 	resp.ErrorCode = codeOf(call.changeResult(err))
 	for i := range list {
 		d := &list[i]

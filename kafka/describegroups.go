@@ -12,7 +12,7 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// deleteGroups answers DeleteGroups.
+// deleteGroups handles DeleteGroups.
 func (k *Listener) deleteGroups(ctx context.Context, call *call, req *kmsg.DeleteGroupsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	for _, id := range req.Groups {
@@ -29,16 +29,15 @@ func (k *Listener) deleteGroups(ctx context.Context, call *call, req *kmsg.Delet
 	return resp
 }
 
-// describeGroups answers DescribeGroups. A group that does not exist is dead,
-// from version 6 on an error.
+// describeGroups handles DescribeGroups. An unknown group has the state Dead, and from version 6 an error.
 func (k *Listener) describeGroups(ctx context.Context, call *call, req *kmsg.DescribeGroupsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	for _, id := range req.Groups {
 		g := kmsg.NewDescribeGroupsResponseGroup()
 		g.Group = id
 		var md *group.Metadata
-		refused := call.authorize(auth.Group, id)
-		err := refused
+		denied := call.authorize(auth.Group, id)
+		err := denied
 		if err == nil {
 			g.AuthorizedOperations = call.operations(req.IncludeAuthorizedOperations, auth.Resource{Type: auth.Group, Name: id})
 			md, err = k.groups.Describe(ctx, id)
@@ -50,19 +49,19 @@ func (k *Listener) describeGroups(ctx context.Context, call *call, req *kmsg.Des
 		case errors.Is(err, group.ErrUnknownGroup) && req.Version < 6:
 			g.State = "Dead"
 		case err != nil:
-			if g.ErrorCode = codeOf(err); refused == nil {
+			if g.ErrorCode = codeOf(err); denied == nil {
 				g.State = "Dead"
 			}
 			g.ErrorMessage = kmsg.StringPtr(fmt.Sprintf("group %s: %s", id, *message(err)))
 		default:
-			showGroup(&g, md)
+			fillGroup(&g, md)
 		}
 		resp.Groups = append(resp.Groups, g)
 	}
 	return resp
 }
 
-func showGroup(g *kmsg.DescribeGroupsResponseGroup, md *group.Metadata) {
+func fillGroup(g *kmsg.DescribeGroupsResponseGroup, md *group.Metadata) {
 	g.State, g.ProtocolType = md.State.String(), md.ProtocolType
 	if md.State == group.Stable {
 		g.Protocol = md.Protocol
@@ -81,13 +80,13 @@ func showGroup(g *kmsg.DescribeGroupsResponseGroup, md *group.Metadata) {
 	}
 }
 
-// The types of groups.
+// Group types in ListGroups.
 const (
 	classicGroup  = "classic"
 	consumerGroup = "consumer"
 )
 
-// listGroups answers ListGroups: those that this node coordinates.
+// listGroups handles ListGroups. It lists only the groups that this node coordinates.
 func (k *Listener) listGroups(ctx context.Context, call *call, req *kmsg.ListGroupsRequest) kmsg.Response {
 	resp := kmsg.NewPtrListGroupsResponse()
 	list, err := k.groups.List(ctx)
@@ -97,7 +96,7 @@ func (k *Listener) listGroups(ctx context.Context, call *call, req *kmsg.ListGro
 		if md.Consumer != nil {
 			kind = consumerGroup
 		}
-		if !call.lists(auth.Group, md.Group) || !wanted(req.StatesFilter, md.State.String()) || !wanted(req.TypesFilter, kind) {
+		if !call.canList(auth.Group, md.Group) || !matchesFilter(req.StatesFilter, md.State.String()) || !matchesFilter(req.TypesFilter, kind) {
 			continue
 		}
 		g := kmsg.NewListGroupsResponseGroup()
@@ -111,8 +110,8 @@ func (k *Listener) listGroups(ctx context.Context, call *call, req *kmsg.ListGro
 	return resp
 }
 
-// wanted tells whether a filter lets a value pass; an empty one lets all.
-func wanted(filter []string, value string) bool {
+// matchesFilter reports whether filter is empty or contains value, ignoring case.
+func matchesFilter(filter []string, value string) bool {
 	for _, f := range filter {
 		if strings.EqualFold(f, value) {
 			return true

@@ -9,13 +9,12 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// describeLogDirs answers DescribeLogDirs: the logs on this node, all in one
-// directory. Topics that are asked for and have no log here are left out, as
-// Kafka does.
+// describeLogDirs handles DescribeLogDirs. All logs of a node are in one directory. As in
+// Kafka, requested partitions that have no log on this node are omitted.
 func (k *Listener) describeLogDirs(_ context.Context, call *call, req *kmsg.DescribeLogDirsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
 	if call.authorizeCluster() != nil {
-		return resp // no error: clients ask all nodes, and go by what they find
+		return resp // empty, not an error: clients query all nodes and merge the results
 	}
 	dir := kmsg.NewDescribeLogDirsResponseDir()
 	dir.Dir = k.setting("log.dirs")
@@ -41,8 +40,7 @@ func (k *Listener) describeLogDirs(_ context.Context, call *call, req *kmsg.Desc
 	return resp
 }
 
-// wantsLog tells whether a request is about a log; one without topics is about
-// all of them.
+// wantsLog reports whether the request selects a log. A null topic list selects all logs.
 func wantsLog(req *kmsg.DescribeLogDirsRequest, log *server.LogSize) bool {
 	if req.Topics == nil {
 		return true

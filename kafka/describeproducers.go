@@ -9,16 +9,15 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// describeProducers answers DescribeProducers (KIP-664), of the partitions
-// that this node leads.
+// describeProducers handles DescribeProducers (KIP-664) for the partitions that this node leads.
 func (k *Listener) describeProducers(_ context.Context, call *call, req *kmsg.DescribeProducersRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeProducersResponse()
-	asked := once[fetchKey]{}
+	seen := seenSet[fetchKey]{}
 	for i := range req.Topics {
 		t := kmsg.NewDescribeProducersResponseTopic()
 		t.Topic = req.Topics[i].Topic
 		for _, index := range req.Topics[i].Partitions {
-			if asked.again(fetchKey{name: t.Topic, index: index}) {
+			if seen.repeats(fetchKey{name: t.Topic, index: index}) {
 				continue
 			}
 			p := kmsg.NewDescribeProducersResponseTopicPartition()

@@ -12,13 +12,12 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// metadataTopic is what Kafka calls the log of the metadata.
+// metadataTopic is Kafka's name for the metadata log.
 const metadataTopic = "__cluster_metadata"
 
-// describeQuorum answers DescribeQuorum (KIP-595, KIP-836): how far the members
-// of the metadata group have come. Any node asks the controller. The times of
-// followers are those of this answer where the controller hears of them, and
-// unknown where it doesn't.
+// describeQuorum handles DescribeQuorum (KIP-595, KIP-836), which reports the replication progress of
+// the metadata log. Any node can respond, because it queries the controller. Fetch times are not
+// tracked: a member that is in contact with the controller gets the current time, and others get none.
 func (k *Listener) describeQuorum(ctx context.Context, call *call, req *kmsg.DescribeQuorumRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeQuorumResponse()
 	var quorum raft.Quorum
@@ -30,7 +29,7 @@ func (k *Listener) describeQuorum(ctx context.Context, call *call, req *kmsg.Des
 		resp.ErrorCode, resp.ErrorMessage = codeOf(err), message(err)
 		return resp
 	}
-	spoken := false
+	found := false
 	now := time.Now().UnixMilli()
 	for i := range req.Topics {
 		t := kmsg.NewDescribeQuorumResponseTopic()
@@ -42,13 +41,13 @@ func (k *Listener) describeQuorum(ctx context.Context, call *call, req *kmsg.Des
 				p.ErrorCode = codeUnknownTopic
 			} else {
 				fillQuorum(&p, &quorum, now)
-				spoken = true
+				found = true
 			}
 			t.Partitions = append(t.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	if !spoken {
+	if !found {
 		return resp
 	}
 	info := k.broker.Cluster()
@@ -61,7 +60,7 @@ func (k *Listener) describeQuorum(ctx context.Context, call *call, req *kmsg.Des
 	return resp
 }
 
-// fillQuorum describes the metadata group at a time, in Unix milliseconds.
+// fillQuorum describes the metadata Raft group in p. now is the current time in Unix milliseconds.
 func fillQuorum(p *kmsg.DescribeQuorumResponseTopicPartition, q *raft.Quorum, now int64) {
 	p.LeaderID, p.LeaderEpoch = q.Controller, int32(min(q.Term, math.MaxInt32))
 	p.HighWatermark = int64(q.Commit)

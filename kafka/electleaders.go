@@ -11,24 +11,24 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// Kinds of elections (KIP-460).
+// Election types (KIP-460).
 const (
 	electPreferred int8 = 0
 	electUnclean   int8 = 1
 )
 
-// electLeaders answers ElectLeaders. Without topics it visits all partitions,
-// and answers those only that needed an election.
+// electLeaders handles ElectLeaders. A null topic list selects all partitions, and the response
+// then omits those that needed no election.
 func (k *Listener) electLeaders(ctx context.Context, call *call, req *kmsg.ElectLeadersRequest) kmsg.Response {
-	ctx, cancel := deadline(ctx, req.TimeoutMillis)
+	ctx, cancel := withRequestTimeout(ctx, req.TimeoutMillis)
 	defer cancel()
 	resp := kmsg.NewPtrElectLeadersResponse()
 	if req.ElectionType != electPreferred && req.ElectionType != electUnclean {
 		resp.ErrorCode = codeInvalidRequest
 	}
-	refused := call.authorizeCluster()
-	if refused != nil {
-		resp.ErrorCode = codeOf(refused)
+	denied := call.authorizeCluster()
+	if denied != nil {
+		resp.ErrorCode = codeOf(denied)
 		if req.Topics == nil {
 			return resp
 		}
@@ -40,7 +40,7 @@ func (k *Listener) electLeaders(ctx context.Context, call *call, req *kmsg.Elect
 		for _, index := range want.Partitions {
 			p := kmsg.NewElectLeadersResponseTopicPartition()
 			p.Partition = index
-			if p.ErrorCode, p.ErrorMessage = codeOf(refused), message(refused); refused == nil {
+			if p.ErrorCode, p.ErrorMessage = codeOf(denied), message(denied); denied == nil {
 				p.ErrorCode, p.ErrorMessage = k.elect(ctx, req.ElectionType, t.Topic, index)
 			}
 			if !all || p.ErrorCode != codeElectionNotNeeded {
@@ -54,7 +54,7 @@ func (k *Listener) electLeaders(ctx context.Context, call *call, req *kmsg.Elect
 	return resp
 }
 
-// electionsOf are the partitions that a request is about.
+// electionsOf returns the partitions that the request selects.
 func (k *Listener) electionsOf(req *kmsg.ElectLeadersRequest) []kmsg.ElectLeadersRequestTopic {
 	if req.Topics != nil {
 		return req.Topics
@@ -71,15 +71,14 @@ func (k *Listener) electionsOf(req *kmsg.ElectLeadersRequest) []kmsg.ElectLeader
 	return list
 }
 
-// elect holds one election. One that is not needed is not put to the
-// controller.
+// elect runs the election for one partition. It does not contact the controller if no election is needed.
 func (k *Listener) elect(ctx context.Context, kind int8, topic string, p int32) (code int16, text *string) {
-	say := func(code int16, format string, args ...any) (int16, *string) {
+	fail := func(code int16, format string, args ...any) (int16, *string) {
 		s := fmt.Sprintf(format, args...)
 		return code, &s
 	}
 	if kind != electPreferred && kind != electUnclean {
-		return say(codeInvalidRequest, "the election type must be %d (preferred) or %d (unclean)", electPreferred, electUnclean)
+		return fail(codeInvalidRequest, "the election type must be %d (preferred) or %d (unclean)", electPreferred, electUnclean)
 	}
 	info, err := k.broker.PartitionState(topic, p)
 	if err != nil {
@@ -88,23 +87,23 @@ func (k *Listener) elect(ctx context.Context, kind int8, topic string, p int32) 
 	switch kind {
 	case electUnclean:
 		if info.ServingLeader() != 0 {
-			return say(codeElectionNotNeeded, "node %d is already the leader", info.Leader)
+			return fail(codeElectionNotNeeded, "node %d is already the leader", info.Leader)
 		}
 		err = k.broker.ElectUnclean(ctx, topic, p, 0)
 		if errors.Is(err, meta.ErrIneligibleReplica) {
-			return say(codeEligibleNotAvailable, "all replicas %v are down", info.Replicas)
+			return fail(codeEligibleNotAvailable, "all replicas %v are down", info.Replicas)
 		}
 	case electPreferred:
 		preferred := info.Replicas[0]
 		if info.Leader == preferred {
-			return say(codeElectionNotNeeded, "the preferred replica, %d, is already the leader", preferred)
+			return fail(codeElectionNotNeeded, "the preferred replica, %d, is already the leader", preferred)
 		}
 		err = k.broker.ElectLeader(ctx, topic, p)
 		if errors.Is(err, meta.ErrNoElection) {
 			if now, err := k.broker.PartitionState(topic, p); err == nil && now.Leader == preferred {
-				return say(codeElectionNotNeeded, "the preferred replica, %d, is already the leader", preferred)
+				return fail(codeElectionNotNeeded, "the preferred replica, %d, is already the leader", preferred)
 			}
-			return say(codePreferredNotAvailable, "the preferred replica, %d, is down, out of sync or draining", preferred)
+			return fail(codePreferredNotAvailable, "the preferred replica, %d, is down, out of sync or draining", preferred)
 		}
 	}
 	return codeOf(err), message(err)

@@ -21,20 +21,19 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// mapping sends a sentinel of the packages below to Kafka's code.
+// mapping pairs a sentinel error with its Kafka error code.
 type mapping struct {
 	sentinel error
 	code     int16
 }
 
-// sentinels covers every exported Err… of the packages that the listener
-// stands on; a test parses their sources and fails when one is missing here.
-// The first match wins: an unknown outcome stands before the reason for it, a
-// specific sentinel before the one it wraps.
+// sentinels maps every exported Err variable of the packages that the listener uses. A test
+// parses their sources and fails if one is missing. The first match wins, so an unknown outcome
+// must precede its causes, and a specific sentinel must precede any sentinel that it wraps.
 //
-// What Kafka has no code for gets the one whose handling by clients fits: a
-// condition that passes gets a retriable code, REQUEST_TIMED_OUT where the
-// metadata is right, NOT_LEADER_OR_FOLLOWER where it has to be asked anew.
+// An error without a Kafka equivalent gets a code that makes clients react correctly. A
+// temporary condition gets a retriable code: NOT_LEADER_OR_FOLLOWER if the client must refresh
+// its metadata, and otherwise REQUEST_TIMED_OUT.
 var sentinels = [...]mapping{
 	{shard.ErrNotCoordinator, codeNotCoordinator},
 	{shard.ErrLoading, codeCoordinatorLoading},
@@ -59,11 +58,11 @@ var sentinels = [...]mapping{
 	{group.ErrInvalidRegex, codeInvalidRegex},
 	{group.ErrMetadataTooLarge, codeMetadataTooLarge},
 	{group.ErrCorrupt, codeCoordinatorNotAvailable},
-	{group.ErrInvalidAck, codeInvalidRequest}, // of HTTP members only
+	{group.ErrInvalidAck, codeInvalidRequest}, // occurs only in the HTTP API
 	{group.ErrForeignAck, codeInvalidRequest},
 
 	{coordinator.ErrQueueName, codeUnknownGroup},
-	{coordinator.ErrAcknowledged, codeInvalidRequest}, // of HTTP members only
+	{coordinator.ErrAcknowledged, codeInvalidRequest}, // occurs only in the HTTP API
 
 	{queue.ErrUnknownQueue, codeUnknownGroup},
 	{queue.ErrInvalidSettings, codeInvalidRequest},
@@ -71,12 +70,12 @@ var sentinels = [...]mapping{
 	{queue.ErrTooManyQueues, codeGroupFull},
 	{queue.ErrNotUpgraded, codeUnsupportedVersion},
 	{queue.ErrNotSubscribed, codeUnknownTopic},
-	{queue.ErrInvalidReceipt, codeInvalidRequest},  // of HTTP workers only
-	{queue.ErrBeyondRetention, codeInvalidRequest}, // likewise
+	{queue.ErrInvalidReceipt, codeInvalidRequest},  // occurs only in the HTTP API
+	{queue.ErrBeyondRetention, codeInvalidRequest}, // occurs only in the HTTP API
 	{queue.ErrLockExpired, codeInvalidRecordState},
 
 	{transactions.ErrUnsupported, codeInvalidRequest},
-	{transactions.ErrOtherRequest, codeInvalidRequest}, // of HTTP requests only
+	{transactions.ErrOtherRequest, codeInvalidRequest}, // occurs only in the HTTP API
 	{transactions.ErrInProgress, codeConcurrentTransactions},
 	{txn.ErrFenced, codeProducerFenced},
 	{txn.ErrInvalidEpoch, codeInvalidProducerEpoch},
@@ -87,7 +86,7 @@ var sentinels = [...]mapping{
 	{txn.ErrInvalidTimeout, codeInvalidTxnTimeout},
 	{txn.ErrUnknownID, codeUnknownTransactionalID},
 	{txn.ErrInvalidID, codeInvalidRequest},
-	{txn.ErrOldConnection, codeRequestTimedOut}, // nobody reads it
+	{txn.ErrOldConnection, codeRequestTimedOut}, // not sent: the connection is closed instead
 	{txn.ErrCorrupt, codeCoordinatorNotAvailable},
 
 	{partition.ErrOutcomeUnknown, codeRequestTimedOut},
@@ -150,7 +149,7 @@ var sentinels = [...]mapping{
 
 	{record.ErrTooLarge, codeMessageTooLarge},
 	{record.ErrCodec, codeUnsupportedCompression},
-	// Their checksum holds: the same bytes will never do.
+	// The checksum is valid for these two errors, so a retry cannot succeed.
 	{record.ErrDecompress, codeInvalidRecord},
 	{record.ErrRecord, codeInvalidRecord},
 	{record.ErrShort, codeCorruptMessage},
@@ -220,25 +219,24 @@ var sentinels = [...]mapping{
 	{context.Canceled, codeRequestTimedOut},
 }
 
-// codeOf is Kafka's code for an error; nil has none, and an error that no row
-// matches is UNKNOWN_SERVER_ERROR.
+// codeOf returns the Kafka error code for err: NONE for nil, and UNKNOWN_SERVER_ERROR if it is not mapped.
 func codeOf(err error) int16 {
 	if err == nil {
 		return codeNone
 	}
-	var late *server.TimestampError
-	if errors.As(err, &late) {
+	var badTimestamp *server.TimestampError
+	if errors.As(err, &badTimestamp) {
 		return codeInvalidTimestamp
 	}
-	// OUT_OF_ORDER_SEQUENCE_NUMBER can make librdkafka begin a new epoch, in which it
-	// sends batches again that are already stored.
+	// Avoid OUT_OF_ORDER_SEQUENCE_NUMBER for a gap that a retry can close. That code can make
+	// librdkafka start a new producer epoch and resend batches that are already stored.
 	var gap *partition.SequenceGapError
 	if errors.As(err, &gap) && gap.Retriable {
 		return codeNotEnoughReplicas
 	}
-	var refused *permissionError
-	if errors.As(err, &refused) {
-		return refused.code()
+	var denied *permissionError
+	if errors.As(err, &denied) {
+		return denied.code()
 	}
 	for i := range sentinels {
 		if errors.Is(err, sentinels[i].sentinel) {
@@ -248,8 +246,7 @@ func codeOf(err error) int16 {
 	return codeUnknown
 }
 
-// message is the text that goes with a code to the client. The text of what
-// no row foresees stays in the node's log.
+// message returns the error message for a response. The text of an unmapped error is not sent to clients.
 func message(err error) *string {
 	if err == nil {
 		return nil

@@ -15,11 +15,11 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// leastGrant is the share of an answer's memory that a fetch waits for when
-// there is little. A larger batch waits for its size.
-const leastGrant = 1 << 20
+// minFetchMemory is the amount of response memory that a fetch waits for when memory is scarce.
+// If the first batch is larger, the fetch then waits for the size of that batch.
+const minFetchMemory = 1 << 20
 
-// Versions of Fetch that change something.
+// The first versions of Fetch that have each feature.
 const (
 	fetchSessions  = 7
 	fetchFlexible  = 12
@@ -27,35 +27,33 @@ const (
 	fetchEndpoints = 16
 )
 
-// fetchKey names a partition as the client does: by topic name, or by id from
-// version 13 on.
+// fetchKey identifies a partition as the request does: by topic name, or by topic id from version 13.
 type fetchKey struct {
 	name  string
 	id    server.TopicID
 	index int32
 }
 
-// fetchPart is one partition that a client wants to read, and what it was
-// last told of it.
+// fetchPart is a partition in a fetch request or fetch session.
 type fetchPart struct {
 	fetchKey
 	offset       int64
 	maxBytes     int32
-	currentEpoch int32 // of the leader as the client knows it, -1 if it does not say
-	lastEpoch    int32 // of the last record that it has, -1 if it does not say
-	// What a session's client knows; -1: nothing yet.
+	currentEpoch int32 // the leader epoch that the client knows, or -1
+	lastEpoch    int32 // the epoch of the last record that the client fetched, or -1
+	// The offsets that were last sent to the session's client, or -1 if none were sent.
 	highWatermark, logStart int64
-	// judged is whom code, which refuses the partition, holds for.
-	judged *authState
-	code   int16
+	// authCode caches the result of authorizing the partition for the identity authorizedAs.
+	authorizedAs *authState
+	authCode     int16
 }
 
-// fetched is what was found for a partition.
-type fetched struct {
+// fetchResult is the result of reading one partition.
+type fetchResult struct {
 	code      int16
 	offsets   partition.Offsets
 	batches   []byte
-	stream    *plog.Stream // of batches, or nil
+	stream    *plog.Stream // if not nil, supplies the batches while they are sent
 	aborted   []plog.AbortedTransaction
 	diverging *partition.EpochEnd
 	leader    leader
@@ -65,62 +63,64 @@ type fetched struct {
 	redirected bool
 }
 
-// due reports whether the result must be sent without waiting for records.
-func (r *fetched) due() bool { return r.code != codeNone || r.diverging != nil || r.redirected }
+// immediate reports whether the result must be sent without waiting for records.
+func (r *fetchResult) immediate() bool {
+	return r.code != codeNone || r.diverging != nil || r.redirected
+}
 
-// size is the number of bytes of all batches.
-func (r *fetched) size() int {
+// size returns the total size of the batches in bytes.
+func (r *fetchResult) size() int {
 	if r.stream != nil {
 		return r.stream.Size()
 	}
 	return len(r.batches)
 }
 
-// next is the offset after the batches, or from if there are none.
-func (r *fetched) next(from int64) int64 {
+// next returns the offset after the last batch, or from if there are no batches.
+func (r *fetchResult) next(from int64) int64 {
 	if r.stream != nil {
 		return r.stream.Next()
 	}
 	return endOf(r.batches, from)
 }
 
-// drop lets go of the batches.
-func (r *fetched) drop() {
+// drop discards the batches and closes their stream.
+func (r *fetchResult) drop() {
 	if r.stream != nil {
 		r.stream.Close()
 	}
 	r.batches, r.stream, r.aborted = nil, nil, nil
 }
 
-// fetch is one request in work.
+// fetch is a Fetch request in progress.
 type fetch struct {
-	k         *Listener
-	call      *call
-	replica   bool   // the client says that it is one
-	rack      string // of a consumer that may read from followers
-	throttled int32  // milliseconds that the client has to wait
-	version   int16
-	isolation partition.Isolation
-	minBytes  int
-	maxBytes  int
-	wait      time.Duration
-	context   fetchContext
-	results   []fetched // of context.parts
-	grant     int64     // of the memory for answers
-	bytes     int       // of all results
-	settled   bool      // a result must be answered now
-	counted   []counted // of context.parts, while the request waits for more
-	goal      int       // how many bytes it waits for
+	k           *Listener
+	call        *call
+	replica     bool   // the client claims to be a replica
+	rack        string // the consumer's rack; empty if it may not read from followers
+	throttled   int32  // the throttle time of the response, in milliseconds
+	version     int16
+	isolation   partition.Isolation
+	minBytes    int
+	maxBytes    int
+	wait        time.Duration
+	context     fetchContext
+	results     []fetchResult   // parallel to context.parts
+	reserved    int64           // bytes held in memory.responses
+	bytes       int             // total size of the results
+	immediate   bool            // some result must be sent without waiting
+	progress    []fetchProgress // parallel to context.parts; set while the request waits
+	targetBytes int             // the number of bytes that the request waits for
 }
 
-// counted is how much of a partition an answer could have.
-type counted struct {
-	next  int64 // the offset after it
+// fetchProgress records how much data a waiting fetch has found in a partition.
+type fetchProgress struct {
+	next  int64 // the offset after the counted bytes
 	bytes int
 }
 
-// handleFetch serves a fetch: it returns when MinBytes are there, an error is,
-// or the client's time is over. Woken by the partitions, it never polls.
+// handleFetch handles Fetch. It responds when MinBytes are available, a partition has an error,
+// or MaxWaitMillis has passed. It does not poll: the partitions wake it when they change.
 func handleFetch(ctx context.Context, c *call, out *output) error {
 	req := c.req.(*kmsg.FetchRequest)
 	k := c.frame.c.k
@@ -133,7 +133,7 @@ func handleFetch(ctx context.Context, c *call, out *output) error {
 	if req.IsolationLevel == int8(partition.ReadCommitted) {
 		f.isolation = partition.ReadCommitted
 	}
-	if c.rejected = c.farOver(consumerByteRate); c.rejected { // as in Kafka, the response has no records
+	if c.rejected = c.farOverQuota(consumerByteRate); c.rejected { // as in Kafka, the response has no records
 		f.maxBytes = 0
 	}
 	f.minBytes = min(f.minBytes, f.maxBytes)
@@ -145,24 +145,24 @@ func handleFetch(ctx context.Context, c *call, out *output) error {
 		return nil
 	}
 	if err := f.run(ctx); err != nil {
-		f.letGo()
+		f.release()
 		return err
 	}
-	f.doubtLeadership()
-	f.shrink()
+	f.reportIsolation()
+	f.releaseUnused()
 	c.frame.c.redirects.note(f.context.parts, f.results)
-	out.held, f.grant = f.grant, 0
-	c.wait = c.count(consumerByteRate, f.bytes) // as of now: the fetch may have waited
+	out.reserved, f.reserved = f.reserved, 0
+	c.throttleTime = c.addUsage(consumerByteRate, f.bytes) // charged only now, because the fetch may have waited
 	f.throttled = c.throttle()
 	if f.bytes > 0 {
-		c.traced = f.trace(ctx, c.clientID)
+		c.span = f.trace(ctx, c.clientID)
 	}
 	f.encode(ctx, out, codeNone)
 	return nil
 }
 
-// trace makes the spans of an answer that holds records. Consumers poll for ever:
-// the answers without any are not worth one. It returns the answer's own.
+// trace records the spans of a response that contains records, and returns the span of the response
+// itself. Empty responses are not traced, because idle consumers cause an endless series of them.
 func (f *fetch) trace(ctx context.Context, client string) (sc trace.SpanContext) {
 	ctx, end := telemetry.StartFetch(ctx, f.k.tracer, client)
 	if end == nil {
@@ -183,17 +183,17 @@ func (f *fetch) trace(ctx context.Context, client string) (sc trace.SpanContext)
 	return trace.SpanContextFromContext(ctx)
 }
 
-// run gathers until there is enough to answer.
+// run reads the partitions, and waits for more data until the response is ready or the wait times out.
 func (f *fetch) run(ctx context.Context) error {
-	f.results = make([]fetched, len(f.context.parts))
-	if err := f.gather(ctx); err != nil || f.enough() || f.wait <= 0 {
+	f.results = make([]fetchResult, len(f.context.parts))
+	if err := f.gather(ctx); err != nil || f.ready() || f.wait <= 0 {
 		return err
 	}
 	wake := make(chan struct{}, 1)
 	for _, p := range f.context.parts {
 		name, err := f.k.topicOf(&p.fetchKey)
 		if err != nil {
-			continue // the next gather says so
+			continue // the next call of gather reports the error
 		}
 		if cancel, err := f.k.logs.Subscribe(name, p.index, wake); err == nil {
 			defer cancel()
@@ -201,25 +201,25 @@ func (f *fetch) run(ctx context.Context) error {
 	}
 	timer := time.NewTimer(f.wait)
 	defer timer.Stop()
-	var rights <-chan struct{}
+	var permissionsChanged <-chan struct{}
 	if client := f.call.frame.c.client; client != nil {
-		rights = client.changed
+		permissionsChanged = client.changed
 	}
 	for {
-		// Once more after subscribing: what came between is not signalled.
-		grown, err := f.grown(ctx)
-		if err == nil && grown {
+		// Check before the first wait too: records that arrived before Subscribe send no signal.
+		gather, err := f.shouldGather(ctx)
+		if err == nil && gather {
 			err = f.gather(ctx)
 		}
-		if err != nil || grown && f.enough() {
+		if err != nil || gather && f.ready() {
 			return err
 		}
-		f.letGo()
+		f.release()
 		select {
 		case <-wake:
 			continue
-		case <-rights: // what may not be read any more is an answer
-			if err := f.gather(ctx); err != nil || f.enough() {
+		case <-permissionsChanged: // a revoked permission must be reported immediately
+			if err := f.gather(ctx); err != nil || f.ready() {
 				return err
 			}
 			continue
@@ -232,23 +232,22 @@ func (f *fetch) run(ctx context.Context) error {
 	}
 }
 
-// enough tells, of what was gathered, whether the answer is due before the
-// client's time is over.
-func (f *fetch) enough() bool {
-	if f.settled || f.bytes >= f.minBytes || len(f.results) == 0 {
+// ready reports whether the gathered results should be sent without waiting any longer.
+func (f *fetch) ready() bool {
+	if f.immediate || f.bytes >= f.minBytes || len(f.results) == 0 {
 		return true
 	}
-	f.count()
-	return f.sum() >= f.goal
+	f.countAvailable()
+	return f.availableBytes() >= f.targetBytes
 }
 
-// count notes what was gathered. A partition that has more than there was room
-// for counts as all that the client takes of it.
-func (f *fetch) count() {
-	f.goal = min(f.minBytes, int(f.grant))
-	f.counted = make([]counted, len(f.results))
+// countAvailable records how much data each partition has. A partition whose records did not
+// all fit counts as full, that is, as its maxBytes.
+func (f *fetch) countAvailable() {
+	f.targetBytes = min(f.minBytes, int(f.reserved))
+	f.progress = make([]fetchProgress, len(f.results))
 	for i, p := range f.context.parts {
-		r, c := &f.results[i], &f.counted[i]
+		r, c := &f.results[i], &f.progress[i]
 		c.next, c.bytes = r.next(p.offset), r.size()
 		end := r.offsets.HighWatermark
 		if f.isolation == partition.ReadCommitted {
@@ -260,126 +259,125 @@ func (f *fetch) count() {
 	}
 }
 
-// sum is how many bytes an answer could have.
-func (f *fetch) sum() (n int) {
+// availableBytes returns the size that the response would have, according to f.progress.
+func (f *fetch) availableBytes() (n int) {
 	for i, p := range f.context.parts {
-		n += min(f.counted[i].bytes, int(max(p.maxBytes, 1)))
+		n += min(f.progress[i].bytes, int(max(p.maxBytes, 1)))
 	}
 	return n
 }
 
-// grown tells whether it is worth while to gather anew. It reads only what came
-// since it was last counted: a client that waits for many small records would
-// else have all of them read again for each one.
-func (f *fetch) grown(ctx context.Context) (bool, error) {
-	have := f.sum()
+// shouldGather reports whether the response may now be ready. It reads only the records that arrived since the
+// last count. Otherwise a fetch that waits for many small records would reread all of them for each new one.
+func (f *fetch) shouldGather(ctx context.Context) (bool, error) {
+	have := f.availableBytes()
 	if have == 0 {
-		return true, nil // what is new is all there is
+		return true, nil // there is nothing to reread, so gathering costs no more
 	}
-	if err := f.acquire(ctx, leastGrant); err != nil {
+	if err := f.acquire(ctx, minFetchMemory); err != nil {
 		return false, err
 	}
-	defer f.letGo()
+	defer f.release()
 	for i, p := range f.context.parts {
-		c, most, r := &f.counted[i], int(max(p.maxBytes, 1)), fetched{}
+		c, limit, r := &f.progress[i], int(max(p.maxBytes, 1)), fetchResult{}
 		rest := *p
 		rest.offset, rest.lastEpoch = c.next, -1
-		f.read(ctx, &rest, &r, min(most-c.bytes, f.goal-have))
-		if r.due() {
+		f.read(ctx, &rest, &r, min(limit-c.bytes, f.targetBytes-have))
+		if r.immediate() {
 			return true, nil
 		}
-		had := min(c.bytes, most)
+		had := min(c.bytes, limit)
 		c.next, c.bytes = r.next(c.next), c.bytes+r.size()
 		r.drop()
-		have += min(c.bytes, most) - had
+		have += min(c.bytes, limit) - had
 	}
-	return have >= f.goal, nil
+	return have >= f.targetBytes, nil
 }
 
-// endOf is the offset after the last of some batches, or from if there are none.
+// endOf returns the offset after the last of the batches, or from if there are none.
 func endOf(batches []byte, from int64) int64 {
 	for len(batches) > 0 {
 		h, err := record.ParseHeader(batches)
 		if err != nil || h.Size() > len(batches) {
-			return from // the client will see it
+			return from // the client will detect the malformed batch
 		}
 		from, batches = h.NextOffset(), batches[h.Size():]
 	}
 	return from
 }
 
-// gather reads every partition, in order, within the memory that it is
-// granted. A batch that is larger than the grant waits for one of its size.
+// gather reserves memory and reads every partition in order. If the first batch is larger than
+// the reservation, it waits for enough memory and reads again.
 func (f *fetch) gather(ctx context.Context) error {
-	for least := int64(leastGrant); ; least = int64(f.bytes) {
-		if err := f.acquire(ctx, least); err != nil {
+	for minimum := int64(minFetchMemory); ; minimum = int64(f.bytes) {
+		if err := f.acquire(ctx, minimum); err != nil {
 			return err
 		}
 		f.readAll(ctx)
-		if int64(f.bytes) <= f.grant || f.grant == f.k.limits.InFlightBytes {
+		if int64(f.bytes) <= f.reserved || f.reserved == f.k.limits.InFlightBytes {
 			return nil
 		}
 	}
 }
 
 func (f *fetch) readAll(ctx context.Context) {
-	f.bytes, f.settled = 0, false
-	left := min(f.maxBytes, int(f.grant))
+	f.bytes, f.immediate = 0, false
+	left := min(f.maxBytes, int(f.reserved))
 	for i, p := range f.context.parts {
 		r := &f.results[i]
-		*r = fetched{leader: leader{id: -1, epoch: -1}}
+		*r = fetchResult{leader: leader{id: -1, epoch: -1}}
 		f.read(ctx, p, r, left)
 		if f.bytes > 0 && r.size() > left {
-			r.drop() // only the first batch of an answer may exceed the limit (KIP-74)
+			r.drop() // only the first batch of a response may exceed the limit (KIP-74)
 			if f.bytes >= left {
-				left = 0 // what is left is too little to read a batch of every other partition for nothing
+				left = 0 // skip the remaining partitions, whose batches are unlikely to fit
 			}
 		}
 		f.bytes += r.size()
 		left -= r.size()
-		f.settled = f.settled || r.due()
+		f.immediate = f.immediate || r.immediate()
 	}
 }
 
-// acquire gets memory for the answer: all that the client wants if that is
-// free, else less, so that one client's slow reading does not stop the others.
-func (f *fetch) acquire(ctx context.Context, least int64) error {
-	f.letGo()
-	want := min(max(int64(f.maxBytes), least), f.k.limits.InFlightBytes)
-	least = min(least, want)
-	if f.k.room.answers.TryAcquire(want) {
-		f.grant = want
+// acquire reserves memory for the response: maxBytes if that much is free, and otherwise only minimum,
+// for which it may wait. A client that reads its responses slowly therefore does not block the others.
+func (f *fetch) acquire(ctx context.Context, minimum int64) error {
+	f.release()
+	want := min(max(int64(f.maxBytes), minimum), f.k.limits.InFlightBytes)
+	minimum = min(minimum, want)
+	if f.k.memory.responses.TryAcquire(want) {
+		f.reserved = want
 		return nil
 	}
-	if err := f.k.take(ctx, f.k.room.answers, least); err != nil {
+	if err := f.k.acquireMemory(ctx, f.k.memory.responses, minimum); err != nil {
 		return err
 	}
-	f.grant = least
+	f.reserved = minimum
 	return nil
 }
 
-// letGo gives the memory back, and what was read.
-func (f *fetch) letGo() {
+// release discards the results and releases the reserved memory.
+func (f *fetch) release() {
 	for i := range f.results {
 		f.results[i].drop()
 	}
 	clear(f.results)
-	if f.grant > 0 {
-		f.k.room.answers.Release(f.grant)
-		f.grant = 0
+	if f.reserved > 0 {
+		f.k.memory.responses.Release(f.reserved)
+		f.reserved = 0
 	}
 }
 
-// shrink keeps what the answer needs.
-func (f *fetch) shrink() {
-	if spare := f.grant - int64(f.bytes); spare > 0 {
-		f.k.room.answers.Release(spare)
-		f.grant -= spare
+// releaseUnused releases the reserved memory that the response does not need.
+func (f *fetch) releaseUnused() {
+	if spare := f.reserved - int64(f.bytes); spare > 0 {
+		f.k.memory.responses.Release(spare)
+		f.reserved -= spare
 	}
 }
 
 // read fills in one partition's result.
-func (f *fetch) read(ctx context.Context, p *fetchPart, r *fetched, left int) {
+func (f *fetch) read(ctx context.Context, p *fetchPart, r *fetchResult, left int) {
 	name, err := f.k.topicOf(&p.fetchKey)
 	if err != nil {
 		r.code = codeUnknownTopic
@@ -388,17 +386,17 @@ func (f *fetch) read(ctx context.Context, p *fetchPart, r *fetched, left int) {
 		}
 		return
 	}
-	if r.code = f.judge(p, name); r.code != codeNone {
+	if r.code = f.authorize(p, name); r.code != codeNone {
 		return
 	}
-	if r.code = f.k.judgeEpoch(name, p.index, p.currentEpoch); r.code == codeNone {
+	if r.code = f.k.checkLeaderEpoch(name, p.index, p.currentEpoch); r.code == codeNone {
 		var served bool
 		if served, err = f.readFollower(ctx, name, p, r, left); !served {
 			err = f.readLeader(ctx, name, p, r, left)
 		}
 	}
 	if err != nil {
-		*r = fetched{code: codeOf(err)}
+		*r = fetchResult{code: codeOf(err)}
 	}
 	if r.code != codeNone {
 		r.leader = f.k.leaderFor(name, p.index, r.code)
@@ -406,8 +404,8 @@ func (f *fetch) read(ctx context.Context, p *fetchPart, r *fetched, left int) {
 	}
 }
 
-// readLeader fills in a partition's result from the leader, which must be on this node.
-func (f *fetch) readLeader(ctx context.Context, topic string, p *fetchPart, r *fetched, left int) (err error) {
+// readLeader reads a partition into r. It fails unless this node is the partition's leader.
+func (f *fetch) readLeader(ctx context.Context, topic string, p *fetchPart, r *fetchResult, left int) (err error) {
 	if p.lastEpoch >= 0 {
 		if r.diverging, r.code = diverging(f.k.logs.LeaderEpochEnd, topic, p); r.code != codeNone {
 			return nil
@@ -424,42 +422,42 @@ func (f *fetch) readLeader(ctx context.Context, topic string, p *fetchPart, r *f
 type readFunc func(context.Context, server.ReadRequest) (server.ReadResult, error)
 
 // readRecords reads about left bytes into a partition's result.
-func (f *fetch) readRecords(ctx context.Context, read readFunc, topic string, p *fetchPart, r *fetched, left int) error {
+func (f *fetch) readRecords(ctx context.Context, read readFunc, topic string, p *fetchPart, r *fetchResult, left int) error {
 	found, err := f.readBatches(ctx, read, p, server.ReadRequest{
 		Topic: topic, Partition: p.index, Offset: p.offset, Isolation: f.isolation, ListAborted: true,
-		MaxBytes: min(left, int(max(p.maxBytes, 1))), Stream: f.k.tracer == nil, // a trace looks into the records
+		MaxBytes: min(left, int(max(p.maxBytes, 1))), Stream: f.k.tracer == nil, // tracing needs the records in memory
 	})
 	r.offsets, r.batches, r.stream, r.aborted = found.Offsets, found.Batches, found.Stream, found.Aborted
 	return err
 }
 
-// judge refuses what the client may not read. Its verdict is kept with the
-// partition, which a session does not name again.
-func (f *fetch) judge(p *fetchPart, topic string) int16 {
+// authorize returns an error code if the client may not read the partition. The result is
+// cached in p, so later requests of the fetch session reuse it until the security data changes.
+func (f *fetch) authorize(p *fetchPart, topic string) int16 {
 	client := f.call.frame.c.client
 	if client == nil {
 		return codeNone
 	}
-	now, err := client.current()
+	state, err := client.current()
 	switch {
 	case err != nil:
 		return codeTopicForbidden
 	case f.replica:
 		f.call.denyOther("replicas fetch through the peer port only")
 		return codeTopicForbidden
-	case p.judged == now:
-		return p.code
+	case p.authorizedAs == state:
+		return p.authCode
 	}
-	p.judged, p.code = now, codeNone
+	p.authorizedAs, p.authCode = state, codeNone
 	if f.call.authorize(auth.Topic, topic) != nil {
-		if p.code = codeTopicForbidden; p.name == "" && !f.call.allowedQuietly(auth.Describe, auth.Resource{Type: auth.Topic, Name: topic}) {
-			p.code = codeUnknownTopicID
+		if p.authCode = codeTopicForbidden; p.name == "" && !f.call.allowedQuietly(auth.Describe, auth.Resource{Type: auth.Topic, Name: topic}) {
+			p.authCode = codeUnknownTopicID
 		}
 	}
-	return p.code
+	return p.authCode
 }
 
-// topicOf is the name of the topic that a client means.
+// topicOf returns the name of the topic that key identifies.
 func (k *Listener) topicOf(key *fetchKey) (string, error) {
 	if key.name != "" {
 		return key.name, nil
@@ -468,9 +466,9 @@ func (k *Listener) topicOf(key *fetchKey) (string, error) {
 	return t.Name, err
 }
 
-// judgeEpoch holds the leader epoch that a client knows against the
-// partition's (KIP-320); -1 is not judged.
-func (k *Listener) judgeEpoch(topic string, p, known int32) int16 {
+// checkLeaderEpoch compares the leader epoch that a client knows with the partition's current
+// one (KIP-320). A negative epoch skips the comparison.
+func (k *Listener) checkLeaderEpoch(topic string, p, known int32) int16 {
 	info, err := k.broker.PartitionState(topic, p)
 	switch {
 	case err != nil:
@@ -483,8 +481,8 @@ func (k *Listener) judgeEpoch(topic string, p, known int32) int16 {
 	return codeUnknownLeaderEpoch
 }
 
-// diverging tells where a reader's past parts from the log: its last record's
-// epoch ended before its position (KIP-595).
+// diverging returns the point at which the client's log diverges from this one, or nil. The logs diverge
+// if the epoch of the client's last record is unknown here or ends before its fetch offset (KIP-595).
 func diverging(epochEnd func(topic string, p, epoch int32) (partition.EpochEnd, error), topic string, p *fetchPart,
 ) (*partition.EpochEnd, int16) {
 	end, err := epochEnd(topic, p.index, p.lastEpoch)

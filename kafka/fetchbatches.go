@@ -22,15 +22,15 @@ import (
 // delivers control records as messages, so aborted batches and fence records are left out too.
 func (f *fetch) fromKafkaGo(p *fetchPart) bool { return f.version == 10 && p.currentEpoch < 0 }
 
-// fetchWithoutPlaceholders is the version of kafka-python 2.0.2, which would deliver a
-// placeholder as a message. It passes empty batches if they come with a record.
+// fetchWithoutPlaceholders is the Fetch version that kafka-python 2.0.2 uses. That client would deliver
+// a placeholder as a message, but it skips empty batches if the response also contains a record.
 const fetchWithoutPlaceholders = 4
 
-// maxSkippingReads bounds the reads of one partition that look for a batch to send.
+// maxSkippingReads limits how often one partition is read in search of a batch that can be sent.
 const maxSkippingReads = 16
 
-// readBatches reads what the response has for a partition. Unless the client is at the
-// end of the readable log, that includes a record or a marker to advance by.
+// readBatches reads the batches to send for a partition. Unless the client is at the end of the
+// readable log, they include at least one record or marker, so that the client's position advances.
 func (f *fetch) readBatches(ctx context.Context, read readFunc, p *fetchPart, req server.ReadRequest) (server.ReadResult, error) {
 	from := req.Offset
 	for reads := 1; ; reads++ {
@@ -57,16 +57,16 @@ func (f *fetch) readBatches(ctx context.Context, read readFunc, p *fetchPart, re
 	}
 }
 
-// selection picks the batches of one read that the client gets.
+// selection chooses which batches of one read are sent to the client.
 type selection struct {
 	from, end  int64 // the offset that was read, and the end of the readable log
 	kafkaGo    bool
-	keepsEmpty bool                      // from the first batch with a record on, everything is sent as it is stored
-	aborted    []plog.AbortedTransaction // those not reached yet
-	markers    map[int64]int64           // by producer, the marker of the last one reached
+	keepsEmpty bool                      // send all batches unchanged, starting at the first one with a record
+	aborted    []plog.AbortedTransaction // aborted transactions that start after the current batch
+	markers    map[int64]int64           // by producer id, the marker offset of its latest aborted transaction
 
 	next           int64 // the offset after the last batch seen
-	epoch          int32 // its leader epoch
+	epoch          int32 // the leader epoch of that batch
 	skippedAborted bool
 }
 
@@ -100,7 +100,7 @@ func (s *selection) apply(batches []byte) ([]byte, error) {
 	return append(out, batches[unchanged:]...), nil
 }
 
-// choose decides whether a batch is sent, and at which offset it ends for the client.
+// choose reports whether to send a batch, and returns the last offset that its header should state.
 func (s *selection) choose(h *record.Header, batch []byte) (last int64, send bool) {
 	switch {
 	case h.Count == 0, s.kafkaGo && h.Control() && !h.Transactional():
@@ -111,9 +111,9 @@ func (s *selection) choose(h *record.Header, batch []byte) (last int64, send boo
 	case h.Count > h.LastOffsetDelta, h.BaseOffset >= s.from && h.NextOffset() < s.end:
 		return h.LastOffset(), true
 	}
-	// Compaction has removed records from the batch that the client starts in, or from the
-	// last one. The first may have nothing left for it. The last must end at its last
-	// record, so that the client fetches again and gets a placeholder for the rest.
+	// Compaction has removed records from this batch, and it is the first or the last readable one. The first
+	// batch is skipped if it has no record at or after the fetch offset. The last batch is shortened to its
+	// last record, so that the client fetches again and gets a placeholder for the remaining offsets.
 	last = lastRecord(h, batch)
 	if h.NextOffset() < s.end {
 		return h.LastOffset(), last >= s.from
@@ -121,7 +121,7 @@ func (s *selection) choose(h *record.Header, batch []byte) (last int64, send boo
 	return last, last >= s.from
 }
 
-// isAborted must be called for the batches in order.
+// isAborted reports whether a batch belongs to an aborted transaction. Call it in offset order.
 func (s *selection) isAborted(h *record.Header) bool {
 	for ; len(s.aborted) > 0 && s.aborted[0].FirstOffset <= h.BaseOffset; s.aborted = s.aborted[1:] {
 		if s.markers == nil {
@@ -132,11 +132,11 @@ func (s *selection) isAborted(h *record.Header) bool {
 	return h.Transactional() && h.BaseOffset < s.markers[h.ProducerID]
 }
 
-// lastRecord is the offset of a batch's last record. A batch that can't be decoded counts
-// as full: it is sent as it is, and the client reports it.
+// lastRecord returns the offset of a batch's last record. If the batch cannot be decoded, it returns
+// the last offset in the header, so the batch is sent unchanged and the client reports the error.
 func lastRecord(h *record.Header, batch []byte) (offset int64) {
 	var r record.Reader
-	_, err := r.Reset(batch, 0) // its size was checked when it was produced
+	_, err := r.Reset(batch, 0) // no size limit: the batch was checked when it was produced
 	for rec := (record.Record{}); r.Next(&rec); {
 		offset = rec.Offset
 	}
@@ -146,11 +146,11 @@ func lastRecord(h *record.Header, batch []byte) (offset int64) {
 	return offset
 }
 
-// placeholder takes a client from an offset past the batches that were left out.
+// placeholder returns a batch that advances a client at offset from past the omitted batches.
 //
-// kafka-go skips records below the offset that it asked for and continues after their
-// batch, so with the record there it delivers no message. After aborted data it gets
-// the usual placeholder, because it delivers markers there anyway.
+// For kafka-go, the placeholder's record is at from-1. That client skips records below its fetch
+// offset and continues after their batch, so it delivers no message. After aborted batches it
+// gets the usual placeholder, because it delivers transaction markers as messages anyway.
 func (s *selection) placeholder(from int64) []byte {
 	last := s.next - 1
 	if s.kafkaGo && !s.skippedAborted {

@@ -8,9 +8,8 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// encode writes the answer by hand: the records are set in as the log holds
-// them, and nothing is allocated for each partition. The tests hold the bytes
-// against kmsg's at every version.
+// encode writes the response without kmsg, to avoid copying the record batches and allocating
+// for each partition. Tests compare the output with kmsg's for every version.
 func (f *fetch) encode(ctx context.Context, out *output, code int16) {
 	w := writer{b: out.buf, compact: f.version >= fetchFlexible}
 	w.int32(f.throttled)
@@ -18,13 +17,13 @@ func (f *fetch) encode(ctx context.Context, out *output, code int16) {
 		w.int16(code)
 		w.int32(f.context.id)
 	}
-	var h hints
-	shown := f.shown(code)
-	w.count(topics(shown, f.context.parts))
-	for from := 0; from < len(shown); {
+	var h leaderHints
+	included := f.responseParts(code)
+	w.count(countTopics(included, f.context.parts))
+	for from := 0; from < len(included); {
 		to := from + 1
-		first := f.context.parts[shown[from]]
-		for to < len(shown) && sameTopic(first, f.context.parts[shown[to]]) {
+		first := f.context.parts[included[from]]
+		for to < len(included) && sameTopic(first, f.context.parts[included[to]]) {
 			to++
 		}
 		if f.version >= fetchTopicIDs {
@@ -33,7 +32,7 @@ func (f *fetch) encode(ctx context.Context, out *output, code int16) {
 			w.string(first.name)
 		}
 		w.count(to - from)
-		for _, i := range shown[from:to] {
+		for _, i := range included[from:to] {
 			f.encodePart(&w, out, f.context.parts[i], &f.results[i])
 			h.add(f.results[i].leader)
 		}
@@ -44,15 +43,15 @@ func (f *fetch) encode(ctx context.Context, out *output, code int16) {
 	out.buf = w.b
 }
 
-// shown are the partitions that the answer has, and notes for a session what
-// its client then knows.
-func (f *fetch) shown(code int16) []int {
+// responseParts returns the indexes of the partitions to include in the response. It also
+// records in the fetch session which offsets the client has been sent.
+func (f *fetch) responseParts(code int16) []int {
 	if code != codeNone {
 		return nil
 	}
 	list := make([]int, 0, len(f.results))
 	for i := range f.results {
-		if p, r := f.context.parts[i], &f.results[i]; f.context.news(p, r) {
+		if p, r := f.context.parts[i], &f.results[i]; f.context.include(p, r) {
 			list = append(list, i)
 		}
 	}
@@ -61,17 +60,17 @@ func (f *fetch) shown(code int16) []int {
 
 func sameTopic(a, b *fetchPart) bool { return a.name == b.name && a.id == b.id }
 
-// topics counts the runs of one topic.
-func topics(shown []int, parts []*fetchPart) (n int) {
-	for j, i := range shown {
-		if j == 0 || !sameTopic(parts[shown[j-1]], parts[i]) {
+// countTopics returns the number of topic entries in the response: consecutive partitions of a topic share one.
+func countTopics(included []int, parts []*fetchPart) (n int) {
+	for j, i := range included {
+		if j == 0 || !sameTopic(parts[included[j-1]], parts[i]) {
 			n++
 		}
 	}
 	return n
 }
 
-func (f *fetch) encodePart(w *writer, out *output, p *fetchPart, r *fetched) {
+func (f *fetch) encodePart(w *writer, out *output, p *fetchPart, r *fetchResult) {
 	offsets := r.offsets
 	if r.code != codeNone {
 		offsets = partition.Offsets{HighWatermark: -1, LastStable: -1, LogStart: -1}
@@ -96,10 +95,10 @@ func (f *fetch) encodePart(w *writer, out *output, p *fetchPart, r *fetched) {
 	if f.version >= 11 {
 		w.int32(cmp.Or(r.preferred, -1))
 	}
-	w.count(r.size()) // bytes have the length of an array
+	w.count(r.size()) // a byte string's length is encoded like an array's
 	out.buf = w.b
-	out.records(r.batches)
-	out.streams(r.stream)
+	out.addRecords(r.batches)
+	out.addStream(r.stream)
 	if !w.compact {
 		return
 	}
@@ -125,7 +124,7 @@ func (f *fetch) encodePart(w *writer, out *output, p *fetchPart, r *fetched) {
 	}
 }
 
-// encodeEndpoints ends the answer, with the nodes that its hints name.
+// encodeEndpoints writes the response's tagged fields, which hold the addresses of the hinted leaders.
 func (f *fetch) encodeEndpoints(w *writer, list []endpoint) {
 	if !w.compact {
 		return
@@ -152,7 +151,7 @@ func (f *fetch) encodeEndpoints(w *writer, list []endpoint) {
 	w.b = append(w.b, body.b...)
 }
 
-// writer encodes the protocol's primitives.
+// writer encodes the primitive types of the Kafka protocol.
 type writer struct {
 	b       []byte
 	compact bool // the version is flexible (KIP-482)
@@ -163,7 +162,7 @@ func (w *writer) int32(v int32) { w.b = binary.BigEndian.AppendUint32(w.b, uint3
 func (w *writer) int64(v int64) { w.b = binary.BigEndian.AppendUint64(w.b, uint64(v)) }
 func (w *writer) uvarint(v int) { w.b = binary.AppendUvarint(w.b, uint64(v)) }
 
-// count writes the length of an array or of bytes; -1 is null.
+// count writes the length of an array or a byte string. -1 means null.
 func (w *writer) count(n int) {
 	if w.compact {
 		w.uvarint(n + 1)
@@ -181,7 +180,7 @@ func (w *writer) string(s string) {
 	w.b = append(w.b, s...)
 }
 
-// noTags ends a struct of a flexible version.
+// noTags writes the empty list of tagged fields that ends a struct in flexible versions.
 func (w *writer) noTags() {
 	if w.compact {
 		w.b = append(w.b, 0)

@@ -37,7 +37,7 @@ func sampleFetch(version int16, isolation partition.Isolation) *fetch {
 		f.context.parts = append(f.context.parts, &fetchPart{fetchKey: key})
 	}
 	offsets := partition.Offsets{LogStart: 3, HighWatermark: 900, LastStable: 800}
-	f.results = []fetched{
+	f.results = []fetchResult{
 		{offsets: offsets, batches: bytes.Repeat([]byte("r"), 300), leader: none},
 		{code: codeNotLeader, leader: leader{id: 2, epoch: 5}},
 		{offsets: offsets, diverging: &partition.EpochEnd{Epoch: 4, End: 500}, leader: none},
@@ -108,7 +108,7 @@ func TestFetchAnswerEqualsKmsg(t *testing.T) {
 			f.encode(t.Context(), &out, codeNone)
 			out.finish()
 			var got []byte
-			for _, p := range *out.whole() {
+			for _, p := range *out.buffers() {
 				got = append(got, p...)
 			}
 			if !bytes.Equal(got[head:], want) {

@@ -10,10 +10,10 @@ const isolationPeriod = 3 * time.Second
 // until its metadata expires. NOT_LEADER_OR_FOLLOWER makes it look. The node may still be the
 // leader, if there is no controller at all, so records and most empty results are sent as usual.
 
-// isolation is since when a connection has fetched from a node that is cut off. The zero value is ready.
+// isolation tracks how long a connection has been fetching from a node that is cut off from the cluster.
 type isolation struct{ since time.Time }
 
-// due reports whether a period has passed, and then starts the next.
+// due reports whether the node has been isolated for another isolationPeriod, and if so restarts the period.
 func (i *isolation) due(isolated bool, now time.Time) bool {
 	switch {
 	case !isolated:
@@ -27,16 +27,16 @@ func (i *isolation) due(isolated bool, now time.Time) bool {
 	return false
 }
 
-// doubtLeadership replaces the empty results with NOT_LEADER_OR_FOLLOWER once per period. It
-// names no leader, because a client that is given one does not refresh its metadata.
-func (f *fetch) doubtLeadership() {
+// reportIsolation replaces empty results with NOT_LEADER_OR_FOLLOWER once per isolationPeriod.
+// It gives no leader hint, because a client that gets one does not refresh its metadata.
+func (f *fetch) reportIsolation() {
 	if f.k.followers == nil || !f.call.frame.c.isolation.due(f.k.followers.Isolated(), f.call.received) {
 		return
 	}
 	for i := range f.results {
-		if r := &f.results[i]; !r.due() && r.size() == 0 {
+		if r := &f.results[i]; !r.immediate() && r.size() == 0 {
 			r.drop()
-			*r = fetched{code: codeNotLeader, leader: leader{id: -1, epoch: -1}}
+			*r = fetchResult{code: codeNotLeader, leader: leader{id: -1, epoch: -1}}
 		}
 	}
 }

@@ -23,8 +23,8 @@ type Followers interface {
 
 var _ Followers = (*server.LedLogs)(nil)
 
-// rackOf returns the rack of a consumer, or "" if only leaders serve the request. It is trimmed
-// as the racks of nodes are.
+// rackOf returns the consumer's rack, or "" if only leaders may serve the request. Whitespace
+// is trimmed, as it is from the racks of nodes.
 func (f *fetch) rackOf(req *kmsg.FetchRequest) string {
 	if f.replica || f.k.followers == nil {
 		return ""
@@ -32,9 +32,9 @@ func (f *fetch) rackOf(req *kmsg.FetchRequest) string {
 	return strings.TrimSpace(req.Rack)
 }
 
-// redirect sends the consumer from the leader to a follower in its rack, if there is a suitable
-// one. As in Kafka, the result has no records and is due at once.
-func (f *fetch) redirect(ctx context.Context, topic string, p *fetchPart, r *fetched) bool {
+// redirect points the consumer to a follower in its rack, and reports whether there is a
+// suitable one. As in Kafka, a redirect contains no records and is sent immediately.
+func (f *fetch) redirect(ctx context.Context, topic string, p *fetchPart, r *fetchResult) bool {
 	if f.rack != "" && !f.call.frame.c.redirects.paused(p, f.call.received) {
 		r.preferred = f.k.followers.PreferredReplica(ctx, topic, p.index, p.offset, f.rack)
 		r.redirected = r.preferred != 0
@@ -42,18 +42,18 @@ func (f *fetch) redirect(ctx context.Context, topic string, p *fetchPart, r *fet
 	return r.redirected
 }
 
-// returnToLeader names the leader as the preferred replica beside NOT_LEADER_OR_FOLLOWER. After the
-// error alone, franz-go and older versions of librdkafka only refresh their metadata, and stay with
-// the follower for minutes if the leader is still the same.
-func (f *fetch) returnToLeader(topic string, p *fetchPart, r *fetched) {
+// returnToLeader adds the leader as the preferred replica to a NOT_LEADER_OR_FOLLOWER error.
+// After the error alone, franz-go and older versions of librdkafka only refresh their metadata,
+// and stay with the follower for minutes if the leader has not changed.
+func (f *fetch) returnToLeader(topic string, p *fetchPart, r *fetchResult) {
 	if f.rack != "" && r.code == codeNotLeader {
 		r.preferred = f.k.followers.OtherLeader(topic, p.index)
 	}
 }
 
-// readFollower fills in a partition's result from the follower on this node. It returns false if
-// there is none that may serve the consumer.
-func (f *fetch) readFollower(ctx context.Context, topic string, p *fetchPart, r *fetched, left int) (served bool, err error) {
+// readFollower reads a partition into r from this node's follower replica. It returns false if
+// this node has no follower that may serve the consumer.
+func (f *fetch) readFollower(ctx context.Context, topic string, p *fetchPart, r *fetchResult, left int) (served bool, err error) {
 	if f.rack == "" {
 		return false, nil
 	}
@@ -63,8 +63,8 @@ func (f *fetch) readFollower(ctx context.Context, topic string, p *fetchPart, r 
 	}
 	r.offsets = offsets
 	if p.offset > offsets.LogEnd {
-		// Only the leader can tell that the offset is out of range. The fetch waits, as it does
-		// anywhere above the high watermark, and its response sends the consumer to the leader.
+		// Only the leader knows whether the offset is out of range. The fetch waits, as for any
+		// offset above the high watermark, and the response then sends the consumer to the leader.
 		r.preferred = f.k.followers.OtherLeader(topic, p.index)
 		return true, nil
 	}

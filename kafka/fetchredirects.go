@@ -5,13 +5,13 @@ import "time"
 const (
 	// redirectPause is how long the leader serves a consumer that did not follow a redirect.
 	redirectPause = 5 * time.Second
-	// maxRedirects limits the redirects that a connection remembers from before its latest ones.
+	// maxRedirects is the number of remembered redirects above which a connection forgets the old ones.
 	maxRedirects = 1024
 )
 
-// redirects are the partitions for which a connection was sent to a follower. They prevent a loop
-// without records: kafka-python and aiokafka return to the leader at once if their metadata lacks
-// the follower, and do not refresh it. The zero value is ready.
+// redirects remembers the partitions for which a connection was redirected to a follower, to
+// break redirect loops: kafka-python and aiokafka return to the leader immediately if their
+// metadata lacks the follower, and do not refresh it. The zero value is ready to use.
 type redirects struct {
 	last map[fetchKey]lastRedirect
 }
@@ -21,9 +21,9 @@ type lastRedirect struct {
 	returned time.Time // when the consumer came back with that offset; zero until then
 }
 
-// paused reports whether the leader must serve a partition itself. A pause begins when the
-// consumer returns without having advanced, however late. With the arrival of the request as now,
-// the result does not change while the request waits.
+// paused reports whether redirects are suspended for a partition, so that the leader must serve
+// it. The pause begins when the consumer returns at the same offset, however much later. now is
+// the request's arrival time, so the result does not change while the request waits.
 func (rs *redirects) paused(p *fetchPart, now time.Time) bool {
 	last, ok := rs.last[p.fetchKey]
 	if ok && last.returned.IsZero() && last.offset == p.offset {
@@ -33,9 +33,9 @@ func (rs *redirects) paused(p *fetchPart, now time.Time) bool {
 	return !last.returned.IsZero() && now.Sub(last.returned) < redirectPause
 }
 
-// note records the redirects of a response. All of them are kept, even beyond maxRedirects, so
-// that the next request is served.
-func (rs *redirects) note(parts []*fetchPart, results []fetched) {
+// note records the redirects of a response. It keeps all of them, even beyond maxRedirects, so
+// that paused recognizes them in the next request.
+func (rs *redirects) note(parts []*fetchPart, results []fetchResult) {
 	reset := rs.last == nil || len(rs.last) > maxRedirects
 	for i, p := range parts {
 		if !results[i].redirected {

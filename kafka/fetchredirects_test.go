@@ -28,7 +28,7 @@ func TestRedirectPause(t *testing.T) {
 		if paused != step.paused {
 			t.Errorf("%s: paused is %v", step.name, paused)
 		}
-		rs.note([]*fetchPart{p}, []fetched{{redirected: !paused}})
+		rs.note([]*fetchPart{p}, []fetchResult{{redirected: !paused}})
 	}
 }
 
@@ -36,7 +36,7 @@ func TestRedirectsAreLimited(t *testing.T) {
 	const n = maxRedirects + 1
 	var rs redirects
 	for _, topic := range []string{"a", "b"} {
-		parts, results := make([]*fetchPart, n), make([]fetched, n)
+		parts, results := make([]*fetchPart, n), make([]fetchResult, n)
 		for i := range parts {
 			parts[i], results[i].redirected = &fetchPart{fetchKey: fetchKey{name: topic, index: int32(i)}}, true
 		}

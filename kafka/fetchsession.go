@@ -10,62 +10,59 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Bounds of the fetch sessions (KIP-227).
+// Limits of fetch sessions (KIP-227).
 const (
-	// sessionParts bounds the partitions of a session; a client with more
-	// sends all of them each time.
+	// sessionParts limits the partitions of one session. A client with more gets no session, and
+	// must send full fetch requests.
 	sessionParts = 10_000
-	// allSessionParts bounds those of all sessions together, at some 200 bytes
-	// each.
+	// allSessionParts limits the total number of partitions in all sessions. Each takes about 200 bytes.
 	allSessionParts = 250_000
-	// sessionIdle is how long a session that was not used is kept when another
-	// client wants its place.
+	// sessionIdle is how long a session must be unused before it can be evicted to make room for a new one.
 	sessionIdle = 2 * time.Minute
 )
 
-// sessions remember what clients fetch, so that they need to send, and to be
-// sent, only what changed.
+// sessions is the cache of fetch sessions. With a session, requests and responses contain only
+// the partitions that have changed.
 type sessions struct {
-	max  int
-	mu   sync.Mutex
-	held int // partitions, of all sessions
-	byID map[int32]*session
-	used *list.List // of *session, least recently used first
+	max        int
+	mu         sync.Mutex
+	partitions int // total of all sessions
+	byID       map[int32]*session
+	used       *list.List // of *session, least recently used first
 }
 
-// session is what one client fetches. Its fields below mu belong to the
-// request that holds mu.
+// session is a fetch session. A request holds mu while it runs, which guards the fields below mu.
 type session struct {
-	id   int32
-	at   *list.Element // under sessions.mu, as are last and held
-	last time.Time
-	held int // what of sessions.held is this one's
+	id         int32
+	element    *list.Element // guarded by sessions.mu, as are lastUsed and partitions
+	lastUsed   time.Time
+	partitions int // this session's share of sessions.partitions
 
 	owner string // the principal; empty without a Security
 
-	mu    sync.Mutex
-	ids   bool // topics are named by id
-	epoch int32
-	parts []*fetchPart // in the order in which they are read next
-	index map[fetchKey]*fetchPart
+	mu       sync.Mutex
+	topicIDs bool // the client identifies topics by id
+	epoch    int32
+	parts    []*fetchPart // in the order in which the next request reads them
+	index    map[fetchKey]*fetchPart
 }
 
 func newSessions(limit int) *sessions {
 	return &sessions{max: limit, byID: map[int32]*session{}, used: list.New()}
 }
 
-// fetchContext is what a request wants to know: the partitions, in order, and
-// the session it belongs to, if any, which stays locked until close.
+// fetchContext holds the partitions that a request reads, in order, and its fetch session, if
+// it has one. The session stays locked until close is called.
 type fetchContext struct {
-	id          int32 // for the answer; 0: no session
+	id          int32 // the session id for the response; 0 means no session
 	parts       []*fetchPart
 	session     *session
 	incremental bool
-	moved       []*fetchPart // had data: read last the next time
+	withData    []*fetchPart // partitions that returned records; the next request reads them last
 }
 
-// open finds or begins the session of a request, for the principal who owns it.
-// The code is an error of the session as a whole.
+// open fills in c from a request, and creates, resumes or closes its fetch session. owner is
+// the client's principal. The result is the top-level error code of the response.
 func (s *sessions) open(req *kmsg.FetchRequest, c *fetchContext, owner string) int16 {
 	if req.Version < fetchSessions {
 		c.parts = requested(req)
@@ -78,7 +75,7 @@ func (s *sessions) open(req *kmsg.FetchRequest, c *fetchContext, owner string) i
 		}
 		c.parts = requested(req)
 		if req.SessionEpoch == 0 && len(c.parts) <= sessionParts {
-			s.begin(req.Version >= fetchTopicIDs, c, owner)
+			s.create(req.Version >= fetchTopicIDs, c, owner)
 		}
 		return codeNone
 	case req.SessionID == 0 || req.SessionEpoch < 0:
@@ -87,7 +84,7 @@ func (s *sessions) open(req *kmsg.FetchRequest, c *fetchContext, owner string) i
 	return s.resume(req, c, owner)
 }
 
-// requested are the partitions that the request itself lists.
+// requested returns the partitions that the request lists explicitly.
 func requested(req *kmsg.FetchRequest) []*fetchPart {
 	var parts []*fetchPart
 	for i := range req.Topics {
@@ -105,41 +102,41 @@ func requested(req *kmsg.FetchRequest) []*fetchPart {
 	return parts
 }
 
-// begin makes a session of a full request, if there is room for one.
-func (s *sessions) begin(ids bool, c *fetchContext, owner string) {
+// create starts a session for a full fetch request, unless the cache is full.
+func (s *sessions) create(ids bool, c *fetchContext, owner string) {
 	n := &session{
-		owner: owner, ids: ids, epoch: 1, parts: c.parts, index: make(map[fetchKey]*fetchPart, len(c.parts)), last: time.Now(),
+		owner: owner, topicIDs: ids, epoch: 1, parts: c.parts, index: make(map[fetchKey]*fetchPart, len(c.parts)), lastUsed: time.Now(),
 	}
 	for _, p := range c.parts {
 		if n.index[p.fetchKey] != nil {
-			return // a partition twice: no session
+			return // a request that lists a partition twice gets no session
 		}
 		n.index[p.fetchKey] = p
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.byID) >= s.max || s.held+len(n.parts) > allSessionParts {
+	for len(s.byID) >= s.max || s.partitions+len(n.parts) > allSessionParts {
 		if s.used.Len() == 0 {
 			return
 		}
 		oldest := s.used.Front().Value.(*session)
-		if time.Since(oldest.last) < sessionIdle {
+		if time.Since(oldest.lastUsed) < sessionIdle {
 			return
 		}
-		s.forget(oldest)
+		s.evict(oldest)
 	}
-	n.held = len(n.parts)
-	s.held += n.held
+	n.partitions = len(n.parts)
+	s.partitions += n.partitions
 	for n.id == 0 || s.byID[n.id] != nil {
-		n.id = rand.Int32N(math.MaxInt32) // not guessable by accident: ids are no secret
+		n.id = rand.Int32N(math.MaxInt32) // ids need not be secret, only unlikely to be reused
 	}
 	s.byID[n.id] = n
-	n.at = s.used.PushBack(n)
+	n.element = s.used.PushBack(n)
 	n.mu.Lock()
 	c.id, c.session = n.id, n
 }
 
-// resume takes an incremental request.
+// resume applies an incremental fetch request to its session.
 func (s *sessions) resume(req *kmsg.FetchRequest, c *fetchContext, owner string) int16 {
 	s.mu.Lock()
 	n := s.byID[req.SessionID]
@@ -147,14 +144,14 @@ func (s *sessions) resume(req *kmsg.FetchRequest, c *fetchContext, owner string)
 		n = nil
 	}
 	if n != nil {
-		n.last = time.Now()
-		s.used.MoveToBack(n.at)
+		n.lastUsed = time.Now()
+		s.used.MoveToBack(n.element)
 	}
 	s.mu.Unlock()
 	if n == nil {
 		return codeFetchSessionNotFound
 	}
-	// A request that still waits has taken this epoch, or the one before.
+	// If the session is locked, another request of it is still in progress.
 	if !n.mu.TryLock() {
 		return codeFetchSessionEpoch
 	}
@@ -162,7 +159,7 @@ func (s *sessions) resume(req *kmsg.FetchRequest, c *fetchContext, owner string)
 	switch {
 	case n.epoch != req.SessionEpoch:
 		code = codeFetchSessionEpoch
-	case n.ids != (req.Version >= fetchTopicIDs):
+	case n.topicIDs != (req.Version >= fetchTopicIDs):
 		code = codeFetchSessionTopicID
 	}
 	if code != codeNone {
@@ -182,7 +179,7 @@ func (s *sessions) resume(req *kmsg.FetchRequest, c *fetchContext, owner string)
 	return codeNone
 }
 
-// update merges what the request changes.
+// update applies the partitions that an incremental request adds, changes and removes.
 func (n *session) update(req *kmsg.FetchRequest) {
 	for _, p := range requested(req) {
 		old := n.index[p.fetchKey]
@@ -214,63 +211,63 @@ func (n *session) update(req *kmsg.FetchRequest) {
 	n.parts = kept
 }
 
-// resize counts what a session's client added or forgot; false if that is too
-// much for all of them together.
+// resize updates the total number of partitions after n has changed, and reports whether the
+// total is within allSessionParts.
 func (s *sessions) resize(n *session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byID[n.id] != n {
-		return true // forgotten meanwhile
+		return true // the session has been evicted in the meantime
 	}
-	s.held += len(n.parts) - n.held
-	n.held = len(n.parts)
-	return s.held <= allSessionParts
+	s.partitions += len(n.parts) - n.partitions
+	n.partitions = len(n.parts)
+	return s.partitions <= allSessionParts
 }
 
-// remove ends a session, if it is the owner's.
+// remove closes a session if it belongs to owner.
 func (s *sessions) remove(id int32, owner string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if n := s.byID[id]; n != nil && n.owner == owner {
-		s.forget(n)
+		s.evict(n)
 	}
 }
 
-// forget is called with mu held. A request that holds the session goes on.
-func (s *sessions) forget(n *session) {
+// evict removes a session from the cache; a request that is using it continues. s.mu must be held.
+func (s *sessions) evict(n *session) {
 	delete(s.byID, n.id)
-	s.used.Remove(n.at)
-	s.held -= n.held
+	s.used.Remove(n.element)
+	s.partitions -= n.partitions
 }
 
-// news tells whether the answer shows a partition: an incremental one shows
-// what the client does not know yet.
-func (c *fetchContext) news(p *fetchPart, r *fetched) bool {
+// include reports whether the response must list a partition, and records the offsets that are sent.
+// An incremental response lists only the partitions that have records, an error or new offsets.
+func (c *fetchContext) include(p *fetchPart, r *fetchResult) bool {
 	if c.session == nil {
 		return true
 	}
-	show := !c.incremental || r.size() > 0 || r.due() || r.preferred != 0 ||
+	show := !c.incremental || r.size() > 0 || r.immediate() || r.preferred != 0 ||
 		p.highWatermark != r.offsets.HighWatermark || p.logStart != r.offsets.LogStart
 	p.highWatermark, p.logStart = r.offsets.HighWatermark, r.offsets.LogStart
 	if r.code != codeNone {
-		p.highWatermark = -1 // show it again once it is well
+		p.highWatermark = -1 // list the partition again when the error has cleared
 	}
 	if r.size() > 0 {
-		c.moved = append(c.moved, p)
+		c.withData = append(c.withData, p)
 	}
 	return show
 }
 
-// close lets the session's next request in. Partitions that had data go to
-// the end, so that a busy one does not starve the others.
+// close unlocks the session for its next request. It moves the partitions that returned records
+// to the end, so that a busy partition does not starve the others.
 func (c *fetchContext) close() {
 	n := c.session
 	if n == nil {
 		return
 	}
-	if len(c.moved) > 0 && len(c.moved) < len(n.parts) {
-		had := make(map[*fetchPart]bool, len(c.moved))
-		for _, p := range c.moved {
+	if len(c.withData) > 0 && len(c.withData) < len(n.parts) {
+		had := make(map[*fetchPart]bool, len(c.withData))
+		for _, p := range c.withData {
 			had[p] = true
 		}
 		order := make([]*fetchPart, 0, len(n.parts))
@@ -279,7 +276,7 @@ func (c *fetchContext) close() {
 				order = append(order, p)
 			}
 		}
-		n.parts = append(order, c.moved...)
+		n.parts = append(order, c.withData...)
 	}
 	n.mu.Unlock()
 }

@@ -6,67 +6,66 @@ import (
 	"time"
 )
 
-// frame is one request as it was read: everything after its length.
+// frame holds the bytes of one request, without the length prefix.
 type frame struct {
-	c       *conn
-	b       []byte
-	key     int16
-	own     int64 // of the connection's bytes in flight, until release
-	weight  int64 // of room.requests, until release
-	decoded int64 // of room.decoded, until release
+	c            *conn
+	b            []byte
+	key          int16
+	connBytes    int64 // held in conn.bytes until release
+	requestBytes int64 // held in memory.requests until release
+	decodedBytes int64 // held in memory.decoded until release
 }
 
-// peekBytes are the key and the version, which decide how large a frame may
-// be before anything is allocated.
+// peekBytes is the size of the API key and version. They are read before the frame is
+// allocated, because its size limit depends on the API.
 const peekBytes = 4
 
-// unpackFactor is how many times its size a request may take while it is
-// decoded: an array is allocated when its count is not above the bytes that
-// are left, and an element is a struct in memory. Of one that was decoded
-// keepFactor is the bound: its elements were there. Produce requests are not
-// decoded into structs.
+// The memory that a request may need, as a multiple of its size on the wire. decodingFactor
+// applies during decoding, when kmsg allocates an array of structs for any count up to the
+// number of remaining bytes. decodedFactor applies afterwards, when all elements are known to
+// exist. Neither applies to Produce requests, which are not decoded into structs.
 const (
-	unpackFactor = 100
-	keepFactor   = 16
+	decodingFactor = 100
+	decodedFactor  = 16
 )
 
-// largeFrame is the size from which frames wait for each other before they
-// wait with the small ones.
+// largeFrame is the size from which a frame must also acquire memory.large. This keeps large
+// frames from taking all of memory.requests while they arrive.
 const largeFrame = 1 << 20
 
-// readFrame waits for the next request and reads it, within the limits.
+// readFrame waits for the next request, checks its size and reads it.
 func (c *conn) readFrame() (*frame, error) {
-	if err := c.await(); err != nil {
+	if err := c.awaitRequest(); err != nil {
 		return nil, err
 	}
 	head, err := c.r.Peek(4)
 	if err != nil {
-		return nil, c.gone(err)
+		return nil, c.readError(err)
 	}
 	if c.client != nil {
-		if c.rested, err = c.client.rest(c.ctx); err != nil {
+		if c.throttled, err = c.client.awaitResume(c.ctx); err != nil {
 			return nil, err
 		}
 	}
 	size := int32(binary.BigEndian.Uint32(head))
-	if size < 8 { // a header is longer, and what is not there is not waited for
+	if size < 8 { // shorter than any header; reject it before waiting for more bytes
 		return nil, fmt.Errorf("%w: a request of %d bytes", errProtocol, size)
 	}
 	if head, err = c.r.Peek(4 + peekBytes); err != nil {
-		return nil, c.gone(err)
+		return nil, c.readError(err)
 	}
 	key := int16(binary.BigEndian.Uint16(head[4:]))
-	most := c.k.limits.RequestBytes
+	limit := c.k.limits.RequestBytes
 	if key == keyProduce {
-		most = c.k.limits.FrameBytes
+		limit = c.k.limits.FrameBytes
 	}
 	if c.client != nil {
-		if most, err = c.client.admit(key, most); err != nil {
+		if limit, err = c.client.admit(key, limit); err != nil {
 			return nil, c.reject(key, err)
 		}
 	}
-	if int(size) > most {
-		return nil, fmt.Errorf("%w: a request of %d bytes with key %d, at most %d are allowed", errProtocol, size, key, most)
+	if int(size) > limit {
+		return nil, fmt.Errorf("%w: a request of %d bytes with key %d, at most %d are allowed", errProtocol, size, key, limit)
 	}
 	if key == keyProduce && c.client != nil && !c.produced {
 		c.produced = true
@@ -77,10 +76,10 @@ func (c *conn) readFrame() (*frame, error) {
 	f := &frame{c: c, key: key}
 	if err := f.read(int(size)); err != nil {
 		f.release()
-		return nil, c.gone(err)
+		return nil, c.readError(err)
 	}
 	if c.client != nil {
-		if err := c.client.checkExpiry(key); err != nil { // the client may have delayed the frame's end
+		if err := c.client.checkExpiry(key); err != nil { // the session may have expired during the read
 			f.release()
 			return nil, c.reject(key, err)
 		}
@@ -88,7 +87,7 @@ func (c *conn) readFrame() (*frame, error) {
 	return f, nil
 }
 
-// reject notes for the audit log which request ended the connection, and returns err.
+// reject records for the audit log which API's request caused the connection to close, and returns err.
 func (c *conn) reject(key int16, err error) error {
 	if a := c.k.find(key); a != nil {
 		c.client.rejected = a.name
@@ -96,13 +95,12 @@ func (c *conn) reject(key int16, err error) error {
 	return err
 }
 
-// read reads the frame once there is room for it. Its memory is not reused: a
-// log may keep the batches in it.
+// read reserves memory for the frame and reads it. The buffer is never reused, because a log
+// may keep references to the batches in it.
 func (f *frame) read(size int) error {
 	c := f.c
 	if 4+size <= readBuffer {
-		// It comes into the connection's own buffer: what does not come takes
-		// no room from the others.
+		// Wait until a small frame is in the read buffer, so that a stalled client holds no shared memory.
 		if err := c.readWithin(c.transferTime(size)); err != nil {
 			return err
 		}
@@ -110,23 +108,23 @@ func (f *frame) read(size int) error {
 			return err
 		}
 	}
-	f.own = min(int64(size), c.k.limits.ConnBytes)
-	if err := c.bytes.Acquire(c.ctx, f.own); err != nil {
-		f.own = 0
+	f.connBytes = min(int64(size), c.k.limits.ConnBytes)
+	if err := c.bytes.Acquire(c.ctx, f.connBytes); err != nil {
+		f.connBytes = 0
 		return err
 	}
 	if size >= largeFrame {
 		large := min(int64(size), max(c.k.limits.InFlightBytes/2, 1))
-		if err := c.k.take(c.ctx, c.k.room.large, large); err != nil {
+		if err := c.k.acquireMemory(c.ctx, c.k.memory.large, large); err != nil {
 			return err
 		}
-		defer c.k.room.large.Release(large)
+		defer c.k.memory.large.Release(large)
 	}
 	weight := min(int64(size), c.k.limits.InFlightBytes)
-	if err := c.k.take(c.ctx, c.k.room.requests, weight); err != nil {
+	if err := c.k.acquireMemory(c.ctx, c.k.memory.requests, weight); err != nil {
 		return err
 	}
-	f.weight = weight
+	f.requestBytes = weight
 	c.in.begin()
 	defer c.in.end()
 	if err := c.readWithin(c.transferTime(size)); err != nil {
@@ -147,40 +145,40 @@ func (f *frame) read(size int) error {
 	return nil
 }
 
-// decode runs fn, which decodes the frame, within the room that it may take.
+// decode reserves memory for decoding the frame and calls fn. It then keeps only what the result may need.
 func (f *frame) decode(fn func() error) error {
 	l := f.c.k
-	most := min(int64(len(f.b))*unpackFactor, l.limits.InFlightBytes)
-	if err := l.take(f.c.ctx, l.room.decoded, most); err != nil {
+	limit := min(int64(len(f.b))*decodingFactor, l.limits.InFlightBytes)
+	if err := l.acquireMemory(f.c.ctx, l.memory.decoded, limit); err != nil {
 		return err
 	}
 	err := fn()
-	f.decoded = min(int64(len(f.b))*keepFactor, most)
-	l.room.decoded.Release(most - f.decoded)
+	f.decodedBytes = min(int64(len(f.b))*decodedFactor, limit)
+	l.memory.decoded.Release(limit - f.decodedBytes)
 	return err
 }
 
-// release gives the request's share back; it may be called repeatedly.
+// release releases the request's memory reservations. It may be called more than once.
 func (f *frame) release() {
-	f.c.bytes.Release(f.own)
-	f.c.k.room.requests.Release(f.weight)
-	f.c.k.room.decoded.Release(f.decoded)
-	f.own, f.weight, f.decoded = 0, 0, 0
+	f.c.bytes.Release(f.connBytes)
+	f.c.k.memory.requests.Release(f.requestBytes)
+	f.c.k.memory.decoded.Release(f.decodedBytes)
+	f.connBytes, f.requestBytes, f.decodedBytes = 0, 0, 0
 }
 
-// readWithin bounds the reads that follow, unless the connection drains: then
-// there are none.
+// readWithin sets the read deadline to d from now, or to the login deadline if that applies and
+// is earlier. It returns errDrained if the connection is draining.
 func (c *conn) readWithin(d time.Duration) error {
 	end := time.Now().Add(d)
-	if p := c.client; p != nil && p.now.Load() == nil && p.login.due.Before(end) {
-		end = p.login.due
+	if p := c.client; p != nil && p.state.Load() == nil && p.login.deadline.Before(end) {
+		end = p.login.deadline
 	}
 	return c.readUntil(end)
 }
 
 func (c *conn) readUntil(end time.Time) error {
-	c.deadline.Lock()
-	defer c.deadline.Unlock()
+	c.deadlineMu.Lock()
+	defer c.deadlineMu.Unlock()
 	if c.draining.Load() {
 		return errDrained
 	}

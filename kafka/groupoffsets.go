@@ -12,16 +12,15 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// memberEpochs is the version of OffsetCommit from which a generation may be the
-// epoch of a member of the consumer protocol.
-const memberEpochs = 9
+// commitMemberEpochs is the first version of OffsetCommit whose generation field may hold the
+// member epoch of the consumer protocol.
+const commitMemberEpochs = 9
 
-// Version of OffsetCommit and OffsetFetch from which topics are named by id.
+// offsetTopicIDs is the first version of OffsetCommit and OffsetFetch that identifies topics by id.
 const offsetTopicIDs = 10
 
-// known finds a topic that the client may use, by name or, from offsetTopicIDs on,
-// by id.
-func (k *Listener) known(call *call, name string, id [16]byte) (server.Topic, int16) {
+// offsetTopic looks up and authorizes a topic: by name, or by id from version offsetTopicIDs.
+func (k *Listener) offsetTopic(call *call, name string, id [16]byte) (server.Topic, int16) {
 	if call.version < offsetTopicIDs {
 		if err := call.authorize(auth.Topic, name); err != nil {
 			return server.Topic{}, codeOf(err)
@@ -36,17 +35,17 @@ func (k *Listener) known(call *call, name string, id [16]byte) (server.Topic, in
 	return t, codeOf(err)
 }
 
-// offsetCommit answers OffsetCommit: when the offsets are on every in-sync
-// replica. A partition that can't be committed does not hold the others up.
+// offsetCommit handles OffsetCommit. It responds once all in-sync replicas have the offsets. An
+// invalid partition does not prevent the others from being committed.
 func (k *Listener) offsetCommit(ctx context.Context, call *call, req *kmsg.OffsetCommitRequest) kmsg.Response {
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	commits := make(map[group.TopicPartition]group.Commit)
-	refused := call.authorize(auth.Group, req.Group)
+	denied := call.authorize(auth.Group, req.Group)
 	for i := range req.Topics {
 		want := &req.Topics[i]
 		t := kmsg.NewOffsetCommitResponseTopic()
 		t.Topic, t.TopicID = want.Topic, want.TopicID
-		topic, code := k.known(call, want.Topic, want.TopicID)
+		topic, code := k.offsetTopic(call, want.Topic, want.TopicID)
 		for j := range want.Partitions {
 			p := kmsg.NewOffsetCommitResponseTopicPartition()
 			p.Partition, p.ErrorCode = want.Partitions[j].Partition, code
@@ -57,17 +56,17 @@ func (k *Listener) offsetCommit(ctx context.Context, call *call, req *kmsg.Offse
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	err := refused
+	err := denied
 	if err == nil {
 		err = k.groups.Commit(ctx, coordinator.Committer{
 			Group: req.Group, MemberID: req.MemberID, Instance: text(req.InstanceID), Generation: req.Generation,
-			Old: req.Version < memberEpochs,
+			Old: req.Version < commitMemberEpochs,
 		}, commits)
 	}
 	if code := codeOf(err); code != codeNone {
 		for i := range resp.Topics {
 			for j := range resp.Topics[i].Partitions {
-				if p := &resp.Topics[i].Partitions[j]; refused != nil || reachesCoordinator(p.ErrorCode) {
+				if p := &resp.Topics[i].Partitions[j]; denied != nil || reachesCoordinator(p.ErrorCode) {
 					p.ErrorCode = code
 				}
 			}
@@ -76,11 +75,11 @@ func (k *Listener) offsetCommit(ctx context.Context, call *call, req *kmsg.Offse
 	return resp
 }
 
-// reachesCoordinator reports whether an error of the group replaces the code that a
-// partition has so far. An unknown or forbidden partition keeps its own.
+// reachesCoordinator reports whether a group-level error replaces a partition's error code. A
+// partition that is unknown or not authorized keeps its own code.
 func reachesCoordinator(code int16) bool { return code == codeNone || code == codeMetadataTooLarge }
 
-// commitOf notes what a partition commits; the code refuses it.
+// commitOf validates a partition's offset and adds it to commits, or returns an error code.
 func commitOf(commits map[group.TopicPartition]group.Commit, t server.Topic,
 	p *kmsg.OffsetCommitRequestTopicPartition,
 ) int16 {
@@ -97,7 +96,7 @@ func commitOf(commits map[group.TopicPartition]group.Commit, t server.Topic,
 	return codeNone
 }
 
-// offsetFetch answers OffsetFetch: of one group, from version 8 on of several.
+// offsetFetch handles OffsetFetch. From version 8, a request can name several groups.
 func (k *Listener) offsetFetch(ctx context.Context, call *call, req *kmsg.OffsetFetchRequest) kmsg.Response {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	if req.Version >= 8 {
@@ -118,8 +117,8 @@ func (k *Listener) offsetFetch(ctx context.Context, call *call, req *kmsg.Offset
 	}
 	found := k.fetchGroup(ctx, call, &one, req.RequireStable)
 	resp.ErrorCode = found.ErrorCode
-	if req.Version < 2 && found.ErrorCode != codeNone { // there is no other place for it
-		found.Topics = refusedTopics(&one, found.ErrorCode)
+	if req.Version < 2 && found.ErrorCode != codeNone { // no top-level error code before version 2
+		found.Topics = failedTopics(&one, found.ErrorCode)
 	}
 	for i := range found.Topics {
 		t := kmsg.NewOffsetFetchResponseTopic()
@@ -135,7 +134,7 @@ func (k *Listener) offsetFetch(ctx context.Context, call *call, req *kmsg.Offset
 	return resp
 }
 
-func refusedTopics(want *kmsg.OffsetFetchRequestGroup, code int16) (list []kmsg.OffsetFetchResponseGroupTopic) {
+func failedTopics(want *kmsg.OffsetFetchRequestGroup, code int16) (list []kmsg.OffsetFetchResponseGroupTopic) {
 	for i := range want.Topics {
 		t := kmsg.NewOffsetFetchResponseGroupTopic()
 		t.Topic = want.Topics[i].Topic
@@ -149,17 +148,17 @@ func refusedTopics(want *kmsg.OffsetFetchRequestGroup, code int16) (list []kmsg.
 	return list
 }
 
-// fetchGroup finds a group's offsets: those asked for, or all.
+// fetchGroup returns a group's offsets for the requested partitions, or all of them if the list is null.
 func (k *Listener) fetchGroup(ctx context.Context, call *call, want *kmsg.OffsetFetchRequestGroup, stable bool,
 ) kmsg.OffsetFetchResponseGroup {
-	answer := kmsg.NewOffsetFetchResponseGroup()
-	answer.Group = want.Group
+	result := kmsg.NewOffsetFetchResponseGroup()
+	result.Group = want.Group
 	who := coordinator.Committer{Group: want.Group, Generation: -1}
 	if want.MemberID != nil {
 		who.MemberID, who.Generation = *want.MemberID, want.MemberEpoch
 	}
 	var all map[group.TopicPartition]group.Commit
-	var undecided map[group.TopicPartition]bool // as of before the offsets are read
+	var undecided map[group.TopicPartition]bool // must be read before the offsets
 	err := call.authorize(auth.Group, want.Group)
 	if err == nil && stable {
 		undecided, err = k.groups.Undecided(ctx, want.Group)
@@ -167,27 +166,27 @@ func (k *Listener) fetchGroup(ctx context.Context, call *call, want *kmsg.Offset
 	if err == nil {
 		all, err = k.groups.OffsetsFor(ctx, who)
 	}
-	if answer.ErrorCode = codeOf(err); err != nil {
-		return answer
+	if result.ErrorCode = codeOf(err); err != nil {
+		return result
 	}
 	if want.Topics == nil {
-		answer.Topics = k.everyOffset(call, all)
-		for i := range answer.Topics {
-			t := &answer.Topics[i]
+		result.Topics = k.allOffsets(call, all)
+		for i := range result.Topics {
+			t := &result.Topics[i]
 			for j := range t.Partitions {
-				unstable(undecided, t.Topic, &t.Partitions[j])
+				markUnstable(undecided, t.Topic, &t.Partitions[j])
 			}
 		}
-		return answer
+		return result
 	}
 	for i := range want.Topics {
 		t := kmsg.NewOffsetFetchResponseGroupTopic()
 		t.Topic, t.TopicID = want.Topics[i].Topic, want.Topics[i].TopicID
-		// By name there may be offsets of a topic that is gone.
+		// A request by name does not look up the topic, so it can return offsets of a deleted topic.
 		name, code, found := t.Topic, codeNone, all
 		if call.version >= offsetTopicIDs {
 			var topic server.Topic
-			topic, code = k.known(call, "", t.TopicID)
+			topic, code = k.offsetTopic(call, "", t.TopicID)
 			name = topic.Name
 		} else if code = codeOf(call.authorize(auth.Topic, name)); code != codeNone {
 			found = nil
@@ -195,30 +194,29 @@ func (k *Listener) fetchGroup(ctx context.Context, call *call, want *kmsg.Offset
 		for _, index := range want.Topics[i].Partitions {
 			p := offsetOf(found, group.TopicPartition{Topic: name, Partition: index})
 			if p.ErrorCode = code; code == codeNone {
-				unstable(undecided, name, &p)
+				markUnstable(undecided, name, &p)
 			}
 			t.Partitions = append(t.Partitions, p)
 		}
-		answer.Topics = append(answer.Topics, t)
+		result.Topics = append(result.Topics, t)
 	}
-	return answer
+	return result
 }
 
-// unstable refuses an offset that an open transaction may change, to who wants to
-// know for certain.
-func unstable(undecided map[group.TopicPartition]bool, topic string, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
+// markUnstable replaces an offset that an open transaction may still change with UNSTABLE_OFFSET_COMMIT.
+func markUnstable(undecided map[group.TopicPartition]bool, topic string, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
 	if undecided[group.TopicPartition{Topic: topic, Partition: p.Partition}] {
 		p.Offset, p.LeaderEpoch, p.Metadata, p.ErrorCode = -1, -1, kmsg.StringPtr(""), codeUnstableOffset
 	}
 }
 
-// everyOffset lists all offsets of a group that the client may see; by id only
-// those whose topic exists.
-func (k *Listener) everyOffset(call *call, all map[group.TopicPartition]group.Commit,
+// allOffsets lists a group's offsets for all topics that the client may describe. Versions that
+// use topic ids omit deleted topics.
+func (k *Listener) allOffsets(call *call, all map[group.TopicPartition]group.Commit,
 ) (list []kmsg.OffsetFetchResponseGroupTopic) {
 	at := make(map[string]int)
 	for tp := range all {
-		if !call.sees(tp.Topic) {
+		if !call.canDescribe(tp.Topic) {
 			continue
 		}
 		i, seen := at[tp.Topic]
@@ -241,7 +239,7 @@ func (k *Listener) everyOffset(call *call, all map[group.TopicPartition]group.Co
 	return list
 }
 
-// offsetOf is a partition's committed offset, -1 if there is none.
+// offsetOf returns the response entry for a partition. Its offset is -1 if none was committed.
 func offsetOf(all map[group.TopicPartition]group.Commit, tp group.TopicPartition,
 ) kmsg.OffsetFetchResponseGroupTopicPartition {
 	p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
@@ -252,7 +250,7 @@ func offsetOf(all map[group.TopicPartition]group.Commit, tp group.TopicPartition
 	return p
 }
 
-// offsetDelete answers OffsetDelete.
+// offsetDelete handles OffsetDelete.
 func (k *Listener) offsetDelete(ctx context.Context, call *call, req *kmsg.OffsetDeleteRequest) kmsg.Response {
 	resp := kmsg.NewPtrOffsetDeleteResponse()
 	if err := call.authorize(auth.Group, req.Group); err != nil {
@@ -260,9 +258,9 @@ func (k *Listener) offsetDelete(ctx context.Context, call *call, req *kmsg.Offse
 		return resp
 	}
 	var which []group.TopicPartition
-	refused := make([]int16, len(req.Topics))
+	denied := make([]int16, len(req.Topics))
 	for i := range req.Topics {
-		if refused[i] = codeOf(call.authorize(auth.Topic, req.Topics[i].Topic)); refused[i] != codeNone {
+		if denied[i] = codeOf(call.authorize(auth.Topic, req.Topics[i].Topic)); denied[i] != codeNone {
 			continue
 		}
 		for j := range req.Topics[i].Partitions {
@@ -281,8 +279,8 @@ func (k *Listener) offsetDelete(ctx context.Context, call *call, req *kmsg.Offse
 		t.Topic = req.Topics[i].Topic
 		for j := range req.Topics[i].Partitions {
 			p := kmsg.NewOffsetDeleteResponseTopicPartition()
-			if refused[i] != codeNone {
-				p.Partition, p.ErrorCode = req.Topics[i].Partitions[j].Partition, refused[i]
+			if denied[i] != codeNone {
+				p.Partition, p.ErrorCode = req.Topics[i].Partitions[j].Partition, denied[i]
 				t.Partitions = append(t.Partitions, p)
 				continue
 			}

@@ -16,10 +16,10 @@ import (
 	"github.com/chroniklog/chronik/server/group"
 )
 
-// Groups coordinates consumer groups; *coordinator.Coordinator is one.
+// Groups coordinates consumer groups. *coordinator.Coordinator implements it.
 type Groups interface {
 	Find(ctx context.Context, id string) (server.NodeID, error)
-	// Home is the partition of coordinator.Topic that has a group's offsets.
+	// Home returns the partition of coordinator.Topic that stores a group's offsets.
 	Home(ctx context.Context, id string) (int32, error)
 	Join(ctx context.Context, id string, j group.Join) (group.Reply, error)
 	Sync(ctx context.Context, id string, e group.Sync) (group.Reply, error)
@@ -38,7 +38,7 @@ type Groups interface {
 
 var _ Groups = (*coordinator.Coordinator)(nil)
 
-// groupAPIs are about consumer groups.
+// groupAPIs lists the APIs for consumer groups.
 func groupAPIs() []api {
 	return []api{
 		{key: 10, name: "FindCoordinator", min: 0, max: 6, handle: plain((*Listener).findCoordinator),
@@ -72,11 +72,10 @@ func groupAPIs() []api {
 	}
 }
 
-// findTimeout bounds the creation of the groups' topic, of whose time a
-// request says nothing.
+// findTimeout limits a coordinator lookup, which may have to create the coordinator's topic.
 const findTimeout = allocateTimeout
 
-// findCoordinator answers FindCoordinator.
+// findCoordinator handles FindCoordinator.
 func (k *Listener) findCoordinator(ctx context.Context, call *call, req *kmsg.FindCoordinatorRequest) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
@@ -126,7 +125,7 @@ func (k *Listener) coordinatorOf(ctx context.Context, call *call, key string, ki
 		c.ErrorCode, c.ErrorMessage = codeOf(err), message(err)
 		return c
 	}
-	h := hints{ids: []int32{node}}
+	h := leaderHints{ids: []int32{node}}
 	list := h.endpoints(ctx, k.broker)
 	if len(list) == 0 {
 		c.ErrorCode = codeCoordinatorNotAvailable
@@ -136,7 +135,7 @@ func (k *Listener) coordinatorOf(ctx context.Context, call *call, key string, ki
 	return c
 }
 
-// handleJoinGroup answers JoinGroup: when the generation is complete.
+// handleJoinGroup handles JoinGroup. It responds when the join phase of the rebalance is complete.
 func handleJoinGroup(ctx context.Context, c *call, out *output) error {
 	req := c.req.(*kmsg.JoinGroupRequest)
 	j := group.Join{
@@ -144,7 +143,7 @@ func handleJoinGroup(ctx context.Context, c *call, out *output) error {
 		ClientID: c.clientID, Host: "/" + hostOf(c.frame.c.nc), ProtocolType: req.ProtocolType,
 		Session:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
 		Rebalance: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
-		// From version 4 on a client knows MEMBER_ID_REQUIRED (KIP-394).
+		// Clients support MEMBER_ID_REQUIRED from version 4 (KIP-394).
 		RequireKnown: req.Version >= 4,
 		MaySkip:      req.Version >= 9,
 	}
@@ -158,14 +157,14 @@ func handleJoinGroup(ctx context.Context, c *call, out *output) error {
 	err := c.authorize(auth.Group, req.Group)
 	if err == nil {
 		r, err = c.frame.c.k.groups.Join(ctx, req.Group, j)
-		if late := c.authorize(auth.Group, req.Group); late != nil { // it may have waited for long
-			r, err = group.Reply{}, late
+		if denied := c.authorize(auth.Group, req.Group); denied != nil { // ACLs may have changed during the wait
+			r, err = group.Reply{}, denied
 		}
 	}
 	resp := kmsg.NewPtrJoinGroupResponse()
 	resp.Version, resp.ErrorCode, resp.MemberID = c.version, codeOf(err), r.MemberID
 	if errors.Is(err, coordinator.ErrQueueName) {
-		resp.ErrorCode = codeInconsistentProtocol // JoinGroup alone has this code for a group of another type
+		resp.ErrorCode = codeInconsistentProtocol // only JoinGroup uses this code for a group of another type
 	}
 	resp.Generation, resp.LeaderID = -1, r.Leader
 	switch {
@@ -187,11 +186,10 @@ func handleJoinGroup(ctx context.Context, c *call, out *output) error {
 	return nil
 }
 
-// memberID makes an id for a new member, as Kafka does: what the client calls
-// itself, and something random.
+// memberID generates the id of a new member as Kafka does, from the client id and a random UUID.
 func memberID(clientID string) string { return clientID + "-" + newID() }
 
-// newID makes a random UUID.
+// newID returns a random UUID.
 func newID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails (crypto/rand since Go 1.24)
@@ -215,7 +213,7 @@ func text(s *string) string {
 	return *s
 }
 
-// syncGroup answers SyncGroup: when the assignment is stored.
+// syncGroup handles SyncGroup. It responds once the assignment has been stored.
 func (k *Listener) syncGroup(ctx context.Context, call *call, req *kmsg.SyncGroupRequest) kmsg.Response {
 	e := group.Sync{
 		MemberID: req.MemberID, Instance: text(req.InstanceID), Generation: req.Generation,
@@ -229,8 +227,8 @@ func (k *Listener) syncGroup(ctx context.Context, call *call, req *kmsg.SyncGrou
 	err := call.authorize(auth.Group, req.Group)
 	if err == nil {
 		r, err = k.groups.Sync(ctx, req.Group, e)
-		if late := call.authorize(auth.Group, req.Group); late != nil { // it may have waited for long
-			err = late
+		if denied := call.authorize(auth.Group, req.Group); denied != nil { // ACLs may have changed during the wait
+			err = denied
 		}
 	}
 	resp := kmsg.NewPtrSyncGroupResponse()
@@ -240,7 +238,7 @@ func (k *Listener) syncGroup(ctx context.Context, call *call, req *kmsg.SyncGrou
 	return resp
 }
 
-// heartbeat answers Heartbeat.
+// heartbeat handles Heartbeat.
 func (k *Listener) heartbeat(ctx context.Context, call *call, req *kmsg.HeartbeatRequest) kmsg.Response {
 	err := call.authorize(auth.Group, req.Group)
 	if err == nil {
@@ -253,8 +251,7 @@ func (k *Listener) heartbeat(ctx context.Context, call *call, req *kmsg.Heartbea
 	return resp
 }
 
-// leaveGroup answers LeaveGroup: from version 3 on for several members, each
-// with its own error.
+// leaveGroup handles LeaveGroup. From version 3, a request lists several members, each with its own result.
 func (k *Listener) leaveGroup(ctx context.Context, call *call, req *kmsg.LeaveGroupRequest) kmsg.Response {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	if err := call.authorize(auth.Group, req.Group); err != nil {
@@ -271,7 +268,7 @@ func (k *Listener) leaveGroup(ctx context.Context, call *call, req *kmsg.LeaveGr
 		m.MemberID, m.InstanceID = req.Members[i].MemberID, req.Members[i].InstanceID
 		_, err := k.groups.Leave(ctx, req.Group, group.Leave{MemberID: m.MemberID, Instance: text(m.InstanceID)})
 		m.ErrorCode = codeOf(err)
-		if coordinatorCode(m.ErrorCode) { // of the request, not of the member
+		if coordinatorCode(m.ErrorCode) { // this error applies to the whole request
 			resp.ErrorCode, resp.Members = m.ErrorCode, nil
 			return resp
 		}
@@ -280,8 +277,7 @@ func (k *Listener) leaveGroup(ctx context.Context, call *call, req *kmsg.LeaveGr
 	return resp
 }
 
-// coordinatorCode tells whether a code says that the coordinator is elsewhere
-// or not ready.
+// coordinatorCode reports whether code means that the coordinator is on another node or is not ready.
 func coordinatorCode(code int16) bool {
 	return code == codeNotCoordinator || code == codeCoordinatorLoading || code == codeCoordinatorNotAvailable
 }

@@ -44,7 +44,7 @@ func (k *Listener) listConfigResources(ctx context.Context, call *call, req *kms
 	}
 	if wanted(kmsg.ConfigResourceTypeTopic) {
 		k.allTopics(func(t server.Topic) {
-			if call.sees(t.Name) {
+			if call.canDescribe(t.Name) {
 				add(kmsg.ConfigResourceTypeTopic, t.Name)
 			}
 		})

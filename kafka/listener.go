@@ -18,15 +18,15 @@ import (
 	"github.com/chroniklog/chronik/server/schema"
 )
 
-// Options make a Listener. Broker and Logs are required.
+// Options configure a Listener. Broker and Logs are required.
 type Options struct {
 	Broker Broker
 	Logs   Logs
-	// Followers serves consumers that name a rack; nil: they read from leaders, too.
+	// Followers serves consumers that specify a rack. If nil, all consumers read from leaders.
 	Followers Followers
-	// Groups coordinates consumer groups; nil: their APIs are not spoken.
+	// Groups coordinates consumer groups. If nil, the group and transaction APIs are not supported.
 	Groups Groups
-	// Transactions coordinates them; nil: there are none.
+	// Transactions coordinates transactions. If nil, their APIs are not supported.
 	Transactions Transactions
 	// Admissions lets TxnOffsetCommit report a fenced producer even if the group rejects
 	// its member, too. If nil, the group's error is returned.
@@ -35,62 +35,57 @@ type Options struct {
 	Schemas *schema.Registry
 	// Queues serves share groups. If nil, their APIs are not supported.
 	Queues   *Queues
-	Logger   *slog.Logger          // nil: discards
-	Registry prometheus.Registerer // nil: counts for nobody
-	// Security tells who clients are and what they may do; nil: everybody may do
-	// everything.
+	Logger   *slog.Logger          // if nil, logs are discarded
+	Registry prometheus.Registerer // if nil, metrics are not registered
+	// Security authenticates, authorizes and throttles clients. If nil, all requests are allowed.
 	Security Security
-	// Tracer makes the spans of Produce and Fetch; nil: none are made.
+	// Tracer records spans for Produce and Fetch. If nil, tracing is off.
 	Tracer trace.Tracer
 	Limits Limits
-	// Settings are the node's own settings as DescribeConfigs of a broker
-	// shows them, under Kafka's names.
+	// Settings are the node's static settings, which DescribeConfigs returns for a broker resource.
 	Settings []Setting
 }
 
-// Setting is one setting of a node under the name that Kafka has for it.
+// Setting is a node setting under the name of the equivalent Kafka broker config.
 type Setting struct {
 	// An empty Value of type STRING is shown as null.
 	Name, Value string
 	Type        kmsg.ConfigType
-	// Set tells that the operator chose the value.
+	// Set is true if the operator has set the value explicitly.
 	Set bool
 }
 
-// Limits bound what clients can make the node hold. Zero fields take the
-// default.
+// Limits restricts the resources that clients can use on the node. A zero field selects the default.
 type Limits struct {
-	// FrameBytes bounds a produce request; default 100 MiB, Kafka's own.
+	// FrameBytes is the maximum size of a Produce request. Default 100 MiB, as in Kafka.
 	FrameBytes int
-	// RequestBytes bounds every other request. Default 4 MiB.
+	// RequestBytes is the maximum size of any other request. Default 4 MiB.
 	RequestBytes int
-	// InFlightBytes bounds the requests of all connections that were read and
-	// not answered, once more what they were decoded into, and once more the
-	// answers that wait for their clients. Default 256 MiB.
+	// InFlightBytes is the size of each of three memory pools that all connections share: one for
+	// requests in flight, one for their decoded form, and one for unsent responses. Default 256 MiB.
 	InFlightBytes int64
-	// ConnBytes is InFlightBytes of one connection; a single larger request
-	// passes alone. Default 32 MiB.
+	// ConnBytes limits the total size of one connection's requests in flight. A larger request is
+	// accepted when no other is in flight. Default 32 MiB.
 	ConnBytes int64
-	// ConnRequests is how many requests of a connection are read ahead of the
-	// answers. Default 32.
+	// ConnRequests is how many requests a connection can queue before reading pauses. Default 32.
 	ConnRequests int
-	// FetchBytes bounds one answer to a fetch. The default is an eighth of
-	// InFlightBytes, from 16 to 32 MiB: larger responses cost clients less per byte.
+	// FetchBytes limits the size of a Fetch response. The default is an eighth of InFlightBytes,
+	// but between 16 and 32 MiB, because larger responses cost clients less per byte.
 	FetchBytes int
-	// Idle closes connections that send nothing. Default 10 minutes.
+	// Idle is how long a connection may send nothing before it is closed. Default 10 minutes.
 	Idle time.Duration
-	// Rest is after how long without a request a busy connection gives back what it
-	// needs only for one; others do so at once. Default 1 s.
+	// Rest is how long a busy connection keeps its read buffer and writer goroutine after a
+	// request. Other connections release them immediately. Default 1 s.
 	Rest time.Duration
-	// Transfer is how long a frame may take once it began to come or go,
-	// beside a second for each MiB. Default 30 s.
+	// Transfer is the time allowed for receiving a request or sending a response, plus one second
+	// for each MiB. Default 30 s.
 	Transfer time.Duration
-	// FetchSessions is how many fetch sessions are kept. Default 1000.
+	// FetchSessions is the maximum number of fetch sessions. Default 1000.
 	FetchSessions int
 	// ShareSessions limits the share consumers that fetch from the node. Default 10,000.
 	ShareSessions int
-	// Login is how long a client may take until it has logged in, if it has to.
-	// Default 30 s: after a restart all others come, too.
+	// Login is the time allowed for authentication, if it is required. The default of 30 s allows
+	// for all clients reconnecting at once after a restart.
 	Login time.Duration
 }
 
@@ -116,49 +111,49 @@ func set[T int | int64 | time.Duration](v *T, def T) {
 	}
 }
 
-// ErrClosed is what Serve returns once Shutdown or Close was called.
+// ErrClosed is returned by Serve after Shutdown or Close has been called.
 var ErrClosed = errors.New("kafka listener is closed")
 
 // Listener serves Kafka clients.
 type Listener struct {
 	broker       Broker
 	logs         Logs
-	followers    Followers // nil: only leaders serve fetches
+	followers    Followers // nil if only leaders serve fetches
 	groups       Groups
-	transactions Transactions // nil: there are none
+	transactions Transactions // nil if transactions are not supported
 	admissions   Admissions
-	queues       *Queues // nil: there are no share groups
+	queues       *Queues // nil if share groups are not supported
 	schemas      *schema.Registry
 	log          *slog.Logger
 	limits       Limits
 	settings     []Setting
 	metrics      *metrics
-	tracer       trace.Tracer // nil: tracing is off
-	security     Security     // nil: there are no logins
-	apis         []api        // by key
-	room         room
+	tracer       trace.Tracer // nil if tracing is off
+	security     Security     // nil if authentication is off
+	apis         []api        // sorted by key
+	memory       memoryPools
 	sessions     *sessions
 	buffers      sync.Pool // of *output
 	readers      sync.Pool // of *bufio.Reader
 
 	shareSessions *shareSessions
 
-	keys []kmsg.ApiVersionsResponseApiKey // of apis: every connection asks
+	keys []kmsg.ApiVersionsResponseApiKey // precomputed for ApiVersions, which every connection sends
 
 	mu       sync.Mutex
 	sockets  []net.Listener
 	conns    map[*conn]struct{}
 	accepted uint64
 	closed   bool
-	// stale tells that rights have changed since sweep looked at the connections.
-	stale, sweeping bool
-	unwatch         func()
-	// relieved is when the dawdlers were last looked for.
-	relieved time.Time
-	wg       sync.WaitGroup // connections
+	// securityStale is set if security data has changed since recheckClients last began a pass.
+	securityStale, rechecking bool
+	unwatch                   func()
+	// lastSlowCheck is when closeSlowConns last checked the connections.
+	lastSlowCheck time.Time
+	wg            sync.WaitGroup // tracks the connections and recheckClients
 }
 
-// New makes a listener that listens to nothing yet.
+// New returns a Listener. Call Serve to accept connections.
 func New(o Options) *Listener {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -168,7 +163,7 @@ func New(o Options) *Listener {
 		broker: o.Broker, logs: o.Logs, groups: o.Groups, transactions: o.Transactions, log: o.Logger, limits: lim,
 		tracer: o.Tracer, settings: o.Settings, apis: table(o.Groups != nil, o.Security != nil),
 		security: o.Security, admissions: o.Admissions, followers: o.Followers, queues: o.Queues, schemas: o.Schemas,
-		metrics: newMetrics(o.Registry), room: newRoom(lim.InFlightBytes),
+		metrics: newMetrics(o.Registry), memory: newMemoryPools(lim.InFlightBytes),
 		sessions: newSessions(lim.FetchSessions), conns: map[*conn]struct{}{},
 	}
 	k.keys = k.advertised()
@@ -178,19 +173,19 @@ func New(o Options) *Listener {
 	k.unwatch = func() {}
 	if k.security != nil {
 		for _, reason := range [...]string{"login", "revoked"} {
-			k.metrics.refused.WithLabelValues(reason)
+			k.metrics.closed.WithLabelValues(reason)
 		}
-		k.unwatch = sync.OnceFunc(k.security.Watch(k.rightsChanged))
+		k.unwatch = sync.OnceFunc(k.security.Watch(k.securityChanged))
 	}
 	return k
 }
 
-// Serve accepts connections until Shutdown or Close, then returns ErrClosed.
-// It takes the listener and closes it. It may be called for several.
+// Serve accepts connections from l until Shutdown or Close is called, which closes l, and then
+// returns ErrClosed. It may be called concurrently for several listeners.
 func (k *Listener) Serve(l net.Listener) error { return k.ServeVia(l, server.Via{}) }
 
-// ServeVia is Serve for a listener that has a name: its clients are told the
-// addresses that nodes advertise for it.
+// ServeVia is like Serve for a named listener. Its clients receive the addresses that nodes
+// advertise for that name.
 func (k *Listener) ServeVia(l net.Listener, via server.Via) error {
 	k.mu.Lock()
 	if k.closed {
@@ -206,7 +201,7 @@ func (k *Listener) ServeVia(l net.Listener, via server.Via) error {
 				return ErrClosed
 			}
 			if temporary(err) {
-				time.Sleep(acceptPause) // out of descriptors: the backlog waits
+				time.Sleep(acceptPause) // probably out of file descriptors; clients wait in the backlog
 				continue
 			}
 			return fmt.Errorf("accept: %w", err)
@@ -215,19 +210,18 @@ func (k *Listener) ServeVia(l net.Listener, via server.Via) error {
 	}
 }
 
-// number counts the connections: a later one has a higher number.
-func (k *Listener) number() uint64 {
+// nextConnNumber returns the number of a new connection. Later connections get higher numbers.
+func (k *Listener) nextConnNumber() uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.accepted++
 	return k.accepted
 }
 
-// acceptPause is how long no connection is accepted when the process has run
-// out of file descriptors.
+// acceptPause is the delay before Accept is retried after a temporary error.
 const acceptPause = 50 * time.Millisecond
 
-// temporary tells whether accepting may work again later.
+// temporary reports whether Accept may succeed again after err.
 func temporary(err error) bool {
 	var ne net.Error
 	return errors.As(err, &ne) && !errors.Is(err, net.ErrClosed)
@@ -239,10 +233,10 @@ func (k *Listener) isClosed() bool {
 	return k.closed
 }
 
-// begin starts a connection, unless the listener is closed.
+// begin starts serving a connection, or closes it if the listener is closed.
 func (k *Listener) begin(nc net.Conn, via server.Via) {
 	c := newConn(k, nc, via)
-	c.number = k.number()
+	c.number = k.nextConnNumber()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.closed {
@@ -260,8 +254,8 @@ func (k *Listener) begin(nc net.Conn, via server.Via) {
 	})
 }
 
-// Shutdown stops accepting and reading, answers what was read, and closes.
-// When ctx ends first the connections are cut; the error is then ctx's.
+// Shutdown stops accepting connections and reading requests, responds to the requests in flight, and closes
+// the connections. If ctx is done first, it aborts the connections and returns the context's error.
 func (k *Listener) Shutdown(ctx context.Context) error {
 	for _, c := range k.stop() {
 		c.drain()
@@ -276,22 +270,22 @@ func (k *Listener) Shutdown(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 	}
-	k.cut()
+	k.abortAll()
 	<-done
 	return context.Cause(ctx)
 }
 
-// Close cuts every connection and waits for their goroutines.
+// Close aborts all connections and waits for their goroutines to exit.
 func (k *Listener) Close() error {
 	k.stop()
-	k.cut()
+	k.abortAll()
 	k.wg.Wait()
 	return nil
 }
 
-// stop closes the sockets and returns the connections.
+// stop closes the listening sockets and returns the open connections.
 func (k *Listener) stop() (list []*conn) {
-	k.unwatch() // not with mu held, which rightsChanged waits for
+	k.unwatch() // must not run under mu, because securityChanged locks mu
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.closed = true
@@ -304,7 +298,7 @@ func (k *Listener) stop() (list []*conn) {
 	return list
 }
 
-func (k *Listener) cut() {
+func (k *Listener) abortAll() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for c := range k.conns {
@@ -312,29 +306,28 @@ func (k *Listener) cut() {
 	}
 }
 
-// rightsChanged has the clients of all connections judged anew. It does not wait
-// for that.
-func (k *Listener) rightsChanged() {
+// securityChanged makes recheckClients run in the background. It does not wait for the result.
+func (k *Listener) securityChanged() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.stale = true
-	if !k.sweeping && !k.closed {
-		k.sweeping = true
-		k.wg.Go(k.sweep)
+	k.securityStale = true
+	if !k.rechecking && !k.closed {
+		k.rechecking = true
+		k.wg.Go(k.recheckClients)
 	}
 }
 
-// sweep cuts the clients that are nobody any more, and wakes the requests of the
-// others.
-func (k *Listener) sweep() {
+// recheckClients aborts the connections whose credentials were revoked. It wakes the waiting
+// requests of all other connections, so that they are authorized again.
+func (k *Listener) recheckClients() {
 	for {
 		k.mu.Lock()
-		if !k.stale {
-			k.sweeping = false
+		if !k.securityStale {
+			k.rechecking = false
 			k.mu.Unlock()
 			return
 		}
-		k.stale = false
+		k.securityStale = false
 		list := make([]*conn, 0, len(k.conns))
 		for c := range k.conns {
 			list = append(list, c)
@@ -342,13 +335,13 @@ func (k *Listener) sweep() {
 		k.mu.Unlock()
 		for _, c := range list {
 			if _, err := c.client.current(); errors.Is(err, errRevoked) {
-				k.metrics.refused.WithLabelValues("revoked").Inc()
+				k.metrics.closed.WithLabelValues("revoked").Inc()
 				c.abort()
 				continue
 			}
 			select {
 			case c.client.changed <- struct{}{}:
-			default: // it has not noticed the last one yet
+			default: // a signal is already pending
 			}
 		}
 	}

@@ -12,45 +12,44 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Bounds of what a client may send until it has logged in. Limits.Login bounds
-// the time.
+// Limits for clients that have not authenticated yet. Limits.Login limits their time.
 const (
-	loginBytes    = 64 << 10 // of a request
+	loginBytes    = 64 << 10 // the maximum size of a request
 	loginRequests = 20
 )
 
-// login is how far a client has come with proving who it is. It belongs to the
-// connection's reader: a request behind a login is read when that has ended.
+// login is the state of a connection's SASL authentication. Only the reader goroutine uses it, so
+// a request that is pipelined behind the SASL exchange is read after the exchange has finished.
 type login struct {
-	due   time.Time // the client has to be somebody by then
-	asked int       // requests since the login began
+	deadline time.Time // the client must have authenticated by then
+	requests int       // requests received before authentication
 
 	mechanism string
-	exchange  Login // under way; nil: none
-	bare      bool  // its messages come without Kafka's header (SaslHandshake 0)
+	exchange  Login // the SASL exchange in progress, or nil
+	raw       bool  // SASL messages have no Kafka header (after SaslHandshake version 0)
 
-	held    string    // the mechanism of the login that holds, if one does
-	expires time.Time // of that one; the zero Time: it does not
+	activeMechanism string    // the mechanism of the last successful authentication, if any
+	expires         time.Time // when that authentication expires; zero means never
 }
 
-// loginAnswer is what the reader has found out, for the writer to send.
-type loginAnswer struct {
+// loginResponse is the response to a SASL request. The reader prepares it and the writer sends it.
+type loginResponse struct {
 	resp  kmsg.Response
-	bare  []byte // where it has no header
-	final bool   // the connection ends with it
+	raw   []byte // used instead of resp for a message without a Kafka header
+	final bool   // close the connection after this response
 }
 
-// errLogin ends a connection whose login failed, after the answer that says so.
+// errLogin closes a connection after failed authentication. Queued responses are still sent.
 var errLogin = errors.New("authentication failed")
 
-// Reasons for the client.
+// Errors whose text is sent to the client.
 var (
 	errLoginOrder     = errors.New("SaslHandshake must precede SaslAuthenticate")
 	errOtherMechanism = errors.New("re-authentication must use the same mechanism")
 	errOtherUser      = errors.New("re-authentication must use the same user")
 )
 
-// loginAPIs are how clients log in.
+// loginAPIs lists the SASL APIs.
 func loginAPIs() []api {
 	return []api{
 		{key: keyHandshake, name: "SaslHandshake", min: 0, max: 1, policy: beforeLogin,
@@ -60,16 +59,16 @@ func loginAPIs() []api {
 	}
 }
 
-// bareLogin answers the messages that follow version 0 of SaslHandshake.
-var bareLogin = api{key: keyAuthenticate, name: "SaslAuthenticate", policy: beforeLogin, handle: handleBare}
+// rawSASL is the pseudo-API for the headerless SASL messages that follow SaslHandshake version 0.
+var rawSASL = api{key: keyAuthenticate, name: "SaslAuthenticate", policy: beforeLogin, handle: handleRawSASL}
 
-// beforeLoginKey reports whether a key is that of an API that needs no login.
+// beforeLoginKey reports whether the API with this key is available without authentication.
 func beforeLoginKey(key int16) bool {
 	return key == keyHandshake || key == keyAuthenticate || key == keyApiVersions
 }
 
-// checkExpiry rejects a request that needs a login whose lifetime is over. Unlike a revocation,
-// that does not change the security data, so current does not notice it.
+// checkExpiry returns errRevoked if the API requires authentication and the SASL session has expired.
+// Unlike a revocation, expiry does not change the security data, so client.current does not detect it.
 func (p *client) checkExpiry(key int16) error {
 	if l := &p.login; !l.expires.IsZero() && !beforeLoginKey(key) && time.Now().After(l.expires) {
 		return errRevoked
@@ -77,18 +76,18 @@ func (p *client) checkExpiry(key int16) error {
 	return nil
 }
 
-// admit judges a request by its key before anything of it is read: who may send
-// it now, and how many bytes it may have at most.
-func (p *client) admit(key int16, most int) (int, error) {
+// admit checks, before a request's body is read, whether the client may use the API in its authentication
+// state. It returns the request's size limit, which is lower for APIs that need no authentication.
+func (p *client) admit(key int16, limit int) (int, error) {
 	early := beforeLoginKey(key)
 	if early {
-		most = min(most, loginBytes)
+		limit = min(limit, loginBytes)
 	}
 	l := &p.login
 	_, err := p.current()
 	if errors.Is(err, errLoginFirst) && early {
 		err = nil
-		if l.asked++; l.asked > loginRequests {
+		if l.requests++; l.requests > loginRequests {
 			err = fmt.Errorf("%w: %d requests without authentication", errProtocol, loginRequests)
 		}
 	}
@@ -99,10 +98,10 @@ func (p *client) admit(key int16, most int) (int, error) {
 	case l.exchange != nil:
 		return 0, fmt.Errorf("%w: a request with key %d during authentication", errProtocol, key)
 	}
-	return most, p.checkExpiry(key)
+	return limit, p.checkExpiry(key)
 }
 
-// beginHandshake takes the choice of a mechanism.
+// beginHandshake starts a SASL exchange with the mechanism that the client has chosen.
 func beginHandshake(c *conn, call *call, body []byte) error {
 	req := kmsg.NewPtrSASLHandshakeRequest()
 	req.Version = call.version
@@ -112,21 +111,21 @@ func beginHandshake(c *conn, call *call, body []byte) error {
 	p := c.client
 	resp := kmsg.NewPtrSASLHandshakeResponse()
 	resp.Version, resp.SupportedMechanisms = call.version, p.security.Mechanisms()
-	call.login = &loginAnswer{resp: resp}
+	call.login = &loginResponse{resp: resp}
 	if p.login.exchange != nil {
 		resp.ErrorCode, call.login.final = codeIllegalSASLState, true
 		return nil
 	}
-	exchange, err := p.security.Login(req.Mechanism, p.from)
+	exchange, err := p.security.Login(req.Mechanism, p.addr)
 	if err != nil {
 		resp.ErrorCode, call.login.final = codeUnsupportedMechanism, true
 		return nil
 	}
-	p.login.exchange, p.login.mechanism, p.login.bare = exchange, req.Mechanism, call.version == 0
+	p.login.exchange, p.login.mechanism, p.login.raw = exchange, req.Mechanism, call.version == 0
 	return nil
 }
 
-// beginAuthenticate takes a message of the login.
+// beginAuthenticate processes one SASL message and prepares the response.
 func beginAuthenticate(c *conn, call *call, body []byte) error {
 	req := kmsg.NewPtrSASLAuthenticateRequest()
 	req.Version = call.version
@@ -135,18 +134,18 @@ func beginAuthenticate(c *conn, call *call, body []byte) error {
 	}
 	resp := kmsg.NewPtrSASLAuthenticateResponse()
 	resp.Version = call.version
-	call.login = &loginAnswer{resp: resp}
-	answer, lifetime, err := c.authenticate(req.SASLAuthBytes)
+	call.login = &loginResponse{resp: resp}
+	reply, lifetime, err := c.authenticate(req.SASLAuthBytes)
 	if errors.Is(err, auth.ErrRetryLogin) {
 		// Java clients give up on any error code in this response, but reconnect after a
 		// closed connection.
 		return errLogin
 	}
-	resp.SASLAuthBytes, resp.SessionLifetimeMillis = answer, lifetime.Milliseconds()
+	resp.SASLAuthBytes, resp.SessionLifetimeMillis = reply, lifetime.Milliseconds()
 	switch {
 	case errors.Is(err, errLoginOrder):
-		// Who is somebody goes on, as in Kafka.
-		resp.ErrorCode, call.login.final = codeIllegalSASLState, c.client.now.Load() == nil
+		// As in Kafka, the connection stays open if the client already has an identity.
+		resp.ErrorCode, call.login.final = codeIllegalSASLState, c.client.state.Load() == nil
 	case err != nil:
 		resp.ErrorCode, call.login.final = codeLoginFailed, true
 	}
@@ -157,57 +156,57 @@ func beginAuthenticate(c *conn, call *call, body []byte) error {
 	return nil
 }
 
-// authenticate hands a message to the login that is under way. An error ends it.
-func (c *conn) authenticate(message []byte) (answer []byte, lifetime time.Duration, err error) {
+// authenticate passes a message to the SASL exchange in progress. When the exchange completes,
+// it sets the client's identity.
+func (c *conn) authenticate(message []byte) (reply []byte, lifetime time.Duration, err error) {
 	p, l := c.client, &c.client.login
 	if l.exchange == nil {
 		return nil, 0, errLoginOrder
 	}
-	if l.held != "" && l.held != l.mechanism {
+	if l.activeMechanism != "" && l.activeMechanism != l.mechanism {
 		return nil, 0, errOtherMechanism
 	}
-	// What changes from here on is noticed by the next request.
+	// Read the version first, so that client.current detects changes made during the exchange.
 	version, began := p.security.Version(), time.Now()
 	next := &authState{version: version, loggedIn: true}
-	c.attended(func(ctx context.Context) {
-		answer, next.who, err = l.exchange.Next(ctx, message)
+	c.whileConnected(func(ctx context.Context) {
+		reply, next.who, err = l.exchange.Next(ctx, message)
 		p.recordFailedLogin(ctx, err)
 	})
-	l.due = l.due.Add(time.Since(began)) // the client did not hold it up
+	l.deadline = l.deadline.Add(time.Since(began)) // the node's processing time does not count against the client
 	if err != nil || next.who == nil {
-		return answer, 0, err
+		return reply, 0, err
 	}
-	if was := p.now.Load(); was != nil && was.loggedIn && was.who.Principal != next.who.Principal {
+	if old := p.state.Load(); old != nil && old.loggedIn && old.who.Principal != next.who.Principal {
 		return nil, 0, errOtherUser
 	}
 	lifetime = max(l.exchange.Lifetime(), 0)
-	l.held, l.expires, l.exchange, l.bare, l.asked = l.mechanism, time.Time{}, nil, false, 0
+	l.activeMechanism, l.expires, l.exchange, l.raw, l.requests = l.mechanism, time.Time{}, nil, false, 0
 	if lifetime > 0 {
 		l.expires = time.Now().Add(lifetime)
 	}
-	p.now.Store(next)
-	if _, err := p.current(); err != nil { // he was deleted while he proved who he is
+	p.state.Store(next)
+	if _, err := p.current(); err != nil { // the user was revoked during the exchange
 		return nil, 0, err
 	}
-	return answer, lifetime, nil
+	return reply, lifetime, nil
 }
 
-// attended runs fn with a context that ends when the client goes: who is not
-// there any more is not worth the work of a login. The reader, which else would
-// notice, is what runs fn.
-func (c *conn) attended(fn func(ctx context.Context)) {
+// whileConnected calls fn with a context that is canceled if the client disconnects, so that no work is
+// wasted on authenticating it. fn blocks the reader, so a separate goroutine watches the connection.
+func (c *conn) whileConnected(fn func(ctx context.Context)) {
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	defer cancel(nil)
 	if c.readUntil(time.Now().Add(maxTimeout)) != nil {
-		fn(ctx) // the node shuts down
+		fn(ctx) // the node is shutting down
 		return
 	}
 	watched := make(chan struct{})
 	go func() {
 		defer close(watched)
-		// What has come already is no sign of life, and stays for the reader.
+		// Peek past the buffered input to detect a disconnect. Peek consumes nothing.
 		if _, err := c.r.Peek(min(c.r.Buffered()+1, readBuffer)); err != nil && !isTimeout(err) {
-			cancel(errGone)
+			cancel(errClientClosed)
 		}
 	}()
 	fn(ctx)
@@ -215,23 +214,23 @@ func (c *conn) attended(fn func(ctx context.Context)) {
 	<-watched
 }
 
-// handleLogin sends what begin has found.
+// handleLogin sends the response that beginHandshake or beginAuthenticate has prepared.
 func handleLogin(_ context.Context, c *call, out *output) error {
 	out.buf = c.login.resp.AppendTo(out.buf)
 	return nil
 }
 
-// lengthBytes stand before each frame.
+// lengthBytes is the size of a frame's length prefix.
 const lengthBytes = 4
 
-// readBare reads a message that has no header.
-func (c *conn) readBare() (*call, error) {
-	if err := c.await(); err != nil {
+// readRawSASL reads and processes a SASL message that has no Kafka header.
+func (c *conn) readRawSASL() (*call, error) {
+	if err := c.awaitRequest(); err != nil {
 		return nil, err
 	}
 	head, err := c.r.Peek(lengthBytes)
 	if err != nil {
-		return nil, c.gone(err)
+		return nil, c.readError(err)
 	}
 	size := binary.BigEndian.Uint32(head)
 	if size > loginBytes {
@@ -240,18 +239,18 @@ func (c *conn) readBare() (*call, error) {
 	f := &frame{c: c, key: keyAuthenticate}
 	if err := f.read(int(size)); err != nil {
 		f.release()
-		return nil, c.gone(err)
+		return nil, c.readError(err)
 	}
-	answer, _, err := c.authenticate(f.b)
+	reply, _, err := c.authenticate(f.b)
 	if err != nil {
 		f.release()
-		return nil, errLogin // there is no way to say more
+		return nil, errLogin // this format cannot carry an error code
 	}
-	return &call{frame: f, api: &bareLogin, received: time.Now(), login: &loginAnswer{bare: answer}}, nil
+	return &call{frame: f, api: &rawSASL, received: time.Now(), login: &loginResponse{raw: reply}}, nil
 }
 
-// handleBare sends a message without a header.
-func handleBare(_ context.Context, c *call, out *output) error {
-	out.buf = append(out.buf[:lengthBytes], c.login.bare...)
+// handleRawSASL sends a SASL message without a Kafka header.
+func handleRawSASL(_ context.Context, c *call, out *output) error {
+	out.buf = append(out.buf[:lengthBytes], c.login.raw...)
 	return nil
 }

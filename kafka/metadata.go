@@ -11,46 +11,46 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// pageSize is how many topics are taken from the broker at a time.
+// pageSize is the number of topics that allTopics requests from the broker at a time.
 const pageSize = 1000
 
-// metadata answers Metadata: brokers, and topics by name, by id, or all.
+// metadata handles Metadata. It returns the brokers, and either the requested topics or all topics.
 func (k *Listener) metadata(ctx context.Context, call *call, req *kmsg.MetadataRequest) kmsg.Response {
 	resp := kmsg.NewPtrMetadataResponse()
-	unreached := codeListenerNotFound
-	if req.Version < 6 { // clients before don't know it
-		unreached = codeLeaderNotAvailable
+	noListenerCode := codeListenerNotFound
+	if req.Version < 6 { // older clients do not know LISTENER_NOT_FOUND
+		noListenerCode = codeLeaderNotAvailable
 	}
-	seen := k.see(ctx, call, unreached)
-	seen.operations = req.IncludeTopicAuthorizedOperations
-	resp.ClusterID, resp.ControllerID = &seen.ClusterID, controller(&seen.ClusterInfo)
-	for _, e := range endpoints(ctx, &seen.ClusterInfo, false) {
+	view := k.viewCluster(ctx, call, noListenerCode)
+	view.operations = req.IncludeTopicAuthorizedOperations
+	resp.ClusterID, resp.ControllerID = &view.ClusterID, controller(&view.ClusterInfo)
+	for _, e := range endpoints(ctx, &view.ClusterInfo, false) {
 		b := kmsg.NewMetadataResponseBroker()
 		b.NodeID, b.Host, b.Port, b.Rack = e.id, e.host, e.port, e.rack
 		resp.Brokers = append(resp.Brokers, b)
 	}
 	resp.AuthorizedOperations = call.operations(req.IncludeClusterAuthorizedOperations, auth.TheCluster())
-	// Version 0 has no null: an empty list means all.
+	// Version 0 has no null list, so an empty list selects all topics.
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
 		k.allTopics(func(t server.Topic) {
-			if call.sees(t.Name) {
-				resp.Topics = append(resp.Topics, k.describeTopic(seen, t))
+			if call.canDescribe(t.Name) {
+				resp.Topics = append(resp.Topics, k.describeTopic(view, t))
 			}
 		})
 		return resp
 	}
 	create := req.Version < 4 || req.AllowAutoTopicCreation
-	asked := once[fetchKey]{}
+	seen := seenSet[fetchKey]{}
 	for i := range req.Topics {
-		if asked.again(fetchKey{name: text(req.Topics[i].Topic), id: req.Topics[i].TopicID}) {
-			continue // Kafka takes them for a set, too
+		if seen.repeats(fetchKey{name: text(req.Topics[i].Topic), id: req.Topics[i].TopicID}) {
+			continue // Kafka also ignores duplicates
 		}
-		resp.Topics = append(resp.Topics, k.findTopic(ctx, seen, &req.Topics[i], create))
+		resp.Topics = append(resp.Topics, k.findTopic(ctx, view, &req.Topics[i], create))
 	}
 	return resp
 }
 
-// allTopics visits every topic by name.
+// allTopics calls visit for every topic, in name order.
 func (k *Listener) allTopics(visit func(server.Topic)) {
 	for after, more := "", true; more; {
 		var list []server.Topic
@@ -62,23 +62,23 @@ func (k *Listener) allTopics(visit func(server.Topic)) {
 	}
 }
 
-// findTopic describes a topic that was asked for by id or name.
-func (k *Listener) findTopic(ctx context.Context, seen *sight, want *kmsg.MetadataRequestTopic,
+// findTopic describes a topic that the request identifies by id or name. If create is set, it may create it.
+func (k *Listener) findTopic(ctx context.Context, view *clusterView, want *kmsg.MetadataRequestTopic,
 	create bool,
 ) kmsg.MetadataResponseTopic {
-	t, err := k.resolve(ctx, seen.call, want, create)
+	t, err := k.resolve(ctx, view.call, want, create)
 	if err == nil {
-		return k.describeTopic(seen, t)
+		return k.describeTopic(view, t)
 	}
-	answer := kmsg.NewMetadataResponseTopic()
-	answer.ErrorCode, answer.Topic, answer.TopicID = codeOf(err), want.Topic, want.TopicID
+	result := kmsg.NewMetadataResponseTopic()
+	result.ErrorCode, result.Topic, result.TopicID = codeOf(err), want.Topic, want.TopicID
 	if want.Topic == nil && errors.Is(err, server.ErrUnknownTopic) {
-		answer.ErrorCode = codeUnknownTopicID
+		result.ErrorCode = codeUnknownTopicID
 	}
-	if errors.Is(err, errMutations) {
-		answer.ErrorCode = codeLeaderNotAvailable
+	if errors.Is(err, errMutationQuota) {
+		result.ErrorCode = codeLeaderNotAvailable
 	}
-	return answer
+	return result
 }
 
 func (k *Listener) resolve(ctx context.Context, call *call, want *kmsg.MetadataRequestTopic, create bool,
@@ -99,8 +99,8 @@ func (k *Listener) resolve(ctx context.Context, call *call, want *kmsg.MetadataR
 		return server.Topic{}, err
 	}
 	// Metadata has no error code for this quota. Clients retry after LEADER_NOT_AVAILABLE.
-	if call.farOver(controllerMutationRate) {
-		return server.Topic{}, errMutations
+	if call.farOverQuota(controllerMutationRate) {
+		return server.Topic{}, errMutationQuota
 	}
 	var t server.Topic
 	err := call.mutate(math.MaxInt16, 1, func() (_ int32, err error) {
@@ -110,30 +110,30 @@ func (k *Listener) resolve(ctx context.Context, call *call, want *kmsg.MetadataR
 	return t, err
 }
 
-// wouldCreate tells whether the broker makes a topic that it is asked for.
+// wouldCreate reports whether resolving the name would create the topic automatically.
 func (k *Listener) wouldCreate(name string) bool {
 	_, err := k.broker.Topic(name)
 	return errors.Is(err, server.ErrUnknownTopic) && server.CheckTopicName(name) == nil &&
 		k.setting("auto.create.topics.enable") != "false"
 }
 
-func (k *Listener) describeTopic(seen *sight, t server.Topic) kmsg.MetadataResponseTopic {
-	answer := kmsg.NewMetadataResponseTopic()
-	answer.Topic, answer.TopicID, answer.IsInternal = &t.Name, t.ID, t.Internal
-	answer.AuthorizedOperations = seen.call.operations(seen.operations, auth.Resource{Type: auth.Topic, Name: t.Name})
+func (k *Listener) describeTopic(view *clusterView, t server.Topic) kmsg.MetadataResponseTopic {
+	result := kmsg.NewMetadataResponseTopic()
+	result.Topic, result.TopicID, result.IsInternal = &t.Name, t.ID, t.Internal
+	result.AuthorizedOperations = view.call.operations(view.operations, auth.Resource{Type: auth.Topic, Name: t.Name})
 	parts, err := k.broker.PartitionStates(t.Name)
 	if err != nil {
-		answer.ErrorCode = codeOf(err)
-		return answer
+		result.ErrorCode = codeOf(err)
+		return result
 	}
-	answer.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, len(parts))
+	result.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, len(parts))
 	for i := range parts {
 		p := kmsg.NewMetadataResponseTopicPartition()
 		p.Partition, p.LeaderEpoch = parts[i].Partition, parts[i].LeaderEpoch
 		p.Replicas, p.ISR = parts[i].Replicas, parts[i].ISR
-		p.OfflineReplicas = away(&seen.ClusterInfo, parts[i].Replicas)
-		p.Leader, p.ErrorCode = seen.leader(parts[i].ServingLeader())
-		answer.Partitions = append(answer.Partitions, p)
+		p.OfflineReplicas = offlineReplicas(&view.ClusterInfo, parts[i].Replicas)
+		p.Leader, p.ErrorCode = view.leader(parts[i].ServingLeader())
+		result.Partitions = append(result.Partitions, p)
 	}
-	return answer
+	return result
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/chroniklog/chronik/server/telemetry"
 )
 
-// metrics are what the listener counts.
+// metrics holds the listener's Prometheus metrics.
 type metrics struct {
 	connections prometheus.Gauge
-	seconds     *prometheus.HistogramVec // by api
-	refused     *prometheus.CounterVec   // by reason
+	seconds     *prometheus.HistogramVec // request duration, by API
+	closed      *prometheus.CounterVec   // connections that the node closed, by reason
 	received    prometheus.Counter
 	sent        prometheus.Counter
-	waits       prometheus.Counter // for memory
+	waits       prometheus.Counter // waits for a memory pool
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -28,7 +28,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			Help:    "Time from a Kafka request's last byte to its response, including waits, by API.",
 			Buckets: telemetry.Buckets(),
 		}, []string{"api"}),
-		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
+		closed: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "chronik_kafka_connections_closed_total",
 			Help: "Kafka connections closed by this node, by reason.",
 		}, []string{"reason"}),
@@ -44,17 +44,16 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		}),
 	}
 	for _, reason := range [...]string{"protocol", "slow_reader", "dawdling", "idle"} {
-		m.refused.WithLabelValues(reason) // 0 from the start: an increase is seen
+		m.closed.WithLabelValues(reason) // export 0 from the start, so that the first increase is visible
 	}
 	if r != nil {
-		r.MustRegister(m.connections, m.seconds, m.refused, m.received, m.sent, m.waits)
+		r.MustRegister(m.connections, m.seconds, m.closed, m.received, m.sent, m.waits)
 	}
 	return m
 }
 
-// observe counts an answered call; its trace, if it is sampled, is the exemplar
-// of its time.
+// observe records the size and duration of a handled request, with its trace as the exemplar if it is sampled.
 func (m *metrics) observe(c *call) {
 	m.received.Add(float64(4 + len(c.frame.b)))
-	telemetry.Observe(m.seconds.WithLabelValues(c.api.name), time.Since(c.received).Seconds(), c.traced)
+	telemetry.Observe(m.seconds.WithLabelValues(c.api.name), time.Since(c.received).Seconds(), c.span)
 }

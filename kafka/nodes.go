@@ -8,17 +8,17 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// endpoint is where a node's Kafka listener is reached.
+// endpoint is the address of a node's Kafka listener.
 type endpoint struct {
 	id     int32
 	host   string
 	port   int32
-	rack   *string // nil: the node has none
+	rack   *string // nil if the node has no rack
 	fenced bool
 }
 
-// endpoints are the nodes that have a Kafka address for clients of the listener
-// that the request came in by; fenced ones only if asked for.
+// endpoints returns the nodes' addresses for the listener on which the request arrived. It
+// includes nodes that are down only if fenced is set.
 func endpoints(ctx context.Context, info *server.ClusterInfo, fenced bool) []endpoint {
 	via := server.ViaOf(ctx)
 	list := make([]endpoint, 0, len(info.Nodes))
@@ -44,39 +44,38 @@ func endpoints(ctx context.Context, info *server.ClusterInfo, fenced bool) []end
 	return list
 }
 
-// sight is the cluster as a client sees it that came in by a listener.
-type sight struct {
+// clusterView is the cluster as it appears to a client of one listener.
+type clusterView struct {
 	server.ClusterInfo
 	via server.Via
-	// unreached is the error for a leader that has no address for this listener.
-	unreached int16
-	call      *call
-	// operations tells that the client asks what it may do to each topic.
+	// noListenerCode is the error code for a leader that has no address for this listener.
+	noListenerCode int16
+	call           *call
+	// operations is set if the client has requested its authorized operations for each topic.
 	operations bool
 }
 
-// see describes the cluster to the client of a request.
-func (k *Listener) see(ctx context.Context, call *call, unreached int16) *sight {
-	return &sight{call: call, ClusterInfo: k.broker.Cluster(), via: server.ViaOf(ctx), unreached: unreached}
+// viewCluster returns the cluster as it appears to the client that sent the request.
+func (k *Listener) viewCluster(ctx context.Context, call *call, noListenerCode int16) *clusterView {
+	return &clusterView{call: call, ClusterInfo: k.broker.Cluster(), via: server.ViaOf(ctx), noListenerCode: noListenerCode}
 }
 
-// leader is a partition's leader as the client is told of it, with the error if
-// there is none to talk to.
-func (s *sight) leader(id server.NodeID) (int32, int16) {
+// leader returns the leader id to report, or -1 and an error code if the client cannot reach a leader.
+func (s *clusterView) leader(id server.NodeID) (int32, int16) {
 	if id == 0 {
 		return -1, codeLeaderNotAvailable
 	}
 	if s.via.Name != "" {
 		for i := range s.Nodes {
 			if n := &s.Nodes[i]; n.ID == id && n.KafkaFor(s.via) == "" {
-				return -1, s.unreached
+				return -1, s.noListenerCode
 			}
 		}
 	}
 	return id, codeNone
 }
 
-// controller is the controller's node id as Kafka tells it.
+// controller returns the controller's node id, or -1 if there is no controller.
 func controller(info *server.ClusterInfo) int32 {
 	if info.Controller == 0 {
 		return -1
@@ -84,8 +83,8 @@ func controller(info *server.ClusterInfo) int32 {
 	return info.Controller
 }
 
-// away are the replicas whose nodes are not alive.
-func away(info *server.ClusterInfo, replicas []server.NodeID) (list []int32) {
+// offlineReplicas returns the replicas whose nodes are down.
+func offlineReplicas(info *server.ClusterInfo, replicas []server.NodeID) (list []int32) {
 	for _, id := range replicas {
 		alive := false
 		for i := range info.Nodes {
@@ -100,18 +99,18 @@ func away(info *server.ClusterInfo, replicas []server.NodeID) (list []int32) {
 	return list
 }
 
-// leader is who leads a partition, for the hints of KIP-951.
+// leader is a leader hint (KIP-951): the node id and leader epoch of a partition's current leader.
 type leader struct {
 	id, epoch int32
 }
 
-// hints collects the leaders that an answer points to, and then where they
-// are.
-type hints struct {
+// leaderHints collects the nodes that a response names as leaders, so that it can include their addresses.
+type leaderHints struct {
 	ids []int32
 }
 
-// leaderFor is the hint for a partition's error; -1, -1 where none helps.
+// leaderFor returns the leader hint for a partition's error code. Its fields are -1 if the
+// error is not about leadership or the leader is unknown.
 func (k *Listener) leaderFor(topic string, p int32, code int16) leader {
 	none := leader{id: -1, epoch: -1}
 	if code != codeNotLeader && code != codeFencedLeaderEpoch {
@@ -124,8 +123,8 @@ func (k *Listener) leaderFor(topic string, p int32, code int16) leader {
 	return leader{id: info.Leader, epoch: info.LeaderEpoch}
 }
 
-// add notes a leader that was pointed to.
-func (h *hints) add(l leader) {
+// add records the node of a leader hint, ignoring duplicates and empty hints.
+func (h *leaderHints) add(l leader) {
 	if l.id < 0 {
 		return
 	}
@@ -137,8 +136,8 @@ func (h *hints) add(l leader) {
 	h.ids = append(h.ids, l.id)
 }
 
-// endpoints tells where the leaders are.
-func (h *hints) endpoints(ctx context.Context, b Broker) (list []endpoint) {
+// endpoints returns the addresses of the recorded nodes.
+func (h *leaderHints) endpoints(ctx context.Context, b Broker) (list []endpoint) {
 	if len(h.ids) == 0 {
 		return nil
 	}

@@ -9,34 +9,33 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// Timestamps of ListOffsets that are no times.
+// Special timestamp values in ListOffsets.
 const (
 	timeLatest        int64 = -1
 	timeEarliest      int64 = -2
-	timeMax           int64 = -3 // of the record with the largest timestamp
-	timeEarliestLocal int64 = -4 // in front of which everything is in a remote tier
+	timeMax           int64 = -3 // the record with the largest timestamp
+	timeEarliestLocal int64 = -4 // the first offset on local disk; here the same as timeEarliest
 	timeLatestTiered  int64 = -5
 	timePendingUpload int64 = -6
 )
 
-// specialSince is the version from which a special timestamp is understood,
-// indexed by its negation.
+// specialSince[-ts] is the first version of ListOffsets that supports the special timestamp ts.
 var specialSince = [...]int16{0, 0, 0, 7, 8, 9, 11}
 
-// position is an answer of ListOffsets for one partition.
+// position is the result of ListOffsets for one partition.
 type position struct {
 	offset, timestamp int64
 	epoch             int32
 }
 
-// nowhere is the answer when no record matches.
-func nowhere() position { return position{offset: -1, timestamp: -1, epoch: -1} }
+// noPosition returns the result that means that no record matches.
+func noPosition() position { return position{offset: -1, timestamp: -1, epoch: -1} }
 
-// listOffsets answers ListOffsets.
+// listOffsets handles ListOffsets.
 func (k *Listener) listOffsets(ctx context.Context, call *call, req *kmsg.ListOffsetsRequest) kmsg.Response {
 	if req.Version >= 10 && req.TimeoutMillis > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = deadline(ctx, req.TimeoutMillis)
+		ctx, cancel = withRequestTimeout(ctx, req.TimeoutMillis)
 		defer cancel()
 	}
 	resp := kmsg.NewPtrListOffsetsResponse()
@@ -44,17 +43,17 @@ func (k *Listener) listOffsets(ctx context.Context, call *call, req *kmsg.ListOf
 	for i := range req.Topics {
 		t := kmsg.NewListOffsetsResponseTopic()
 		t.Topic = req.Topics[i].Topic
-		refused := codeOf(call.authorize(auth.Topic, t.Topic))
+		denied := codeOf(call.authorize(auth.Topic, t.Topic))
 		for j := range req.Topics[i].Partitions {
 			want := &req.Topics[i].Partitions[j]
 			p := kmsg.NewListOffsetsResponseTopicPartition()
 			p.Partition = want.Partition
-			found, code := nowhere(), codeInvalidRequest
+			found, code := noPosition(), codeInvalidRequest
 			switch {
-			case refused != codeNone:
-				code = refused
+			case denied != codeNone:
+				code = denied
 			case twice[fetchKey{name: t.Topic, index: p.Partition}]:
-			case ctx.Err() != nil: // a search by time may read
+			case ctx.Err() != nil: // searches by timestamp may read from disk and use up the timeout
 				code = codeRequestTimedOut
 			default:
 				found, code = k.listOffset(req, t.Topic, want)
@@ -67,7 +66,7 @@ func (k *Listener) listOffsets(ctx context.Context, call *call, req *kmsg.ListOf
 	return resp
 }
 
-// repeated are the partitions that a request names twice, which is invalid.
+// repeated maps each requested partition to whether the request lists it more than once, which is invalid.
 func repeated(req *kmsg.ListOffsetsRequest) map[fetchKey]bool {
 	seen := make(map[fetchKey]bool)
 	for i := range req.Topics {
@@ -87,24 +86,24 @@ func (k *Listener) listOffset(req *kmsg.ListOffsetsRequest, topic string,
 	if req.Version < 4 {
 		known = -1
 	}
-	if code := k.judgeEpoch(topic, want.Partition, known); code != codeNone {
-		return nowhere(), code
+	if code := k.checkLeaderEpoch(topic, want.Partition, known); code != codeNone {
+		return noPosition(), code
 	}
 	if ts := want.Timestamp; ts < 0 && (ts < timePendingUpload || req.Version < specialSince[-ts]) {
-		return nowhere(), codeUnsupportedVersion
+		return noPosition(), codeUnsupportedVersion
 	}
 	found, err := k.seek(topic, want, partition.Isolation(req.IsolationLevel))
 	code := codeOf(err)
 	if code == codeOffsetNotAvailable && req.Version < 5 {
-		code = codeLeaderNotAvailable // older clients do not know the other (KIP-207)
+		code = codeLeaderNotAvailable // older clients do not know OFFSET_NOT_AVAILABLE (KIP-207)
 	}
 	if code != codeNone {
-		found = nowhere()
+		found = noPosition()
 	}
 	return found, code
 }
 
-// seek finds the position for a timestamp, special or not.
+// seek returns the position for a real or special timestamp.
 func (k *Listener) seek(topic string, want *kmsg.ListOffsetsRequestTopicPartition,
 	isolation partition.Isolation,
 ) (position, error) {
@@ -113,7 +112,7 @@ func (k *Listener) seek(topic string, want *kmsg.ListOffsetsRequestTopicPartitio
 	if err != nil {
 		return position{}, err
 	}
-	at := nowhere()
+	at := noPosition()
 	ok := false
 	switch want.Timestamp {
 	case timeLatest:
@@ -134,25 +133,25 @@ func (k *Listener) seek(topic string, want *kmsg.ListOffsetsRequestTopicPartitio
 		at.offset, at.timestamp, ok, err = k.logs.OffsetForTime(topic, p, want.Timestamp)
 	}
 	if err != nil || !ok || isolation == partition.ReadCommitted && at.offset >= offsets.LastStable {
-		return nowhere(), err
+		return noPosition(), err
 	}
 	at.epoch, err = k.logs.EpochAt(topic, p, at.offset)
 	return at, err
 }
 
-// offsetForLeaderEpoch answers OffsetForLeaderEpoch (KIP-320).
+// offsetForLeaderEpoch handles OffsetForLeaderEpoch (KIP-320).
 func (k *Listener) offsetForLeaderEpoch(_ context.Context, call *call, req *kmsg.OffsetForLeaderEpochRequest) kmsg.Response {
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	for i := range req.Topics {
 		t := kmsg.NewOffsetForLeaderEpochResponseTopic()
 		t.Topic = req.Topics[i].Topic
-		refused := codeOf(call.authorize(auth.Topic, t.Topic))
+		denied := codeOf(call.authorize(auth.Topic, t.Topic))
 		for j := range req.Topics[i].Partitions {
 			want := &req.Topics[i].Partitions[j]
 			p := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			p.Partition, p.LeaderEpoch, p.EndOffset = want.Partition, -1, -1
-			if p.ErrorCode = refused; refused == codeNone {
-				p.ErrorCode = k.judgeEpoch(t.Topic, want.Partition, want.CurrentLeaderEpoch)
+			if p.ErrorCode = denied; denied == codeNone {
+				p.ErrorCode = k.checkLeaderEpoch(t.Topic, want.Partition, want.CurrentLeaderEpoch)
 			}
 			if p.ErrorCode == codeNone {
 				end, err := k.logs.LeaderEpochEnd(t.Topic, want.Partition, want.LeaderEpoch)
@@ -167,26 +166,26 @@ func (k *Listener) offsetForLeaderEpoch(_ context.Context, call *call, req *kmsg
 	return resp
 }
 
-// deleteRecords answers DeleteRecords: the log's new start is durable then. A
-// topic that is only compacted promises the last value of each key, and refuses.
+// deleteRecords handles DeleteRecords, and responds once the new log start offset is durable. It rejects
+// topics whose only cleanup policy is compaction, because they must keep the last value of each key.
 func (k *Listener) deleteRecords(ctx context.Context, call *call, req *kmsg.DeleteRecordsRequest) kmsg.Response {
-	ctx, cancel := deadline(ctx, req.TimeoutMillis)
+	ctx, cancel := withRequestTimeout(ctx, req.TimeoutMillis)
 	defer cancel()
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	for i := range req.Topics {
 		t := kmsg.NewDeleteRecordsResponseTopic()
 		t.Topic = req.Topics[i].Topic
-		refused := codeOf(call.authorize(auth.Topic, t.Topic))
+		denied := codeOf(call.authorize(auth.Topic, t.Topic))
 		known, err := k.broker.Topic(t.Topic)
-		keeps := err == nil && !k.broker.TopicLimits(known).Deletes
+		compactOnly := err == nil && !k.broker.TopicLimits(known).Deletes
 		for _, want := range req.Topics[i].Partitions {
 			p := kmsg.NewDeleteRecordsResponseTopicPartition()
 			p.Partition, p.LowWatermark = want.Partition, -1
-			if refused != codeNone {
-				p.ErrorCode = refused
+			if denied != codeNone {
+				p.ErrorCode = denied
 			} else if _, err := k.broker.PartitionState(t.Topic, want.Partition); err != nil {
 				p.ErrorCode = codeOf(err)
-			} else if keeps {
+			} else if compactOnly {
 				p.ErrorCode = codePolicyViolation
 			} else if want.Offset < partition.NoOffset {
 				p.ErrorCode = codeOffsetOutOfRange
@@ -202,15 +201,15 @@ func (k *Listener) deleteRecords(ctx context.Context, call *call, req *kmsg.Dele
 	return resp
 }
 
-// initProducerID gives an idempotent producer its id.
+// initProducerID handles InitProducerId for idempotent and transactional producers.
 func (k *Listener) initProducerID(ctx context.Context, call *call, req *kmsg.InitProducerIDRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
 	if req.TransactionalID != nil {
 		return resp, k.initTransactional(ctx, call, req, resp)
 	}
-	// Who may write somewhere may do so idempotently (KIP-679).
-	if !call.may(auth.Cluster, auth.ClusterName) && !call.allowedAny(auth.Write, auth.Topic) {
+	// Write permission on any topic is sufficient for an idempotent producer (KIP-679).
+	if !call.hasPermission(auth.Cluster, auth.ClusterName) && !call.allowedAny(auth.Write, auth.Topic) {
 		resp.ErrorCode = codeOf(call.authorizeCluster())
 		return resp, nil
 	}

@@ -10,34 +10,33 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// maxKeptBuffer bounds what a pooled output keeps.
+// maxKeptBuffer is the capacity of the largest buffer that an output keeps when it returns to the pool.
 const maxKeptBuffer = 64 << 10
 
-// output is an answer in the making: bytes that were built, with records that
-// the log owns set in between. Outputs are pooled; an idle connection has none.
+// output is a response under construction. It consists of encoded bytes, and references to record batches
+// that belong between them and are not copied. Outputs are pooled, so an idle connection holds none.
 type output struct {
-	buf    []byte
-	cuts   []cut
-	parts  net.Buffers
-	piece  []byte // for TLS, and for streams
-	most   int    // bytes of a piece
-	size   int    // of the records
-	reads  bool   // there are streams
-	held   int64
-	silent bool // there is no answer (acks=0)
+	buf        []byte
+	splices    []splice
+	parts      net.Buffers
+	piece      []byte // staging buffer for TLS connections and streams
+	pieceSize  int    // the maximum number of bytes in one write
+	size       int    // total size of the spliced records
+	hasStreams bool   // some splice has a stream
+	reserved   int64  // bytes held in memory.responses
+	silent     bool   // the request gets no response (acks=0)
 }
 
-// cut says that records stand after the first at bytes of the output's own.
-type cut struct {
+// splice holds record batches that are sent at position at of output.buf.
+type splice struct {
 	at      int
 	records []byte
-	stream  *plog.Stream // or nil
+	stream  *plog.Stream // if not nil, replaces records
 }
 
-// begin writes what stands before every answer: the length, which finish
-// fills in, the correlation id and, for flexible versions, no tags. The answer
-// to ApiVersions never has tags: a client reads it before it knows whether the
-// node has them (KIP-511).
+// begin writes the response header: a placeholder for the length, the correlation id and, in
+// flexible versions, an empty list of tagged fields. The header of ApiVersions never has tagged
+// fields, because the client parses it before it knows which versions the node supports (KIP-511).
 func (o *output) begin(c *call) {
 	o.buf = binary.BigEndian.AppendUint32(o.buf[:0], 0)
 	o.buf = binary.BigEndian.AppendUint32(o.buf, uint32(c.correlation))
@@ -46,88 +45,87 @@ func (o *output) begin(c *call) {
 	}
 }
 
-// records sets read-only bytes of the log behind what was written so far.
-func (o *output) records(b []byte) {
+// addRecords appends record batches to the response without copying or modifying them.
+func (o *output) addRecords(b []byte) {
 	if len(b) > 0 {
-		o.cuts = append(o.cuts, cut{at: len(o.buf), records: b})
+		o.splices = append(o.splices, splice{at: len(o.buf), records: b})
 		o.size += len(b)
 	}
 }
 
-// streams sets records behind what was written so far that are read while they
-// are sent. The output closes the stream.
-func (o *output) streams(s *plog.Stream) {
+// addStream appends record batches that are read from s as they are sent. The output closes the stream.
+func (o *output) addStream(s *plog.Stream) {
 	if s != nil {
-		o.cuts = append(o.cuts, cut{at: len(o.buf), stream: s})
+		o.splices = append(o.splices, splice{at: len(o.buf), stream: s})
 		o.size += s.Size()
-		o.reads = true
+		o.hasStreams = true
 	}
 }
 
-// finish fills in the length and returns the answer's size.
+// finish fills in the length prefix and returns the total size of the response.
 func (o *output) finish() (size int) {
 	size = len(o.buf) + o.size
 	binary.BigEndian.PutUint32(o.buf, uint32(size-4))
 	return size
 }
 
-// whole is the answer, which has no streams, in parts.
-func (o *output) whole() *net.Buffers {
+// buffers returns the response as slices for a vectored write. The response must have no streams.
+func (o *output) buffers() *net.Buffers {
 	o.parts = o.parts[:0]
 	from := 0
-	for _, c := range o.cuts {
+	for _, c := range o.splices {
 		o.parts = append(o.parts, o.buf[from:c.at], c.records)
 		from = c.at
 	}
 	o.parts = append(o.parts, o.buf[from:])
-	parts := o.parts // WriteTo moves its own copy of the slice
+	parts := o.parts // WriteTo consumes the slice, so give it a copy
 	return &parts
 }
 
-// What is written at once. Each write to a TLS connection is at least one record and
-// one system call. What a stream reads should still be in the processor's cache when
-// it is written, and wake the client seldom.
+// The sizes of single writes. Each write to a TLS connection costs at least one TLS record and one system
+// call. A piece of a stream should fit in the CPU cache, but be large enough to wake the client rarely.
 const (
-	securedPiece  = 64 << 10
-	streamedPiece = 512 << 10
+	tlsPieceSize    = 64 << 10
+	streamPieceSize = 512 << 10
 )
 
-// pieces writes the answer, small parts together, most bytes at once. Only these are copied.
-func (o *output) pieces(most int, write func([]byte) error) error {
-	o.piece = slices.Grow(o.piece[:0], most)
-	o.most = most
+// pieces calls write with consecutive pieces of the response, each of at most limit bytes. It
+// copies small parts to combine them, and passes full pieces without copying.
+func (o *output) pieces(limit int, write func([]byte) error) error {
+	o.piece = slices.Grow(o.piece[:0], limit)
+	o.pieceSize = limit
 	from := 0
-	for _, c := range o.cuts {
-		err := o.add(o.buf[from:c.at], write)
+	for _, c := range o.splices {
+		err := o.copyBytes(o.buf[from:c.at], write)
 		from = c.at
 		switch {
 		case err != nil:
 		case c.stream != nil:
-			err = o.pass(c.stream, write)
+			err = o.copyStream(c.stream, write)
 		default:
-			err = o.add(c.records, write)
+			err = o.copyBytes(c.records, write)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if err := o.add(o.buf[from:], write); err != nil || len(o.piece) == 0 {
+	if err := o.copyBytes(o.buf[from:], write); err != nil || len(o.piece) == 0 {
 		return err
 	}
 	return write(o.piece)
 }
 
-// add puts bytes into the piece, and writes it when it is full.
-func (o *output) add(b []byte, write func([]byte) error) error {
+// copyBytes appends b to the current piece, and writes the piece whenever it is full.
+func (o *output) copyBytes(b []byte, write func([]byte) error) error {
 	for len(b) > 0 {
-		n := min(len(b), o.most-len(o.piece))
+		n := min(len(b), o.pieceSize-len(o.piece))
 		piece := b[:n]
-		if n < o.most {
+		if n < o.pieceSize {
 			o.piece = append(o.piece, piece...)
 			piece = o.piece
 		}
 		b = b[n:]
-		if len(piece) < o.most {
+		if len(piece) < o.pieceSize {
 			continue
 		}
 		if err := write(piece); err != nil {
@@ -138,17 +136,17 @@ func (o *output) add(b []byte, write func([]byte) error) error {
 	return nil
 }
 
-// pass is add for what a stream reads.
-func (o *output) pass(s *plog.Stream, write func([]byte) error) error {
+// copyStream is like copyBytes for the contents of a stream.
+func (o *output) copyStream(s *plog.Stream, write func([]byte) error) error {
 	for {
-		n, err := s.Read(o.piece[len(o.piece):o.most])
+		n, err := s.Read(o.piece[len(o.piece):o.pieceSize])
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		if o.piece = o.piece[:len(o.piece)+n]; len(o.piece) < o.most {
+		if o.piece = o.piece[:len(o.piece)+n]; len(o.piece) < o.pieceSize {
 			continue
 		}
 		if err := write(o.piece); err != nil {
@@ -158,24 +156,24 @@ func (o *output) pass(s *plog.Stream, write func([]byte) error) error {
 	}
 }
 
-// release gives the answer's share of memory back.
+// release releases the memory that is reserved for the response.
 func (o *output) release(k *Listener) {
-	if o.held > 0 {
-		k.room.answers.Release(o.held)
-		o.held = 0
+	if o.reserved > 0 {
+		k.memory.responses.Release(o.reserved)
+		o.reserved = 0
 	}
 }
 
-// reset forgets everything that belongs to the log.
+// reset closes the streams and drops all references to record batches, so that the output can be reused.
 func (o *output) reset() {
-	for _, c := range o.cuts {
+	for _, c := range o.splices {
 		if c.stream != nil {
 			c.stream.Close()
 		}
 	}
-	clear(o.cuts)
+	clear(o.splices)
 	clear(o.parts[:cap(o.parts)])
-	o.cuts, o.parts, o.size, o.reads, o.silent = o.cuts[:0], o.parts[:0], 0, false, false
+	o.splices, o.parts, o.size, o.hasStreams, o.silent = o.splices[:0], o.parts[:0], 0, false, false
 	if cap(o.buf) > maxKeptBuffer {
 		o.buf = nil
 	}

@@ -28,13 +28,13 @@ func TestPieces(t *testing.T) {
 			if want = append(want, part...); i%2 == 0 {
 				o.buf = append(o.buf, part...)
 			} else {
-				o.records(part)
+				o.addRecords(part)
 			}
 		}
 		for range 2 { // outputs are used again
 			got, pieces = nil, 0
-			if err := o.pieces(securedPiece, func(p []byte) error {
-				if len(p) > securedPiece || len(p) == 0 {
+			if err := o.pieces(tlsPieceSize, func(p []byte) error {
+				if len(p) > tlsPieceSize || len(p) == 0 {
 					t.Errorf("%v: a piece of %d bytes", tc.sizes, len(p))
 				}
 				got = append(got, p...)

@@ -6,36 +6,36 @@ import (
 	"time"
 )
 
-// A client that pipelines Produce requests without obeying throttle_time_ms leaves them in the
-// socket while its connection is held back. When they time out, it closes the connection and
-// sends them again on a new one, so storing the old ones would duplicate them.
+// A client that pipelines Produce requests and ignores throttle_time_ms leaves them in the
+// socket while its connection is throttled. When they time out, it closes the connection and
+// resends them on a new one, so storing the old requests would duplicate their records.
 //
-// Reading does not reveal that in time: the FIN is queued behind the requests, possibly still on
-// the client's machine. Writing does, because a closed socket replies to data with a reset. The
-// only data that can be written is the start of the response, and its first byte is known in
-// advance: the high byte of the length is zero below 16 MiB.
+// Reading does not detect the close in time: the FIN is queued behind the requests, possibly
+// still on the client's machine. Writing does, because a closed socket replies to data with a
+// reset. The only data that can be written is the start of the response, and its first byte is
+// known in advance: the high byte of the length is zero below 16 MiB.
 
 const (
-	// maxProbedPlaces limits the topics and partitions of a probed request, so that its response
+	// maxProbedEntries limits the topics and partitions of a probed request, so that its response
 	// stays far below 16 MiB.
-	maxProbedPlaces = 10_000
-	// The wait for a reset is two round trips within these limits. It is kept short because a
-	// client that closes during it goes unnoticed.
+	maxProbedEntries = 10_000
+	// probe waits two round trips for a reset, clamped to these limits. The wait is short because
+	// a client that closes the connection during it is not detected.
 	minProbeWait = time.Millisecond
 	maxProbeWait = 500 * time.Millisecond
-	// assumedRoundTrip is used where the system does not report one.
+	// assumedRoundTrip is used if the operating system does not report a round-trip time.
 	assumedRoundTrip = 5 * time.Millisecond
 )
 
 // probe sends the first byte of the response to a call that is not queued yet, and fails if
 // the client has closed the connection. Only the reader calls it.
 func (c *conn) probe(call *call) error {
-	c.unanswered.Wait() // earlier responses go first
+	c.pending.Wait() // earlier responses must be sent first
 	if err := c.nc.SetWriteDeadline(time.Now().Add(c.transferTime(1))); err != nil {
-		return errGone
+		return errClientClosed
 	}
 	if _, err := c.nc.Write([]byte{0}); err != nil {
-		return errGone
+		return errClientClosed
 	}
 	call.produce.probed = true
 	c.k.metrics.sent.Inc()
@@ -45,10 +45,10 @@ func (c *conn) probe(call *call) error {
 	select {
 	case <-wait.C:
 	case <-c.ctx.Done():
-		return errGone
+		return errClientClosed
 	}
-	if _, err := socket.Write(nil); err != nil { // reports the reset
-		return errGone
+	if _, err := socket.Write(nil); err != nil { // fails if a reset has arrived
+		return errClientClosed
 	}
 	return c.nc.SetWriteDeadline(time.Time{})
 }
@@ -62,7 +62,7 @@ func (o *output) skipProbe() error {
 	return nil
 }
 
-// socketOf removes TLS and the listeners' wrappers from a connection.
+// socketOf returns the socket underneath TLS and other connection wrappers.
 func socketOf(nc net.Conn) net.Conn {
 	for {
 		switch outer := nc.(type) {

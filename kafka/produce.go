@@ -19,8 +19,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// produce is a produce request whose batches were handed to their partitions,
-// in order, by the connection's reader; the writer waits for the outcome.
+// produce is a Produce request in progress. The connection's reader dispatches its batches to
+// their partitions in order, and the writer waits for the results.
 type produce struct {
 	acks    partition.Acks
 	timeout time.Duration
@@ -30,25 +30,25 @@ type produce struct {
 }
 
 type produceTopic struct {
-	name  string // empty where an unknown id was sent
+	name  string // empty if the request has an unknown topic id
 	id    server.TopicID
 	parts []producePart
 }
 
-// producePart is one partition's batch and what became of it.
+// producePart tracks the batch for one partition and its result.
 type producePart struct {
 	index    int32
 	pending  *replica.Pending
-	cost     int  // bytes that were charged
-	unstored bool // it was rejected later, or is a duplicate
+	cost     int  // bytes charged to the quota
+	unstored bool // the append failed or was a duplicate, so cost is refunded
 	err      error
-	invalid  error       // of schema validation; the batch then succeeds only as a duplicate
-	code     int16       // where the error alone does not tell
-	bad      []int32     // the records of the batch that are to blame, by their place in it
-	end      func(error) // ends the batch's span; nil: it has none
+	invalid  error       // a schema validation error; the batch then succeeds only as a duplicate
+	code     int16       // the Kafka error code for err
+	keyless  []int32     // indexes of the records that lack a required key
+	end      func(error) // ends the batch's trace span; nil if there is none
 }
 
-// Errors of a request that no package below knows.
+// Errors that the listener itself detects in Produce requests.
 var (
 	errAcks      = errors.New("acks must be -1, 0 or 1")
 	errNoBatch   = fmt.Errorf("%w: no record batch", record.ErrInvalid)
@@ -58,71 +58,71 @@ var (
 	errUnknownID = fmt.Errorf("%w: id", server.ErrUnknownTopic)
 )
 
-// Bounds of the topics and partitions of a request, each of which has a place
-// in memory and in the answer: there are no more than batches fit, and a few
-// that have none.
+// Each topic and partition entry of a request takes memory and appears in the response. A request may have
+// as many entries as batch headers fit into it, plus extraEntries, but no more than maxProduceEntries.
 const (
-	barePlaces = 100
-	maxPlaces  = 100_000
+	extraEntries      = 100
+	maxProduceEntries = 100_000
 )
 
-// unknownDecompressed bounds what is unpacked, for its trace context alone, of a
-// batch for a topic that there is not.
-const unknownDecompressed = 1 << 20
+// unknownTopicDecompressed limits the decompressed size of a batch for an unknown topic. Such a
+// batch is decompressed only to read its trace context.
+const unknownTopicDecompressed = 1 << 20
 
-// Versions of Produce that change something.
+// The first versions of Produce that have each feature.
 const (
 	produceZstd     = 7
 	produceFlexible = 9
 	produceTopicIDs = 13
 )
 
-// beginProduce walks the body and appends each batch in memory. Batches of one
-// partition keep their order, whatever is still waiting before them.
+// beginProduce parses a Produce request and starts appending each batch, without waiting for
+// the disk. It runs in the reader, so pipelined batches reach their partition in request order.
 func beginProduce(c *conn, call *call, body []byte) error {
 	p := &produce{}
 	call.produce = p
 	r := reader{binread.New(body)}
 	compact := call.version >= produceFlexible
 	txn := r.length(compact, false)
-	var notHis error
+	var txnDenied error
 	if txn >= 0 {
 		p.txn = string(r.Take(txn))
-		notHis = call.authorize(auth.TransactionalID, p.txn)
+		txnDenied = call.authorize(auth.TransactionalID, p.txn)
 	}
 	p.acks = partition.Acks(r.Int16())
 	p.timeout = min(time.Duration(max(r.Int32(), 0))*time.Millisecond, maxTimeout)
-	var refusal error
+	var requestErr error
 	switch {
-	case notHis != nil:
-		refusal = notHis
-	case txn >= 0 && !c.k.transacts():
-		refusal = errTxnID
+	case txnDenied != nil:
+		requestErr = txnDenied
+	case txn >= 0 && !c.k.transactionsReady():
+		requestErr = errTxnID
 	case p.acks < partition.AcksAll || p.acks > partition.AcksLeader:
-		refusal = errAcks
+		requestErr = errAcks
 	}
-	// The whole request is read before anything of it is appended.
-	whole, places := r, 0
-	walkProduce(&whole, call.version, func(*produceTopic) { places++ }, func(*produceTopic, int32, []byte) { places++ })
+	// Check the structure of the whole request before appending any of it.
+	whole, entries := r, 0
+	walkProduce(&whole, call.version, func(*produceTopic) { entries++ }, func(*produceTopic, int32, []byte) { entries++ })
 	switch {
 	case whole.Failed():
 		return fmt.Errorf("%w: Produce version %d is truncated", errProtocol, call.version)
-	case places > min(len(body)/record.HeaderLen+barePlaces, maxPlaces):
-		return fmt.Errorf("%w: a Produce request of %d topics and partitions in %d bytes", errProtocol, places, len(body))
+	case entries > min(len(body)/record.HeaderLen+extraEntries, maxProduceEntries):
+		return fmt.Errorf("%w: a Produce request of %d topics and partitions in %d bytes", errProtocol, entries, len(body))
 	}
-	if c.rested && p.acks != partition.AcksNone && places <= maxProbedPlaces {
+	if c.throttled && p.acks != partition.AcksNone && entries <= maxProbedEntries {
 		if err := c.probe(call); err != nil {
 			return err
 		}
 	}
-	a := &appender{c: c, call: call, p: p, refusal: refusal, expires: time.Now().Add(p.timeout)}
+	a := &appender{c: c, call: call, p: p, requestErr: requestErr, expires: time.Now().Add(p.timeout)}
 	walkProduce(&r, call.version, a.topic, a.batch)
-	// Charged here, in the reader: pipelined requests must not get ahead of the quota.
-	call.hold(max(call.count(producerByteRate, a.cost), call.count(requestRate, 1)))
+	// Charge the quota here in the reader, so that pipelined requests cannot get ahead of it.
+	call.pauseReads(max(call.addUsage(producerByteRate, a.cost), call.addUsage(requestRate, 1)))
 	return nil
 }
 
-// walkProduce reads the topics of a produce request, which alias the frame.
+// walkProduce parses the topics of a Produce request, and calls topic and batch for each entry.
+// The records that it passes to batch alias the frame.
 func walkProduce(r *reader, version int16, topic func(*produceTopic), batch func(*produceTopic, int32, []byte)) {
 	compact := version >= produceFlexible
 	for range r.count(compact, 3) {
@@ -157,66 +157,66 @@ func walkProduce(r *reader, version int16, topic func(*produceTopic), batch func
 	}
 }
 
-// appender takes the batches of one request.
+// appender validates and dispatches the batches of one Produce request.
 type appender struct {
-	c       *conn
-	call    *call
-	p       *produce
-	refusal error // of the whole request
-	expires time.Time
-	cost    int // bytes of the batches that were begun
+	c          *conn
+	call       *call
+	p          *produce
+	requestErr error // if not nil, every batch fails with this error
+	expires    time.Time
+	cost       int // total size of the dispatched batches
 
-	known  server.Topic
-	err    error // the topic is not known
-	limits record.Limits
-	times  func(record.Times) error // judges them; nil: all are good
+	current    server.Topic
+	topicErr   error // if not nil, every batch of the current topic fails with this error
+	limits     record.Limits
+	checkTimes func(record.Times) error // nil if the topic accepts any timestamp
 
 	schemas *schema.Finder             // shared by the topics; created on first use
 	check   func(*record.Reader) error // nil if the topic accepts any record
 }
 
-// topic begins a topic.
+// topic looks up and authorizes the next topic of the request, and loads its limits.
 func (a *appender) topic(t *produceTopic) {
 	b := a.c.k.broker
-	a.limits, a.times, a.check = record.Limits{MaxDecompressed: unknownDecompressed}, nil, nil
+	a.limits, a.checkTimes, a.check = record.Limits{MaxDecompressed: unknownTopicDecompressed}, nil, nil
 	if a.call.version >= produceTopicIDs {
-		a.known, a.err = a.call.topicByID(t.id)
-		t.name = a.known.Name
-		if errors.Is(a.err, server.ErrUnknownTopic) {
-			a.err = errUnknownID
+		a.current, a.topicErr = a.call.topicByID(t.id)
+		t.name = a.current.Name
+		if errors.Is(a.topicErr, server.ErrUnknownTopic) {
+			a.topicErr = errUnknownID
 		}
-	} else if a.err = a.call.authorize(auth.Topic, t.name); a.err == nil {
-		a.known, a.err = b.Topic(t.name)
+	} else if a.topicErr = a.call.authorize(auth.Topic, t.name); a.topicErr == nil {
+		a.current, a.topicErr = b.Topic(t.name)
 	}
-	if a.err == nil && a.known.Internal {
-		a.err = fmt.Errorf("%w: %q", server.ErrReservedTopic, t.name)
+	if a.topicErr == nil && a.current.Internal {
+		a.topicErr = fmt.Errorf("%w: %q", server.ErrReservedTopic, t.name)
 	}
-	if a.err == nil {
-		lim := b.TopicLimits(a.known)
+	if a.topicErr == nil {
+		lim := b.TopicLimits(a.current)
 		a.limits = record.Limits{
 			MaxBatchBytes: lim.MaxMessageBytes, MaxDecompressed: lim.MaxDecompressed, RequireKey: lim.Compacted,
 		}
-		a.times = lim.CheckTimes
+		a.checkTimes = lim.CheckTimes
 		if lim.Validation.Enabled() {
 			if a.schemas == nil {
 				a.schemas = a.c.k.schemas.NewFinder(a.c.ctx)
 			}
-			a.check = a.schemas.Validator(a.known.Name, lim.Validation).CheckBatch
+			a.check = a.schemas.Validator(a.current.Name, lim.Validation).CheckBatch
 		}
 	}
 	a.p.topics = append(a.p.topics, *t)
 }
 
-// batch begins one partition's append.
+// batch starts the append of one partition's batch, or records why the batch is rejected.
 func (a *appender) batch(_ *produceTopic, index int32, records []byte) {
 	t := &a.p.topics[len(a.p.topics)-1]
 	part := producePart{index: index}
 	ctx := a.trace(t.name, &part, records)
 	switch {
-	case a.refusal != nil:
-		part.err = a.refusal
-	case a.err != nil:
-		part.err = a.err
+	case a.requestErr != nil:
+		part.err = a.requestErr
+	case a.topicErr != nil:
+		part.err = a.topicErr
 	default:
 		part.pending, part.err = a.begin(ctx, t.name, &part, records)
 	}
@@ -224,11 +224,11 @@ func (a *appender) batch(_ *produceTopic, index int32, records []byte) {
 		part.cost = len(records)
 		a.cost += part.cost
 	}
-	if part.err != nil && a.refusal == nil && (a.err == nil || errors.Is(a.err, server.ErrUnknownTopic)) {
+	if part.err != nil && a.requestErr == nil && (a.topicErr == nil || errors.Is(a.topicErr, server.ErrUnknownTopic)) {
 		a.noteRejected(t, index, records, part.err)
 	}
-	if part.err != nil || a.p.acks == partition.AcksNone { // nobody waits
-		part.ended(part.err)
+	if part.err != nil || a.p.acks == partition.AcksNone { // the writer will not wait for this batch
+		part.endSpan(part.err)
 	}
 	switch {
 	case errors.Is(part.err, errUnknownID):
@@ -236,46 +236,46 @@ func (a *appender) batch(_ *produceTopic, index int32, records []byte) {
 	case errors.Is(part.err, errAcks):
 		part.code = codeInvalidAcks
 	default:
-		part.code = refusedProduce(a.call.version, part.err)
+		part.code = produceCode(a.call.version, part.err)
 	}
 	if errors.Is(part.err, record.ErrNullKey) {
-		part.bad = nullKeys(records, a.limits.MaxDecompressed)
+		part.keyless = nullKeys(records, a.limits.MaxDecompressed)
 	}
 	t.parts = append(t.parts, part)
 }
 
-// rejectionTracker is implemented by Logs that keep a producer's pipelined batches
-// from overtaking one that the listener rejected; *server.LedLogs does.
+// rejectionTracker is an optional extension of Logs. It keeps a producer's pipelined batches
+// from overtaking a batch that the listener has rejected.
 type rejectionTracker interface {
 	NoteRejected(topic string, id server.TopicID, p int32, h *record.Header, cause error)
 }
 
-// noteRejected reports a rejected batch of a client that has write permission.
+// noteRejected reports a rejected batch to the rejectionTracker. The client must have write permission.
 func (a *appender) noteRejected(t *produceTopic, index int32, records []byte, cause error) {
 	tracker, ok := a.c.k.logs.(rejectionTracker)
 	if h, err := record.ParseHeader(records); ok && err == nil {
 		id := t.id
-		if a.err == nil {
-			id = a.known.ID
+		if a.topicErr == nil {
+			id = a.current.ID
 		}
 		tracker.NoteRejected(t.name, id, index, &h, cause)
 	}
 }
 
-// trace begins the span of a batch, which is there also when the batch is refused.
+// trace starts the span of a batch. Rejected batches are traced too.
 func (a *appender) trace(topic string, part *producePart, records []byte) (ctx context.Context) {
 	ctx, part.end = telemetry.StartProduce(a.c.ctx, a.c.k.tracer, telemetry.Produced{
 		ClientID: a.call.clientID, Topic: topic, Partition: part.index, Batch: records,
 		MaxDecompressed: a.limits.MaxDecompressed,
 	})
 	if part.end != nil {
-		a.call.traced = trace.SpanContextFromContext(ctx)
+		a.call.span = trace.SpanContextFromContext(ctx)
 	}
 	return ctx
 }
 
-// nullKeys are the records of a batch that have no key, so that a client can
-// fail those for good and the others for their company (KIP-467).
+// nullKeys returns the indexes of the records without a key, so that the client can distinguish
+// them from the valid records of the rejected batch (KIP-467).
 func nullKeys(batch []byte, maxDecompressed int) (list []int32) {
 	var r record.Reader
 	if _, err := r.Reset(batch, maxDecompressed); err != nil {
@@ -290,22 +290,23 @@ func nullKeys(batch []byte, maxDecompressed int) (list []int32) {
 	return list
 }
 
-// begin validates a batch and hands it to its partition. While the partition
-// has no room it waits, which holds the connection's next requests back.
+// begin validates a batch and passes it to its partition. While the partition is throttled,
+// begin waits and retries, which also delays the connection's later requests.
 func (a *appender) begin(ctx context.Context, topic string, part *producePart, records []byte) (*replica.Pending, error) {
 	index, cond := part.index, partition.NoConditions
-	if index < 0 || index >= a.known.Partitions {
+	if index < 0 || index >= a.current.Partitions {
 		return nil, fmt.Errorf("%w: %s/%d", server.ErrUnknownPartition, topic, index)
 	}
 	h, err := a.validate(records)
 	if errors.Is(err, schema.ErrInvalidRecord) && h.ProducerID >= 0 && a.p.acks != partition.AcksNone {
-		// This may be the retry of a batch that was stored before the schema changed. A producer that is
-		// told otherwise may reuse the sequence, and lose its next batch. The condition cannot hold.
+		// This may be a retry of a batch that was stored before the schema changed. If it were
+		// rejected, the producer might reuse the sequence number and lose its next batch. So append
+		// it with an impossible condition: a duplicate succeeds, and a new batch fails.
 		part.invalid, cond.ExpectOffset = err, server.MaxOffset
 	} else if err != nil {
 		return nil, err
 	}
-	// The log keeps the batch: a small one must not keep a large request.
+	// The log keeps a reference to the batch. Copy a small batch so that it does not pin a large request.
 	batch := records
 	if len(batch) < len(a.call.frame.b)/2 {
 		batch = append(make([]byte, 0, len(records)), records...)
@@ -313,7 +314,7 @@ func (a *appender) begin(ctx context.Context, topic string, part *producePart, r
 	for {
 		r := partition.BatchAppend{Batch: batch, Header: h, Acks: a.p.acks, Cond: cond}
 		if h.Transactional() && a.p.txn != "" {
-			r.Transaction = &partition.Transaction{ID: a.p.txn, Fresh: a.call.version >= produceJoins}
+			r.Transaction = &partition.Transaction{ID: a.p.txn, Fresh: a.call.version >= produceTxnV2}
 		}
 		pending, err := a.c.k.logs.BeginBatch(ctx, topic, index, r)
 		if err == nil || !errors.Is(err, partition.ErrThrottled) || !a.pause(err) {
@@ -322,7 +323,8 @@ func (a *appender) begin(ctx context.Context, topic string, part *producePart, r
 	}
 }
 
-// cause returns the validation error of a batch that its partition has found to be new, and otherwise err.
+// cause returns the batch's schema validation error if err shows that the batch is not a
+// duplicate. Otherwise it returns err.
 func (p *producePart) cause(err error) error {
 	if p.invalid == nil {
 		return err
@@ -335,16 +337,16 @@ func (p *producePart) cause(err error) error {
 	return err
 }
 
-// ended ends the span of the batch.
-func (p *producePart) ended(err error) {
+// endSpan ends the batch's trace span, if it has one.
+func (p *producePart) endSpan(err error) {
 	if p.end != nil {
 		p.end(err)
 		p.end = nil
 	}
 }
 
-// pause waits as long as a full partition asks for; false if the request's
-// time does not last for it.
+// pause waits for the retry delay of a throttled partition. It returns false if the request
+// would time out first, the connection closes or the node shuts down.
 func (a *appender) pause(err error) bool {
 	wait := 10 * time.Millisecond
 	var full *partition.ThrottledError
@@ -366,7 +368,7 @@ func (a *appender) pause(err error) bool {
 	}
 }
 
-// validate judges what a partition was sent: exactly one batch.
+// validate checks that records holds exactly one batch, and that the batch is valid for the current topic.
 func (a *appender) validate(records []byte) (record.Header, error) {
 	if len(records) == 0 {
 		return record.Header{}, errNoBatch
@@ -384,15 +386,14 @@ func (a *appender) validate(records []byte) (record.Header, error) {
 	if err != nil {
 		return h, err
 	}
-	if a.times != nil {
-		err = a.times(times)
+	if a.checkTimes != nil {
+		err = a.checkTimes(times)
 	}
 	return valid, err
 }
 
-// handleProduce waits for the outcome of each batch. With acks=0 there is no
-// answer; an error then closes the connection, which is all that the client
-// can be told.
+// handleProduce waits for the result of each batch and writes the response. With acks=0 there is
+// no response, so an error closes the connection, which is the only way to notify the client.
 func handleProduce(ctx context.Context, c *call, out *output) error {
 	p := c.produce
 	k := c.frame.c.k
@@ -411,7 +412,7 @@ func handleProduce(ctx context.Context, c *call, out *output) error {
 	defer cancel()
 	resp := kmsg.NewPtrProduceResponse()
 	resp.Version = c.version
-	var h hints
+	var h leaderHints
 	refund := 0
 	for i := range p.topics {
 		t := &p.topics[i]
@@ -426,7 +427,7 @@ func handleProduce(ctx context.Context, c *call, out *output) error {
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
-	resp.ThrottleMillis = c.hold(max(c.count(producerByteRate, -refund), c.count(requestRate, 0)))
+	resp.ThrottleMillis = c.pauseReads(max(c.addUsage(producerByteRate, -refund), c.addUsage(requestRate, 0)))
 	for _, e := range h.endpoints(ctx, k.broker) {
 		b := kmsg.NewProduceResponseBroker()
 		b.NodeID, b.Host, b.Port, b.Rack = e.id, e.host, e.port, e.rack
@@ -436,38 +437,38 @@ func handleProduce(ctx context.Context, c *call, out *output) error {
 	return nil
 }
 
-// awaitPart waits for one batch.
-func (k *Listener) awaitPart(ctx context.Context, version int16, topic string, part *producePart, h *hints,
+// awaitPart waits for the result of one batch and returns its response entry.
+func (k *Listener) awaitPart(ctx context.Context, version int16, topic string, part *producePart, h *leaderHints,
 ) kmsg.ProduceResponseTopicPartition {
-	answer := kmsg.NewProduceResponseTopicPartition()
-	answer.Partition, answer.BaseOffset, answer.LogAppendTime, answer.LogStartOffset = part.index, -1, -1, -1
+	result := kmsg.NewProduceResponseTopicPartition()
+	result.Partition, result.BaseOffset, result.LogAppendTime, result.LogStartOffset = part.index, -1, -1, -1
 	err, code := part.err, part.code
 	if err == nil {
 		var done partition.Appended
 		done, err = part.pending.Wait(ctx)
 		err = part.cause(err)
 		part.unstored = done.Duplicate || err != nil && !mayHaveApplied(err)
-		if part.ended(err); err == nil {
-			answer.BaseOffset, answer.LogAppendTime, answer.LogStartOffset = done.Offset, done.Timestamp, done.LogStart
-			return answer
+		if part.endSpan(err); err == nil {
+			result.BaseOffset, result.LogAppendTime, result.LogStartOffset = done.Offset, done.Timestamp, done.LogStart
+			return result
 		}
-		code = refusedProduce(version, err)
+		code = produceCode(version, err)
 	}
-	answer.ErrorCode, answer.ErrorMessage = code, message(err)
-	for _, i := range part.bad {
+	result.ErrorCode, result.ErrorMessage = code, message(err)
+	for _, i := range part.keyless {
 		e := kmsg.NewProduceResponseTopicPartitionErrorRecord()
 		e.RelativeOffset, e.ErrorMessage = i, kmsg.StringPtr("the topic is compacted, so every record needs a key")
-		answer.ErrorRecords = append(answer.ErrorRecords, e)
+		result.ErrorRecords = append(result.ErrorRecords, e)
 	}
 	if invalid, ok := errors.AsType[*schema.BatchError](err); ok {
 		for _, r := range invalid.Records {
 			e := kmsg.NewProduceResponseTopicPartitionErrorRecord()
 			e.RelativeOffset, e.ErrorMessage = r.Index, kmsg.StringPtr(r.Err.Error())
-			answer.ErrorRecords = append(answer.ErrorRecords, e)
+			result.ErrorRecords = append(result.ErrorRecords, e)
 		}
 	}
 	l := k.leaderFor(topic, part.index, code)
-	answer.CurrentLeader.LeaderID, answer.CurrentLeader.LeaderEpoch = l.id, l.epoch
+	result.CurrentLeader.LeaderID, result.CurrentLeader.LeaderEpoch = l.id, l.epoch
 	h.add(l)
-	return answer
+	return result
 }

@@ -34,7 +34,7 @@ func (r *reader) nullableString(compact bool) string {
 	return string(r.nullable(r.length(compact, false)))
 }
 
-// nullableBytes reads bytes, which alias the input; nil is null.
+// nullableBytes reads a byte string, which aliases the input. It returns nil for null.
 func (r *reader) nullableBytes(compact bool) []byte { return r.nullable(r.length(compact, true)) }
 
 func (r *reader) nullable(length int) []byte {
@@ -44,8 +44,8 @@ func (r *reader) nullable(length int) []byte {
 	return r.Take(length)
 }
 
-// count reads an array's length: null counts as 0, and each element takes at
-// least minSize bytes.
+// count reads an array's length, and fails if the input cannot hold that many elements of
+// minSize bytes. A null array has length 0.
 func (r *reader) count(compact bool, minSize int) int {
 	n := r.length(compact, true)
 	if n < -1 || n > r.Len()/minSize {
@@ -55,7 +55,7 @@ func (r *reader) count(compact bool, minSize int) int {
 	return max(n, 0)
 }
 
-// tags skips tagged fields (KIP-482): none has a meaning here.
+// tags skips the tagged fields (KIP-482). The callers need none of them.
 func (r *reader) tags() {
 	for n := r.uvarint(); n > 0 && !r.Failed(); n-- {
 		r.uvarint()

@@ -10,9 +10,9 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// reassign answers AlterPartitionReassignments (KIP-455): null replicas cancel.
+// reassign handles AlterPartitionReassignments (KIP-455). A null replica list cancels a reassignment.
 func (k *Listener) reassign(ctx context.Context, call *call, req *kmsg.AlterPartitionAssignmentsRequest) kmsg.Response {
-	ctx, cancel := deadline(ctx, req.TimeoutMillis)
+	ctx, cancel := withRequestTimeout(ctx, req.TimeoutMillis)
 	defer cancel()
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	if err := call.authorizeCluster(); err != nil {
@@ -35,8 +35,7 @@ func (k *Listener) reassign(ctx context.Context, call *call, req *kmsg.AlterPart
 	return resp
 }
 
-// reassignOne leads one partition to other replicas; fixed refuses another
-// number of them.
+// reassignOne starts or cancels the reassignment of one partition. fixed forbids a new replication factor.
 func (k *Listener) reassignOne(ctx context.Context, topic string,
 	want *kmsg.AlterPartitionAssignmentsRequestTopicPartition, fixed bool,
 ) (code int16, text *string) {
@@ -65,8 +64,7 @@ func (k *Listener) reassignOne(ctx context.Context, topic string,
 	return code, message(err)
 }
 
-// replicationOf is how many replicas a partition has, or will have when its
-// reassignment is through.
+// replicationOf returns a partition's replication factor, or the target's during a reassignment.
 func replicationOf(info *server.PartitionInfo) int {
 	if len(info.Target) > 0 {
 		return len(info.Target)
@@ -74,8 +72,7 @@ func replicationOf(info *server.PartitionInfo) int {
 	return len(info.Replicas)
 }
 
-// listReassignments answers ListPartitionReassignments: of the partitions
-// asked for, or of all, those that are being reassigned.
+// listReassignments handles ListPartitionReassignments. A null topic list selects all partitions.
 func (k *Listener) listReassignments(_ context.Context, call *call, req *kmsg.ListPartitionReassignmentsRequest) kmsg.Response {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
 	if err := call.authorizeCluster(); err != nil {
@@ -92,12 +89,11 @@ func (k *Listener) listReassignments(_ context.Context, call *call, req *kmsg.Li
 	return resp
 }
 
-// listReassigned adds what is under way of a topic: of the partitions that are
-// wanted, nil for all.
+// listReassigned adds a topic's ongoing reassignments to resp. A nil wanted selects all partitions.
 func (k *Listener) listReassigned(resp *kmsg.ListPartitionReassignmentsResponse, topic string, wanted []int32) {
 	infos, err := k.broker.PartitionStates(topic)
 	if err != nil {
-		return // nothing of it is reassigned
+		return // an unknown topic has no reassignments
 	}
 	t := kmsg.NewListPartitionReassignmentsResponseTopic()
 	t.Topic = topic
@@ -116,7 +112,7 @@ func (k *Listener) listReassigned(resp *kmsg.ListPartitionReassignmentsResponse,
 	}
 }
 
-// without are the nodes of a list that are not in another one.
+// without returns the nodes in list that are not in other.
 func without(list, other []server.NodeID) []int32 {
 	rest := []int32{}
 	for _, id := range list {

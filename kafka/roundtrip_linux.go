@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// roundTrip is the shortest round trip that the kernel has measured on a socket. The average
-// would include delayed acknowledgements.
+// roundTrip returns the minimum round-trip time that the kernel has measured on a socket. The
+// average would include delayed acknowledgements.
 func roundTrip(socket net.Conn) time.Duration {
 	rtt := assumedRoundTrip
 	sc, ok := socket.(syscall.Conn)
@@ -17,7 +17,7 @@ func roundTrip(socket net.Conn) time.Duration {
 		return rtt
 	}
 	if raw, err := sc.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { // the next write reports a closed socket
+		_ = raw.Control(func(fd uintptr) { // if the socket is closed, the next write reports it
 			if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && info.Min_rtt > 0 {
 				rtt = time.Duration(info.Min_rtt) * time.Microsecond
 			}

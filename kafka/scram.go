@@ -10,24 +10,24 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// The mechanisms that have verifiers, by Kafka's numbers.
+// scramNames maps Kafka's SCRAM mechanism numbers to their names.
 var scramNames = [...]string{1: "SCRAM-SHA-256", 2: "SCRAM-SHA-512"}
 
-// The rounds that Kafka takes.
+// The range of SCRAM iteration counts that Kafka accepts.
 const (
-	leastRounds = 4096
-	mostRounds  = 16384
+	minIterations = 4096
+	maxIterations = 16384
 )
 
 var (
-	errNamedTwice = errors.New("the request names the user twice")
-	errMechanism  = errors.New("unknown SCRAM mechanism")
+	errDuplicateUser = errors.New("the request names the user twice")
+	errMechanism     = errors.New("unknown SCRAM mechanism")
 )
 
-// userCode is codeOf with the errors of requests about users.
+// userCode extends codeOf with the errors of SCRAM credential requests.
 func userCode(err error) int16 {
 	switch {
-	case errors.Is(err, errNamedTwice):
+	case errors.Is(err, errDuplicateUser):
 		return codeDuplicateResource
 	case errors.Is(err, errMechanism):
 		return codeUnsupportedMechanism
@@ -36,15 +36,14 @@ func userCode(err error) int16 {
 }
 
 func userMessage(err error) *string {
-	if errors.Is(err, errNamedTwice) || errors.Is(err, errMechanism) {
+	if errors.Is(err, errDuplicateUser) || errors.Is(err, errMechanism) {
 		text := err.Error()
 		return &text
 	}
 	return message(err)
 }
 
-// describeSCRAM answers DescribeUserScramCredentials: of users that are named, or
-// of all that have a verifier.
+// describeSCRAM handles DescribeUserScramCredentials. An empty list selects all users that have credentials.
 func (k *Listener) describeSCRAM(_ context.Context, call *call, req *kmsg.DescribeUserSCRAMCredentialsRequest,
 ) kmsg.Response {
 	resp := kmsg.NewPtrDescribeUserSCRAMCredentialsResponse()
@@ -72,7 +71,7 @@ func (k *Listener) describeSCRAM(_ context.Context, call *call, req *kmsg.Descri
 		}
 		switch {
 		case times[name] > 1:
-			err = errNamedTwice
+			err = errDuplicateUser
 		case len(has) == 0:
 			err = ErrUnknownUser
 		}
@@ -90,7 +89,7 @@ func (k *Listener) describeSCRAM(_ context.Context, call *call, req *kmsg.Descri
 	return resp
 }
 
-// SCRAMChange sets or deletes a user's verifier of one mechanism.
+// SCRAMChange sets or deletes a user's SCRAM credential for one mechanism.
 type SCRAMChange struct {
 	Mechanism    string
 	Delete       bool
@@ -104,21 +103,20 @@ type SCRAMAlterer interface {
 	AlterSCRAM(ctx context.Context, who *auth.Identity, user string, changes []SCRAMChange) error
 }
 
-// scramChange is a change of one verifier of a user.
+// scramChange is a requested SCRAMChange, with its user and its validation error.
 type scramChange struct {
 	SCRAMChange
 	user string
 	err  error
 }
 
-// alterSCRAM answers AlterUserScramCredentials. A user with a fault in one change
-// keeps all that he has.
+// alterSCRAM handles AlterUserScramCredentials. If one change is invalid, none of that user's changes apply.
 func (k *Listener) alterSCRAM(ctx context.Context, call *call, req *kmsg.AlterUserSCRAMCredentialsRequest,
 ) kmsg.Response {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrAlterUserSCRAMCredentialsResponse()
-	who, refused := call.administrator()
+	who, denied := call.administrator()
 	changes := scramChanges(req)
 	errs, seen := make(map[string]error), make(map[[2]string]bool)
 	var users []string
@@ -127,10 +125,10 @@ func (k *Listener) alterSCRAM(ctx context.Context, call *call, req *kmsg.AlterUs
 		c := &changes[i]
 		byUser[c.user] = append(byUser[c.user], c.SCRAMChange)
 		if _, known := errs[c.user]; !known {
-			users, errs[c.user] = append(users, c.user), refused
+			users, errs[c.user] = append(users, c.user), denied
 		}
 		if key := [2]string{c.user, c.Mechanism}; seen[key] {
-			c.err = errNamedTwice
+			c.err = errDuplicateUser
 		} else {
 			seen[key] = true
 		}
@@ -187,8 +185,8 @@ func scramChanges(req *kmsg.AlterUserSCRAMCredentialsRequest) (list []scramChang
 	for i := range req.Upsertions {
 		u := &req.Upsertions[i]
 		c := change(u.Name, u.Mechanism)
-		if c.err == nil && (u.Iterations < leastRounds || u.Iterations > mostRounds) {
-			c.err = fmt.Errorf("%w: got %d iterations, expected %d to %d", ErrUnacceptable, u.Iterations, leastRounds, mostRounds)
+		if c.err == nil && (u.Iterations < minIterations || u.Iterations > maxIterations) {
+			c.err = fmt.Errorf("%w: got %d iterations, expected %d to %d", ErrUnacceptable, u.Iterations, minIterations, maxIterations)
 		}
 		c.Rounds, c.Salt, c.Salted = int(u.Iterations), u.Salt, u.SaltedPassword
 	}

@@ -10,35 +10,33 @@ import (
 	"github.com/chroniklog/chronik/server/auth"
 )
 
-// Security tells who clients are, what they may do and how fast. A Listener
-// without one serves everybody.
+// Security authenticates, authorizes and throttles clients. A Listener without one allows all requests.
 //
-// Its signatures have only types of auth and of the language, so that whoever
-// implements it need not know this package.
+// Its methods use only types from package auth and the standard library, so an implementation
+// does not need to import this package.
 type Security interface {
-	// Mechanisms are the SASL mechanisms that a client may choose from.
+	// Mechanisms returns the supported SASL mechanisms.
 	Mechanisms() []string
-	// Login begins a login by one of them, from an address.
+	// Login starts a SASL exchange with a client at the given address.
 	Login(mechanism string, from netip.Addr) (Login, error)
-	// Connected is who a client is that has not logged in: whom its certificate
-	// names, or anonymous; nil: it has to. state is nil without TLS.
+	// Connected returns the identity of a client that has not used SASL: the user of its certificate,
+	// or anonymous. It returns nil if the client must authenticate. state is nil without TLS.
 	Connected(from netip.Addr, state *tls.ConnectionState) *auth.Identity
-	// Current is the same client as of now: with today's roles, or nil if the
-	// user, the password or the token by which it came holds no more.
+	// Current returns the identity with its current roles. It returns nil if the user, or the
+	// password or token with which the client authenticated, is no longer valid.
 	Current(who *auth.Identity) *auth.Identity
-	// Version is raised by each change of users, tokens and rights, also when a
-	// token ends. What was found out as of a version holds until then.
+	// Version increases with each change of users, tokens or ACLs, and when a token expires.
+	// Identities and authorization decisions may be cached until it changes.
 	Version() uint64
-	// Watch calls f, which must not block, after each change.
+	// Watch calls f after each change, until cancel is called. f must not block.
 	Watch(f func()) (cancel func())
 
 	Allowed(who *auth.Identity, op auth.Operation, on auth.Resource) bool
-	// AllowedQuietly is Allowed for a list, which leaves out what one may not see.
+	// AllowedQuietly is like Allowed, but for filtering lists, where an omitted resource is not a denial.
 	AllowedQuietly(who *auth.Identity, op auth.Operation, on auth.Resource) bool
-	// Granted is Allowed, but never because the cluster is open.
+	// Granted is like Allowed, but decides as if the cluster enforced authorization.
 	Granted(who *auth.Identity, op auth.Operation, on auth.Resource) bool
-	// AllowedAny tells whether there may be a resource of a type on which the
-	// operation is allowed.
+	// AllowedAny reports whether the operation may be allowed on at least one resource of the type.
 	AllowedAny(who *auth.Identity, op auth.Operation, on auth.ResourceType) bool
 
 	Rules
@@ -49,76 +47,73 @@ type Security interface {
 
 // Login is one client's exchange of SASL messages.
 type Login = interface {
-	// Next takes the client's message and gives the answer to it. who is set
-	// once the client has proved who it is. An error ends the exchange; its text
-	// is for the client. ctx ends when the client has gone.
-	Next(ctx context.Context, message []byte) (answer []byte, who *auth.Identity, err error)
-	// Lifetime is how long a login that was proved holds; 0: until it is revoked.
+	// Next processes a client message and returns the reply. who is set once the client is authenticated. An
+	// error ends the exchange, and its text is sent to the client. ctx is canceled if the client disconnects.
+	Next(ctx context.Context, message []byte) (reply []byte, who *auth.Identity, err error)
+	// Lifetime returns how long a successful authentication is valid. 0 means until it is revoked.
 	Lifetime() time.Duration
 }
 
-// Rules are the cluster's ACLs. Changes are judged by the controller, hence take
-// who wants them, and answer with an error, or nil, for each rule in its place.
+// Rules manages the cluster's ACLs. The controller authorizes changes, so they take the
+// requester's identity. They return one error, or nil, for each ACL, in the same order.
 type Rules interface {
 	ACLs() []auth.ACL
 	CreateACLs(ctx context.Context, who *auth.Identity, acls []auth.ACL) []error
 	DeleteACLs(ctx context.Context, who *auth.Identity, acls []auth.ACL) []error
 }
 
-// Credentials are the users' SCRAM verifiers.
+// Credentials manages the users' SCRAM credentials.
 type Credentials interface {
-	// SCRAMUsers are the users that have a verifier, sorted.
+	// SCRAMUsers returns the sorted names of the users that have a SCRAM credential.
 	SCRAMUsers() []string
-	// SCRAM are the rounds of a user's verifiers, by mechanism; nil: there is no
-	// such user, or he has none.
+	// SCRAM returns the iteration counts of a user's credentials by mechanism. It returns nil if
+	// the user does not exist or has no credentials.
 	SCRAM(user string) map[string]int
-	// SetSCRAM gives a user, who may be new, a verifier. ErrUnacceptable: the
-	// rounds or the name are not allowed.
+	// SetSCRAM sets a user's credential, and creates the user if necessary. It returns
+	// ErrUnacceptable if the iteration count or the name is not allowed.
 	SetSCRAM(ctx context.Context, who *auth.Identity, user, mechanism string, rounds int, salt, salted []byte) error
-	// DeleteSCRAM takes one away: ErrUnknownUser if he has none.
+	// DeleteSCRAM deletes a user's credential. It returns ErrUnknownUser if there is none.
 	DeleteSCRAM(ctx context.Context, who *auth.Identity, user, mechanism string) error
 }
 
-// Quotas bound what a client does in a second. kind is producer_byte_rate,
-// consumer_byte_rate, controller_mutation_rate or request_rate; "" for a user or a client id says that a quota is not about it,
-// DefaultEntity that it is for all who have none of their own.
+// Quotas limits the request and byte rates of clients. kind is producer_byte_rate, consumer_byte_rate,
+// controller_mutation_rate or request_rate. In a quota, an empty user or client id means that the quota
+// does not depend on it, and DefaultEntity stands for all that have no quota of their own.
 type Quotas interface {
-	// Allowance is how much of a kind a client may have in a second; 0: no limit.
+	// Allowance returns the client's limit per second, or 0 if there is no limit.
 	Allowance(who *auth.Identity, clientID, kind string) int
-	// Throttle counts n of a kind, which may be 0, and tells how long the client
-	// has to wait now.
+	// Throttle charges n units, which may be 0, to the quota and returns how long the client must wait.
 	Throttle(who *auth.Identity, clientID, kind string, n int) time.Duration
-	// EachQuota visits all quotas that are set.
+	// EachQuota calls visit for every quota that is set.
 	EachQuota(visit func(user, clientID string, limits map[string]float64))
-	// AlterQuota changes the limits that are named; nil takes one away.
+	// AlterQuota changes the given limits. A nil value removes a limit.
 	AlterQuota(ctx context.Context, who *auth.Identity, user, clientID string, limits map[string]*float64,
 		validateOnly bool) error
 }
 
-// DefaultEntity is whom a quota names that is for everybody else.
+// DefaultEntity is the user or client id of a quota that applies to all without a quota of their own.
 const DefaultEntity = "<default>"
 
-// Delegation is a token by which programs come as its owner, by SCRAM with its id as
-// the user and the base64 of its HMAC as the password. Owner, requester and renewers
-// are users.
+// Delegation is a delegation token. A program authenticates as its owner with SCRAM, using the token's id as
+// the user name and its base64-encoded HMAC as the password. Owner, Requester and Renewers are user names.
 type Delegation = struct {
 	ID, Owner, Requester        string
 	Renewers                    []string
 	CreatedMs, ExpiresMs, MaxMs int64
 }
 
-// Delegations are the delegation tokens. A time of 0 or less is the usual one.
+// Delegations manages delegation tokens. A duration of 0 or less selects the default.
 type Delegations interface {
-	// CreateDelegation makes one, for whoever asks if no owner is named:
-	// ErrTokenRequest, ErrTokenForbidden.
-	CreateDelegation(ctx context.Context, who *auth.Identity, owner string, renewers []string, most time.Duration,
+	// CreateDelegation creates a token for owner, or for who if owner is empty. Its errors
+	// include ErrTokenRequest and ErrTokenForbidden.
+	CreateDelegation(ctx context.Context, who *auth.Identity, owner string, renewers []string, maxLifetime time.Duration,
 	) (d Delegation, hmac []byte, err error)
-	// RenewDelegation has one end after a while from now: ErrTokenRequest,
-	// ErrTokenOwner, ErrUnknownToken, ErrTokenExpired.
-	RenewDelegation(ctx context.Context, who *auth.Identity, hmac []byte, lasts time.Duration) (expiresMs int64, err error)
-	// EndDelegation has one end now, and tells when that is.
+	// RenewDelegation makes a token expire after the given duration from now. Its errors include
+	// ErrTokenRequest, ErrTokenOwner, ErrUnknownToken and ErrTokenExpired.
+	RenewDelegation(ctx context.Context, who *auth.Identity, hmac []byte, period time.Duration) (expiresMs int64, err error)
+	// EndDelegation makes a token expire now, and returns the expiry time.
 	EndDelegation(ctx context.Context, who *auth.Identity, hmac []byte) (expiredMs int64, err error)
-	// Delegations are those that somebody may see, of some owners if any are named.
+	// Delegations returns the tokens that the client may see, restricted to owners unless that is empty.
 	Delegations(ctx context.Context, who *auth.Identity, owners []string) ([]Delegation, error)
 }
 
@@ -131,7 +126,7 @@ var (
 	ErrTokenExpired   = errors.New("the delegation token has expired")
 )
 
-// Errors of changes of security data.
+// Errors of changes to security data.
 var (
 	ErrForbidden    = errors.New("this operation requires the admin role")
 	ErrUnknownUser  = errors.New("the user does not exist or has no such credential")

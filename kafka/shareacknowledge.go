@@ -28,7 +28,7 @@ const (
 	ackTimeout = 10 * time.Second
 )
 
-// ackBatch is an acknowledgement batch of either request.
+// ackBatch is an acknowledgement batch in a ShareFetch or ShareAcknowledge request.
 type ackBatch = kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch
 
 // partitionAcks are the acknowledgements of one partition, and their result.
@@ -46,7 +46,7 @@ type shareAcks struct {
 	index  map[sharePart]*partitionAcks
 }
 
-// add appends a batch to a partition. One that a request lists twice has one entry.
+// add appends a batch to a partition's entry. A partition that the request lists twice has only one entry.
 func (a *shareAcks) add(p sharePart, b ackBatch) {
 	entry := a.index[p]
 	if entry == nil {
@@ -59,7 +59,7 @@ func (a *shareAcks) add(p sharePart, b ackBatch) {
 	entry.batches = append(entry.batches, b)
 }
 
-// start applies the acknowledgements of all partitions, so that they can share a sync.
+// start applies the acknowledgements of all partitions without waiting, so that they can share an fsync.
 func (a *shareAcks) start(ctx context.Context, c *call, s *shareSession) {
 	if len(a.parts) == 0 {
 		return
@@ -81,7 +81,7 @@ func (a *shareAcks) start(ctx context.Context, c *call, s *shareSession) {
 		}
 		pending, err := k.queues.Leader.Acknowledge(ctx, s.partition(p.sharePart), s.holder, acks)
 		if errors.Is(err, shard.ErrLoading) {
-			err = queue.ErrLockExpired // a state that is being loaded has no locks
+			err = queue.ErrLockExpired // a partition whose state is still loading has no locks
 		}
 		p.pending, p.err = pending, shareErrorOf(err)
 	}
@@ -197,7 +197,7 @@ func (k *Listener) shareAcknowledge(ctx context.Context, c *call, req *kmsg.Shar
 	}
 
 	resp.AcquisitionLockTimeoutMillis = int32(k.lockDuration(key.group).Milliseconds())
-	var h hints
+	var h leaderHints
 	for _, p := range acks.parts {
 		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].TopicID != p.topic {
 			resp.Topics = append(resp.Topics, kmsg.ShareAcknowledgeResponseTopic{TopicID: p.topic})

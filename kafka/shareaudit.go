@@ -17,9 +17,10 @@ type changeAuditor interface {
 	RecordChange(who *auth.Identity, detail string, outcomeUnknown bool)
 }
 
-// audited runs a change of a queue, and audits it unless its detail is empty or it has certainly not been applied.
+// audited runs a change of a queue and records it in the audit log. It records nothing if
+// change returns an empty detail, or fails before anything can have been written.
 func (c *call) audited(ctx context.Context, change func(context.Context) (detail string, err error)) error {
-	who := c.whoever() // its credentials may be revoked during the change
+	who := c.identityOrAnonymous() // read first: the credentials may be revoked during the change
 	ctx = server.TrackWrites(ctx)
 	detail, err := change(ctx)
 	if audit, ok := c.frame.c.k.security.(changeAuditor); ok && detail != "" && (err == nil || server.MayHaveWritten(ctx)) {
@@ -45,7 +46,7 @@ func (c *call) configureQueue(ctx context.Context, name string, change func(*que
 	return q, err
 }
 
-// auditedSettings lists what a Kafka client can change, as NAME=VALUE.
+// auditedSettings lists the settings that a Kafka client can change, as NAME=VALUE.
 func auditedSettings(s *queue.Settings) []string {
 	list := []string{"topics=" + strings.Join(s.Topics, ",")}
 	for _, c := range shareConfigs() {
@@ -66,7 +67,7 @@ func describeQueueChange(name string, created bool, before, after []string) stri
 	return ""
 }
 
-// maxAuditedOffsets limits the partitions that the event of a reset lists.
+// maxAuditedOffsets limits the number of partitions that the audit event of an offset reset lists.
 const maxAuditedOffsets = 100
 
 func describeQueueReset(name string, offsets map[string]map[int32]int64) string {

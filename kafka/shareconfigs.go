@@ -18,26 +18,27 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// shareConfig is a group config of Kafka. Settings.KafkaConfigs has its text once a Kafka client has set it.
-// If it also has a field in the settings, the field takes precedence, because the HTTP API changes only that.
+// shareConfig defines one of Kafka's share group configs. When a Kafka client sets it, its text
+// is stored in queue.Settings.KafkaConfigs. Some configs also have a field in queue.Settings,
+// which takes precedence because the HTTP API changes only the field.
 type shareConfig struct {
 	name, initial, doc string
 	kind               kmsg.ConfigType
-	// parse returns the canonical form of a value, or says what the value must be.
+	// parse returns the canonical form of a value, or an error that describes the valid values.
 	parse func(value string) (string, error)
-	// get and set access the field as a canonical value. They are nil if there is no field.
+	// get and set access the field in queue.Settings as a canonical value. They are nil if there is none.
 	get func(s *queue.Settings) string
 	set func(s *queue.Settings, value string)
 }
 
-// The names of the configs that have no field.
+// The names of the configs that have no field in queue.Settings.
 const (
 	shareSessionTimeout    = "share.session.timeout.ms"
 	shareHeartbeatInterval = "share.heartbeat.interval.ms"
 	shareRenewEnable       = "share.renew.acknowledge.enable"
 )
 
-// Their defaults, in milliseconds.
+// The default session timeout and heartbeat interval, in milliseconds.
 const (
 	defaultShareSession   = 45_000
 	defaultShareHeartbeat = 5_000
@@ -99,11 +100,11 @@ func intOr(value string, fallback int) int {
 	return fallback
 }
 
-func intBetween(least, most int) func(string) (string, error) {
+func intBetween(minimum, limit int) func(string) (string, error) {
 	return func(value string) (string, error) {
 		n, err := strconv.Atoi(value)
-		if err != nil || n < least || n > most {
-			return "", fmt.Errorf("must be an integer from %d to %d", least, most)
+		if err != nil || n < minimum || n > limit {
+			return "", fmt.Errorf("must be an integer from %d to %d", minimum, limit)
 		}
 		return strconv.Itoa(n), nil
 	}
@@ -118,7 +119,8 @@ func oneOf(values ...string) func(string) (string, error) {
 	}
 }
 
-// byDuration matches a lowercase start with an ISO 8601 duration, and captures its days and the rest.
+// byDuration matches a lowercase by_duration offset reset value, which holds an ISO 8601
+// duration. It captures the days and the time part.
 var byDuration = regexp.MustCompile(`^by_duration:p(?:(\d{1,5})d)?(?:t((?:\d{1,10}h)?(?:\d{1,10}m)?(?:\d{1,10}(?:\.\d{1,9})?s)?))?$`)
 
 var errStart = errors.New("must be earliest, latest or an age in ISO 8601, such as by_duration:PT12H")
@@ -139,7 +141,8 @@ func parseStart(value string) (queue.Start, error) {
 	return queue.Start{Age: age, Latest: age == 0}, nil
 }
 
-// formatStart shows a point in time, which only the HTTP API can set, in RFC 3339.
+// formatStart formats s as a value of share.auto.offset.reset. A timestamp, which only the HTTP
+// API can set, is shown in RFC 3339.
 func formatStart(s queue.Start) string {
 	switch {
 	case s.Latest:
@@ -220,7 +223,7 @@ func (k *Listener) shareSettings(name string) (queue.Settings, error) {
 }
 
 // groupConfigs describes the configs of a group.
-func (k *Listener) groupConfigs(name string) (list []described, err error) {
+func (k *Listener) groupConfigs(name string) (list []configDescription, err error) {
 	s, err := k.shareSettings(name)
 	if err != nil {
 		return nil, err
@@ -249,22 +252,22 @@ func setShareConfigs(s *queue.Settings) map[string]string {
 	return values
 }
 
-// groupTarget changes the configs of a group. Setting one before the group exists creates a queue
-// without topics, which keeps it for the first member.
-func (k *Listener) groupTarget(call *call, name string) (*target, error) {
+// groupTarget returns the configTarget of a share group. Setting a config before the group
+// exists creates a queue without topics, which stores the config until the first member joins.
+func (k *Listener) groupTarget(call *call, name string) (*configTarget, error) {
 	s, err := k.shareSettings(name)
 	if err != nil {
 		return nil, err
 	}
-	t := &target{set: setShareConfigs(&s)}
+	t := &configTarget{set: setShareConfigs(&s)}
 	for _, c := range shareConfigs() {
-		t.entries = append(t.entries, topicconfig.Entry{Name: c.name, Kind: topicconfig.KindEnum}) // none is a list
+		t.entries = append(t.entries, topicconfig.Entry{Name: c.name, Kind: topicconfig.KindEnum}) // no group config is a list
 	}
 	t.change = func(ctx context.Context, changes map[string]*string, validateOnly bool) error {
 		if err := changeShareConfigs(&s, changes); err != nil {
 			return err
 		}
-		if len(s.KafkaConfigs) == 0 { // only defaults are restored, for which no queue is created
+		if len(s.KafkaConfigs) == 0 { // do not create a queue only to reset configs to their defaults
 			if _, err := k.queues.Catalog.Get(ctx, name); errors.Is(err, queue.ErrUnknownQueue) {
 				return nil
 			}

@@ -26,18 +26,19 @@ const (
 	// shareRetryPause is the longest wait of a ShareFetch in which a partition has failed. Clients
 	// send the next request at once, so an immediate response would make them spin.
 	shareRetryPause = 250 * time.Millisecond
-	// shareLoadGrace limits how long partitions that are loading their state delay the others. So does a
-	// quarter of the lock duration.
+	// shareLoadGrace limits how long partitions that are loading their state may delay the
+	// others. The limit is a quarter of the lock duration if that is shorter.
 	shareLoadGrace = 250 * time.Millisecond
-	// maxShareLinger limits the wait for MinBytes once records are locked. So does a quarter of the lock duration.
+	// maxShareLinger limits the wait for MinBytes once records are locked. The limit is a quarter
+	// of the lock duration if that is shorter.
 	maxShareLinger = 5 * time.Second
 )
 
-// shareResult is what a ShareFetch has found in one partition.
+// shareResult is the result of a ShareFetch for one partition.
 type shareResult struct {
 	sharePart
-	position int  // in the session
-	added    bool // to the session by this request, so the response must list it
+	position int  // the partition's index in shareSession.parts
+	added    bool // this request added it to the session, so the response must list it
 	name     string
 	err      *shareError
 	data     [][]byte // record batches in offset order; read-only
@@ -55,21 +56,21 @@ type shareFetch struct {
 	session *shareSession
 	acks    shareAcks
 	results []shareResult
-	err     *shareError // of the whole request
+	err     *shareError // the top-level error of the response
 
 	wake chan struct{} // signals that another pass is needed
 
 	lock     time.Duration
-	lockedAt time.Time // of the first record
+	lockedAt time.Time // when the first record was locked
 	maxBytes int
-	deadline time.Time // of the response
-	grant    int64     // of the memory for responses
+	deadline time.Time // when the response must be sent
+	reserved int64     // bytes held in memory.responses
 	bytes    int
 	records  int
 }
 
-// handleShareFetch applies the request's acknowledgements, and locks records while they are being
-// synced. It responds when they are durable, and MinBytes are locked or the client's time is over.
+// handleShareFetch applies the request's acknowledgements, and locks records while those are being synced. It
+// responds when the acknowledgements are durable, and either MinBytes are locked or MaxWaitMillis has passed.
 func handleShareFetch(ctx context.Context, c *call, out *output) error {
 	f := &shareFetch{k: c.frame.c.k, call: c, req: c.req.(*kmsg.ShareFetchRequest)}
 	f.waitAtMost(min(time.Duration(f.req.MaxWaitMillis)*time.Millisecond, f.k.limits.Idle/2))
@@ -79,13 +80,13 @@ func handleShareFetch(ctx context.Context, c *call, out *output) error {
 	} else if f.err.code == codeShareSessionLimit {
 		err = f.sleep(ctx) // as in Kafka, to slow the client's retries
 	}
-	out.held = f.grant
+	out.reserved = f.reserved
 	if err != nil {
 		return err
 	}
-	c.wait = c.count(consumerByteRate, f.bytes)
+	c.throttleTime = c.addUsage(consumerByteRate, f.bytes)
 	if f.bytes > 0 {
-		c.traced = f.trace(ctx)
+		c.span = f.trace(ctx)
 	}
 	f.encode(ctx, out, c.throttle())
 	return nil
@@ -136,7 +137,7 @@ func (f *shareFetch) run(ctx context.Context) error {
 	c := f.call
 	f.lock = f.k.lockDuration(f.session.key.group)
 	f.maxBytes = c.allowance(consumerByteRate, min(int(max(f.req.MaxBytes, 1)), f.k.limits.FetchBytes))
-	c.rejected, c.served = c.farOver(consumerByteRate), len(f.acks.parts) > 0
+	c.rejected, c.served = c.farOverQuota(consumerByteRate), len(f.acks.parts) > 0
 
 	endFetch := f.k.shareSessions.beginFetch(f.session)
 	defer endFetch()
@@ -146,7 +147,7 @@ func (f *shareFetch) run(ctx context.Context) error {
 			f.dropAll(ctx)
 			return err
 		}
-		f.doubtLeadership()
+		f.reportIsolation()
 	}
 	f.awaitAcks(ctx, endFetch)
 	if f.err != nil || ctx.Err() != nil || f.session.isClosed() {
@@ -216,14 +217,14 @@ func (f *shareFetch) due() bool {
 
 func (f *shareFetch) full() bool { return f.bytes >= f.maxBytes || f.records >= int(f.req.MaxRecords) }
 
-// waitAtMost moves the deadline forward, if it is later than d from now.
+// waitAtMost shortens the deadline to at most d from now.
 func (f *shareFetch) waitAtMost(d time.Duration) {
 	if end := time.Now().Add(d); f.deadline.IsZero() || end.Before(f.deadline) {
 		f.deadline = end
 	}
 }
 
-// readAgain asks for a pass that reads a partition.
+// readAgain marks a partition as changed and requests another pass.
 func (f *shareFetch) readAgain(r *shareResult) {
 	r.unchanged.Store(false)
 	select {
@@ -232,7 +233,7 @@ func (f *shareFetch) readAgain(r *shareResult) {
 	}
 }
 
-// watch calls readAgain, until cancel, whenever a partition may have records to lock.
+// watch calls readAgain whenever a partition may have records to lock, until cancel is called.
 func (f *shareFetch) watch(ctx context.Context) (cancel func()) {
 	ctx, stop := context.WithDeadline(ctx, f.deadline)
 	defer stop()
@@ -257,7 +258,7 @@ func (f *shareFetch) watch(ctx context.Context) (cancel func()) {
 	}
 }
 
-// sleep waits for a signal, a change of permissions or the deadline.
+// sleep waits for f.wake, a change of permissions, the deadline or the node's shutdown.
 func (f *shareFetch) sleep(ctx context.Context) error {
 	var permissions <-chan struct{}
 	if client := f.call.frame.c.client; client != nil {
@@ -280,8 +281,8 @@ func (f *shareFetch) sleep(ctx context.Context) error {
 	return nil
 }
 
-// pass reads the partitions that may have changed, within the memory that it is granted.
-// Afterwards the request holds only the memory of its records.
+// pass reserves memory and reads the partitions that may have changed. It then keeps only the
+// memory that the locked records need.
 func (f *shareFetch) pass(ctx context.Context) error {
 	if err := f.reserve(ctx); err != nil {
 		return err
@@ -294,18 +295,18 @@ func (f *shareFetch) pass(ctx context.Context) error {
 		}
 	}
 	need := min(int64(f.bytes), f.k.limits.InFlightBytes)
-	if need <= f.grant {
-		f.k.room.answers.Release(f.grant - need)
-		f.grant = need
+	if need <= f.reserved {
+		f.k.memory.responses.Release(f.reserved - need)
+		f.reserved = need
 		return nil
 	}
-	// The last batch was larger than the grant. Waiting while holding memory could deadlock.
-	f.k.room.answers.Release(f.grant)
-	f.grant = 0
-	if err := f.k.take(ctx, f.k.room.answers, need); err != nil {
+	// The last batch exceeded the reservation. Release it first: waiting while holding memory could deadlock.
+	f.k.memory.responses.Release(f.reserved)
+	f.reserved = 0
+	if err := f.k.acquireMemory(ctx, f.k.memory.responses, need); err != nil {
 		return err
 	}
-	f.grant = need
+	f.reserved = need
 	return nil
 }
 
@@ -313,30 +314,30 @@ func (f *shareFetch) pass(ctx context.Context) error {
 func (f *shareFetch) reserve(ctx context.Context) error {
 	want := min(int64(f.maxBytes), f.k.limits.InFlightBytes)
 	switch {
-	case want <= f.grant:
-	case f.k.room.answers.TryAcquire(want - f.grant):
-		f.grant = want
-	case f.grant > 0:
-		f.waitAtMost(0) // others need the memory of the records that it has
+	case want <= f.reserved:
+	case f.k.memory.responses.TryAcquire(want - f.reserved):
+		f.reserved = want
+	case f.reserved > 0:
+		f.waitAtMost(0) // memory is scarce, so send the locked records now to free it
 	default:
-		want = min(want, leastGrant)
-		if err := f.k.take(ctx, f.k.room.answers, want); err != nil {
+		want = min(want, minFetchMemory)
+		if err := f.k.acquireMemory(ctx, f.k.memory.responses, want); err != nil {
 			return err
 		}
-		f.grant = want
+		f.reserved = want
 	}
 	return nil
 }
 
-// read authorizes a partition and locks records in it. Once ctx has ended, only a loaded partition
-// delivers, and only to a request that has no records yet.
+// read authorizes a partition and locks records in it. Once ctx is done, it locks records only
+// if the partition's state is already loaded and the response is still empty.
 func (f *shareFetch) read(ctx context.Context, r *shareResult) {
 	t, denied := f.call.shareTopic(r.sharePart)
 	if denied != nil {
 		f.fail(ctx, r, denied)
 		return
 	}
-	room := min(f.maxBytes, int(f.grant)) - f.bytes
+	room := min(f.maxBytes, int(f.reserved)) - f.bytes
 	if room <= 0 || f.full() || f.session.isClosed() {
 		f.waitAtMost(0)
 		return
@@ -356,8 +357,8 @@ func (f *shareFetch) read(ctx context.Context, r *shareResult) {
 		f.fail(ctx, r, shareErrorOf(err))
 	case len(found.Runs) == 0:
 	case len(r.data) > 0 && !follows(found.Data, r.data[len(r.data)-1]):
-		// Records became available again during the wait for MinBytes. Clients need ascending batches.
-		f.giveBack(ctx, r.sharePart, found.Runs)
+		// Earlier records were released during the wait for MinBytes, but clients need ascending batches.
+		f.returnRecords(ctx, r.sharePart, found.Runs)
 		f.waitAtMost(0)
 	default:
 		f.k.shareSessions.acquired(f.session, r)
@@ -397,7 +398,7 @@ func splitRuns(found queue.Batches, batchSize int64) (runs []queue.Run) {
 	return runs
 }
 
-// follows reports whether some batches begin after the end of others.
+// follows reports whether the batches in later begin after the end of those in earlier.
 func follows(later, earlier []byte) bool {
 	h, err := record.ParseHeader(later)
 	return err == nil && h.BaseOffset >= endOf(earlier, 0)
@@ -432,13 +433,13 @@ func (f *shareFetch) dropAll(ctx context.Context) {
 
 // drop removes the records of a partition from the response.
 func (f *shareFetch) drop(ctx context.Context, r *shareResult) {
-	f.giveBack(ctx, r.sharePart, r.runs)
+	f.returnRecords(ctx, r.sharePart, r.runs)
 	f.bytes -= r.size
 	r.data, r.runs, r.size = nil, nil, 0
 }
 
-// giveBack unlocks records that the client will not receive, without counting a delivery.
-func (f *shareFetch) giveBack(ctx context.Context, p sharePart, runs []queue.Run) {
+// returnRecords unlocks records that the client will not receive, without counting a delivery.
+func (f *shareFetch) returnRecords(ctx context.Context, p sharePart, runs []queue.Run) {
 	if len(runs) == 0 {
 		return
 	}
@@ -446,12 +447,12 @@ func (f *shareFetch) giveBack(ctx context.Context, p sharePart, runs []queue.Run
 	for i, run := range runs {
 		acks[i] = queue.Ack{First: run.First, Last: run.Last, Outcome: queue.Outcome{Action: queue.Return}}
 	}
-	// It fails only if the locks are gone, with the leadership or the queue.
+	// This fails only if the locks no longer exist, after a leader change or the queue's deletion.
 	_, _ = f.k.queues.Leader.Acknowledge(ctx, f.session.partition(p), f.session.holder, acks)
 }
 
-// doubtLeadership is fetch.doubtLeadership for a share consumer.
-func (f *shareFetch) doubtLeadership() {
+// reportIsolation is like fetch.reportIsolation for a share consumer.
+func (f *shareFetch) reportIsolation() {
 	if f.k.followers == nil || !f.call.frame.c.isolation.due(f.k.followers.Isolated(), f.call.received) {
 		return
 	}
@@ -462,7 +463,7 @@ func (f *shareFetch) doubtLeadership() {
 	}
 }
 
-// trace records the spans of a response that has records, and returns the response's own.
+// trace records the spans of a response that contains records, and returns the span of the response itself.
 func (f *shareFetch) trace(ctx context.Context) (sc trace.SpanContext) {
 	ctx, end := telemetry.StartFetch(ctx, f.k.tracer, f.call.clientID)
 	if end == nil {

@@ -21,7 +21,7 @@ func (f *shareFetch) encode(ctx context.Context, out *output, throttleMillis int
 	} else {
 		w.int32(0)
 	}
-	var h hints
+	var h leaderHints
 	w.count(len(topics))
 	for _, parts := range topics {
 		w.b = append(w.b, parts[0].topic[:]...)
@@ -56,7 +56,7 @@ func (f *shareFetch) reported() (topics [][]*shareResult) {
 	for _, p := range f.acks.parts {
 		list = append(list, &shareResult{sharePart: p.sharePart})
 	}
-	// The stable sort keeps a result ahead of the empty one for its acknowledgements.
+	// A partition may be listed twice. The stable sort puts its real result first, so CompactFunc keeps it.
 	slices.SortStableFunc(list, func(a, b *shareResult) int {
 		return cmp.Or(bytes.Compare(a.topic[:], b.topic[:]), cmp.Compare(a.index, b.index))
 	})
@@ -69,7 +69,7 @@ func (f *shareFetch) reported() (topics [][]*shareResult) {
 	return topics
 }
 
-func (f *shareFetch) encodePart(w *writer, out *output, r *shareResult, h *hints) {
+func (f *shareFetch) encodePart(w *writer, out *output, r *shareResult, h *leaderHints) {
 	var ackErr *shareError
 	if acks := f.acks.index[r.sharePart]; acks != nil {
 		ackErr = acks.err
@@ -87,7 +87,7 @@ func (f *shareFetch) encodePart(w *writer, out *output, r *shareResult, h *hints
 	w.count(r.size)
 	out.buf = w.b
 	for _, batches := range r.data {
-		out.records(batches)
+		out.addRecords(batches)
 	}
 	w.count(len(r.runs))
 	for _, run := range r.runs {

@@ -88,7 +88,8 @@ func (k *Listener) isQueue(name string) bool {
 	return ok
 }
 
-// addTopics creates a queue if necessary, and makes it read topics for which the client has Read.
+// addTopics adds topics to a queue, and creates the queue if necessary. The caller must have
+// checked the client's Read permission on them.
 func (k *Listener) addTopics(ctx context.Context, call *call, name string, topics []string) (*queue.Queue, error) {
 	return call.configureQueue(ctx, name, func(current *queue.Settings) (queue.Settings, error) {
 		s := settingsOrDefaults(current)
@@ -118,8 +119,8 @@ var errPushQueue = errors.New("a Kafka client cannot add topics to a push queue"
 // accountSource is an optional extension of Security.
 type accountSource interface{ Accounts() *auth.Accounts }
 
-// authorizeNewTopic checks the places to which a queue would send the records of one more topic,
-// and makes the client the owner of its dead letters.
+// authorizeNewTopic checks that the client may add a topic to a queue that forwards records. Push queues
+// are denied. A dead-letter topic requires Write permission, and the client becomes its DeadLetterOwner.
 func (c *call) authorizeNewTopic(name string, s *queue.Settings, topic string) error {
 	if s.Push != nil {
 		c.denyOther(errPushQueue.Error())
@@ -131,19 +132,19 @@ func (c *call) authorizeNewTopic(name string, s *queue.Settings, topic string) e
 	if err := c.require(auth.Write, auth.Resource{Type: auth.Topic, Name: s.DeadLetterTopic}); err != nil {
 		return fmt.Errorf("add %q to queue %q, which has a dead-letter topic: %w", topic, name, err)
 	}
-	// The client's records reach the dead-letter topic only for as long as it has this permission.
+	// Records are written to the dead-letter topic only as long as the owner keeps this permission.
 	var accounts *auth.Accounts
 	if source, ok := c.frame.c.k.security.(accountSource); ok {
 		accounts = source.Accounts()
 	}
-	s.DeadLetterOwner = queue.NewOwner(c.who(), accounts)
+	s.DeadLetterOwner = queue.NewOwner(c.identity(), accounts)
 	return nil
 }
 
-// require is authorize for a permission that is not in the API's row.
+// require is like authorize for a permission that is not in the API's row of the table.
 func (c *call) require(op auth.Operation, on auth.Resource) error {
 	if !c.allowed(op, on) {
-		return c.deny(&permissionError{who: c.who(), op: op, on: on})
+		return c.deny(&permissionError{who: c.identity(), op: op, on: on})
 	}
 	if c.frame.c.client.previewing() && !c.granted(op, on) {
 		c.preview(auth.ReasonACL, op, on)
@@ -203,9 +204,9 @@ func (k *Listener) describeShareGroups(ctx context.Context, call *call, req *kms
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrShareGroupDescribeResponse()
-	seen := once[string]{}
+	seen := seenSet[string]{}
 	for _, name := range req.GroupIDs {
-		if !seen.again(name) {
+		if !seen.repeats(name) {
 			resp.Groups = append(resp.Groups, k.describeShareGroup(ctx, call, name, req.IncludeAuthorizedOperations))
 		}
 	}
@@ -236,12 +237,12 @@ func (k *Listener) describeShareGroup(ctx context.Context, call *call, name stri
 	g.GroupState, g.GroupEpoch, g.AssignmentEpoch, g.Assignor = shareState(len(members) == 0), epoch, epoch, shareAssignor
 	g.AuthorizedOperations = call.operations(withOperations, auth.Resource{Type: auth.Group, Name: name})
 	for i := range members {
-		g.Members = append(g.Members, showShareMember(&members[i]))
+		g.Members = append(g.Members, describeShareMember(&members[i]))
 	}
 	return g
 }
 
-func showShareMember(from *membership.Member) kmsg.ShareGroupDescribeResponseGroupMember {
+func describeShareMember(from *membership.Member) kmsg.ShareGroupDescribeResponseGroupMember {
 	m := kmsg.NewShareGroupDescribeResponseGroupMember()
 	m.MemberID, m.MemberEpoch, m.SubscribedTopicNames = from.ID, from.Epoch, from.Topics
 	m.ClientID, m.ClientHost = from.Client.ID, from.Client.Host
@@ -260,7 +261,7 @@ func showShareMember(from *membership.Member) kmsg.ShareGroupDescribeResponseGro
 // As in Kafka, a group without a coordinator is not listed.
 func (k *Listener) listShareGroups(ctx context.Context, call *call, req *kmsg.ListGroupsRequest,
 ) (list []kmsg.ListGroupsResponseGroup, err error) {
-	if k.queues == nil || !wanted(req.TypesFilter, shareGroup) {
+	if k.queues == nil || !matchesFilter(req.TypesFilter, shareGroup) {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
@@ -268,7 +269,7 @@ func (k *Listener) listShareGroups(ctx context.Context, call *call, req *kmsg.Li
 	self := k.broker.Cluster().NodeID
 	for _, q := range k.queues.Catalog.List() {
 		state := shareState(k.queues.members.empty(q.Name))
-		if !wanted(req.StatesFilter, state) || !call.lists(auth.Group, q.Name) {
+		if !matchesFilter(req.StatesFilter, state) || !call.canList(auth.Group, q.Name) {
 			continue
 		}
 		node, err := k.groups.Find(ctx, q.Name)

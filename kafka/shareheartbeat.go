@@ -16,11 +16,11 @@ import (
 	"github.com/chroniklog/chronik/server/queue/membership"
 )
 
-// maxMemberText limits each text that is kept for a member: its id, client id, rack and topic names.
+// maxMemberText limits the length of each string stored for a member: its id, client id, rack and topics.
 const maxMemberText = 255
 
-// shareMembers are the members of the share groups that this node coordinates. Sessions expire when
-// the groups are next used, so there is no timer. That includes groups that have moved to another node.
+// shareMembers holds the members of the share groups that this node coordinates. There is no timer:
+// sessions expire on the next access, including those of groups that have moved to another node.
 type shareMembers struct {
 	now    func() time.Time
 	mu     sync.Mutex
@@ -86,7 +86,7 @@ func (k *Listener) shareHeartbeat(ctx context.Context, call *call, req *kmsg.Sha
 	return resp
 }
 
-// shareHeartbeatFault says why a heartbeat is invalid, if it is.
+// shareHeartbeatFault returns the reason why a heartbeat is invalid, or "" if it is valid.
 func shareHeartbeatFault(req *kmsg.ShareGroupHeartbeatRequest) string {
 	tooLong := func(s string) bool { return len(s) > maxMemberText }
 	switch {
@@ -147,7 +147,7 @@ func (k *Listener) applyShareHeartbeat(ctx context.Context, call *call, req *kms
 // assignableTopics returns the topics that exist and that the client may describe.
 func (k *Listener) assignableTopics(call *call, names []string) (list []membership.Topic) {
 	for _, name := range names {
-		if !call.sees(name) {
+		if !call.canDescribe(name) {
 			continue
 		}
 		if t, err := k.broker.Topic(name); err == nil {

@@ -21,10 +21,10 @@ func (k *Listener) describeShareOffsets(ctx context.Context, call *call, req *km
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	resp := kmsg.NewPtrDescribeShareGroupOffsetsResponse()
-	seen := once[string]{}
+	seen := seenSet[string]{}
 	for i := range req.Groups {
 		want := &req.Groups[i]
-		if seen.again(want.GroupID) {
+		if seen.repeats(want.GroupID) {
 			continue
 		}
 		g := kmsg.NewDescribeShareGroupOffsetsResponseGroup()
@@ -49,7 +49,7 @@ func (k *Listener) shareOffsets(ctx context.Context, call *call, want *kmsg.Desc
 	topics := want.Topics
 	if topics == nil {
 		for _, name := range slices.Sorted(maps.Keys(statuses)) {
-			if call.sees(name) {
+			if call.canDescribe(name) {
 				all := slices.Sorted(maps.Keys(statuses[name]))
 				topics = append(topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: name, Partitions: all})
 			}

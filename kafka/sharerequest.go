@@ -74,7 +74,7 @@ func (c *call) shareKey(group, member *string) (shareKey, *shareError) {
 		return shareKey{}, shareErrorf(codeInvalidRequest, "the member id must have 1 to %d characters", maxShareMemberID)
 	}
 	if p := c.frame.c.client; p != nil {
-		p.member.Store(true) // a long pause for a quota would let its locks expire
+		p.member.Store(true) // shortens throttling, which could otherwise let the member's locks expire
 	}
 	return shareKey{principal: c.principal(), group: *group, member: *member}, nil
 }

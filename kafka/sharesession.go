@@ -32,20 +32,20 @@ type shareKey struct{ principal, group, member string }
 // Requests on different connections may use it at the same time.
 type shareSession struct {
 	key shareKey
-	// holder owns the session's locks. It is unique, so closing a session never releases the
-	// records of the member's next one.
+	// holder is the name under which the session locks records. It is unique, so closing a
+	// session never releases the records of the member's next session.
 	holder  string
-	ctx     context.Context // ends when the session closes
+	ctx     context.Context // canceled when the session closes
 	cancel  context.CancelFunc
-	fetches atomic.Int32 // in progress
+	fetches atomic.Int32 // the number of fetches in progress
 
 	// The fields below are guarded by shareSessions.mu.
-	conn   *conn // of the last ShareFetch; the session closes with it
-	epoch  int32 // of the next request
+	conn   *conn // the connection of the last ShareFetch; the session closes with it
+	epoch  int32 // the epoch that the next request must have
 	parts  []sharePart
 	listed map[sharePart]bool // the elements of parts
 	first  int                // the index in parts at which the next fetch starts
-	locked map[sharePart]bool // where it may hold records, including forgotten partitions
+	locked map[sharePart]bool // partitions in which it may hold locks, including forgotten ones
 }
 
 func (s *shareSession) partition(p sharePart) queue.Partition {
@@ -91,7 +91,7 @@ type shareSessions struct {
 	mu     sync.Mutex
 	byKey  map[shareKey]*shareSession
 	byConn map[*conn]map[*shareSession]bool
-	parts  int // of all sessions
+	parts  int // total number of partitions in all sessions
 	opened uint64
 }
 
@@ -139,7 +139,7 @@ func (all *shareSessions) fetch(key shareKey, u shareUpdate) (*shareSession, []s
 	all.parts += len(s.parts)
 	if len(s.parts) > sessionParts || all.parts > allSessionParts {
 		all.remove(s)
-		if len(s.locked) > 0 { // then it is not a replacement
+		if len(s.locked) > 0 { // s existed before this request, so ended is still nil
 			ended = s
 		}
 		return nil, nil, shareErrorf(codeShareSessionLimit,
@@ -187,7 +187,7 @@ func (all *shareSessions) create(key shareKey) *shareSession {
 	return s
 }
 
-// bind moves a session to a connection, or with nil to none.
+// bind attaches a session to a connection, or detaches it if c is nil.
 func (all *shareSessions) bind(s *shareSession, c *conn) {
 	if s.conn == c {
 		return
@@ -272,8 +272,8 @@ func (all *shareSessions) disconnect(c *conn) {
 	}
 }
 
-// releaseShared releases the records of a closed session, which counts as a failed delivery. A
-// node that shuts down leaves them to the next leader, so that a restart uses up no attempts.
+// releaseShared releases the records of a closed session, which counts as a failed delivery. During
+// shutdown it leaves them to the next leader, so that a restart does not use up delivery attempts.
 func (k *Listener) releaseShared(p queue.Partition, holder string) {
 	select {
 	case <-k.broker.Draining():

@@ -10,7 +10,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 )
 
-// The limits of a quota, by their names.
+// The quota kinds, under their config names.
 const (
 	producerByteRate       = "producer_byte_rate"
 	consumerByteRate       = "consumer_byte_rate"
@@ -18,21 +18,21 @@ const (
 	requestRate            = "request_rate"
 )
 
-// A client over a quota gets its response immediately, with the time to wait, and its
-// connection is not read until then (KIP-219). It cannot send heartbeats meanwhile, so a
-// connection that has carried one waits less. Produce may wait longer: it is never rejected,
-// so the wait is all that limits it.
+// A client over a quota gets its response immediately, with a throttle time, and its connection
+// is not read until that time has passed (KIP-219). The client cannot send heartbeats
+// meanwhile, so the limit is lower for the connections of group members. It is higher for
+// Produce, which only throttling can slow down because a quota never rejects it.
 const (
-	longestWait        = 30 * time.Second
-	longestMemberWait  = 2 * time.Second
-	longestProduceWait = 5 * time.Minute
+	maxThrottle        = 30 * time.Second
+	maxMemberThrottle  = 2 * time.Second
+	maxProduceThrottle = 5 * time.Minute
 )
 
-// errMutations is returned where a version has a code for it (KIP-599).
-var errMutations = errors.New("the quota for creating and deleting partitions is exceeded; retry later")
+// errMutationQuota becomes THROTTLING_QUOTA_EXCEEDED in the API versions that have this code (KIP-599).
+var errMutationQuota = errors.New("the quota for creating and deleting partitions is exceeded; retry later")
 
-// free reports whether an API is exempt from quotas: logins, and what keeps a member in its group.
-func (a *api) free() bool {
+// quotaExempt reports whether the API is exempt from quotas, as authentication and group membership are.
+func (a *api) quotaExempt() bool {
 	switch kmsg.Key(a.key) {
 	case kmsg.FindCoordinator, kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.OffsetCommit,
 		kmsg.OffsetFetch, kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat:
@@ -41,43 +41,44 @@ func (a *api) free() bool {
 	return a.policy == beforeLogin
 }
 
-// count charges n of a kind, or refunds -n, and returns how long the quota is overdrawn.
-func (c *call) count(kind string, n int) time.Duration {
+// addUsage charges n units to a quota, or refunds them if n is negative. It returns the time
+// until the client is within the quota again.
+func (c *call) addUsage(kind string, n int) time.Duration {
 	p := c.frame.c.client
-	if p == nil || c.api.free() {
+	if p == nil || c.api.quotaExempt() {
 		return 0
 	}
-	now, err := p.current()
+	state, err := p.current()
 	if err != nil {
 		return 0
 	}
-	return p.security.Throttle(now.who, c.clientID, kind, n)
+	return p.security.Throttle(state.who, c.clientID, kind, n)
 }
 
-// charge is count, and the client is told to wait.
+// charge is like addUsage, and also raises the throttle time of the response.
 func (c *call) charge(kind string, n int) time.Duration {
-	wait := c.count(kind, n)
-	c.wait = max(c.wait, wait)
+	wait := c.addUsage(kind, n)
+	c.throttleTime = max(c.throttleTime, wait)
 	return wait
 }
 
-// farOver reports whether a quota is overdrawn for longer than every connection is held back.
-// Waiting alone then does not enforce it.
-func (c *call) farOver(kind string) bool { return c.charge(kind, 0) > longestMemberWait }
+// farOverQuota reports whether the client must wait longer than maxMemberThrottle. Not every
+// connection is paused for that long, so throttling alone would not enforce the quota.
+func (c *call) farOverQuota(kind string) bool { return c.charge(kind, 0) > maxMemberThrottle }
 
-// mutate runs a change of about expected partitions, and charges the number that it returns.
-// From version strict on, a client over its quota gets errMutations instead.
+// mutate runs change, which creates or deletes about expected partitions, and charges the count that change
+// returns to the mutation quota. From API version strict, a client over the quota gets errMutationQuota instead.
 func (c *call) mutate(strict int16, expected int32, change func() (int32, error)) error {
 	if c.charge(controllerMutationRate, 0) > 0 && c.version >= strict {
 		c.rejected = true
-		return errMutations
+		return errMutationQuota
 	}
 	c.served = true
-	// Concurrent requests must see the charge. The number is not validated yet, and more than
-	// a full bucket would only prolong their waits.
+	// Charge in advance, so that concurrent requests see the usage. expected is not validated
+	// yet, so charge at most one second's allowance: more would only prolong their waits.
 	expected = max(expected, 1)
 	reserved := c.allowance(controllerMutationRate, int(expected)-1) + 1
-	c.count(controllerMutationRate, reserved)
+	c.addUsage(controllerMutationRate, reserved)
 	changed, err := change()
 	if err != nil {
 		if changed = 0; mayHaveApplied(err) {
@@ -88,47 +89,46 @@ func (c *call) mutate(strict int16, expected int32, change func() (int32, error)
 	return err
 }
 
-// mayHaveApplied reports whether a failed change is charged all the same. Otherwise a short
-// timeout would make changes free.
+// mayHaveApplied reports whether a failed change may have taken effect. Such a change is still
+// charged, because a client could otherwise evade its quota with a short timeout.
 func mayHaveApplied(err error) bool {
 	return errors.Is(err, server.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
-// allowance is how much of a kind the client gets at once, most if there is no
-// quota.
-func (c *call) allowance(kind string, most int) int {
-	if who := c.who(); who != nil {
+// allowance returns limit, or the client's quota per second if that is lower.
+func (c *call) allowance(kind string, limit int) int {
+	if who := c.identity(); who != nil {
 		if n := c.frame.c.client.security.Allowance(who, c.clientID, kind); n > 0 {
-			return min(n, most)
+			return min(n, limit)
 		}
 	}
-	return most
+	return limit
 }
 
-// throttle charges the request, unless a quota has rejected all of it. It holds the
-// connection back, and returns the milliseconds to tell the client.
+// throttle charges the request to the request quota, unless another quota has rejected all of it.
+// It then pauses reads if necessary, and returns the response's throttle time in milliseconds.
 func (c *call) throttle() int32 {
 	if c.served || !c.rejected {
 		c.charge(requestRate, 1)
 	}
-	return c.hold(c.wait)
+	return c.pauseReads(c.throttleTime)
 }
 
-// hold stops reading the connection for a while, and returns the milliseconds.
-func (c *call) hold(wait time.Duration) int32 {
-	return c.frame.c.client.hold(wait, c.produce != nil)
+// pauseReads stops reading from the connection for wait, up to a limit, and returns the pause in milliseconds.
+func (c *call) pauseReads(wait time.Duration) int32 {
+	return c.frame.c.client.pauseReads(wait, c.produce != nil)
 }
 
-func (p *client) hold(wait time.Duration, produce bool) int32 {
+func (p *client) pauseReads(wait time.Duration, produce bool) int32 {
 	switch {
 	case p == nil || wait <= 0:
 		return 0
 	case p.member.Load():
-		wait = min(wait, longestMemberWait)
+		wait = min(wait, maxMemberThrottle)
 	case produce:
-		wait = min(wait, longestProduceWait)
+		wait = min(wait, maxProduceThrottle)
 	default:
-		wait = min(wait, longestWait)
+		wait = min(wait, maxThrottle)
 	}
 	until := time.Now().Add(wait).UnixNano()
 	for was := p.pausedUntil.Load(); was < until && !p.pausedUntil.CompareAndSwap(was, until); {
@@ -137,25 +137,25 @@ func (p *client) hold(wait time.Duration, produce bool) int32 {
 	return int32(max(wait.Milliseconds(), 1))
 }
 
-// awaitOverdraft delays a connection's first Produce request while its quota is far overdrawn.
-// Otherwise each reconnect after a timeout would store a request ahead of the quota. It waits
-// before the request is read, which takes no memory, and so uses the previous request's client id.
+// awaitOverdraft delays a connection's first Produce request while the client is far over its quota.
+// Otherwise a client could bypass the quota by reconnecting after each timeout. The wait precedes
+// reading the request, so it holds no memory, but has to use the client id of the previous request.
 func (c *conn) awaitOverdraft() error {
-	now, err := c.client.current()
+	state, err := c.client.current()
 	if err != nil {
 		return err
 	}
-	wait := c.client.security.Throttle(now.who, c.clientID, producerByteRate, 0)
-	if wait <= longestMemberWait {
+	wait := c.client.security.Throttle(state.who, c.clientID, producerByteRate, 0)
+	if wait <= maxMemberThrottle {
 		return nil
 	}
-	c.client.hold(wait, true)
-	c.rested, err = c.client.rest(c.ctx)
+	c.client.pauseReads(wait, true)
+	c.throttled, err = c.client.awaitResume(c.ctx)
 	return err
 }
 
-// rest waits until the client may send again, and reports whether it had to.
-func (p *client) rest(ctx context.Context) (waited bool, err error) {
+// awaitResume waits until the pause set by pauseReads is over, and reports whether it had to wait.
+func (p *client) awaitResume(ctx context.Context) (waited bool, err error) {
 	for ; ; waited = true {
 		wait := time.Until(time.Unix(0, p.pausedUntil.Load()))
 		if wait <= 0 {

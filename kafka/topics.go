@@ -13,39 +13,39 @@ import (
 	"github.com/chroniklog/chronik/server/topicconfig"
 )
 
-// Errors of requests about topics that the broker is not asked about.
+// Errors in topic requests that the listener reports in its own terms.
 var (
-	errTwice      = errors.New("the request names the topic twice")
-	errAssignment = errors.New("the assignment must list consecutive partitions from 0, each with replicas")
-	errBoth       = errors.New("specify either a replica assignment or a partition count and replication factor, not both")
-	errNullConfig = errors.New("a config's value is null")
-	errPlacement  = errors.New("invalid replica assignment")
+	errDuplicateTopic      = errors.New("the request names the topic twice")
+	errAssignment          = errors.New("the assignment must list consecutive partitions from 0, each with replicas")
+	errAssignmentAndCounts = errors.New("specify either a replica assignment or a partition count and replication factor, not both")
+	errNullConfig          = errors.New("a config's value is null")
+	errPlacement           = errors.New("invalid replica assignment")
 )
 
-// The versions that know that a quota of changes is used up (KIP-599).
+// The first API versions that support THROTTLING_QUOTA_EXCEEDED (KIP-599).
 const (
 	createStrict = 6
 	deleteStrict = 5
 	growStrict   = 3
 )
 
-// requestCode is codeOf with the errors of the request itself.
+// requestCode extends codeOf with the listener's own validation and quota errors.
 func requestCode(err error) int16 {
 	switch {
-	case errors.Is(err, errTwice), errors.Is(err, errBoth), errors.Is(err, errResource), errors.Is(err, errPushQueue),
+	case errors.Is(err, errDuplicateTopic), errors.Is(err, errAssignmentAndCounts), errors.Is(err, errResource), errors.Is(err, errPushQueue),
 		errors.Is(err, errShareKey):
 		return codeInvalidRequest
 	case errors.Is(err, errAssignment), errors.Is(err, errPlacement):
 		return codeInvalidAssignment
 	case errors.Is(err, errNullConfig):
 		return codeInvalidConfig
-	case errors.Is(err, errMutations):
+	case errors.Is(err, errMutationQuota):
 		return codeThrottled
 	}
 	return codeOf(err)
 }
 
-// requestMessage is message with the errors of the request itself.
+// requestMessage extends message with the errors that requestCode maps.
 func requestMessage(err error) *string {
 	if err != nil && requestCode(err) != codeUnknown {
 		text := err.Error()
@@ -54,10 +54,9 @@ func requestMessage(err error) *string {
 	return message(err)
 }
 
-// createTopics answers CreateTopics. Any node does it: the change goes to the
-// controller from here.
+// createTopics handles CreateTopics. Any node accepts it and forwards the change to the controller.
 func (k *Listener) createTopics(ctx context.Context, call *call, req *kmsg.CreateTopicsRequest) kmsg.Response {
-	ctx, cancel := deadline(ctx, req.TimeoutMillis)
+	ctx, cancel := withRequestTimeout(ctx, req.TimeoutMillis)
 	defer cancel()
 	resp := kmsg.NewPtrCreateTopicsResponse()
 	names := make(map[string]int)
@@ -67,23 +66,23 @@ func (k *Listener) createTopics(ctx context.Context, call *call, req *kmsg.Creat
 	for i := range req.Topics {
 		name := req.Topics[i].Topic
 		if names[name] == 0 {
-			continue // answered
+			continue // a duplicate that already has its result
 		}
-		answer := kmsg.NewCreateTopicsResponseTopic()
-		answer.Topic = name
-		err := errTwice
+		result := kmsg.NewCreateTopicsResponseTopic()
+		result.Topic = name
+		err := errDuplicateTopic
 		if names[name] == 1 {
-			err = k.createTopic(ctx, call, &req.Topics[i], req.ValidateOnly, &answer)
+			err = k.createTopic(ctx, call, &req.Topics[i], req.ValidateOnly, &result)
 		}
 		names[name] = 0
-		answer.ErrorCode, answer.ErrorMessage = requestCode(err), requestMessage(err)
-		resp.Topics = append(resp.Topics, answer)
+		result.ErrorCode, result.ErrorMessage = requestCode(err), requestMessage(err)
+		resp.Topics = append(resp.Topics, result)
 	}
 	return resp
 }
 
 func (k *Listener) createTopic(ctx context.Context, call *call, want *kmsg.CreateTopicsRequestTopic,
-	validateOnly bool, answer *kmsg.CreateTopicsResponseTopic,
+	validateOnly bool, result *kmsg.CreateTopicsResponseTopic,
 ) error {
 	if err := call.authorize(auth.Topic, want.Topic); err != nil {
 		return err
@@ -111,21 +110,21 @@ func (k *Listener) createTopic(ctx context.Context, call *call, want *kmsg.Creat
 	if err != nil {
 		return err
 	}
-	answer.TopicID = t.ID
+	result.TopicID = t.ID
 	if !call.allowed(auth.DescribeConfigs, auth.Resource{Type: auth.Topic, Name: want.Topic}) {
-		answer.ConfigErrorCode = codeTopicForbidden // the topic is there all the same (KIP-525)
+		result.ConfigErrorCode = codeTopicForbidden // the topic was still created (KIP-525)
 		return nil
 	}
-	answer.NumPartitions, answer.ReplicationFactor = t.Partitions, t.ReplicationFactor
+	result.NumPartitions, result.ReplicationFactor = t.Partitions, t.ReplicationFactor
 	for _, d := range k.topicConfigs(t) {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
 		c.Name, c.Value, c.Source = d.Name, d.Value, int8(d.Source)
-		answer.Configs = append(answer.Configs, c)
+		result.Configs = append(result.Configs, c)
 	}
 	return nil
 }
 
-// topicSpec reads what a client wants: -1 asks for the default.
+// topicSpec converts a requested topic to a TopicSpec. A count of -1 selects the default.
 func topicSpec(want *kmsg.CreateTopicsRequestTopic) (server.TopicSpec, error) {
 	spec := server.TopicSpec{Name: want.Topic, Configs: make(map[string]string, len(want.Configs))}
 	for _, c := range want.Configs {
@@ -136,7 +135,7 @@ func topicSpec(want *kmsg.CreateTopicsRequestTopic) (server.TopicSpec, error) {
 	}
 	if len(want.ReplicaAssignment) > 0 {
 		if want.NumPartitions != -1 || want.ReplicationFactor != -1 {
-			return spec, errBoth
+			return spec, errAssignmentAndCounts
 		}
 		var err error
 		spec.Assignment, err = assignment(want.ReplicaAssignment)
@@ -164,9 +163,9 @@ func assignment(list []kmsg.CreateTopicsRequestTopicReplicaAssignment) ([][]serv
 	return all, nil
 }
 
-// deleteTopics answers DeleteTopics: by name, from version 6 on by id too.
+// deleteTopics handles DeleteTopics. From version 6, topics can also be identified by id.
 func (k *Listener) deleteTopics(ctx context.Context, call *call, req *kmsg.DeleteTopicsRequest) kmsg.Response {
-	ctx, cancel := deadline(ctx, req.TimeoutMillis)
+	ctx, cancel := withRequestTimeout(ctx, req.TimeoutMillis)
 	defer cancel()
 	resp := kmsg.NewPtrDeleteTopicsResponse()
 	wanted := req.Topics
@@ -176,45 +175,45 @@ func (k *Listener) deleteTopics(ctx context.Context, call *call, req *kmsg.Delet
 		wanted = append(wanted, t)
 	}
 	for i := range wanted {
-		answer := kmsg.NewDeleteTopicsResponseTopic()
-		answer.Topic, answer.TopicID = wanted[i].Topic, wanted[i].TopicID
-		err := k.deleteTopic(ctx, call, &answer)
-		answer.ErrorCode, answer.ErrorMessage = requestCode(err), requestMessage(err)
+		result := kmsg.NewDeleteTopicsResponseTopic()
+		result.Topic, result.TopicID = wanted[i].Topic, wanted[i].TopicID
+		err := k.deleteTopic(ctx, call, &result)
+		result.ErrorCode, result.ErrorMessage = requestCode(err), requestMessage(err)
 		if wanted[i].Topic == nil && errors.Is(err, server.ErrUnknownTopic) {
-			answer.ErrorCode = codeUnknownTopicID
+			result.ErrorCode = codeUnknownTopicID
 		}
-		resp.Topics = append(resp.Topics, answer)
+		resp.Topics = append(resp.Topics, result)
 	}
 	return resp
 }
 
-// deleteTopic deletes what the answer names and completes its name and id.
-func (k *Listener) deleteTopic(ctx context.Context, call *call, answer *kmsg.DeleteTopicsResponseTopic) error {
+// deleteTopic deletes the topic that result identifies, and fills in both its name and its id.
+func (k *Listener) deleteTopic(ctx context.Context, call *call, result *kmsg.DeleteTopicsResponseTopic) error {
 	var t server.Topic
 	var err error
-	if answer.Topic == nil {
-		t, err = call.topicByID(answer.TopicID)
-	} else if err = call.authorize(auth.Topic, *answer.Topic); err == nil {
-		t, err = k.broker.Topic(*answer.Topic)
+	if result.Topic == nil {
+		t, err = call.topicByID(result.TopicID)
+	} else if err = call.authorize(auth.Topic, *result.Topic); err == nil {
+		t, err = k.broker.Topic(*result.Topic)
 	}
 	if err != nil {
 		return err
 	}
-	answer.Topic, answer.TopicID = &t.Name, t.ID
+	result.Topic, result.TopicID = &t.Name, t.ID
 	return call.mutate(deleteStrict, t.Partitions, func() (int32, error) { return t.Partitions, k.broker.DeleteTopic(ctx, t.Name) })
 }
 
-// createPartitions answers CreatePartitions.
+// createPartitions handles CreatePartitions.
 func (k *Listener) createPartitions(ctx context.Context, call *call, req *kmsg.CreatePartitionsRequest) kmsg.Response {
-	ctx, cancel := deadline(ctx, req.TimeoutMillis)
+	ctx, cancel := withRequestTimeout(ctx, req.TimeoutMillis)
 	defer cancel()
 	resp := kmsg.NewPtrCreatePartitionsResponse()
 	for i := range req.Topics {
-		answer := kmsg.NewCreatePartitionsResponseTopic()
-		answer.Topic = req.Topics[i].Topic
+		result := kmsg.NewCreatePartitionsResponseTopic()
+		result.Topic = req.Topics[i].Topic
 		err := k.addPartitions(ctx, call, &req.Topics[i], req.ValidateOnly)
-		answer.ErrorCode, answer.ErrorMessage = requestCode(err), requestMessage(err)
-		resp.Topics = append(resp.Topics, answer)
+		result.ErrorCode, result.ErrorMessage = requestCode(err), requestMessage(err)
+		resp.Topics = append(resp.Topics, result)
 	}
 	return resp
 }

@@ -30,7 +30,7 @@ func (first firstVersions) code(version int16, err error) int16 {
 // coordinatorErrorCode is codeOf, except that a failure of the coordinator's own log makes the
 // client look up the coordinator again.
 func coordinatorErrorCode(err error) int16 {
-	if errors.Is(err, transactions.ErrUnsupported) { // this node's metadata may be behind; if not, FindCoordinator reports the cause
+	if errors.Is(err, transactions.ErrUnsupported) { // FindCoordinator reports the cause if it persists
 		return codeCoordinatorNotAvailable
 	}
 	switch code := codeOf(err); code {

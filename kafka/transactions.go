@@ -21,10 +21,10 @@ import (
 	"github.com/chroniklog/chronik/server/txn"
 )
 
-// Transactions coordinates the transactions whose ids belong to this node;
-// *transactions.Coordinator does.
+// Transactions coordinates the transactional ids that are assigned to this node.
+// *transactions.Coordinator implements it.
 type Transactions interface {
-	// Ready tells whether every node of the cluster knows transactions.
+	// Ready reports whether every node of the cluster supports transactions.
 	Ready() bool
 	Find(ctx context.Context, id string) (server.NodeID, error)
 	InitProducer(ctx context.Context, id string, e txn.Init) (txn.Producer, error)
@@ -32,7 +32,7 @@ type Transactions interface {
 	End(ctx context.Context, id string, e txn.End) (txn.Producer, error)
 	Describe(ctx context.Context, id string) (transactions.Description, error)
 	List(ctx context.Context, l transactions.Listing) ([]transactions.Description, error)
-	// AbortIn aborts what a producer has open in partitions that this node leads.
+	// AbortIn aborts a producer's open transactions in partitions that this node leads.
 	AbortIn(ctx context.Context, producer int64, partitions []txn.Partition) []error
 }
 
@@ -42,25 +42,24 @@ type Admissions interface {
 	Admit(ctx context.Context, a txn.Admission) (txn.Number, error)
 }
 
-// Versions from which clients have an epoch for each transaction (KIP-890), so
-// that partitions join it on the way.
+// The first API versions with transaction protocol version 2 (KIP-890), in which each
+// transaction has its own producer epoch and partitions are added to it implicitly.
 const (
-	produceJoins    = 12
-	commitJoins     = 5
-	endBringsEpoch  = 5
-	transactionName = "transaction.version"
-	// transactionLevel is what is finalized: never 1, which would have clients
-	// verify what they don't say.
+	produceTxnV2      = 12
+	offsetCommitTxnV2 = 5
+	endTxnV2          = 5
+	transactionName   = "transaction.version"
+	// transactionLevel is the finalized level of the feature transaction.version. It never changes.
 	transactionLevel = 2
 )
 
 // transactionAPIs are advertised from the start, and work once every node supports transactions.
 func transactionAPIs() []api {
 	list := []api{
-		{key: 24, name: "AddPartitionsToTxn", min: 0, max: 3, handle: closing((*Listener).joinPartitions),
+		{key: 24, name: "AddPartitionsToTxn", min: 0, max: 3, handle: closing((*Listener).addPartitionsToTxn),
 			permissions: permissions{auth.TransactionalID: auth.Write, auth.Topic: auth.Write},
 			note:        "Versions 4 and later are used only between Kafka brokers."},
-		{key: 25, name: "AddOffsetsToTxn", min: 0, max: 4, handle: closing((*Listener).joinOffsets),
+		{key: 25, name: "AddOffsetsToTxn", min: 0, max: 4, handle: closing((*Listener).addOffsetsToTxn),
 			permissions: permissions{auth.TransactionalID: auth.Write, auth.Group: auth.Read}},
 		{key: 26, name: "EndTxn", min: 0, max: 5, handle: closing((*Listener).endTransaction),
 			permissions: permissions{auth.TransactionalID: auth.Write}},
@@ -81,10 +80,10 @@ func transactionAPIs() []api {
 	return list
 }
 
-// transacts tells whether transactions are served.
-func (k *Listener) transacts() bool { return k.transactions != nil && k.transactions.Ready() }
+// transactionsReady reports whether the listener can serve transactions now.
+func (k *Listener) transactionsReady() bool { return k.transactions != nil && k.transactions.Ready() }
 
-// closing is plain for a handler that may end the connection.
+// closing is like plain for a handler that can return an error to close the connection.
 func closing[R kmsg.Request](handle func(*Listener, context.Context, *call, R) (kmsg.Response, error)) handlerFunc {
 	return func(ctx context.Context, c *call, out *output) error {
 		resp, err := handle(c.frame.c.k, ctx, c, c.req.(R))
@@ -95,9 +94,9 @@ func closing[R kmsg.Request](handle func(*Listener, context.Context, *call, R) (
 	}
 }
 
-// older tells that a request came over an older connection than its producer's
-// newest: it is not answered, for it may be one that the client has given up.
-func older(err error) error {
+// staleConnError returns an error that closes the connection if the producer has since used a newer
+// one, and otherwise nil. The request gets no response, because the client may have abandoned it.
+func staleConnError(err error) error {
 	if errors.Is(err, txn.ErrOldConnection) {
 		return fmt.Errorf("%w: %w", errAborted, err)
 	}
@@ -106,7 +105,7 @@ func older(err error) error {
 
 func producerOf(id int64, epoch int16) txn.Producer { return txn.Producer{ID: id, Epoch: epoch} }
 
-// initTransactional answers InitProducerId with a transactional id.
+// initTransactional handles InitProducerId for a producer with a transactional id.
 func (k *Listener) initTransactional(ctx context.Context, call *call, req *kmsg.InitProducerIDRequest,
 	resp *kmsg.InitProducerIDResponse,
 ) error {
@@ -132,11 +131,11 @@ func (k *Listener) initTransactional(ctx context.Context, call *call, req *kmsg.
 	if resp.ErrorCode = initProducerCode(req.Version, err); err == nil {
 		resp.ProducerID, resp.ProducerEpoch = p.ID, p.Epoch
 	}
-	return older(err)
+	return staleConnError(err)
 }
 
-// joinPartitions answers AddPartitionsToTxn: all of them join, or none.
-func (k *Listener) joinPartitions(ctx context.Context, call *call, req *kmsg.AddPartitionsToTxnRequest,
+// addPartitionsToTxn handles AddPartitionsToTxn. It adds either all partitions or none.
+func (k *Listener) addPartitionsToTxn(ctx context.Context, call *call, req *kmsg.AddPartitionsToTxnRequest,
 ) (kmsg.Response, error) {
 	resp := kmsg.NewPtrAddPartitionsToTxnResponse()
 	err := call.authorize(auth.TransactionalID, req.TransactionalID)
@@ -178,12 +177,11 @@ func (k *Listener) joinPartitions(ctx context.Context, call *call, req *kmsg.Add
 			}
 		}
 	}
-	return resp, older(err)
+	return resp, staleConnError(err)
 }
 
-// joinOffsets answers AddOffsetsToTxn: the partition where a group's offsets are
-// joins the transaction.
-func (k *Listener) joinOffsets(ctx context.Context, call *call, req *kmsg.AddOffsetsToTxnRequest) (kmsg.Response, error) {
+// addOffsetsToTxn handles AddOffsetsToTxn. It adds the partition that stores the group's offsets.
+func (k *Listener) addOffsetsToTxn(ctx context.Context, call *call, req *kmsg.AddOffsetsToTxnRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrAddOffsetsToTxnResponse()
 	err := errors.Join(call.authorize(auth.TransactionalID, req.TransactionalID), call.authorize(auth.Group, req.Group))
 	var home int32
@@ -199,11 +197,10 @@ func (k *Listener) joinOffsets(ctx context.Context, call *call, req *kmsg.AddOff
 		})
 	}
 	resp.ErrorCode = addOffsetsCode(req.Version, err)
-	return resp, older(err)
+	return resp, staleConnError(err)
 }
 
-// endTransaction answers EndTxn: the transaction is decided then, and its markers
-// are on their way.
+// endTransaction handles EndTxn. It responds once the outcome is decided, without waiting for the markers.
 func (k *Listener) endTransaction(ctx context.Context, call *call, req *kmsg.EndTxnRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrEndTxnResponse()
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
@@ -212,21 +209,20 @@ func (k *Listener) endTransaction(ctx context.Context, call *call, req *kmsg.End
 	if err == nil {
 		p, err = k.transactions.End(ctx, req.TransactionalID, txn.End{
 			Producer: producerOf(req.ProducerID, req.ProducerEpoch), Commit: req.Commit,
-			V2: req.Version >= endBringsEpoch, Conn: call.frame.c.number,
+			V2: req.Version >= endTxnV2, Conn: call.frame.c.number,
 		})
 	}
 	if resp.ErrorCode = endTxnCode(req.Version, err); err == nil {
 		resp.ProducerID, resp.ProducerEpoch = p.ID, p.Epoch
 	}
-	return resp, older(err)
+	return resp, staleConnError(err)
 }
 
-// commitInTransaction answers TxnOffsetCommit: the offsets count when the
-// transaction commits.
+// commitInTransaction handles TxnOffsetCommit. The offsets take effect when the transaction commits.
 func (k *Listener) commitInTransaction(ctx context.Context, call *call, req *kmsg.TxnOffsetCommitRequest) kmsg.Response {
 	resp := kmsg.NewPtrTxnOffsetCommitResponse()
 	commits := make(map[group.TopicPartition]group.Commit)
-	refused := errors.Join(call.authorize(auth.TransactionalID, req.TransactionalID), call.authorize(auth.Group, req.Group))
+	denied := errors.Join(call.authorize(auth.TransactionalID, req.TransactionalID), call.authorize(auth.Group, req.Group))
 	for i := range req.Topics {
 		t := kmsg.NewTxnOffsetCommitResponseTopic()
 		t.Topic = req.Topics[i].Topic
@@ -246,14 +242,14 @@ func (k *Listener) commitInTransaction(ctx context.Context, call *call, req *kms
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	err := refused
+	err := denied
 	if err == nil {
 		err = k.commitOffsets(ctx, req, commits)
 	}
 	if code := txnOffsetCommitCode(req.Version, err); code != codeNone {
 		for i := range resp.Topics {
 			for j := range resp.Topics[i].Partitions {
-				if p := &resp.Topics[i].Partitions[j]; refused != nil || reachesCoordinator(p.ErrorCode) {
+				if p := &resp.Topics[i].Partitions[j]; denied != nil || reachesCoordinator(p.ErrorCode) {
 					p.ErrorCode = code
 				}
 			}
@@ -267,7 +263,7 @@ func (k *Listener) commitInTransaction(ctx context.Context, call *call, req *kms
 // has to stop, not to retry.
 func (k *Listener) commitOffsets(ctx context.Context, req *kmsg.TxnOffsetCommitRequest, commits map[group.TopicPartition]group.Commit,
 ) error {
-	if !k.transacts() {
+	if !k.transactionsReady() {
 		return transactions.ErrUnsupported
 	}
 	who := coordinator.Committer{
@@ -276,10 +272,10 @@ func (k *Listener) commitOffsets(ctx context.Context, req *kmsg.TxnOffsetCommitR
 	if req.Version < 3 {
 		who.Generation = -1
 	}
-	joins := req.Version >= commitJoins
+	addPartition := req.Version >= offsetCommitTxnV2
 	err := k.groups.CommitIn(ctx, who, coordinator.InTransaction{
 		ProducerID: req.ProducerID, Epoch: req.ProducerEpoch,
-		Transaction: partition.Transaction{ID: req.TransactionalID, Fresh: joins},
+		Transaction: partition.Transaction{ID: req.TransactionalID, Fresh: addPartition},
 	}, commits)
 	if k.admissions == nil || !rejectsMember(err) {
 		return err
@@ -291,7 +287,7 @@ func (k *Listener) commitOffsets(ctx context.Context, req *kmsg.TxnOffsetCommitR
 		return homeErr
 	}
 	_, producerErr := k.admissions.Admit(ctx, txn.Admission{
-		ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, Add: joins,
+		ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, Add: addPartition,
 		Partitions: []txn.Partition{{Topic: coordinator.Topic, Partition: home}},
 	})
 	return cmp.Or(producerErr, err)
@@ -302,12 +298,12 @@ func rejectsMember(err error) bool {
 		errors.Is(err, group.ErrFencedInstance) || errors.Is(err, group.ErrStaleEpoch)
 }
 
-// writeMarkers answers WriteTxnMarkers, by which an operator aborts what hangs.
+// writeMarkers handles WriteTxnMarkers, which operators use to abort a hanging transaction.
 func (k *Listener) writeMarkers(ctx context.Context, call *call, req *kmsg.WriteTxnMarkersRequest) kmsg.Response {
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
-	refused := call.authorizeMarkers()
-	if refused == nil && !k.transacts() {
-		refused = transactions.ErrUnsupported
+	denied := call.authorizeMarkers()
+	if denied == nil && !k.transactionsReady() {
+		denied = transactions.ErrUnsupported
 	}
 	for i := range req.Markers {
 		want := &req.Markers[i]
@@ -321,8 +317,8 @@ func (k *Listener) writeMarkers(ctx context.Context, call *call, req *kmsg.Write
 		}
 		var errs []error
 		switch {
-		case refused != nil:
-			errs = slices.Repeat([]error{refused}, len(all))
+		case denied != nil:
+			errs = slices.Repeat([]error{denied}, len(all))
 		case want.Committed:
 			errs = slices.Repeat([]error{txn.ErrInvalidState}, len(all))
 		default:
@@ -347,18 +343,19 @@ func (k *Listener) writeMarkers(ctx context.Context, call *call, req *kmsg.Write
 
 // authorizeMarkers accepts Alter on the cluster in place of ClusterAction, as Kafka does.
 func (c *call) authorizeMarkers() error {
-	if !c.may(auth.Cluster, auth.ClusterName) && c.allowed(auth.Alter, auth.TheCluster()) || c.granted(auth.Alter, auth.TheCluster()) {
+	if !c.hasPermission(auth.Cluster, auth.ClusterName) && c.allowed(auth.Alter, auth.TheCluster()) ||
+		c.granted(auth.Alter, auth.TheCluster()) {
 		return nil
 	}
 	return c.authorizeCluster()
 }
 
-// describeTransactions answers DescribeTransactions (KIP-664).
+// describeTransactions handles DescribeTransactions (KIP-664).
 func (k *Listener) describeTransactions(ctx context.Context, call *call, req *kmsg.DescribeTransactionsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeTransactionsResponse()
-	asked := once[string]{}
+	seen := seenSet[string]{}
 	for _, id := range req.TransactionalIDs {
-		if asked.again(id) {
+		if seen.repeats(id) {
 			continue
 		}
 		s := kmsg.NewDescribeTransactionsResponseTransactionState()
@@ -376,7 +373,7 @@ func (k *Listener) describeTransactions(ctx context.Context, call *call, req *km
 			}
 			for _, p := range t.Partitions {
 				n := len(s.Topics)
-				if !call.sees(p.Topic) {
+				if !call.canDescribe(p.Topic) {
 					continue
 				}
 				if n == 0 || s.Topics[n-1].Topic != p.Topic {
@@ -393,7 +390,7 @@ func (k *Listener) describeTransactions(ctx context.Context, call *call, req *km
 	return resp
 }
 
-// listTransactions answers ListTransactions, of the ids that belong to this node.
+// listTransactions handles ListTransactions for the transactional ids that this node coordinates.
 func (k *Listener) listTransactions(ctx context.Context, call *call, req *kmsg.ListTransactionsRequest) kmsg.Response {
 	resp := kmsg.NewPtrListTransactionsResponse()
 	matches, err := transactionPattern(req.TransactionalIDPattern)
@@ -403,7 +400,7 @@ func (k *Listener) listTransactions(ctx context.Context, call *call, req *kmsg.L
 	}
 	for _, name := range req.StateFilters {
 		known := slices.ContainsFunc(transactionStates(), func(s txn.State) bool { return s.String() == name })
-		if !known && name != "PrepareEpochFence" { // a state of Kafka that no transaction has here
+		if !known && name != "PrepareEpochFence" { // valid in Kafka, but never reached in Chronik
 			resp.UnknownStateFilters = append(resp.UnknownStateFilters, name)
 		}
 	}
@@ -417,7 +414,7 @@ func (k *Listener) listTransactions(ctx context.Context, call *call, req *kmsg.L
 		case len(req.StateFilters) > 0 && !slices.Contains(req.StateFilters, t.State.String()),
 			len(req.ProducerIDFilters) > 0 && !slices.Contains(req.ProducerIDFilters, t.Producer.ID),
 			req.Version >= 1 && req.DurationFilterMillis >= 0 && (t.Started == 0 || now-t.Started < req.DurationFilterMillis),
-			!matches(t.ID), !call.lists(auth.TransactionalID, t.ID):
+			!matches(t.ID), !call.canList(auth.TransactionalID, t.ID):
 			continue
 		}
 		s := kmsg.NewListTransactionsResponseTransactionState()
@@ -427,8 +424,7 @@ func (k *Listener) listTransactions(ctx context.Context, call *call, req *kmsg.L
 	return resp
 }
 
-// transactionPattern is what a client looks for, in RE2's syntax (KIP-1152); nil is
-// everything.
+// transactionPattern compiles a filter for transactional ids in RE2 syntax (KIP-1152). Nil matches all ids.
 func transactionPattern(pattern *string) (matches func(id string) bool, err error) {
 	if pattern == nil || *pattern == "" {
 		return func(string) bool { return true }, nil
@@ -444,10 +440,9 @@ func transactionStates() []txn.State {
 	return []txn.State{txn.Empty, txn.Ongoing, txn.PrepareCommit, txn.PrepareAbort, txn.CompleteCommit, txn.CompleteAbort, txn.Dead}
 }
 
-// refusedProduce is the code for a batch that did not get into its transaction.
-// Clients of Produce take PRODUCER_FENCED for the end of the producer, and don't
-// know what a coordinator is.
-func refusedProduce(version int16, err error) int16 {
+// produceCode is codeOf for Produce. It replaces the errors of the transaction coordinator, because clients
+// treat PRODUCER_FENCED as fatal in a Produce response and do not expect coordinator errors there.
+func produceCode(version int16, err error) int16 {
 	switch {
 	case errors.Is(err, txn.ErrAbortable), errors.Is(err, txn.ErrInvalidState):
 		if version >= produceAbortable {
@@ -456,15 +451,14 @@ func refusedProduce(version int16, err error) int16 {
 		return codeInvalidTxnState
 	case errors.Is(err, txn.ErrFenced), errors.Is(err, txn.ErrInvalidEpoch):
 		return codeInvalidProducerEpoch
-	case errors.Is(err, txn.ErrConcurrent) && version >= produceJoins:
+	case errors.Is(err, txn.ErrConcurrent) && version >= produceTxnV2:
 		return codeConcurrentTransactions
 	case errors.Is(err, txn.ErrConcurrent), errors.Is(err, shard.ErrNotCoordinator), errors.Is(err, shard.ErrLoading),
 		errors.Is(err, shard.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
-		return codeNotEnoughReplicas // asked again by clients of any age
+		return codeNotEnoughReplicas // all client versions retry this code
 	}
 	return codeOf(err)
 }
 
-// produceAbortable is the version of Produce from which clients know
-// TRANSACTION_ABORTABLE.
+// produceAbortable is the first version of Produce that supports TRANSACTION_ABORTABLE.
 const produceAbortable = 11

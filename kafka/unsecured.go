@@ -9,9 +9,9 @@ import (
 // securityDisabled explains SECURITY_DISABLED to the user of an admin tool.
 const securityDisabled = "authentication is not enabled: start the nodes with --secret-file to use ACLs, quotas and SCRAM users"
 
-// unsecuredAPIs are securityAPIs on a node without a Security. As in Kafka without an
-// authorizer, the ACL APIs return SECURITY_DISABLED, and there are no quotas or users to
-// describe. Kafka would store new ones; this node could not apply them, and rejects them.
+// unsecuredAPIs replaces securityAPIs on a node without a Security. As in Kafka without an
+// authorizer, the ACL APIs return SECURITY_DISABLED, and there are no quotas or users to describe.
+// Unlike Kafka, the node also rejects new quotas and users, because it could not apply them.
 func unsecuredAPIs() []api {
 	handlers := map[int16]handlerFunc{
 		kmsg.DescribeACLs.Int16():              plain(rejectDescribeACLs),
@@ -64,9 +64,9 @@ func rejectAlterQuotas(_ *Listener, _ context.Context, _ *call, req *kmsg.AlterC
 }
 
 func rejectAlterSCRAM(_ *Listener, _ context.Context, _ *call, req *kmsg.AlterUserSCRAMCredentialsRequest) kmsg.Response {
-	resp, seen := kmsg.NewPtrAlterUserSCRAMCredentialsResponse(), once[string]{}
+	resp, seen := kmsg.NewPtrAlterUserSCRAMCredentialsResponse(), seenSet[string]{}
 	reject := func(user string) {
-		if !seen.again(user) {
+		if !seen.repeats(user) {
 			r := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
 			r.User, r.ErrorCode, r.ErrorMessage = user, codeSecurityDisabled, kmsg.StringPtr(securityDisabled)
 			resp.Results = append(resp.Results, r)
