@@ -158,13 +158,6 @@ func (k *Listener) findTarget(call *call, r configResource) (*configTarget, erro
 	return nil, fmt.Errorf("%w: resource type %d has no configs", errResource, r.kind)
 }
 
-// configChecker is an optional extension of Broker.
-type configChecker interface {
-	CheckConfigChanges(ctx context.Context, changes map[string]*string) error
-}
-
-var _ configChecker = (*server.Broker)(nil)
-
 func (k *Listener) topicTarget(call *call, name string) (*configTarget, error) {
 	t, err := k.broker.Topic(name)
 	if err != nil {
@@ -189,8 +182,8 @@ func (k *Listener) topicTarget(call *call, name string) (*configTarget, error) {
 				if err == nil {
 					err = t.CheckCleanupPolicy(changes)
 				}
-				if checker, ok := k.broker.(configChecker); ok && err == nil {
-					err = checker.CheckConfigChanges(ctx, changes)
+				if err == nil && k.ext.configs != nil {
+					err = k.ext.configs.CheckConfigChanges(ctx, changes)
 				}
 				return err
 			}

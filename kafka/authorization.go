@@ -74,9 +74,8 @@ var (
 	errRevoked    = errors.New("the client's credentials were revoked or have expired")
 )
 
-func newClient(s Security, nc net.Conn) *client {
-	p := &client{security: s, changed: make(chan struct{}, 1), drained: make(chan struct{})}
-	p.audit, _ = s.(auth.Auditor)
+func newClient(s Security, audit auth.Auditor, nc net.Conn) *client {
+	p := &client{security: s, audit: audit, changed: make(chan struct{}, 1), drained: make(chan struct{})}
 	if at, err := netip.ParseAddrPort(nc.RemoteAddr().String()); err == nil {
 		p.addr = at.Addr().Unmap().WithZone("")
 	}

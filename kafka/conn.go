@@ -70,7 +70,7 @@ func newConn(k *Listener, nc net.Conn, via server.Via) *conn {
 	c.acquireBuffer()
 	c.ctx, c.cancel = context.WithCancelCause(server.WithVia(context.Background(), via))
 	if k.security != nil {
-		c.client = newClient(k.security, nc)
+		c.client = newClient(k.security, k.ext.denials, nc)
 		c.client.login.deadline = time.Now().Add(k.limits.Login)
 	}
 	return c

@@ -130,7 +130,8 @@ type Listener struct {
 	metrics      *metrics
 	tracer       trace.Tracer // nil if tracing is off
 	security     Security     // nil if authentication is off
-	apis         []api        // sorted by key
+	ext          extensions
+	apis         []api // sorted by key
 	memory       memoryPools
 	sessions     *sessions
 	buffers      sync.Pool // of *output
@@ -164,7 +165,7 @@ func New(o Options) *Listener {
 		tracer: o.Tracer, settings: o.Settings, apis: table(o.Groups != nil, o.Security != nil),
 		security: o.Security, admissions: o.Admissions, followers: o.Followers, queues: o.Queues, schemas: o.Schemas,
 		metrics: newMetrics(o.Registry), memory: newMemoryPools(lim.InFlightBytes),
-		sessions: newSessions(lim.FetchSessions), conns: map[*conn]struct{}{},
+		sessions: newSessions(lim.FetchSessions), conns: map[*conn]struct{}{}, ext: extensionsOf(&o),
 	}
 	k.keys = k.advertised()
 	k.shareSessions = newShareSessions(lim.ShareSessions, k.releaseShared)

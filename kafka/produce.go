@@ -244,16 +244,10 @@ func (a *appender) batch(_ *produceTopic, index int32, records []byte) {
 	t.parts = append(t.parts, part)
 }
 
-// rejectionTracker is an optional extension of Logs. It keeps a producer's pipelined batches
-// from overtaking a batch that the listener has rejected.
-type rejectionTracker interface {
-	NoteRejected(topic string, id server.TopicID, p int32, h *record.Header, cause error)
-}
-
 // noteRejected reports a rejected batch to the rejectionTracker. The client must have write permission.
 func (a *appender) noteRejected(t *produceTopic, index int32, records []byte, cause error) {
-	tracker, ok := a.c.k.logs.(rejectionTracker)
-	if h, err := record.ParseHeader(records); ok && err == nil {
+	tracker := a.c.k.ext.rejections
+	if h, err := record.ParseHeader(records); tracker != nil && err == nil {
 		id := t.id
 		if a.topicErr == nil {
 			id = a.current.ID

@@ -148,8 +148,8 @@ func (k *Listener) alterSCRAM(ctx context.Context, call *call, req *kmsg.AlterUs
 }
 
 func (k *Listener) applySCRAM(ctx context.Context, who *auth.Identity, user string, changes []SCRAMChange) (err error) {
-	if atomic, ok := k.security.(SCRAMAlterer); ok {
-		return atomic.AlterSCRAM(ctx, who, user, changes)
+	if k.ext.scram != nil {
+		return k.ext.scram.AlterSCRAM(ctx, who, user, changes)
 	}
 	for _, c := range changes {
 		if c.Delete {

@@ -8,14 +8,8 @@ import (
 	"strings"
 
 	"github.com/chroniklog/chronik/server"
-	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/server/queue"
 )
-
-// changeAuditor is an optional extension of Security.
-type changeAuditor interface {
-	RecordChange(who *auth.Identity, detail string, outcomeUnknown bool)
-}
 
 // audited runs a change of a queue and records it in the audit log. It records nothing if
 // change returns an empty detail, or fails before anything can have been written.
@@ -23,7 +17,7 @@ func (c *call) audited(ctx context.Context, change func(context.Context) (detail
 	who := c.identityOrAnonymous() // read first: the credentials may be revoked during the change
 	ctx = server.TrackWrites(ctx)
 	detail, err := change(ctx)
-	if audit, ok := c.frame.c.k.security.(changeAuditor); ok && detail != "" && (err == nil || server.MayHaveWritten(ctx)) {
+	if audit := c.frame.c.k.ext.changes; audit != nil && detail != "" && (err == nil || server.MayHaveWritten(ctx)) {
 		audit.RecordChange(who, detail, err != nil)
 	}
 	return err

@@ -116,9 +116,6 @@ func settingsOrDefaults(current *queue.Settings) queue.Settings {
 // errPushQueue means that a Kafka client tried to add a topic to a queue with push delivery.
 var errPushQueue = errors.New("a Kafka client cannot add topics to a push queue")
 
-// accountSource is an optional extension of Security.
-type accountSource interface{ Accounts() *auth.Accounts }
-
 // authorizeNewTopic checks that the client may add a topic to a queue that forwards records. Push queues
 // are denied. A dead-letter topic requires Write permission, and the client becomes its DeadLetterOwner.
 func (c *call) authorizeNewTopic(name string, s *queue.Settings, topic string) error {
@@ -134,7 +131,7 @@ func (c *call) authorizeNewTopic(name string, s *queue.Settings, topic string) e
 	}
 	// Records are written to the dead-letter topic only as long as the owner keeps this permission.
 	var accounts *auth.Accounts
-	if source, ok := c.frame.c.k.security.(accountSource); ok {
+	if source := c.frame.c.k.ext.accounts; source != nil {
 		accounts = source.Accounts()
 	}
 	s.DeadLetterOwner = queue.NewOwner(c.identity(), accounts)

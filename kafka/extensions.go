@@ -1,0 +1,45 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/chroniklog/chronik/server"
+	"github.com/chroniklog/chronik/server/auth"
+	"github.com/chroniklog/chronik/storage/record"
+)
+
+// extensions holds the optional methods of Broker, Logs and Security, which cannot join those
+// released interfaces. A field is nil if its methods are missing, so a wrapper must forward them.
+// extensions_test.go asserts that the node's own types have them all.
+type extensions struct {
+	configs    configChecker    // if nil, a validate-only change skips the cluster version check
+	rejections rejectionTracker // if nil, a producer's later batches can overtake a rejected one
+	scram      SCRAMAlterer     // if nil, a user's credentials change one at a time
+	denials    auth.Auditor     // if nil, denials are not recorded
+	changes    changeAuditor    // if nil, changes of queues are not recorded
+	accounts   accountSource    // if nil, a dead-letter owner lacks the creation time of its user
+}
+
+type configChecker interface {
+	CheckConfigChanges(ctx context.Context, changes map[string]*string) error
+}
+
+type rejectionTracker interface {
+	NoteRejected(topic string, id server.TopicID, p int32, h *record.Header, cause error)
+}
+
+type changeAuditor interface {
+	RecordChange(who *auth.Identity, detail string, outcomeUnknown bool)
+}
+
+type accountSource interface{ Accounts() *auth.Accounts }
+
+func extensionsOf(o *Options) (e extensions) {
+	e.configs, _ = o.Broker.(configChecker)
+	e.rejections, _ = o.Logs.(rejectionTracker)
+	e.scram, _ = o.Security.(SCRAMAlterer)
+	e.denials, _ = o.Security.(auth.Auditor)
+	e.changes, _ = o.Security.(changeAuditor)
+	e.accounts, _ = o.Security.(accountSource)
+	return e
+}
