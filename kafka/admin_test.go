@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -351,19 +352,14 @@ func TestHTTPsOwnRecords(t *testing.T) {
 	}
 }
 
-// Who looks for a topic that was just deleted doesn't bring it back; who goes on
-// asking wants it.
+// A Metadata request does not re-create a topic that was just deleted, but a later one does.
 func TestDeletedTopicIsNotMadeByLooking(t *testing.T) {
-	t.Parallel()
-	b := start(t, kafka.Limits{})
+	var now atomic.Int64
+	now.Store(time.Now().UnixNano())
+	b := start(t, kafka.Limits{}, servertest.WithClock(func() time.Time { return time.Unix(0, now.Load()) }))
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)
-	ask := func() int16 {
-		req, topic := kmsg.NewPtrMetadataRequest(), kmsg.NewMetadataRequestTopic()
-		topic.Topic = kmsg.StringPtr("t")
-		req.Version, req.AllowAutoTopicCreation, req.Topics = 9, true, append(req.Topics, topic)
-		return r.ask(req).(*kmsg.MetadataResponse).Topics[0].ErrorCode
-	}
+	ask := func() int16 { return r.ask(autoCreating("t")).(*kmsg.MetadataResponse).Topics[0].ErrorCode }
 	wantCode(t, ask(), nil)
 	if err := b.Broker.DeleteTopic(t.Context(), "t"); err != nil {
 		t.Fatal(err)
@@ -372,11 +368,6 @@ func TestDeletedTopicIsNotMadeByLooking(t *testing.T) {
 	if found, err := b.Broker.Topic("t"); err == nil {
 		t.Errorf("%+v is there again", found)
 	}
-	for ctx := within(t, 10*time.Second); ask() != 0; {
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatal("a client that goes on asking gets no topic")
-		}
-	}
+	now.Add(int64(10 * time.Second))
+	wantCode(t, ask(), nil)
 }

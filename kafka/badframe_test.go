@@ -63,19 +63,20 @@ func TestBadFrames(t *testing.T) {
 // Half a frame waits for its other half, and its connection is closed when
 // that takes too long.
 func TestHalfFrames(t *testing.T) {
-	b := start(t, kafka.Limits{Idle: 300 * time.Millisecond, Transfer: 300 * time.Millisecond})
-	req := kmsg.NewPtrMetadataRequest()
-	whole := kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)
-	r := b.raw(t)
-	for _, x := range whole {
-		r.write([]byte{x})
-	}
-	r.receive(req, 1)
-	for _, n := range []int{0, 3, 9, len(whole) - 1} {
+	simulate(t, nil, kafka.Limits{Idle: time.Second, Transfer: time.Second}, func(t *testing.T, b *broker) {
+		req := kmsg.NewPtrMetadataRequest()
+		whole := kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)
 		r := b.raw(t)
-		r.write(whole[:n])
-		r.closed()
-	}
+		for _, x := range whole {
+			r.write([]byte{x})
+		}
+		r.receive(req, 1)
+		for _, n := range []int{0, 3, 9, len(whole) - 1} {
+			r := b.raw(t)
+			r.write(whole[:n])
+			r.closed()
+		}
+	})
 }
 
 // ApiVersions of any version is answered (KIP-511).

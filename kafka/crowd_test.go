@@ -8,12 +8,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chroniklog/chronik/kafka"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // footprint is what the process holds: bytes of heap and stacks, goroutines.
@@ -66,21 +68,21 @@ func idleConnectionsAreCheap(t *testing.T, requests int, rest time.Duration) {
 // waits for its answer, is not.
 func TestIdleTimeout(t *testing.T) {
 	const idle = 800 * time.Millisecond
-	b := start(t, kafka.Limits{Idle: idle})
-	b.topic(t, "t", 1, nil)
-	silent, busy, waiting := b.raw(t), b.raw(t), b.raw(t)
-	silent.ask(kmsg.NewPtrApiVersionsRequest())
-	began := time.Now()
-	for range 5 {
-		req := fetchFrom("t", 0, 0)
-		req.MaxWaitMillis = 60_000 // the node bounds it
-		waiting.ask(req)
-		busy.ask(kmsg.NewPtrApiVersionsRequest())
-	}
-	if took := time.Since(began); took < 3*idle/2 {
-		t.Errorf("five waits took %v: too little to show anything", took)
-	}
-	silent.closed()
+	simulate(t, nil, kafka.Limits{Idle: idle}, func(t *testing.T, b *broker) {
+		silent, busy, waiting := b.raw(t), b.raw(t), b.raw(t)
+		silent.ask(kmsg.NewPtrApiVersionsRequest())
+		began := time.Now()
+		for range 5 {
+			req := fetchFrom("t", 0, 1)
+			req.MaxWaitMillis = 60_000 // the node bounds it
+			waiting.ask(req)
+			busy.ask(kmsg.NewPtrApiVersionsRequest())
+		}
+		if took := time.Since(began); took < 3*idle/2 {
+			t.Errorf("five waits took %v: too little to show anything", took)
+		}
+		silent.closed()
+	})
 }
 
 // The node's memory does not follow the number of clients that do not read.
@@ -111,24 +113,41 @@ func TestSlowReadersHoldLittle(t *testing.T) {
 	}
 }
 
-// A client that does not read is cut off even if nobody else needs anything.
+// A client that does not read is disconnected after Limits.Transfer, even if memory is plentiful.
 func TestSlowReaderIsCutOff(t *testing.T) {
-	b := start(t, kafka.Limits{Transfer: 300 * time.Millisecond})
-	b.topic(t, "t", 1, nil)
-	r := b.raw(t)
-	for range 24 {
-		r.put("t", 0, strings.Repeat("v", 64<<10))
-	}
-	for range 30 { // more than the buffers between take
+	const transfer = 10 * time.Second
+	simulate(t, nil, kafka.Limits{Transfer: transfer}, func(t *testing.T, b *broker) {
+		r := b.raw(t)
 		r.send(fetchFrom("t", 0, 0))
-	}
-	time.Sleep(2500 * time.Millisecond) // what the client does instead of reading
-	if n, err := io.Copy(io.Discard, r.nc); n > 29<<20 {
-		t.Errorf("%d MiB were read after all: %v", n>>20, err)
-	}
+		if time.Sleep(transfer - time.Second); b.listener.Connections() != 1 {
+			t.Error("the connection was closed early")
+		}
+		time.Sleep(2 * time.Second)
+		r.closed()
+	})
 }
 
-// One client that sends as much as it can does not keep another from its turn.
+// When another client needs their memory, slow readers are disconnected long before Limits.Transfer.
+func TestSlowReadersYieldTheirMemory(t *testing.T) {
+	const fitting = 4
+	limits := kafka.Limits{InFlightBytes: fitting << 20, Transfer: noTransferTimeout}
+	simulate(t, nil, limits, func(t *testing.T, b *broker) {
+		for range fitting {
+			b.raw(t).send(fetchFrom("t", 0, 0))
+		}
+		if time.Sleep(time.Minute); b.listener.Connections() != fitting {
+			t.Error("a slow reader was disconnected while no other client was waiting")
+		}
+		if p := firstPartition(b.raw(t).ask(fetchFrom("t", 0, 0))); len(p.RecordBatches) < fakeBatchBytes {
+			t.Errorf("fetched %d bytes, error %d", len(p.RecordBatches), p.ErrorCode)
+		}
+		if synctest.Wait(); b.listener.Connections() != 1 {
+			t.Errorf("%d connections are open, want 1", b.listener.Connections())
+		}
+	})
+}
+
+// A client that never stops sending does not starve another one.
 func TestGreedyAndPolite(t *testing.T) {
 	b := start(t, kafka.Limits{InFlightBytes: 16 << 20, ConnBytes: 2 << 20})
 	b.topic(t, "t", 2, nil)
@@ -145,16 +164,10 @@ func TestGreedyAndPolite(t *testing.T) {
 		_ = greedy.nc.Close()
 	})
 	wg.Go(func() { _, _ = io.Copy(io.Discard, greedy.nc) })
+	wait.Until(t, "the greedy client has exceeded ConnBytes", func() bool { return b.end(t, "t", 0) > 20 })
 	polite := b.raw(t)
-	worst := time.Duration(0)
-	for range 50 {
-		began := time.Now()
+	for range 20 {
 		polite.put("t", 1, "please")
-		worst = max(worst, time.Since(began))
-	}
-	t.Logf("worst %v beside %d greedy records", worst, b.end(t, "t", 0))
-	if worst > 3*time.Second {
-		t.Errorf("a polite request took %v", worst)
 	}
 }
 

@@ -7,11 +7,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/kafka"
 )
 
 // Requests and answers about delegation tokens say what they mean, in every version.
 func TestDelegationTokens(t *testing.T) {
-	b := startWith(t, guarded(newGuard()))
+	b := startFake(t, newGuard(), kafka.Limits{})
 	r := b.as(t, "alice")
 	create := kmsg.NewPtrCreateDelegationTokenRequest()
 	create.Version, create.MaxLifetimeMillis = 1, 60_000

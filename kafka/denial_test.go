@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chroniklog/chronik/kafka"
 	"github.com/chroniklog/chronik/server/auth"
 	"github.com/chroniklog/chronik/test/wait"
 )
@@ -127,7 +128,7 @@ func TestEveryKeyRecordsItsDenials(t *testing.T) {
 
 func TestClosedConnectionsAreRecorded(t *testing.T) {
 	g := &auditedGuard{guard: newGuard()}
-	b := startWith(t, guarded(g))
+	b := startFake(t, g, kafka.Limits{})
 	want := func(principal string, reason auth.Reason, request string) {
 		t.Helper()
 		var got []auth.Denial

@@ -3,7 +3,6 @@ package kafka_test
 import (
 	"bytes"
 	"errors"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -380,21 +379,12 @@ func (c *twoRacks) transactions(t *testing.T) {
 // listen adds a listener to the node.
 func (n rackNode) listen(t *testing.T, g *guard, via server.Via) *broker {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := listenTCP(t)
 	o := kafka.Options{Broker: n.Broker, Logs: n.Broker.LedLogs(), Followers: n.Broker.LedLogs(), Security: g}
 	book := proof.Kafka(t, &o)
 	k := kafka.New(o)
 	k.Around(book.Begin)
-	served := make(chan error, 1)
-	go func() { served <- k.ServeVia(l, via) }()
-	t.Cleanup(func() {
-		if err := errors.Join(k.Close(), <-served); !errors.Is(err, kafka.ErrClosed) {
-			t.Error(err)
-		}
-	})
+	serve(t, k, l, via)
 	return &broker{addr: l.Addr().String()}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 func TestGroupSharesPartitions(t *testing.T) {
@@ -30,18 +31,19 @@ func TestGroupSharesPartitions(t *testing.T) {
 }
 
 // sharePartitions checks that three members of a group together read each record of topic t once.
+// Records are produced during the rebalances, until every member has received some.
 func (b *broker) sharePartitions(t *testing.T, newMember func(i int) *kgo.Client) {
-	b.topic(t, "t", 6, nil)
-	const records = 600
+	const members, partitions = 3, 6
+	b.topic(t, "t", partitions, nil)
 	p := b.client(t, kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	ctx := within(t, 60*time.Second)
 	var mu sync.Mutex
-	seen := make(map[string]int)
-	members := make(map[string]bool)
+	seen, active := make(map[string]int), make(map[int]bool)
 	var wg sync.WaitGroup
+	defer wg.Wait()
 	done, finish := context.WithCancel(ctx)
 	defer finish()
-	for i := range 3 {
+	for i := range members {
 		c := newMember(i)
 		wg.Go(func() {
 			for done.Err() == nil {
@@ -49,36 +51,41 @@ func (b *broker) sharePartitions(t *testing.T, newMember func(i int) *kgo.Client
 				mu.Lock()
 				fetches.EachRecord(func(r *kgo.Record) {
 					seen[string(r.Value)]++
-					members[fmt.Sprint(i)] = true
+					active[i] = true
 				})
-				all := len(seen) == records
 				mu.Unlock()
 				if err := c.CommitUncommittedOffsets(done); err != nil && done.Err() == nil {
 					t.Errorf("commit: %v", err)
 				}
 				c.AllowRebalance()
-				if all {
-					finish()
-				}
 			}
 		})
 	}
-	for i := range records {
-		if err := p.ProduceSync(ctx, kgo.StringRecord(fmt.Sprint(i))).FirstErr(); err != nil {
+	records := 0
+	wait.Until(t, "every member has received records", func() bool {
+		round := make([]*kgo.Record, partitions)
+		for i := range round {
+			round[i] = kgo.StringRecord(fmt.Sprint(records))
+			records++
+		}
+		if err := p.ProduceSync(ctx, round...).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-	}
+		mu.Lock()
+		defer mu.Unlock()
+		return len(active) == members
+	})
+	wait.Until(t, "every record has been read", func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return len(seen) == records
+	})
+	finish()
 	wg.Wait()
-	if len(seen) != records {
-		t.Fatalf("%d of %d records", len(seen), records)
-	}
 	for v, n := range seen {
 		if n != 1 {
 			t.Errorf("record %s was read %d times", v, n)
 		}
-	}
-	if len(members) < 2 {
-		t.Errorf("%d members had records", len(members))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/chroniklog/chronik/kafka"
+	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/config"
 	"github.com/chroniklog/chronik/server/coordinator"
 	"github.com/chroniklog/chronik/server/group"
@@ -25,6 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type broker struct {
 	*servertest.Node
 	addr     string
+	pipes    pipeListener // replaces addr in a synctest bubble
 	listener *kafka.Listener
 	groups   *coordinator.Coordinator
 }
@@ -38,10 +40,7 @@ func start(t *testing.T, limits kafka.Limits, opts ...servertest.Option) *broker
 // startWith starts a node and its listener, with options that set changes.
 func startWith(t *testing.T, set func(*kafka.Options), opts ...servertest.Option) *broker {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := listenTCP(t)
 	b := &broker{addr: l.Addr().String()}
 	opts = append(opts, servertest.Unchecked(), servertest.WithConfig(func(c *config.Config) {
 		c.KafkaAdvertise = b.addr
@@ -51,7 +50,6 @@ func startWith(t *testing.T, set func(*kafka.Options), opts ...servertest.Option
 		Topics: b.Broker, Logs: b.Broker.LedLogs(), Node: 1, Now: time.Now, Partitions: 4,
 		Group: group.Config{
 			InitialDelay: 50 * time.Millisecond, MinSession: time.Millisecond, ConsumerHeartbeat: 50 * time.Millisecond,
-			ConsumerSession: 2 * time.Second,
 		},
 	})
 	o := kafka.Options{
@@ -73,18 +71,32 @@ func startWith(t *testing.T, set func(*kafka.Options), opts ...servertest.Option
 		b.listener = kafka.New(o)
 		b.listener.Around(book.Begin)
 	}
+	serve(t, b.listener, l, server.Via{})
+	t.Cleanup(b.groups.Close)
+	return b
+}
+
+func listenTCP(t *testing.T) net.Listener {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+// serve makes k accept connections from l until the test ends.
+func serve(t *testing.T, k *kafka.Listener, l net.Listener, via server.Via) {
 	served := make(chan error, 1)
-	go func() { served <- b.listener.Serve(l) }()
+	go func() { served <- k.ServeVia(l, via) }()
 	t.Cleanup(func() {
-		b.groups.Close()
-		if err := b.listener.Close(); err != nil {
+		if err := k.Close(); err != nil {
 			t.Error(err)
 		}
 		if err := <-served; !errors.Is(err, kafka.ErrClosed) {
 			t.Error(err)
 		}
 	})
-	return b
 }
 
 // unproved is a Security that no proof is asked for, since that has each verdict made

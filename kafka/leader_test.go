@@ -2,8 +2,6 @@ package kafka_test
 
 import (
 	"context"
-	"errors"
-	"net"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -55,19 +53,8 @@ func notLeader() error { return &server.NotLeaderError{Leader: 2, Addr: "two.exa
 // A partition that another node leads is never forwarded: the answer names the
 // leader, its epoch and, where the version has a place, its address (KIP-951).
 func TestLeaderHints(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	e := &elsewhere{drain: make(chan struct{})}
-	k := kafka.New(kafka.Options{Broker: e, Logs: e})
-	served := make(chan error, 1)
-	go func() { served <- k.Serve(l) }()
-	t.Cleanup(func() {
-		if err := errors.Join(k.Close(), <-served); !errors.Is(err, kafka.ErrClosed) {
-			t.Error(err)
-		}
-	})
+	l, e := listenTCP(t), &elsewhere{drain: make(chan struct{})}
+	serve(t, kafka.New(kafka.Options{Broker: e, Logs: e}), l, server.Via{})
 	r := (&broker{addr: l.Addr().String()}).raw(t)
 	for v := int16(3); v <= 13; v++ {
 		req := produceTo(v, "t", 0, batch(record.CodecNone, "x"))

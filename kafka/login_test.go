@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,7 +20,7 @@ import (
 // else's login ends the connection, with the code that says so.
 func TestLogin(t *testing.T) {
 	g := newGuard()
-	b := startWith(t, guarded(g))
+	b := startFake(t, g, kafka.Limits{})
 	shake := func(r *raw, version int16, mechanism string, want *kerr.Error) {
 		t.Helper()
 		resp := r.ask(handshake(version, mechanism)).(*kmsg.SASLHandshakeResponse)
@@ -96,7 +97,7 @@ func TestLogin(t *testing.T) {
 
 // After version 0 of the handshake messages have no header, and may be short.
 func TestBareLogin(t *testing.T) {
-	b := startWith(t, guarded(newGuard()))
+	b := startFake(t, newGuard(), kafka.Limits{})
 	say := func(r *raw, message []byte) {
 		r.write(append(binary.BigEndian.AppendUint32(nil, uint32(len(message))), message...))
 	}
@@ -129,7 +130,7 @@ func TestBareLogin(t *testing.T) {
 func TestLoginExpires(t *testing.T) {
 	g := newGuard()
 	g.lifetime = time.Minute
-	b := startWith(t, guarded(g))
+	b := startFake(t, g, kafka.Limits{})
 	r := b.raw(t)
 	r.ask(handshake(1, "PLAIN"))
 	if got := r.ask(authenticate(password("alice"))).(*kmsg.SASLAuthenticateResponse); got.SessionLifetimeMillis != 60_000 {
@@ -201,52 +202,47 @@ func TestProduceBehindLogin(t *testing.T) {
 	}
 }
 
-// Who has not logged in gets little memory, and not for long. What he waits for
-// us does not count.
+// An unauthenticated client gets little memory and little time. The node's own delays do not count.
 func TestBeforeLogin(t *testing.T) {
-	t.Parallel()
 	const limit = 2 * time.Second
 	g := newGuard()
 	g.pause = limit + limit/2
-	b := startWith(t, func(o *kafka.Options) { o.Security, o.Limits.Login = g, limit })
-	large := frame(0, 9)
-	binary.BigEndian.PutUint32(large, 100<<20)
-	token := frame(36, 2)
-	binary.BigEndian.PutUint32(token, 64<<10+1)
-	silent, half := b.raw(t), b.raw(t)
-	half.write(frame(18, 0)[:9])
-	for name, bytes := range map[string][]byte{
-		"large produce": large, "large token": token, "unknown key": frame(9999, 0),
-	} {
-		t.Run(name, func(t *testing.T) {
+	simulate(t, g, kafka.Limits{Login: limit}, func(t *testing.T, b *broker) {
+		large := frame(0, 9)
+		binary.BigEndian.PutUint32(large, 100<<20)
+		token := frame(36, 2)
+		binary.BigEndian.PutUint32(token, 64<<10+1)
+		for name, bytes := range map[string][]byte{"large produce": large, "large token": token, "unknown key": frame(9999, 0)} {
 			r := b.raw(t)
 			r.write(bytes)
-			r.closed()
-		})
-	}
-	slow := b.raw(t)
-	for _, x := range frame(18, 0, make([]byte, 1000)...) {
-		if _, err := slow.nc.Write([]byte{x}); err != nil {
-			break
+			if synctest.Wait(); b.listener.Connections() != 0 {
+				t.Errorf("%s: the connection is open", name)
+			}
 		}
-		time.Sleep(10 * time.Millisecond) // what the client does
-	}
-	slow.closed()
-	silent.closed()
-	half.closed()
-
-	r := b.raw(t)
-	r.ask(handshake(1, "STEPS"))
-	r.ask(authenticate(nil)) // waits for longer than the limit
-	wantCode(t, r.ask(authenticate(password("alice"))).(*kmsg.SASLAuthenticateResponse).ErrorCode, nil)
-	time.Sleep(limit) // who is somebody may take his time
-	r.ask(kmsg.NewPtrMetadataRequest())
+		silent, half, slow := b.raw(t), b.raw(t), b.raw(t)
+		half.write(frame(18, 0)[:9])
+		for _, x := range frame(18, 0, make([]byte, 1000)...) {
+			if _, err := slow.nc.Write([]byte{x}); err != nil {
+				break
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+		slow.closed()
+		silent.closed()
+		half.closed()
+		r := b.raw(t)
+		r.ask(handshake(1, "STEPS"))
+		r.ask(authenticate(nil)) // takes longer than the limit
+		wantCode(t, r.ask(authenticate(password("alice"))).(*kmsg.SASLAuthenticateResponse).ErrorCode, nil)
+		time.Sleep(limit) // the limit no longer applies
+		r.ask(kmsg.NewPtrMetadataRequest())
+	})
 }
 
 // Nobody works for the login of a client that has gone.
 func TestLoginOfWhoHasGone(t *testing.T) {
 	g := newGuard()
-	b := startWith(t, guarded(g))
+	b := startFake(t, g, kafka.Limits{})
 	r := b.raw(t)
 	r.ask(handshake(1, "SLOW"))
 	r.send(authenticate([]byte("x")))

@@ -29,7 +29,7 @@ type raw struct {
 
 func (b *broker) raw(t *testing.T) *raw {
 	t.Helper()
-	nc, err := net.Dial("tcp", b.addr)
+	nc, err := b.dial()
 	if err != nil {
 		t.Fatal(err)
 	}

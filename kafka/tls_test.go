@@ -47,10 +47,7 @@ func (b *broker) secured(t *testing.T, retire *atomic.Bool) *raw {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := listenTCP(t)
 	served := make(chan error, 1)
 	go func() { served <- b.listener.Serve(tls.NewListener(retired{l, retire}, keeper.ClientTLS())) }()
 	t.Cleanup(func() {
@@ -100,7 +97,7 @@ func TestSlowReaderOverTLS(t *testing.T) {
 // A connection whose certificates are no longer good ends behind an answer, not
 // between a request and its answer.
 func TestRetiredConnectionEndsBehindAnAnswer(t *testing.T) {
-	b := start(t, kafka.Limits{})
+	b := startFake(t, nil, kafka.Limits{})
 	var retire atomic.Bool
 	retire.Store(true) // set later, it may be seen behind the answer before
 	r := b.secured(t, &retire)

@@ -8,11 +8,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chroniklog/chronik/kafka"
 )
 
 // A listener without a Security responds like Kafka without an authorizer.
 func TestSecurityAPIsWithoutSecurity(t *testing.T) {
-	r := startWith(t, bare).raw(t)
+	r := startFake(t, nil, kafka.Limits{}).raw(t)
 	for key, version := range map[int16]int16{29: 3, 30: 3, 31: 3, 49: 1, 51: 0} {
 		resp := r.ask((&requirement{version: version}).request(key, "t"))
 		if got := codes(reflect.ValueOf(resp)); !slices.Equal(got, []int16{kerr.SecurityDisabled.Code}) {
