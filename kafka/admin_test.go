@@ -24,6 +24,7 @@ func (b *broker) admin(t *testing.T) *kadm.Client {
 }
 
 func TestTopics(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	ctx, adm := within(t, 30*time.Second), b.admin(t)
 	made, err := adm.CreateTopic(ctx, 3, 1, map[string]*string{"retention.ms": kmsg.StringPtr("1000")}, "orders")
@@ -81,6 +82,7 @@ func TestTopics(t *testing.T) {
 
 // By id, every version that has ids.
 func TestDeleteByID(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	topic := b.topic(t, "t", 1, nil)
 	r := b.raw(t)
@@ -100,6 +102,7 @@ func TestDeleteByID(t *testing.T) {
 }
 
 func TestConfigs(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	ctx, adm := within(t, 30*time.Second), b.admin(t)
 	b.topic(t, "t", 1, map[string]string{"retention.ms": "1000"})
@@ -152,6 +155,7 @@ func TestConfigs(t *testing.T) {
 }
 
 func TestListOffsetsAndDelete(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	ctx, adm := within(t, 30*time.Second), b.admin(t)
 	b.topic(t, "t", 2, nil)
@@ -198,6 +202,7 @@ func TestListOffsetsAndDelete(t *testing.T) {
 
 // A topic that is only compacted keeps the last value of each key, whoever asks.
 func TestDeleteRecordsOfCompactedTopics(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	ctx := within(t, 20*time.Second)
 	adm := kadm.NewClient(b.client(t))
@@ -214,6 +219,7 @@ func TestDeleteRecordsOfCompactedTopics(t *testing.T) {
 
 // Every special timestamp, where the version has it.
 func TestListOffsetsVersions(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)
@@ -242,6 +248,7 @@ func TestListOffsetsVersions(t *testing.T) {
 }
 
 func TestDescribeTopicPartitions(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "a", 3, nil)
 	b.topic(t, "b", 2, nil)
@@ -278,6 +285,7 @@ func TestDescribeTopicPartitions(t *testing.T) {
 // Topics are made on first use by those who ask for it, unless the node says
 // no; a request for all topics makes none.
 func TestAutoCreate(t *testing.T) {
+	t.Parallel()
 	for _, allowed := range []bool{true, false} {
 		b := start(t, kafka.Limits{}, servertest.WithConfig(func(c *config.Config) { c.AutoCreateTopics = allowed }))
 		r := b.raw(t)
@@ -305,6 +313,7 @@ func TestAutoCreate(t *testing.T) {
 // OffsetForLeaderEpoch tells where an epoch ended, across a restart's new
 // epoch.
 func TestLeaderEpochEnds(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)
@@ -333,6 +342,7 @@ func TestLeaderEpochEnds(t *testing.T) {
 // What HTTP writes beside the records does not trouble a Kafka consumer: the
 // idempotency header is a header, a fence's control batch is skipped.
 func TestHTTPsOwnRecords(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
 	ctx := within(t, 20*time.Second)
@@ -354,6 +364,7 @@ func TestHTTPsOwnRecords(t *testing.T) {
 
 // A Metadata request does not re-create a topic that was just deleted, but a later one does.
 func TestDeletedTopicIsNotMadeByLooking(t *testing.T) {
+	t.Parallel()
 	var now atomic.Int64
 	now.Store(time.Now().UnixNano())
 	b := start(t, kafka.Limits{}, servertest.WithClock(func() time.Time { return time.Unix(0, now.Load()) }))

@@ -24,6 +24,7 @@ func (b *broker) kadmOf(t *testing.T, user string) *kadm.Client {
 
 // Rules are made, found by every kind of filter, and deleted, by a client as it is.
 func TestACLs(t *testing.T) {
+	t.Parallel()
 	rule := func(kind auth.PatternType, name, principal string, op auth.Operation) auth.ACL {
 		return auth.ACL{
 			Pattern: auth.Pattern{Type: auth.Topic, Name: name, Kind: kind}, Principal: principal, Host: "*", Operation: op,
@@ -106,6 +107,7 @@ func TestACLs(t *testing.T) {
 
 // SCRAM verifiers are set, shown without their secrets, and deleted.
 func TestSCRAMUsers(t *testing.T) {
+	t.Parallel()
 	g := newGuard()
 	b := startWith(t, guarded(g))
 	ctx := within(t, 20*time.Second)
@@ -154,6 +156,7 @@ func TestSCRAMUsers(t *testing.T) {
 
 // Quotas are set and found by Kafka's kinds of filters.
 func TestClientQuotas(t *testing.T) {
+	t.Parallel()
 	g := newGuard()
 	b := startWith(t, guarded(g))
 	ctx := within(t, 20*time.Second)
@@ -205,6 +208,7 @@ func TestClientQuotas(t *testing.T) {
 // A client that is over its quota is answered at once, and heard later: for two
 // seconds at most where it has sent a heartbeat, which itself is free.
 func TestThrottle(t *testing.T) {
+	t.Parallel()
 	g := newGuard(allow(auth.All, auth.Topic, "t"), allow(auth.Describe, auth.Topic, "on-the-way"),
 		allow(auth.All, auth.Group, theGroup), allow(auth.All, auth.Cluster, ""))
 	b := startWith(t, guarded(g))

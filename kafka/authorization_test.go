@@ -253,6 +253,7 @@ func (n *requirement) isRefused(resp kmsg.Response) bool {
 // Each advertised API is denied if one of its permissions is missing, and succeeds with
 // exactly those. A denial does not reveal whether the resource exists.
 func TestEveryAPINeedsItsPermissions(t *testing.T) {
+	t.Parallel()
 	g := newGuard()
 	b := startWith(t, guarded(g))
 	for _, name := range []string{"hidden", "kept"} { // some of the requests delete the first
@@ -362,6 +363,7 @@ func (n *requirement) try(t *testing.T, g *guard, b *broker, r *raw, key int16) 
 
 // A topic id that the client may not describe gets the same response as an unknown one.
 func TestHiddenIDs(t *testing.T) {
+	t.Parallel()
 	g := newGuard(allow(auth.All, auth.Group, theGroup))
 	b := startWith(t, guarded(g))
 	hidden := b.topic(t, "hidden", 1, nil).ID
@@ -410,6 +412,7 @@ func setIDs(v reflect.Value, id [16]byte) {
 
 // franz-go's producer and group consumer need only these permissions.
 func TestClientsWithTheirRights(t *testing.T) {
+	t.Parallel()
 	consume := []auth.ACL{allow(auth.Read, auth.Topic, "t"), allow(auth.Read, auth.Group, theGroup)}
 	for i := range consume {
 		consume[i].Principal = "User:bob"
@@ -438,6 +441,7 @@ func TestClientsWithTheirRights(t *testing.T) {
 
 // Lists contain only what the client may describe, and auto-creation requires the Create permission.
 func TestListsAreFiltered(t *testing.T) {
+	t.Parallel()
 	g := newGuard(allow(auth.Describe, auth.Topic, "mine"), allow(auth.Describe, auth.Topic, "new"))
 	b := startWith(t, guarded(g))
 	b.topic(t, "mine", 1, nil)
@@ -467,6 +471,7 @@ func TestListsAreFiltered(t *testing.T) {
 // A change of permissions applies to a waiting fetch, to the partitions of an incremental
 // fetch session, and to an open connection.
 func TestRightsAreTakenAway(t *testing.T) {
+	t.Parallel()
 	read := allow(auth.Read, auth.Topic, "t")
 	g := newGuard(read)
 	b := startWith(t, guarded(g))
@@ -505,7 +510,7 @@ func TestRightsAreTakenAway(t *testing.T) {
 	replica := fetchFrom("t", 0, 0)
 	replica.ReplicaID = 2
 	refusedBy(r.ask(replica))
-	next.SessionEpoch, next.MaxWaitMillis = 4, 15_000
+	next.SessionEpoch, next.MaxWaitMillis = 4, waitForever
 	r.send(next)
 	idle := b.as(t, "alice")
 	g.change(func() { delete(g.users, "alice") })
@@ -523,6 +528,7 @@ func (g *guard) awaitCheck(t *testing.T, f func()) {
 
 // A member that loses its permission on the group while it waits gets an error.
 func TestMembersAreJudgedAgain(t *testing.T) {
+	t.Parallel()
 	g := newGuard(allow(auth.Read, auth.Group, theGroup))
 	b := startWith(t, guarded(g))
 	first := &idleMember{raw: b.as(t, "admin"), group: theGroup}
@@ -539,6 +545,7 @@ func TestMembersAreJudgedAgain(t *testing.T) {
 // A regex matches only the topics that its member may describe. Other members get the rest,
 // and only a client that may describe all the group's topics can describe the group.
 func TestRegexFindsWhatIsSeen(t *testing.T) {
+	t.Parallel()
 	g := newGuard(allow(auth.Read, auth.Group, theGroup), allow(auth.Describe, auth.Topic, "mine"))
 	b := startWith(t, guarded(g))
 	mine, other := b.topic(t, "mine", 1, nil).ID, b.topic(t, "other", 1, nil).ID
@@ -592,6 +599,7 @@ func TestRegexFindsWhatIsSeen(t *testing.T) {
 // While the security data is unchanged, a connection authorizes a partition once for writing
 // and once for reading, whether it is named by topic name or id.
 func TestVerdictsAreKept(t *testing.T) {
+	t.Parallel()
 	g := newGuard(allow(auth.All, auth.Topic, "t"))
 	b := startWith(t, guarded(unproved{g}))
 	id := b.topic(t, "t", 1, nil).ID

@@ -24,6 +24,7 @@ func frame(key, version int16, rest ...byte) []byte {
 
 // What is no request closes its connection, at once and alone.
 func TestBadFrames(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
 	huge := frame(0, 9)
@@ -63,6 +64,7 @@ func TestBadFrames(t *testing.T) {
 // Half a frame waits for its other half, and its connection is closed when
 // that takes too long.
 func TestHalfFrames(t *testing.T) {
+	t.Parallel()
 	simulate(t, nil, kafka.Limits{Idle: time.Second, Transfer: time.Second}, func(t *testing.T, b *broker) {
 		req := kmsg.NewPtrMetadataRequest()
 		whole := kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)
@@ -81,6 +83,7 @@ func TestHalfFrames(t *testing.T) {
 
 // ApiVersions of any version is answered (KIP-511).
 func TestApiVersions(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	r := b.raw(t)
 	for v := int16(0); v <= 5; v++ {
@@ -116,12 +119,13 @@ func TestApiVersions(t *testing.T) {
 
 // A shutdown answers what was read and ends waiting fetches.
 func TestShutdown(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
 	b.topic(t, "u", 1, nil)
 	r := b.raw(t)
 	req := fetchFrom("t", 0, 0)
-	req.MaxWaitMillis = 15_000
+	req.MaxWaitMillis = waitForever
 	id := r.send(req)
 	late := produceTo(9, "u", 0, batch(record.CodecNone, "read after the fetch"))
 	second := r.send(late)

@@ -25,6 +25,7 @@ const (
 // Each bad batch gets Kafka's code, nothing of it is stored, and neither the
 // request's other partition nor the connection is harmed.
 func TestBadBatches(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "bad", 1, map[string]string{"max.message.bytes": "2000"})
 	b.topic(t, "compacted", 1, map[string]string{"cleanup.policy": "compact"})
@@ -115,6 +116,7 @@ func TestBadBatches(t *testing.T) {
 }
 
 func TestBadProduceRequests(t *testing.T) {
+	t.Parallel()
 	b := startWith(t, untransacted)
 	topic := b.topic(t, "t", 1, nil)
 	one := func() []byte { return batch(record.CodecNone, "a") }
@@ -154,6 +156,7 @@ func TestBadProduceRequests(t *testing.T) {
 // Sequences as KIP-98 has them: a repeat gets the first answer, a gap and a
 // stale epoch their codes, and nothing is stored twice.
 func TestSequences(t *testing.T) {
+	t.Parallel()
 	b := startWith(t, untransacted)
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)
@@ -196,6 +199,7 @@ func TestSequences(t *testing.T) {
 
 // Requests that are sent without waiting are answered in their order.
 func TestPipelining(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)
@@ -220,6 +224,7 @@ func TestPipelining(t *testing.T) {
 
 // A compacted topic tells which records have no key (KIP-467).
 func TestRecordsWithoutKey(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "compacted", 1, map[string]string{"cleanup.policy": "compact"})
 	for _, codec := range []record.Codec{record.CodecNone, record.CodecZstd} {

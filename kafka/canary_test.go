@@ -42,6 +42,7 @@ func eachRequest(visit func(key int16, n *requirement)) {
 
 // No API mentions a hidden topic to a client that may use a group and a transaction with that topic.
 func TestNoResponseMentionsAHiddenTopic(t *testing.T) {
+	t.Parallel()
 	alice, id := hiddenFixture(t, newGuard(
 		allow(auth.Describe, auth.Topic, "mine"), allow(auth.All, auth.Group, theGroup),
 		allow(auth.Describe, auth.TransactionalID, theTransaction),
@@ -63,6 +64,7 @@ func TestNoResponseMentionsAHiddenTopic(t *testing.T) {
 
 // Every API responds alike to a hidden group or transaction and to one that does not exist.
 func TestHiddenGroupsAndTransactionsLookAbsent(t *testing.T) {
+	t.Parallel()
 	alice, _ := hiddenFixture(t, newGuard(allow(auth.Read, auth.Topic, "mine"), allow(auth.Write, auth.Topic, "mine")))
 	const absent = "z" // as long as theGroup and theTransaction
 	compared := 0

@@ -12,84 +12,99 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chroniklog/chronik/server/controller"
+	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/test/servertest"
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// cluster is three nodes with Kafka listeners, and a client of them.
+// cluster is one subtest's view of three shared nodes: its own client and its own topic.
 type cluster struct {
 	*servertest.Cluster
-	t   *testing.T
-	ctx context.Context
-	cl  *kgo.Client
-	adm *kadm.Client
+	t     *testing.T
+	ctx   context.Context
+	topic string
+	cl    *kgo.Client
+	adm   *kadm.Client
 }
 
-func startCluster(t *testing.T) *cluster {
-	t.Helper()
-	c := &cluster{Cluster: servertest.StartCluster(t, 3), t: t, ctx: within(t, 50*time.Second)}
-	c.cl = (&broker{addr: c.Nodes[0].Kafka}).client(t)
-	c.adm = kadm.NewClient(c.cl)
-	return c
+// steadyLeaders keeps the controller from replacing a leader that a busy machine has delayed.
+func steadyLeaders(r *controller.Rules) { r.SessionMs = 30_000 }
+
+func TestClusterAdministration(t *testing.T) {
+	t.Parallel()
+	nodes := servertest.StartCluster(t, 3, servertest.Unchecked(), servertest.WithTuning(node.Tuning{Controller: steadyLeaders}))
+	for name, test := range map[string]func(*testing.T, *cluster){
+		"reassignments": testReassignments, "placement": testCreatePartitionsPlaced,
+		"producers": testDescribeProducers, "quorum": testDescribeQuorum,
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := &cluster{Cluster: nodes, t: t, ctx: within(t, 50*time.Second), topic: name}
+			c.cl = (&broker{addr: c.Nodes[0].Kafka}).client(t)
+			c.adm = kadm.NewClient(c.cl)
+			test(t, c)
+		})
+	}
 }
 
-// create makes topic "t" with one partition and the replicas given.
+// create creates the topic with one partition and the replicas given.
 func (c *cluster) create(replicas ...int32) {
 	c.t.Helper()
 	req, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
 	place := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
 	place.Replicas = replicas
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "t", -1, -1
+	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = c.topic, -1, -1
 	topic.ReplicaAssignment = append(topic.ReplicaAssignment, place)
 	req.Topics, req.TimeoutMillis = append(req.Topics, topic), 20_000
 	resp, err := req.RequestWith(c.ctx, c.cl)
 	if err != nil || resp.Topics[0].ErrorCode != 0 {
 		c.t.Fatalf("%+v %v", resp, err)
 	}
-}
-
-// await polls partition t/0 until want accepts it.
-func (c *cluster) await(want func(kadm.PartitionDetail) bool) {
-	c.t.Helper()
-	wait.UntilState(c.t, "the expected state of t/0", func() (bool, any) {
-		list, err := c.adm.ListTopics(c.ctx, "t")
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		return want(list["t"].Partitions[0]), list["t"].Partitions[0]
+	wait.Until(c.t, "every node knows the topic", func() bool {
+		return !slices.ContainsFunc(c.Nodes, func(n *servertest.Node) bool { _, err := n.Broker.Topic(c.topic); return err != nil })
 	})
 }
 
-// reassign leads t/0 to other replicas, none to cancel.
+// await polls a partition of the topic until want accepts it.
+func (c *cluster) await(p int32, want func(kadm.PartitionDetail) bool) {
+	c.t.Helper()
+	wait.UntilState(c.t, "the expected state of the partition", func() (bool, any) {
+		list, err := c.adm.ListTopics(c.ctx, c.topic)
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		return want(list[c.topic].Partitions[p]), list[c.topic].Partitions[p]
+	})
+}
+
+// reassign moves partition 0 to other replicas, or without any cancels the move.
 func (c *cluster) reassign(replicas ...int32) error {
 	c.t.Helper()
 	var req kadm.AlterPartitionAssignmentsReq
 	if len(replicas) == 0 {
-		req.CancelAssign("t", 0)
+		req.CancelAssign(c.topic, 0)
 	} else {
-		req.Assign("t", 0, replicas)
+		req.Assign(c.topic, 0, replicas)
 	}
 	resp, err := c.adm.AlterPartitionAssignments(c.ctx, req)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return resp["t"][0].Err
+	return resp[c.topic][0].Err
 }
 
 func (c *cluster) elect(how kadm.ElectLeadersHow) error {
 	c.t.Helper()
-	resp, err := c.adm.ElectLeaders(c.ctx, how, kadm.TopicsSet{"t": {0: {}}})
+	resp, err := c.adm.ElectLeaders(c.ctx, how, kadm.TopicsSet{c.topic: {0: {}}})
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return resp["t"][0].Err
+	return resp[c.topic][0].Err
 }
 
-func TestReassignments(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t)
+func testReassignments(t *testing.T, c *cluster) {
 	c.create(1, 2)
-	rec := &kgo.Record{Topic: "t", Value: []byte("v")}
+	rec := &kgo.Record{Topic: c.topic, Value: []byte("v")}
 	if err := c.cl.ProduceSync(c.ctx, rec, rec).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +123,7 @@ func TestReassignments(t *testing.T) {
 	if err := c.reassign(3, 2); err != nil {
 		t.Fatal(err)
 	}
-	c.await(func(p kadm.PartitionDetail) bool {
+	c.await(0, func(p kadm.PartitionDetail) bool {
 		slices.Sort(p.ISR)
 		return slices.Equal(p.Replicas, []int32{3, 2}) && slices.Equal(p.ISR, []int32{2, 3}) && p.Leader > 0
 	})
@@ -118,23 +133,23 @@ func TestReassignments(t *testing.T) {
 	if err := c.elect(kadm.ElectPreferredReplica); err != nil && !errors.Is(err, kerr.ElectionNotNeeded) {
 		t.Error(err)
 	}
-	c.await(func(p kadm.PartitionDetail) bool { return p.Leader == 3 })
+	c.await(0, func(p kadm.PartitionDetail) bool { return p.Leader == 3 })
 	for _, how := range []kadm.ElectLeadersHow{kadm.ElectPreferredReplica, kadm.ElectLiveReplica} {
 		if err := c.elect(how); !errors.Is(err, kerr.ElectionNotNeeded) {
 			t.Errorf("election %v: %v", how, err)
 		}
 	}
 	if got := c.logHolders(); !slices.Equal(got, []int32{2, 3}) {
-		t.Errorf("logs of t/0 are on nodes %v", got)
+		t.Errorf("logs of partition 0 are on nodes %v", got)
 	}
 }
 
-// logHolders returns the nodes that report a log of t/0.
+// logHolders returns the nodes that report a log of partition 0.
 func (c *cluster) logHolders() (nodes []int32) {
 	c.t.Helper()
 	wait.UntilState(c.t, "two nodes with the log", func() (bool, any) { // a node removes a moved log a moment later
 		nodes = nodes[:0]
-		all, err := c.adm.DescribeAllLogDirs(c.ctx, kadm.TopicsSet{"t": {0: {}}})
+		all, err := c.adm.DescribeAllLogDirs(c.ctx, kadm.TopicsSet{c.topic: {0: {}}})
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -142,7 +157,7 @@ func (c *cluster) logHolders() (nodes []int32) {
 			if d.Dir == "" || d.Err != nil {
 				c.t.Errorf("%+v", d)
 			}
-			if p, ok := d.Topics["t"][0]; ok && p.Size > 0 {
+			if p, ok := d.Topics[c.topic][0]; ok && p.Size > 0 {
 				nodes = append(nodes, d.Broker)
 			}
 		})
@@ -153,12 +168,11 @@ func (c *cluster) logHolders() (nodes []int32) {
 }
 
 // New partitions go where the request says.
-func TestCreatePartitionsPlaced(t *testing.T) {
-	c := startCluster(t)
+func testCreatePartitionsPlaced(t *testing.T, c *cluster) {
 	c.create(1, 2)
 	place := func(replicas ...[]int32) int16 {
 		req, topic := kmsg.NewPtrCreatePartitionsRequest(), kmsg.NewCreatePartitionsRequestTopic()
-		topic.Topic, topic.Count, req.TimeoutMillis = "t", 2, 20_000
+		topic.Topic, topic.Count, req.TimeoutMillis = c.topic, 2, 20_000
 		for _, r := range replicas {
 			a := kmsg.NewCreatePartitionsRequestTopicAssignment()
 			a.Replicas = r
@@ -175,22 +189,18 @@ func TestCreatePartitionsPlaced(t *testing.T) {
 		wantCode(t, place(refused...), kerr.InvalidReplicaAssignment)
 	}
 	wantCode(t, place([]int32{3, 1}), nil)
-	list, err := c.adm.ListTopics(c.ctx, "t")
-	if err != nil || !slices.Equal(list["t"].Partitions[1].Replicas, []int32{3, 1}) {
-		t.Errorf("%+v %v", list, err)
-	}
+	c.await(1, func(p kadm.PartitionDetail) bool { return slices.Equal(p.Replicas, []int32{3, 1}) })
 }
 
-func TestDescribeProducers(t *testing.T) {
-	c := startCluster(t)
+func testDescribeProducers(t *testing.T, c *cluster) {
 	c.create(2, 3)
 	for i := range 3 {
-		rec := &kgo.Record{Topic: "t", Value: []byte("v"), Timestamp: time.UnixMilli(time.Now().UnixMilli())}
+		rec := &kgo.Record{Topic: c.topic, Value: []byte("v"), Timestamp: time.UnixMilli(time.Now().UnixMilli())}
 		if err := c.cl.ProduceSync(c.ctx, rec).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-		found, err := c.adm.DescribeProducers(c.ctx, kadm.TopicsSet{"t": {0: {}}})
-		if err != nil || found["t"].Partitions[0].Err != nil {
+		found, err := c.adm.DescribeProducers(c.ctx, kadm.TopicsSet{c.topic: {0: {}}})
+		if err != nil || found[c.topic].Partitions[0].Err != nil {
 			t.Fatal(err, found)
 		}
 		list := found.SortedProducers()
@@ -202,11 +212,10 @@ func TestDescribeProducers(t *testing.T) {
 	}
 }
 
-func TestDescribeQuorum(t *testing.T) {
-	c := startCluster(t)
+func testDescribeQuorum(t *testing.T, c *cluster) {
 	for _, n := range c.Nodes {
 		req := kmsg.NewPtrDescribeQuorumRequest()
-		for _, name := range []string{"__cluster_metadata", "t"} {
+		for _, name := range []string{"__cluster_metadata", c.topic} {
 			topic := kmsg.NewDescribeQuorumRequestTopic()
 			topic.Topic = name
 			topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())

@@ -26,6 +26,7 @@ func (a agreeing) Ready() bool { return a.ready.Load() }
 
 // Clients cache the response to ApiVersions, so a new node's must already be the final one.
 func TestTransactionsAreAdvertisedBeforeNodesAgree(t *testing.T) {
+	t.Parallel()
 	var ready atomic.Bool
 	b := startWith(t, func(o *kafka.Options) { o.Transactions = agreeing{o.Transactions, &ready} })
 	b.topic(t, "t", 1, nil)
@@ -46,6 +47,7 @@ func TestTransactionsAreAdvertisedBeforeNodesAgree(t *testing.T) {
 }
 
 func TestListConfigResources(t *testing.T) {
+	t.Parallel()
 	g := newGuard()
 	b := startWith(t, guarded(g))
 	b.topic(t, "hidden", 1, nil)
@@ -79,6 +81,7 @@ func TestListConfigResources(t *testing.T) {
 }
 
 func TestUpdateFeatures(t *testing.T) {
+	t.Parallel()
 	r := startWith(t, bare).raw(t)
 	for _, tt := range []struct {
 		feature     string
@@ -116,6 +119,7 @@ func (b remotePartition) PartitionState(topic string, p int32) (server.Partition
 }
 
 func TestAlterReplicaLogDirs(t *testing.T) {
+	t.Parallel()
 	b := startWith(t, func(o *kafka.Options) {
 		o.Broker, o.Settings = remotePartition{o.Broker}, []kafka.Setting{{Name: "log.dirs", Value: "/data"}}
 	})

@@ -21,6 +21,7 @@ import (
 // What tools of Apache Kafka set on topics, with or without an effect here, is
 // kept and told again.
 func TestConfigsOfTools(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	ctx, adm := within(t, 30*time.Second), b.admin(t)
 	for name, configs := range map[string]string{
@@ -55,6 +56,7 @@ func TestConfigsOfTools(t *testing.T) {
 // MirrorMaker takes back each config that the source has at its default: those
 // that nobody set, and those of other releases of Kafka.
 func TestDeletingUnsetConfigs(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	ctx, adm := within(t, 30*time.Second), b.admin(t)
 	b.topic(t, "t", 1, map[string]string{"segment.jitter.ms": "5"})
@@ -83,6 +85,7 @@ func TestDeletingUnsetConfigs(t *testing.T) {
 
 // A list without names asks for all, as null does: some clients have no null.
 func TestDescribeConfigsByName(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)
@@ -103,6 +106,7 @@ func TestDescribeConfigsByName(t *testing.T) {
 // A topic's codec works at the topic's level, on what Kafka clients and HTTP
 // clients send.
 func TestCompressionLevels(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	r := b.raw(t)
 	var words []string

@@ -21,6 +21,7 @@ func (b *broker) consumer(t *testing.T, group string, opts ...kgo.Opt) *kgo.Clie
 
 // A member joins, reads, commits and leaves; the next goes on where it stopped.
 func TestConsumerGroup(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 3, nil)
 	ctx, adm := within(t, 30*time.Second), b.admin(t)

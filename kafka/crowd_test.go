@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"context"
 	"encoding/binary"
 	"io"
 	"runtime"
@@ -18,9 +19,11 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// footprint is what the process holds: bytes of heap and stacks, goroutines.
+// footprint returns the process's heap and stack bytes, and its number of goroutines. Tests that
+// use it must not run in parallel.
 func footprint() (bytes, goroutines int) {
 	runtime.GC()
+	runtime.GC() // a sync.Pool keeps its contents for one more collection
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int(m.HeapAlloc + m.StackInuse), runtime.NumGoroutine()
@@ -34,8 +37,10 @@ func TestIdleConnectionsAreCheap(t *testing.T) {
 }
 
 func idleConnectionsAreCheap(t *testing.T, requests int, rest time.Duration) {
-	const conns, perConn = 2000, 16 << 10
-	b := start(t, kafka.Limits{Rest: rest})
+	const perConn = 16 << 10
+	conns, g := load(2000), newGuard()
+	g.open = true
+	b := startFake(t, g, kafka.Limits{Rest: rest})
 	b.raw(t).ask(kmsg.NewPtrApiVersionsRequest())
 	bytes, goroutines := footprint()
 	all := make([]*raw, conns)
@@ -50,12 +55,9 @@ func idleConnectionsAreCheap(t *testing.T, requests int, rest time.Duration) {
 			r.ask(kmsg.NewPtrApiVersionsRequest())
 		}
 	}()
-	for end := time.Now().Add(20 * time.Second); runtime.NumGoroutine() > goroutines+conns+20 && time.Now().Before(end); {
-		time.Sleep(10 * time.Millisecond)
-	}
-	footprint() // a collection shrinks the stacks
+	wait.Until(t, "the writers have exited", func() bool { return runtime.NumGoroutine() <= goroutines+conns+20 })
 	bytesNow, goroutinesNow := footprint()
-	t.Logf("%d bytes, %.2f goroutines each", (bytesNow-bytes)/conns, float64(goroutinesNow-goroutines)/conns)
+	t.Logf("%d bytes, %.2f goroutines each", (bytesNow-bytes)/conns, float64(goroutinesNow-goroutines)/float64(conns))
 	if each := (bytesNow - bytes) / conns; each > perConn {
 		t.Errorf("%d bytes for each connection, at most %d are expected", each, perConn)
 	}
@@ -67,6 +69,7 @@ func idleConnectionsAreCheap(t *testing.T, requests int, rest time.Duration) {
 // A connection that asks nothing is closed; one that asks now and then, or
 // waits for its answer, is not.
 func TestIdleTimeout(t *testing.T) {
+	t.Parallel()
 	const idle = 800 * time.Millisecond
 	simulate(t, nil, kafka.Limits{Idle: idle}, func(t *testing.T, b *broker) {
 		silent, busy, waiting := b.raw(t), b.raw(t), b.raw(t)
@@ -87,6 +90,7 @@ func TestIdleTimeout(t *testing.T) {
 
 // The node's memory does not follow the number of clients that do not read.
 func TestSlowReadersHoldLittle(t *testing.T) {
+	onlyLong(t)
 	const most = 32 << 20
 	b := start(t, kafka.Limits{InFlightBytes: most, Transfer: noTransferTimeout})
 	b.topic(t, "t", 1, nil)
@@ -115,7 +119,8 @@ func TestSlowReadersHoldLittle(t *testing.T) {
 
 // A client that does not read is disconnected after Limits.Transfer, even if memory is plentiful.
 func TestSlowReaderIsCutOff(t *testing.T) {
-	const transfer = 10 * time.Second
+	t.Parallel()
+	const transfer = 9900 * time.Millisecond
 	simulate(t, nil, kafka.Limits{Transfer: transfer}, func(t *testing.T, b *broker) {
 		r := b.raw(t)
 		r.send(fetchFrom("t", 0, 0))
@@ -129,6 +134,7 @@ func TestSlowReaderIsCutOff(t *testing.T) {
 
 // When another client needs their memory, slow readers are disconnected long before Limits.Transfer.
 func TestSlowReadersYieldTheirMemory(t *testing.T) {
+	t.Parallel()
 	const fitting = 4
 	limits := kafka.Limits{InFlightBytes: fitting << 20, Transfer: noTransferTimeout}
 	simulate(t, nil, limits, func(t *testing.T, b *broker) {
@@ -138,6 +144,10 @@ func TestSlowReadersYieldTheirMemory(t *testing.T) {
 		if time.Sleep(time.Minute); b.listener.Connections() != fitting {
 			t.Error("a slow reader was disconnected while no other client was waiting")
 		}
+		impatient := b.raw(t) // disconnects while it waits for memory
+		impatient.send(fetchFrom("t", 0, 0))
+		synctest.Wait()
+		_ = impatient.nc.Close()
 		if p := firstPartition(b.raw(t).ask(fetchFrom("t", 0, 0))); len(p.RecordBatches) < fakeBatchBytes {
 			t.Errorf("fetched %d bytes, error %d", len(p.RecordBatches), p.ErrorCode)
 		}
@@ -149,6 +159,7 @@ func TestSlowReadersYieldTheirMemory(t *testing.T) {
 
 // A client that never stops sending does not starve another one.
 func TestGreedyAndPolite(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{InFlightBytes: 16 << 20, ConnBytes: 2 << 20})
 	b.topic(t, "t", 2, nil)
 	var stop atomic.Bool
@@ -174,6 +185,7 @@ func TestGreedyAndPolite(t *testing.T) {
 // A shutdown amid traffic: what was appended is answered, in order, and no
 // fetch is left waiting.
 func TestShutdownInTraffic(t *testing.T) {
+	t.Parallel()
 	const producers, fetchers = 4, 100
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
@@ -181,34 +193,6 @@ func TestShutdownInTraffic(t *testing.T) {
 	b.topic(t, "marks", 1, nil)
 	var acked, answered atomic.Int64
 	var wg sync.WaitGroup
-	for range producers {
-		r := b.raw(t)
-		wg.Go(func() {
-			for i := int32(1); ; i++ {
-				req := produceTo(9, "t", 0, batch(record.CodecNone, "x"))
-				if _, err := r.nc.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, i)); err != nil {
-					return
-				}
-			}
-		})
-		wg.Go(func() {
-			for i := int32(1); ; i++ {
-				body, id, err := r.answer()
-				if err != nil {
-					return
-				}
-				resp := kmsg.NewPtrProduceResponse()
-				resp.Version = 9
-				if err := resp.ReadFrom(body[1:]); err != nil || id != i {
-					t.Errorf("answer %d where %d is next: %v", id, i, err)
-					return
-				}
-				if produced(resp).ErrorCode == 0 {
-					acked.Add(1)
-				}
-			}
-		})
-	}
 	for range fetchers {
 		r := b.raw(t)
 		req := fetchFrom("quiet", 0, 0)
@@ -221,9 +205,45 @@ func TestShutdownInTraffic(t *testing.T) {
 			}
 		})
 	}
-	for acked.Load() < 200 || b.end(t, "marks", 0) < fetchers {
-		time.Sleep(time.Millisecond)
+	wait.Until(t, "all fetches were read", func() bool { return b.end(t, "marks", 0) == fetchers })
+	for range producers {
+		r := b.raw(t)
+		inFlight := make(chan struct{}, 100) // more than the node reads ahead
+		ctx, stop := context.WithCancel(t.Context())
+		wg.Go(func() {
+			for i := int32(1); ; i++ {
+				select {
+				case inFlight <- struct{}{}:
+				case <-ctx.Done():
+					return
+				}
+				req := produceTo(9, "t", 0, batch(record.CodecNone, "x"))
+				if _, err := r.nc.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, i)); err != nil {
+					return
+				}
+			}
+		})
+		wg.Go(func() {
+			defer stop()
+			for i := int32(1); ; i++ {
+				body, id, err := r.answer()
+				if err != nil {
+					return
+				}
+				<-inFlight
+				resp := kmsg.NewPtrProduceResponse()
+				resp.Version = 9
+				if err := resp.ReadFrom(body[1:]); err != nil || id != i {
+					t.Errorf("answer %d where %d is next: %v", id, i, err)
+					return
+				}
+				if produced(resp).ErrorCode == 0 {
+					acked.Add(1)
+				}
+			}
+		})
 	}
+	wait.Until(t, "the producers are busy", func() bool { return acked.Load() >= 200 })
 	b.Broker.Drain()
 	if err := b.listener.Shutdown(within(t, 10*time.Second)); err != nil {
 		t.Fatal(err)

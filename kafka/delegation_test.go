@@ -13,6 +13,7 @@ import (
 
 // Requests and answers about delegation tokens say what they mean, in every version.
 func TestDelegationTokens(t *testing.T) {
+	t.Parallel()
 	b := startFake(t, newGuard(), kafka.Limits{})
 	r := b.as(t, "alice")
 	create := kmsg.NewPtrCreateDelegationTokenRequest()

@@ -53,6 +53,7 @@ func (g *auditedGuard) AllowedAny(who *auth.Identity, op auth.Operation, on auth
 // For every API, a denied request is recorded exactly once and a permitted one is not. An
 // open node records what an enforced one would deny or omit, and every anonymous request.
 func TestEveryKeyRecordsItsDenials(t *testing.T) {
+	t.Parallel()
 	g := &auditedGuard{guard: newGuard()}
 	g.open = true
 	b := startWith(t, guarded(g))
@@ -127,6 +128,7 @@ func TestEveryKeyRecordsItsDenials(t *testing.T) {
 }
 
 func TestClosedConnectionsAreRecorded(t *testing.T) {
+	t.Parallel()
 	g := &auditedGuard{guard: newGuard()}
 	b := startFake(t, g, kafka.Limits{})
 	want := func(principal string, reason auth.Reason, request string) {
@@ -153,6 +155,7 @@ func TestClosedConnectionsAreRecorded(t *testing.T) {
 }
 
 func TestRequestForSeveralTopicsCountsOnce(t *testing.T) {
+	t.Parallel()
 	g := &auditedGuard{guard: newGuard()}
 	g.open = true
 	g.lenient.Store(true)

@@ -10,6 +10,7 @@ import (
 // Every key that is advertised, at every version, answers a request that says
 // nothing, in exactly the bytes of that version, and the connection goes on.
 func TestEveryVersionAnswers(t *testing.T) {
+	t.Parallel()
 	b := startWith(t, bare)
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)

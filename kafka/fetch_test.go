@@ -13,6 +13,8 @@ import (
 
 	"github.com/chroniklog/chronik/kafka"
 	"github.com/chroniklog/chronik/storage/record"
+	"github.com/chroniklog/chronik/test/servertest"
+	"github.com/chroniklog/chronik/test/wait"
 )
 
 // fetchFrom is a fetch of one partition, without a session.
@@ -40,6 +42,7 @@ func (r *raw) put(topic string, p int32, values ...string) {
 }
 
 func TestFetch(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	topic := b.topic(t, "t", 2, nil)
 	r := b.raw(t)
@@ -115,6 +118,7 @@ func (b *broker) epoch(t *testing.T, topic string, p int32) int32 {
 // A fetch that waits is woken by the append, long before its time is over; so
 // is one that wants more bytes than the first append brings.
 func TestLongPoll(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
 	producer := b.raw(t)
@@ -136,6 +140,7 @@ func TestLongPoll(t *testing.T) {
 
 // The client's time is over before there is anything.
 func TestFetchTimesOut(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)
@@ -149,6 +154,7 @@ func TestFetchTimesOut(t *testing.T) {
 // Sessions (KIP-227): an incremental answer has what changed, and nothing
 // else.
 func TestFetchSession(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 3, nil)
 	r := b.raw(t)
@@ -197,6 +203,7 @@ func TestFetchSession(t *testing.T) {
 // An answer that is as good as full reads no batch of every other partition,
 // only to find that it doesn't fit.
 func TestFullAnswerReadsNoMore(t *testing.T) {
+	t.Parallel()
 	const partitions, size = 40, 20_000
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", partitions, nil)
@@ -253,4 +260,29 @@ func (b *broker) counter(t *testing.T, name string) int {
 	}
 	t.Fatalf("no %s", name)
 	return 0
+}
+
+// After a restart the records are only on disk, so a large response is streamed in several pieces.
+func TestLargeFetch(t *testing.T) {
+	t.Parallel()
+	const batches = 48
+	n := servertest.Start(t, servertest.Unchecked())
+	b := &broker{Node: n, addr: n.Kafka}
+	b.topic(t, "t", 1, nil)
+	r := b.raw(t)
+	for range batches {
+		r.put("t", 0, strings.Repeat("v", 64<<10))
+	}
+	n.Restart()
+	b.addr = n.Kafka
+	wait.Until(t, "the partition is readable", func() bool {
+		o, err := n.Broker.LedLogs().Offsets("t", 0)
+		return err == nil && o.HighWatermark == batches
+	})
+	req := fetchFrom("t", 0, 0)
+	req.MaxBytes, req.Topics[0].Partitions[0].PartitionMaxBytes = 4<<20, 4<<20
+	p := firstPartition(b.raw(t).ask(req))
+	if got := strings.Fields(describeFetched(t, &p)); len(got) != batches {
+		t.Errorf("fetched %v, want %d batches", got, batches)
+	}
 }

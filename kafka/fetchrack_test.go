@@ -16,7 +16,6 @@ import (
 	"github.com/chroniklog/chronik/kafka"
 	"github.com/chroniklog/chronik/server"
 	"github.com/chroniklog/chronik/server/auth"
-	"github.com/chroniklog/chronik/server/controller"
 	"github.com/chroniklog/chronik/server/node"
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/record"
@@ -47,7 +46,7 @@ func startTwoRacks(t *testing.T) *twoRacks {
 	cluster := servertest.StartCluster(t, len(racks), servertest.Unchecked(), servertest.WithRacks(racks...),
 		servertest.WithNetwork(c.network), servertest.WithTuning(node.Tuning{
 			Broker:     server.Tuning{Partition: partition.Limits{FollowerLag: 2 * time.Second}},
-			Controller: func(r *controller.Rules) { r.SessionMs = 30_000 }, // a busy machine must not change the leaders
+			Controller: steadyLeaders,
 		}))
 	cluster.AwaitRacks()
 	c.Cluster = cluster
@@ -119,6 +118,7 @@ func wantFetched(t *testing.T, p kmsg.FetchResponseTopicPartition, preferred int
 	}
 }
 
+// TestRacks does not run in parallel: its followers must keep up within a FollowerLag of real time.
 func TestRacks(t *testing.T) {
 	c := startTwoRacks(t)
 	for _, tt := range []struct {
@@ -176,6 +176,7 @@ func nodeSettings(r *raw, id server.NodeID, names ...string) []kmsg.DescribeConf
 
 // A node without a rack reports null, and serves a consumer with a rack like any other.
 func TestNoRack(t *testing.T) {
+	t.Parallel()
 	n := servertest.Start(t, servertest.Unchecked())
 	b := &broker{Node: n, addr: n.Kafka}
 	b.topic(t, "t", 1, nil)

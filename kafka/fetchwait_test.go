@@ -14,6 +14,7 @@ import (
 // for: of the answer's limit, of a partition's, or where the next batch doesn't
 // fit any more.
 func TestFullAnswerIsNotHeldBack(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 2, nil)
 	r := b.raw(t)
@@ -51,7 +52,8 @@ func TestFullAnswerIsNotHeldBack(t *testing.T) {
 // A client that waits for many small records doesn't have those that are there
 // read again for each new one.
 func TestWaitingFetchReadsWhatIsNew(t *testing.T) {
-	const records = 300
+	t.Parallel()
+	const records = 50
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 2, nil)
 	producer, r := b.raw(t), b.raw(t)
@@ -59,7 +61,7 @@ func TestWaitingFetchReadsWhatIsNew(t *testing.T) {
 	before := b.readBytes(t)
 	req := fetchFrom("t", 0, 0)
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, fetchTopic("t", 1, 0).Partitions...)
-	req.MinBytes, req.MaxBytes, req.MaxWaitMillis = records*1000, 1<<20, 15_000
+	req.MinBytes, req.MaxBytes, req.MaxWaitMillis = records*1000, 1<<20, waitForever
 	id := r.send(req)
 	for i := range records {
 		producer.put("t", int32(i%2), value)

@@ -9,6 +9,7 @@ import (
 
 // A node may learn of a new topic between two batches of one producer.
 func TestBatchBehindOneForAnUnknownTopicIsRetried(t *testing.T) {
+	t.Parallel()
 	b := startWith(t, bare)
 	r := b.raw(t)
 	send := func(seq int32) int16 {
@@ -26,6 +27,7 @@ func TestBatchBehindOneForAnUnknownTopicIsRetried(t *testing.T) {
 
 // Some clients continue with the next sequence after an error that they don't retry.
 func TestBatchBehindAPermanentlyRejectedFirstOneIsAccepted(t *testing.T) {
+	t.Parallel()
 	b := startWith(t, bare)
 	b.topic(t, "t", 1, map[string]string{"max.message.bytes": "200"})
 	r := b.raw(t)
@@ -35,6 +37,7 @@ func TestBatchBehindAPermanentlyRejectedFirstOneIsAccepted(t *testing.T) {
 
 // The Java producer splits a batch that is too large, and sends the parts with the same sequences.
 func TestFirstBatchThatIsSplitIsNotOvertaken(t *testing.T) {
+	t.Parallel()
 	b := startWith(t, bare)
 	b.topic(t, "t", 1, map[string]string{"max.message.bytes": "300"})
 	r := b.raw(t)
@@ -53,6 +56,7 @@ func TestFirstBatchThatIsSplitIsNotOvertaken(t *testing.T) {
 }
 
 func TestRetryThatIsRejectedPermanentlyDoesNotBlockItsProducer(t *testing.T) {
+	t.Parallel()
 	b := startWith(t, bare)
 	r := b.raw(t)
 	send := func(seq int32, value string) int16 {

@@ -22,6 +22,7 @@ import (
 )
 
 func TestGroupSharesPartitions(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.sharePartitions(t, func(i int) *kgo.Client {
 		return b.client(t, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.ClientID(fmt.Sprint("m", i)),
@@ -90,6 +91,7 @@ func (b *broker) sharePartitions(t *testing.T, newMember func(i int) *kgo.Client
 }
 
 func TestOffsetsOfGroups(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 2, nil)
 	ctx, adm := within(t, 30*time.Second), b.admin(t)
@@ -136,6 +138,7 @@ func TestOffsetsOfGroups(t *testing.T) {
 // A topic that was deleted and made anew has no committed offsets, whichever way
 // a consumer asks for them.
 func TestOffsetsOfATopicMadeAnew(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	old := b.topic(t, "t", 1, nil)
 	ctx := within(t, 30*time.Second)
@@ -195,6 +198,7 @@ func TestOffsetsOfATopicMadeAnew(t *testing.T) {
 
 // The answers to those who are no members, at every version.
 func TestBadMembers(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)
@@ -249,6 +253,7 @@ func TestBadMembers(t *testing.T) {
 // notices: its next process is told so, by versions that can say it, also when
 // it leads (KIP-814).
 func TestStaticMemberComesBack(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	if _, err := b.groups.Find(within(t, 30*time.Second), "g"); err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 // A group's offsets are shown for the topics that the client may see: when he asks for
 // all of them, by name and by id.
 func TestHiddenOffsets(t *testing.T) {
+	t.Parallel()
 	b := startWith(t, guarded(newGuard(allow(auth.Describe, auth.Group, theGroup), allow(auth.Describe, auth.Topic, "mine"))))
 	admin := b.as(t, "admin")
 	ids := map[string][16]byte{}

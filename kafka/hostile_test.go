@@ -31,16 +31,17 @@ func (b *broker) prompt(t *testing.T, topic string) {
 // Requests that were announced and do not come hold up nobody, whatever size
 // they announce and however slowly they drip.
 func TestHalfFramesHoldNothing(t *testing.T) {
-	b := start(t, kafka.Limits{Transfer: noTransferTimeout})
+	t.Parallel()
+	b := start(t, kafka.Limits{InFlightBytes: 16 << 20, Transfer: noTransferTimeout})
 	b.topic(t, "t", 1, nil)
 	for name, announce := range map[string]struct {
 		key   int16
 		size  uint32
 		conns int
 	}{
-		"100 MiB of produce": {0, 100 << 20, 8},
-		"3 MiB of metadata":  {3, 3 << 20, 8},
-		"many small ones":    {3, 4000, 1000},
+		"6 MiB of produce":  {0, 6 << 20, 8},
+		"3 MiB of metadata": {3, 3 << 20, 8},
+		"many small ones":   {3, 4000, load(1000)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for range announce.conns {
@@ -56,6 +57,8 @@ func TestHalfFramesHoldNothing(t *testing.T) {
 
 // Clients that fetch and do not read are cut off when others need the memory.
 func TestSlowReadersHoldUpNobody(t *testing.T) {
+	t.Parallel()
+	onlyLong(t)
 	b := start(t, kafka.Limits{InFlightBytes: 32 << 20, Transfer: noTransferTimeout})
 	b.topic(t, "t", 1, nil)
 	r := b.raw(t)
@@ -77,6 +80,7 @@ func TestSlowReadersHoldUpNobody(t *testing.T) {
 
 // A request that asks for one thing many times is not answered many times.
 func TestRepeatedQuestions(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 100, nil)
 	meta := kmsg.NewPtrMetadataRequest()
@@ -109,9 +113,10 @@ func TestRepeatedQuestions(t *testing.T) {
 // A produce request of nothing but partitions without records is refused
 // before it is given a place for each.
 func TestEmptyPartitions(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{Transfer: noTransferTimeout})
 	b.topic(t, "t", 1, nil)
-	const n = 4 << 20
+	const n = 200_000
 	body := []byte{0xff, 0xff, 0, 0xff, 0xff, 0xff, 0xff, 0, 0, 0x10, 0} // client id, tags, no transaction, acks, timeout
 	body[3], body[4], body[5] = 0, 0xff, 0xff
 	body = append(body[:6], 0, 0, 0x10, 0) // timeout

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -127,4 +128,21 @@ func within(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
+}
+
+// long reports whether the heaviest tests and the full loads run, as they do in CI.
+func long() bool { return os.Getenv("CHRONIK_TEST_LONG") == "1" }
+
+func onlyLong(t *testing.T) {
+	if !long() {
+		t.Skip("a long test: set CHRONIK_TEST_LONG=1 to run it")
+	}
+}
+
+// load returns the size of a load: full if long is true, and otherwise a tenth of it.
+func load(full int) int {
+	if long() {
+		return full
+	}
+	return full / 10
 }

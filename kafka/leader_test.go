@@ -53,6 +53,7 @@ func notLeader() error { return &server.NotLeaderError{Leader: 2, Addr: "two.exa
 // A partition that another node leads is never forwarded: the answer names the
 // leader, its epoch and, where the version has a place, its address (KIP-951).
 func TestLeaderHints(t *testing.T) {
+	t.Parallel()
 	l, e := listenTCP(t), &elsewhere{drain: make(chan struct{})}
 	serve(t, kafka.New(kafka.Options{Broker: e, Logs: e}), l, server.Via{})
 	r := (&broker{addr: l.Addr().String()}).raw(t)

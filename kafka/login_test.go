@@ -19,6 +19,7 @@ import (
 // Logins go as in Kafka: what comes out of order, is wrong or renews somebody
 // else's login ends the connection, with the code that says so.
 func TestLogin(t *testing.T) {
+	t.Parallel()
 	g := newGuard()
 	b := startFake(t, g, kafka.Limits{})
 	shake := func(r *raw, version int16, mechanism string, want *kerr.Error) {
@@ -97,6 +98,7 @@ func TestLogin(t *testing.T) {
 
 // After version 0 of the handshake messages have no header, and may be short.
 func TestBareLogin(t *testing.T) {
+	t.Parallel()
 	b := startFake(t, newGuard(), kafka.Limits{})
 	say := func(r *raw, message []byte) {
 		r.write(append(binary.BigEndian.AppendUint32(nil, uint32(len(message))), message...))
@@ -128,6 +130,7 @@ func TestBareLogin(t *testing.T) {
 // A client is told how long its login holds, is asked to renew it, and is cut off
 // if it goes on without.
 func TestLoginExpires(t *testing.T) {
+	t.Parallel()
 	g := newGuard()
 	g.lifetime = time.Minute
 	b := startFake(t, g, kafka.Limits{})
@@ -145,6 +148,7 @@ func TestLoginExpires(t *testing.T) {
 
 // A request is authorized when its last byte has arrived.
 func TestFrameCompletedAfterARevocation(t *testing.T) {
+	t.Parallel()
 	const lifetime = 300 * time.Millisecond
 	for name, c := range map[string]struct {
 		lifetime time.Duration
@@ -176,6 +180,7 @@ func TestFrameCompletedAfterARevocation(t *testing.T) {
 
 // A record that comes in one packet with a login is stored if the login holds.
 func TestProduceBehindLogin(t *testing.T) {
+	t.Parallel()
 	b := startWith(t, guarded(newGuard(allow(auth.Write, auth.Topic, "t"))))
 	b.topic(t, "t", 1, nil)
 	packet := func(message []byte) []byte {
@@ -204,6 +209,7 @@ func TestProduceBehindLogin(t *testing.T) {
 
 // An unauthenticated client gets little memory and little time. The node's own delays do not count.
 func TestBeforeLogin(t *testing.T) {
+	t.Parallel()
 	const limit = 2 * time.Second
 	g := newGuard()
 	g.pause = limit + limit/2
@@ -241,6 +247,7 @@ func TestBeforeLogin(t *testing.T) {
 
 // Nobody works for the login of a client that has gone.
 func TestLoginOfWhoHasGone(t *testing.T) {
+	t.Parallel()
 	g := newGuard()
 	b := startFake(t, g, kafka.Limits{})
 	r := b.raw(t)
@@ -259,6 +266,7 @@ func TestLoginOfWhoHasGone(t *testing.T) {
 // Without a Security the APIs of logins and tokens are not advertised, and an open one lets
 // clients pass that don't log in.
 func TestOpenListener(t *testing.T) {
+	t.Parallel()
 	keys := func(r *raw) int {
 		return len(r.ask(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys)
 	}

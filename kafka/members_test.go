@@ -21,6 +21,7 @@ type idleMember struct {
 // kilobytes and no goroutine beyond those of their connections; they are
 // served, and nothing is left of them when the node ends (TestMain looks).
 func TestIdleMembersAreCheap(t *testing.T) {
+	onlyLong(t)
 	const members, perMember = 1000, 64 << 10
 	b := start(t, kafka.Limits{})
 	enter([]*idleMember{{raw: b.raw(t), group: "warm"}})

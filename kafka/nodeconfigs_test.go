@@ -58,6 +58,7 @@ func alterNode(t *testing.T, adm *kadm.Client, broker int32, name, value string)
 // A node tells the defaults of its topics under the names that Kafka's brokers
 // have for them.
 func TestNodeConfigsAreTold(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	adm := b.admin(t)
 	for name, want := range map[string]string{
@@ -77,6 +78,7 @@ func TestNodeConfigsAreTold(t *testing.T) {
 
 // Throttles come and go as kafka-reassign-partitions sets and clears them.
 func TestThrottlesOfNodes(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	adm := b.admin(t)
 	for _, name := range []string{
@@ -120,6 +122,7 @@ func TestThrottlesOfNodes(t *testing.T) {
 // What is set for nodes holds for topics that say nothing themselves: the
 // node's own before that of all.
 func TestDefaultsOfTopics(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	adm := b.admin(t)
 	b.topic(t, "plain", 1, nil)

@@ -29,6 +29,7 @@ func (g gatedGuard) Throttle(who *auth.Identity, client, kind string, n int) tim
 // Pipelined requests that a quota has delayed are stored if their client still waits for the
 // responses or expects none. One that has closed the connection sends them again.
 func TestDelayedProduceIsDroppedIfItsClientHasGone(t *testing.T) {
+	t.Parallel()
 	const requests = 4
 	for _, tt := range []struct {
 		name        string

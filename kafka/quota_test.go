@@ -45,6 +45,7 @@ func autoCreating(name string) *kmsg.MetadataRequest {
 
 // Each advertised API has a row that says which quotas it is charged to, and is charged that.
 func TestEveryAPIIsCharged(t *testing.T) {
+	t.Parallel()
 	g := newGuard()
 	b := startWith(t, guarded(g))
 	for name, partitions := range map[string]int32{"r": 1, "w": 1, "doomed": 3, "growing": 1} {
@@ -120,6 +121,7 @@ func TestEveryAPIIsCharged(t *testing.T) {
 
 // What is denied, fails or is rejected by a quota costs no bytes and no partitions.
 func TestOnlyWhatIsServedIsCharged(t *testing.T) {
+	t.Parallel()
 	g := newGuard(allow(auth.Describe, auth.Topic, "t"))
 	b := startWith(t, guarded(g))
 	b.topic(t, "t", 1, nil)
@@ -190,6 +192,7 @@ func (m fixedMetadata) View(f func(*meta.Image)) { f(m.image) }
 
 // A producer at twice its quota, and a consumer, get their quota if they wait as told.
 func TestKafkaClientsGetTheirQuota(t *testing.T) {
+	t.Parallel()
 	const rate, size, seconds = 10_000, 5000, 30
 	quota := auth.Quota{User: "alice", Limits: map[string]float64{auth.ProducerByteRate: rate, auth.ConsumerByteRate: rate}}
 	value, err := json.Marshal(quota)

@@ -38,6 +38,7 @@ func (b *broker) consume(t *testing.T, topic string, n int, opts ...kgo.Opt) []*
 }
 
 func TestEveryCodecIsStoredAndRead(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	codecs := map[string]kgo.CompressionCodec{
 		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
@@ -72,6 +73,7 @@ func TestEveryCodecIsStoredAndRead(t *testing.T) {
 // A topic that names a codec stores batches of producers that chose another
 // with its own; an idempotent producer's stay its own.
 func TestTopicsCodecIsStored(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	for want := record.CodecNone; want <= record.CodecZstd; want++ {
 		topic, name := "as-"+want.String(), want.String()
@@ -141,6 +143,7 @@ func (b *broker) append(t *testing.T, topic string, a partition.RecordAppend) {
 // The node's own listener serves what was written before a restart, under a
 // new leader epoch, to a producer that lives through it.
 func TestNodeServesKafka(t *testing.T) {
+	t.Parallel()
 	n := servertest.Start(t, servertest.Unchecked())
 	ctx := within(t, 30*time.Second)
 	b := &broker{Node: n, addr: n.Kafka}

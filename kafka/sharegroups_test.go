@@ -101,6 +101,7 @@ func (b *broker) define(t *testing.T, name string, s queue.Settings) *queue.Queu
 }
 
 func TestShareHeartbeatMaintainsTheQueue(t *testing.T) {
+	t.Parallel()
 	b, r := startShareGroups(t, newGuard())
 	r.beat(kerr.GroupIDNotFound, theGroup, 0, "jobs")
 	r.beat(kerr.GroupIDNotFound, "s", 1, "jobs")
@@ -149,6 +150,7 @@ func TestShareHeartbeatMaintainsTheQueue(t *testing.T) {
 }
 
 func TestShareMembersExpire(t *testing.T) {
+	t.Parallel()
 	var ahead atomic.Int64
 	_, r := startShareGroups(t, newGuard(), servertest.WithClock(func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }))
 	epoch := r.beat(nil, "s", 0, "jobs").MemberEpoch
@@ -163,6 +165,7 @@ func TestShareMembersExpire(t *testing.T) {
 }
 
 func TestShareGroupOffsetsAndDeletion(t *testing.T) {
+	t.Parallel()
 	b, r := startShareGroups(t, newGuard())
 	for range 3 {
 		r.put("jobs", 0, "x")
@@ -195,6 +198,7 @@ func TestShareGroupOffsetsAndDeletion(t *testing.T) {
 }
 
 func TestShareConfigsBeforeTheFirstMember(t *testing.T) {
+	t.Parallel()
 	b, r := startShareGroups(t, newGuard())
 	r.put("jobs", 0, "x")
 	const reset = "share.auto.offset.reset"
@@ -222,6 +226,7 @@ func TestShareConfigsBeforeTheFirstMember(t *testing.T) {
 
 // A queue sends records to its workers, its dead-letter topic and its endpoint, so adding a topic needs more than Describe.
 func TestShareMembersCannotDivertRecords(t *testing.T) {
+	t.Parallel()
 	g := &auditedGuard{guard: newGuard()}
 	b, admin := startShareGroups(t, g)
 	b.topic(t, "secret", 1, nil)
@@ -284,6 +289,7 @@ func (g *changeGuard) RecordChange(who *auth.Identity, detail string, outcomeUnk
 }
 
 func TestShareGroupChangesAreAudited(t *testing.T) {
+	t.Parallel()
 	g := &changeGuard{guard: newGuard()}
 	_, r := startShareGroups(t, unproved{g})
 	r.beat(kerr.InvalidRequest, "s", 0, "__consumer_offsets")
@@ -319,6 +325,7 @@ type switchedCatalog struct {
 func (c *switchedCatalog) Available() bool { return c.upgraded.Load() }
 
 func TestShareVersionIsFinalizedAfterTheUpgrade(t *testing.T) {
+	t.Parallel()
 	var catalog switchedCatalog
 	r := startWith(t, func(o *kafka.Options) { catalog.QueueCatalog, o.Queues.Catalog = o.Queues.Catalog, &catalog }).raw(t)
 	epoch := int64(0)

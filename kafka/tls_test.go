@@ -71,6 +71,7 @@ func (b *broker) secured(t *testing.T, retire *atomic.Bool) *raw {
 // A client that takes a while to read gets the same over TLS as without: a write
 // that has timed out would break the connection.
 func TestSlowReaderOverTLS(t *testing.T) {
+	t.Parallel()
 	b := start(t, kafka.Limits{})
 	b.topic(t, "t", 1, nil)
 	plain, secured := b.raw(t), b.secured(t, new(atomic.Bool))
@@ -97,6 +98,7 @@ func TestSlowReaderOverTLS(t *testing.T) {
 // A connection whose certificates are no longer good ends behind an answer, not
 // between a request and its answer.
 func TestRetiredConnectionEndsBehindAnAnswer(t *testing.T) {
+	t.Parallel()
 	b := startFake(t, nil, kafka.Limits{})
 	var retire atomic.Bool
 	retire.Store(true) // set later, it may be seen behind the answer before

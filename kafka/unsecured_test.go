@@ -14,6 +14,7 @@ import (
 
 // A listener without a Security responds like Kafka without an authorizer.
 func TestSecurityAPIsWithoutSecurity(t *testing.T) {
+	t.Parallel()
 	r := startFake(t, nil, kafka.Limits{}).raw(t)
 	for key, version := range map[int16]int16{29: 3, 30: 3, 31: 3, 49: 1, 51: 0} {
 		resp := r.ask((&requirement{version: version}).request(key, "t"))
