@@ -322,7 +322,7 @@ func (r *Replica) decided(v *partition.Verdict, acks partition.Acks) (*Pending, 
 
 // pending is the Pending of something that was appended at gate g.
 func (r *Replica) pending(g *gate, acks partition.Acks, res partition.Appended) *Pending {
-	res.LeaderEpoch, res.LogStart = r.st.LeaderEpoch(), r.log.StartOffset()
+	res.LeaderEpoch, res.LogStart = r.st.LeaderEpoch(), r.log.LogStart()
 	p := &Pending{res: res, own: true}
 	switch acks {
 	case partition.AcksNone:
@@ -337,13 +337,11 @@ func (r *Replica) pending(g *gate, acks partition.Acks, res partition.Appended) 
 
 // room refuses what would exceed a bound.
 func (r *Replica) room(size int) error {
-	if s := r.opts.Store; s != nil {
-		if s.DiskFull() {
-			return partition.ErrDiskFull // the broker names the partition
-		}
-		if s.Backlogged() {
-			return &partition.ThrottledError{RetryAfter: r.rate.retryAfter(r.staged/2 + int64(size))}
-		}
+	if r.store.DiskFull() {
+		return partition.ErrDiskFull // the broker names the partition
+	}
+	if r.store.Backlogged() {
+		return &partition.ThrottledError{RetryAfter: r.rate.retryAfter(r.staged/2 + int64(size))}
 	}
 	staged := r.staged + int64(r.pack.size())
 	if staged > 0 && staged+int64(size) > r.opts.StagedBytes || len(r.gates.q) >= r.opts.Waiters {
@@ -389,7 +387,7 @@ func (r *Replica) moment(remembered bool) moment {
 		m.elapsed = now.Sub(r.began).Milliseconds()
 	}
 	if remembered {
-		m.earliest, m.latest = r.times()
+		m.earliest, m.latest = r.store.Times()
 	}
 	return m
 }
@@ -397,23 +395,14 @@ func (r *Replica) moment(remembered bool) moment {
 // elapsedMs is the monotonic clock.
 func (r *Replica) elapsedMs() int64 { return r.moment(false).elapsed }
 
-// times are the earliest and the latest that the time may be.
-func (r *Replica) times() (earliest, latest int64) {
-	if r.opts.Store != nil {
-		return r.opts.Store.Times()
-	}
-	now := r.opts.Now().UnixMilli()
-	return now, now
-}
-
 // earliest is the time by which what is remembered expires.
 func (r *Replica) earliest() int64 {
-	t, _ := r.times()
+	t, _ := r.store.Times()
 	return t
 }
 
 // latest is the time as of which something is remembered.
 func (r *Replica) latest() int64 {
-	_, t := r.times()
+	_, t := r.store.Times()
 	return t
 }

@@ -1,34 +1,28 @@
 package replica
 
 import (
+	"context"
+
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/storage/plog"
 )
-
-// abortListing is a log that can return aborted batches with a list of their transactions.
-type abortListing interface {
-	ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []plog.AbortedTransaction, error)
-}
 
 // ReadWithAborted is a Read with partition.ReadCommitted that leaves the filtering to the
 // caller, as Kafka's Fetch does; see plog.Log.ReadWithAborted. A Log without that method
 // filters by itself, and the list is empty.
 func (r *Replica) ReadWithAborted(from int64, maxBytes int) ([]byte, []plog.AbortedTransaction, partition.Offsets, error) {
-	log, ok := r.log.(abortListing)
-	if !ok {
-		batches, offs, err := r.Read(from, maxBytes, partition.ReadCommitted)
-		return batches, nil, offs, err
-	}
+	return r.ReadWithAbortedContext(r.ctx, from, maxBytes)
+}
+
+// ReadWithAbortedContext is ReadWithAborted with a context; see ReadContext.
+func (r *Replica) ReadWithAbortedContext(ctx context.Context, from int64, maxBytes int) ([]byte, []plog.AbortedTransaction, partition.Offsets, error) {
 	limit, offs, err := r.readable(from, partition.ReadCommitted)
 	if err != nil || from >= limit {
 		return nil, nil, offs, err
 	}
-	batches, aborted, err := log.ReadWithAborted(from, limit, maxBytes)
+	batches, aborted, err := r.log.ReadWithAborted(ctx, from, limit, maxBytes)
 	if err != nil {
-		if start := r.log.StartOffset(); start > from { // trimmed meanwhile
-			return nil, nil, offs, &partition.OffsetTrimmedError{Offset: from, LogStart: start}
-		}
-		return nil, nil, offs, r.wrap("read", err)
+		return nil, nil, offs, r.readError(from, err)
 	}
 	return batches, aborted, offs, nil
 }
@@ -45,7 +39,7 @@ func (r *Replica) FenceOffset() int64 {
 func (r *Replica) FollowersWith(offset int64) []int32 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.st.SetLogStart(r.log.StartOffset())
+	r.st.SetLogStart(r.log.LogStart())
 	return r.st.FollowersWith(offset)
 }
 

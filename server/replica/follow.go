@@ -17,9 +17,6 @@ var errRepair = errors.New("the log was truncated to match the leader")
 // ErrGap: batches from the leader that do not follow the end of this log.
 var ErrGap = errors.New("batches do not follow the end of the log")
 
-// exhaustible is a Store that tells when followers must stop appending, too.
-type exhaustible interface{ DiskExhausted() bool }
-
 // Position is where a follower's log ends.
 type Position struct {
 	LeaderEpoch int32
@@ -48,7 +45,7 @@ func (r *Replica) Position() (p Position, ok bool) {
 // damaged batch; what came before the fault is appended. With ErrDiskFull no
 // batch is appended, but the log is still trimmed.
 func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnswer, batches []byte) error {
-	if s, ok := r.opts.Store.(exhaustible); ok && len(batches) > 0 && s.DiskExhausted() {
+	if len(batches) > 0 && r.store.DiskExhausted() {
 		return cmp.Or(r.Follow(ctx, epoch, a, nil), r.wrap("follow", partition.ErrDiskFull))
 	}
 	for rest := batches; len(rest) > 0; {
@@ -74,7 +71,7 @@ func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnsw
 		moved = r.st.Followed(&a)
 		woken = r.advanced(moved)
 	}
-	trim := err == nil && a.LogStart > r.log.StartOffset() && a.LogStart <= r.log.EndOffset()
+	trim := err == nil && a.LogStart > r.log.LogStart() && a.LogStart <= r.log.EndOffset()
 	if trim {
 		r.snap.leaderStart = partition.EpochEnd{Epoch: epoch, End: a.LogStart}
 	}
@@ -162,14 +159,14 @@ func (r *Replica) Diverged(_ context.Context, epoch int32, d partition.EpochEnd)
 	return r.repair(epoch, func(ctx context.Context) error {
 		end := r.log.EndOffset()
 		to := partition.TruncateTo(d, r.epochEnd(d.Epoch), end)
-		if to < r.log.StartOffset() {
+		if to < r.log.LocalStart() {
 			// Only a leader that was elected in spite of what it lacked parts from
 			// what is trimmed here. Its next records have those offsets, too.
 			r.opts.Logger.Warn("copying a log anew that parts from its leader's below its start", "topic", r.opts.Topic,
-				"partition", r.opts.ID.Partition, "start", r.log.StartOffset(), "end", end, "epoch", epoch)
+				"partition", r.opts.ID.Partition, "start", r.log.LocalStart(), "end", end, "epoch", epoch)
 			return r.log.Reset(ctx, 0)
 		}
-		if to == end && end == r.log.StartOffset() {
+		if to == end && end == r.log.LocalStart() {
 			// Nothing is left that parts from the leader's but the memory of its epoch.
 			return r.log.Reset(ctx, end)
 		}
@@ -220,7 +217,7 @@ func (r *Replica) repair(epoch int32, cut func(context.Context) error) error {
 	if err == nil {
 		r.st.Adopt(st)
 		r.st.Truncated(r.log.EndOffset())
-		r.st.SetLogStart(r.log.StartOffset())
+		r.st.SetLogStart(r.log.LogStart())
 		r.st.Flushed(r.log.FlushedOffset()) // an emptied log has no cycle that would tell
 		r.snap.saved, r.snap.grown = saved, grown
 		if end := r.log.EndOffset(); r.snap.hinted > end {
@@ -262,7 +259,7 @@ func (r *Replica) epochEnd(epoch int32) partition.EpochEnd {
 // above this log's start, and not in the epoch of what is there, nobody knows
 // here any more whether the follower has what was trimmed, or something else.
 func (r *Replica) knownEnd(offset int64, epoch int32) partition.EpochEnd {
-	if start := r.log.StartOffset(); offset <= start {
+	if start := r.log.LocalStart(); offset <= start {
 		first := r.log.EpochAt(start)
 		if first < 0 {
 			first = r.log.LastEpoch()
@@ -294,7 +291,7 @@ func (r *Replica) Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAn
 	// be: it begins where one of this log's does.
 	from := f.Offset
 	if trimmed {
-		from = a.LogStart
+		from = r.localStart(a.LogStart)
 	}
 	first, err := r.firstBatch(from)
 	switch {
@@ -313,7 +310,7 @@ func (r *Replica) Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAn
 // firstBatch is where the batch that holds an offset begins, or the offset if
 // there is none.
 func (r *Replica) firstBatch(offset int64) (int64, error) {
-	b, err := r.log.Read(offset, r.log.EndOffset(), 1)
+	b, err := r.log.Read(r.ctx, offset, r.log.EndOffset(), 1, false)
 	if err != nil {
 		return 0, r.wrap("read for a follower", err)
 	}
@@ -327,7 +324,7 @@ func (r *Replica) firstBatch(offset int64) (int64, error) {
 func (r *Replica) fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAnswer, error) {
 	now := r.elapsedMs()
 	r.mu.Lock()
-	r.st.SetLogStart(r.log.StartOffset())
+	r.st.SetLogStart(r.log.LogStart())
 	a, err := r.st.Fetched(now, &f, lastEpoch, r.knownEnd(f.Offset, lastEpoch))
 	woken := r.advanced(a.Advanced)
 	if err == nil {
@@ -353,21 +350,21 @@ func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partiti
 	r.mu.Lock()
 	err := r.st.Leading(epoch)
 	offs := r.offsets()
-	end := r.log.EndOffset()
+	start, end := r.localStart(offs.LogStart), r.log.EndOffset()
 	traces := r.tracedFrom(epoch, from)
 	r.mu.Unlock()
 	a := partition.FetchAnswer{HighWatermark: offs.HighWatermark, LogStart: offs.LogStart}
 	switch {
 	case err != nil:
 		return nil, a, err
-	case max(from, offs.LogStart) >= end || maxBytes <= 0:
+	case max(from, start) >= end || maxBytes <= 0:
 		return nil, a, nil
 	}
 	// Where the log was trimmed into the midst of a batch, that is sent whole:
 	// Fetched saw that the follower can append it.
-	batches, err := r.log.Read(max(from, offs.LogStart), end, maxBytes)
-	if err == nil && from < offs.LogStart {
-		err = r.startsAt(batches, from, &a)
+	batches, err := r.log.Read(r.ctx, max(from, start), end, maxBytes, false)
+	if err == nil && from < start {
+		err = startsAt(batches, from, start, &a)
 	}
 	if err == nil {
 		batches, err = fillHoles(batches, from, end, r.log.LastEpoch())
@@ -381,8 +378,8 @@ func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partiti
 
 // startsAt wants the batch that holds the log's start to begin at from: else
 // the log was trimmed since Fetched.
-func (r *Replica) startsAt(batches []byte, from int64, a *partition.FetchAnswer) error {
-	first := a.LogStart
+func startsAt(batches []byte, from, start int64, a *partition.FetchAnswer) error {
+	first := start
 	if len(batches) > 0 {
 		h, err := record.ParseHeader(batches)
 		if err != nil {

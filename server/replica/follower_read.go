@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
@@ -29,11 +30,16 @@ type FollowerBatches struct {
 // ReadAsFollower is Read on an in-sync follower, up to the high watermark and last stable
 // offset that it knows. Its errors are those of partition.State.FollowerReadEnd and of the log.
 func (r *Replica) ReadAsFollower(q FollowerRead) (FollowerBatches, error) {
+	return r.ReadAsFollowerContext(r.ctx, q)
+}
+
+// ReadAsFollowerContext is ReadAsFollower with a context; see ReadContext.
+func (r *Replica) ReadAsFollowerContext(ctx context.Context, q FollowerRead) (FollowerBatches, error) {
 	limit, offsets, err := r.followerReadable(q.From, q.Isolation)
 	if err != nil || q.From >= limit {
 		return FollowerBatches{Offsets: offsets}, err
 	}
-	res, err := r.readBelow(limit, q)
+	res, err := r.readBelow(ctx, limit, q)
 	// Unlike a leader's log, this one may have been truncated during the read.
 	_, after, changed := r.followerReadable(q.From, q.Isolation)
 	switch {
@@ -66,20 +72,17 @@ func (r *Replica) followerReadable(from int64, iso partition.Isolation) (limit i
 	return limit, offsets, err
 }
 
-func (r *Replica) readBelow(limit int64, q FollowerRead) (res FollowerBatches, err error) {
+func (r *Replica) readBelow(ctx context.Context, limit int64, q FollowerRead) (res FollowerBatches, err error) {
 	committed := q.Isolation == partition.ReadCommitted
-	if log, ok := r.log.(streaming); ok && q.Stream {
-		if res.Stream = log.Stream(q.From, limit, q.MaxBytes, committed); res.Stream != nil {
+	if q.Stream {
+		if res.Stream = r.log.Stream(ctx, q.From, limit, q.MaxBytes, committed); res.Stream != nil {
 			return res, nil
 		}
 	}
-	switch log, ok := r.log.(abortListing); {
-	case !committed:
-		res.Batches, err = r.log.Read(q.From, limit, q.MaxBytes)
-	case ok && q.ListAborted:
-		res.Batches, res.Aborted, err = log.ReadWithAborted(q.From, limit, q.MaxBytes)
-	default:
-		res.Batches, err = r.log.ReadCommitted(q.From, limit, q.MaxBytes)
+	if committed && q.ListAborted {
+		res.Batches, res.Aborted, err = r.log.ReadWithAborted(ctx, q.From, limit, q.MaxBytes)
+	} else {
+		res.Batches, err = r.log.Read(ctx, q.From, limit, q.MaxBytes, committed)
 	}
 	return res, err
 }
@@ -134,7 +137,12 @@ func (r *Replica) CaughtUp(known partition.Offsets) (partition.Offsets, bool) {
 // FindTimeAsFollower is FindTime on a follower. It searches the offsets of a CaughtUp
 // result, and fails unless this replica's log starts where the leader's does.
 func (r *Replica) FindTimeAsFollower(ts int64, in partition.Offsets) (m plog.TimeMatch, ok bool, err error) {
-	m, ok, err = r.findInLog(ts, in.HighWatermark)
+	return r.FindTimeAsFollowerContext(r.ctx, ts, in)
+}
+
+// FindTimeAsFollowerContext is FindTimeAsFollower with a context; see ReadContext.
+func (r *Replica) FindTimeAsFollowerContext(ctx context.Context, ts int64, in partition.Offsets) (m plog.TimeMatch, ok bool, err error) {
+	m, ok, err = r.log.FindTime(ctx, ts, in.HighWatermark)
 	_, after, changed := r.followerReadable(in.LogStart, partition.ReadUncommitted)
 	if changed != nil || after.LogStart != in.LogStart || after.LeaderEpoch != in.LeaderEpoch || after.HighWatermark < in.HighWatermark {
 		err = partition.ErrNotLeader

@@ -71,7 +71,7 @@ func (r *Replica) lookUp(
 		r.mu.Lock()
 		indexed, err := r.st.IndexesKeys(), r.st.TailKnown()
 		if indexed {
-			r.st.SetLogStart(r.log.StartOffset())
+			r.st.SetLogStart(r.log.LogStart())
 		}
 		for i, h := range keys {
 			if err == nil && indexed && !done[i] {
@@ -246,13 +246,13 @@ func (r *Replica) searchKey(ctx context.Context, key []byte, condition bool) (*p
 // open transactions.
 func (r *Replica) scan(ctx context.Context, from, limit int64, fn func(batch []byte, h *record.Header) error) error {
 	end := r.log.EndOffset()
-	for from = max(from, r.log.StartOffset()); from < limit; {
+	for from = max(from, r.log.LocalStart()); from < limit; {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		batches, err := r.log.ReadCommitted(from, end, scanBytes)
+		batches, err := r.log.Read(ctx, from, end, scanBytes, true)
 		if err != nil {
-			if start := r.log.StartOffset(); start > from { // trimmed meanwhile
+			if start := r.log.LocalStart(); start > from { // trimmed meanwhile
 				from = start
 				continue
 			}

@@ -128,7 +128,7 @@ func (r *Replica) repeatTrim(start int64, epoch int32) {
 	if _, end := r.log.EpochEnd(epoch); end >= 0 {
 		start = min(start, end)
 	}
-	if start = min(start, r.st.FlushedEnd()); start > r.log.StartOffset() && r.st.SetLogStart(start) {
+	if start = min(start, r.st.FlushedEnd()); start > r.log.LogStart() && r.st.SetLogStart(start) {
 		r.snap.owed = start
 		r.snapshotNow()
 	}
@@ -218,7 +218,7 @@ func (r *Replica) Missing(node int32) (missing, total int64) {
 	if r.st.Role() != partition.RoleLeader {
 		return 0, 0
 	}
-	return r.st.Missing(node, o.LogStart)
+	return r.st.Missing(node, r.localStart(o.LogStart))
 }
 
 // Lags appends how far the followers are behind to dst; none if this node does

@@ -10,8 +10,9 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Log is what a replica asks of its log; *plog.Log is one. Reads may come from
-// many goroutines; Append is called under the replica's lock.
+// Log is the minimum that Open needs from a log; *plog.Log implements it. Reads may be
+// concurrent, and Append is called under the replica's lock. A Log that removes tombstones or
+// transaction markers must also have plog.Log's PurgedOffset and LimitPurge methods.
 type Log interface {
 	Bind(plog.Owner)
 	MarkDirty()
@@ -47,7 +48,7 @@ type Store interface {
 	Times() (earliest, latest int64)
 }
 
-// Options makes a replica. Log, Node and Now are required.
+// Options configures a replica. Node and Now are required, and Open also requires Log.
 type Options struct {
 	Topic string // for log lines and errors
 	ID    plog.ID

@@ -64,7 +64,7 @@ func (r *Replica) advanced(moved bool) wake {
 	if !moved {
 		return nil
 	}
-	r.st.SetLogStart(r.log.StartOffset())
+	r.st.SetLogStart(r.log.LogStart())
 	r.hintWatermark()
 	r.snapshotIfDue() // of what was there at the start, if nothing is appended
 	if r.held() {

@@ -44,7 +44,12 @@ func openDisk(tb testing.TB, fs vfs.FS, dir string, epoch int32, change func(*Op
 	if change != nil {
 		change(&o)
 	}
-	if d.r, err = Open(ctx, o); err != nil {
+	if o.Log == log {
+		d.r, err = OpenPlog(ctx, d.store, log, o)
+	} else {
+		d.r, err = Open(ctx, o)
+	}
+	if err != nil {
 		tb.Fatal(err)
 	}
 	d.r.BecomeLeader(epoch, 1, []int32{1}, []int32{1})

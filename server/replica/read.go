@@ -17,9 +17,13 @@ func (r *Replica) Offsets() partition.Offsets {
 }
 
 func (r *Replica) offsets() partition.Offsets {
-	r.st.SetLogStart(r.log.StartOffset())
+	r.st.SetLogStart(r.log.LogStart())
 	return r.st.Offsets()
 }
+
+// localStart returns the first offset that followers can copy from this replica. logStart is the
+// state's log start, which is ahead of the log's while a trim is pending (see repeatTrim).
+func (r *Replica) localStart(logStart int64) int64 { return max(logStart, r.log.LocalStart()) }
 
 // TailKnown is nil when this node leads and knows where the committed log
 // ends; else partition.ErrNotLeader or ErrOffsetNotAvailable.
@@ -39,22 +43,29 @@ func (r *Replica) TailKnown() error {
 // ErrOffsetNotAvailable, ErrClosed at the end of what a closed replica has, and
 // those of the log.
 func (r *Replica) Read(from int64, maxBytes int, iso partition.Isolation) ([]byte, partition.Offsets, error) {
+	return r.ReadContext(r.ctx, from, maxBytes, iso)
+}
+
+// ReadContext is Read with a context. Like the other methods that end in Context, it completes a
+// read of records on this node even if ctx is done.
+func (r *Replica) ReadContext(ctx context.Context, from int64, maxBytes int, iso partition.Isolation) ([]byte, partition.Offsets, error) {
 	limit, offs, err := r.readable(from, iso)
 	if err != nil || from >= limit {
 		return nil, offs, err
 	}
-	read := r.log.Read
-	if iso == partition.ReadCommitted {
-		read = r.log.ReadCommitted
-	}
-	batches, err := read(from, limit, maxBytes)
+	batches, err := r.log.Read(ctx, from, limit, maxBytes, iso == partition.ReadCommitted)
 	if err != nil {
-		if start := r.log.StartOffset(); start > from { // trimmed meanwhile
-			return nil, offs, &partition.OffsetTrimmedError{Offset: from, LogStart: start}
-		}
-		return nil, offs, r.wrap("read", err)
+		return nil, offs, r.readError(from, err)
 	}
 	return batches, offs, nil
+}
+
+// readError reports a failed read as an OffsetTrimmedError if a trim has overtaken it.
+func (r *Replica) readError(from int64, err error) error {
+	if start := r.log.LogStart(); start > from {
+		return &partition.OffsetTrimmedError{Offset: from, LogStart: start}
+	}
+	return r.wrap("read", err)
 }
 
 // readable is where a read from an offset has to end.
@@ -72,23 +83,19 @@ func (r *Replica) readable(from int64, iso partition.Isolation) (limit int64, of
 	return limit, offs, err
 }
 
-// streaming is a log that can be read while what was read is sent on.
-type streaming interface {
-	Stream(from, limit int64, maxBytes int, committed bool) *plog.Stream
-}
-
 // Stream is Read for whoever sends the batches on as they are: there are many, on
 // disk, and they are read meanwhile. Nil: Read them, or see why that can't be.
 func (r *Replica) Stream(from int64, maxBytes int, iso partition.Isolation) (*plog.Stream, partition.Offsets) {
-	log, ok := r.log.(streaming)
-	if !ok {
-		return nil, partition.Offsets{}
-	}
+	return r.StreamContext(r.ctx, from, maxBytes, iso)
+}
+
+// StreamContext is Stream with a context; see ReadContext.
+func (r *Replica) StreamContext(ctx context.Context, from int64, maxBytes int, iso partition.Isolation) (*plog.Stream, partition.Offsets) {
 	limit, offs, err := r.readable(from, iso)
 	if err != nil || from >= limit {
 		return nil, offs
 	}
-	return log.Stream(from, limit, maxBytes, iso == partition.ReadCommitted), offs
+	return r.log.Stream(ctx, from, limit, maxBytes, iso == partition.ReadCommitted), offs
 }
 
 // OffsetForTime finds the first record below the high watermark whose
@@ -102,6 +109,11 @@ func (r *Replica) OffsetForTime(ts int64) (offset, timestamp int64, ok bool, err
 
 // FindTime is OffsetForTime that also reports the kind of the record.
 func (r *Replica) FindTime(ts int64) (m plog.TimeMatch, ok bool, err error) {
+	return r.FindTimeContext(r.ctx, ts)
+}
+
+// FindTimeContext is FindTime with a context; see ReadContext.
+func (r *Replica) FindTimeContext(ctx context.Context, ts int64) (m plog.TimeMatch, ok bool, err error) {
 	r.mu.Lock()
 	offs := r.offsets()
 	_, err = r.st.ReadEnd(offs.LogStart)
@@ -110,7 +122,7 @@ func (r *Replica) FindTime(ts int64) (m plog.TimeMatch, ok bool, err error) {
 	if err != nil {
 		return plog.TimeMatch{}, false, err
 	}
-	m, ok, err = r.findInLog(ts, offs.HighWatermark)
+	m, ok, err = r.log.FindTime(ctx, ts, offs.HighWatermark)
 	if err != nil {
 		return plog.TimeMatch{}, false, r.wrap("offset for time", err)
 	}
@@ -118,21 +130,6 @@ func (r *Replica) FindTime(ts int64) (m plog.TimeMatch, ok bool, err error) {
 		return plog.TimeMatch{}, false, tail
 	}
 	return m, ok, nil
-}
-
-// timeFinder is a Log that reports the kind of the record that it finds.
-type timeFinder interface {
-	FindTime(ts, limit int64) (m plog.TimeMatch, ok bool, err error)
-}
-
-var _ timeFinder = (*plog.Log)(nil)
-
-func (r *Replica) findInLog(ts, limit int64) (m plog.TimeMatch, ok bool, err error) {
-	if l, can := r.log.(timeFinder); can {
-		return l.FindTime(ts, limit)
-	}
-	m.Offset, m.Timestamp, ok, err = r.log.OffsetForTime(ts, limit)
-	return m, ok, err
 }
 
 // Trim deletes the records below before, NoOffset meaning all that are
@@ -213,7 +210,7 @@ func (r *Replica) trim(ctx context.Context, before int64) error {
 		return r.wrap("trim", err)
 	}
 	r.mu.Lock()
-	r.st.SetLogStart(r.log.StartOffset())
+	r.st.SetLogStart(r.log.LogStart())
 	r.mu.Unlock()
 	return nil
 }
@@ -241,7 +238,7 @@ func (r *Replica) epochEndForReader(epoch int32) partition.EpochEnd {
 	case epoch == current:
 		return partition.EpochEnd{Epoch: epoch, End: r.log.EndOffset()}
 	case last < 0: // no record tells: it ended where the log begins
-		return partition.EpochEnd{Epoch: epoch, End: r.log.StartOffset()}
+		return partition.EpochEnd{Epoch: epoch, End: r.log.LogStart()}
 	}
 	return r.epochEnd(epoch)
 }
@@ -279,3 +276,9 @@ func (r *Replica) ActiveProducers() ([]partition.ActiveProducer, error) {
 	}
 	return r.st.ActiveProducers(r.earliest()), nil
 }
+
+// Expiries is plog.Log.Expiries.
+func (r *Replica) Expiries(until int64) []plog.Expiry { return r.log.Expiries(until) }
+
+// Rewrites is plog.Log.Rewrites.
+func (r *Replica) Rewrites() uint64 { return r.log.Rewrites() }

@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"github.com/chroniklog/chronik/server/partition"
+	"github.com/chroniklog/chronik/storage/plog"
 )
 
 // Replica is one partition on this node. Its methods may be called from many
 // goroutines.
 type Replica struct {
 	opts   Options // not written after Open
-	log    Log
+	log    fullLog
+	store  fullStore
 	began  time.Time       // by the broker's clock
 	ctx    context.Context // ends with Close; for reads of the log without a caller's
 	cancel context.CancelFunc
@@ -50,11 +52,26 @@ type Replica struct {
 // Open loads the derived state of a log, replays what follows the last
 // snapshot, and takes the log over. The replica neither leads nor follows
 // until it is told.
+//
+// Open uses a fallback for each method of *plog.Log or *plog.Store that opts.Log or opts.Store
+// lacks, so a wrapper can disable the check for removed tombstones. Prefer OpenPlog.
 func Open(ctx context.Context, opts Options) (*Replica, error) {
+	return open(ctx, adaptStore(opts.Store, opts.Now), adaptLog(opts.Log), opts)
+}
+
+// OpenPlog is Open for a log and its store, which replace opts.Log and opts.Store. The compiler
+// checks that they have every method that the replica uses.
+func OpenPlog(ctx context.Context, store *plog.Store, log *plog.Log, opts Options) (*Replica, error) {
+	return open(ctx, store, localLog{log}, opts)
+}
+
+func open(ctx context.Context, store fullStore, log fullLog, opts Options) (*Replica, error) {
+	opts.Log, opts.Store = nil, nil // the replica must use only the complete interfaces
 	opts.setDefaults()
 	r := &Replica{
 		opts:  opts,
-		log:   opts.Log,
+		log:   log,
+		store: store,
 		began: opts.Now(),
 
 		stateEpoch: -1,
@@ -64,7 +81,7 @@ func Open(ctx context.Context, opts Options) (*Replica, error) {
 		return nil, r.wrap("open", err)
 	}
 	r.st.Mutate(opts.Mutation)
-	r.st.SetLogStart(r.log.StartOffset())
+	r.st.SetLogStart(r.log.LogStart())
 	r.st.Flushed(r.log.FlushedOffset())
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.log.Bind(r)

@@ -27,7 +27,7 @@ func (r *Replica) Point(ctx context.Context) (Point, error) {
 		return Point{}, r.wrap("find the end of", err)
 	}
 	r.seal() // it ends where a batch does
-	p := Point{LogStart: r.log.StartOffset(), End: r.st.End(), LeaderEpoch: r.st.LeaderEpoch()}
+	p := Point{LogStart: r.log.LogStart(), End: r.st.End(), LeaderEpoch: r.st.LeaderEpoch()}
 	var sn *partition.Snapshot
 	if r.st.HasDerived() {
 		sn = r.st.Snapshot(r.earliest())

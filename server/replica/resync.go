@@ -23,26 +23,11 @@ var errResync = errors.New("the follower must copy the log again")
 // copyTimeoutMs is how long a follower without progress keeps tombstones from being removed.
 const copyTimeoutMs = 60_000
 
-// purgedLog is a Log that tells where it has removed tombstones; *plog.Log is one.
-type purgedLog interface {
-	PurgedOffset() int64
-	LimitPurge(offset int64)
-}
-
-// localPurged is the offset after the last tombstone or marker that the log itself has
-// removed. A Log that can't tell must count only those in its PurgedOffset.
-func localPurged(log purgedLog) int64 {
-	if l, ok := log.(interface{ LocalPurgedOffset() int64 }); ok {
-		return l.LocalPurgedOffset()
-	}
-	return log.PurgedOffset()
-}
-
 // partialCopy is a follower that is catching up, in this leader epoch.
 type partialCopy struct {
 	brokerEpoch uint64
 	fromEmpty   bool // all of its records came from this leader, in this epoch
-	// base is localPurged at the time when its log was empty. What tombstones
+	// base is LocalPurgedOffset at the time when its log was empty. What tombstones
 	// below it deleted was gone by then, so the follower doesn't need them.
 	base     int64
 	offset   int64 // of its last fetch
@@ -51,18 +36,14 @@ type partialCopy struct {
 
 // missed reports whether a follower whose log ends at offset may lack a tombstone or
 // marker that is gone. Under mu.
-func (r *Replica) missed(log purgedLog, c partialCopy, offset int64) bool {
-	return localPurged(log) > max(offset, c.base) || !c.fromEmpty && r.inherited > offset
+func (r *Replica) missed(c partialCopy, offset int64) bool {
+	return r.log.LocalPurgedOffset() > max(offset, c.base) || !c.fromEmpty && r.inherited > offset
 }
 
 // checkCopy returns errResync if a follower can't continue its log, and otherwise
 // tracks its progress. Under mu.
 func (r *Replica) checkCopy(now int64, f *partition.Fetch, lastEpoch int32) error {
-	log, ok := r.log.(purgedLog)
-	if !ok {
-		return nil
-	}
-	purged := localPurged(log)
+	purged := r.log.LocalPurgedOffset()
 	c, tracked := r.copies[f.Node]
 	if f.Offset >= max(purged, r.inherited, r.st.HighWatermark()) {
 		if tracked {
@@ -77,7 +58,7 @@ func (r *Replica) checkCopy(now int64, f *partition.Fetch, lastEpoch int32) erro
 	case c.brokerEpoch != f.BrokerEpoch: // a new process may have another disk
 		c.fromEmpty, c.base = false, 0
 	}
-	if r.missed(log, c, f.Offset) {
+	if r.missed(c, f.Offset) {
 		return errResync
 	}
 	if r.copies == nil {
@@ -94,7 +75,7 @@ func (r *Replica) checkCopy(now int64, f *partition.Fetch, lastEpoch int32) erro
 
 // resync is the response that makes a follower empty its log.
 func (r *Replica) resync(f *partition.Fetch, a partition.FetchAnswer) (partition.FetchAnswer, error) {
-	first, err := r.firstBatch(a.LogStart)
+	first, err := r.firstBatch(r.localStart(a.LogStart))
 	if err != nil {
 		return a, err
 	}
@@ -107,35 +88,28 @@ func (r *Replica) resync(f *partition.Fetch, a partition.FetchAnswer) (partition
 // MissedPurge reports whether batches that were just read from an offset may lack a
 // tombstone or marker that the follower needs. Compaction can run after Fetched.
 func (r *Replica) MissedPurge(follower int32, from int64) bool {
-	log, ok := r.log.(purgedLog)
-	if !ok || log.PurgedOffset() <= from {
+	if r.log.PurgedOffset() <= from {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.missed(log, r.copies[follower], from)
+	return r.missed(r.copies[follower], from)
 }
 
 // holdPurge keeps the tombstones and markers that followers are about to copy. Under mu.
 func (r *Replica) holdPurge(now int64) {
-	log, ok := r.log.(purgedLog)
-	if !ok {
-		return
-	}
 	limit := plog.NoPurgeLimit
 	for _, c := range r.copies {
 		if now-c.advanced < copyTimeoutMs {
 			limit = min(limit, max(c.offset, c.base))
 		}
 	}
-	log.LimitPurge(limit)
+	r.log.LimitPurge(limit)
 }
 
 // forgetCopies ends the tracking with the leader epoch. Under mu.
 func (r *Replica) forgetCopies() {
 	r.copies = nil
-	if log, ok := r.log.(purgedLog); ok {
-		r.inherited = log.PurgedOffset()
-	}
+	r.inherited = r.log.PurgedOffset()
 	r.holdPurge(0)
 }

@@ -51,8 +51,8 @@ func (n *compactedNode) open() {
 	id := plog.ID{Topic: [16]byte{1}}
 	n.log, err = n.store.Create(id, plog.Config{SegmentBytes: 400, SegmentAge: time.Minute, Compact: true, DeleteRetention: time.Minute}, 1)
 	n.must(err)
-	n.r, err = Open(n.t.Context(), Options{
-		Topic: "orders", ID: id, Log: n.log, Store: n.store, Node: n.m.id, Now: now,
+	n.r, err = OpenPlog(n.t.Context(), n.store, n.log, Options{
+		Topic: "orders", ID: id, Node: n.m.id, Now: now,
 		Monotonic: func() time.Duration { return 0 }, // a copy never times out
 		Config:    partition.Config{MaxMessageBytes: 1000, MinISR: 1, Compact: true},
 	})

@@ -41,11 +41,11 @@ func (s *snapshots) disarm() {
 // tell. saved is the offset that the snapshot holds for, grown the bytes after it.
 func (r *Replica) derive(ctx context.Context) (st *partition.State, saved, grown int64, err error) {
 	for {
-		start := r.log.StartOffset()
+		start := r.log.LocalStart()
 		st, saved, grown, err = r.deriveFrom(ctx, start)
 		// Retention may overtake the scan. It removes nothing that the state depends on
 		// (see hintWatermark), so the new start is as good as the old one.
-		if !errors.Is(err, plog.ErrTrimmed) || r.log.StartOffset() <= start {
+		if !errors.Is(err, plog.ErrTrimmed) || r.log.LocalStart() <= start {
 			return st, saved, grown, err
 		}
 	}
@@ -152,7 +152,7 @@ func (r *Replica) owes(to *int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	*to, r.snap.owed = r.snap.owed, 0
-	r.snap.taking = *to > r.log.StartOffset() && r.down == nil && !r.repairing
+	r.snap.taking = *to > r.log.LogStart() && r.down == nil && !r.repairing
 	return r.snap.taking
 }
 

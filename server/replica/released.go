@@ -1,0 +1,107 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/chroniklog/chronik/storage/plog"
+)
+
+// This file adapts the released Log and Store interfaces for Open. OpenPlog needs no fallbacks.
+
+// These are the methods of *plog.Log and *plog.Store that a Log or Store may lack.
+type (
+	streamer interface {
+		Stream(from, limit int64, maxBytes int, committed bool) *plog.Stream
+	}
+	abortLister interface {
+		ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []plog.AbortedTransaction, error)
+	}
+	timeFinder interface {
+		FindTime(ts, limit int64) (m plog.TimeMatch, ok bool, err error)
+	}
+	purger interface {
+		PurgedOffset() int64
+		LimitPurge(offset int64)
+	}
+	localPurger interface{ LocalPurgedOffset() int64 }
+	remover     interface {
+		Expiries(until int64) []plog.Expiry
+		Rewrites() uint64
+	}
+	exhaustible interface{ DiskExhausted() bool }
+)
+
+// adaptedLog is a Log with each optional method set to the log's own or to the fallback.
+type adaptedLog struct {
+	Log
+	streamer
+	abortLister
+	timeFinder
+	purger
+	localPurger
+	remover
+}
+
+func adaptLog(log Log) fullLog {
+	f := fallbackLog{log}
+	p := methodsOr[purger](log, f)
+	return localLog{&adaptedLog{ // unkeyed, so that a new field without a value does not compile
+		log, methodsOr[streamer](log, f), methodsOr[abortLister](log, f), methodsOr[timeFinder](log, f),
+		p, methodsOr[localPurger](p, purgedLocally(p.PurgedOffset)), methodsOr[remover](log, f),
+	}}
+}
+
+// methodsOr returns v if it implements the interface T, and otherwise fallback.
+func methodsOr[T any](v any, fallback T) T {
+	if own, ok := v.(T); ok {
+		return own
+	}
+	return fallback
+}
+
+// fallbackLog describes a log that cannot stream, filters aborted batches itself, and never
+// removes a tombstone or transaction marker. If it does remove one, a lagging follower keeps the
+// deleted records, because the check in resync.go finds nothing.
+type fallbackLog struct{ Log }
+
+func (fallbackLog) Stream(int64, int64, int, bool) *plog.Stream { return nil }
+func (fallbackLog) PurgedOffset() int64                         { return 0 }
+func (fallbackLog) LimitPurge(int64)                            {}
+func (fallbackLog) Expiries(int64) []plog.Expiry                { return nil }
+func (fallbackLog) Rewrites() uint64                            { return 0 }
+
+func (f fallbackLog) ReadWithAborted(from, limit int64, maxBytes int) ([]byte, []plog.AbortedTransaction, error) {
+	batches, err := f.ReadCommitted(from, limit, maxBytes)
+	return batches, nil, err
+}
+
+func (f fallbackLog) FindTime(ts, limit int64) (m plog.TimeMatch, ok bool, err error) {
+	m.Offset, m.Timestamp, ok, err = f.OffsetForTime(ts, limit)
+	return m, ok, err
+}
+
+// purgedLocally stands in for LocalPurgedOffset with PurgedOffset, which must then count only
+// the tombstones and markers that the log itself has removed.
+type purgedLocally func() int64
+
+func (f purgedLocally) LocalPurgedOffset() int64 { return f() }
+
+func adaptStore(store Store, now func() time.Time) fullStore {
+	f := unlimitedStore{now}
+	return struct {
+		Store
+		exhaustible
+	}{methodsOr[Store](store, f), methodsOr[exhaustible](store, f)}
+}
+
+// unlimitedStore is the fallback Store: it is never full, and trusts the wall clock.
+type unlimitedStore struct{ now func() time.Time }
+
+func (unlimitedStore) DiskFull() bool      { return false }
+func (unlimitedStore) DiskExhausted() bool { return false }
+func (unlimitedStore) Backlogged() bool    { return false }
+
+func (s unlimitedStore) Times() (earliest, latest int64) {
+	now := s.now().UnixMilli()
+	return now, now
+}
