@@ -36,13 +36,9 @@ var describeLogs = Method[[]LogQuery, []*election.Log]{
 	37, ErrUnreachable,
 	field[[]LogQuery]{(*encoder).logQueries, (*decoder).logQueries},
 	field[[]*election.Log]{(*encoder).logs, (*decoder).logs},
-	func(_ context.Context, h *Handler, _ plog.ID, queries []LogQuery) ([]*election.Log, error) {
-		d, ok := h.Local.(LogDescriber)
-		if !ok {
-			return nil, errUnknownMethod
-		}
+	onLocal(func(_ context.Context, d LogDescriber, _ plog.ID, queries []LogQuery) ([]*election.Log, error) {
 		return d.DescribeLogs(queries), nil
-	}, false,
+	}), false,
 }
 
 func (e *encoder) logQueries(queries []LogQuery) {

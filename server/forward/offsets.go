@@ -44,13 +44,9 @@ var listOffsets = Method[OffsetsQuery, []ListedOffsets]{
 	39, ErrUnreachable,
 	field[OffsetsQuery]{(*encoder).offsetsQuery, (*decoder).offsetsQuery},
 	field[[]ListedOffsets]{(*encoder).listedOffsets, (*decoder).listedOffsets},
-	func(ctx context.Context, h *Handler, _ plog.ID, q OffsetsQuery) ([]ListedOffsets, error) {
-		l, ok := h.Local.(OffsetsLister)
-		if !ok {
-			return nil, errUnknownMethod
-		}
+	onLocal(func(ctx context.Context, l OffsetsLister, _ plog.ID, q OffsetsQuery) ([]ListedOffsets, error) {
 		return l.ListOffsets(ctx, q), nil
-	}, false,
+	}), false,
 }
 
 func (e *encoder) offsetsQuery(q OffsetsQuery) {

@@ -15,13 +15,9 @@ type KeyScoper interface {
 // RemembersFor is Remembers for one owner and body. It is sent only after all nodes have agreed on
 // format.Owners.
 var RemembersFor = Method[partition.Attempt, bool]{82, ErrUnreachable, attemptField, yes,
-	func(ctx context.Context, h *Handler, id plog.ID, k partition.Attempt) (bool, error) {
-		l, ok := h.Local.(KeyScoper)
-		if !ok {
-			return false, errUnknownMethod
-		}
+	onLocal(func(ctx context.Context, l KeyScoper, id plog.ID, k partition.Attempt) (bool, error) {
 		return l.RemembersFor(ctx, id, k)
-	}, false}
+	}), false}
 
 var scopedKeyField = field[partition.ScopedKey]{
 	func(e *encoder, k partition.ScopedKey) { e.str(k.Key); e.owner(k.Owner) },

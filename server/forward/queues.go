@@ -15,22 +15,8 @@ type Queues interface {
 }
 
 var (
-	queues = Method[[]byte, []byte]{96, ErrUnreachable, blob, blob,
-		func(ctx context.Context, h *Handler, _ plog.ID, request []byte) ([]byte, error) {
-			q, ok := h.Groups.(Queues)
-			if !ok {
-				return nil, errUnknownMethod
-			}
-			return q.ServeQueues(ctx, request)
-		}, false}
-	queueState = Method[[]byte, []byte]{97, ErrUnreachable, blob, blob,
-		func(ctx context.Context, h *Handler, _ plog.ID, request []byte) ([]byte, error) {
-			q, ok := h.Groups.(Queues)
-			if !ok {
-				return nil, errUnknownMethod
-			}
-			return q.ServeQueueState(ctx, request)
-		}, false}
+	queues     = Method[[]byte, []byte]{96, ErrUnreachable, blob, blob, onGroups(Queues.ServeQueues), false}
+	queueState = Method[[]byte, []byte]{97, ErrUnreachable, blob, blob, onGroups(Queues.ServeQueueState), false}
 )
 
 // Queues calls the node's Queues.ServeQueues. The response belongs to the caller. A lost

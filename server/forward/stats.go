@@ -35,13 +35,9 @@ func (c *Client) LogStats(ctx context.Context, ids []plog.ID) ([]LogStats, error
 var logStats = Method[[]plog.ID, []LogStats]{
 	38, ErrUnreachable, idsField,
 	field[[]LogStats]{(*encoder).logStats, (*decoder).logStats},
-	func(_ context.Context, h *Handler, _ plog.ID, ids []plog.ID) ([]LogStats, error) {
-		m, ok := h.Local.(LogMeasurer)
-		if !ok {
-			return nil, errUnknownMethod
-		}
+	onLocal(func(_ context.Context, m LogMeasurer, _ plog.ID, ids []plog.ID) ([]LogStats, error) {
 		return m.LogStats(ids), nil
-	}, false,
+	}), false,
 }
 
 func (e *encoder) logStats(stats []LogStats) {

@@ -57,6 +57,27 @@ func (m *Method[Q, A]) handle(ctx context.Context, h *Handler, id plog.ID, d *de
 	return err
 }
 
+// onLocal returns the handler of a method that needs the optional interface T of Handler.Local.
+// Without T, the node responds as a release that does not know the method.
+func onLocal[T, Q, A any](fn func(context.Context, T, plog.ID, Q) (A, error)) func(context.Context, *Handler, plog.ID, Q) (A, error) {
+	return func(ctx context.Context, h *Handler, id plog.ID, q Q) (none A, _ error) {
+		if local, ok := h.Local.(T); ok {
+			return fn(ctx, local, id, q)
+		}
+		return none, errUnknownMethod
+	}
+}
+
+// onGroups is onLocal for a method of an optional interface of Handler.Groups.
+func onGroups[T any](serve func(T, context.Context, []byte) ([]byte, error)) func(context.Context, *Handler, plog.ID, []byte) ([]byte, error) {
+	return func(ctx context.Context, h *Handler, _ plog.ID, request []byte) ([]byte, error) {
+		if groups, ok := h.Groups.(T); ok {
+			return serve(groups, ctx, request)
+		}
+		return nil, errUnknownMethod
+	}
+}
+
 // What Methods with more than one value take and give.
 type (
 	// Found is what a read finds.
@@ -138,15 +159,8 @@ var (
 			}
 			return h.Groups.Serve(ctx, request)
 		}, false}
-	transactions = Method[[]byte, []byte]{13, ErrUnreachable, blob, blob,
-		func(ctx context.Context, h *Handler, _ plog.ID, request []byte) ([]byte, error) {
-			t, ok := h.Groups.(Transactions)
-			if !ok {
-				return nil, errUnknownMethod
-			}
-			return t.ServeTransactions(ctx, request)
-		}, false}
-	Confirmed = Method[struct{}, partition.Offsets]{32, ErrUnreachable, nothing, offsetsField,
+	transactions = Method[[]byte, []byte]{13, ErrUnreachable, blob, blob, onGroups(Transactions.ServeTransactions), false}
+	Confirmed    = Method[struct{}, partition.Offsets]{32, ErrUnreachable, nothing, offsetsField,
 		func(ctx context.Context, h *Handler, id plog.ID, _ struct{}) (partition.Offsets, error) {
 			return h.Local.Confirmed(ctx, id)
 		}, false}
@@ -160,37 +174,21 @@ var (
 			return struct{}{}, nil
 		}, false}
 	trimmed = Method[int64, struct{}]{35, ErrUnreachable, number, nothing,
-		func(ctx context.Context, h *Handler, id plog.ID, start int64) (struct{}, error) {
-			t, ok := h.Local.(Trimmer)
-			if !ok {
-				return struct{}{}, errUnknownMethod
-			}
+		onLocal(func(ctx context.Context, t Trimmer, id plog.ID, start int64) (struct{}, error) {
 			return struct{}{}, t.Trimmed(ctx, id, start)
-		}, false}
+		}), false}
 	KeyOffsets = Method[Keys, []partition.KeyState]{36, ErrUnreachable, keysField, keyStatesField,
-		func(ctx context.Context, h *Handler, id plog.ID, k Keys) ([]partition.KeyState, error) {
-			f, ok := h.Local.(KeyFinder)
-			if !ok {
-				return nil, errUnknownMethod
-			}
+		onLocal(func(ctx context.Context, f KeyFinder, id plog.ID, k Keys) ([]partition.KeyState, error) {
 			return f.KeyOffsets(ctx, id, k)
-		}, false}
+		}), false}
 	moving = Method[int64, int64]{48, ErrUnreachable, number, number,
-		func(ctx context.Context, h *Handler, _ plog.ID, leaving int64) (int64, error) {
-			m, ok := h.Local.(Mover)
-			if !ok {
-				return 0, errUnknownMethod
-			}
+		onLocal(func(ctx context.Context, m Mover, _ plog.ID, leaving int64) (int64, error) {
 			return m.Moving(ctx, int32(leaving)), nil
-		}, false}
+		}), false}
 	load = Method[struct{}, telemetry.Load]{49, ErrUnreachable, nothing, loadField,
-		func(_ context.Context, h *Handler, _ plog.ID, _ struct{}) (telemetry.Load, error) {
-			l, ok := h.Local.(Loader)
-			if !ok {
-				return telemetry.Load{}, errUnknownMethod
-			}
+		onLocal(func(_ context.Context, l Loader, _ plog.ID, _ struct{}) (telemetry.Load, error) {
 			return l.Load(), nil
-		}, false}
+		}), false}
 	Point = Method[struct{}, replica.Point]{64, ErrUnreachable, nothing, pointField,
 		func(ctx context.Context, h *Handler, id plog.ID, _ struct{}) (replica.Point, error) {
 			return h.Local.Point(ctx, id)

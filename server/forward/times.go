@@ -43,13 +43,9 @@ var listTimes = Method[[]TimeQuery, []ListedTime]{
 	40, ErrUnreachable,
 	field[[]TimeQuery]{(*encoder).timeQueries, (*decoder).timeQueries},
 	field[[]ListedTime]{(*encoder).listedTimes, (*decoder).listedTimes},
-	func(ctx context.Context, h *Handler, _ plog.ID, queries []TimeQuery) ([]ListedTime, error) {
-		l, ok := h.Local.(TimeLister)
-		if !ok {
-			return nil, errUnknownMethod
-		}
+	onLocal(func(ctx context.Context, l TimeLister, _ plog.ID, queries []TimeQuery) ([]ListedTime, error) {
 		return l.ListTimes(ctx, queries), nil
-	}, false,
+	}), false,
 }
 
 func (e *encoder) timeQueries(queries []TimeQuery) {

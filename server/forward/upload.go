@@ -32,13 +32,9 @@ var DescribeUpload = Method[partition.ScopedKey, partition.UploadInfo]{80, ErrUn
 			return partition.UploadInfo{Layout: layout, LineKeys: d.Bool(), AnyLineKeys: d.Bool()}
 		},
 	},
-	func(ctx context.Context, h *Handler, id plog.ID, key partition.ScopedKey) (partition.UploadInfo, error) {
-		l, ok := h.Local.(UploadDescriber)
-		if !ok {
-			return partition.UploadInfo{}, errUnknownMethod
-		}
+	onLocal(func(ctx context.Context, l UploadDescriber, id plog.ID, key partition.ScopedKey) (partition.UploadInfo, error) {
 		return l.DescribeUpload(ctx, id, key)
-	}, false}
+	}), false}
 
 // LinesQuery selects partition.LineSetSize lines of an upload.
 type LinesQuery struct {
@@ -58,13 +54,9 @@ var UploadLines = Method[LinesQuery, []byte]{83, ErrUnreachable,
 		func(d *decoder) LinesQuery { return LinesQuery{First: d.Varint(), Key: scopedKeyField.get(d)} },
 	},
 	blob,
-	func(ctx context.Context, h *Handler, id plog.ID, q LinesQuery) ([]byte, error) {
-		l, ok := h.Local.(LineFinder)
-		if !ok {
-			return nil, errUnknownMethod
-		}
+	onLocal(func(ctx context.Context, l LineFinder, id plog.ID, q LinesQuery) ([]byte, error) {
 		return l.UploadLines(ctx, id, q)
-	}, false}
+	}), false}
 
 // lineResults follows the response to a batch of which some lines were stored before.
 func (e *encoder) lineResults(r *partition.LineResults, t Errors) {
