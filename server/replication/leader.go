@@ -9,6 +9,7 @@ import (
 
 	"github.com/chroniklog/chronik/server/partition"
 	"github.com/chroniklog/chronik/server/peer"
+	"github.com/chroniklog/chronik/server/replica"
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
@@ -55,6 +56,8 @@ type purging interface {
 	// tombstone or marker that the follower needs.
 	MissedPurge(follower int32, from int64) bool
 }
+
+var _ purging = (*replica.Replica)(nil) // the broker and the simulator embed it in their Led
 
 // Leaders finds the partitions that this broker holds.
 type Leaders interface {

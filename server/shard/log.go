@@ -226,12 +226,17 @@ func (l *Log) write(t *partition.Transaction, add func(b *record.Builder, now in
 // leaderCheckInterval is how often a write that waits calls CheckLeader.
 const leaderCheckInterval = time.Second
 
+// leaderChecker is the optional method of Logs. Without it, CheckLeader never fails.
+type leaderChecker interface {
+	CheckLeader(ctx context.Context, topic string, p int32) error
+}
+
+var _ leaderChecker = (*server.LedLogs)(nil)
+
 // CheckLeader returns ErrUnavailable if this node is cut off and may have been replaced without knowing it.
 func (l *Log) CheckLeader(ctx context.Context) error {
 	o := &l.host.o
-	logs, ok := o.Logs.(interface {
-		CheckLeader(ctx context.Context, topic string, p int32) error
-	})
+	logs, ok := o.Logs.(leaderChecker)
 	if !ok {
 		return nil
 	}
