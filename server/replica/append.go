@@ -9,13 +9,12 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// errNeedKey asks for a look at the log outside the lock; it stays inside.
+// errNeedKey means that a key must be looked up in the log, without the lock. Callers never see it.
 var errNeedKey = errors.New("key is not in memory")
 
-// BeginRecord accepts one record, or refuses it with an error of package
-// partition (or record, for its form): nothing was applied then. It doesn't
-// block, except that a condition on a key that is not held in memory reads the
-// log. The record's bytes are copied before it returns.
+// BeginRecord stages one record, copying its bytes. If it returns an error (from package partition, or
+// from package record for a malformed record), nothing was appended. It blocks only if the append is
+// conditional on a key that must be looked up in the log.
 func (r *Replica) BeginRecord(a partition.RecordAppend) (*Pending, error) {
 	p, err := r.tryRecord(&a, nil)
 	if !errors.Is(err, errNeedKey) {
@@ -41,19 +40,19 @@ func (r *Replica) tryRecord(a *partition.RecordAppend, known *partition.KnownKey
 		r.mu.Unlock()
 		return nil, err
 	}
-	r.resume(now)
+	r.endYieldIfDue(now)
 	if v := r.st.CheckRecord(now.earliest, a, known); v.Final() {
-		p, err := r.decided(&v, a.Acks)
+		p, err := r.pendingForVerdict(&v, a.Acks)
 		r.mu.Unlock()
 		return p, err
 	}
 	size := record.RecordSize(a.Key, a.Value, a.Headers)
-	if err := r.room(size); err != nil {
+	if err := r.checkLimits(size); err != nil {
 		r.mu.Unlock()
 		return nil, err
 	}
 	p := r.stageRecord(now, a, size)
-	first := r.due(now, a.Acks) && r.touch()
+	first := r.readyToSeal(now, a.Acks) && r.setDirty()
 	r.mu.Unlock()
 	if first {
 		r.log.MarkDirty()
@@ -61,18 +60,18 @@ func (r *Replica) tryRecord(a *partition.RecordAppend, known *partition.KnownKey
 	return p, nil
 }
 
-// stageRecord puts a record that was let pass into a batch.
+// stageRecord adds a validated record to the open batch. The caller holds mu.
 func (r *Replica) stageRecord(now moment, a *partition.RecordAppend, size int) *Pending {
 	k, alone := &r.pack, a.Producer != nil || a.ImitatesIdempotency()
 	if k.b != nil && (alone || k.b.Count() >= r.opts.PackRecords || !r.fits(a, size)) {
 		r.seal()
 	}
 	if k.b == nil {
-		r.open(now)
+		r.openBatch(now)
 	}
 	ts := a.Timestamp
 	switch {
-	case k.stamp:
+	case k.logAppendTime:
 		ts = k.opened.wall
 	case ts == -1:
 		ts = now.wall
@@ -81,7 +80,7 @@ func (r *Replica) stageRecord(now moment, a *partition.RecordAppend, size int) *
 	}
 	headers := a.Headers
 	if a.IdempotencyKey != "" {
-		k.marked = true
+		k.hasIdempotencyKey = true
 		k.value = partition.AppendIdempotency(k.value[:0], now.latest, a)
 		k.headers = append(append(k.headers[:0],
 			record.HeaderKV{Key: partition.IdempotencyHeader, Value: k.value}), a.Headers...)
@@ -93,7 +92,7 @@ func (r *Replica) stageRecord(now moment, a *partition.RecordAppend, size int) *
 	k.b.Append(ts, a.Key, a.Value, headers)
 	clear(k.headers)
 	offset := r.st.StageRecord(now.latest, a, ts)
-	r.note(offset, a.Trace)
+	r.noteTrace(offset, a.Trace)
 	p := r.pending(k.gate, a.Acks, partition.Appended{Offset: offset, LastOffset: offset, Timestamp: ts})
 	if alone {
 		r.seal()
@@ -101,7 +100,7 @@ func (r *Replica) stageRecord(now moment, a *partition.RecordAppend, size int) *
 	return p
 }
 
-// fits tells whether the open batch may take a record of that size.
+// fits reports whether the open batch has room for a record of the given size.
 func (r *Replica) fits(a *partition.RecordAppend, size int) bool {
 	if a.IdempotencyKey != "" {
 		size += len(partition.IdempotencyHeader) + partition.MaxIdempotencyKey + len(a.Owner) + 64
@@ -109,8 +108,7 @@ func (r *Replica) fits(a *partition.RecordAppend, size int) bool {
 	return r.pack.b.Len()+size <= min(r.opts.PackBytes, r.st.Config().MaxMessageBytes)
 }
 
-// BeginBatch accepts one client batch, or refuses it as BeginRecord does. The
-// replica owns a.Batch from the call on.
+// BeginBatch stages a client's batch, or rejects it as BeginRecord does. It takes ownership of a.Batch.
 func (r *Replica) BeginBatch(a partition.BatchAppend) (*Pending, error) {
 	var keys []partition.BatchKey
 	hashed := r.keys.active.Load()
@@ -122,7 +120,7 @@ func (r *Replica) BeginBatch(a partition.BatchAppend) (*Pending, error) {
 	}
 	now := r.moment(a.Header.ProducerID >= 0 || a.Upload != nil)
 	r.mu.Lock()
-	for r.st.IndexesKeys() && !hashed { // the index was begun meanwhile
+	for r.st.IndexesKeys() && !hashed { // the key index was activated after the check above
 		r.mu.Unlock()
 		var err error
 		if keys, err = r.hashKeys(a.Batch); err != nil {
@@ -137,7 +135,7 @@ func (r *Replica) BeginBatch(a partition.BatchAppend) (*Pending, error) {
 		r.log.MarkDirty()
 	}
 	if err == nil {
-		r.grew()
+		r.notifyWatchers()
 	}
 	return p, err
 }
@@ -146,16 +144,16 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partitio
 	if r.down != nil {
 		return nil, false, r.down
 	}
-	r.resume(now)
+	r.endYieldIfDue(now)
 	if a.Transaction != nil {
-		a.Acks = partition.AcksAll // a commit must not outlive what it commits
+		a.Acks = partition.AcksAll // a failover must not lose the records of a transaction that commits
 	}
 	v := r.st.CheckBatch(now.earliest, a)
 	if v.Final() {
-		p, err := r.decided(&v, a.Acks)
+		p, err := r.pendingForVerdict(&v, a.Acks)
 		return p, false, err
 	}
-	if err := r.room(len(a.Batch)); err != nil {
+	if err := r.checkLimits(len(a.Batch)); err != nil {
 		return nil, false, err
 	}
 	if v.Answer.Lines != nil {
@@ -170,34 +168,34 @@ func (r *Replica) tryBatch(now moment, a *partition.BatchAppend, keys []partitio
 			"partition", r.opts.ID.Partition, "producer_id", m.ProducerID)
 		r.stageMarker(now, &m)
 	}
-	answer, stored := int64(-1), a.Header.MaxTimestamp
+	appendTime, stored := int64(-1), a.Header.MaxTimestamp
 	if r.st.Config().LogAppendTime {
-		answer, stored = now.wall, now.wall
+		appendTime, stored = now.wall, now.wall
 		record.StampAppendTime(a.Batch, now.wall)
 	}
 	base := r.st.StageBatch(now.latest, &a.Header, stored, keys)
 	if a.Upload != nil {
-		r.st.StageUpload(now.latest, a.Upload, base, answer)
+		r.st.StageUpload(now.latest, a.Upload, base, appendTime)
 		setAttribute(a.Batch, partition.MarkUpload)
 	}
-	r.note(base, a.Trace)
+	r.noteTrace(base, a.Trace)
 	record.Place(a.Batch, base, r.st.LeaderEpoch())
 	g := &gate{}
 	r.append(a.Batch, g)
-	p := r.pending(g, a.Acks, partition.Appended{Offset: base, LastOffset: r.st.End() - 1, Timestamp: answer, Lines: v.Answer.Lines})
-	r.grown = false // BeginBatch tells
-	return p, r.touch(), nil
+	p := r.pending(g, a.Acks, partition.Appended{Offset: base, LastOffset: r.st.End() - 1, Timestamp: appendTime, Lines: v.Answer.Lines})
+	r.unannounced = false // BeginBatch notifies the watchers
+	return p, r.setDirty(), nil
 }
 
-// Mark begins to write the marker that ends a transaction, unless it or a later
-// one is there already; the Pending is done when that is committed.
+// Mark stages the marker that ends a transaction, unless the log already has that marker or a later one.
+// The Pending is done when the marker is committed.
 func (r *Replica) Mark(m record.Marker) (*Pending, error) {
 	p, first, err := r.tryMarker(r.moment(true), &m)
 	if first {
 		r.log.MarkDirty()
 	}
 	if err == nil {
-		r.grew()
+		r.notifyWatchers()
 	}
 	return p, err
 }
@@ -208,24 +206,23 @@ func (r *Replica) tryMarker(now moment, m *record.Marker) (*Pending, bool, error
 	if r.down != nil {
 		return nil, false, r.down
 	}
-	r.resume(now)
+	r.endYieldIfDue(now)
 	if v := r.st.CheckMarker(m); v.Final() {
-		p, err := r.decided(&v, partition.AcksAll)
+		p, err := r.pendingForVerdict(&v, partition.AcksAll)
 		return p, false, err
 	}
-	if err := r.room(record.HeaderLen); err != nil {
+	if err := r.checkLimits(record.HeaderLen); err != nil {
 		return nil, false, err
 	}
 	r.seal()
 	offset, g := r.stageMarker(now, m)
 	p := r.pending(g, partition.AcksAll, partition.Appended{Offset: offset, LastOffset: offset, Timestamp: now.wall})
-	r.grown = false // Mark tells
-	return p, r.touch(), nil
+	r.unannounced = false // Mark notifies the watchers
+	return p, r.setDirty(), nil
 }
 
-// Abandon aborts what a producer has open since the offset first, of which no
-// coordinator knows. The Pending is done when that is committed; nil: it has ended
-// meanwhile.
+// Abandon aborts a transaction that no coordinator knows, identified by its producer and first offset. The
+// Pending is done when the abort marker is committed. It is nil if the transaction has already ended.
 func (r *Replica) Abandon(producer, first int64) (*Pending, error) {
 	now := r.moment(true)
 	r.mu.Lock()
@@ -243,8 +240,8 @@ func (r *Replica) Abandon(producer, first int64) (*Pending, error) {
 	r.seal()
 	offset, g := r.stageMarker(now, &m)
 	p := r.pending(g, partition.AcksAll, partition.Appended{Offset: offset, LastOffset: offset, Timestamp: now.wall})
-	if r.touch() {
-		r.log.MarkDirty() // it doesn't call back
+	if r.setDirty() {
+		r.log.MarkDirty() // safe under mu: the log does not call the replica from MarkDirty
 	}
 	return p, nil
 }
@@ -257,10 +254,9 @@ func (r *Replica) stageMarker(now moment, m *record.Marker) (offset int64, g *ga
 	return offset, g
 }
 
-// SetFence sets the partition's fence token, the empty one for none, if expect
-// is nil or the current token, and waits until the high watermark passes the
-// control record that does it. Errors are those of Pending.Wait; ErrFenced
-// when expect does not match.
+// SetFence sets the partition's fence token, or clears it if token is empty, and waits until the control
+// record is committed. If expect is not nil, it must equal the current token, or the error is
+// partition.ErrFenced. The other errors are those of Pending.Wait.
 func (r *Replica) SetFence(ctx context.Context, token string, expect *string) (offset int64, err error) {
 	p, err := r.beginFence(token, expect)
 	if err != nil {
@@ -280,12 +276,12 @@ func (r *Replica) beginFence(token string, expect *string) (*Pending, error) {
 	}
 	v := r.st.CheckFence(token, expect)
 	if v.Final() {
-		p, err := r.decided(&v, partition.AcksAll)
+		p, err := r.pendingForVerdict(&v, partition.AcksAll)
 		r.mu.Unlock()
 		return p, err
 	}
 	batch := record.FenceControl(token, now)
-	if err := r.room(len(batch)); err != nil {
+	if err := r.checkLimits(len(batch)); err != nil {
 		r.mu.Unlock()
 		return nil, err
 	}
@@ -295,7 +291,7 @@ func (r *Replica) beginFence(token string, expect *string) (*Pending, error) {
 	g := &gate{}
 	r.append(batch, g)
 	p := r.pending(g, partition.AcksAll, partition.Appended{Offset: offset, LastOffset: offset, Timestamp: now})
-	first := r.touch()
+	first := r.setDirty()
 	r.mu.Unlock()
 	if first {
 		r.log.MarkDirty()
@@ -303,9 +299,9 @@ func (r *Replica) beginFence(token string, expect *string) (*Pending, error) {
 	return p, nil
 }
 
-// decided answers a verdict that needs no append: at once if the watermark has
-// passed what it cites, else later.
-func (r *Replica) decided(v *partition.Verdict, acks partition.Acks) (*Pending, error) {
+// pendingForVerdict returns the result of a request that appends nothing, such as a duplicate. The result
+// is withheld until the high watermark reaches v.Cites, so it never reveals uncommitted state.
+func (r *Replica) pendingForVerdict(v *partition.Verdict, acks partition.Acks) (*Pending, error) {
 	switch {
 	case v.NeedKey:
 		return nil, errNeedKey
@@ -314,31 +310,31 @@ func (r *Replica) decided(v *partition.Verdict, acks partition.Acks) (*Pending, 
 	case v.Cites <= r.st.HighWatermark() && v.Err != nil:
 		return nil, v.Err
 	case v.Cites <= r.st.HighWatermark(), v.Err == nil && acks == partition.AcksNone:
-		return &Pending{res: v.Answer, done: opened}, nil
+		return &Pending{res: v.Answer, done: closedChan}, nil
 	}
 	g := r.gateAt(v.Cites)
-	return &Pending{res: v.Answer, err: v.Err, gate: g, late: true, done: g.committedCh()}, nil
+	return &Pending{res: v.Answer, err: v.Err, gate: g, atCommit: true, done: g.committedCh()}, nil
 }
 
-// pending is the Pending of something that was appended at gate g.
+// pending returns the Pending of an append whose batch has the gate g.
 func (r *Replica) pending(g *gate, acks partition.Acks, res partition.Appended) *Pending {
 	res.LeaderEpoch, res.LogStart = r.st.LeaderEpoch(), r.log.LogStart()
-	p := &Pending{res: res, own: true}
+	p := &Pending{res: res, appended: true}
 	switch acks {
 	case partition.AcksNone:
-		p.done = opened
+		p.done = closedChan
 	case partition.AcksLeader:
 		p.gate, p.done = g, g.flushedCh()
 	default:
-		p.gate, p.late, p.done = g, true, g.committedCh()
+		p.gate, p.atCommit, p.done = g, true, g.committedCh()
 	}
 	return p
 }
 
-// room refuses what would exceed a bound.
-func (r *Replica) room(size int) error {
+// checkLimits rejects an append of size bytes if the disk is full or a backlog limit is reached.
+func (r *Replica) checkLimits(size int) error {
 	if r.store.DiskFull() {
-		return partition.ErrDiskFull // the broker names the partition
+		return partition.ErrDiskFull // the broker adds the partition's name
 	}
 	if r.store.Backlogged() {
 		return &partition.ThrottledError{RetryAfter: r.rate.retryAfter(r.staged/2 + int64(size))}
@@ -350,9 +346,8 @@ func (r *Replica) room(size int) error {
 	return nil
 }
 
-// Remembers tells whether the Idempotency-Key was used in this partition and
-// is still remembered. A broker asks before it sends the key to the partition
-// that it would have today, after partitions were added.
+// Remembers reports whether this partition remembers the Idempotency-Key. After a topic has gained
+// partitions, the broker checks a key's earlier partition before it routes the key to the new one.
 func (r *Replica) Remembers(key string) bool {
 	now := r.earliest()
 	r.mu.Lock()
@@ -368,16 +363,15 @@ func (r *Replica) RemembersFor(k partition.Attempt) bool {
 	return r.st.RemembersFor(now, k)
 }
 
-// moment is the time, in milliseconds. Records are stamped by the wall clock,
-// which may be set at any time. Durations go by the monotonic one. Producers
-// and idempotency keys are remembered for a day: as of the latest that the time
-// may be, until the earliest, so that none is forgotten because a clock was wrong.
+// moment is one reading of the clocks, in milliseconds. Timestamps use the wall clock, which can jump, and
+// durations use the monotonic one. Producers and idempotency keys are dated with the upper bound of
+// Store.Times and expire by its lower bound, so a wrong clock cannot expire them early.
 type moment struct {
 	wall, elapsed    int64
-	earliest, latest int64 // 0 where nothing is remembered
+	earliest, latest int64 // Store.Times; 0 if the append needs neither
 }
 
-// moment reads the clocks for an append, which may have to be remembered.
+// moment reads the clocks. Set remembered if the append may record a producer or idempotency key.
 func (r *Replica) moment(remembered bool) moment {
 	now := r.opts.Now()
 	m := moment{wall: now.UnixMilli()}
@@ -392,16 +386,16 @@ func (r *Replica) moment(remembered bool) moment {
 	return m
 }
 
-// elapsedMs is the monotonic clock.
+// elapsedMs reads the monotonic clock.
 func (r *Replica) elapsedMs() int64 { return r.moment(false).elapsed }
 
-// earliest is the time by which what is remembered expires.
+// earliest returns the time against which producers and idempotency keys expire.
 func (r *Replica) earliest() int64 {
 	t, _ := r.store.Times()
 	return t
 }
 
-// latest is the time as of which something is remembered.
+// latest returns the time with which new producers and idempotency keys are dated.
 func (r *Replica) latest() int64 {
 	_, t := r.store.Times()
 	return t

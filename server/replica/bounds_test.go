@@ -108,7 +108,7 @@ func TestStagedBytesAreBounded(t *testing.T) {
 	for err = nil; err == nil; {
 		_, err = b.r.BeginRecord(rec(value))
 	}
-	if !errors.As(err, &th) || th.RetryAfter != leastRetry {
+	if !errors.As(err, &th) || th.RetryAfter != minRetryAfter {
 		t.Errorf("half of 10 kB at 9 kB/ms: %v", err)
 	}
 	b.log.cycle()
@@ -136,7 +136,7 @@ func TestRetryHintFollowsTheRate(t *testing.T) {
 	if d := x.retryAfter(50_000_000); d < 490*time.Millisecond || d > 510*time.Millisecond {
 		t.Errorf("50 MB at 100 MB/s: %v", d)
 	}
-	if d := x.retryAfter(1 << 40); d != mostRetry {
+	if d := x.retryAfter(1 << 40); d != maxRetryAfter {
 		t.Errorf("1 TB: %v", d)
 	}
 }

@@ -1,6 +1,7 @@
 // Package replica runs one partition on one node. A Replica owns a partition.State
-// and a log. It accepts appends, and acknowledges them when the commit cycle has
-// synced them or the high watermark has passed them.
+// and a log. It accepts appends, and acknowledges them when they are synced or the
+// high watermark has passed them. A commit cycle is the store's group commit: it writes
+// and syncs the new batches of all logs. A batch is staged until that sync is done.
 //
 // # Appends
 //
@@ -20,11 +21,16 @@
 //
 // # Derived state
 //
-// A snapshot of the producers, idempotency keys and fence is saved next to the log
-// every SnapshotBytes, after SnapshotInterval, before a trim and on Close. Retention
-// and compaction get a watermark that never passes the last snapshot, so they cannot
-// remove records that a restart needs to rebuild the state. A snapshot is saved only
-// after the high watermark has passed its offset.
+// The derived state is what replaying the log yields: producers, idempotency keys and
+// the fence. A snapshot of it is saved next to the log every SnapshotBytes, after
+// SnapshotInterval, before a trim and on Close, once the high watermark has passed its
+// offset. Retention and compaction stop at the last snapshot, so they cannot remove
+// records that a restart needs to rebuild the state.
+//
+// # Log interfaces
+//
+// A Replica uses its log only through fullLog (log.go), which separates the log start
+// that clients see from the local start. Open adapts the released Log to it (released.go).
 //
 // # Leadership
 //

@@ -27,7 +27,7 @@ func (r *Replica) ReadWithAbortedContext(ctx context.Context, from int64, maxByt
 	return batches, aborted, offs, nil
 }
 
-// FenceOffset is the offset of the last fence record, or partition.NoOffset.
+// FenceOffset returns the offset of the last fence record, or partition.NoOffset.
 func (r *Replica) FenceOffset() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -60,7 +60,7 @@ func (r *Replica) FollowerEpochEnd(epoch int32) (partition.EpochEnd, error) {
 	return r.epochEndForReader(epoch), nil
 }
 
-// servesAsFollower is called with mu held.
+// servesAsFollower reports whether this replica may serve follower reads. The caller holds mu.
 func (r *Replica) servesAsFollower() bool {
 	return r.down == nil && !r.repairing && r.st.FollowerReadable() == nil
 }

@@ -10,23 +10,22 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// errRepair is why nothing that was known of a follower's log end counts
-// after it was cut.
+// errRepair fails the callers that wait for a follower's log when that log is truncated.
 var errRepair = errors.New("the log was truncated to match the leader")
 
-// ErrGap: batches from the leader that do not follow the end of this log.
+// ErrGap means that the leader's batches do not start at the end of this log.
 var ErrGap = errors.New("batches do not follow the end of the log")
 
 // Position is where a follower's log ends.
 type Position struct {
 	LeaderEpoch int32
-	Offset      int64 // in memory: what it wants next
-	Flushed     int64 // on disk
-	LastEpoch   int32 // of its last batch, -1 if it has none
+	Offset      int64 // the log end, including unsynced batches; the next offset to fetch
+	Flushed     int64 // the end of the synced batches
+	LastEpoch   int32 // the leader epoch of the last batch, or -1 if there is none
 }
 
-// Position is where this follower's log ends; ok is false while there is
-// nothing to fetch: this node leads, or nobody does, or the log is being cut.
+// Position returns where this follower's log ends. ok is false if there is nothing to fetch: the replica
+// is closed or being repaired, this node is the leader, or there is no leader.
 func (r *Replica) Position() (p Position, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -39,11 +38,10 @@ func (r *Replica) Position() (p Position, ok bool) {
 	}, true
 }
 
-// Follow appends the leader's batches, which it may keep, and takes the
-// leader's watermark and log start. It blocks while too much is staged.
-// Errors: ErrStaleLeaderEpoch, ErrUnknownLeaderEpoch, ErrGap, and those of a
-// damaged batch; what came before the fault is appended. With ErrDiskFull no
-// batch is appended, but the log is still trimmed.
+// Follow appends the leader's batches, which it may retain, and adopts the leader's high watermark and log
+// start. It blocks while too many bytes are unsynced. It fails with partition.ErrStaleLeaderEpoch,
+// ErrUnknownLeaderEpoch, ErrGap or the error of a corrupt batch; the batches before the failing one stay
+// appended. With ErrDiskFull no batch is appended, but the log is still trimmed.
 func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnswer, batches []byte) error {
 	if len(batches) > 0 && r.store.DiskExhausted() {
 		return cmp.Or(r.Follow(ctx, epoch, a, nil), r.wrap("follow", partition.ErrDiskFull))
@@ -64,12 +62,12 @@ func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnsw
 		}
 	}
 	r.mu.Lock()
-	err := r.mayFollow(epoch)
-	var woken wake
+	err := r.checkFollower(epoch)
+	var woken wakeups
 	moved := false
 	if err == nil {
 		moved = r.st.Followed(&a)
-		woken = r.advanced(moved)
+		woken = r.afterAdvance(moved)
 	}
 	trim := err == nil && a.LogStart > r.log.LogStart() && a.LogStart <= r.log.EndOffset()
 	if trim {
@@ -79,11 +77,11 @@ func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnsw
 		// The trim needs a sync or a snapshot first, and an idle leader sends no further
 		// response. The background snapshot waits for the watermark, then trims.
 		trim = false
-		r.snap.owed = a.LogStart
+		r.snap.pendingTrim = a.LogStart
 		r.snapshotNow()
 	}
 	r.mu.Unlock()
-	woken.open()
+	woken.wake()
 	if err != nil {
 		return r.wrap("follow", err)
 	}
@@ -91,12 +89,12 @@ func (r *Replica) Follow(ctx context.Context, epoch int32, a partition.FetchAnsw
 		err = r.trim(ctx, a.LogStart)
 	}
 	if moved || trim {
-		r.changed()
+		r.notifyAll()
 	}
 	return err
 }
 
-func (r *Replica) mayFollow(epoch int32) error {
+func (r *Replica) checkFollower(epoch int32) error {
 	if r.down != nil {
 		return r.down
 	}
@@ -115,12 +113,12 @@ func (r *Replica) followBatch(ctx context.Context, epoch int32, batch []byte) er
 	now := r.latest()
 	for {
 		r.mu.Lock()
-		if err := r.mayFollow(epoch); err != nil {
+		if err := r.checkFollower(epoch); err != nil {
 			r.mu.Unlock()
 			return err
 		}
 		end := r.log.EndOffset()
-		if h.NextOffset() <= end { // sent twice
+		if h.NextOffset() <= end { // a duplicate
 			r.mu.Unlock()
 			return nil
 		}
@@ -143,31 +141,31 @@ func (r *Replica) followBatch(ctx context.Context, epoch int32, batch []byte) er
 		if err == nil {
 			r.append(batch, &gate{})
 		}
-		first := err == nil && r.touch()
+		first := err == nil && r.setDirty()
 		r.mu.Unlock()
 		if first {
 			r.log.MarkDirty()
 		}
-		r.grew()
+		r.notifyWatchers()
 		return err
 	}
 }
 
-// Diverged cuts the log where it parts from the leader's, as the leader's
-// answer d tells. The follower fetches again from its new Position.
+// Diverged truncates the log to where it diverges from the leader's, given the leader's end d of the last
+// epoch that both may share. The follower then fetches from its new Position.
 func (r *Replica) Diverged(_ context.Context, epoch int32, d partition.EpochEnd) error {
 	return r.repair(epoch, func(ctx context.Context) error {
 		end := r.log.EndOffset()
 		to := partition.TruncateTo(d, r.epochEnd(d.Epoch), end)
 		if to < r.log.LocalStart() {
-			// Only a leader that was elected in spite of what it lacked parts from
-			// what is trimmed here. Its next records have those offsets, too.
+			// The logs diverge below this log's start, which only an unclean election can cause. The new
+			// leader reuses offsets that were trimmed here, so copy its whole log.
 			r.opts.Logger.Warn("copying a log anew that parts from its leader's below its start", "topic", r.opts.Topic,
 				"partition", r.opts.ID.Partition, "start", r.log.LocalStart(), "end", end, "epoch", epoch)
 			return r.log.Reset(ctx, 0)
 		}
 		if to == end && end == r.log.LocalStart() {
-			// Nothing is left that parts from the leader's but the memory of its epoch.
+			// The log is empty, and only its epoch history diverges. Reset clears that history.
 			return r.log.Reset(ctx, end)
 		}
 		r.opts.Logger.Info("truncating a diverged log", "topic", r.opts.Topic, "partition", r.opts.ID.Partition,
@@ -176,8 +174,7 @@ func (r *Replica) Diverged(_ context.Context, epoch int32, d partition.EpochEnd)
 	})
 }
 
-// Reset empties the log, which lags behind the start of its leader's; it then
-// starts at start.
+// Reset empties a log that ends below its leader's start, and restarts it at offset start.
 func (r *Replica) Reset(_ context.Context, epoch int32, start int64) error {
 	return r.repair(epoch, func(ctx context.Context) error {
 		r.opts.Logger.Warn("resetting a log that its leader's does not reach back to",
@@ -187,65 +184,63 @@ func (r *Replica) Reset(_ context.Context, epoch int32, start int64) error {
 	})
 }
 
-// repair runs cut, which changes the log, outside of the lock, and then derives
-// the state anew. Metadata that arrives meanwhile is applied after it: a
-// leader's log is never cut. What was begun is finished though the connection
-// to the leader may end: cut's context is the replica's, which Close ends.
+// repair calls cut, which modifies the log, without the lock, and then rebuilds the derived state.
+// Metadata that arrives meanwhile is deferred, so a leader's log is never truncated. cut gets the
+// replica's context, so that only Close interrupts it, and a lost connection to the leader does not.
 func (r *Replica) repair(epoch int32, cut func(context.Context) error) error {
 	r.mu.Lock()
-	if err := r.mayFollow(epoch); err != nil {
+	if err := r.checkFollower(epoch); err != nil {
 		r.mu.Unlock()
 		return r.wrap("repair", err)
 	}
 	r.repairing = true
 	woken := r.gates.fail(errRepair)
 	r.staged = 0
-	// A pending trim is void: its offsets may get other records.
-	r.snap.owed, r.snap.leaderStart = 0, partition.EpochEnd{}
-	r.wg.Add(1) // under the lock, and not down: before Close waits
+	// Cancel a pending trim, because its offsets may be reused for other records.
+	r.snap.pendingTrim, r.snap.leaderStart = 0, partition.EpochEnd{}
+	r.wg.Add(1) // holding mu with down == nil guarantees that Close is not waiting yet
 	r.mu.Unlock()
 	defer r.wg.Done()
-	woken.open()
+	woken.wake()
 
 	err := cut(r.ctx)
 	var st *partition.State
-	var saved, grown int64
+	var saved, bytesSince int64
 	if err == nil {
-		st, saved, grown, err = r.derive(r.ctx)
+		st, saved, bytesSince, err = r.derive(r.ctx)
 	}
 	r.mu.Lock()
 	if err == nil {
 		r.st.Adopt(st)
 		r.st.Truncated(r.log.EndOffset())
 		r.st.SetLogStart(r.log.LogStart())
-		r.st.Flushed(r.log.FlushedOffset()) // an emptied log has no cycle that would tell
-		r.snap.saved, r.snap.grown = saved, grown
-		if end := r.log.EndOffset(); r.snap.hinted > end {
-			// What comes there next is not committed: an unclean leader may cut
-			// below the watermark.
-			r.snap.hinted, r.snap.stable = end, min(end, r.snap.stable)
-			r.log.SetCommitted(r.snap.hinted, r.snap.stable)
+		r.st.Flushed(r.log.FlushedOffset()) // no commit cycle reports the end of an emptied log
+		r.snap.saved, r.snap.bytesSince = saved, bytesSince
+		if end := r.log.EndOffset(); r.snap.retentionLimit > end {
+			// After an unclean election, the log can be truncated below the high watermark. The records
+			// that replace the lost ones are not committed yet, so lower the limit.
+			r.snap.retentionLimit, r.snap.stable = end, min(end, r.snap.stable)
+			r.log.SetCommitted(r.snap.retentionLimit, r.snap.stable)
 		}
 	} else {
 		r.down = fmt.Errorf("%w: the log was truncated, but its state is unknown: %w", partition.ErrClosed, err)
 	}
 	r.repairing = false
-	later := r.later
-	r.later = nil
+	deferred := r.deferred
+	r.deferred = nil
 	r.mu.Unlock()
-	if later != nil {
-		r.Apply(*later)
+	if deferred != nil {
+		r.Apply(*deferred)
 	}
-	r.changed()
+	r.notifyAll()
 	if err != nil {
 		return r.wrap("repair", err)
 	}
 	return nil
 }
 
-// epochEnd is where the last epoch of this log that is not above epoch ends.
-// An epoch newer than all of the log's is no exception: a new leader has
-// appended nothing yet.
+// epochEnd returns the log's largest epoch that is at most epoch, and its end offset. For an epoch after
+// the log's last, such as that of a new leader without appends, it returns the last epoch.
 func (r *Replica) epochEnd(epoch int32) partition.EpochEnd {
 	last := r.log.LastEpoch()
 	if last < 0 || epoch > last {
@@ -255,10 +250,10 @@ func (r *Replica) epochEnd(epoch int32) partition.EpochEnd {
 	return partition.EpochEnd{Epoch: found, End: end}
 }
 
-// knownEnd is epochEnd for a follower that has come to offset. Where that is not
-// above this log's start, and not in the epoch of what is there, nobody knows
-// here any more whether the follower has what was trimmed, or something else.
-func (r *Replica) knownEnd(offset int64, epoch int32) partition.EpochEnd {
+// verifiableEpochEnd is epochEnd for a follower whose log ends at offset, in epoch. It returns -1 if
+// offset is at or below the local start and the first local record has another epoch. The records needed
+// to compare the logs are then gone, and the follower counts as diverged.
+func (r *Replica) verifiableEpochEnd(offset int64, epoch int32) partition.EpochEnd {
 	if start := r.log.LocalStart(); offset <= start {
 		first := r.log.EpochAt(start)
 		if first < 0 {
@@ -271,29 +266,28 @@ func (r *Replica) knownEnd(offset int64, epoch int32) partition.EpochEnd {
 	return r.epochEnd(epoch)
 }
 
-// Fetched takes a follower's position into account and tells whether its log
-// is a prefix of this leader's. lastEpoch is the epoch of the follower's last
-// batch, -1 if it has none.
+// Fetched records a follower's position, and reports whether the follower's log is a prefix of this
+// leader's. lastEpoch is the epoch of the follower's last batch, or -1 if it has none.
 func (r *Replica) Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAnswer, error) {
 	a, err := r.fetched(f, lastEpoch)
 	if errors.Is(err, errResync) {
 		return r.resync(&f, a)
 	}
 	if errors.Is(err, partition.ErrOffsetBeyondEnd) && lastEpoch < 0 {
-		// Its empty log begins where another leader's had been trimmed to.
+		// The follower's log is empty and starts beyond this log's end, at an earlier leader's log start.
 		return a, &partition.OffsetTrimmedError{Offset: f.Offset, LogStart: a.LogStart}
 	}
 	trimmed := errors.Is(err, partition.ErrOffsetTrimmed)
 	if !trimmed && (err != nil || lastEpoch >= 0 || f.Offset == 0) {
 		return a, err
 	}
-	// The follower's log consists of whole batches, too, and is empty or will
-	// be: it begins where one of this log's does.
+	// The follower's log is empty or about to be reset. It copies whole batches, so it must start at a
+	// batch boundary of this log, which may be below this log's start.
 	from := f.Offset
 	if trimmed {
 		from = r.localStart(a.LogStart)
 	}
-	first, err := r.firstBatch(from)
+	first, err := r.batchStart(from)
 	switch {
 	case err != nil:
 		return a, err
@@ -307,9 +301,8 @@ func (r *Replica) Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAn
 	return a, &partition.OffsetTrimmedError{Offset: f.Offset, LogStart: first}
 }
 
-// firstBatch is where the batch that holds an offset begins, or the offset if
-// there is none.
-func (r *Replica) firstBatch(offset int64) (int64, error) {
+// batchStart returns the base offset of the batch that contains offset, or offset if none does.
+func (r *Replica) batchStart(offset int64) (int64, error) {
 	b, err := r.log.Read(r.ctx, offset, r.log.EndOffset(), 1, false)
 	if err != nil {
 		return 0, r.wrap("read for a follower", err)
@@ -325,27 +318,26 @@ func (r *Replica) fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAn
 	now := r.elapsedMs()
 	r.mu.Lock()
 	r.st.SetLogStart(r.log.LogStart())
-	a, err := r.st.Fetched(now, &f, lastEpoch, r.knownEnd(f.Offset, lastEpoch))
-	woken := r.advanced(a.Advanced)
+	a, err := r.st.Fetched(now, &f, lastEpoch, r.verifiableEpochEnd(f.Offset, lastEpoch))
+	woken := r.afterAdvance(a.Advanced)
 	if err == nil {
 		r.propose(now)
-		a.Owed = r.owed(f.Offset, lastEpoch)
+		a.Owed = r.requiredState(f.Offset, lastEpoch)
 	}
 	if err == nil && a.Diverging == nil {
 		err = r.checkCopy(now, &f, lastEpoch)
 	}
 	r.mu.Unlock()
-	woken.open()
+	woken.wake()
 	if a.Advanced {
-		r.changed()
+		r.notifyAll()
 	}
 	return a, err
 }
 
-// Staged returns whole batches from offset from on, synced or not, none if
-// there are none, for a follower of this leader's epoch whose position Fetched
-// has accepted. The bytes are read-only. partition.ErrNotLeader if the epoch is
-// another.
+// Staged returns whole batches from offset from, including unsynced ones, for a follower whose position
+// Fetched has accepted. The bytes are read-only, and empty if the follower is caught up. It returns
+// partition.ErrNotLeader unless this node leads in the given epoch.
 func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partition.FetchAnswer, error) {
 	r.mu.Lock()
 	err := r.st.Leading(epoch)
@@ -360,11 +352,11 @@ func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partiti
 	case max(from, start) >= end || maxBytes <= 0:
 		return nil, a, nil
 	}
-	// Where the log was trimmed into the midst of a batch, that is sent whole:
-	// Fetched saw that the follower can append it.
+	// If the log starts inside a batch, send that whole batch. Fetched has checked that the follower's log
+	// ends at its base offset.
 	batches, err := r.log.Read(r.ctx, max(from, start), end, maxBytes, false)
 	if err == nil && from < start {
-		err = startsAt(batches, from, start, &a)
+		err = checkBatchStart(batches, from, start, &a)
 	}
 	if err == nil {
 		batches, err = fillHoles(batches, from, end, r.log.LastEpoch())
@@ -376,9 +368,9 @@ func (r *Replica) Staged(epoch int32, from int64, maxBytes int) ([]byte, partiti
 	return batches, a, nil
 }
 
-// startsAt wants the batch that holds the log's start to begin at from: else
-// the log was trimmed since Fetched.
-func startsAt(batches []byte, from, start int64, a *partition.FetchAnswer) error {
+// checkBatchStart verifies that the batch containing the local start begins at from. If not, the log was
+// trimmed after Fetched, and a.LogStart is set to the offset that the follower must reset to.
+func checkBatchStart(batches []byte, from, start int64, a *partition.FetchAnswer) error {
 	first := start
 	if len(batches) > 0 {
 		h, err := record.ParseHeader(batches)

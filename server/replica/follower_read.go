@@ -13,7 +13,7 @@ type FollowerRead struct {
 	From      int64
 	MaxBytes  int
 	Isolation partition.Isolation
-	// Stream allows a result as from Replica.Stream.
+	// Stream permits a streamed result, as from Replica.Stream.
 	Stream bool
 	// ListAborted makes a ReadCommitted read work as Replica.ReadWithAborted does.
 	ListAborted bool
@@ -98,8 +98,8 @@ type leaderOffsets struct {
 	expires int64 // by elapsedMs
 }
 
-// NoteLeaderOffsets records the offsets that the leader has just reported, once it knew the end
-// of the committed log. They also advance the high watermark, which replication reports later.
+// NoteLeaderOffsets records offsets that the leader has just reported, and for which its TailKnown
+// succeeded. They also advance this follower's high watermark, ahead of replication.
 func (r *Replica) NoteLeaderOffsets(o partition.Offsets) {
 	expires := r.elapsedMs() + LeaderOffsetsTTL.Milliseconds()
 	r.mu.Lock()
@@ -109,26 +109,26 @@ func (r *Replica) NoteLeaderOffsets(o partition.Offsets) {
 	if o.LeaderEpoch >= r.reported.LeaderEpoch {
 		r.reported = leaderOffsets{o, expires}
 	}
-	moved := r.mayFollow(o.LeaderEpoch) == nil && r.st.Matches(o.LeaderEpoch) &&
+	moved := r.checkFollower(o.LeaderEpoch) == nil && r.st.Matches(o.LeaderEpoch) &&
 		r.st.Followed(&partition.FetchAnswer{HighWatermark: o.HighWatermark})
-	woken := r.advanced(moved)
+	woken := r.afterAdvance(moved)
 	r.mu.Unlock()
-	woken.open()
+	woken.wake()
 	if moved {
-		r.changed()
+		r.notifyAll()
 	}
 }
 
-// CaughtUp reports whether this follower can stand in for its leader: it has everything that
-// is committed according to known, and to offsets that were noted within LeaderOffsetsTTL. The
-// result is the follower's offsets with the leader's log start.
+// CaughtUp reports whether this follower can serve a read in place of its leader. It must have all records
+// that are committed according to known and to the leader's last reported offsets, which must be younger
+// than LeaderOffsetsTTL. The result is the follower's offsets with the leader's log start.
 func (r *Replica) CaughtUp(known partition.Offsets) (partition.Offsets, bool) {
 	now := r.elapsedMs()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	own, reported := r.offsets(), &r.reported
 	ok := now < reported.expires && reported.LeaderEpoch == known.LeaderEpoch &&
-		r.mayFollow(known.LeaderEpoch) == nil && r.st.Matches(known.LeaderEpoch) && r.st.FollowerReadable() == nil &&
+		r.checkFollower(known.LeaderEpoch) == nil && r.st.Matches(known.LeaderEpoch) && r.st.FollowerReadable() == nil &&
 		own.HighWatermark >= max(known.HighWatermark, reported.HighWatermark) && own.LastStable >= known.LastStable
 	own.LogStart = max(known.LogStart, reported.LogStart)
 	return own, ok

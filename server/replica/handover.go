@@ -10,17 +10,14 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// A follower derives producers, idempotency keys and the fence from the batches
-// that it copies. Where the leader's log has been trimmed or compacted they
-// derive from more than it holds: then the follower is given the leader's last
-// saved state, which is of at least the offset up to which anything was removed
-// (see hintWatermark and trim), and what is committed. It counts once the log
-// is copied up to there.
+// A follower derives producers, idempotency keys and the fence from the batches that it copies. If the
+// leader's log was trimmed or compacted, some of those batches are gone, so the leader sends its last
+// saved state instead. That state covers every removed record (see updateRetentionLimit and trim) and only
+// committed ones. It takes effect when the follower's log reaches its offset.
 
-// owed is the offset of the saved state that a follower which goes on at from
-// needs, 0 if the batches tell all. last is the epoch of its last batch, -1 if
-// its log is empty. Under mu.
-func (r *Replica) owed(from int64, last int32) int64 {
+// requiredState returns the offset of the saved state that a follower fetching at from needs, or 0 if the
+// batches suffice. last is the epoch of its last batch, or -1 if it has none. The caller holds mu.
+func (r *Replica) requiredState(from int64, last int32) int64 {
 	saved := r.snap.saved
 	begins := last < 0 && from > 0 && saved >= from
 	compacted := r.st.Config().Compact && saved > from
@@ -30,11 +27,11 @@ func (r *Replica) owed(from int64, last int32) int64 {
 	return 0
 }
 
-// errNoState: the leader's own saved state can't be read.
+// errNoState means that the leader has no readable saved state.
 var errNoState = errors.New("no saved state can be read")
 
-// SavedState is the last saved state, for a follower that is owed it. If it
-// can't be read another one is begun to be saved.
+// SavedState returns the last saved state, for a follower that needs it. If no state is readable, it
+// starts a new snapshot and returns an error.
 func (r *Replica) SavedState() ([]byte, error) {
 	_, state, ok, err := r.log.LoadState(math.MaxInt64)
 	if err == nil && !ok {
@@ -49,15 +46,15 @@ func (r *Replica) SavedState() ([]byte, error) {
 	return state, nil
 }
 
-// TakeState takes the leader's saved state, and is durable on return: a restart
-// finds it, unless it lost the end of the log, too, and asks again.
+// TakeState adopts the leader's saved state, which is durable on return. A restart loses it only together
+// with the end of the log, and the follower then receives it again.
 func (r *Replica) TakeState(_ context.Context, epoch int32, state []byte) error {
 	offset, err := r.stateOffset(state)
 	if err != nil {
 		return r.wrap("take the state of", err)
 	}
 	r.mu.Lock()
-	err = r.mayFollow(epoch)
+	err = r.checkFollower(epoch)
 	at := r.log.FlushedOffset()
 	if err == nil && offset >= at {
 		r.stateEpoch = epoch
@@ -67,26 +64,27 @@ func (r *Replica) TakeState(_ context.Context, epoch int32, state []byte) error 
 		return r.wrap("take the state of", err)
 	}
 	if offset < at {
-		return nil // the log has told more by itself
+		return nil // the local log is already past that state
 	}
 	r.opts.Logger.Info("taking the leader's saved state", "topic", r.opts.Topic,
 		"partition", r.opts.ID.Partition, "offset", offset, "log_end", at, "epoch", epoch)
-	// What is committed stays true, whoever leads when it is saved.
+	// The state covers only committed records, so it stays valid if the leader changes during the save.
 	if err := r.log.SaveState(at, state); err != nil {
 		return r.wrap("take the state of", err)
 	}
 	return r.repair(epoch, func(context.Context) error { return nil })
 }
 
-// replaceLostState replaces a saved state that describes records which an unclean election has
-// lost. Neither a follower nor a restart may use it. Under mu.
+// replaceLostState replaces a saved state that describes records lost in an unclean election. Neither a
+// follower nor a restart may use that state. The caller holds mu.
 func (r *Replica) replaceLostState() {
 	r.snap.saved = 0
 	r.snapshotNow()
 }
 
-// checkTakenState precedes a follower's append. Records of a later epoch at offsets that the taken
-// state covers prove an unclean election, so the follower forgets the state, as its leader has. Under mu.
+// checkTakenState runs before a follower appends a batch. Records of a later epoch at offsets that the
+// adopted state covers prove an unclean election, so the follower discards the state, as its leader has.
+// The caller holds mu.
 func (r *Replica) checkTakenState(h *record.Header) {
 	if r.st.Ahead() && h.Count > 0 && h.LeaderEpoch > r.stateEpoch {
 		r.st.ForgetAhead()
@@ -94,7 +92,7 @@ func (r *Replica) checkTakenState(h *record.Header) {
 	}
 }
 
-// stateOffset is the offset that a saved state holds for.
+// stateOffset returns the offset up to which a saved state covers the log.
 func (r *Replica) stateOffset(state []byte) (int64, error) {
 	st := partition.New(r.opts.Node, partition.DefaultConfig(), r.opts.Limits)
 	if err := st.Restore(state); err != nil {
@@ -103,9 +101,9 @@ func (r *Replica) stateOffset(state []byte) (int64, error) {
 	return st.End(), nil
 }
 
-// truncate cuts the log. If a leader's state that was taken over is of a later
-// offset, what it was committed as is not: somebody was elected in spite of
-// what it lacked. The log is then copied from its beginning.
+// truncate truncates the log. If a state adopted from a leader covers offsets beyond the new end, an
+// unclean election has lost committed records. The state is then invalid, so the log is emptied and copied
+// again.
 func (r *Replica) truncate(ctx context.Context, to int64) error {
 	if err := r.log.Truncate(ctx, to); err != nil {
 		return err
@@ -121,9 +119,9 @@ func (r *Replica) truncate(ctx context.Context, to int64) error {
 	return r.log.Reset(ctx, 0)
 }
 
-// fillHoles puts batches without records where compaction has left none, from
-// from on, and up to end if there is nothing else: a follower's log has no
-// holes but those that it makes itself. They are of the epoch that follows.
+// fillHoles fills the offset gaps that compaction has left, starting at from, with empty batches, because
+// a follower appends only contiguous batches. Each filler has the epoch of the batch after it. If batches
+// is empty, the gap extends to end and has the epoch last.
 func fillHoles(batches []byte, from, end int64, last int32) ([]byte, error) {
 	next, whole := from, true
 	for rest := batches; len(rest) > 0; {

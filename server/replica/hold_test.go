@@ -48,7 +48,7 @@ func TestRecordsThatAreNotHeld(t *testing.T) {
 	leaderOnly.Acks = partition.AcksLeader
 	for name, change := range map[string]func(b *bench){
 		"acks=leader":          func(b *bench) { b.begin(leaderOnly) },
-		"it waited for long":   func(b *bench) { b.now.Add(patience); b.begin(rec("late")) },
+		"it waited for long":   func(b *bench) { b.now.Add(maxHoldMs); b.begin(rec("late")) },
 		"the batch was closed": func(b *bench) { b.r.SetConfig(b.r.Config()) },
 		"no follower is left":  func(b *bench) { b.r.BecomeLeader(1, 2, []int32{1, 2}, []int32{1}) },
 		"another leads":        func(b *bench) { b.r.BecomeFollower(2, 2) },

@@ -12,35 +12,33 @@ import (
 )
 
 const (
-	// keyAttempts bounds how often a look-up begins anew because the index
-	// forgot older keys while the log was read.
+	// keyAttempts limits how often a lookup restarts because the index evicted keys during its log scan.
 	keyAttempts = 8
 	// scanBytes is how much of the log is read at once.
 	scanBytes = 1 << 20
 )
 
-// keyBuild is the index of keys coming into being: it is built when it is
-// first asked for, so that a topic whose keys nobody asks for pays nothing.
+// keyBuild tracks the construction of the key index. The index is built on first use, so a topic without
+// key lookups pays nothing for it.
 type keyBuild struct {
-	active   atomic.Bool   // mirrors State.IndexesKeys, for a look without the lock
-	from     int64         // the scan read the log up to here
-	building chan struct{} // not nil while the log below from is read; closed after
+	active   atomic.Bool   // mirrors State.IndexesKeys, for reading without the lock
+	from     int64         // the index covers appends from here on; a scan adds the earlier keys
+	building chan struct{} // non-nil while that scan runs, and closed when it ends
 	ready    bool
 	windows  keyWindows
 }
 
-// drop forgets the index with the leadership. A build that still runs finds
-// another channel, or none, in its place.
+// drop invalidates the index, for example when leadership is lost. A scan that is still running sees that
+// building has changed, and discards its result.
 func (k *keyBuild) drop() {
 	k.active.Store(false)
 	k.ready, k.building = false, nil
 	k.windows.forget()
 }
 
-// Key finds the last write of a key that readers may see, on a compacted
-// topic: its offset and whether it has a value, as opposed to a tombstone;
-// offset is NoOffset if there is none. The first call reads the whole log; so
-// does a call for a key that is beyond Limits.Keys.
+// Key finds the last committed write of a key in a compacted topic. offset is NoOffset if there is none,
+// and live is false for a tombstone. The first call scans the whole log, as does a call for a key that
+// does not fit in the index (Limits.Keys).
 func (r *Replica) Key(ctx context.Context, key []byte) (offset int64, live bool, err error) {
 	var known *partition.KnownKey
 	found, err := r.lookUp(ctx, []partition.KeyHash{partition.HashKey(key)},
@@ -55,16 +53,16 @@ func (r *Replica) Key(ctx context.Context, key []byte) (offset int64, live bool,
 	return found[0].Offset, found[0].Live, nil
 }
 
-// lookUp finds the last writes of keys that readers may see: in the index, or in what is
-// known beside it. What is in neither, find has to learn from the log.
+// lookUp finds the last committed write of each key, using the index and the earlier scan results that
+// known returns. It calls find to scan the log for the remaining keys, and then tries again.
 func (r *Replica) lookUp(
 	ctx context.Context, keys []partition.KeyHash, known func(partition.KeyHash) *partition.KnownKey,
 	find func(missing []partition.KeyHash) error,
 ) ([]partition.KeyState, error) {
-	// Results are kept between attempts: finding one key may evict what is known of another.
+	// Keep results between attempts, because finding one key may evict another.
 	found, done := make([]partition.KeyState, len(keys)), make([]bool, len(keys))
 	for range keyAttempts {
-		if err := r.settledFrom(ctx); err != nil {
+		if err := r.awaitKeyIndex(ctx); err != nil {
 			return nil, err
 		}
 		var missing []partition.KeyHash
@@ -95,9 +93,9 @@ func (r *Replica) lookUp(
 	return nil, &partition.ThrottledError{RetryAfter: time.Second}
 }
 
-// settledFrom waits until the index is built and the watermark has passed the
-// log end that it was begun at: what is below is taken as settled.
-func (r *Replica) settledFrom(ctx context.Context) error {
+// awaitKeyIndex waits until the key index is built and the high watermark has reached keys.from. The index
+// treats all records below that offset as committed.
+func (r *Replica) awaitKeyIndex(ctx context.Context) error {
 	if err := r.buildKeys(ctx); err != nil {
 		return err
 	}
@@ -106,7 +104,7 @@ func (r *Replica) settledFrom(ctx context.Context) error {
 		r.mu.Unlock()
 		return nil
 	}
-	p := &Pending{gate: r.gateAt(r.keys.from), late: true, err: partition.ErrNotLeader}
+	p := &Pending{gate: r.gateAt(r.keys.from), atCommit: true, err: partition.ErrNotLeader}
 	p.done = p.gate.committedCh()
 	r.mu.Unlock()
 	select {
@@ -120,7 +118,7 @@ func (r *Replica) settledFrom(ctx context.Context) error {
 	}
 }
 
-// buildKeys builds the index, or waits for another caller who does.
+// buildKeys builds the key index, or waits for a build that is already running.
 func (r *Replica) buildKeys(ctx context.Context) error {
 	for {
 		r.mu.Lock()
@@ -128,7 +126,7 @@ func (r *Replica) buildKeys(ctx context.Context) error {
 			r.keys.drop()
 			r.keys.active.Store(r.st.IndexesKeys())
 		}
-		if err := r.mayIndex(); err != nil || r.keys.ready {
+		if err := r.checkIndexable(); err != nil || r.keys.ready {
 			r.mu.Unlock()
 			return err
 		}
@@ -143,7 +141,7 @@ func (r *Replica) buildKeys(ctx context.Context) error {
 		}
 		done := make(chan struct{})
 		r.keys.building = done
-		r.seal() // the scan reads the log up to from
+		r.seal() // the scan can see only sealed batches
 		from := r.st.ActivateKeys()
 		r.keys.from = from
 		r.keys.active.Store(true)
@@ -165,13 +163,13 @@ func (r *Replica) buildKeys(ctx context.Context) error {
 		if err != nil {
 			return r.wrap("index keys", err)
 		}
-		if current { // one scan per call: a stream of large transactions must not keep the caller here
+		if current { // scan only once: large transactions could otherwise force rescans forever
 			return nil
 		}
 	}
 }
 
-func (r *Replica) mayIndex() error {
+func (r *Replica) checkIndexable() error {
 	switch {
 	case r.down != nil:
 		return r.down
@@ -181,12 +179,12 @@ func (r *Replica) mayIndex() error {
 	return r.st.TailKnown()
 }
 
-// keyAdder takes the keys of batches, of those below an offset.
+// keyAdder collects the keys of a batch's records below the offset limit.
 type keyAdder interface {
 	AddBatch(h *record.Header, limit int64, keys []partition.BatchKey)
 }
 
-// scanKeys reads the keys between two offsets. Those of the first batch may be older.
+// scanKeys collects the keys between two offsets. The first batch may add keys from before from.
 func (r *Replica) scanKeys(ctx context.Context, from, limit int64, to keyAdder) error {
 	var (
 		reader record.Reader
@@ -199,7 +197,7 @@ func (r *Replica) scanKeys(ctx context.Context, from, limit int64, to keyAdder) 
 	})
 }
 
-// findKey reads from the log what a condition on a key needs and the index does not hold.
+// findKey scans the log for the key of a conditional append that the index cannot decide.
 func (r *Replica) findKey(ctx context.Context, key []byte) (*partition.KnownKey, error) {
 	return r.searchKey(ctx, key, true)
 }
@@ -241,9 +239,8 @@ func (r *Replica) searchKey(ctx context.Context, key []byte, condition bool) (*p
 	return search.Known(), nil
 }
 
-// scan reads the batches between two offsets, whatever the watermark. The first may
-// begin before, the last end after them. It leaves out aborted batches, but not those of
-// open transactions.
+// scan calls fn for each batch that overlaps the offsets from to limit, even above the high watermark. It
+// omits the records of aborted transactions, but not those of open ones.
 func (r *Replica) scan(ctx context.Context, from, limit int64, fn func(batch []byte, h *record.Header) error) error {
 	end := r.log.EndOffset()
 	for from = max(from, r.log.LocalStart()); from < limit; {
@@ -252,7 +249,7 @@ func (r *Replica) scan(ctx context.Context, from, limit int64, fn func(batch []b
 		}
 		batches, err := r.log.Read(ctx, from, end, scanBytes, true)
 		if err != nil {
-			if start := r.log.LocalStart(); start > from { // trimmed meanwhile
+			if start := r.log.LocalStart(); start > from { // a trim overtook the scan
 				from = start
 				continue
 			}

@@ -9,22 +9,21 @@ import (
 )
 
 const (
-	// maxWindows is how many lists of a partition's keys may be at different places
-	// without reading the log for one another. Each window holds up to Limits.Keys.
+	// maxWindows is how many clients can list keys at different offsets of a partition without evicting
+	// each other's windows. Each window holds up to Limits.Keys keys.
 	maxWindows = 2
-	// windowsKept is how long they are kept after the last question; twice as long at
-	// most.
-	windowsKept = time.Minute
+	// windowTTL is how long the windows are kept after their last use, at least; at most twice as long.
+	windowTTL = time.Minute
 )
 
-// keyWindows are those of the lists that are being made, guarded by the replica's lock.
+// keyWindows caches the scan results of KeysFrom. The replica's lock guards it.
 type keyWindows struct {
-	list  []*partition.KeyWindow // the last read first
-	used  bool                   // since the timer was set
-	timer *time.Timer            // nil: there is none
+	list  []*partition.KeyWindow // most recently updated first
+	used  bool                   // a lookup has used a window since the timer was set
+	timer *time.Timer            // runs expireWindows; nil if not set
 }
 
-// known is what the windows have of a key; nil: nothing.
+// known returns the most recent information that any window has about a key, or nil.
 func (k *keyWindows) known(h partition.KeyHash, from int64) (newest *partition.KnownKey) {
 	for _, w := range k.list {
 		if known := w.FindFrom(h, from); known != nil && (newest == nil || known.Below > newest.Below) {
@@ -34,7 +33,7 @@ func (k *keyWindows) known(h partition.KeyHash, from int64) (newest *partition.K
 	return newest
 }
 
-// take takes the window out that has a key; nil: none has.
+// take removes and returns a window that contains the key, or returns nil.
 func (k *keyWindows) take(h partition.KeyHash, from int64) *partition.KeyWindow {
 	i := slices.IndexFunc(k.list, func(w *partition.KeyWindow) bool { return w.FindFrom(h, from) != nil })
 	if i < 0 {
@@ -52,10 +51,10 @@ func (k *keyWindows) forget() {
 	*k = keyWindows{}
 }
 
-// KeysFrom is Key for many that were all written at or after an offset: somebody reads
-// the log from there, and wants to know what is the latest. Beyond Limits.Keys they are
-// found by one read of the log, which remembers those that follow. For a key
-// without a committed write at or after from, the result is only some offset below from.
+// KeysFrom is Key for many keys that were written at or after from. It serves a client that reads the log
+// from there and wants only each key's latest record. Keys that do not fit in the index are found by one
+// scan, which also caches the keys that follow them. For a key without a committed write at or after from,
+// the result is an arbitrary offset below from.
 func (r *Replica) KeysFrom(ctx context.Context, from int64, keys [][]byte) ([]partition.KeyState, error) {
 	hashes := make([]partition.KeyHash, len(keys))
 	for i, key := range keys {
@@ -70,8 +69,8 @@ func (r *Replica) KeysFrom(ctx context.Context, from int64, keys [][]byte) ([]pa
 	})
 }
 
-// readWindow brings the window of a missing key up to date, or else makes one that begins
-// with all of them. Nobody else sees it meanwhile.
+// readWindow scans the log to update the window that has the first missing key, or to create one for all
+// missing keys. During the scan, the window is not in the list, so it needs no lock.
 func (r *Replica) readWindow(ctx context.Context, from int64, missing []partition.KeyHash) error {
 	r.mu.Lock()
 	if !r.st.IndexesKeys() { // dropped since the build; the caller tries again
@@ -94,20 +93,20 @@ func (r *Replica) readWindow(ctx context.Context, from int64, missing []partitio
 	w.Read(limit)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.down != nil || !r.keys.ready || r.st.LeaderEpoch() != epoch { // the log may have got another end
+	if r.down != nil || !r.keys.ready || r.st.LeaderEpoch() != epoch { // the log may have been truncated
 		return nil
 	}
 	k := &r.keys.windows
 	k.list = slices.Insert(k.list, 0, w)
 	k.list = k.list[:min(len(k.list), maxWindows)]
 	if k.timer == nil {
-		k.timer = time.AfterFunc(windowsKept, r.windowsDue)
+		k.timer = time.AfterFunc(windowTTL, r.expireWindows)
 	}
 	return nil
 }
 
-// windowsDue forgets the windows if nobody has asked for them since the last time.
-func (r *Replica) windowsDue() {
+// expireWindows drops the windows unless they were used since the timer was set.
+func (r *Replica) expireWindows() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	k := &r.keys.windows
@@ -116,5 +115,5 @@ func (r *Replica) windowsDue() {
 		return
 	}
 	k.used = false
-	k.timer.Reset(windowsKept)
+	k.timer.Reset(windowTTL)
 }

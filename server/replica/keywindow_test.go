@@ -39,7 +39,7 @@ func TestListingKeysReadsTheLogSeldom(t *testing.T) {
 		t.Errorf("the log was read %d times", reads)
 	}
 	for want := range 2 { // they are kept for a while after the last question
-		if b.r.windowsDue(); (len(b.r.keys.windows.list) == 0) != (want == 1) {
+		if b.r.expireWindows(); (len(b.r.keys.windows.list) == 0) != (want == 1) {
 			t.Errorf("%d windows", len(b.r.keys.windows.list))
 		}
 	}

@@ -8,17 +8,16 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// errDeposed is why the waiters of a lost leadership get no answer.
+// errDeposed fails the waiting appends of a replica that has lost leadership.
 var errDeposed = errors.New("the leader changed")
 
-// Apply takes what metadata says of the partition; what is older than what is
-// known is ignored. Slices are copied, or kept while the log is being cut to
-// follow its leader: metadata is applied after that.
+// Apply applies the partition's metadata, unless it is older than the current one. It copies the slices in
+// l. During a repair of the log, it retains l instead and applies it afterward.
 func (r *Replica) Apply(l partition.Leadership) {
 	r.mu.Lock()
 	if r.repairing {
-		if r.later == nil || !l.OlderThan(r.later) {
-			r.later = &l
+		if r.deferred == nil || !l.OlderThan(r.deferred) {
+			r.deferred = &l
 		}
 		r.mu.Unlock()
 		return
@@ -30,9 +29,9 @@ func (r *Replica) Apply(l partition.Leadership) {
 	served := r.st.FollowerReadable() == nil
 	ahead := r.st.Ahead()
 	changed := r.st.Apply(l)
-	stopsServing := served && r.st.FollowerReadable() != nil // waiting readers must turn to the leader
+	stopsServing := served && r.st.FollowerReadable() != nil // waiting readers must switch to the leader
 	leads := r.st.Role() == partition.RoleLeader
-	var woken wake
+	var woken wakeups
 	if led && !leads {
 		woken = r.failWaiters(errDeposed)
 		r.keys.drop()
@@ -52,16 +51,16 @@ func (r *Replica) Apply(l partition.Leadership) {
 			r.repeatTrim(t.End, t.Epoch)
 		}
 	}
-	r.unblock()
+	r.proposeIfBlocked()
 	moved := r.st.HighWatermark() != before
-	woken = append(woken, r.advanced(moved)...)
+	woken = append(woken, r.afterAdvance(moved)...)
 	r.mu.Unlock()
-	woken.open()
+	woken.wake()
 	switch {
 	case changed || moved || stopsServing:
-		r.changed()
-	case leads: // a follower may have to be asked anew
-		r.grew()
+		r.notifyAll()
+	case leads: // a follower that left the ISR may have to resend its position
+		r.notifyWatchers()
 	}
 }
 
@@ -72,31 +71,30 @@ func (r *Replica) BecomeLeader(epoch, partitionEpoch int32, replicas, isr []int3
 	})
 }
 
-// BecomeFollower makes another node, 0 for none yet, the leader in the given
-// epoch.
+// BecomeFollower makes this node follow leader in the given epoch; 0 means no leader yet.
 func (r *Replica) BecomeFollower(epoch, leader int32) {
 	r.Apply(partition.Leadership{Leader: leader, LeaderEpoch: epoch})
 }
 
-// Role is what this node is to the partition.
+// Role returns this node's role in the partition.
 func (r *Replica) Role() partition.Role {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.st.Role()
 }
 
-// ISR is the committed in-sync replicas as metadata last told; read-only.
+// ISR returns the in-sync replicas according to the last metadata. The slice is read-only.
 func (r *Replica) ISR() []int32 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.st.ISR()
 }
 
-// ID names the partition.
+// ID identifies the partition.
 func (r *Replica) ID() plog.ID { return r.opts.ID }
 
-// Electable tells the epoch that this node leads in and the other nodes that
-// may be elected meanwhile; a NotLeaderError if it does not lead.
+// Electable returns the current leader epoch and the other nodes that the controller may elect during it.
+// The error is a partition.NotLeaderError if this node is not the leader.
 func (r *Replica) Electable() (epoch int32, nodes []int32, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -104,8 +102,7 @@ func (r *Replica) Electable() (epoch int32, nodes []int32, err error) {
 	return epoch, r.st.Electable(), r.st.Leading(epoch)
 }
 
-// Tick proposes the change of the ISR that is due; call it about once a
-// second on partitions with more than one replica.
+// Tick proposes an ISR change if one is due. Call it about once a second if there are followers.
 func (r *Replica) Tick() {
 	now := r.elapsedMs()
 	r.mu.Lock()
@@ -114,28 +111,29 @@ func (r *Replica) Tick() {
 	r.holdPurge(now)
 }
 
-// SetFullNodes names the nodes whose disks are full: such a follower leaves the ISR
-// soon after it begins to lag. The slice is kept.
+// SetFullNodes sets the nodes whose disks are full. Such a follower leaves the ISR soon after it begins to
+// lag. The replica retains the slice.
 func (r *Replica) SetFullNodes(nodes []int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.st.SetFullNodes(nodes)
 }
 
-// repeatTrim hides the records below start at once, except those of leader epochs after
-// epoch, and deletes them once a snapshot is saved. Under mu.
+// repeatTrim applies a trim that an earlier leader made in epoch. It immediately hides the records below
+// start, except those of later epochs, and deletes them after a snapshot. The caller holds mu.
 func (r *Replica) repeatTrim(start int64, epoch int32) {
 	if _, end := r.log.EpochEnd(epoch); end >= 0 {
 		start = min(start, end)
 	}
 	if start = min(start, r.st.FlushedEnd()); start > r.log.LogStart() && r.st.SetLogStart(start) {
-		r.snap.owed = start
+		r.snap.pendingTrim = start
 		r.snapshotNow()
 	}
 }
 
-// unblock proposes at once what commits would otherwise wait a Tick for. Under mu.
-func (r *Replica) unblock() {
+// proposeIfBlocked proposes an ISR change before the next Tick if commits wait for it. The caller holds
+// mu.
+func (r *Replica) proposeIfBlocked() {
 	if r.st.BlockedByEligible() {
 		r.propose(r.elapsedMs())
 	}
@@ -147,15 +145,14 @@ func (r *Replica) propose(now int64) {
 	}
 }
 
-// Life is what a follower's next fetch has to carry: see partition.Fetch.
+// Life returns the value that a follower's next fetch must carry in partition.Fetch.Life.
 func (r *Replica) Life(node int32) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.st.Life(node)
 }
 
-// Registered tells the broker epoch that a follower is registered with: see
-// partition.State.Registered.
+// Registered records a follower's current broker epoch; see partition.State.Registered.
 func (r *Replica) Registered(node int32, epoch uint64) {
 	r.mu.Lock()
 	before := r.st.Life(node)
@@ -163,18 +160,18 @@ func (r *Replica) Registered(node int32, epoch uint64) {
 	again := r.st.Life(node) != before
 	r.mu.Unlock()
 	if again {
-		r.grew()
+		r.notifyWatchers()
 	}
 }
 
-// PendingISR is the change of the ISR in flight, nil if none.
+// PendingISR returns the ISR change in flight, or nil.
 func (r *Replica) PendingISR() *partition.Proposal {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.st.Pending()
 }
 
-// ProposalStands tells that p was applied, or may have been or yet be: see
+// ProposalStands records that the controller has applied p or still may; see
 // partition.State.ProposalStands.
 func (r *Replica) ProposalStands(p *partition.Proposal) {
 	r.mu.Lock()
@@ -182,35 +179,35 @@ func (r *Replica) ProposalStands(p *partition.Proposal) {
 	r.st.ProposalStands(p)
 }
 
-// ProposalFailed tells that p was refused, or not sent.
+// ProposalFailed records that p was rejected or never sent.
 func (r *Replica) ProposalFailed(p *partition.Proposal) {
-	r.decide(func() bool { return r.st.ProposalFailed(p) })
+	r.updateProposal(func() bool { return r.st.ProposalFailed(p) })
 }
 
-// Exclude tells what to ask for while some nodes can't join, nil if nothing:
-// see partition.State.Exclude.
+// Exclude removes the absent nodes that p would add to the ISR, and returns the remaining proposal, or nil
+// if no change remains; see partition.State.Exclude.
 func (r *Replica) Exclude(p *partition.Proposal, absent []int32) (left *partition.Proposal) {
-	r.decide(func() (advanced bool) {
+	r.updateProposal(func() (advanced bool) {
 		left, advanced = r.st.Exclude(p, absent)
 		return advanced
 	})
 	return left
 }
 
-// decide runs what ends or changes a proposal, which may move the watermark.
-func (r *Replica) decide(change func() (advanced bool)) {
+// updateProposal calls change under mu, and wakes the waiters if it advanced the high watermark.
+func (r *Replica) updateProposal(change func() (advanced bool)) {
 	r.mu.Lock()
 	advanced := change()
-	woken := r.advanced(advanced)
+	woken := r.afterAdvance(advanced)
 	r.mu.Unlock()
-	woken.open()
+	woken.wake()
 	if advanced {
-		r.changed()
+		r.notifyAll()
 	}
 }
 
-// Missing is how many offsets a replica lacks of this leader's log, and how
-// many that has; none if this node does not lead.
+// Missing returns how many offsets a follower has yet to copy, and how many there are to copy in total.
+// Both are 0 if this node is not the leader.
 func (r *Replica) Missing(node int32) (missing, total int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -221,8 +218,7 @@ func (r *Replica) Missing(node int32) (missing, total int64) {
 	return r.st.Missing(node, r.localStart(o.LogStart))
 }
 
-// Lags appends how far the followers are behind to dst; none if this node does
-// not lead.
+// Lags appends each follower's lag to dst, if this node is the leader.
 func (r *Replica) Lags(dst []partition.Lag) []partition.Lag {
 	now := r.elapsedMs()
 	r.mu.Lock()
@@ -233,27 +229,26 @@ func (r *Replica) Lags(dst []partition.Lag) []partition.Lag {
 	return r.st.Lags(dst, now)
 }
 
-// Yield prepares this leader for its successor: for the given time, or until
-// metadata names the next leader, appends are refused as those between two
-// leaders are, with partition.ErrNotLeader. The channel is closed when what was
-// accepted before has been committed, or never will be by this leader.
+// Yield prepares a leadership transfer. Appends fail with partition.ErrNotLeader until hold has elapsed or
+// the metadata names the next leader. The channel is closed when the appends accepted earlier are
+// committed, or when this leader can no longer commit them.
 func (r *Replica) Yield(hold time.Duration) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.down != nil || r.st.Role() != partition.RoleLeader {
-		return opened
+		return closedChan
 	}
 	r.st.Yield()
-	r.resumes = r.elapsedMs() + hold.Milliseconds()
+	r.yieldUntil = r.elapsedMs() + hold.Milliseconds()
 	if end := r.st.End(); end > r.st.HighWatermark() {
 		return r.gateAt(end).committedCh()
 	}
-	return opened
+	return closedChan
 }
 
-// resume has a leader go on that yielded for long enough and was not replaced.
-func (r *Replica) resume(now moment) {
-	if r.st.Yielding() && now.elapsed >= r.resumes {
+// endYieldIfDue accepts appends again if the time given to Yield has passed without a new leader.
+func (r *Replica) endYieldIfDue(now moment) {
+	if r.st.Yielding() && now.elapsed >= r.yieldUntil {
 		r.st.Resume()
 	}
 }

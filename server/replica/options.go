@@ -35,16 +35,14 @@ type Log interface {
 	Scan(ctx context.Context, from int64, fn func(batch []byte, h record.Header) error) error
 }
 
-// Store is what a replica asks of the store that its log lives in;
-// *plog.Store is one.
+// Store is the minimum that Open needs from the store that holds the log; *plog.Store implements it.
 type Store interface {
-	// DiskFull tells whether appends are to be refused.
+	// DiskFull reports whether appends must be rejected for lack of disk space.
 	DiskFull() bool
-	// Backlogged tells whether the bytes that are not yet in segments have
-	// reached their cap.
+	// Backlogged reports whether the bytes not yet written to segments have reached their limit.
 	Backlogged() bool
-	// Times returns the earliest and the latest that the time may be, in Unix
-	// milliseconds, whatever the wall clock says.
+	// Times returns a lower and an upper bound of the current time in Unix milliseconds. They hold even if
+	// the wall clock has been set wrongly.
 	Times() (earliest, latest int64)
 }
 
@@ -53,43 +51,39 @@ type Options struct {
 	Topic string // for log lines and errors
 	ID    plog.ID
 	Log   Log
-	Store Store // nil: no store-wide limits
-	Node  int32 // this broker's id
+	Store Store // nil means no store-wide limits
+	Node  int32 // this node's id
 	Now   func() time.Time
-	// Monotonic is a clock that nobody sets; its zero doesn't matter. Default:
-	// that of Now, which time.Now has.
+	// Monotonic is a clock that never jumps; its origin is arbitrary. The default is the time elapsed
+	// according to Now, which is monotonic for time.Now.
 	Monotonic func() time.Duration
-	Logger    *slog.Logger     // nil: discards
-	Config    partition.Config // zero: partition.DefaultConfig
+	Logger    *slog.Logger     // nil discards log messages
+	Config    partition.Config // zero means partition.DefaultConfig
 	Limits    partition.Limits
-	Builders  *Builders // shared by a broker's replicas; nil: its own
-	// OnProposal takes changes of the ISR that this leader wants. It is called
-	// under the replica's lock: it must neither block nor call back.
+	Builders  *Builders // shared by a node's replicas; nil creates a private pool
+	// OnProposal receives the ISR changes that this leader proposes. It is called under the replica's
+	// lock, so it must not block or call the replica.
 	OnProposal func(*partition.Proposal)
-	// Go runs fn, which saves a snapshot and may wait for the watermark to
-	// pass the log's end, beside its caller; it must not block. Default: in a
-	// goroutine. For simulators.
+	// Go runs fn asynchronously and must not block. fn saves a snapshot, and may wait until the high
+	// watermark reaches the log end. The default starts a goroutine; simulators replace it.
 	Go func(fn func())
-	// Mutation switches safeguards off, in tests that must fail then.
+	// Mutation disables safety checks, to verify that tests detect their absence.
 	Mutation partition.Mutation
 
-	// PackBytes and PackRecords bound the batch that single records are packed
-	// into. Defaults 1 MiB and 10,000; max.message.bytes bounds it too.
+	// PackBytes and PackRecords limit the batch that single records are packed into. The defaults are 1
+	// MiB and 10,000; max.message.bytes also applies.
 	PackBytes, PackRecords int
-	// StagedBytes bounds what is appended and not yet on disk; above it
-	// appends are throttled. Default 64 MiB.
+	// StagedBytes is how many unsynced bytes cause appends to be throttled. The default is 64 MiB.
 	StagedBytes int64
-	// Waiters bounds the batches that wait for their answer. Default 65,536.
+	// Waiters limits the batches that wait for an acknowledgment. The default is 65,536.
 	Waiters int
-	// SnapshotBytes is how much is appended between two snapshots of the
-	// derived state: what a restart has to scan at most. Default 64 MiB.
+	// SnapshotBytes is how many appended bytes trigger a snapshot of the derived state, and so limits how
+	// much a restart must replay. The default is 64 MiB.
 	SnapshotBytes int64
-	// SnapshotInterval is how long an append of a producer, idempotency key or
-	// fence stays without a snapshot at most: retention and compaction wait
-	// for it. Default 5 minutes.
+	// SnapshotInterval is the longest time that a change to the derived state goes without a snapshot.
+	// Retention and compaction wait for that snapshot. The default is 5 minutes.
 	SnapshotInterval time.Duration
-	// MaxDecompressed bounds a batch's records when they have to be read.
-	// Default 256 MiB.
+	// MaxDecompressed limits the decompressed size of a batch. The default is 256 MiB.
 	MaxDecompressed int
 }
 

@@ -10,23 +10,22 @@ import (
 
 var _ plog.Owner = (*Replica)(nil)
 
-// Seal is called by the store when a commit cycle starts: the open batch goes
-// to the log.
+// Seal passes the open batch to the log. The store calls it when a commit cycle starts.
 func (r *Replica) Seal() {
 	r.mu.Lock()
-	r.dirty = true // nothing is held from here on
+	r.dirty = true // this cycle takes the batch, so seal must not request another
 	r.seal()
-	// A follower's fetcher was told when it appended.
-	grown := r.grown && r.st.Role() == partition.RoleLeader
-	r.dirty, r.grown = false, false
+	// On a follower, followBatch has already notified the watchers.
+	announce := r.unannounced && r.st.Role() == partition.RoleLeader
+	r.dirty, r.unannounced = false, false
 	r.mu.Unlock()
-	if grown {
-		r.grew()
+	if announce {
+		r.notifyWatchers()
 	}
 }
 
-// Flushed is called by the store when a commit cycle has synced everything
-// below end: it moves the watermark and opens the gates.
+// Flushed advances the high watermark and opens the gates. The store calls it when a commit cycle has
+// synced all offsets below end.
 func (r *Replica) Flushed(end int64, c *plog.Cycle) {
 	cycle := &partition.Cycle{
 		ID: c.ID, Start: c.Start, SyncStart: c.SyncStart, End: c.End,
@@ -37,45 +36,47 @@ func (r *Replica) Flushed(end int64, c *plog.Cycle) {
 	r.staged -= bytes
 	r.rate.add(bytes, c.End.Sub(c.Start))
 	advanced := r.st.Flushed(end)
-	woken = append(woken, r.advanced(advanced)...)
+	woken = append(woken, r.afterAdvance(advanced)...)
 	r.snapshotIfDue()
 	follows := r.st.Role() != partition.RoleLeader
 	r.mu.Unlock()
-	woken.open()
+	woken.wake()
 	switch {
 	case advanced:
-		r.changed()
-	case follows: // followers don't ask what their leader has synced
-		r.grew()
+		r.notifyAll()
+	case follows: // only a follower reports its synced offset to another node
+		r.notifyWatchers()
 	}
 }
 
-// changed tells everybody of a change.
-func (r *Replica) changed() {
+// notifyAll notifies the subscribers and the watchers. The caller must not hold mu.
+func (r *Replica) notifyAll() {
 	r.subs.notify()
 	r.watchers.notify()
 }
 
-// grew tells of staged or synced bytes.
-func (r *Replica) grew() { r.watchers.notify() }
+// notifyWatchers tells replication about appended or synced batches. The caller must not hold mu.
+func (r *Replica) notifyWatchers() { r.watchers.notify() }
 
-// advanced takes note of a watermark that moved, and returns what it opens.
-func (r *Replica) advanced(moved bool) wake {
+// afterAdvance does the work that follows an advance of the high watermark, if moved is true. The caller
+// holds mu, and wakes the returned waiters after releasing it.
+func (r *Replica) afterAdvance(moved bool) wakeups {
 	if !moved {
 		return nil
 	}
 	r.st.SetLogStart(r.log.LogStart())
-	r.hintWatermark()
-	r.snapshotIfDue() // of what was there at the start, if nothing is appended
-	if r.held() {
-		r.tell()
+	r.updateRetentionLimit()
+	r.snapshotIfDue() // covers the batches replayed by Open, even if nothing is appended
+	if r.batchHeld() {
+		r.releaseBatch()
 	}
 	return r.gates.commit(r.st.HighWatermark())
 }
 
-// hintWatermark tells the log up to where it may compact and delete: not
-// beyond the last snapshot, as long as there is something to remember.
-func (r *Replica) hintWatermark() {
+// updateRetentionLimit sets the offset up to which the log may compact and delete. That is the high
+// watermark, but at most the last snapshot if there is derived state, which a restart must be able to
+// rebuild.
+func (r *Replica) updateRetentionLimit() {
 	hw := r.st.HighWatermark()
 	if r.snap.saved < hw && r.st.HasDerived() {
 		hw = r.snap.saved
@@ -86,43 +87,44 @@ func (r *Replica) hintWatermark() {
 		// ended before it. Their markers may still be missing from this log.
 		stable = r.snap.stable
 	}
-	if hw > r.snap.hinted || stable > r.snap.stable { // what derives from the log began above the last hint
-		r.snap.hinted, r.snap.stable = max(hw, r.snap.hinted), max(stable, r.snap.stable)
-		r.log.SetCommitted(r.snap.hinted, r.snap.stable)
+	// Never lower the limits. State that was derived after they were set comes from records above them.
+	if hw > r.snap.retentionLimit || stable > r.snap.stable {
+		r.snap.retentionLimit, r.snap.stable = max(hw, r.snap.retentionLimit), max(stable, r.snap.stable)
+		r.log.SetCommitted(r.snap.retentionLimit, r.snap.stable)
 	}
 }
 
-// snapshotIfDue starts a snapshot, or the timer of the next one.
+// snapshotIfDue starts a snapshot after SnapshotBytes, and otherwise sets the timer for the next one.
 func (r *Replica) snapshotIfDue() {
 	s := &r.snap
-	if s.taking || r.down != nil || r.st.Ahead() {
+	if s.running || r.down != nil || r.st.Ahead() {
 		return
 	}
-	if s.grown >= r.opts.SnapshotBytes {
+	if s.bytesSince >= r.opts.SnapshotBytes {
 		r.snapshotNow()
 		return
 	}
-	if s.timer == nil && s.grown > 0 && r.st.HasDerived() {
+	if s.timer == nil && s.bytesSince > 0 && r.st.HasDerived() {
 		s.timer = time.AfterFunc(r.opts.SnapshotInterval, r.timedSnapshot)
 	}
 }
 
-// Failed is called by the store when it is dead, for which the process will
-// end, or when the log is deleted: nothing is acknowledged any more.
+// Failed stops all acknowledgments. The store calls it when the log is deleted, or after a fatal error
+// that will end the process.
 func (r *Replica) Failed(err error) {
 	r.mu.Lock()
 	r.down = fmt.Errorf("%w: the log failed: %w", partition.ErrClosed, err)
-	r.snap.disarm()
+	r.snap.stopTimer()
 	woken := r.failWaiters(err)
 	r.mu.Unlock()
-	woken.open()
-	r.changed()
+	woken.wake()
+	r.notifyAll()
 }
 
-// failWaiters gives up every waiter.
-func (r *Replica) failWaiters(err error) wake {
+// failWaiters fails all waiting requests with err.
+func (r *Replica) failWaiters(err error) wakeups {
 	woken := r.gates.fail(err)
-	if r.pack.b != nil { // its records stay; who asks later waits at a new gate
+	if r.pack.b != nil { // the open batch keeps its records, and later waiters need a new gate
 		woken = append(woken, r.pack.gate.fail(err)...)
 		r.pack.gate = &gate{}
 	}
@@ -130,12 +132,12 @@ func (r *Replica) failWaiters(err error) wake {
 	return woken
 }
 
-// rate follows the speed at which this partition's bytes get on disk.
+// rate is a moving average of how fast this partition's bytes are synced.
 type rate struct {
 	bytesPerSecond float64
 }
 
-// add takes a cycle that synced n bytes of this partition.
+// add records a commit cycle that synced n bytes of this partition.
 func (x *rate) add(n int64, took time.Duration) {
 	if n <= 0 || took <= 0 {
 		return
@@ -148,18 +150,18 @@ func (x *rate) add(n int64, took time.Duration) {
 	x.bytesPerSecond += (v - x.bytesPerSecond) / 8
 }
 
-// The bounds of a hint: less can't be told from a scheduler's delay, more
-// would leave a disk idle that has recovered.
+// These limit the retry hint. A shorter one is below the scheduler's precision, and a longer one would
+// leave a recovered disk idle.
 const (
-	leastRetry = time.Millisecond
-	mostRetry  = 5 * time.Second
+	minRetryAfter = time.Millisecond
+	maxRetryAfter = 5 * time.Second
 )
 
-// retryAfter is the time until n bytes will be on disk.
+// retryAfter estimates how long it takes to sync n bytes.
 func (x *rate) retryAfter(n int64) time.Duration {
 	if x.bytesPerSecond == 0 {
 		return 100 * time.Millisecond
 	}
 	d := time.Duration(float64(n) / x.bytesPerSecond * float64(time.Second))
-	return min(max(d, leastRetry), mostRetry)
+	return min(max(d, minRetryAfter), maxRetryAfter)
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Builders are batch builders that are not in use, so that an idle partition
-// holds no buffer. The zero value is ready; share one among many replicas.
+// Builders is a pool of batch builders, so that an idle partition holds no buffer. The zero value is ready
+// to use. Share one among many replicas.
 type Builders struct {
 	pool sync.Pool
 }
 
-// get returns a builder for codec, which has to be reset.
+// get returns a builder for codec. The caller must reset it.
 func (p *Builders) get(codec record.Codec) *record.Builder {
 	b, ok := p.pool.Get().(*record.Builder)
 	if !ok {
@@ -28,17 +28,17 @@ func (p *Builders) get(codec record.Codec) *record.Builder {
 
 func (p *Builders) put(b *record.Builder) { p.pool.Put(b) }
 
-// pack is the open batch: single records that await the next commit cycle.
-// Their offsets are assigned and their meaning is staged, so it is always
-// given to the log, even by a leader that has lost its epoch.
+// pack is the open batch, which collects single records for the next commit cycle. The records already
+// have offsets and are part of the partition's state, so the batch is always appended to the log, even if
+// leadership is lost.
 type pack struct {
-	b      *record.Builder // nil: no batch is open
-	base   int64
-	opened moment
-	stamp  bool // records get that time
-	marked bool // holds an Idempotency-Key
-	gate   *gate
-	// for encoding Idempotency-Keys
+	b                 *record.Builder // nil if no batch is open
+	base              int64
+	opened            moment
+	logAppendTime     bool // all records get opened.wall as their timestamp
+	hasIdempotencyKey bool // a record in the batch has an Idempotency-Key
+	gate              *gate
+	// These buffers are reused to encode the Idempotency-Key header.
 	headers []record.HeaderKV
 	value   []byte
 }
@@ -50,7 +50,7 @@ func (p *pack) count() int {
 	return p.b.Count()
 }
 
-// size is what the open batch holds, in bytes.
+// size returns the size of the open batch in bytes.
 func (p *pack) size() int {
 	if p.b == nil {
 		return 0
@@ -58,40 +58,39 @@ func (p *pack) size() int {
 	return p.b.Len()
 }
 
-// open begins a batch at the log's end.
-func (r *Replica) open(now moment) {
+// openBatch starts a batch at the end of the log.
+func (r *Replica) openBatch(now moment) {
 	cfg := r.st.Config()
 	p := &r.pack
-	p.base, p.opened, p.stamp, p.marked = r.st.End(), now, cfg.LogAppendTime, false
+	p.base, p.opened, p.logAppendTime, p.hasIdempotencyKey = r.st.End(), now, cfg.LogAppendTime, false
 	p.b = r.opts.Builders.get(cfg.Compression)
 	p.b.Reset(p.base, r.st.LeaderEpoch())
-	if p.stamp {
+	if p.logAppendTime {
 		p.b.SetAppendTime(now.wall)
 	}
 	p.gate = &gate{}
 }
 
-// seal closes the open batch, if there is one, and gives it to the log.
+// seal closes the open batch, if there is one, and appends it to the log.
 func (r *Replica) seal() {
 	p := &r.pack
 	if p.b == nil {
 		return
 	}
-	if r.held() {
-		r.tell()
+	if r.batchHeld() {
+		r.releaseBatch()
 	}
 	batch := p.b.Build(make([]byte, 0, p.b.Len()))
 	r.opts.Builders.put(p.b)
 	p.b = nil
-	if p.marked {
+	if p.hasIdempotencyKey {
 		setAttribute(batch, partition.MarkIdempotency)
 	}
 	r.append(batch, p.gate)
 	p.gate = nil
 }
 
-// append gives a batch that is staged at the log's end to the log, and its
-// gate to the queue.
+// append appends a batch to the log and queues its gate. The batch must already be staged in r.st.
 func (r *Replica) append(batch []byte, g *gate) {
 	h, err := record.ParseHeader(batch)
 	if err != nil || h.NextOffset() > r.st.End() {
@@ -100,13 +99,13 @@ func (r *Replica) append(batch []byte, g *gate) {
 	}
 	g.end, g.bytes = h.NextOffset(), int64(len(batch))
 	r.staged += g.bytes
-	r.snap.grown += g.bytes
+	r.snap.bytesSince += g.bytes
 	r.log.Append(batch, h)
-	r.grown = true
+	r.unannounced = true
 	r.gates.push(g)
 }
 
-// gateAt is the gate that opens when the log reaches offset.
+// gateAt returns the gate that opens when the log reaches offset.
 func (r *Replica) gateAt(offset int64) *gate {
 	if r.pack.b != nil && offset > r.pack.base {
 		return r.pack.gate
@@ -114,51 +113,48 @@ func (r *Replica) gateAt(offset int64) *gate {
 	return r.gates.at(offset)
 }
 
-// touch tells whether the log has to be told, once the lock is released, that
-// something is staged.
-func (r *Replica) touch() bool {
+// setDirty records that a commit cycle is needed. It reports whether the caller must request one with
+// log.MarkDirty, preferably after releasing mu.
+func (r *Replica) setDirty() bool {
 	first := !r.dirty
 	r.dirty = true
 	return first
 }
 
-// patience is how many milliseconds the open batch is held at most, as long as
-// records come: so much, and replicas that are far apart, it may add to a
-// record's time.
-const patience = 5
+// maxHoldMs is how long readyToSeal holds the open batch while records keep arriving. It limits the
+// latency that holding adds when the followers are slow.
+const maxHoldMs = 5
 
-// due tells whether the open batch is given to a commit cycle now. A record that
-// needs followers is in flight for several times as long as a sync takes here:
-// cycles as fast as this disk alone allows would split the load into small
-// batches, each of which costs every replica a sync and messages. So while
-// something is in flight the open batch is held until the watermark moves, as
-// a commit cycle waits for the last one's sync. The first record never waits.
-func (r *Replica) due(now moment, acks partition.Acks) bool {
+// readyToSeal reports whether to request a commit cycle for the open batch now. Replication takes several
+// times as long as a local sync. Sealing at the speed of the local disk would produce many small batches,
+// each of which costs every replica a sync and messages. So while earlier batches are uncommitted, an
+// acks=all batch is held until the high watermark advances. On an idle partition, a record never waits.
+func (r *Replica) readyToSeal(now moment, acks partition.Acks) bool {
 	if acks != partition.AcksAll || r.pack.b == nil || len(r.st.ISR()) < 2 {
 		return true
 	}
-	return r.pack.base <= r.st.HighWatermark() || now.elapsed-r.pack.opened.elapsed >= patience
+	return r.pack.base <= r.st.HighWatermark() || now.elapsed-r.pack.opened.elapsed >= maxHoldMs
 }
 
-// held tells whether the open batch waits for the watermark.
-func (r *Replica) held() bool { return r.pack.b != nil && !r.dirty }
+// batchHeld reports whether the open batch is waiting for the high watermark to advance.
+func (r *Replica) batchHeld() bool { return r.pack.b != nil && !r.dirty }
 
-// tell has the next commit cycle take what is held. The log doesn't call back.
-func (r *Replica) tell() {
+// releaseBatch requests a commit cycle for the held batch. Calling MarkDirty under mu is safe, because it
+// does not call the replica.
+func (r *Replica) releaseBatch() {
 	r.dirty = true
 	r.log.MarkDirty()
 }
 
-// castagnoli is never written after its initialization.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Places in a batch's header.
+// These are byte positions in a batch header.
 const (
 	atCRC        = 17
 	atAttributes = 21
 )
 
-// setAttribute sets bits of a batch's attributes and renews its CRC.
+// setAttribute sets bits in a batch's attributes and recomputes its CRC.
 func setAttribute(batch []byte, bits int16) {
 	at := batch[atAttributes:]
 	binary.BigEndian.PutUint16(at, binary.BigEndian.Uint16(at)|uint16(bits))

@@ -10,15 +10,15 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// Pending is an append that was accepted and awaits its answer. It costs no
-// goroutine; dropping it is fine. Its methods may be called concurrently.
+// Pending is the future result of an accepted append. It uses no goroutine and may be abandoned. It is
+// safe for concurrent use.
 type Pending struct {
-	res  partition.Appended
-	err  error // the answer once the gate opens; nil: res is
-	gate *gate // nil: answered when accepted
-	late bool  // answered at the high watermark, else when flushed here
-	own  bool  // this request appended something
-	// relayed: res and err are not set until done is closed.
+	res      partition.Appended
+	err      error // if not nil, the result instead of res
+	gate     *gate // nil if the result was known immediately
+	atCommit bool  // done at the high watermark, instead of at the local sync
+	appended bool  // the request appended records; false for a duplicate or a rejection
+	// relayed means that another node provides the result: res and err are unset until done is closed.
 	relayed bool
 	done    <-chan struct{}
 }
@@ -32,39 +32,38 @@ func (p *Pending) Decision() (partition.Appended, error) {
 	return p.res, p.err
 }
 
-// Offset is the offset of the first record. The append is neither durable nor
-// final before Wait returns nil.
+// Offset returns the offset of the first record. The append is neither durable nor final before Wait
+// returns nil.
 func (p *Pending) Offset() int64 { return p.res.Offset }
 
-// LeaderEpoch is the epoch that the append was accepted in.
+// LeaderEpoch returns the epoch in which the append was accepted.
 func (p *Pending) LeaderEpoch() int32 { return p.res.LeaderEpoch }
 
-// Done is closed when Wait would return at once.
+// Done returns a channel that is closed when Wait no longer blocks.
 func (p *Pending) Done() <-chan struct{} { return p.done }
 
-// Wait returns the answer: for acks=none at once, for acks=leader when the
-// append is synced here, for acks=all when the high watermark passes it.
-// A duplicate, and an error that tells of the partition's state (a conflict,
-// a fence, a gap), is returned when the watermark passes that state.
+// Wait returns the result: immediately for acks=none, after the local sync for acks=leader, and when the
+// high watermark passes the append for acks=all. A duplicate, or an error that depends on the partition's
+// state (a conflict, fence or sequence gap), is returned once that state is committed.
 //
-// When ctx ends first, or this node loses the leadership or its disk, the
-// error is partition.ErrOutcomeUnknown; but a request that was refused and
-// appended nothing gets ErrNotLeader then.
+// If ctx is done first, or this node loses leadership or its disk, the error is
+// partition.ErrOutcomeUnknown. In the last two cases, a rejected request gets ErrNotLeader instead,
+// because it appended nothing.
 func (p *Pending) Wait(ctx context.Context) (partition.Appended, error) {
 	select {
 	case <-p.done:
-		return p.answer()
+		return p.result()
 	default:
 	}
 	select {
 	case <-p.done:
-		return p.answer()
+		return p.result()
 	case <-ctx.Done():
 		return partition.Appended{}, fmt.Errorf("%w: %v", partition.ErrOutcomeUnknown, context.Cause(ctx))
 	}
 }
 
-func (p *Pending) answer() (partition.Appended, error) {
+func (p *Pending) result() (partition.Appended, error) {
 	if p.gate != nil {
 		if failed := p.failure(); failed != nil {
 			if p.err != nil {
@@ -80,23 +79,23 @@ func (p *Pending) answer() (partition.Appended, error) {
 }
 
 func (p *Pending) failure() error {
-	if p.late {
+	if p.atCommit {
 		return p.gate.commitErr
 	}
 	return p.gate.flushErr
 }
 
-// Cycle is the commit cycle that synced the append here; nil for acks=none and
-// where nothing was appended. Call it after Done is closed.
+// Cycle returns the commit cycle that synced the append on this node, or nil for acks=none and if nothing
+// was appended. Call it after Done is closed.
 func (p *Pending) Cycle() *partition.Cycle {
-	if p.gate == nil || !p.own {
+	if p.gate == nil || !p.appended {
 		return nil
 	}
 	return p.gate.cycle
 }
 
-// NewRelayed makes a Pending that another node answers: resolve gives it its
-// answer; the first call counts. Offset and LeaderEpoch are not known before.
+// NewRelayed returns a Pending for an append that was forwarded to another node. The first call of resolve
+// sets its result. Offset and LeaderEpoch are unknown until then.
 func NewRelayed() (p *Pending, resolve func(partition.Appended, error)) {
 	done := make(chan struct{})
 	p = &Pending{done: done, relayed: true}
@@ -109,30 +108,28 @@ func NewRelayed() (p *Pending, resolve func(partition.Appended, error)) {
 	}
 }
 
-// opened is a channel that is closed: the answer is there. It is never
-// written.
-var opened = func() chan struct{} {
+// closedChan is the done channel of results that need no waiting.
+var closedChan = func() chan struct{} {
 	ch := make(chan struct{})
 	close(ch)
 	return ch
 }()
 
-// gate holds back the answers that become due when the log reaches an offset:
-// synced here, or passed by the high watermark. Its fields are guarded by the
-// replica's lock until the channel is closed that a reader has waited for.
+// gate blocks requests until an offset is synced on this node or committed. The replica's lock guards its
+// fields, but a waiter may read its result without the lock once its channel is closed.
 type gate struct {
-	end   int64 // offset to reach
-	bytes int64 // staged with it
+	end   int64 // the offset to reach
+	bytes int64 // the size of the gate's batch, if it has one
 
-	flushed, committed  chan struct{} // made when somebody waits
+	flushed, committed  chan struct{} // created for the first waiter
 	flushErr, commitErr error
-	cycle               *partition.Cycle // that synced it
+	cycle               *partition.Cycle // the commit cycle that synced end
 	isFlushed           bool
 }
 
 func (g *gate) flushedCh() chan struct{} {
 	if g.isFlushed {
-		return opened
+		return closedChan
 	}
 	if g.flushed == nil {
 		g.flushed = make(chan struct{})
@@ -147,24 +144,24 @@ func (g *gate) committedCh() chan struct{} {
 	return g.committed
 }
 
-// wake is a set of channels to close once the lock is released: closing one
-// makes its waiters runnable, and they want the lock.
-type wake []chan struct{}
+// wakeups are channels to close after the replica's lock is released. Closing them earlier would wake
+// goroutines that immediately contend for the lock.
+type wakeups []chan struct{}
 
-func (w wake) open() {
+func (w wakeups) wake() {
 	for _, ch := range w {
 		close(ch)
 	}
 }
 
-func (w *wake) add(ch chan struct{}) {
+func (w *wakeups) add(ch chan struct{}) {
 	if ch != nil {
 		*w = append(*w, ch)
 	}
 }
 
-// gates are the gates of sealed batches, and of other offsets that an answer
-// cites, ordered by offset. The first synced of them are flushed.
+// gates is a queue ordered by offset. It has a gate for each sealed batch, and for other offsets that
+// requests wait for. The gates in q[:synced] are flushed and wait only for the high watermark.
 type gates struct {
 	q      []*gate
 	synced int
@@ -173,7 +170,7 @@ type gates struct {
 // push adds the gate of a batch that was appended at the log's end.
 func (x *gates) push(g *gate) { x.q = append(x.q, g) }
 
-// at is the first gate that opens at or after offset; it makes one if need be.
+// at returns the first gate at or after offset, and creates one if there is none.
 func (x *gates) at(offset int64) *gate {
 	i := sort.Search(len(x.q), func(i int) bool { return x.q[i].end >= offset })
 	if i < len(x.q) {
@@ -184,10 +181,9 @@ func (x *gates) at(offset int64) *gate {
 	return g
 }
 
-// flush opens for those who wait for the sync up to end, and drops the gates
-// at which nobody waits for the watermark. It returns the bytes of the batches
-// that were synced.
-func (x *gates) flush(end int64, cycle *partition.Cycle) (bytes int64, woken wake) {
+// flush marks the gates up to end as synced, and removes those at which no request waits for the high
+// watermark. It returns the size of the synced batches and the waiters to wake.
+func (x *gates) flush(end int64, cycle *partition.Cycle) (bytes int64, woken wakeups) {
 	i, kept := x.synced, x.synced
 	for ; i < len(x.q) && x.q[i].end <= end; i++ {
 		g := x.q[i]
@@ -204,8 +200,8 @@ func (x *gates) flush(end int64, cycle *partition.Cycle) (bytes int64, woken wak
 	return bytes, woken
 }
 
-// commit opens for those who wait for the watermark, which is at hw.
-func (x *gates) commit(hw int64) (woken wake) {
+// commit removes the gates up to the high watermark hw, and returns their waiters.
+func (x *gates) commit(hw int64) (woken wakeups) {
 	n := 0
 	for ; n < len(x.q) && x.q[n].end <= hw; n++ {
 		woken.add(x.q[n].committed)
@@ -215,8 +211,8 @@ func (x *gates) commit(hw int64) (woken wake) {
 	return woken
 }
 
-// fail opens every gate with an error.
-func (x *gates) fail(err error) (woken wake) {
+// fail removes all gates, sets their error, and returns their waiters.
+func (x *gates) fail(err error) (woken wakeups) {
 	for _, g := range x.q {
 		woken = append(woken, g.fail(err)...)
 	}
@@ -224,7 +220,7 @@ func (x *gates) fail(err error) (woken wake) {
 	return woken
 }
 
-func (g *gate) fail(err error) (woken wake) {
+func (g *gate) fail(err error) (woken wakeups) {
 	if !g.isFlushed {
 		g.flushErr = err
 		woken.add(g.flushed)

@@ -7,9 +7,8 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// Offsets describes the log as this node knows it. A leader whose watermark
-// has not reached its epoch's start does not know the committed end yet: ask
-// TailKnown before answering "latest".
+// Offsets returns this replica's offsets. A new leader's high watermark may be stale until it reaches the
+// start of the leader's epoch, so check TailKnown before reporting it as the latest offset.
 func (r *Replica) Offsets() partition.Offsets {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -25,23 +24,21 @@ func (r *Replica) offsets() partition.Offsets {
 // state's log start, which is ahead of the log's while a trim is pending (see repeatTrim).
 func (r *Replica) localStart(logStart int64) int64 { return max(logStart, r.log.LocalStart()) }
 
-// TailKnown is nil when this node leads and knows where the committed log
-// ends; else partition.ErrNotLeader or ErrOffsetNotAvailable.
+// TailKnown returns nil if this node is the leader and its high watermark is up to date. Otherwise it
+// returns partition.ErrNotLeader or ErrOffsetNotAvailable.
 func (r *Replica) TailKnown() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.st.TailKnown()
 }
 
-// Read returns whole batches from offset from on, of maxBytes at most but one
-// batch at least where there is one; the first may begin before from. The
-// bytes are read-only and stay valid. None with a nil error means that there
-// is nothing to see yet. In the place of what was aborted, ReadCommitted gives
-// batches without records.
+// Read returns whole batches, starting with the one that contains offset from. It returns at most
+// maxBytes, unless the first batch alone is larger. The bytes are read-only and stay valid. An empty
+// result without an error means that no record is visible there yet. With ReadCommitted, aborted batches
+// are replaced by batches without records.
 //
-// Errors: partition.ErrNotLeader, ErrOffsetTrimmed, ErrOffsetBeyondEnd,
-// ErrOffsetNotAvailable, ErrClosed at the end of what a closed replica has, and
-// those of the log.
+// The errors are partition.ErrNotLeader, ErrOffsetTrimmed, ErrOffsetBeyondEnd, ErrOffsetNotAvailable,
+// ErrClosed at the end of a closed replica, and the log's own.
 func (r *Replica) Read(from int64, maxBytes int, iso partition.Isolation) ([]byte, partition.Offsets, error) {
 	return r.ReadContext(r.ctx, from, maxBytes, iso)
 }
@@ -68,14 +65,14 @@ func (r *Replica) readError(from int64, err error) error {
 	return r.wrap("read", err)
 }
 
-// readable is where a read from an offset has to end.
+// readable validates a read at offset from, and returns the offset at which it must stop.
 func (r *Replica) readable(from int64, iso partition.Isolation) (limit int64, offs partition.Offsets, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	offs = r.offsets()
 	limit, err = r.st.ReadEnd(from)
 	if r.down != nil && err == nil && from >= limit {
-		err = r.down // nothing will come any more: who waits must not wait on
+		err = r.down // no more records will arrive, so the reader must stop waiting
 	}
 	if iso == partition.ReadCommitted {
 		limit = min(limit, offs.LastStable)
@@ -83,8 +80,8 @@ func (r *Replica) readable(from int64, iso partition.Isolation) (limit int64, of
 	return limit, offs, err
 }
 
-// Stream is Read for whoever sends the batches on as they are: there are many, on
-// disk, and they are read meanwhile. Nil: Read them, or see why that can't be.
+// Stream is Read for a caller that sends the batches on unchanged: it reads a large range from disk while
+// it is being sent. If the stream is nil, call Read, which returns the batches or the error.
 func (r *Replica) Stream(from int64, maxBytes int, iso partition.Isolation) (*plog.Stream, partition.Offsets) {
 	return r.StreamContext(r.ctx, from, maxBytes, iso)
 }
@@ -98,10 +95,9 @@ func (r *Replica) StreamContext(ctx context.Context, from int64, maxBytes int, i
 	return r.log.Stream(ctx, from, limit, maxBytes, iso == partition.ReadCommitted), offs
 }
 
-// OffsetForTime finds the first record below the high watermark whose
-// timestamp is ts (Unix milliseconds) or later; ok is false if there is none.
-// Errors are those of Read, by offset, except that a new leader which finds
-// none says ErrOffsetNotAvailable.
+// OffsetForTime finds the first record below the high watermark whose timestamp is ts (Unix milliseconds)
+// or later; ok is false if there is none. A new leader that finds none returns
+// partition.ErrOffsetNotAvailable until TailKnown succeeds. The other errors are those of Read.
 func (r *Replica) OffsetForTime(ts int64) (offset, timestamp int64, ok bool, err error) {
 	m, ok, err := r.FindTime(ts)
 	return m.Offset, m.Timestamp, ok, err
@@ -132,9 +128,9 @@ func (r *Replica) FindTimeContext(ctx context.Context, ts int64) (m plog.TimeMat
 	return m, ok, nil
 }
 
-// Trim deletes the records below before, NoOffset meaning all that are
-// committed, and returns where the log starts then. Whole segments go; the
-// first batch left may begin before. It returns once the deletion is durable.
+// Trim deletes the records below before, or all committed records for NoOffset, and returns the new log
+// start once the deletion is durable. Only whole segments are removed from disk, and the first remaining
+// batch may begin below the log start.
 func (r *Replica) Trim(ctx context.Context, before int64) (logStart int64, err error) {
 	r.mu.Lock()
 	offs := r.offsets()
@@ -155,18 +151,17 @@ func (r *Replica) Trim(ctx context.Context, before int64) (logStart int64, err e
 	if err := r.trim(ctx, before); err != nil {
 		return offs.LogStart, err
 	}
-	r.changed()
+	r.notifyAll()
 	return r.Offsets().LogStart, nil
 }
 
-// Trimmed deletes what is below start from a copy whose leader has deleted it:
-// it must not come back when this one leads. It waits until the copy knows that
-// all of that is committed.
+// Trimmed repeats the leader's trim on a follower, so that the records below start do not reappear if it
+// is elected. It first waits until the follower's high watermark has reached start.
 func (r *Replica) Trimmed(ctx context.Context, start int64) error {
-	stirred := make(chan struct{}, 1)
+	changed := make(chan struct{}, 1)
 	cancel := r.Watch(func() {
 		select {
-		case stirred <- struct{}{}:
+		case changed <- struct{}{}:
 		default:
 		}
 	})
@@ -184,19 +179,18 @@ func (r *Replica) Trimmed(ctx context.Context, start int64) error {
 			if err := r.trim(ctx, start); err != nil {
 				return err
 			}
-			r.changed()
+			r.notifyAll()
 			return nil
 		}
 		select {
-		case <-stirred:
+		case <-changed:
 		case <-ctx.Done():
 			return r.wrap("trim as the leader did", context.Cause(ctx))
 		}
 	}
 }
 
-// trim removes the records below before from the log, once a snapshot has what
-// they mean.
+// trim removes the records below before, after saving a snapshot of the state derived from them.
 func (r *Replica) trim(ctx context.Context, before int64) error {
 	r.mu.Lock()
 	save := r.st.HasDerived() && r.snap.saved < before
@@ -215,11 +209,9 @@ func (r *Replica) trim(ctx context.Context, before int64) error {
 	return nil
 }
 
-// LeaderEpochEnd answers a consumer that asks where a leader epoch ended
-// (KIP-320, OffsetForLeaderEpoch): the largest epoch here that is not above
-// the one asked for, and the offset after its last record. The current epoch
-// ends at the log's end. Epoch -1: the epoch asked for is above the current
-// one. The error is partition.ErrNotLeader where another node leads.
+// LeaderEpochEnd serves OffsetForLeaderEpoch (KIP-320). It returns the log's largest epoch that is at most
+// the requested one, and the offset after that epoch's last record. The current epoch ends at the log end,
+// and a later one yields epoch -1. A non-leader returns partition.ErrNotLeader.
 func (r *Replica) LeaderEpochEnd(epoch int32) (partition.EpochEnd, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -237,15 +229,14 @@ func (r *Replica) epochEndForReader(epoch int32) partition.EpochEnd {
 		return partition.EpochEnd{Epoch: -1, End: -1}
 	case epoch == current:
 		return partition.EpochEnd{Epoch: epoch, End: r.log.EndOffset()}
-	case last < 0: // no record tells: it ended where the log begins
+	case last < 0: // the log has no epochs, so the requested one ended at the log start
 		return partition.EpochEnd{Epoch: epoch, End: r.log.LogStart()}
 	}
 	return r.epochEnd(epoch)
 }
 
-// EpochAt is the leader epoch that the record at an offset was appended in, -1
-// if there is no such record yet. The error is partition.ErrNotLeader where
-// another node leads.
+// EpochAt returns the leader epoch of the record at an offset, or -1 if there is no such record yet. A
+// non-leader returns partition.ErrNotLeader.
 func (r *Replica) EpochAt(offset int64) (int32, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -255,8 +246,8 @@ func (r *Replica) EpochAt(offset int64) (int32, error) {
 	return r.log.EpochAt(offset), nil
 }
 
-// OpenTransactions are the oldest transactions that have written here and have not
-// ended. The error is partition.ErrNotLeader where another node leads.
+// OpenTransactions returns the partition's oldest open transactions, at most limit. A non-leader returns
+// partition.ErrNotLeader.
 func (r *Replica) OpenTransactions(limit int) ([]partition.OpenTransaction, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -266,8 +257,8 @@ func (r *Replica) OpenTransactions(limit int) ([]partition.OpenTransaction, erro
 	return r.st.OpenTransactions(limit), nil
 }
 
-// ActiveProducers are the idempotent producers that the partition remembers.
-// The error is partition.ErrNotLeader where another node leads.
+// ActiveProducers returns the idempotent producers that the partition remembers. A non-leader returns
+// partition.ErrNotLeader.
 func (r *Replica) ActiveProducers() ([]partition.ActiveProducer, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

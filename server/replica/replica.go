@@ -10,51 +10,49 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// Replica is one partition on this node. Its methods may be called from many
-// goroutines.
+// Replica is one partition on this node. It is safe for concurrent use.
 type Replica struct {
-	opts   Options // not written after Open
+	opts   Options // read-only after Open
 	log    fullLog
 	store  fullStore
-	began  time.Time       // by the broker's clock
-	ctx    context.Context // ends with Close; for reads of the log without a caller's
+	began  time.Time       // when Open was called, by opts.Now
+	ctx    context.Context // canceled by Close; used where the caller passes no context
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // snapshots
+	wg     sync.WaitGroup // running snapshots and repairs
 
-	mu      sync.Mutex // guards what follows; never held over I/O
-	st      *partition.State
-	down    error // nil while appends are taken
-	pack    pack
-	gates   gates
-	traced  traced
-	dirty   bool  // the log knows that something is staged
-	grown   bool  // followers were not told of what was appended last
-	staged  int64 // bytes given to the log and not yet on disk
-	rate    rate
-	resumes int64 // when a leader that yields goes on, by elapsedMs
-	snap    snapshots
-	keys    keyBuild
-	copies  map[int32]partialCopy // by follower; see resync.go
-	// inherited is the log's PurgedOffset at the start of this leader epoch.
-	inherited int64
-	// stateEpoch is the leader epoch in which a leader's saved state was taken, or else the
-	// first one that this replica has followed; negative before that.
+	mu          sync.Mutex // guards the fields below; never held during I/O
+	st          *partition.State
+	down        error // why the replica was closed or has failed; nil until then
+	pack        pack
+	gates       gates
+	traced      traced
+	dirty       bool  // a commit cycle was requested and has not called Seal yet
+	unannounced bool  // watchers have not been notified of the last append
+	staged      int64 // bytes appended to the log and not yet synced
+	rate        rate
+	yieldUntil  int64 // when a yielding leader accepts appends again, by elapsedMs
+	snap        snapshots
+	keys        keyBuild
+	copies      map[int32]partialCopy // followers that are catching up, by node; see resync.go
+	// inheritedPurge is the log's PurgedOffset at the start of this leader epoch.
+	inheritedPurge int64
+	// stateEpoch is the leader epoch in which this replica last took over a leader's saved state. If it
+	// never did, it is the first epoch passed to Apply, and negative before that.
 	stateEpoch int32
 
 	reported  leaderOffsets         // see follower_read.go
-	repairing bool                  // a follower's log is being cut
-	later     *partition.Leadership // what arrived meanwhile
+	repairing bool                  // a follower's log is being truncated or reset
+	deferred  *partition.Leadership // metadata that arrived during the repair
 
-	subs     listeners // to what readers can see
-	watchers listeners // to what followers can fetch, too
+	subs     listeners // notified of changes that consumers can see
+	watchers listeners // also notified of appends, for replication
 }
 
-// Open loads the derived state of a log, replays what follows the last
-// snapshot, and takes the log over. The replica neither leads nor follows
-// until it is told.
+// Open loads the log's last snapshot, replays the batches after it, and becomes the log's owner. The
+// replica is neither leader nor follower until Apply is called.
 //
-// Open uses a fallback for each method of *plog.Log or *plog.Store that opts.Log or opts.Store
-// lacks, so a wrapper can disable the check for removed tombstones. Prefer OpenPlog.
+// Open uses a fallback for each method of *plog.Log or *plog.Store that opts.Log or opts.Store lacks, so a
+// wrapper can disable the check for removed tombstones. Prefer OpenPlog.
 func Open(ctx context.Context, opts Options) (*Replica, error) {
 	return open(ctx, adaptStore(opts.Store, opts.Now), adaptLog(opts.Log), opts)
 }
@@ -77,7 +75,7 @@ func open(ctx context.Context, store fullStore, log fullLog, opts Options) (*Rep
 		stateEpoch: -1,
 	}
 	var err error
-	if r.st, r.snap.saved, r.snap.grown, err = r.derive(ctx); err != nil {
+	if r.st, r.snap.saved, r.snap.bytesSince, err = r.derive(ctx); err != nil {
 		return nil, r.wrap("open", err)
 	}
 	r.st.Mutate(opts.Mutation)
@@ -88,10 +86,9 @@ func open(ctx context.Context, store fullStore, log fullLog, opts Options) (*Rep
 	return r, nil
 }
 
-// Close refuses new appends, waits until what was accepted is on disk, saves
-// a snapshot where that spares the next start a long scan, and fails the
-// appends that still wait for other replicas. The log stays open. When ctx
-// ends first, its error is returned and the rest is done without waiting.
+// Close rejects new appends, waits until the accepted ones are synced, saves a snapshot if that spares the
+// next Open a long replay, and fails the appends that still wait for other replicas. The log stays open.
+// If ctx is done first, Close finishes without waiting and returns ctx's error.
 func (r *Replica) Close(ctx context.Context) error {
 	r.mu.Lock()
 	if r.down != nil {
@@ -101,10 +98,10 @@ func (r *Replica) Close(ctx context.Context) error {
 		return nil
 	}
 	r.down = partition.ErrClosed
-	r.snap.disarm()
+	r.snap.stopTimer()
 	r.keys.windows.forget()
 	r.seal()
-	var synced <-chan struct{} = opened
+	var synced <-chan struct{} = closedChan
 	if end := r.log.EndOffset(); end > r.st.FlushedEnd() {
 		synced = r.gates.at(end).flushedCh()
 	}
@@ -126,41 +123,41 @@ func (r *Replica) Close(ctx context.Context) error {
 	r.mu.Lock()
 	woken := r.gates.fail(partition.ErrClosed)
 	r.mu.Unlock()
-	woken.open()
-	r.changed()
+	woken.wake()
+	r.notifyAll()
 	if err != nil {
 		return r.wrap("close", err)
 	}
 	return nil
 }
 
-// SetConfig takes a changed topic configuration.
+// SetConfig applies a changed topic configuration.
 func (r *Replica) SetConfig(cfg partition.Config) {
 	r.mu.Lock()
 	if r.pack.count() > 0 {
-		r.seal() // the open batch was begun under the old one
+		r.seal() // the open batch was started under the old configuration
 	}
 	if !cfg.Compact {
 		r.keys.drop()
 	}
 	advanced := r.st.SetConfig(cfg)
-	r.unblock()
-	woken := r.advanced(advanced)
+	r.proposeIfBlocked()
+	woken := r.afterAdvance(advanced)
 	r.mu.Unlock()
-	woken.open()
+	woken.wake()
 	if advanced {
-		r.changed()
+		r.notifyAll()
 	}
 }
 
-// Config is the topic configuration in force.
+// Config returns the current topic configuration.
 func (r *Replica) Config() partition.Config {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.st.Config()
 }
 
-// wrap names the operation and the partition.
+// wrap adds the operation and the partition to an error.
 func (r *Replica) wrap(op string, err error) error {
 	return fmt.Errorf("%s %s/%d: %w", op, r.opts.Topic, r.opts.ID.Partition, err)
 }

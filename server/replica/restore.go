@@ -8,32 +8,30 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// Point is where a log ended at one moment.
+// Point describes a log at one moment, for a backup.
 type Point struct {
 	LogStart, End int64
-	LeaderEpoch   int32 // no batch below End is of a later one
-	// State is what derives from the log up to End (producers, idempotency
-	// keys, the fence), nil if nothing does. It outlives trimming and
-	// compaction: the batches need not tell all of it.
+	LeaderEpoch   int32 // no batch below End has a later epoch
+	// State is the encoded derived state (producers, idempotency keys, the fence) at End, or nil if it is
+	// empty. After trimming or compaction, it cannot be rebuilt from the batches alone.
 	State []byte
 }
 
-// Point returns where this leader's log ends, once that is committed: what is
-// below never changes.
+// Point returns the leader's current log end once it is committed, so the records below it are final.
 func (r *Replica) Point(ctx context.Context) (Point, error) {
 	r.mu.Lock()
-	if err := r.mayLead(); err != nil {
+	if err := r.checkLeader(); err != nil {
 		r.mu.Unlock()
 		return Point{}, r.wrap("find the end of", err)
 	}
-	r.seal() // it ends where a batch does
+	r.seal() // End must be a batch boundary
 	p := Point{LogStart: r.log.LogStart(), End: r.st.End(), LeaderEpoch: r.st.LeaderEpoch()}
 	var sn *partition.Snapshot
 	if r.st.HasDerived() {
 		sn = r.st.Snapshot(r.earliest())
 	}
 	var g *gate
-	var passed <-chan struct{} = opened
+	var passed <-chan struct{} = closedChan
 	if p.End > r.st.HighWatermark() {
 		g = r.gateAt(p.End)
 		passed = g.committedCh()
@@ -53,22 +51,20 @@ func (r *Replica) Point(ctx context.Context) (Point, error) {
 	return p, nil
 }
 
-// mayLead is nil while appends are taken; under mu.
-func (r *Replica) mayLead() error {
+// checkLeader returns nil if the replica is open and leads. The caller holds mu.
+func (r *Replica) checkLeader() error {
 	if r.down != nil {
 		return r.down
 	}
 	return r.st.Leading(r.st.LeaderEpoch())
 }
 
-// BeginRestore prepares an empty log for batches from start on, which a backup
-// has instead of a leader, and takes the state that was saved with them, nil if
-// there is none. It returns where the log ends: repeated, after an interruption,
-// it leaves the log as it is, and the restore goes on there. The replica must
-// be in the given epoch, which nobody leads: partition.ErrStaleLeaderEpoch,
-// ErrUnknownLeaderEpoch.
+// BeginRestore prepares an empty log to receive a backup's batches from offset start, and adopts the
+// backup's state, which may be nil. It returns the log end. If it is called again after an interruption,
+// it keeps the log, and the restore resumes at that end. The partition must be in the given epoch and have
+// no leader, or the error is partition.ErrStaleLeaderEpoch or ErrUnknownLeaderEpoch.
 func (r *Replica) BeginRestore(ctx context.Context, epoch int32, start int64, state []byte) (end int64, err error) {
-	if end, err = r.restored(epoch); err != nil {
+	if end, err = r.restoreEnd(epoch); err != nil {
 		return 0, err
 	}
 	switch {
@@ -80,8 +76,8 @@ func (r *Replica) BeginRestore(ctx context.Context, epoch int32, start int64, st
 		}
 	}
 	if len(state) == 0 && start > 0 {
-		// The followers' logs begin with a saved state, too. One that is saved
-		// later waits for the watermark, and that for them.
+		// Followers of a log that starts above 0 need a saved state, so save an empty one now. A later
+		// snapshot would wait for the high watermark, which in turn would wait for the followers.
 		st := partition.New(r.opts.Node, r.opts.Config, r.opts.Limits)
 		st.ResetDerived(start)
 		state = st.Snapshot(r.earliest()).Encode()
@@ -91,14 +87,14 @@ func (r *Replica) BeginRestore(ctx context.Context, epoch int32, start int64, st
 			return 0, err
 		}
 	}
-	return r.restored(epoch)
+	return r.restoreEnd(epoch)
 }
 
-// Restore appends batches of a backup as a follower appends its leader's, and
-// returns where the log ends once they are on disk. partition.OffsetConflictError
-// if they do not follow its end; those that it has already are passed over.
+// Restore appends a backup's batches as Follow does, and returns the log end once they are synced. It
+// skips batches that the log already has, and returns a partition.OffsetConflictError if they start beyond
+// its end.
 func (r *Replica) Restore(ctx context.Context, epoch int32, batches []byte) (end int64, err error) {
-	if end, err = r.restored(epoch); err != nil {
+	if end, err = r.restoreEnd(epoch); err != nil {
 		return 0, err
 	}
 	if h, err := record.ParseHeader(batches); err != nil {
@@ -106,14 +102,14 @@ func (r *Replica) Restore(ctx context.Context, epoch int32, batches []byte) (end
 	} else if h.BaseOffset > end {
 		return 0, r.wrap("restore", &partition.OffsetConflictError{Expected: h.BaseOffset, Current: end})
 	}
-	// Without a watermark: nothing is compacted or deleted before it is led.
+	// Pass no high watermark, so that nothing is compacted or deleted before a leader is elected.
 	if err := r.Follow(ctx, epoch, partition.FetchAnswer{}, batches); err != nil {
 		return 0, err
 	}
 	r.mu.Lock()
 	end = r.log.EndOffset()
 	var g *gate
-	var synced <-chan struct{} = opened
+	var synced <-chan struct{} = closedChan
 	if end > r.st.FlushedEnd() {
 		g = r.gates.at(end)
 		synced = g.flushedCh()
@@ -130,11 +126,11 @@ func (r *Replica) Restore(ctx context.Context, epoch int32, batches []byte) (end
 	return end, nil
 }
 
-// restored is where the log of a partition that nobody leads ends.
-func (r *Replica) restored(epoch int32) (int64, error) {
+// restoreEnd returns the log end, after checking that the partition is in epoch and has no leader.
+func (r *Replica) restoreEnd(epoch int32) (int64, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	err := r.mayFollow(epoch)
+	err := r.checkFollower(epoch)
 	if err == nil && r.st.Leader() != 0 {
 		err = partition.ErrStaleLeaderEpoch
 	}

@@ -7,45 +7,45 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// Compaction removes tombstones and transaction markers after delete.retention.ms. A
-// follower whose log ends before one of them would keep the deleted or aborted records
-// forever, so it empties its log and copies the leader's again. While it copies, the
-// leader removes no more of them, or a large copy might never finish.
+// Compaction removes (purges) tombstones and transaction markers after delete.retention.ms. A follower
+// whose log ends before a purged one would keep the deleted or aborted records forever, so it empties its
+// log and copies the leader's again. Meanwhile the leader stops purging, or a large copy might never
+// finish.
 //
-// A gap is not a removed tombstone. The gaps that the log had when this leader epoch
-// began may hide one, so they stop a follower with older records. They do not concern
-// a follower that began empty in this epoch, and they prove nothing about the tombstones
-// around them. Within the epoch, only the leader's own compaction counts.
+// An offset gap may or may not hide a purged tombstone. The gaps that existed when this leader epoch began
+// therefore force a resync of a follower with older records, but not of one that started empty in this
+// epoch. They prove nothing about the tombstones around them. Within the epoch, only the leader's own
+// compaction counts.
 
-// errResync: the follower may have missed a tombstone or marker that is gone.
+// errResync means that the follower may have missed a tombstone or marker that has been purged.
 var errResync = errors.New("the follower must copy the log again")
 
-// copyTimeoutMs is how long a follower without progress keeps tombstones from being removed.
+// copyTimeoutMs is how long a follower that makes no progress can delay purging.
 const copyTimeoutMs = 60_000
 
-// partialCopy is a follower that is catching up, in this leader epoch.
+// partialCopy tracks a follower that is catching up in this leader epoch.
 type partialCopy struct {
 	brokerEpoch uint64
-	fromEmpty   bool // all of its records came from this leader, in this epoch
-	// base is LocalPurgedOffset at the time when its log was empty. What tombstones
-	// below it deleted was gone by then, so the follower doesn't need them.
-	base     int64
-	offset   int64 // of its last fetch
-	advanced int64 // when that last changed, by elapsedMs
+	fromEmpty   bool // the follower got all of its records from this leader, in this epoch
+	// base is the leader's LocalPurgedOffset when the follower's log was empty. The follower needs no
+	// tombstone below it, because the records that those deleted were already gone.
+	base       int64
+	offset     int64 // the offset of the follower's last fetch
+	progressed int64 // when offset last changed, by elapsedMs
 }
 
-// missed reports whether a follower whose log ends at offset may lack a tombstone or
-// marker that is gone. Under mu.
-func (r *Replica) missed(c partialCopy, offset int64) bool {
-	return r.log.LocalPurgedOffset() > max(offset, c.base) || !c.fromEmpty && r.inherited > offset
+// mayLackTombstone reports whether a follower whose log ends at offset may have missed a purged tombstone
+// or marker. The caller holds mu.
+func (r *Replica) mayLackTombstone(c partialCopy, offset int64) bool {
+	return r.log.LocalPurgedOffset() > max(offset, c.base) || !c.fromEmpty && r.inheritedPurge > offset
 }
 
-// checkCopy returns errResync if a follower can't continue its log, and otherwise
-// tracks its progress. Under mu.
+// checkCopy returns errResync if a follower must copy the log again, and otherwise tracks its progress.
+// The caller holds mu.
 func (r *Replica) checkCopy(now int64, f *partition.Fetch, lastEpoch int32) error {
 	purged := r.log.LocalPurgedOffset()
 	c, tracked := r.copies[f.Node]
-	if f.Offset >= max(purged, r.inherited, r.st.HighWatermark()) {
+	if f.Offset >= max(purged, r.inheritedPurge, r.st.HighWatermark()) {
 		if tracked {
 			delete(r.copies, f.Node)
 			r.holdPurge(now)
@@ -55,17 +55,17 @@ func (r *Replica) checkCopy(now int64, f *partition.Fetch, lastEpoch int32) erro
 	switch {
 	case lastEpoch < 0:
 		c.fromEmpty, c.base = true, purged
-	case c.brokerEpoch != f.BrokerEpoch: // a new process may have another disk
+	case c.brokerEpoch != f.BrokerEpoch: // the follower has restarted, possibly with another disk
 		c.fromEmpty, c.base = false, 0
 	}
-	if r.missed(c, f.Offset) {
+	if r.mayLackTombstone(c, f.Offset) {
 		return errResync
 	}
 	if r.copies == nil {
 		r.copies = map[int32]partialCopy{}
 	}
 	if !tracked || c.offset != f.Offset {
-		c.advanced = now
+		c.progressed = now
 	}
 	c.brokerEpoch, c.offset = f.BrokerEpoch, f.Offset
 	r.copies[f.Node] = c
@@ -73,9 +73,9 @@ func (r *Replica) checkCopy(now int64, f *partition.Fetch, lastEpoch int32) erro
 	return nil
 }
 
-// resync is the response that makes a follower empty its log.
+// resync returns the fetch response that makes a follower empty its log.
 func (r *Replica) resync(f *partition.Fetch, a partition.FetchAnswer) (partition.FetchAnswer, error) {
-	first, err := r.firstBatch(r.localStart(a.LogStart))
+	first, err := r.batchStart(r.localStart(a.LogStart))
 	if err != nil {
 		return a, err
 	}
@@ -85,31 +85,31 @@ func (r *Replica) resync(f *partition.Fetch, a partition.FetchAnswer) (partition
 	return a, &partition.OffsetTrimmedError{Offset: f.Offset, LogStart: first}
 }
 
-// MissedPurge reports whether batches that were just read from an offset may lack a
-// tombstone or marker that the follower needs. Compaction can run after Fetched.
+// MissedPurge reports whether the batches just read at from may lack a tombstone or marker that the
+// follower needs. The check in Fetched is not enough, because compaction can run after it.
 func (r *Replica) MissedPurge(follower int32, from int64) bool {
 	if r.log.PurgedOffset() <= from {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.missed(r.copies[follower], from)
+	return r.mayLackTombstone(r.copies[follower], from)
 }
 
-// holdPurge keeps the tombstones and markers that followers are about to copy. Under mu.
+// holdPurge stops the log from purging what followers have yet to copy. The caller holds mu.
 func (r *Replica) holdPurge(now int64) {
 	limit := plog.NoPurgeLimit
 	for _, c := range r.copies {
-		if now-c.advanced < copyTimeoutMs {
+		if now-c.progressed < copyTimeoutMs {
 			limit = min(limit, max(c.offset, c.base))
 		}
 	}
 	r.log.LimitPurge(limit)
 }
 
-// forgetCopies ends the tracking with the leader epoch. Under mu.
+// forgetCopies resets the tracking of followers when the leadership changes. The caller holds mu.
 func (r *Replica) forgetCopies() {
 	r.copies = nil
-	r.inherited = r.log.PurgedOffset()
+	r.inheritedPurge = r.log.PurgedOffset()
 	r.holdPurge(0)
 }

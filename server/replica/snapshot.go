@@ -11,47 +11,46 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// worthwhile is how much must have been appended since the last snapshot for
-// one to be saved on Close: less is scanned faster than saved.
-const worthwhile = 1 << 20
+// minFinalSnapshotBytes is how much must have been appended since the last snapshot for Close to save a
+// new one. Replaying less than this is faster than saving.
+const minFinalSnapshotBytes = 1 << 20
 
-// snapshots is the care for the derived state.
+// snapshots tracks the snapshots of the derived state, and the deletions that wait for them.
 type snapshots struct {
-	saved  int64 // offset of the last snapshot saved
-	hinted int64 // watermark that the log was told
-	stable int64 // last stable offset that it was told
-	grown  int64 // bytes of the log that came after it
-	taking bool  // one is being taken in the background
-	owed   int64 // the leader's log start, where this log is trimmed to once one is saved
-	timer  *time.Timer
+	saved          int64 // the offset of the last saved snapshot
+	retentionLimit int64 // the high watermark last passed to log.SetCommitted
+	stable         int64 // the last stable offset last passed to log.SetCommitted
+	bytesSince     int64 // bytes appended since the last snapshot
+	running        bool  // snapshotAndTrim is running
+	pendingTrim    int64 // the offset to trim to after the next snapshot, or 0
+	timer          *time.Timer
 	// leaderStart is the last log start that a leader reported above this log's, with that
 	// leader's epoch. If this replica is elected before it has trimmed, it still serves from there.
 	leaderStart partition.EpochEnd
 }
 
-// disarm stops the timer, for good if the replica is down.
-func (s *snapshots) disarm() {
+func (s *snapshots) stopTimer() {
 	if s.timer != nil {
 		s.timer.Stop()
 		s.timer = nil
 	}
 }
 
-// derive makes the state that the log's last snapshot and what follows it
-// tell. saved is the offset that the snapshot holds for, grown the bytes after it.
-func (r *Replica) derive(ctx context.Context) (st *partition.State, saved, grown int64, err error) {
+// derive rebuilds the derived state from the last snapshot and the batches after it. It also returns the
+// snapshot's offset and the number of bytes replayed.
+func (r *Replica) derive(ctx context.Context) (st *partition.State, saved, bytesSince int64, err error) {
 	for {
 		start := r.log.LocalStart()
-		st, saved, grown, err = r.deriveFrom(ctx, start)
-		// Retention may overtake the scan. It removes nothing that the state depends on
-		// (see hintWatermark), so the new start is as good as the old one.
+		st, saved, bytesSince, err = r.deriveFrom(ctx, start)
+		// Retention may overtake the scan. It removes nothing that the state depends on (see
+		// updateRetentionLimit), so retrying from the new start gives the same state.
 		if !errors.Is(err, plog.ErrTrimmed) || r.log.LocalStart() <= start {
-			return st, saved, grown, err
+			return st, saved, bytesSince, err
 		}
 	}
 }
 
-func (r *Replica) deriveFrom(ctx context.Context, start int64) (st *partition.State, saved, grown int64, err error) {
+func (r *Replica) deriveFrom(ctx context.Context, start int64) (st *partition.State, saved, bytesSince int64, err error) {
 	st = partition.New(r.opts.Node, r.opts.Config, r.opts.Limits)
 	end := r.log.EndOffset()
 	from, state, ok, err := r.log.LoadState(end)
@@ -59,7 +58,7 @@ func (r *Replica) deriveFrom(ctx context.Context, start int64) (st *partition.St
 		return nil, 0, 0, fmt.Errorf("load state: %w", err)
 	}
 	if ok {
-		// A leader's state is of an offset that this log may have yet to reach.
+		// A state adopted from a leader may cover offsets that this log has not reached yet.
 		if err = st.Restore(state); err == nil && st.End() < from {
 			err = fmt.Errorf("%w: snapshot of offset %d, saved as %d", partition.ErrSnapshot, st.End(), from)
 		}
@@ -74,24 +73,24 @@ func (r *Replica) deriveFrom(ctx context.Context, start int64) (st *partition.St
 	now := r.latest()
 	var reader record.Reader
 	err = r.log.Scan(ctx, min(max(start, from), end), func(batch []byte, h record.Header) error {
-		grown += int64(len(batch))
+		bytesSince += int64(len(batch))
 		return st.Replay(now, batch, &h, &reader, r.opts.MaxDecompressed)
 	})
 	if err != nil {
 		return nil, 0, 0, fmt.Errorf("replay from %d: %w", max(start, from), err)
 	}
 	st.Replayed(end)
-	return st, from, grown, nil
+	return st, from, bytesSince, nil
 }
 
-// snapshotNow starts a snapshot in the background, unless one is being taken.
+// snapshotNow starts a snapshot in the background, unless one is running. The caller holds mu.
 func (r *Replica) snapshotNow() {
-	if r.snap.taking || r.down != nil {
+	if r.snap.running || r.down != nil {
 		return
 	}
-	r.snap.taking = true
+	r.snap.running = true
 	r.wg.Add(1)
-	r.opts.Go(r.background)
+	r.opts.Go(r.snapshotAndTrim)
 }
 
 // SaveSnapshot saves the derived state now if retention and compaction wait for it.
@@ -99,7 +98,7 @@ func (r *Replica) SaveSnapshot(ctx context.Context) error {
 	r.mu.Lock()
 	due := r.down == nil && r.snap.saved < r.st.End() && r.st.HasDerived()
 	if due {
-		r.wg.Add(1) // under the lock, and not down: before Close waits
+		r.wg.Add(1) // holding mu with down == nil guarantees that Close is not waiting yet
 		defer r.wg.Done()
 	}
 	r.mu.Unlock()
@@ -116,29 +115,29 @@ func (r *Replica) SaveSnapshot(ctx context.Context) error {
 func (r *Replica) timedSnapshot() {
 	r.mu.Lock()
 	r.snap.timer = nil
-	if r.snap.taking || r.down != nil {
+	if r.snap.running || r.down != nil {
 		r.mu.Unlock()
 		return
 	}
-	r.snap.taking = true
+	r.snap.running = true
 	r.wg.Add(1)
 	r.mu.Unlock()
-	r.background()
+	r.snapshotAndTrim()
 }
 
-// background takes a snapshot, and trims what waited for it.
-func (r *Replica) background() {
+// snapshotAndTrim saves a snapshot, and then performs the trims that were waiting for it.
+func (r *Replica) snapshotAndTrim() {
 	defer r.wg.Done()
 	err := r.snapshot(r.ctx)
-	for to := int64(0); err == nil && r.owes(&to); {
-		err = r.trim(r.ctx, to) // it takes a snapshot if the last one is too old
-		r.changed()
+	for to := int64(0); err == nil && r.nextTrim(&to); {
+		err = r.trim(r.ctx, to) // takes another snapshot if the last one is too old
+		r.notifyAll()
 	}
 	if err == nil {
 		return
 	}
 	r.mu.Lock()
-	r.snap.taking = false
+	r.snap.running = false
 	r.mu.Unlock()
 	if r.ctx.Err() == nil && !errors.Is(err, partition.ErrNotLeader) {
 		r.opts.Logger.Warn("partition state not saved",
@@ -146,30 +145,29 @@ func (r *Replica) background() {
 	}
 }
 
-// owes tells whether this log is to be trimmed to where the leader's starts, if
-// that waited for a snapshot. If not, another one may be taken from then on.
-func (r *Replica) owes(to *int64) bool {
+// nextTrim moves the pending trim offset to *to, and reports whether that trim is still needed. If not, it
+// clears snap.running, so that the next snapshot can start.
+func (r *Replica) nextTrim(to *int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	*to, r.snap.owed = r.snap.owed, 0
-	r.snap.taking = *to > r.log.LogStart() && r.down == nil && !r.repairing
-	return r.snap.taking
+	*to, r.snap.pendingTrim = r.snap.pendingTrim, 0
+	r.snap.running = *to > r.log.LogStart() && r.down == nil && !r.repairing
+	return r.snap.running
 }
 
-// snapshot copies the derived state, waits until the watermark has passed it,
-// and saves it.
+// snapshot copies the derived state, waits until its offset is committed, and saves it.
 func (r *Replica) snapshot(ctx context.Context) error {
 	r.mu.Lock()
-	if r.st.Ahead() { // the one that is saved is of a later offset
+	if r.st.Ahead() { // the state adopted from the leader is newer, and already saved
 		r.mu.Unlock()
 		return nil
 	}
-	r.seal() // a snapshot ends where a batch ends
+	r.seal() // a snapshot must end at a batch boundary
 	sn := r.st.Snapshot(r.earliest())
-	r.snap.grown = 0
-	r.snap.disarm()
+	r.snap.bytesSince = 0
+	r.snap.stopTimer()
 	var g *gate
-	var passed <-chan struct{} = opened
+	var passed <-chan struct{} = closedChan
 	if sn.Offset() > r.st.HighWatermark() {
 		g = r.gateAt(sn.Offset())
 		passed = g.committedCh()
@@ -194,21 +192,21 @@ func (r *Replica) save(offset int64, state []byte) error {
 	}
 	r.mu.Lock()
 	r.snap.saved = max(r.snap.saved, offset)
-	r.hintWatermark()
+	r.updateRetentionLimit()
 	r.mu.Unlock()
 	return nil
 }
 
-// finalSnapshot saves the state of a replica that takes no appends any more,
-// if that is possible and spares the next start a scan.
+// finalSnapshot saves the state during Close, if the whole log is committed and that spares the next Open
+// a long replay.
 func (r *Replica) finalSnapshot() error {
 	r.mu.Lock()
-	if r.st.HighWatermark() < r.st.End() || r.snap.grown < worthwhile || r.st.Ahead() {
+	if r.st.HighWatermark() < r.st.End() || r.snap.bytesSince < minFinalSnapshotBytes || r.st.Ahead() {
 		r.mu.Unlock()
 		return nil
 	}
 	sn := r.st.Snapshot(r.earliest())
-	r.snap.grown = 0
+	r.snap.bytesSince = 0
 	r.mu.Unlock()
 	return r.save(sn.Offset(), sn.Encode())
 }

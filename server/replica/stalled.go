@@ -7,23 +7,23 @@ import (
 
 var errStalled = errors.New("the leader is shutting down, and its in-sync replicas have not confirmed the write")
 
-// FailUncommitted fails the appends below end that are on this node's disk and wait for other
-// replicas. Their outcome is unknown: they stay in the log. It returns the end of the log, so that
-// a later call can fail what has been waiting since this one.
+// FailUncommitted fails the appends below end that are synced here and wait for other replicas. They stay
+// in the log, so their outcome is unknown. It returns the log end; pass that to a later call to fail the
+// appends that have been waiting since this one.
 func (r *Replica) FailUncommitted(end int64) (logEnd int64) {
 	r.mu.Lock()
-	if r.down == nil && r.held() { // the open batch would not be written before the high watermark moves
-		r.tell()
+	if r.down == nil && r.batchHeld() { // the open batch would not be written before the high watermark moves
+		r.releaseBatch()
 	}
 	logEnd = r.st.End()
 	woken := r.gates.failUpTo(min(end, r.st.FlushedEnd()), errStalled)
 	r.mu.Unlock()
-	woken.open()
+	woken.wake()
 	return logEnd
 }
 
-// failUpTo is fail for the gates at or below an offset that is flushed.
-func (x *gates) failUpTo(end int64, err error) (woken wake) {
+// failUpTo fails the gates at or below end, which must be synced.
+func (x *gates) failUpTo(end int64, err error) (woken wakeups) {
 	n := 0
 	for ; n < len(x.q) && x.q[n].end <= end; n++ {
 		woken = append(woken, x.q[n].fail(err)...)

@@ -5,14 +5,13 @@ import (
 	"sync/atomic"
 )
 
-// listener is called at changes.
+// listener is a registered callback.
 type listener struct {
 	call func() // never blocks
-	at   int    // its place in the list, -1 once cancelled
+	at   int    // index in listeners.list, or -1 once canceled
 }
 
-// listeners are called in no order. An empty list costs one atomic load per
-// change.
+// listeners is an unordered set of callbacks. If it is empty, notify costs one atomic load.
 type listeners struct {
 	n    atomic.Int32
 	mu   sync.Mutex
@@ -47,9 +46,8 @@ func (l *listeners) remove(s *listener) {
 	l.n.Store(int32(last))
 }
 
-// notify calls every listener. It is called without the replica's lock, after
-// the change: who listened before the change is seen here, who listens later
-// sees the change.
+// notify calls every listener. Call it after the change, without the replica's lock. No change is missed:
+// a listener added earlier is called, and one added later sees the new state.
 func (l *listeners) notify() {
 	if l.n.Load() == 0 {
 		return
@@ -61,21 +59,19 @@ func (l *listeners) notify() {
 	}
 }
 
-// Subscribe signals ch whenever the high watermark, the log's start or the
-// leadership changes, or the replica closes. The signal never blocks: give ch
-// a buffer of one, and look at Offsets after each signal and once after
-// Subscribe. cancel ends it; it may be called repeatedly.
+// Subscribe signals ch whenever the high watermark, log start or leadership changes, or the replica
+// closes. The send never blocks, so give ch a buffer of one, and check Offsets after Subscribe and after
+// each signal. cancel unsubscribes, and may be called more than once.
 func (r *Replica) Subscribe(ch chan<- struct{}) (cancel func()) {
 	return r.subs.add(func() {
 		select {
 		case ch <- struct{}{}:
-		default: // it has a signal that it has not taken yet
+		default: // a signal is already waiting
 		}
 	})
 }
 
-// Watch calls fn whenever the log grew in memory, a follower's on disk too, and
-// whenever a subscriber is signalled: what a follower's fetch depends on. fn may
-// neither block nor call the replica. cancel ends it; it may be called
-// repeatedly.
+// Watch serves replication. It calls fn whenever subscribers are signaled, a batch is appended, or a
+// follower's log is synced. fn must not block or call the replica. cancel unregisters it, and may be
+// called more than once.
 func (r *Replica) Watch(fn func()) (cancel func()) { return r.watchers.add(fn) }

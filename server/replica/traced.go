@@ -7,17 +7,16 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// traced are a leader's sampled appends, in the order of their offsets, that
-// followers may not have yet. The replica's lock guards it. It is empty, and
-// costs a comparison, while nothing is sampled.
+// traced lists a leader's appends with sampled traces that followers may not have yet, in offset order.
+// The replica's lock guards it. It stays empty while nothing is sampled.
 type traced struct {
 	epoch int32
 	list  []partition.Traced
 }
 
-// note remembers a sampled append until the watermark has passed it; beyond
-// partition.MaxTraced the oldest goes.
-func (r *Replica) note(offset int64, c *partition.TraceContext) {
+// noteTrace remembers a sampled append. It drops the committed entries, and the oldest beyond
+// partition.MaxTraced.
+func (r *Replica) noteTrace(offset int64, c *partition.TraceContext) {
 	if c == nil {
 		return
 	}
@@ -32,7 +31,7 @@ func (r *Replica) note(offset int64, c *partition.TraceContext) {
 	t.list = append(slices.Delete(t.list, 0, drop), partition.Traced{Offset: offset, Context: *c})
 }
 
-// tracedFrom are the sampled appends of this epoch from an offset on.
+// tracedFrom returns the sampled appends of an epoch at or after offset.
 func (r *Replica) tracedFrom(epoch int32, offset int64) []partition.Traced {
 	t := &r.traced
 	if len(t.list) == 0 || t.epoch != epoch {
@@ -45,7 +44,7 @@ func (r *Replica) tracedFrom(epoch int32, offset int64) []partition.Traced {
 	return slices.Clone(t.list[i:])
 }
 
-// tracedIn keeps those that whole batches hold.
+// tracedIn cuts list down to the appends that batches contain.
 func tracedIn(list []partition.Traced, batches []byte) []partition.Traced {
 	if len(list) == 0 {
 		return nil
@@ -69,18 +68,18 @@ func tracedIn(list []partition.Traced, batches []byte) []partition.Traced {
 	return list
 }
 
-// Synced is done when the record at an offset of this log is on this node's
-// disk, or never will be. Its answer tells no more than which of the two.
+// Synced returns a Pending that is done when the record at offset is synced on this node. Wait returns an
+// error if that will never happen, and otherwise an empty result.
 func (r *Replica) Synced(offset int64) *Pending {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.down != nil {
-		return &Pending{err: r.down, done: opened}
+		return &Pending{err: r.down, done: closedChan}
 	}
 	for _, g := range r.gates.q[r.gates.synced:] {
 		if g.end > offset {
-			return &Pending{gate: g, own: true, done: g.flushedCh()}
+			return &Pending{gate: g, appended: true, done: g.flushedCh()}
 		}
 	}
-	return &Pending{done: opened}
+	return &Pending{done: closedChan}
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// keepNew reduces a batch of an upload to its new lines, and returns the keys of those.
-// It decodes the batch under mu, which happens only where a retry meets the end of
-// an earlier attempt or a gap in it.
+// keepNew removes the lines that the partition already has from an upload's batch, and returns the keys of
+// the others. It decodes the batch under mu, which is rare: only a retried batch that partly overlaps an
+// earlier attempt needs it.
 func (r *Replica) keepNew(a *partition.BatchAppend, lines *partition.LineResults) ([]partition.BatchKey, error) {
 	if err := a.KeepNew(lines, r.opts.MaxDecompressed); err != nil || !r.st.IndexesKeys() {
 		return nil, err
@@ -32,7 +32,7 @@ func (r *Replica) UploadLines(key partition.ScopedKey, first int64) partition.Li
 	return r.st.UploadLines(now, key, first)
 }
 
-// IdempotencyWindow is how far back the partition remembers every Idempotency-Key.
+// IdempotencyWindow returns how far back the partition remembers every Idempotency-Key.
 func (r *Replica) IdempotencyWindow() time.Duration {
 	now := r.earliest()
 	r.mu.Lock()
