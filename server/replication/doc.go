@@ -12,7 +12,7 @@
 // disk has synced, so the leader's disk, the network and the follower's disk work
 // in parallel. After the sync, another position reports the new Flushed, which the
 // leader's high watermark uses. A new high watermark is sent with the next batches,
-// or alone if there are none within 10 ms.
+// or alone, at most every 2 ms (watermarkInterval).
 //
 // On a busy connection a record thus costs two messages to the leader and one to
 // the follower, each shared with other records. An idle partition costs no messages.

@@ -16,103 +16,102 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// Bounds of a follower's waiting.
+// These control a follower's retries.
 const (
-	// A connection that failed is tried again after firstRedial, then ever
-	// later up to lastRedial: a leader that restarts is found within that.
+	// The delay before redialing starts at firstRedial and doubles up to lastRedial, plus jitter. The low
+	// maximum finds a restarted leader quickly.
 	firstRedial = 10 * time.Millisecond
 	lastRedial  = 500 * time.Millisecond
-	// A position that was refused is sent again after this: metadata reaches
-	// the two sides at different moments.
+	// refusedRetry is the delay before a rejected position is resent. Rejections are usually brief,
+	// because metadata reaches the leader and the follower at different times.
 	refusedRetry = 50 * time.Millisecond
-	// While the disk is full, one paused partition asks for batches in every so many
-	// rounds of retries. That finds out about space, and about the leader's trims.
-	probeRounds = 4
-	// repairs bounds the truncations and resets that run at once.
-	repairs = 16
+	// While the disk is full, one paused partition requests batches every diskProbeRounds retry rounds.
+	// That detects free space, and learns of the leader's trims.
+	diskProbeRounds = 4
+	// maxRepairs limits the concurrent truncations and resets.
+	maxRepairs = 16
 )
 
-// Followed is a partition as its fetcher sees it. Its methods fail with
-// partition.ErrStaleLeaderEpoch when epoch is no longer the partition's; what
-// was asked is then not done.
+// Followed is a partition that this node follows, as its Fetcher uses it. If epoch is no longer the
+// partition's leader epoch, the methods do nothing and return partition.ErrStaleLeaderEpoch.
 type Followed interface {
-	// Position is where the log ends now; ok is false when there is nothing
-	// to fetch: this broker leads, or the log is not to be written.
+	// Position returns where the log ends. ok is false if there is nothing to fetch, because this node is
+	// the leader or the log must not be written.
 	Position() (p Position, ok bool)
-	// Follow appends batches, which it may keep, and takes the leader's
-	// watermark and start of log. It may block for room. After
-	// partition.ErrDiskFull the partition is paused.
+	// Follow appends batches, which it may retain, and adopts the leader's high watermark and log start.
+	// It may block until earlier batches are synced. After partition.ErrDiskFull, the Fetcher pauses the
+	// partition.
 	Follow(ctx context.Context, epoch int32, a partition.FetchAnswer, batches []byte) error
-	// Diverged truncates by comparison with the leader's d.
+	// Diverged truncates the log, given the leader's end d of the last epoch that both may share.
 	Diverged(ctx context.Context, epoch int32, d partition.EpochEnd) error
-	// Reset empties the log, which then starts at start.
+	// Reset empties the log and restarts it at offset start.
 	Reset(ctx context.Context, epoch int32, start int64) error
-	// TakeState takes over the leader's saved state; it is durable on return.
+	// TakeState adopts the leader's saved state, which is durable on return.
 	TakeState(ctx context.Context, epoch int32, state []byte) error
-	// Watch calls fn, which does not block, whenever the position changes.
+	// Watch calls fn, which must not block, whenever the position changes.
 	Watch(fn func()) (cancel func())
 }
 
-// Dial opens a connection to a broker for a follower's messages.
+// Dial opens a replication connection to a leader.
 type Dial func(ctx context.Context, leader int32) (peer.Conn, error)
 
-// Fetcher copies the partitions that one other broker leads. One goroutine
-// dials and receives, one sends; both are Run's.
+// Fetcher replicates the partitions that one other node leads. Run dials and receives, and starts a second
+// goroutine that sends.
 type Fetcher struct {
 	leader int32
 	dial   Dial
-	epoch  func() uint64 // this broker's registration
+	epoch  func() uint64 // returns this node's broker epoch
 	logger *slog.Logger
 	wake   chan struct{}
 	sem    chan struct{}
 	sleep  func(context.Context, time.Duration)
 
-	mu      sync.Mutex
-	parts   map[plog.ID]*copied
-	changed []*copied // positions to send, each at most once
-	dropped []plog.ID // partitions to take out of the session
-	refused []*copied // positions to send again after refusedRetry
-	paused  []*copied // ask for nothing because the disk is full; oldest first
-	rounds  int       // of retries
-	// hangUp ends the connection. It is written before the rest runs.
-	hangUp func()
-	broken bool // for Take, of a connection without goroutines
+	mu       sync.Mutex
+	parts    map[plog.ID]*fetchedPartition
+	changed  []*fetchedPartition // partitions whose position must be sent, each at most once
+	dropped  []plog.ID           // partitions to remove from the session
+	rejected []*fetchedPartition // partitions whose position is resent after refusedRetry
+	paused   []*fetchedPartition // partitions that request no batches because the disk is full, oldest first
+	rounds   int                 // counts the retry rounds
+	// disconnect closes the connection. It is set before the connection's goroutines start.
+	disconnect func()
+	broken     bool // disconnect was called; used only by Take, in simulators
 }
 
-// copied is one partition of a fetcher; Fetcher.mu guards it.
-type copied struct {
-	id       plog.ID
-	followed Followed
-	cancel   func()
-	queued   bool
-	busy     bool // a truncation runs: nothing is sent or taken
-	waiting  bool // in Fetcher.refused
-	paused   bool // in Fetcher.paused
-	// asked: the leader was asked for batches and has not answered. What comes
-	// unasked is not taken: the log may have changed since it was sent.
-	asked bool
-	// taking: an answer is being taken. What changes meanwhile, which sets
-	// again, is told after it, in one position.
-	taking, again bool
-	// told is what the connection was told last, if it was.
-	told Position
-	gone bool
+// fetchedPartition is the state of one partition in a Fetcher. Fetcher.mu guards it.
+type fetchedPartition struct {
+	id        plog.ID
+	followed  Followed
+	cancel    func()
+	queued    bool
+	repairing bool // a repair is running, so no batches are requested and responses are ignored
+	rejected  bool // in Fetcher.rejected
+	paused    bool // in Fetcher.paused
+	// requested means that a request for batches is outstanding. Unrequested batches are dropped, because
+	// the log may have changed since the leader sent them.
+	requested bool
+	// appending is true while Follow runs. Changes during that time only set resend, so that one position
+	// reports them all afterward.
+	appending, resend bool
+	// lastSent is the last position sent on this connection, or zero.
+	lastSent Position
+	removed  bool
 }
 
-// NewFetcher makes a fetcher of what leader leads. epoch tells this broker's
-// current broker epoch.
+// NewFetcher returns a Fetcher for the partitions of leader. epoch returns this node's current broker
+// epoch.
 func NewFetcher(leader int32, dial Dial, epoch func() uint64, logger *slog.Logger) *Fetcher {
 	return &Fetcher{
 		leader: leader, dial: dial, epoch: epoch, logger: logger,
-		wake: make(chan struct{}, 1), sem: make(chan struct{}, repairs), sleep: sleep,
-		parts: make(map[plog.ID]*copied),
+		wake: make(chan struct{}, 1), sem: make(chan struct{}, maxRepairs), sleep: sleep,
+		parts: make(map[plog.ID]*fetchedPartition),
 	}
 }
 
-// Add begins to copy a partition; one that is there already is replaced.
+// Add starts replicating a partition, and replaces any earlier entry for it.
 func (f *Fetcher) Add(id plog.ID, followed Followed) {
 	f.Remove(id)
-	c := &copied{id: id, followed: followed}
+	c := &fetchedPartition{id: id, followed: followed}
 	f.mu.Lock()
 	f.parts[id] = c
 	f.mu.Unlock()
@@ -123,15 +122,15 @@ func (f *Fetcher) Add(id plog.ID, followed Followed) {
 	f.enqueue(c)
 }
 
-// Remove stops copying a partition. Data on its way is dropped by its leader
-// epoch, or by the follower itself.
+// Remove stops replicating a partition. Responses in flight are dropped, either by the Fetcher or by the
+// partition's leader epoch check.
 func (f *Fetcher) Remove(id plog.ID) {
 	f.mu.Lock()
 	c := f.parts[id]
 	delete(f.parts, id)
 	var cancel func()
 	if c != nil {
-		c.gone, cancel = true, c.cancel
+		c.removed, cancel = true, c.cancel
 		f.dropped = append(f.dropped, id)
 	}
 	f.mu.Unlock()
@@ -141,21 +140,20 @@ func (f *Fetcher) Remove(id plog.ID) {
 	f.signal()
 }
 
-// Len is the number of partitions that are copied.
+// Len returns the number of partitions being replicated.
 func (f *Fetcher) Len() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.parts)
 }
 
-// Run copies until ctx ends, dialling again whenever the connection fails. It
-// does not look for a leader that it has nothing to copy from: that may be gone
-// for good.
+// Run replicates until ctx is done, and redials whenever the connection fails. It does not dial while it
+// has no partitions, because the leader may have left the cluster.
 func (f *Fetcher) Run(ctx context.Context) {
 	wait := firstRedial
-	for f.needed(ctx) {
+	for f.awaitPartitions(ctx) {
 		began := time.Now()
-		err := f.connected(ctx)
+		err := f.runConnection(ctx)
 		if ctx.Err() != nil {
 			return
 		}
@@ -168,22 +166,22 @@ func (f *Fetcher) Run(ctx context.Context) {
 	}
 }
 
-// needed waits for a partition to copy; false if ctx ends before.
-func (f *Fetcher) needed(ctx context.Context) bool {
+// awaitPartitions waits until there is a partition to replicate. It returns false if ctx is done first.
+func (f *Fetcher) awaitPartitions(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		if f.Len() > 0 {
 			return true
 		}
 		select {
-		case <-f.wake: // a connection begins with all positions, whoever was woken
+		case <-f.wake: // consuming the signal is safe: a new connection sends all positions
 		case <-ctx.Done():
 		}
 	}
 	return false
 }
 
-// connected runs one connection.
-func (f *Fetcher) connected(ctx context.Context) error {
+// runConnection dials the leader and replicates until the connection fails.
+func (f *Fetcher) runConnection(ctx context.Context) error {
 	conn, err := f.dial(ctx, f.leader)
 	if err != nil {
 		return err
@@ -192,7 +190,7 @@ func (f *Fetcher) connected(ctx context.Context) error {
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
-	f.hangUp = cancel
+	f.disconnect = cancel
 	f.restart()
 	var wg sync.WaitGroup
 	sent := make(chan error, 1)
@@ -207,28 +205,28 @@ func (f *Fetcher) connected(ctx context.Context) error {
 	return errors.Join(received, <-sent)
 }
 
-// restart has every position sent on a new connection.
+// restart resets the session state, so that a new connection sends every position.
 func (f *Fetcher) restart() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.dropped = f.dropped[:0]
-	f.changed, f.refused, f.paused = f.changed[:0], nil, nil
+	f.changed, f.rejected, f.paused = f.changed[:0], nil, nil
 	for _, c := range f.parts {
 		c.paused = false
-		c.waiting, c.asked, c.taking, c.told = false, false, false, Position{}
+		c.rejected, c.requested, c.appending, c.lastSent = false, false, false, Position{}
 		c.queued = true
 		f.changed = append(f.changed, c)
 	}
 }
 
-func (f *Fetcher) enqueue(c *copied) {
+func (f *Fetcher) enqueue(c *fetchedPartition) {
 	f.mu.Lock()
-	if c.taking {
-		c.again = true
+	if c.appending {
+		c.resend = true
 		f.mu.Unlock()
 		return
 	}
-	if !c.queued && !c.gone && !c.busy {
+	if !c.queued && !c.removed && !c.repairing {
 		c.queued = true
 		f.changed = append(f.changed, c)
 	}
@@ -250,7 +248,7 @@ func (f *Fetcher) send(ctx context.Context, conn peer.Conn) error {
 	retry := time.NewTimer(refusedRetry)
 	retry.Stop()
 	defer retry.Stop()
-	var due <-chan time.Time // nil while nothing was refused: no timer runs
+	var due <-chan time.Time // nil while no retry is scheduled
 	for {
 		if msg = f.next(msg[:0], &m); len(msg) > 0 {
 			if err := conn.Send(msg); err != nil {
@@ -258,7 +256,7 @@ func (f *Fetcher) send(ctx context.Context, conn peer.Conn) error {
 			}
 			continue
 		}
-		if due == nil && f.anyRefused() {
+		if due == nil && f.needsRetry() {
 			retry.Reset(refusedRetry)
 			due = retry.C
 		}
@@ -266,14 +264,14 @@ func (f *Fetcher) send(ctx context.Context, conn peer.Conn) error {
 		case <-f.wake:
 		case <-due:
 			due = nil
-			f.again()
+			f.retry()
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// next appends the message that is to be sent, if there is one. m is reused.
+// next appends the next message to dst, if there is one. m is reused.
 func (f *Fetcher) next(dst []byte, m *Fetch) []byte {
 	m.BrokerEpoch = f.epoch()
 	if m.Positions = f.positions(m.Positions[:0]); len(m.Positions) == 0 {
@@ -282,35 +280,35 @@ func (f *Fetcher) next(dst []byte, m *Fetch) []byte {
 	return AppendFetch(dst, m)
 }
 
-// later has a refused position sent again in a while.
-func (f *Fetcher) later(c *copied) {
+// retryLater schedules a rejected position for the next retry round.
+func (f *Fetcher) retryLater(c *fetchedPartition) {
 	f.mu.Lock()
-	if !c.waiting && !c.gone {
-		c.waiting = true
-		f.refused = append(f.refused, c)
+	if !c.rejected && !c.removed {
+		c.rejected = true
+		f.rejected = append(f.rejected, c)
 	}
 	f.mu.Unlock()
 	f.signal()
 }
 
-func (f *Fetcher) anyRefused() bool {
+func (f *Fetcher) needsRetry() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.refused)+len(f.paused) > 0
+	return len(f.rejected)+len(f.paused) > 0
 }
 
-// again sends every refused position.
-func (f *Fetcher) again() {
+// retry runs one retry round: it queues the rejected positions, and sometimes resumes a paused partition.
+func (f *Fetcher) retry() {
 	f.mu.Lock()
-	refused := f.refused
-	f.refused = nil
-	for _, c := range refused {
-		c.waiting = false
+	rejected := f.rejected
+	f.rejected = nil
+	for _, c := range rejected {
+		c.rejected = false
 	}
 	f.rounds++
-	probe := f.rounds%probeRounds == 0
+	probe := f.rounds%diskProbeRounds == 0
 	f.mu.Unlock()
-	for _, c := range refused {
+	for _, c := range rejected {
 		f.enqueue(c)
 	}
 	if probe {
@@ -318,7 +316,7 @@ func (f *Fetcher) again() {
 	}
 }
 
-// resume lets up to n paused partitions ask for batches again.
+// resume lets up to n paused partitions request batches again.
 func (f *Fetcher) resume(n int) {
 	f.mu.Lock()
 	n = min(n, len(f.paused))
@@ -333,7 +331,7 @@ func (f *Fetcher) resume(n int) {
 	}
 }
 
-// positions takes up to a message's worth of changes.
+// positions dequeues the changes for one message, at most MaxPartitions, and appends them to dst.
 func (f *Fetcher) positions(dst []Position) []Position {
 	f.mu.Lock()
 	n := min(len(f.dropped), MaxPartitions)
@@ -342,7 +340,7 @@ func (f *Fetcher) positions(dst []Position) []Position {
 	}
 	f.dropped = append(f.dropped[:0], f.dropped[n:]...)
 	n = min(len(f.changed), MaxPartitions-n)
-	take := append([]*copied(nil), f.changed[:n]...)
+	take := append([]*fetchedPartition(nil), f.changed[:n]...)
 	f.changed = append(f.changed[:0], f.changed[n:]...)
 	for _, c := range take {
 		c.queued = false
@@ -354,56 +352,55 @@ func (f *Fetcher) positions(dst []Position) []Position {
 			continue
 		}
 		f.mu.Lock()
-		p.ID, p.Wants = c.id, !c.asked && !c.busy && !c.paused
-		c.asked = c.asked || p.Wants
-		news := p.Wants || p != c.told
-		c.told = p
-		c.told.Wants = false
+		p.ID, p.Wants = c.id, !c.requested && !c.repairing && !c.paused
+		c.requested = c.requested || p.Wants
+		changed := p.Wants || p != c.lastSent
+		c.lastSent = p
+		c.lastSent.Wants = false
 		f.mu.Unlock()
-		if news {
+		if changed {
 			dst = append(dst, p)
 		}
 	}
 	return dst
 }
 
-// runner runs repairs; a sync.WaitGroup is one.
+// runner starts repairs; *sync.WaitGroup implements it.
 type runner interface{ Go(func()) }
 
-// receive takes answers until the connection ends. Repairs run beside it and
-// belong to wg.
+// receive handles responses until the connection fails. It starts repairs on wg.
 func (f *Fetcher) receive(ctx context.Context, conn peer.Conn, wg runner) error {
 	for {
 		msg, err := conn.Receive()
 		if err != nil {
 			return err
 		}
-		if err := f.received(ctx, msg, wg); err != nil {
+		if err := f.handleMessage(ctx, msg, wg); err != nil {
 			return err
 		}
 	}
 }
 
-// received takes a message, and keeps it.
-func (f *Fetcher) received(ctx context.Context, msg []byte, wg runner) error {
+// handleMessage handles each response in a message. The partitions may retain parts of msg.
+func (f *Fetcher) handleMessage(ctx context.Context, msg []byte, wg runner) error {
 	var d Data
 	for len(msg) > 0 {
 		var err error
 		if msg, err = DecodeData(msg, &d); err != nil {
 			return err
 		}
-		if err := f.take(ctx, &d, wg); err != nil {
+		if err := f.handleData(ctx, &d, wg); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// take handles one partition's answer.
-func (f *Fetcher) take(ctx context.Context, d *Data, wg runner) error {
+// handleData handles the response for one partition.
+func (f *Fetcher) handleData(ctx context.Context, d *Data, wg runner) error {
 	f.mu.Lock()
 	c := f.parts[d.ID]
-	skip := c == nil || c.busy || len(d.Batches) > 0 && !c.asked
+	skip := c == nil || c.repairing || len(d.Batches) > 0 && !c.requested
 	f.mu.Unlock()
 	if skip {
 		return nil
@@ -412,7 +409,7 @@ func (f *Fetcher) take(ctx context.Context, d *Data, wg runner) error {
 	case CodeOK:
 		return f.follow(ctx, c, d)
 	case CodeDiverging:
-		// d is decoded into again while the repair runs.
+		// Copy the values, because d is reused while the repair runs.
 		epoch, end := d.LeaderEpoch, partition.EpochEnd{Epoch: d.DivergingEpoch, End: d.DivergingEnd}
 		f.repair(ctx, c, wg, func() error { return c.followed.Diverged(ctx, epoch, end) })
 	case CodeBelowStart:
@@ -423,23 +420,23 @@ func (f *Fetcher) take(ctx context.Context, d *Data, wg runner) error {
 		f.repair(ctx, c, wg, func() error {
 			err := c.followed.TakeState(ctx, epoch, state)
 			if err != nil && !errors.Is(err, partition.ErrStaleLeaderEpoch) {
-				f.hangUp() // the leader takes it for delivered in this session
+				f.disconnect() // the leader sends the state only once per session
 			}
 			return err
 		})
 	default:
 		f.mu.Lock()
-		c.asked = false
+		c.requested = false
 		f.mu.Unlock()
-		f.later(c)
+		f.retryLater(c)
 	}
 	return nil
 }
 
-// follow appends batches and has the next ones asked for.
-func (f *Fetcher) follow(ctx context.Context, c *copied, d *Data) error {
+// follow appends a response's batches, and queues the request for the next ones.
+func (f *Fetcher) follow(ctx context.Context, c *fetchedPartition, d *Data) error {
 	f.mu.Lock()
-	c.taking, c.again = true, len(d.Batches) > 0
+	c.appending, c.resend = true, len(d.Batches) > 0
 	f.mu.Unlock()
 	answer := partition.FetchAnswer{HighWatermark: d.HighWatermark, LogStart: d.LogStart, Traced: d.Traced}
 	err := c.followed.Follow(ctx, d.LeaderEpoch, answer, d.Batches)
@@ -449,11 +446,11 @@ func (f *Fetcher) follow(ctx context.Context, c *copied, d *Data) error {
 		c.paused, f.paused = true, append(f.paused, c)
 	}
 	hasSpace := err == nil && len(d.Batches) > 0 && len(f.paused) > 0
-	c.taking = false
-	c.asked = c.asked && len(d.Batches) == 0
-	again := c.again
+	c.appending = false
+	c.requested = c.requested && len(d.Batches) == 0
+	resend := c.resend
 	f.mu.Unlock()
-	if again {
+	if resend {
 		f.enqueue(c)
 	}
 	if hasSpace {
@@ -465,10 +462,10 @@ func (f *Fetcher) follow(ctx context.Context, c *copied, d *Data) error {
 	return nil
 }
 
-// repair runs fn beside the connection and sends the position afterwards.
-func (f *Fetcher) repair(ctx context.Context, c *copied, wg runner, fn func() error) {
+// repair runs fn without blocking the connection, and then queues the partition's new position.
+func (f *Fetcher) repair(ctx context.Context, c *fetchedPartition, wg runner, fn func() error) {
 	f.mu.Lock()
-	c.busy, c.asked = true, false
+	c.repairing, c.requested = true, false
 	f.mu.Unlock()
 	wg.Go(func() {
 		select {
@@ -482,7 +479,7 @@ func (f *Fetcher) repair(ctx context.Context, c *copied, wg runner, fn func() er
 		case <-ctx.Done():
 		}
 		f.mu.Lock()
-		c.busy = false
+		c.repairing = false
 		f.mu.Unlock()
 		f.enqueue(c)
 	})

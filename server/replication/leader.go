@@ -13,59 +13,55 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// Bounds of a leader's answers.
+// These limit a leader's responses.
 const (
-	// maxAnswerBytes is when a message is sent, full or not.
-	maxAnswerBytes = 8 << 20
-	// maxPartitionBytes is what one position is answered with at most, unless
-	// a single batch is larger.
+	// maxResponseBytes is the size at which a message is sent without adding more partitions.
+	maxResponseBytes = 8 << 20
+	// maxPartitionBytes limits the batches sent for one position, unless a single batch is larger.
 	maxPartitionBytes = 1 << 20
-	// maxStateBytes bounds a saved state that is handed over: what a partition
-	// remembers is bounded far below it.
+	// maxStateBytes limits a saved state sent to a follower. A partition's own limits keep it far smaller.
 	maxStateBytes = 64 << 20
-	// maxSession bounds the partitions of one connection.
-	maxSession = 1 << 20
-	// lateness is the least time between two messages that carry only high watermarks. Readers
-	// at the follower wait for them, so the first is sent at once. Under load, most travel with
-	// the next batches instead.
-	lateness = 2 * time.Millisecond
+	// maxSessionPartitions limits the partitions of one connection.
+	maxSessionPartitions = 1 << 20
+	// watermarkInterval is the minimum time between two messages that carry only high watermarks. Readers
+	// at the follower wait for them, so the first is sent immediately. Under load, most are sent with the
+	// next batches instead.
+	watermarkInterval = 2 * time.Millisecond
 )
 
-// Led is a partition as its followers see it.
+// Led is a partition that this node leads, as a follower's session uses it.
 type Led interface {
-	// Fetched takes a follower's position into account and says whether the
-	// follower's log is a prefix of this leader's.
+	// Fetched records a follower's position, and reports whether its log is a prefix of the leader's.
 	Fetched(f partition.Fetch, lastEpoch int32) (partition.FetchAnswer, error)
-	// Staged returns whole batches from offset on, synced or not, none if
-	// there are none or maxBytes is 0, with the watermark and start of the log, under the
-	// given leader epoch; partition.ErrNotLeader in any other.
+	// Staged returns whole batches from offset from, including unsynced ones, with the high watermark and
+	// log start. It returns no batches if maxBytes is 0, and partition.ErrNotLeader unless this node leads
+	// in the given epoch.
 	Staged(epoch int32, from int64, maxBytes int) ([]byte, partition.FetchAnswer, error)
-	// Life is the partition.Fetch.Life that a follower's next position has to
-	// have, 0 if that does not matter.
+	// Life returns the partition.Fetch.Life that a follower's next position must have, or 0 for any.
 	Life(follower int32) uint64
-	// SavedState is the state that Fetched's answer says is owed.
+	// SavedState returns the saved state that a follower needs if Fetched set FetchAnswer.Owed.
 	SavedState() ([]byte, error)
-	// Watch calls fn, which does not block, whenever something is staged, or
-	// the watermark, the log's start or the leadership changes.
+	// Watch calls fn, which must not block, whenever a batch is staged or the high watermark, log start or
+	// leadership changes.
 	Watch(fn func()) (cancel func())
 }
 
 // purging is a Led whose compaction may remove tombstones between Fetched and Staged.
 type purging interface {
-	// MissedPurge reports whether what was just read from an offset may lack a
-	// tombstone or marker that the follower needs.
+	// MissedPurge reports whether the batches just read at from may lack a tombstone or marker that the
+	// follower needs.
 	MissedPurge(follower int32, from int64) bool
 }
 
 var _ purging = (*replica.Replica)(nil) // the broker and the simulator embed it in their Led
 
-// Leaders finds the partitions that this broker holds.
+// Leaders looks up the partitions that this node leads.
 type Leaders interface {
 	Led(plog.ID) (Led, bool)
 }
 
-// Serve answers one follower's connection until it fails or ctx ends. It
-// closes the connection and returns the reason.
+// Serve serves one follower's connection until it fails or ctx is done. It closes the connection and
+// returns the reason.
 func Serve(ctx context.Context, conn peer.Conn, follower int32, leaders Leaders) error {
 	s := newSession(conn, follower, leaders)
 	ctx, cancel := context.WithCancel(ctx)
@@ -80,36 +76,34 @@ func Serve(ctx context.Context, conn peer.Conn, follower int32, leaders Leaders)
 	cancel()
 	_ = conn.Close()
 	err := errors.Join(received, <-sent)
-	s.forget()
+	s.close()
 	return fmt.Errorf("replicate to node %d: %w", follower, err)
 }
 
-// Sessions serves every follower on its newest connection only. The zero value
-// is ready.
+// Sessions serves each follower on its newest connection only. The zero value is ready to use.
 //
-// What a follower said on an older connection may wait there to be read while
-// the next one is served already. Taken after the newer positions, it would take
-// progress back, and on an idle partition nothing would correct that. So the
-// older session ends before the newer one takes its first position.
+// An old connection may still hold unread positions. Processing them after newer ones would move the
+// follower's progress backward, and on an idle partition nothing would correct that. So the old session
+// ends before the new one reads its first position.
 type Sessions struct {
 	mu   sync.Mutex
-	last map[int32]*served // by follower
+	last map[int32]*activeSession // by follower
 }
 
-// served is a connection in Sessions.
-type served struct {
+// activeSession lets Sessions stop a running session and wait for it.
+type activeSession struct {
 	stop context.CancelFunc
 	done chan struct{}
 }
 
-// Serve is the function Serve; the follower's connection before conn is closed.
+// Serve closes the follower's previous connection, and then calls the function Serve.
 func (s *Sessions) Serve(ctx context.Context, conn peer.Conn, follower int32, leaders Leaders) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	own := &served{stop: stop, done: make(chan struct{})}
+	own := &activeSession{stop: stop, done: make(chan struct{})}
 	s.mu.Lock()
 	if s.last == nil {
-		s.last = map[int32]*served{}
+		s.last = map[int32]*activeSession{}
 	}
 	before := s.last[follower]
 	s.last[follower] = own
@@ -129,7 +123,7 @@ func (s *Sessions) Serve(ctx context.Context, conn peer.Conn, follower int32, le
 	return Serve(ctx, conn, follower, leaders)
 }
 
-// session is one follower's connection on the leader's side.
+// session is the leader's side of one follower's connection.
 type session struct {
 	conn     peer.Conn
 	follower int32
@@ -137,53 +131,52 @@ type session struct {
 	wake     chan struct{}
 	after    func(time.Duration, func()) (stop func())
 
-	mu     sync.Mutex
-	places map[plog.ID]*place
-	ready  []*place // to be looked at by the sender, each at most once
-	late   []*place // whose watermark moved and waits for due
-	due    *time.Timer
-	told   time.Time // when due last fired
+	mu        sync.Mutex
+	parts     map[plog.ID]*sessionPartition
+	ready     []*sessionPartition // partitions for the sender to check, each at most once
+	delayed   []*sessionPartition // partitions whose new high watermark waits for timer
+	timer     *time.Timer
+	lastFired time.Time // when timer last fired
 }
 
 func newSession(conn peer.Conn, follower int32, leaders Leaders) *session {
 	s := &session{
 		conn: conn, follower: follower, leaders: leaders,
-		places: make(map[plog.ID]*place), wake: make(chan struct{}, 1),
-		due: time.NewTimer(lateness), after: afterFunc,
+		parts: make(map[plog.ID]*sessionPartition), wake: make(chan struct{}, 1),
+		timer: time.NewTimer(watermarkInterval), after: afterFunc,
 	}
-	s.due.Stop()
+	s.timer.Stop()
 	return s
 }
 
-// place is a partition of a session. session.mu guards it.
-type place struct {
+// sessionPartition is the state of one partition in a session. session.mu guards it.
+type sessionPartition struct {
 	Position
 	led    Led
 	cancel func()
 	queued bool
-	// accepted: the follower's log was a prefix of the leader's at the last
-	// position. Nothing is sent to one that was refused: batches from there on
-	// would hide that it diverges.
+	// accepted means that the follower's log was a prefix of the leader's at its last position. Otherwise
+	// no batches are sent, because appending them would hide the divergence.
 	accepted bool
-	// wants: it asked, and was sent neither batches nor a refusal yet. Until
-	// then it does not ask again, so a later position may take back neither.
-	wants  bool
-	refuse *Data
-	sentHW int64
-	late   bool // in session.late
-	tell   bool // the watermark has waited for long enough
-	gone   bool
-	slow   func() // stops the timer that runs while the place waits for its ration
-	// owed is the offset of the saved state that the follower needs before it
-	// gets batches, stated that of the one that it was sent.
-	owed, stated int64
-	// asked is the life (partition.Fetch.Life) that the follower was last refused
-	// for, heard the one that it has told of since. It asks once only before it is
-	// answered: its next wish has seen the refusal, and what came before may not.
-	asked, heard uint64
+	// wants means that the follower has requested batches and has received neither batches nor a
+	// rejection. It does not repeat the request, so a later progress report must not clear wants.
+	wants        bool
+	rejection    *Data
+	sentHW       int64
+	delayed      bool // in session.delayed
+	watermarkDue bool // send the high watermark even if there are no batches
+	removed      bool
+	stopThrottle func() // stops the timer that runs while the partition is throttled
+	// stateNeeded is the offset of the saved state that the follower needs before it gets batches.
+	// stateSent is the offset of the last state sent to it.
+	stateNeeded, stateSent int64
+	// lifeSent is the partition.Fetch.Life for which the follower's last request was rejected. It is
+	// copied to lifeAcked at the next request. A follower has at most one request outstanding, so that
+	// request was sent after the rejection arrived, whereas progress reports before it may be older.
+	lifeSent, lifeAcked uint64
 }
 
-// receive takes positions until the connection ends.
+// receive handles the follower's messages until the connection fails.
 func (s *session) receive() error {
 	var f Fetch
 	for {
@@ -191,86 +184,85 @@ func (s *session) receive() error {
 		if err != nil {
 			return err
 		}
-		if err := s.received(msg, &f); err != nil {
+		if err := s.handleFetch(msg, &f); err != nil {
 			return err
 		}
 	}
 }
 
-// received takes a message; f is reused.
-func (s *session) received(msg []byte, f *Fetch) error {
+// handleFetch decodes a message into f, which is reused, and handles its positions.
+func (s *session) handleFetch(msg []byte, f *Fetch) error {
 	if err := DecodeFetch(msg, f); err != nil {
 		return err
 	}
 	for i := range f.Positions {
-		if err := s.take(f.BrokerEpoch, &f.Positions[i]); err != nil {
+		if err := s.handlePosition(f.BrokerEpoch, &f.Positions[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// take stores a position and tells the partition of it.
-func (s *session) take(brokerEpoch uint64, p *Position) error {
+// handlePosition reports a position to the partition, stores it, and schedules the response.
+func (s *session) handlePosition(brokerEpoch uint64, p *Position) error {
 	if p.Gone {
 		s.remove(p.ID)
 		return nil
 	}
-	pl, err := s.place(p.ID)
+	pl, err := s.bind(p.ID)
 	if err != nil {
 		return err
 	}
-	refuse, owed, old := s.judge(pl, brokerEpoch, p)
-	if old && !p.Wants {
-		return nil // the next wish tells
+	rejection, stateNeeded, stale := s.checkPosition(pl, brokerEpoch, p)
+	if stale && !p.Wants {
+		return nil // ignore the report; the follower's next request gets the rejection
 	}
 	s.mu.Lock()
-	if p.LeaderEpoch != pl.LeaderEpoch || refuse != nil {
-		pl.stated = 0 // it may not have taken it over, or is going to empty its log
+	if p.LeaderEpoch != pl.LeaderEpoch || rejection != nil {
+		pl.stateSent = 0 // the follower may have discarded the state, or will empty its log
 	}
 	if p.LeaderEpoch != pl.LeaderEpoch {
-		pl.sentHW = -1 // a watermark counts in its epoch
+		pl.sentHW = -1 // resend the high watermark in the new epoch
 	}
-	pl.owed = owed
-	pl.Position, pl.refuse, pl.accepted = *p, refuse, refuse == nil
+	pl.stateNeeded = stateNeeded
+	pl.Position, pl.rejection, pl.accepted = *p, rejection, rejection == nil
 	pl.wants = p.Wants || pl.wants
-	answer := pl.wants
-	if !answer { // what it was sent has it ask again
-		pl.refuse = nil
+	respond := pl.wants
+	if !respond { // a response is in flight, after which the follower requests again
+		pl.rejection = nil
 	}
 	s.mu.Unlock()
-	if answer {
+	if respond {
 		s.enqueue(pl)
 	}
 	return nil
 }
 
-// place finds or makes the session's entry of a partition, and binds it to the
-// replica that the broker holds now.
-func (s *session) place(id plog.ID) (*place, error) {
+// bind finds or creates the session's entry for a partition, and attaches it to the current replica.
+func (s *session) bind(id plog.ID) (*sessionPartition, error) {
 	led, _ := s.leaders.Led(id)
 	s.mu.Lock()
-	pl := s.places[id]
+	pl := s.parts[id]
 	if pl == nil {
-		if len(s.places) >= maxSession {
+		if len(s.parts) >= maxSessionPartitions {
 			s.mu.Unlock()
-			return nil, fmt.Errorf("%w: more than %d partitions", ErrMessage, maxSession)
+			return nil, fmt.Errorf("%w: more than %d partitions", ErrMessage, maxSessionPartitions)
 		}
-		pl = &place{sentHW: -1}
-		s.places[id] = pl
+		pl = &sessionPartition{sentHW: -1}
+		s.parts[id] = pl
 	}
 	if led == pl.led {
 		s.mu.Unlock()
 		return pl, nil
 	}
 	cancel := pl.cancel
-	pl.led, pl.cancel, pl.sentHW, pl.asked, pl.heard = led, nil, -1, 0, 0
+	pl.led, pl.cancel, pl.sentHW, pl.lifeSent, pl.lifeAcked = led, nil, -1, 0, 0
 	s.mu.Unlock()
 	if cancel != nil {
 		cancel()
 	}
 	if led != nil {
-		cancel = led.Watch(func() { s.stirred(pl) })
+		cancel = led.Watch(func() { s.onChange(pl) })
 		s.mu.Lock()
 		pl.cancel = cancel
 		s.mu.Unlock()
@@ -278,20 +270,19 @@ func (s *session) place(id plog.ID) (*place, error) {
 	return pl, nil
 }
 
-// judge asks the partition whether the position is served; refuse is sent
-// instead of batches, if it isn't. owed is the offset of the saved state that
-// the follower needs, if it is. old: the position may be of a log that the
-// follower has given up since.
-func (s *session) judge(pl *place, brokerEpoch uint64, p *Position) (refuse *Data, owed int64, old bool) {
-	led := pl.led // only the caller's goroutine writes it
+// checkPosition passes a position to the partition. If the position is invalid, it returns the rejection
+// to send instead of batches. Otherwise it returns the offset of the saved state that the follower needs,
+// if any. stale means that the position may describe a log that the follower has since discarded.
+func (s *session) checkPosition(pl *sessionPartition, brokerEpoch uint64, p *Position) (rejection *Data, stateNeeded int64, stale bool) {
+	led := pl.led // no lock is needed: only this goroutine writes pl.led
 	if led == nil {
 		return &Data{ID: p.ID, Code: CodeNotLeader, LeaderEpoch: p.LeaderEpoch}, 0, false
 	}
 	s.mu.Lock()
 	if p.Wants {
-		pl.heard = pl.asked
+		pl.lifeAcked = pl.lifeSent
 	}
-	life := pl.heard
+	life := pl.lifeAcked
 	s.mu.Unlock()
 	a, err := led.Fetched(partition.Fetch{
 		Node: s.follower, BrokerEpoch: brokerEpoch, LeaderEpoch: p.LeaderEpoch,
@@ -303,10 +294,10 @@ func (s *session) judge(pl *place, brokerEpoch uint64, p *Position) (refuse *Dat
 	}
 	switch {
 	case errors.Is(err, partition.ErrOldLife):
-		d.Code, old = CodeAgain, true
+		d.Code, stale = CodeAgain, true
 		if p.Wants {
 			s.mu.Lock()
-			pl.asked = a.Life
+			pl.lifeSent = a.Life
 			s.mu.Unlock()
 		}
 	case err != nil:
@@ -316,10 +307,10 @@ func (s *session) judge(pl *place, brokerEpoch uint64, p *Position) (refuse *Dat
 	default:
 		return nil, a.Owed, false
 	}
-	return d, 0, old
+	return d, 0, stale
 }
 
-// codeOf maps a partition's refusal of a fetch.
+// codeOf returns the wire code for the error with which a partition rejected a fetch.
 func codeOf(err error) Code {
 	switch {
 	case errors.Is(err, partition.ErrOffsetTrimmed):
@@ -338,51 +329,52 @@ func codeOf(err error) Code {
 	return CodeFailed
 }
 
-// stirred is told of any change of a partition. Only a follower that has asked
-// is sent batches; to another the change is a watermark at most.
-func (s *session) stirred(pl *place) {
+// onChange is called for every change of a partition. A follower with an outstanding request may get
+// batches. Any other follower gets at most the new high watermark.
+func (s *session) onChange(pl *sessionPartition) {
 	s.mu.Lock()
 	wants := pl.wants
 	s.mu.Unlock()
 	if wants {
 		s.enqueue(pl)
 	} else {
-		s.moved(pl)
+		s.delayWatermark(pl)
 	}
 }
 
-// moved has a watermark told when due, unless it goes with batches before.
-func (s *session) moved(pl *place) {
+// delayWatermark schedules a high watermark to be sent when the timer fires, unless batches carry it
+// first.
+func (s *session) delayWatermark(pl *sessionPartition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if pl.late || pl.queued || pl.gone {
+	if pl.delayed || pl.queued || pl.removed {
 		return
 	}
-	pl.late = true
-	s.late = append(s.late, pl)
-	if len(s.late) == 1 {
-		s.due.Reset(lateness - time.Since(s.told))
+	pl.delayed = true
+	s.delayed = append(s.delayed, pl)
+	if len(s.delayed) == 1 {
+		s.timer.Reset(watermarkInterval - time.Since(s.lastFired))
 	}
 }
 
-// overdue has the watermarks told that have waited.
-func (s *session) overdue() {
+// releaseWatermarks queues the partitions whose high watermarks were delayed.
+func (s *session) releaseWatermarks() {
 	s.mu.Lock()
-	late := s.late
-	s.late, s.told = nil, time.Now()
-	for _, pl := range late {
-		pl.late, pl.tell = false, true
+	delayed := s.delayed
+	s.delayed, s.lastFired = nil, time.Now()
+	for _, pl := range delayed {
+		pl.delayed, pl.watermarkDue = false, true
 	}
 	s.mu.Unlock()
-	for _, pl := range late {
+	for _, pl := range delayed {
 		s.enqueue(pl)
 	}
 }
 
-// enqueue has the sender look at a partition.
-func (s *session) enqueue(pl *place) {
+// enqueue makes the sender check a partition.
+func (s *session) enqueue(pl *sessionPartition) {
 	s.mu.Lock()
-	if !pl.queued && !pl.gone {
+	if !pl.queued && !pl.removed {
 		pl.queued = true
 		s.ready = append(s.ready, pl)
 	}
@@ -395,12 +387,12 @@ func (s *session) enqueue(pl *place) {
 
 func (s *session) remove(id plog.ID) {
 	s.mu.Lock()
-	pl := s.places[id]
-	delete(s.places, id)
+	pl := s.parts[id]
+	delete(s.parts, id)
 	var cancel func()
 	if pl != nil {
-		pl.gone, cancel = true, pl.cancel
-		pl.rest()
+		pl.removed, cancel = true, pl.cancel
+		pl.cancelThrottle()
 	}
 	s.mu.Unlock()
 	if cancel != nil {
@@ -408,14 +400,14 @@ func (s *session) remove(id plog.ID) {
 	}
 }
 
-// forget ends every subscription.
-func (s *session) forget() {
+// close stops watching all partitions.
+func (s *session) close() {
 	s.mu.Lock()
-	places := s.places
-	s.places = nil
+	places := s.parts
+	s.parts = nil
 	for _, pl := range places {
-		pl.gone = true
-		pl.rest()
+		pl.removed = true
+		pl.cancelThrottle()
 	}
 	s.mu.Unlock()
 	for _, pl := range places {
@@ -425,20 +417,20 @@ func (s *session) forget() {
 	}
 }
 
-// rest ends the wait for a ration; session.mu is held.
-func (pl *place) rest() {
-	if pl.slow != nil {
-		pl.slow()
+// cancelThrottle stops the throttle timer. The caller holds session.mu.
+func (pl *sessionPartition) cancelThrottle() {
+	if pl.stopThrottle != nil {
+		pl.stopThrottle()
 	}
 }
 
-// send answers what is ready until ctx ends or the connection does.
+// send sends responses until ctx is done or the connection fails.
 func (s *session) send(ctx context.Context) error {
 	var msg []byte
-	var batch []*place
+	var batch []*sessionPartition
 	for {
 		var err error
-		if msg, batch, err = s.round(msg, batch); err != nil {
+		if msg, batch, err = s.sendReady(msg, batch); err != nil {
 			return err
 		}
 		if len(batch) > 0 {
@@ -446,24 +438,24 @@ func (s *session) send(ctx context.Context) error {
 		}
 		select {
 		case <-s.wake:
-		case <-s.due.C:
-			s.overdue()
+		case <-s.timer.C:
+			s.releaseWatermarks()
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// round answers the places that are ready, and returns them. Both buffers are
-// reused.
-func (s *session) round(msg []byte, spare []*place) ([]byte, []*place, error) {
+// sendReady responds for the queued partitions. It returns the message buffer and the list of those
+// partitions, which the caller passes back for reuse.
+func (s *session) sendReady(msg []byte, spare []*sessionPartition) ([]byte, []*sessionPartition, error) {
 	s.mu.Lock()
 	batch := s.ready
 	s.ready = spare[:0]
 	s.mu.Unlock()
 	for _, pl := range batch {
 		var err error
-		if msg, err = s.answer(msg, pl); err != nil {
+		if msg, err = s.appendResponse(msg, pl); err != nil {
 			return msg, batch, err
 		}
 	}
@@ -474,104 +466,103 @@ func (s *session) round(msg []byte, spare []*place) ([]byte, []*place, error) {
 	return shrink(msg), batch, err
 }
 
-// answer appends what there is to say of a partition; a full message is sent.
-func (s *session) answer(msg []byte, pl *place) ([]byte, error) {
+// appendResponse appends a partition's response to msg, if it has one, and sends msg if it is full.
+func (s *session) appendResponse(msg []byte, pl *sessionPartition) ([]byte, error) {
 	s.mu.Lock()
-	p, wants, refuse, sentHW, tell := pl.Position, pl.wants, pl.refuse, pl.sentHW, pl.tell
-	pl.queued, pl.tell, pl.refuse = false, false, nil
-	if refuse != nil {
+	p, wants, rejection, sentHW, watermarkDue := pl.Position, pl.wants, pl.rejection, pl.sentHW, pl.watermarkDue
+	pl.queued, pl.watermarkDue, pl.rejection = false, false, nil
+	if rejection != nil {
 		pl.wants = false
 	}
-	led, gone, accepted := pl.led, pl.gone, pl.accepted
-	if wants && accepted && refuse == nil {
-		refuse = s.askAgain(pl)
+	led, gone, accepted := pl.led, pl.removed, pl.accepted
+	if wants && accepted && rejection == nil {
+		rejection = s.rejectOldLife(pl)
 	}
-	owes := led != nil && accepted && wants && refuse == nil && pl.owed > pl.stated
-	if owes {
-		pl.stated, pl.wants = pl.owed, false
+	needsState := led != nil && accepted && wants && rejection == nil && pl.stateNeeded > pl.stateSent
+	if needsState {
+		pl.stateSent, pl.wants = pl.stateNeeded, false
 	}
 	s.mu.Unlock()
 	switch {
 	case gone:
 		return msg, nil
-	case refuse != nil:
-		msg = AppendData(msg, refuse)
-	case owes:
-		msg = AppendData(msg, s.state(pl, led, &p))
+	case rejection != nil:
+		msg = AppendData(msg, rejection)
+	case needsState:
+		msg = AppendData(msg, s.stateResponse(pl, led, &p))
 	case led != nil && accepted:
-		r := s.ration(led, wants)
-		d, ok := s.look(led, &p, wants, r.room)
-		if r.used(len(d.Batches)); r.wait > 0 {
-			s.slow(pl, r.wait)
+		r := s.reserve(led, wants)
+		d, ok := s.readBatches(led, &p, wants, r.maxBytes)
+		if r.settle(len(d.Batches)); r.wait > 0 {
+			s.retryAfter(pl, r.wait)
 		}
 		switch moved := d.HighWatermark > sentHW; {
-		case ok || moved && tell:
+		case ok || moved && watermarkDue:
 		case moved:
-			s.moved(pl)
+			s.delayWatermark(pl)
 			return msg, nil
 		default:
 			return msg, nil
 		}
-		s.answered(pl, &p, &d)
+		s.markSent(pl, &p, &d)
 		msg = AppendData(msg, &d)
 	}
-	if len(msg) < maxAnswerBytes {
+	if len(msg) < maxResponseBytes {
 		return msg, nil
 	}
 	err := s.conn.Send(msg)
 	return shrink(msg), err
 }
 
-// askAgain refuses a wish that was accepted if the follower has left the ISR
-// since: on an idle partition it would not tell by itself where it stands now.
-// session.mu is held.
-func (s *session) askAgain(pl *place) *Data {
+// rejectOldLife rejects an accepted request if the follower has since left the ISR. That makes the
+// follower resend its position, which it would not do on an idle partition. The caller holds session.mu.
+func (s *session) rejectOldLife(pl *sessionPartition) *Data {
 	if pl.led == nil {
 		return nil
 	}
 	life := pl.led.Life(s.follower)
-	if life == 0 || life == pl.heard {
+	if life == 0 || life == pl.lifeAcked {
 		return nil
 	}
-	pl.asked, pl.wants = life, false
+	pl.lifeSent, pl.wants = life, false
 	return &Data{ID: pl.ID, LeaderEpoch: pl.LeaderEpoch, Code: CodeAgain}
 }
 
-// state reads the saved state that a follower is owed. If that fails the
-// follower asks again, and gets no batches before.
-func (s *session) state(pl *place, led Led, p *Position) *Data {
+// stateResponse reads the saved state that a follower needs. If that fails, the follower retries, and gets
+// no batches until it has the state.
+func (s *session) stateResponse(pl *sessionPartition, led Led, p *Position) *Data {
 	d := &Data{ID: p.ID, LeaderEpoch: p.LeaderEpoch, Code: CodeState}
 	var err error
 	if d.Batches, err = led.SavedState(); err != nil || len(d.Batches) > maxStateBytes {
 		d.Code, d.Batches = CodeFailed, nil
 		s.mu.Lock()
-		pl.stated = 0
+		pl.stateSent = 0
 		s.mu.Unlock()
 	}
 	return d
 }
 
-// look reads what a partition has for a position; ok if that is more than a
-// watermark. There are no batches without room.
-func (s *session) look(led Led, p *Position, wants bool, room int) (d Data, ok bool) {
-	batches, a, err := led.Staged(p.LeaderEpoch, p.Offset, room)
+// readBatches reads up to maxBytes of batches at a position. ok reports whether the response has batches
+// or an error to send, and not just a high watermark.
+func (s *session) readBatches(led Led, p *Position, wants bool, maxBytes int) (d Data, ok bool) {
+	batches, a, err := led.Staged(p.LeaderEpoch, p.Offset, maxBytes)
 	d = Data{ID: p.ID, LeaderEpoch: p.LeaderEpoch, HighWatermark: max(a.HighWatermark, 0), LogStart: a.LogStart}
 	if err != nil {
-		// A position that was refused once is not refused again and again:
-		// the follower moves when metadata reaches it.
+		// Send the error only in response to a request, so that it is not repeated at every change. The
+		// follower switches leaders when the new metadata reaches it.
 		d.Code = codeOf(err)
 		return d, wants
 	}
 	if l, ok := led.(purging); ok && len(batches) > 0 && l.MissedPurge(s.follower, p.Offset) {
-		d.Code = CodeAgain // Fetched then has it start over
+		d.Code = CodeAgain // Fetched then makes the follower copy the log again
 		return d, true
 	}
 	d.Batches, d.Traced = batches, a.Traced
 	return d, len(batches) > 0
 }
 
-// answered remembers what was sent, unless the position has moved meanwhile.
-func (s *session) answered(pl *place, p *Position, d *Data) {
+// markSent records a response. The request stays outstanding if the position has changed meanwhile.
+func (s *session) markSent(pl *sessionPartition, p *Position, d *Data) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if d.Code == CodeOK {
@@ -582,10 +573,9 @@ func (s *session) answered(pl *place, p *Position, d *Data) {
 	}
 }
 
-// shrink keeps a message's buffer for the next one, unless it has grown beyond
-// what is usual.
+// shrink empties a message buffer for reuse, or drops it if it has grown unusually large.
 func shrink(msg []byte) []byte {
-	if cap(msg) > 2*maxAnswerBytes {
+	if cap(msg) > 2*maxResponseBytes {
 		return nil
 	}
 	return msg[:0]

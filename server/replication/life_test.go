@@ -27,10 +27,10 @@ func TestPositionsFromBeforeTheQuestionDoNotCount(t *testing.T) {
 	leader.leads, leader.follower = true, -1
 	leader.append(0, "abc")
 	s := newSession(nil, 2, tapes{partitionID(0): leader})
-	defer s.forget()
+	defer s.close()
 	take := func(end int64, wants bool, counts int64) {
 		t.Helper()
-		if err := s.take(1, &Position{ID: partitionID(0), Offset: end, Flushed: end, Wants: wants}); err != nil {
+		if err := s.handlePosition(1, &Position{ID: partitionID(0), Offset: end, Flushed: end, Wants: wants}); err != nil {
 			t.Fatal(err)
 		}
 		if leader.follower != counts {
@@ -39,7 +39,7 @@ func TestPositionsFromBeforeTheQuestionDoNotCount(t *testing.T) {
 	}
 	answer := func() Code {
 		t.Helper()
-		msg, err := s.answer(nil, s.places[partitionID(0)])
+		msg, err := s.appendResponse(nil, s.parts[partitionID(0)])
 		if err != nil || len(msg) == 0 {
 			t.Fatalf("no answer: %v", err)
 		}

@@ -6,46 +6,45 @@ import (
 )
 
 const (
-	// paceBurst is the part of a second's bytes that is sent at once.
-	paceBurst = 4
-	// paceLeast is sent at once however low the rate: a batch is not cut.
-	paceLeast = 16 << 10
-	// paceLook is how long a place waits at most before it is looked at again:
-	// the rate may have changed, or the follower be in sync by now.
-	paceLook = time.Second
+	// burstsPerSecond is into how many responses a second's worth of bytes is divided.
+	burstsPerSecond = 4
+	// minBurstBytes is the smallest allowance at any rate, because batches cannot be split.
+	minBurstBytes = 16 << 10
+	// maxThrottleWait is the longest wait before a throttled partition is checked again. By then the rate
+	// may have changed, or the follower may be in sync.
+	maxThrottleWait = time.Second
 )
 
-// Pace bounds the bytes per second of what shares it: all that a node sends to
-// followers that are being moved to. It is a bucket that is empty when it is
-// not in use: what was sent is paid for by waiting afterwards, at the rate that
-// it was sent at. Where rates differ, the sum stays below the highest.
+// Pace limits the bytes per second that a node sends to the new replicas of reassignments. It saves no
+// credit while idle: each send delays the next by its size divided by its rate. If partitions have
+// different rates, their total stays below the highest.
 type Pace struct {
 	now func() time.Time
 
-	mu   sync.Mutex
-	paid time.Time // when everything that was sent is paid for
+	mu     sync.Mutex
+	freeAt time.Time // when the next send may start
 }
 
-// NewPace makes a pace; now is a clock that does not jump.
+// NewPace returns a Pace that uses the monotonic clock now.
 func NewPace(now func() time.Time) *Pace { return &Pace{now: now} }
 
-// Reserve takes n bytes at a rate, if it is time; else it takes none and tells
-// how long to wait.
+// Reserve reserves n bytes at a rate in bytes per second, and returns 0. If earlier sends still delay this
+// one, it reserves nothing and returns how long to wait.
 func (p *Pace) Reserve(n int, rate int64) (wait time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.now()
-	if wait = p.paid.Sub(now); wait > 0 {
+	if wait = p.freeAt.Sub(now); wait > 0 {
 		return wait
 	}
-	p.paid = now.Add(cost(n, rate))
+	p.freeAt = now.Add(cost(n, rate))
 	return 0
 }
 
-// Settle corrects a reservation: more bytes than were reserved, or fewer.
+// Settle corrects a reservation by diff, the bytes sent minus the bytes reserved.
 func (p *Pace) Settle(diff int, rate int64) {
 	p.mu.Lock()
-	p.paid = p.paid.Add(cost(diff, rate))
+	p.freeAt = p.freeAt.Add(cost(diff, rate))
 	p.mu.Unlock()
 }
 
@@ -53,55 +52,55 @@ func cost(n int, rate int64) time.Duration {
 	return time.Duration(float64(n) / float64(rate) * float64(time.Second))
 }
 
-// Throttled is a Led that may bound what a follower is sent: one that it is
-// being moved to and that is not in sync. A rate of 0 is no bound.
+// Throttled is a Led that can limit the rate for a follower, namely for a reassignment's new replica that
+// is not yet in sync. A rate of 0 means no limit.
 type Throttled interface {
 	Throttle(follower int32) (p *Pace, bytesPerSecond int64)
 }
 
-// ration is what a place may be sent now.
-type ration struct {
-	room int
-	wait time.Duration // if room is 0: until there is more
-	pace *Pace         // nil: not throttled
-	rate int64
+// allowance is how much of a partition may be sent now.
+type allowance struct {
+	maxBytes int
+	wait     time.Duration // if maxBytes is 0, when to try again
+	pace     *Pace         // nil if the follower is not throttled
+	rate     int64
 }
 
-// ration decides how much of a partition the follower gets.
-func (s *session) ration(led Led, wants bool) ration {
+// reserve returns the follower's allowance for a partition, and reserves it if the follower is throttled.
+func (s *session) reserve(led Led, wants bool) allowance {
 	if !wants {
-		return ration{}
+		return allowance{}
 	}
 	t, ok := led.(Throttled)
 	if !ok {
-		return ration{room: maxPartitionBytes}
+		return allowance{maxBytes: maxPartitionBytes}
 	}
-	r := ration{room: maxPartitionBytes}
+	r := allowance{maxBytes: maxPartitionBytes}
 	if r.pace, r.rate = t.Throttle(s.follower); r.rate <= 0 {
-		return ration{room: maxPartitionBytes}
+		return allowance{maxBytes: maxPartitionBytes}
 	}
-	r.room = int(min(max(r.rate/paceBurst, paceLeast), maxPartitionBytes))
-	if r.wait = r.pace.Reserve(r.room, r.rate); r.wait > 0 {
-		r.room = 0
+	r.maxBytes = int(min(max(r.rate/burstsPerSecond, minBurstBytes), maxPartitionBytes))
+	if r.wait = r.pace.Reserve(r.maxBytes, r.rate); r.wait > 0 {
+		r.maxBytes = 0
 	}
 	return r
 }
 
-// used tells how much of it was.
-func (r *ration) used(n int) {
-	if r.pace != nil && r.room > 0 {
-		r.pace.Settle(n-r.room, r.rate)
+// settle corrects the reservation after n bytes were read.
+func (r *allowance) settle(n int) {
+	if r.pace != nil && r.maxBytes > 0 {
+		r.pace.Settle(n-r.maxBytes, r.rate)
 	}
 }
 
-// slow has a place looked at again when its ration may be larger.
-func (s *session) slow(pl *place, wait time.Duration) {
+// retryAfter queues a throttled partition again after wait, or after maxThrottleWait if that is shorter.
+func (s *session) retryAfter(pl *sessionPartition, wait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if pl.slow == nil && !pl.gone {
-		pl.slow = s.after(min(wait, paceLook), func() {
+	if pl.stopThrottle == nil && !pl.removed {
+		pl.stopThrottle = s.after(min(wait, maxThrottleWait), func() {
 			s.mu.Lock()
-			pl.slow = nil
+			pl.stopThrottle = nil
 			s.mu.Unlock()
 			s.enqueue(pl)
 		})

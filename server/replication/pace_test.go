@@ -85,7 +85,7 @@ func TestThrottledFollower(t *testing.T) {
 	wait.Until(t, "the other partition is copied", func() bool { r, _ := copied.snapshot(); return len(r) == 1<<20 })
 	wait.Until(t, "some of it", func() bool { r, _ := follower.snapshot(); return len(r) >= 64<<10 })
 	got, _ := follower.snapshot()
-	if most := time.Since(began).Seconds()*(128<<10) + 128<<10/paceBurst; float64(len(got)) > most {
+	if most := time.Since(began).Seconds()*(128<<10) + 128<<10/burstsPerSecond; float64(len(got)) > most {
 		t.Errorf("%d bytes after %v", len(got), time.Since(began))
 	}
 	leader.change(func() { leader.rate = 0 })

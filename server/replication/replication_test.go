@@ -244,16 +244,16 @@ func TestWishOutlivesRefusal(t *testing.T) {
 	leader.leads, leader.epoch = true, 9
 	leader.append(9, "a")
 	s := newSession(nil, 2, tapes{partitionID(0): leader})
-	defer s.forget()
+	defer s.close()
 	for _, p := range []Position{
 		{ID: partitionID(0), LeaderEpoch: 7, LastEpoch: -1, Wants: true}, // refused, and not told yet
 		{ID: partitionID(0), LeaderEpoch: 9, LastEpoch: -1},              // metadata has reached it
 	} {
-		if err := s.take(1, &p); err != nil {
+		if err := s.handlePosition(1, &p); err != nil {
 			t.Fatal(err)
 		}
 	}
-	msg, err := s.answer(nil, s.places[partitionID(0)])
+	msg, err := s.appendResponse(nil, s.parts[partitionID(0)])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -331,7 +331,7 @@ func TestMessagesAreFew(t *testing.T) {
 	ready := func() (sent [][]byte) {
 		for len(feeder.s.ready) > 0 {
 			feeder.out.sent = nil
-			feeder.buf, feeder.list, _ = feeder.s.round(feeder.buf, feeder.list)
+			feeder.buf, feeder.list, _ = feeder.s.sendReady(feeder.buf, feeder.list)
 			sent = append(sent, feeder.out.sent...)
 		}
 		return sent

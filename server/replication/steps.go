@@ -12,10 +12,10 @@ import (
 	"github.com/chroniklog/chronik/server/peer"
 )
 
-// Both sides of a connection without goroutines, for simulators: these call,
-// one after the other, what Serve and Fetcher.Run do.
+// This file lets simulators run both sides of a connection step by step, without goroutines. It calls the
+// same code as Serve and Fetcher.Run.
 
-// RefusedRetry is how long a refused position waits before Again.
+// RefusedRetry is how long a simulator should wait before it calls Again.
 const RefusedRetry = refusedRetry
 
 // Feeder is the leader's side of one connection.
@@ -23,10 +23,10 @@ type Feeder struct {
 	s    *session
 	out  sink
 	buf  []byte
-	list []*place
+	list []*sessionPartition
 }
 
-// NewFeeder is Serve for a connection that just began.
+// NewFeeder returns the leader's side of a new connection. It replaces Serve.
 func NewFeeder(follower int32, leaders Leaders) *Feeder {
 	f := &Feeder{}
 	f.s = newSession(&f.out, follower, leaders)
@@ -42,33 +42,33 @@ func (f *Feeder) SetTimer(after func(d time.Duration, fn func())) {
 	}
 }
 
-// Take takes a follower's message; an error ends the connection.
+// Take handles a follower's message. After an error, the caller must close the connection.
 func (f *Feeder) Take(msg []byte) error {
 	var m Fetch
-	return f.s.received(msg, &m)
+	return f.s.handleFetch(msg, &m)
 }
 
-// Ready tells whether there may be something to send.
+// Ready reports whether Next may have messages to return.
 func (f *Feeder) Ready() bool {
 	f.s.mu.Lock()
 	defer f.s.mu.Unlock()
-	return len(f.s.ready)+len(f.s.late) > 0
+	return len(f.s.ready)+len(f.s.delayed) > 0
 }
 
 // Next returns the messages to send now.
 func (f *Feeder) Next() [][]byte {
 	f.out.sent = nil
 	for f.Ready() {
-		f.s.overdue()                               // there is no clock here
-		f.buf, f.list, _ = f.s.round(f.buf, f.list) // a sink takes everything
+		f.s.releaseWatermarks()                         // without a clock, delayed high watermarks are due immediately
+		f.buf, f.list, _ = f.s.sendReady(f.buf, f.list) // sending to a sink cannot fail
 	}
 	return f.out.sent
 }
 
 // Close ends the connection.
-func (f *Feeder) Close() { f.s.forget() }
+func (f *Feeder) Close() { f.s.close() }
 
-// sink keeps what is sent.
+// sink is a connection that collects the messages sent on it.
 type sink struct{ sent [][]byte }
 
 var _ peer.Conn = (*sink)(nil)
@@ -82,18 +82,18 @@ func (s *sink) Receive() ([]byte, error) { return nil, io.EOF }
 
 func (s *sink) Close() error { return nil }
 
-// Begin starts a new connection of a fetcher that Run does not run.
+// Begin starts a new connection. Use it instead of Run.
 func (f *Fetcher) Begin() {
 	f.sleep = func(context.Context, time.Duration) {}
 	f.broken = false
-	f.hangUp = func() { f.broken = true }
+	f.disconnect = func() { f.broken = true }
 	f.restart()
-	slices.SortFunc(f.changed, func(a, b *copied) int {
+	slices.SortFunc(f.changed, func(a, b *fetchedPartition) int {
 		return cmp.Or(bytes.Compare(a.id.Topic[:], b.id.Topic[:]), cmp.Compare(a.id.Partition, b.id.Partition))
 	})
 }
 
-// Ready tells whether there may be something to send.
+// Ready reports whether Next may have messages to return.
 func (f *Fetcher) Ready() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -111,25 +111,25 @@ func (f *Fetcher) Next() (list [][]byte) {
 	return list
 }
 
-// Refused tells whether positions wait for Again.
-func (f *Fetcher) Refused() bool { return f.anyRefused() }
+// Refused reports whether rejected or paused partitions are waiting for Again.
+func (f *Fetcher) Refused() bool { return f.needsRetry() }
 
-// Again sends the refused positions again.
-func (f *Fetcher) Again() { f.again() }
+// Again queues the rejected positions for sending.
+func (f *Fetcher) Again() { f.retry() }
 
-// Take takes a leader's message, which it keeps; an error ends the connection.
-// repair is given the truncations and resets, which it runs in any order.
+// Take handles a leader's message, which it retains. After an error, the caller must close the connection.
+// Truncations and resets are passed to repair, which may run them in any order.
 func (f *Fetcher) Take(ctx context.Context, msg []byte, repair Repairs) error {
 	if f.broken {
-		return errHungUp
+		return errDisconnected
 	}
-	return f.received(ctx, msg, repair)
+	return f.handleMessage(ctx, msg, repair)
 }
 
-// errHungUp: a repair gave the connection up.
-var errHungUp = errors.New("the follower closed the connection")
+// errDisconnected means that a failed repair has closed the connection.
+var errDisconnected = errors.New("the follower closed the connection")
 
-// Repairs runs repairs.
+// Repairs schedules a truncation, a reset or the adoption of a saved state.
 type Repairs func(func())
 
 // Go implements runner.

@@ -10,84 +10,81 @@ import (
 	"github.com/chroniklog/chronik/storage/plog"
 )
 
-// Bounds of a message. A peer that exceeds them is cut off: it is broken or
-// it isn't ours.
+// These limit a message. A peer that exceeds them is faulty or not a Chronik node, and is disconnected.
 const (
-	// MaxMessageBytes bounds an encoded message; a leader's answer holds at
-	// least one whole batch, and a batch is smaller than that.
+	// MaxMessageBytes limits an encoded message. It exceeds the largest batch, because a response contains
+	// at least one whole batch.
 	MaxMessageBytes = 128 << 20
-	// MaxPartitions bounds the partitions that one message speaks of; a peer
-	// that has more to say sends another message.
+	// MaxPartitions limits the positions in one message. Further positions go into the next one.
 	MaxPartitions = 4096
 )
 
-// ErrMessage: a message can't be decoded. The connection is closed.
+// ErrMessage means that a message cannot be decoded. The connection is then closed.
 var ErrMessage = errors.New("malformed replication message")
 
-// Position is one partition of a fetch: where the follower's log ends, in
-// memory and on disk. It stands until the follower sends another.
+// Position reports where a follower's log of one partition ends, in memory and on disk. It stays valid
+// until the follower sends another.
 type Position struct {
 	ID          plog.ID
 	LeaderEpoch int32
-	// Offset is the end of the follower's log: what it wants next.
+	// Offset is the follower's log end, which is the next offset that it needs.
 	Offset int64
-	// Flushed is the end of what it has synced.
+	// Flushed is the end of the batches that the follower has synced.
 	Flushed int64
-	// LastEpoch is the leader epoch of its last batch, -1 if it has none.
+	// LastEpoch is the leader epoch of the follower's last batch, or -1 if it has none.
 	LastEpoch int32
-	// Wants asks for batches from Offset on, once; without it the position
-	// tells progress only, and an earlier wish stands.
+	// Wants requests one response with batches from Offset. Without it, the position only reports
+	// progress, and an earlier request stays outstanding.
 	Wants bool
-	// Gone takes the partition out of the session; the rest is ignored.
+	// Gone removes the partition from the session. Only ID is then used.
 	Gone bool
 }
 
-// Fetch is a message of a follower: positions that have changed since its
-// last message on this connection (an incremental session in the sense of
-// KIP-227, of which the connection is the identity).
+// Fetch is a follower's message. It has the positions that changed since the last message, like an
+// incremental fetch session (KIP-227) whose identity is the connection.
 type Fetch struct {
-	// BrokerEpoch is the follower's registration, KIP-903.
+	// BrokerEpoch identifies the follower's current registration with the controller (KIP-903).
 	BrokerEpoch uint64
 	Positions   []Position
 }
 
-// Code is the outcome of a position.
+// Code is the leader's verdict on a position.
 type Code uint8
 
-// The outcomes. A follower handles Diverging and BelowStart itself; after the
-// others it waits for metadata or for its next message to be right.
+// A follower repairs its log after CodeDiverging, CodeBelowStart and CodeState. After the other errors, it
+// resends its position until the leader accepts it or the metadata changes.
 const (
 	CodeOK Code = iota
-	// CodeDiverging: the follower's log is not a prefix of the leader's;
-	// DivergingEpoch and DivergingEnd tell where they part at the latest.
+	// CodeDiverging means that the follower's log is not a prefix of the leader's. The logs diverge no
+	// later than DivergingEnd, where DivergingEpoch ends on the leader.
 	CodeDiverging
-	// CodeBelowStart: the leader's log starts above the follower's end; the
-	// follower resets to LogStart.
+	// CodeBelowStart means that the leader cannot continue the follower's log, usually because it ends
+	// below the leader's start. The follower empties its log and restarts it at LogStart.
 	CodeBelowStart
-	// CodeNotLeader: the peer doesn't lead the partition.
+	// CodeNotLeader means that the peer does not lead the partition.
 	CodeNotLeader
-	// CodeStaleEpoch: the follower's leader epoch is older than the leader's.
+	// CodeStaleEpoch means that the follower's leader epoch is older than the leader's.
 	CodeStaleEpoch
-	// CodeUnknownEpoch: the follower's leader epoch is newer than the leader's.
+	// CodeUnknownEpoch means that the follower's leader epoch is newer than the leader's.
 	CodeUnknownEpoch
-	// CodeStaleBroker: the follower's broker epoch is older than one seen.
+	// CodeStaleBroker means that the leader has seen a newer broker epoch of the follower.
 	CodeStaleBroker
-	// CodeNotReplica: the follower isn't assigned to the partition.
+	// CodeNotReplica means that the follower is not assigned to the partition.
 	CodeNotReplica
-	// CodeFailed: the leader could not read its log.
+	// CodeFailed means that the leader could not read its log.
 	CodeFailed
-	// CodeState: Batches is the leader's saved state, which the follower takes
-	// over before it goes on: the batches alone don't tell it.
+	// CodeState means that Batches holds the leader's saved state. The follower adopts it before it
+	// continues, because it cannot derive that state from the remaining batches.
 	CodeState
 
 	codes
 )
 
-// CodeAgain has the follower tell its position again: what the leader has may be
-// of a log that the follower has given up. Followers handle both alike.
+// CodeAgain makes the follower resend its position, because the last one may describe a log that it has
+// since discarded. It shares CodeUnknownEpoch's value, to which followers react in the same way.
 const CodeAgain = CodeUnknownEpoch
 
-// Data is one partition of an answer.
+// Data is the leader's response for one partition.
 type Data struct {
 	ID             plog.ID
 	LeaderEpoch    int32
@@ -96,18 +93,18 @@ type Data struct {
 	LogStart       int64
 	DivergingEpoch int32
 	DivergingEnd   int64
-	// Traced are the appends among Batches that are part of sampled traces, at
-	// most partition.MaxTraced. While nothing is sampled they cost no byte.
+	// Traced lists the appends in Batches that belong to sampled traces, at most partition.MaxTraced. An
+	// empty list takes no space on the wire.
 	Traced []partition.Traced
-	// Batches are whole record batches from the position's Offset on, or, with
-	// CodeState, a saved state; after decoding they alias the message.
+	// Batches holds whole record batches from the position's Offset, or a saved state with CodeState.
+	// After decoding, it aliases the message.
 	Batches []byte
 }
 
-// codeTraced is set in the code of an answer that has Traced.
+// codeTraced is a flag in the encoded Code that says that Traced is present.
 const codeTraced = 0x80
 
-// The kinds of positions.
+// An encoded position has one of these kinds.
 const (
 	kindWants byte = iota
 	kindGone
@@ -168,8 +165,7 @@ func DecodeFetch(b []byte, f *Fetch) error {
 	return d.End(ErrMessage)
 }
 
-// AppendData appends one partition of an answer to dst. A message is a
-// concatenation of them.
+// AppendData appends one partition's encoded response to dst. A leader's message is a sequence of these.
 func AppendData(dst []byte, x *Data) []byte {
 	dst = appendID(dst, x.ID)
 	code := byte(x.Code)
@@ -195,7 +191,7 @@ func AppendData(dst []byte, x *Data) []byte {
 	return append(dst, x.Batches...)
 }
 
-// DecodeData decodes the first partition of an answer and returns the rest.
+// DecodeData decodes the first response in b, and returns the remaining bytes.
 func DecodeData(b []byte, x *Data) (rest []byte, err error) {
 	d := decoder{binread.New(b)}
 	*x = Data{ID: d.id()}
@@ -215,8 +211,8 @@ func DecodeData(b []byte, x *Data) (rest []byte, err error) {
 	return d.Rest(), d.Err(ErrMessage)
 }
 
-// minPosition is the least size of an encoded position: it bounds a count
-// before anything is allocated for it.
+// minPosition is the smallest size of an encoded position. It limits the count that a message can claim,
+// before any memory is allocated.
 const minPosition = 16 + 4 + 1
 
 func appendID(dst []byte, id plog.ID) []byte {
