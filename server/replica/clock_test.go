@@ -9,15 +9,14 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// What is remembered ages by the store's time, not by the wall clock: also when
-// it is saved.
+// Idempotency keys expire by the store's time, not by the wall clock, also in a snapshot.
 func TestKeysOutliveAWrongClock(t *testing.T) {
 	const day = 24 * 60 * 60 * 1000
 	store := &fakeStore{earliest: 100 * day, latest: 100 * day}
 	b := lead(t, func(o *Options) { o.Store = store })
 	b.now.Store(100 * day)
 	first := b.put(idem("k", 1))
-	b.now.Add(3 * day) // the wall clock is wrong, and the store in doubt
+	b.now.Add(3 * day) // the wall clock is wrong, and the store does not trust it
 	store.latest += 3 * day
 	b.put(idem("other", 1))
 	if err := b.r.snapshot(t.Context()); err != nil {
@@ -32,7 +31,7 @@ func TestKeysOutliveAWrongClock(t *testing.T) {
 	}
 }
 
-// A leader that yields goes on in time, whatever happens to the wall clock.
+// A yielding leader resumes on time, even if the wall clock jumps.
 func TestYieldGoesByTheMonotonicClock(t *testing.T) {
 	var passed atomic.Int64
 	b := lead(t, func(o *Options) { o.Monotonic = func() time.Duration { return time.Duration(passed.Load()) } })

@@ -15,8 +15,8 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// cluster is three replicas of one partition on fake logs, a controller, and
-// no network: every message is a step that the test draws.
+// cluster is three replicas of one partition on fake logs, and a controller. There is no network: each
+// message is a step that the test chooses at random.
 type cluster struct {
 	t      *rapid.T
 	nodes  [4]*member // by id; 0 is unused
@@ -26,17 +26,17 @@ type cluster struct {
 	open   map[string]*Pending
 	nth    int
 	minISR int
-	// compacts: the topic is compacted, so that logs have holes.
+	// compacts makes the topic compacted, so that logs have gaps.
 	compacts bool
 }
 
 type member struct {
 	id     int32
 	log    *fakeLog
-	r      *Replica // nil: down
-	epoch  uint64   // of the broker
+	r      *Replica // nil while the node is down
+	epoch  uint64   // the broker epoch
 	fenced bool
-	stated int64 // offset of the state that it was given in this session
+	stated int64 // the offset of the saved state that it received in this session
 }
 
 func newCluster(t *rapid.T) *cluster {
@@ -69,8 +69,7 @@ func (c *cluster) start(m *member) {
 	r.Apply(c.meta)
 }
 
-// fence is the controller that has lost a broker, or registers its next
-// incarnation.
+// fence does what the controller does when a node is lost or registers again.
 func (c *cluster) fence(m *member) {
 	l := c.meta
 	if len(l.ISR) > 1 {
@@ -93,7 +92,7 @@ func (c *cluster) crash(m *member) {
 	if m.r == nil {
 		return
 	}
-	_ = m.r.Close(canceled()) // its goroutines, not its bytes
+	_ = m.r.Close(canceled()) // stops the goroutines without syncing
 	m.r.wg.Wait()
 	m.r, m.log = nil, m.log.crash()
 }
@@ -113,7 +112,7 @@ func (c *cluster) restart(m *member) {
 	}
 }
 
-// decide is the controller's answer to the oldest proposal.
+// decide plays the controller's response to the oldest proposal.
 func (c *cluster) decide(lost bool) {
 	if len(c.props) == 0 {
 		return
@@ -166,7 +165,7 @@ func (c *cluster) append(m *member) {
 	}
 }
 
-// collect takes the answers that are there.
+// collect gathers the results of the appends that are done.
 func (c *cluster) collect() {
 	for value, p := range c.open {
 		if !ready(p) {
@@ -194,8 +193,7 @@ func (c *cluster) fetch(m *member) {
 	}
 }
 
-// exchange is one of a follower with its leader, as the sessions of package
-// replication have it.
+// exchange performs one fetch and its response, as a session of package replication does.
 func exchange(t failer, leader *Replica, m *member) {
 	t.Helper()
 	pos, ok := m.r.Position()
@@ -213,7 +211,7 @@ func exchange(t failer, leader *Replica, m *member) {
 		what, m.stated = "reset", 0
 		err = m.r.Reset(ctx, pos.LeaderEpoch, a.LogStart)
 	case err != nil:
-		return // of epochs that have not met yet
+		return // the two replicas are in different epochs
 	case a.Diverging != nil:
 		what = "truncate"
 		err = m.r.Diverged(ctx, pos.LeaderEpoch, *a.Diverging)
@@ -238,7 +236,7 @@ func exchange(t failer, leader *Replica, m *member) {
 func (c *cluster) step() {
 	m := c.nodes[rapid.Int32Range(1, 3).Draw(c.t, "node")]
 	switch rapid.IntRange(0, 18).Draw(c.t, "step") {
-	case 16: // retention, up to where the log was told that it may
+	case 16: // retention, up to the log's retention limit
 		if hint := m.hint(c.t); m.r != nil && hint > 0 {
 			_ = m.log.Trim(context.Background(), rapid.Int64Range(1, hint).Draw(c.t, "trim"))
 		}
@@ -246,7 +244,7 @@ func (c *cluster) step() {
 		if c.compacts && m.hint(c.t) > 0 {
 			m.log.compact(func(n int) int { return rapid.IntRange(0, n-1).Draw(c.t, "compacted") })
 		}
-	case 18: // another disk
+	case 18: // the disk is replaced
 		if m.r == nil && !slices.Contains(c.meta.ISR, m.id) {
 			m.log = &fakeLog{}
 		}
@@ -264,7 +262,7 @@ func (c *cluster) step() {
 		}
 	case 5:
 		c.decide(rapid.Bool().Draw(c.t, "answer lost"))
-	case 6: // the leader is paused, the others go on
+	case 6: // the leader is paused while the others continue
 		if m.id == c.meta.Leader && m.r != nil {
 			c.fence(m)
 			m.fenced = false
@@ -281,8 +279,8 @@ func (c *cluster) step() {
 	c.collect()
 }
 
-// hint is up to where the log may forget, after a snapshot if one can be saved
-// at once: those that the replica takes by itself come in the background.
+// hint returns the log's retention limit. It first saves a snapshot if that needs no waiting, because the
+// replica's own snapshots run in the background.
 func (m *member) hint(t *rapid.T) int64 {
 	if m.r == nil {
 		return 0
@@ -299,7 +297,7 @@ func (m *member) hint(t *rapid.T) int64 {
 	return m.log.get(&m.log.hw)
 }
 
-// heal brings everybody up and in sync.
+// heal restarts all nodes and lets them catch up.
 func (c *cluster) heal() {
 	for range 200 {
 		for _, m := range c.nodes[1:] {
@@ -315,7 +313,7 @@ func (c *cluster) heal() {
 
 // TestAcknowledgedRecordsSurvive crashes, fences, pauses and elects at random.
 func TestAcknowledgedRecordsSurvive(t *testing.T) {
-	for i := range 8 { // of a hundred runs each
+	for i := range 8 { // each has a hundred runs
 		t.Run(fmt.Sprint(i), func(t *testing.T) { rapid.Check(t, liveAndHeal) })
 	}
 }
@@ -362,7 +360,7 @@ func (c *cluster) check() {
 		if m.r.st.Ahead() {
 			c.t.Fatalf("%d is in sync, and not as far as the state that it was given", m.id)
 		}
-		for offset, value := range c.acked { // whoever leads next must know them, too
+		for offset, value := range c.acked { // the next leader must know them too
 			if !m.r.st.Remembers(1, value) {
 				c.t.Fatalf("%d forgot %s, which was acknowledged at %d", m.id, value, offset)
 			}
@@ -393,7 +391,7 @@ func (c *cluster) stored(l *fakeLog) map[int64]string {
 	return out
 }
 
-// checkBytes wants two logs to be equal where both have something.
+// checkBytes checks that two logs are equal where they overlap.
 func (c *cluster) checkBytes(m, leader *member) {
 	from := max(m.log.start, leader.log.start)
 	below := func(b fakeBatch) bool { return b.h.NextOffset() <= from }
@@ -474,8 +472,8 @@ func TestMetadataWaitsWhileTheLogIsCut(t *testing.T) {
 	}
 }
 
-// TestFollowerTrimsWithItsLeader: the follower keeps what the trimmed records
-// meant, and does not wait for it in the midst of the leader's answers.
+// The follower keeps the state derived from the trimmed records, and Follow does not block while that
+// state is saved.
 func TestFollowerTrimsWithItsLeader(t *testing.T) {
 	l := openBench(t, &fakeLog{}, nil)
 	l.r.BecomeLeader(1, 1, []int32{1, 2}, []int32{1, 2})
@@ -511,10 +509,10 @@ func TestFollowerTrimsWithItsLeader(t *testing.T) {
 	l.log.start = 3 // trimmed, or retention
 	l.begin(idem("last", 1))
 	l.log.cycle()
-	exchange() // the leader's start is heard; the watermark is behind the end
+	exchange() // the follower learns the leader's start; its high watermark is below its log end
 	exchange()
 	exchange()
-	f.r.wg.Wait() // the snapshot is saved; no answer need follow
+	f.r.wg.Wait() // the snapshot is saved without a further response
 	if start := f.log.StartOffset(); start != 3 || len(f.log.states) == 0 {
 		t.Fatalf("follower starts at %d with %d snapshots", start, len(f.log.states))
 	}

@@ -92,7 +92,7 @@ func TestConflictIsToldWhenCommitted(t *testing.T) {
 		t.Fatal("a conflict with what is staged only was told at once")
 	}
 	end := b.log.seal()
-	third := expect(0) // cites the same sealed batch
+	third := expect(0) // depends on the same sealed batch
 	b.log.sync(end)
 	b.wait(first)
 	for _, p := range []*Pending{second, third} {
@@ -133,12 +133,11 @@ func TestDepositionFailsWaiters(t *testing.T) {
 	if _, _, err := b.r.Read(0, 1, partition.ReadUncommitted); !errors.Is(err, partition.ErrNotLeader) {
 		t.Errorf("read on a follower: %v", err)
 	}
-	// What was accepted is in the log, of the epoch that accepted it: the next
-	// leader decides about it.
+	// The accepted records stay in the log with their epoch. The next leader decides whether they survive.
 	if b.log.EndOffset() != 4 || b.log.LastEpoch() != 1 {
 		t.Errorf("log ends at %d, epoch %d", b.log.EndOffset(), b.log.LastEpoch())
 	}
-	b.log.cycle() // nobody is answered a second time
+	b.log.cycle() // no request completes twice
 
 	b.r.BecomeLeader(3, 1, []int32{1}, []int32{1})
 	if r := b.put(rec("after")); r.Offset != 4 || r.LeaderEpoch != 3 {

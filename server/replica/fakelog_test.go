@@ -16,7 +16,7 @@ type fakeLog struct {
 	mu      sync.Mutex
 	owner   plog.Owner
 	batches []fakeBatch
-	epochs  []fakeEpoch // as they began, whatever compaction has removed
+	epochs  []fakeEpoch // the start of each epoch, unaffected by compaction
 	start   int64
 	end     int64
 	flushed int64
@@ -169,7 +169,7 @@ func (l *fakeLog) Trim(_ context.Context, before int64) error {
 	return nil
 }
 
-// compact removes one of the batches that end at or below the watermark's hint.
+// compact removes one of the batches that end at or below the retention limit.
 func (l *fakeLog) compact(pick func(n int) int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -214,7 +214,7 @@ func (l *fakeLog) Reset(_ context.Context, start int64) error {
 	return nil
 }
 
-// ReadCommitted is Read: what is aborted is package plog's to know.
+// ReadCommitted does not filter: only package plog tracks aborted transactions.
 func (l *fakeLog) ReadCommitted(from, limit int64, maxBytes int) ([]byte, error) {
 	return l.Read(from, limit, maxBytes)
 }

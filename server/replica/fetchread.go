@@ -43,7 +43,7 @@ func (r *Replica) FollowersWith(offset int64) []int32 {
 	return r.st.FollowersWith(offset)
 }
 
-// FollowerOffsets is Offsets; ok is false unless ReadAsFollower may be used.
+// FollowerOffsets returns Offsets, and reports whether this replica may serve ReadAsFollower.
 func (r *Replica) FollowerOffsets() (_ partition.Offsets, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

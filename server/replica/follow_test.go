@@ -7,8 +7,8 @@ import (
 	"github.com/chroniklog/chronik/server/partition"
 )
 
-// The leader tells its watermark with the last batch, before the follower has
-// synced that; on an idle partition nothing comes after it.
+// The leader sends its high watermark with the last batch, before the follower has synced that batch. On
+// an idle partition no later response repeats it.
 func TestFollowerReachesTheWatermarkThatItWasTold(t *testing.T) {
 	b := openBench(t, &fakeLog{}, nil)
 	b.r.BecomeFollower(3, 2)

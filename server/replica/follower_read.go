@@ -57,7 +57,7 @@ func (r *Replica) ReadAsFollowerContext(ctx context.Context, q FollowerRead) (Fo
 	return FollowerBatches{}, r.wrap("read", err)
 }
 
-// followerReadable is readable for a follower.
+// followerReadable validates a follower read at offset from, and returns the offset at which it must stop.
 func (r *Replica) followerReadable(from int64, iso partition.Isolation) (limit int64, offsets partition.Offsets, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,8 +8,7 @@ import (
 	"github.com/chroniklog/chronik/storage/record"
 )
 
-// handover is a leader whose log does not tell any more what it remembers, and
-// a follower that begins to copy it.
+// handover is a leader whose derived state cannot be rebuilt from its log, and a new follower.
 type handover struct {
 	t        *testing.T
 	leader   *bench
@@ -58,7 +57,7 @@ func (h *handover) start(log *fakeLog) {
 	h.follower = &member{id: 2, log: log, r: b.r, epoch: 1}
 }
 
-// copied lets the follower come to the leader's end, and syncs as it goes.
+// copied replicates and syncs until the follower reaches the leader's log end.
 func (h *handover) copied() {
 	h.t.Helper()
 	for range 100 {
@@ -70,8 +69,7 @@ func (h *handover) copied() {
 	}
 }
 
-// remembers wants the follower, once it leads, to answer repeats as the leader
-// did, and to know the fence.
+// remembers checks that the follower, once elected, detects the same duplicates and has the same fence.
 func (h *handover) remembers() {
 	h.t.Helper()
 	r := h.follower.r
@@ -95,8 +93,7 @@ func (h *handover) remembers() {
 	}
 }
 
-// What a follower is told by the batches alone would lack what they were
-// trimmed or compacted of: a retry would be appended a second time.
+// The batches alone lack the state of trimmed or compacted records, so a retry would be appended twice.
 func TestFollowerTakesOverWhatTheLogLacks(t *testing.T) {
 	remove := func(l *fakeLog, from, to int) { l.batches = append(l.batches[:from:from], l.batches[to:]...) }
 	for _, tc := range []struct {
@@ -125,7 +122,7 @@ func TestFollowerTakesOverWhatTheLogLacks(t *testing.T) {
 	}
 }
 
-// A follower that is killed anywhere on the way comes to the same.
+// A follower that crashes at any step ends up with the same state.
 func TestTakingOverIsInterrupted(t *testing.T) {
 	for kill := range 20 {
 		for _, change := range []func(*Options){nil, compacted(10)} {
@@ -152,8 +149,8 @@ func TestTakingOverIsInterrupted(t *testing.T) {
 	}
 }
 
-// A log that was trimmed into the midst of a batch is copied from that batch's
-// beginning: a follower appends whole batches only.
+// A log that starts inside a batch is copied from that batch's base offset, because a follower appends
+// only whole batches.
 func TestTrimmedIntoABatch(t *testing.T) {
 	l := lead(t, nil)
 	l.r.BecomeLeader(2, 2, []int32{1, 2}, []int32{1})
@@ -186,8 +183,7 @@ func TestTrimmedIntoABatch(t *testing.T) {
 	}
 }
 
-// The leader's state was of a later offset than the log has when somebody was
-// elected in spite of what it lacked: it is not to be believed any more.
+// After an unclean election, an adopted state that is ahead of the log is invalid.
 func TestUncleanElectionForgetsTheState(t *testing.T) {
 	h := newHandover(t, nil)
 	_ = h.leader.log.Trim(t.Context(), 2)
@@ -204,7 +200,7 @@ func TestUncleanElectionForgetsTheState(t *testing.T) {
 		t.Errorf("a record that is not there is a duplicate: %+v", p)
 	}
 
-	// Another follower that is told to cut below such a state copies it all.
+	// A follower that must truncate below such a state copies the whole log again.
 	h = newHandover(t, nil)
 	_ = h.leader.log.Trim(t.Context(), 2)
 	for range 4 {

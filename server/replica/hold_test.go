@@ -42,7 +42,7 @@ func TestRecordsGatherWhileOthersAreInFlight(t *testing.T) {
 	}
 }
 
-// Nothing is held that need not wait for followers, or would wait for long.
+// Records are not held if they need no followers, or if the wait would be too long.
 func TestRecordsThatAreNotHeld(t *testing.T) {
 	leaderOnly := rec("leader only")
 	leaderOnly.Acks = partition.AcksLeader

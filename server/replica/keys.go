@@ -202,7 +202,7 @@ func (r *Replica) findKey(ctx context.Context, key []byte) (*partition.KnownKey,
 	return r.searchKey(ctx, key, true)
 }
 
-// searchKey runs a partition.KeySearch.
+// searchKey scans the log for one key that the index does not hold; see partition.KeySearch.
 func (r *Replica) searchKey(ctx context.Context, key []byte, condition bool) (*partition.KnownKey, error) {
 	if err := r.buildKeys(ctx); err != nil {
 		return nil, err

@@ -67,7 +67,7 @@ func TestKeysMatchTheModel(t *testing.T) {
 					rt.Fatalf("key %s: %v", key, err)
 				}
 				checkKey(rt, settled, key, at, live)
-			case 2: // a list, of those that were written from somewhere on
+			case 2: // look up all keys written after some offset
 				from := rapid.Int64Range(0, b.r.Offsets().LogEnd).Draw(rt, "from")
 				var keys [][]byte
 				for k, v := range settled {
@@ -85,8 +85,8 @@ func TestKeysMatchTheModel(t *testing.T) {
 			default:
 				b.write(rt, key, staged)
 			}
-			// A look-up waits for the watermark to pass what was staged when
-			// the index was begun, so don't leave that to chance.
+			// A lookup waits until the records staged before the index was built are committed, so commit
+			// them.
 			if !b.r.keys.active.Load() {
 				b.log.cycle()
 				for k, v := range staged {
@@ -114,7 +114,7 @@ func checkKey(rt *rapid.T, settled map[string]int64, key string, at int64, live 
 	}
 }
 
-// write puts a key under a condition that holds or not, by record or by batch.
+// write appends a key, as a record or a batch, with a condition that may or may not hold.
 func (b *bench) write(rt *rapid.T, key string, staged map[string]int64) {
 	end := b.r.Offsets().LogEnd
 	tombstone := rapid.IntRange(0, 3).Draw(rt, "tombstone") == 0
@@ -296,8 +296,7 @@ func TestIndexGoesWithThePolicy(t *testing.T) {
 	}
 }
 
-// TestFirstLookUpWaitsForTheWatermark: what the index finds in the log is
-// taken as committed, so it has to be.
+// The index treats the records of its initial scan as committed, so a lookup must wait until they are.
 func TestFirstLookUpWaitsForTheWatermark(t *testing.T) {
 	b := lead(t, compacted(0))
 	v := "v"

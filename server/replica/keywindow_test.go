@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Who lists the keys of a partition in the order of its log asks for a few at a time. The
-// log is read once for as many as have room, not for each question, also while others write.
+// A client that lists keys in log order looks up a few at a time. One scan serves as many keys as fit in a
+// window, even with concurrent writes.
 func TestListingKeysReadsTheLogSeldom(t *testing.T) {
 	const room, keys, asked = 50, 1000, 10
 	b := lead(t, compacted(room))
@@ -38,7 +38,7 @@ func TestListingKeysReadsTheLogSeldom(t *testing.T) {
 	if reads := b.log.reads - before; reads > 2*keys/room {
 		t.Errorf("the log was read %d times", reads)
 	}
-	for want := range 2 { // they are kept for a while after the last question
+	for want := range 2 { // the windows are kept for a while after their last use
 		if b.r.expireWindows(); (len(b.r.keys.windows.list) == 0) != (want == 1) {
 			t.Errorf("%d windows", len(b.r.keys.windows.list))
 		}

@@ -83,8 +83,8 @@ func (r *Replica) updateRetentionLimit() {
 	}
 	stable := min(hw, r.st.LastStable())
 	if hw < r.snap.saved {
-		// The saved state, perhaps a leader's, no longer knows the transactions that
-		// ended before it. Their markers may still be missing from this log.
+		// The saved state, which may come from the leader, has forgotten the transactions that ended
+		// before its offset. This log may not have their markers yet, so compaction must not advance.
 		stable = r.snap.stable
 	}
 	// Never lower the limits. State that was derived after they were set comes from records above them.

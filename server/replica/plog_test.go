@@ -65,7 +65,7 @@ func (d *disk) close() {
 	}
 }
 
-// ledger is what was answered.
+// ledger records the acknowledged appends.
 type ledger struct {
 	mu    sync.Mutex
 	acked map[string]partition.Appended
@@ -99,7 +99,7 @@ func (l *ledger) writer(r *Replica, name string, pid int64, stop <-chan struct{}
 	}
 }
 
-// snapshot is what was answered so far.
+// snapshot returns the appends acknowledged so far.
 func (l *ledger) snapshot() map[string]partition.Appended {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,8 +110,8 @@ func (l *ledger) snapshot() map[string]partition.Appended {
 	return out
 }
 
-// TestPowerLossKeepsWhatWasAnswered crashes a store under load, time and
-// again: what was answered is there, and what repeats it gets the same answer.
+// TestPowerLossKeepsWhatWasAnswered repeatedly crashes a store under load. Every acknowledged append must
+// survive, and its retry must get the same result.
 func TestPowerLossKeepsWhatWasAnswered(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { powerLoss(t, seed) })
@@ -139,7 +139,7 @@ func powerLoss(t *testing.T, seed uint64) {
 		for k, v := range l.snapshot() {
 			known[k] = v
 		}
-		crashed := fs.Crash(seed + uint64(epoch)) // with writers, cycles and snapshots under way
+		crashed := fs.Crash(seed + uint64(epoch)) // while writers, commit cycles and snapshots are running
 		close(stop)
 		wg.Wait()
 		d.close()
@@ -150,7 +150,7 @@ func powerLoss(t *testing.T, seed uint64) {
 	d.close()
 }
 
-// verify repeats what was answered.
+// verify retries the acknowledged appends.
 func (d *disk) verify(known map[string]partition.Appended) {
 	d.tb.Helper()
 	b := &bench{tb: d.tb, t: d.tb, r: d.r}
@@ -167,7 +167,7 @@ func (d *disk) verify(known map[string]partition.Appended) {
 	}
 	for key, want := range known {
 		a := idem(key, 1)
-		if n := stored[want.Offset]; n == "" { // a producer's; its window holds the last five only
+		if n := stored[want.Offset]; n == "" { // an idempotent producer's record; only its last five are remembered
 			continue
 		} else if n != key {
 			d.tb.Fatalf("%s was answered with offset %d; there is %q", key, want.Offset, n)
@@ -259,7 +259,7 @@ func benchmarkAppend(b *testing.B, fs vfs.FS, dir string) {
 	b.ReportMetric(float64(b.N)/float64(d.cycles()-before), "records/cycle")
 }
 
-// cycles is how many commit cycles there were, by the last one's number.
+// cycles returns the number of commit cycles so far.
 func (d *disk) cycles() uint64 {
 	p, err := d.r.BeginRecord(rec("last"))
 	if err != nil {
@@ -311,8 +311,8 @@ func TestFollowerWithASmallerJournal(t *testing.T) {
 	}
 }
 
-// A replica whose log was emptied, and got nothing since, closes at once: it is
-// moved away, or its node stops.
+// Close must not block on a log that was reset and is still empty, as when the replica is moved or its
+// node stops.
 func TestCloseOfAnEmptiedLog(t *testing.T) {
 	d := openDisk(t, vfs.NewMem(), "logs", 0, nil)
 	defer d.close()

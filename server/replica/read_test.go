@@ -71,7 +71,7 @@ func TestNewLeaderDoesNotKnowItsTail(t *testing.T) {
 	if _, _, err := b.r.Read(1, 1, partition.ReadUncommitted); !errors.Is(err, partition.ErrOffsetNotAvailable) {
 		t.Errorf("read above the watermark: %v", err)
 	}
-	// A refusal would tell a watermark that is lower than what was acknowledged.
+	// An out-of-range error would reveal a high watermark below the acknowledged records.
 	if _, _, err := b.r.Read(5, 1, partition.ReadUncommitted); !errors.Is(err, partition.ErrOffsetNotAvailable) {
 		t.Errorf("read beyond the end: %v", err)
 	}
@@ -104,8 +104,8 @@ func TestListenersComeAndGo(t *testing.T) {
 	}
 }
 
-// Followers are told of whatever a cycle takes, whoever closed the batch, and
-// not of the sync, which is this node's only.
+// Watchers are notified of every batch in a commit cycle, however it was sealed, but not of the leader's
+// sync.
 func TestFollowersAreToldOfEveryBatch(t *testing.T) {
 	b := openBench(t, &fakeLog{}, nil)
 	b.r.BecomeLeader(1, 1, []int32{1, 2}, []int32{1, 2})

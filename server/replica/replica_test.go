@@ -48,7 +48,7 @@ func openBench(t testing.TB, log *fakeLog, change func(*Options)) *bench {
 	b.r = r
 	t.Cleanup(func() {
 		ctx, cancel := context.WithCancel(context.Background())
-		cancel() // a test that cares for a clean close makes one
+		cancel() // a test that needs a clean Close calls it itself
 		_ = r.Close(ctx)
 	})
 	return b
@@ -132,7 +132,7 @@ func batch(t testing.TB, count int, change func(*record.Builder)) partition.Batc
 	return a
 }
 
-// stored are the records below the watermark.
+// stored returns the records below the high watermark.
 func (b *bench) stored(from int64) (out []record.Record) {
 	b.t.Helper()
 	for {
@@ -174,7 +174,7 @@ func TestRecordsOfOneCycleShareABatch(t *testing.T) {
 		t.Fatalf("answered before the sync, or told the log %d times", b.log.dirty)
 	}
 	end := b.log.seal()
-	p3 := b.begin(rec("three")) // arrives during the sync: the next cycle's
+	p3 := b.begin(rec("three")) // arrives during the sync, so it belongs to the next cycle
 	b.log.sync(end)
 	if r := b.wait(p1); r.Offset != 0 || r.Timestamp != 1_000 || r.LeaderEpoch != 1 || r.Duplicate {
 		t.Errorf("first: %+v", r)
@@ -246,8 +246,7 @@ func TestAcks(t *testing.T) {
 	}
 }
 
-// TestSyncAnswersWhatItHeldOnly: two batches are in the log, the cycle synced
-// the first.
+// The log has two batches, and the cycle syncs only the first.
 func TestSyncAnswersWhatItHeldOnly(t *testing.T) {
 	b := lead(t, nil)
 	a := batch(t, 1, nil)

@@ -32,7 +32,7 @@ func TestWindowsSurviveARestart(t *testing.T) {
 	}
 	b.log.cycle()
 	b.wait(p)
-	lost := b.begin(idem("unsynced", 1)) // sealed, not synced: gone, and so is what it meant
+	lost := b.begin(idem("unsynced", 1)) // sealed but not synced, so the record and its key are lost
 	b.log.seal()
 
 	b = b.restart(nil)
@@ -58,7 +58,7 @@ func TestWindowsSurviveARestart(t *testing.T) {
 	}
 }
 
-// hasSnapshot waits for the background to save one.
+// hasSnapshot waits until the background snapshots are saved.
 func (b *bench) hasSnapshot(atLeast int) {
 	b.t.Helper()
 	b.r.wg.Wait()
@@ -79,7 +79,7 @@ func TestSnapshotBySize(t *testing.T) {
 	if b.log.hw != 2 || b.log.states[0].offset != 2 {
 		t.Errorf("watermark hint %d after a snapshot at %d", b.log.hw, b.log.states[0].offset)
 	}
-	// All that the snapshot covers may go.
+	// The records that the snapshot covers may be deleted.
 	if err := b.log.Trim(context.Background(), 2); err != nil {
 		t.Fatal(err)
 	}
@@ -106,8 +106,8 @@ func TestSnapshotByTime(t *testing.T) {
 	b.hasSnapshot(1)
 }
 
-// What came after the last snapshot is saved in time though nothing is appended
-// after a restart: until then, compaction and retention stop before it.
+// After a restart, the replayed batches get a snapshot even if nothing is appended. Otherwise compaction
+// and retention could never pass them.
 func TestSnapshotOfAQuietLog(t *testing.T) {
 	b := lead(t, nil)
 	b.put(idem("k", 1))
@@ -255,8 +255,8 @@ func TestSnapshotEndsWhereABatchEnds(t *testing.T) {
 	}
 }
 
-// TestSnapshotOfACutLogIsDropped: a follower's snapshot waits for the
-// watermark; what it holds is cut off; the watermark then passes its offset.
+// A follower's snapshot waits for the high watermark, and meanwhile its records are truncated. It must not
+// be saved when the high watermark later passes its offset.
 func TestSnapshotOfACutLogIsDropped(t *testing.T) {
 	b := openBench(t, &fakeLog{}, nil)
 	b.r.BecomeFollower(1, 2)
@@ -283,8 +283,7 @@ func TestSnapshotOfACutLogIsDropped(t *testing.T) {
 	}
 }
 
-// A copy deletes what its leader has deleted, once it knows that it is committed:
-// it may lead next.
+// A follower repeats its leader's trim once the trimmed records are committed, because it may lead next.
 func TestTrimmedAsTheLeader(t *testing.T) {
 	f, l := openNode(t, 1), openNode(t, 3)
 	defer f.close()

@@ -81,7 +81,7 @@ func TestFollowerBehindARemovedTombstoneStartsOver(t *testing.T) {
 	}
 }
 
-// The leader's state knows no open transaction long before its marker is copied.
+// The leader's saved state shows the transaction as ended long before the follower has copied its marker.
 func TestNewFollowerDoesNotCompactBeforeItHasTheMarkers(t *testing.T) {
 	compacted := func(node int32) func(*Options) {
 		return func(o *Options) {

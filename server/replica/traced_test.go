@@ -14,8 +14,7 @@ func tracedRec(n byte) partition.RecordAppend {
 	return a
 }
 
-// Sampled appends go with the batches that hold them, until the watermark has
-// passed, and only within their epoch.
+// Sampled appends are sent with their batches until they are committed, and only in their own epoch.
 func TestTracedAppendsTravel(t *testing.T) {
 	b := openBench(t, &fakeLog{}, nil)
 	b.r.BecomeLeader(1, 1, []int32{1, 2}, []int32{1, 2}) // node 2 never fetches: nothing is committed
@@ -32,7 +31,7 @@ func TestTracedAppendsTravel(t *testing.T) {
 		max  int
 		want []partition.Traced
 	}{
-		{0, 1, []partition.Traced{at(1, 1)}}, // one batch: the other comes with its own
+		{0, 1, []partition.Traced{at(1, 1)}}, // only one batch is read, so only its trace is sent
 		{0, 1 << 20, []partition.Traced{at(1, 1), at(2, 2)}},
 		{2, 1 << 20, []partition.Traced{at(2, 2)}},
 		{3, 1 << 20, nil},

@@ -19,9 +19,8 @@ func openNode(t *testing.T, node int32) *disk {
 	})
 }
 
-// An operator has a replica elected that lacks records. A former member of the
-// ISR, whose log was trimmed above the new leader's end, follows it: it copies
-// all that the new leader writes, and believes no watermark of before.
+// An unclean election picks a leader whose log ends below the log start of a former ISR member. That
+// replica must copy everything that the new leader writes, and forget its old high watermark.
 func TestTrimmedFollowerOfAnUncleanLeaderCopiesAll(t *testing.T) {
 	f, l := openNode(t, 1), openNode(t, 3)
 	defer f.close()
@@ -57,7 +56,7 @@ func TestTrimmedFollowerOfAnUncleanLeaderCopiesAll(t *testing.T) {
 		put(f.r, fmt.Sprint("old-", i))
 	}
 	copies(f.r, &member{id: 3, r: l.r, epoch: 1})
-	f.r.BecomeLeader(1, 3, both, []int32{1}) // 3 is away, and what was proposed of it void
+	f.r.BecomeLeader(1, 3, both, []int32{1}) // node 3 is down, and the proposal to add it is void
 	for i := range 7 {
 		put(f.r, fmt.Sprint("lost-", i))
 	}
@@ -71,7 +70,7 @@ func TestTrimmedFollowerOfAnUncleanLeaderCopiesAll(t *testing.T) {
 	if hw := f.r.log.(localLog).plogMethods.(*plog.Log).HighWatermark(); hw > 3 {
 		t.Errorf("retention and compaction believe a watermark of %d, the log ends at 3", hw)
 	}
-	l.r.BecomeLeader(2, 5, both, []int32{3}) // that it proposed the follower is void: it goes on alone
+	l.r.BecomeLeader(2, 5, both, []int32{3}) // the proposal to add the follower is void, so the leader continues alone
 	acked := map[int64]string{}
 	for i := range 8 {
 		v := fmt.Sprint("new-", i)
@@ -86,9 +85,8 @@ func TestTrimmedFollowerOfAnUncleanLeaderCopiesAll(t *testing.T) {
 	}
 }
 
-// A former leader's last records are not its successor's, and those were
-// trimmed since: up to exactly where its log ends, in the midst of a batch. It is
-// copied anew from that batch on.
+// A former leader's last records differ from its successor's, which has since trimmed to exactly the
+// former leader's log end, inside a batch. The former leader must copy the log again from that batch.
 func TestFollowerPartedBelowTheStart(t *testing.T) {
 	f, l := openNode(t, 1), openNode(t, 3)
 	defer f.close()
@@ -114,7 +112,7 @@ func TestFollowerPartedBelowTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.r.BecomeFollower(2, 3)
-	// Were it in sync with what it has, it could be elected and show it.
+	// If it joined the ISR with its diverged records, it could be elected and serve them.
 	has := partition.Fetch{Node: 1, BrokerEpoch: 1, LeaderEpoch: 2, Offset: 4, Flushed: 4, Life: l.r.Life(1)}
 	if a, err := l.r.Fetched(has, 1); !errors.Is(err, partition.ErrOffsetTrimmed) {
 		t.Errorf("its last records count as those that were trimmed: %+v, %v", a, err)
@@ -127,8 +125,8 @@ func TestFollowerPartedBelowTheStart(t *testing.T) {
 	})
 }
 
-// A leader deleted all of its records, the last of which its successor has of an
-// earlier epoch. It follows, though it has nothing left to cut.
+// A former leader has trimmed all its records, and its successor has the last of those offsets in an
+// earlier epoch. The former leader must be able to follow, although it has nothing to truncate.
 func TestEmptiedFollowerOfAnotherEpoch(t *testing.T) {
 	f, l := openNode(t, 1), openNode(t, 3)
 	defer f.close()
@@ -157,7 +155,7 @@ func TestEmptiedFollowerOfAnotherEpoch(t *testing.T) {
 	f.r.BecomeFollower(1, 3)
 	put(l.r)
 	reaches(1)
-	l.r.BecomeLeader(1, 3, both, []int32{3}) // what it proposed of the follower is void
+	l.r.BecomeLeader(1, 3, both, []int32{3}) // the proposal to add the follower is void
 	put(l.r)
 	f.r.BecomeLeader(2, 4, both, []int32{1})
 	put(f.r)

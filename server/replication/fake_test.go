@@ -16,29 +16,28 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// tape is a log whose records are single bytes, each of an epoch. It is both
-// sides' partition.
+// tape is a log whose records are single bytes, each with an epoch. It implements Led and Followed.
 type tape struct {
 	mu       sync.Mutex
 	node     int32
-	epoch    int32 // leader epoch in force
+	epoch    int32 // the current leader epoch
 	leads    bool
 	records  []byte
 	epochs   []int32 // of each record
 	start    int64
 	flushed  int64
 	hw       int64
-	follower int64 // leader: what the follower has synced
+	follower int64 // on a leader, the offset that the follower has synced
 	watchers map[int]func()
 	next     int
 	repaired []string
-	// saved is a leader's state, of owed; a follower's that it took over.
+	// On a leader, saved is the state at offset owed. On a follower, it is the adopted state.
 	owed  int64
 	saved string
-	// pace and rate bound what its follower is sent.
+	// pace and rate throttle the follower.
 	pace *Pace
 	rate int64
-	// life is what its follower's positions have to have.
+	// life is the Fetch.Life that the follower's positions must have.
 	life uint64
 }
 

@@ -6,8 +6,8 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// A follower that left the ISR, and has nothing to copy, is asked where it
-// stands: by itself it would not tell.
+// The leader makes an idle follower that has left the ISR resend its position, which it would not do by
+// itself.
 func TestFollowerThatLeftIsAskedAnew(t *testing.T) {
 	p := newPair(t)
 	leader, follower := p.leads(0)
@@ -21,7 +21,7 @@ func TestFollowerThatLeftIsAskedAnew(t *testing.T) {
 	wait.Until(t, "it tells again", func() bool { return synced() == 3 })
 }
 
-// What a follower sent before it was asked does not count, whatever kind it is.
+// Positions of any kind that the follower sent before it saw the rejection are ignored.
 func TestPositionsFromBeforeTheQuestionDoNotCount(t *testing.T) {
 	leader := newTape(1)
 	leader.leads, leader.follower = true, -1
@@ -50,10 +50,10 @@ func TestPositionsFromBeforeTheQuestionDoNotCount(t *testing.T) {
 		return d.Code
 	}
 	take(2, true, 2)
-	if code := answer(); code != CodeOK { // "c" is on its way
+	if code := answer(); code != CodeOK { // "c" is in flight
 		t.Fatal(code)
 	}
-	leader.life, leader.follower = 7, -1 // it left
+	leader.life, leader.follower = 7, -1 // the follower left the ISR
 	take(2, false, -1)
 	take(3, true, -1)
 	take(3, false, -1)
@@ -61,6 +61,6 @@ func TestPositionsFromBeforeTheQuestionDoNotCount(t *testing.T) {
 		t.Fatal(code)
 	}
 	take(3, false, -1)
-	take(0, true, 0) // its next log is empty
+	take(0, true, 0) // the follower has emptied its log
 	take(1, false, 1)
 }

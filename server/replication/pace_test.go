@@ -10,7 +10,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// hand is a clock that is set by hand.
+// hand is a manual clock.
 type hand struct{ t time.Time }
 
 func newHand() *hand                 { return &hand{t: time.Unix(1000, 0)} }
@@ -27,11 +27,11 @@ func TestPace(t *testing.T) {
 		wait  time.Duration
 	}{
 		{0, 500, 1000, 0},
-		{0, 1, 1000, 500 * time.Millisecond}, // the first have to be paid for
+		{0, 1, 1000, 500 * time.Millisecond}, // the first bytes delay this send
 		{499 * time.Millisecond, 1, 1000, time.Millisecond},
 		{time.Millisecond, 1000, 1000, 0},
-		{0, 1, 1 << 20, time.Second}, // at the rate that they went at
-		{time.Hour, 1000, 1000, 0},   // an idle hour is not saved up
+		{0, 1, 1 << 20, time.Second}, // the delay uses the earlier send's rate
+		{time.Hour, 1000, 1000, 0},   // an idle hour earns no credit
 		{0, 1000, 1000, time.Second},
 	}
 	for i, s := range steps {
@@ -46,8 +46,7 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// Whatever is asked for when: what goes stays below the rate, but for one
-// helping.
+// For any sequence of requests, the bytes sent exceed the rate by at most one reservation.
 func TestPaceHoldsItsRate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const rate, most = 10_000, 5_000
@@ -70,8 +69,7 @@ func TestPaceHoldsItsRate(t *testing.T) {
 	})
 }
 
-// A follower that is moved to gets its bytes at the rate, and the rest at once
-// when that ends.
+// A reassignment's new replica is throttled, and gets the rest immediately when the throttle is removed.
 func TestThrottledFollower(t *testing.T) {
 	p := newPair(t)
 	leader, follower := p.leads(0)

@@ -17,7 +17,7 @@ import (
 	"github.com/chroniklog/chronik/test/wait"
 )
 
-// pair is a leader's broker and a follower's, and their connection.
+// pair is a leader node, a follower node and their connection.
 type pair struct {
 	t       *testing.T
 	leader  tapes
@@ -140,15 +140,14 @@ func TestFollowerBelowTheStartResets(t *testing.T) {
 	})
 }
 
-// Metadata reaches the two sides at different moments: a refused position is
-// tried again until both agree.
+// Metadata reaches the two sides at different times, so a rejected position is retried until they agree.
 func TestEpochsThatDisagreeForAWhile(t *testing.T) {
 	p := newPair(t)
 	leader, follower := p.leads(0)
 	follower.epoch = 3
 	leader.append(0, "a")
 	p.fetcher.Add(partitionID(0), follower)
-	time.Sleep(3 * refusedRetry / 2) // let it be refused once, at least
+	time.Sleep(3 * refusedRetry / 2) // let the position be rejected at least once
 	if r, _ := follower.snapshot(); r != "" {
 		t.Fatalf("took %q of another epoch", r)
 	}
@@ -181,9 +180,8 @@ func TestRemovedPartitionIsNotCopied(t *testing.T) {
 	}
 }
 
-// A follower whose log diverges is sent nothing until it has said where it
-// stands after the cut: batches behind the place where the logs part would
-// hide for good that they do.
+// A diverged follower gets no batches until it has reported its position after truncating. Batches
+// appended after the divergence would hide it permanently.
 func TestNothingIsSentPastADivergence(t *testing.T) {
 	leader, other := newTape(1), newTape(1)
 	leader.leads, other.leads, leader.epoch = true, true, 6
@@ -236,9 +234,8 @@ func TestNothingIsSentPastADivergence(t *testing.T) {
 	receive(func(d *Data) bool { return d.ID == partitionID(0) && string(d.Batches) == "XY" })
 }
 
-// A follower that has asked does not ask again before it is answered. A refusal
-// that a later position overtakes must not take its wish along: nobody would
-// ever send or ask again.
+// A follower does not repeat an outstanding request. If a later position supersedes an unsent rejection,
+// the request must stay outstanding, or both sides would wait forever.
 func TestWishOutlivesRefusal(t *testing.T) {
 	leader := newTape(1)
 	leader.leads, leader.epoch = true, 9
@@ -246,7 +243,7 @@ func TestWishOutlivesRefusal(t *testing.T) {
 	s := newSession(nil, 2, tapes{partitionID(0): leader})
 	defer s.close()
 	for _, p := range []Position{
-		{ID: partitionID(0), LeaderEpoch: 7, LastEpoch: -1, Wants: true}, // refused, and not told yet
+		{ID: partitionID(0), LeaderEpoch: 7, LastEpoch: -1, Wants: true}, // rejected, but the rejection is not sent yet
 		{ID: partitionID(0), LeaderEpoch: 9, LastEpoch: -1},              // metadata has reached it
 	} {
 		if err := s.handlePosition(1, &p); err != nil {
@@ -263,8 +260,8 @@ func TestWishOutlivesRefusal(t *testing.T) {
 	}
 }
 
-// A follower that is owed the leader's saved state gets no batch before it has
-// taken that over, and gets it once; what fails is repeated.
+// A follower that needs the leader's saved state gets no batches before it has adopted that state. The
+// state is sent once, and again only after a failure.
 func TestStateComesBeforeBatches(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
@@ -294,8 +291,8 @@ func TestStateComesBeforeBatches(t *testing.T) {
 	}
 }
 
-// What costs a message: batches that were asked for, a position that is new, and
-// a watermark that no batches went with for a while.
+// Only requested batches, a changed position, and a high watermark that no batches have carried cause a
+// message.
 func TestMessagesAreFew(t *testing.T) {
 	leader, follower := newTape(1), newTape(2)
 	leader.leads = true
@@ -337,7 +334,7 @@ func TestMessagesAreFew(t *testing.T) {
 		return sent
 	}
 	up(1)
-	down(feeder.Next(), 1) // the watermark of 0 is news too
+	down(feeder.Next(), 1) // the first high watermark is sent even if it is 0
 	leader.append(0, "a")
 	leader.sync()
 	down(ready(), 1)
@@ -355,8 +352,8 @@ func TestMessagesAreFew(t *testing.T) {
 	}
 }
 
-// straggling is a follower's connection whose last message is read late: when
-// the connection ends, or when the test says so.
+// straggling is a follower's connection whose last message is delayed until the connection closes or the
+// test releases it.
 type straggling struct {
 	first, last []byte
 	late, ended chan struct{}
@@ -384,8 +381,8 @@ func (c *straggling) Receive() (msg []byte, err error) {
 	return nil, io.EOF
 }
 
-// A follower has connected anew and told how far it is. What it had said before,
-// on the old connection, does not count any more when it is read at last.
+// After a follower has reported its position on a new connection, a late message on the old one is
+// ignored.
 func TestOldConnectionTakesNoProgressBack(t *testing.T) {
 	leader := newTape(1)
 	leader.leads = true
@@ -418,7 +415,7 @@ func TestOldConnectionTakesNoProgressBack(t *testing.T) {
 	}
 }
 
-// A leader that nothing is copied from may be gone for good: nobody dials it.
+// A Fetcher without partitions does not dial its leader, which may have left the cluster.
 func TestNothingToCopyDialsNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dials atomic.Int32
@@ -433,7 +430,7 @@ func TestNothingToCopyDialsNobody(t *testing.T) {
 		wg.Go(func() { f.Run(ctx) })
 		during := func(what string, some bool) {
 			t.Helper()
-			time.Sleep(2 * lastRedial) // what was begun ends
+			time.Sleep(2 * lastRedial) // let a dial in progress finish
 			before := dials.Load()
 			time.Sleep(time.Minute)
 			if n := dials.Load() - before; (n > 0) != some {
