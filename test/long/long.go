@@ -1,0 +1,18 @@
+// Package long marks tests that take too much time or CPU for "make test".
+package long
+
+import (
+	"os"
+	"testing"
+)
+
+// Enabled reports whether CHRONIK_TEST_LONG=1 is set. A test can use it to choose the size of its load.
+func Enabled() bool { return os.Getenv("CHRONIK_TEST_LONG") == "1" }
+
+// Only skips the test unless CHRONIK_TEST_LONG=1 is set, as it is in one step of CI.
+func Only(t testing.TB) {
+	t.Helper()
+	if !Enabled() {
+		t.Skip("a long test: set CHRONIK_TEST_LONG=1 to run it")
+	}
+}
