@@ -37,6 +37,8 @@ type Disk struct {
 	minFree int64
 	ballast int64
 
+	memTable int64
+
 	log   *kv.DB
 	fence *fenceFile
 
@@ -71,6 +73,8 @@ type diskOptions struct {
 	Logger  *slog.Logger
 	MinFree int64 // kv.Options.MinFree
 	Ballast int64 // kv.Options.Ballast
+
+	MemTable int64 // kv.Options.MemTable
 }
 
 // recordVersion is the first byte of the records in both stores.
@@ -114,7 +118,7 @@ func openDisk(o diskOptions) (*Disk, error) {
 func newDisk(o diskOptions) *Disk {
 	d := &Disk{
 		files: o.FS, dir: filepath.ToSlash(o.Dir), raftID: o.RaftID, logger: o.Logger,
-		minFree: o.MinFree, ballast: o.Ballast,
+		minFree: o.MinFree, ballast: o.Ballast, memTable: o.MemTable,
 	}
 	if d.files == nil {
 		d.files = vfs.OS()
@@ -179,7 +183,7 @@ func (d *Disk) openLog() error {
 func (d *Disk) openKV(name string, ballast int64) (*kv.DB, error) {
 	db, err := kv.Open(kv.Options{
 		Dir: filepath.FromSlash(path.Join(d.dir, name)), Logger: d.logger, MinFree: d.minFree,
-		Ballast: ballast, FS: d.files,
+		Ballast: ballast, FS: d.files, MemTable: d.memTable,
 	})
 	return db, translateStoreError(err)
 }

@@ -66,6 +66,8 @@ type Options struct {
 	FS vfs.FS
 	// MinFree and Ballast are in bytes. Zero selects the default, and a negative value disables them.
 	MinFree, Ballast int64
+	// MemTable is passed to kv.Options.MemTable. Only tests set it.
+	MemTable int64
 	// Tick is the length of a tick. Zero means TickInterval.
 	Tick time.Duration
 	// ProposeTimeout limits a Propose call whose context has no earlier deadline.
@@ -134,5 +136,7 @@ func (o *Options) defaults() error {
 }
 
 func (o *Options) disk(raftID uint64) diskOptions {
-	return diskOptions{FS: o.FS, Dir: o.Dir, RaftID: raftID, Logger: o.Logger, MinFree: o.MinFree, Ballast: o.Ballast}
+	return diskOptions{
+		FS: o.FS, Dir: o.Dir, RaftID: raftID, Logger: o.Logger, MinFree: o.MinFree, Ballast: o.Ballast, MemTable: o.MemTable,
+	}
 }

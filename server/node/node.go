@@ -108,6 +108,8 @@ type Tuning struct {
 	AbortMarkers int
 	// DirectBytes is that of plog.Options.
 	DirectBytes int64
+	// MemTable is that of raft.Options.
+	MemTable int64
 	// QueueMutation disables safeguards of queues, to check that tests then fail.
 	QueueMutation queue.Mutation
 }

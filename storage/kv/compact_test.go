@@ -11,7 +11,7 @@ import (
 // for ever at its bound. What it merges is still there, also after a restart.
 func TestTablesAreMerged(t *testing.T) {
 	const table, value, keys = 8 << 20, 500 << 10, 280
-	o := Options{Dir: t.TempDir(), MinFree: -1, memTable: table}
+	o := Options{Dir: t.TempDir(), MinFree: -1, MemTable: table}
 	d, err := Open(o)
 	if err != nil {
 		t.Fatal(err)

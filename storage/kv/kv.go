@@ -91,8 +91,9 @@ type Options struct {
 	Ballast int64
 	// FS is where free space is asked for; nil: the machine's.
 	FS vfs.FS
-
-	memTable int64 // its size; tests make it small
+	// MemTable is the size of a memtable in bytes; 0 selects 16 MiB. Only tests lower it:
+	// a transaction of more than 15% of it makes the store fail.
+	MemTable int64
 }
 
 // DB is an open store. It is safe for concurrent use; writes are made by one
@@ -148,10 +149,12 @@ func Open(o Options) (db *DB, err error) {
 }
 
 func settings(o Options, lost *atomic.Pointer[string]) badger.Options {
+	size := cmp.Or(o.MemTable, memTable)
 	return badger.DefaultOptions(o.Dir).
 		WithSyncWrites(true).
 		WithDetectConflicts(false).
-		WithMemTableSize(cmp.Or(o.memTable, memTable)).
+		WithMemTableSize(size).
+		WithBaseTableSize(size / 8).
 		WithNumMemtables(2).
 		WithNumLevelZeroTables(level0Tables).
 		WithNumLevelZeroTablesStall(level0Stall).
@@ -161,7 +164,7 @@ func settings(o Options, lost *atomic.Pointer[string]) badger.Options {
 		WithChecksumVerificationMode(options.OnBlockRead).
 		WithBlockCacheSize(cache).
 		WithIndexCacheSize(cache).
-		WithValueThreshold(MaxValue + 32).
+		WithValueThreshold(min(MaxValue+32, size*15/100)).
 		WithValueLogFileSize(vlogFile).
 		WithMetricsEnabled(false).
 		WithLogger(logger{l: o.Logger, lost: lost})
