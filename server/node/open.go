@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"path"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -143,6 +144,9 @@ func (n *Node) waitsFor() error {
 	return errOpening
 }
 
+// console is shared by the nodes of a test process, because web.New hashes every file.
+var console = sync.OnceValue(web.New)
+
 // serve hands requests to the API.
 func (n *Node) serve() {
 	var judge api.Security // nil without a secret file: there can be no users
@@ -153,7 +157,7 @@ func (n *Node) serve() {
 		Broker: n.broker, Groups: n.groupFront(), Transactions: n.front, Logger: n.log, Registry: n.registry, Gatherer: n.registry,
 		Security: judge, Tracer: n.tracing.Tracer(), Now: n.o.Now, AllowedHosts: n.allowedHosts(),
 		AllowedOrigins: n.cfg.AllowedOrigins, Ready: n.checks, LoadHistory: n.history.list,
-		Version: n.o.Version, SplitOps: n.ops != nil, TraceURL: n.cfg.TraceURL, Console: web.New(),
+		Version: n.o.Version, SplitOps: n.ops != nil, TraceURL: n.cfg.TraceURL, Console: console(),
 		Queues: n.queues, PushPolicy: n.push.policy, Schemas: n.schemas,
 		Limits: api.Limits{
 			MaxRecordBytes: int64(n.cfg.MaxRecordBytes), MaxBatchBytes: int64(n.cfg.MaxBatchBytes),
