@@ -39,8 +39,11 @@ func load(text []byte, closed bool) (*Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	doc, err := openapi3.NewLoader().LoadFromData(text)
-	if err != nil {
+	doc := new(openapi3.T) // Loader.LoadFromData would parse the JSON as YAML, which is much slower
+	if err := json.Unmarshal(text, doc); err != nil {
+		return nil, err
+	}
+	if err := openapi3.NewLoader().ResolveRefsIn(doc, nil); err != nil {
 		return nil, err
 	}
 	router, err := gorillamux.NewRouter(doc)
@@ -57,10 +60,14 @@ var formatPatterns = map[string]string{
 	"uri":  `^[a-zA-Z][a-zA-Z0-9+.-]*:\S*$`,
 }
 
-// tighten adds formatPatterns to the schemas under node, and closes their objects.
+// tighten adds formatPatterns to the schemas under node, and closes their objects. It also drops
+// descriptions, which are most of the text to decode.
 func tighten(node any, closed bool) {
 	switch node := node.(type) {
 	case map[string]any:
+		if _, ok := node["description"].(string); ok {
+			node["description"] = ""
+		}
 		if closed && node["properties"] != nil && node["additionalProperties"] == nil {
 			node["additionalProperties"] = false
 		}
