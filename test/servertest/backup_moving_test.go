@@ -50,7 +50,7 @@ func TestBackupOfTrimmedLog(t *testing.T) {
 		call(t, a, "DELETE /v1/topics/whole/partitions/0/records?before=31", "").want(t, http.StatusNoContent)
 	})
 	o.Parallel = 1
-	dir := t.TempDir() + "/backup"
+	dir := TempDir(t) + "/backup"
 	m, err := backup.Take(t.Context(), checked(t, a), dir, o)
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func TestRestoreOfOldRecords(t *testing.T) {
 	}
 	call(t, a, "DELETE /v1/topics/old/partitions/0/records?before=5", "").want(t, http.StatusNoContent)
 	call(t, a, "PUT /v1/groups/g/offsets", `{"topic":"old","to":"offset","offset":7}`, jsonType).want(t, http.StatusOK)
-	dir := t.TempDir() + "/backup"
+	dir := TempDir(t) + "/backup"
 	m, err := backup.Take(t.Context(), checked(t, a), dir, backupOptions())
 	if err != nil || m.Logs[0].First != 4 || m.Logs[0].Start != 5 {
 		t.Fatalf("%+v: %v", m, err)
@@ -122,7 +122,7 @@ func TestBackupThroughFailover(t *testing.T) {
 	large(t, a.Nodes[0], "t?partition=0", 30)
 	leader := partitions(t, a.Nodes[0], "t")[0].Leader
 	asked := a.Nodes[leader%3]
-	dir := t.TempDir() + "/backup"
+	dir := TempDir(t) + "/backup"
 	m, err := backup.Take(t.Context(), checked(t, asked), dir, during(backupOptions(), a.Nodes[leader-1].Kill))
 	if err != nil || m.Logs[0].End != 30 || m.Logs[0].Records != 30 {
 		t.Fatalf("%+v: %v", m, err)
@@ -151,7 +151,7 @@ func TestRestoreIntoUsedCluster(t *testing.T) {
 	n := Start(t)
 	create(t, n, `{"name":"mine"}`)
 	produce(t, n, "mine", "x")
-	dir := t.TempDir() + "/backup"
+	dir := TempDir(t) + "/backup"
 	if _, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions()); err != nil {
 		t.Fatal(err)
 	}

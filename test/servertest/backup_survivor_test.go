@@ -65,7 +65,7 @@ func TestRestartedSurvivorExportsItsCopies(t *testing.T) {
 			t.Errorf("want %s, got %v and %v", want, known, copied)
 		}
 	}
-	dir := t.TempDir()
+	dir := TempDir(t)
 	m, err := backup.TakeCopies(ctx, []*client.Client{connect(url, admin)}, dir, backupOptions())
 	if err != nil || len(m.Skipped) > 0 {
 		t.Fatalf("%+v: %v", m, err)

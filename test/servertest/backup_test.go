@@ -90,7 +90,7 @@ func TestBackupAndRestore(t *testing.T) {
 	quick := WithConfig(func(c *config.Config) { c.RetentionCheckInterval = 50 * time.Millisecond })
 	a, b := StartCluster(t, 3, quick), StartCluster(t, 3, quick)
 	busyTopics(t, a)
-	dir := t.TempDir() + "/backup"
+	dir := TempDir(t) + "/backup"
 	loaded, stop := load(t, a.Nodes[1])
 	m, err := backup.Take(t.Context(), checked(t, a.Nodes[2]), dir, backupOptions())
 	if err != nil {
@@ -305,7 +305,7 @@ func TestRestoreGoesOn(t *testing.T) {
 	for i := range 60 {
 		produce(t, a, fmt.Sprintf("t?partition=%d", i%6), big+fmt.Sprint(i))
 	}
-	first, second := t.TempDir()+"/first", t.TempDir()+"/second"
+	first, second := TempDir(t)+"/first", t.TempDir()+"/second"
 	m, err := backup.Take(t.Context(), checked(t, a), first, backupOptions())
 	if err == nil {
 		_, err = backup.Take(t.Context(), checked(t, a), second, backupOptions())
@@ -367,7 +367,7 @@ func TestBackupOfDeletedTopic(t *testing.T) {
 			create(t, n, `{"name":"goes"}`)
 		})
 	}
-	dir := t.TempDir()
+	dir := TempDir(t)
 	m, err := backup.Take(t.Context(), checked(t, n), dir, o)
 	if err != nil || len(m.Cluster.Topics) != 1 || len(m.Groups) != 0 || len(m.Skipped) != 5 {
 		t.Fatalf("%+v: %v", m, err)
@@ -390,7 +390,7 @@ func TestDamagedBackups(t *testing.T) {
 		produce(t, n, "t?partition=0", strings.Repeat("y", 300))
 	}
 	call(t, n, "PUT /v1/groups/g/offsets", `{"topic":"t","to":"latest"}`, jsonType)
-	dir := t.TempDir() + "/b"
+	dir := TempDir(t) + "/b"
 	m, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions())
 	if err != nil {
 		t.Fatal(err)
@@ -458,7 +458,7 @@ func TestDamagedBackups(t *testing.T) {
 		}, backup.ErrForeign},
 	} {
 		t.Run(name, func(t *testing.T) {
-			copied := t.TempDir() + "/b"
+			copied := TempDir(t) + "/b"
 			if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
 				t.Fatal(err)
 			}

@@ -221,7 +221,7 @@ func TestBackupUnderLoadRestoresWholeTransactions(t *testing.T) {
 			}
 		})
 	}
-	dirs, before, errs := []string{t.TempDir(), t.TempDir()}, [][]int64{}, []error{}
+	dirs, before, errs := []string{TempDir(t), t.TempDir()}, [][]int64{}, []error{}
 	for _, dir := range dirs {
 		before = append(before, committedSoFar(movers))
 		_, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions())
@@ -262,7 +262,7 @@ func TestBackupWithTransactionsBetweenItsSteps(t *testing.T) {
 			stepAll(t, movers)
 		}
 	})
-	before, dir, o := committedSoFar(movers), t.TempDir(), backupOptions()
+	before, dir, o := committedSoFar(movers), TempDir(t), backupOptions()
 	o.Parallel = 1
 	if _, err := backup.Take(t.Context(), c, dir, o); err != nil {
 		t.Fatal(err)
@@ -280,7 +280,7 @@ func TestBackupWithTransactionsBetweenItsSteps(t *testing.T) {
 // copyByBackup takes a backup one partition at a time, and restores it to a node.
 func copyByBackup(t *testing.T, from *client.Client, to *Node) {
 	t.Helper()
-	dir, o := t.TempDir(), backupOptions()
+	dir, o := TempDir(t), backupOptions()
 	o.Parallel = 1
 	if _, err := backup.Take(t.Context(), from, dir, o); err != nil {
 		t.Fatal(err)
@@ -341,7 +341,7 @@ func TestBackupCommitsTransactionWithoutMarker(t *testing.T) {
 			return backup.TakeCopies(t.Context(), []*client.Client{checked(t, n)}, dir, o)
 		},
 	} {
-		dir, restored := t.TempDir(), Start(t, NoSync())
+		dir, restored := TempDir(t), Start(t, NoSync())
 		_, err := take(dir)
 		if err == nil {
 			_, err = backup.Restore(t.Context(), checked(t, restored), dir, o)
@@ -374,7 +374,7 @@ func TestCopiesAbortTransactionsThatTheyHaveInPart(t *testing.T) {
 	awaitMarkers(t, n)
 	_, err := backup.TakeCopies(t.Context(), []*client.Client{intercepted(t, n, func(req *http.Request, resp *http.Response) {
 		ends[req.URL.Path], _ = strconv.ParseInt(resp.Header.Get("Log-End-Offset"), 10, 64)
-	})}, t.TempDir(), backup.Options{Now: time.Now, Parallel: 1})
+	})}, TempDir(t), backup.Options{Now: time.Now, Parallel: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -388,7 +388,7 @@ func TestCopiesAbortTransactionsThatTheyHaveInPart(t *testing.T) {
 				resp.Header.Set("Log-End-Offset", fmt.Sprint(ends[req.URL.Path]))
 			}
 		})
-		dir := t.TempDir()
+		dir := TempDir(t)
 		m, err := backup.TakeCopies(t.Context(), []*client.Client{c}, dir, backupOptions())
 		if err != nil {
 			t.Fatal(err)
@@ -405,7 +405,7 @@ func TestCopiesAbortTransactionsThatTheyHaveInPart(t *testing.T) {
 // A producer that got its id after the backup may still run when the restored cluster serves.
 func TestRestoredClusterSkipsLaterProducerIDs(t *testing.T) {
 	t.Parallel()
-	a, b, dir := Start(t), Start(t), t.TempDir()
+	a, b, dir := Start(t), Start(t), TempDir(t)
 	if _, err := backup.Take(t.Context(), checked(t, a), dir, backupOptions()); err != nil {
 		t.Fatal(err)
 	}
@@ -462,7 +462,7 @@ func TestCopiesKeepTransactionsWhoseMarkersWereTrimmed(t *testing.T) {
 		awaitMarkers(t, a)
 		call(t, a, "DELETE /v1/topics/queue/partitions/0/records?before=2", "").want(t, http.StatusNoContent)
 		err = errors.Join(err, begin(&kgo.Record{Topic: "queue"}))
-		dir := t.TempDir()
+		dir := TempDir(t)
 		if err == nil {
 			_, err = backup.TakeCopies(t.Context(), []*client.Client{checked(t, a)}, dir, backupOptions())
 		}

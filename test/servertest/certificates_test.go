@@ -35,7 +35,7 @@ type clientCA struct {
 }
 
 func newClientCA(t *testing.T) *clientCA {
-	c := &clientCA{testcert.NewCA(t), t, filepath.Join(t.TempDir(), "company.crt")}
+	c := &clientCA{testcert.NewCA(t), t, filepath.Join(TempDir(t), "company.crt")}
 	c.revoke()
 	return c
 }

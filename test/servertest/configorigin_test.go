@@ -79,7 +79,7 @@ func TestBackupKeepsBothMeaningsOfZeroRetention(t *testing.T) {
 	call(t, from, "PATCH /v1/topics/zero-ms", `{"configs":{"retention.ms":"0"}}`, "Content-Type: application/merge-patch+json").
 		want(t, http.StatusOK)
 	expectExpiry(t, from, "zero-ms")
-	dir := filepath.Join(t.TempDir(), "backup")
+	dir := filepath.Join(TempDir(t), "backup")
 	if _, err := backup.Take(t.Context(), checked(t, from), dir, backupOptions()); err != nil {
 		t.Fatal(err)
 	}

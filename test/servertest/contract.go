@@ -28,7 +28,7 @@ const registryType = "application/vnd.schemaregistry.v1+json"
 // openapi.yaml does not name: generated clients would not see it.
 type validators struct{ requests, answers *apispec.Spec }
 
-// spec is openapi.yaml, loaded once per process: it is some thousand lines.
+// spec is openapi.yaml, loaded at the first request of a process: it is some thousand lines.
 var spec = sync.OnceValues(loadSpec)
 
 func loadSpec() (*validators, error) {
@@ -86,20 +86,19 @@ func Verbatim(ctx context.Context) context.Context {
 type contract struct {
 	t      testing.TB
 	next   http.RoundTripper
-	spec   *validators
 	bodies *jsontest.Reencoder
 }
 
 func newContract(t testing.TB, next http.RoundTripper) *contract {
-	v, err := spec()
-	if err != nil {
-		t.Fatalf("load openapi.yaml: %v", err)
-	}
-	return &contract{t: t, next: next, spec: v, bodies: jsontest.NewReencoder(t)}
+	return &contract{t: t, next: next, bodies: jsontest.NewReencoder(t)}
 }
 
 // RoundTrip implements http.RoundTripper.
 func (c *contract) RoundTrip(req *http.Request) (*http.Response, error) {
+	v, err := spec()
+	if err != nil {
+		return nil, fmt.Errorf("load openapi.yaml: %w", err)
+	}
 	seen, sent, err := c.copyRequest(req)
 	if err != nil {
 		return nil, err
@@ -111,28 +110,28 @@ func (c *contract) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	resp, err := c.next.RoundTrip(sent)
 	if err == nil && strings.HasPrefix(req.URL.Path+"/", "/registry/") {
-		return c.checkRegistry(req, resp)
+		return c.checkRegistry(v.answers, req, resp)
 	}
 	if err != nil || seen == nil {
 		return resp, err
 	}
 	if req.Context().Value(deliberatelyBad{}) == nil {
-		if err := c.spec.requests.ValidateRequest(seen); err != nil {
+		if err := v.requests.ValidateRequest(seen); err != nil {
 			c.report("request", req, resp, err)
 		}
 	}
-	return c.checkResponse(seen, resp)
+	return c.checkResponse(v.answers, seen, resp)
 }
 
 // checkRegistry checks only the response, because the registry ignores what it does not know in a request.
-func (c *contract) checkRegistry(req *http.Request, resp *http.Response) (*http.Response, error) {
+func (c *contract) checkRegistry(spec *apispec.Spec, req *http.Request, resp *http.Response) (*http.Response, error) {
 	if have := resp.Header.Get("Content-Type"); have != registryType && req.Method != http.MethodOptions {
 		c.t.Errorf("%s %s → %d has the Content-Type %q", req.Method, req.URL, resp.StatusCode, have)
 	}
-	if !c.spec.answers.Describes(req) || strings.HasSuffix(req.URL.Path, "/schema") { // a Protobuf text is not JSON
+	if !spec.Describes(req) || strings.HasSuffix(req.URL.Path, "/schema") { // a Protobuf text is not JSON
 		return resp, nil
 	}
-	return c.checkResponse(req, resp)
+	return c.checkResponse(spec, req, resp)
 }
 
 // copyRequest buffers the body so that it can be read twice. It returns no
@@ -162,7 +161,7 @@ func (c *contract) copyRequest(req *http.Request) (seen, sent *http.Request, err
 
 // checkResponse judges status, headers and body; of a live stream only its
 // being declared.
-func (c *contract) checkResponse(seen *http.Request, resp *http.Response) (*http.Response, error) {
+func (c *contract) checkResponse(spec *apispec.Spec, seen *http.Request, resp *http.Response) (*http.Response, error) {
 	judged := *resp
 	switch {
 	case seen.Method == http.MethodHead || resp.StatusCode == http.StatusNoContent ||
@@ -185,7 +184,7 @@ func (c *contract) checkResponse(seen *http.Request, resp *http.Response) (*http
 		resp.Body = io.NopCloser(bytes.NewReader(body))
 		judged.Body = io.NopCloser(bytes.NewReader(body))
 	}
-	if err := c.spec.answers.ValidateResponse(seen, &judged); err != nil {
+	if err := spec.ValidateResponse(seen, &judged); err != nil {
 		c.report("response", seen, resp, err)
 	}
 	return resp, nil

@@ -31,7 +31,7 @@ func clockFrom(at time.Time) func() time.Time {
 // it; an archive that is committed never changes.
 func TestOpensOlderData(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := TempDir(t)
 	unpack(t, "testdata/datadir-v1.tar.gz", dir)
 	n := Start(t, WithClock(clockFrom(madeAt)), WithConfig(func(c *config.Config) { c.DataDir = filepath.Join(dir, "data") }))
 	for round := range 2 {
@@ -48,7 +48,7 @@ func TestOpensOlderData(t *testing.T) {
 // ever is there.
 func TestOpensOlderDataYearsLater(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := TempDir(t)
 	unpack(t, "testdata/datadir-v1.tar.gz", dir)
 	n := Start(t, WithClock(clockFrom(madeAt.AddDate(7, 3, 4))), WithConfig(func(c *config.Config) {
 		c.DataDir, c.RetentionCheckInterval = filepath.Join(dir, "data"), 50*time.Millisecond

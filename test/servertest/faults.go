@@ -120,7 +120,7 @@ func (c *Cluster) CrashLeaving(remains func(i int, disk *vfs.Mem) *vfs.Mem, node
 // puts the copy back, once; the node must not run then either.
 func (n *Node) SaveDataDir() (restore func()) {
 	n.t.Helper()
-	disk, saved := n.Disk().CrashKeepingAll(), filepath.Join(n.t.TempDir(), "data")
+	disk, saved := n.Disk().CrashKeepingAll(), filepath.Join(TempDir(n.t), "data")
 	n.must(copyMetadata(saved, n.o.cfg.DataDir))
 	return func() {
 		n.setDisk(disk)

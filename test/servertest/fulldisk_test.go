@@ -45,7 +45,7 @@ func (f *fillable) Free(dir string) (free, total int64, err error) {
 // controller, so that appends go on. It leads again when only it has space.
 func TestClusterFullDisk(t *testing.T) {
 	t.Parallel()
-	disks := &fillable{FS: vfs.OS(), full: map[string]bool{}}
+	disks := &fillable{FS: QuickFS(), full: map[string]bool{}}
 	look := func(cfg *config.Config) { cfg.RetentionCheckInterval = 50 * time.Millisecond }
 	c := StartCluster(t, 3, WithFS(disks), WithConfig(look))
 	create(t, c.Nodes[0], `{"name":"t","partitions":3,"replication_factor":3}`)

@@ -57,7 +57,7 @@ func TestGroupsOfALogWithoutItsEndYearsLater(t *testing.T) {
 // openGroups starts a node on the directory of testdata/make-groupsdir.
 func openGroups(t *testing.T, at time.Time) *Node {
 	t.Helper()
-	dir := t.TempDir()
+	dir := TempDir(t)
 	unpack(t, "testdata/groupsdir-v1.tar.gz", dir)
 	return Start(t, WithClock(clockFrom(at)), WithConfig(func(c *config.Config) { c.DataDir = filepath.Join(dir, "data") }))
 }

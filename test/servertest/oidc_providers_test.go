@@ -129,7 +129,7 @@ func startWithProviderFlags(t *testing.T, lines string) (*Node, *oidctest.Issuer
 		flags[strings.TrimPrefix(name, "--")] = value
 	}
 	file := func(text string) string {
-		name := filepath.Join(t.TempDir(), "file")
+		name := filepath.Join(TempDir(t), "file")
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,7 @@ const ndjsonLines = "Content-Type: application/x-ndjson"
 // A producer of a release continues after the upgrade, whoever else sends its name.
 func TestProducerOfAReleaseContinues(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := TempDir(t)
 	unpack(t, "testdata/datadir-v1.tar.gz", dir)
 	n := Start(t, WithSecret(t), WithClock(clockFrom(madeAt)), WithConfig(func(c *config.Config) { c.DataDir = filepath.Join(dir, "data") }))
 	alice, bob := loginAs(n, "alice", "admin"), loginAs(n, "bob", "admin")

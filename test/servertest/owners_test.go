@@ -103,7 +103,7 @@ func TestNamedWritesAreScopedByUser(t *testing.T) {
 	n.Restart()
 	retry(n)
 
-	dir := filepath.Join(t.TempDir(), "backup")
+	dir := filepath.Join(TempDir(t), "backup")
 	as := func(n *Node, who string) http.RoundTripper {
 		return authorized{n.Client.Transport, strings.TrimPrefix(who, "Authorization: ")}
 	}

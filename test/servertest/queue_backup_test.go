@@ -85,7 +85,7 @@ func TestQueueStateSurvivesBackupAndRestore(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
+			dir := TempDir(t)
 			m, err := take(dir)
 			if err != nil || m.Queues() != 1 || len(m.Cluster.Topics) != 2 || len(m.Skipped) > 0 {
 				t.Fatalf("%+v, %v", m, err)
@@ -125,7 +125,7 @@ func TestQueueStateSurvivesBackupAndRestore(t *testing.T) {
 // restored cluster gives those offsets to new records, which must not count as done.
 func TestQueueStateIsNotAheadOfCopies(t *testing.T) {
 	t.Parallel()
-	n, restored, dir := Start(t), Start(t), t.TempDir()
+	n, restored, dir := Start(t), Start(t), TempDir(t)
 	create(t, n, `{"name":"jobs","partitions":1}`)
 	for _, value := range []string{"kept", "lost and accepted", "lost and rejected"} {
 		produce(t, n, "jobs", value)
@@ -203,7 +203,7 @@ func TestPushQueueIsRestoredPaused(t *testing.T) {
 		t.Errorf("restored with secrets: %+v", s)
 	}
 
-	dir, anonymous := t.TempDir(), Start(t, allow)
+	dir, anonymous := TempDir(t), Start(t, allow)
 	if _, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions()); err != nil {
 		t.Fatal(err)
 	}

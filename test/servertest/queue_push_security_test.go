@@ -109,7 +109,7 @@ func TestPushRunsAsItsOwner(t *testing.T) {
 }
 
 func TestPushTraceHasNoSecrets(t *testing.T) {
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	log, err := os.Create(filepath.Join(TempDir(t), "log"))
 	if err != nil {
 		t.Fatal(err)
 	}

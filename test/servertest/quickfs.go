@@ -2,37 +2,72 @@ package servertest
 
 import (
 	"bytes"
+	"os"
 	"sync"
+	"testing"
 
 	"github.com/chroniklog/chronik/storage/vfs"
 )
 
-// minHole is the shortest run of zeros that sparseFS does not write.
-const minHole = 1 << 20
+const (
+	// memoryDir is the in-memory file system of Linux. It is used if minMemoryFree bytes are
+	// free, which leaves room above the reserve at which a node rejects appends.
+	memoryDir     = "/dev/shm"
+	minMemoryFree = 2 << 30
+	// minHole is the shortest run of zeros that QuickFS does not write.
+	minHole = 1 << 20
+)
 
-// sparseFS extends a new file instead of appending zeros to it; the content is the
-// same. Every node fills its journal files with zeros when it starts, which for the
-// nodes of all tests would be tens of gigabytes.
-type sparseFS struct{ vfs.FS }
+// TempDir is like t.TempDir, but in memory if the machine allows it, so that the syncs of the
+// metadata log do not wait for a disk. Benchmarks get a directory on the disk.
+func TempDir(t testing.TB) string {
+	t.Helper()
+	_, measured := t.(*testing.B)
+	if free, _, err := vfs.OS().Free(memoryDir); measured || err != nil || free < minMemoryFree {
+		return t.TempDir()
+	}
+	dir, err := os.MkdirTemp(memoryDir, "chronik-test-")
+	if err != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
+}
 
-func (s sparseFS) Create(name string) (vfs.File, error) {
-	f, err := s.FS.Create(name)
+// QuickFS is the machine's file system without the work that only a power loss or a full disk
+// would reveal: it does not sync, reserve space, or write the zeros of a new journal file.
+// Tests of durability use vfs.Mem instead.
+func QuickFS() vfs.FS { return quickFS{vfs.OS()} }
+
+type quickFS struct{ vfs.FS }
+
+func (q quickFS) Create(name string) (vfs.File, error) { return quick(q.FS.Create(name)) }
+func (q quickFS) Open(name string) (vfs.File, error)   { return quick(q.FS.Open(name)) }
+func (quickFS) SyncDir(string) error                   { return nil }
+
+func quick(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &sparseFile{File: f}, nil
+	return &quickFile{File: f}, nil
 }
 
-type sparseFile struct {
+type quickFile struct {
 	vfs.File
 	mu sync.Mutex // keeps a concurrent write from being truncated
 }
 
-func (f *sparseFile) WriteAt(b []byte, off int64) (int, error) {
+func (*quickFile) Sync() error             { return nil }
+func (*quickFile) Preallocate(int64) error { return nil }
+
+func (f *quickFile) WriteAt(b []byte, off int64) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// The start of a file is written: most tests stay in it, and it then syncs faster.
-	if off > 0 && len(b) >= minHole && bytes.Count(b, []byte{0}) == len(b) {
+	if len(b) >= minHole && bytes.Count(b, []byte{0}) == len(b) {
 		if size, err := f.Size(); err == nil && size <= off {
 			if err := f.Truncate(off + int64(len(b))); err != nil {
 				return 0, err

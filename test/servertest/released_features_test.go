@@ -113,7 +113,7 @@ func checkReleasedUpload(t *testing.T, n *Node) {
 // the peer addresses in their metadata, which are translated to the ones that they listen on now.
 func releasedCluster(t *testing.T, archive string, racks ...string) []*Node {
 	t.Helper()
-	d := securedDir{t: t, files: t.TempDir()}
+	d := securedDir{t: t, files: TempDir(t)}
 	unpack(t, "testdata/"+archive+".tar.gz", d.files)
 	made, err := time.Parse(time.RFC3339, d.file("made"))
 	if err != nil {

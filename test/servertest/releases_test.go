@@ -28,7 +28,7 @@ func (a authorized) RoundTrip(r *http.Request) (*http.Response, error) {
 // or restores its "backup" into a new node.
 func openRelease(t *testing.T, release, source string, opts ...Option) securedDir {
 	t.Helper()
-	d := securedDir{t: t, files: t.TempDir()}
+	d := securedDir{t: t, files: TempDir(t)}
 	unpack(t, "testdata/release-"+release+".tar.gz", d.files)
 	made, err := time.Parse(time.RFC3339, d.file("made"))
 	if err != nil {

@@ -206,7 +206,7 @@ func lost(t *testing.T, n *Node, l *ledger) bool {
 // Nothing is acknowledged from then on, and the node says so.
 func TestSyncErrorIsTheEnd(t *testing.T) {
 	t.Parallel()
-	disk := vfs.NewFault(vfs.OS())
+	disk := vfs.NewFault(QuickFS())
 	failed := make(chan error, 1)
 	n := Start(t, Unchecked(), WithFS(disk), WithFatal(func(err error) { failed <- err }))
 	create(t, n, `{"name":"t","partitions":2}`)

@@ -103,7 +103,7 @@ func TestRecordsDecodeAfterRestore(t *testing.T) {
 	for _, path := range []string{"t1-value", "deleted", "deleted?permanent=true"} {
 		call(t, n, "DELETE /registry/subjects/"+path, "").want(t, http.StatusOK)
 	}
-	dir := t.TempDir()
+	dir := TempDir(t)
 	if m, err := backup.Take(t.Context(), checked(t, n), dir, backupOptions()); err != nil || m.Schemas() != 3 {
 		t.Fatalf("the backup does not have three schemas: %v", err)
 	}
@@ -157,7 +157,7 @@ func fullRegistry(t *testing.T) (m server.BackupMetadata) {
 
 func TestFullRegistryReachesNewNodeBySnapshot(t *testing.T) {
 	t.Parallel()
-	c := StartCluster(t, 1, WithCompaction(20, 5), Unchecked())
+	c := StartCluster(t, 1, WithCompaction(20, 5), Unchecked(), WithLargeMetadata())
 	first := c.Nodes[0]
 	if _, err := first.Broker.BeginRestore(t.Context(), "full", fullRegistry(t)); err != nil {
 		t.Fatal(err)
@@ -169,7 +169,7 @@ func TestFullRegistryReachesNewNodeBySnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log logBuffer
-	added := c.Prepare(WithLog(&log))
+	added := c.Prepare(WithLog(&log), WithLargeMetadata())
 	added.o.cfg.LogLevel = "info"
 	if err := c.Start(); err != nil || !strings.Contains(log.String(), "installed metadata snapshot") {
 		t.Fatalf("the node did not join by a snapshot: %v", err)

@@ -26,7 +26,7 @@ import (
 // secretFile makes one for a test.
 func secretFile(t *testing.T) string {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "chronik.secret")
+	file := filepath.Join(TempDir(t), "chronik.secret")
 	if err := secret.New(file, time.Now()); err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestSecuredAndRotatedUnderLoad(t *testing.T) {
 	var prefer, demand atomic.Bool
 	var files []string
 	c := StartCluster(t, 3, Unchecked(), WithConfig(func(c *config.Config) {
-		c.SecretFile = filepath.Join(t.TempDir(), "chronik.secret")
+		c.SecretFile = filepath.Join(TempDir(t), "chronik.secret")
 		copyFile(t, source, c.SecretFile)
 		files = append(files, c.SecretFile)
 	}), WithPeerTLS(func() (bool, bool) { return prefer.Load(), demand.Load() }))

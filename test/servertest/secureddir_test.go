@@ -30,7 +30,7 @@ type securedDir struct {
 
 func openSecured(t *testing.T, later func(made time.Time) time.Time) securedDir {
 	t.Helper()
-	d := securedDir{t: t, files: t.TempDir()}
+	d := securedDir{t: t, files: TempDir(t)}
 	unpack(t, "testdata/secureddir-v1.tar.gz", d.files)
 	made, err := time.Parse(time.RFC3339, d.file("made"))
 	if err != nil {

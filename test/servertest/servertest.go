@@ -35,8 +35,20 @@ import (
 	"github.com/chroniklog/chronik/test/proof"
 )
 
-// endTimeout bounds a start or an end.
-const endTimeout = 30 * time.Second
+const (
+	// endTimeout limits the start and the shutdown of a node.
+	endTimeout = 30 * time.Second
+	// journalBytes is the size of journal files; the largest batch fits into one. A node fills
+	// them with zeros, which is free only on QuickFS, so other file systems get smallJournalBytes.
+	journalBytes      = 16 << 20
+	smallJournalBytes = 1 << 20
+	// smallMemTable allows metadata transactions of 300 KB. Clearing two memtables of the
+	// production size is most of the cost of starting a node.
+	smallMemTable = 2 << 20
+)
+
+// defaultConfig is parsed once. It has no slices that copies would share.
+var defaultConfig = sync.OnceValue(config.Default)
 
 // Node is a node under test. URL, Kafka (the Kafka listener's address), Client
 // and Broker change with Restart.
@@ -68,6 +80,7 @@ type options struct {
 	dial      func(ctx context.Context, addr string) (net.Conn, error)
 	network   *Network
 	tuning    node.Tuning
+	memTable  int64
 	apiLimits func(*api.Limits)
 	apiDeps   func(*api.Deps)
 	peerTLS   func() (prefer, demand bool)
@@ -87,7 +100,17 @@ func WithClock(now func() time.Time) Option { return func(o *options) { o.now = 
 
 // WithFS puts another file system under the logs. The metadata log stays on
 // the disk.
-func WithFS(fs vfs.FS) Option { return func(o *options) { o.fs = fs } }
+func WithFS(fs vfs.FS) Option {
+	return func(o *options) {
+		if o.fs = fs; o.cfg.JournalBytes == journalBytes {
+			o.cfg.JournalBytes = smallJournalBytes
+		}
+	}
+}
+
+// WithLargeMetadata gives the metadata log the memory that it has in production. A test needs
+// it to write more than 300 KB or 3,000 keys of metadata at once, or several megabytes in all.
+func WithLargeMetadata() Option { return func(o *options) { o.memTable = 0 } }
 
 // WithMetadataFS wraps the machine's file system for the metadata log. It sees the
 // checks of free space and the fence file, which is synced with every write of the log.
@@ -151,14 +174,16 @@ func Start(t testing.TB, opts ...Option) *Node {
 // prepare makes a node that does not run yet.
 func prepare(t testing.TB, opts ...Option) *Node {
 	t.Helper()
-	n := &Node{t: t, o: options{cfg: config.Default(), now: time.Now, fs: vfs.OS(), log: t.Output()}}
+	n := &Node{t: t, o: options{cfg: defaultConfig(), now: time.Now, log: t.Output()}}
 	if _, measured := t.(*testing.B); !measured {
-		n.o.fs = sparseFS{n.o.fs}
+		n.o.fs, n.o.metaFS, n.o.memTable = QuickFS(), QuickFS(), smallMemTable
+	} else {
+		n.o.fs = vfs.OS()
 	}
-	n.o.cfg.DataDir = t.TempDir() + "/data"
+	n.o.cfg.DataDir = TempDir(t) + "/data"
 	n.o.cfg.HTTP, n.o.cfg.Kafka, n.o.cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	n.o.cfg.LogLevel = "warn"
-	n.o.cfg.JournalBytes = 16 << 20 // written full of zeros before its first use; the largest batch fits
+	n.o.cfg.JournalBytes = journalBytes
 	for _, opt := range opts {
 		opt(&n.o)
 	}
@@ -189,6 +214,7 @@ func (n *Node) tryStartWithin(ctx context.Context) error {
 	}
 	n.killed.Store(false)
 	n.fs = newMortalFS(n.o.fs)
+	n.o.tuning.MemTable = n.o.memTable
 	started, err := node.Start(ctx, n.o.cfg, node.Options{
 		Version: "test", Now: n.o.now, FS: n.fs, MetadataFS: n.o.metaFS, NoSync: n.o.noSync,
 		CompactEvery: n.o.compactEvery, CompactKeep: n.o.compactKeep, Tuning: n.o.tuning,

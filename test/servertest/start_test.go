@@ -45,7 +45,7 @@ func TestOpsAddress(t *testing.T) {
 func TestRestartWithManyPartitions(t *testing.T) {
 	t.Parallel()
 	const partitions = 2000
-	disk := vfs.NewFault(sparseFS{vfs.OS()})
+	disk := vfs.NewFault(QuickFS())
 	syncs := func() int { return disk.Count(vfs.OpSync, "") + disk.Count(vfs.OpSyncDir, "") }
 	n := Start(t, WithFS(disk))
 	create(t, n, fmt.Sprintf(`{"name":"many","partitions":%d}`, partitions))

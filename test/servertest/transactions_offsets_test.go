@@ -41,6 +41,7 @@ func promise(ctx context.Context, cl *kgo.Client, id string, offset int64, gener
 // Of an offset that is committed plainly and one that is part of a transaction the one
 // that was written later holds, whenever the transaction ends, and after a restart.
 func TestLaterOffsetHolds(t *testing.T) {
+	t.Parallel()
 	n := Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -171,6 +172,7 @@ func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 // A backup is taken beside transactions. What is restored can be read to its end: what
 // was open is aborted, for no coordinator knows it there.
 func TestBackupWithTransactions(t *testing.T) {
+	t.Parallel()
 	a, b := Start(t), Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -189,7 +191,7 @@ func TestBackupWithTransactions(t *testing.T) {
 		t.Fatal(err)
 	}
 	produce(t, a, "t", "behind it")
-	dir := t.TempDir() + "/backup"
+	dir := TempDir(t) + "/backup"
 	if _, err := backup.Take(ctx, checked(t, a), dir, backupOptions()); err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ import (
 // than when it was made.
 func openTxns(t *testing.T, later func(made time.Time) time.Time) *Node {
 	t.Helper()
-	dir := t.TempDir()
+	dir := TempDir(t)
 	unpack(t, "testdata/txndir-v1.tar.gz", dir)
 	text, err := os.ReadFile(filepath.Join(dir, "made"))
 	if err != nil {

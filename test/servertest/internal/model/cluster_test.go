@@ -99,7 +99,7 @@ type expectedFailure struct {
 func startCluster(r *run) *cluster {
 	c := &cluster{r: r, expected: map[int32]expectedFailure{}}
 	for i := range c.metadataDisks {
-		c.metadataDisks[i] = &metadataDisk{Fault: vfs.NewFault(vfs.OS())}
+		c.metadataDisks[i] = &metadataDisk{Fault: vfs.NewFault(servertest.QuickFS())}
 	}
 	addrs, err := loopback.New().Addresses(6)
 	if err != nil {
