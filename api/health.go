@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
@@ -102,8 +103,8 @@ func (s *Server) openapi(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(gen.Spec) // fails only if the client has disconnected
 }
 
-// specTag returns the ETag of the OpenAPI document.
-func specTag() string {
+// specTag returns the ETag of the OpenAPI document. The nodes of a test process share it.
+var specTag = sync.OnceValue(func() string {
 	sum := sha256.Sum256(gen.Spec)
 	return `"` + hex.EncodeToString(sum[:8]) + `"`
-}
+})
